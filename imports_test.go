@@ -75,8 +75,73 @@ var allowed = map[string][]string{
 	},
 	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
 	"cmd/sentinelctl": {"internal/ctl"},
-	"internal/ctl":    {"api/client", "doctor", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/ctl/demo", "internal/lostwrites", "internal/ctl/replay", "internal/options", "internal/ctl/plan", "internal/ctl/render", "internal/ctl/roll", "internal/terminal", "internal/ctl/top", "internal/version", "internal/atomicfile", "internal/text"},
 
+	"internal/ctl/exit": {"api/client"},
+	"internal/ctl/console": {
+		"internal/conf", "internal/conf/files", "internal/ctl/exit", "internal/ctl/render", "internal/terminal",
+		"proto/sentinel/v1",
+	},
+	"internal/ctl/poll": {"api/client", "internal/ctl/exit"},
+	"internal/ctl/hook": {"internal/ctl/exit"},
+	"internal/ctl/session": {
+		"api/client", "internal/certs", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/render",
+		"proto/sentinel/v1",
+	},
+	"internal/ctl/operation": {
+		"api/client", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/poll", "internal/ctl/render",
+		"internal/ctl/session", "proto/sentinel/v1",
+	},
+	"internal/ctl/redislogin": {
+		"api/client", "internal/certs", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/replay",
+		"internal/terminal", "proto/sentinel/v1",
+	},
+	"internal/ctl/quarantine": {
+		"api/client", "internal/ctl/console", "internal/ctl/render", "proto/sentinel/v1",
+	},
+	"internal/ctl/apply": {
+		"internal/conf", "internal/conf/files", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/plan",
+		"internal/ctl/quarantine", "internal/ctl/redislogin", "internal/ctl/render", "proto/sentinel/v1",
+	},
+	"internal/ctl/backup": {
+		"internal/acl", "internal/atomicfile", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/render",
+		"internal/terminal", "proto/sentinel/v1", "raftfsm",
+	},
+	"internal/ctl/bundle": {
+		"internal/ctl/console", "internal/ctl/exit", "internal/ctl/render", "internal/version",
+		"proto/sentinel/v1",
+	},
+	"internal/ctl/drain": {
+		"api/client", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/poll", "internal/ctl/render",
+		"proto/sentinel/v1",
+	},
+	"internal/ctl/drill": {
+		"api/client", "doctor", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/hook",
+		"internal/ctl/operation", "internal/ctl/poll", "internal/ctl/redislogin", "internal/ctl/render",
+		"internal/ctl/replay", "internal/ctl/roll", "internal/ctl/session", "proto/sentinel/v1",
+	},
+	"internal/ctl/lost": {
+		"api/client", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/quarantine",
+		"internal/ctl/redislogin", "internal/ctl/render", "internal/ctl/replay", "internal/lostwrites",
+		"internal/terminal", "proto/sentinel/v1", "raftfsm",
+	},
+	"internal/ctl/pod": {
+		"api/client", "internal/ctl/console", "internal/ctl/drain", "internal/ctl/exit", "internal/ctl/operation",
+		"internal/ctl/redislogin", "internal/ctl/render", "internal/ctl/session", "proto/sentinel/v1",
+	},
+	"internal/ctl/rolling": {
+		"api/client", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/hook", "internal/ctl/operation",
+		"internal/ctl/poll", "internal/ctl/render", "internal/ctl/roll", "internal/ctl/session",
+		"proto/sentinel/v1",
+	},
+	"internal/ctl": {
+		"api/client", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files",
+		"internal/ctl/apply", "internal/ctl/backup", "internal/ctl/bundle", "internal/ctl/console",
+		"internal/ctl/demo", "internal/ctl/drain", "internal/ctl/drill", "internal/ctl/exit", "internal/ctl/hook",
+		"internal/ctl/lost", "internal/ctl/operation", "internal/ctl/pod", "internal/ctl/poll",
+		"internal/ctl/quarantine", "internal/ctl/redislogin", "internal/ctl/render", "internal/ctl/rolling",
+		"internal/ctl/session", "internal/ctl/top", "internal/options", "internal/terminal", "internal/version",
+		"proto/sentinel/v1", "raftfsm",
+	},
 	"internal/ctl/replay": {"internal/lostwrites"},
 
 	"raftfsm/node": {

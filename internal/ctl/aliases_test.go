@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -29,10 +30,10 @@ func TestFormerCommandNames(t *testing.T) {
 		status       int
 		output       string
 	}{
-		{"diff", "compare", []string{"cache"}, exitCheck, "maxmemory"},
-		{"diff", "compare", []string{"cache", "-o", "json"}, exitCheck, `"differences"`},
+		{"diff", "compare", []string{"cache"}, exit.CheckFailed, "maxmemory"},
+		{"diff", "compare", []string{"cache", "-o", "json"}, exit.CheckFailed, `"differences"`},
 		{"diff", "compare", []string{"--help"}, 0, "sentinelctl diff NAME"},
-		{"lost-writes replay", "lost-writes play", []string{absent, "--yes", "--missing", "play"}, exitFailed, absent},
+		{"lost-writes replay", "lost-writes play", []string{absent, "--yes", "--missing", "play"}, exit.Failed, absent},
 		{"lost-writes replay", "lost-writes play", []string{"--help"}, 0, "sentinelctl lost-writes replay FILE"},
 	} {
 		under := func(name string) result {

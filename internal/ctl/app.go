@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -13,26 +12,31 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
 )
 
-// app is one run of the program.
+// app holds what all commands of one run share.
 type app struct {
-	stdin          io.Reader
-	stdout, stderr io.Writer
-	// isTerminal reports whether somebody can be asked through stdin.
-	isTerminal func(any) bool
+	console *console.Console
+	session *session.Session
+	// format is the value of --output.
+	format string
+}
 
-	set settings
-	// brief: the steps of an operation are not printed.
-	brief bool
-	// cluster is made by the first command that needs it.
-	cluster *client.Client
+func newApp(stdin io.Reader, stdout, stderr io.Writer) *app {
+	c := &console.Console{In: stdin, Out: stdout, Err: stderr, IsTerminal: terminal.Is}
+	return &app{console: c, session: session.New(c)}
+}
+
+// tracker returns a tracker for operations. If brief is set, it does not print their steps.
+func (a *app) tracker(brief bool) *operation.Tracker {
+	return &operation.Tracker{Session: a.session, Console: a.console, Brief: brief}
 }
 
 // changes marks commands that change the state, for which a deadline means an unknown outcome.
@@ -65,28 +69,28 @@ func (a *app) root() *cobra.Command {
 		Args:          cobra.ArbitraryArgs,
 		RunE:          group,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			return a.set.resolve(cmd)
+			return a.resolveGlobalFlags(cmd)
 		},
 	}
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetFlagErrorFunc(flagError)
-	a.set.register(root)
+	a.registerGlobalFlags(root)
 	wrapFlagUsages(root)
 	addGroup(root, "status", "Status and diagnostics",
-		a.statusCmd(), a.topCmd(), a.doctorCmd(), a.eventsCmd(), a.compareCmd(), a.debugCmd())
+		statusCmd(a), topCmd(a), doctorCmd(a), eventsCmd(a), compareCmd(a), debugCmd(a))
 	addGroup(root, "masters", "Masters and replicas",
-		a.mastersCmd(), a.masterCmd(), a.replicasCmd(), a.addrCmd(), a.monitorCmd(), a.setCmd(), a.removeCmd(), a.resetCmd(), a.forgetCmd(),
-		a.applyCmd(), a.importCmd())
+		mastersCmd(a), masterCmd(a), replicasCmd(a), addrCmd(a), monitorCmd(a), setCmd(a), removeCmd(a), resetCmd(a), forgetCmd(a),
+		applyCmd(a), importCmd(a))
 	addGroup(root, "failover", "Failover and switchover",
-		a.switchoverCmd(), a.failoverCmd(), a.explainCmd(), a.ckquorumCmd(), a.drillCmd(), a.historyCmd(), a.operationCmd())
+		switchoverCmd(a), failoverCmd(a), explainCmd(a), ckquorumCmd(a), drillCmd(a), historyCmd(a), operationCmd(a))
 	addGroup(root, "maintenance", "Maintenance",
-		a.pauseCmd(), a.resumeCmd(), a.maintenanceCmd(), a.hostCmd(), a.rollCmd(), a.podCmd())
+		pauseCmd(a), resumeCmd(a), maintenanceCmd(a), hostCmd(a), rollCmd(a), podCmd(a))
 	addGroup(root, "recovery", "Backup and data recovery",
-		a.backupCmd(), a.inspectCmd(), a.restoreCmd(), a.lostWritesCmd(), a.quarantineCmd())
+		backupCmd(a), inspectCmd(a), restoreCmd(a), lostWritesCmd(a), quarantineCmd(a))
 	addGroup(root, "cluster", "Cluster administration and security",
-		a.nodesCmd(), a.nodeCmd(), a.settingsCmd(), a.proxyCmd(), a.userCmd(), a.tlsCmd())
+		nodesCmd(a), nodeCmd(a), settingsCmd(a), proxyCmd(a), userCmd(a), tlsCmd(a))
 	addGroup(root, "other", "Other commands",
-		a.demoCmd(), a.versionCmd(), a.completionCmd(), a.docsCmd())
+		demoCmd(a), versionCmd(a), completionCmd(a), docsCmd(a))
 	root.SetHelpCommandGroupID("other")
 	return root
 }
@@ -107,22 +111,22 @@ func flagError(cmd *cobra.Command, err error) error {
 			meant = "-o json"
 		}
 		if meant != "" {
-			return usagef("%w: did you mean %s?", err, meant)
+			return exit.Usagef("%w: did you mean %s?", err, meant)
 		}
 	}
 	if found := negative.FindStringSubmatch(err.Error()); found != nil {
-		return usagef("%s: arguments cannot be negative; usage: %s", found[1], usage(cmd))
+		return exit.Usagef("%s: arguments cannot be negative; usage: %s", found[1], usage(cmd))
 	}
 	if strings.HasPrefix(err.Error(), "unknown shorthand flag") && strings.Contains(cmd.Use, "NAME") {
-		return usagef("%w; if a name begins with -, put it last, after all flags and a -- separator", err)
+		return exit.Usagef("%w; if a name begins with -, put it last, after all flags and a -- separator", err)
 	}
-	return usagef("%w", err)
+	return exit.Usagef("%w", err)
 }
 
 // group is the command that only holds others: it lists them, or says that there is no such one.
 func group(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
-		return usagef("a command is required\n\n%s", strings.TrimSpace(cmd.UsageString()))
+		return exit.Usagef("a command is required\n\n%s", strings.TrimSpace(cmd.UsageString()))
 	}
 	hint := fmt.Sprintf("run %s --help to list the commands", cmd.CommandPath())
 	cmd.SuggestionsMinimumDistance = 2
@@ -135,7 +139,7 @@ func group(cmd *cobra.Command, args []string) error {
 	if len(near) > 0 {
 		hint = "did you mean " + strings.Join(near, " or ") + "?"
 	}
-	return usagef("unknown command %q: %s", args[0], hint)
+	return exit.Usagef("unknown command %q: %s", args[0], hint)
 }
 
 // args checks the number of arguments, of which the usage line has the names; most < 0 is any number.
@@ -144,151 +148,60 @@ func args(least, most int) cobra.PositionalArgs {
 		if len(given) >= least && (most < 0 || len(given) <= most) {
 			return nil
 		}
-		return usagef("usage: %s", usage(cmd))
+		return exit.Usagef("usage: %s", usage(cmd))
 	}
 }
 
 // usage is a command's line in the help, without what every command has.
 func usage(cmd *cobra.Command) string { return strings.TrimSuffix(cmd.UseLine(), " [flags]") }
 
-// client connects to the cluster.
-func (a *app) client() (*client.Client, error) {
-	if a.cluster != nil {
-		return a.cluster, nil
-	}
-	login, err := a.login()
-	if err != nil {
-		return nil, err
-	}
-	secure, err := a.secure()
-	if err != nil {
-		return nil, err
-	}
-	c, err := client.Dial(a.set.endpointList(), append(secure, login...)...)
-	if err != nil {
-		return nil, usagef("%w", err)
-	}
-	a.cluster = c
-	return c, nil
-}
-
-// login is whom the nodes are asked as.
-func (a *app) login() ([]grpc.DialOption, error) {
-	if a.set.user == "" && a.set.passwordFile == "" {
-		return nil, nil
-	}
-	if a.set.passwordFile == "" {
-		return nil, usagef("--user %s also requires --password-file FILE", a.set.user)
-	}
-	password, err := a.password()
-	return []grpc.DialOption{client.WithLogin(a.set.user, password)}, err
-}
-
-// password is the one for the nodes; "" for none. Its file is read once, for it may be a pipe.
-func (a *app) password() (password string, err error) {
-	if a.set.password == "" && a.set.passwordFile != "" {
-		if a.set.password, err = a.value("@" + a.set.passwordFile); err != nil {
-			return "", usagef("--password-file: %w", err)
-		}
-	}
-	return a.set.password, nil
-}
-
-func (a *app) close() {
-	if a.cluster != nil {
-		// The process ends here; there is nothing left to lose.
-		_ = a.cluster.Close()
-	}
-}
-
-// request bounds one call.
-func (a *app) request(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, a.set.timeout)
-}
-
 // report says what went wrong, and gives the exit code.
 func (a *app) report(ctx context.Context, cmd *cobra.Command, err error) int {
 	change := cmd != nil && cmd.Annotations["changes"] != ""
-	code := exitStatus(err, change, ctx.Err() != nil)
+	code := exit.Code(err, change, ctx.Err() != nil)
 	switch code {
-	case exitDone:
-	case exitInterrupted:
+	case exit.OK:
+	case exit.Interrupted:
 		if change {
-			a.say("interrupted; the operation continues in the cluster")
+			a.console.Noticef("interrupted; the operation continues in the cluster")
 		} else {
-			a.say("interrupted")
+			a.console.Noticef("interrupted")
 		}
-	case exitUnknown:
+	case exit.Unknown:
 		hint := "; check the result or repeat the command, which never applies a change twice"
 		if cmd.Annotations["changes"] == orders["changes"] {
 			hint = ""
 		}
-		a.say("outcome unknown: %s%s", a.words(err), hint)
+		a.console.Noticef("outcome unknown: %s%s", a.console.Describe(err), hint)
 	default:
-		if absent(err) {
-			a.sayUnreachable(err)
+		if exit.IsNoNode(err) {
+			sayUnreachable(a.console, err)
 		} else {
-			a.say("%s", a.words(err))
+			a.console.Noticef("%s", a.console.Describe(err))
 		}
 	}
 	return code
 }
 
 // sayUnreachable reports that no node was reached, and what to try next.
-func (a *app) sayUnreachable(err error) {
-	width := terminal.Width(a.stderr)
+func sayUnreachable(out *console.Console, err error) {
+	width := terminal.Width(out.Err)
 	lines := slices.Concat(
-		render.Wrap("sentinelctl: ", a.words(err), width),
+		render.Wrap("sentinelctl: ", out.Describe(err), width),
 		render.Wrap("  - ", "To use another node, pass --endpoints HOST:26479 or set SENTINELCTL_ENDPOINTS.", width),
 		render.Wrap("  - ", "On the node's host, check that sentineld is running: systemctl status sentineld", width),
 		render.Wrap("  - ", "If it is running, check its bind and grpc-port settings, and the firewall.", width))
-	_, _ = fmt.Fprintln(a.stderr, strings.Join(lines, "\n"))
-}
-
-// words are an error's, with what the user can do about it here: who was asked in vain, and how to log in.
-func (a *app) words(err error) string {
-	text := words(err)
-	switch {
-	case late(err):
-		text += "; endpoints: " + strings.Join(a.set.endpointList(), ", ")
-	case status.Code(err) == codes.Unauthenticated && a.set.passwordFile == "":
-		text += "; authenticate with --password-file FILE and --user NAME"
-	}
-	return text
-}
-
-// late reports whether the time was over before a node had said anything.
-func late(err error) bool {
-	if none, known := errors.AsType[*exitError](err); known && none != nil {
-		return false
-	}
-	silent := status.Code(err) == codes.DeadlineExceeded && len(status.Convert(err).Details()) == 0
-	return silent || errors.Is(err, context.DeadlineExceeded)
-}
-
-// say writes a line to stderr.
-func (a *app) say(format string, args ...any) {
-	for line := range strings.SplitSeq("sentinelctl: "+fmt.Sprintf(format, args...), "\n") {
-		_, _ = fmt.Fprintln(a.stderr, render.Printable(line))
-	}
-}
-
-// words are an error without the wrapping of its transport.
-func words(err error) string {
-	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
-		return none.Error()
-	}
-	if late(err) {
-		return "timed out waiting for a response (--timeout)"
-	}
-	if s, ok := status.FromError(err); ok && err != nil {
-		if s.Code() == codes.Unimplemented {
-			return "the reachable nodes run an older version that does not support this command; upgrade them first (" + s.Message() + ")"
-		}
-		return s.Message()
-	}
-	return err.Error()
+	_, _ = fmt.Fprintln(out.Err, strings.Join(lines, "\n"))
 }
 
 // ms is a span that the API has in milliseconds.
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+
+// do is [call] for a change, and prints its outcome.
+func do[Q any, A console.Change](ctx context.Context, out *console.Console, call func(context.Context, Q, ...grpc.CallOption) (A, error), question Q, done, same string) error {
+	answer, err := call(ctx, question)
+	if err != nil {
+		return err
+	}
+	return out.PrintChange(answer, done, same)
+}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -53,8 +54,8 @@ func TestApply(t *testing.T) {
 	k := applyTo()
 	endpoint, file := serveNode(t, k), fileOf(t, appliedFile+"sentinel failover-brake 70\nremove-dead-nodes-after 600\n")
 	r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--dry-run", "--prune")
-	if r.status != exitCheck || k.changesAsked() != 0 {
-		t.Fatalf("dry run: got exit %d, %s, %d changes; want %d, %d", r.status, r.stderr, k.changesAsked(), exitCheck, 0)
+	if r.status != exit.CheckFailed || k.changesAsked() != 0 {
+		t.Fatalf("dry run: got exit %d, %s, %d changes; want %d, %d", r.status, r.stderr, k.changesAsked(), exit.CheckFailed, 0)
 	}
 	golden(t, "apply-dry-run", r.stdout)
 	r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--dry-run", "--prune", "-o", "json")
@@ -63,12 +64,12 @@ func TestApply(t *testing.T) {
 		t.Error("a password shows")
 	}
 
-	if r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune"); r.status != exitUsage || !strings.Contains(r.stderr, "monitoring old on every node") {
-		t.Errorf("prune without --yes: got exit %d, %s; want %d, with %q", r.status, r.stderr, exitUsage, "monitoring old on every node")
+	if r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune"); r.status != exit.Usage || !strings.Contains(r.stderr, "monitoring old on every node") {
+		t.Errorf("prune without --yes: got exit %d, %s; want %d, with %q", r.status, r.stderr, exit.Usage, "monitoring old on every node")
 	}
 	r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--yes")
-	if r.status != exitDone || r.stderr != "" {
-		t.Fatalf("apply: got exit %d, %s%s; want %d, %s", r.status, r.stdout, r.stderr, exitDone, "")
+	if r.status != exit.OK || r.stderr != "" {
+		t.Fatalf("apply: got exit %d, %s%s; want %d, %s", r.status, r.stdout, r.stderr, exit.OK, "")
 	}
 	golden(t, "apply", r.stdout)
 	cache, _ := k.find("cache")
@@ -87,8 +88,8 @@ func TestApply(t *testing.T) {
 	before := k.changesAsked()
 	for _, args := range [][]string{{"--prune"}, {"--dry-run", "--prune"}, {"-o", "json"}} {
 		r = ctl(t.Context(), t, endpoint, nil, append([]string{"apply", file}, args...)...)
-		if r.status != exitDone || k.changesAsked() != before {
-			t.Errorf("%v again: got exit %d, %s%s, %d changes; want %d", args, r.status, r.stdout, r.stderr, k.changesAsked()-before, exitDone)
+		if r.status != exit.OK || k.changesAsked() != before {
+			t.Errorf("%v again: got exit %d, %s%s, %d changes; want %d", args, r.status, r.stdout, r.stderr, k.changesAsked()-before, exit.OK)
 		}
 	}
 	if !strings.Contains(r.stdout, `"changed": false`) {
@@ -110,31 +111,31 @@ func TestApplyInPart(t *testing.T) {
 			"one of several",
 			map[string]error{"cache": rejected},
 			[]string{"--prune", "--yes"},
-			exitFailed,
+			exit.Failed,
 			[]string{"failed", "authentication failed on 10.0.0.1:6379", "created", "failed: cache, old; everything else is up to date", "masters are not removed if another change fails"},
 		},
 		{
 			"all that differ",
 			map[string]error{"cache": rejected, "fresh": rejected},
-			nil, exitRefused,
+			nil, exit.Refused,
 			[]string{"failed: cache, fresh; nothing was changed", "were not changed (use --prune to remove them): old"},
 		},
 		{
 			"in a dry run",
 			map[string]error{"cache": rejected},
 			[]string{"--dry-run"},
-			exitCheck,
+			exit.CheckFailed,
 			[]string{"would fail", "authentication failed", "; nothing was changed"},
 		},
 		{
 			"no leader",
 			map[string]error{"cache": refusalFor(t, codes.Unavailable, "NO_LEADER", "no leader", nil)},
 			[]string{"--prune", "--yes"},
-			exitUnreachable,
+			exit.Unreachable,
 			[]string{"skipped: "},
 		},
 		{
-			"removal", map[string]error{"old": rejected}, []string{"--prune", "--yes"}, exitFailed, []string{"failed: old; everything else is up to date"},
+			"removal", map[string]error{"old": rejected}, []string{"--prune", "--yes"}, exit.Failed, []string{"failed: old; everything else is up to date"},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -161,15 +162,15 @@ func TestApplyInPart(t *testing.T) {
 func TestApplyRenames(t *testing.T) {
 	k := newStatefulNode(watchedAt("old", "10.0.0.9", 2))
 	endpoint, file := serveNode(t, k), fileOf(t, "sentinel monitor fresh 10.0.0.9 6379 2\n")
-	if r := ctl(t.Context(), t, endpoint, nil, "apply", file); r.status != exitRefused || !strings.Contains(r.stdout, "belongs to master old") {
-		t.Errorf("without --prune: got exit %d, %s; want %d, with %q", r.status, r.stdout, exitRefused, "belongs to master old")
+	if r := ctl(t.Context(), t, endpoint, nil, "apply", file); r.status != exit.Refused || !strings.Contains(r.stdout, "belongs to master old") {
+		t.Errorf("without --prune: got exit %d, %s; want %d, with %q", r.status, r.stdout, exit.Refused, "belongs to master old")
 	}
-	if r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--dry-run"); r.status != exitCheck || !strings.Contains(r.stderr, "removed first") {
-		t.Errorf("dry run: got exit %d, %s%s; want %d, with %q", r.status, r.stdout, r.stderr, exitCheck, "removed first")
+	if r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--dry-run"); r.status != exit.CheckFailed || !strings.Contains(r.stderr, "removed first") {
+		t.Errorf("dry run: got exit %d, %s%s; want %d, with %q", r.status, r.stdout, r.stderr, exit.CheckFailed, "removed first")
 	}
 	r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--yes")
-	if _, err := k.find("fresh"); err != nil || r.status != exitDone {
-		t.Errorf("got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exitDone)
+	if _, err := k.find("fresh"); err != nil || r.status != exit.OK {
+		t.Errorf("got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exit.OK)
 	}
 }
 
@@ -183,8 +184,8 @@ func TestApplyMovesNoAddress(t *testing.T) {
 			args = append(args, "--dry-run")
 		}
 		r := ctl(t.Context(), t, endpoint, nil, args...)
-		if r.status != exitCheck || !strings.Contains(r.stderr, "the address in the file, 10.0.0.7:6379") || !strings.Contains(r.stderr, "never changes the address of a master") {
-			t.Errorf("dry run %t: got exit %d, %s%s; want %d, with %q, with %q", dry, r.status, r.stdout, r.stderr, exitCheck, "the address in the file, 10.0.0.7:6379", "never changes the address of a master")
+		if r.status != exit.CheckFailed || !strings.Contains(r.stderr, "the address in the file, 10.0.0.7:6379") || !strings.Contains(r.stderr, "never changes the address of a master") {
+			t.Errorf("dry run %t: got exit %d, %s%s; want %d, with %q, with %q", dry, r.status, r.stdout, r.stderr, exit.CheckFailed, "the address in the file, 10.0.0.7:6379", "never changes the address of a master")
 		}
 	}
 	if m, _ := k.find("cache"); m.GetOptions().GetQuorum() != 3 || m.GetAddress().GetHost() != "10.0.0.1" {
@@ -195,18 +196,18 @@ func TestApplyMovesNoAddress(t *testing.T) {
 func TestApplyReadsTheFileFirst(t *testing.T) {
 	file := fileOf(t, "sentinel monitor m 10.0.0.1 6379 0\nsentinel auth-pass n sesame\n")
 	r := ctl(t.Context(), t, "127.0.0.1:1", nil, "apply", file)
-	if r.status != exitUsage || strings.Count(r.stderr, file) != 2 || strings.Contains(r.stderr, "sesame") {
-		t.Errorf("got exit %d, %s; want %d", r.status, r.stderr, exitUsage)
+	if r.status != exit.Usage || strings.Count(r.stderr, file) != 2 || strings.Contains(r.stderr, "sesame") {
+		t.Errorf("got exit %d, %s; want %d", r.status, r.stderr, exit.Usage)
 	}
 	k := newStatefulNode()
 	endpoint := serveNode(t, k)
 	r = ctl(t.Context(), t, endpoint, strings.NewReader("sentinel monitor m 10.0.0.1 6379 1\n"), "apply", "-")
-	if r.status != exitDone || !strings.Contains(r.stdout, "created") {
-		t.Errorf("from stdin: got exit %d, %s%s; want %d, with %q", r.status, r.stdout, r.stderr, exitDone, "created")
+	if r.status != exit.OK || !strings.Contains(r.stdout, "created") {
+		t.Errorf("from stdin: got exit %d, %s%s; want %d, with %q", r.status, r.stdout, r.stderr, exit.OK, "created")
 	}
 	k.fail = refusal(t, codes.Unavailable, "no leader")
-	if r = ctl(t.Context(), t, endpoint, nil, "apply", fileOf(t, "sentinel monitor n 10.0.0.2 6379 1\n")); r.status != exitUnreachable {
-		t.Errorf("without a leader: got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exitUnreachable)
+	if r = ctl(t.Context(), t, endpoint, nil, "apply", fileOf(t, "sentinel monitor n 10.0.0.2 6379 1\n")); r.status != exit.Unreachable {
+		t.Errorf("without a leader: got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exit.Unreachable)
 	}
 }
 
@@ -227,14 +228,14 @@ func TestResume(t *testing.T) {
 		out    string
 		err    string
 	}{
-		{[]string{"--all"}, false, exitDone, "a was resumed; its master is 10.0.0.1:6379\nb was resumed; its master is 10.0.0.2:6379\n", ""},
-		{[]string{"--all"}, true, exitFailed, "a was resumed; its master is 10.0.0.1:6379\n", "could not resume b; all other masters were resumed"},
-		{[]string{"b"}, true, exitRefused, "", "Redis Sentinels are still monitoring b: 10.0.0.8"},
-		{[]string{"b", "--force"}, true, exitDone, "b was resumed; its master is 10.0.0.2:6379\n", ""},
-		{[]string{"c"}, false, exitDone, "c is not paused; nothing was changed\n", ""},
-		{[]string{"b", "--all"}, false, exitUsage, "", "specify either a master name or --all"},
-		{[]string{"--all", "--adopt", "10.0.0.1:6379"}, false, exitUsage, "", "cannot be combined with --enforce or --all"},
-		{[]string{"--all", "--enforce"}, false, exitUsage, "", "every instance of a, b replicate from"},
+		{[]string{"--all"}, false, exit.OK, "a was resumed; its master is 10.0.0.1:6379\nb was resumed; its master is 10.0.0.2:6379\n", ""},
+		{[]string{"--all"}, true, exit.Failed, "a was resumed; its master is 10.0.0.1:6379\n", "could not resume b; all other masters were resumed"},
+		{[]string{"b"}, true, exit.Refused, "", "Redis Sentinels are still monitoring b: 10.0.0.8"},
+		{[]string{"b", "--force"}, true, exit.OK, "b was resumed; its master is 10.0.0.2:6379\n", ""},
+		{[]string{"c"}, false, exit.OK, "c is not paused; nothing was changed\n", ""},
+		{[]string{"b", "--all"}, false, exit.Usage, "", "specify either a master name or --all"},
+		{[]string{"--all", "--adopt", "10.0.0.1:6379"}, false, exit.Usage, "", "cannot be combined with --enforce or --all"},
+		{[]string{"--all", "--enforce"}, false, exit.Usage, "", "every instance of a, b replicate from"},
 	} {
 		k := paused()
 		if c.refuse {
@@ -258,9 +259,9 @@ func TestPauseAllForATime(t *testing.T) {
 		out    string
 		err    string
 	}{
-		{"--all", endless, exitDone, "b is paused until resumed\n", "skipped: master a is paused indefinitely"},
-		{"--all", other, exitRefused, "", "no master named a"},
-		{"a", endless, exitRefused, "", "master a is paused indefinitely"},
+		{"--all", endless, exit.OK, "b is paused until resumed\n", "skipped: master a is paused indefinitely"},
+		{"--all", other, exit.Refused, "", "no master named a"},
+		{"a", endless, exit.Refused, "", "master a is paused indefinitely"},
 	} {
 		k := newStatefulNode(watchedAt("a", "10.0.0.1", 2), watchedAt("b", "10.0.0.2", 2))
 		k.refuse["a"] = c.refuse
@@ -288,18 +289,18 @@ func TestApplyRenameFails(t *testing.T) {
 		status  int
 		says    string
 	}{
-		{"the login", func(k *statefulNode) { k.rehearsal = rejected }, "10.0.0.9", false, false, "", exitRefused, "old, so old was not removed: authentication failed"},
-		{"the creation", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.9", true, false, "", exitFailed, "removed, then added back because fresh could not"},
-		{"of another", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.8", false, false, "", exitRefused, "masters are not removed if another change fails"},
+		{"the login", func(k *statefulNode) { k.rehearsal = rejected }, "10.0.0.9", false, false, "", exit.Refused, "old, so old was not removed: authentication failed"},
+		{"the creation", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.9", true, false, "", exit.Failed, "removed, then added back because fresh could not"},
+		{"of another", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.8", false, false, "", exit.Refused, "masters are not removed if another change fails"},
 		{
 			"and the old one cannot be put back as it is", func(k *statefulNode) { k.dropped, k.objects = errors("fresh", taken), errors("old", rejected) },
-			"10.0.0.9", true, true, "", exitFailed, "removed, then added back",
+			"10.0.0.9", true, true, "", exit.Failed, "removed, then added back",
 		},
-		{"the answer was lost", func(k *statefulNode) { k.lost = errors("fresh", unknown) }, "10.0.0.9", true, false, "fresh", exitDone, "created"},
-		{"unknown, and not made", func(k *statefulNode) { k.dropped = errors("fresh", unknown) }, "10.0.0.9", true, false, "", exitUnknown, "removed, then added back because fresh could not"},
+		{"the answer was lost", func(k *statefulNode) { k.lost = errors("fresh", unknown) }, "10.0.0.9", true, false, "fresh", exit.OK, "created"},
+		{"unknown, and not made", func(k *statefulNode) { k.dropped = errors("fresh", unknown) }, "10.0.0.9", true, false, "", exit.Unknown, "removed, then added back because fresh could not"},
 		{
 			"the answer to the removal was lost", func(k *statefulNode) { k.lost, k.dropped = errors("old", unknown), errors("fresh", rejected) },
-			"10.0.0.9", true, false, "", exitUnknown, "may not have been added back",
+			"10.0.0.9", true, false, "", exit.Unknown, "may not have been added back",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -99,8 +100,8 @@ func TestBackup(t *testing.T) {
 		}
 	}
 	r := ctl(t.Context(), t, at, nil, "backup", file)
-	if r.status != exitDone || r.stderr != "" {
-		t.Fatalf("got %+v; want exit code %d and no error", r, exitDone)
+	if r.status != exit.OK || r.stderr != "" {
+		t.Fatalf("got %+v; want exit code %d and no error", r, exit.OK)
 	}
 	golden(t, "backup", strings.ReplaceAll(r.stdout, dir, "DIR"))
 	same(file)
@@ -110,23 +111,23 @@ func TestBackup(t *testing.T) {
 	if err := os.WriteFile(file, []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := ctl(t.Context(), t, at, nil, "backup", file); r.status != exitRefused || !strings.Contains(r.stderr, "already exists; specify a different file, or use --force") {
+	if r := ctl(t.Context(), t, at, nil, "backup", file); r.status != exit.Refused || !strings.Contains(r.stderr, "already exists; specify a different file, or use --force") {
 		t.Errorf("got %+v; want with %q", r, "already exists; specify a different file, or use --force")
 	}
 	if got, _ := os.ReadFile(file); string(got) != "mine" {
 		t.Errorf("a refused backup wrote %q; want the file as it was", got)
 	}
 	r = ctl(t.Context(), t, at, nil, "backup", file, "--force", "-o", "json")
-	if r.status != exitDone {
-		t.Fatalf("got %+v; want exit code %d", r, exitDone)
+	if r.status != exit.OK {
+		t.Fatalf("got %+v; want exit code %d", r, exit.OK)
 	}
 	golden(t, "backup.json", strings.ReplaceAll(r.stdout, dir, "DIR"))
 	same(file)
-	if r := ctl(t.Context(), t, at, nil, "backup", "-"); r.status != exitDone || r.stdout != string(fake.backup) || !strings.Contains(r.stderr, "2 masters of cluster sentineld (c1)") {
-		t.Errorf("got exit %d, %d bytes, stderr %q; want %d, with %q", r.status, len(r.stdout), r.stderr, exitDone, "2 masters of cluster sentineld (c1)")
+	if r := ctl(t.Context(), t, at, nil, "backup", "-"); r.status != exit.OK || r.stdout != string(fake.backup) || !strings.Contains(r.stderr, "2 masters of cluster sentineld (c1)") {
+		t.Errorf("got exit %d, %d bytes, stderr %q; want %d, with %q", r.status, len(r.stdout), r.stderr, exit.OK, "2 masters of cluster sentineld (c1)")
 	}
-	if r := ctl(t.Context(), t, at, nil, "backup", filepath.Join(dir, "none", "b")); r.status != exitFailed {
-		t.Errorf("got %+v; want exit code %d", r, exitFailed)
+	if r := ctl(t.Context(), t, at, nil, "backup", filepath.Join(dir, "none", "b")); r.status != exit.Failed {
+		t.Errorf("got %+v; want exit code %d", r, exit.Failed)
 	}
 }
 
@@ -136,10 +137,10 @@ func TestBackupWithoutALeader(t *testing.T) {
 	fake.backup, fake.fail = sampleBackup(t, true), status.Error(codes.Unavailable, "no leader")
 	file := filepath.Join(t.TempDir(), "a.backup")
 	r := ctl(t.Context(), t, fake.serve(t), nil, "backup", file)
-	if r.status != exitDone || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
-		t.Fatalf("got %+v; want exit code %d, and that the copy is 2500 ms old", r, exitDone)
+	if r.status != exit.OK || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
+		t.Fatalf("got %+v; want exit code %d, and that the copy is 2500 ms old", r, exit.OK)
 	}
-	if r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file); r.status != exitDone || !strings.Contains(r.stdout, "from that node's local state (no leader), 2500 ms old") {
+	if r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file); r.status != exit.OK || !strings.Contains(r.stdout, "from that node's local state (no leader), 2500 ms old") {
 		t.Errorf("got %+v; want with %q", r, "from that node's local state (no leader), 2500 ms old")
 	}
 }
@@ -151,7 +152,7 @@ func TestBackupThatArrivesDamaged(t *testing.T) {
 	fake.backup = fake.backup[:len(fake.backup)-3]
 	dir := t.TempDir()
 	r := ctl(t.Context(), t, fake.serve(t), nil, "backup", filepath.Join(dir, "a"))
-	if r.status != exitFailed || !strings.Contains(r.stderr, "damaged") {
+	if r.status != exit.Failed || !strings.Contains(r.stderr, "damaged") {
 		t.Errorf("got %+v; want with %q", r, "damaged")
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 0 {
@@ -171,15 +172,15 @@ func TestInspect(t *testing.T) {
 	put(whole)
 	for name, args := range map[string][]string{"inspect": {"inspect", file}, "inspect.json": {"inspect", file, "-o", "json"}} {
 		r := ctl(t.Context(), t, "127.0.0.1:1", nil, args...)
-		if r.status != exitDone || r.stderr != "" {
-			t.Fatalf("got %+v; want exit code %d and no error", r, exitDone)
+		if r.status != exit.OK || r.stderr != "" {
+			t.Fatalf("got %+v; want exit code %d and no error", r, exit.OK)
 		}
 		if strings.Contains(r.stdout, kept) {
 			t.Errorf("a password is shown:\n%s", r.stdout)
 		}
 		golden(t, name, r.stdout)
 	}
-	if r := ctl(t.Context(), t, "127.0.0.1:1", bytes.NewReader(whole), "inspect", "-"); r.status != exitDone || !strings.Contains(r.stdout, "10.0.0.9:6379") {
+	if r := ctl(t.Context(), t, "127.0.0.1:1", bytes.NewReader(whole), "inspect", "-"); r.status != exit.OK || !strings.Contains(r.stdout, "10.0.0.9:6379") {
 		t.Errorf("from stdin: got %+v; want with %q", r, "10.0.0.9:6379")
 	}
 	flipped := bytes.Clone(whole)
@@ -190,12 +191,12 @@ func TestInspect(t *testing.T) {
 	} {
 		put(data)
 		r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file)
-		if r.status != exitCheck || r.stdout != "" || !strings.Contains(r.stderr, file+": ") || strings.Contains(r.stderr, kept) {
+		if r.status != exit.CheckFailed || r.stdout != "" || !strings.Contains(r.stderr, file+": ") || strings.Contains(r.stderr, kept) {
 			t.Errorf("%s: got %+v; want with %q", name, r, file+": ")
 		}
 	}
-	if r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file+".none"); r.status != exitFailed {
-		t.Errorf("got %+v; want exit code %d", r, exitFailed)
+	if r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file+".none"); r.status != exit.Failed {
+		t.Errorf("got %+v; want exit code %d", r, exit.Failed)
 	}
 }
 
@@ -244,7 +245,7 @@ func TestRestore(t *testing.T) {
 		{name: "replacing", args: []string{"--yes", "--replace"}, stdout: "restored: " + what + "\n", stderr: "masters that the restore removes: spare\n", asked: 2, replace: true},
 		{name: "dry run", args: []string{"--dry-run"}, stdout: "would be restored: " + what + "\n", stderr: "the masters would stay paused", asked: 1},
 		{name: "again", args: []string{"--yes"}, same: true, stdout: "the cluster was already restored from this backup; nothing was changed\n", asked: 1},
-		{name: "unasked", status: exitUsage, stderr: "this will restore " + what + ", taken at 2023-11-14T22:13:20.000Z, with all masters paused. It will also stop monitoring spare; stdin is not a terminal", asked: 1},
+		{name: "unasked", status: exit.Usage, stderr: "this will restore " + what + ", taken at 2023-11-14T22:13:20.000Z, with all masters paused. It will also stop monitoring spare; stdin is not a terminal", asked: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fake := sample()
@@ -267,17 +268,17 @@ func TestRestore(t *testing.T) {
 	fake := sample()
 	fake.changed = true
 	at := fake.serve(t)
-	if r := ctl(t.Context(), t, at, bytes.NewReader(data), "restore", "-", "--yes", "-o", "json"); r.status != exitDone {
-		t.Errorf("from stdin: %+v; want %v", r, exitDone)
+	if r := ctl(t.Context(), t, at, bytes.NewReader(data), "restore", "-", "--yes", "-o", "json"); r.status != exit.OK {
+		t.Errorf("from stdin: %+v; want %v", r, exit.OK)
 	} else {
 		golden(t, "restore.json", r.stdout)
 	}
 	asked := len(fake.asked)
-	if r := ctl(t.Context(), t, at, bytes.NewReader(data[:500]), "restore", "-", "--yes"); r.status != exitCheck || len(fake.asked) != asked {
-		t.Errorf("a damaged one: %+v; want exit code %d, and nothing asked", r, exitCheck)
+	if r := ctl(t.Context(), t, at, bytes.NewReader(data[:500]), "restore", "-", "--yes"); r.status != exit.CheckFailed || len(fake.asked) != asked {
+		t.Errorf("a damaged one: %+v; want exit code %d, and nothing asked", r, exit.CheckFailed)
 	}
 	for code, want := range map[codes.Code]int{
-		codes.FailedPrecondition: exitRefused, codes.Unavailable: exitUnreachable, codes.PermissionDenied: exitForbidden, codes.DeadlineExceeded: exitUnreachable,
+		codes.FailedPrecondition: exit.Refused, codes.Unavailable: exit.Unreachable, codes.PermissionDenied: exit.Forbidden, codes.DeadlineExceeded: exit.Unreachable,
 	} {
 		fake := sample()
 		fake.fail = status.Error(code, "no")
@@ -331,8 +332,8 @@ func TestRestoreUsersAndProxies(t *testing.T) {
 	for _, changed := range []bool{true, false} { // whoever repeats the command gets what was missing
 		fake := sample()
 		fake.changed = changed
-		if r := ctl(t.Context(), t, fake.serve(t), &data, "restore", "-", "--yes"); r.status != exitDone {
-			t.Fatalf("got %+v; want exit code %d", r, exitDone)
+		if r := ctl(t.Context(), t, fake.serve(t), &data, "restore", "-", "--yes"); r.status != exit.OK {
+			t.Fatalf("got %+v; want exit code %d", r, exit.OK)
 		}
 		var made []string
 		for _, q := range fake.asked {

@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -15,30 +17,30 @@ import (
 type checks map[string]*sentinelv1.FailoverCheck
 
 // checks asks the leader whether failovers of masters would succeed. Where that is not known, the masters are shown all the same.
-func (r *reading) checks(ctx context.Context, masters []*sentinelv1.Master) checks {
-	out := checks{}
-	for part := range slices.Chunk(masters, pageSize) {
+func readFailoverChecks(ctx context.Context, out *console.Console, r *session.Reader, masters []*sentinelv1.Master) checks {
+	all := checks{}
+	for part := range slices.Chunk(masters, session.PageSize) {
 		var names []string
 		for _, m := range part {
 			names = append(names, m.GetName())
 		}
-		answer, err := read(ctx, r, calls.CheckFailovers, &sentinelv1.CheckFailoversRequest{Names: names})
+		answer, err := r.CheckFailovers(ctx, names)
 		if status.Code(err) == codes.Unimplemented { // an older version
 			return nil
 		}
 		if err != nil {
-			r.a.say("warning: could not check whether failovers would succeed: %s", r.a.words(err))
+			out.Noticef("warning: could not check whether failovers would succeed: %s", out.Describe(err))
 			return nil
 		}
 		for _, m := range answer.GetMasters() {
-			out[m.GetName()] = m
+			all[m.GetName()] = m
 		}
 	}
-	return out
+	return all
 }
 
 // key is the JSON of the checks, in the order of the masters.
-func (c checks) key(masters []*sentinelv1.Master) []key {
+func (c checks) key(masters []*sentinelv1.Master) []console.Field {
 	if c == nil {
 		return nil
 	}
@@ -48,5 +50,5 @@ func (c checks) key(masters []*sentinelv1.Master) []key {
 			all = append(all, sentinelv1.JSON(check))
 		}
 	}
-	return []key{{"failover_checks", all}}
+	return []console.Field{{Name: "failover_checks", Value: all}}
 }

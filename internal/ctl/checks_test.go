@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -32,7 +33,7 @@ func TestMastersShowWhetherAFailoverWouldSucceed(t *testing.T) {
 			at := fake.serve(t)
 			r := ctl(t.Context(), t, at, nil, "masters")
 			row := strings.Fields(strings.Split(r.stdout, "\n")[1])
-			if r.status != exitDone || row[1] != c.status || !strings.HasSuffix(strings.Split(r.stdout, "\n")[1], "  "+c.note) {
+			if r.status != exit.OK || row[1] != c.status || !strings.HasSuffix(strings.Split(r.stdout, "\n")[1], "  "+c.note) {
 				t.Errorf("exit %d: %q, want %s and %s", r.status, row, c.status, c.note)
 			}
 			if r = ctl(t.Context(), t, at, nil, "master", "cache"); !strings.Contains(r.stdout, "\nstatus ") || !strings.Contains(r.stdout, " "+c.status+"\n") ||

@@ -8,12 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/options"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) settingsCmd() *cobra.Command {
+func settingsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "settings [NAME=VALUE ...]",
 		Short: "Show or change cluster-wide settings",
@@ -28,20 +29,20 @@ describes each setting.
 		Annotations: changes,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return a.showSettings(cmd.Context())
+				return showSettings(cmd.Context(), a)
 			}
-			return a.changeSettings(cmd.Context(), args)
+			return changeSettings(cmd.Context(), a, args)
 		},
 	}
 }
 
-func (a *app) showSettings(ctx context.Context) error {
-	r := a.reading()
-	now, err := r.settings(ctx)
+func showSettings(ctx context.Context, a *app) error {
+	r := a.session.Reader()
+	now, err := r.Settings(ctx)
 	if err != nil {
 		return err
 	}
-	return r.print(now, func() *render.Table {
+	return r.Print(now, func() *render.Table {
 		t, values := render.NewTable("SETTING", "VALUE"), options.SettingValues(now.GetSettings())
 		for _, name := range conf.SettingNames() {
 			t.Add(name, values[name])
@@ -50,23 +51,19 @@ func (a *app) showSettings(ctx context.Context) error {
 	})
 }
 
-func (r *reading) settings(ctx context.Context) (*sentinelv1.GetSettingsResponse, error) {
-	return read(ctx, r, calls.GetSettings, &sentinelv1.GetSettingsRequest{})
-}
-
-func (a *app) changeSettings(ctx context.Context, pairs []string) error {
+func changeSettings(ctx context.Context, a *app, pairs []string) error {
 	var flags []string
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || !slices.Contains(conf.SettingNames(), strings.ToLower(name)) {
-			return usagef("%q: expected NAME=VALUE; valid names are %s", pair, strings.Join(conf.SettingNames(), ", "))
+			return exit.Usagef("%q: expected NAME=VALUE; valid names are %s", pair, strings.Join(conf.SettingNames(), ", "))
 		}
 		flags = append(flags, "--"+name, value)
 	}
 	wanted, _, err := conf.ParseWanted(conf.Input{Args: flags})
 	if err != nil {
-		return usagef("%w", err)
+		return exit.Usagef("%w", err)
 	}
 	q := &sentinelv1.UpdateSettingsRequest{Settings: options.Settings(wanted.Settings)}
-	return do(ctx, a, calls.UpdateSettings, q, "updated the cluster settings", "the cluster already has these settings; nothing was changed")
+	return do(ctx, a.console, a.session.API.UpdateSettings, q, "updated the cluster settings", "the cluster already has these settings; nothing was changed")
 }

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -28,8 +29,8 @@ func TestNobodyIsAskedAboutARefusedFailover(t *testing.T) {
 	c := sample()
 	c.fail = refusal(t, codes.FailedPrecondition, "use a switchover to move it")
 	r := ctl(t.Context(), t, c.serve(t), nil, "failover", "cache")
-	if r.status != exitRefused || !strings.Contains(r.stderr, "use a switchover to move it") || strings.Contains(r.stderr, "--yes") {
-		t.Errorf("got exit %d, %q; want %d and the refusal alone", r.status, r.stderr, exitRefused)
+	if r.status != exit.Refused || !strings.Contains(r.stderr, "use a switchover to move it") || strings.Contains(r.stderr, "--yes") {
+		t.Errorf("got exit %d, %q; want %d and the refusal alone", r.status, r.stderr, exit.Refused)
 	}
 }
 
@@ -47,7 +48,7 @@ func TestSetAsSentinelTakesIt(t *testing.T) {
 		}
 	}
 	o := &sentinelv1.MasterOptions{}
-	if _, err := new(app).setOptions(o, []string{`rename-command=CONFIG ""`}); err == nil || len(o.GetRenameCommand()) > 0 {
+	if _, err := setOptions(nil, o, []string{`rename-command=CONFIG ""`}); err == nil || len(o.GetRenameCommand()) > 0 {
 		t.Errorf("an empty new name gives %v, %v; want an error", o.GetRenameCommand(), err)
 	}
 }
@@ -55,8 +56,8 @@ func TestSetAsSentinelTakesIt(t *testing.T) {
 func TestClusterSettings(t *testing.T) {
 	k := newStatefulNode()
 	endpoint := serveNode(t, k)
-	if r := ctl(t.Context(), t, endpoint, nil, "settings", "failover-brake=30", "Resolve-Hostnames=YES"); r.status != exitDone {
-		t.Fatalf("got exit %d, %q; want %d", r.status, r.stderr, exitDone)
+	if r := ctl(t.Context(), t, endpoint, nil, "settings", "failover-brake=30", "Resolve-Hostnames=YES"); r.status != exit.OK {
+		t.Fatalf("got exit %d, %q; want %d", r.status, r.stderr, exit.OK)
 	}
 	r := ctl(t.Context(), t, endpoint, nil, "settings")
 	for _, want := range []string{"failover-brake           30\n", "resolve-hostnames        yes\n", "announce-hostnames       no\n"} {
@@ -65,8 +66,8 @@ func TestClusterSettings(t *testing.T) {
 		}
 	}
 	for _, wrong := range []string{"failover-brake=101", "failover-brake", "port=1", "resolve-hostnames=perhaps"} {
-		if r := ctl(t.Context(), t, endpoint, nil, "settings", wrong); r.status != exitUsage {
-			t.Errorf("%s: exit %d, %q; want %d", wrong, r.status, r.stderr, exitUsage)
+		if r := ctl(t.Context(), t, endpoint, nil, "settings", wrong); r.status != exit.Usage {
+			t.Errorf("%s: exit %d, %q; want %d", wrong, r.status, r.stderr, exit.Usage)
 		}
 	}
 }
@@ -80,13 +81,13 @@ func TestProxyCommands(t *testing.T) {
 		"MASTER  PORT           TO        SOURCE             CLIENTS  STATE\n" +
 		"cache   6379           master    cluster            12       open\n" +
 		"cache   10.0.0.1:6380  replicas  config file of n1  0        port 10.0.0.1:6380 is in use\n"
-	if r.status != exitDone || r.stdout != want {
+	if r.status != exit.OK || r.stdout != want {
 		t.Errorf("got exit %d,\n%swant\n%s", r.status, r.stdout, want)
 	}
 	asked := len(c.asked)
 	for _, wrong := range []string{"add cache", "add cache 0", "add cache 6379 slaves", "add cache x:6379:1", "remove 70000", "remove cache"} {
-		if r := ctl(t.Context(), t, endpoint, nil, append([]string{"proxy"}, strings.Fields(wrong)...)...); r.status != exitUsage || len(c.asked) > asked {
-			t.Errorf("%s: exit %d, %q, and %v was asked; want %d and nothing", wrong, r.status, r.stderr, c.asked[asked:], exitUsage)
+		if r := ctl(t.Context(), t, endpoint, nil, append([]string{"proxy"}, strings.Fields(wrong)...)...); r.status != exit.Usage || len(c.asked) > asked {
+			t.Errorf("%s: exit %d, %q, and %v was asked; want %d and nothing", wrong, r.status, r.stderr, c.asked[asked:], exit.Usage)
 		}
 	}
 }
@@ -101,7 +102,7 @@ func TestEventsAtATerminal(t *testing.T) {
 		}
 		for terminal, want := range map[bool]int{true: eventsBefore, false: 0} {
 			a := memoryApp(t, c)
-			a.isTerminal = func(any) bool { return terminal }
+			a.console.IsTerminal = func(any) bool { return terminal }
 			out := execute(interruptAfter(t, time.Second), a, "events", "-f").stdout
 			if got := strings.Count(out, "+e"); got != want || want > 0 && strings.Contains(out, "+e1 ") {
 				t.Errorf("at a terminal %v: got %d events, want the last %d:\n%s", terminal, got, want, out)
@@ -113,7 +114,7 @@ func TestEventsAtATerminal(t *testing.T) {
 // TestTopWantsATerminal: a pipe gets no screen full of control characters, and is told what to use.
 func TestTopWantsATerminal(t *testing.T) {
 	r := ctl(t.Context(), t, sample().serve(t), nil, "top")
-	if r.status != exitUsage || r.stdout != "" || !strings.Contains(r.stderr, "requires a terminal") || !strings.Contains(r.stderr, "status") {
-		t.Errorf("got exit %d, %q, %q; want %d and what to use instead", r.status, r.stdout, r.stderr, exitUsage)
+	if r.status != exit.Usage || r.stdout != "" || !strings.Contains(r.stderr, "requires a terminal") || !strings.Contains(r.stderr, "status") {
+		t.Errorf("got exit %d, %q, %q; want %d and what to use instead", r.status, r.stdout, r.stderr, exit.Usage)
 	}
 }

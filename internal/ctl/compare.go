@@ -1,20 +1,19 @@
 package ctl
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) compareCmd() *cobra.Command {
+func compareCmd(a *app) *cobra.Command {
 	q := &sentinelv1.CompareInstancesRequest{}
 	cmd := &cobra.Command{
 		Use:     "diff NAME",
@@ -31,25 +30,23 @@ out, each with a warning.
 The exit code is 5 if differences are found.`,
 		Example:           "  sentinelctl diff mymaster\n  sentinelctl diff mymaster --redis-cli 'valkey-cli --user admin --cacert ca.pem'",
 		Args:              args(1, 1),
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q.Name, q.Consistency = args[0], a.reading().consistency
-			c, err := change(cmd.Context(), a, func(ctx context.Context, c *client.Client) (*sentinelv1.CompareInstancesResponse, error) {
-				return sentinelv1.NewDiagnoseServiceClient(c).CompareInstances(ctx, q)
-			})
+			q.Name, q.Consistency = args[0], a.session.Consistency()
+			c, err := a.session.API.CompareInstances(cmd.Context(), q)
 			if err != nil {
 				return err
 			}
 			if c.GetLocal() {
-				defer a.marking(c.GetAgeMs()).mark()
+				defer a.console.NoteLocalState(c.GetAgeMs())
 			}
-			if a.set.json() {
-				err = a.print(c, nil)
+			if a.console.JSON {
+				err = a.console.Print(c, nil)
 			} else {
-				err = writeComparison(a.stdout, c)
+				err = writeComparison(a.console.Out, c)
 			}
 			if n := len(c.GetDifferences()); err == nil && n > 0 {
-				return checkf("%s", text.Count(n, "difference"))
+				return exit.Checkf("%s", text.Count(n, "difference"))
 			}
 			return err
 		},

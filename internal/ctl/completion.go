@@ -2,12 +2,15 @@ package ctl
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/options"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -15,7 +18,7 @@ import (
 // completeWithin is how long somebody who pressed the tab key is kept waiting for names from the cluster.
 const completeWithin = time.Second
 
-func (a *app) completionCmd() *cobra.Command {
+func completionCmd(a *app) *cobra.Command {
 	shells := []string{"bash", "zsh", "fish"}
 	return &cobra.Command{
 		Use:   "completion bash|zsh|fish",
@@ -32,24 +35,27 @@ It also completes the names of masters and nodes by querying the cluster.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch args[0] {
 			case "bash":
-				return cmd.Root().GenBashCompletionV2(a.stdout, true)
+				return cmd.Root().GenBashCompletionV2(a.console.Out, true)
 			case "zsh":
-				return cmd.Root().GenZshCompletion(a.stdout)
+				return cmd.Root().GenZshCompletion(a.console.Out)
 			case "fish":
-				return cmd.Root().GenFishCompletion(a.stdout, true)
+				return cmd.Root().GenFishCompletion(a.console.Out, true)
 			}
-			return usagef("shell %q: must be bash, zsh or fish", args[0])
+			return exit.Usagef("shell %q: must be bash, zsh or fish", args[0])
 		},
 	}
 }
 
+// completer provides shell completions that query the cluster.
+type completer struct{ app *app }
+
 // names that the cluster knows; none when it does not answer soon, because a completion has nowhere to complain.
-func (a *app) complete(cmd *cobra.Command, list func(context.Context, *reading) ([]string, error)) ([]string, cobra.ShellCompDirective) {
-	if a.set.resolve(cmd) != nil {
+func (c completer) complete(cmd *cobra.Command, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+	if c.app.resolveGlobalFlags(cmd) != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
-	a.set.timeout, a.set.local = completeWithin, true
-	names, err := list(cmd.Context(), a.reading())
+	c.app.session.Settings.Timeout, c.app.session.Settings.Local = completeWithin, true
+	names, err := list(cmd.Context(), c.app.session.Reader())
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -57,16 +63,16 @@ func (a *app) complete(cmd *cobra.Command, list func(context.Context, *reading) 
 }
 
 // completeFirst is [app.complete] for the first argument.
-func (a *app) completeFirst(cmd *cobra.Command, args []string, list func(context.Context, *reading) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+func (c completer) completeFirst(cmd *cobra.Command, args []string, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return a.complete(cmd, list)
+	return c.complete(cmd, list)
 }
 
-func (a *app) completeMaster(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return a.completeFirst(cmd, args, func(ctx context.Context, r *reading) ([]string, error) {
-		all, err := r.masters(ctx)
+func (c completer) completeMaster(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+		all, err := r.Masters(ctx)
 		var names []string
 		for _, m := range all.GetMasters() {
 			names = append(names, m.GetName())
@@ -76,8 +82,8 @@ func (a *app) completeMaster(cmd *cobra.Command, args []string, _ string) ([]str
 }
 
 // instanceNames are what name gives of all instances; "" is left out.
-func (r *reading) instanceNames(ctx context.Context, name func(*sentinelv1.Master, *sentinelv1.Instance) string) ([]string, error) {
-	all, err := r.masters(ctx)
+func instanceNames(ctx context.Context, r *session.Reader, name func(*sentinelv1.Master, *sentinelv1.Instance) string) ([]string, error) {
+	all, err := r.Masters(ctx)
 	var names []string
 	for _, m := range all.GetMasters() {
 		for _, in := range m.GetInstances() {
@@ -90,9 +96,9 @@ func (r *reading) instanceNames(ctx context.Context, name func(*sentinelv1.Maste
 }
 
 // completeReplica offers the replicas of the master that is named, or of all.
-func (a *app) completeReplica(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return a.complete(cmd, func(ctx context.Context, r *reading) ([]string, error) {
-		return r.instanceNames(ctx, func(m *sentinelv1.Master, in *sentinelv1.Instance) string {
+func (c completer) completeReplica(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.complete(cmd, func(ctx context.Context, r *session.Reader) ([]string, error) {
+		return instanceNames(ctx, r, func(m *sentinelv1.Master, in *sentinelv1.Instance) string {
 			if in.GetRole() == sentinelv1.Role_ROLE_REPLICA && (len(args) == 0 || args[0] == m.GetName()) {
 				return client.HostPort(in.GetAddress())
 			}
@@ -101,24 +107,24 @@ func (a *app) completeReplica(cmd *cobra.Command, args []string, _ string) ([]st
 	})
 }
 
-func (a *app) completeForget(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+func (c completer) completeForget(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return a.completeReplica(cmd, nil, word)
+	return c.completeReplica(cmd, nil, word)
 }
 
-func (a *app) completeNode(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return a.completeNodes(cmd, args, func(*sentinelv1.Node) bool { return true })
+func (c completer) completeNode(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.completeNodes(cmd, args, func(*sentinelv1.Node) bool { return true })
 }
 
-func (a *app) completeDrained(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return a.completeNodes(cmd, args, func(n *sentinelv1.Node) bool { return n.GetDrain() != nil })
+func (c completer) completeDrained(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.completeNodes(cmd, args, func(n *sentinelv1.Node) bool { return n.GetDrain() != nil })
 }
 
-func (a *app) completeNodes(cmd *cobra.Command, args []string, want func(*sentinelv1.Node) bool) ([]string, cobra.ShellCompDirective) {
-	return a.completeFirst(cmd, args, func(ctx context.Context, r *reading) ([]string, error) {
-		all, err := r.nodes(ctx)
+func (c completer) completeNodes(cmd *cobra.Command, args []string, want func(*sentinelv1.Node) bool) ([]string, cobra.ShellCompDirective) {
+	return c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+		all, err := r.Nodes(ctx)
 		var names []string
 		for _, n := range all.GetNodes() {
 			if want(n) {
@@ -138,9 +144,9 @@ func nodeName(n *sentinelv1.Node) string {
 }
 
 // completeOperation offers the ids of the kept failovers, newest first.
-func (a *app) completeOperation(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	ids, directive := a.completeFirst(cmd, args, func(ctx context.Context, r *reading) ([]string, error) {
-		all, err := r.failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
+func (c completer) completeOperation(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	ids, directive := c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+		all, err := r.Failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
 		var ids []string
 		for _, f := range all.GetFailovers() {
 			ids = append(ids, f.GetOperationId()+"\t"+f.GetMaster()+" "+render.Time(f.GetBegunAt()))
@@ -164,4 +170,46 @@ func completeOption(*cobra.Command, []string, string) ([]string, cobra.ShellComp
 		names[i] += "="
 	}
 	return names, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
+}
+
+// completeMasters offers the masters that are not named yet.
+func (c completer) completeMasters(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	names, directive := c.completeMaster(cmd, nil, word)
+	return slices.DeleteFunc(names, func(n string) bool { return slices.Contains(args, n) }), directive
+}
+
+// completeHost offers the hosts of all instances.
+func (c completer) completeHost(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+		names, err := instanceNames(ctx, r, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string { return in.GetAddress().GetHost() })
+		slices.Sort(names)
+		return slices.Compact(names), err
+	})
+}
+
+// completeMaintained offers the instances in maintenance.
+func (c completer) completeMaintained(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+		return instanceNames(ctx, r, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string {
+			if in.GetMaintenance() != nil {
+				return client.HostPort(in.GetAddress())
+			}
+			return ""
+		})
+	})
+}
+
+// completeQuarantined offers the masters, and then the quarantined instances of the chosen master.
+func (c completer) completeQuarantined(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	if len(args) != 1 {
+		return c.completeMaster(cmd, args, word)
+	}
+	return c.complete(cmd, func(ctx context.Context, r *session.Reader) ([]string, error) {
+		return instanceNames(ctx, r, func(m *sentinelv1.Master, in *sentinelv1.Instance) string {
+			if m.GetName() == args[0] && in.GetQuarantine() != nil {
+				return client.HostPort(in.GetAddress())
+			}
+			return ""
+		})
+	})
 }

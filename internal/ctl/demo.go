@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/top"
 )
 
-func (a *app) demoCmd() *cobra.Command {
-	o := demo.Options{Out: a.stdout, Say: a.say}
+func demoCmd(a *app) *cobra.Command {
+	o := demo.Options{Out: a.console.Out, Say: a.console.Noticef}
 	if before, called := strings.CutSuffix(os.Args[0], "sentinelctl"); called {
 		o.Programs = before // such as bin/
 	}
@@ -32,9 +32,9 @@ steps is printed when the demo ends, or when you press q.`,
   sentinelctl demo --keep`,
 		Args: args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if a.isTerminal(a.stdin) && a.isTerminal(a.stdout) {
+			if a.console.IsTerminal(a.console.In) && a.console.IsTerminal(a.console.Out) {
 				o.Show = func(ctx context.Context, c *client.Client, master string, captions <-chan string) error {
-					return top.Run(ctx, a.topOptions(c, master, captions))
+					return top.Run(ctx, topOptions(a, c, master, captions))
 				}
 			}
 			return demo.Run(cmd.Context(), o)

@@ -7,11 +7,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/version"
 )
 
 // docsCmd is for those who build packages: what it prints is made from the tables of commands and directives, and is never behind them.
-func (a *app) docsCmd() *cobra.Command {
+func docsCmd(a *app) *cobra.Command {
 	pages := map[string]func(root *cobra.Command) string{
 		"sentinelctl.1":    commandsPage,
 		"sentineld.conf.5": func(*cobra.Command) string { return directivesPage() },
@@ -29,9 +30,9 @@ func (a *app) docsCmd() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			page, ok := pages[args[0]]
 			if !ok {
-				return usagef("page %q: expected one of %s", args[0], strings.Join(names, ", "))
+				return exit.Usagef("page %q: expected one of %s", args[0], strings.Join(names, ", "))
 			}
-			_, err := fmt.Fprint(a.stdout, page(cmd.Root()))
+			_, err := fmt.Fprint(a.console.Out, page(cmd.Root()))
 			return err
 		},
 	}
@@ -153,9 +154,11 @@ func newPage(name string, section int, what string) *page {
 	return p
 }
 
-func (p *page) section(title string)    { fmt.Fprintf(p, ".SH %s\n", roff(title)) }
+func (p *page) section(title string) { fmt.Fprintf(p, ".SH %s\n", roff(title)) }
+
 func (p *page) subsection(title string) { fmt.Fprintf(p, ".SS %s\n", roff(title)) }
-func (p *page) bold(text string)        { fmt.Fprintf(p, ".B %s\n", roff(text)) }
+
+func (p *page) bold(text string) { fmt.Fprintf(p, ".B %s\n", roff(text)) }
 
 // item explains a name, which stands in bold above the lines.
 func (p *page) item(name string, lines ...string) {

@@ -9,13 +9,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
 func doc(t *testing.T, page string) string {
 	t.Helper()
 	r := ctl(t.Context(), t, "", nil, "docs", page)
-	if r.status != exitDone || r.stderr != "" {
-		t.Fatalf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exitDone, "")
+	if r.status != exit.OK || r.stderr != "" {
+		t.Fatalf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.OK, "")
 	}
 	return r.stdout
 }
@@ -37,7 +38,7 @@ func TestDocsCommandReference(t *testing.T) {
 
 // TestHelpGroups checks that every top-level command is in a group. The command reference omits a command that is not.
 func TestHelpGroups(t *testing.T) {
-	root := (&app{}).root()
+	root := newApp(nil, nil, nil).root()
 	for _, c := range root.Commands() {
 		if !root.ContainsGroup(c.GroupID) {
 			t.Errorf("%s has no group; register it with addGroup", c.CommandPath())
@@ -47,11 +48,11 @@ func TestHelpGroups(t *testing.T) {
 
 // TestHelpWidth checks that the help of every command fits in helpWidth columns.
 func TestHelpWidth(t *testing.T) {
-	root := (&app{}).root()
+	root := newApp(nil, nil, nil).root()
 	for _, c := range append(visibleCommands(root), root) {
 		r := ctl(t.Context(), t, "", nil, append(strings.Fields(c.CommandPath())[1:], "--help")...)
-		if r.status != exitDone {
-			t.Errorf("%s --help: got exit %d, stderr %q; want %d", c.CommandPath(), r.status, r.stderr, exitDone)
+		if r.status != exit.OK {
+			t.Errorf("%s --help: got exit %d, stderr %q; want %d", c.CommandPath(), r.status, r.stderr, exit.OK)
 		}
 		for line := range strings.SplitSeq(r.stdout, "\n") {
 			if len(line) > helpWidth {
@@ -64,12 +65,12 @@ func TestHelpWidth(t *testing.T) {
 // TestHelpExamples checks that every visible command has an example of itself, and that each command line in an example
 // has an existing command, valid flags and the right number of arguments.
 func TestHelpExamples(t *testing.T) {
-	root := (&app{}).root()
+	root := newApp(nil, nil, nil).root()
 	for _, c := range append(visibleCommands(root), root) {
 		shown := false
 		for _, words := range invocations(c.Example) {
 			// Parsing stores the flag values, so each line needs a new command tree.
-			target, rest, err := (&app{}).root().Find(words)
+			target, rest, err := newApp(nil, nil, nil).root().Find(words)
 			if err == nil {
 				err = target.ParseFlags(rest)
 			}
@@ -137,7 +138,7 @@ func TestDocsPages(t *testing.T) {
 			walk(c)
 		}
 	}
-	walk((&app{}).root())
+	walk(newApp(nil, nil, nil).root())
 	for _, c := range conf.Manual() {
 		for _, e := range c.Entries {
 			directives = append(directives, "\n.B "+roff(e.Name))
@@ -158,8 +159,8 @@ func TestDocsPages(t *testing.T) {
 			}
 		}
 	}
-	if r := ctl(t.Context(), t, "", nil, "docs", "sentineld.9"); r.status != exitUsage || !strings.Contains(r.stderr, "sentinelctl.1") {
-		t.Errorf("an unknown page: got exit %d, %s; want %d, with %q", r.status, r.stderr, exitUsage, "sentinelctl.1")
+	if r := ctl(t.Context(), t, "", nil, "docs", "sentineld.9"); r.status != exit.Usage || !strings.Contains(r.stderr, "sentinelctl.1") {
+		t.Errorf("an unknown page: got exit %d, %s; want %d, with %q", r.status, r.stderr, exit.Usage, "sentinelctl.1")
 	}
 }
 

@@ -1,23 +1,21 @@
 package ctl
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) doctorCmd() *cobra.Command {
+func doctorCmd(a *app) *cobra.Command {
 	var all bool
 	var limit time.Duration
 	cmd := &cobra.Command{
@@ -46,27 +44,27 @@ only warnings.`,
   # Print the findings as JSON for a monitoring system
   sentinelctl doctor -o json`,
 		Args:              args(0, -1),
-		ValidArgsFunction: a.completeMasters,
+		ValidArgsFunction: completer{a}.completeMasters,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit <= 0 {
-				return usagef("--max-wait %v: must be greater than 0", limit)
+				return exit.Usagef("--max-wait %v: must be greater than 0", limit)
 			}
-			d, err := a.diagnose(cmd.Context(), &sentinelv1.DiagnoseRequest{
-				Consistency: a.reading().consistency, Names: args, IncludePassed: all,
+			d, err := a.session.Diagnose(cmd.Context(), &sentinelv1.DiagnoseRequest{
+				Consistency: a.session.Consistency(), Names: args, IncludePassed: all,
 			}, limit)
 			if err != nil {
 				return err
 			}
 			if d.GetLocal() {
-				defer a.marking(d.GetAgeMs()).mark()
+				defer a.console.NoteLocalState(d.GetAgeMs())
 			}
-			if a.set.json() {
-				err = a.print(d, nil)
+			if a.console.JSON {
+				err = a.console.Print(d, nil)
 			} else {
-				err = a.printDiagnosis(d, args)
+				err = printDiagnosis(a.console, d, args)
 			}
 			if n := d.GetSummary().GetProblems(); err == nil && n > 0 {
-				return checkf("found %s", text.Count(n, "problem"))
+				return exit.Checkf("found %s", text.Count(n, "problem"))
 			}
 			return err
 		},
@@ -76,39 +74,9 @@ only warnings.`,
 	return cmd
 }
 
-// errCutShort: the answer of a stream ended where more was to come.
-var errCutShort = failedf("the node sent an incomplete response; try again")
-
-// diagnose is a diagnosis as one message.
-func (a *app) diagnose(ctx context.Context, q *sentinelv1.DiagnoseRequest, limit time.Duration) (*sentinelv1.DiagnoseResponse, error) {
-	c, err := a.client()
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	stream, err := sentinelv1.NewDiagnoseServiceClient(c).Diagnose(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	out := &sentinelv1.DiagnoseResponse{}
-	for {
-		part, err := stream.Recv()
-		switch {
-		case errors.Is(err, io.EOF) && out.GetSummary() == nil:
-			return nil, errCutShort
-		case errors.Is(err, io.EOF):
-			return out, nil
-		case err != nil:
-			return nil, err
-		}
-		proto.Merge(out, part)
-	}
-}
-
 // printDiagnosis writes the findings, grouped by their subjects, and what they come to.
-func (a *app) printDiagnosis(d *sentinelv1.DiagnoseResponse, names []string) error {
-	screen, s := a.screen(), d.GetSummary()
+func printDiagnosis(out *console.Console, d *sentinelv1.DiagnoseResponse, names []string) error {
+	screen, s := findingsScreen(out), d.GetSummary()
 	screen.Redundant = func(f *sentinelv1.Finding, command string) bool { return repeatsDoctor(names, f, command) }
 	var lines []string
 	if s.GetHeadline() != "" {
@@ -119,7 +87,7 @@ func (a *app) printDiagnosis(d *sentinelv1.DiagnoseResponse, names []string) err
 		text.Count(s.GetPassed(), "check"), s.GetNodesAnswered(), text.Count(s.GetNodes(), "node"),
 		s.GetInstancesVisited(), text.Count(s.GetInstances(), "instance"))
 	lines = slices.Concat(lines, screen.Diagnosis(d.GetFindings()), render.Wrap("", totals, screen.Width))
-	_, err := fmt.Fprintln(a.stdout, strings.Join(lines, "\n"))
+	_, err := fmt.Fprintln(out.Out, strings.Join(lines, "\n"))
 	return err
 }
 
@@ -130,10 +98,4 @@ func repeatsDoctor(names []string, f *sentinelv1.Finding, command string) bool {
 		return f.GetCode() != "instance_unvisited" || len(names) == 1
 	}
 	return command == "sentinelctl doctor" && len(names) == 0
-}
-
-// completeMasters offers the masters that are not named yet.
-func (a *app) completeMasters(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-	names, directive := a.completeMaster(cmd, nil, word)
-	return slices.DeleteFunc(names, func(n string) bool { return slices.Contains(args, n) }), directive
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -77,34 +78,34 @@ func TestDoctor(t *testing.T) {
 	c := diagnosed()
 	at := c.serve(t)
 	r := ctl(t.Context(), t, at, nil, "doctor", "cache", "--all")
-	if r.status != exitCheck || r.stderr != "sentinelctl: found 1 problem\n" {
-		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exitCheck, "sentinelctl: found 1 problem\n")
+	if r.status != exit.CheckFailed || r.stderr != "sentinelctl: found 1 problem\n" {
+		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.CheckFailed, "sentinelctl: found 1 problem\n")
 	}
 	golden(t, "doctor", r.stdout)
 	if got := string(sentinelv1.JSON(c.asked[0])); got != `{"consistency":"CONSISTENCY_LINEARIZABLE","names":["cache"],"include_passed":true}` {
 		t.Errorf("asked %s; want %s", got, `{"consistency":"CONSISTENCY_LINEARIZABLE","names":["cache"],"include_passed":true}`)
 	}
 	r = ctl(t.Context(), t, at, nil, "doctor", "-o", "json")
-	if r.status != exitCheck {
-		t.Errorf("got exit %d, stderr %q; want %d", r.status, r.stderr, exitCheck)
+	if r.status != exit.CheckFailed {
+		t.Errorf("got exit %d, stderr %q; want %d", r.status, r.stderr, exit.CheckFailed)
 	}
 	golden(t, "doctor.json", r.stdout)
 
 	// Warnings alone end with 0; what has no leader's word is marked.
 	c.diagnosis[2].Summary.Problems, c.diagnosis[2].Local, c.diagnosis[2].AgeMs = 0, true, 2500
-	if r = ctl(t.Context(), t, at, nil, "doctor", "--local"); r.status != exitDone || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
-		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exitDone, "sentinelctl: showing the node's local state, which is 2500 ms old\n")
+	if r = ctl(t.Context(), t, at, nil, "doctor", "--local"); r.status != exit.OK || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
+		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.OK, "sentinelctl: showing the node's local state, which is 2500 ms old\n")
 	}
 	// A diagnosis that was broken off is none.
 	c.diagnosis = c.diagnosis[:2]
-	if r = ctl(t.Context(), t, at, nil, "doctor"); r.status != exitFailed || r.stdout != "" {
-		t.Errorf("broken off: got exit %d, %q; want %d, %q", r.status, r.stdout, exitFailed, "")
+	if r = ctl(t.Context(), t, at, nil, "doctor"); r.status != exit.Failed || r.stdout != "" {
+		t.Errorf("broken off: got exit %d, %q; want %d, %q", r.status, r.stdout, exit.Failed, "")
 	}
-	if r = ctl(t.Context(), t, at, nil, "doctor", "--max-wait", "0s"); r.status != exitUsage {
-		t.Errorf("got exit %d; want %d", r.status, exitUsage)
+	if r = ctl(t.Context(), t, at, nil, "doctor", "--max-wait", "0s"); r.status != exit.Usage {
+		t.Errorf("got exit %d; want %d", r.status, exit.Usage)
 	}
-	if r = ctl(t.Context(), t, "127.0.0.1:1", nil, "doctor"); r.status != exitUnreachable {
-		t.Errorf("got exit %d; want %d", r.status, exitUnreachable)
+	if r = ctl(t.Context(), t, "127.0.0.1:1", nil, "doctor"); r.status != exit.Unreachable {
+		t.Errorf("got exit %d; want %d", r.status, exit.Unreachable)
 	}
 }
 
@@ -120,8 +121,8 @@ func TestBundle(t *testing.T) {
 	at := c.serve(t)
 	file := filepath.Join(t.TempDir(), "out.tar.gz")
 	r := ctl(t.Context(), t, at, nil, "debug", "bundle", file)
-	if r.status != exitDone {
-		t.Fatalf("got exit %d, %s; want %d", r.status, r.stderr, exitDone)
+	if r.status != exit.OK {
+		t.Fatalf("got exit %d, %s; want %d", r.status, r.stderr, exit.OK)
 	}
 	for _, want := range []string{"node n3: no response within 3s", "node n1: b.txt: disk gone"} {
 		if !strings.Contains(r.stderr, want) {
@@ -147,17 +148,21 @@ func TestBundle(t *testing.T) {
 		t.Errorf("files %v; want 5", files)
 	}
 	// A file that is there is left as it is, and without a name each bundle has one by its time.
-	if r = ctl(t.Context(), t, at, nil, "debug", "bundle", "-"); r.status != exitUsage {
-		t.Errorf("to stdout: %+v; want %v", r, exitUsage)
+	if r = ctl(t.Context(), t, at, nil, "debug", "bundle", "-"); r.status != exit.Usage {
+		t.Errorf("to stdout: %+v; want %v", r, exit.Usage)
 	}
-	if r = ctl(t.Context(), t, at, nil, "debug", "bundle", file); r.status != exitRefused {
-		t.Errorf("over another: got exit %d; want %d", r.status, exitRefused)
+	if r = ctl(t.Context(), t, at, nil, "debug", "bundle", file); r.status != exit.Refused {
+		t.Errorf("over another: got exit %d; want %d", r.status, exit.Refused)
 	}
 	t.Chdir(t.TempDir())
 	r = ctl(t.Context(), t, at, nil, "debug", "bundle", "--local", "-o", "json")
-	var made written
-	if err := json.Unmarshal([]byte(r.stdout), &made); err != nil || r.status != exitDone || made.Bytes == 0 || len(made.Nodes) != 3 {
-		t.Fatalf("got exit %d, %v in %s; want no error, %d", r.status, err, r.stdout, exitDone)
+	var made struct {
+		File  string
+		Bytes int64
+		Nodes []any
+	}
+	if err := json.Unmarshal([]byte(r.stdout), &made); err != nil || r.status != exit.OK || made.Bytes == 0 || len(made.Nodes) != 3 {
+		t.Fatalf("got exit %d, %v in %s; want no error, %d", r.status, err, r.stdout, exit.OK)
 	}
 	if _, err := os.Stat(made.File); err != nil || !strings.HasPrefix(made.File, "sentineld-debug-") {
 		t.Errorf("got %v, %v; want a file whose name begins with sentineld-debug-", err, made.File)
@@ -175,14 +180,14 @@ func TestBundle(t *testing.T) {
 	c.bundleErr = status.Error(codes.Internal, "out of paper")
 	file = filepath.Join(t.TempDir(), "torn.tar.gz")
 	r = ctl(t.Context(), t, at, nil, "debug", "bundle", file)
-	if m := untar(t, file)["manifest.json"]; r.status != exitDone || !strings.Contains(m, "the transfer was interrupted: out of paper") {
-		t.Errorf("got exit %d, %s, %s; want %d, with %q", r.status, r.stderr, m, exitDone, "the transfer was interrupted: out of paper")
+	if m := untar(t, file)["manifest.json"]; r.status != exit.OK || !strings.Contains(m, "the transfer was interrupted: out of paper") {
+		t.Errorf("got exit %d, %s, %s; want %d, with %q", r.status, r.stderr, m, exit.OK, "the transfer was interrupted: out of paper")
 	}
 	c.bundle = nil
 	none := filepath.Join(t.TempDir(), "none.tar.gz")
 	r = ctl(t.Context(), t, at, nil, "debug", "bundle", none)
-	if _, err := os.Stat(none); r.status != exitFailed || err == nil {
-		t.Errorf("of nothing: got exit %d, %v; want %d", r.status, err, exitFailed)
+	if _, err := os.Stat(none); r.status != exit.Failed || err == nil {
+		t.Errorf("of nothing: got exit %d, %v; want %d", r.status, err, exit.Failed)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -17,7 +19,7 @@ import (
 // eventsBefore is how many past events somebody at a terminal sees before what happens from now on.
 const eventsBefore = 10
 
-func (a *app) eventsCmd() *cobra.Command {
+func eventsCmd(a *app) *cobra.Command {
 	var followOn bool
 	var since, master string
 	cmd := &cobra.Command{
@@ -40,20 +42,20 @@ events. No event is lost between the past events and the new events.`,
 				return err
 			}
 			last := 0
-			if followOn && since == "" && !a.set.json() && a.isTerminal(a.stdout) {
+			if followOn && since == "" && !a.console.JSON && a.console.IsTerminal(a.console.Out) {
 				last = eventsBefore
 			}
 			var after *sentinelv1.EventCursor
 			if !followOn || since != "" || last > 0 {
 				after = &sentinelv1.EventCursor{}
 			}
-			return a.events(cmd.Context(), after, master, from, last, followOn)
+			return streamEvents(cmd.Context(), a, after, master, from, last, followOn)
 		},
 	}
 	cmd.Flags().BoolVarP(&followOn, "follow", "f", false, "keep printing new events until interrupted")
 	cmd.Flags().StringVar(&since, "since", "", "show only events since `TIME`: a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z")
 	cmd.Flags().StringVar(&master, "master", "", "show only the events of master `NAME`")
-	_ = cmd.RegisterFlagCompletionFunc("master", a.completeMaster)
+	_ = cmd.RegisterFlagCompletionFunc("master", completer{a}.completeMaster)
 	return cmd
 }
 
@@ -67,30 +69,30 @@ func parseSince(s string, now time.Time) (time.Time, error) {
 	}
 	t, err := time.Parse(time.RFC3339Nano, s)
 	if err != nil {
-		return time.Time{}, usagef("--since %q: expected a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z", s)
+		return time.Time{}, exit.Usagef("--since %q: expected a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z", s)
 	}
 	return t, nil
 }
 
 // events prints what happened after a point, no earlier than from, and then goes on if it is to follow; of what happened before now only the
 // last so many, unless last is 0.
-func (a *app) events(ctx context.Context, after *sentinelv1.EventCursor, master string, from time.Time, last int, followOn bool) error {
-	c, err := a.client()
+func streamEvents(ctx context.Context, a *app, after *sentinelv1.EventCursor, master string, from time.Time, last int, followOn bool) error {
+	c, err := a.session.Client()
 	if err != nil {
 		return err
 	}
 	// A watch waits for a node to come; somebody at a terminal wants to know that there is none.
-	s, err := a.status(ctx)
-	if absent(err) {
+	s, err := a.session.Status(ctx)
+	if exit.IsNoNode(err) {
 		return err
 	}
 	local := s.GetLocal()
 	if local {
-		a.marking(s.GetAgeMs()).mark()
+		a.console.NoteLocalState(s.GetAgeMs())
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timeout := time.AfterFunc(a.set.timeout, func() { cancel(context.DeadlineExceeded) })
+	timeout := time.AfterFunc(a.session.Settings.Timeout, func() { cancel(context.DeadlineExceeded) })
 	defer timeout.Stop()
 	var past []*sentinelv1.Event
 	for r, err := range c.WatchEvents(ctx, after, master) {
@@ -111,21 +113,21 @@ func (a *app) events(ctx context.Context, after *sentinelv1.EventCursor, master 
 				past = past[max(0, len(past)-last):]
 				continue
 			}
-			if err := a.printEvents(u.Batch.GetEvents(), from, local); err != nil {
+			if err := printEvents(a.console, u.Batch.GetEvents(), from, local); err != nil {
 				return err
 			}
 		case *sentinelv1.WatchEventsResponse_Compacted:
 			if u.Compacted.GetAfter().GetIndex() > 0 {
-				a.say("earlier events are no longer retained: %s", render.Printable(u.Compacted.GetReason()))
+				a.console.Noticef("earlier events are no longer retained: %s", render.Printable(u.Compacted.GetReason()))
 			}
 		case *sentinelv1.WatchEventsResponse_Reset_:
-			a.say("now connected to a different cluster: %s", render.Printable(u.Reset_.GetReason()))
+			a.console.Noticef("now connected to a different cluster: %s", render.Printable(u.Reset_.GetReason()))
 		case *sentinelv1.WatchEventsResponse_Synced:
 			if !followOn {
 				return nil
 			}
 			last = 0
-			if err := a.printEvents(past, from, local); err != nil {
+			if err := printEvents(a.console, past, from, local); err != nil {
 				return err
 			}
 			past = nil
@@ -134,12 +136,12 @@ func (a *app) events(ctx context.Context, after *sentinelv1.EventCursor, master 
 	return nil
 }
 
-func (a *app) printEvents(events []*sentinelv1.Event, from time.Time, local bool) error {
+func printEvents(out *console.Console, events []*sentinelv1.Event, from time.Time, local bool) error {
 	for _, e := range events {
 		if e.GetAt().AsTime().Before(from) {
 			continue
 		}
-		if err := a.printEvent(a.stdout, e, local); err != nil {
+		if err := printEvent(out, out.Out, e, local); err != nil {
 			return err
 		}
 	}
@@ -147,8 +149,8 @@ func (a *app) printEvents(events []*sentinelv1.Event, from time.Time, local bool
 }
 
 // printEvent writes one event as one line: JSON, or columns that stay aligned from event to event.
-func (a *app) printEvent(w io.Writer, e *sentinelv1.Event, local bool) error {
-	if a.set.json() {
+func printEvent(out *console.Console, w io.Writer, e *sentinelv1.Event, local bool) error {
+	if out.JSON {
 		_, err := fmt.Fprintf(w, "%s,\"local\":%t}\n", bytes.TrimSuffix(sentinelv1.JSON(e), []byte("}")), local)
 		return err
 	}

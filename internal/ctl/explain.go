@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,12 +8,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) ckquorumCmd() *cobra.Command {
+func ckquorumCmd(a *app) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "ckquorum NAME | --all",
@@ -29,35 +31,31 @@ Exits with code 5 if a failover would not succeed.`,
   # Check every master
   sentinelctl ckquorum --all`,
 		Args:              args(0, 1),
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := a.reading()
-			names, err := a.names(cmd.Context(), all, args, usage(cmd))
+			r := a.session.Reader()
+			names, err := selectMasters(cmd.Context(), a, all, args, usage(cmd))
 			if err != nil {
 				return err
 			}
 			var answers []*sentinelv1.CheckQuorumResponse
 			for _, name := range names {
-				answer, err := r.ckquorum(cmd.Context(), name)
+				answer, err := r.CheckQuorum(cmd.Context(), name)
 				if err != nil {
 					return err
 				}
 				answers = append(answers, answer)
 			}
-			return a.printQuorum(r, names, answers, all)
+			return printQuorum(a.console, r, names, answers, all)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "check all masters")
 	return cmd
 }
 
-func (r *reading) ckquorum(ctx context.Context, name string) (*sentinelv1.CheckQuorumResponse, error) {
-	return read(ctx, r, calls.CheckQuorum, &sentinelv1.CheckQuorumRequest{Name: name})
-}
-
 // printQuorum writes one answer as it is, several as a list with their names.
-func (a *app) printQuorum(r *reading, names []string, answers []*sentinelv1.CheckQuorumResponse, all bool) error {
-	defer r.mark()
+func printQuorum(out *console.Console, r *session.Reader, names []string, answers []*sentinelv1.CheckQuorumResponse, all bool) error {
+	defer r.NoteIfLocal()
 	bad := 0
 	t := render.NewTable("NAME", "OK", "USABLE", "VOTERS", "QUORUM", "MESSAGE")
 	var list []byte
@@ -65,7 +63,7 @@ func (a *app) printQuorum(r *reading, names []string, answers []*sentinelv1.Chec
 		if !answer.GetOk() {
 			bad++
 		}
-		t.Add(names[i], yesNo(answer.GetOk()), answer.GetUsable(), answer.GetVoters(), answer.GetQuorum(), answer.GetMessage())
+		t.Add(names[i], console.YesNo(answer.GetOk()), answer.GetUsable(), answer.GetVoters(), answer.GetQuorum(), answer.GetMessage())
 		if i > 0 {
 			list = append(list, ',')
 		}
@@ -74,27 +72,20 @@ func (a *app) printQuorum(r *reading, names []string, answers []*sentinelv1.Chec
 	}
 	var err error
 	switch {
-	case !a.set.json():
-		err = t.Write(a.stdout)
+	case !out.JSON:
+		err = t.Write(out.Out)
 	case all:
-		err = a.writeJSON(fmt.Appendf(nil, `{"masters":[%s],"local":%t}`, list, r.local()))
+		err = out.WriteJSON(fmt.Appendf(nil, `{"masters":[%s],"local":%t}`, list, r.IsLocal()))
 	default:
-		err = a.print(answers[0], nil, key{"local", r.local()})
+		err = out.Print(answers[0], nil, console.Field{Name: "local", Value: r.IsLocal()})
 	}
 	if err != nil || bad == 0 {
 		return err
 	}
-	return checkf("a failover would not succeed now for %d of %s", bad, text.Count(len(answers), "master"))
+	return exit.Checkf("a failover would not succeed now for %d of %s", bad, text.Count(len(answers), "master"))
 }
 
-func yesNo(b bool) string {
-	if b {
-		return "yes"
-	}
-	return "no"
-}
-
-func (a *app) explainCmd() *cobra.Command {
+func explainCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain NAME",
 		Short: "Show which replica would be promoted now, and why",
@@ -109,48 +100,48 @@ not mean that the replica lags.
 Exits with code 5 if an automatic failover is not possible now.`,
 		Example:           "  sentinelctl explain mymaster",
 		Args:              args(1, 1),
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := a.reading()
-			answer, err := read(cmd.Context(), r, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: args[0]})
+			r := a.session.Reader()
+			answer, err := r.Explain(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			if v := r.verdict(cmd.Context(), args[0]); a.set.json() {
-				err = r.print(answer, nil, verdictKey(v))
+			if v := r.Verdict(cmd.Context(), args[0]); a.console.JSON {
+				err = r.Print(answer, nil, verdictKey(v))
 			} else {
-				err = r.printExplanation(args[0], answer, v)
+				err = printExplanation(a.console, r, args[0], answer, v)
 			}
 			if err != nil {
 				return err
 			}
 			if !answer.GetCanFailover() {
-				return checkf("an automatic failover of %s is not possible now", args[0])
+				return exit.Checkf("an automatic failover of %s is not possible now", args[0])
 			}
 			return nil
 		},
 	}
 }
 
-func (r *reading) printExplanation(name string, e *sentinelv1.ExplainMasterResponse, v *sentinelv1.Verdict) error {
-	defer r.mark()
-	screen, self := r.a.screen(), "sentinelctl explain "+text.Args(name)
+func printExplanation(out *console.Console, r *session.Reader, name string, e *sentinelv1.ExplainMasterResponse, v *sentinelv1.Verdict) error {
+	defer r.NoteIfLocal()
+	screen, self := findingsScreen(out), "sentinelctl explain "+text.Args(name)
 	screen.Redundant = func(_ *sentinelv1.Finding, command string) bool { return command == self }
-	shown, err := r.a.printVerdict(v, screen)
+	shown, err := printVerdict(out, v, screen)
 	if err != nil {
 		return err
 	}
 	given := reasonsOf(name, shown)
-	if err := explainTable(e, given).WrapAt(screen.Width).Write(r.a.stdout); err != nil {
+	if err := explainTable(e, given).WrapAt(screen.Width).Write(out.Out); err != nil {
 		return err
 	}
 	if len(e.GetCandidates()) == 0 {
 		return nil
 	}
-	if _, err := fmt.Fprintln(r.a.stdout); err != nil {
+	if _, err := fmt.Fprintln(out.Out); err != nil {
 		return err
 	}
-	return candidateTable(e.GetCandidates(), given).WrapAt(screen.Width).Write(r.a.stdout)
+	return candidateTable(e.GetCandidates(), given).WrapAt(screen.Width).Write(out.Out)
 }
 
 // seeAbove replaces a reason that the output has already given.

@@ -2,8 +2,6 @@ package ctl
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"fmt"
 	"time"
 
@@ -11,14 +9,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/quarantine"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// lateBy is how long after its bound a failover may take to be closed.
-const lateBy = 5 * time.Second
-
-func (a *app) failoverCmd() *cobra.Command {
+func failoverCmd(a *app) *cobra.Command {
 	var to string
 	var force, yes bool
 	cmd := &cobra.Command{
@@ -40,46 +39,39 @@ replicas then resync from that instance, which replaces their data.`,
   sentinelctl failover mymaster --force --to 10.0.0.2:6379`,
 		Args:              args(1, 1),
 		Annotations:       orders,
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q := &sentinelv1.FailoverMasterRequest{Name: args[0], Force: force, RequestId: newOperation()}
+			q := &sentinelv1.FailoverMasterRequest{Name: args[0], Force: force, RequestId: operation.NewID()}
 			if to != "" {
 				var err error
-				if q.To, err = parseAddress(to); err != nil {
+				if q.To, err = session.ParseAddress(to); err != nil {
 					return err
 				}
 			}
-			return a.failover(cmd.Context(), q, yes)
+			return runFailover(cmd.Context(), a, q, yes)
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "promote the replica at `HOST:PORT` instead of the best one")
 	cmd.Flags().BoolVar(&force, "force", false, "fail over even if the master is not objectively down")
 	yesFlag(cmd, &yes)
-	_ = cmd.RegisterFlagCompletionFunc("to", a.completeReplica)
+	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.completeReplica)
 	return cmd
 }
 
-// newOperation names an operation as the cluster names its own: 32 hexadecimal digits.
-func newOperation() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // it never fails
-	return hex.EncodeToString(b[:])
-}
-
-func (a *app) failover(ctx context.Context, q *sentinelv1.FailoverMasterRequest, yes bool) error {
-	r := a.reading()
-	before, err := r.master(ctx, q.GetName())
+func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterRequest, yes bool) error {
+	r := a.session.Reader()
+	before, err := r.Master(ctx, q.GetName())
 	if err != nil {
 		return err
 	}
 	m := before.GetMaster()
-	if q.GetTo() != nil && proto.Equal(q.GetTo(), m.GetAddress()) && m.GetFailover() == nil && !r.local() {
-		return a.printSame(&sentinelv1.FailoverMasterResponse{
+	if q.GetTo() != nil && proto.Equal(q.GetTo(), m.GetAddress()) && m.GetFailover() == nil && !r.IsLocal() {
+		return printSame(a.console, &sentinelv1.FailoverMasterResponse{
 			ClusterId: before.GetClusterId(), Revision: before.GetRevision(), Epoch: m.GetEpoch(),
 		}, q)
 	}
 	order := func(q *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
-		return call(ctx, a, calls.FailoverMaster, q)
+		return a.session.API.FailoverMaster(ctx, q)
 	}
 	if !yes {
 		// Nobody is asked about what would be refused.
@@ -89,38 +81,39 @@ func (a *app) failover(ctx context.Context, q *sentinelv1.FailoverMasterRequest,
 			return err
 		}
 	}
-	if err := a.confirm(yes, "%s", question(m, q)); err != nil {
+	if err := a.console.Confirm(yes, "%s", question(m, q)); err != nil {
 		return err
 	}
+	tracker := a.tracker(false)
 	answer, err := order(q)
 	if err != nil {
-		return a.ordered(ctx, err, q.GetRequestId())
+		return tracker.ReportID(ctx, err, q.GetRequestId())
 	}
 	if answer.GetFailover() == nil {
-		return a.printSame(answer, q)
+		return printSame(a.console, answer, q)
 	}
-	limit := time.Duration(m.GetOptions().GetFailoverTimeoutMs())*time.Millisecond + lateBy
-	f, err := a.awaitEnd(ctx, answer.GetFailover(), limit)
+	limit := time.Duration(m.GetOptions().GetFailoverTimeoutMs())*time.Millisecond + operation.Grace
+	f, err := tracker.AwaitEnd(ctx, answer.GetFailover(), limit)
 	if err != nil {
-		return a.ordered(ctx, err, answer.GetOperationId())
+		return tracker.ReportID(ctx, err, answer.GetOperationId())
 	}
 	answer.Failover = f
-	if err := a.print(answer, func() *render.Table { return render.Failover(f) }); err != nil {
+	if err := a.console.Print(answer, func() *render.Table { return render.Failover(f) }); err != nil {
 		return err
 	}
-	return howItEnded(f)
+	return operation.Outcome(f)
 }
 
 // printSame says that the replica that was named is the master already.
-func (a *app) printSame(answer *sentinelv1.FailoverMasterResponse, q *sentinelv1.FailoverMasterRequest) error {
-	return a.printChange(answer, "", fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
+func printSame(out *console.Console, answer *sentinelv1.FailoverMasterResponse, q *sentinelv1.FailoverMasterRequest) error {
+	return out.PrintChange(answer, "", fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 }
 
 // question is what the failover will do, for the confirmation.
 func question(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string {
 	if render.InstanceAt(m, q.GetTo()).GetQuarantine() != nil {
 		return fmt.Sprintf("make the quarantined instance %s the master of %s. Its data replaces the data of the current master %s and of the replicas. "+
-			"All writes that the quarantined instance does not have are permanently lost", withKeys(m, q.GetTo()), m.GetName(), withKeys(m, m.GetAddress()))
+			"All writes that the quarantined instance does not have are permanently lost", quarantine.WithKeyCount(m, q.GetTo()), m.GetName(), quarantine.WithKeyCount(m, m.GetAddress()))
 	}
 	to := "the best replica"
 	lag := ""

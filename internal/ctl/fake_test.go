@@ -21,7 +21,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -516,25 +515,23 @@ func memoryApp(t *testing.T, node services) *app {
 	t.Setenv("SENTINELCTL_ENDPOINTS", memoryEndpoint)
 	l := bufconn.Listen(1 << 16)
 	serveOn(t, l, node)
-	c, err := client.Dial([]string{memoryEndpoint}, grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+	a := newApp(strings.NewReader(""), nil, nil)
+	a.session.Settings.DialOptions = []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 		return l.DialContext(ctx)
-	}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &app{stdin: strings.NewReader(""), isTerminal: func(any) bool { return false }, cluster: c}
+	})}
+	return a
 }
 
 // execute runs one command line, like [run], and closes the program's connection.
 func execute(ctx context.Context, a *app, args ...string) result {
 	var stdout, stderr bytes.Buffer
-	a.stdout, a.stderr = &stdout, &stderr
+	a.console.Out, a.console.Err = &stdout, &stderr
 	root := a.root() //nolint:contextcheck // each command gets ctx from cobra
 	root.SetArgs(args)
 	root.SetOut(&stdout)
 	root.SetErr(&stderr)
 	cmd, err := root.ExecuteContextC(ctx)
-	a.close()
+	a.session.Close()
 	code := a.report(ctx, cmd, err)
 	return result{code, stdout.String(), stderr.String()}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
 // helpWidth is the terminal width, in columns, that all help text fits in.
@@ -74,4 +76,30 @@ func wrap(paragraph string) string {
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+// exitCodes documents the exit codes for the help and the command reference.
+var exitCodes = []struct {
+	code    int
+	meaning string
+}{
+	{exit.OK, "Success, or there was nothing to change."},
+	{exit.Failed, "The command failed."},
+	{exit.Usage, "Invalid arguments or flags."},
+	{exit.Unreachable, "No node is reachable, or the cluster has no leader."},
+	{exit.Refused, "The request was refused and nothing changed. Exception: \"host drain\" may be partly complete."},
+	{exit.CheckFailed, "A check found a problem or a difference."},
+	{exit.Unknown, "The outcome is unknown. The change may or may not have been applied."},
+	{exit.Forbidden, "Authentication failed, or permission was denied."},
+	{exit.Interrupted, "The command was interrupted."},
+}
+
+// exitCodesHelp lists the exit codes as help text.
+func exitCodesHelp() string {
+	var b strings.Builder
+	b.WriteString("Exit codes:")
+	for _, e := range exitCodes {
+		fmt.Fprintf(&b, "\n  %-4d %s", e.code, e.meaning)
+	}
+	return b.String()
 }

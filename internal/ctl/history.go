@@ -1,17 +1,18 @@
 package ctl
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) historyCmd() *cobra.Command {
+func historyCmd(a *app) *cobra.Command {
 	var limit int
 	var steps bool
 	cmd := &cobra.Command{
@@ -30,28 +31,28 @@ With --limit or -o json, the command omits these stderr messages.`,
   # Show the last failover of a master in detail
   sentinelctl history mymaster --limit 1 --steps`,
 		Args:              args(0, 1),
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 {
-				return usagef("--limit %d: must be 0 or greater", limit)
+				return exit.Usagef("--limit %d: must be 0 or greater", limit)
 			}
 			q := &sentinelv1.ListFailoversRequest{}
 			if len(args) == 1 {
 				q.Name = args[0]
 			}
-			r := a.reading()
-			all, err := r.failovers(cmd.Context(), q, limit)
+			r := a.session.Reader()
+			all, err := r.Failovers(cmd.Context(), q, limit)
 			if err != nil {
 				return err
 			}
-			if !a.set.json() && limit == 0 {
-				defer a.sayRestarts(cmd.Context(), q.GetName(), all.GetFailovers())
+			if !a.console.JSON && limit == 0 {
+				defer sayRestarts(cmd.Context(), a, q.GetName(), all.GetFailovers())
 			}
-			if steps && !a.set.json() {
-				defer r.mark()
-				return a.printSteps(all.GetFailovers())
+			if steps && !a.console.JSON {
+				defer r.NoteIfLocal()
+				return printSteps(a.console, all.GetFailovers())
 			}
-			return r.print(all, func() *render.Table { return historyTable(all.GetFailovers()) })
+			return r.Print(all, func() *render.Table { return historyTable(all.GetFailovers()) })
 		},
 	}
 	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of failovers to show; 0 shows all")
@@ -59,11 +60,6 @@ With --limit or -o json, the command omits these stderr messages.`,
 	cmd.Flags().BoolVar(&steps, "story", false, "alias for --steps (named --story up to v0.6.0)")
 	_ = cmd.Flags().MarkHidden("story")
 	return cmd
-}
-
-// failovers reads so many failovers; 0 is all.
-func (r *reading) failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest, limit int) (*sentinelv1.ListFailoversResponse, error) {
-	return readAll(ctx, r, calls.ListFailovers, q, "failovers", limit)
 }
 
 func historyTable(failovers []*sentinelv1.Failover) *render.Table {
@@ -75,14 +71,14 @@ func historyTable(failovers []*sentinelv1.Failover) *render.Table {
 	return t
 }
 
-func (a *app) printSteps(failovers []*sentinelv1.Failover) error {
+func printSteps(out *console.Console, failovers []*sentinelv1.Failover) error {
 	for i, f := range failovers {
 		if i > 0 {
-			if _, err := fmt.Fprintln(a.stdout); err != nil {
+			if _, err := fmt.Fprintln(out.Out); err != nil {
 				return err
 			}
 		}
-		if err := render.Failover(f).Write(a.stdout); err != nil {
+		if err := render.Failover(f).Write(out.Out); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -99,7 +100,7 @@ func TestMaintenanceCommands(t *testing.T) {
 		for _, changed := range []bool{true, false} {
 			y.changed = changed
 			r := ctl(t.Context(), t, endpoint, nil, c.args...)
-			if want := map[bool]string{true: c.done, false: c.same}[changed]; r.status != exitDone || r.stdout != want {
+			if want := map[bool]string{true: c.done, false: c.same}[changed]; r.status != exit.OK || r.stdout != want {
 				t.Errorf("%v: exit %d, %q %q, want %q", c.args, r.status, r.stdout, r.stderr, want)
 			}
 		}
@@ -107,8 +108,8 @@ func TestMaintenanceCommands(t *testing.T) {
 			t.Errorf("%v asked %v; want %v among it", c.args, y.asked, c.asked)
 		}
 		y.fail = refusal(t, codes.FailedPrecondition, "it is the last replica")
-		if r := ctl(t.Context(), t, endpoint, nil, c.args...); r.status != exitRefused || !strings.Contains(r.stderr, "last replica") {
-			t.Errorf("%v: got exit %d, %q; want %d, with %q", c.args, r.status, r.stderr, exitRefused, "last replica")
+		if r := ctl(t.Context(), t, endpoint, nil, c.args...); r.status != exit.Refused || !strings.Contains(r.stderr, "last replica") {
+			t.Errorf("%v: got exit %d, %q; want %d, with %q", c.args, r.status, r.stderr, exit.Refused, "last replica")
 		}
 	}
 	for _, args := range [][]string{
@@ -122,8 +123,8 @@ func TestMaintenanceCommands(t *testing.T) {
 		{"host", "drain", "a", "--for", "1us"},
 		{"host", "undrain", "a", "--max-wait", "0s"},
 	} {
-		if r := ctl(t.Context(), t, "127.0.0.1:1", nil, args...); r.status != exitUsage {
-			t.Errorf("%v: got exit %d, %q; want %d", args, r.status, r.stderr, exitUsage)
+		if r := ctl(t.Context(), t, "127.0.0.1:1", nil, args...); r.status != exit.Usage {
+			t.Errorf("%v: got exit %d, %q; want %d", args, r.status, r.stderr, exit.Usage)
 		}
 	}
 }
@@ -132,8 +133,8 @@ func TestUndrainWaitsInVain(t *testing.T) {
 	y := newDrainingNode()
 	y.masters[0].Instances[1].Observation.LinkUp = false
 	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "undrain", "10.0.0.2", "--wait", "--max-wait", "1ms")
-	if want := "still not replicating from the master after 1ms: 10.0.0.2:6379"; r.status != exitCheck || !strings.Contains(r.stderr, want) {
-		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitCheck, want)
+	if want := "still not replicating from the master after 1ms: 10.0.0.2:6379"; r.status != exit.CheckFailed || !strings.Contains(r.stderr, want) {
+		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.CheckFailed, want)
 	}
 }
 
@@ -141,8 +142,8 @@ func TestHostDrain(t *testing.T) {
 	y := newDrainingNode()
 	endpoint := serveNode(t, y)
 	r := ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1", "--for", "1h", "--reason", "kernel")
-	if r.status != exitRefused || !strings.Contains(r.stderr, "1 of 2 instances on 10.0.0.1 could not be drained") {
-		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitRefused, "1 of 2 instances on 10.0.0.1 could not be drained")
+	if r.status != exit.Refused || !strings.Contains(r.stderr, "1 of 2 instances on 10.0.0.1 could not be drained") {
+		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.Refused, "1 of 2 instances on 10.0.0.1 could not be drained")
 	}
 	golden(t, "host-drain", r.stdout)
 	q, ok := y.asked[0].(*sentinelv1.DrainHostRequest)
@@ -151,17 +152,17 @@ func TestHostDrain(t *testing.T) {
 	}
 	r = ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1", "--dry-run", "-o", "json")
 	id := y.asked[1].(*sentinelv1.DrainHostRequest)
-	if r.status != exitRefused || !id.GetValidateOnly() {
-		t.Errorf("got exit %d, asked %v; want %d", r.status, id, exitRefused)
+	if r.status != exit.Refused || !id.GetValidateOnly() {
+		t.Errorf("got exit %d, asked %v; want %d", r.status, id, exit.Refused)
 	}
 	golden(t, "host-drain.json", strings.ReplaceAll(r.stdout, id.GetRequestId(), "ID"))
 	y.drained = y.drained[:1]
-	if r = ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1"); r.status != exitDone {
-		t.Errorf("got exit %d, %q; want %d", r.status, r.stderr, exitDone)
+	if r = ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1"); r.status != exit.OK {
+		t.Errorf("got exit %d, %q; want %d", r.status, r.stderr, exit.OK)
 	}
 	y.fail = refusal(t, codes.NotFound, "no instance there")
-	if r = ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1"); r.status != exitRefused || r.stdout != "" {
-		t.Errorf("got exit %d, %q; want %d, %q", r.status, r.stdout, exitRefused, "")
+	if r = ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1"); r.status != exit.Refused || r.stdout != "" {
+		t.Errorf("got exit %d, %q; want %d, %q", r.status, r.stdout, exit.Refused, "")
 	}
 }
 
@@ -171,8 +172,8 @@ func TestHostDrainOutlivesItsNode(t *testing.T) {
 	y.lose = 1
 	y.drained[1].Refusal, y.drained[1].InMaintenance = "", true
 	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "drain", "10.0.0.1")
-	if r.status != exitDone || y.drains != 2 || strings.Count(r.stdout, "10.0.0.1:6379") != 1 || strings.Count(r.stdout, "10.0.0.1:6380") != 1 {
-		t.Errorf("got exit %d after %d drains, %q %q; want %d, %d", r.status, y.drains, r.stdout, r.stderr, exitDone, 2)
+	if r.status != exit.OK || y.drains != 2 || strings.Count(r.stdout, "10.0.0.1:6379") != 1 || strings.Count(r.stdout, "10.0.0.1:6380") != 1 {
+		t.Errorf("got exit %d after %d drains, %q %q; want %d, %d", r.status, y.drains, r.stdout, r.stderr, exit.OK, 2)
 	}
 	a, b := y.asked[0].(*sentinelv1.DrainHostRequest), y.asked[1].(*sentinelv1.DrainHostRequest)
 	if a.GetRequestId() != b.GetRequestId() {
@@ -184,8 +185,8 @@ func TestMaintenanceIsShown(t *testing.T) {
 	endpoint := serveNode(t, newDrainingNode())
 	for _, command := range []string{"replicas", "master"} {
 		r := ctl(t.Context(), t, endpoint, nil, command, "cache")
-		if r.status != exitDone {
-			t.Errorf("got exit %d, %q; want %d", r.status, r.stderr, exitDone)
+		if r.status != exit.OK {
+			t.Errorf("got exit %d, %q; want %d", r.status, r.stderr, exit.OK)
 		}
 		golden(t, "maintenance-"+command, r.stdout)
 	}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -159,13 +160,13 @@ func TestImport(t *testing.T) {
 	args := []string{"import", "--from-sentinel", from, "--with", with}
 
 	r := ctl(t.Context(), t, endpoint, nil, append(args, "--dry-run")...)
-	if r.status != exitCheck || k.changesAsked() != 0 || len(k.masters) != 0 {
-		t.Fatalf("dry run: got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exitCheck)
+	if r.status != exit.CheckFailed || k.changesAsked() != 0 || len(k.masters) != 0 {
+		t.Fatalf("dry run: got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exit.CheckFailed)
 	}
 	golden(t, "import-dry-run", plain(r.stdout))
 	r = ctl(t.Context(), t, endpoint, nil, append(args, "-o", "json")...)
-	if r.status != exitDone {
-		t.Fatalf("got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exitDone)
+	if r.status != exit.OK {
+		t.Fatalf("got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exit.OK)
 	}
 	golden(t, "import.json", plain(r.stdout))
 	if strings.Contains(r.stdout+r.stderr, "sesame") {
@@ -193,21 +194,21 @@ func TestImport(t *testing.T) {
 	}
 	for _, more := range [][]string{nil, {"--dry-run"}} {
 		r = ctl(t.Context(), t, endpoint, nil, append(args, more...)...)
-		if r.status != exitDone || strings.Count(r.stdout, " same ") != 2 {
-			t.Errorf("again %v: got exit %d, %s%s; want %d", more, r.status, r.stdout, r.stderr, exitDone)
+		if r.status != exit.OK || strings.Count(r.stdout, " same ") != 2 {
+			t.Errorf("again %v: got exit %d, %s%s; want %d", more, r.status, r.stdout, r.stderr, exit.OK)
 		}
 	}
 
 	// Scripts come along where the node's file lets them.
 	k.scripts = true
-	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exitDone || cache.GetOptions().GetNotificationScript() != "/opt/notify" {
-		t.Errorf("got exit %d, %s%s; %v; want %d", r.status, r.stdout, r.stderr, cache, exitDone)
+	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.OK || cache.GetOptions().GetNotificationScript() != "/opt/notify" {
+		t.Errorf("got exit %d, %s%s; %v; want %d", r.status, r.stdout, r.stderr, cache, exit.OK)
 	}
 	// A master that is not paused is only compared.
 	cache.Pause, cache.Options.Quorum = nil, new(int32(1))
-	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exitCheck || cache.GetOptions().GetQuorum() != 1 ||
+	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.CheckFailed || cache.GetOptions().GetQuorum() != 1 ||
 		!strings.Contains(r.stderr, "differences remain in: cache") || !strings.Contains(r.stdout, "quorum 1 -> 2") {
-		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitCheck, "differences remain in: cache", "quorum 1 -> 2")
+		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.CheckFailed, "differences remain in: cache", "quorum 1 -> 2")
 	}
 }
 
@@ -227,8 +228,8 @@ func TestImportOfThoseWhoDisagree(t *testing.T) {
 	k.scripts = true
 	from, plain := sentinels(t, a, b, c)
 	r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", from)
-	if r.status != exitFailed {
-		t.Errorf("got exit %d; want %d", r.status, exitFailed)
+	if r.status != exit.Failed {
+		t.Errorf("got exit %d; want %d", r.status, exit.Failed)
 	}
 	golden(t, "import-disagree", plain(r.stdout)+"--- stderr\n"+plain(r.stderr))
 	if _, err := k.find("queue"); err == nil {
@@ -276,14 +277,14 @@ func TestImportRefuses(t *testing.T) {
 		status int
 		says   string
 	}{
-		{"none named", nil, exitUsage, "--from-sentinel is required"},
-		{"no address", []string{"--from-sentinel", "h"}, exitUsage, `address "h"`},
-		{"one twice", []string{"--from-sentinel", first + "," + first}, exitUsage, "is listed twice"},
-		{"one does not answer", []string{"--from-sentinel", first + "," + gone}, exitUnreachable, "cannot query the Sentinel at " + gone},
-		{"one wants a password", []string{"--from-sentinel", from}, exitForbidden, "nothing was imported; provide its password with --sentinel-password-file"},
-		{"another password", []string{"--from-sentinel", from, "--sentinel-password-file", wrong}, exitForbidden, "WRONGPASS"},
-		{"no file of the password", []string{"--from-sentinel", from, "--sentinel-password-file", "/none/x"}, exitUsage, "/none/x"},
-		{"a file with a misspelt name", []string{"--from-sentinel", first, "--with", fileOf(t, "sentinel auth-pass cahce sesame")}, exitUsage, `is not a monitored master`},
+		{"none named", nil, exit.Usage, "--from-sentinel is required"},
+		{"no address", []string{"--from-sentinel", "h"}, exit.Usage, `address "h"`},
+		{"one twice", []string{"--from-sentinel", first + "," + first}, exit.Usage, "is listed twice"},
+		{"one does not answer", []string{"--from-sentinel", first + "," + gone}, exit.Unreachable, "cannot query the Sentinel at " + gone},
+		{"one wants a password", []string{"--from-sentinel", from}, exit.Forbidden, "nothing was imported; provide its password with --sentinel-password-file"},
+		{"another password", []string{"--from-sentinel", from, "--sentinel-password-file", wrong}, exit.Forbidden, "WRONGPASS"},
+		{"no file of the password", []string{"--from-sentinel", from, "--sentinel-password-file", "/none/x"}, exit.Usage, "/none/x"},
+		{"a file with a misspelt name", []string{"--from-sentinel", first, "--with", fileOf(t, "sentinel auth-pass cahce sesame")}, exit.Usage, `is not a monitored master`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			k := newStatefulNode()
@@ -298,15 +299,15 @@ func TestImportRefuses(t *testing.T) {
 	}
 	from, _ = sentinels(t, locked)
 	k := newStatefulNode()
-	if r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", from, "--sentinel-password-file", pass); r.status != exitDone {
-		t.Errorf("with the password: got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exitDone)
+	if r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", from, "--sentinel-password-file", pass); r.status != exit.OK {
+		t.Errorf("with the password: got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exit.OK)
 	}
 	// A master that is refused is named, and the others are imported.
 	k = newStatefulNode()
 	k.refuse["cache"] = refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "authentication failed on 10.0.0.1:6379 (WRONGPASS)", nil)
 	r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", first)
-	if r.status != exitFailed || !strings.Contains(r.stdout, "authentication failed on 10.0.0.1:6379") || !strings.Contains(r.stderr, "failed: cache; everything else is up to date") {
-		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitFailed, "authentication failed on 10.0.0.1:6379", "failed: cache; everything else is up to date")
+	if r.status != exit.Failed || !strings.Contains(r.stdout, "authentication failed on 10.0.0.1:6379") || !strings.Contains(r.stderr, "failed: cache; everything else is up to date") {
+		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.Failed, "authentication failed on 10.0.0.1:6379", "failed: cache; everything else is up to date")
 	}
 }
 
@@ -316,7 +317,7 @@ func TestImportOfOddNames(t *testing.T) {
 	s.masters = map[string]map[string]string{"a b\x1b[31m": s.masters["cache"]}
 	s.masters["a b\x1b[31m"]["name"] = "a b\x1b[31m"
 	r := ctl(t.Context(), t, serveNode(t, newStatefulNode()), nil, "import", "--from-sentinel", s.serve(t))
-	if r.status == exitDone || !strings.Contains(r.stdout, "(sentinelctl monitor NAME 10.0.0.1 6379 2), and configure its clients to use that name") {
+	if r.status == exit.OK || !strings.Contains(r.stdout, "(sentinelctl monitor NAME 10.0.0.1 6379 2), and configure its clients to use that name") {
 		t.Errorf("got exit %d, %s; want a refusal with the way out", r.status, r.stdout)
 	}
 	if strings.Contains(r.stdout+r.stderr, "\x1b") || !strings.Contains(r.stderr, "a b?[31m") {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -98,11 +99,12 @@ func (g *realGroup) lost(line string, status int, says ...string) string {
 	g.t.Helper()
 	line, typed, asked := strings.Cut(line, " < ")
 	var out strings.Builder
-	a := &app{stdin: strings.NewReader(typed), stdout: &out, stderr: &out, isTerminal: func(any) bool { return asked }}
+	a := newApp(strings.NewReader(typed), &out, &out)
+	a.console.IsTerminal = func(any) bool { return asked }
 	if g.onPrompt != nil {
-		a.stdin, g.onPrompt = io.MultiReader(onRead(g.onPrompt), a.stdin), nil
+		a.console.In, g.onPrompt = io.MultiReader(onRead(g.onPrompt), a.console.In), nil
 	}
-	defer a.close()
+	defer a.session.Close()
 	root := a.root()
 	root.SetArgs(strings.Fields("--timeout 30s --endpoints " + g.endpoint + " lost-writes " + line))
 	cmd, err := root.ExecuteContextC(g.t.Context())
@@ -128,22 +130,22 @@ func TestPlay(t *testing.T) {
 	g.do(0, "SET n 10", "HSET h a 1 b 2 c 3 d 4", "SET session new", "SET a old")
 	file := g.file("SELECT 0", "MULTI", "incrby n 5", "HSET h b 7", "EXEC", "MSET a 1 \xff\x1b 2", "PEXPIREAT session 1", "SELECT 3", "RPUSH l x y")
 	play := "replay " + file
-	g.lost("show "+file, exitDone, "INCRBY n 5", `SET "\xff\x1b" 2`, "3         RPUSH l x y")
-	g.lost(play+" --dry-run", exitDone, "n\n  now       string 10\n  would be  string 15\n", "hash of size 4, including b 2\n  would be  hash of size 4, including b 7\n",
+	g.lost("show "+file, exit.OK, "INCRBY n 5", `SET "\xff\x1b" 2`, "3         RPUSH l x y")
+	g.lost(play+" --dry-run", exit.OK, "n\n  now       string 10\n  would be  string 15\n", "hash of size 4, including b 2\n  would be  hash of size 4, including b 7\n",
 		"string new\n  would be  missing\n", "l (database 3)\n  now       missing\n  would be  list of size 2: x, y\n")
-	g.lost(play+" --yes", exitUsage, "is missing 2 keys", "--missing skip")
-	g.lost(play+" --missing play", exitUsage, "use --yes to confirm")
-	g.lost(play+" < y\nn\n", exitFailed, "write 6 keys", "not confirmed")
-	g.lost(play+" n nobody --yes", exitUsage, "no writes left to replay for nobody")
+	g.lost(play+" --yes", exit.Usage, "is missing 2 keys", "--missing skip")
+	g.lost(play+" --missing play", exit.Usage, "use --yes to confirm")
+	g.lost(play+" < y\nn\n", exit.Failed, "write 6 keys", "not confirmed")
+	g.lost(play+" n nobody --yes", exit.Usage, "no writes left to replay for nobody")
 	g.do(0, "GET n = 10", "DBSIZE = 4", "SELECT 3", "DBSIZE = 0")
 
-	g.lost(play+" n a --yes -o json", exitDone, `"played": 2`, `"left": 4`)
-	g.lost(play+" < n\ny\n", exitDone, "replayed 2 writes", "2 left", "lost-writes done "+file)
+	g.lost(play+" n a --yes -o json", exit.OK, `"played": 2`, `"left": 4`)
+	g.lost(play+" < n\ny\n", exit.OK, "replayed 2 writes", "2 left", "lost-writes done "+file)
 	g.do(0, "GET n = 15", "HGET h b = 7", "DBSIZE = 3")
-	g.lost(play+` "\xff\x1b" < `+"y\ny\n", exitDone, "1 left")
-	g.lost(play+" --yes --missing play", exitDone, "replayed 1 write", "the file is resolved")
-	g.lost(play, exitFailed, "is already resolved")
-	g.lost(play+".done", exitDone, "replayed 0 writes")
+	g.lost(play+` "\xff\x1b" < `+"y\ny\n", exit.OK, "1 left")
+	g.lost(play+" --yes --missing play", exit.OK, "replayed 1 write", "the file is resolved")
+	g.lost(play, exit.Failed, "is already resolved")
+	g.lost(play+".done", exit.OK, "replayed 0 writes")
 	g.do(0, "GET n = 15", "GET \xff\x1b = 2", "SELECT 3", "LRANGE l 0 -1 = [x y]")
 }
 
@@ -153,30 +155,30 @@ func TestPlayFiltered(t *testing.T) {
 	file := g.file("SET cart:1 old", "MULTI", "SET cart:2 old", "INCR total", "EXEC",
 		"SET cart:tmp old", "RENAME cart:tmp live", "SET user:1 old", "SET late old", "SELECT 3", "SET cart:3 old")
 	play := "replay " + file
-	g.lost(play+" --only-missing --missing skip", exitUsage, "cannot be used with --missing skip")
-	g.lost(play+" --match cart:* --match none:* --yes", exitUsage, "no writes left to replay for --match 'none:*'")
-	g.lost(play+" --match cart:* --dry-run", exitDone, "with a key that does not match: cart:tmp\n", "write 3 keys")
-	g.lost(play+" live --match cart:* --dry-run", exitDone, "write 5 keys", "2 existing keys: cart:1, live\n")
+	g.lost(play+" --only-missing --missing skip", exit.Usage, "cannot be used with --missing skip")
+	g.lost(play+" --match cart:* --match none:* --yes", exit.Usage, "no writes left to replay for --match 'none:*'")
+	g.lost(play+" --match cart:* --dry-run", exit.OK, "with a key that does not match: cart:tmp\n", "write 3 keys")
+	g.lost(play+" live --match cart:* --dry-run", exit.OK, "write 5 keys", "2 existing keys: cart:1, live\n")
 
-	g.lost(play+" --only-missing --match cart:* --yes", exitDone, "skipping 1 existing key: cart:1\n",
+	g.lost(play+" --only-missing --match cart:* --yes", exit.OK, "skipping 1 existing key: cart:1\n",
 		"only in part, because these keys are skipped: total\n", "replayed 2 writes", "6 left")
 	g.do(0, "MGET cart:1 cart:2 total = [new old 10]", "DBSIZE = 4", "SELECT 3", "GET cart:3 = old")
 
 	g.onPrompt = func() { g.do(0, "SET late new") }
-	g.lost(play+" --only-missing < y\n", exitDone, "share a command with an existing key: cart:tmp\n",
+	g.lost(play+" --only-missing < y\n", exit.OK, "share a command with an existing key: cart:tmp\n",
 		"overwriting no existing key", "with such a key: late\n", "replayed 1 write", "5 left")
 	g.do(0, "MGET late live user:1 = [new new old]")
-	g.lost(play+" --only-missing --yes", exitDone, "replayed 0 writes", "5 left")
+	g.lost(play+" --only-missing --yes", exit.OK, "replayed 0 writes", "5 left")
 
-	g.lost(play+" --yes --missing play", exitDone, "replayed 5 writes", "the file is resolved")
+	g.lost(play+" --yes --missing play", exit.OK, "replayed 5 writes", "the file is resolved")
 	g.do(0, "MGET cart:1 total live late = [old 11 old old]")
 
 	// The writes to a missing key can span batches. If an earlier run stopped halfway, that is reported.
 	file = g.file(slices.Repeat([]string{"INCR count"}, 600)...)
-	g.lost("replay "+file+" --only-missing --yes", exitDone, "replayed 600 writes")
+	g.lost("replay "+file+" --only-missing --yes", exit.OK, "replayed 600 writes")
 	file = g.file("INCR count", "INCR count")
 	g.must(os.WriteFile(file+".played", []byte("1\n"), 0o600))
-	g.lost("replay "+file+" --only-missing --yes", exitDone, "replay them without --only-missing: count\n", "1 left")
+	g.lost("replay "+file+" --only-missing --yes", exit.OK, "replay them without --only-missing: count\n", "1 left")
 	g.do(0, "GET count = 600")
 }
 
@@ -188,14 +190,14 @@ func TestPlayReportsPartialReplay(t *testing.T) {
 	clientWrites := func() { g.do(0, "RPUSH b new", "SET c new") }
 	play := "replay " + g.file(writes...)
 	g.onPrompt = clientWrites
-	g.lost(play+" --only-missing < y\n", exitDone, "with such a key: b, c\n", "after the preview: a. ",
+	g.lost(play+" --only-missing < y\n", exit.OK, "with such a key: b, c\n", "after the preview: a. ",
 		"without their writes to these keys: c\n", "replayed 303 writes", "2 left")
 	g.do(0, "LRANGE a 0 -1 = [x y]", "LRANGE b 0 -1 = [new]", "MGET c d = [new old]")
-	g.lost(play+" --yes", exitDone, "replayed 2 writes", "the file is resolved")
+	g.lost(play+" --yes", exit.OK, "replayed 2 writes", "the file is resolved")
 	g.do(0, "LRANGE b 0 -1 = [y new]", "FLUSHALL")
 
 	g.onPrompt = clientWrites
-	out := g.lost("replay "+g.file(writes...)+" --only-missing -o json < y\n", exitDone, `"left": 2`)
+	out := g.lost("replay "+g.file(writes...)+" --only-missing -o json < y\n", exit.OK, `"left": 2`)
 	if !strings.Contains(strings.Join(strings.Fields(out), ""), `"partial_keys":["a"],"split_transaction_keys":["c"]`) {
 		t.Errorf("want a as a partial key, and c in a split transaction:\n%s", out)
 	}
@@ -207,15 +209,15 @@ func TestPlayWithoutWatch(t *testing.T) {
 	g.do(0, "ACL SETUSER nowatch on >secret ~* +@all -watch -unwatch",
 		"ACL SETUSER nounwatch on >secret ~* +@all -unwatch")
 	play := "replay " + g.file("SET a old", "SET late old") + " --redis-user nowatch"
-	g.lost(play+" --only-missing --yes", exitForbidden, "+watch", "replayed 0 writes")
+	g.lost(play+" --only-missing --yes", exit.Forbidden, "+watch", "replayed 0 writes")
 	g.do(0, "DBSIZE = 0")
 	g.onPrompt = func() { g.do(0, "SET late new") }
-	g.lost(play+" < y\ny\n", exitDone, "with such a key: late\n", "replayed 1 write", "1 left")
+	g.lost(play+" < y\ny\n", exit.OK, "with such a key: late\n", "replayed 1 write", "1 left")
 	g.do(0, "MGET a late = [old new]", "FLUSHALL")
 
 	play = "replay " + g.file("SET a old", "SET late old") + " --redis-user nounwatch"
 	g.onPrompt = func() { g.do(0, "SET late new") }
-	g.lost(play+" --only-missing < y\n", exitDone, "with such a key: late\n", "replayed 1 write")
+	g.lost(play+" --only-missing < y\n", exit.OK, "with such a key: late\n", "replayed 1 write")
 	g.do(0, "MGET a late = [old new]")
 }
 
@@ -227,7 +229,7 @@ func TestPlayQuestion(t *testing.T) {
 	for i := range 150 {
 		writes = append(writes, fmt.Sprintf("SET key:%d old", i))
 	}
-	out := g.lost("replay "+g.file(writes...)+" --missing play < n\n", exitFailed, "not confirmed")
+	out := g.lost("replay "+g.file(writes...)+" --missing play < n\n", exit.Failed, "not confirmed")
 	lines := strings.Split(out, "\n")
 	screen := strings.Join(lines[len(lines)-24:], "\n")
 	for _, want := range []string{
@@ -247,9 +249,9 @@ func TestPlayQuestion(t *testing.T) {
 func TestPlayListsAllWarnedKeys(t *testing.T) {
 	g := newRealGroup(t, 0)
 	play := "replay " + g.file("LPOP a", "LPOP b", "LPOP c", "LPOP d", "FLUSHDB") + " --dry-run"
-	g.lost(play, exitDone, "deleted data: a, b, c and 1 more (use --limit 0 to list all)\n",
+	g.lost(play, exit.OK, "deleted data: a, b, c and 1 more (use --limit 0 to list all)\n",
 		"LPOP c and 1 more (use --limit 0 to list all)\n")
-	g.lost(play+" --limit 0", exitDone, "deleted data: a, b, c, d\n", ": LPOP a, LPOP b, LPOP c, LPOP d\n")
+	g.lost(play+" --limit 0", exit.OK, "deleted data: a, b, c, d\n", ": LPOP a, LPOP b, LPOP c, LPOP d\n")
 }
 
 func TestPlayRefused(t *testing.T) {
@@ -259,59 +261,30 @@ func TestPlayRefused(t *testing.T) {
 	play := "replay " + g.file("FLUSHALL", "INCR s", "INCR n") + all
 	for _, password := range []string{"", "wrong"} {
 		t.Setenv("REDISCLI_AUTH", password)
-		g.lost(play, exitForbidden, "REDISCLI_AUTH")
+		g.lost(play, exit.Forbidden, "REDISCLI_AUTH")
 	}
 	t.Setenv("REDISCLI_AUTH", "secret")
 	g.do(0, "ACL SETUSER alone on >secret ~* +@all -multi")
-	g.lost(play+" --redis-user alone", exitForbidden, "rejected MULTI")
+	g.lost(play+" --redis-user alone", exit.Forbidden, "rejected MULTI")
 	g.do(0, "CONFIG SET min-replicas-to-write 1")
-	g.lost(play, exitFailed, "NOREPLICAS", "replayed 0 writes")
+	g.lost(play, exit.Failed, "NOREPLICAS", "replayed 0 writes")
 	g.do(0, "DBSIZE = 2", "CONFIG SET min-replicas-to-write 0")
-	g.lost(play, exitFailed, "reports no key: FLUSHALL", "rejected INCR s", "replayed 1 write")
+	g.lost(play, exit.Failed, "reports no key: FLUSHALL", "rejected INCR s", "replayed 1 write")
 	g.do(0, "SET s 1")
-	g.lost(play, exitDone, "replayed 1 write", "1 left")
-	g.lost("replay "+g.file("SELECT 99", "INCR n")+all, exitFailed, "rejected SELECT")
-	g.lost("replay "+g.file("SELECT 99", "INCR n")+all+" --database 2", exitDone, "n (database 2)")
-	g.lost("replay "+g.file("INCR n", "MULTI", "INCR n")+all, exitFailed, "is corrupt")
+	g.lost(play, exit.OK, "replayed 1 write", "1 left")
+	g.lost("replay "+g.file("SELECT 99", "INCR n")+all, exit.Failed, "rejected SELECT")
+	g.lost("replay "+g.file("SELECT 99", "INCR n")+all+" --database 2", exit.OK, "n (database 2)")
+	g.lost("replay "+g.file("INCR n", "MULTI", "INCR n")+all, exit.Failed, "is corrupt")
 
 	play = "replay " + g.file("SET from new", "RENAME from to")
-	g.lost(play+" to --yes", exitUsage, "together with other keys")
-	g.lost(play+" --yes --missing skip", exitDone, "changed by RENAME from to", "replayed 0 writes")
-	g.lost(play+all, exitDone, "replayed 2 writes")
+	g.lost(play+" to --yes", exit.Usage, "together with other keys")
+	g.lost(play+" --yes --missing skip", exit.OK, "changed by RENAME from to", "replayed 0 writes")
+	g.lost(play+all, exit.OK, "replayed 2 writes")
 	g.do(0, "MGET s n to = [2 1 new]", "DBSIZE = 3")
 
 	other := filepath.Join(t.TempDir(), "cache-1-1-127.0.0.1-1-7.resp")
 	g.must(os.Rename(g.file("INCR n"), other))
-	g.lost("replay "+other+all, exitUsage, "--master NAME")
-}
-
-// TestNamesKeptFile checks that the typed fields take precedence, and that kept_writes is parsed only if an older server omitted them.
-func TestNamesKeptFile(t *testing.T) {
-	const (
-		file = "cache-3-10.0.0.3-6379-4100.resp"
-		dir  = "/var/lib/sentineld/lost-writes/"
-		// The wording of released versions.
-		oldNamed   = "14 commands, 900 bytes, on n2 in " + dir + file
-		oldUnknown = oldNamed + "; the database of the first 2 commands is unknown"
-	)
-	for _, c := range []struct {
-		name           string
-		failover       *sentinelv1.Failover
-		named, unknown bool
-	}{
-		{"typed", &sentinelv1.Failover{KeptFiles: []string{dir + "other.resp", dir + file}}, true, false},
-		{"typed, unknown database", &sentinelv1.Failover{KeptFiles: []string{dir + file}, KeptDatabaseUnknown: true}, true, true},
-		{"typed, longer name", &sentinelv1.Failover{KeptFiles: []string{dir + "my" + file}}, false, false},
-		{"typed fields override the text", &sentinelv1.Failover{KeptFiles: []string{dir + "other.resp"}, KeptWrites: oldUnknown}, false, false},
-		{"older server", &sentinelv1.Failover{KeptWrites: oldNamed}, true, false},
-		{"older server, unknown database", &sentinelv1.Failover{KeptWrites: oldUnknown}, true, true},
-		{"older server, longer name", &sentinelv1.Failover{KeptWrites: oldNamed + ".done"}, false, false},
-		{"no saved writes", &sentinelv1.Failover{}, false, false},
-	} {
-		if named, unknown := namesKeptFile(c.failover, file); named != c.named || unknown != c.unknown {
-			t.Errorf("%s: got named %t, database unknown %t; want %t, %t", c.name, named, unknown, c.named, c.unknown)
-		}
-	}
+	g.lost("replay "+other+all, exit.Usage, "--master NAME")
 }
 
 func TestCopy(t *testing.T) {
@@ -323,7 +296,7 @@ func TestCopy(t *testing.T) {
 	g.do(0, "SET both master", "SET deleted 1", "SADD same"+members.String(), "WAIT 1 30000 = 1")
 	g.do(1, "SET both replica", "MSET"+members.String(), "SELECT 5", "HSET h a 1", "EXPIRE h 1000")
 	line := "copy cache " + g.servers[1].Addr()
-	g.lost("copy cache "+g.servers[0].Addr(), exitRefused, "is not a replica")
+	g.lost("copy cache "+g.servers[0].Addr(), exit.Refused, "is not a replica")
 
 	// A client takes and frees locks meanwhile: none may come back.
 	ctx, stop := context.WithCancel(t.Context())
@@ -338,15 +311,15 @@ func TestCopy(t *testing.T) {
 			c.Del(ctx, fmt.Sprint("lock", (i+10)%20))
 		}
 	})
-	if out := g.lost(line, exitDone, "copied 301 keys", "on both instances: both\n"); strings.Count(out, "differs") != 1 {
+	if out := g.lost(line, exit.OK, "copied 301 keys", "on both instances: both\n"); strings.Count(out, "differs") != 1 {
 		t.Errorf("one key differs:\n%s", out)
 	}
 	stop()
-	g.lost(line+" --redis-user default", exitDone, "copied 0 keys", "--user default --rdb replica.rdb")
+	g.lost(line+" --redis-user default", exit.OK, "copied 0 keys", "--user default --rdb replica.rdb")
 	g.do(0, "GET both = master", "GET m598 = m599", "TTL m598 = -1", "SELECT 5", "HGET h a = 1", "PERSIST h = 1")
 
 	g.do(1, "CONFIG SET masterauth wrong", "CLIENT KILL TYPE master")
 	g.do(0, "DEL deleted")
-	g.lost(line+" --timeout 2s", exitFailed, "has not caught up", "copied 0 keys")
+	g.lost(line+" --timeout 2s", exit.Failed, "has not caught up", "copied 0 keys")
 	g.do(0, "EXISTS deleted = 0")
 }

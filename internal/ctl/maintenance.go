@@ -7,11 +7,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) maintenanceCmd() *cobra.Command {
+func maintenanceCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "maintenance",
 		Short: "Manage maintenance mode for an instance",
@@ -26,7 +28,7 @@ with "sentinelctl switchover".`,
 		Args: args(0, -1),
 		RunE: group,
 	}
-	cmd.AddCommand(a.maintenanceStartCmd(), a.maintenanceEndCmd())
+	cmd.AddCommand(maintenanceStartCmd(a), maintenanceEndCmd(a))
 	return cmd
 }
 
@@ -43,12 +45,12 @@ func (s *aside) flags(cmd *cobra.Command, ends string) {
 
 func (s *aside) check() error {
 	if s.span < 0 || s.span > 0 && s.span < time.Millisecond {
-		return usagef("--for %v: must be at least 1ms", s.span)
+		return exit.Usagef("--for %v: must be at least 1ms", s.span)
 	}
 	return nil
 }
 
-func (a *app) maintenanceStartCmd() *cobra.Command {
+func maintenanceStartCmd(a *app) *cobra.Command {
 	var s aside
 	var force bool
 	cmd := &cobra.Command{
@@ -61,16 +63,16 @@ To put the only promotable replica of a master into maintenance mode, you must u
 		Example:           "  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'",
 		Args:              args(1, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeForget,
+		ValidArgsFunction: completer{a}.completeForget,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := parseAddress(args[0])
+			at, err := session.ParseAddress(args[0])
 			if err != nil {
 				return err
 			}
 			if err := s.check(); err != nil {
 				return err
 			}
-			return a.startMaintenance(cmd.Context(), &sentinelv1.StartMaintenanceRequest{
+			return startMaintenance(cmd.Context(), a, &sentinelv1.StartMaintenanceRequest{
 				Instance: at, Reason: s.why, DurationMs: s.span.Milliseconds(), Force: force,
 			})
 		},
@@ -80,8 +82,8 @@ To put the only promotable replica of a master into maintenance mode, you must u
 	return cmd
 }
 
-func (a *app) startMaintenance(ctx context.Context, q *sentinelv1.StartMaintenanceRequest) error {
-	answer, err := call(ctx, a, calls.StartMaintenance, q)
+func startMaintenance(ctx context.Context, a *app, q *sentinelv1.StartMaintenanceRequest) error {
+	answer, err := a.session.API.StartMaintenance(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -90,40 +92,28 @@ func (a *app) startMaintenance(ctx context.Context, q *sentinelv1.StartMaintenan
 		until = "until " + render.Time(t)
 	}
 	name := client.HostPort(q.GetInstance())
-	return a.printChange(answer, name+" is in maintenance mode "+until, name+" is already in maintenance mode; nothing was changed")
+	return a.console.PrintChange(answer, name+" is in maintenance mode "+until, name+" is already in maintenance mode; nothing was changed")
 }
 
-func (a *app) maintenanceEndCmd() *cobra.Command {
+func maintenanceEndCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:               "end HOST:PORT",
 		Short:             "Take an instance out of maintenance mode",
 		Example:           `  sentinelctl maintenance end 10.0.0.2:6379`,
 		Args:              args(1, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeMaintained,
+		ValidArgsFunction: completer{a}.completeMaintained,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := parseAddress(args[0])
+			at, err := session.ParseAddress(args[0])
 			if err != nil {
 				return err
 			}
-			answer, err := call(cmd.Context(), a, calls.EndMaintenance, &sentinelv1.EndMaintenanceRequest{Instance: at})
+			answer, err := a.session.API.EndMaintenance(cmd.Context(), &sentinelv1.EndMaintenanceRequest{Instance: at})
 			if err != nil {
 				return err
 			}
 			name := client.HostPort(at)
-			return a.printChange(answer, name+" is no longer in maintenance mode", name+" is not in maintenance mode; nothing was changed")
+			return a.console.PrintChange(answer, name+" is no longer in maintenance mode", name+" is not in maintenance mode; nothing was changed")
 		},
 	}
-}
-
-// completeMaintained offers the instances in maintenance.
-func (a *app) completeMaintained(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return a.completeFirst(cmd, args, func(ctx context.Context, r *reading) ([]string, error) {
-		return r.instanceNames(ctx, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string {
-			if in.GetMaintenance() != nil {
-				return client.HostPort(in.GetAddress())
-			}
-			return ""
-		})
-	})
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -76,8 +77,8 @@ func TestDocsCommands(t *testing.T) {
 		var shown []string
 		for _, line := range regexp.MustCompile(`(?m)^\$ sentinelctl .*$`).FindAllString(block, -1) {
 			r := ctl(t.Context(), t, at, nil, strings.Fields(line)[2:]...)
-			if r.status != exitDone {
-				t.Errorf("%s: got exit %d, %s; want %d", line, r.status, r.stderr, exitDone)
+			if r.status != exit.OK {
+				t.Errorf("%s: got exit %d, %s; want %d", line, r.status, r.stderr, exit.OK)
 			}
 			shown = append(shown, line+"\n"+r.stdout)
 		}
@@ -103,7 +104,7 @@ func TestDocsNameWhatThereIs(t *testing.T) {
 			if strings.ToUpper(words[0]) == words[0] { // a placeholder
 				continue
 			}
-			root := (&app{}).root()
+			root := newApp(nil, nil, nil).root()
 			cmd, _, err := root.Find(words)
 			if err != nil || cmd == root && !strings.HasPrefix(words[0], "-") {
 				t.Errorf("%s: sentinelctl %s: no such command", page, found[1])

@@ -1,9 +1,7 @@
 package ctl
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,9 +16,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-const pageSize = 500
-
-func (a *app) mastersCmd() *cobra.Command {
+func mastersCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:        "masters",
 		SuggestFor: []string{"list", "ls"},
@@ -43,20 +39,16 @@ out that it has no replica.`,
   sentinelctl masters -o json`,
 		Args: args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r := a.reading()
-			all, err := r.masters(cmd.Context())
+			r := a.session.Reader()
+			all, err := r.Masters(cmd.Context())
 			if err != nil {
 				return err
 			}
-			c, v := r.checks(cmd.Context(), all.GetMasters()), r.verdict(cmd.Context())
-			a.sayHeadline(v, "sentinelctl status")
-			return r.print(all, func() *render.Table { return mastersTable(all.GetMasters(), c, v) }, append(c.key(all.GetMasters()), verdictKey(v))...)
+			c, v := readFailoverChecks(cmd.Context(), a.console, r, all.GetMasters()), r.Verdict(cmd.Context())
+			sayHeadline(a.console, v, "sentinelctl status")
+			return r.Print(all, func() *render.Table { return mastersTable(all.GetMasters(), c, v) }, append(c.key(all.GetMasters()), verdictKey(v))...)
 		},
 	}
-}
-
-func (r *reading) masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error) {
-	return readAll(ctx, r, calls.ListMasters, &sentinelv1.ListMastersRequest{PageSize: pageSize}, "masters", 0)
 }
 
 func mastersTable(masters []*sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.Table {
@@ -92,28 +84,23 @@ func replicasWord(m *sentinelv1.Master) string {
 	return fmt.Sprintf("%d/%d up", up, all)
 }
 
-// master reads one master.
-func (r *reading) master(ctx context.Context, name string) (*sentinelv1.GetMasterResponse, error) {
-	return read(ctx, r, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: name})
-}
-
-func (a *app) masterCmd() *cobra.Command {
+func masterCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:               "master NAME",
 		Short:             "Show the status and options of a master",
 		Example:           "  sentinelctl master mymaster",
 		Args:              args(1, 1),
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := a.reading()
-			answer, err := r.master(cmd.Context(), args[0])
+			r := a.session.Reader()
+			answer, err := r.Master(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			one := []*sentinelv1.Master{answer.GetMaster()}
-			c, v := r.checks(cmd.Context(), one), r.verdict(cmd.Context(), args[0])
-			a.sayHeadline(v, "sentinelctl explain "+text.Args(args[0]))
-			return r.print(answer, func() *render.Table { return masterTable(answer.GetMaster(), c, v) }, append(c.key(one), verdictKey(v))...)
+			c, v := readFailoverChecks(cmd.Context(), a.console, r, one), r.Verdict(cmd.Context(), args[0])
+			sayHeadline(a.console, v, "sentinelctl explain "+text.Args(args[0]))
+			return r.Print(answer, func() *render.Table { return masterTable(answer.GetMaster(), c, v) }, append(c.key(one), verdictKey(v))...)
 		},
 	}
 }
@@ -136,7 +123,7 @@ func masterTable(m *sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.
 	return t
 }
 
-func (a *app) replicasCmd() *cobra.Command {
+func replicasCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "replicas NAME",
 		Short: "List the replicas of a master",
@@ -144,20 +131,16 @@ func (a *app) replicasCmd() *cobra.Command {
 The values come from the sentineld node that handles the request.`,
 		Example:           "  sentinelctl replicas mymaster",
 		Args:              args(1, 1),
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := a.reading()
-			all, err := r.replicas(cmd.Context(), args[0])
+			r := a.session.Reader()
+			all, err := r.Replicas(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			return r.print(all, func() *render.Table { return replicasTable(all.GetReplicas()) })
+			return r.Print(all, func() *render.Table { return replicasTable(all.GetReplicas()) })
 		},
 	}
-}
-
-func (r *reading) replicas(ctx context.Context, name string) (*sentinelv1.ListReplicasResponse, error) {
-	return readAll(ctx, r, calls.ListReplicas, &sentinelv1.ListReplicasRequest{Name: name, PageSize: pageSize}, "replicas", 0)
 }
 
 func replicasTable(replicas []*sentinelv1.Instance) *render.Table {
@@ -215,7 +198,7 @@ type addrAnswer struct {
 	Local     bool   `json:"local"`
 }
 
-func (a *app) addrCmd() *cobra.Command {
+func addrCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "get-master-addr NAME",
 		Short: "Print the current address of a master as HOST PORT",
@@ -225,44 +208,23 @@ func (a *app) addrCmd() *cobra.Command {
   read -r host port <<<"$(sentinelctl get-master-addr mymaster)"
   redis-cli -h "$host" -p "$port" ping`,
 		Args:              args(1, 1),
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := a.reading()
-			answer, err := r.master(cmd.Context(), args[0])
+			r := a.session.Reader()
+			answer, err := r.Master(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			defer r.mark()
+			defer r.NoteIfLocal()
 			addr := answer.GetMaster().GetAddress()
-			if a.set.json() {
-				return a.writeValue(addrAnswer{
+			if a.console.JSON {
+				return a.console.WriteValue(addrAnswer{
 					Name: answer.GetMaster().GetName(), Host: addr.GetHost(), Port: addr.GetPort(), Epoch: answer.GetMaster().GetEpoch(),
-					ClusterID: answer.GetClusterId(), Revision: answer.GetRevision(), AgeMs: answer.GetAgeMs(), Local: r.local(),
+					ClusterID: answer.GetClusterId(), Revision: answer.GetRevision(), AgeMs: answer.GetAgeMs(), Local: r.IsLocal(),
 				})
 			}
-			_, err = fmt.Fprintf(a.stdout, "%s %d\n", addr.GetHost(), addr.GetPort())
+			_, err = fmt.Fprintf(a.console.Out, "%s %d\n", addr.GetHost(), addr.GetPort())
 			return err
 		},
 	}
-}
-
-// parseAddress reads HOST:PORT, IPv6 in brackets.
-func parseAddress(s string) (*sentinelv1.Address, error) {
-	host, port, err := net.SplitHostPort(s)
-	if err != nil {
-		return nil, usagef("address %q: expected HOST:PORT", s)
-	}
-	return newAddress(host, port)
-}
-
-// newAddress checks what needs no cluster; the cluster checks the rest.
-func newAddress(host, port string) (*sentinelv1.Address, error) {
-	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || n == 0 {
-		return nil, usagef("port %q: must be between 1 and 65535", port)
-	}
-	if host == "" {
-		return nil, usagef("the host is empty")
-	}
-	return &sentinelv1.Address{Host: host, Port: uint32(n)}, nil
 }

@@ -13,12 +13,15 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/quarantine"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/options"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) monitorCmd() *cobra.Command {
+func monitorCmd(a *app) *cobra.Command {
 	var pairs []string
 	var force bool
 	cmd := &cobra.Command{
@@ -41,21 +44,21 @@ defaults to 0, which disables crash detection.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.MonitorMasterRequest{Name: args[0], Options: &sentinelv1.MasterOptions{}, Force: force}
 			var err error
-			if q.Address, err = newAddress(args[1], args[2]); err != nil {
+			if q.Address, err = session.NewAddress(args[1], args[2]); err != nil {
 				return err
 			}
-			if _, err := a.setOptions(q.GetOptions(), append([]string{"quorum=" + args[3]}, pairs...)); err != nil {
+			if _, err := setOptions(a.console, q.GetOptions(), append([]string{"quorum=" + args[3]}, pairs...)); err != nil {
 				return err
 			}
-			answer, err := call(cmd.Context(), a, calls.MonitorMaster, q)
+			answer, err := a.session.API.MonitorMaster(cmd.Context(), q)
 			if err != nil {
 				return err
 			}
 			m := answer.GetMaster()
 			if answer.GetChanged() {
-				a.awaitReplicas(cmd.Context(), m.GetName())
+				awaitReplicas(cmd.Context(), a, m.GetName())
 			}
-			return a.printChange(answer, fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()), downWords(m.GetOptions())),
+			return a.console.PrintChange(answer, fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()), downWords(m.GetOptions())),
 				fmt.Sprintf("%s is already monitored at %s; nothing was changed", m.GetName(), client.HostPort(m.GetAddress())))
 		},
 	}
@@ -79,11 +82,11 @@ const replicasLimit = 3 * time.Second
 
 // awaitReplicas waits until the nodes have found and read the replicas of a new master, so that whoever asks next does not see half of it. One whose
 // replicas need longer is monitored all the same.
-func (a *app) awaitReplicas(ctx context.Context, name string) {
+func awaitReplicas(ctx context.Context, a *app, name string) {
 	ctx, cancel := context.WithTimeout(ctx, replicasLimit)
 	defer cancel()
 	for {
-		answer, err := call(ctx, a, calls.CheckFailovers, &sentinelv1.CheckFailoversRequest{Names: []string{name}})
+		answer, err := a.session.API.CheckFailovers(ctx, &sentinelv1.CheckFailoversRequest{Names: []string{name}})
 		if err != nil || !slices.ContainsFunc(answer.GetMasters(), func(m *sentinelv1.FailoverCheck) bool {
 			return slices.ContainsFunc(m.GetBlockers(), func(b *sentinelv1.Blocker) bool {
 				return slices.Contains([]string{"master_unseen", "not_probed", "no_good_replica", "syncing"}, b.GetCode())
@@ -99,7 +102,7 @@ func (a *app) awaitReplicas(ctx context.Context, name string) {
 	}
 }
 
-func (a *app) setCmd() *cobra.Command {
+func setCmd(a *app) *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
 		Use:   "set NAME OPTION=VALUE ...",
@@ -124,29 +127,29 @@ master, run "sentinelctl pause" before you change these three options.
 			if len(args) > 0 {
 				return completeOption(cmd, args, word)
 			}
-			return a.completeMaster(cmd, args, word)
+			return completer{a}.completeMaster(cmd, args, word)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.UpdateMasterRequest{Name: args[0], Options: &sentinelv1.MasterOptions{}, Force: force}
 			pairs := pairsOf(args[1:])
-			if err := a.presentRenames(cmd.Context(), q, pairs); err != nil {
+			if err := presentRenames(cmd.Context(), a, q, pairs); err != nil {
 				return err
 			}
-			paths, err := a.setOptions(q.GetOptions(), pairs)
+			paths, err := setOptions(a.console, q.GetOptions(), pairs)
 			if err != nil {
 				return err
 			}
 			q.UpdateMask = &fieldmaskpb.FieldMask{Paths: paths}
-			if disablesQuarantine(q) && !yes {
-				now, err := a.linearizable().master(cmd.Context(), q.GetName())
+			if quarantine.IsDisabledBy(q) && !yes {
+				now, err := a.session.LeaderReader().Master(cmd.Context(), q.GetName())
 				if err != nil {
 					return err
 				}
-				if err := a.confirmDisabling(yes, now.GetMaster()); err != nil {
+				if err := quarantine.ConfirmDisabling(a.console, yes, now.GetMaster()); err != nil {
 					return err
 				}
 			}
-			return do(cmd.Context(), a, calls.UpdateMaster, q, "updated the options of "+args[0], args[0]+" already has these options; nothing was changed")
+			return do(cmd.Context(), a.console, a.session.API.UpdateMaster, q, "updated the options of "+args[0], args[0]+" already has these options; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "set a password even if instances reject it")
@@ -177,24 +180,24 @@ func pairsOf(args []string) []string {
 
 // presentRenames starts from the renamed commands that a master has, because an update replaces them all. The revision keeps
 // an update that comes between from being lost.
-func (a *app) presentRenames(ctx context.Context, q *sentinelv1.UpdateMasterRequest, pairs []string) error {
+func presentRenames(ctx context.Context, a *app, q *sentinelv1.UpdateMasterRequest, pairs []string) error {
 	if !slices.ContainsFunc(pairs, func(p string) bool { return strings.HasPrefix(strings.ToLower(p), "rename-command=") }) {
 		return nil
 	}
-	r := &reading{a: a, consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE}
-	answer, err := r.master(ctx, q.GetName())
+	r := a.session.LeaderReader()
+	answer, err := r.Master(ctx, q.GetName())
 	if err != nil {
 		return err
 	}
-	if r.local() {
-		return &exitError{exitUnreachable, status.Error(codes.Unavailable, "no leader is available; nothing was changed")}
+	if r.IsLocal() {
+		return exit.With(exit.Unreachable, status.Error(codes.Unavailable, "no leader is available; nothing was changed"))
 	}
 	q.Options.RenameCommand = answer.GetMaster().GetOptions().GetRenameCommand()
 	q.ExpectedRevision = answer.GetMaster().GetRevision()
 	return nil
 }
 
-func (a *app) removeCmd() *cobra.Command {
+func removeCmd(a *app) *cobra.Command {
 	var ifExists, yes bool
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
@@ -206,12 +209,12 @@ func (a *app) removeCmd() *cobra.Command {
   sentinelctl remove mymaster --if-exists --yes`,
 		Args:              args(1, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.confirm(yes, "stop monitoring %s on every node, so it will no longer be failed over", args[0]); err != nil {
+			if err := a.console.Confirm(yes, "stop monitoring %s on every node, so it will no longer be failed over", args[0]); err != nil {
 				return err
 			}
-			return do(cmd.Context(), a, calls.RemoveMaster, &sentinelv1.RemoveMasterRequest{Name: args[0], AllowMissing: ifExists}, args[0]+" is no longer monitored", args[0]+" is not monitored; nothing was changed")
+			return do(cmd.Context(), a.console, a.session.API.RemoveMaster, &sentinelv1.RemoveMasterRequest{Name: args[0], AllowMissing: ifExists}, args[0]+" is no longer monitored", args[0]+" is not monitored; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the master does not exist")
@@ -223,7 +226,7 @@ func yesFlag(cmd *cobra.Command, yes *bool) {
 	cmd.Flags().BoolVar(yes, "yes", false, "do not ask for confirmation")
 }
 
-func (a *app) resetCmd() *cobra.Command {
+func resetCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "reset PATTERN",
 		Short: "Rediscover the replicas of masters",
@@ -236,19 +239,19 @@ the master as down (SDOWN), the command also clears that report.`,
   sentinelctl reset 'cache-*'`,
 		Args:              args(1, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			answer, err := call(cmd.Context(), a, calls.ResetMasters, &sentinelv1.ResetMastersRequest{Pattern: args[0]})
+			answer, err := a.session.API.ResetMasters(cmd.Context(), &sentinelv1.ResetMastersRequest{Pattern: args[0]})
 			if err != nil {
 				return err
 			}
-			return a.printChange(answer, fmt.Sprintf("reset %s: %s", text.Count(len(answer.GetNames()), "master"), strings.Join(answer.GetNames(), ", ")),
+			return a.console.PrintChange(answer, fmt.Sprintf("reset %s: %s", text.Count(len(answer.GetNames()), "master"), strings.Join(answer.GetNames(), ", ")),
 				fmt.Sprintf("no master name matches %q; nothing was changed", args[0]))
 		},
 	}
 }
 
-func (a *app) forgetCmd() *cobra.Command {
+func forgetCmd(a *app) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "forget HOST:PORT",
@@ -259,16 +262,16 @@ the master still lists the replica in INFO replication, sentineld discovers the 
 		Args:        args(1, 1),
 		Annotations: changes,
 
-		ValidArgsFunction: a.completeForget,
+		ValidArgsFunction: completer{a}.completeForget,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			addr, err := parseAddress(args[0])
+			addr, err := session.ParseAddress(args[0])
 			if err != nil {
 				return err
 			}
-			if err := a.confirmForget(cmd.Context(), addr, yes); err != nil {
+			if err := confirmForget(cmd.Context(), a, addr, yes); err != nil {
 				return err
 			}
-			return do(cmd.Context(), a, calls.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, "removed replica "+args[0], args[0]+" is not a known replica; nothing was changed")
+			return do(cmd.Context(), a.console, a.session.API.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, "removed replica "+args[0], args[0]+" is not a known replica; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that is shown for a quarantined replica")
@@ -276,14 +279,14 @@ the master still lists the replica in INFO replication, sentineld discovers the 
 }
 
 // confirmForget asks before a quarantined instance is forgotten.
-func (a *app) confirmForget(ctx context.Context, at *sentinelv1.Address, yes bool) error {
+func confirmForget(ctx context.Context, a *app, at *sentinelv1.Address, yes bool) error {
 	if yes {
 		return nil
 	}
-	trial, err := call(ctx, a, calls.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: at, ValidateOnly: true})
+	trial, err := a.session.API.ForgetReplica(ctx, &sentinelv1.ForgetReplicaRequest{Address: at, ValidateOnly: true})
 	if err != nil || trial.GetQuarantine() == nil {
 		return err
 	}
-	return a.confirm(yes, "stop monitoring and protecting the quarantined instance %s. It keeps its data for now, but loses it if it replicates from the master again, "+
+	return a.console.Confirm(yes, "stop monitoring and protecting the quarantined instance %s. It keeps its data for now, but loses it if it replicates from the master again, "+
 		"which a restart can cause", client.HostPort(at))
 }

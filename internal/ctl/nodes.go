@@ -1,16 +1,15 @@
 package ctl
 
 import (
-	"context"
-
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) nodesCmd() *cobra.Command {
+func nodesCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "nodes",
 		Short: "List the nodes of the cluster",
@@ -23,18 +22,14 @@ the node considers down.`,
 		Example: "  sentinelctl nodes",
 		Args:    args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r := a.reading()
-			answer, err := r.nodes(cmd.Context())
+			r := a.session.Reader()
+			answer, err := r.Nodes(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return r.print(answer, func() *render.Table { return nodesTable(answer.GetNodes()) })
+			return r.Print(answer, func() *render.Table { return nodesTable(answer.GetNodes()) })
 		},
 	}
-}
-
-func (r *reading) nodes(ctx context.Context) (*sentinelv1.ListNodesResponse, error) {
-	return read(ctx, r, calls.ListNodes, &sentinelv1.ListNodesRequest{})
 }
 
 func nodesTable(nodes []*sentinelv1.Node) *render.Table {
@@ -43,7 +38,7 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 	for _, n := range nodes {
 		heard := "?"
 		if n.Heard != nil {
-			heard = yesNo(n.GetHeard())
+			heard = console.YesNo(n.GetHeard())
 		}
 		contact := "?"
 		if n.LastContactMs != nil {
@@ -61,7 +56,7 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 	return t
 }
 
-func (a *app) nodeCmd() *cobra.Command {
+func nodeCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
 		Short: "Remove or drain a node, or transfer leadership",
@@ -71,11 +66,11 @@ func (a *app) nodeCmd() *cobra.Command {
 		Args: cobra.ArbitraryArgs,
 		RunE: group,
 	}
-	cmd.AddCommand(a.nodeRemoveCmd(), a.nodeDrainCmd(), a.nodeUndrainCmd(), a.transferCmd())
+	cmd.AddCommand(nodeRemoveCmd(a), nodeDrainCmd(a), nodeUndrainCmd(a), transferCmd(a))
 	return cmd
 }
 
-func (a *app) nodeRemoveCmd() *cobra.Command {
+func nodeRemoveCmd(a *app) *cobra.Command {
 	var ifExists, force, yes bool
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
@@ -89,12 +84,12 @@ voters. --force overrides only this quorum check.`,
 		Example:           "  sentinelctl node remove n3",
 		Args:              args(1, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeNode,
+		ValidArgsFunction: completer{a}.completeNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.confirm(yes, "remove node %s from the cluster. It cannot join again until you empty its data directory", args[0]); err != nil {
+			if err := a.console.Confirm(yes, "remove node %s from the cluster. It cannot join again until you empty its data directory", args[0]); err != nil {
 				return err
 			}
-			return do(cmd.Context(), a, calls.RemoveNode, &sentinelv1.RemoveNodeRequest{Node: args[0], AllowMissing: ifExists, Force: force}, "removed node "+args[0], "node "+args[0]+" does not exist; nothing was changed")
+			return do(cmd.Context(), a.console, a.session.API.RemoveNode, &sentinelv1.RemoveNodeRequest{Node: args[0], AllowMissing: ifExists, Force: force}, "removed node "+args[0], "node "+args[0]+" does not exist; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the node does not exist")
@@ -103,7 +98,7 @@ voters. --force overrides only this quorum check.`,
 	return cmd
 }
 
-func (a *app) nodeDrainCmd() *cobra.Command {
+func nodeDrainCmd(a *app) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
@@ -115,9 +110,9 @@ The command is refused if no other reachable voter can become the leader.`,
 		Example:           "  sentinelctl node drain n1 --reason 'slow disk'",
 		Args:              args(1, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeNode,
+		ValidArgsFunction: completer{a}.completeNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			answer, err := call(cmd.Context(), a, calls.DrainNode, &sentinelv1.DrainNodeRequest{Node: args[0], Reason: why})
+			answer, err := a.session.API.DrainNode(cmd.Context(), &sentinelv1.DrainNodeRequest{Node: args[0], Reason: why})
 			if err != nil {
 				return err
 			}
@@ -129,28 +124,28 @@ The command is refused if no other reachable voter can become the leader.`,
 			default:
 				done += "; " + leader + " is the leader"
 			}
-			return a.printChange(answer, done, "node "+args[0]+" is already drained; nothing was changed")
+			return a.console.PrintChange(answer, done, "node "+args[0]+" is already drained; nothing was changed")
 		},
 	}
 	cmd.Flags().StringVar(&why, "reason", "", "reason for the drain, shown to other operators")
 	return cmd
 }
 
-func (a *app) nodeUndrainCmd() *cobra.Command {
+func nodeUndrainCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:               "undrain NODE",
 		Short:             "Allow a drained node to become the leader again",
 		Example:           "  sentinelctl node undrain n1",
 		Args:              args(1, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeDrained,
+		ValidArgsFunction: completer{a}.completeDrained,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return do(cmd.Context(), a, calls.UndrainNode, &sentinelv1.UndrainNodeRequest{Node: args[0]}, "node "+args[0]+" can become the leader again", "node "+args[0]+" is not drained; nothing was changed")
+			return do(cmd.Context(), a.console, a.session.API.UndrainNode, &sentinelv1.UndrainNodeRequest{Node: args[0]}, "node "+args[0]+" can become the leader again", "node "+args[0]+" is not drained; nothing was changed")
 		},
 	}
 }
 
-func (a *app) transferCmd() *cobra.Command {
+func transferCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leadership [NODE]",
 		Short: "Transfer leadership to another node",
@@ -162,13 +157,13 @@ automatically.`,
   sentinelctl node transfer-leadership`,
 		Args:              args(0, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeNode,
+		ValidArgsFunction: completer{a}.completeNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.TransferLeadershipRequest{}
 			if len(args) == 1 {
 				q.Node = args[0]
 			}
-			answer, err := call(cmd.Context(), a, calls.TransferLeadership, q)
+			answer, err := a.session.API.TransferLeadership(cmd.Context(), q)
 			if err != nil {
 				return err
 			}
@@ -177,7 +172,7 @@ automatically.`,
 			if leader := answer.GetLeaderNodeId(); leader != "" {
 				done = leader + " is the leader"
 			}
-			return a.printChange(answer, done, answer.GetLeaderNodeId()+" is already the leader; nothing was changed")
+			return a.console.PrintChange(answer, done, answer.GetLeaderNodeId()+" is already the leader; nothing was changed")
 		},
 	}
 }

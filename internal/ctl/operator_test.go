@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -124,8 +126,8 @@ func TestLocalAccounts(t *testing.T) {
 	endpoint := fake.serve(t)
 	for _, args := range [][]string{{"status"}, {"events"}} {
 		r := ctl(t.Context(), t, endpoint, nil, args...)
-		if r.status != exitDone || r.stderr != "sentinelctl: showing the node's local state, which is 61000 ms old\n" {
-			t.Errorf("%v: got exit %d, %q; want %d, %q", args, r.status, r.stderr, exitDone, "sentinelctl: showing the node's local state, which is 61000 ms old\n")
+		if r.status != exit.OK || r.stderr != "sentinelctl: showing the node's local state, which is 61000 ms old\n" {
+			t.Errorf("%v: got exit %d, %q; want %d, %q", args, r.status, r.stderr, exit.OK, "sentinelctl: showing the node's local state, which is 61000 ms old\n")
 		}
 		r = ctl(t.Context(), t, endpoint, nil, append(args, "-o", "json")...)
 		if !strings.Contains(strings.ReplaceAll(r.stdout, " ", ""), `"local":true`) {
@@ -142,7 +144,7 @@ func TestLocalAccounts(t *testing.T) {
 func TestFailoverPrintsItsSteps(t *testing.T) {
 	r := ctl(t.Context(), t, sample().serve(t), nil, "failover", "cache", "--force", "--yes")
 	want := "  cache to 10.0.0.1:6379, epoch 3\n  +3.2 ms  promote 10.0.0.1:6379 (took 1.5 ms)\n"
-	if r.status != exitDone || r.stderr != want {
+	if r.status != exit.OK || r.stderr != want {
 		t.Errorf("exit %d, %q, want %q", r.status, r.stderr, want)
 	}
 }
@@ -154,8 +156,8 @@ func TestFailoverEndsWithoutTheDead(t *testing.T) {
 		fake.failovers[0].Outcome = 0
 		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
 		r := execute(t.Context(), memoryApp(t, fake), "failover", "cache", "--force", "--yes")
-		if r.status != exitDone || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") {
-			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitDone, "will be reconfigured when they return: [fe80::1]:6380")
+		if r.status != exit.OK || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") {
+			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.OK, "will be reconfigured when they return: [fe80::1]:6380")
 		}
 	})
 }
@@ -165,8 +167,8 @@ func TestFailoverToTheMaster(t *testing.T) {
 	fake := sample()
 	endpoint := fake.serve(t)
 	const same = "10.0.0.1:6379 is already the master of cache; nothing was changed\n"
-	if r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.1:6379"); r.status != exitDone || r.stdout != same {
-		t.Errorf("got exit %d, %q %q; want %d, %q", r.status, r.stdout, r.stderr, exitDone, same)
+	if r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.1:6379"); r.status != exit.OK || r.stdout != same {
+		t.Errorf("got exit %d, %q %q; want %d, %q", r.status, r.stdout, r.stderr, exit.OK, same)
 	}
 	// A failover away from it is open: the cluster decides.
 	fake.masters[0].Failover = &sentinelv1.Failover{To: addr("10.0.0.2", 6379)}
@@ -191,7 +193,7 @@ func TestPasswordOfASavedFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte("\ufeffsecret1\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := (&app{}).value("@" + file); err != nil || got != "secret1" {
+	if got, err := new(console.Console).ReadValue("@" + file); err != nil || got != "secret1" {
 		t.Errorf("got %q, %v; want no error, %q", got, err, "secret1")
 	}
 }
@@ -204,8 +206,8 @@ func TestFilesThatAreNoText(t *testing.T) {
 	endpoint := sample().serve(t)
 	for _, value := range []string{"@" + file, "-"} {
 		r := ctl(t.Context(), t, endpoint, strings.NewReader("\xff"), "set", "cache", "auth-pass="+value)
-		if r.status != exitUsage || !strings.Contains(r.stderr, "does not contain valid UTF-8") {
-			t.Errorf("%s: got exit %d, %q; want %d, with %q", value, r.status, r.stderr, exitUsage, "does not contain valid UTF-8")
+		if r.status != exit.Usage || !strings.Contains(r.stderr, "does not contain valid UTF-8") {
+			t.Errorf("%s: got exit %d, %q; want %d, with %q", value, r.status, r.stderr, exit.Usage, "does not contain valid UTF-8")
 		}
 	}
 }

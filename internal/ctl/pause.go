@@ -6,11 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) pauseCmd() *cobra.Command {
+func pauseCmd(a *app) *cobra.Command {
 	var all bool
 	var span time.Duration
 	var why string
@@ -30,20 +31,20 @@ safety checks of "sentinelctl resume".`,
   sentinelctl pause --all --reason 'network maintenance'`,
 		Args:              args(0, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if span < 0 || span > 0 && span < time.Millisecond {
-				return usagef("--for %v: must be at least 1ms", span)
+				return exit.Usagef("--for %v: must be at least 1ms", span)
 			}
-			names, err := a.names(cmd.Context(), all, args, usage(cmd))
+			names, err := selectMasters(cmd.Context(), a, all, args, usage(cmd))
 			if err != nil {
 				return err
 			}
 			for _, name := range names {
-				err := a.pause(cmd.Context(), &sentinelv1.PauseMasterRequest{Name: name, Reason: why, DurationMs: span.Milliseconds()})
-				if code, _ := reason(err); all && code == "MASTER_PAUSED" {
+				err := pauseMaster(cmd.Context(), a, &sentinelv1.PauseMasterRequest{Name: name, Reason: why, DurationMs: span.Milliseconds()})
+				if code, _ := exit.Reason(err); all && code == "MASTER_PAUSED" {
 					// Paused it is, and longer than was asked for.
-					a.say("skipped: %s", render.Printable(a.words(err)))
+					a.console.Noticef("skipped: %s", render.Printable(a.console.Describe(err)))
 					continue
 				}
 				if err != nil {
@@ -59,8 +60,8 @@ safety checks of "sentinelctl resume".`,
 	return cmd
 }
 
-func (a *app) pause(ctx context.Context, q *sentinelv1.PauseMasterRequest) error {
-	answer, err := call(ctx, a, calls.PauseMaster, q)
+func pauseMaster(ctx context.Context, a *app, q *sentinelv1.PauseMasterRequest) error {
+	answer, err := a.session.API.PauseMaster(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -68,18 +69,18 @@ func (a *app) pause(ctx context.Context, q *sentinelv1.PauseMasterRequest) error
 	if t := answer.GetMaster().GetPause().GetUntil(); t != nil {
 		until = "until " + render.Time(t)
 	}
-	return a.printChange(answer, q.GetName()+" is paused "+until, q.GetName()+" is already paused; nothing was changed")
+	return a.console.PrintChange(answer, q.GetName()+" is paused "+until, q.GetName()+" is already paused; nothing was changed")
 }
 
 // names are the masters that a command is about: the one named, or all.
-func (a *app) names(ctx context.Context, all bool, args []string, usage string) ([]string, error) {
+func selectMasters(ctx context.Context, a *app, all bool, args []string, usage string) ([]string, error) {
 	if all == (len(args) == 1) {
-		return nil, usagef("usage: %s: specify either a master name or --all", usage)
+		return nil, exit.Usagef("usage: %s: specify either a master name or --all", usage)
 	}
 	if !all {
 		return args, nil
 	}
-	list, err := a.reading().masters(ctx)
+	list, err := a.session.Reader().Masters(ctx)
 	if err != nil {
 		return nil, err
 	}

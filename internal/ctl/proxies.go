@@ -1,23 +1,18 @@
 package ctl
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-func (a *app) proxyCmd() *cobra.Command {
+func proxyCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "proxy",
 		Short: "Manage proxy ports that route Redis clients to a master or its replicas",
@@ -26,22 +21,22 @@ func (a *app) proxyCmd() *cobra.Command {
 		Args: cobra.ArbitraryArgs,
 		RunE: group,
 	}
-	cmd.AddCommand(a.proxyListCmd(), a.proxyAddCmd(), a.proxyRemoveCmd())
+	cmd.AddCommand(proxyListCmd(a), proxyAddCmd(a), proxyRemoveCmd(a))
 	return cmd
 }
 
-func (a *app) proxyListCmd() *cobra.Command {
+func proxyListCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Short:   "List the proxies on the node that sentinelctl connects to",
 		Example: `  sentinelctl proxy list`,
 		Args:    args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := call(cmd.Context(), a, calls.ListProxies, &sentinelv1.ListProxiesRequest{})
+			all, err := a.session.API.ListProxies(cmd.Context(), &sentinelv1.ListProxiesRequest{})
 			if err != nil {
 				return err
 			}
-			return a.print(all, func() *render.Table {
+			return a.console.Print(all, func() *render.Table {
 				t := render.NewTable("MASTER", "PORT", "TO", "SOURCE", "CLIENTS", "STATE")
 				for _, p := range all.GetProxies() {
 					of, state := "cluster", "open"
@@ -59,7 +54,7 @@ func (a *app) proxyListCmd() *cobra.Command {
 	}
 }
 
-func (a *app) proxyAddCmd() *cobra.Command {
+func proxyAddCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "add NAME [ADDRESS:]PORT [master | replicas [master]]",
 		Short: "Open a proxy port for a master on every node",
@@ -80,24 +75,20 @@ Every reachable node must be able to open the port, or the command is refused.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := conf.ParseProxyLine(args)
 			if err != nil {
-				return usagef("%w; usage: %s", err, usage(cmd))
+				return exit.Usagef("%w; usage: %s", err, usage(cmd))
 			}
-			answer, err := a.addProxy(cmd.Context(), p)
+			answer, err := a.session.API.AddProxy(cmd.Context(), &sentinelv1.AddProxyRequest{
+				Proxy: &sentinelv1.Proxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To},
+			})
 			if err != nil {
 				return err
 			}
-			return a.printChange(answer, "port "+p.At()+" on every node routes to "+p.Name+" ("+p.To+")", "port "+p.At()+" already has this proxy; nothing was changed")
+			return a.console.PrintChange(answer, "port "+p.At()+" on every node routes to "+p.Name+" ("+p.To+")", "port "+p.At()+" already has this proxy; nothing was changed")
 		},
 	}
 }
 
-func (a *app) addProxy(ctx context.Context, p raftfsm.Proxy) (*sentinelv1.AddProxyResponse, error) {
-	return call(ctx, a, calls.AddProxy, &sentinelv1.AddProxyRequest{
-		Proxy: &sentinelv1.Proxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To},
-	})
-}
-
-func (a *app) proxyRemoveCmd() *cobra.Command {
+func proxyRemoveCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove [ADDRESS:]PORT",
 		Short: "Close a proxy port on every node",
@@ -110,37 +101,13 @@ file.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := conf.ProxyAt(args[0])
 			if err != nil {
-				return usagef("%w; usage: %s", err, usage(cmd))
+				return exit.Usagef("%w; usage: %s", err, usage(cmd))
 			}
-			return do(cmd.Context(), a, calls.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.At()+" removed", "there is no proxy at port "+p.At()+"; nothing was changed")
+			return do(cmd.Context(), a.console, a.session.API.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.At()+" removed", "there is no proxy at port "+p.At()+"; nothing was changed")
 		},
 	}
 }
 
 func proxyOf(p *sentinelv1.Proxy) raftfsm.Proxy {
 	return raftfsm.Proxy{Name: p.GetName(), Host: p.GetHost(), Port: int(p.GetPort()), To: p.GetTo()}
-}
-
-// restoreProxies makes the proxies of a backup that the cluster lacks, of those masters that the backup has. Where the cluster has another proxy at a port,
-// that one stays.
-func (a *app) restoreProxies(ctx context.Context, backup *raftfsm.State) error {
-	var errs []error
-	for _, p := range backup.Proxies() {
-		if _, known := backup.Master(p.Name); !known {
-			continue
-		}
-		answer, err := a.addProxy(ctx, p)
-		switch {
-		case status.Code(err) == codes.AlreadyExists:
-			a.say("proxy %s was not restored: %s", p, words(err))
-		case err != nil:
-			errs = append(errs, fmt.Errorf("proxy %s: %s", p, words(err)))
-		case answer.GetChanged():
-			a.say("restored proxy %s", strings.Join(append([]string{p.String()}, answer.GetWarnings()...), "; "))
-		}
-	}
-	if len(errs) == 0 {
-		return nil
-	}
-	return &exitError{exitFailed, fmt.Errorf("the masters were restored, but some proxies were not: %w; see sentinelctl proxy add", errors.Join(errs...))}
 }

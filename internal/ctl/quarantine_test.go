@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -45,12 +45,12 @@ func TestCommandsAskBeforeTheyEndAQuarantine(t *testing.T) {
 		{[]string{"apply", file}, "permanently delete the quarantined data"},
 	} {
 		r := ctl(t.Context(), t, endpoint, nil, c.args...)
-		if r.status != exitUsage || !strings.Contains(r.stderr, c.want) || !strings.Contains(r.stderr, instance+" (1000 keys)") {
+		if r.status != exit.Usage || !strings.Contains(r.stderr, c.want) || !strings.Contains(r.stderr, instance+" (1000 keys)") {
 			t.Errorf("%v: got exit %d, %q; want a question with the key count and %q", c.args, r.status, r.stderr, c.want)
 		}
 	}
 	for _, args := range [][]string{{"set", name, "quarantine=yes"}, {"set", name, "quarantine=no", "--yes"}, {"quarantine", "discard", name, instance, "--yes"}} {
-		if r := ctl(t.Context(), t, endpoint, nil, args...); r.status != exitDone {
+		if r := ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.OK {
 			t.Errorf("%v: got exit %d, %q; want 0", args, r.status, r.stderr)
 		}
 	}
@@ -67,35 +67,6 @@ func TestQuarantineIsShown(t *testing.T) {
 	} {
 		if r := ctl(t.Context(), t, endpoint, nil, args...); !strings.Contains(r.stdout+r.stderr, want) {
 			t.Errorf("%v: got %s%s, want %q", args, r.stdout, r.stderr, want)
-		}
-	}
-	in.Observation.LinkUp = false
-	if left := notFollowing(fake.masters, []*sentinelv1.Address{in.GetAddress()}); len(left) > 0 {
-		t.Errorf("undrain waits for %v", left)
-	}
-}
-
-func TestProbeKeepsAVolumeWithMoreKeys(t *testing.T) {
-	for _, c := range []struct {
-		name       string
-		keyspace   map[string]string
-		loading    string
-		masterKeys *int64
-		resync     bool
-	}{
-		{"new pod", nil, "0", nil, true},
-		{"loading", nil, "1", new(int64(5)), false},
-		{"master not read", map[string]string{"db0": "keys=1,expires=0"}, "0", nil, false},
-		{"empty master", map[string]string{"db0": "keys=1,expires=0"}, "0", new(int64(0)), false},
-		{"99 more", map[string]string{"db0": "keys=104,expires=0"}, "0", new(int64(5)), true},
-		{"100 more in two databases", map[string]string{"db0": "keys=100,expires=0", "db3": "keys=5,expires=1"}, "0", new(int64(5)), false},
-		{"under 10% more", map[string]string{"db0": "keys=10999,expires=0"}, "0", new(int64(10000)), true},
-	} {
-		m := sample().masters[0]
-		render.InstanceAt(m, m.GetAddress()).Observation = &sentinelv1.Observation{Keys: c.masterKeys}
-		err := podMayResync("pod:6379", map[string]map[string]string{"Keyspace": c.keyspace, "Persistence": {"loading": c.loading}}, m)
-		if (err == nil) != c.resync {
-			t.Errorf("%s: got %v, want resync %t", c.name, err, c.resync)
 		}
 	}
 }

@@ -10,27 +10,29 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
 // renewWithin is how long before its end a certificate is renewed. The doctor warns from then on.
 const renewWithin = 30 * 24 * time.Hour
 
 // renewCertificates renews what tls init has made in dir, and says what to copy where.
-func (a *app) renewCertificates(dir string) error {
+func renewCertificates(out *console.Console, dir string) error {
 	caFile := filepath.Join(dir, "ca.crt")
 	if _, err := os.Stat(caFile); err != nil {
-		return failedf("%w; run this command in the directory where you ran tls init, or point --dir at the certificates. "+
+		return exit.Failedf("%w; run this command in the directory where you ran tls init, or point --dir at the certificates. "+
 			"If another CA issued the certificates, renew them with that CA", err)
 	}
 	authority, _, err := certs.OpenAuthority(dir, "sentineld")
 	if errors.Is(err, fs.ErrNotExist) {
-		return failedf("%w; restore the CA key to that path. If the key is lost, create a new CA and new certificates for every node and client: "+
+		return exit.Failedf("%w; restore the CA key to that path. If the key is lost, create a new CA and new certificates for every node and client: "+
 			"sentinelctl tls init --dir NEWDIR HOST", err)
 	}
 	if err != nil {
 		return err
 	}
-	if _, err := a.renew(authority, caFile); err != nil {
+	if _, err := renewCertificate(out, authority, caFile); err != nil {
 		return err
 	}
 	ca, err := os.ReadFile(caFile)
@@ -49,7 +51,7 @@ func (a *app) renewCertificates(dir string) error {
 		if _, err := os.Stat(file); !e.IsDir() || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		renewed, err := a.renew(authority, file)
+		renewed, err := renewCertificate(out, authority, file)
 		if renewed {
 			copies += step(file, setting)
 		}
@@ -61,10 +63,10 @@ func (a *app) renewCertificates(dir string) error {
 		errs = append(errs, err)
 	}
 	if err = errors.Join(errs...); copies != "" {
-		a.line("\nInstall the new files, in any order:%s\n"+
+		out.Linef("\nInstall the new files, in any order:%s\n"+
 			"The private keys have not changed. Nodes load the new files within ten seconds, without a restart.", copies)
 	} else if err == nil {
-		a.line("\nNo certificate in this directory expires within 30 days. If a node reports an expiring certificate, it has outdated files.\n" +
+		out.Linef("\nNo certificate in this directory expires within 30 days. If a node reports an expiring certificate, it has outdated files.\n" +
 			"Copy the files from that node's directory to the paths in its tls-cert-file and tls-ca-cert-file.")
 	}
 	return err
@@ -86,18 +88,18 @@ func copyToClients(file, setting string) string {
 }
 
 // renew renews one certificate if that is due, and reports whether it did.
-func (a *app) renew(authority *certs.Authority, file string) (bool, error) {
+func renewCertificate(out *console.Console, authority *certs.Authority, file string) (bool, error) {
 	cert, err := certs.ReadCertificate(file)
 	if err != nil {
 		return false, err
 	}
 	if time.Until(cert.NotAfter) > renewWithin {
-		a.line("%s is valid until %s and was not changed", file, cert.NotAfter.Format(time.DateOnly))
+		out.Linef("%s is valid until %s and was not changed", file, cert.NotAfter.Format(time.DateOnly))
 		return false, nil
 	}
 	end, err := authority.Renew(file)
 	if err == nil {
-		a.line("renewed %s, now valid until %s", file, end.UTC().Format(time.DateOnly))
+		out.Linef("renewed %s, now valid until %s", file, end.UTC().Format(time.DateOnly))
 	}
 	return err == nil, err
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
 func TestRenew(t *testing.T) {
@@ -40,24 +42,24 @@ func TestRenew(t *testing.T) {
 				}
 			}
 		}
-		tlsInit(exitUsage, 0, "usage")
-		tlsInit(exitUsage, 0, "usage", "--renew", "a")
-		tlsInit(exitFailed, 0, "where you ran tls init", "--renew")
-		tlsInit(exitDone, 0, "run\n  chown -R sentineld: /etc/sentineld/tls", "a,10.0.0.1")
+		tlsInit(exit.Usage, 0, "usage")
+		tlsInit(exit.Usage, 0, "usage", "--renew", "a")
+		tlsInit(exit.Failed, 0, "where you ran tls init", "--renew")
+		tlsInit(exit.OK, 0, "run\n  chown -R sentineld: /etc/sentineld/tls", "a,10.0.0.1")
 		made, first := files()
 		accepted(made, first)
 		time.Sleep(794 * day)
-		tlsInit(exitDone, 0, "created sentineld-tls/b/node.crt", "b")
-		tlsInit(exitDone, 0, "No certificate in this directory expires", "--renew")
+		tlsInit(exit.OK, 0, "created sentineld-tls/b/node.crt", "b")
+		tlsInit(exit.OK, 0, "No certificate in this directory expires", "--renew")
 		time.Sleep(2 * day)
-		tlsInit(exitDone, 2, `
+		tlsInit(exit.OK, 2, `
   Copy sentineld-tls/a/node.crt to host a.
     Replace the file that the node's "tls-cert-file" setting points to.
   Copy sentineld-tls/client/client.crt to each host that runs sentinelctl.
     Replace the file that sentinelctl's "cert" setting (or --cert) points to.
 `, "--renew")
 		time.Sleep(2830 * day) // these have ended, and the authority is about to
-		tlsInit(exitDone, 4, `
+		tlsInit(exit.OK, 4, `
   Copy sentineld-tls/b/ca.crt to host b.
     Replace the file that the node's "tls-ca-cert-file" setting points to.
   Copy sentineld-tls/client/client.crt to each host that runs sentinelctl.
@@ -67,11 +69,11 @@ func TestRenew(t *testing.T) {
 		time.Sleep(100 * day)
 		accepted(files())
 		time.Sleep(4000 * day)
-		tlsInit(exitDone, 4, "Copy", "--renew")
+		tlsInit(exit.OK, 4, "Copy", "--renew")
 		accepted(files())
 		if err := os.Remove("sentineld-tls/ca.key"); err != nil {
 			t.Fatal(err)
 		}
-		tlsInit(exitFailed, 0, "restore the CA key", "--renew")
+		tlsInit(exit.Failed, 0, "restore the CA key", "--renew")
 	})
 }

@@ -20,35 +20,35 @@ const (
 
 // sayRestarts names the masters that were restarted and stayed the master. That can lose writes, and no failover tells of it.
 // It also reports masters that were chosen by key count.
-func (a *app) sayRestarts(ctx context.Context, master string, failovers []*sentinelv1.Failover) {
-	events, err := a.keptEvents(ctx, master)
+func sayRestarts(ctx context.Context, a *app, master string, failovers []*sentinelv1.Failover) {
+	events, err := keptEvents(ctx, a, master)
 	if err != nil {
-		a.say("master restarts are not shown because the events could not be read: %v", err)
+		a.console.Noticef("master restarts are not shown because the events could not be read: %v", err)
 		return
 	}
 	for _, e := range slices.Backward(events) {
 		if e.GetKind() == raftfsm.EventGuess {
-			a.say("%s: %s was chosen as the master of %s by key count. This was a guess, because no replication offsets were left to compare",
+			a.console.Noticef("%s: %s was chosen as the master of %s by key count. This was a guess, because no replication offsets were left to compare",
 				render.Time(e.GetAt()), render.Printable(client.HostPort(e.GetInstance())), render.Printable(e.GetMaster()))
 		}
 	}
 	all := unreplaced(events, failovers)
 	for _, e := range slices.Backward(all[max(0, len(all)-restartsShown):]) {
-		a.say("%s: master %s at %s restarted and remained the master; any writes that it had not saved to disk were lost",
+		a.console.Noticef("%s: master %s at %s restarted and remained the master; any writes that it had not saved to disk were lost",
 			render.Time(e.GetAt()), render.Printable(e.GetMaster()), render.Printable(client.HostPort(e.GetInstance())))
 	}
 	if more := len(all) - restartsShown; more > 0 {
-		a.say("and %d more; sentinelctl events lists each restart as %s", more, raftfsm.EventReboot)
+		a.console.Noticef("and %d more; sentinelctl events lists each restart as %s", more, raftfsm.EventReboot)
 	}
 }
 
 // keptEvents returns the events that the cluster keeps, of one master or of all.
-func (a *app) keptEvents(ctx context.Context, master string) ([]*sentinelv1.Event, error) {
-	c, err := a.client()
+func keptEvents(ctx context.Context, a *app, master string) ([]*sentinelv1.Event, error) {
+	c, err := a.session.Client()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := a.request(ctx)
+	ctx, cancel := a.session.WithTimeout(ctx)
 	defer cancel()
 	var events []*sentinelv1.Event
 	for r, err := range c.WatchEvents(ctx, &sentinelv1.EventCursor{}, master) {

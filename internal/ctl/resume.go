@@ -10,13 +10,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) resumeCmd() *cobra.Command {
+func resumeCmd(a *app) *cobra.Command {
 	var adopt string
 	var all, enforce, force, incomplete, yes bool
 	cmd := &cobra.Command{
@@ -50,29 +52,29 @@ The overridden check is also recorded in the resume event.`,
   sentinelctl resume mymaster --adopt 10.0.0.2:6379`,
 		Args:              args(0, 1),
 		Annotations:       changes,
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.ResumeMasterRequest{Enforce: enforce, Force: force, Incomplete: incomplete}
 			if adopt != "" {
 				if enforce || all {
-					return usagef("--adopt applies to a single master and cannot be combined with --enforce or --all")
+					return exit.Usagef("--adopt applies to a single master and cannot be combined with --enforce or --all")
 				}
 				var err error
-				if q.Adopt, err = parseAddress(adopt); err != nil {
+				if q.Adopt, err = session.ParseAddress(adopt); err != nil {
 					return err
 				}
 			}
-			names, err := a.resting(cmd.Context(), all, args, usage(cmd))
+			names, err := resting(cmd.Context(), a, all, args, usage(cmd))
 			if err != nil {
 				return err
 			}
 			if enforce && len(names) > 0 {
-				err := a.confirm(yes, "make every instance of %s replicate from the recorded master. Data that exists only on the other instances will be lost", strings.Join(names, ", "))
+				err := a.console.Confirm(yes, "make every instance of %s replicate from the recorded master. Data that exists only on the other instances will be lost", strings.Join(names, ", "))
 				if err != nil {
 					return err
 				}
 			}
-			return a.resumeEach(cmd.Context(), q, names)
+			return resumeEach(cmd.Context(), a, q, names)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "resume all masters that are paused or held")
@@ -85,11 +87,11 @@ The overridden check is also recorded in the resume event.`,
 }
 
 // resting are the masters that are to be resumed: the one named, or all that are paused or held.
-func (a *app) resting(ctx context.Context, all bool, args []string, usage string) ([]string, error) {
+func resting(ctx context.Context, a *app, all bool, args []string, usage string) ([]string, error) {
 	if !all || len(args) > 0 {
-		return a.names(ctx, all, args, usage)
+		return selectMasters(ctx, a, all, args, usage)
 	}
-	present, err := a.present(ctx)
+	present, err := a.session.CommittedMasters(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -101,27 +103,27 @@ func (a *app) resting(ctx context.Context, all bool, args []string, usage string
 	}
 	slices.Sort(names)
 	if len(names) == 0 {
-		a.say("no master is paused or held; nothing was changed")
+		a.console.Noticef("no master is paused or held; nothing was changed")
 	}
 	return names, nil
 }
 
 // resumeEach resumes what can be: what stands in the way of one master is no reason to leave another.
-func (a *app) resumeEach(ctx context.Context, q *sentinelv1.ResumeMasterRequest, names []string) error {
+func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, names []string) error {
 	var failed []string
 	var last error
 	for _, name := range names {
 		q.Name = name
-		answer, err := call(ctx, a, calls.ResumeMaster, q)
+		answer, err := a.session.API.ResumeMaster(ctx, q)
 		if err != nil && len(names) == 1 {
 			return err
 		}
 		if err != nil {
-			a.say("%s: %s", render.Printable(name), a.words(err))
+			a.console.Noticef("%s: %s", render.Printable(name), a.console.Describe(err))
 			failed, last = append(failed, name), err
 			continue
 		}
-		err = a.printChange(answer, a.resumed(ctx, name, answer, decisionWait/time.Duration(len(names))), name+" is not paused; nothing was changed")
+		err = a.console.PrintChange(answer, resumed(ctx, a, name, answer, decisionWait/time.Duration(len(names))), name+" is not paused; nothing was changed")
 		if err != nil {
 			return err
 		}
@@ -130,31 +132,31 @@ func (a *app) resumeEach(ctx context.Context, q *sentinelv1.ResumeMasterRequest,
 	case len(failed) == 0:
 		return nil
 	case len(failed) == len(names):
-		return &exitError{exitStatus(last, true, false), fmt.Errorf("no master was resumed")}
+		return exit.With(exit.Code(last, true, false), fmt.Errorf("no master was resumed"))
 	}
-	return failedf("could not resume %s; all other masters were resumed", strings.Join(failed, ", "))
+	return exit.Failedf("could not resume %s; all other masters were resumed", strings.Join(failed, ", "))
 }
 
 // decisionWait is how long resume waits in all to learn where masters go: the leader measures anew before it chooses.
 const decisionWait = 2 * time.Second
 
 // resumed says what follows a resume: a master that is down fails over at once, unless something stands in the way.
-func (a *app) resumed(ctx context.Context, name string, answer *sentinelv1.ResumeMasterResponse, wait time.Duration) string {
+func resumed(ctx context.Context, a *app, name string, answer *sentinelv1.ResumeMasterResponse, wait time.Duration) string {
 	was := answer.GetMaster()
 	at := client.HostPort(was.GetAddress())
 	silent := answer.GetMasterUnresponsive() ||
 		slices.ContainsFunc(answer.GetWarnings(), func(w string) bool { return frozen.IsUnresponsiveWarning(w, at) })
-	if !answer.GetChanged() || a.set.json() || was.GetOdownAt() == nil && !silent {
+	if !answer.GetChanged() || a.console.JSON || was.GetOdownAt() == nil && !silent {
 		return fmt.Sprintf("%s was resumed; its master is %s", name, at)
 	}
 	lead, see := name+" was resumed; its master is down, and ", "; see sentinelctl explain "+text.Args(name)
 	if was.GetOdownAt() == nil {
 		lead = name + " was resumed; its master does not respond, and "
 	}
-	r := a.linearizable()
+	r := a.session.LeaderReader()
 	for end := time.Now().Add(wait); ; time.Sleep(50 * time.Millisecond) {
-		e, explainErr := read(ctx, r, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: name})
-		now, err := r.master(ctx, name) // after that, so that a failover which has begun is not taken for an obstacle
+		e, explainErr := r.Explain(ctx, name)
+		now, err := r.Master(ctx, name) // after that, so that a failover which has begun is not taken for an obstacle
 		switch m := now.GetMaster(); {
 		case err != nil || explainErr != nil:
 			return lead + "it is unknown whether a failover will start" + see

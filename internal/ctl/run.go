@@ -7,14 +7,14 @@ import (
 	"io"
 	"unicode/utf8"
 
-	"github.com/raftsentinel/raftsentinel/internal/terminal"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
 // checkText refuses what no message of the API could carry.
 func checkText(args []string) error {
 	for _, arg := range args {
 		if !utf8.ValidString(arg) {
-			return usagef("argument %q is not valid UTF-8", arg)
+			return exit.Usagef("argument %q is not valid UTF-8", arg)
 		}
 	}
 	return nil
@@ -22,7 +22,7 @@ func checkText(args []string) error {
 
 // Run executes one command line and returns its exit code. A cancelled ctx is an interrupt.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, isTerminal: terminal.Is}
+	a := newApp(stdin, stdout, stderr)
 	root := a.root()                          //nolint:contextcheck // each command gets ctx from cobra
 	root.SetArgs(append([]string{}, args...)) // nil would be the process's own
 	root.SetIn(stdin)
@@ -32,6 +32,6 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if err == nil {
 		cmd, err = root.ExecuteContextC(ctx)
 	}
-	a.close()
+	a.session.Close()
 	return a.report(ctx, cmd, err)
 }

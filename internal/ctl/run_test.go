@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -64,8 +65,8 @@ func TestOutput(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := ctl(t.Context(), t, at, nil, c.args...)
-			if r.status != exitDone || r.stderr != "" {
-				t.Fatalf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exitDone, "")
+			if r.status != exit.OK || r.stderr != "" {
+				t.Fatalf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.OK, "")
 			}
 			for line := range strings.SplitSeq(r.stdout, "\n") {
 				if strings.TrimRight(line, " ") != line {
@@ -74,8 +75,8 @@ func TestOutput(t *testing.T) {
 			}
 			golden(t, c.name, r.stdout)
 			r = ctl(t.Context(), t, at, nil, append(c.args, "-o", "json")...)
-			if r.status != exitDone {
-				t.Fatalf("got exit %d, stderr %q; want %d", r.status, r.stderr, exitDone)
+			if r.status != exit.OK {
+				t.Fatalf("got exit %d, stderr %q; want %d", r.status, r.stderr, exit.OK)
 			}
 			for dec := json.NewDecoder(strings.NewReader(r.stdout)); dec.More(); {
 				var v map[string]any
@@ -122,7 +123,7 @@ func TestExplainPlanned(t *testing.T) {
 				got += line
 			}
 		}
-		if r.status != exitDone || got != c.want {
+		if r.status != exit.OK || got != c.want {
 			t.Errorf("%s: exit %d, %q, want %q", c.name, r.status, got, c.want)
 		}
 	}
@@ -222,7 +223,7 @@ func TestChanges(t *testing.T) {
 				fake.changed = changed
 				want := map[bool]string{true: c.done, false: c.same}[changed]
 				r := ctl(t.Context(), t, endpoint, nil, c.args...)
-				if r.status != exitDone || r.stdout != want {
+				if r.status != exit.OK || r.stdout != want {
 					t.Errorf("changed %t: exit %d, %q, stderr %q; want %q", changed, r.status, r.stdout, r.stderr, want)
 				}
 				r = ctl(t.Context(), t, endpoint, nil, append(c.args, "-o", "json")...)
@@ -241,8 +242,8 @@ func TestPauseOfAllMasters(t *testing.T) {
 	fake := sample()
 	r := ctl(t.Context(), t, fake.serve(t), nil, "pause", "--all")
 	want := "cache is paused until resumed\nqueue-with-a-longer-name is paused until resumed\n"
-	if r.status != exitDone || r.stdout != want {
-		t.Errorf("got exit %d, %q, stderr %q; want %d, %q", r.status, r.stdout, r.stderr, exitDone, want)
+	if r.status != exit.OK || r.stdout != want {
+		t.Errorf("got exit %d, %q, stderr %q; want %d, %q", r.status, r.stdout, r.stderr, exit.OK, want)
 	}
 }
 
@@ -250,12 +251,12 @@ func TestFailoverWaitsAndPrintsTheSteps(t *testing.T) {
 	fake := sample()
 	endpoint := fake.serve(t)
 	r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.2:6379", "--force", "--yes")
-	if r.status != exitDone || !strings.Contains(r.stdout, "at least 4200 B") || !strings.Contains(r.stdout, "11 ms") {
-		t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitDone, "at least 4200 B", "11 ms")
+	if r.status != exit.OK || !strings.Contains(r.stdout, "at least 4200 B") || !strings.Contains(r.stdout, "11 ms") {
+		t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.OK, "at least 4200 B", "11 ms")
 	}
 	fake.failovers[0].Outcome, fake.failovers[0].Switched = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, false
-	if r = ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--yes"); r.status != exitFailed {
-		t.Errorf("aborted: got exit %d; want %d", r.status, exitFailed)
+	if r = ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--yes"); r.status != exit.Failed {
+		t.Errorf("aborted: got exit %d; want %d", r.status, exit.Failed)
 	}
 }
 
@@ -282,15 +283,15 @@ func TestExitStatus(t *testing.T) {
 		{refused(codes.Unimplemented), 1, 1},
 		{refused(codes.Internal), 1, 1},
 		{refused(codes.Unknown), 1, 1},
-		{usagef("bad"), 2, 2},
-		{checkf("bad"), 5, 5},
-		{failedf("bad"), 1, 1},
+		{exit.Usagef("bad"), 2, 2},
+		{exit.Checkf("bad"), 5, 5},
+		{exit.Failedf("bad"), 1, 1},
 		{os.ErrClosed, 1, 1},
 	} {
-		if got := exitStatus(c.err, false, false); got != c.read {
+		if got := exit.Code(c.err, false, false); got != c.read {
 			t.Errorf("read, %v: %d, want %d", c.err, got, c.read)
 		}
-		if got := exitStatus(c.err, true, false); got != c.change {
+		if got := exit.Code(c.err, true, false); got != c.change {
 			t.Errorf("change, %v: %d, want %d", c.err, got, c.change)
 		}
 	}
@@ -383,7 +384,7 @@ func TestUnknownOutcome(t *testing.T) {
 					t.Fatalf("the node received no change: exit %d, stderr %q", r.status, r.stderr)
 				}
 				says := regexp.MustCompile(strings.ReplaceAll(c.says, "ENDPOINT", regexp.QuoteMeta(memoryEndpoint)))
-				if r.status != exitUnknown || !says.MatchString(r.stderr) {
+				if r.status != exit.Unknown || !says.MatchString(r.stderr) {
 					t.Errorf("exit %d, stderr %q; want %q", r.status, r.stderr, says)
 				}
 			})
@@ -396,8 +397,8 @@ func TestInterrupt(t *testing.T) {
 		fake := sample()
 		fake.hang = true
 		r := execute(interruptAfter(t, 50*time.Millisecond), memoryApp(t, fake), "reset", "*")
-		if r.status != exitInterrupted || !strings.Contains(r.stderr, "the operation continues in the cluster") {
-			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitInterrupted, "the operation continues in the cluster")
+		if r.status != exit.Interrupted || !strings.Contains(r.stderr, "the operation continues in the cluster") {
+			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.Interrupted, "the operation continues in the cluster")
 		}
 	})
 }
@@ -424,8 +425,8 @@ func TestLocal(t *testing.T) {
 					{"history"},
 				} {
 					r := execute(t.Context(), memoryApp(t, fake), append(args, "--timeout", "500ms", "-o", "json")...)
-					if r.status != exitDone || !strings.Contains(r.stdout, `"local": true`) {
-						t.Errorf("%v: got exit %d, %s %s; want %d, with %q", args, r.status, r.stdout, r.stderr, exitDone, `"local": true`)
+					if r.status != exit.OK || !strings.Contains(r.stdout, `"local": true`) {
+						t.Errorf("%v: got exit %d, %s %s; want %d, with %q", args, r.status, r.stdout, r.stderr, exit.OK, `"local": true`)
 					}
 					if args[0] != "explain" && r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
 						t.Errorf("%v: stderr %q; want a word that the answer is local and 2500 ms old", args, r.stderr)
@@ -447,8 +448,8 @@ func TestEventsSince(t *testing.T) {
 			t.Errorf("got %q %q; want with %q", r.stdout, r.stderr, "+switch-master")
 		}
 		r = execute(interruptAfter(t, 200*time.Millisecond), memoryApp(t, sample()), "events", "-f")
-		if r.status != exitInterrupted || r.stdout != "" {
-			t.Errorf("-f: got exit %d, %q; want %d, %q", r.status, r.stdout, exitInterrupted, "")
+		if r.status != exit.Interrupted || r.stdout != "" {
+			t.Errorf("-f: got exit %d, %q; want %d, %q", r.status, r.stdout, exit.Interrupted, "")
 		}
 	})
 }
@@ -463,16 +464,16 @@ func TestSecrets(t *testing.T) {
 		fake := sample()
 		r := ctl(t.Context(), t, fake.serve(t), strings.NewReader("from stdin\r\n"), "set", "cache", "auth-pass="+value)
 		q, ok := fake.asked[0].(*sentinelv1.UpdateMasterRequest)
-		if r.status != exitDone || !ok || q.GetOptions().GetAuthPass() != want {
-			t.Errorf("%s: got exit %d, asked %v; want %d", value, r.status, fake.asked, exitDone)
+		if r.status != exit.OK || !ok || q.GetOptions().GetAuthPass() != want {
+			t.Errorf("%s: got exit %d, asked %v; want %d", value, r.status, fake.asked, exit.OK)
 		}
 		if strings.Contains(r.stdout+r.stderr, want) {
 			t.Errorf("%s: shown: %q %q", value, r.stdout, r.stderr)
 		}
 	}
 	r := ctl(t.Context(), t, sample().serve(t), strings.NewReader("x"), "set", "cache", "auth-pass=-", "auth-user=-")
-	if r.status != exitUsage {
-		t.Errorf("two values from stdin: got exit %d; want %d", r.status, exitUsage)
+	if r.status != exit.Usage {
+		t.Errorf("two values from stdin: got exit %d; want %d", r.status, exit.Usage)
 	}
 }
 
@@ -524,16 +525,6 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-func TestConfirmOnATerminal(t *testing.T) {
-	for answer, want := range map[string]int{"y\n": 0, "YES\n": 0, "n\n": 1, "\n": 1, "": 1} {
-		var stderr strings.Builder
-		a := &app{stdin: strings.NewReader(answer), stderr: &stderr, isTerminal: func(any) bool { return true }}
-		if got := exitStatus(a.confirm(false, "do it"), true, false); got != want || !strings.Contains(stderr.String(), "This will do it.") {
-			t.Errorf("%q: %d, %q; want %d", answer, got, stderr.String(), want)
-		}
-	}
-}
-
 func TestCompletion(t *testing.T) {
 	endpoint := sample().serve(t)
 	for _, c := range []struct {
@@ -557,28 +548,16 @@ func TestCompletion(t *testing.T) {
 		{[]string{"__complete", "--endpoints", "127.0.0.1:1", "master", ""}, ":4\n"},
 	} {
 		r := ctl(t.Context(), t, endpoint, nil, c.args...)
-		if r.status != exitDone || !strings.Contains(r.stdout, c.want) {
-			t.Errorf("%v: got exit %d, %q; want %d, with %q", c.args, r.status, r.stdout, exitDone, c.want)
+		if r.status != exit.OK || !strings.Contains(r.stdout, c.want) {
+			t.Errorf("%v: got exit %d, %q; want %d, with %q", c.args, r.status, r.stdout, exit.OK, c.want)
 		}
 	}
 	for _, shell := range []string{"bash", "zsh", "fish"} {
-		if r := ctl(t.Context(), t, endpoint, nil, "completion", shell); r.status != exitDone || !strings.Contains(r.stdout, "sentinelctl") {
-			t.Errorf("%s: got exit %d; want %d, with %q", shell, r.status, exitDone, "sentinelctl")
+		if r := ctl(t.Context(), t, endpoint, nil, "completion", shell); r.status != exit.OK || !strings.Contains(r.stdout, "sentinelctl") {
+			t.Errorf("%s: got exit %d; want %d, with %q", shell, r.status, exit.OK, "sentinelctl")
 		}
 	}
-	if r := ctl(t.Context(), t, endpoint, nil, "version", "-o", "json"); r.status != exitDone || !strings.Contains(r.stdout, `"version"`) {
-		t.Errorf("version: got exit %d, %q; want %d, with %q", r.status, r.stdout, exitDone, `"version"`)
-	}
-}
-
-// TestHowToLogIn: a refusal for want of a password names the flags, unless one was given.
-func TestHowToLogIn(t *testing.T) {
-	err := status.Error(codes.Unauthenticated, "authentication required")
-	for file, want := range map[string]string{
-		"": "authentication required; authenticate with --password-file FILE and --user NAME", "/a/file": "authentication required",
-	} {
-		if got := (&app{set: settings{passwordFile: file}}).words(err); got != want {
-			t.Errorf("with password file %q: %q; want %q", file, got, want)
-		}
+	if r := ctl(t.Context(), t, endpoint, nil, "version", "-o", "json"); r.status != exit.OK || !strings.Contains(r.stdout, `"version"`) {
+		t.Errorf("version: got exit %d, %q; want %d, with %q", r.status, r.stdout, exit.OK, `"version"`)
 	}
 }

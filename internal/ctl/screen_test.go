@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -77,8 +78,8 @@ func TestDoctorRecommendsFewerMastersAfterTimeout(t *testing.T) {
 func TestNoNodeReachableSuggestsNextSteps(t *testing.T) {
 	r := ctl(t.Context(), t, "127.0.0.1:1", nil, "status")
 	for _, want := range []string{"no node reachable: 127.0.0.1:1", "--endpoints", "systemctl status sentineld"} {
-		if r.status != exitUnreachable || !strings.Contains(r.stderr, want) {
-			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitUnreachable, want)
+		if r.status != exit.Unreachable || !strings.Contains(r.stderr, want) {
+			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.Unreachable, want)
 		}
 	}
 }

@@ -2,20 +2,20 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/poll"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) statusCmd() *cobra.Command {
+func statusCmd(a *app) *cobra.Command {
 	var wait string
 	var limit time.Duration
 	var verbose bool
@@ -56,35 +56,35 @@ failed over. The "masters" row of the output shows how many masters have no repl
 		Args: args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if wait != "" && wait != "healthy" {
-				return usagef("--wait %q: the only supported value is healthy", wait)
+				return exit.Usagef("--wait %q: the only supported value is healthy", wait)
 			}
 			if limit <= 0 {
-				return usagef("--max-wait %v: must be greater than 0", limit)
+				return exit.Usagef("--max-wait %v: must be greater than 0", limit)
 			}
-			ask := a.status
+			ask := a.session.Status
 			if wait != "" {
-				ask = func(ctx context.Context) (*sentinelv1.GetStatusResponse, error) { return a.awaitHealthy(ctx, limit) }
+				ask = func(ctx context.Context) (*sentinelv1.GetStatusResponse, error) { return awaitHealthy(ctx, a, limit) }
 			}
 			s, err := ask(cmd.Context())
 			if err != nil {
 				return err
 			}
 			if s.GetLocal() {
-				defer a.marking(s.GetAgeMs()).mark()
+				defer a.console.NoteLocalState(s.GetAgeMs())
 			}
-			screen, footer := a.screen(), statusSummary
+			screen, footer := findingsScreen(a.console), statusSummary
 			if verbose {
 				screen.Ungrouped, footer = true, statusTable
 			}
 			screen.Redundant = func(_ *sentinelv1.Finding, c string) bool { return c == "sentinelctl status" }
-			if _, err := a.printVerdict(sentinelv1.VerdictOf(s), screen); err != nil {
+			if _, err := printVerdict(a.console, sentinelv1.VerdictOf(s), screen); err != nil {
 				return err
 			}
-			if err := a.print(s, func() *render.Table { return footer(s).WrapAt(screen.Width) }); err != nil {
+			if err := a.console.Print(s, func() *render.Table { return footer(s).WrapAt(screen.Width) }); err != nil {
 				return err
 			}
 			if wait != "" && !s.GetHealthy() {
-				return checkf("the cluster did not become healthy within %v", limit)
+				return exit.Checkf("the cluster did not become healthy within %v", limit)
 			}
 			return nil
 		},
@@ -96,40 +96,20 @@ failed over. The "masters" row of the output shows how many masters have no repl
 	return cmd
 }
 
-func (a *app) status(ctx context.Context) (*sentinelv1.GetStatusResponse, error) {
-	c, err := a.client()
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := a.request(ctx)
-	defer cancel()
-	s, err := sentinelv1.NewClusterServiceClient(c).GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: a.reading().consistency})
-	if err == nil {
-		s.Local = s.GetLocal() || a.set.local
-	}
-	return s, err
-}
-
 // awaitHealthy asks until a node says that it is healthy; after limit the last answer counts.
-func (a *app) awaitHealthy(ctx context.Context, limit time.Duration) (*sentinelv1.GetStatusResponse, error) {
+func awaitHealthy(ctx context.Context, a *app, limit time.Duration) (*sentinelv1.GetStatusResponse, error) {
 	end := time.Now().Add(limit)
 	for {
-		s, err := a.status(ctx)
-		if s.GetHealthy() || ctx.Err() != nil || time.Now().After(end) || err != nil && !leaderless(err) && !absent(err) {
+		s, err := a.session.Status(ctx)
+		if s.GetHealthy() || ctx.Err() != nil || time.Now().After(end) || err != nil && !exit.IsNoLeader(err) && !exit.IsNoNode(err) {
 			return s, err
 		}
 		select {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
-		case <-time.After(min(askAgain, time.Until(end))):
+		case <-time.After(min(poll.Interval, time.Until(end))):
 		}
 	}
-}
-
-// absent reports whether no node was reached.
-func absent(err error) bool {
-	_, is := errors.AsType[*client.NoNodeError](err)
-	return is
 }
 
 // statusSummary is the default footer. Scripts read its healthy and leader rows.

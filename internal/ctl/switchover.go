@@ -8,11 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (a *app) switchoverCmd() *cobra.Command {
+func switchoverCmd(a *app) *cobra.Command {
 	var to string
 	var dry, verbose bool
 	var wait time.Duration
@@ -36,62 +39,60 @@ Exit codes:
   sentinelctl switchover mymaster --to 10.0.0.2:6379 --verbose`,
 		Args:              args(1, 1),
 		Annotations:       orders,
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.SwitchoverMasterRequest{
-				Name: args[0], RequestId: newOperation(), MaxWaitMs: wait.Milliseconds(), ValidateOnly: dry,
+				Name: args[0], RequestId: operation.NewID(), MaxWaitMs: wait.Milliseconds(), ValidateOnly: dry,
 			}
 			if q.GetMaxWaitMs() <= 0 {
-				return usagef("--max-wait %v: must be between 100ms and 1m", wait)
+				return exit.Usagef("--max-wait %v: must be between 100ms and 1m", wait)
 			}
 			if to != "" {
 				var err error
-				if q.To, err = parseAddress(to); err != nil {
+				if q.To, err = session.ParseAddress(to); err != nil {
 					return err
 				}
 			}
-			a.brief = !verbose
-			return a.switchover(cmd.Context(), q)
+			return runSwitchover(cmd.Context(), a, q, verbose)
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "promote the replica at `HOST:PORT` instead of the best one")
 	cmd.Flags().DurationVar(&wait, "max-wait", 5*time.Second, "roll back if the switchover takes longer than `DURATION` (100ms to 1m)")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the planned switchover without changing anything")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "print each step as it happens, and the full record at the end")
-	_ = cmd.RegisterFlagCompletionFunc("to", a.completeReplica)
+	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.completeReplica)
 	return cmd
 }
 
-func (a *app) switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterRequest) error {
-	answer, err := change(ctx, a, func(ctx context.Context, c *client.Client) (*sentinelv1.SwitchoverMasterResponse, error) {
-		return c.Switchover(ctx, q)
-	})
+func runSwitchover(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRequest, verbose bool) error {
+	tracker := a.tracker(!verbose)
+	answer, err := tracker.BeginSwitchover(ctx, q)
 	if err != nil {
-		return a.ordered(ctx, err, q.GetRequestId())
+		return tracker.ReportID(ctx, err, q.GetRequestId())
 	}
 	begun := answer.GetFailover()
 	if begun == nil || q.GetValidateOnly() {
-		return a.printChange(answer,
+		return a.console.PrintChange(answer,
 			fmt.Sprintf("would make %s the master of %s, replacing %s", client.HostPort(begun.GetTo()), q.GetName(), client.HostPort(begun.GetFrom())),
 			fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 	}
 	for _, text := range answer.GetWarnings() {
-		a.say("warning: %s", render.Printable(text))
+		a.console.Noticef("warning: %s", render.Printable(text))
 	}
-	f, err := a.awaitEnd(ctx, begun, time.Duration(q.GetMaxWaitMs())*time.Millisecond+lateBy)
+	f, err := tracker.AwaitEnd(ctx, begun, time.Duration(q.GetMaxWaitMs())*time.Millisecond+operation.Grace)
 	if err != nil {
-		return a.ordered(ctx, err, answer.GetOperationId())
+		return tracker.ReportID(ctx, err, answer.GetOperationId())
 	}
 	answer.Failover = f
 	switch {
-	case !a.brief || a.set.json():
-		err = a.print(answer, func() *render.Table { return render.Failover(f) })
+	case verbose || a.console.JSON:
+		err = a.console.Print(answer, func() *render.Table { return render.Failover(f) })
 	case f.GetSwitched():
-		_, err = fmt.Fprintf(a.stdout, "%s is now the master of %s, replacing %s (took %s); writes lost: %s\n",
+		_, err = fmt.Fprintf(a.console.Out, "%s is now the master of %s, replacing %s (took %s); writes lost: %s\n",
 			client.HostPort(f.GetTo()), render.Printable(f.GetMaster()), client.HostPort(f.GetFrom()), render.Took(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
 	}
 	if err != nil {
 		return err
 	}
-	return howItEnded(f)
+	return operation.Outcome(f)
 }

@@ -1,6 +1,9 @@
 package ctl
 
 import (
+	"context"
+	"errors"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -9,6 +12,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -52,18 +56,18 @@ func TestSwitchoverOutput(t *testing.T) {
 		alter  func(*sentinelv1.Failover)
 		status int
 	}{
-		{"switchover", []string{"switchover", "cache"}, nil, exitDone},
-		{"switchover-verbose", []string{"switchover", "cache", "--verbose"}, nil, exitDone},
-		{"switchover-rolled-back", []string{"switchover", "cache", "--to", "10.0.0.2:6379", "--max-wait", "1s"}, rolledBack, exitRefused},
-		{"switchover-removed", []string{"switchover", "cache"}, removed, exitFailed},
-		{"switchover-same", []string{"switchover", "cache", "--to", "10.0.0.1:6379"}, nil, exitDone},
-		{"switchover-dry-run", []string{"switchover", "cache", "--dry-run"}, nil, exitDone},
-		{"operation", []string{"operation", "OP4"}, nil, exitDone},
-		{"operation-rolled-back", []string{"operation", "OP4"}, rolledBack, exitDone},
-		{"operation-wait", []string{"operation", "OP4", "--wait"}, nil, exitDone},
-		{"operation-wait-rolled-back", []string{"operation", "OP4", "--wait"}, rolledBack, exitRefused},
-		{"operation-unknown", []string{"operation", "OP9"}, nil, exitRefused},
-		{"operation-wait-unknown", []string{"operation", "OP9", "--wait"}, nil, exitRefused},
+		{"switchover", []string{"switchover", "cache"}, nil, exit.OK},
+		{"switchover-verbose", []string{"switchover", "cache", "--verbose"}, nil, exit.OK},
+		{"switchover-rolled-back", []string{"switchover", "cache", "--to", "10.0.0.2:6379", "--max-wait", "1s"}, rolledBack, exit.Refused},
+		{"switchover-removed", []string{"switchover", "cache"}, removed, exit.Failed},
+		{"switchover-same", []string{"switchover", "cache", "--to", "10.0.0.1:6379"}, nil, exit.OK},
+		{"switchover-dry-run", []string{"switchover", "cache", "--dry-run"}, nil, exit.OK},
+		{"operation", []string{"operation", "OP4"}, nil, exit.OK},
+		{"operation-rolled-back", []string{"operation", "OP4"}, rolledBack, exit.OK},
+		{"operation-wait", []string{"operation", "OP4", "--wait"}, nil, exit.OK},
+		{"operation-wait-rolled-back", []string{"operation", "OP4", "--wait"}, rolledBack, exit.Refused},
+		{"operation-unknown", []string{"operation", "OP9"}, nil, exit.Refused},
+		{"operation-wait-unknown", []string{"operation", "OP9", "--wait"}, nil, exit.Refused},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fake := planned()
@@ -88,9 +92,9 @@ func TestSwitchoverAsksOnce(t *testing.T) {
 	fake := planned()
 	r := ctl(t.Context(), t, fake.serve(t), nil, "switchover", "cache", "--to", "10.0.0.2:6379", "--max-wait", "1.5s")
 	q, ok := fake.asked[0].(*sentinelv1.SwitchoverMasterRequest)
-	if r.status != exitDone || !ok || q.GetName() != "cache" || q.GetTo().GetHost() != "10.0.0.2" || q.GetMaxWaitMs() != 1500 ||
+	if r.status != exit.OK || !ok || q.GetName() != "cache" || q.GetTo().GetHost() != "10.0.0.2" || q.GetMaxWaitMs() != 1500 ||
 		len(q.GetRequestId()) != 32 || q.GetValidateOnly() {
-		t.Errorf("got exit %d, asked %v, stderr %q; want %d", r.status, fake.asked, r.stderr, exitDone)
+		t.Errorf("got exit %d, asked %v, stderr %q; want %d", r.status, fake.asked, r.stderr, exit.OK)
 	}
 }
 
@@ -103,12 +107,12 @@ func TestSwitchoverExitStatus(t *testing.T) {
 		want int
 		says string
 	}{
-		{"bad wait", nil, []string{"--max-wait", "0s"}, exitUsage, "between 100ms and 1m"},
-		{"bad address", nil, []string{"--to", "host"}, exitUsage, "HOST:PORT"},
-		{"refused", func(c *cluster) { c.fail = refusal(t, codes.FailedPrecondition, "is objectively down") }, nil, exitRefused, "is objectively down"},
-		{"no leader", func(c *cluster) { c.fail = refusal(t, codes.Unavailable, "no leader") }, nil, exitUnreachable, "no leader"},
-		{"no node", nil, []string{"--endpoints", "127.0.0.1:1"}, exitUnreachable, "no node reachable"},
-		{"unknown", func(c *cluster) { c.fail = refusal(t, codes.DeadlineExceeded, "may or may not") }, nil, exitUnknown, "may or may not\n"},
+		{"bad wait", nil, []string{"--max-wait", "0s"}, exit.Usage, "between 100ms and 1m"},
+		{"bad address", nil, []string{"--to", "host"}, exit.Usage, "HOST:PORT"},
+		{"refused", func(c *cluster) { c.fail = refusal(t, codes.FailedPrecondition, "is objectively down") }, nil, exit.Refused, "is objectively down"},
+		{"no leader", func(c *cluster) { c.fail = refusal(t, codes.Unavailable, "no leader") }, nil, exit.Unreachable, "no leader"},
+		{"no node", nil, []string{"--endpoints", "127.0.0.1:1"}, exit.Unreachable, "no node reachable"},
+		{"unknown", func(c *cluster) { c.fail = refusal(t, codes.DeadlineExceeded, "may or may not") }, nil, exit.Unknown, "may or may not\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fake := planned()
@@ -120,7 +124,7 @@ func TestSwitchoverExitStatus(t *testing.T) {
 				t.Errorf("exit %d, stderr %q; want %d, %q", r.status, r.stderr, c.want, c.says)
 			}
 			ask := regexp.MustCompile(`the operation ID is ([0-9a-f]{32}); to check the outcome, run: sentinelctl operation ([0-9a-f]{32}) --wait\n`)
-			if found := ask.MatchString(r.stderr); found != (c.want == exitUnknown) {
+			if found := ask.MatchString(r.stderr); found != (c.want == exit.Unknown) {
 				t.Errorf("got the command that asks for the operation: %t, want %t; stderr %q", found, !found, r.stderr)
 			}
 		})
@@ -133,8 +137,8 @@ func TestInterruptedSwitchover(t *testing.T) {
 		fake := planned()
 		fake.silent = true
 		r := execute(interruptAfter(t, 100*time.Millisecond), memoryApp(t, fake), "switchover", "cache")
-		if r.status != exitInterrupted || !strings.Contains(r.stderr, "sentinelctl operation ") || !strings.Contains(r.stderr, "the operation continues in the cluster") {
-			t.Errorf("got exit %d, %q; want %d, with %q, with %q", r.status, r.stderr, exitInterrupted, "sentinelctl operation ", "the operation continues in the cluster")
+		if r.status != exit.Interrupted || !strings.Contains(r.stderr, "sentinelctl operation ") || !strings.Contains(r.stderr, "the operation continues in the cluster") {
+			t.Errorf("got exit %d, %q; want %d, with %q, with %q", r.status, r.stderr, exit.Interrupted, "sentinelctl operation ", "the operation continues in the cluster")
 		}
 	})
 }
@@ -150,8 +154,8 @@ func TestOperationThatWaitsForTheDead(t *testing.T) {
 		}
 		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
 		r := execute(t.Context(), memoryApp(t, fake), "operation", "OP4", "--wait")
-		if r.status != exitDone || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") || !strings.Contains(r.stdout, "open") {
-			t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitDone, "will be reconfigured when they return: [fe80::1]:6380", "open")
+		if r.status != exit.OK || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") || !strings.Contains(r.stdout, "open") {
+			t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.OK, "will be reconfigured when they return: [fe80::1]:6380", "open")
 		}
 	})
 }
@@ -160,15 +164,54 @@ func TestOperationThatWaitsForTheDead(t *testing.T) {
 func TestSwitchoverThatIsNotHeardToEnd(t *testing.T) {
 	fake := planned()
 	fake.silent = true
-	a := &app{stderr: new(strings.Builder), set: settings{endpoints: fake.serve(t), timeout: time.Second}}
-	defer a.close()
-	_, err := a.awaitEnd(t.Context(), fake.open(), 100*time.Millisecond)
-	if exitStatus(err, true, false) != exitUnknown {
-		t.Errorf("got %v; want an error that means exit code %d", err, exitUnknown)
+	a := newApp(nil, nil, io.Discard)
+	a.session.Settings.Endpoints, a.session.Settings.Timeout = fake.serve(t), time.Second
+	defer a.session.Close()
+	_, err := a.tracker(false).AwaitEnd(t.Context(), fake.open(), 100*time.Millisecond)
+	if exit.Code(err, true, false) != exit.Unknown {
+		t.Errorf("got %v; want an error that means exit code %d", err, exit.Unknown)
 	}
 	fake.failovers[0].OperationId = "OTHER" // its record is no longer kept: it was begun all the same
-	_, err = a.awaitEnd(t.Context(), &sentinelv1.Failover{OperationId: "OP4"}, time.Minute)
-	if exitStatus(err, true, false) != exitUnknown || !strings.Contains(err.Error(), "no such operation") {
+	_, err = a.tracker(false).AwaitEnd(t.Context(), &sentinelv1.Failover{OperationId: "OP4"}, time.Minute)
+	if exit.Code(err, true, false) != exit.Unknown || !strings.Contains(err.Error(), "no such operation") {
 		t.Errorf("got %v; want with %q", err, "no such operation")
+	}
+}
+
+func TestAwaitInSync(t *testing.T) {
+	says := func(offset, behind int64) *sentinelv1.ExplainMasterResponse {
+		return &sentinelv1.ExplainMasterResponse{PlannedCandidates: []*sentinelv1.Candidate{{
+			Address: &sentinelv1.Address{Host: "10.0.0.2", Port: 6379}, OffsetBytes: offset, BehindBytes: behind,
+		}}}
+	}
+	for _, c := range []struct {
+		name        string
+		first, then *sentinelv1.ExplainMasterResponse
+		ends        bool
+	}{
+		{"it has what the master had, and writes go on", says(900, 100), says(1000, 70), true},
+		{"an old acknowledgement told its lag, and writes have ended", says(1000, 400), says(1000, 0), true},
+		{"it still lacks some of what the master had", says(900, 100), says(960, 10), false},
+		{"its lag is not known", says(1000, -1), says(2000, -1), false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			nodes := &cluster{masters: []*sentinelv1.Master{{Name: "m"}}, explain: c.then}
+			nodes.explainOnce.Store(c.first)
+			a := newApp(nil, nil, nil)
+			a.session.Settings.Endpoints, a.session.Settings.Timeout = nodes.serve(t), time.Minute
+			defer a.session.Close()
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			asked := 0
+			_, err := a.tracker(true).AwaitInSync(ctx, "m", func(string) bool {
+				if asked++; asked == 3 {
+					cancel()
+				}
+				return true
+			})
+			if ended := err == nil && asked == 2; ended != c.ends || !c.ends && !errors.Is(err, context.Canceled) {
+				t.Errorf("got %v after %d answers; want an end with the second: %v", err, asked, c.ends)
+			}
+		})
 	}
 }

@@ -1,45 +1,18 @@
 package ctl
 
 import (
-	"crypto/tls"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
-// secure is how the nodes are dialled; nil for plainly.
-func (a *app) secure() ([]grpc.DialOption, error) {
-	config, err := a.tlsConfig("")
-	if config == nil {
-		return nil, err
-	}
-	return []grpc.DialOption{client.WithTLS(config)}, nil
-}
-
-// tlsConfig is what the flags say of TLS with a host, "" for the one that is dialled; nil for none.
-func (a *app) tlsConfig(host string) (*tls.Config, error) {
-	s := a.set
-	if !s.tls && s.caFile == "" && s.certFile == "" && s.keyFile == "" {
-		return nil, nil
-	}
-	if (s.certFile == "") != (s.keyFile == "") {
-		return nil, usagef("--cert and --key must be used together")
-	}
-	store, err := certs.New(certs.Files{Server: certs.Pair{Cert: s.certFile, Key: s.keyFile}, CAFile: s.caFile, Names: true})
-	if err != nil {
-		return nil, usagef("%w", err)
-	}
-	return store.Client(host), nil
-}
-
-func (a *app) tlsCmd() *cobra.Command {
+func tlsCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "tls",
 		Short:   "Create and renew TLS certificates for a cluster",
@@ -77,12 +50,12 @@ certificates keep their names and private keys.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, hosts []string) error {
 			if renew == (len(hosts) > 0) {
-				return usagef("usage: %s", usage(cmd))
+				return exit.Usagef("usage: %s", usage(cmd))
 			}
 			if renew {
-				return a.renewCertificates(dir)
+				return renewCertificates(a.console, dir)
 			}
-			return a.makeCertificates(dir, hosts)
+			return makeCertificates(a.console, dir, hosts)
 		},
 	}
 	begin.Flags().StringVar(&dir, "dir", "sentineld-tls", "write the CA and the certificates to `DIR`")
@@ -94,10 +67,10 @@ certificates keep their names and private keys.`,
 // local are the names by which programs on a node's own host reach it.
 var local = []string{"localhost", "127.0.0.1", "::1"}
 
-func (a *app) makeCertificates(dir string, hosts []string) error {
+func makeCertificates(out *console.Console, dir string, hosts []string) error {
 	for _, h := range hosts {
 		if h == "" || strings.ContainsAny(h, "/\\ ") || strings.HasPrefix(h, ".") || strings.HasPrefix(h, ",") {
-			return usagef("%q: expected an IP address or a host name", h)
+			return exit.Usagef("%q: expected an IP address or a host name", h)
 		}
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -108,7 +81,7 @@ func (a *app) makeCertificates(dir string, hosts []string) error {
 		return err
 	}
 	if made {
-		a.line("created %s; this key signs certificates, so keep it on a host that does not run a node", filepath.Join(dir, "ca.key"))
+		out.Linef("created %s; this key signs certificates, so keep it on a host that does not run a node", filepath.Join(dir, "ca.key"))
 	}
 	issue := func(name, file string, hosts []string) error {
 		to := filepath.Join(dir, name)
@@ -117,13 +90,13 @@ func (a *app) makeCertificates(dir string, hosts []string) error {
 		}
 		certFile := filepath.Join(to, file+".crt")
 		if _, err := os.Lstat(certFile); err == nil {
-			a.line("%s already exists and was not changed", certFile)
+			out.Linef("%s already exists and was not changed", certFile)
 			return nil
 		}
 		if err := authority.Issue(certFile, filepath.Join(to, file+".key"), name, hosts...); err != nil {
 			return err
 		}
-		a.line("created %s", certFile)
+		out.Linef("created %s", certFile)
 		return os.WriteFile(filepath.Join(to, "ca.crt"), authority.PEM, 0o644) //nolint:gosec // everybody may know it
 	}
 	for _, h := range hosts {
@@ -135,7 +108,7 @@ func (a *app) makeCertificates(dir string, hosts []string) error {
 	if err := issue("client", "client", nil); err != nil {
 		return err
 	}
-	a.line(`
+	out.Linef(`
 Copy each host's directory to /etc/sentineld/tls on that host, and run
   chown -R sentineld: /etc/sentineld/tls
 Then add these lines to the node's configuration file:
@@ -152,5 +125,3 @@ Then add these lines to /etc/sentineld/sentinelctl.conf:
   key /etc/sentineld/client/client.key`)
 	return nil
 }
-
-func (a *app) line(format string, args ...any) { _, _ = fmt.Fprintf(a.stdout, format+"\n", args...) }

@@ -6,11 +6,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/top"
 )
 
-func (a *app) topCmd() *cobra.Command {
+func topCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "top [NAME]",
 		Short: "Show a live view of masters, nodes and events",
@@ -26,27 +27,27 @@ the environment variable NO_COLOR.`,
   # Open the page of one master
   sentinelctl top mymaster`,
 		Args:              args(0, 1),
-		ValidArgsFunction: a.completeMaster,
+		ValidArgsFunction: completer{a}.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !a.isTerminal(a.stdin) || !a.isTerminal(a.stdout) {
-				return usagef("top requires a terminal for input and output; in scripts, use status, masters, explain or events")
+			if !a.console.IsTerminal(a.console.In) || !a.console.IsTerminal(a.console.Out) {
+				return exit.Usagef("top requires a terminal for input and output; in scripts, use status, masters, explain or events")
 			}
-			c, err := a.client()
+			c, err := a.session.Client()
 			if err != nil {
 				return err
 			}
 			// A watch waits for a node to come; somebody at a terminal wants to know that there is none.
-			if _, err := a.status(cmd.Context()); err != nil {
+			if _, err := a.session.Status(cmd.Context()); err != nil {
 				return err
 			}
-			return top.Run(cmd.Context(), a.topOptions(c, strings.Join(args, ""), nil))
+			return top.Run(cmd.Context(), topOptions(a, c, strings.Join(args, ""), nil))
 		},
 	}
 }
 
-func (a *app) topOptions(c *client.Client, master string, captions <-chan string) top.Options {
+func topOptions(a *app, c *client.Client, master string, captions <-chan string) top.Options {
 	return top.Options{
-		Cluster: c, In: a.stdin, Out: a.stdout, Master: master, Local: a.set.local, Timeout: a.set.timeout, Captions: captions,
-		Words: func(err error) string { return render.Printable(a.words(err)) },
+		Cluster: c, In: a.console.In, Out: a.console.Out, Master: master, Local: a.session.Settings.Local, Timeout: a.session.Settings.Timeout, Captions: captions,
+		Words: func(err error) string { return render.Printable(a.console.Describe(err)) },
 	}
 }

@@ -1,22 +1,20 @@
 package ctl
 
 import (
-	"context"
 	"crypto/rand"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-func (a *app) userCmd() *cobra.Command {
+func userCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "user",
 		Short: "Manage the users that can authenticate to sentineld",
@@ -25,11 +23,11 @@ func (a *app) userCmd() *cobra.Command {
 		Args: cobra.ArbitraryArgs,
 		RunE: group,
 	}
-	cmd.AddCommand(a.userListCmd(), a.userSetCmd(), a.userRemoveCmd())
+	cmd.AddCommand(userListCmd(a), userSetCmd(a), userRemoveCmd(a))
 	return cmd
 }
 
-func (a *app) userListCmd() *cobra.Command {
+func userListCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List users and their ACL rules",
@@ -38,11 +36,11 @@ SOURCE shows whether a user is stored in the cluster or defined in that node's c
 		Example: "  sentinelctl user list",
 		Args:    args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := call(cmd.Context(), a, calls.ListUsers, &sentinelv1.ListUsersRequest{})
+			all, err := a.session.API.ListUsers(cmd.Context(), &sentinelv1.ListUsersRequest{})
 			if err != nil {
 				return err
 			}
-			return a.print(all, func() *render.Table {
+			return a.console.Print(all, func() *render.Table {
 				t := render.NewTable("USER", "SOURCE", "RULES")
 				for _, u := range all.GetUsers() {
 					of := "cluster"
@@ -57,7 +55,7 @@ SOURCE shows whether a user is stored in the cluster or defined in that node's c
 	}
 }
 
-func (a *app) userSetCmd() *cobra.Command {
+func userSetCmd(a *app) *cobra.Command {
 	var generate bool
 	var file string
 	cmd := &cobra.Command{
@@ -84,29 +82,29 @@ To change a user that is defined in a node's configuration file, edit that file.
 			rules, password := args[1:], ""
 			switch {
 			case generate && file != "":
-				return usagef("--generate and --new-password-file cannot be used together")
+				return exit.Usagef("--generate and --new-password-file cannot be used together")
 			case generate:
 				password = rand.Text()
 			case file != "":
 				var err error
-				if password, err = a.value("@" + file); err != nil {
-					return usagef("--new-password-file: %w", err)
+				if password, err = a.console.ReadValue("@" + file); err != nil {
+					return exit.Usagef("--new-password-file: %w", err)
 				}
 			}
 			if password != "" {
 				rules = append(rules, "resetpass", "#"+acl.Hash(password))
 			}
-			answer, err := call(cmd.Context(), a, calls.SetUser, &sentinelv1.SetUserRequest{Name: args[0], Rules: rules})
+			answer, err := a.session.API.SetUser(cmd.Context(), &sentinelv1.SetUserRequest{Name: args[0], Rules: rules})
 			if generate && mayBeApplied(err) {
-				a.say("generated password for %s (it will not be shown again): %s", args[0], password)
+				a.console.Noticef("generated password for %s (it will not be shown again): %s", args[0], password)
 				if err != nil {
-					a.say("the password may have been set despite the following error; keep both the old and the new password")
+					a.console.Noticef("the password may have been set despite the following error; keep both the old and the new password")
 				}
 			}
 			if err != nil {
 				return err
 			}
-			return a.printChange(answer, "user "+args[0]+": "+strings.Join(rulesShown(answer.GetUser()), " "), "user "+args[0]+" already has these rules; nothing was changed")
+			return a.console.PrintChange(answer, "user "+args[0]+": "+strings.Join(rulesShown(answer.GetUser()), " "), "user "+args[0]+" already has these rules; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&generate, "generate", false, "generate a password and print it")
@@ -121,7 +119,7 @@ func mayBeApplied(err error) bool {
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
 		return none.Sent
 	}
-	return exitStatus(err, true, false) != exitUsage
+	return exit.Code(err, true, false) != exit.Usage
 }
 
 // rulesShown are a user's rules without the hashes of passwords.
@@ -135,7 +133,7 @@ func rulesShown(u *sentinelv1.User) []string {
 	return out
 }
 
-func (a *app) userRemoveCmd() *cobra.Command {
+func userRemoveCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:         "remove NAME",
 		Short:       "Remove a cluster-wide user",
@@ -146,46 +144,12 @@ func (a *app) userRemoveCmd() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// Nodes before v0.14.0 would remove the default user, so it is also checked here.
 			if args[0] == acl.DefaultUser {
-				return &exitError{exitRefused, errors.New(
-					"the default user cannot be removed, because the cluster would then accept clients without a password; " +
-						"nothing was changed. To disable the user, first create another administrator, " +
-						"then run: sentinelctl user set default off")}
+				return exit.With(exit.Refused, errors.New(
+					"the default user cannot be removed, because the cluster would then accept clients without a password; "+
+						"nothing was changed. To disable the user, first create another administrator, "+
+						"then run: sentinelctl user set default off"))
 			}
-			return do(cmd.Context(), a, calls.RemoveUser, &sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed", "user "+args[0]+" does not exist; nothing was changed")
+			return do(cmd.Context(), a.console, a.session.API.RemoveUser, &sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed", "user "+args[0]+" does not exist; nothing was changed")
 		},
 	}
-}
-
-// restoreUsers makes the users of a backup that the cluster lacks. A default user that needs no password counts as lacking, and comes last: from then on
-// whoever has no login is refused.
-func (a *app) restoreUsers(ctx context.Context, users []raftfsm.User) error {
-	if len(users) == 0 {
-		return nil
-	}
-	all, err := call(ctx, a, calls.ListUsers, &sentinelv1.ListUsersRequest{})
-	if err != nil {
-		return notRestored(err)
-	}
-	stays := map[string]bool{}
-	for _, u := range all.GetUsers() {
-		stays[u.GetName()] = u.GetName() != acl.DefaultUser || u.GetFromFile() || !slices.Contains(strings.Fields(u.GetRules()), "nopass")
-	}
-	users = slices.DeleteFunc(slices.Clone(users), func(u raftfsm.User) bool { return stays[u.Name] })
-	if i := slices.IndexFunc(users, func(u raftfsm.User) bool { return u.Name == acl.DefaultUser }); i >= 0 {
-		last := users[i]
-		users = append(slices.Delete(users, i, i+1), last)
-	}
-	for _, u := range users {
-		rules := append([]string{"reset"}, strings.Fields(strings.TrimPrefix(u.Line, "user "+u.Name+" "))...)
-		_, err := call(ctx, a, calls.SetUser, &sentinelv1.SetUserRequest{Name: u.Name, Rules: rules})
-		if err != nil {
-			return notRestored(err)
-		}
-		a.say("restored user %s", u.Name)
-	}
-	return nil
-}
-
-func notRestored(err error) error {
-	return &exitError{exitStatus(err, true, false), errors.New("the masters were restored, but some users were not: " + words(err) + "; repeat the command")}
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -25,7 +26,7 @@ func (n userNode) RemoveUser(ctx context.Context, q *sentinelv1.RemoveUserReques
 }
 
 func TestDefaultUserIsNotRemovedFromAnOlderNode(t *testing.T) {
-	for user, want := range map[string]int{"default": exitRefused, "app": exitDone} {
+	for user, want := range map[string]int{"default": exit.Refused, "app": exit.OK} {
 		synctest.Test(t, func(t *testing.T) {
 			r := execute(t.Context(), memoryApp(t, userNode{&cluster{}}), "user", "remove", user)
 			if r.status != want {
@@ -41,13 +42,13 @@ func TestGeneratedPasswordIsPrintedIfItMayBeSet(t *testing.T) {
 		status  int
 		printed bool
 	}{
-		"success":              {&cluster{}, exitDone, true},
-		"timeout":              {&cluster{hang: true}, exitUnknown, true},
-		"lost connection":      {&cluster{fail: status.Error(codes.Unavailable, "reset")}, exitUnknown, true},
-		"authentication error": {&cluster{fail: status.Error(codes.Unauthenticated, "no")}, exitForbidden, true},
-		"invalid rule":         {&cluster{fail: status.Error(codes.InvalidArgument, "no")}, exitUsage, false},
-		"refusal":              {&cluster{fail: status.Error(codes.FailedPrecondition, "no")}, exitRefused, true},
-		"conflict":             {&cluster{fail: status.Error(codes.Aborted, "no")}, exitRefused, true},
+		"success":              {&cluster{}, exit.OK, true},
+		"timeout":              {&cluster{hang: true}, exit.Unknown, true},
+		"lost connection":      {&cluster{fail: status.Error(codes.Unavailable, "reset")}, exit.Unknown, true},
+		"authentication error": {&cluster{fail: status.Error(codes.Unauthenticated, "no")}, exit.Forbidden, true},
+		"invalid rule":         {&cluster{fail: status.Error(codes.InvalidArgument, "no")}, exit.Usage, false},
+		"refusal":              {&cluster{fail: status.Error(codes.FailedPrecondition, "no")}, exit.Refused, true},
+		"conflict":             {&cluster{fail: status.Error(codes.Aborted, "no")}, exit.Refused, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -42,7 +43,7 @@ warning  one\?voter
 		{"master cache", "\nstatus +problem\nnote +master cache evicts keys\n", "1 problem needs attention; for details, run: sentinelctl explain cache\n"},
 	} {
 		r := ctl(t.Context(), t, at, nil, strings.Fields(c.command)...)
-		if r.status != exitDone || !regexp.MustCompile(c.stdout).MatchString(r.stdout) || r.stderr != c.stderr {
+		if r.status != exit.OK || !regexp.MustCompile(c.stdout).MatchString(r.stdout) || r.stderr != c.stderr {
 			t.Errorf("%s: got exit %d, %q and\n%s\nwant 0, %q and\n%s", c.command, r.status, r.stderr, r.stdout, c.stderr, c.stdout)
 		}
 		r = ctl(t.Context(), t, at, nil, strings.Fields(c.command+" -o json")...)
@@ -72,7 +73,7 @@ func TestWithoutTheRightToAStatus(t *testing.T) {
 	at := fake.serve(t)
 	for _, command := range []string{"masters", "master cache", "explain cache"} {
 		r := ctl(t.Context(), t, at, nil, strings.Fields(command)...)
-		if r.status != exitDone || !strings.Contains(r.stdout, ":6379") || !strings.Contains(r.stderr, "could not check for problems") {
+		if r.status != exit.OK || !strings.Contains(r.stdout, ":6379") || !strings.Contains(r.stderr, "could not check for problems") {
 			t.Errorf("%s: got exit %d, %q and %s; want 0, a warning and the table", command, r.status, r.stderr, r.stdout)
 		}
 	}

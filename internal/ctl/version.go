@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"encoding/json"
 	"fmt"
 	"runtime"
 
@@ -10,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/version"
 )
 
-func (a *app) versionCmd() *cobra.Command {
+func versionCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
 		Short:   "Print the sentinelctl version",
@@ -24,20 +23,11 @@ func (a *app) versionCmd() *cobra.Command {
 				OS      string `json:"os"`
 				Arch    string `json:"arch"`
 			}{version.String(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
-			if a.set.json() {
-				return a.writeValue(v)
+			if a.console.JSON {
+				return a.console.WriteValue(v)
 			}
-			_, err := fmt.Fprintf(a.stdout, "sentinelctl %s %s %s/%s\n", v.Version, v.Go, v.OS, v.Arch)
+			_, err := fmt.Fprintf(a.console.Out, "sentinelctl %s %s %s/%s\n", v.Version, v.Go, v.OS, v.Arch)
 			return err
 		},
 	}
-}
-
-// writeValue writes a value as a JSON document.
-func (a *app) writeValue(v any) error {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("encode the response: %w", err)
-	}
-	return a.writeJSON(b)
 }

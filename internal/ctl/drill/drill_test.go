@@ -1,11 +1,19 @@
-package ctl
+package drill
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
+
+func addr(host string, port uint32) *sentinelv1.Address {
+	return &sentinelv1.Address{Host: host, Port: port}
+}
 
 func TestHostCrashRisk(t *testing.T) {
 	type instance = sentinelv1.Instance
@@ -37,6 +45,37 @@ func TestHostCrashRisk(t *testing.T) {
 		got := hostCrashRisk(m, []*sentinelv1.Master{m, masterAt("other", c.other)})
 		if !strings.HasPrefix(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// fakeCluster implements the reads with which a drill begins. Any other call panics.
+type fakeCluster struct {
+	API
+	Reader
+	explanation *sentinelv1.ExplainMasterResponse
+	verdict     *sentinelv1.Verdict
+}
+
+func (f *fakeCluster) GetMaster(_ context.Context, q *sentinelv1.GetMasterRequest, _ ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error) {
+	return &sentinelv1.GetMasterResponse{Master: &sentinelv1.Master{Name: q.GetName()}}, nil
+}
+
+func (f *fakeCluster) ExplainMaster(_ context.Context, _ *sentinelv1.ExplainMasterRequest, _ ...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error) {
+	return f.explanation, nil
+}
+
+func (f *fakeCluster) Verdict(context.Context, ...string) *sentinelv1.Verdict { return f.verdict }
+
+func TestDrillIsRefusedBeforeAnyChange(t *testing.T) {
+	for want, f := range map[string]*fakeCluster{
+		"it is paused":   {explanation: &sentinelv1.ExplainMasterResponse{FailoverBlockers: []*sentinelv1.Blocker{{Detail: "it is paused"}}}},
+		"a replica lags": {explanation: &sentinelv1.ExplainMasterResponse{Warnings: []*sentinelv1.Blocker{{Detail: "a replica lags"}}}},
+		"a disk is full": {verdict: &sentinelv1.Verdict{Problems: 1, Findings: []*sentinelv1.Finding{{Text: "a disk is full"}}}},
+	} {
+		d := &Runner{Options: Options{Master: "m"}, API: f, NewReader: func() Reader { return f }}
+		if err := d.Run(t.Context()); exit.Code(err, false, false) != exit.Refused || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v; want a refusal with %q", err, want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package ctl
+package rolling
 
 import (
 	"cmp"
@@ -8,17 +8,22 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/hook"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/poll"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/roll"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // carryOut makes the steps of a plan. After an error those that run are finished, and no other is begun.
-func (r *rolling) carryOut(ctx context.Context, plan roll.Plan, masters []*sentinelv1.Master) error {
+func (r *Runner) carryOut(ctx context.Context, plan roll.Plan, masters []*sentinelv1.Master) error {
 	for _, m := range masters { // what this roll has left when it was killed
 		for _, in := range m.GetInstances() {
-			if in.GetMaintenance().GetReason() != r.Reason {
+			if in.GetMaintenance().GetReason() != r.Plan.Reason {
 				continue
 			}
 			if err := r.endMaintenance(ctx, m.GetName(), in.GetAddress()); err != nil {
@@ -36,13 +41,13 @@ func (r *rolling) carryOut(ctx context.Context, plan roll.Plan, masters []*senti
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.limit)
+	ctx, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
 	return r.awaitMembers(ctx, plan.Done)
 }
 
-func (r *rolling) step(ctx context.Context, s roll.Step) error {
-	ctx, cancel := context.WithTimeout(ctx, r.limit)
+func (r *Runner) step(ctx context.Context, s roll.Step) error {
+	ctx, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
 	for _, w := range s.Switchovers {
 		if err := r.move(ctx, s, w); err != nil {
@@ -59,37 +64,37 @@ func (r *rolling) step(ctx context.Context, s roll.Step) error {
 }
 
 // ready waits until the replicas of a master have everything, but for those that a step takes away, and returns the master.
-func (r *rolling) ready(ctx context.Context, s roll.Step, name string) (*sentinelv1.Master, error) {
-	m, err := r.awaitInSync(ctx, name, func(at string) bool {
+func (r *Runner) ready(ctx context.Context, s roll.Step, name string) (*sentinelv1.Master, error) {
+	m, err := r.Switcher.AwaitInSync(ctx, name, func(at string) bool {
 		return !slices.ContainsFunc(s.Members, func(in roll.Member) bool { return in.Address == at })
 	})
 	if err != nil {
 		return nil, err
 	}
 	if err := roll.CheckMaster(m); err != nil {
-		return nil, checkf("%w", err)
+		return nil, exit.Checkf("%w", err)
 	}
 	return m, nil
 }
 
-func (r *rolling) move(ctx context.Context, s roll.Step, w roll.Switchover) error {
+func (r *Runner) move(ctx context.Context, s roll.Step, w roll.Switchover) error {
 	m, err := r.ready(ctx, s, w.Master)
 	if err != nil {
 		return err
 	}
 	if at := client.HostPort(m.GetAddress()); at != w.From {
-		return checkf("the master of %s is now %s, but the plan expected %s", w.Master, at, w.From)
+		return exit.Checkf("the master of %s is now %s, but the plan expected %s", w.Master, at, w.From)
 	}
 	if err := roll.CheckVersions(m, w.To, s.Members); err != nil {
-		return checkf("%w", err)
+		return exit.Checkf("%w", err)
 	}
-	r.progress("step %d: switching %s over to %s", s.Number, w.Master, w.To)
-	_, err = r.switchTo(ctx, w.Master, w.To, r.operation+newOperation())
+	r.Console.Progressf("step %d: switching %s over to %s", s.Number, w.Master, w.To)
+	_, err = r.Switcher.SwitchTo(ctx, w.Master, w.To, r.OperationPrefix+operation.NewID())
 	return err
 }
 
 // restart runs the command while the members of a step are in maintenance, and waits for their new processes.
-func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
+func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 	before := map[roll.Member]*sentinelv1.Instance{}
 	defer func() {
 		// The cluster has to take care of them again, for a restarted replica may not know its master.
@@ -102,16 +107,16 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 		if err != nil {
 			return err
 		}
-		at, err := parseAddress(in.Address)
+		at, err := session.ParseAddress(in.Address)
 		if err != nil {
 			return err
 		}
 		now := render.InstanceAt(m, at)
 		if err := roll.CheckQuarantine(in.Master, now); err != nil {
-			return checkf("%w", err)
+			return exit.Checkf("%w", err)
 		}
 		if now.GetMaintenance() != nil || now.GetObservation().GetRunId() == "" {
-			return checkf("instance %s of %s was put into maintenance mode or forgotten during the rolling restart", in.Address, in.Master)
+			return exit.Checkf("instance %s of %s was put into maintenance mode or forgotten during the rolling restart", in.Address, in.Master)
 		}
 		before[in] = now // a request without an answer may have been carried out
 		if err := r.startMaintenance(ctx, at, slices.Contains(s.Unprotected, in.Master)); err != nil {
@@ -121,8 +126,8 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 	if err := r.awaitFree(ctx, s, roll.Host(before[s.Members[0]])); err != nil {
 		return err
 	}
-	r.progress("step %d: running the command with HOST=%s PORT=%d", s.Number, s.Host, s.Port)
-	if err := r.shell(ctx, r.command, s.Host, s.Port); err != nil {
+	r.Console.Progressf("step %d: running the command with HOST=%s PORT=%d", s.Number, s.Host, s.Port)
+	if err := hook.Run(ctx, r.Console.Err, r.Command, s.Host, s.Port); err != nil {
 		return err
 	}
 	for _, in := range s.Members {
@@ -137,59 +142,59 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 
 // startMaintenance puts an instance into maintenance mode. It fails if the instance is already in
 // maintenance mode for another reason.
-func (r *rolling) startMaintenance(ctx context.Context, at *sentinelv1.Address, force bool) error {
+func (r *Runner) startMaintenance(ctx context.Context, at *sentinelv1.Address, force bool) error {
 	q := &sentinelv1.StartMaintenanceRequest{
-		Instance: at, Reason: r.Reason, DurationMs: r.limit.Milliseconds(), Force: force, KeepExisting: true,
+		Instance: at, Reason: r.Plan.Reason, DurationMs: r.MaxWait.Milliseconds(), Force: force, KeepExisting: true,
 	}
-	return await(ctx, func() error {
-		answer, err := call(ctx, r.app, calls.StartMaintenance, q)
+	return poll.Until(ctx, func() error {
+		answer, err := r.API.StartMaintenance(ctx, q)
 		return cmp.Or(err, r.checkMaintenance(answer.GetMaster(), at))
 	})
 }
 
 // endMaintenance ends the maintenance that this roll started, even after an interrupt or during an
 // election. If another maintenance has replaced it, that maintenance is kept and the roll stops.
-func (r *rolling) endMaintenance(ctx context.Context, name string, at *sentinelv1.Address) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.set.timeout)
+func (r *Runner) endMaintenance(ctx context.Context, name string, at *sentinelv1.Address) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.Timeout)
 	defer cancel()
 	var replaced error
-	err := await(ctx, func() error {
+	err := poll.Until(ctx, func() error {
 		// Nodes before v0.14.0 ignore the reason in the request, so it is also checked here.
-		now, err := call(ctx, r.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: name})
+		now, err := r.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
 		if replaced = r.checkMaintenance(now.GetMaster(), at); err != nil || replaced != nil {
 			return err
 		}
-		answer, err := call(ctx, r.app, calls.EndMaintenance, &sentinelv1.EndMaintenanceRequest{Instance: at, Reason: &r.Reason})
+		answer, err := r.API.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: at, Reason: &r.Plan.Reason})
 		replaced = r.checkMaintenance(answer.GetMaster(), at)
 		return err
 	})
 	if err != nil {
-		r.say("warning: %s may stay in maintenance mode for up to %v. "+
+		r.Console.Noticef("warning: %s may stay in maintenance mode for up to %v. "+
 			"To end its maintenance now, even if another operator started it, run: sentinelctl maintenance end %s",
-			client.HostPort(at), r.limit, text.Args(client.HostPort(at)))
+			client.HostPort(at), r.MaxWait, text.Args(client.HostPort(at)))
 	}
 	return cmp.Or(err, replaced)
 }
 
 // checkMaintenance fails if an instance is in a maintenance that this roll did not start.
-func (r *rolling) checkMaintenance(m *sentinelv1.Master, at *sentinelv1.Address) error {
+func (r *Runner) checkMaintenance(m *sentinelv1.Master, at *sentinelv1.Address) error {
 	p := render.InstanceAt(m, at).GetMaintenance()
-	if p == nil || p.GetReason() == r.Reason {
+	if p == nil || p.GetReason() == r.Plan.Reason {
 		return nil
 	}
-	return checkf("instance %s of %s was put into maintenance mode for another reason (%q), and stays in maintenance mode. "+
+	return exit.Checkf("instance %s of %s was put into maintenance mode for another reason (%q), and stays in maintenance mode. "+
 		"If the instance has not restarted or is unreachable, wait until that maintenance ends before you resume",
 		client.HostPort(at), m.GetName(), p.GetReason())
 }
 
 // awaitFree waits until no master needs a member of a step to take writes, as one with a fence does. It fails where the command is for a host, and
 // an instance has come to that since the plan was made.
-func (r *rolling) awaitFree(ctx context.Context, s roll.Step, host string) error {
+func (r *Runner) awaitFree(ctx context.Context, s roll.Step, host string) error {
 	for _, in := range s.Members {
-		err := await(ctx, func() error {
-			e, err := call(ctx, r.app, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: in.Master})
+		err := poll.Until(ctx, func() error {
+			e, err := r.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: in.Master})
 			if slices.ContainsFunc(e.GetWritesNeed(), func(a *sentinelv1.Address) bool { return client.HostPort(a) == in.Address }) {
-				return notYet("the master of %s would reject writes without replica %s", in.Master, in.Address)
+				return poll.NotYet("the master of %s would reject writes without replica %s", in.Master, in.Address)
 			}
 			return err
 		})
@@ -197,14 +202,14 @@ func (r *rolling) awaitFree(ctx context.Context, s roll.Step, host string) error
 			return err
 		}
 	}
-	if r.ByInstance {
+	if r.Plan.ByInstance {
 		return nil
 	}
-	all, err := r.reading().masters(ctx)
+	all, err := r.NewReader().Masters(ctx)
 	for _, m := range all.GetMasters() {
 		for _, in := range m.GetInstances() {
 			if roll.IsOn(in, host) && in.GetMaintenance() == nil {
-				return checkf("instance %s of %s is on the same host, but is not in the plan", client.HostPort(in.GetAddress()), m.GetName())
+				return exit.Checkf("instance %s of %s is on the same host, but is not in the plan", client.HostPort(in.GetAddress()), m.GetName())
 			}
 		}
 	}
@@ -212,40 +217,40 @@ func (r *rolling) awaitFree(ctx context.Context, s roll.Step, host string) error
 }
 
 // awaitProcess waits until another process than before answers for an instance, and has loaded its data.
-func (r *rolling) awaitProcess(ctx context.Context, s roll.Step, name string, before *sentinelv1.Instance) error {
+func (r *Runner) awaitProcess(ctx context.Context, s roll.Step, name string, before *sentinelv1.Instance) error {
 	at := client.HostPort(before.GetAddress())
-	return await(ctx, func() error {
-		answer, err := call(ctx, r.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: name})
+	return poll.Until(ctx, func() error {
+		answer, err := r.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
 		m := answer.GetMaster()
 		in, master := render.InstanceAt(m, before.GetAddress()), render.InstanceAt(m, m.GetAddress())
 		switch o := in.GetObservation(); {
 		case err != nil:
 			return err
 		case !o.GetConnected() || o.GetAuthRejected() || o.GetRunId() == "":
-			return notYet("instance %s of %s has not come back; check its log and start it", at, name)
+			return poll.NotYet("instance %s of %s has not come back; check its log and start it", at, name)
 		case o.GetRunId() == before.GetObservation().GetRunId():
-			return notYet("instance %s of %s is still the same process; the --exec command must restart it", at, name)
+			return poll.NotYet("instance %s of %s is still the same process; the --exec command must restart it", at, name)
 		case o.GetLoading():
-			return notYet("instance %s of %s is still loading its data; increase --max-wait", at, name)
+			return poll.NotYet("instance %s of %s is still loading its data; increase --max-wait", at, name)
 		case roll.Older(in, master):
-			return checkf("instance %s of %s came back with %s, which is too old for a full resync from its master (%s); upgrade the instance",
+			return exit.Checkf("instance %s of %s came back with %s, which is too old for a full resync from its master (%s); upgrade the instance",
 				at, name, roll.Version(in), roll.Version(master))
 		}
-		r.progress("step %d: %s is back, running %s", s.Number, at, roll.Version(in))
+		r.Console.Progressf("step %d: %s is back, running %s", s.Number, at, roll.Version(in))
 		return nil
 	})
 }
 
 // awaitMembers waits until each of the members follows its master and has everything.
-func (r *rolling) awaitMembers(ctx context.Context, members []roll.Member) error {
+func (r *Runner) awaitMembers(ctx context.Context, members []roll.Member) error {
 	for _, in := range members {
-		m, err := r.awaitInSync(ctx, in.Master, func(at string) bool { return at == in.Address })
+		m, err := r.Switcher.AwaitInSync(ctx, in.Master, func(at string) bool { return at == in.Address })
 		if err != nil {
 			return err
 		}
 		for _, now := range m.GetInstances() {
 			if client.HostPort(now.GetAddress()) == in.Address && now.GetQuarantine() != nil {
-				return checkf("instance %s of %s was quarantined after its restart; see sentinelctl status", in.Address, in.Master)
+				return exit.Checkf("instance %s of %s was quarantined after its restart; see sentinelctl status", in.Address, in.Master)
 			}
 		}
 	}

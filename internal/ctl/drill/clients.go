@@ -1,4 +1,4 @@
-package ctl
+package drill
 
 import (
 	"cmp"
@@ -16,6 +16,10 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/poll"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -52,44 +56,44 @@ type seen struct {
 }
 
 // findRoutes makes a Sentinel client's route, and one for each proxy that leads to the master.
-func (d *drill) findRoutes(ctx context.Context) error {
-	master, err := d.dialRedis(ctx, &d.login, d.m, d.m.GetAddress(), "master") // which asks for the password, where a person has to type it
+func (d *Runner) findRoutes(ctx context.Context) error {
+	master, err := d.Redis.Dial(ctx, d.m, d.m.GetAddress(), "master") // which asks for the password, where a person has to type it
 	if err != nil {
 		return err
 	}
 	master.Close()
-	o, err := d.redisOptions(&d.login, d.m, d.m.GetAddress())
+	o, err := d.Redis.Options(d.m, d.m.GetAddress())
 	if err != nil {
 		return err
 	}
-	nodes, err := call(ctx, d.app, calls.ListNodes, &sentinelv1.ListNodesRequest{})
+	nodes, err := d.API.ListNodes(ctx, &sentinelv1.ListNodesRequest{})
 	if err != nil {
 		return err
 	}
-	sentinels, proxies := map[string]*tls.Config{}, d.proxies
+	sentinels, proxies := map[string]*tls.Config{}, d.Proxies
 	f := redis.FailoverOptions{
-		MasterName: d.Master, SentinelAddrs: d.sentinels, SentinelUsername: d.set.user, Username: o.Username, Password: o.Password,
+		MasterName: d.Master, SentinelAddrs: d.Sentinels, SentinelUsername: d.SentinelUser, Username: o.Username, Password: o.Password,
 		MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeLimit, DisableIdentity: true,
 	}
-	if f.SentinelPassword, err = d.password(); err != nil {
+	if f.SentinelPassword, err = d.Nodes.Password(); err != nil {
 		return err
 	}
 	for _, n := range nodes.GetNodes() {
-		if d.sentinels == nil && n.GetResp() != nil {
+		if d.Sentinels == nil && n.GetResp() != nil {
 			f.SentinelAddrs = append(f.SentinelAddrs, client.HostPort(n.GetResp()))
 		}
-		if d.proxies == nil {
+		if d.Proxies == nil {
 			if proxies, err = d.appendProxies(ctx, proxies, n); err != nil {
-				return fmt.Errorf("cannot list the proxies of node %s: %s; specify them with --proxy", n.GetNodeId(), words(err))
+				return fmt.Errorf("cannot list the proxies of node %s: %s; specify them with --proxy", n.GetNodeId(), exit.Message(err))
 			}
 		}
 	}
 	for _, at := range f.SentinelAddrs {
-		node, err := parseAddress(at)
+		node, err := session.ParseAddress(at)
 		if err != nil {
 			return err
 		}
-		if sentinels[at], err = d.tlsConfig(node.GetHost()); err != nil {
+		if sentinels[at], err = d.Nodes.TLSConfig(node.GetHost()); err != nil {
 			return err
 		}
 	}
@@ -116,18 +120,15 @@ func (d *drill) findRoutes(ctx context.Context) error {
 		}})
 	}
 	if len(d.routes) == 0 {
-		return usagef("no node has a Sentinel port or a proxy for %s; specify the address that clients use with --proxy HOST:PORT", d.Master)
+		return exit.Usagef("no node has a Sentinel port or a proxy for %s; specify the address that clients use with --proxy HOST:PORT", d.Master)
 	}
 	return nil
 }
 
 // appendProxies adds the proxies of a node that lead to the master. Each node is asked, for its file may have its own.
-func (d *drill) appendProxies(ctx context.Context, proxies []string, n *sentinelv1.Node) ([]string, error) {
-	node := &app{stdin: d.stdin, set: d.set}
-	node.set.endpoints = client.HostPort(n.GetGrpc())
-	defer node.close()
-	list, err := call(ctx, node, calls.ListProxies, &sentinelv1.ListProxiesRequest{})
-	for _, p := range list.GetProxies() {
+func (d *Runner) appendProxies(ctx context.Context, proxies []string, n *sentinelv1.Node) ([]string, error) {
+	list, err := d.Nodes.NodeProxies(ctx, n)
+	for _, p := range list {
 		host := p.GetHost()
 		if host == "" || net.ParseIP(host).IsUnspecified() {
 			host = n.GetGrpc().GetHost()
@@ -141,32 +142,32 @@ func (d *drill) appendProxies(ctx context.Context, proxies []string, n *sentinel
 }
 
 // measure acts while a client writes by each route, and adds a stage to the report. It does not act unless the writes of all clients reach the master.
-func (d *drill) measure(ctx context.Context, name string, act func(context.Context, *stage) error) error {
+func (d *Runner) measure(ctx context.Context, name string, act func(context.Context, *stage) error) error {
 	s := stage{Name: name, Operations: []string{}}
 	writing, stop := context.WithCancel(ctx)
 	var clients sync.WaitGroup
 	end := func() { stop(); clients.Wait() }
 	for i, r := range d.routes {
-		c := &seen{Via: r.via, key: fmt.Sprintf("sentineld:drill:%s:%s:%d", d.ID[len("drill-"):], name, i)}
+		c := &seen{Via: r.via, key: fmt.Sprintf("sentineld:drill:%s:%s:%d", d.id[len("drill-"):], name, i)}
 		s.Clients = append(s.Clients, c)
 		clients.Go(func() { c.write(writing, r) })
 	}
-	if err := cmp.Or(awaitWrites(ctx, s.Clients, d.set.timeout), d.countLost(ctx, s.Clients, false)); err != nil {
+	if err := cmp.Or(awaitWrites(ctx, s.Clients, d.Timeout), d.countLost(ctx, s.Clients, false)); err != nil {
 		end()
 		_ = d.countLost(ctx, s.Clients, true) // only to delete the keys, which expire otherwise
-		return &exitError{exitRefused, fmt.Errorf("drill stage %s was not started: %s. Check that the Redis user may write to sentineld:drill:*. To use other ports, set --sentinel or --proxy", name, words(err))}
+		return exit.With(exit.Refused, fmt.Errorf("drill stage %s was not started: %s. Check that the Redis user may write to sentineld:drill:*. To use other ports, set --sentinel or --proxy", name, exit.Message(err)))
 	}
 	err := act(ctx, &s)
-	if exitStatus(err, false, false) == exitRefused && len(d.Stages) == 0 {
+	if exit.Code(err, false, false) == exit.Refused && len(d.stages) == 0 {
 		end()
 		_ = d.countLost(ctx, s.Clients, true) // likewise
 		return err
 	}
 	err = cmp.Or(err, awaitWrites(ctx, s.Clients, drillWait))
 	end()
-	d.Stages = append(d.Stages, s)
+	d.stages = append(d.stages, s)
 	lost := d.countLost(context.WithoutCancel(ctx), s.Clients, true)
-	if exitStatus(lost, false, false) == exitCheck {
+	if exit.Code(lost, false, false) == exit.CheckFailed {
 		return lost
 	}
 	return cmp.Or(err, lost) // that no master can be asked follows from err
@@ -206,13 +207,13 @@ func awaitWrites(ctx context.Context, clients []*seen, limit time.Duration) erro
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	now := time.Now()
-	return await(ctx, func() error {
+	return poll.Until(ctx, func() error {
 		for _, c := range clients {
 			c.mu.Lock()
 			sent, err := c.sent, c.err
 			c.mu.Unlock()
 			if sent.Before(now) {
-				return notYet("the client that connects through %s cannot write: %v", c.Via, cmp.Or(err, errors.New("no response")))
+				return poll.NotYet("the client that connects through %s cannot write: %v", c.Via, cmp.Or(err, errors.New("no response")))
 			}
 		}
 		return nil
@@ -220,12 +221,12 @@ func awaitWrites(ctx context.Context, clients []*seen, limit time.Duration) erro
 }
 
 // countLost holds what was acknowledged against what the present master has, and fails where something is missing. last deletes the keys.
-func (d *drill) countLost(ctx context.Context, clients []*seen, last bool) (lost error) {
-	answer, err := d.reading().master(ctx, d.Master)
+func (d *Runner) countLost(ctx context.Context, clients []*seen, last bool) (lost error) {
+	answer, err := d.NewReader().Master(ctx, d.Master)
 	if err != nil {
 		return err
 	}
-	master, err := d.dialRedis(ctx, &d.login, d.m, answer.GetMaster().GetAddress(), "master")
+	master, err := d.Redis.Dial(ctx, d.m, answer.GetMaster().GetAddress(), "master")
 	if err != nil {
 		return err
 	}
@@ -239,12 +240,12 @@ func (d *drill) countLost(ctx context.Context, clients []*seen, last bool) (lost
 			_, err = master.Do(ctx, "DEL", c.key)
 		}
 		if err != nil {
-			return redisError(err)
+			return redislogin.WithLoginHint(err)
 		}
 		slices.Sort(has)
 		missing := len(slices.DeleteFunc(numbers, func(n string) bool { _, found := slices.BinarySearch(has, n); return found }))
 		if missing > 0 {
-			lost = checkf("the master %s is missing %d writes that were acknowledged to the client that connects through %s", master.Addr, missing, c.Via)
+			lost = exit.Checkf("the master %s is missing %d writes that were acknowledged to the client that connects through %s", master.Addr, missing, c.Via)
 		}
 		if last {
 			c.Lost = &missing

@@ -1,4 +1,4 @@
-package ctl
+package drill
 
 import (
 	"cmp"
@@ -13,6 +13,9 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/hook"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/poll"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/replay"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/roll"
@@ -21,26 +24,26 @@ import (
 )
 
 // crashMaster says what a crash costs, asks, and then has the master's process ended.
-func (d *drill) crashMaster(ctx context.Context) error {
+func (d *Runner) crashMaster(ctx context.Context) error {
 	o := d.m.GetOptions()
 	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
 	what := fmt.Sprintf("kill the process of %s, the master of %s. Clients will be unable to write for about %v, and for up to %v longer if the replicas, the disk or the command are slow",
-		client.HostPort(d.m.GetAddress()), d.Master, down, 2*d.limit)
+		client.HostPort(d.m.GetAddress()), d.Master, down, 2*d.MaxWait)
 	if err := d.checkHost(ctx); err != nil {
 		return err
 	}
-	if err := d.confirm(d.yes, "%s", what); err != nil {
+	if err := d.Console.Confirm(d.Yes, "%s", what); err != nil {
 		return err
 	}
-	if d.yes {
-		d.say("this will %s", what)
+	if d.Yes {
+		d.Console.Noticef("this will %s", what)
 	}
-	now, err := call(ctx, d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master}) // the answer may have taken long
+	now, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master}) // the answer may have taken long
 	if err != nil {
 		return err
 	}
 	if !proto.Equal(now.GetMaster().GetAddress(), d.m.GetAddress()) {
-		return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: the master of %s has changed since the drill started", d.Master)}
+		return exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: the master of %s has changed since the drill started", d.Master))
 	}
 	d.m = now.GetMaster()
 	if _, err := d.successor(ctx); err != nil {
@@ -50,7 +53,7 @@ func (d *drill) crashMaster(ctx context.Context) error {
 		return err
 	}
 	return d.measure(ctx, "crash", func(ctx context.Context, s *stage) error {
-		master, err := d.dialRedis(ctx, &d.login, d.m, d.m.GetAddress(), "master")
+		master, err := d.Redis.Dial(ctx, d.m, d.m.GetAddress(), "master")
 		if err != nil {
 			return err
 		}
@@ -62,13 +65,13 @@ func (d *drill) crashMaster(ctx context.Context) error {
 		// The name keeps the pause from being reported as a problem. The drill works without it.
 		_, _ = master.Do(ctx, "CLIENT", "SETNAME", doctor.DrillClientName)
 		// The pause ends by itself, should this program be killed.
-		lease := 2*d.limit + 2*time.Second
+		lease := 2*d.MaxWait + 2*time.Second
 		if _, err := master.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE"); err != nil {
-			return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: cannot pause writes (requires Redis 6.2 or later and the ACL permission client|pause): %w", err)}
+			return exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: cannot pause writes (requires Redis 6.2 or later and the ACL permission client|pause): %w", err))
 		}
 		lift := func() {
 			if _, err := master.Do(context.WithoutCancel(ctx), "CLIENT", "UNPAUSE"); err != nil {
-				d.say("warning: writes may stay paused for up to %v: %v", lease, err)
+				d.Console.Noticef("warning: writes may stay paused for up to %v: %v", lease, err)
 			}
 		}
 		if err := d.awaitCopies(ctx, master); err != nil {
@@ -76,12 +79,14 @@ func (d *drill) crashMaster(ctx context.Context) error {
 			return err
 		}
 		// The command has its time again after the crash, for it may go on to start Redis.
-		running, stop := context.WithTimeout(ctx, 2*d.limit)
+		running, stop := context.WithTimeout(ctx, 2*d.MaxWait)
 		defer stop()
 		var command sync.WaitGroup
 		defer command.Wait()
 		failed := make(chan error, 1)
-		command.Go(func() { failed <- d.shell(running, d.crash, d.m.GetAddress().GetHost(), d.m.GetAddress().GetPort()) })
+		command.Go(func() {
+			failed <- hook.Run(running, d.Console.Err, d.Crash, d.m.GetAddress().GetHost(), d.m.GetAddress().GetPort())
+		})
 		if err := d.awaitDeath(ctx, process["run_id"], failed); err != nil {
 			stop()
 			command.Wait()
@@ -93,18 +98,18 @@ func (d *drill) crashMaster(ctx context.Context) error {
 }
 
 // checkHost refuses a crash command that may affect the whole host, unless that is safe.
-func (d *drill) checkHost(ctx context.Context) error {
-	if usesPort.MatchString(d.crash) {
+func (d *Runner) checkHost(ctx context.Context) error {
+	if hook.UsesPort(d.Crash) {
 		return nil
 	}
-	all, err := d.reading().masters(ctx)
+	all, err := d.NewReader().Masters(ctx)
 	if err != nil {
 		return err
 	}
 	if risk := hostCrashRisk(d.m, all.GetMasters()); risk != "" {
-		return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: "+
+		return exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: "+
 			"a command without $PORT may affect the whole host. %s, "+
-			"or use $PORT in the command to kill only one instance", risk)}
+			"or use $PORT in the command to kill only one instance", risk))
 	}
 	return nil
 }
@@ -142,8 +147,8 @@ func isCandidate(in *sentinelv1.Instance) bool {
 }
 
 // runID is that of the master's process at the first master's address; "" where none answers as a master.
-func (d *drill) runID(ctx context.Context) string {
-	s, err := d.dialRedis(ctx, &d.login, d.m, d.m.GetAddress(), "master")
+func (d *Runner) runID(ctx context.Context) string {
+	s, err := d.Redis.Dial(ctx, d.m, d.m.GetAddress(), "master")
 	if err != nil {
 		return ""
 	}
@@ -154,8 +159,8 @@ func (d *drill) runID(ctx context.Context) string {
 
 // awaitCopies waits until whoever may be the master after the crash has all writes. That is any replica, for the failover goes by priority first. It is
 // the master's own disk, too: a service manager may start Redis again before the failover, and the replicas then copy what it has loaded.
-func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
-	ctx, cancel := context.WithTimeout(ctx, d.limit)
+func (d *Runner) awaitCopies(ctx context.Context, master *replay.Server) error {
+	ctx, cancel := context.WithTimeout(ctx, d.MaxWait)
 	defer cancel()
 	has, err := master.Info(ctx, "replication")
 	if err != nil {
@@ -166,14 +171,14 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 		if !isCandidate(in) {
 			continue
 		}
-		replica, err := d.dialRedis(ctx, &d.login, d.m, in.GetAddress(), "slave")
+		replica, err := d.Redis.Dial(ctx, d.m, in.GetAddress(), "slave")
 		if err != nil {
 			return err
 		}
-		err = await(ctx, func() error {
+		err = poll.Until(ctx, func() error {
 			info, err := replica.Info(ctx, "replication")
 			if offset, _ := strconv.ParseInt(info["slave_repl_offset"], 10, 64); err == nil && (offset < goal || info["master_replid"] != has["master_replid"]) {
-				return notYet("replica %s did not catch up within %v (--max-wait)", replica.Addr, d.limit)
+				return poll.NotYet("replica %s did not catch up within %v (--max-wait)", replica.Addr, d.MaxWait)
 			}
 			return err
 		})
@@ -182,7 +187,7 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 			return err
 		}
 	}
-	err = await(ctx, func() error {
+	err = poll.Until(ctx, func() error {
 		disk, err := master.Info(ctx, "persistence")
 		switch {
 		case err != nil:
@@ -191,7 +196,7 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 			if disk["aof_buffer_length"] == "0" {
 				return nil
 			}
-		case d.noSave || disk["rdb_changes_since_last_save"] == "0":
+		case d.NoSave || disk["rdb_changes_since_last_save"] == "0":
 			return nil
 		case disk["rdb_bgsave_in_progress"] == "0" && !d.saved:
 			if _, err := master.Do(ctx, "BGSAVE"); err != nil {
@@ -199,16 +204,16 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 			}
 			d.saved = true
 		}
-		return notYet("the master did not save its data within %v; check its log, then increase --max-wait or use --no-save", d.limit)
+		return poll.NotYet("the master did not save its data within %v; check its log, then increase --max-wait or use --no-save", d.MaxWait)
 	})
 	return cmp.Or(err, ctx.Err())
 }
 
 // awaitDeath waits until the master's process is gone. It gives up where the command has failed, and after --max-wait.
-func (d *drill) awaitDeath(ctx context.Context, process string, ended <-chan error) error {
-	within, cancel := context.WithTimeout(ctx, d.limit)
+func (d *Runner) awaitDeath(ctx context.Context, process string, ended <-chan error) error {
+	within, cancel := context.WithTimeout(ctx, d.MaxWait)
 	defer cancel()
-	return await(within, func() error {
+	return poll.Until(within, func() error {
 		var failed error
 		select {
 		case failed = <-ended:
@@ -217,17 +222,17 @@ func (d *drill) awaitDeath(ctx context.Context, process string, ended <-chan err
 		if d.runID(ctx) != process {
 			return ctx.Err()
 		}
-		return cmp.Or(failed, notYet("the master's process was still running %v after the command started; writes are no longer paused", d.limit))
+		return cmp.Or(failed, poll.NotYet("the master's process was still running %v after the command started; writes are no longer paused", d.MaxWait))
 	})
 }
 
 // awaitSuccessor waits until the cluster has replaced the master, or another process at its address is the master and has its replicas again.
-func (d *drill) awaitSuccessor(ctx context.Context, s *stage, crashed string) error {
+func (d *Runner) awaitSuccessor(ctx context.Context, s *stage, crashed string) error {
 	ctx, cancel := context.WithTimeout(ctx, ms(d.m.GetOptions().GetDownAfterMs())+drillWait)
 	defer cancel()
 	s.Happened = "the master's process stopped responding"
-	return await(ctx, func() error {
-		past, err := call(ctx, d.app, calls.ListFailovers, &sentinelv1.ListFailoversRequest{Name: d.Master})
+	return poll.Until(ctx, func() error {
+		past, err := d.API.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: d.Master})
 		if err != nil {
 			return err
 		}
@@ -239,16 +244,16 @@ func (d *drill) awaitSuccessor(ctx context.Context, s *stage, crashed string) er
 			return nil
 		}
 		// No failover comes once a replica is in sync with the new process.
-		e, err := call(ctx, d.app, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: d.Master})
+		e, err := d.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: d.Master})
 		if err != nil {
 			return err
 		}
-		answer, err := call(ctx, d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master})
+		answer, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
 		m := answer.GetMaster()
 		if err == nil && e.GetCanSwitchover() && m.GetEpoch() == d.m.GetEpoch() && m.GetFailover() == nil && render.InstanceAt(m, m.GetAddress()).GetRunId() != crashed {
 			s.Happened = "Redis restarted before the failover and is still the master"
-			return checkf("no failover was attempted, because the service manager restarted Redis first; use a command that keeps Redis stopped")
+			return exit.Checkf("no failover was attempted, because the service manager restarted Redis first; use a command that keeps Redis stopped")
 		}
-		return cmp.Or(err, notYet("no replica has taken over; see sentinelctl status"))
+		return cmp.Or(err, poll.NotYet("no replica has taken over; see sentinelctl status"))
 	})
 }

@@ -1,4 +1,4 @@
-package ctl
+package apply
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/plan"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -36,31 +38,31 @@ func TestVerdict(t *testing.T) {
 		says    string
 		not     string
 	}{
-		{"unknown", []*plan.Change{made("m", codes.DeadlineExceeded)}, false, exitUnknown, "the changes to m may or may not have been applied", "nothing was changed"},
+		{"unknown", []*plan.Change{made("m", codes.DeadlineExceeded)}, false, exit.Unknown, "the changes to m may or may not have been applied", "nothing was changed"},
 		{
 			"unknown and refused",
 			[]*plan.Change{made("m", codes.DeadlineExceeded), made("n", codes.NotFound), made("o", codes.OK)},
-			false, exitUnknown, "definitely failed: n", "everything else",
+			false, exit.Unknown, "definitely failed: n", "everything else",
 		},
-		{"one refused", []*plan.Change{made("m", codes.NotFound), made("o", codes.OK)}, false, exitFailed, "everything else is up to date", ""},
+		{"one refused", []*plan.Change{made("m", codes.NotFound), made("o", codes.OK)}, false, exit.Failed, "everything else is up to date", ""},
 		{
 			"one refused, one left",
 			[]*plan.Change{made("m", codes.NotFound), made("o", codes.OK), left},
-			false, exitFailed, "differences remain in: left", "everything else",
+			false, exit.Failed, "differences remain in: left", "everything else",
 		},
-		{"dry, refused", []*plan.Change{made("m", codes.NotFound)}, true, exitCheck, "would fail: m; nothing was changed", "the dry run found no errors"},
-		{"dry, differs", []*plan.Change{made("m", codes.OK)}, true, exitCheck, "the dry run found no errors, and nothing was changed; pending changes: m", ""},
-		{"dry, one of each", []*plan.Change{made("m", codes.OK), made("n", codes.NotFound), left}, true, exitCheck, "pending changes: m; differences would remain in: left; would fail: n; nothing was changed", "the dry run found no errors"},
-		{"dry, no leader", []*plan.Change{made("m", codes.Unavailable)}, true, exitUnreachable, "could not check: m", ""},
-		{"dry, forbidden", []*plan.Change{made("o", codes.OK), made("m", codes.PermissionDenied)}, true, exitForbidden, "could not check", ""},
-		{"dry, no answer", []*plan.Change{made("m", codes.DeadlineExceeded)}, true, exitUnknown, "could not check: m", ""},
-		{"dry, broken off", []*plan.Change{made("m", codes.Canceled)}, true, exitInterrupted, "could not check: m", ""},
+		{"dry, refused", []*plan.Change{made("m", codes.NotFound)}, true, exit.CheckFailed, "would fail: m; nothing was changed", "the dry run found no errors"},
+		{"dry, differs", []*plan.Change{made("m", codes.OK)}, true, exit.CheckFailed, "the dry run found no errors, and nothing was changed; pending changes: m", ""},
+		{"dry, one of each", []*plan.Change{made("m", codes.OK), made("n", codes.NotFound), left}, true, exit.CheckFailed, "pending changes: m; differences would remain in: left; would fail: n; nothing was changed", "the dry run found no errors"},
+		{"dry, no leader", []*plan.Change{made("m", codes.Unavailable)}, true, exit.Unreachable, "could not check: m", ""},
+		{"dry, forbidden", []*plan.Change{made("o", codes.OK), made("m", codes.PermissionDenied)}, true, exit.Forbidden, "could not check", ""},
+		{"dry, no answer", []*plan.Change{made("m", codes.DeadlineExceeded)}, true, exit.Unknown, "could not check: m", ""},
+		{"dry, broken off", []*plan.Change{made("m", codes.Canceled)}, true, exit.Interrupted, "could not check: m", ""},
 	} {
 		err := verdict(c.changes, c.dry)
 		if err == nil {
 			err = errors.New("no error")
 		}
-		if s := exitStatus(err, true, false); s != c.status || !strings.Contains(err.Error(), c.says) || c.not != "" && strings.Contains(err.Error(), c.not) {
+		if s := exit.Code(err, true, false); s != c.status || !strings.Contains(err.Error(), c.says) || c.not != "" && strings.Contains(err.Error(), c.not) {
 			t.Errorf("%s: got exit %d, %q; want %d, with %q and without %q", c.name, s, err, c.status, c.says, c.not)
 		}
 	}
@@ -90,7 +92,7 @@ func TestAttemptAll(t *testing.T) {
 			}
 			return true, nil
 		}
-		new(app).attemptAll(t.Context(), try, changes, false)
+		(&Applier{Console: &console.Console{}}).attemptAll(t.Context(), try, changes, false)
 		tried := slices.IndexFunc(changes, func(d *plan.Change) bool { return strings.HasPrefix(d.Error, "skipped: no leader") })
 		if tried <= atOnce || tried > 2*atOnce {
 			t.Errorf("got %d tried, want more than %d and at most %d", tried, atOnce, 2*atOnce)
@@ -122,7 +124,7 @@ func TestAttemptAgain(t *testing.T) {
 			tries++
 			return false, c.answers[tries-1] // no change: the first try has made it
 		}
-		new(app).attempt(t.Context(), try, d, c.dry)
+		(&Applier{Console: &console.Console{}}).attempt(t.Context(), try, d, c.dry)
 		if d.Done != c.done || (d.Err == nil) != c.done || tries != c.tries || d.Action != "set" {
 			t.Errorf("%s: got done %t, action %s, error %v, %d tries; want done %t, action set, %d tries", c.name, d.Done, d.Action, d.Err, tries, c.done, c.tries)
 		}

@@ -1,4 +1,4 @@
-package ctl
+package apply
 
 import (
 	"cmp"
@@ -10,36 +10,18 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/plan"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // send makes a change by a request, or with validate only has the cluster say whether it could be made. Warnings become notes of c.
-func (a *app) send(ctx context.Context, c *plan.Change, request proto.Message, validate bool) (bool, error) {
-	answer, err := change(ctx, a, func(ctx context.Context, node *client.Client) (changed, error) {
-		admin := sentinelv1.NewAdminServiceClient(node)
-		switch q := proto.Clone(request).(type) {
-		case *sentinelv1.MonitorMasterRequest:
-			q.ValidateOnly = validate
-			return admin.MonitorMaster(ctx, q)
-		case *sentinelv1.UpdateMasterRequest:
-			q.ValidateOnly = validate
-			return admin.UpdateMaster(ctx, q)
-		case *sentinelv1.RemoveMasterRequest:
-			q.ValidateOnly = validate
-			return admin.RemoveMaster(ctx, q)
-		case *sentinelv1.UpdateSettingsRequest:
-			q.ValidateOnly = validate
-			return admin.UpdateSettings(ctx, q)
-		}
-		return nil, fmt.Errorf("unsupported request type %T", request)
-	})
+func (a *Applier) send(ctx context.Context, c *plan.Change, request proto.Message, validate bool) (bool, error) {
+	answer, err := a.call(ctx, request, validate)
 	if err != nil {
 		return false, err
 	}
@@ -49,10 +31,29 @@ func (a *app) send(ctx context.Context, c *plan.Change, request proto.Message, v
 	return answer.GetChanged(), nil
 }
 
+// call sends a copy of a request to the API method that takes its type.
+func (a *Applier) call(ctx context.Context, request proto.Message, validate bool) (console.Change, error) {
+	switch q := proto.Clone(request).(type) {
+	case *sentinelv1.MonitorMasterRequest:
+		q.ValidateOnly = validate
+		return a.API.MonitorMaster(ctx, q)
+	case *sentinelv1.UpdateMasterRequest:
+		q.ValidateOnly = validate
+		return a.API.UpdateMaster(ctx, q)
+	case *sentinelv1.RemoveMasterRequest:
+		q.ValidateOnly = validate
+		return a.API.RemoveMaster(ctx, q)
+	case *sentinelv1.UpdateSettingsRequest:
+		q.ValidateOnly = validate
+		return a.API.UpdateSettings(ctx, q)
+	}
+	return nil, fmt.Errorf("unsupported request type %T", request)
+}
+
 // try sends a change. Scripts that the cluster does not take are no reason not to import the rest.
-func (a *app) try(ctx context.Context, c *plan.Change, validate bool) (bool, error) {
+func (a *Applier) try(ctx context.Context, c *plan.Change, validate bool) (bool, error) {
 	changed, err := a.send(ctx, c, c.Request, validate)
-	if why, meta := reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") && c.LeaveOutScripts(a.words(err)) {
+	if why, meta := exit.Reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") && c.LeaveOutScripts(a.Console.Describe(err)) {
 		if c.Request == nil {
 			return false, nil
 		}
@@ -65,26 +66,26 @@ func (a *app) try(ctx context.Context, c *plan.Change, validate bool) (bool, err
 type sender func(ctx context.Context, c *plan.Change, validate bool) (changed bool, err error)
 
 // attempt tries a change, and reports whether another may be tried after it: without a node that answers, none need be.
-func (a *app) attempt(ctx context.Context, try sender, c *plan.Change, dryRun bool) bool {
+func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRun bool) bool {
 	if c.Request == nil || c.Err != nil {
 		return true
 	}
 	changed, err := try(ctx, c, dryRun)
-	if !dryRun && exitStatus(err, true, ctx.Err() != nil) == exitUnknown {
+	if !dryRun && exit.Code(err, true, ctx.Err() != nil) == exit.Unknown {
 		// Nothing is changed twice: another try finds out what became of the first.
 		_, err = try(ctx, c, false)
 		changed = err == nil
 	}
 	switch {
 	case err != nil:
-		c.Err, c.Error = err, a.words(err)
+		c.Err, c.Error = err, a.Console.Describe(err)
 	case !changed:
 		c.Action = plan.None
 	default:
 		c.Done = !dryRun
 	}
-	s := exitStatus(err, true, ctx.Err() != nil)
-	return s != exitUnreachable && s != exitInterrupted
+	s := exit.Code(err, true, ctx.Err() != nil)
+	return s != exit.Unreachable && s != exit.Interrupted
 }
 
 // atOnce bounds the changes that are tried side by side: so many that their changes share the writes to the nodes' disks, and
@@ -92,7 +93,7 @@ func (a *app) attempt(ctx context.Context, try sender, c *plan.Change, dryRun bo
 const atOnce = 32
 
 // attemptAll tries changes: the first alone, which shows whether any node answers, and then the others side by side.
-func (a *app) attemptAll(ctx context.Context, try sender, changes []*plan.Change, dryRun bool) {
+func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Change, dryRun bool) {
 	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool { return c.Request == nil || c.Err != nil })
 	var silent atomic.Pointer[plan.Change]
 	one := func(c *plan.Change) {
@@ -130,9 +131,9 @@ func verdict(changes []*plan.Change, dryRun bool) error {
 		done = done || c.Done
 		switch {
 		case c.Err != nil:
-			s := exitStatus(c.Err, true, false)
+			s := exit.Code(c.Err, true, false)
 			failed, states = append(failed, c.Name), append(states, s)
-			if s == exitUnknown {
+			if s == exit.Unknown {
 				unknown = append(unknown, c.Name)
 			}
 		case c.Left:
@@ -150,14 +151,14 @@ func verdict(changes []*plan.Change, dryRun bool) error {
 	}
 	switch {
 	case len(unknown) > 0:
-		return &exitError{exitUnknown, fmt.Errorf("the changes to %s may or may not have been applied (definitely failed: %s)",
-			strings.Join(unknown, ", "), cmp.Or(strings.Join(without(failed, unknown), ", "), "none"))}
+		return exit.With(exit.Unknown, fmt.Errorf("the changes to %s may or may not have been applied (definitely failed: %s)",
+			strings.Join(unknown, ", "), cmp.Or(strings.Join(without(failed, unknown), ", "), "none")))
 	case len(failed) > 0 && !done && len(slices.Compact(states)) == 1:
-		return &exitError{states[0], fmt.Errorf("failed: %s; nothing was changed", strings.Join(failed, ", "))}
+		return exit.With(states[0], fmt.Errorf("failed: %s; nothing was changed", strings.Join(failed, ", ")))
 	case len(failed) > 0:
-		return failedf("failed: %s; %s", strings.Join(failed, ", "), others)
+		return exit.Failedf("failed: %s; %s", strings.Join(failed, ", "), others)
 	case len(differ) > 0:
-		return checkf("differences remain in: %s", strings.Join(differ, ", "))
+		return exit.Checkf("differences remain in: %s", strings.Join(differ, ", "))
 	}
 	return nil
 }
@@ -166,8 +167,8 @@ func verdict(changes []*plan.Change, dryRun bool) error {
 // the verdict.
 func dryVerdict(todo, differ, failed []string, states []int) error {
 	for _, s := range states {
-		if s == exitUnreachable || s == exitUnknown || s == exitForbidden || s == exitInterrupted {
-			return &exitError{s, fmt.Errorf("could not check: %s; nothing was changed", strings.Join(slices.Concat(todo, differ, failed), ", "))}
+		if s == exit.Unreachable || s == exit.Unknown || s == exit.Forbidden || s == exit.Interrupted {
+			return exit.With(s, fmt.Errorf("could not check: %s; nothing was changed", strings.Join(slices.Concat(todo, differ, failed), ", ")))
 		}
 	}
 	var parts []string
@@ -183,9 +184,9 @@ func dryVerdict(todo, differ, failed []string, states []int) error {
 	case len(parts) == 0:
 		return nil
 	case len(differ)+len(failed) == 0:
-		return checkf("the dry run found no errors, and nothing was changed; %s", parts[0])
+		return exit.Checkf("the dry run found no errors, and nothing was changed; %s", parts[0])
 	}
-	return checkf("%s; nothing was changed", strings.Join(parts, "; "))
+	return exit.Checkf("%s; nothing was changed", strings.Join(parts, "; "))
 }
 
 func without(names, some []string) []string {
@@ -202,12 +203,12 @@ func planTable(changes []*plan.Change, dryRun bool) *render.Table {
 }
 
 // finish prints an outcome, the document as JSON or a table with the notes on stderr, and returns the command's verdict.
-func (a *app) finish(document any, changed *bool, changes []*plan.Change, dryRun bool) error {
+func (a *Applier) finish(document any, changed *bool, changes []*plan.Change, dryRun bool) error {
 	*changed = slices.ContainsFunc(changes, func(c *plan.Change) bool { return c.Done })
-	if a.set.json() {
+	if a.Console.JSON {
 		b, err := json.Marshal(document)
 		if err == nil {
-			err = a.writeJSON(b)
+			err = a.Console.WriteJSON(b)
 		}
 		if err != nil {
 			return fmt.Errorf("print the outcome: %w", err)
@@ -216,21 +217,11 @@ func (a *app) finish(document any, changed *bool, changes []*plan.Change, dryRun
 	}
 	for _, c := range changes {
 		for _, n := range c.Notes {
-			a.say("%s: %s", render.Printable(c.Name), render.Printable(n))
+			a.Console.Noticef("%s: %s", render.Printable(c.Name), render.Printable(n))
 		}
 	}
-	if err := planTable(changes, dryRun).Write(a.stdout); err != nil {
+	if err := planTable(changes, dryRun).Write(a.Console.Out); err != nil {
 		return err
 	}
 	return verdict(changes, dryRun)
-}
-
-// reason is the reason of an error that a node gave, and what came with it.
-func reason(err error) (string, map[string]string) {
-	for _, detail := range status.Convert(err).Details() {
-		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetDomain() == "sentineld" {
-			return info.GetReason(), info.GetMetadata()
-		}
-	}
-	return "", nil
 }

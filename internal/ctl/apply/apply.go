@@ -1,0 +1,242 @@
+// Package apply implements "sentinelctl apply" and "sentinelctl import". It sends the changes that
+// package plan computes, and reports what became of each.
+package apply
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/conf/files"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/plan"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/quarantine"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// API is the part of the gRPC API that an [Applier] uses.
+type API interface {
+	MonitorMaster(context.Context, *sentinelv1.MonitorMasterRequest, ...grpc.CallOption) (*sentinelv1.MonitorMasterResponse, error)
+	UpdateMaster(context.Context, *sentinelv1.UpdateMasterRequest, ...grpc.CallOption) (*sentinelv1.UpdateMasterResponse, error)
+	RemoveMaster(context.Context, *sentinelv1.RemoveMasterRequest, ...grpc.CallOption) (*sentinelv1.RemoveMasterResponse, error)
+	UpdateSettings(context.Context, *sentinelv1.UpdateSettingsRequest, ...grpc.CallOption) (*sentinelv1.UpdateSettingsResponse, error)
+}
+
+// Cluster reads the state that changes are compared with. [session.Session] implements it.
+type Cluster interface {
+	CommittedMasters(ctx context.Context) (map[string]*sentinelv1.Master, error)
+	CurrentSettings(ctx context.Context) (*sentinelv1.GetSettingsResponse, error)
+}
+
+// Applier changes many masters at once, to match a file or a set of Redis Sentinels.
+type Applier struct {
+	API     API
+	Cluster Cluster
+	Console *console.Console
+	// Timeout limits the queries to each Redis Sentinel.
+	Timeout time.Duration
+}
+
+// applied is the outcome of apply as JSON.
+type applied struct {
+	DryRun   bool           `json:"dry_run"`
+	Changed  bool           `json:"changed"`
+	Settings *plan.Change   `json:"settings"`
+	Masters  []*plan.Change `json:"masters"`
+}
+
+func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes bool) error {
+	w, err := a.readWanted(file)
+	if err != nil {
+		return err
+	}
+	present, err := a.Cluster.CommittedMasters(ctx)
+	if err != nil {
+		return err
+	}
+	out := applied{DryRun: dryRun}
+	if len(w.Settings) > 0 {
+		now, err := a.Cluster.CurrentSettings(ctx)
+		if err != nil {
+			return err
+		}
+		out.Settings = plan.Settings(w.Settings, now.GetSettings())
+	}
+	passwords, err := a.otherPasswords(ctx, w.Seeds, present)
+	if err != nil {
+		return err
+	}
+	out.Masters = plan.Apply(w.Seeds, present, passwords)
+	var unprotected []*sentinelv1.Master
+	for _, c := range out.Masters {
+		if q, ok := c.Request.(*sentinelv1.UpdateMasterRequest); ok && quarantine.IsDisabledBy(q) {
+			unprotected = append(unprotected, present[c.Name])
+		}
+		delete(present, c.Name)
+	}
+	if err := quarantine.ConfirmDisabling(a.Console, yes || dryRun, unprotected...); err != nil {
+		return err
+	}
+	extra := slices.Sorted(maps.Keys(present))
+	var removals []*plan.Change
+	switch {
+	case prune && len(extra) > 0 && !dryRun:
+		err = a.Console.Confirm(yes, "stop monitoring %s on every node, so they will no longer be failed over", strings.Join(extra, ", "))
+	case !prune && len(extra) > 0:
+		a.Console.Noticef("these masters are not in the file and were not changed (use --prune to remove them): %s", render.Printable(strings.Join(extra, ", ")))
+	}
+	if err != nil {
+		return err
+	}
+	if prune {
+		for _, name := range extra {
+			removals = append(removals, plan.Remove(present[name]))
+		}
+	}
+	first := out.Masters
+	if out.Settings != nil {
+		first = append([]*plan.Change{out.Settings}, first...)
+	}
+	a.carryOut(ctx, first, removals, dryRun)
+	out.Masters = append(out.Masters, removals...)
+	return a.finish(&out, &out.Changed, slices.Concat(first, removals), dryRun)
+}
+
+// carryOut creates and sets, then removes, unless something went wrong before: no master is given up for a file that cannot be
+// carried out. What needs the address of a master that is removed is created after the removal, and that master is put back if it fails.
+func (a *Applier) carryOut(ctx context.Context, first, removals []*plan.Change, dryRun bool) {
+	a.attemptAll(ctx, a.try, first, dryRun)
+	var renamed, failed []*plan.Change
+	for _, c := range first {
+		why, _ := exit.Reason(c.Err)
+		old := c.InPlaceOf(removals)
+		if why == "ADDRESS_TAKEN" && old != nil {
+			err := a.rehearse(ctx, c, old)
+			if err == nil {
+				renamed = append(renamed, c)
+				continue
+			}
+			c.Err, c.Error = err, "could not replace "+old.Name+", so "+old.Name+" was not removed: "+a.Console.Describe(err)
+		}
+		if c.Err != nil {
+			failed = append(failed, c)
+		}
+	}
+	if len(failed) > 0 {
+		for _, c := range removals {
+			c.Err, c.Error = failed[0].Err, "skipped: masters are not removed if another change fails"
+		}
+		return
+	}
+	a.attemptAll(ctx, a.try, removals, dryRun)
+	for _, c := range renamed {
+		c.Err, c.Error = nil, ""
+		if dryRun {
+			// Whether it could be created then, nobody can tell before.
+			c.Note("its address belongs to a master that would be removed first")
+			continue
+		}
+		a.attempt(ctx, a.try, c, false)
+		// A removal whose outcome is unknown may have been made.
+		if old := c.InPlaceOf(removals); c.Err != nil && (old.Done || exit.Code(old.Err, true, false) == exit.Unknown) {
+			a.monitorAgain(context.WithoutCancel(ctx), c, old)
+		}
+	}
+}
+
+// rehearse tries on the master that holds an address whether another one could take its place.
+func (a *Applier) rehearse(ctx context.Context, c, old *plan.Change) error {
+	q, err := c.Rehearse(old.Master)
+	if err != nil {
+		return err
+	}
+	answer, err := a.API.UpdateMaster(ctx, q)
+	if w := answer.GetWarnings(); err == nil && len(w) > 0 && old.Master.GetOptions().GetAuthPassSet() {
+		return fmt.Errorf("the credentials could not be tested on every instance, and the password of %s cannot be retrieved for a rollback: %s", old.Name, text.Few(w, "; "))
+	}
+	return err
+}
+
+// monitorAgain watches a removed master again whose address its new name could not take: else nobody would watch it.
+func (a *Applier) monitorAgain(ctx context.Context, c, old *plan.Change) {
+	q, err := c.Recreate(old.Master, time.Now())
+	if err == nil {
+		_, err = a.send(ctx, old, q, false)
+	}
+	why, _ := exit.Reason(err)
+	switch why {
+	case "NOT_A_MASTER", "AUTH_REJECTED", "LOOPBACK_MASTER":
+		// What is wrong with its instances was wrong before it was removed, and is no reason to leave them alone.
+		old.Note("added back despite this error: %s", a.Console.Describe(err))
+		q.Force = true
+		_, err = a.send(ctx, old, q, false)
+	case "ADDRESS_TAKEN":
+		if present, err := a.Cluster.CommittedMasters(ctx); err == nil && c.MadeIn(present) {
+			c.Err, c.Error, c.Done = nil, "", true
+			c.Note("the master was created, although the response was lost")
+			return
+		}
+	case "DUPLICATE_MASTER":
+		err = nil // it was never removed
+	}
+	switch {
+	case err == nil:
+		old.Err, old.Error = c.Err, "removed, then added back because "+c.Name+" could not replace it"
+		c.Error += "; " + old.Name + " was added back"
+	case exit.Code(err, true, false) == exit.Unknown:
+		old.Err = err
+		old.Error = "removed, and may not have been added back; check whether " + old.Address + " is monitored"
+		c.Error += "; " + old.Error
+	default:
+		c.Error += "; " + old.Name + " was removed and could not be added back, so " + old.Address + " is no longer monitored: " + a.Console.Describe(err)
+	}
+}
+
+// otherPasswords asks the cluster, which never shows a password, which of a file's passwords are other ones than it has.
+func (a *Applier) otherPasswords(ctx context.Context, seeds []conf.Seed, masters map[string]*sentinelv1.Master) (map[string]bool, error) {
+	checks, err := plan.PasswordChecks(seeds, masters)
+	if err != nil {
+		return nil, err
+	}
+	other := map[string]bool{}
+	for _, q := range checks {
+		answer, err := a.API.UpdateMaster(ctx, q)
+		// The same password is never tried at the instances, so it cannot be refused.
+		why, _ := exit.Reason(err)
+		if err != nil && why != "SENTINELS_ACTIVE" {
+			return nil, err
+		}
+		other[q.GetName()] = err != nil || answer.GetChanged()
+	}
+	return other, nil
+}
+
+// readWanted reads a file in sentinel.conf's syntax, - being stdin. The masters that are known need no monitor line.
+func (a *Applier) readWanted(path string, known ...string) (*conf.Wanted, error) {
+	w, warnings, err := conf.ParseWanted(conf.Input{Args: []string{path}, Open: a.open}, known...)
+	for _, warning := range warnings {
+		a.Console.Noticef("warning: %s", render.Printable(warning.String()))
+	}
+	if err != nil {
+		return nil, exit.Usagef("%w", err)
+	}
+	return w, nil
+}
+
+// open reads a configuration file, or the files of a pattern.
+func (a *Applier) open(name string) ([]conf.File, error) {
+	if name == "-" {
+		text, err := files.Read(a.Console.In)
+		return []conf.File{{Path: "stdin", Text: text}}, err
+	}
+	return files.Open(name)
+}

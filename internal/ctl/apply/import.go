@@ -1,0 +1,134 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/plan"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
+)
+
+// sentinelLogin is how Sentinels themselves are asked.
+type SentinelLogin struct{ User, Password string }
+
+// imported is the outcome of import as JSON.
+type imported struct {
+	DryRun        bool                `json:"dry_run"`
+	Changed       bool                `json:"changed"`
+	Sentinels     []string            `json:"sentinels"`
+	Disagreements []plan.Disagreement `json:"disagreements"`
+	Masters       []*plan.Change      `json:"masters"`
+}
+
+func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin, with string, dryRun bool) error {
+	sentinels, err := a.askSentinels(ctx, from, login)
+	if err != nil {
+		return err
+	}
+	file, err := a.fileFor(sentinels, with)
+	if err != nil {
+		return err
+	}
+	present, err := a.Cluster.CommittedMasters(ctx)
+	if err != nil {
+		return err
+	}
+	passwords, err := a.otherPasswords(ctx, file, present)
+	if err != nil {
+		return err
+	}
+	out := imported{DryRun: dryRun, Sentinels: from}
+	if out.Masters, out.Disagreements, err = plan.Import(sentinels, file, present, passwords); err != nil {
+		return err
+	}
+	a.attemptAll(ctx, a.try, out.Masters, dryRun)
+	if !a.Console.JSON {
+		for _, d := range out.Disagreements {
+			a.Console.Noticef("%s: %s", d.Master, d)
+		}
+	}
+	return a.finish(&out, &out.Changed, out.Masters, dryRun)
+}
+
+// fileFor reads what a file has of the Sentinels' masters.
+func (a *Applier) fileFor(sentinels []plan.Sentinel, with string) ([]conf.Seed, error) {
+	if with == "" {
+		return nil, nil
+	}
+	var names []string
+	for _, s := range sentinels {
+		names = slices.AppendSeq(names, maps.Keys(s.Masters))
+	}
+	w, err := a.readWanted(with, names...)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(w.Seeds, func(s conf.Seed) bool {
+		unknown := !slices.Contains(names, s.Name)
+		if unknown {
+			a.Console.Noticef("%s is in %s, but no Sentinel monitors it, so it is not imported", s.Name, with)
+		}
+		return unknown
+	}), nil
+}
+
+// askSentinels asks all Sentinels, side by side. Each must answer: a silent one may know another master.
+func (a *Applier) askSentinels(ctx context.Context, at []string, login SentinelLogin) ([]plan.Sentinel, error) {
+	redislogin.SilenceClientLog()
+	out, errs := make([]plan.Sentinel, len(at)), make([]error, len(at))
+	var wg sync.WaitGroup
+	for i, addr := range at {
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+			defer cancel()
+			out[i], errs[i] = askSentinel(ctx, addr, login)
+		})
+	}
+	wg.Wait()
+	for i, err := range errs {
+		switch {
+		case err == nil:
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case redis.HasErrorPrefix(err, "NOAUTH"), redis.HasErrorPrefix(err, "WRONGPASS"), redis.HasErrorPrefix(err, "NOPERM"):
+			return nil, exit.With(exit.Forbidden, fmt.Errorf("the Sentinel at %s denied access: %w; nothing was imported; "+
+				"provide its password with --sentinel-password-file", at[i], err))
+		default:
+			return nil, exit.With(exit.Unreachable, fmt.Errorf("cannot query the Sentinel at %s: %w; nothing was imported; "+
+				"make sure that it is reachable, or remove it from --from-sentinel", at[i], err))
+		}
+	}
+	return out, nil
+}
+
+func askSentinel(ctx context.Context, at string, login SentinelLogin) (plan.Sentinel, error) {
+	c := redis.NewSentinelClient(&redis.Options{
+		Addr: at, Username: login.User, Password: login.Password, Protocol: 2, ContextTimeoutEnabled: true,
+		MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second, DisableIdentity: true,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	})
+	defer func() { _ = c.Close() }()
+	s := plan.Sentinel{Addr: at, Masters: map[string]plan.SentinelMaster{}}
+	list := redis.NewMapStringStringSliceCmd(ctx, "SENTINEL", "MASTERS")
+	if err := c.Process(ctx, list); err != nil {
+		return s, err
+	}
+	for _, fields := range list.Val() {
+		name := fields["name"]
+		replicas, err := c.Replicas(ctx, name).Result()
+		if err != nil {
+			return s, fmt.Errorf("replicas of %s: %w", name, err)
+		}
+		s.Masters[name] = plan.SentinelMaster{Fields: fields, Replicas: replicas}
+	}
+	return s, nil
+}

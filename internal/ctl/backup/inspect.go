@@ -1,0 +1,177 @@
+package backup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// Inspect prints the contents of a backup without its passwords. The file "-" is stdin.
+func Inspect(out *console.Console, file string) error {
+	b, size, err := readBackup(out.In, file)
+	if err != nil {
+		return err
+	}
+	found := inspectionOf(b, size)
+	if out.JSON {
+		return out.WriteValue(found)
+	}
+	if err := found.table().Write(out.Out); err != nil || len(found.Masters) == 0 {
+		return err
+	}
+	if _, err := fmt.Fprintln(out.Out); err != nil {
+		return err
+	}
+	return found.masters().Write(out.Out)
+}
+
+// inspection is what "inspect" prints of a backup, as JSON.
+type inspection struct {
+	backupSummary
+	Settings []inspectedOption `json:"settings"`
+	Nodes    []string          `json:"nodes"`
+	Users    []string          `json:"users"`
+	Proxies  []string          `json:"proxies"`
+	Removed  []string          `json:"removed"`
+	Masters  []inspectedMaster `json:"masters"`
+}
+
+type inspectedMaster struct {
+	Name      string             `json:"name"`
+	Address   inspectedAddress   `json:"address"`
+	Epoch     uint64             `json:"epoch"`
+	Replicas  []inspectedAddress `json:"replicas"`
+	Options   []inspectedOption  `json:"options"`
+	Paused    *string            `json:"paused"`
+	Held      *string            `json:"held"`
+	Failovers int                `json:"failovers"`
+}
+
+type inspectedAddress struct {
+	Host string `json:"host"`
+	Port uint16 `json:"port"`
+}
+
+// inspectedOption has no value where that is a password.
+type inspectedOption struct {
+	Name   string  `json:"name"`
+	Value  *string `json:"value"`
+	Secret bool    `json:"secret"`
+}
+
+func inspectionOf(b *raftfsm.Backup, size int) inspection {
+	out := inspection{
+		backupSummary: summaryOf(b, size), Settings: []inspectedOption{}, Nodes: []string{}, Users: []string{}, Proxies: []string{}, Removed: []string{},
+		Masters: []inspectedMaster{},
+	}
+	for _, u := range b.State.Users() {
+		out.Users = append(out.Users, u.Name)
+	}
+	for _, p := range b.State.Proxies() {
+		out.Proxies = append(out.Proxies, p.String())
+	}
+	for _, s := range b.State.GivenSettings() {
+		out.Settings = append(out.Settings, inspectedOption{Name: s.GetName(), Value: new(s.GetValue())})
+	}
+	for n := range b.State.Nodes() {
+		out.Nodes = append(out.Nodes, n.NodeID)
+	}
+	slices.Sort(out.Nodes)
+	out.Removed = append(out.Removed, b.State.Tombstones()...)
+	for m := range b.State.Masters() {
+		out.Masters = append(out.Masters, inspectedOf(m))
+	}
+	return out
+}
+
+func inspectedOf(m *raftfsm.Master) inspectedMaster {
+	out := inspectedMaster{
+		Name: m.Name, Address: inspectedAddress(m.Address), Epoch: m.Epoch, Replicas: []inspectedAddress{}, Options: []inspectedOption{},
+		Paused: reasonOf(m.Pause), Held: reasonOf(m.Hold), Failovers: len(m.History),
+	}
+	for _, in := range m.Replicas() {
+		out.Replicas = append(out.Replicas, inspectedAddress(in.Addr))
+	}
+	for _, v := range m.Options.Values() {
+		o := inspectedOption{Name: v.GetName()}
+		if known, _ := raftfsm.LookupOption(v.GetName()); known.Secret {
+			o.Secret = true
+		} else {
+			o.Value = new(v.GetValue())
+		}
+		out.Options = append(out.Options, o)
+	}
+	return out
+}
+
+func reasonOf(p *raftfsm.Pause) *string {
+	if p == nil {
+		return nil
+	}
+	return &p.Reason
+}
+
+// String is NAME=VALUE.
+func (o inspectedOption) String() string {
+	if o.Secret {
+		return o.Name + "=(set)"
+	}
+	return o.Name + "=" + *o.Value
+}
+
+func (i inspection) table() *render.Table {
+	t := render.NewTable()
+	t.Add("cluster", fmt.Sprintf("%s (%s)", i.ClusterName, i.ClusterID))
+	t.Add("taken", fmt.Sprintf("%s by node %s, version %s", i.TakenAt, i.NodeID, i.Version))
+	if i.Local {
+		t.Add("", "from that node's local state (no leader), "+ageWord(i.AgeMs))
+	}
+	t.Add("revision", i.Revision)
+	t.Add("feature level", i.FeatureLevel)
+	t.Add("highest epoch", i.Epoch)
+	t.Add("masters", i.MasterCount)
+	t.Add("removed manually", strings.Join(i.Removed, ", "))
+	t.Add("settings", optionWords(i.Settings))
+	t.Add("nodes", strings.Join(i.Nodes, ", "))
+	t.Add("users", strings.Join(i.Users, ", "))
+	t.Add("proxies", strings.Join(i.Proxies, ", "))
+	t.Add("size", render.Bytes(int64(i.SizeBytes)))
+	return t
+}
+
+func ageWord(ms int64) string {
+	if ms < 0 {
+		return "with no leader contact since the node started"
+	}
+	return fmt.Sprintf("%d ms old", ms)
+}
+
+func optionWords(options []inspectedOption) string {
+	out := make([]string, len(options))
+	for i, o := range options {
+		out[i] = o.String()
+	}
+	return strings.Join(out, " ")
+}
+
+func (i inspection) masters() *render.Table {
+	t := render.NewTable("NAME", "ADDRESS", "EPOCH", "REPLICAS", "FAILOVERS", "NOTE", "OPTIONS")
+	for _, m := range i.Masters {
+		var replicas, notes []string
+		for _, a := range m.Replicas {
+			replicas = append(replicas, raftfsm.Addr(a).String())
+		}
+		if m.Paused != nil {
+			notes = append(notes, "paused: "+*m.Paused)
+		}
+		if m.Held != nil {
+			notes = append(notes, "held: "+*m.Held)
+		}
+		t.Add(m.Name, raftfsm.Addr(m.Address), m.Epoch, strings.Join(replicas, ","), m.Failovers, strings.Join(notes, "; "), optionWords(m.Options))
+	}
+	return t
+}

@@ -1,0 +1,64 @@
+// Package console is the input and output of a sentinelctl command: results on stdout as tables or
+// JSON, notices on stderr, and prompts and secrets on stdin.
+package console
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+)
+
+// Console is the standard streams of one command, and its output format.
+type Console struct {
+	In       io.Reader
+	Out, Err io.Writer
+	// IsTerminal reports whether a stream is a terminal.
+	IsTerminal func(stream any) bool
+	// JSON selects JSON documents instead of tables on Out.
+	JSON bool
+	// Endpoints and HasPassword describe the connection, for the hints of [Console.Describe].
+	Endpoints   []string
+	HasPassword bool
+}
+
+// say writes a line to stderr.
+func (c *Console) Noticef(format string, args ...any) {
+	for line := range strings.SplitSeq("sentinelctl: "+fmt.Sprintf(format, args...), "\n") {
+		_, _ = fmt.Fprintln(c.Err, render.Printable(line))
+	}
+}
+
+// progress writes a line about what goes on.
+func (c *Console) Progressf(format string, args ...any) {
+	_, _ = fmt.Fprintf(c.Err, "  %s\n", render.Printable(fmt.Sprintf(format, args...)))
+}
+
+func (c *Console) Linef(format string, args ...any) { _, _ = fmt.Fprintf(c.Out, format+"\n", args...) }
+
+// NoteLocalState tells the user that the output shows one node's local copy of the cluster state.
+// A negative ageMs means that the node has never been in contact with a leader.
+func (c *Console) NoteLocalState(ageMs int64) {
+	if ageMs < 0 {
+		c.Noticef("showing the node's local state; the node has had no contact with a leader since it started")
+		return
+	}
+	c.Noticef("showing the node's local state, which is %d ms old", ageMs)
+}
+
+// words are an error's, with what the user can do about it here: who was asked in vain, and how to log in.
+func (c *Console) Describe(err error) string {
+	text := exit.Message(err)
+	switch {
+	case exit.IsTimeout(err):
+		text += "; endpoints: " + strings.Join(c.Endpoints, ", ")
+	case status.Code(err) == codes.Unauthenticated && !c.HasPassword:
+		text += "; authenticate with --password-file FILE and --user NAME"
+	}
+	return text
+}

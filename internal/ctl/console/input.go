@@ -1,0 +1,57 @@
+package console
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/conf/files"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/terminal"
+)
+
+// confirm says what will be done and asks whether to go on. Without a terminal only --yes goes on.
+func (c *Console) Confirm(yes bool, format string, args ...any) error {
+	what := fmt.Sprintf(format, args...)
+	if yes {
+		return nil
+	}
+	if !c.IsTerminal(c.In) {
+		return exit.Usagef("this will %s; stdin is not a terminal, so use --yes to confirm", what)
+	}
+	wanted, err := terminal.Confirm(c.In, c.Err, what)
+	if err == nil && !wanted {
+		err = exit.Failedf("not confirmed; nothing was changed")
+	}
+	return err
+}
+
+func (c *Console) ReadValue(v string) (string, error) {
+	name, isFile := strings.CutPrefix(v, "@")
+	if !isFile && v != "-" {
+		return v, nil
+	}
+	in, what := c.In, "stdin"
+	if isFile {
+		f, err := os.Open(name)
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = f.Close() }()
+		in, what = f, "file "+name
+	}
+	raw, err := files.Read(in)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", what, err)
+	}
+	text, err := conf.Text(raw)
+	if err != nil {
+		return "", fmt.Errorf("%s %w", what, err)
+	}
+	if !utf8.ValidString(text) {
+		return "", fmt.Errorf("%s does not contain valid UTF-8", what)
+	}
+	return strings.TrimRight(text, "\n"), nil
+}

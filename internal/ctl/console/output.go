@@ -1,0 +1,108 @@
+package console
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// key is one more key of a JSON document.
+type Field struct {
+	Name  string
+	Value any
+}
+
+// print writes an answer: JSON with the further keys, or the table.
+func (c *Console) Print(m proto.Message, t func() *render.Table, more ...Field) error {
+	if !c.JSON {
+		return t().Write(c.Out)
+	}
+	b := bytes.TrimSuffix(sentinelv1.JSON(m), []byte("}"))
+	for _, k := range more {
+		v, err := json.Marshal(k.Value)
+		if err != nil {
+			return fmt.Errorf("encode %s: %w", k.Name, err)
+		}
+		if len(b) > 1 {
+			b = append(b, ',')
+		}
+		b = append(append(sentinelv1.AppendJSONString(b, k.Name), ':'), v...)
+	}
+	return c.WriteJSON(append(b, '}'))
+}
+
+// changed is an answer that says whether anything changed.
+type Change interface {
+	proto.Message
+	GetChanged() bool
+}
+
+// printChange writes the outcome of a change: one line, and the warnings on stderr.
+func (c *Console) PrintChange(m Change, done, same string) error {
+	if w, ok := m.(interface{ GetWarnings() []string }); ok {
+		for _, text := range w.GetWarnings() {
+			c.Noticef("warning: %s", render.Printable(text))
+		}
+	}
+	line := done
+	if !m.GetChanged() {
+		line = same
+	}
+	return c.Print(m, func() *render.Table {
+		t := render.NewTable()
+		t.Add(line)
+		return t
+	})
+}
+
+// printLines writes the lines, or the document where JSON is asked for.
+func (c *Console) PrintLines(document any, lines ...string) error {
+	t := render.NewTable()
+	for _, line := range lines {
+		t.Add(line)
+	}
+	return c.PrintTable(document, t)
+}
+
+func (c *Console) PrintTable(document any, t *render.Table) error {
+	if !c.JSON {
+		return t.Write(c.Out)
+	}
+	b, err := json.Marshal(document)
+	if err != nil {
+		return err
+	}
+	return c.WriteJSON(b)
+}
+
+// writeValue writes a value as a JSON document.
+func (c *Console) WriteValue(v any) error {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	return c.WriteJSON(b)
+}
+
+// writeJSON writes a document for people.
+func (c *Console) WriteJSON(b []byte) error {
+	var out bytes.Buffer
+	if err := json.Indent(&out, b, "", "  "); err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	out.WriteByte('\n')
+	_, err := c.Out.Write(out.Bytes())
+	return err
+}
+
+func YesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}

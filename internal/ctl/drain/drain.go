@@ -1,0 +1,151 @@
+// Package drain drives "sentinelctl host drain" across node failures, and waits for the instances of
+// an undrained host.
+package drain
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+const (
+	// drainSilence is how long a drain may report nothing before the node that carries it out is given up.
+	drainSilence = 2 * time.Minute
+	// drainAttempts is how many nodes a drain is begun at, each going on where the last one stopped.
+	drainAttempts = 5
+)
+
+var errSilentDrain = exit.With(exit.Unknown, fmt.Errorf("the node that runs the drain has reported no progress for %v; run the command again", drainSilence))
+
+// API is the part of the gRPC API that a drain uses.
+type API interface {
+	DrainHost(context.Context, *sentinelv1.DrainHostRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.DrainHostResponse], error)
+}
+
+// drain has a host drained, by another node where the one that carries it out is lost. Each step may be repeated.
+func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.DrainHostRequest) error {
+	var results []*sentinelv1.DrainHostResponse
+	var err error
+	for range drainAttempts {
+		results, err = drainOnce(ctx, api, out, q, results)
+		if status.Code(err) != codes.Unavailable || ctx.Err() != nil || len(results) == 0 && exit.IsNoNode(err) {
+			break
+		}
+		out.Progressf("lost contact with the node that runs the drain; continuing on another node")
+	}
+	slices.SortStableFunc(results, func(x, y *sentinelv1.DrainHostResponse) int { return strings.Compare(x.GetMaster(), y.GetMaster()) })
+	if len(results) > 0 {
+		if printed := printDrained(out, q, results); printed != nil {
+			return printed
+		}
+	}
+	if err != nil {
+		if len(results) > 0 {
+			out.Noticef("host %s is only partly drained; run the command again", render.Printable(q.GetHost()))
+		}
+		return err
+	}
+	if n := refusals(results); n > 0 {
+		return exit.With(exit.Refused, fmt.Errorf("%d of %d instances on %s could not be drained", n, len(results), q.GetHost()))
+	}
+	return nil
+}
+
+// drainOnce follows a drain at one node, and adds to what was reported of it before.
+func drainOnce(ctx context.Context, api API, out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) ([]*sentinelv1.DrainHostResponse, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silent := time.AfterFunc(drainSilence, func() { cancel(errSilentDrain) })
+	defer silent.Stop()
+	stream, err := api.DrainHost(ctx, q)
+	if err != nil {
+		return results, err
+	}
+	for {
+		d, err := stream.Recv()
+		switch {
+		case errors.Is(err, io.EOF):
+			return results, nil
+		case err != nil && errors.Is(context.Cause(ctx), errSilentDrain):
+			return results, errSilentDrain
+		case err != nil:
+			return results, err
+		}
+		silent.Reset(drainSilence)
+		at := slices.IndexFunc(results, func(x *sentinelv1.DrainHostResponse) bool { return proto.Equal(x.GetInstance(), d.GetInstance()) })
+		if at >= 0 {
+			d.Changed = d.GetChanged() || results[at].GetChanged()
+			results[at] = d
+			continue
+		}
+		results = append(results, d)
+		out.Progressf("%s of %s: %s", client.HostPort(d.GetInstance()), d.GetMaster(), drainWord(q, d))
+	}
+}
+
+func refusals(results []*sentinelv1.DrainHostResponse) int {
+	n := 0
+	for _, d := range results {
+		if d.GetRefusal() != "" {
+			n++
+		}
+	}
+	return n
+}
+
+// drainWord is what became of an instance, or would become of it.
+func drainWord(q *sentinelv1.DrainHostRequest, d *sentinelv1.DrainHostResponse) string {
+	var words []string
+	if f := d.GetSwitchover(); f.GetSwitched() || f != nil && q.GetValidateOnly() {
+		words = append(words, "master moves to "+client.HostPort(f.GetTo()))
+	}
+	if d.GetInMaintenance() {
+		words = append(words, "in maintenance")
+	}
+	if d.GetRefusal() != "" {
+		words = append(words, "refused: "+d.GetRefusal())
+	}
+	return strings.Join(words, ", ")
+}
+
+// drained is the JSON of a drain.
+type drained struct {
+	Host      string            `json:"host"`
+	RequestID string            `json:"request_id"`
+	DryRun    bool              `json:"dry_run"`
+	Changed   bool              `json:"changed"`
+	Refused   int               `json:"refused"`
+	Instances []json.RawMessage `json:"instances"`
+}
+
+func printDrained(out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) error {
+	if out.JSON {
+		document := drained{Host: q.GetHost(), RequestID: q.GetRequestId(), DryRun: q.GetValidateOnly(), Refused: refusals(results)}
+		for _, d := range results {
+			document.Changed = document.Changed || d.GetChanged()
+			document.Instances = append(document.Instances, sentinelv1.JSON(d))
+		}
+		return out.WriteValue(document)
+	}
+	t := render.NewTable("INSTANCE", "MASTER", "CHANGED", "RESULT")
+	for _, d := range results {
+		t.Add(client.HostPort(d.GetInstance()), d.GetMaster(), console.YesNo(d.GetChanged()), drainWord(q, d))
+	}
+	return t.Write(out.Out)
+}

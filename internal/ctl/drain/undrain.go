@@ -1,0 +1,55 @@
+package drain
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/poll"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// Reader reads the cluster state. [session.Reader] implements it.
+type Reader interface {
+	Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error)
+}
+
+// awaitFollowing waits until each of the instances follows its master. Unlike [app.awaitInSync] it asks for no offset, and gives up where no node is there.
+func AwaitReplication(ctx context.Context, newReader func() Reader, instances []*sentinelv1.Address, limit time.Duration) error {
+	within, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var failed error
+	err := poll.Until(within, func() error {
+		all, err := newReader().Masters(ctx)
+		if err != nil && !exit.IsNoLeader(err) {
+			failed = err
+		} else if left := notFollowing(all.GetMasters(), instances); err != nil || len(left) > 0 {
+			return poll.NotYet("still not replicating from the master after %v: %s", limit, text.Few(left, ", "))
+		}
+		return nil
+	})
+	return cmp.Or(failed, err)
+}
+
+// notFollowing returns those of the instances that a node does not see following their master. One that was removed or quarantined is awaited no more.
+func notFollowing(masters []*sentinelv1.Master, instances []*sentinelv1.Address) []string {
+	var left []string
+	for _, m := range masters {
+		for _, a := range instances {
+			in := render.InstanceAt(m, a)
+			if in == nil || in.GetRole() == sentinelv1.Role_ROLE_MASTER || in.GetQuarantine() != nil {
+				continue
+			}
+			if o := in.GetObservation(); o.GetDown() || !o.GetLinkUp() || !proto.Equal(o.GetFollows(), m.GetAddress()) {
+				left = append(left, client.HostPort(a))
+			}
+		}
+	}
+	return left
+}

@@ -1,0 +1,247 @@
+// Package drill tests a switchover or a failover while clients write, and reports the client impact.
+package drill
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/poll"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/replay"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// drillWait is how long a drill waits for clients and replicas, beyond the time in which the nodes find a master down.
+const drillWait = 30 * time.Second
+
+// API is the part of the gRPC API that a drill uses.
+type API interface {
+	GetMaster(context.Context, *sentinelv1.GetMasterRequest, ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error)
+	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest, ...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
+	ListFailovers(context.Context, *sentinelv1.ListFailoversRequest, ...grpc.CallOption) (*sentinelv1.ListFailoversResponse, error)
+	ListNodes(context.Context, *sentinelv1.ListNodesRequest, ...grpc.CallOption) (*sentinelv1.ListNodesResponse, error)
+	MarkDrill(context.Context, *sentinelv1.MarkDrillRequest, ...grpc.CallOption) (*sentinelv1.MarkDrillResponse, error)
+}
+
+// Reader reads the cluster state. [session.Reader] implements it.
+type Reader interface {
+	Master(ctx context.Context, name string) (*sentinelv1.GetMasterResponse, error)
+	Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error)
+	Verdict(ctx context.Context, names ...string) *sentinelv1.Verdict
+}
+
+// Switcher waits for replicas and performs switchovers. [operation.Tracker] implements it.
+type Switcher interface {
+	AwaitInSync(ctx context.Context, name string, wanted func(address string) bool) (*sentinelv1.Master, error)
+	SwitchTo(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error)
+}
+
+// Nodes tells the test clients how to connect to the nodes. [session.Session] implements it.
+type Nodes interface {
+	NodeProxies(ctx context.Context, n *sentinelv1.Node) ([]*sentinelv1.Proxy, error)
+	Password() (string, error)
+	TLSConfig(host string) (*tls.Config, error)
+}
+
+// Redis connects to the instances of a master. [redislogin.Dialer] implements it.
+type Redis interface {
+	Dial(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.Address, role string) (*replay.Server, error)
+	Options(m *sentinelv1.Master, at *sentinelv1.Address) (redis.Options, error)
+}
+
+// Options describe a drill.
+type Options struct {
+	// Master is the name of the master under test.
+	Master string
+	// Sentinels and Proxies are the addresses that the test clients use. Nil selects the addresses
+	// that the nodes report, and an empty list disables that kind of client.
+	Sentinels, Proxies []string
+	// SentinelUser is the user that the Sentinel client authenticates to the nodes as.
+	SentinelUser string
+	// Crash is the shell command that kills the master. If it is empty, the drill switches over.
+	Crash string
+	// MaxWait limits the preparation for a crash and, separately, the wait for the process to exit.
+	MaxWait time.Duration
+	// NoSave skips saving an RDB file before a crash.
+	NoSave bool
+	// Yes skips the confirmation prompt.
+	Yes bool
+}
+
+// Runner performs one drill.
+type Runner struct {
+	Options
+	API       API
+	NewReader func() Reader
+	Switcher  Switcher
+	Nodes     Nodes
+	Redis     Redis
+	Console   *console.Console
+	// Timeout is the request timeout.
+	Timeout time.Duration
+
+	// id names the drill in its report, its keys and the IDs of its switchovers.
+	id string
+	// m is the master at the beginning, and routes are the ways of clients to it.
+	m      *sentinelv1.Master
+	routes []route
+	// saved: the master was told to write a dump.
+	saved  bool
+	stages []stage
+}
+
+// result is the JSON output of a drill.
+type result struct {
+	Master string  `json:"master"`
+	ID     string  `json:"id"`
+	Passed bool    `json:"passed"`
+	Result string  `json:"result"`
+	Stages []stage `json:"stages"`
+}
+
+// stage is one thing that was done while clients wrote, and what they saw of it.
+type stage struct {
+	Name string `json:"name"`
+	// Happened is in words; Operations are the ids of its failovers.
+	Happened   string   `json:"happened"`
+	Operations []string `json:"operations"`
+	Clients    []*seen  `json:"clients"`
+}
+
+func (d *Runner) Run(ctx context.Context) error {
+	d.id = "drill-" + operation.NewID()[:12]
+	answer, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
+	if err != nil {
+		return err
+	}
+	d.m = answer.GetMaster()
+	successor, err := d.successor(ctx)
+	if err != nil {
+		return err
+	}
+	if err := d.findRoutes(ctx); err != nil {
+		return err
+	}
+	if d.Crash != "" {
+		err = d.crashMaster(ctx)
+	} else {
+		err = d.switchAndBack(ctx, successor)
+	}
+	if len(d.stages) == 0 {
+		return err
+	}
+	return d.report(ctx, err)
+}
+
+// successor returns the replica that a switchover would promote, or refuses the drill where explain has a doubt.
+func (d *Runner) successor(ctx context.Context) (string, error) {
+	e, err := d.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: d.Master})
+	if err != nil {
+		return "", err
+	}
+	doubt := ""
+	for _, list := range [][]*sentinelv1.Blocker{e.GetFailoverBlockers(), e.GetSwitchoverBlockers(), e.GetWarnings()} {
+		if len(list) > 0 {
+			doubt = cmp.Or(doubt, list[0].GetDetail())
+		}
+	}
+	if v := d.NewReader().Verdict(ctx, d.Master); v.GetProblems() > 0 {
+		doubt = cmp.Or(doubt, v.GetFindings()[0].GetText())
+	}
+	if doubt != "" {
+		return "", exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: %s; see sentinelctl explain %s", doubt, text.Args(d.Master)))
+	}
+	return client.HostPort(e.GetPlannedWinner()), nil
+}
+
+func (d *Runner) switchAndBack(ctx context.Context, successor string) error {
+	for i, to := range []string{successor, client.HostPort(d.m.GetAddress())} {
+		name := []string{"switchover", "back"}[i]
+		err := d.measure(ctx, name, func(ctx context.Context, s *stage) error {
+			ctx, cancel := context.WithTimeout(ctx, drillWait)
+			defer cancel()
+			if _, err := d.Switcher.AwaitInSync(ctx, d.Master, func(at string) bool { return at == to }); err != nil {
+				return err
+			}
+			f, err := d.Switcher.SwitchTo(ctx, d.Master, to, d.id+"-"+name)
+			if f != nil {
+				d.mark(ctx, s, f)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mark puts a failover into the report, and the drill into its history.
+func (d *Runner) mark(ctx context.Context, s *stage, f *sentinelv1.Failover) {
+	s.Operations = append(s.Operations, f.GetOperationId())
+	if f.GetSwitched() {
+		s.Happened = fmt.Sprintf("%s replaced %s: %s", client.HostPort(f.GetTo()), client.HostPort(f.GetFrom()), f.GetReason())
+	}
+	err := poll.Until(ctx, func() error {
+		_, err := d.API.MarkDrill(ctx, &sentinelv1.MarkDrillRequest{Name: d.Master, Epoch: f.GetEpoch()})
+		return err
+	})
+	if err != nil {
+		d.Console.Noticef("warning: could not mark epoch %d as a drill in the history: %s", f.GetEpoch(), exit.Message(err))
+	}
+}
+
+// report prints what happened, and returns why the drill was not passed.
+func (d *Runner) report(ctx context.Context, failed error) error {
+	t, story := render.NewTable("STAGE", "CLIENT", "LONGEST WAIT", "ACKNOWLEDGED", "FAILED", "LOST"), render.NewTable()
+	for _, s := range d.stages {
+		story.Add(s.Name, cmp.Or(s.Happened, "did not take place"))
+		for _, c := range s.Clients {
+			lost := "?"
+			if c.Lost != nil {
+				lost = fmt.Sprint(*c.Lost)
+			}
+			t.Add(s.Name, c.Via, render.Age(ms(c.LongestWaitMs)), c.Acknowledged, c.Failed, lost)
+		}
+	}
+	out := result{Master: d.Master, ID: d.id, Passed: failed == nil, Result: "passed: no acknowledged write was lost", Stages: d.stages}
+	if failed != nil {
+		out.Result = "not passed: " + exit.Message(failed)
+	}
+	if exit.Code(failed, false, false) == exit.Interrupted {
+		out.Result = "not passed: interrupted"
+	}
+	story.Add("result", out.Result)
+	var err error
+	if d.Console.JSON {
+		err = d.Console.WriteValue(out)
+	} else if err = t.Write(d.Console.Out); err == nil {
+		fmt.Fprintln(d.Console.Out)
+		err = story.Write(d.Console.Out)
+	}
+	now, _ := d.API.GetMaster(context.WithoutCancel(ctx), &sentinelv1.GetMasterRequest{Name: d.Master}) // without it there is no advice
+	if first := client.HostPort(d.m.GetAddress()); now != nil && client.HostPort(now.GetMaster().GetAddress()) != first {
+		d.Console.Noticef("%s is no longer the master. When it is running, in sync and has a replica-priority above 0, switch back with: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
+	} else if d.saved && d.runID(context.WithoutCancel(ctx)) != "" { // a dead master still needs its dump
+		d.Console.Noticef(`warning: %s saved an RDB file, which it will load at every start. If it runs with save "", delete that file. Otherwise its replicas would resync from stale data after a crash`, first)
+	}
+	if failed != nil {
+		return cmp.Or(ctx.Err(), exit.With(exit.CheckFailed, errors.New("the drill failed")))
+	}
+	return err
+}
+
+// ms converts milliseconds from the API to a duration.
+func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }

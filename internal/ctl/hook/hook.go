@@ -1,0 +1,37 @@
+// Package hook runs the shell commands with which an operator restarts or kills a Redis instance.
+package hook
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"syscall"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+)
+
+// usesPort finds the variable by which a command restarts one instance.
+var usesPort = regexp.MustCompile(`\$\{?PORT\b`)
+
+// UsesPort reports whether a command refers to $PORT. A command that does not may affect every
+// instance on its host.
+func UsesPort(command string) bool { return usesPort.MatchString(command) }
+
+// shell runs an operator's command for an instance. Its address is in the environment, and never in the line. What it prints goes to stderr.
+func Run(ctx context.Context, out io.Writer, command, host string, port uint32) error {
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
+	cmd.Env = append(os.Environ(), "HOST="+host, fmt.Sprint("PORT=", port))
+	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Second
+	switch err := cmd.Run(); {
+	case err != nil && ctx.Err() != nil:
+		return exit.Failedf("the command with HOST=%s PORT=%d timed out (--max-wait). Its shell was stopped, but processes that the shell started may still be running", host, port)
+	case err != nil:
+		return exit.Failedf("the command with HOST=%s PORT=%d failed: %w", host, port, err)
+	}
+	return nil
+}

@@ -1,0 +1,130 @@
+package lost
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/quarantine"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/replay"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// Copier copies the keys that exist only on a replica to its master.
+type Copier struct {
+	Cluster Cluster
+	API     quarantine.API
+	Redis   Redis
+	Console *console.Console
+	// Timeout limits the wait for the replica to catch up.
+	Timeout time.Duration
+	// Yes skips the confirmation prompt.
+	Yes bool
+	// KeepQuarantine leaves a quarantined replica quarantined after a complete copy.
+	KeepQuarantine bool
+}
+
+func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) error {
+	m, err := cp.Cluster.CommittedMaster(ctx, name)
+	if err != nil {
+		return err
+	}
+	from := client.HostPort(at)
+	if from == client.HostPort(m.GetAddress()) || !slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return client.HostPort(in.GetAddress()) == from }) {
+		return exit.With(exit.Refused, fmt.Errorf("%s is not a replica of %s; see sentinelctl replicas %s", from, name, text.Args(name)))
+	}
+	quarantined := render.InstanceAt(m, at).GetQuarantine() != nil
+	if quarantined {
+		if err := cp.confirmQuarantineCopy(ctx, m, at); err != nil {
+			return err
+		}
+	}
+	c := replay.Copy{Wait: cp.Timeout}
+	if c.Master, err = cp.Redis.Dial(ctx, m, m.GetAddress(), "master"); err != nil {
+		return err
+	}
+	defer c.Master.Close()
+	if c.Replica, err = cp.Redis.Dial(ctx, m, at, "slave"); err != nil {
+		return err
+	}
+	defer c.Replica.Close()
+	if quarantined {
+		return cp.copyQuarantined(ctx, &c, m, at)
+	}
+	err = c.Run(ctx)
+	save := cp.Redis.CLICommand(m, at)
+	if errors.Is(err, replay.ErrNotInSync) {
+		err = fmt.Errorf("%w. Increase --timeout, or save the replica's data and copy its RDB file: %s BGSAVE", err, save)
+	}
+	lines, document := copyReport(&c, "differs; unchanged on both instances: ")
+	if len(c.Differ)+len(c.NotCompared) > 0 {
+		lines = append(lines, "the replica will lose its own values at its next full resync; to save them, run: "+save+" --rdb replica.rdb")
+	}
+	return cmp.Or(redislogin.WithLoginHint(err), cp.Console.PrintLines(document, lines...))
+}
+
+// confirmQuarantineCopy explains what a copy from a quarantined instance destroys, and asks.
+func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.Address) error {
+	then := ""
+	if !cp.KeepQuarantine {
+		if err := quarantine.CheckDiscard(ctx, cp.API, m, at); err != nil {
+			return err
+		}
+		then = ", and then end its quarantine. If a key exists on both, the master's value stays and the quarantined value is permanently deleted"
+	}
+	cp.Console.Noticef("warning: %s is quarantined, so it has not received recent deletions. Keys that were deleted on the master will come back.", client.HostPort(at))
+	return cp.Console.Confirm(cp.Yes, "copy the missing keys from %s to the master %s%s", quarantine.WithKeyCount(m, at), quarantine.WithKeyCount(m, m.GetAddress()), then)
+}
+
+// copyQuarantined copies the missing keys of a quarantined instance, and ends the quarantine only if the copy is complete.
+func (cp *Copier) copyQuarantined(ctx context.Context, c *replay.Copy, m *sentinelv1.Master, at *sentinelv1.Address) error {
+	c.Detached = true
+	err := c.Run(ctx)
+	switch {
+	case redis.HasErrorPrefix(err, "MASTERDOWN"):
+		err = fmt.Errorf("%w\nallow reads on the quarantined instance, and repeat the command: %s CONFIG SET replica-serve-stale-data yes", err, cp.Redis.CLICommand(m, at))
+	case redis.HasErrorPrefix(err, "NOREPLICAS"):
+		err = fmt.Errorf("%w\nallow writes without replicas, and repeat the command: %s CONFIG SET min-replicas-to-write 0", err, cp.Redis.CLICommand(m, m.GetAddress()))
+	case errors.Is(err, replay.ErrEvicted):
+		err = fmt.Errorf("%w\nraise the master's maxmemory, and repeat the command", err)
+	}
+	if err != nil {
+		err = fmt.Errorf("the copy is incomplete, so %s stays quarantined: %w", client.HostPort(at), err)
+	}
+	ends := err == nil && !cp.KeepQuarantine
+	if ends {
+		_, err = cp.API.DiscardQuarantine(ctx, quarantine.DiscardRequest(m, at))
+		ends = err == nil
+	}
+	lines, document := copyReport(c, "differs; the master's value stays: ")
+	if ends {
+		lines = append(lines, quarantine.EndedMessage(at))
+	} else if err == nil {
+		lines = append(lines, "the instance stays quarantined; to resync it: sentinelctl quarantine discard "+text.Args(m.GetName())+" "+text.Shell(client.HostPort(at)))
+	}
+	document["quarantine_ended"] = ends
+	return cmp.Or(redislogin.WithLoginHint(err), cp.Console.PrintLines(document, lines...))
+}
+
+// copyReport returns the result of a copy as text and as JSON. differs is printed before each key whose values differ.
+func copyReport(c *replay.Copy, differs string) (lines []string, document map[string]any) {
+	lines = []string{fmt.Sprintf("copied %s from %s to the master %s", text.Count(c.Copied, "key"), c.Replica.Addr, c.Master.Addr)}
+	for _, k := range c.Differ {
+		lines = append(lines, differs+k.String())
+	}
+	if len(c.NotCompared) > 0 {
+		lines = append(lines, "not compared (larger than 1 MiB, or modified during the comparison): "+text.Few(named(c.NotCompared), ", "))
+	}
+	return lines, map[string]any{"copied": c.Copied, "differ": named(c.Differ), "not_compared": named(c.NotCompared)}
+}

@@ -1,0 +1,101 @@
+package lost
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+)
+
+func List(out *console.Console, dir string) (err error) {
+	defer func() { err = onItsNode(err) }()
+	if _, err := os.Stat(dir); err != nil {
+		return fmt.Errorf("--dir: %w", err)
+	}
+	if filepath.Base(dir) != lostwrites.Dir {
+		dir = filepath.Join(dir, lostwrites.Dir)
+	}
+	paths, err := lostwrites.Waiting(dir)
+	if err != nil {
+		return err
+	}
+	files, t := []any{}, render.NewTable("WRITTEN", "SIZE", "FILE")
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil {
+			return err
+		}
+		files = append(files, map[string]any{"file": path, "bytes": info.Size(), "written_at": info.ModTime().UTC().Format(time.RFC3339)})
+		t.Add(render.Time(timestamppb.New(info.ModTime())), render.Bytes(info.Size()), path)
+	}
+	if len(files) == 0 {
+		return out.PrintLines(map[string]any{"files": files}, "no unresolved lost-writes files in "+dir)
+	}
+	return out.PrintTable(map[string]any{"files": files}, t)
+}
+
+func Show(out *console.Console, path string) (err error) {
+	defer func() { err = onItsNode(err) }()
+	writes, err := lostwrites.Read(path, -1)
+	if err != nil {
+		return err
+	}
+	type row struct {
+		Number   int      `json:"number"`
+		Database int      `json:"database"`
+		Command  []string `json:"command"`
+	}
+	rows, t := []row{}, render.NewTable("WRITE", "DATABASE", "COMMAND")
+	for _, w := range writes {
+		rows = append(rows, row{w.Number, w.Database, w.Args})
+		t.Add(w.Number, w.Database, w)
+	}
+	defer noteDeletions(out, path)
+	return out.PrintTable(map[string]any{"writes": rows}, t)
+}
+
+// MarkDone marks a lost-writes file as resolved by renaming it.
+func MarkDone(out *console.Console, file string) error {
+	path, err := lostwrites.Done(file)
+	if err != nil {
+		return onItsNode(err)
+	}
+	return out.PrintLines(map[string]any{"file": path}, "marked as resolved and renamed to "+path)
+}
+
+func noteDeletions(out *console.Console, path string) {
+	if second := lostwrites.Deletions(path); second != "" {
+		out.Noticef("keys that the old master ended up deleting are in a separate file: sentinelctl lost-writes show %s", text.Args(second))
+	}
+}
+
+// onItsNode says where and as whom a file of lost writes can be read.
+func onItsNode(err error) error {
+	if absent, is := errors.AsType[*fs.PathError](err); is && errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(absent.Path + ".done"); err == nil {
+			return exit.Failedf("%s is already resolved and was renamed to %[1]s.done", absent.Path)
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		return exit.Failedf("%w; run this command as root or as the sentineld user, on the node shown by sentinelctl history --steps", err)
+	}
+	return err
+}
+
+func named[T fmt.Stringer](items []T) []string {
+	out := make([]string, len(items))
+	for i, item := range items {
+		out[i] = item.String()
+	}
+	return out
+}

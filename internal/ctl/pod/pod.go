@@ -1,0 +1,207 @@
+// Package pod implements the lifecycle hooks of the Redis pods in deploy/chart. They are part of
+// sentinelctl so that the Redis image needs neither a shell nor a client.
+package pod
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/drain"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+const (
+	// podMaintenance keeps a pod from being promoted between the end of its hook and the end of its Redis. It is short, so that nobody has to end it.
+	podMaintenance = 3 * time.Second
+	// podPatience is how long a hook waits where nobody can take over: the leader may not have read a replica that has just come into sync.
+	podPatience = time.Second
+	// podRetry is the pause between two tries to hand the master on.
+	podRetry = 200 * time.Millisecond
+)
+
+// API is the part of the gRPC API that the hooks use.
+type API interface {
+	drain.API
+	GetMaster(context.Context, *sentinelv1.GetMasterRequest, ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error)
+	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest, ...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
+}
+
+// Hooks are the hooks that contact the cluster.
+type Hooks struct {
+	API     API
+	Console *console.Console
+	// TLSConfig and PasswordFile are the settings for the nodes, which the pod's Redis shares.
+	// TLSConfig returns nil if TLS is disabled.
+	TLSConfig    func(host string) (*tls.Config, error)
+	PasswordFile string
+}
+
+func Init(dir string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	program, err := os.ReadFile(self)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "sentinelctl"), program, 0o755) //nolint:gosec // it is a program
+}
+
+// podStart writes the file at each start of the container. Init containers do not run again after a crash, and CONFIG REWRITE has put a role into the file by then.
+func Start(file string) error {
+	if err := os.WriteFile(file, []byte(os.Getenv("REDIS_CONF")+"\nreplicaof 127.0.0.1 1\n"), 0o600); err != nil {
+		return err
+	}
+	for _, name := range []string{"valkey-server", "redis-server"} {
+		if server, err := exec.LookPath(name); err == nil {
+			return fmt.Errorf("%s: %w", server, syscall.Exec(server, []string{name, file}, os.Environ())) //nolint:gosec // the image's own server
+		}
+	}
+	return errors.New("the image has neither redis-server nor valkey-server in its PATH; set redis.image to a Redis or Valkey image")
+}
+
+// podReady gives an order only to a pod that the cluster does not know: the nodes find it once the master lists it. All others get their orders from the leader.
+func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
+	self, err := session.ParseAddress(addr)
+	if err != nil {
+		return err
+	}
+	own, err := h.podRedis(self)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = own.Close() }()
+	info := own.InfoMap(ctx)
+	if err := info.Err(); err != nil {
+		return fmt.Errorf("%s: %w", addr, err)
+	}
+	if info.Item("Replication", "role") == "master" || info.Item("Replication", "master_link_status") == "up" {
+		return nil
+	}
+	m, err := h.podMaster(ctx, name)
+	if err != nil {
+		return err
+	}
+	known := render.InstanceAt(m, self)
+	if known.GetQuarantine() != nil {
+		return nil
+	}
+	if known == nil && m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK {
+		if err := podMayResync(addr, info.Val(), m); err != nil {
+			return err
+		}
+		if err := own.Do(ctx, "REPLICAOF", m.GetAddress().GetHost(), m.GetAddress().GetPort()).Err(); err != nil {
+			return fmt.Errorf("%s: %w", addr, err)
+		}
+	}
+	return exit.Checkf("%s is not the master and is not in sync yet; if this persists, run: sentinelctl explain %s", addr, text.Args(name))
+}
+
+// podMayResync keeps the probe from overwriting a volume that has significantly more keys than the master. The leader cannot quarantine a pod that
+// it does not know, so the probe applies the same limits itself: 10% and 100 keys, or an empty master.
+func podMayResync(addr string, info map[string]map[string]string, m *sentinelv1.Master) error {
+	if info["Persistence"]["loading"] == "1" {
+		return exit.Checkf("%s is loading its data", addr)
+	}
+	var keys int64
+	for _, database := range info["Keyspace"] {
+		var n int64
+		if _, err := fmt.Sscanf(database, "keys=%d", &n); err == nil {
+			keys += n
+		}
+	}
+	masterKeys := render.InstanceAt(m, m.GetAddress()).GetObservation().GetKeys()
+	if more := keys - masterKeys; keys == 0 || masterKeys > 0 && (more < 100 || more < masterKeys/10) {
+		return nil
+	}
+	return exit.Checkf("%s has %s, and the master %s has %d. The cluster does not know this pod, so it is not resynced automatically. "+
+		"To discard its data, delete its volume, or run REPLICAOF %s %d on it",
+		addr, text.Count(keys, "key"), client.HostPort(m.GetAddress()), masterKeys, m.GetAddress().GetHost(), m.GetAddress().GetPort())
+}
+
+// podRedis dials the pod's Redis at loopback, as the nodes are dialled: a name server may still give the address of the pod before.
+func (h *Hooks) podRedis(self *sentinelv1.Address) (*redis.Client, error) {
+	o := &redis.Options{Addr: net.JoinHostPort("127.0.0.1", fmt.Sprint(self.GetPort())), Protocol: 2, DisableIdentity: true, MaxRetries: -1}
+	var err error
+	if o.TLSConfig, err = h.TLSConfig(self.GetHost()); err != nil {
+		return nil, err
+	}
+	if h.PasswordFile != "" {
+		if o.Password, err = h.Console.ReadValue("@" + h.PasswordFile); err != nil {
+			return nil, exit.Usagef("--password-file: %w", err)
+		}
+	}
+	redislogin.SilenceClientLog()
+	return redis.NewClient(o), nil
+}
+
+// podMaster is the master as a leader confirms it.
+func (h *Hooks) podMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
+	answer, err := h.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+	return answer.GetMaster(), err
+}
+
+// podStop drains until the pod is not the master. A replica is drained too: a master that stops in the same moment must not choose it.
+func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
+	self, err := session.ParseAddress(addr)
+	if err != nil {
+		return err
+	}
+	if m, err := h.podMaster(ctx, name); err != nil || render.InstanceAt(m, self) == nil {
+		return err
+	}
+	for possible := time.Now(); ; {
+		refused := drain.Run(ctx, h.API, h.Console, &sentinelv1.DrainHostRequest{
+			Host: self.GetHost(), Reason: "its pod is stopping", DurationMs: podMaintenance.Milliseconds(), RequestId: operation.NewID(),
+		})
+		if refused == nil {
+			return nil
+		}
+		e, err := h.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+		if err != nil {
+			return err
+		}
+		m, err := h.podMaster(ctx, name)
+		switch {
+		case err != nil:
+			return err
+		case m.GetAddress().GetHost() != self.GetHost() && m.GetFailover() == nil:
+			return nil // the last replica, which no drain takes
+		case m.GetPause() == nil && !slices.ContainsFunc(e.GetSwitchoverBlockers(), lasting):
+			possible = time.Now()
+		case time.Since(possible) > podPatience:
+			return refused
+		}
+		select {
+		case <-ctx.Done():
+			return refused
+		case <-time.After(podRetry):
+		}
+	}
+}
+
+// lasting reports whether what stands in the way of a switchover does not end by itself.
+func lasting(b *sentinelv1.Blocker) bool {
+	return !slices.Contains([]string{"in_progress", "saving", "syncing", "master_unseen"}, b.GetCode())
+}

@@ -1,0 +1,133 @@
+// Package redislogin connects sentinelctl directly to Redis, with the operator's credentials. The
+// cluster never reveals a password, and its own Redis user needs no ACL permission for any key.
+package redislogin
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/replay"
+	"github.com/raftsentinel/raftsentinel/internal/terminal"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// Flags are the credentials and TLS settings for Redis.
+type Flags struct {
+	User, PasswordFile string
+	TLS                bool
+	CAFile             string
+	Pair               certs.Pair
+}
+
+// Dialer connects to the instances of a master. It reads or prompts for the password at most once.
+type Dialer struct {
+	Flags
+	Console *console.Console
+	// Timeout limits each connection attempt and each read.
+	Timeout time.Duration
+
+	// typed is the password that a person has typed, read that of the file. The file is read once, for it may be a pipe.
+	typed, read string
+}
+
+func (d *Dialer) secure(m *sentinelv1.Master) bool {
+	return d.TLS || cmp.Or(d.CAFile, d.Pair.Cert) != "" || m.GetOptions().GetTls() == sentinelv1.TlsMode_TLS_MODE_YES
+}
+
+// cli is how redis-cli reaches an instance with the same login.
+func (d *Dialer) CLICommand(m *sentinelv1.Master, at *sentinelv1.Address) string {
+	line := fmt.Sprintf("redis-cli -h %s -p %d", text.Shell(at.GetHost()), at.GetPort())
+	if d.PasswordFile != "" {
+		line = `REDISCLI_AUTH="$(cat ` + text.Args(d.PasswordFile) + `)" ` + line
+	}
+	if d.typed != "" {
+		line += " --askpass"
+	}
+	if d.secure(m) {
+		line += " --tls"
+	}
+	for _, flag := range [][2]string{{"--user", d.User}, {"--cacert", d.CAFile}, {"--cert", d.Pair.Cert}, {"--key", d.Pair.Key}} {
+		if flag[1] != "" {
+			line += " " + flag[0] + " " + text.Shell(flag[1])
+		}
+	}
+	return line
+}
+
+// redisOptions are the login and TLS for an instance of a master.
+func (d *Dialer) Options(m *sentinelv1.Master, at *sentinelv1.Address) (o redis.Options, err error) {
+	if d.PasswordFile != "" && d.read == "" {
+		if d.read, err = d.Console.ReadValue("@" + d.PasswordFile); err != nil {
+			return o, exit.Usagef("--redis-password-file: %w", err)
+		}
+	}
+	o = redis.Options{
+		Addr: client.HostPort(at), Username: d.User, Password: cmp.Or(d.read, d.typed, os.Getenv("REDISCLI_AUTH")), DialTimeout: d.Timeout, ReadTimeout: d.Timeout,
+	}
+	if d.User != "" && o.Password == "" {
+		return o, exit.Usagef("--redis-user %s requires a password; set REDISCLI_AUTH or use --redis-password-file FILE", d.User)
+	}
+	if (d.Pair.Cert == "") != (d.Pair.Key == "") {
+		return o, exit.Usagef("--redis-cert and --redis-key must be used together")
+	}
+	if d.secure(m) {
+		store, err := certs.New(certs.Files{Server: d.Pair, CAFile: d.CAFile})
+		if err != nil {
+			return o, exit.Usagef("%w", err)
+		}
+		o.TLSConfig = store.Client(at.GetHost())
+	}
+	return o, nil
+}
+
+// dialRedis connects to an instance of a master, which must have a role.
+func (d *Dialer) Dial(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.Address, role string) (*replay.Server, error) {
+	o, err := d.Options(m, at)
+	if err != nil {
+		return nil, err
+	}
+	SilenceClientLog()
+	s, err := replay.Dial(ctx, o, m.GetOptions().GetRenameCommand(), role)
+	if in, ok := d.Console.In.(*os.File); ok && o.Password == "" && redis.HasErrorPrefix(err, "NOAUTH") {
+		if d.typed = terminal.Password(in, d.Console.Err, "Redis password: "); d.typed != "" {
+			return d.Dial(ctx, m, at, role)
+		}
+	}
+	var broken net.Error
+	if errors.As(err, &broken) || errors.Is(err, io.EOF) || errors.As(err, new(*tls.CertificateVerificationError)) {
+		return nil, exit.Failedf("%w; if Redis is running at that address and uses TLS, specify --redis-cacert FILE, --redis-cert FILE and --redis-key FILE", err)
+	}
+	return s, WithLoginHint(err)
+}
+
+// redisError says how to log in where Redis asks for that.
+func WithLoginHint(err error) error {
+	if redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS") || redis.HasErrorPrefix(err, "NOPERM") {
+		return exit.With(exit.Forbidden, fmt.Errorf("%w\nauthenticate as a Redis user that may read and write the keys: "+
+			"pass the user with --redis-user NAME, and the password with REDISCLI_AUTH or --redis-password-file FILE", err))
+	}
+	return err
+}
+
+// quietRedis keeps the Redis client's own complaints off the terminal.
+var SilenceClientLog = sync.OnceFunc(func() { redis.SetLogger(silence{}) })
+
+// silence keeps the Redis client's log off the terminal: what matters of it is in the errors.
+type silence struct{}
+
+func (silence) Printf(context.Context, string, ...any) {}

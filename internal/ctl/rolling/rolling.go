@@ -1,0 +1,174 @@
+// Package rolling performs the rolling restart of "sentinelctl roll". Package roll plans the steps.
+package rolling
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/roll"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// API is the part of the gRPC API that a rolling restart uses.
+type API interface {
+	GetMaster(context.Context, *sentinelv1.GetMasterRequest, ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error)
+	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest, ...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
+	StartMaintenance(context.Context, *sentinelv1.StartMaintenanceRequest, ...grpc.CallOption) (*sentinelv1.StartMaintenanceResponse, error)
+	EndMaintenance(context.Context, *sentinelv1.EndMaintenanceRequest, ...grpc.CallOption) (*sentinelv1.EndMaintenanceResponse, error)
+}
+
+// Reader reads the cluster state. [session.Reader] implements it.
+type Reader interface {
+	Master(ctx context.Context, name string) (*sentinelv1.GetMasterResponse, error)
+	Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error)
+	Failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest, limit int) (*sentinelv1.ListFailoversResponse, error)
+	IsLocal() bool
+}
+
+// Switcher waits for replicas and performs switchovers. [operation.Tracker] implements it.
+type Switcher interface {
+	AwaitInSync(ctx context.Context, name string, wanted func(address string) bool) (*sentinelv1.Master, error)
+	SwitchTo(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error)
+}
+
+// Options describe a rolling restart.
+type Options struct {
+	// Plan holds the planner's options. The runner sets Host and First.
+	Plan roll.Options
+	// Command is the shell command that restarts Redis.
+	Command string
+	// Host, if set, limits the restart to the instances on that host.
+	Host string
+	// Force accepts steps during which a master has no promotable replica.
+	Force bool
+	// DryRun only prints the plan.
+	DryRun bool
+	// MaxWait limits each step and each maintenance.
+	MaxWait time.Duration
+	// OperationPrefix begins the operation ID of each switchover. A resumed restart uses the same
+	// prefix to find the original masters in the failover history.
+	OperationPrefix string
+	// ResumeCommand is the command line that continues the restart if it stops early.
+	ResumeCommand string
+}
+
+// Runner performs one rolling restart.
+type Runner struct {
+	Options
+	API       API
+	NewReader func() Reader
+	Switcher  Switcher
+	Console   *console.Console
+	// Timeout is the request timeout.
+	Timeout time.Duration
+}
+
+func (r *Runner) Run(ctx context.Context) error {
+	masters, err := r.read(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := roll.New(masters, r.Plan, time.Now())
+	if err != nil {
+		return exit.With(exit.Refused, fmt.Errorf("nothing was changed: %w", err))
+	}
+	if err := r.printPlan(plan); err != nil {
+		return err
+	}
+	for _, s := range plan.Steps {
+		if len(s.Unprotected) > 0 && !r.Force {
+			return exit.With(exit.Refused, fmt.Errorf("nothing was changed: during step %d, no replica could take over if the master of %s failed; use --force to accept this risk",
+				s.Number, text.Few(s.Unprotected, ", ")))
+		}
+	}
+	if r.DryRun {
+		return nil
+	}
+	r.Console.Progressf("if this command is interrupted, resume with: %s", r.ResumeCommand)
+	if err := r.carryOut(ctx, plan, masters); err != nil {
+		if ctx.Err() != nil {
+			r.Console.Noticef("resume with: %s", r.ResumeCommand)
+			return ctx.Err()
+		}
+		return exit.With(exit.Code(err, false, false), fmt.Errorf("the rolling restart stopped: %s\nresume with: %s", r.Console.Describe(err), r.ResumeCommand))
+	}
+	r.Console.Progressf("done: all instances were restarted, and all replicas have caught up")
+	return nil
+}
+
+// read reads all masters, since any of them may have an instance on a host, and completes the options.
+func (r *Runner) read(ctx context.Context) ([]*sentinelv1.Master, error) {
+	state := r.NewReader()
+	all, err := state.Masters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if state.IsLocal() {
+		return nil, exit.With(exit.Unreachable, errors.New("nothing was changed: a rolling restart requires a leader and cannot be used with --local; see sentinelctl status"))
+	}
+	for _, name := range r.Plan.Names {
+		if _, err := state.Master(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	if r.Host != "" {
+		ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+		defer cancel()
+		found, _ := net.DefaultResolver.LookupHost(ctx, r.Host) // the cluster may know it by a name that only the nodes resolve
+		r.Plan.Host = append([]string{r.Host}, found...)
+	}
+	if !r.Plan.Return || r.Plan.Since.IsZero() {
+		return all.GetMasters(), nil
+	}
+	past, err := state.Failovers(ctx, &sentinelv1.ListFailoversRequest{PageSize: session.PageSize}, 0)
+	r.Plan.First = map[string]string{}
+	for _, f := range past.GetFailovers() { // newest first
+		if strings.HasPrefix(f.GetOperationId(), r.OperationPrefix) {
+			r.Plan.First[f.GetMaster()] = client.HostPort(f.GetFrom())
+		}
+	}
+	return all.GetMasters(), err
+}
+
+func (r *Runner) printPlan(plan roll.Plan) error {
+	if len(plan.Steps)+len(plan.Done) == 0 {
+		return exit.With(exit.Refused, fmt.Errorf("nothing was changed: none of these masters has an instance on %s; see sentinelctl masters", cmp.Or(r.Host, "any host")))
+	}
+	if r.Console.JSON {
+		return r.Console.WriteValue(plan)
+	}
+	t := render.NewTable("STEP", "MASTER", "ACTION")
+	for _, in := range plan.Done {
+		t.Add("done", in.Master, in.Address+" was already restarted")
+	}
+	for _, s := range plan.Steps {
+		for _, w := range s.Switchovers {
+			t.Add(s.Number, w.Master, "switch over from "+w.From+" to "+w.To)
+		}
+		for _, in := range s.Members {
+			what := "restart " + in.Address
+			if !in.Restarts {
+				what = "put " + in.Address + " into maintenance mode (same host)"
+			}
+			if slices.Contains(s.Unprotected, in.Master) {
+				what += "; no replica can take over during this step"
+			}
+			t.Add(s.Number, in.Master, what)
+		}
+	}
+	return t.Write(r.Console.Out)
+}

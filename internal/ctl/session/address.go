@@ -1,0 +1,30 @@
+package session
+
+import (
+	"net"
+	"strconv"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// parseAddress reads HOST:PORT, IPv6 in brackets.
+func ParseAddress(s string) (*sentinelv1.Address, error) {
+	host, port, err := net.SplitHostPort(s)
+	if err != nil {
+		return nil, exit.Usagef("address %q: expected HOST:PORT", s)
+	}
+	return NewAddress(host, port)
+}
+
+// newAddress checks what needs no cluster; the cluster checks the rest.
+func NewAddress(host, port string) (*sentinelv1.Address, error) {
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || n == 0 {
+		return nil, exit.Usagef("port %q: must be between 1 and 65535", port)
+	}
+	if host == "" {
+		return nil, exit.Usagef("the host is empty")
+	}
+	return &sentinelv1.Address{Host: host, Port: uint32(n)}, nil
+}

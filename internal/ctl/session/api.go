@@ -1,0 +1,95 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// API holds the generated clients of all gRPC services. In [Session.API], each unary call is
+// limited by the request timeout, and streams are limited only by their context.
+type API struct {
+	sentinelv1.SentinelServiceClient
+	sentinelv1.AdminServiceClient
+	sentinelv1.ClusterServiceClient
+	sentinelv1.DiagnoseServiceClient
+}
+
+func newAPI(conn grpc.ClientConnInterface) API {
+	return API{
+		sentinelv1.NewSentinelServiceClient(conn), sentinelv1.NewAdminServiceClient(conn),
+		sentinelv1.NewClusterServiceClient(conn), sentinelv1.NewDiagnoseServiceClient(conn),
+	}
+}
+
+// lazyConn connects its session on the first call.
+type lazyConn struct{ session *Session }
+
+// Invoke makes a unary call within the request timeout.
+func (l lazyConn) Invoke(ctx context.Context, method string, request, reply any, options ...grpc.CallOption) error {
+	c, err := l.session.Client()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := l.session.WithTimeout(ctx)
+	defer cancel()
+	return c.Invoke(ctx, method, request, reply, options...)
+}
+
+// NewStream opens a stream without a timeout.
+func (l lazyConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	c, err := l.session.Client()
+	if err != nil {
+		return nil, err
+	}
+	return c.NewStream(ctx, desc, method, options...)
+}
+
+func (s *Session) Status(ctx context.Context) (*sentinelv1.GetStatusResponse, error) {
+	answer, err := s.API.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: s.Consistency()})
+	if err == nil {
+		answer.Local = answer.GetLocal() || s.Settings.Local
+	}
+	return answer, err
+}
+
+// diagnose is a diagnosis as one message.
+func (s *Session) Diagnose(ctx context.Context, q *sentinelv1.DiagnoseRequest, limit time.Duration) (*sentinelv1.DiagnoseResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	stream, err := s.API.Diagnose(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	out := &sentinelv1.DiagnoseResponse{}
+	for {
+		part, err := stream.Recv()
+		switch {
+		case errors.Is(err, io.EOF) && out.GetSummary() == nil:
+			return nil, exit.ErrIncomplete
+		case errors.Is(err, io.EOF):
+			return out, nil
+		case err != nil:
+			return nil, err
+		}
+		proto.Merge(out, part)
+	}
+}
+
+// NodeProxies lists the proxies of one node, over a separate connection with the same credentials.
+func (s *Session) NodeProxies(ctx context.Context, n *sentinelv1.Node) ([]*sentinelv1.Proxy, error) {
+	node := New(s.console)
+	node.Settings, node.password = s.Settings, s.password
+	node.Settings.Endpoints = client.HostPort(n.GetGrpc())
+	defer node.Close()
+	list, err := node.API.ListProxies(ctx, &sentinelv1.ListProxiesRequest{})
+	return list.GetProxies(), err
+}

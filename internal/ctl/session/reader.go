@@ -1,0 +1,131 @@
+package session
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// reading is how the state is read by one command: linearizable at first, and from the first answer that shows that no
+// leader is there, as the asked node knows it.
+type Reader struct {
+	session     *Session
+	consistency sentinelv1.Consistency
+	ageMs       int64
+}
+
+func (s *Session) Reader() *Reader { return &Reader{session: s, consistency: s.Consistency()} }
+
+// linearizable reads what a change is compared with, --local or not.
+func (s *Session) LeaderReader() *Reader {
+	return &Reader{session: s, consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE}
+}
+
+// Consistency returns the consistency that reads ask for first: local with --local, and otherwise
+// linearizable.
+func (s *Session) Consistency() sentinelv1.Consistency {
+	if s.Settings.Local {
+		return sentinelv1.Consistency_CONSISTENCY_LOCAL
+	}
+	return sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE
+}
+
+func (r *Reader) IsLocal() bool { return r.consistency == sentinelv1.Consistency_CONSISTENCY_LOCAL }
+
+// mark says on stderr that what was printed is one node's own copy.
+func (r *Reader) NoteIfLocal() {
+	if r.IsLocal() {
+		r.session.console.NoteLocalState(r.ageMs)
+	}
+}
+
+// print writes what was read, and marks it where it is local.
+func (r *Reader) Print(m proto.Message, t func() *render.Table, more ...console.Field) error {
+	defer r.NoteIfLocal()
+	return r.session.console.Print(m, t, append([]console.Field{{Name: "local", Value: r.IsLocal()}}, more...)...)
+}
+
+// aged is an answer that says how old it may be.
+type aged interface{ GetAgeMs() int64 }
+
+// ask makes one call within the time of a request. While no leader answers, two fifths of the time are spent on waiting
+// for one and the rest on the node's own copy.
+func ask[R aged](ctx context.Context, r *Reader, call func(context.Context, *client.Client, sentinelv1.Consistency) (R, error)) (R, error) {
+	var none R
+	c, err := r.session.Client()
+	if err != nil {
+		return none, err
+	}
+	ctx, cancel := r.session.WithTimeout(ctx)
+	defer cancel()
+	if !r.IsLocal() {
+		first, cancel := context.WithTimeout(ctx, r.session.Settings.Timeout*2/5)
+		answer, err := call(first, c, r.consistency)
+		cancel()
+		if !exit.IsNoLeader(err) || ctx.Err() != nil {
+			return answer, err
+		}
+		r.consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
+	}
+	answer, err := call(ctx, c, r.consistency)
+	if err == nil {
+		r.ageMs = answer.GetAgeMs()
+	}
+	return answer, err
+}
+
+// method is one call of the API, such as calls.GetMaster.
+type method[Q, A any] = func(API, context.Context, Q, ...grpc.CallOption) (A, error)
+
+// read is [ask] for a call of the API. It sets the question's consistency.
+func read[Q proto.Message, A aged](ctx context.Context, r *Reader, m method[Q, A], question Q) (A, error) {
+	return ask(ctx, r, func(ctx context.Context, c *client.Client, how sentinelv1.Consistency) (A, error) {
+		set(question, "consistency", protoreflect.ValueOfEnum(how.Number()))
+		return m(newAPI(c), ctx, question)
+	})
+}
+
+func set(m proto.Message, field protoreflect.Name, v protoreflect.Value) {
+	m.ProtoReflect().Set(m.ProtoReflect().Descriptor().Fields().ByName(field), v)
+}
+
+// readAll reads pages into one answer, until its list has limit members; 0 is all.
+func readAll[Q proto.Message, A interface {
+	proto.Message
+	aged
+	GetNextPageToken() string
+}](ctx context.Context, r *Reader, m method[Q, A], question Q, list protoreflect.Name, limit int) (A, error) {
+	var all A
+	var members protoreflect.List
+	for token := ""; ; {
+		set(question, "page_token", protoreflect.ValueOfString(token))
+		page, err := read(ctx, r, m, question)
+		if err != nil {
+			return page, err
+		}
+		of := page.ProtoReflect()
+		more := of.Mutable(of.Descriptor().Fields().ByName(list)).List()
+		if members == nil {
+			all, members = page, more
+		} else {
+			for i := range more.Len() {
+				members.Append(more.Get(i))
+			}
+		}
+		if limit > 0 && members.Len() > limit {
+			members.Truncate(limit)
+		}
+		if token = page.GetNextPageToken(); token == "" || members.Len() == limit {
+			set(all, "next_page_token", protoreflect.ValueOfString(""))
+			return all, nil
+		}
+	}
+}
