@@ -39,11 +39,11 @@ func (a *app) tracker(brief bool) *operation.Tracker {
 	return &operation.Tracker{Session: a.session, Console: a.console, Brief: brief}
 }
 
-// changes marks commands that change the state, for which a deadline means an unknown outcome.
-var changes = map[string]string{"changes": "state"}
+// changesState marks commands that change the state, for which a deadline means an unknown outcome.
+var changesState = map[string]string{"changes": "state"}
 
-// orders marks those that begin an operation: the operation has an id, and the command, repeated, would begin another.
-var orders = map[string]string{"changes": "operation"}
+// startsOperation marks those that begin an operation: the operation has an id, and the command, repeated, would begin another.
+var startsOperation = map[string]string{"changes": "operation"}
 
 // aboutCommands introduces the help, the man page and the command reference.
 const aboutCommands = `Manage a sentineld cluster and the Redis masters that it monitors. Commands use the gRPC API, so you
@@ -54,7 +54,7 @@ const aboutGlobalFlags = `You can also set each global flag with an environment 
 with a "name value" line in ~/.config/sentinelctl/config or /etc/sentineld/sentinelctl.conf. A flag
 overrides the environment, which overrides the files.`
 
-func (a *app) root() *cobra.Command {
+func (a *app) newRootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "sentinelctl",
 		Short: "Manage a sentineld cluster",
@@ -67,7 +67,7 @@ func (a *app) root() *cobra.Command {
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          cobra.ArbitraryArgs,
-		RunE:          group,
+		RunE:          requireSubcommand,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			return a.resolveGlobalFlags(cmd)
 		},
@@ -77,9 +77,9 @@ func (a *app) root() *cobra.Command {
 	a.registerGlobalFlags(root)
 	wrapFlagUsages(root)
 	addGroup(root, "status", "Status and diagnostics",
-		statusCmd(a), topCmd(a), doctorCmd(a), eventsCmd(a), compareCmd(a), debugCmd(a))
+		statusCmd(a), topCmd(a), doctorCmd(a), eventsCmd(a), diffCmd(a), debugCmd(a))
 	addGroup(root, "masters", "Masters and replicas",
-		mastersCmd(a), masterCmd(a), replicasCmd(a), addrCmd(a), monitorCmd(a), setCmd(a), removeCmd(a), resetCmd(a), forgetCmd(a),
+		mastersCmd(a), masterCmd(a), replicasCmd(a), masterAddrCmd(a), monitorCmd(a), setCmd(a), removeCmd(a), resetCmd(a), forgetCmd(a),
 		applyCmd(a), importCmd(a))
 	addGroup(root, "failover", "Failover and switchover",
 		switchoverCmd(a), failoverCmd(a), explainCmd(a), ckquorumCmd(a), drillCmd(a), historyCmd(a), operationCmd(a))
@@ -95,8 +95,8 @@ func (a *app) root() *cobra.Command {
 	return root
 }
 
-// negative is how pflag calls an argument like -1.
-var negative = regexp.MustCompile(`^unknown shorthand flag: '[0-9]' in (-[0-9.]+)$`)
+// negativeNumberError is how pflag calls an argument like -1.
+var negativeNumberError = regexp.MustCompile(`^unknown shorthand flag: '[0-9]' in (-[0-9.]+)$`)
 
 // flagError says of a negative number what it is: no flag, and no value that any command takes. For an unknown flag it names the one that was meant.
 func flagError(cmd *cobra.Command, err error) error {
@@ -114,8 +114,8 @@ func flagError(cmd *cobra.Command, err error) error {
 			return exit.Usagef("%w: did you mean %s?", err, meant)
 		}
 	}
-	if found := negative.FindStringSubmatch(err.Error()); found != nil {
-		return exit.Usagef("%s: arguments cannot be negative; usage: %s", found[1], usage(cmd))
+	if found := negativeNumberError.FindStringSubmatch(err.Error()); found != nil {
+		return exit.Usagef("%s: arguments cannot be negative; usage: %s", found[1], usageLine(cmd))
 	}
 	if strings.HasPrefix(err.Error(), "unknown shorthand flag") && strings.Contains(cmd.Use, "NAME") {
 		return exit.Usagef("%w; if a name begins with -, put it last, after all flags and a -- separator", err)
@@ -123,8 +123,8 @@ func flagError(cmd *cobra.Command, err error) error {
 	return exit.Usagef("%w", err)
 }
 
-// group is the command that only holds others: it lists them, or says that there is no such one.
-func group(cmd *cobra.Command, args []string) error {
+// requireSubcommand is the command that only holds others: it lists them, or says that there is no such one.
+func requireSubcommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return exit.Usagef("a command is required\n\n%s", strings.TrimSpace(cmd.UsageString()))
 	}
@@ -142,21 +142,21 @@ func group(cmd *cobra.Command, args []string) error {
 	return exit.Usagef("unknown command %q: %s", args[0], hint)
 }
 
-// args checks the number of arguments, of which the usage line has the names; most < 0 is any number.
-func args(least, most int) cobra.PositionalArgs {
+// argsBetween checks the number of arguments, of which the usage line has the names; most < 0 is any number.
+func argsBetween(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, given []string) error {
 		if len(given) >= least && (most < 0 || len(given) <= most) {
 			return nil
 		}
-		return exit.Usagef("usage: %s", usage(cmd))
+		return exit.Usagef("usage: %s", usageLine(cmd))
 	}
 }
 
-// usage is a command's line in the help, without what every command has.
-func usage(cmd *cobra.Command) string { return strings.TrimSuffix(cmd.UseLine(), " [flags]") }
+// usageLine is a command's line in the help, without what every command has.
+func usageLine(cmd *cobra.Command) string { return strings.TrimSuffix(cmd.UseLine(), " [flags]") }
 
-// report says what went wrong, and gives the exit code.
-func (a *app) report(ctx context.Context, cmd *cobra.Command, err error) int {
+// reportError says what went wrong, and gives the exit code.
+func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) int {
 	change := cmd != nil && cmd.Annotations["changes"] != ""
 	code := exit.Code(err, change, ctx.Err() != nil)
 	switch code {
@@ -169,13 +169,13 @@ func (a *app) report(ctx context.Context, cmd *cobra.Command, err error) int {
 		}
 	case exit.Unknown:
 		hint := "; check the result or repeat the command, which never applies a change twice"
-		if cmd.Annotations["changes"] == orders["changes"] {
+		if cmd.Annotations["changes"] == startsOperation["changes"] {
 			hint = ""
 		}
 		a.console.Noticef("outcome unknown: %s%s", a.console.Describe(err), hint)
 	default:
 		if exit.IsNoNode(err) {
-			sayUnreachable(a.console, err)
+			reportUnreachable(a.console, err)
 		} else {
 			a.console.Noticef("%s", a.console.Describe(err))
 		}
@@ -183,8 +183,8 @@ func (a *app) report(ctx context.Context, cmd *cobra.Command, err error) int {
 	return code
 }
 
-// sayUnreachable reports that no node was reached, and what to try next.
-func sayUnreachable(out *console.Console, err error) {
+// reportUnreachable reports that no node was reached, and what to try next.
+func reportUnreachable(out *console.Console, err error) {
 	width := terminal.Width(out.Err)
 	lines := slices.Concat(
 		render.Wrap("sentinelctl: ", out.Describe(err), width),
@@ -197,11 +197,11 @@ func sayUnreachable(out *console.Console, err error) {
 // ms is a span that the API has in milliseconds.
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// do is [call] for a change, and prints its outcome.
-func do[Q any, A console.Change](ctx context.Context, out *console.Console, call func(context.Context, Q, ...grpc.CallOption) (A, error), question Q, done, same string) error {
-	answer, err := call(ctx, question)
+// changeAndPrint is [call] for a change, and prints its outcome.
+func changeAndPrint[Q any, A console.Change](ctx context.Context, out *console.Console, call func(context.Context, Q, ...grpc.CallOption) (A, error), req Q, done, same string) error {
+	resp, err := call(ctx, req)
 	if err != nil {
 		return err
 	}
-	return out.PrintChange(answer, done, same)
+	return out.PrintChange(resp, done, same)
 }

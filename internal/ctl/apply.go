@@ -26,15 +26,15 @@ With --dry-run, the command only prints the differences, and exits with code 5 i
 
   # Apply the file, and remove the masters that are not in it
   sentinelctl apply /etc/redis/sentinel.conf --prune`,
-		Args:        args(1, 1),
-		Annotations: changes,
+		Args:        argsBetween(1, 1),
+		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.applier().Apply(cmd.Context(), args[0], dryRun, prune, yes)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the differences without applying them")
 	cmd.Flags().BoolVar(&prune, "prune", false, "remove masters that are not in the file")
-	yesFlag(cmd, &yes)
+	addYesFlag(cmd, &yes)
 	return cmd
 }
 

@@ -20,7 +20,7 @@ verified first and then written atomically. An existing file is replaced only if
 Any node can provide a backup. If no leader responds, the backup contains the contacted node's local
 copy of the cluster state, which may be stale. The command reports when it has used a local copy.`,
 		Example:           "  sentinelctl backup sentineld-$(date +%F).backup",
-		Args:              args(1, 1),
+		Args:              argsBetween(1, 1),
 		ValidArgsFunction: completeFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return backup.Save(cmd.Context(), a.session.Reader(), a.console, args[0], force)
@@ -40,7 +40,7 @@ FILE to read from stdin.
 
 Exits with code 5 if the file is corrupt, truncated or not a backup.`,
 		Example:           "  sentinelctl inspect sentineld.backup",
-		Args:              args(1, 1),
+		Args:              argsBetween(1, 1),
 		ValidArgsFunction: completeFile,
 		RunE: func(_ *cobra.Command, args []string) error {
 			return backup.Inspect(a.console, args[0])
@@ -72,8 +72,8 @@ also refused if the backup has a higher feature level (Raft log format version) 
   sentinelctl restore sentineld.backup
   sentinelctl masters
   sentinelctl resume --all`,
-		Args:              args(1, 1),
-		Annotations:       changes,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
 		ValidArgsFunction: completeFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			restorer := &backup.Restorer{
@@ -84,6 +84,6 @@ also refused if the backup has a higher feature level (Raft log format version) 
 	}
 	cmd.Flags().BoolVar(&replace, "replace", false, "replace the cluster's current masters with the masters in the backup")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the planned changes without applying them")
-	yesFlag(cmd, &yes)
+	addYesFlag(cmd, &yes)
 	return cmd
 }

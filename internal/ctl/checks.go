@@ -13,18 +13,18 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// checks are what stands in the way of a failover, by master; a master without obstacles has none. nil: not known.
-type checks map[string]*sentinelv1.FailoverCheck
+// failoverChecks are what stands in the way of a failover, by master; a master without obstacles has none. nil: not known.
+type failoverChecks map[string]*sentinelv1.FailoverCheck
 
 // checks asks the leader whether failovers of masters would succeed. Where that is not known, the masters are shown all the same.
-func readFailoverChecks(ctx context.Context, out *console.Console, r *session.Reader, masters []*sentinelv1.Master) checks {
-	all := checks{}
+func readFailoverChecks(ctx context.Context, out *console.Console, r *session.Reader, masters []*sentinelv1.Master) failoverChecks {
+	all := failoverChecks{}
 	for part := range slices.Chunk(masters, session.PageSize) {
 		var names []string
 		for _, m := range part {
 			names = append(names, m.GetName())
 		}
-		answer, err := r.CheckFailovers(ctx, names)
+		resp, err := r.CheckFailovers(ctx, names)
 		if status.Code(err) == codes.Unimplemented { // an older version
 			return nil
 		}
@@ -32,15 +32,15 @@ func readFailoverChecks(ctx context.Context, out *console.Console, r *session.Re
 			out.Noticef("warning: could not check whether failovers would succeed: %s", out.Describe(err))
 			return nil
 		}
-		for _, m := range answer.GetMasters() {
+		for _, m := range resp.GetMasters() {
 			all[m.GetName()] = m
 		}
 	}
 	return all
 }
 
-// key is the JSON of the checks, in the order of the masters.
-func (c checks) key(masters []*sentinelv1.Master) []console.Field {
+// jsonFields is the JSON of the checks, in the order of the masters.
+func (c failoverChecks) jsonFields(masters []*sentinelv1.Master) []console.Field {
 	if c == nil {
 		return nil
 	}

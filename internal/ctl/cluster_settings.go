@@ -22,11 +22,11 @@ func settingsCmd(a *app) *cobra.Command {
 The change is atomic: either all settings are changed, or none. The sentineld.conf(5) man page
 describes each setting.
 
-` + wrap("Settings: "+strings.Join(conf.SettingNames(), ", ")),
+` + wrapHelp("Settings: "+strings.Join(conf.SettingNames(), ", ")),
 		Example: `  sentinelctl settings
   sentinelctl settings failover-brake=30`,
-		Args:        args(0, -1),
-		Annotations: changes,
+		Args:        argsBetween(0, -1),
+		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return showSettings(cmd.Context(), a)
@@ -65,5 +65,5 @@ func changeSettings(ctx context.Context, a *app, pairs []string) error {
 		return exit.Usagef("%w", err)
 	}
 	q := &sentinelv1.UpdateSettingsRequest{Settings: options.Settings(wanted.Settings)}
-	return do(ctx, a.console, a.session.API.UpdateSettings, q, "updated the cluster settings", "the cluster already has these settings; nothing was changed")
+	return changeAndPrint(ctx, a.console, a.session.API.UpdateSettings, q, "updated the cluster settings", "the cluster already has these settings; nothing was changed")
 }

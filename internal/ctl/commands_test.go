@@ -43,7 +43,7 @@ func TestSetAsSentinelTakesIt(t *testing.T) {
 		{[]string{"quorum"}, []string{"quorum"}},
 		{[]string{"qourum", "3"}, []string{"qourum", "3"}},
 	} {
-		if got := pairsOf(tt.given); !slices.Equal(got, tt.want) {
+		if got := optionPairs(tt.given); !slices.Equal(got, tt.want) {
 			t.Errorf("%q: got %q, want %q", tt.given, got, tt.want)
 		}
 	}
@@ -100,7 +100,7 @@ func TestEventsAtATerminal(t *testing.T) {
 		for i := range 12 {
 			c.events = append(c.events, &sentinelv1.Event{Cursor: &sentinelv1.EventCursor{Index: uint64(i + 1)}, Kind: fmt.Sprintf("+e%d", i)})
 		}
-		for terminal, want := range map[bool]int{true: eventsBefore, false: 0} {
+		for terminal, want := range map[bool]int{true: recentEventCount, false: 0} {
 			a := memoryApp(t, c)
 			a.console.IsTerminal = func(any) bool { return terminal }
 			out := execute(interruptAfter(t, time.Second), a, "events", "-f").stdout

@@ -13,7 +13,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func compareCmd(a *app) *cobra.Command {
+func diffCmd(a *app) *cobra.Command {
 	q := &sentinelv1.CompareInstancesRequest{}
 	cmd := &cobra.Command{
 		Use:     "diff NAME",
@@ -29,8 +29,8 @@ out, each with a warning.
 
 The exit code is 5 if differences are found.`,
 		Example:           "  sentinelctl diff mymaster\n  sentinelctl diff mymaster --redis-cli 'valkey-cli --user admin --cacert ca.pem'",
-		Args:              args(1, 1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Name, q.Consistency = args[0], a.session.Consistency()
 			c, err := a.session.API.CompareInstances(cmd.Context(), q)

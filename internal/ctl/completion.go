@@ -15,8 +15,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// completeWithin is how long somebody who pressed the tab key is kept waiting for names from the cluster.
-const completeWithin = time.Second
+// completionTimeout is how long somebody who pressed the tab key is kept waiting for names from the cluster.
+const completionTimeout = time.Second
 
 func completionCmd(a *app) *cobra.Command {
 	shells := []string{"bash", "zsh", "fish"}
@@ -30,7 +30,7 @@ It also completes the names of masters and nodes by querying the cluster.`,
 
   # Install completion for fish
   sentinelctl completion fish >~/.config/fish/completions/sentinelctl.fish`,
-		Args:      args(1, 1),
+		Args:      argsBetween(1, 1),
 		ValidArgs: shells,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch args[0] {
@@ -50,11 +50,11 @@ It also completes the names of masters and nodes by querying the cluster.`,
 type completer struct{ app *app }
 
 // names that the cluster knows; none when it does not answer soon, because a completion has nowhere to complain.
-func (c completer) complete(cmd *cobra.Command, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+func (c completer) fromCluster(cmd *cobra.Command, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	if c.app.resolveGlobalFlags(cmd) != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
-	c.app.session.Settings.Timeout, c.app.session.Settings.Local = completeWithin, true
+	c.app.session.Settings.Timeout, c.app.session.Settings.Local = completionTimeout, true
 	names, err := list(cmd.Context(), c.app.session.Reader())
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -62,16 +62,16 @@ func (c completer) complete(cmd *cobra.Command, list func(context.Context, *sess
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeFirst is [app.complete] for the first argument.
-func (c completer) completeFirst(cmd *cobra.Command, args []string, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+// firstArgument is [app.complete] for the first argument.
+func (c completer) firstArgument(cmd *cobra.Command, args []string, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return c.complete(cmd, list)
+	return c.fromCluster(cmd, list)
 }
 
-func (c completer) completeMaster(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+func (c completer) master(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		all, err := r.Masters(ctx)
 		var names []string
 		for _, m := range all.GetMasters() {
@@ -95,9 +95,9 @@ func instanceNames(ctx context.Context, r *session.Reader, name func(*sentinelv1
 	return names, err
 }
 
-// completeReplica offers the replicas of the master that is named, or of all.
-func (c completer) completeReplica(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return c.complete(cmd, func(ctx context.Context, r *session.Reader) ([]string, error) {
+// replica offers the replicas of the master that is named, or of all.
+func (c completer) replica(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.fromCluster(cmd, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		return instanceNames(ctx, r, func(m *sentinelv1.Master, in *sentinelv1.Instance) string {
 			if in.GetRole() == sentinelv1.Role_ROLE_REPLICA && (len(args) == 0 || args[0] == m.GetName()) {
 				return client.HostPort(in.GetAddress())
@@ -107,23 +107,23 @@ func (c completer) completeReplica(cmd *cobra.Command, args []string, _ string) 
 	})
 }
 
-func (c completer) completeForget(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+func (c completer) anyReplica(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return c.completeReplica(cmd, nil, word)
+	return c.replica(cmd, nil, word)
 }
 
-func (c completer) completeNode(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return c.completeNodes(cmd, args, func(*sentinelv1.Node) bool { return true })
+func (c completer) node(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.matchingNodes(cmd, args, func(*sentinelv1.Node) bool { return true })
 }
 
-func (c completer) completeDrained(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return c.completeNodes(cmd, args, func(n *sentinelv1.Node) bool { return n.GetDrain() != nil })
+func (c completer) drainedNode(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.matchingNodes(cmd, args, func(n *sentinelv1.Node) bool { return n.GetDrain() != nil })
 }
 
-func (c completer) completeNodes(cmd *cobra.Command, args []string, want func(*sentinelv1.Node) bool) ([]string, cobra.ShellCompDirective) {
-	return c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+func (c completer) matchingNodes(cmd *cobra.Command, args []string, want func(*sentinelv1.Node) bool) ([]string, cobra.ShellCompDirective) {
+	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		all, err := r.Nodes(ctx)
 		var names []string
 		for _, n := range all.GetNodes() {
@@ -143,9 +143,9 @@ func nodeName(n *sentinelv1.Node) string {
 	return n.GetRaftId()
 }
 
-// completeOperation offers the ids of the kept failovers, newest first.
-func (c completer) completeOperation(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	ids, directive := c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+// operationID offers the ids of the kept failovers, newest first.
+func (c completer) operationID(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	ids, directive := c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		all, err := r.Failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
 		var ids []string
 		for _, f := range all.GetFailovers() {
@@ -172,24 +172,24 @@ func completeOption(*cobra.Command, []string, string) ([]string, cobra.ShellComp
 	return names, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeMasters offers the masters that are not named yet.
-func (c completer) completeMasters(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-	names, directive := c.completeMaster(cmd, nil, word)
+// remainingMasters offers the masters that are not named yet.
+func (c completer) remainingMasters(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	names, directive := c.master(cmd, nil, word)
 	return slices.DeleteFunc(names, func(n string) bool { return slices.Contains(args, n) }), directive
 }
 
-// completeHost offers the hosts of all instances.
-func (c completer) completeHost(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+// host offers the hosts of all instances.
+func (c completer) host(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		names, err := instanceNames(ctx, r, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string { return in.GetAddress().GetHost() })
 		slices.Sort(names)
 		return slices.Compact(names), err
 	})
 }
 
-// completeMaintained offers the instances in maintenance.
-func (c completer) completeMaintained(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return c.completeFirst(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+// instanceInMaintenance offers the instances in maintenance.
+func (c completer) instanceInMaintenance(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		return instanceNames(ctx, r, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string {
 			if in.GetMaintenance() != nil {
 				return client.HostPort(in.GetAddress())
@@ -199,12 +199,12 @@ func (c completer) completeMaintained(cmd *cobra.Command, args []string, _ strin
 	})
 }
 
-// completeQuarantined offers the masters, and then the quarantined instances of the chosen master.
-func (c completer) completeQuarantined(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+// quarantinedInstance offers the masters, and then the quarantined instances of the chosen master.
+func (c completer) quarantinedInstance(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 	if len(args) != 1 {
-		return c.completeMaster(cmd, args, word)
+		return c.master(cmd, args, word)
 	}
-	return c.complete(cmd, func(ctx context.Context, r *session.Reader) ([]string, error) {
+	return c.fromCluster(cmd, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		return instanceNames(ctx, r, func(m *sentinelv1.Master, in *sentinelv1.Instance) string {
 			if m.GetName() == args[0] && in.GetQuarantine() != nil {
 				return client.HostPort(in.GetAddress())

@@ -16,8 +16,8 @@ func debugCmd(a *app) *cobra.Command {
 		Use:     "debug",
 		Short:   "Collect diagnostic data for a bug report",
 		Example: "  sentinelctl debug bundle",
-		Args:    args(0, -1),
-		RunE:    group,
+		Args:    argsBetween(0, -1),
+		RunE:    requireSubcommand,
 	}
 	cmd.AddCommand(bundleCmd(a))
 	return cmd
@@ -43,7 +43,7 @@ only from the node that handles the request.`,
 
   # Collect data from a single node
   sentinelctl debug bundle n1.tar.gz --local --endpoints 10.0.0.1:26479`,
-		Args: args(0, 1),
+		Args: argsBetween(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit <= 0 {
 				return exit.Usagef("--max-wait %v: must be greater than 0", limit)

@@ -30,7 +30,7 @@ steps is printed when the demo ends, or when you press q.`,
 
   # Keep the cluster running afterwards, to try other commands on it
   sentinelctl demo --keep`,
-		Args: args(0, 0),
+		Args: argsBetween(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if a.console.IsTerminal(a.console.In) && a.console.IsTerminal(a.console.Out) {
 				o.Show = func(ctx context.Context, c *client.Client, master string, captions <-chan string) error {

@@ -38,7 +38,7 @@ func TestDocsCommandReference(t *testing.T) {
 
 // TestHelpGroups checks that every top-level command is in a group. The command reference omits a command that is not.
 func TestHelpGroups(t *testing.T) {
-	root := newApp(nil, nil, nil).root()
+	root := newApp(nil, nil, nil).newRootCommand()
 	for _, c := range root.Commands() {
 		if !root.ContainsGroup(c.GroupID) {
 			t.Errorf("%s has no group; register it with addGroup", c.CommandPath())
@@ -48,7 +48,7 @@ func TestHelpGroups(t *testing.T) {
 
 // TestHelpWidth checks that the help of every command fits in helpWidth columns.
 func TestHelpWidth(t *testing.T) {
-	root := newApp(nil, nil, nil).root()
+	root := newApp(nil, nil, nil).newRootCommand()
 	for _, c := range append(visibleCommands(root), root) {
 		r := ctl(t.Context(), t, "", nil, append(strings.Fields(c.CommandPath())[1:], "--help")...)
 		if r.status != exit.OK {
@@ -65,12 +65,12 @@ func TestHelpWidth(t *testing.T) {
 // TestHelpExamples checks that every visible command has an example of itself, and that each command line in an example
 // has an existing command, valid flags and the right number of arguments.
 func TestHelpExamples(t *testing.T) {
-	root := newApp(nil, nil, nil).root()
+	root := newApp(nil, nil, nil).newRootCommand()
 	for _, c := range append(visibleCommands(root), root) {
 		shown := false
 		for _, words := range invocations(c.Example) {
 			// Parsing stores the flag values, so each line needs a new command tree.
-			target, rest, err := newApp(nil, nil, nil).root().Find(words)
+			target, rest, err := newApp(nil, nil, nil).newRootCommand().Find(words)
 			if err == nil {
 				err = target.ParseFlags(rest)
 			}
@@ -133,15 +133,15 @@ func TestDocsPages(t *testing.T) {
 	walk = func(of *cobra.Command) {
 		for _, c := range of.Commands() {
 			if c.Runnable() && !c.HasSubCommands() && !c.Hidden {
-				commands = append(commands, "\n.SS "+roff(strings.TrimPrefix(c.CommandPath(), "sentinelctl ")))
+				commands = append(commands, "\n.SS "+escapeRoff(strings.TrimPrefix(c.CommandPath(), "sentinelctl ")))
 			}
 			walk(c)
 		}
 	}
-	walk(newApp(nil, nil, nil).root())
+	walk(newApp(nil, nil, nil).newRootCommand())
 	for _, c := range conf.Manual() {
 		for _, e := range c.Entries {
-			directives = append(directives, "\n.B "+roff(e.Name))
+			directives = append(directives, "\n.B "+escapeRoff(e.Name))
 		}
 	}
 	for page, wants := range map[string][]string{"sentinelctl.1": commands, "sentineld.conf.5": directives} {
@@ -171,7 +171,7 @@ func TestRoff(t *testing.T) {
 		"a\n.b\n'c'":      "a\n\\&.b\n\\&'c'",
 		`--port \n`:       `\-\-port \en`,
 	} {
-		if got := roff(text); got != want {
+		if got := escapeRoff(text); got != want {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}
 	}

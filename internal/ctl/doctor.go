@@ -43,8 +43,8 @@ only warnings.`,
 
   # Print the findings as JSON for a monitoring system
   sentinelctl doctor -o json`,
-		Args:              args(0, -1),
-		ValidArgsFunction: completer{a}.completeMasters,
+		Args:              argsBetween(0, -1),
+		ValidArgsFunction: completer{a}.remainingMasters,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit <= 0 {
 				return exit.Usagef("--max-wait %v: must be greater than 0", limit)

@@ -41,8 +41,8 @@ Exit codes:
 
   # Kill the master and let the cluster fail over
   sentinelctl drill mymaster --crash 'ssh "$HOST" systemctl kill -s KILL redis'`,
-		Args:              args(1, 1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("crash") && strings.TrimSpace(d.Crash) == "" {
 				return exit.Usagef(`--crash: must be a command that kills Redis, such as 'ssh "$HOST" systemctl kill -s KILL redis'`)
@@ -70,7 +70,7 @@ Exit codes:
 	f.BoolVar(&d.NoSave, "no-save", false, "with --crash: do not save an RDB file before the crash; data is lost if Redis restarts before the failover")
 	f.StringSliceVar(&d.Sentinels, "sentinel", nil, "look up the master at `HOST:PORT,...` instead of the Sentinel ports that the nodes announce; pass '' to skip the Sentinel client")
 	f.StringSliceVar(&d.Proxies, "proxy", nil, "send test writes through the proxies at `HOST:PORT,...` instead of the nodes' proxies; pass '' to skip the proxy clients")
-	redisFlags(cmd, &login)
-	yesFlag(cmd, &d.Yes)
+	addRedisFlags(cmd, &login)
+	addYesFlag(cmd, &d.Yes)
 	return cmd
 }

@@ -16,8 +16,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// eventsBefore is how many past events somebody at a terminal sees before what happens from now on.
-const eventsBefore = 10
+// recentEventCount is how many past events somebody at a terminal sees before what happens from now on.
+const recentEventCount = 10
 
 func eventsCmd(a *app) *cobra.Command {
 	var followOn bool
@@ -35,7 +35,7 @@ events. No event is lost between the past events and the new events.`,
 
   # Stream the new events of one master as JSON
   sentinelctl events -f --master mymaster -o json`,
-		Args: args(0, 0),
+		Args: argsBetween(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from, err := parseSince(since, time.Now())
 			if err != nil {
@@ -43,7 +43,7 @@ events. No event is lost between the past events and the new events.`,
 			}
 			last := 0
 			if followOn && since == "" && !a.console.JSON && a.console.IsTerminal(a.console.Out) {
-				last = eventsBefore
+				last = recentEventCount
 			}
 			var after *sentinelv1.EventCursor
 			if !followOn || since != "" || last > 0 {
@@ -55,7 +55,7 @@ events. No event is lost between the past events and the new events.`,
 	cmd.Flags().BoolVarP(&followOn, "follow", "f", false, "keep printing new events until interrupted")
 	cmd.Flags().StringVar(&since, "since", "", "show only events since `TIME`: a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z")
 	cmd.Flags().StringVar(&master, "master", "", "show only the events of master `NAME`")
-	_ = cmd.RegisterFlagCompletionFunc("master", completer{a}.completeMaster)
+	_ = cmd.RegisterFlagCompletionFunc("master", completer{a}.master)
 	return cmd
 }
 

@@ -30,23 +30,23 @@ Exits with code 5 if a failover would not succeed.`,
 
   # Check every master
   sentinelctl ckquorum --all`,
-		Args:              args(0, 1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(0, 1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := a.session.Reader()
-			names, err := selectMasters(cmd.Context(), a, all, args, usage(cmd))
+			names, err := selectMasters(cmd.Context(), a, all, args, usageLine(cmd))
 			if err != nil {
 				return err
 			}
-			var answers []*sentinelv1.CheckQuorumResponse
+			var responses []*sentinelv1.CheckQuorumResponse
 			for _, name := range names {
-				answer, err := r.CheckQuorum(cmd.Context(), name)
+				resp, err := r.CheckQuorum(cmd.Context(), name)
 				if err != nil {
 					return err
 				}
-				answers = append(answers, answer)
+				responses = append(responses, resp)
 			}
-			return printQuorum(a.console, r, names, answers, all)
+			return printQuorum(a.console, r, names, responses, all)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "check all masters")
@@ -54,21 +54,21 @@ Exits with code 5 if a failover would not succeed.`,
 }
 
 // printQuorum writes one answer as it is, several as a list with their names.
-func printQuorum(out *console.Console, r *session.Reader, names []string, answers []*sentinelv1.CheckQuorumResponse, all bool) error {
+func printQuorum(out *console.Console, r *session.Reader, names []string, responses []*sentinelv1.CheckQuorumResponse, all bool) error {
 	defer r.NoteIfLocal()
 	bad := 0
 	t := render.NewTable("NAME", "OK", "USABLE", "VOTERS", "QUORUM", "MESSAGE")
 	var list []byte
-	for i, answer := range answers {
-		if !answer.GetOk() {
+	for i, resp := range responses {
+		if !resp.GetOk() {
 			bad++
 		}
-		t.Add(names[i], console.YesNo(answer.GetOk()), answer.GetUsable(), answer.GetVoters(), answer.GetQuorum(), answer.GetMessage())
+		t.Add(names[i], console.YesNo(resp.GetOk()), resp.GetUsable(), resp.GetVoters(), resp.GetQuorum(), resp.GetMessage())
 		if i > 0 {
 			list = append(list, ',')
 		}
 		list = append(sentinelv1.AppendJSONString(append(list, `{"name":`...), names[i]), ',')
-		list = append(list, sentinelv1.JSON(answer)[1:]...)
+		list = append(list, sentinelv1.JSON(resp)[1:]...)
 	}
 	var err error
 	switch {
@@ -77,12 +77,12 @@ func printQuorum(out *console.Console, r *session.Reader, names []string, answer
 	case all:
 		err = out.WriteJSON(fmt.Appendf(nil, `{"masters":[%s],"local":%t}`, list, r.IsLocal()))
 	default:
-		err = out.Print(answers[0], nil, console.Field{Name: "local", Value: r.IsLocal()})
+		err = out.Print(responses[0], nil, console.Field{Name: "local", Value: r.IsLocal()})
 	}
 	if err != nil || bad == 0 {
 		return err
 	}
-	return exit.Checkf("a failover would not succeed now for %d of %s", bad, text.Count(len(answers), "master"))
+	return exit.Checkf("a failover would not succeed now for %d of %s", bad, text.Count(len(responses), "master"))
 }
 
 func explainCmd(a *app) *cobra.Command {
@@ -99,23 +99,23 @@ not mean that the replica lags.
 
 Exits with code 5 if an automatic failover is not possible now.`,
 		Example:           "  sentinelctl explain mymaster",
-		Args:              args(1, 1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := a.session.Reader()
-			answer, err := r.Explain(cmd.Context(), args[0])
+			resp, err := r.Explain(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			if v := r.Verdict(cmd.Context(), args[0]); a.console.JSON {
-				err = r.Print(answer, nil, verdictKey(v))
+				err = r.Print(resp, nil, verdictField(v))
 			} else {
-				err = printExplanation(a.console, r, args[0], answer, v)
+				err = printExplanation(a.console, r, args[0], resp, v)
 			}
 			if err != nil {
 				return err
 			}
-			if !answer.GetCanFailover() {
+			if !resp.GetCanFailover() {
 				return exit.Checkf("an automatic failover of %s is not possible now", args[0])
 			}
 			return nil
@@ -131,7 +131,7 @@ func printExplanation(out *console.Console, r *session.Reader, name string, e *s
 	if err != nil {
 		return err
 	}
-	given := reasonsOf(name, shown)
+	given := newPrintedReasons(name, shown)
 	if err := explainTable(e, given).WrapAt(screen.Width).Write(out.Out); err != nil {
 		return err
 	}
@@ -147,15 +147,15 @@ func printExplanation(out *console.Console, r *session.Reader, name string, e *s
 // seeAbove replaces a reason that the output has already given.
 const seeAbove = "see above"
 
-// reasons records what explain has printed about a master, so that it gives each reason once.
-type reasons struct {
+// printedReasons records what explain has printed about a master, so that it gives each reason once.
+type printedReasons struct {
 	texts []string
 	// states are the codes of the findings that report the same state as the blocker with that code.
 	states []string
 }
 
-func reasonsOf(master string, shown []*sentinelv1.Finding) *reasons {
-	r := &reasons{}
+func newPrintedReasons(master string, shown []*sentinelv1.Finding) *printedReasons {
+	r := &printedReasons{}
 	for _, f := range shown {
 		if f.GetMaster() != master {
 			continue
@@ -169,12 +169,12 @@ func reasonsOf(master string, shown []*sentinelv1.Finding) *reasons {
 }
 
 // has reports whether a reason has been printed.
-func (r *reasons) has(reason string) bool {
+func (r *printedReasons) has(reason string) bool {
 	return slices.ContainsFunc(r.texts, func(t string) bool { return strings.Contains(t, reason) })
 }
 
 // add records the reason of a blocker, and reports whether it is new.
-func (r *reasons) add(b *sentinelv1.Blocker) bool {
+func (r *printedReasons) add(b *sentinelv1.Blocker) bool {
 	if slices.Contains(r.states, b.GetCode()) || r.has(b.GetDetail()) {
 		return false
 	}
@@ -183,7 +183,7 @@ func (r *reasons) add(b *sentinelv1.Blocker) bool {
 }
 
 // explainTable shows whether a failover and a switchover are possible, and the reasons that have not been given yet.
-func explainTable(e *sentinelv1.ExplainMasterResponse, given *reasons) *render.Table {
+func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons) *render.Table {
 	t := render.NewTable()
 	winner := "none"
 	if e.GetWinner() != nil {
@@ -191,7 +191,7 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *reasons) *render.T
 	}
 	t.Add("would promote", winner)
 	t.Add("predicted loss", render.Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes()))
-	addPlanned(t, e)
+	addSwitchoverTargets(t, e)
 	for _, kind := range []struct {
 		name     string
 		blockers []*sentinelv1.Blocker
@@ -228,8 +228,8 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *reasons) *render.T
 	return t
 }
 
-// addPlanned says whom a switchover would promote and whom not, where a failover would do otherwise.
-func addPlanned(t *render.Table, e *sentinelv1.ExplainMasterResponse) {
+// addSwitchoverTargets says whom a switchover would promote and whom not, where a failover would do otherwise.
+func addSwitchoverTargets(t *render.Table, e *sentinelv1.ExplainMasterResponse) {
 	rejection := map[string]string{}
 	for _, c := range e.GetCandidates() {
 		rejection[client.HostPort(c.GetAddress())] = c.GetRejection()
@@ -249,22 +249,22 @@ func addPlanned(t *render.Table, e *sentinelv1.ExplainMasterResponse) {
 	}
 }
 
-func candidateTable(candidates []*sentinelv1.Candidate, given *reasons) *render.Table {
+func candidateTable(candidates []*sentinelv1.Candidate, given *printedReasons) *render.Table {
 	t := render.NewTable("REPLICA", "SELECTED", "LAG", "LAST I/O", "OFFSET", "PRIORITY", "MEASURED", "REASON")
 	for _, c := range candidates {
 		verdict := "no"
 		if c.GetChosen() {
 			verdict = "yes"
 		}
-		silent := "?"
+		lastIO := "?"
 		if c.GetBehindMs() >= 0 {
-			silent = render.Age(ms(c.GetBehindMs()))
+			lastIO = render.Age(ms(c.GetBehindMs()))
 		}
 		at, why := client.HostPort(c.GetAddress()), render.WhyNot(c)
 		if why != "" && given.has(" "+at+": "+why) {
 			why = seeAbove
 		}
-		t.Add(at, verdict, render.Bytes(c.GetBehindBytes()), silent, c.GetOffsetBytes(), c.GetPriority(),
+		t.Add(at, verdict, render.Bytes(c.GetBehindBytes()), lastIO, c.GetOffsetBytes(), c.GetPriority(),
 			render.Ago(c.GetAgeMs()), why)
 	}
 	return t

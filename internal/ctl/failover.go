@@ -37,9 +37,9 @@ replicas then resync from that instance, which replaces their data.`,
 
   # Promote a specific replica, even if the master is up
   sentinelctl failover mymaster --force --to 10.0.0.2:6379`,
-		Args:              args(1, 1),
-		Annotations:       orders,
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		Annotations:       startsOperation,
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.FailoverMasterRequest{Name: args[0], Force: force, RequestId: operation.NewID()}
 			if to != "" {
@@ -53,8 +53,8 @@ replicas then resync from that instance, which replaces their data.`,
 	}
 	cmd.Flags().StringVar(&to, "to", "", "promote the replica at `HOST:PORT` instead of the best one")
 	cmd.Flags().BoolVar(&force, "force", false, "fail over even if the master is not objectively down")
-	yesFlag(cmd, &yes)
-	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.completeReplica)
+	addYesFlag(cmd, &yes)
+	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.replica)
 	return cmd
 }
 
@@ -66,7 +66,7 @@ func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterReques
 	}
 	m := before.GetMaster()
 	if q.GetTo() != nil && proto.Equal(q.GetTo(), m.GetAddress()) && m.GetFailover() == nil && !r.IsLocal() {
-		return printSame(a.console, &sentinelv1.FailoverMasterResponse{
+		return printAlreadyMaster(a.console, &sentinelv1.FailoverMasterResponse{
 			ClusterId: before.GetClusterId(), Revision: before.GetRevision(), Epoch: m.GetEpoch(),
 		}, q)
 	}
@@ -81,36 +81,36 @@ func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterReques
 			return err
 		}
 	}
-	if err := a.console.Confirm(yes, "%s", question(m, q)); err != nil {
+	if err := a.console.Confirm(yes, "%s", failoverPrompt(m, q)); err != nil {
 		return err
 	}
 	tracker := a.tracker(false)
-	answer, err := order(q)
+	resp, err := order(q)
 	if err != nil {
 		return tracker.ReportID(ctx, err, q.GetRequestId())
 	}
-	if answer.GetFailover() == nil {
-		return printSame(a.console, answer, q)
+	if resp.GetFailover() == nil {
+		return printAlreadyMaster(a.console, resp, q)
 	}
 	limit := time.Duration(m.GetOptions().GetFailoverTimeoutMs())*time.Millisecond + operation.Grace
-	f, err := tracker.AwaitEnd(ctx, answer.GetFailover(), limit)
+	f, err := tracker.AwaitEnd(ctx, resp.GetFailover(), limit)
 	if err != nil {
-		return tracker.ReportID(ctx, err, answer.GetOperationId())
+		return tracker.ReportID(ctx, err, resp.GetOperationId())
 	}
-	answer.Failover = f
-	if err := a.console.Print(answer, func() *render.Table { return render.Failover(f) }); err != nil {
+	resp.Failover = f
+	if err := a.console.Print(resp, func() *render.Table { return render.Failover(f) }); err != nil {
 		return err
 	}
 	return operation.Outcome(f)
 }
 
-// printSame says that the replica that was named is the master already.
-func printSame(out *console.Console, answer *sentinelv1.FailoverMasterResponse, q *sentinelv1.FailoverMasterRequest) error {
-	return out.PrintChange(answer, "", fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
+// printAlreadyMaster says that the replica that was named is the master already.
+func printAlreadyMaster(out *console.Console, resp *sentinelv1.FailoverMasterResponse, q *sentinelv1.FailoverMasterRequest) error {
+	return out.PrintChange(resp, "", fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 }
 
-// question is what the failover will do, for the confirmation.
-func question(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string {
+// failoverPrompt is what the failover will do, for the confirmation.
+func failoverPrompt(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string {
 	if render.InstanceAt(m, q.GetTo()).GetQuarantine() != nil {
 		return fmt.Sprintf("make the quarantined instance %s the master of %s. Its data replaces the data of the current master %s and of the replicas. "+
 			"All writes that the quarantined instance does not have are permanently lost", quarantine.WithKeyCount(m, q.GetTo()), m.GetName(), quarantine.WithKeyCount(m, m.GetAddress()))

@@ -526,13 +526,13 @@ func memoryApp(t *testing.T, node services) *app {
 func execute(ctx context.Context, a *app, args ...string) result {
 	var stdout, stderr bytes.Buffer
 	a.console.Out, a.console.Err = &stdout, &stderr
-	root := a.root() //nolint:contextcheck // each command gets ctx from cobra
+	root := a.newRootCommand() //nolint:contextcheck // each command gets ctx from cobra
 	root.SetArgs(args)
 	root.SetOut(&stdout)
 	root.SetErr(&stderr)
 	cmd, err := root.ExecuteContextC(ctx)
 	a.session.Close()
-	code := a.report(ctx, cmd, err)
+	code := a.reportError(ctx, cmd, err)
 	return result{code, stdout.String(), stderr.String()}
 }
 

@@ -65,8 +65,8 @@ func helpBlocks(text string) []helpBlock {
 	return blocks
 }
 
-// wrap breaks a paragraph into lines of at most helpWidth columns. It breaks only at spaces, so option names stay whole.
-func wrap(paragraph string) string {
+// wrapHelp breaks a paragraph into lines of at most helpWidth columns. It breaks only at spaces, so option names stay whole.
+func wrapHelp(paragraph string) string {
 	var lines []string
 	for word := range strings.FieldsSeq(paragraph) {
 		if last := len(lines) - 1; last >= 0 && len(lines[last])+1+len(word) <= helpWidth {

@@ -30,8 +30,8 @@ With --limit or -o json, the command omits these stderr messages.`,
 
   # Show the last failover of a master in detail
   sentinelctl history mymaster --limit 1 --steps`,
-		Args:              args(0, 1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(0, 1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 {
 				return exit.Usagef("--limit %d: must be 0 or greater", limit)
@@ -46,7 +46,7 @@ With --limit or -o json, the command omits these stderr messages.`,
 				return err
 			}
 			if !a.console.JSON && limit == 0 {
-				defer sayRestarts(cmd.Context(), a, q.GetName(), all.GetFailovers())
+				defer reportRestarts(cmd.Context(), a, q.GetName(), all.GetFailovers())
 			}
 			if steps && !a.console.JSON {
 				defer r.NoteIfLocal()

@@ -19,15 +19,15 @@ func hostCmd(a *app) *cobra.Command {
 		Short: "Drain a host for maintenance, or return it to service",
 		Example: `  sentinelctl host drain 10.0.0.1 --for 1h --reason 'kernel update'
   sentinelctl host undrain 10.0.0.1 --wait`,
-		Args: args(0, -1),
-		RunE: group,
+		Args: argsBetween(0, -1),
+		RunE: requireSubcommand,
 	}
 	cmd.AddCommand(hostDrainCmd(a), hostUndrainCmd(a))
 	return cmd
 }
 
 func hostDrainCmd(a *app) *cobra.Command {
-	var s aside
+	var s maintenanceFlags
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "drain ADDR",
@@ -45,19 +45,19 @@ If a drain is interrupted, run the command again.`,
   sentinelctl host drain 10.0.0.1 --dry-run
 
   sentinelctl host drain 10.0.0.1 --for 1h --reason 'kernel update'`,
-		Args:              args(1, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeHost,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.host,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := s.check(); err != nil {
+			if err := s.validate(); err != nil {
 				return err
 			}
 			return drain.Run(cmd.Context(), a.session.API, a.console, &sentinelv1.DrainHostRequest{
-				Host: args[0], Reason: s.why, DurationMs: s.span.Milliseconds(), ValidateOnly: dryRun, RequestId: operation.NewID(),
+				Host: args[0], Reason: s.reason, DurationMs: s.duration.Milliseconds(), ValidateOnly: dryRun, RequestId: operation.NewID(),
 			})
 		},
 	}
-	s.flags(cmd, "until undrained")
+	s.register(cmd, "until undrained")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the plan for each instance without changing anything")
 	return cmd
 }
@@ -77,9 +77,9 @@ command ends only maintenance that was started with exactly the same reason.`,
 
   # End only the maintenance that was started with this reason
   sentinelctl host undrain 10.0.0.1 --reason 'kernel update'`,
-		Args:              args(1, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeHost,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.host,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit <= 0 {
 				return exit.Usagef("--max-wait %v: must be greater than 0", limit)
@@ -89,20 +89,20 @@ command ends only maintenance that was started with exactly the same reason.`,
 			if cmd.Flags().Changed("reason") {
 				q.Reason, given = &why, " with that reason"
 			}
-			answer, err := a.session.API.UndrainHost(cmd.Context(), q)
+			resp, err := a.session.API.UndrainHost(cmd.Context(), q)
 			if err != nil {
 				return err
 			}
 			var names []string
-			for _, in := range answer.GetInstances() {
+			for _, in := range resp.GetInstances() {
 				names = append(names, client.HostPort(in))
 			}
-			err = a.console.PrintChange(answer, args[0]+" is undrained: "+text.Few(names, ", "), "no instance on "+args[0]+" is in maintenance mode"+given+"; nothing was changed")
+			err = a.console.PrintChange(resp, args[0]+" is undrained: "+text.Few(names, ", "), "no instance on "+args[0]+" is in maintenance mode"+given+"; nothing was changed")
 			if err != nil || !wait {
 				return err
 			}
 			newReader := func() drain.Reader { return a.session.Reader() }
-			return drain.AwaitReplication(cmd.Context(), newReader, answer.GetInstances(), limit)
+			return drain.AwaitReplication(cmd.Context(), newReader, resp.GetInstances(), limit)
 		},
 	}
 	cmd.Flags().StringVar(&why, "reason", "", "end only maintenance that was started with this reason")

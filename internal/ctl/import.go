@@ -42,10 +42,10 @@ changes to make.`,
   # Import the masters, and read their passwords from the Sentinel configuration
   sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379 \
     --with /etc/redis/sentinel.conf`,
-		Args: args(0, 0), Annotations: changes,
+		Args: argsBetween(0, 0), Annotations: changesState,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(from) == 0 {
-				return exit.Usagef("--from-sentinel is required; usage: %s", usage(cmd))
+				return exit.Usagef("--from-sentinel is required; usage: %s", usageLine(cmd))
 			}
 			for i, at := range from {
 				if _, err := raftfsm.ParseAddr(at); err != nil {

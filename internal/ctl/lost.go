@@ -18,7 +18,7 @@ func lostWritesCmd(a *app) *cobra.Command {
 		Example: `  sentinelctl lost-writes list
   sentinelctl lost-writes replay /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
 		Args: cobra.ArbitraryArgs,
-		RunE: group,
+		RunE: requireSubcommand,
 	}
 	var dir string
 	list := &cobra.Command{
@@ -28,21 +28,21 @@ func lostWritesCmd(a *app) *cobra.Command {
 
   # On a node that uses another data directory
   sentinelctl lost-writes list --dir /data/sentineld`,
-		Args: args(0, 0),
+		Args: argsBetween(0, 0),
 		RunE: func(*cobra.Command, []string) error { return lost.List(a.console, dir) },
 	}
 	list.Flags().StringVar(&dir, "dir", "/var/lib/sentineld", "look for the files in the node's data directory `DIR`")
-	cmd.AddCommand(list, playCmd(a), copyCmd(a), &cobra.Command{
+	cmd.AddCommand(list, replayCmd(a), copyCmd(a), &cobra.Command{
 		Use:     "show FILE",
 		Short:   "Print the writes in a lost-writes file; use -o json to see long values in full",
 		Example: `  sentinelctl lost-writes show /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
-		Args:    args(1, 1),
+		Args:    argsBetween(1, 1),
 		RunE:    func(_ *cobra.Command, args []string) error { return lost.Show(a.console, args[0]) },
 	}, &cobra.Command{
 		Use:     "done FILE",
 		Short:   "Mark a lost-writes file as resolved by renaming it to FILE.done",
 		Example: `  sentinelctl lost-writes done /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
-		Args:    args(1, 1),
+		Args:    argsBetween(1, 1),
 		RunE:    func(_ *cobra.Command, args []string) error { return lost.MarkDone(a.console, args[0]) },
 	})
 	return cmd
@@ -67,8 +67,8 @@ postpone the resync and review those keys, use --keep-quarantine.`,
 
   # Copy from a quarantined replica, and keep it quarantined
   sentinelctl lost-writes copy mymaster 10.0.0.2:6379 --keep-quarantine`,
-		Args:              args(2, 2),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(2, 2),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			at, err := session.ParseAddress(args[1])
 			if err != nil {
@@ -81,13 +81,13 @@ postpone the resync and review those keys, use --keep-quarantine.`,
 			return copier.Run(cmd.Context(), args[0], at)
 		},
 	}
-	redisFlags(cmd, &login)
+	addRedisFlags(cmd, &login)
 	cmd.Flags().BoolVar(&keep, "keep-quarantine", false, "leave a quarantined replica quarantined after the copy")
-	yesFlag(cmd, &yes)
+	addYesFlag(cmd, &yes)
 	return cmd
 }
 
-func playCmd(a *app) *cobra.Command {
+func replayCmd(a *app) *cobra.Command {
 	var p lost.ReplayOptions
 	var login redislogin.Flags
 	cmd := &cobra.Command{
@@ -119,7 +119,7 @@ renamed to FILE.done.`,
 
   # Replay one key without prompting, even if it is missing on the master
   sentinelctl lost-writes replay mymaster-7-10.0.0.1-6379-451634.resp cart:42 --yes --missing play`,
-		Args: args(1, -1),
+		Args: argsBetween(1, -1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains([]string{"ask", "play", "skip"}, p.Missing) {
 				return exit.Usagef("--missing %q: must be ask, play or skip", p.Missing)
@@ -148,7 +148,7 @@ renamed to FILE.done.`,
 	f.IntVar(&p.Limit, "limit", 100, "preview up to `N` existing and N missing keys; 0 = list all keys, also in warnings")
 	f.IntVar(&p.Database, "database", -1, "replay the first writes of the file in database `N`; needed if \"sentinelctl history\" reports their database as unknown (-1 = use the number in the file)")
 	f.BoolVar(&p.DryRun, "dry-run", false, "preview the keys without replaying anything")
-	yesFlag(cmd, &p.Yes)
-	redisFlags(cmd, &login)
+	addYesFlag(cmd, &p.Yes)
+	addRedisFlags(cmd, &login)
 	return cmd
 }

@@ -105,10 +105,10 @@ func (g *realGroup) lost(line string, status int, says ...string) string {
 		a.console.In, g.onPrompt = io.MultiReader(onRead(g.onPrompt), a.console.In), nil
 	}
 	defer a.session.Close()
-	root := a.root()
+	root := a.newRootCommand()
 	root.SetArgs(strings.Fields("--timeout 30s --endpoints " + g.endpoint + " lost-writes " + line))
 	cmd, err := root.ExecuteContextC(g.t.Context())
-	got := a.report(g.t.Context(), cmd, err)
+	got := a.reportError(g.t.Context(), cmd, err)
 	for _, want := range says {
 		if got != status || !strings.Contains(out.String(), want) {
 			g.t.Fatalf("%s: exit %d:\n%swant %d and %q", line, got, &out, status, want)

@@ -25,33 +25,33 @@ Only replicas can enter maintenance mode. To do maintenance on a master, first m
 with "sentinelctl switchover".`,
 		Example: `  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'
   sentinelctl maintenance end 10.0.0.2:6379`,
-		Args: args(0, -1),
-		RunE: group,
+		Args: argsBetween(0, -1),
+		RunE: requireSubcommand,
 	}
 	cmd.AddCommand(maintenanceStartCmd(a), maintenanceEndCmd(a))
 	return cmd
 }
 
-// aside is what begins a maintenance.
-type aside struct {
-	span time.Duration
-	why  string
+// maintenanceFlags is what begins a maintenance.
+type maintenanceFlags struct {
+	duration time.Duration
+	reason   string
 }
 
-func (s *aside) flags(cmd *cobra.Command, ends string) {
-	cmd.Flags().DurationVar(&s.span, "for", 0, "end maintenance mode automatically after this duration; 0 = "+ends)
-	cmd.Flags().StringVar(&s.why, "reason", "", "reason for the maintenance, shown to other operators")
+func (s *maintenanceFlags) register(cmd *cobra.Command, ends string) {
+	cmd.Flags().DurationVar(&s.duration, "for", 0, "end maintenance mode automatically after this duration; 0 = "+ends)
+	cmd.Flags().StringVar(&s.reason, "reason", "", "reason for the maintenance, shown to other operators")
 }
 
-func (s *aside) check() error {
-	if s.span < 0 || s.span > 0 && s.span < time.Millisecond {
-		return exit.Usagef("--for %v: must be at least 1ms", s.span)
+func (s *maintenanceFlags) validate() error {
+	if s.duration < 0 || s.duration > 0 && s.duration < time.Millisecond {
+		return exit.Usagef("--for %v: must be at least 1ms", s.duration)
 	}
 	return nil
 }
 
 func maintenanceStartCmd(a *app) *cobra.Command {
-	var s aside
+	var s maintenanceFlags
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "start HOST:PORT",
@@ -61,38 +61,38 @@ reason and the expiry time.
 
 To put the only promotable replica of a master into maintenance mode, you must use --force.`,
 		Example:           "  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'",
-		Args:              args(1, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeForget,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.anyReplica,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			at, err := session.ParseAddress(args[0])
 			if err != nil {
 				return err
 			}
-			if err := s.check(); err != nil {
+			if err := s.validate(); err != nil {
 				return err
 			}
 			return startMaintenance(cmd.Context(), a, &sentinelv1.StartMaintenanceRequest{
-				Instance: at, Reason: s.why, DurationMs: s.span.Milliseconds(), Force: force,
+				Instance: at, Reason: s.reason, DurationMs: s.duration.Milliseconds(), Force: force,
 			})
 		},
 	}
-	s.flags(cmd, "no expiry")
+	s.register(cmd, "no expiry")
 	cmd.Flags().BoolVar(&force, "force", false, "proceed even if no other replica is eligible for promotion")
 	return cmd
 }
 
 func startMaintenance(ctx context.Context, a *app, q *sentinelv1.StartMaintenanceRequest) error {
-	answer, err := a.session.API.StartMaintenance(ctx, q)
+	resp, err := a.session.API.StartMaintenance(ctx, q)
 	if err != nil {
 		return err
 	}
 	until := "until you end it"
-	if t := render.InstanceAt(answer.GetMaster(), q.GetInstance()).GetMaintenance().GetUntil(); t != nil {
+	if t := render.InstanceAt(resp.GetMaster(), q.GetInstance()).GetMaintenance().GetUntil(); t != nil {
 		until = "until " + render.Time(t)
 	}
 	name := client.HostPort(q.GetInstance())
-	return a.console.PrintChange(answer, name+" is in maintenance mode "+until, name+" is already in maintenance mode; nothing was changed")
+	return a.console.PrintChange(resp, name+" is in maintenance mode "+until, name+" is already in maintenance mode; nothing was changed")
 }
 
 func maintenanceEndCmd(a *app) *cobra.Command {
@@ -100,20 +100,20 @@ func maintenanceEndCmd(a *app) *cobra.Command {
 		Use:               "end HOST:PORT",
 		Short:             "Take an instance out of maintenance mode",
 		Example:           `  sentinelctl maintenance end 10.0.0.2:6379`,
-		Args:              args(1, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeMaintained,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.instanceInMaintenance,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			at, err := session.ParseAddress(args[0])
 			if err != nil {
 				return err
 			}
-			answer, err := a.session.API.EndMaintenance(cmd.Context(), &sentinelv1.EndMaintenanceRequest{Instance: at})
+			resp, err := a.session.API.EndMaintenance(cmd.Context(), &sentinelv1.EndMaintenanceRequest{Instance: at})
 			if err != nil {
 				return err
 			}
 			name := client.HostPort(at)
-			return a.console.PrintChange(answer, name+" is no longer in maintenance mode", name+" is not in maintenance mode; nothing was changed")
+			return a.console.PrintChange(resp, name+" is no longer in maintenance mode", name+" is not in maintenance mode; nothing was changed")
 		},
 	}
 }

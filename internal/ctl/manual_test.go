@@ -104,7 +104,7 @@ func TestDocsNameWhatThereIs(t *testing.T) {
 			if strings.ToUpper(words[0]) == words[0] { // a placeholder
 				continue
 			}
-			root := newApp(nil, nil, nil).root()
+			root := newApp(nil, nil, nil).newRootCommand()
 			cmd, _, err := root.Find(words)
 			if err != nil || cmd == root && !strings.HasPrefix(words[0], "-") {
 				t.Errorf("%s: sentinelctl %s: no such command", page, found[1])

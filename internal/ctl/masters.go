@@ -37,7 +37,7 @@ out that it has no replica.`,
 
   # Print the list as JSON for a script
   sentinelctl masters -o json`,
-		Args: args(0, 0),
+		Args: argsBetween(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r := a.session.Reader()
 			all, err := r.Masters(cmd.Context())
@@ -45,24 +45,24 @@ out that it has no replica.`,
 				return err
 			}
 			c, v := readFailoverChecks(cmd.Context(), a.console, r, all.GetMasters()), r.Verdict(cmd.Context())
-			sayHeadline(a.console, v, "sentinelctl status")
-			return r.Print(all, func() *render.Table { return mastersTable(all.GetMasters(), c, v) }, append(c.key(all.GetMasters()), verdictKey(v))...)
+			printHeadline(a.console, v, "sentinelctl status")
+			return r.Print(all, func() *render.Table { return mastersTable(all.GetMasters(), c, v) }, append(c.jsonFields(all.GetMasters()), verdictField(v))...)
 		},
 	}
 }
 
-func mastersTable(masters []*sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.Table {
+func mastersTable(masters []*sentinelv1.Master, c failoverChecks, v *sentinelv1.Verdict) *render.Table {
 	worst := v.WorstProblems()
 	t := render.NewTable("NAME", "STATUS", "ADDRESS", "EPOCH", "REPLICAS", "QUORUM", "NOTE")
 	for _, m := range masters {
-		t.Add(m.GetName(), render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]), client.HostPort(m.GetAddress()), m.GetEpoch(), replicasWord(m),
+		t.Add(m.GetName(), render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]), client.HostPort(m.GetAddress()), m.GetEpoch(), formatReplicaCount(m),
 			fmt.Sprintf("%d/%d", m.GetOptions().GetQuorum(), m.GetVoters()), render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
 	}
 	return t
 }
 
-// replicasWord is the number of replicas, and how many of them are up and follow where the asked node sees that not all do.
-func replicasWord(m *sentinelv1.Master) string {
+// formatReplicaCount is the number of replicas, and how many of them are up and follow where the asked node sees that not all do.
+func formatReplicaCount(m *sentinelv1.Master) string {
 	up, all := 0, 0
 	down := m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN || m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN // and gives no replica a link
 	for _, in := range m.GetInstances() {
@@ -89,23 +89,23 @@ func masterCmd(a *app) *cobra.Command {
 		Use:               "master NAME",
 		Short:             "Show the status and options of a master",
 		Example:           "  sentinelctl master mymaster",
-		Args:              args(1, 1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := a.session.Reader()
-			answer, err := r.Master(cmd.Context(), args[0])
+			resp, err := r.Master(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			one := []*sentinelv1.Master{answer.GetMaster()}
+			one := []*sentinelv1.Master{resp.GetMaster()}
 			c, v := readFailoverChecks(cmd.Context(), a.console, r, one), r.Verdict(cmd.Context(), args[0])
-			sayHeadline(a.console, v, "sentinelctl explain "+text.Args(args[0]))
-			return r.Print(answer, func() *render.Table { return masterTable(answer.GetMaster(), c, v) }, append(c.key(one), verdictKey(v))...)
+			printHeadline(a.console, v, "sentinelctl explain "+text.Args(args[0]))
+			return r.Print(resp, func() *render.Table { return masterTable(resp.GetMaster(), c, v) }, append(c.jsonFields(one), verdictField(v))...)
 		},
 	}
 }
 
-func masterTable(m *sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.Table {
+func masterTable(m *sentinelv1.Master, c failoverChecks, v *sentinelv1.Verdict) *render.Table {
 	worst := v.WorstProblems()
 	t := render.NewTable()
 	t.Add("name", m.GetName())
@@ -113,7 +113,7 @@ func masterTable(m *sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.
 	t.Add("status", render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]))
 	t.Add("note", render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
 	t.Add("down votes", fmt.Sprintf("%d of %d", m.GetDownVotes(), m.GetVoters()))
-	t.Add("replicas", replicasWord(m))
+	t.Add("replicas", formatReplicaCount(m))
 	t.Add("epoch", m.GetEpoch())
 	t.Add("revision", m.GetRevision())
 	t.Add("past failovers", m.GetHistoryCount())
@@ -130,8 +130,8 @@ func replicasCmd(a *app) *cobra.Command {
 		Long: `List the replicas of a master, with their status, replication link, replication lag and priority.
 The values come from the sentineld node that handles the request.`,
 		Example:           "  sentinelctl replicas mymaster",
-		Args:              args(1, 1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := a.session.Reader()
 			all, err := r.Replicas(cmd.Context(), args[0])
@@ -186,8 +186,8 @@ func replicaRow(in *sentinelv1.Instance) []any {
 	}
 }
 
-// addrAnswer is the JSON of get-master-addr.
-type addrAnswer struct {
+// masterAddrJSON is the JSON of get-master-addr.
+type masterAddrJSON struct {
 	Name      string `json:"name"`
 	Host      string `json:"host"`
 	Port      uint32 `json:"port"`
@@ -198,7 +198,7 @@ type addrAnswer struct {
 	Local     bool   `json:"local"`
 }
 
-func addrCmd(a *app) *cobra.Command {
+func masterAddrCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "get-master-addr NAME",
 		Short: "Print the current address of a master as HOST PORT",
@@ -207,20 +207,20 @@ func addrCmd(a *app) *cobra.Command {
   # Connect to the current master
   read -r host port <<<"$(sentinelctl get-master-addr mymaster)"
   redis-cli -h "$host" -p "$port" ping`,
-		Args:              args(1, 1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := a.session.Reader()
-			answer, err := r.Master(cmd.Context(), args[0])
+			resp, err := r.Master(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			defer r.NoteIfLocal()
-			addr := answer.GetMaster().GetAddress()
+			addr := resp.GetMaster().GetAddress()
 			if a.console.JSON {
-				return a.console.WriteValue(addrAnswer{
-					Name: answer.GetMaster().GetName(), Host: addr.GetHost(), Port: addr.GetPort(), Epoch: answer.GetMaster().GetEpoch(),
-					ClusterID: answer.GetClusterId(), Revision: answer.GetRevision(), AgeMs: answer.GetAgeMs(), Local: r.IsLocal(),
+				return a.console.WriteValue(masterAddrJSON{
+					Name: resp.GetMaster().GetName(), Host: addr.GetHost(), Port: addr.GetPort(), Epoch: resp.GetMaster().GetEpoch(),
+					ClusterID: resp.GetClusterId(), Revision: resp.GetRevision(), AgeMs: resp.GetAgeMs(), Local: r.IsLocal(),
 				})
 			}
 			_, err = fmt.Fprintf(a.console.Out, "%s %d\n", addr.GetHost(), addr.GetPort())

@@ -39,8 +39,8 @@ defaults to 0, which disables crash detection.`,
   # Use a shorter timeout, and read the Redis password from a file
   sentinelctl monitor mymaster 10.0.0.5 6379 2 \
     --set down-after-milliseconds=5000 --set auth-pass=@/etc/sentineld/redis-password`,
-		Args:        args(4, 4),
-		Annotations: changes,
+		Args:        argsBetween(4, 4),
+		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.MonitorMasterRequest{Name: args[0], Options: &sentinelv1.MasterOptions{}, Force: force}
 			var err error
@@ -50,15 +50,15 @@ defaults to 0, which disables crash detection.`,
 			if _, err := setOptions(a.console, q.GetOptions(), append([]string{"quorum=" + args[3]}, pairs...)); err != nil {
 				return err
 			}
-			answer, err := a.session.API.MonitorMaster(cmd.Context(), q)
+			resp, err := a.session.API.MonitorMaster(cmd.Context(), q)
 			if err != nil {
 				return err
 			}
-			m := answer.GetMaster()
-			if answer.GetChanged() {
+			m := resp.GetMaster()
+			if resp.GetChanged() {
 				awaitReplicas(cmd.Context(), a, m.GetName())
 			}
-			return a.console.PrintChange(answer, fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()), downWords(m.GetOptions())),
+			return a.console.PrintChange(resp, fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()), formatDownTimeouts(m.GetOptions())),
 				fmt.Sprintf("%s is already monitored at %s; nothing was changed", m.GetName(), client.HostPort(m.GetAddress())))
 		},
 	}
@@ -68,8 +68,8 @@ defaults to 0, which disables crash detection.`,
 	return cmd
 }
 
-// downWords says how long a failover of a new master would be waited for.
-func downWords(o *sentinelv1.MasterOptions) string {
+// formatDownTimeouts says how long a failover of a new master would be waited for.
+func formatDownTimeouts(o *sentinelv1.MasterOptions) string {
 	crash, silence := o.GetCrashAfterMs(), o.GetDownAfterMs()
 	if crash == 0 || crash >= silence {
 		return fmt.Sprintf("; it is considered down after %d ms without a response (down-after-milliseconds)", silence)
@@ -77,17 +77,17 @@ func downWords(o *sentinelv1.MasterOptions) string {
 	return fmt.Sprintf("; it is considered down %d ms after a crash (crash-after-milliseconds), or after %d ms without a response (down-after-milliseconds)", crash, silence)
 }
 
-// replicasLimit is how long monitor waits for the replicas of a new master.
-const replicasLimit = 3 * time.Second
+// replicaDiscoveryTimeout is how long monitor waits for the replicas of a new master.
+const replicaDiscoveryTimeout = 3 * time.Second
 
 // awaitReplicas waits until the nodes have found and read the replicas of a new master, so that whoever asks next does not see half of it. One whose
 // replicas need longer is monitored all the same.
 func awaitReplicas(ctx context.Context, a *app, name string) {
-	ctx, cancel := context.WithTimeout(ctx, replicasLimit)
+	ctx, cancel := context.WithTimeout(ctx, replicaDiscoveryTimeout)
 	defer cancel()
 	for {
-		answer, err := a.session.API.CheckFailovers(ctx, &sentinelv1.CheckFailoversRequest{Names: []string{name}})
-		if err != nil || !slices.ContainsFunc(answer.GetMasters(), func(m *sentinelv1.FailoverCheck) bool {
+		resp, err := a.session.API.CheckFailovers(ctx, &sentinelv1.CheckFailoversRequest{Names: []string{name}})
+		if err != nil || !slices.ContainsFunc(resp.GetMasters(), func(m *sentinelv1.FailoverCheck) bool {
 			return slices.ContainsFunc(m.GetBlockers(), func(b *sentinelv1.Blocker) bool {
 				return slices.Contains([]string{"master_unseen", "not_probed", "no_good_replica", "syncing"}, b.GetCode())
 			})
@@ -116,23 +116,23 @@ A change to auth-user, auth-pass or tls is first tested on every instance. If an
 the new value, the change is refused unless you use --force. If Redis Sentinel still monitors the
 master, run "sentinelctl pause" before you change these three options.
 
-` + wrap("Options: "+strings.Join(options.Names(), ", ")),
+` + wrapHelp("Options: "+strings.Join(options.Names(), ", ")),
 		Example: `  sentinelctl set mymaster down-after-milliseconds=5000 quorum=2
 
   # Read the Redis password from a file, to keep it out of the process list
   sentinelctl set mymaster auth-pass=@/etc/sentineld/redis-password`,
-		Args:        args(2, -1),
-		Annotations: changes,
+		Args:        argsBetween(2, -1),
+		Annotations: changesState,
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return completeOption(cmd, args, word)
 			}
-			return completer{a}.completeMaster(cmd, args, word)
+			return completer{a}.master(cmd, args, word)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.UpdateMasterRequest{Name: args[0], Options: &sentinelv1.MasterOptions{}, Force: force}
-			pairs := pairsOf(args[1:])
-			if err := presentRenames(cmd.Context(), a, q, pairs); err != nil {
+			pairs := optionPairs(args[1:])
+			if err := loadRenamedCommands(cmd.Context(), a, q, pairs); err != nil {
 				return err
 			}
 			paths, err := setOptions(a.console, q.GetOptions(), pairs)
@@ -149,7 +149,7 @@ master, run "sentinelctl pause" before you change these three options.
 					return err
 				}
 			}
-			return do(cmd.Context(), a.console, a.session.API.UpdateMaster, q, "updated the options of "+args[0], args[0]+" already has these options; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.UpdateMaster, q, "updated the options of "+args[0], args[0]+" already has these options; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "set a password even if instances reject it")
@@ -157,8 +157,8 @@ master, run "sentinelctl pause" before you change these three options.
 	return cmd
 }
 
-// pairsOf gives OPTION=VALUE for each OPTION VALUE, as SENTINEL SET takes it. rename-command has two words.
-func pairsOf(args []string) []string {
+// optionPairs gives OPTION=VALUE for each OPTION VALUE, as SENTINEL SET takes it. rename-command has two words.
+func optionPairs(args []string) []string {
 	var pairs []string
 	for len(args) > 0 {
 		option, values := strings.ToLower(args[0]), 1
@@ -178,22 +178,22 @@ func pairsOf(args []string) []string {
 	return pairs
 }
 
-// presentRenames starts from the renamed commands that a master has, because an update replaces them all. The revision keeps
+// loadRenamedCommands starts from the renamed commands that a master has, because an update replaces them all. The revision keeps
 // an update that comes between from being lost.
-func presentRenames(ctx context.Context, a *app, q *sentinelv1.UpdateMasterRequest, pairs []string) error {
+func loadRenamedCommands(ctx context.Context, a *app, q *sentinelv1.UpdateMasterRequest, pairs []string) error {
 	if !slices.ContainsFunc(pairs, func(p string) bool { return strings.HasPrefix(strings.ToLower(p), "rename-command=") }) {
 		return nil
 	}
 	r := a.session.LeaderReader()
-	answer, err := r.Master(ctx, q.GetName())
+	resp, err := r.Master(ctx, q.GetName())
 	if err != nil {
 		return err
 	}
 	if r.IsLocal() {
 		return exit.With(exit.Unreachable, status.Error(codes.Unavailable, "no leader is available; nothing was changed"))
 	}
-	q.Options.RenameCommand = answer.GetMaster().GetOptions().GetRenameCommand()
-	q.ExpectedRevision = answer.GetMaster().GetRevision()
+	q.Options.RenameCommand = resp.GetMaster().GetOptions().GetRenameCommand()
+	q.ExpectedRevision = resp.GetMaster().GetRevision()
 	return nil
 }
 
@@ -207,22 +207,22 @@ func removeCmd(a *app) *cobra.Command {
 
   # In a script: do not prompt, and succeed if the master is already removed
   sentinelctl remove mymaster --if-exists --yes`,
-		Args:              args(1, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := a.console.Confirm(yes, "stop monitoring %s on every node, so it will no longer be failed over", args[0]); err != nil {
 				return err
 			}
-			return do(cmd.Context(), a.console, a.session.API.RemoveMaster, &sentinelv1.RemoveMasterRequest{Name: args[0], AllowMissing: ifExists}, args[0]+" is no longer monitored", args[0]+" is not monitored; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveMaster, &sentinelv1.RemoveMasterRequest{Name: args[0], AllowMissing: ifExists}, args[0]+" is no longer monitored", args[0]+" is not monitored; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the master does not exist")
-	yesFlag(cmd, &yes)
+	addYesFlag(cmd, &yes)
 	return cmd
 }
 
-func yesFlag(cmd *cobra.Command, yes *bool) {
+func addYesFlag(cmd *cobra.Command, yes *bool) {
 	cmd.Flags().BoolVar(yes, "yes", false, "do not ask for confirmation")
 }
 
@@ -237,15 +237,15 @@ the master as down (SDOWN), the command also clears that report.`,
 
   # Reset every master whose name begins with cache-
   sentinelctl reset 'cache-*'`,
-		Args:              args(1, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			answer, err := a.session.API.ResetMasters(cmd.Context(), &sentinelv1.ResetMastersRequest{Pattern: args[0]})
+			resp, err := a.session.API.ResetMasters(cmd.Context(), &sentinelv1.ResetMastersRequest{Pattern: args[0]})
 			if err != nil {
 				return err
 			}
-			return a.console.PrintChange(answer, fmt.Sprintf("reset %s: %s", text.Count(len(answer.GetNames()), "master"), strings.Join(answer.GetNames(), ", ")),
+			return a.console.PrintChange(resp, fmt.Sprintf("reset %s: %s", text.Count(len(resp.GetNames()), "master"), strings.Join(resp.GetNames(), ", ")),
 				fmt.Sprintf("no master name matches %q; nothing was changed", args[0]))
 		},
 	}
@@ -259,10 +259,10 @@ func forgetCmd(a *app) *cobra.Command {
 		Long: `Remove a replica from the known replicas of its master, for example after you decommission it. If
 the master still lists the replica in INFO replication, sentineld discovers the replica again.`,
 		Example:     "  sentinelctl forget 10.0.0.7:6379",
-		Args:        args(1, 1),
-		Annotations: changes,
+		Args:        argsBetween(1, 1),
+		Annotations: changesState,
 
-		ValidArgsFunction: completer{a}.completeForget,
+		ValidArgsFunction: completer{a}.anyReplica,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			addr, err := session.ParseAddress(args[0])
 			if err != nil {
@@ -271,7 +271,7 @@ the master still lists the replica in INFO replication, sentineld discovers the 
 			if err := confirmForget(cmd.Context(), a, addr, yes); err != nil {
 				return err
 			}
-			return do(cmd.Context(), a.console, a.session.API.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, "removed replica "+args[0], args[0]+" is not a known replica; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, "removed replica "+args[0], args[0]+" is not a known replica; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that is shown for a quarantined replica")

@@ -20,14 +20,14 @@ time since that contact. LAG is the number of Raft log entries that the node is 
 the number of Redis instances that the node probes, and SEES DOWN is the number of instances that
 the node considers down.`,
 		Example: "  sentinelctl nodes",
-		Args:    args(0, 0),
+		Args:    argsBetween(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r := a.session.Reader()
-			answer, err := r.Nodes(cmd.Context())
+			resp, err := r.Nodes(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return r.Print(answer, func() *render.Table { return nodesTable(answer.GetNodes()) })
+			return r.Print(resp, func() *render.Table { return nodesTable(resp.GetNodes()) })
 		},
 	}
 }
@@ -36,15 +36,15 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 	t := render.NewTable("NODE", "ROLE", "REACHABLE", "LAST CONTACT", "TERM", "INDEX", "LAG", "UPTIME", "PROBES", "SEES DOWN", "VERSION", "GRPC", "SENTINEL",
 		"RAFT", "RAFT ID")
 	for _, n := range nodes {
-		heard := "?"
+		reachable := "?"
 		if n.Heard != nil {
-			heard = console.YesNo(n.GetHeard())
+			reachable = console.YesNo(n.GetHeard())
 		}
 		contact := "?"
 		if n.LastContactMs != nil {
 			contact = render.Age(ms(n.GetLastContactMs()))
 		}
-		row := []any{n.GetNodeId(), render.Member(n), heard, contact}
+		row := []any{n.GetNodeId(), render.Member(n), reachable, contact}
 		if n.Role == nil { // it did not answer
 			row = append(row, "?", "?", "?", "?", "?")
 		} else {
@@ -64,7 +64,7 @@ func nodeCmd(a *app) *cobra.Command {
   sentinelctl node transfer-leadership n2
   sentinelctl node remove n3`,
 		Args: cobra.ArbitraryArgs,
-		RunE: group,
+		RunE: requireSubcommand,
 	}
 	cmd.AddCommand(nodeRemoveCmd(a), nodeDrainCmd(a), nodeUndrainCmd(a), transferCmd(a))
 	return cmd
@@ -82,19 +82,19 @@ A majority of the remaining voters must be reachable, or the command is refused.
 also remain to reach the quorum of every master. For example, a quorum of 3 needs three remaining
 voters. --force overrides only this quorum check.`,
 		Example:           "  sentinelctl node remove n3",
-		Args:              args(1, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeNode,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.node,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := a.console.Confirm(yes, "remove node %s from the cluster. It cannot join again until you empty its data directory", args[0]); err != nil {
 				return err
 			}
-			return do(cmd.Context(), a.console, a.session.API.RemoveNode, &sentinelv1.RemoveNodeRequest{Node: args[0], AllowMissing: ifExists, Force: force}, "removed node "+args[0], "node "+args[0]+" does not exist; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveNode, &sentinelv1.RemoveNodeRequest{Node: args[0], AllowMissing: ifExists, Force: force}, "removed node "+args[0], "node "+args[0]+" does not exist; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the node does not exist")
 	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if too few voters remain to reach the quorum of a master")
-	yesFlag(cmd, &yes)
+	addYesFlag(cmd, &yes)
 	return cmd
 }
 
@@ -108,23 +108,23 @@ node stays drained across restarts. It continues to vote, probe instances and se
 
 The command is refused if no other reachable voter can become the leader.`,
 		Example:           "  sentinelctl node drain n1 --reason 'slow disk'",
-		Args:              args(1, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeNode,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.node,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			answer, err := a.session.API.DrainNode(cmd.Context(), &sentinelv1.DrainNodeRequest{Node: args[0], Reason: why})
+			resp, err := a.session.API.DrainNode(cmd.Context(), &sentinelv1.DrainNodeRequest{Node: args[0], Reason: why})
 			if err != nil {
 				return err
 			}
 			done := "node " + args[0] + " is drained"
-			switch leader := answer.GetLeaderNodeId(); leader {
+			switch leader := resp.GetLeaderNodeId(); leader {
 			case "":
 			case args[0]:
 				done += "; it remains the leader until another voter takes over"
 			default:
 				done += "; " + leader + " is the leader"
 			}
-			return a.console.PrintChange(answer, done, "node "+args[0]+" is already drained; nothing was changed")
+			return a.console.PrintChange(resp, done, "node "+args[0]+" is already drained; nothing was changed")
 		},
 	}
 	cmd.Flags().StringVar(&why, "reason", "", "reason for the drain, shown to other operators")
@@ -136,11 +136,11 @@ func nodeUndrainCmd(a *app) *cobra.Command {
 		Use:               "undrain NODE",
 		Short:             "Allow a drained node to become the leader again",
 		Example:           "  sentinelctl node undrain n1",
-		Args:              args(1, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeDrained,
+		Args:              argsBetween(1, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.drainedNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return do(cmd.Context(), a.console, a.session.API.UndrainNode, &sentinelv1.UndrainNodeRequest{Node: args[0]}, "node "+args[0]+" can become the leader again", "node "+args[0]+" is not drained; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.UndrainNode, &sentinelv1.UndrainNodeRequest{Node: args[0]}, "node "+args[0]+" can become the leader again", "node "+args[0]+" is not drained; nothing was changed")
 		},
 	}
 }
@@ -155,24 +155,24 @@ automatically.`,
 
   # Let the cluster choose the new leader
   sentinelctl node transfer-leadership`,
-		Args:              args(0, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeNode,
+		Args:              argsBetween(0, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.node,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.TransferLeadershipRequest{}
 			if len(args) == 1 {
 				q.Node = args[0]
 			}
-			answer, err := a.session.API.TransferLeadership(cmd.Context(), q)
+			resp, err := a.session.API.TransferLeadership(cmd.Context(), q)
 			if err != nil {
 				return err
 			}
 			// The new leader may not be known yet.
 			done := "leadership was transferred"
-			if leader := answer.GetLeaderNodeId(); leader != "" {
+			if leader := resp.GetLeaderNodeId(); leader != "" {
 				done = leader + " is the leader"
 			}
-			return a.console.PrintChange(answer, done, answer.GetLeaderNodeId()+" is already the leader; nothing was changed")
+			return a.console.PrintChange(resp, done, resp.GetLeaderNodeId()+" is already the leader; nothing was changed")
 		},
 	}
 }

@@ -23,8 +23,8 @@ func operationCmd(a *app) *cobra.Command {
 With --wait, the command prints each step and waits for the operation to finish. The exit code is
 then the same as for the failover or switchover command that started the operation.`,
 		Example:           `  sentinelctl operation 3f9c2a7e5b1d48c6a0e4f7b29d6c8135 --wait`,
-		Args:              args(1, 1),
-		ValidArgsFunction: completer{a}.completeOperation,
+		Args:              argsBetween(1, 1),
+		ValidArgsFunction: completer{a}.operationID,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !wait {
 				return showOperation(cmd.Context(), a, args[0])

@@ -29,14 +29,14 @@ safety checks of "sentinelctl resume".`,
 
   # Pause all masters until they are resumed
   sentinelctl pause --all --reason 'network maintenance'`,
-		Args:              args(0, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(0, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if span < 0 || span > 0 && span < time.Millisecond {
 				return exit.Usagef("--for %v: must be at least 1ms", span)
 			}
-			names, err := selectMasters(cmd.Context(), a, all, args, usage(cmd))
+			names, err := selectMasters(cmd.Context(), a, all, args, usageLine(cmd))
 			if err != nil {
 				return err
 			}
@@ -61,15 +61,15 @@ safety checks of "sentinelctl resume".`,
 }
 
 func pauseMaster(ctx context.Context, a *app, q *sentinelv1.PauseMasterRequest) error {
-	answer, err := a.session.API.PauseMaster(ctx, q)
+	resp, err := a.session.API.PauseMaster(ctx, q)
 	if err != nil {
 		return err
 	}
 	until := "until resumed"
-	if t := answer.GetMaster().GetPause().GetUntil(); t != nil {
+	if t := resp.GetMaster().GetPause().GetUntil(); t != nil {
 		until = "until " + render.Time(t)
 	}
-	return a.console.PrintChange(answer, q.GetName()+" is paused "+until, q.GetName()+" is already paused; nothing was changed")
+	return a.console.PrintChange(resp, q.GetName()+" is paused "+until, q.GetName()+" is already paused; nothing was changed")
 }
 
 // names are the masters that a command is about: the one named, or all.

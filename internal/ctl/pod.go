@@ -14,7 +14,7 @@ import (
 // podCmd has the steps of a Redis pod of deploy/chart. They are here, and in no script, so that the image of Redis needs no shell and no client.
 func podCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "pod", Short: "Lifecycle hooks for the Redis pods of the Helm chart", Hidden: true, Args: args(0, -1), RunE: group,
+		Use: "pod", Short: "Lifecycle hooks for the Redis pods of the Helm chart", Hidden: true, Args: argsBetween(0, -1), RunE: requireSubcommand,
 		Example: "  POD_HOST=redis-0.redis sentinelctl pod ready mymaster 6379",
 	}
 	hooks := func() *pod.Hooks {
@@ -24,7 +24,7 @@ func podCmd(a *app) *cobra.Command {
 	}
 	var limit time.Duration
 	stop := &cobra.Command{
-		Use: "stop NAME PORT", Short: "Drain the pod, unless no node responds or no replica can take over", Hidden: true, Args: args(2, 2),
+		Use: "stop NAME PORT", Short: "Drain the pod, unless no node responds or no replica can take over", Hidden: true, Args: argsBetween(2, 2),
 		Example: "  POD_HOST=redis-0.redis sentinelctl pod stop mymaster 6379",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), limit)
@@ -34,15 +34,15 @@ func podCmd(a *app) *cobra.Command {
 	}
 	stop.Flags().DurationVar(&limit, "max-wait", 30*time.Second, "time limit for the drain")
 	cmd.AddCommand(stop, &cobra.Command{
-		Use: "init DIR", Short: "Copy the sentinelctl binary into a directory", Hidden: true, Args: args(1, 1),
+		Use: "init DIR", Short: "Copy the sentinelctl binary into a directory", Hidden: true, Args: argsBetween(1, 1),
 		Example: "  sentinelctl pod init /tools",
 		RunE:    func(_ *cobra.Command, args []string) error { return pod.Init(args[0]) },
 	}, &cobra.Command{
-		Use: "start FILE", Short: "Write $REDIS_CONF to FILE, and start Redis as a replica that has no master yet", Hidden: true, Args: args(1, 1),
+		Use: "start FILE", Short: "Write $REDIS_CONF to FILE, and start Redis as a replica that has no master yet", Hidden: true, Args: argsBetween(1, 1),
 		Example: "  REDIS_CONF='port 6379' sentinelctl pod start /run/redis/redis.conf",
 		RunE:    func(_ *cobra.Command, args []string) error { return pod.Start(args[0]) },
 	}, &cobra.Command{
-		Use: "ready NAME PORT", Short: "Check that the pod is the master, in sync or quarantined; make a new pod a replica", Hidden: true, Args: args(2, 2),
+		Use: "ready NAME PORT", Short: "Check that the pod is the master, in sync or quarantined; make a new pod a replica", Hidden: true, Args: argsBetween(2, 2),
 		Example: "  POD_HOST=redis-0.redis sentinelctl pod ready mymaster 6379",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return hooks().Ready(cmd.Context(), args[0], podAddress(args[1]))

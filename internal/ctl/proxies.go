@@ -19,7 +19,7 @@ func proxyCmd(a *app) *cobra.Command {
 		Example: `  sentinelctl proxy add mymaster 6400
   sentinelctl proxy list`,
 		Args: cobra.ArbitraryArgs,
-		RunE: group,
+		RunE: requireSubcommand,
 	}
 	cmd.AddCommand(proxyListCmd(a), proxyAddCmd(a), proxyRemoveCmd(a))
 	return cmd
@@ -30,7 +30,7 @@ func proxyListCmd(a *app) *cobra.Command {
 		Use:     "list",
 		Short:   "List the proxies on the node that sentinelctl connects to",
 		Example: `  sentinelctl proxy list`,
-		Args:    args(0, 0),
+		Args:    argsBetween(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := a.session.API.ListProxies(cmd.Context(), &sentinelv1.ListProxiesRequest{})
 			if err != nil {
@@ -70,20 +70,20 @@ Every reachable node must be able to open the port, or the command is refused.`,
 
   # Route port 6401 to the replicas, or to the master if no replica is healthy
   sentinelctl proxy add mymaster 6401 replicas master`,
-		Args:        args(2, 4),
-		Annotations: changes,
+		Args:        argsBetween(2, 4),
+		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := conf.ParseProxyLine(args)
 			if err != nil {
-				return exit.Usagef("%w; usage: %s", err, usage(cmd))
+				return exit.Usagef("%w; usage: %s", err, usageLine(cmd))
 			}
-			answer, err := a.session.API.AddProxy(cmd.Context(), &sentinelv1.AddProxyRequest{
+			resp, err := a.session.API.AddProxy(cmd.Context(), &sentinelv1.AddProxyRequest{
 				Proxy: &sentinelv1.Proxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To},
 			})
 			if err != nil {
 				return err
 			}
-			return a.console.PrintChange(answer, "port "+p.At()+" on every node routes to "+p.Name+" ("+p.To+")", "port "+p.At()+" already has this proxy; nothing was changed")
+			return a.console.PrintChange(resp, "port "+p.At()+" on every node routes to "+p.Name+" ("+p.To+")", "port "+p.At()+" already has this proxy; nothing was changed")
 		},
 	}
 }
@@ -96,14 +96,14 @@ func proxyRemoveCmd(a *app) *cobra.Command {
 proxy-grace directive. To remove a proxy that is defined in a node's configuration file, edit that
 file.`,
 		Example:     `  sentinelctl proxy remove 6400`,
-		Args:        args(1, 1),
-		Annotations: changes,
+		Args:        argsBetween(1, 1),
+		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := conf.ProxyAt(args[0])
 			if err != nil {
-				return exit.Usagef("%w; usage: %s", err, usage(cmd))
+				return exit.Usagef("%w; usage: %s", err, usageLine(cmd))
 			}
-			return do(cmd.Context(), a.console, a.session.API.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.At()+" removed", "there is no proxy at port "+p.At()+"; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.At()+" removed", "there is no proxy at port "+p.At()+"; nothing was changed")
 		},
 	}
 }

@@ -22,8 +22,8 @@ traffic. To list quarantined instances, run "sentinelctl status".
 To keep the data, copy it to the master with "sentinelctl lost-writes copy", or promote the instance
 with "sentinelctl failover --force --to". To delete the data, run "sentinelctl quarantine discard".`,
 		Example: `  sentinelctl quarantine discard mymaster 10.0.0.2:6379`,
-		Args:    args(0, -1),
-		RunE:    group,
+		Args:    argsBetween(0, -1),
+		RunE:    requireSubcommand,
 	}
 	var yes bool
 	discard := &cobra.Command{
@@ -33,9 +33,9 @@ with "sentinelctl failover --force --to". To delete the data, run "sentinelctl q
 resync deletes any data that exists only on that instance. The command is refused while the master
 is down.`,
 		Example:           `  sentinelctl quarantine discard mymaster 10.0.0.2:6379`,
-		Args:              args(2, 2),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeQuarantined,
+		Args:              argsBetween(2, 2),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.quarantinedInstance,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			at, err := session.ParseAddress(args[1])
 			if err != nil {
@@ -44,7 +44,7 @@ is down.`,
 			return discardQuarantined(cmd.Context(), a, args[0], at, yes)
 		},
 	}
-	yesFlag(discard, &yes)
+	addYesFlag(discard, &yes)
 	cmd.AddCommand(discard)
 	return cmd
 }
@@ -62,5 +62,5 @@ func discardQuarantined(ctx context.Context, a *app, name string, at *sentinelv1
 	if err != nil {
 		return err
 	}
-	return do(ctx, a.console, a.session.API.DiscardQuarantine, quarantine.DiscardRequest(m, at), quarantine.EndedMessage(at), client.HostPort(at)+" is not quarantined; nothing was changed")
+	return changeAndPrint(ctx, a.console, a.session.API.DiscardQuarantine, quarantine.DiscardRequest(m, at), quarantine.EndedMessage(at), client.HostPort(at)+" is not quarantined; nothing was changed")
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
 )
 
-func redisFlags(cmd *cobra.Command, l *redislogin.Flags) {
+func addRedisFlags(cmd *cobra.Command, l *redislogin.Flags) {
 	f := cmd.Flags()
 	f.StringVar(&l.User, "redis-user", "", "Redis ACL user name")
 	f.StringVar(&l.PasswordFile, "redis-password-file", "", "`FILE` that contains the Redis password (default: the value of REDISCLI_AUTH)")

@@ -43,10 +43,10 @@ func renewCertificates(out *console.Console, dir string) error {
 	errs, copies := []error{err}, ""
 	for _, e := range entries {
 		file := filepath.Join(dir, e.Name(), "node.crt")
-		step, setting, caSetting := copyToNode(e.Name()), "tls-cert-file", "tls-ca-cert-file"
+		step, setting, caSetting := nodeInstallStep(e.Name()), "tls-cert-file", "tls-ca-cert-file"
 		if e.Name() == "client" {
 			file = filepath.Join(dir, "client", "client.crt")
-			step, setting, caSetting = copyToClients, "cert", "cacert"
+			step, setting, caSetting = clientInstallStep, "cert", "cacert"
 		}
 		if _, err := os.Stat(file); !e.IsDir() || errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -72,16 +72,16 @@ func renewCertificates(out *console.Console, dir string) error {
 	return err
 }
 
-// copyToNode returns a function that describes how to install a file on the node at host.
-func copyToNode(host string) func(file, setting string) string {
+// nodeInstallStep returns a function that describes how to install a file on the node at host.
+func nodeInstallStep(host string) func(file, setting string) string {
 	return func(file, setting string) string {
 		return fmt.Sprintf("\n  Copy %s to host %s.\n    Replace the file that the node's %q setting points to.",
 			file, host, setting)
 	}
 }
 
-// copyToClients describes how to install a file for sentinelctl and for applications.
-func copyToClients(file, setting string) string {
+// clientInstallStep describes how to install a file for sentinelctl and for applications.
+func clientInstallStep(file, setting string) string {
 	return fmt.Sprintf("\n  Copy %s to each host that runs sentinelctl.\n"+
 		"    Replace the file that sentinelctl's %q setting (or --%s) points to.\n"+
 		"    If your applications use this certificate, replace their copies too.", file, setting, setting)

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// replacedWithin is how soon restart-guard replaces a master after its restart.
-	replacedWithin = 15 * time.Second
-	// restartsShown bounds the restarts that history names.
-	restartsShown = 5
+	// restartFailoverWindow is how soon restart-guard replaces a master after its restart.
+	restartFailoverWindow = 15 * time.Second
+	// maxRestartsShown bounds the restarts that history names.
+	maxRestartsShown = 5
 )
 
-// sayRestarts names the masters that were restarted and stayed the master. That can lose writes, and no failover tells of it.
+// reportRestarts names the masters that were restarted and stayed the master. That can lose writes, and no failover tells of it.
 // It also reports masters that were chosen by key count.
-func sayRestarts(ctx context.Context, a *app, master string, failovers []*sentinelv1.Failover) {
-	events, err := keptEvents(ctx, a, master)
+func reportRestarts(ctx context.Context, a *app, master string, failovers []*sentinelv1.Failover) {
+	events, err := retainedEvents(ctx, a, master)
 	if err != nil {
 		a.console.Noticef("master restarts are not shown because the events could not be read: %v", err)
 		return
@@ -32,18 +32,18 @@ func sayRestarts(ctx context.Context, a *app, master string, failovers []*sentin
 				render.Time(e.GetAt()), render.Printable(client.HostPort(e.GetInstance())), render.Printable(e.GetMaster()))
 		}
 	}
-	all := unreplaced(events, failovers)
-	for _, e := range slices.Backward(all[max(0, len(all)-restartsShown):]) {
+	all := restartsWithoutFailover(events, failovers)
+	for _, e := range slices.Backward(all[max(0, len(all)-maxRestartsShown):]) {
 		a.console.Noticef("%s: master %s at %s restarted and remained the master; any writes that it had not saved to disk were lost",
 			render.Time(e.GetAt()), render.Printable(e.GetMaster()), render.Printable(client.HostPort(e.GetInstance())))
 	}
-	if more := len(all) - restartsShown; more > 0 {
+	if more := len(all) - maxRestartsShown; more > 0 {
 		a.console.Noticef("and %d more; sentinelctl events lists each restart as %s", more, raftfsm.EventReboot)
 	}
 }
 
-// keptEvents returns the events that the cluster keeps, of one master or of all.
-func keptEvents(ctx context.Context, a *app, master string) ([]*sentinelv1.Event, error) {
+// retainedEvents returns the events that the cluster keeps, of one master or of all.
+func retainedEvents(ctx context.Context, a *app, master string) ([]*sentinelv1.Event, error) {
 	c, err := a.session.Client()
 	if err != nil {
 		return nil, err
@@ -60,15 +60,15 @@ func keptEvents(ctx context.Context, a *app, master string) ([]*sentinelv1.Event
 	return events, ctx.Err()
 }
 
-// unreplaced returns the restarts of masters because of which no other instance took over, the oldest first.
-func unreplaced(events []*sentinelv1.Event, failovers []*sentinelv1.Failover) []*sentinelv1.Event {
+// restartsWithoutFailover returns the restarts of masters because of which no other instance took over, the oldest first.
+func restartsWithoutFailover(events []*sentinelv1.Event, failovers []*sentinelv1.Failover) []*sentinelv1.Event {
 	restarts := slices.DeleteFunc(events, func(e *sentinelv1.Event) bool {
 		return e.GetKind() != raftfsm.EventReboot || e.GetRole() != sentinelv1.Role_ROLE_MASTER
 	})
 	replaced := map[*sentinelv1.Event]bool{}
 	for _, f := range failovers {
 		for _, e := range slices.Backward(restarts) {
-			if replaces(f, e) { // the loss of an earlier restart is not made good
+			if isFailoverForRestart(f, e) { // the loss of an earlier restart is not made good
 				replaced[e] = true
 				break
 			}
@@ -77,11 +77,11 @@ func unreplaced(events []*sentinelv1.Event, failovers []*sentinelv1.Failover) []
 	return slices.DeleteFunc(restarts, func(e *sentinelv1.Event) bool { return replaced[e] })
 }
 
-// replaces reports whether a failover came in time for a restart. Neither a switchover does, nor the failover of a master that went down again: by then the
+// isFailoverForRestart reports whether a failover came in time for a restart. Neither a switchover does, nor the failover of a master that went down again: by then the
 // replicas have copied the loss.
-func replaces(f *sentinelv1.Failover, restart *sentinelv1.Event) bool {
+func isFailoverForRestart(f *sentinelv1.Failover, restart *sentinelv1.Event) bool {
 	at := restart.GetAt().AsTime()
 	after := f.GetSwitchedAt().AsTime().Sub(at)
 	return f.GetMaster() == restart.GetMaster() && f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC &&
-		after >= 0 && after <= replacedWithin && !f.GetOdownAt().AsTime().After(at)
+		after >= 0 && after <= restartFailoverWindow && !f.GetOdownAt().AsTime().After(at)
 }

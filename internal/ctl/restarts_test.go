@@ -31,12 +31,12 @@ func TestUnreplaced(t *testing.T) {
 		if c.stays {
 			want = append(want, restart)
 		}
-		if got := unreplaced([]*sentinelv1.Event{restart, ofReplica}, []*sentinelv1.Failover{c.failover}); !slices.Equal(got, want) {
+		if got := restartsWithoutFailover([]*sentinelv1.Event{restart, ofReplica}, []*sentinelv1.Failover{c.failover}); !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
 	again := &sentinelv1.Event{At: at(110), Kind: "+reboot", Master: "a", Role: sentinelv1.Role_ROLE_MASTER}
-	got := unreplaced([]*sentinelv1.Event{restart, again}, []*sentinelv1.Failover{{Master: "a", Kind: automatic, SwitchedAt: at(111)}})
+	got := restartsWithoutFailover([]*sentinelv1.Event{restart, again}, []*sentinelv1.Failover{{Master: "a", Kind: automatic, SwitchedAt: at(111)}})
 	if !slices.Equal(got, []*sentinelv1.Event{restart}) {
 		t.Errorf("the second of two restarts is replaced: got %v, want the first", got)
 	}

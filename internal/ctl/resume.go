@@ -50,9 +50,9 @@ The overridden check is also recorded in the resume event.`,
 
   # Resolve a hold by accepting a replica that was promoted manually
   sentinelctl resume mymaster --adopt 10.0.0.2:6379`,
-		Args:              args(0, 1),
-		Annotations:       changes,
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(0, 1),
+		Annotations:       changesState,
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.ResumeMasterRequest{Enforce: enforce, Force: force, Incomplete: incomplete}
 			if adopt != "" {
@@ -64,7 +64,7 @@ The overridden check is also recorded in the resume event.`,
 					return err
 				}
 			}
-			names, err := resting(cmd.Context(), a, all, args, usage(cmd))
+			names, err := mastersToResume(cmd.Context(), a, all, args, usageLine(cmd))
 			if err != nil {
 				return err
 			}
@@ -82,12 +82,12 @@ The overridden check is also recorded in the resume event.`,
 	cmd.Flags().BoolVar(&enforce, "enforce", false, "for a held master: make all instances replicate from the recorded master")
 	cmd.Flags().BoolVar(&force, "force", false, "resume even if Redis Sentinel may still be monitoring the master")
 	cmd.Flags().BoolVar(&incomplete, "incomplete", false, "resume even if some instances fail authentication or are missing required commands")
-	yesFlag(cmd, &yes)
+	addYesFlag(cmd, &yes)
 	return cmd
 }
 
-// resting are the masters that are to be resumed: the one named, or all that are paused or held.
-func resting(ctx context.Context, a *app, all bool, args []string, usage string) ([]string, error) {
+// mastersToResume are the masters that are to be resumed: the one named, or all that are paused or held.
+func mastersToResume(ctx context.Context, a *app, all bool, args []string, usage string) ([]string, error) {
 	if !all || len(args) > 0 {
 		return selectMasters(ctx, a, all, args, usage)
 	}
@@ -114,7 +114,7 @@ func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, 
 	var last error
 	for _, name := range names {
 		q.Name = name
-		answer, err := a.session.API.ResumeMaster(ctx, q)
+		resp, err := a.session.API.ResumeMaster(ctx, q)
 		if err != nil && len(names) == 1 {
 			return err
 		}
@@ -123,7 +123,7 @@ func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, 
 			failed, last = append(failed, name), err
 			continue
 		}
-		err = a.console.PrintChange(answer, resumed(ctx, a, name, answer, decisionWait/time.Duration(len(names))), name+" is not paused; nothing was changed")
+		err = a.console.PrintChange(resp, describeResume(ctx, a, name, resp, failoverDecisionWait/time.Duration(len(names))), name+" is not paused; nothing was changed")
 		if err != nil {
 			return err
 		}
@@ -137,16 +137,16 @@ func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, 
 	return exit.Failedf("could not resume %s; all other masters were resumed", strings.Join(failed, ", "))
 }
 
-// decisionWait is how long resume waits in all to learn where masters go: the leader measures anew before it chooses.
-const decisionWait = 2 * time.Second
+// failoverDecisionWait is how long resume waits in all to learn where masters go: the leader measures anew before it chooses.
+const failoverDecisionWait = 2 * time.Second
 
-// resumed says what follows a resume: a master that is down fails over at once, unless something stands in the way.
-func resumed(ctx context.Context, a *app, name string, answer *sentinelv1.ResumeMasterResponse, wait time.Duration) string {
-	was := answer.GetMaster()
+// describeResume says what follows a resume: a master that is down fails over at once, unless something stands in the way.
+func describeResume(ctx context.Context, a *app, name string, resp *sentinelv1.ResumeMasterResponse, wait time.Duration) string {
+	was := resp.GetMaster()
 	at := client.HostPort(was.GetAddress())
-	silent := answer.GetMasterUnresponsive() ||
-		slices.ContainsFunc(answer.GetWarnings(), func(w string) bool { return frozen.IsUnresponsiveWarning(w, at) })
-	if !answer.GetChanged() || a.console.JSON || was.GetOdownAt() == nil && !silent {
+	unresponsive := resp.GetMasterUnresponsive() ||
+		slices.ContainsFunc(resp.GetWarnings(), func(w string) bool { return frozen.IsUnresponsiveWarning(w, at) })
+	if !resp.GetChanged() || a.console.JSON || was.GetOdownAt() == nil && !unresponsive {
 		return fmt.Sprintf("%s was resumed; its master is %s", name, at)
 	}
 	lead, see := name+" was resumed; its master is down, and ", "; see sentinelctl explain "+text.Args(name)

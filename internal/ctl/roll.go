@@ -49,14 +49,14 @@ Exit codes:
 
   # Restart every instance, then move each master back to its original instance
   sentinelctl roll --all --return --exec 'ssh "$HOST" systemctl restart "redis-server@$PORT"'`,
-		Args:              args(0, -1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(0, -1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Plan.Names = args
-			if err := r.checkFlags(cmd); err != nil {
+			if err := r.validate(cmd); err != nil {
 				return err
 			}
-			r.ResumeCommand = r.goOn(cmd)
+			r.ResumeCommand = r.resumeCommand(cmd)
 			runner := &rolling.Runner{
 				Options:   r.Options,
 				API:       a.session.API,
@@ -81,10 +81,10 @@ Exit codes:
 	return cmd
 }
 
-func (r *rollFlags) checkFlags(cmd *cobra.Command) (err error) {
+func (r *rollFlags) validate(cmd *cobra.Command) (err error) {
 	switch {
 	case r.all == (len(r.Plan.Names) > 0 || r.Host != ""):
-		return exit.Usagef("usage: %s: specify master names, --host or --all", usage(cmd))
+		return exit.Usagef("usage: %s: specify master names, --host or --all", usageLine(cmd))
 	case strings.TrimSpace(r.Command) == "" || render.Printable(r.Command) != r.Command:
 		return exit.Usagef(`--exec: must be a single-line command that restarts Redis, such as 'ssh "$HOST" systemctl restart redis'`)
 	case r.Plan.Parallel < 1:
@@ -104,8 +104,8 @@ func (r *rollFlags) checkFlags(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// goOn is the command line that goes on with this roll.
-func (r *rollFlags) goOn(cmd *cobra.Command) string {
+// resumeCommand is the command line that goes on with this roll.
+func (r *rollFlags) resumeCommand(cmd *cobra.Command) string {
 	words := []string{cmd.CommandPath(), "--since", r.since}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "since" {

@@ -10,8 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
-// checkText refuses what no message of the API could carry.
-func checkText(args []string) error {
+// checkUTF8 refuses what no message of the API could carry.
+func checkUTF8(args []string) error {
 	for _, arg := range args {
 		if !utf8.ValidString(arg) {
 			return exit.Usagef("argument %q is not valid UTF-8", arg)
@@ -23,15 +23,15 @@ func checkText(args []string) error {
 // Run executes one command line and returns its exit code. A cancelled ctx is an interrupt.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	a := newApp(stdin, stdout, stderr)
-	root := a.root()                          //nolint:contextcheck // each command gets ctx from cobra
+	root := a.newRootCommand()                //nolint:contextcheck // each command gets ctx from cobra
 	root.SetArgs(append([]string{}, args...)) // nil would be the process's own
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	cmd, err := root, checkText(args)
+	cmd, err := root, checkUTF8(args)
 	if err == nil {
 		cmd, err = root.ExecuteContextC(ctx)
 	}
 	a.session.Close()
-	return a.report(ctx, cmd, err)
+	return a.reportError(ctx, cmd, err)
 }

@@ -49,7 +49,7 @@ func (a *app) resolveGlobalFlags(cmd *cobra.Command) error {
 		from := envName(name)
 		value := os.Getenv(from)
 		if value == "" {
-			value, from = files[name].value, files[name].from
+			value, from = files[name].value, files[name].source
 		}
 		if value == "" {
 			continue
@@ -78,7 +78,7 @@ func envName(flag string) string {
 // configKeys are the global flags, which the environment and a configuration file may set too.
 var configKeys = []string{"endpoints", "timeout", "local", "output", "user", "password-file", "tls", "cacert", "cert", "key"}
 
-type configValue struct{ value, from string }
+type configValue struct{ value, source string }
 
 // readConfigs reads the user's configuration file and the system's; the user's wins, a missing one is none.
 func readConfigs() (map[string]configValue, error) {

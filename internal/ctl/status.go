@@ -53,7 +53,7 @@ failed over. The "masters" row of the output shows how many masters have no repl
 
   # Wait up to 5 minutes until it is safe to stop the next node
   sentinelctl status --wait healthy --max-wait 5m`,
-		Args: args(0, 0),
+		Args: argsBetween(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if wait != "" && wait != "healthy" {
 				return exit.Usagef("--wait %q: the only supported value is healthy", wait)
@@ -115,9 +115,9 @@ func awaitHealthy(ctx context.Context, a *app, limit time.Duration) (*sentinelv1
 // statusSummary is the default footer. Scripts read its healthy and leader rows.
 func statusSummary(s *sentinelv1.GetStatusResponse) *render.Table {
 	t := render.NewTable()
-	t.Add("healthy", healthyWord(s))
-	t.Add("leader", leaderWord(s))
-	t.Add("masters", mastersWord(s))
+	t.Add("healthy", formatHealth(s))
+	t.Add("leader", formatLeader(s))
+	t.Add("masters", formatMasterCounts(s))
 	return t
 }
 
@@ -125,17 +125,17 @@ func statusSummary(s *sentinelv1.GetStatusResponse) *render.Table {
 func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	t := render.NewTable()
 	t.Add("cluster", fmt.Sprintf("%s (%s)", s.GetClusterName(), s.GetClusterId()))
-	t.Add("healthy", healthyWord(s))
+	t.Add("healthy", formatHealth(s))
 	t.Add("node", fmt.Sprintf("%s, %s, version %s, up for %s, probes %s",
 		s.GetNodeId(), render.Enum(s.GetRole()), s.GetVersion(), render.Age(ms(s.GetUptimeMs())), text.Count(s.GetInstancesProbed(), "instance")))
-	t.Add("leader", leaderWord(s))
+	t.Add("leader", formatLeader(s))
 	t.Add("nodes", fmt.Sprintf("%d (%d voting)", s.GetMembers(), s.GetVoters()))
-	t.Add("versions", versionsWord(s.GetVersions()))
+	t.Add("versions", formatVersions(s.GetVersions()))
 	t.Add("feature level", s.GetFeatureLevel())
 	if len(s.GetDrained()) > 0 {
 		t.Add("drained", strings.Join(s.GetDrained(), ", "))
 	}
-	t.Add("masters", mastersWord(s))
+	t.Add("masters", formatMasterCounts(s))
 	t.Add("failovers open", s.GetFailoversOpen())
 	t.Add("highest epoch", s.GetEpoch())
 	t.Add("revision", fmt.Sprintf("%d applied, %d committed, term %d", s.GetAppliedIndex(), s.GetCommitIndex(), s.GetTerm()))
@@ -147,8 +147,8 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	return t
 }
 
-// healthyWord says whether the next node can be stopped. Not every problem stands in the way of that, and a warning may.
-func healthyWord(s *sentinelv1.GetStatusResponse) string {
+// formatHealth says whether the next node can be stopped. Not every problem stands in the way of that, and a warning may.
+func formatHealth(s *sentinelv1.GetStatusResponse) string {
 	switch {
 	case !s.GetHealthy() && sentinelv1.VerdictOf(s).GetProblems() == 0 && len(s.GetProblems()) > 0:
 		return "no (do not stop a node now): " + s.GetProblems()[0]
@@ -160,7 +160,7 @@ func healthyWord(s *sentinelv1.GetStatusResponse) string {
 	return "yes"
 }
 
-func leaderWord(s *sentinelv1.GetStatusResponse) string {
+func formatLeader(s *sentinelv1.GetStatusResponse) string {
 	switch {
 	case s.GetLeaderNodeId() == "":
 		return "unknown"
@@ -172,8 +172,8 @@ func leaderWord(s *sentinelv1.GetStatusResponse) string {
 	return fmt.Sprintf("%s, last contact %d ms ago", s.GetLeaderNodeId(), s.GetAgeMs())
 }
 
-// versionsWord is the version of the nodes, and which node runs what where that differs.
-func versionsWord(versions []*sentinelv1.RunningVersion) string {
+// formatVersions is the version of the nodes, and which node runs what where that differs.
+func formatVersions(versions []*sentinelv1.RunningVersion) string {
 	switch len(versions) {
 	case 0:
 		return "?" // no node has registered
@@ -187,7 +187,7 @@ func versionsWord(versions []*sentinelv1.RunningVersion) string {
 	return strings.Join(words, "; ")
 }
 
-func mastersWord(s *sentinelv1.GetStatusResponse) string {
+func formatMasterCounts(s *sentinelv1.GetStatusResponse) string {
 	text := fmt.Sprintf("%d: %d up, %d sdown, %d odown", s.GetMasters(), s.GetMastersOk(), s.GetMastersSdown(), s.GetMastersOdown())
 	if n := s.GetMastersUnknown(); n > 0 {
 		text += fmt.Sprintf(", %d never reached", n)

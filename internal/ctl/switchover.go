@@ -37,9 +37,9 @@ Exit codes:
 
   # Promote a specific replica and print each step
   sentinelctl switchover mymaster --to 10.0.0.2:6379 --verbose`,
-		Args:              args(1, 1),
-		Annotations:       orders,
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(1, 1),
+		Annotations:       startsOperation,
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.SwitchoverMasterRequest{
 				Name: args[0], RequestId: operation.NewID(), MaxWaitMs: wait.Milliseconds(), ValidateOnly: dry,
@@ -60,33 +60,33 @@ Exit codes:
 	cmd.Flags().DurationVar(&wait, "max-wait", 5*time.Second, "roll back if the switchover takes longer than `DURATION` (100ms to 1m)")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the planned switchover without changing anything")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "print each step as it happens, and the full record at the end")
-	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.completeReplica)
+	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.replica)
 	return cmd
 }
 
 func runSwitchover(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRequest, verbose bool) error {
 	tracker := a.tracker(!verbose)
-	answer, err := tracker.BeginSwitchover(ctx, q)
+	resp, err := tracker.BeginSwitchover(ctx, q)
 	if err != nil {
 		return tracker.ReportID(ctx, err, q.GetRequestId())
 	}
-	begun := answer.GetFailover()
+	begun := resp.GetFailover()
 	if begun == nil || q.GetValidateOnly() {
-		return a.console.PrintChange(answer,
+		return a.console.PrintChange(resp,
 			fmt.Sprintf("would make %s the master of %s, replacing %s", client.HostPort(begun.GetTo()), q.GetName(), client.HostPort(begun.GetFrom())),
 			fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 	}
-	for _, text := range answer.GetWarnings() {
+	for _, text := range resp.GetWarnings() {
 		a.console.Noticef("warning: %s", render.Printable(text))
 	}
 	f, err := tracker.AwaitEnd(ctx, begun, time.Duration(q.GetMaxWaitMs())*time.Millisecond+operation.Grace)
 	if err != nil {
-		return tracker.ReportID(ctx, err, answer.GetOperationId())
+		return tracker.ReportID(ctx, err, resp.GetOperationId())
 	}
-	answer.Failover = f
+	resp.Failover = f
 	switch {
 	case verbose || a.console.JSON:
-		err = a.console.Print(answer, func() *render.Table { return render.Failover(f) })
+		err = a.console.Print(resp, func() *render.Table { return render.Failover(f) })
 	case f.GetSwitched():
 		_, err = fmt.Fprintf(a.console.Out, "%s is now the master of %s, replacing %s (took %s); writes lost: %s\n",
 			client.HostPort(f.GetTo()), render.Printable(f.GetMaster()), client.HostPort(f.GetFrom()), render.Took(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))

@@ -18,7 +18,7 @@ func tlsCmd(a *app) *cobra.Command {
 		Short:   "Create and renew TLS certificates for a cluster",
 		Example: "  sentinelctl tls init 10.0.0.1 10.0.0.2 10.0.0.3",
 		Args:    cobra.ArbitraryArgs,
-		RunE:    group,
+		RunE:    requireSubcommand,
 	}
 	var dir string
 	var renew bool
@@ -50,7 +50,7 @@ certificates keep their names and private keys.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, hosts []string) error {
 			if renew == (len(hosts) > 0) {
-				return exit.Usagef("usage: %s", usage(cmd))
+				return exit.Usagef("usage: %s", usageLine(cmd))
 			}
 			if renew {
 				return renewCertificates(a.console, dir)
@@ -64,8 +64,8 @@ certificates keep their names and private keys.`,
 	return cmd
 }
 
-// local are the names by which programs on a node's own host reach it.
-var local = []string{"localhost", "127.0.0.1", "::1"}
+// loopbackNames are the names by which programs on a node's own host reach it.
+var loopbackNames = []string{"localhost", "127.0.0.1", "::1"}
 
 func makeCertificates(out *console.Console, dir string, hosts []string) error {
 	for _, h := range hosts {
@@ -101,7 +101,7 @@ func makeCertificates(out *console.Console, dir string, hosts []string) error {
 	}
 	for _, h := range hosts {
 		names := strings.Split(h, ",")
-		if err := issue(names[0], "node", append(names, local...)); err != nil {
+		if err := issue(names[0], "node", append(names, loopbackNames...)); err != nil {
 			return err
 		}
 	}

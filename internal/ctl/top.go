@@ -26,8 +26,8 @@ the environment variable NO_COLOR.`,
 
   # Open the page of one master
   sentinelctl top mymaster`,
-		Args:              args(0, 1),
-		ValidArgsFunction: completer{a}.completeMaster,
+		Args:              argsBetween(0, 1),
+		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !a.console.IsTerminal(a.console.In) || !a.console.IsTerminal(a.console.Out) {
 				return exit.Usagef("top requires a terminal for input and output; in scripts, use status, masters, explain or events")

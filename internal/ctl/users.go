@@ -21,7 +21,7 @@ func userCmd(a *app) *cobra.Command {
 		Example: `  sentinelctl user list
   sentinelctl user set admin on '&*' +@all --generate`,
 		Args: cobra.ArbitraryArgs,
-		RunE: group,
+		RunE: requireSubcommand,
 	}
 	cmd.AddCommand(userListCmd(a), userSetCmd(a), userRemoveCmd(a))
 	return cmd
@@ -34,7 +34,7 @@ func userListCmd(a *app) *cobra.Command {
 		Long: `List the users that can authenticate to the node that handles the request, with their ACL rules.
 SOURCE shows whether a user is stored in the cluster or defined in that node's configuration file.`,
 		Example: "  sentinelctl user list",
-		Args:    args(0, 0),
+		Args:    argsBetween(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := a.session.API.ListUsers(cmd.Context(), &sentinelv1.ListUsersRequest{})
 			if err != nil {
@@ -76,8 +76,8 @@ To change a user that is defined in a node's configuration file, edit that file.
 
   # Disable the user
   sentinelctl user set app off`,
-		Args:        args(1, -1),
-		Annotations: changes,
+		Args:        argsBetween(1, -1),
+		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			rules, password := args[1:], ""
 			switch {
@@ -94,7 +94,7 @@ To change a user that is defined in a node's configuration file, edit that file.
 			if password != "" {
 				rules = append(rules, "resetpass", "#"+acl.Hash(password))
 			}
-			answer, err := a.session.API.SetUser(cmd.Context(), &sentinelv1.SetUserRequest{Name: args[0], Rules: rules})
+			resp, err := a.session.API.SetUser(cmd.Context(), &sentinelv1.SetUserRequest{Name: args[0], Rules: rules})
 			if generate && mayBeApplied(err) {
 				a.console.Noticef("generated password for %s (it will not be shown again): %s", args[0], password)
 				if err != nil {
@@ -104,7 +104,7 @@ To change a user that is defined in a node's configuration file, edit that file.
 			if err != nil {
 				return err
 			}
-			return a.console.PrintChange(answer, "user "+args[0]+": "+strings.Join(rulesShown(answer.GetUser()), " "), "user "+args[0]+" already has these rules; nothing was changed")
+			return a.console.PrintChange(resp, "user "+args[0]+": "+strings.Join(rulesWithoutHashes(resp.GetUser()), " "), "user "+args[0]+" already has these rules; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&generate, "generate", false, "generate a password and print it")
@@ -122,8 +122,8 @@ func mayBeApplied(err error) bool {
 	return exit.Code(err, true, false) != exit.Usage
 }
 
-// rulesShown are a user's rules without the hashes of passwords.
-func rulesShown(u *sentinelv1.User) []string {
+// rulesWithoutHashes are a user's rules without the hashes of passwords.
+func rulesWithoutHashes(u *sentinelv1.User) []string {
 	var out []string
 	for word := range strings.FieldsSeq(u.GetRules()) {
 		if !strings.HasPrefix(word, "#") {
@@ -139,8 +139,8 @@ func userRemoveCmd(a *app) *cobra.Command {
 		Short:       "Remove a cluster-wide user",
 		Long:        "Remove a user from every node. The default user cannot be removed.",
 		Example:     "  sentinelctl user remove app",
-		Args:        args(1, 1),
-		Annotations: changes,
+		Args:        argsBetween(1, 1),
+		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// Nodes before v0.14.0 would remove the default user, so it is also checked here.
 			if args[0] == acl.DefaultUser {
@@ -149,7 +149,7 @@ func userRemoveCmd(a *app) *cobra.Command {
 						"nothing was changed. To disable the user, first create another administrator, "+
 						"then run: sentinelctl user set default off"))
 			}
-			return do(cmd.Context(), a.console, a.session.API.RemoveUser, &sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed", "user "+args[0]+" does not exist; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveUser, &sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed", "user "+args[0]+" does not exist; nothing was changed")
 		},
 	}
 }

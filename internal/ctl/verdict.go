@@ -10,8 +10,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// verdictKey is the JSON of a verdict.
-func verdictKey(v *sentinelv1.Verdict) console.Field {
+// verdictField is the JSON of a verdict.
+func verdictField(v *sentinelv1.Verdict) console.Field {
 	if v == nil {
 		return console.Field{Name: "verdict", Value: nil}
 	}
@@ -33,8 +33,8 @@ func printVerdict(out *console.Console, v *sentinelv1.Verdict, screen render.Scr
 	return shown, err
 }
 
-// sayHeadline says on stderr that there are problems, and which command shows them.
-func sayHeadline(out *console.Console, v *sentinelv1.Verdict, command string) {
+// printHeadline says on stderr that there are problems, and which command shows them.
+func printHeadline(out *console.Console, v *sentinelv1.Verdict, command string) {
 	if v.GetProblems() > 0 && !out.JSON {
 		_, _ = fmt.Fprintln(out.Err, render.Printable(v.GetHeadline()+"; for details, run: "+command))
 	}

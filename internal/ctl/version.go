@@ -15,7 +15,7 @@ func versionCmd(a *app) *cobra.Command {
 		Short:   "Print the sentinelctl version",
 		Long:    `Print the version of sentinelctl. To see the versions that the nodes run, use "sentinelctl nodes".`,
 		Example: "  sentinelctl version",
-		Args:    args(0, 0),
+		Args:    argsBetween(0, 0),
 		RunE: func(*cobra.Command, []string) error {
 			v := struct {
 				Version string `json:"version"`

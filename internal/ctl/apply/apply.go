@@ -46,8 +46,8 @@ type Applier struct {
 	Timeout time.Duration
 }
 
-// applied is the outcome of apply as JSON.
-type applied struct {
+// applyJSON is the outcome of apply as JSON.
+type applyJSON struct {
 	DryRun   bool           `json:"dry_run"`
 	Changed  bool           `json:"changed"`
 	Settings *plan.Change   `json:"settings"`
@@ -55,7 +55,7 @@ type applied struct {
 }
 
 func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes bool) error {
-	w, err := a.readWanted(file)
+	w, err := a.readConfig(file)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	if err != nil {
 		return err
 	}
-	out := applied{DryRun: dryRun}
+	out := applyJSON{DryRun: dryRun}
 	if len(w.Settings) > 0 {
 		now, err := a.Cluster.CurrentSettings(ctx)
 		if err != nil {
@@ -71,7 +71,7 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 		}
 		out.Settings = plan.Settings(w.Settings, now.GetSettings())
 	}
-	passwords, err := a.otherPasswords(ctx, w.Seeds, present)
+	passwords, err := a.changedPasswords(ctx, w.Seeds, present)
 	if err != nil {
 		return err
 	}
@@ -106,21 +106,21 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	if out.Settings != nil {
 		first = append([]*plan.Change{out.Settings}, first...)
 	}
-	a.carryOut(ctx, first, removals, dryRun)
+	a.applyChanges(ctx, first, removals, dryRun)
 	out.Masters = append(out.Masters, removals...)
-	return a.finish(&out, &out.Changed, slices.Concat(first, removals), dryRun)
+	return a.printOutcome(&out, &out.Changed, slices.Concat(first, removals), dryRun)
 }
 
-// carryOut creates and sets, then removes, unless something went wrong before: no master is given up for a file that cannot be
+// applyChanges creates and sets, then removes, unless something went wrong before: no master is given up for a file that cannot be
 // carried out. What needs the address of a master that is removed is created after the removal, and that master is put back if it fails.
-func (a *Applier) carryOut(ctx context.Context, first, removals []*plan.Change, dryRun bool) {
-	a.attemptAll(ctx, a.try, first, dryRun)
+func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Change, dryRun bool) {
+	a.attemptAll(ctx, a.sendWithScriptFallback, first, dryRun)
 	var renamed, failed []*plan.Change
 	for _, c := range first {
 		why, _ := exit.Reason(c.Err)
 		old := c.InPlaceOf(removals)
 		if why == "ADDRESS_TAKEN" && old != nil {
-			err := a.rehearse(ctx, c, old)
+			err := a.validateReplacement(ctx, c, old)
 			if err == nil {
 				renamed = append(renamed, c)
 				continue
@@ -137,7 +137,7 @@ func (a *Applier) carryOut(ctx context.Context, first, removals []*plan.Change, 
 		}
 		return
 	}
-	a.attemptAll(ctx, a.try, removals, dryRun)
+	a.attemptAll(ctx, a.sendWithScriptFallback, removals, dryRun)
 	for _, c := range renamed {
 		c.Err, c.Error = nil, ""
 		if dryRun {
@@ -145,29 +145,29 @@ func (a *Applier) carryOut(ctx context.Context, first, removals []*plan.Change, 
 			c.Note("its address belongs to a master that would be removed first")
 			continue
 		}
-		a.attempt(ctx, a.try, c, false)
+		a.attempt(ctx, a.sendWithScriptFallback, c, false)
 		// A removal whose outcome is unknown may have been made.
 		if old := c.InPlaceOf(removals); c.Err != nil && (old.Done || exit.Code(old.Err, true, false) == exit.Unknown) {
-			a.monitorAgain(context.WithoutCancel(ctx), c, old)
+			a.undoRemoval(context.WithoutCancel(ctx), c, old)
 		}
 	}
 }
 
-// rehearse tries on the master that holds an address whether another one could take its place.
-func (a *Applier) rehearse(ctx context.Context, c, old *plan.Change) error {
+// validateReplacement tries on the master that holds an address whether another one could take its place.
+func (a *Applier) validateReplacement(ctx context.Context, c, old *plan.Change) error {
 	q, err := c.Rehearse(old.Master)
 	if err != nil {
 		return err
 	}
-	answer, err := a.API.UpdateMaster(ctx, q)
-	if w := answer.GetWarnings(); err == nil && len(w) > 0 && old.Master.GetOptions().GetAuthPassSet() {
+	resp, err := a.API.UpdateMaster(ctx, q)
+	if w := resp.GetWarnings(); err == nil && len(w) > 0 && old.Master.GetOptions().GetAuthPassSet() {
 		return fmt.Errorf("the credentials could not be tested on every instance, and the password of %s cannot be retrieved for a rollback: %s", old.Name, text.Few(w, "; "))
 	}
 	return err
 }
 
-// monitorAgain watches a removed master again whose address its new name could not take: else nobody would watch it.
-func (a *Applier) monitorAgain(ctx context.Context, c, old *plan.Change) {
+// undoRemoval watches a removed master again whose address its new name could not take: else nobody would watch it.
+func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 	q, err := c.Recreate(old.Master, time.Now())
 	if err == nil {
 		_, err = a.send(ctx, old, q, false)
@@ -201,28 +201,28 @@ func (a *Applier) monitorAgain(ctx context.Context, c, old *plan.Change) {
 	}
 }
 
-// otherPasswords asks the cluster, which never shows a password, which of a file's passwords are other ones than it has.
-func (a *Applier) otherPasswords(ctx context.Context, seeds []conf.Seed, masters map[string]*sentinelv1.Master) (map[string]bool, error) {
+// changedPasswords asks the cluster, which never shows a password, which of a file's passwords are other ones than it has.
+func (a *Applier) changedPasswords(ctx context.Context, seeds []conf.Seed, masters map[string]*sentinelv1.Master) (map[string]bool, error) {
 	checks, err := plan.PasswordChecks(seeds, masters)
 	if err != nil {
 		return nil, err
 	}
 	other := map[string]bool{}
 	for _, q := range checks {
-		answer, err := a.API.UpdateMaster(ctx, q)
+		resp, err := a.API.UpdateMaster(ctx, q)
 		// The same password is never tried at the instances, so it cannot be refused.
 		why, _ := exit.Reason(err)
 		if err != nil && why != "SENTINELS_ACTIVE" {
 			return nil, err
 		}
-		other[q.GetName()] = err != nil || answer.GetChanged()
+		other[q.GetName()] = err != nil || resp.GetChanged()
 	}
 	return other, nil
 }
 
-// readWanted reads a file in sentinel.conf's syntax, - being stdin. The masters that are known need no monitor line.
-func (a *Applier) readWanted(path string, known ...string) (*conf.Wanted, error) {
-	w, warnings, err := conf.ParseWanted(conf.Input{Args: []string{path}, Open: a.open}, known...)
+// readConfig reads a file in sentinel.conf's syntax, - being stdin. The masters that are known need no monitor line.
+func (a *Applier) readConfig(path string, known ...string) (*conf.Wanted, error) {
+	w, warnings, err := conf.ParseWanted(conf.Input{Args: []string{path}, Open: a.openConfig}, known...)
 	for _, warning := range warnings {
 		a.Console.Noticef("warning: %s", render.Printable(warning.String()))
 	}
@@ -232,8 +232,8 @@ func (a *Applier) readWanted(path string, known ...string) (*conf.Wanted, error)
 	return w, nil
 }
 
-// open reads a configuration file, or the files of a pattern.
-func (a *Applier) open(name string) ([]conf.File, error) {
+// openConfig reads a configuration file, or the files of a pattern.
+func (a *Applier) openConfig(name string) ([]conf.File, error) {
 	if name == "-" {
 		text, err := files.Read(a.Console.In)
 		return []conf.File{{Path: "stdin", Text: text}}, err

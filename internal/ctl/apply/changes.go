@@ -21,14 +21,14 @@ import (
 
 // send makes a change by a request, or with validate only has the cluster say whether it could be made. Warnings become notes of c.
 func (a *Applier) send(ctx context.Context, c *plan.Change, request proto.Message, validate bool) (bool, error) {
-	answer, err := a.call(ctx, request, validate)
+	resp, err := a.call(ctx, request, validate)
 	if err != nil {
 		return false, err
 	}
-	if w, ok := answer.(interface{ GetWarnings() []string }); ok {
+	if w, ok := resp.(interface{ GetWarnings() []string }); ok {
 		c.Notes = append(c.Notes, w.GetWarnings()...)
 	}
-	return answer.GetChanged(), nil
+	return resp.GetChanged(), nil
 }
 
 // call sends a copy of a request to the API method that takes its type.
@@ -50,8 +50,8 @@ func (a *Applier) call(ctx context.Context, request proto.Message, validate bool
 	return nil, fmt.Errorf("unsupported request type %T", request)
 }
 
-// try sends a change. Scripts that the cluster does not take are no reason not to import the rest.
-func (a *Applier) try(ctx context.Context, c *plan.Change, validate bool) (bool, error) {
+// sendWithScriptFallback sends a change. Scripts that the cluster does not take are no reason not to import the rest.
+func (a *Applier) sendWithScriptFallback(ctx context.Context, c *plan.Change, validate bool) (bool, error) {
 	changed, err := a.send(ctx, c, c.Request, validate)
 	if why, meta := exit.Reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") && c.LeaveOutScripts(a.Console.Describe(err)) {
 		if c.Request == nil {
@@ -88,42 +88,42 @@ func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRu
 	return s != exit.Unreachable && s != exit.Interrupted
 }
 
-// atOnce bounds the changes that are tried side by side: so many that their changes share the writes to the nodes' disks, and
+// maxConcurrentChanges bounds the changes that are tried side by side: so many that their changes share the writes to the nodes' disks, and
 // so few that each is answered well within the time of a request.
-const atOnce = 32
+const maxConcurrentChanges = 32
 
 // attemptAll tries changes: the first alone, which shows whether any node answers, and then the others side by side.
 func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Change, dryRun bool) {
 	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool { return c.Request == nil || c.Err != nil })
-	var silent atomic.Pointer[plan.Change]
+	var fatal atomic.Pointer[plan.Change]
 	one := func(c *plan.Change) {
 		if !a.attempt(ctx, try, c, dryRun) {
-			silent.CompareAndSwap(nil, c)
+			fatal.CompareAndSwap(nil, c)
 		}
 	}
 	var wg sync.WaitGroup
-	turn := make(chan struct{}, atOnce)
+	slots := make(chan struct{}, maxConcurrentChanges)
 	for i, c := range changes {
 		if i == 0 {
 			one(c)
 			continue
 		}
-		turn <- struct{}{}
-		if first := silent.Load(); first != nil {
+		slots <- struct{}{}
+		if first := fatal.Load(); first != nil {
 			c.Err, c.Error = first.Err, "skipped: "+first.Error
-			<-turn
+			<-slots
 			continue
 		}
 		wg.Go(func() {
-			defer func() { <-turn }()
+			defer func() { <-slots }()
 			one(c)
 		})
 	}
 	wg.Wait()
 }
 
-// verdict is the outcome of all: an exit code for a difference that a dry run found, or for what could not be done.
-func verdict(changes []*plan.Change, dryRun bool) error {
+// overallError is the outcome of all: an exit code for a difference that a dry run found, or for what could not be done.
+func overallError(changes []*plan.Change, dryRun bool) error {
 	var failed, differ, todo, unknown []string
 	var states []int
 	done := false
@@ -143,7 +143,7 @@ func verdict(changes []*plan.Change, dryRun bool) error {
 		}
 	}
 	if dryRun {
-		return dryVerdict(todo, differ, failed, states)
+		return dryRunError(todo, differ, failed, states)
 	}
 	others := "everything else is up to date"
 	if len(differ) > 0 {
@@ -163,9 +163,9 @@ func verdict(changes []*plan.Change, dryRun bool) error {
 	return nil
 }
 
-// dryVerdict names what there is to do, differences and refusals. Where the cluster could not be asked, nothing is known of them, and that is
+// dryRunError names what there is to do, differences and refusals. Where the cluster could not be asked, nothing is known of them, and that is
 // the verdict.
-func dryVerdict(todo, differ, failed []string, states []int) error {
+func dryRunError(todo, differ, failed []string, states []int) error {
 	for _, s := range states {
 		if s == exit.Unreachable || s == exit.Unknown || s == exit.Forbidden || s == exit.Interrupted {
 			return exit.With(s, fmt.Errorf("could not check: %s; nothing was changed", strings.Join(slices.Concat(todo, differ, failed), ", ")))
@@ -202,8 +202,8 @@ func planTable(changes []*plan.Change, dryRun bool) *render.Table {
 	return t
 }
 
-// finish prints an outcome, the document as JSON or a table with the notes on stderr, and returns the command's verdict.
-func (a *Applier) finish(document any, changed *bool, changes []*plan.Change, dryRun bool) error {
+// printOutcome prints an outcome, the document as JSON or a table with the notes on stderr, and returns the command's verdict.
+func (a *Applier) printOutcome(document any, changed *bool, changes []*plan.Change, dryRun bool) error {
 	*changed = slices.ContainsFunc(changes, func(c *plan.Change) bool { return c.Done })
 	if a.Console.JSON {
 		b, err := json.Marshal(document)
@@ -213,7 +213,7 @@ func (a *Applier) finish(document any, changed *bool, changes []*plan.Change, dr
 		if err != nil {
 			return fmt.Errorf("print the outcome: %w", err)
 		}
-		return verdict(changes, dryRun)
+		return overallError(changes, dryRun)
 	}
 	for _, c := range changes {
 		for _, n := range c.Notes {
@@ -223,5 +223,5 @@ func (a *Applier) finish(document any, changed *bool, changes []*plan.Change, dr
 	if err := planTable(changes, dryRun).Write(a.Console.Out); err != nil {
 		return err
 	}
-	return verdict(changes, dryRun)
+	return overallError(changes, dryRun)
 }

@@ -58,7 +58,7 @@ func TestVerdict(t *testing.T) {
 		{"dry, no answer", []*plan.Change{made("m", codes.DeadlineExceeded)}, true, exit.Unknown, "could not check: m", ""},
 		{"dry, broken off", []*plan.Change{made("m", codes.Canceled)}, true, exit.Interrupted, "could not check: m", ""},
 	} {
-		err := verdict(c.changes, c.dry)
+		err := overallError(c.changes, c.dry)
 		if err == nil {
 			err = errors.New("no error")
 		}
@@ -73,33 +73,33 @@ func TestVerdict(t *testing.T) {
 func TestAttemptAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var met sync.WaitGroup
-		met.Add(atOnce)
+		met.Add(maxConcurrentChanges)
 		var changes []*plan.Change
-		for i := range 3 * atOnce {
+		for i := range 3 * maxConcurrentChanges {
 			changes = append(changes, &plan.Change{Name: strconv.Itoa(i), Action: "set", Request: &sentinelv1.UpdateMasterRequest{}})
 		}
 		try := func(_ context.Context, c *plan.Change, _ bool) (bool, error) {
 			i := slices.Index(changes, c)
-			if i >= 1 && i <= atOnce {
+			if i >= 1 && i <= maxConcurrentChanges {
 				met.Done()
 				met.Wait() // for ever, unless they run side by side
 			}
-			if i == atOnce {
+			if i == maxConcurrentChanges {
 				return false, status.Error(codes.Unavailable, "no leader")
 			}
-			if i > atOnce {
+			if i > maxConcurrentChanges {
 				time.Sleep(time.Second)
 			}
 			return true, nil
 		}
 		(&Applier{Console: &console.Console{}}).attemptAll(t.Context(), try, changes, false)
 		tried := slices.IndexFunc(changes, func(d *plan.Change) bool { return strings.HasPrefix(d.Error, "skipped: no leader") })
-		if tried <= atOnce || tried > 2*atOnce {
-			t.Errorf("got %d tried, want more than %d and at most %d", tried, atOnce, 2*atOnce)
+		if tried <= maxConcurrentChanges || tried > 2*maxConcurrentChanges {
+			t.Errorf("got %d tried, want more than %d and at most %d", tried, maxConcurrentChanges, 2*maxConcurrentChanges)
 		}
 		for i, d := range changes {
-			if d.Done != (i != atOnce && i < tried) || (d.Err == nil) != d.Done {
-				t.Errorf("change %d: got done %t, error %v; want done %t", i, d.Done, d.Err, i != atOnce && i < tried)
+			if d.Done != (i != maxConcurrentChanges && i < tried) || (d.Err == nil) != d.Done {
+				t.Errorf("change %d: got done %t, error %v; want done %t", i, d.Done, d.Err, i != maxConcurrentChanges && i < tried)
 			}
 		}
 	})

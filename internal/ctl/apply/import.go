@@ -20,8 +20,8 @@ import (
 // sentinelLogin is how Sentinels themselves are asked.
 type SentinelLogin struct{ User, Password string }
 
-// imported is the outcome of import as JSON.
-type imported struct {
+// importJSON is the outcome of import as JSON.
+type importJSON struct {
 	DryRun        bool                `json:"dry_run"`
 	Changed       bool                `json:"changed"`
 	Sentinels     []string            `json:"sentinels"`
@@ -30,11 +30,11 @@ type imported struct {
 }
 
 func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin, with string, dryRun bool) error {
-	sentinels, err := a.askSentinels(ctx, from, login)
+	sentinels, err := a.querySentinels(ctx, from, login)
 	if err != nil {
 		return err
 	}
-	file, err := a.fileFor(sentinels, with)
+	file, err := a.readOverrides(sentinels, with)
 	if err != nil {
 		return err
 	}
@@ -42,25 +42,25 @@ func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin
 	if err != nil {
 		return err
 	}
-	passwords, err := a.otherPasswords(ctx, file, present)
+	passwords, err := a.changedPasswords(ctx, file, present)
 	if err != nil {
 		return err
 	}
-	out := imported{DryRun: dryRun, Sentinels: from}
+	out := importJSON{DryRun: dryRun, Sentinels: from}
 	if out.Masters, out.Disagreements, err = plan.Import(sentinels, file, present, passwords); err != nil {
 		return err
 	}
-	a.attemptAll(ctx, a.try, out.Masters, dryRun)
+	a.attemptAll(ctx, a.sendWithScriptFallback, out.Masters, dryRun)
 	if !a.Console.JSON {
 		for _, d := range out.Disagreements {
 			a.Console.Noticef("%s: %s", d.Master, d)
 		}
 	}
-	return a.finish(&out, &out.Changed, out.Masters, dryRun)
+	return a.printOutcome(&out, &out.Changed, out.Masters, dryRun)
 }
 
-// fileFor reads what a file has of the Sentinels' masters.
-func (a *Applier) fileFor(sentinels []plan.Sentinel, with string) ([]conf.Seed, error) {
+// readOverrides reads what a file has of the Sentinels' masters.
+func (a *Applier) readOverrides(sentinels []plan.Sentinel, with string) ([]conf.Seed, error) {
 	if with == "" {
 		return nil, nil
 	}
@@ -68,7 +68,7 @@ func (a *Applier) fileFor(sentinels []plan.Sentinel, with string) ([]conf.Seed, 
 	for _, s := range sentinels {
 		names = slices.AppendSeq(names, maps.Keys(s.Masters))
 	}
-	w, err := a.readWanted(with, names...)
+	w, err := a.readConfig(with, names...)
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +81,8 @@ func (a *Applier) fileFor(sentinels []plan.Sentinel, with string) ([]conf.Seed, 
 	}), nil
 }
 
-// askSentinels asks all Sentinels, side by side. Each must answer: a silent one may know another master.
-func (a *Applier) askSentinels(ctx context.Context, at []string, login SentinelLogin) ([]plan.Sentinel, error) {
+// querySentinels asks all Sentinels, side by side. Each must answer: a silent one may know another master.
+func (a *Applier) querySentinels(ctx context.Context, at []string, login SentinelLogin) ([]plan.Sentinel, error) {
 	redislogin.SilenceClientLog()
 	out, errs := make([]plan.Sentinel, len(at)), make([]error, len(at))
 	var wg sync.WaitGroup
@@ -90,7 +90,7 @@ func (a *Applier) askSentinels(ctx context.Context, at []string, login SentinelL
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 			defer cancel()
-			out[i], errs[i] = askSentinel(ctx, addr, login)
+			out[i], errs[i] = querySentinel(ctx, addr, login)
 		})
 	}
 	wg.Wait()
@@ -110,7 +110,7 @@ func (a *Applier) askSentinels(ctx context.Context, at []string, login SentinelL
 	return out, nil
 }
 
-func askSentinel(ctx context.Context, at string, login SentinelLogin) (plan.Sentinel, error) {
+func querySentinel(ctx context.Context, at string, login SentinelLogin) (plan.Sentinel, error) {
 	c := redis.NewSentinelClient(&redis.Options{
 		Addr: at, Username: login.User, Password: login.Password, Protocol: 2, ContextTimeoutEnabled: true,
 		MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second, DisableIdentity: true,

@@ -57,8 +57,8 @@ func readBackupFile(stdin io.Reader, file string) ([]byte, error) {
 	return data, nil
 }
 
-// backupSummary is what a backup says of itself, as JSON.
-type backupSummary struct {
+// summaryJSON is what a backup says of itself, as JSON.
+type summaryJSON struct {
 	ClusterName  string `json:"cluster_name"`
 	ClusterID    string `json:"cluster_id"`
 	Revision     uint64 `json:"revision"`
@@ -73,19 +73,19 @@ type backupSummary struct {
 	SizeBytes    int    `json:"size_bytes"`
 }
 
-func summaryOf(b *raftfsm.Backup, size int) backupSummary {
+func summaryOf(b *raftfsm.Backup, size int) summaryJSON {
 	c := b.State.Cluster()
-	return backupSummary{
-		ClusterName: c.Name, ClusterID: c.PublicID, Revision: b.State.Index(), TakenAt: stampMs(b.TakenAtMs), NodeID: b.Node, Version: b.Version,
+	return summaryJSON{
+		ClusterName: c.Name, ClusterID: c.PublicID, Revision: b.State.Index(), TakenAt: formatUnixMs(b.TakenAtMs), NodeID: b.Node, Version: b.Version,
 		Local: b.Local, AgeMs: b.AgeMs, FeatureLevel: b.State.FeatureLevel(), Epoch: b.State.Epoch(),
 		MasterCount: b.State.MasterCount(), SizeBytes: size,
 	}
 }
 
-func stampMs(ms int64) string { return render.Time(timestamppb.New(time.UnixMilli(ms))) }
+func formatUnixMs(ms int64) string { return render.Time(timestamppb.New(time.UnixMilli(ms))) }
 
 // String is one line.
-func (s backupSummary) String() string {
+func (s summaryJSON) String() string {
 	return fmt.Sprintf("%s of cluster %s (%s) at revision %d, %d bytes",
 		text.Count(s.MasterCount, "master"), render.Printable(s.ClusterName), render.Printable(s.ClusterID), s.Revision, s.SizeBytes)
 }

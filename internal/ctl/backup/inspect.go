@@ -16,22 +16,22 @@ func Inspect(out *console.Console, file string) error {
 	if err != nil {
 		return err
 	}
-	found := inspectionOf(b, size)
+	found := inspectBackup(b, size)
 	if out.JSON {
 		return out.WriteValue(found)
 	}
-	if err := found.table().Write(out.Out); err != nil || len(found.Masters) == 0 {
+	if err := found.summaryTable().Write(out.Out); err != nil || len(found.Masters) == 0 {
 		return err
 	}
 	if _, err := fmt.Fprintln(out.Out); err != nil {
 		return err
 	}
-	return found.masters().Write(out.Out)
+	return found.mastersTable().Write(out.Out)
 }
 
 // inspection is what "inspect" prints of a backup, as JSON.
 type inspection struct {
-	backupSummary
+	summaryJSON
 	Settings []inspectedOption `json:"settings"`
 	Nodes    []string          `json:"nodes"`
 	Users    []string          `json:"users"`
@@ -63,9 +63,9 @@ type inspectedOption struct {
 	Secret bool    `json:"secret"`
 }
 
-func inspectionOf(b *raftfsm.Backup, size int) inspection {
+func inspectBackup(b *raftfsm.Backup, size int) inspection {
 	out := inspection{
-		backupSummary: summaryOf(b, size), Settings: []inspectedOption{}, Nodes: []string{}, Users: []string{}, Proxies: []string{}, Removed: []string{},
+		summaryJSON: summaryOf(b, size), Settings: []inspectedOption{}, Nodes: []string{}, Users: []string{}, Proxies: []string{}, Removed: []string{},
 		Masters: []inspectedMaster{},
 	}
 	for _, u := range b.State.Users() {
@@ -83,15 +83,15 @@ func inspectionOf(b *raftfsm.Backup, size int) inspection {
 	slices.Sort(out.Nodes)
 	out.Removed = append(out.Removed, b.State.Tombstones()...)
 	for m := range b.State.Masters() {
-		out.Masters = append(out.Masters, inspectedOf(m))
+		out.Masters = append(out.Masters, inspectMaster(m))
 	}
 	return out
 }
 
-func inspectedOf(m *raftfsm.Master) inspectedMaster {
+func inspectMaster(m *raftfsm.Master) inspectedMaster {
 	out := inspectedMaster{
 		Name: m.Name, Address: inspectedAddress(m.Address), Epoch: m.Epoch, Replicas: []inspectedAddress{}, Options: []inspectedOption{},
-		Paused: reasonOf(m.Pause), Held: reasonOf(m.Hold), Failovers: len(m.History),
+		Paused: pauseReason(m.Pause), Held: pauseReason(m.Hold), Failovers: len(m.History),
 	}
 	for _, in := range m.Replicas() {
 		out.Replicas = append(out.Replicas, inspectedAddress(in.Addr))
@@ -108,7 +108,7 @@ func inspectedOf(m *raftfsm.Master) inspectedMaster {
 	return out
 }
 
-func reasonOf(p *raftfsm.Pause) *string {
+func pauseReason(p *raftfsm.Pause) *string {
 	if p == nil {
 		return nil
 	}
@@ -123,19 +123,19 @@ func (o inspectedOption) String() string {
 	return o.Name + "=" + *o.Value
 }
 
-func (i inspection) table() *render.Table {
+func (i inspection) summaryTable() *render.Table {
 	t := render.NewTable()
 	t.Add("cluster", fmt.Sprintf("%s (%s)", i.ClusterName, i.ClusterID))
 	t.Add("taken", fmt.Sprintf("%s by node %s, version %s", i.TakenAt, i.NodeID, i.Version))
 	if i.Local {
-		t.Add("", "from that node's local state (no leader), "+ageWord(i.AgeMs))
+		t.Add("", "from that node's local state (no leader), "+formatAge(i.AgeMs))
 	}
 	t.Add("revision", i.Revision)
 	t.Add("feature level", i.FeatureLevel)
 	t.Add("highest epoch", i.Epoch)
 	t.Add("masters", i.MasterCount)
 	t.Add("removed manually", strings.Join(i.Removed, ", "))
-	t.Add("settings", optionWords(i.Settings))
+	t.Add("settings", formatOptions(i.Settings))
 	t.Add("nodes", strings.Join(i.Nodes, ", "))
 	t.Add("users", strings.Join(i.Users, ", "))
 	t.Add("proxies", strings.Join(i.Proxies, ", "))
@@ -143,14 +143,14 @@ func (i inspection) table() *render.Table {
 	return t
 }
 
-func ageWord(ms int64) string {
+func formatAge(ms int64) string {
 	if ms < 0 {
 		return "with no leader contact since the node started"
 	}
 	return fmt.Sprintf("%d ms old", ms)
 }
 
-func optionWords(options []inspectedOption) string {
+func formatOptions(options []inspectedOption) string {
 	out := make([]string, len(options))
 	for i, o := range options {
 		out[i] = o.String()
@@ -158,7 +158,7 @@ func optionWords(options []inspectedOption) string {
 	return strings.Join(out, " ")
 }
 
-func (i inspection) masters() *render.Table {
+func (i inspection) mastersTable() *render.Table {
 	t := render.NewTable("NAME", "ADDRESS", "EPOCH", "REPLICAS", "FAILOVERS", "NOTE", "OPTIONS")
 	for _, m := range i.Masters {
 		var replicas, notes []string
@@ -171,7 +171,7 @@ func (i inspection) masters() *render.Table {
 		if m.Held != nil {
 			notes = append(notes, "held: "+*m.Held)
 		}
-		t.Add(m.Name, raftfsm.Addr(m.Address), m.Epoch, strings.Join(replicas, ","), m.Failovers, strings.Join(notes, "; "), optionWords(m.Options))
+		t.Add(m.Name, raftfsm.Addr(m.Address), m.Epoch, strings.Join(replicas, ","), m.Failovers, strings.Join(notes, "; "), formatOptions(m.Options))
 	}
 	return t
 }

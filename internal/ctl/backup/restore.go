@@ -20,8 +20,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// backupPiece is how much of a backup goes out in one message.
-const backupPiece = 256 << 10
+// chunkSize is how much of a backup goes out in one message.
+const chunkSize = 256 << 10
 
 // API is the part of the gRPC API that a restore uses.
 type API interface {
@@ -84,7 +84,7 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 	return errors.Join(r.printRestored(done, summary, false), r.restoreProxies(ctx, b.State), r.restoreUsers(ctx, b.State.Users()))
 }
 
-func (r *Restorer) printRestored(m *sentinelv1.RestoreBackupResponse, summary backupSummary, dryRun bool) error {
+func (r *Restorer) printRestored(m *sentinelv1.RestoreBackupResponse, summary summaryJSON, dryRun bool) error {
 	done := "restored"
 	if dryRun {
 		done = "would be restored"
@@ -110,7 +110,7 @@ func (r *Restorer) sendBackup(ctx context.Context, data []byte, validate bool) (
 	if err != nil {
 		return nil, err
 	}
-	for part := range slices.Chunk(data, backupPiece) {
+	for part := range slices.Chunk(data, chunkSize) {
 		if stream.Send(&sentinelv1.RestoreBackupRequest{Replace: r.Replace, ValidateOnly: validate, Data: part}) != nil {
 			break // the answer says why
 		}
@@ -126,7 +126,7 @@ func (r *Restorer) restoreProxies(ctx context.Context, backup *raftfsm.State) er
 		if _, known := backup.Master(p.Name); !known {
 			continue
 		}
-		answer, err := r.API.AddProxy(ctx, &sentinelv1.AddProxyRequest{
+		resp, err := r.API.AddProxy(ctx, &sentinelv1.AddProxyRequest{
 			Proxy: &sentinelv1.Proxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To},
 		})
 		switch {
@@ -134,8 +134,8 @@ func (r *Restorer) restoreProxies(ctx context.Context, backup *raftfsm.State) er
 			r.Console.Noticef("proxy %s was not restored: %s", p, exit.Message(err))
 		case err != nil:
 			errs = append(errs, fmt.Errorf("proxy %s: %s", p, exit.Message(err)))
-		case answer.GetChanged():
-			r.Console.Noticef("restored proxy %s", strings.Join(append([]string{p.String()}, answer.GetWarnings()...), "; "))
+		case resp.GetChanged():
+			r.Console.Noticef("restored proxy %s", strings.Join(append([]string{p.String()}, resp.GetWarnings()...), "; "))
 		}
 	}
 	if len(errs) == 0 {
@@ -152,7 +152,7 @@ func (r *Restorer) restoreUsers(ctx context.Context, users []raftfsm.User) error
 	}
 	all, err := r.API.ListUsers(ctx, &sentinelv1.ListUsersRequest{})
 	if err != nil {
-		return notRestored(err)
+		return usersNotRestoredError(err)
 	}
 	stays := map[string]bool{}
 	for _, u := range all.GetUsers() {
@@ -167,13 +167,13 @@ func (r *Restorer) restoreUsers(ctx context.Context, users []raftfsm.User) error
 		rules := append([]string{"reset"}, strings.Fields(strings.TrimPrefix(u.Line, "user "+u.Name+" "))...)
 		_, err := r.API.SetUser(ctx, &sentinelv1.SetUserRequest{Name: u.Name, Rules: rules})
 		if err != nil {
-			return notRestored(err)
+			return usersNotRestoredError(err)
 		}
 		r.Console.Noticef("restored user %s", u.Name)
 	}
 	return nil
 }
 
-func notRestored(err error) error {
+func usersNotRestoredError(err error) error {
 	return exit.With(exit.Code(err, true, false), errors.New("the masters were restored, but some users were not: "+exit.Message(err)+"; repeat the command"))
 }

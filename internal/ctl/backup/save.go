@@ -62,7 +62,7 @@ func Save(ctx context.Context, r Source, out *console.Console, file string, forc
 	if out.JSON {
 		return out.WriteValue(struct {
 			File string `json:"file"`
-			backupSummary
+			summaryJSON
 		}{file, summary})
 	}
 	_, err = fmt.Fprintf(out.Out, "%s: %s\n", render.Printable(file), summary)

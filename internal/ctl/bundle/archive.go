@@ -17,45 +17,45 @@ import (
 
 // manifest lists what is in a bundle.
 type manifest struct {
-	MadeAt time.Time     `json:"made_at"`
-	MadeBy string        `json:"made_by"`
-	Nodes  []*nodeBundle `json:"nodes"`
+	MadeAt time.Time    `json:"made_at"`
+	MadeBy string       `json:"made_by"`
+	Nodes  []*nodeEntry `json:"nodes"`
 	// Doctor is what the doctor found; its error where it could not be asked.
-	Doctor bundled `json:"doctor"`
+	Doctor fileEntry `json:"doctor"`
 }
 
-// nodeBundle is a node's part. Error is why it is missing, or ends early.
-type nodeBundle struct {
-	NodeID string    `json:"node_id"`
-	Error  string    `json:"error"`
-	Files  []bundled `json:"files"`
+// nodeEntry is a node's part. Error is why it is missing, or ends early.
+type nodeEntry struct {
+	NodeID string      `json:"node_id"`
+	Error  string      `json:"error"`
+	Files  []fileEntry `json:"files"`
 }
 
-// bundled is a file. Error is why it is missing or not whole.
-type bundled struct {
+// fileEntry is a file. Error is why it is missing or not whole.
+type fileEntry struct {
 	Name  string `json:"name"`
 	Bytes int    `json:"bytes"`
 	Error string `json:"error"`
 }
 
-// bundle is an archive in the making.
-type bundle struct {
-	zip  *gzip.Writer
-	tar  *tar.Writer
-	now  time.Time
-	root string
-	m    *manifest
+// archive is an archive in the making.
+type archive struct {
+	zip      *gzip.Writer
+	tar      *tar.Writer
+	now      time.Time
+	root     string
+	manifest *manifest
 }
 
-func newBundle(w io.Writer, now time.Time, m *manifest) *bundle {
+func newArchive(w io.Writer, now time.Time, m *manifest) *archive {
 	zip := gzip.NewWriter(w)
-	return &bundle{zip: zip, tar: tar.NewWriter(zip), now: now, root: "sentineld-debug-" + now.Format("20060102T150405Z"), m: m}
+	return &archive{zip: zip, tar: tar.NewWriter(zip), now: now, root: "sentineld-debug-" + now.Format("20060102T150405Z"), manifest: m}
 }
 
-// take writes each file as soon as its last part is there. A stream that breaks leaves what there was.
-func (b *bundle) take(part *sentinelv1.CollectBundleResponse, next func() (*sentinelv1.CollectBundleResponse, error)) error {
-	var node *nodeBundle
-	var file *bundled
+// addNodeFiles writes each file as soon as its last part is there. A stream that breaks leaves what there was.
+func (b *archive) addNodeFiles(part *sentinelv1.CollectBundleResponse, next func() (*sentinelv1.CollectBundleResponse, error)) error {
+	var node *nodeEntry
+	var file *fileEntry
 	var text bytes.Buffer
 	finish := func() error {
 		if file == nil {
@@ -63,7 +63,7 @@ func (b *bundle) take(part *sentinelv1.CollectBundleResponse, next func() (*sent
 		}
 		file.Bytes = text.Len()
 		node.Files = append(node.Files, *file)
-		err := b.add(path.Join(plainName(node.NodeID), plainName(file.Name)), text.Bytes())
+		err := b.addFile(path.Join(sanitizeName(node.NodeID), sanitizeName(file.Name)), text.Bytes())
 		file = nil
 		text.Reset()
 		return err
@@ -76,15 +76,15 @@ func (b *bundle) take(part *sentinelv1.CollectBundleResponse, next func() (*sent
 			}
 		}
 		if node == nil || node.NodeID != part.GetNodeId() {
-			node = &nodeBundle{NodeID: part.GetNodeId(), Files: []bundled{}}
-			b.m.Nodes = append(b.m.Nodes, node)
+			node = &nodeEntry{NodeID: part.GetNodeId(), Files: []fileEntry{}}
+			b.manifest.Nodes = append(b.manifest.Nodes, node)
 		}
 		if part.GetName() == "" {
 			node.Error = part.GetError()
 			continue
 		}
 		if file == nil {
-			file = &bundled{Name: part.GetName()}
+			file = &fileEntry{Name: part.GetName()}
 		}
 		file.Error = part.GetError()
 		text.Write(part.GetData())
@@ -95,17 +95,17 @@ func (b *bundle) take(part *sentinelv1.CollectBundleResponse, next func() (*sent
 	return finish()
 }
 
-// doctor adds what the doctor found.
-func (b *bundle) doctor(text []byte, err error) error {
-	b.m.Doctor = bundled{Name: "doctor.json", Bytes: len(text)}
+// addDiagnosis adds what the doctor found.
+func (b *archive) addDiagnosis(text []byte, err error) error {
+	b.manifest.Doctor = fileEntry{Name: "doctor.json", Bytes: len(text)}
 	if err != nil {
-		b.m.Doctor.Error = exit.Message(err)
+		b.manifest.Doctor.Error = exit.Message(err)
 		return nil
 	}
-	return b.add("doctor.json", text)
+	return b.addFile("doctor.json", text)
 }
 
-func (b *bundle) add(name string, text []byte) error {
+func (b *archive) addFile(name string, text []byte) error {
 	err := b.tar.WriteHeader(&tar.Header{Name: path.Join(b.root, name), Mode: 0o600, Size: int64(len(text)), ModTime: b.now})
 	if err != nil {
 		return err
@@ -115,16 +115,16 @@ func (b *bundle) add(name string, text []byte) error {
 }
 
 // close ends the archive with the manifest.
-func (b *bundle) close() error {
-	text, err := json.MarshalIndent(b.m, "", "  ")
+func (b *archive) close() error {
+	text, err := json.MarshalIndent(b.manifest, "", "  ")
 	if err != nil {
 		return err
 	}
-	return errors.Join(b.add("manifest.json", append(text, '\n')), b.tar.Close(), b.zip.Close())
+	return errors.Join(b.addFile("manifest.json", append(text, '\n')), b.tar.Close(), b.zip.Close())
 }
 
-// plainName keeps what a node says out of the paths of an archive.
-func plainName(s string) string {
+// sanitizeName keeps what a node says out of the paths of an archive.
+func sanitizeName(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r == '.' || r == '-' || r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
 			return r

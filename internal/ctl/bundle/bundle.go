@@ -44,15 +44,15 @@ func (c *Collector) Run(ctx context.Context, file string, now time.Time, limit t
 	return c.printBundle(m)
 }
 
-// written is the JSON of the command: the file, and its manifest.
-type written struct {
+// bundleJSON is the JSON of the command: the file, and its manifest.
+type bundleJSON struct {
 	File  string `json:"file"`
 	Bytes int64  `json:"bytes"`
 	manifest
 }
 
 // writeBundle makes the file. Nothing is left of it where that fails.
-func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time, limit time.Duration) (_ *written, err error) {
+func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time, limit time.Duration) (_ *bundleJSON, err error) {
 	longer, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stream, err := c.API.CollectBundle(longer, &sentinelv1.CollectBundleRequest{OwnOnly: c.Local})
@@ -78,9 +78,9 @@ func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time,
 			_ = os.Remove(file)
 		}
 	}()
-	done := &written{File: file, manifest: manifest{MadeAt: now, MadeBy: "sentinelctl " + version.String()}}
-	b := newBundle(out, now, &done.manifest)
-	err = errors.Join(b.take(first, stream.Recv), b.doctor(c.diagnosis(longer)), b.close(), out.Close(), ctx.Err())
+	done := &bundleJSON{File: file, manifest: manifest{MadeAt: now, MadeBy: "sentinelctl " + version.String()}}
+	b := newArchive(out, now, &done.manifest)
+	err = errors.Join(b.addNodeFiles(first, stream.Recv), b.addDiagnosis(c.diagnosisJSON(longer)), b.close(), out.Close(), ctx.Err())
 	if err != nil {
 		return nil, err
 	}
@@ -91,8 +91,8 @@ func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time,
 	return done, err
 }
 
-// diagnosis is what the doctor finds, as JSON.
-func (c *Collector) diagnosis(ctx context.Context) ([]byte, error) {
+// diagnosisJSON is what the doctor finds, as JSON.
+func (c *Collector) diagnosisJSON(ctx context.Context) ([]byte, error) {
 	d, err := c.Diagnose(ctx)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (c *Collector) diagnosis(ctx context.Context) ([]byte, error) {
 	return append(sentinelv1.JSON(d), '\n'), nil
 }
 
-func (c *Collector) printBundle(m *written) error {
+func (c *Collector) printBundle(m *bundleJSON) error {
 	for _, n := range m.Nodes {
 		if n.Error != "" {
 			c.Console.Noticef("warning: node %s: %s", render.Printable(n.NodeID), render.Printable(n.Error))

@@ -25,13 +25,13 @@ import (
 )
 
 const (
-	// drainSilence is how long a drain may report nothing before the node that carries it out is given up.
-	drainSilence = 2 * time.Minute
-	// drainAttempts is how many nodes a drain is begun at, each going on where the last one stopped.
-	drainAttempts = 5
+	// idleTimeout is how long a drain may report nothing before the node that carries it out is given up.
+	idleTimeout = 2 * time.Minute
+	// maxAttempts is how many nodes a drain is begun at, each going on where the last one stopped.
+	maxAttempts = 5
 )
 
-var errSilentDrain = exit.With(exit.Unknown, fmt.Errorf("the node that runs the drain has reported no progress for %v; run the command again", drainSilence))
+var errNoProgress = exit.With(exit.Unknown, fmt.Errorf("the node that runs the drain has reported no progress for %v; run the command again", idleTimeout))
 
 // API is the part of the gRPC API that a drain uses.
 type API interface {
@@ -42,7 +42,7 @@ type API interface {
 func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.DrainHostRequest) error {
 	var results []*sentinelv1.DrainHostResponse
 	var err error
-	for range drainAttempts {
+	for range maxAttempts {
 		results, err = drainOnce(ctx, api, out, q, results)
 		if status.Code(err) != codes.Unavailable || ctx.Err() != nil || len(results) == 0 && exit.IsNoNode(err) {
 			break
@@ -51,7 +51,7 @@ func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.Drain
 	}
 	slices.SortStableFunc(results, func(x, y *sentinelv1.DrainHostResponse) int { return strings.Compare(x.GetMaster(), y.GetMaster()) })
 	if len(results) > 0 {
-		if printed := printDrained(out, q, results); printed != nil {
+		if printed := printResults(out, q, results); printed != nil {
 			return printed
 		}
 	}
@@ -61,7 +61,7 @@ func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.Drain
 		}
 		return err
 	}
-	if n := refusals(results); n > 0 {
+	if n := countRefusals(results); n > 0 {
 		return exit.With(exit.Refused, fmt.Errorf("%d of %d instances on %s could not be drained", n, len(results), q.GetHost()))
 	}
 	return nil
@@ -71,8 +71,8 @@ func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.Drain
 func drainOnce(ctx context.Context, api API, out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) ([]*sentinelv1.DrainHostResponse, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silent := time.AfterFunc(drainSilence, func() { cancel(errSilentDrain) })
-	defer silent.Stop()
+	idleTimer := time.AfterFunc(idleTimeout, func() { cancel(errNoProgress) })
+	defer idleTimer.Stop()
 	stream, err := api.DrainHost(ctx, q)
 	if err != nil {
 		return results, err
@@ -82,12 +82,12 @@ func drainOnce(ctx context.Context, api API, out *console.Console, q *sentinelv1
 		switch {
 		case errors.Is(err, io.EOF):
 			return results, nil
-		case err != nil && errors.Is(context.Cause(ctx), errSilentDrain):
-			return results, errSilentDrain
+		case err != nil && errors.Is(context.Cause(ctx), errNoProgress):
+			return results, errNoProgress
 		case err != nil:
 			return results, err
 		}
-		silent.Reset(drainSilence)
+		idleTimer.Reset(idleTimeout)
 		at := slices.IndexFunc(results, func(x *sentinelv1.DrainHostResponse) bool { return proto.Equal(x.GetInstance(), d.GetInstance()) })
 		if at >= 0 {
 			d.Changed = d.GetChanged() || results[at].GetChanged()
@@ -95,11 +95,11 @@ func drainOnce(ctx context.Context, api API, out *console.Console, q *sentinelv1
 			continue
 		}
 		results = append(results, d)
-		out.Progressf("%s of %s: %s", client.HostPort(d.GetInstance()), d.GetMaster(), drainWord(q, d))
+		out.Progressf("%s of %s: %s", client.HostPort(d.GetInstance()), d.GetMaster(), describeResult(q, d))
 	}
 }
 
-func refusals(results []*sentinelv1.DrainHostResponse) int {
+func countRefusals(results []*sentinelv1.DrainHostResponse) int {
 	n := 0
 	for _, d := range results {
 		if d.GetRefusal() != "" {
@@ -109,23 +109,23 @@ func refusals(results []*sentinelv1.DrainHostResponse) int {
 	return n
 }
 
-// drainWord is what became of an instance, or would become of it.
-func drainWord(q *sentinelv1.DrainHostRequest, d *sentinelv1.DrainHostResponse) string {
-	var words []string
+// describeResult is what became of an instance, or would become of it.
+func describeResult(q *sentinelv1.DrainHostRequest, d *sentinelv1.DrainHostResponse) string {
+	var parts []string
 	if f := d.GetSwitchover(); f.GetSwitched() || f != nil && q.GetValidateOnly() {
-		words = append(words, "master moves to "+client.HostPort(f.GetTo()))
+		parts = append(parts, "master moves to "+client.HostPort(f.GetTo()))
 	}
 	if d.GetInMaintenance() {
-		words = append(words, "in maintenance")
+		parts = append(parts, "in maintenance")
 	}
 	if d.GetRefusal() != "" {
-		words = append(words, "refused: "+d.GetRefusal())
+		parts = append(parts, "refused: "+d.GetRefusal())
 	}
-	return strings.Join(words, ", ")
+	return strings.Join(parts, ", ")
 }
 
-// drained is the JSON of a drain.
-type drained struct {
+// drainJSON is the JSON of a drain.
+type drainJSON struct {
 	Host      string            `json:"host"`
 	RequestID string            `json:"request_id"`
 	DryRun    bool              `json:"dry_run"`
@@ -134,9 +134,9 @@ type drained struct {
 	Instances []json.RawMessage `json:"instances"`
 }
 
-func printDrained(out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) error {
+func printResults(out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) error {
 	if out.JSON {
-		document := drained{Host: q.GetHost(), RequestID: q.GetRequestId(), DryRun: q.GetValidateOnly(), Refused: refusals(results)}
+		document := drainJSON{Host: q.GetHost(), RequestID: q.GetRequestId(), DryRun: q.GetValidateOnly(), Refused: countRefusals(results)}
 		for _, d := range results {
 			document.Changed = document.Changed || d.GetChanged()
 			document.Instances = append(document.Instances, sentinelv1.JSON(d))
@@ -145,7 +145,7 @@ func printDrained(out *console.Console, q *sentinelv1.DrainHostRequest, results 
 	}
 	t := render.NewTable("INSTANCE", "MASTER", "CHANGED", "RESULT")
 	for _, d := range results {
-		t.Add(client.HostPort(d.GetInstance()), d.GetMaster(), console.YesNo(d.GetChanged()), drainWord(q, d))
+		t.Add(client.HostPort(d.GetInstance()), d.GetMaster(), console.YesNo(d.GetChanged()), describeResult(q, d))
 	}
 	return t.Write(out.Out)
 }

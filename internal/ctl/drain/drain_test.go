@@ -51,7 +51,7 @@ func TestDrainContinuesOnAnotherNode(t *testing.T) {
 	if err := Run(t.Context(), f, out, &sentinelv1.DrainHostRequest{Host: at.GetHost()}); err != nil {
 		t.Fatal(err)
 	}
-	var got drained
+	var got drainJSON
 	if err := json.Unmarshal(stdout.Bytes(), &got); err != nil || !got.Changed || len(got.Instances) != 1 {
 		t.Errorf("got %s, %v; want one changed instance", &stdout, err)
 	}
@@ -60,11 +60,11 @@ func TestDrainContinuesOnAnotherNode(t *testing.T) {
 func TestUndrainDoesNotWaitForQuarantinedInstances(t *testing.T) {
 	in := &sentinelv1.Instance{Address: &sentinelv1.Address{Host: "10.0.0.2", Port: 6379}}
 	masters, undrained := []*sentinelv1.Master{{Instances: []*sentinelv1.Instance{in}}}, []*sentinelv1.Address{in.GetAddress()}
-	if left := notFollowing(masters, undrained); len(left) != 1 {
+	if left := notReplicating(masters, undrained); len(left) != 1 {
 		t.Errorf("undrain waits for %v; want the disconnected replica", left)
 	}
 	in.Quarantine = &sentinelv1.Quarantine{}
-	if left := notFollowing(masters, undrained); len(left) > 0 {
+	if left := notReplicating(masters, undrained); len(left) > 0 {
 		t.Errorf("undrain waits for %v", left)
 	}
 }

@@ -29,7 +29,7 @@ func AwaitReplication(ctx context.Context, newReader func() Reader, instances []
 		all, err := newReader().Masters(ctx)
 		if err != nil && !exit.IsNoLeader(err) {
 			failed = err
-		} else if left := notFollowing(all.GetMasters(), instances); err != nil || len(left) > 0 {
+		} else if left := notReplicating(all.GetMasters(), instances); err != nil || len(left) > 0 {
 			return poll.NotYet("still not replicating from the master after %v: %s", limit, text.Few(left, ", "))
 		}
 		return nil
@@ -37,8 +37,8 @@ func AwaitReplication(ctx context.Context, newReader func() Reader, instances []
 	return cmp.Or(failed, err)
 }
 
-// notFollowing returns those of the instances that a node does not see following their master. One that was removed or quarantined is awaited no more.
-func notFollowing(masters []*sentinelv1.Master, instances []*sentinelv1.Address) []string {
+// notReplicating returns those of the instances that a node does not see following their master. One that was removed or quarantined is awaited no more.
+func notReplicating(masters []*sentinelv1.Master, instances []*sentinelv1.Address) []string {
 	var left []string
 	for _, m := range masters {
 		for _, a := range instances {

@@ -24,11 +24,11 @@ import (
 )
 
 const (
-	// writeEvery is the pause between two writes of a client, writeLimit how long it waits for a connection or an answer.
-	writeEvery = 5 * time.Millisecond
-	writeLimit = time.Second
-	// keyLife is how long the keys of a drill that was killed stay.
-	keyLife = time.Hour
+	// writeInterval is the pause between two writes of a client, writeLimit how long it waits for a connection or an answer.
+	writeInterval = 5 * time.Millisecond
+	writeTimeout  = time.Second
+	// keyTTL is how long the keys of a drill that was killed stay.
+	keyTTL = time.Hour
 )
 
 // route is one way of clients to the master.
@@ -37,8 +37,8 @@ type route struct {
 	dial func() *redis.Client
 }
 
-// seen is what one client saw of a stage.
-type seen struct {
+// testClient is what one client saw of a stage.
+type testClient struct {
 	Via string `json:"via"`
 	// LongestWaitMs is the longest time without an acknowledged write.
 	LongestWaitMs int64 `json:"longest_wait_ms"`
@@ -49,20 +49,20 @@ type seen struct {
 
 	key string
 	mu  sync.Mutex
-	// numbers are those of the acknowledged writes. The last of them was sent and acknowledged at these times. err is the last write's.
-	numbers     []string
-	sent, acked time.Time
-	err         error
+	// ackedNumbers are those of the acknowledged writes. The last of them was sent and acknowledged at these times. err is the last write's.
+	ackedNumbers        []string
+	lastSent, lastAcked time.Time
+	lastErr             error
 }
 
 // findRoutes makes a Sentinel client's route, and one for each proxy that leads to the master.
 func (d *Runner) findRoutes(ctx context.Context) error {
-	master, err := d.Redis.Dial(ctx, d.m, d.m.GetAddress(), "master") // which asks for the password, where a person has to type it
+	master, err := d.Redis.Dial(ctx, d.original, d.original.GetAddress(), "master") // which asks for the password, where a person has to type it
 	if err != nil {
 		return err
 	}
 	master.Close()
-	o, err := d.Redis.Options(d.m, d.m.GetAddress())
+	o, err := d.Redis.Options(d.original, d.original.GetAddress())
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (d *Runner) findRoutes(ctx context.Context) error {
 	sentinels, proxies := map[string]*tls.Config{}, d.Proxies
 	f := redis.FailoverOptions{
 		MasterName: d.Master, SentinelAddrs: d.Sentinels, SentinelUsername: d.SentinelUser, Username: o.Username, Password: o.Password,
-		MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeLimit, DisableIdentity: true,
+		MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeTimeout, DisableIdentity: true,
 	}
 	if f.SentinelPassword, err = d.Nodes.Password(); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (d *Runner) findRoutes(ctx context.Context) error {
 		if !isNode {
 			config = o.TLSConfig
 		}
-		plain := &net.Dialer{Timeout: writeLimit}
+		plain := &net.Dialer{Timeout: writeTimeout}
 		if config == nil {
 			return plain.DialContext(ctx, network, at)
 		}
@@ -114,7 +114,7 @@ func (d *Runner) findRoutes(ctx context.Context) error {
 	for _, at := range proxies {
 		d.routes = append(d.routes, route{"proxy " + at, func() *redis.Client {
 			return redis.NewClient(&redis.Options{
-				Addr: at, Username: o.Username, Password: o.Password, Dialer: f.Dialer, MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeLimit,
+				Addr: at, Username: o.Username, Password: o.Password, Dialer: f.Dialer, MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeTimeout,
 				DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 			})
 		}})
@@ -141,16 +141,16 @@ func (d *Runner) appendProxies(ctx context.Context, proxies []string, n *sentine
 	return proxies, err
 }
 
-// measure acts while a client writes by each route, and adds a stage to the report. It does not act unless the writes of all clients reach the master.
-func (d *Runner) measure(ctx context.Context, name string, act func(context.Context, *stage) error) error {
+// runStage acts while a client writes by each route, and adds a stage to the report. It does not act unless the writes of all clients reach the master.
+func (d *Runner) runStage(ctx context.Context, name string, act func(context.Context, *stage) error) error {
 	s := stage{Name: name, Operations: []string{}}
 	writing, stop := context.WithCancel(ctx)
 	var clients sync.WaitGroup
 	end := func() { stop(); clients.Wait() }
 	for i, r := range d.routes {
-		c := &seen{Via: r.via, key: fmt.Sprintf("sentineld:drill:%s:%s:%d", d.id[len("drill-"):], name, i)}
+		c := &testClient{Via: r.via, key: fmt.Sprintf("sentineld:drill:%s:%s:%d", d.id[len("drill-"):], name, i)}
 		s.Clients = append(s.Clients, c)
-		clients.Go(func() { c.write(writing, r) })
+		clients.Go(func() { c.writeUntilDone(writing, r) })
 	}
 	if err := cmp.Or(awaitWrites(ctx, s.Clients, d.Timeout), d.countLost(ctx, s.Clients, false)); err != nil {
 		end()
@@ -163,7 +163,7 @@ func (d *Runner) measure(ctx context.Context, name string, act func(context.Cont
 		_ = d.countLost(ctx, s.Clients, true) // likewise
 		return err
 	}
-	err = cmp.Or(err, awaitWrites(ctx, s.Clients, drillWait))
+	err = cmp.Or(err, awaitWrites(ctx, s.Clients, recoveryTimeout))
 	end()
 	d.stages = append(d.stages, s)
 	lost := d.countLost(context.WithoutCancel(ctx), s.Clients, true)
@@ -173,22 +173,22 @@ func (d *Runner) measure(ctx context.Context, name string, act func(context.Cont
 	return cmp.Or(err, lost) // that no master can be asked follows from err
 }
 
-// write adds one number after the other to a set. After an error it connects anew, and so asks anew where the master is.
-func (c *seen) write(ctx context.Context, r route) {
+// writeUntilDone adds one number after the other to a set. After an error it connects anew, and so asks anew where the master is.
+func (c *testClient) writeUntilDone(ctx context.Context, r route) {
 	conn := r.dial()
 	for n := 0; ctx.Err() == nil; n++ {
 		number, sent := strconv.Itoa(n), time.Now()
 		_, err := conn.Pipelined(ctx, func(p redis.Pipeliner) error {
 			p.SAdd(ctx, c.key, number)
-			p.Expire(ctx, c.key, keyLife)
+			p.Expire(ctx, c.key, keyTTL)
 			return nil
 		})
 		c.mu.Lock()
-		if !c.acked.IsZero() {
-			c.LongestWaitMs = max(c.LongestWaitMs, time.Since(c.acked).Milliseconds())
+		if !c.lastAcked.IsZero() {
+			c.LongestWaitMs = max(c.LongestWaitMs, time.Since(c.lastAcked).Milliseconds())
 		}
-		if c.err = err; err == nil {
-			c.Acknowledged, c.numbers, c.sent, c.acked = c.Acknowledged+1, append(c.numbers, number), sent, time.Now()
+		if c.lastErr = err; err == nil {
+			c.Acknowledged, c.ackedNumbers, c.lastSent, c.lastAcked = c.Acknowledged+1, append(c.ackedNumbers, number), sent, time.Now()
 		} else if ctx.Err() == nil {
 			c.Failed++
 		}
@@ -197,20 +197,20 @@ func (c *seen) write(ctx context.Context, r route) {
 			_ = conn.Close() // it is broken, or leads to a replica
 			conn = r.dial()
 		}
-		time.Sleep(writeEvery)
+		time.Sleep(writeInterval)
 	}
 	_ = conn.Close()
 }
 
 // awaitWrites waits until each client has had a write acknowledged that it sent from now on.
-func awaitWrites(ctx context.Context, clients []*seen, limit time.Duration) error {
+func awaitWrites(ctx context.Context, clients []*testClient, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	now := time.Now()
 	return poll.Until(ctx, func() error {
 		for _, c := range clients {
 			c.mu.Lock()
-			sent, err := c.sent, c.err
+			sent, err := c.lastSent, c.lastErr
 			c.mu.Unlock()
 			if sent.Before(now) {
 				return poll.NotYet("the client that connects through %s cannot write: %v", c.Via, cmp.Or(err, errors.New("no response")))
@@ -221,19 +221,19 @@ func awaitWrites(ctx context.Context, clients []*seen, limit time.Duration) erro
 }
 
 // countLost holds what was acknowledged against what the present master has, and fails where something is missing. last deletes the keys.
-func (d *Runner) countLost(ctx context.Context, clients []*seen, last bool) (lost error) {
-	answer, err := d.NewReader().Master(ctx, d.Master)
+func (d *Runner) countLost(ctx context.Context, clients []*testClient, last bool) (lost error) {
+	resp, err := d.NewReader().Master(ctx, d.Master)
 	if err != nil {
 		return err
 	}
-	master, err := d.Redis.Dial(ctx, d.m, answer.GetMaster().GetAddress(), "master")
+	master, err := d.Redis.Dial(ctx, d.original, resp.GetMaster().GetAddress(), "master")
 	if err != nil {
 		return err
 	}
 	defer master.Close()
 	for _, c := range clients {
 		c.mu.Lock()
-		numbers := slices.Clone(c.numbers)
+		numbers := slices.Clone(c.ackedNumbers)
 		c.mu.Unlock()
 		has, err := master.Do(ctx, "SMEMBERS", c.key)
 		if err == nil && last {

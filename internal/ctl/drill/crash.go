@@ -25,10 +25,10 @@ import (
 
 // crashMaster says what a crash costs, asks, and then has the master's process ended.
 func (d *Runner) crashMaster(ctx context.Context) error {
-	o := d.m.GetOptions()
+	o := d.original.GetOptions()
 	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
 	what := fmt.Sprintf("kill the process of %s, the master of %s. Clients will be unable to write for about %v, and for up to %v longer if the replicas, the disk or the command are slow",
-		client.HostPort(d.m.GetAddress()), d.Master, down, 2*d.MaxWait)
+		client.HostPort(d.original.GetAddress()), d.Master, down, 2*d.MaxWait)
 	if err := d.checkHost(ctx); err != nil {
 		return err
 	}
@@ -42,18 +42,18 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !proto.Equal(now.GetMaster().GetAddress(), d.m.GetAddress()) {
+	if !proto.Equal(now.GetMaster().GetAddress(), d.original.GetAddress()) {
 		return exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: the master of %s has changed since the drill started", d.Master))
 	}
-	d.m = now.GetMaster()
-	if _, err := d.successor(ctx); err != nil {
+	d.original = now.GetMaster()
+	if _, err := d.checkPreconditions(ctx); err != nil {
 		return err
 	}
 	if err := d.checkHost(ctx); err != nil {
 		return err
 	}
-	return d.measure(ctx, "crash", func(ctx context.Context, s *stage) error {
-		master, err := d.Redis.Dial(ctx, d.m, d.m.GetAddress(), "master")
+	return d.runStage(ctx, "crash", func(ctx context.Context, s *stage) error {
+		master, err := d.Redis.Dial(ctx, d.original, d.original.GetAddress(), "master")
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 				d.Console.Noticef("warning: writes may stay paused for up to %v: %v", lease, err)
 			}
 		}
-		if err := d.awaitCopies(ctx, master); err != nil {
+		if err := d.awaitWritesSafe(ctx, master); err != nil {
 			lift()
 			return err
 		}
@@ -85,15 +85,15 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 		defer command.Wait()
 		failed := make(chan error, 1)
 		command.Go(func() {
-			failed <- hook.Run(running, d.Console.Err, d.Crash, d.m.GetAddress().GetHost(), d.m.GetAddress().GetPort())
+			failed <- hook.Run(running, d.Console.Err, d.Crash, d.original.GetAddress().GetHost(), d.original.GetAddress().GetPort())
 		})
-		if err := d.awaitDeath(ctx, process["run_id"], failed); err != nil {
+		if err := d.awaitProcessExit(ctx, process["run_id"], failed); err != nil {
 			stop()
 			command.Wait()
 			lift()
 			return err
 		}
-		return d.awaitSuccessor(ctx, s, process["run_id"])
+		return d.awaitFailover(ctx, s, process["run_id"])
 	})
 }
 
@@ -106,7 +106,7 @@ func (d *Runner) checkHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if risk := hostCrashRisk(d.m, all.GetMasters()); risk != "" {
+	if risk := hostCrashRisk(d.original, all.GetMasters()); risk != "" {
 		return exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: "+
 			"a command without $PORT may affect the whole host. %s, "+
 			"or use $PORT in the command to kill only one instance", risk))
@@ -146,9 +146,9 @@ func isCandidate(in *sentinelv1.Instance) bool {
 		(o.GetFollows() == nil || o.GetPriority() > 0)
 }
 
-// runID is that of the master's process at the first master's address; "" where none answers as a master.
-func (d *Runner) runID(ctx context.Context) string {
-	s, err := d.Redis.Dial(ctx, d.m, d.m.GetAddress(), "master")
+// originalRunID is that of the master's process at the first master's address; "" where none answers as a master.
+func (d *Runner) originalRunID(ctx context.Context) string {
+	s, err := d.Redis.Dial(ctx, d.original, d.original.GetAddress(), "master")
 	if err != nil {
 		return ""
 	}
@@ -157,9 +157,9 @@ func (d *Runner) runID(ctx context.Context) string {
 	return info["run_id"]
 }
 
-// awaitCopies waits until whoever may be the master after the crash has all writes. That is any replica, for the failover goes by priority first. It is
+// awaitWritesSafe waits until whoever may be the master after the crash has all writes. That is any replica, for the failover goes by priority first. It is
 // the master's own disk, too: a service manager may start Redis again before the failover, and the replicas then copy what it has loaded.
-func (d *Runner) awaitCopies(ctx context.Context, master *replay.Server) error {
+func (d *Runner) awaitWritesSafe(ctx context.Context, master *replay.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, d.MaxWait)
 	defer cancel()
 	has, err := master.Info(ctx, "replication")
@@ -167,11 +167,11 @@ func (d *Runner) awaitCopies(ctx context.Context, master *replay.Server) error {
 		return err
 	}
 	goal, _ := strconv.ParseInt(has["master_repl_offset"], 10, 64)
-	for _, in := range d.m.GetInstances() {
+	for _, in := range d.original.GetInstances() {
 		if !isCandidate(in) {
 			continue
 		}
-		replica, err := d.Redis.Dial(ctx, d.m, in.GetAddress(), "slave")
+		replica, err := d.Redis.Dial(ctx, d.original, in.GetAddress(), "slave")
 		if err != nil {
 			return err
 		}
@@ -198,19 +198,19 @@ func (d *Runner) awaitCopies(ctx context.Context, master *replay.Server) error {
 			}
 		case d.NoSave || disk["rdb_changes_since_last_save"] == "0":
 			return nil
-		case disk["rdb_bgsave_in_progress"] == "0" && !d.saved:
+		case disk["rdb_bgsave_in_progress"] == "0" && !d.savedRDB:
 			if _, err := master.Do(ctx, "BGSAVE"); err != nil {
 				return err
 			}
-			d.saved = true
+			d.savedRDB = true
 		}
 		return poll.NotYet("the master did not save its data within %v; check its log, then increase --max-wait or use --no-save", d.MaxWait)
 	})
 	return cmp.Or(err, ctx.Err())
 }
 
-// awaitDeath waits until the master's process is gone. It gives up where the command has failed, and after --max-wait.
-func (d *Runner) awaitDeath(ctx context.Context, process string, ended <-chan error) error {
+// awaitProcessExit waits until the master's process is gone. It gives up where the command has failed, and after --max-wait.
+func (d *Runner) awaitProcessExit(ctx context.Context, process string, ended <-chan error) error {
 	within, cancel := context.WithTimeout(ctx, d.MaxWait)
 	defer cancel()
 	return poll.Until(within, func() error {
@@ -219,16 +219,16 @@ func (d *Runner) awaitDeath(ctx context.Context, process string, ended <-chan er
 		case failed = <-ended:
 		default:
 		}
-		if d.runID(ctx) != process {
+		if d.originalRunID(ctx) != process {
 			return ctx.Err()
 		}
 		return cmp.Or(failed, poll.NotYet("the master's process was still running %v after the command started; writes are no longer paused", d.MaxWait))
 	})
 }
 
-// awaitSuccessor waits until the cluster has replaced the master, or another process at its address is the master and has its replicas again.
-func (d *Runner) awaitSuccessor(ctx context.Context, s *stage, crashed string) error {
-	ctx, cancel := context.WithTimeout(ctx, ms(d.m.GetOptions().GetDownAfterMs())+drillWait)
+// awaitFailover waits until the cluster has replaced the master, or another process at its address is the master and has its replicas again.
+func (d *Runner) awaitFailover(ctx context.Context, s *stage, crashed string) error {
+	ctx, cancel := context.WithTimeout(ctx, ms(d.original.GetOptions().GetDownAfterMs())+recoveryTimeout)
 	defer cancel()
 	s.Happened = "the master's process stopped responding"
 	return poll.Until(ctx, func() error {
@@ -236,10 +236,10 @@ func (d *Runner) awaitSuccessor(ctx context.Context, s *stage, crashed string) e
 		if err != nil {
 			return err
 		}
-		since := slices.DeleteFunc(past.GetFailovers(), func(f *sentinelv1.Failover) bool { return f.GetBegunRevision() <= d.m.GetRevision() })
+		since := slices.DeleteFunc(past.GetFailovers(), func(f *sentinelv1.Failover) bool { return f.GetBegunRevision() <= d.original.GetRevision() })
 		if slices.ContainsFunc(since, (*sentinelv1.Failover).GetSwitched) {
 			for _, f := range slices.Backward(since) {
-				d.mark(ctx, s, f)
+				d.recordFailover(ctx, s, f)
 			}
 			return nil
 		}
@@ -248,9 +248,9 @@ func (d *Runner) awaitSuccessor(ctx context.Context, s *stage, crashed string) e
 		if err != nil {
 			return err
 		}
-		answer, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
-		m := answer.GetMaster()
-		if err == nil && e.GetCanSwitchover() && m.GetEpoch() == d.m.GetEpoch() && m.GetFailover() == nil && render.InstanceAt(m, m.GetAddress()).GetRunId() != crashed {
+		resp, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
+		m := resp.GetMaster()
+		if err == nil && e.GetCanSwitchover() && m.GetEpoch() == d.original.GetEpoch() && m.GetFailover() == nil && render.InstanceAt(m, m.GetAddress()).GetRunId() != crashed {
 			s.Happened = "Redis restarted before the failover and is still the master"
 			return exit.Checkf("no failover was attempted, because the service manager restarted Redis first; use a command that keeps Redis stopped")
 		}

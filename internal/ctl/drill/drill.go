@@ -23,8 +23,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// drillWait is how long a drill waits for clients and replicas, beyond the time in which the nodes find a master down.
-const drillWait = 30 * time.Second
+// recoveryTimeout is how long a drill waits for clients and replicas, beyond the time in which the nodes find a master down.
+const recoveryTimeout = 30 * time.Second
 
 // API is the part of the gRPC API that a drill uses.
 type API interface {
@@ -94,12 +94,12 @@ type Runner struct {
 
 	// id names the drill in its report, its keys and the IDs of its switchovers.
 	id string
-	// m is the master at the beginning, and routes are the ways of clients to it.
-	m      *sentinelv1.Master
-	routes []route
-	// saved: the master was told to write a dump.
-	saved  bool
-	stages []stage
+	// original is the master at the beginning, and routes are the ways of clients to it.
+	original *sentinelv1.Master
+	routes   []route
+	// savedRDB: the master was told to write a dump.
+	savedRDB bool
+	stages   []stage
 }
 
 // result is the JSON output of a drill.
@@ -115,19 +115,19 @@ type result struct {
 type stage struct {
 	Name string `json:"name"`
 	// Happened is in words; Operations are the ids of its failovers.
-	Happened   string   `json:"happened"`
-	Operations []string `json:"operations"`
-	Clients    []*seen  `json:"clients"`
+	Happened   string        `json:"happened"`
+	Operations []string      `json:"operations"`
+	Clients    []*testClient `json:"clients"`
 }
 
 func (d *Runner) Run(ctx context.Context) error {
 	d.id = "drill-" + operation.NewID()[:12]
-	answer, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
+	resp, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
 	if err != nil {
 		return err
 	}
-	d.m = answer.GetMaster()
-	successor, err := d.successor(ctx)
+	d.original = resp.GetMaster()
+	successor, err := d.checkPreconditions(ctx)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (d *Runner) Run(ctx context.Context) error {
 	if d.Crash != "" {
 		err = d.crashMaster(ctx)
 	} else {
-		err = d.switchAndBack(ctx, successor)
+		err = d.switchOverAndBack(ctx, successor)
 	}
 	if len(d.stages) == 0 {
 		return err
@@ -145,39 +145,39 @@ func (d *Runner) Run(ctx context.Context) error {
 	return d.report(ctx, err)
 }
 
-// successor returns the replica that a switchover would promote, or refuses the drill where explain has a doubt.
-func (d *Runner) successor(ctx context.Context) (string, error) {
+// checkPreconditions returns the replica that a switchover would promote, or refuses the drill where explain has a doubt.
+func (d *Runner) checkPreconditions(ctx context.Context) (string, error) {
 	e, err := d.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: d.Master})
 	if err != nil {
 		return "", err
 	}
-	doubt := ""
+	objection := ""
 	for _, list := range [][]*sentinelv1.Blocker{e.GetFailoverBlockers(), e.GetSwitchoverBlockers(), e.GetWarnings()} {
 		if len(list) > 0 {
-			doubt = cmp.Or(doubt, list[0].GetDetail())
+			objection = cmp.Or(objection, list[0].GetDetail())
 		}
 	}
 	if v := d.NewReader().Verdict(ctx, d.Master); v.GetProblems() > 0 {
-		doubt = cmp.Or(doubt, v.GetFindings()[0].GetText())
+		objection = cmp.Or(objection, v.GetFindings()[0].GetText())
 	}
-	if doubt != "" {
-		return "", exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: %s; see sentinelctl explain %s", doubt, text.Args(d.Master)))
+	if objection != "" {
+		return "", exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: %s; see sentinelctl explain %s", objection, text.Args(d.Master)))
 	}
 	return client.HostPort(e.GetPlannedWinner()), nil
 }
 
-func (d *Runner) switchAndBack(ctx context.Context, successor string) error {
-	for i, to := range []string{successor, client.HostPort(d.m.GetAddress())} {
+func (d *Runner) switchOverAndBack(ctx context.Context, successor string) error {
+	for i, to := range []string{successor, client.HostPort(d.original.GetAddress())} {
 		name := []string{"switchover", "back"}[i]
-		err := d.measure(ctx, name, func(ctx context.Context, s *stage) error {
-			ctx, cancel := context.WithTimeout(ctx, drillWait)
+		err := d.runStage(ctx, name, func(ctx context.Context, s *stage) error {
+			ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 			defer cancel()
 			if _, err := d.Switcher.AwaitInSync(ctx, d.Master, func(at string) bool { return at == to }); err != nil {
 				return err
 			}
 			f, err := d.Switcher.SwitchTo(ctx, d.Master, to, d.id+"-"+name)
 			if f != nil {
-				d.mark(ctx, s, f)
+				d.recordFailover(ctx, s, f)
 			}
 			return err
 		})
@@ -188,8 +188,8 @@ func (d *Runner) switchAndBack(ctx context.Context, successor string) error {
 	return nil
 }
 
-// mark puts a failover into the report, and the drill into its history.
-func (d *Runner) mark(ctx context.Context, s *stage, f *sentinelv1.Failover) {
+// recordFailover puts a failover into the report, and the drill into its history.
+func (d *Runner) recordFailover(ctx context.Context, s *stage, f *sentinelv1.Failover) {
 	s.Operations = append(s.Operations, f.GetOperationId())
 	if f.GetSwitched() {
 		s.Happened = fmt.Sprintf("%s replaced %s: %s", client.HostPort(f.GetTo()), client.HostPort(f.GetFrom()), f.GetReason())
@@ -205,9 +205,9 @@ func (d *Runner) mark(ctx context.Context, s *stage, f *sentinelv1.Failover) {
 
 // report prints what happened, and returns why the drill was not passed.
 func (d *Runner) report(ctx context.Context, failed error) error {
-	t, story := render.NewTable("STAGE", "CLIENT", "LONGEST WAIT", "ACKNOWLEDGED", "FAILED", "LOST"), render.NewTable()
+	t, summary := render.NewTable("STAGE", "CLIENT", "LONGEST WAIT", "ACKNOWLEDGED", "FAILED", "LOST"), render.NewTable()
 	for _, s := range d.stages {
-		story.Add(s.Name, cmp.Or(s.Happened, "did not take place"))
+		summary.Add(s.Name, cmp.Or(s.Happened, "did not take place"))
 		for _, c := range s.Clients {
 			lost := "?"
 			if c.Lost != nil {
@@ -223,18 +223,18 @@ func (d *Runner) report(ctx context.Context, failed error) error {
 	if exit.Code(failed, false, false) == exit.Interrupted {
 		out.Result = "not passed: interrupted"
 	}
-	story.Add("result", out.Result)
+	summary.Add("result", out.Result)
 	var err error
 	if d.Console.JSON {
 		err = d.Console.WriteValue(out)
 	} else if err = t.Write(d.Console.Out); err == nil {
 		fmt.Fprintln(d.Console.Out)
-		err = story.Write(d.Console.Out)
+		err = summary.Write(d.Console.Out)
 	}
 	now, _ := d.API.GetMaster(context.WithoutCancel(ctx), &sentinelv1.GetMasterRequest{Name: d.Master}) // without it there is no advice
-	if first := client.HostPort(d.m.GetAddress()); now != nil && client.HostPort(now.GetMaster().GetAddress()) != first {
+	if first := client.HostPort(d.original.GetAddress()); now != nil && client.HostPort(now.GetMaster().GetAddress()) != first {
 		d.Console.Noticef("%s is no longer the master. When it is running, in sync and has a replica-priority above 0, switch back with: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
-	} else if d.saved && d.runID(context.WithoutCancel(ctx)) != "" { // a dead master still needs its dump
+	} else if d.savedRDB && d.originalRunID(context.WithoutCancel(ctx)) != "" { // a dead master still needs its dump
 		d.Console.Noticef(`warning: %s saved an RDB file, which it will load at every start. If it runs with save "", delete that file. Otherwise its replicas would resync from stale data after a crash`, first)
 	}
 	if failed != nil {

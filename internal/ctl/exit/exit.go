@@ -27,8 +27,8 @@ const (
 
 // exitError is an error that knows its exit code.
 type Error struct {
-	status int
-	err    error
+	code int
+	err  error
 }
 
 func (e *Error) Error() string { return e.err.Error() }
@@ -53,8 +53,8 @@ func Checkf(format string, args ...any) error {
 // errCutShort: the answer of a stream ended where more was to come.
 var ErrIncomplete = Failedf("the node sent an incomplete response; try again")
 
-// exitByCode is the exit code of an answer's code, for what reads the state and for what changes it.
-var exitByCode = map[codes.Code]struct{ read, change int }{
+// codesByStatus is the exit code of an answer's code, for what reads the state and for what changes it.
+var codesByStatus = map[codes.Code]struct{ read, change int }{
 	codes.OK:                 {OK, OK},
 	codes.InvalidArgument:    {Usage, Usage},
 	codes.Unavailable:        {Unreachable, Unreachable},
@@ -76,7 +76,7 @@ func Code(err error, change, interrupted bool) int {
 	case err == nil:
 		return OK
 	case errors.As(err, &known):
-		return known.status
+		return known.code
 	case interrupted || errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled:
 		return Interrupted
 	case change && errors.As(err, &none) && none.Sent:
@@ -86,7 +86,7 @@ func Code(err error, change, interrupted bool) int {
 	if errors.Is(err, context.DeadlineExceeded) {
 		code = codes.DeadlineExceeded
 	}
-	by, ok := exitByCode[code]
+	by, ok := codesByStatus[code]
 	switch {
 	case !ok:
 		return Failed

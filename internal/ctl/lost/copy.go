@@ -124,7 +124,7 @@ func copyReport(c *replay.Copy, differs string) (lines []string, document map[st
 		lines = append(lines, differs+k.String())
 	}
 	if len(c.NotCompared) > 0 {
-		lines = append(lines, "not compared (larger than 1 MiB, or modified during the comparison): "+text.Few(named(c.NotCompared), ", "))
+		lines = append(lines, "not compared (larger than 1 MiB, or modified during the comparison): "+text.Few(toStrings(c.NotCompared), ", "))
 	}
-	return lines, map[string]any{"copied": c.Copied, "differ": named(c.Differ), "not_compared": named(c.NotCompared)}
+	return lines, map[string]any{"copied": c.Copied, "differ": toStrings(c.Differ), "not_compared": toStrings(c.NotCompared)}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 func List(out *console.Console, dir string) (err error) {
-	defer func() { err = onItsNode(err) }()
+	defer func() { err = withFileHint(err) }()
 	if _, err := os.Stat(dir); err != nil {
 		return fmt.Errorf("--dir: %w", err)
 	}
@@ -45,7 +45,7 @@ func List(out *console.Console, dir string) (err error) {
 }
 
 func Show(out *console.Console, path string) (err error) {
-	defer func() { err = onItsNode(err) }()
+	defer func() { err = withFileHint(err) }()
 	writes, err := lostwrites.Read(path, -1)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func Show(out *console.Console, path string) (err error) {
 func MarkDone(out *console.Console, file string) error {
 	path, err := lostwrites.Done(file)
 	if err != nil {
-		return onItsNode(err)
+		return withFileHint(err)
 	}
 	return out.PrintLines(map[string]any{"file": path}, "marked as resolved and renamed to "+path)
 }
@@ -79,8 +79,8 @@ func noteDeletions(out *console.Console, path string) {
 	}
 }
 
-// onItsNode says where and as whom a file of lost writes can be read.
-func onItsNode(err error) error {
+// withFileHint says where and as whom a file of lost writes can be read.
+func withFileHint(err error) error {
 	if absent, is := errors.AsType[*fs.PathError](err); is && errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(absent.Path + ".done"); err == nil {
 			return exit.Failedf("%s is already resolved and was renamed to %[1]s.done", absent.Path)
@@ -92,7 +92,7 @@ func onItsNode(err error) error {
 	return err
 }
 
-func named[T fmt.Stringer](items []T) []string {
+func toStrings[T fmt.Stringer](items []T) []string {
 	out := make([]string, len(items))
 	for i, item := range items {
 		out[i] = item.String()

@@ -33,7 +33,7 @@ func TestNamesKeptFile(t *testing.T) {
 		{"older server, longer name", &sentinelv1.Failover{KeptWrites: oldNamed + ".done"}, false, false},
 		{"no saved writes", &sentinelv1.Failover{}, false, false},
 	} {
-		if named, unknown := namesKeptFile(c.failover, file); named != c.named || unknown != c.unknown {
+		if named, unknown := recordsFile(c.failover, file); named != c.named || unknown != c.unknown {
 			t.Errorf("%s: got named %t, database unknown %t; want %t, %t", c.name, named, unknown, c.named, c.unknown)
 		}
 	}

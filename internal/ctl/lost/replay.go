@@ -53,8 +53,8 @@ type Replayer struct {
 	server  *replay.Server
 	journal *lostwrites.Journal
 	plan    *replay.Plan
-	// existing and absent are the selected keys, divided by whether the master had them at the preview.
-	existing, absent []replay.Key
+	// existingKeys and absent are the selected keys, divided by whether the master had them at the preview.
+	existingKeys, missingKeys []replay.Key
 	// notes report skipped keys. They are printed after the preview, so that they do not scroll away.
 	notes []string
 	// out is the outcome as JSON. Left counts the writes of the file that were never played.
@@ -72,31 +72,31 @@ func (p *Replayer) Run(ctx context.Context, keys []string) error {
 	p.out.Keys = []map[string]string{}
 	writes, err := lostwrites.Read(p.Path, p.Database)
 	if err != nil {
-		return onItsNode(err)
+		return withFileHint(err)
 	}
 	if p.journal, err = lostwrites.OpenJournal(p.Path); err != nil {
-		return onItsNode(err)
+		return withFileHint(err)
 	}
 	defer func() { _ = p.journal.Close() }()
 	played := slices.DeleteFunc(slices.Clone(writes), func(w lostwrites.Write) bool { return !p.journal.Played(w) })
 	writes = slices.DeleteFunc(writes, p.journal.Played)
 	p.out.Left = len(writes)
 	if p.Master == "" {
-		if p.Master, err = p.owner(ctx); err != nil {
+		if p.Master, err = p.findMasterName(ctx); err != nil {
 			return err
 		}
 	}
-	if p.server, err = p.dial(ctx); err != nil {
+	if p.server, err = p.dialMaster(ctx); err != nil {
 		return err
 	}
 	defer p.server.Close()
 	if p.plan, err = p.server.Plan(ctx, writes); err != nil {
 		return redislogin.WithLoginHint(err)
 	}
-	if err := p.choose(keys); err != nil {
+	if err := p.selectKeys(keys); err != nil {
 		return err
 	}
-	if p.existing, p.absent, err = p.server.Has(ctx, p.plan.Keys); err != nil {
+	if p.existingKeys, p.missingKeys, err = p.server.PartitionByExistence(ctx, p.plan.Keys); err != nil {
 		return redislogin.WithLoginHint(err)
 	}
 	if p.OnlyMissing {
@@ -110,17 +110,17 @@ func (p *Replayer) Run(ctx context.Context, keys []string) error {
 	if err := p.decideMissing(); err != nil {
 		return err
 	}
-	p.warn()
-	if err := p.agree(); err != nil {
+	p.printWarnings()
+	if err := p.confirm(); err != nil {
 		return err
 	}
 	if p.DryRun {
 		return p.Console.PrintLines(p.out, "dry run: nothing was replayed")
 	}
-	return p.play(ctx)
+	return p.replayWrites(ctx)
 }
 
-func (p *Replayer) dial(ctx context.Context) (*replay.Server, error) {
+func (p *Replayer) dialMaster(ctx context.Context) (*replay.Server, error) {
 	m, err := p.Cluster.CommittedMaster(ctx, p.Master)
 	if err != nil {
 		return nil, err
@@ -128,9 +128,9 @@ func (p *Replayer) dial(ctx context.Context) (*replay.Server, error) {
 	return p.Redis.Dial(ctx, m, m.GetAddress(), "master")
 }
 
-// namesKeptFile reports whether the lost writes of a failover are in a file with the given base name, and whether the database of
+// recordsFile reports whether the lost writes of a failover are in a file with the given base name, and whether the database of
 // the first writes is unknown.
-func namesKeptFile(f *sentinelv1.Failover, file string) (named, databaseUnknown bool) {
+func recordsFile(f *sentinelv1.Failover, file string) (named, databaseUnknown bool) {
 	if len(f.GetKeptFiles()) == 0 { // an older version recorded the failover
 		return frozen.KeptWritesName(f.GetKeptWrites(), file), frozen.HasDatabaseUnknown(f.GetKeptWrites())
 	}
@@ -138,15 +138,15 @@ func namesKeptFile(f *sentinelv1.Failover, file string) (named, databaseUnknown 
 	return named, f.GetKeptDatabaseUnknown()
 }
 
-// owner finds the master of the file: the one whose history names it, or else whose name and instance are in the file's name.
-func (p *Replayer) owner(ctx context.Context) (string, error) {
+// findMasterName finds the master of the file: the one whose history names it, or else whose name and instance are in the file's name.
+func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
 	file := filepath.Base(lostwrites.Written(p.Path))
 	history, err := p.History.Failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
 	if err != nil {
 		return "", err
 	}
 	for _, f := range history.GetFailovers() {
-		if named, databaseUnknown := namesKeptFile(f, file); named {
+		if named, databaseUnknown := recordsFile(f, file); named {
 			if databaseUnknown && p.Database < 0 {
 				p.Console.Noticef("warning: the database of the first writes is unknown; if the preview shows them in the wrong database, specify --database N")
 			}
@@ -170,15 +170,15 @@ func (p *Replayer) owner(ctx context.Context) (string, error) {
 	return "", exit.Usagef("cannot determine which master %s belongs to; specify --master NAME", file)
 }
 
-// note records a message about keys, unless there are none.
-func (p *Replayer) note(message string, keys []replay.Key) {
+// addNote records a message about keys, unless there are none.
+func (p *Replayer) addNote(message string, keys []replay.Key) {
 	if len(keys) > 0 {
-		p.notes = append(p.notes, message+": "+p.list(named(keys), ", "))
+		p.notes = append(p.notes, message+": "+p.formatList(toStrings(keys), ", "))
 	}
 }
 
-// list joins the items of a message. Unless --limit is 0, it shortens a long list.
-func (p *Replayer) list(items []string, separator string) string {
+// formatList joins the items of a message. Unless --limit is 0, it shortens a long list.
+func (p *Replayer) formatList(items []string, separator string) string {
 	all, few := strings.Join(items, separator), text.Few(items, separator)
 	if p.Limit == 0 || few == all {
 		return all
@@ -186,13 +186,13 @@ func (p *Replayer) list(items []string, separator string) string {
 	return few + " (use --limit 0 to list all)"
 }
 
-// choose reduces the plan to the keys that match --match or are named, either literally or as they
+// selectKeys reduces the plan to the keys that match --match or are named, either literally or as they
 // are printed. Without names and patterns, it keeps all keys.
-func (p *Replayer) choose(names []string) error {
+func (p *Replayer) selectKeys(names []string) error {
 	if len(names)+len(p.Patterns) == 0 {
 		if len(p.plan.Keyless) > 0 {
 			p.notes = append(p.notes,
-				"skipping commands for which Redis reports no key: "+p.list(named(p.plan.Keyless), "; "))
+				"skipping commands for which Redis reports no key: "+p.formatList(toStrings(p.plan.Keyless), "; "))
 		}
 		return nil
 	}
@@ -224,9 +224,9 @@ func (p *Replayer) choose(names []string) error {
 	}
 	also := p.plan.Skip(others)
 	if slices.ContainsFunc(also, func(k replay.Key) bool { return isNamed[k] }) {
-		return exit.Usagef("%s can be replayed only together with other keys that the same command uses; nothing was changed. List those keys too; see sentinelctl lost-writes show %s", text.Few(named(also), ", "), text.Args(p.Path))
+		return exit.Usagef("%s can be replayed only together with other keys that the same command uses; nothing was changed. List those keys too; see sentinelctl lost-writes show %s", text.Few(toStrings(also), ", "), text.Args(p.Path))
 	}
-	p.note("skipping keys that share a command with a key that does not match", also)
+	p.addNote("skipping keys that share a command with a key that does not match", also)
 	return nil
 }
 
@@ -236,17 +236,17 @@ func (p *Replayer) skipExisting(ctx context.Context, played []lostwrites.Write) 
 	if err != nil {
 		return err
 	}
-	p.note("skipping "+text.Count(len(p.existing), "existing key"), p.existing)
-	p.note("also skipping keys that share a command with an existing key", p.plan.Skip(p.existing))
-	p.note("warning: an earlier run replayed only some writes to these keys. "+
-		"To complete the keys, replay them without --only-missing", earlier.Among(p.existing))
+	p.addNote("skipping "+text.Count(len(p.existingKeys), "existing key"), p.existingKeys)
+	p.addNote("also skipping keys that share a command with an existing key", p.plan.Skip(p.existingKeys))
+	p.addNote("warning: an earlier run replayed only some writes to these keys. "+
+		"To complete the keys, replay them without --only-missing", earlier.FilterPlanned(p.existingKeys))
 	return nil
 }
 
 // preview shows the keys of the plan. Existing keys come last, so that they stay on the screen. JSON
 // lists them first, as released versions do.
 func (p *Replayer) preview(ctx context.Context) error {
-	lists := [][]replay.Key{p.plan.Among(p.absent), p.plan.Among(p.existing)}
+	lists := [][]replay.Key{p.plan.FilterPlanned(p.missingKeys), p.plan.FilterPlanned(p.existingKeys)}
 	if p.Console.JSON {
 		slices.Reverse(lists)
 	}
@@ -273,8 +273,8 @@ func (p *Replayer) preview(ctx context.Context) error {
 // decideMissing removes the missing keys from the plan, unless the operator wants them replayed.
 func (p *Replayer) decideMissing() (err error) {
 	wanted := p.Missing != "skip"
-	if len(p.absent) > 0 && p.Missing == "ask" && !p.DryRun {
-		what := fmt.Sprintf("master %s is missing %s: %s. A missing key is either new or was deleted since the failover", p.Master, text.Count(len(p.absent), "key"), text.Few(named(p.absent), ", "))
+	if len(p.missingKeys) > 0 && p.Missing == "ask" && !p.DryRun {
+		what := fmt.Sprintf("master %s is missing %s: %s. A missing key is either new or was deleted since the failover", p.Master, text.Count(len(p.missingKeys), "key"), text.Few(toStrings(p.missingKeys), ", "))
 		if p.Yes || !p.Console.IsTerminal(p.Console.In) {
 			return exit.Usagef("%s; nothing was changed. Specify --yes together with --missing play or --missing skip", what)
 		}
@@ -284,33 +284,33 @@ func (p *Replayer) decideMissing() (err error) {
 		}
 	}
 	if !wanted {
-		p.note("also skipping keys that share a command with a missing key", p.plan.Skip(p.absent))
+		p.addNote("also skipping keys that share a command with a missing key", p.plan.Skip(p.missingKeys))
 	}
 	return nil
 }
 
-// warn reports the skipped keys, and the writes whose effect may differ from that on the old master.
-func (p *Replayer) warn() {
-	p.note("warning: some transactions will be replayed only in part, because these keys are skipped", p.plan.Split())
-	p.note("warning: a later FLUSHDB or FLUSHALL deleted the writes to these keys. "+
+// printWarnings reports the skipped keys, and the writes whose effect may differ from that on the old master.
+func (p *Replayer) printWarnings() {
+	p.addNote("warning: some transactions will be replayed only in part, because these keys are skipped", p.plan.Split())
+	p.addNote("warning: a later FLUSHDB or FLUSHALL deleted the writes to these keys. "+
 		"The flush is not replayed, so the replay restores deleted data", p.plan.Flushed())
 	for _, note := range p.notes {
 		p.Console.Noticef("%s", note)
 	}
-	if commands := p.plan.Positional(p.existing); len(commands) > 0 {
+	if commands := p.plan.Positional(p.existingKeys); len(commands) > 0 {
 		p.Console.Noticef("warning: these commands act on the elements that a key has now, "+
-			"so they may remove or change other elements than on the old master: %s", p.list(commands, ", "))
+			"so they may remove or change other elements than on the old master: %s", p.formatList(commands, ", "))
 	}
 }
 
-// agree asks for confirmation, and names the keys that will be overwritten. With --yes or --dry-run,
+// confirm asks for confirmation, and names the keys that will be overwritten. With --yes or --dry-run,
 // it only prints the same summary.
-func (p *Replayer) agree() error {
+func (p *Replayer) confirm() error {
 	if len(p.plan.Keys) == 0 {
 		return nil
 	}
 	what := fmt.Sprintf("write %s on %s, the master of %s, %s",
-		text.Count(len(p.plan.Keys), "key"), p.server.Addr, p.Master, overwriting(p.plan.Among(p.existing)))
+		text.Count(len(p.plan.Keys), "key"), p.server.Addr, p.Master, describeOverwrites(p.plan.FilterPlanned(p.existingKeys)))
 	switch {
 	case p.DryRun:
 		p.Console.Noticef("a replay would %s", what)
@@ -322,21 +322,21 @@ func (p *Replayer) agree() error {
 	return nil
 }
 
-// overwriting describes the existing keys that a replay writes to.
-func overwriting(keys []replay.Key) string {
+// describeOverwrites describes the existing keys that a replay writes to.
+func describeOverwrites(keys []replay.Key) string {
 	const most = 20
 	if len(keys) == 0 {
 		return "overwriting no existing key"
 	}
-	list := strings.Join(named(keys[:min(len(keys), most)]), ", ")
+	list := strings.Join(toStrings(keys[:min(len(keys), most)]), ", ")
 	if len(keys) > most {
 		list += fmt.Sprintf(" and %d more", len(keys)-most)
 	}
 	return fmt.Sprintf("overwriting %s: %s", text.Count(len(keys), "existing key"), list)
 }
 
-func (p *Replayer) play(ctx context.Context) error {
-	server, err := p.dial(ctx) // anew: the answers may have taken long
+func (p *Replayer) replayWrites(ctx context.Context) error {
+	server, err := p.dialMaster(ctx) // anew: the answers may have taken long
 	if err != nil {
 		return err
 	}
@@ -347,15 +347,15 @@ func (p *Replayer) play(ctx context.Context) error {
 	// The operator has agreed to overwrite only the keys in the question. --yes agrees to any key.
 	guard := replay.Guard{RequireWatch: p.OnlyMissing}
 	if p.OnlyMissing || !p.Yes {
-		guard.Missing = p.absent
+		guard.Missing = p.missingKeys
 	}
 	result, err := server.Play(ctx, p.plan, p.journal, guard)
 	if len(result.Appeared) > 0 {
 		p.Console.Noticef("skipped keys that a client created after the preview, or that share a command with such a key: %s",
-			text.Few(named(result.Appeared), ", "))
+			text.Few(toStrings(result.Appeared), ", "))
 	}
 	// These lists ignore --limit, because the run cannot be repeated to see the rest.
-	p.out.Partial, p.out.Split = named(result.Partial), named(result.Split)
+	p.out.Partial, p.out.Split = toStrings(result.Partial), toStrings(result.Split)
 	if len(p.out.Partial) > 0 {
 		p.Console.Noticef("warning: these keys were replayed only in part, because their remaining writes depend on a key "+
 			"that a client created after the preview: %s. To preview the remaining writes, "+

@@ -21,8 +21,8 @@ import (
 // lateBy is how long after its bound a failover may take to be closed.
 const Grace = 5 * time.Second
 
-// restsAfter is how long a failover may wait for nothing but what is down before it is reported as done.
-const restsAfter = time.Second
+// unreachableGrace is how long a failover may wait for nothing but what is down before it is reported as done.
+const unreachableGrace = time.Second
 
 // Tracker follows operations, and prints their progress.
 type Tracker struct {
@@ -84,10 +84,10 @@ func (t *Tracker) Follow(ctx context.Context, id string, first *sentinelv1.Watch
 		select {
 		case r := <-updates:
 			if r.err != nil {
-				return nil, endedBy(ctx, r.err)
+				return nil, preferContextCause(ctx, r.err)
 			}
-			last = r.m
-		case <-p.again():
+			last = r.response
+		case <-p.recheckTimer():
 		case <-answered:
 			return nil, context.DeadlineExceeded
 		case <-late:
@@ -104,14 +104,14 @@ func (t *Tracker) Follow(ctx context.Context, id string, first *sentinelv1.Watch
 
 // operationUpdate is what a watch yields.
 type operationUpdate struct {
-	m   *sentinelv1.WatchOperationResponse
-	err error
+	response *sentinelv1.WatchOperationResponse
+	err      error
 }
 
 var errStillOpen = exit.With(exit.Unknown, errors.New("the failover is still in progress"))
 
-// endedBy is the caller's own end, where that is why a watch has ended.
-func endedBy(ctx context.Context, err error) error {
+// preferContextCause is the caller's own end, where that is why a watch has ended.
+func preferContextCause(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
 	}

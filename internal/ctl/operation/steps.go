@@ -15,23 +15,23 @@ import (
 
 // stepPrinter prints each step of a failover once.
 type stepPrinter struct {
-	tracker *Tracker
-	begun   bool
-	steps   int
+	tracker        *Tracker
+	printedHeading bool
+	printedSteps   int
 	// switched: the failover is at the stage at which what cannot be reached does not hold it up; idle is since when it waits
 	// for nothing else, zero while there is more.
-	switched bool
-	idle     time.Time
+	switched  bool
+	idleSince time.Time
 }
 
 // print prints what is new of a failover, and reports whether there will be no more.
 func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bool) {
-	if !p.begun && !p.tracker.Brief {
-		p.begun = true
+	if !p.printedHeading && !p.tracker.Brief {
+		p.printedHeading = true
 		p.tracker.Console.Progressf("%s to %s, epoch %d", f.GetMaster(), client.HostPort(f.GetTo()), f.GetEpoch())
 	}
-	for ; p.steps < len(f.GetSteps()) && !p.tracker.Brief; p.steps++ {
-		p.tracker.Console.Progressf("%s", render.Step(f.GetSteps()[p.steps]))
+	for ; p.printedSteps < len(f.GetSteps()) && !p.tracker.Brief; p.printedSteps++ {
+		p.tracker.Console.Progressf("%s", render.Step(f.GetSteps()[p.printedSteps]))
 	}
 	if f.GetOutcome() != sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED {
 		return true
@@ -39,43 +39,43 @@ func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bo
 	if p.switched = f.GetSwitched(); !p.switched {
 		return false
 	}
-	away, busy := p.tracker.unreached(ctx, f)
+	unreachable, busy := p.tracker.unreachableInstances(ctx, f)
 	switch {
 	case busy:
-		p.idle = time.Time{}
-	case p.idle.IsZero():
-		p.idle = time.Now()
-	case time.Since(p.idle) > restsAfter:
-		p.tracker.Console.Progressf("unresponsive instances will be reconfigured when they return: %s", text.Few(away, ", "))
+		p.idleSince = time.Time{}
+	case p.idleSince.IsZero():
+		p.idleSince = time.Now()
+	case time.Since(p.idleSince) > unreachableGrace:
+		p.tracker.Console.Progressf("unresponsive instances will be reconfigured when they return: %s", text.Few(unreachable, ", "))
 		return true
 	}
 	return false
 }
 
-// again is when to look once more whether the rest can be reached.
-func (p *stepPrinter) again() <-chan time.Time {
+// recheckTimer is when to look once more whether the rest can be reached.
+func (p *stepPrinter) recheckTimer() <-chan time.Time {
 	if !p.switched {
 		return nil
 	}
 	return time.After(poll.Interval)
 }
 
-// unreached are the instances that an open failover still waits for though they are down. busy: there is more to
+// unreachableInstances are the instances that an open failover still waits for though they are down. busy: there is more to
 // wait for than these.
-func (t *Tracker) unreached(ctx context.Context, f *sentinelv1.Failover) (away []string, busy bool) {
-	answer, err := t.Session.Reader().Master(ctx, f.GetMaster())
+func (t *Tracker) unreachableInstances(ctx context.Context, f *sentinelv1.Failover) (unreachable []string, busy bool) {
+	resp, err := t.Session.Reader().Master(ctx, f.GetMaster())
 	if err != nil {
 		return nil, true
 	}
-	for _, in := range answer.GetMaster().GetInstances() {
+	for _, in := range resp.GetMaster().GetInstances() {
 		o, name := in.GetObservation(), client.HostPort(in.GetAddress())
 		switch {
 		case proto.Equal(in.GetAddress(), f.GetTo()), in.GetQuarantine() != nil, o.GetLinkUp() && proto.Equal(o.GetFollows(), f.GetTo()):
 		case o != nil && (o.GetDown() || !o.GetConnected()):
-			away = append(away, name)
+			unreachable = append(unreachable, name)
 		default:
 			return nil, true
 		}
 	}
-	return away, len(away) == 0
+	return unreachable, len(unreachable) == 0
 }

@@ -22,11 +22,11 @@ const switchoverWait = 5 * time.Second
 func (t *Tracker) AwaitInSync(ctx context.Context, name string, wanted func(address string) bool) (m *sentinelv1.Master, err error) {
 	goal := int64(-1)
 	err = poll.Until(ctx, func() error {
-		answer, err := t.Session.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
+		resp, err := t.Session.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
 		if err != nil {
 			return err
 		}
-		m = answer.GetMaster()
+		m = resp.GetMaster()
 		e, err := t.Session.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
 		for _, c := range e.GetPlannedCandidates() {
 			at, in := client.HostPort(c.GetAddress()), render.InstanceAt(m, c.GetAddress())
@@ -69,21 +69,21 @@ func (t *Tracker) SwitchTo(ctx context.Context, name, to, requestID string) (*se
 	if err != nil {
 		return nil, err
 	}
-	var answer *sentinelv1.SwitchoverMasterResponse
+	var resp *sentinelv1.SwitchoverMasterResponse
 	err = poll.Until(ctx, func() (err error) { // the id keeps a repeat from moving anything twice
-		answer, err = t.BeginSwitchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: name, To: at, RequestId: requestID, MaxWaitMs: switchoverWait.Milliseconds()})
+		resp, err = t.BeginSwitchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: name, To: at, RequestId: requestID, MaxWaitMs: switchoverWait.Milliseconds()})
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	if answer.GetFailover() == nil {
+	if resp.GetFailover() == nil {
 		return nil, exit.Checkf("another operation has already made %s the master of %s", to, name)
 	}
-	for _, warning := range answer.GetWarnings() {
+	for _, warning := range resp.GetWarnings() {
 		t.Console.Noticef("warning: %s", warning)
 	}
-	f, err := t.AwaitEnd(ctx, answer.GetFailover(), switchoverWait+Grace)
+	f, err := t.AwaitEnd(ctx, resp.GetFailover(), switchoverWait+Grace)
 	if err != nil {
 		return nil, t.ReportID(ctx, err, requestID)
 	}

@@ -31,12 +31,12 @@ import (
 )
 
 const (
-	// podMaintenance keeps a pod from being promoted between the end of its hook and the end of its Redis. It is short, so that nobody has to end it.
-	podMaintenance = 3 * time.Second
-	// podPatience is how long a hook waits where nobody can take over: the leader may not have read a replica that has just come into sync.
-	podPatience = time.Second
-	// podRetry is the pause between two tries to hand the master on.
-	podRetry = 200 * time.Millisecond
+	// maintenanceDuration keeps a pod from being promoted between the end of its hook and the end of its Redis. It is short, so that nobody has to end it.
+	maintenanceDuration = 3 * time.Second
+	// blockedTimeout is how long a hook waits where nobody can take over: the leader may not have read a replica that has just come into sync.
+	blockedTimeout = time.Second
+	// retryInterval is the pause between two tries to hand the master on.
+	retryInterval = 200 * time.Millisecond
 )
 
 // API is the part of the gRPC API that the hooks use.
@@ -87,7 +87,7 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	if err != nil {
 		return err
 	}
-	own, err := h.podRedis(self)
+	own, err := h.dialRedis(self)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	if info.Item("Replication", "role") == "master" || info.Item("Replication", "master_link_status") == "up" {
 		return nil
 	}
-	m, err := h.podMaster(ctx, name)
+	m, err := h.committedMaster(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 		return nil
 	}
 	if known == nil && m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK {
-		if err := podMayResync(addr, info.Val(), m); err != nil {
+		if err := checkResyncSafe(addr, info.Val(), m); err != nil {
 			return err
 		}
 		if err := own.Do(ctx, "REPLICAOF", m.GetAddress().GetHost(), m.GetAddress().GetPort()).Err(); err != nil {
@@ -118,9 +118,9 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	return exit.Checkf("%s is not the master and is not in sync yet; if this persists, run: sentinelctl explain %s", addr, text.Args(name))
 }
 
-// podMayResync keeps the probe from overwriting a volume that has significantly more keys than the master. The leader cannot quarantine a pod that
+// checkResyncSafe keeps the probe from overwriting a volume that has significantly more keys than the master. The leader cannot quarantine a pod that
 // it does not know, so the probe applies the same limits itself: 10% and 100 keys, or an empty master.
-func podMayResync(addr string, info map[string]map[string]string, m *sentinelv1.Master) error {
+func checkResyncSafe(addr string, info map[string]map[string]string, m *sentinelv1.Master) error {
 	if info["Persistence"]["loading"] == "1" {
 		return exit.Checkf("%s is loading its data", addr)
 	}
@@ -140,8 +140,8 @@ func podMayResync(addr string, info map[string]map[string]string, m *sentinelv1.
 		addr, text.Count(keys, "key"), client.HostPort(m.GetAddress()), masterKeys, m.GetAddress().GetHost(), m.GetAddress().GetPort())
 }
 
-// podRedis dials the pod's Redis at loopback, as the nodes are dialled: a name server may still give the address of the pod before.
-func (h *Hooks) podRedis(self *sentinelv1.Address) (*redis.Client, error) {
+// dialRedis dials the pod's Redis at loopback, as the nodes are dialled: a name server may still give the address of the pod before.
+func (h *Hooks) dialRedis(self *sentinelv1.Address) (*redis.Client, error) {
 	o := &redis.Options{Addr: net.JoinHostPort("127.0.0.1", fmt.Sprint(self.GetPort())), Protocol: 2, DisableIdentity: true, MaxRetries: -1}
 	var err error
 	if o.TLSConfig, err = h.TLSConfig(self.GetHost()); err != nil {
@@ -156,10 +156,10 @@ func (h *Hooks) podRedis(self *sentinelv1.Address) (*redis.Client, error) {
 	return redis.NewClient(o), nil
 }
 
-// podMaster is the master as a leader confirms it.
-func (h *Hooks) podMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
-	answer, err := h.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
-	return answer.GetMaster(), err
+// committedMaster is the master as a leader confirms it.
+func (h *Hooks) committedMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
+	resp, err := h.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+	return resp.GetMaster(), err
 }
 
 // podStop drains until the pod is not the master. A replica is drained too: a master that stops in the same moment must not choose it.
@@ -168,12 +168,12 @@ func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 	if err != nil {
 		return err
 	}
-	if m, err := h.podMaster(ctx, name); err != nil || render.InstanceAt(m, self) == nil {
+	if m, err := h.committedMaster(ctx, name); err != nil || render.InstanceAt(m, self) == nil {
 		return err
 	}
 	for possible := time.Now(); ; {
 		refused := drain.Run(ctx, h.API, h.Console, &sentinelv1.DrainHostRequest{
-			Host: self.GetHost(), Reason: "its pod is stopping", DurationMs: podMaintenance.Milliseconds(), RequestId: operation.NewID(),
+			Host: self.GetHost(), Reason: "its pod is stopping", DurationMs: maintenanceDuration.Milliseconds(), RequestId: operation.NewID(),
 		})
 		if refused == nil {
 			return nil
@@ -182,26 +182,26 @@ func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 		if err != nil {
 			return err
 		}
-		m, err := h.podMaster(ctx, name)
+		m, err := h.committedMaster(ctx, name)
 		switch {
 		case err != nil:
 			return err
 		case m.GetAddress().GetHost() != self.GetHost() && m.GetFailover() == nil:
 			return nil // the last replica, which no drain takes
-		case m.GetPause() == nil && !slices.ContainsFunc(e.GetSwitchoverBlockers(), lasting):
+		case m.GetPause() == nil && !slices.ContainsFunc(e.GetSwitchoverBlockers(), isPersistent):
 			possible = time.Now()
-		case time.Since(possible) > podPatience:
+		case time.Since(possible) > blockedTimeout:
 			return refused
 		}
 		select {
 		case <-ctx.Done():
 			return refused
-		case <-time.After(podRetry):
+		case <-time.After(retryInterval):
 		}
 	}
 }
 
-// lasting reports whether what stands in the way of a switchover does not end by itself.
-func lasting(b *sentinelv1.Blocker) bool {
+// isPersistent reports whether what stands in the way of a switchover does not end by itself.
+func isPersistent(b *sentinelv1.Blocker) bool {
 	return !slices.Contains([]string{"in_progress", "saving", "syncing", "master_unseen"}, b.GetCode())
 }

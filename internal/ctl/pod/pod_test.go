@@ -38,7 +38,7 @@ func TestProbeKeepsAVolumeWithMoreKeys(t *testing.T) {
 	} {
 		m := masterAt("10.0.0.1")
 		render.InstanceAt(m, m.GetAddress()).Observation = &sentinelv1.Observation{Keys: c.masterKeys}
-		err := podMayResync("pod:6379", map[string]map[string]string{"Keyspace": c.keyspace, "Persistence": {"loading": c.loading}}, m)
+		err := checkResyncSafe("pod:6379", map[string]map[string]string{"Keyspace": c.keyspace, "Persistence": {"loading": c.loading}}, m)
 		if (err == nil) != c.resync {
 			t.Errorf("%s: got %v, want resync %t", c.name, err, c.resync)
 		}

@@ -41,11 +41,11 @@ type Dialer struct {
 	// Timeout limits each connection attempt and each read.
 	Timeout time.Duration
 
-	// typed is the password that a person has typed, read that of the file. The file is read once, for it may be a pipe.
-	typed, read string
+	// typedPassword is the password that a person has typed, read that of the file. The file is read once, for it may be a pipe.
+	typedPassword, filePassword string
 }
 
-func (d *Dialer) secure(m *sentinelv1.Master) bool {
+func (d *Dialer) usesTLS(m *sentinelv1.Master) bool {
 	return d.TLS || cmp.Or(d.CAFile, d.Pair.Cert) != "" || m.GetOptions().GetTls() == sentinelv1.TlsMode_TLS_MODE_YES
 }
 
@@ -55,10 +55,10 @@ func (d *Dialer) CLICommand(m *sentinelv1.Master, at *sentinelv1.Address) string
 	if d.PasswordFile != "" {
 		line = `REDISCLI_AUTH="$(cat ` + text.Args(d.PasswordFile) + `)" ` + line
 	}
-	if d.typed != "" {
+	if d.typedPassword != "" {
 		line += " --askpass"
 	}
-	if d.secure(m) {
+	if d.usesTLS(m) {
 		line += " --tls"
 	}
 	for _, flag := range [][2]string{{"--user", d.User}, {"--cacert", d.CAFile}, {"--cert", d.Pair.Cert}, {"--key", d.Pair.Key}} {
@@ -71,13 +71,13 @@ func (d *Dialer) CLICommand(m *sentinelv1.Master, at *sentinelv1.Address) string
 
 // redisOptions are the login and TLS for an instance of a master.
 func (d *Dialer) Options(m *sentinelv1.Master, at *sentinelv1.Address) (o redis.Options, err error) {
-	if d.PasswordFile != "" && d.read == "" {
-		if d.read, err = d.Console.ReadValue("@" + d.PasswordFile); err != nil {
+	if d.PasswordFile != "" && d.filePassword == "" {
+		if d.filePassword, err = d.Console.ReadValue("@" + d.PasswordFile); err != nil {
 			return o, exit.Usagef("--redis-password-file: %w", err)
 		}
 	}
 	o = redis.Options{
-		Addr: client.HostPort(at), Username: d.User, Password: cmp.Or(d.read, d.typed, os.Getenv("REDISCLI_AUTH")), DialTimeout: d.Timeout, ReadTimeout: d.Timeout,
+		Addr: client.HostPort(at), Username: d.User, Password: cmp.Or(d.filePassword, d.typedPassword, os.Getenv("REDISCLI_AUTH")), DialTimeout: d.Timeout, ReadTimeout: d.Timeout,
 	}
 	if d.User != "" && o.Password == "" {
 		return o, exit.Usagef("--redis-user %s requires a password; set REDISCLI_AUTH or use --redis-password-file FILE", d.User)
@@ -85,7 +85,7 @@ func (d *Dialer) Options(m *sentinelv1.Master, at *sentinelv1.Address) (o redis.
 	if (d.Pair.Cert == "") != (d.Pair.Key == "") {
 		return o, exit.Usagef("--redis-cert and --redis-key must be used together")
 	}
-	if d.secure(m) {
+	if d.usesTLS(m) {
 		store, err := certs.New(certs.Files{Server: d.Pair, CAFile: d.CAFile})
 		if err != nil {
 			return o, exit.Usagef("%w", err)
@@ -104,7 +104,7 @@ func (d *Dialer) Dial(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.
 	SilenceClientLog()
 	s, err := replay.Dial(ctx, o, m.GetOptions().GetRenameCommand(), role)
 	if in, ok := d.Console.In.(*os.File); ok && o.Password == "" && redis.HasErrorPrefix(err, "NOAUTH") {
-		if d.typed = terminal.Password(in, d.Console.Err, "Redis password: "); d.typed != "" {
+		if d.typedPassword = terminal.Password(in, d.Console.Err, "Redis password: "); d.typedPassword != "" {
 			return d.Dial(ctx, m, at, role)
 		}
 	}
@@ -125,9 +125,9 @@ func WithLoginHint(err error) error {
 }
 
 // quietRedis keeps the Redis client's own complaints off the terminal.
-var SilenceClientLog = sync.OnceFunc(func() { redis.SetLogger(silence{}) })
+var SilenceClientLog = sync.OnceFunc(func() { redis.SetLogger(discardLogger{}) })
 
-// silence keeps the Redis client's log off the terminal: what matters of it is in the errors.
-type silence struct{}
+// discardLogger keeps the Redis client's log off the terminal: what matters of it is in the errors.
+type discardLogger struct{}
 
-func (silence) Printf(context.Context, string, ...any) {}
+func (discardLogger) Printf(context.Context, string, ...any) {}

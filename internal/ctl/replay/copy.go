@@ -34,7 +34,7 @@ type Copy struct {
 
 // Run copies, and then compares the keys that both have.
 func (c *Copy) Run(ctx context.Context) error {
-	if err := c.catchUp(ctx); err != nil {
+	if err := c.awaitCatchUp(ctx); err != nil {
 		return err
 	}
 	if !c.Detached {
@@ -52,12 +52,12 @@ func (c *Copy) Run(ctx context.Context) error {
 	if err == nil && after["evicted_keys"] != before["evicted_keys"] {
 		return ErrEvicted
 	}
-	return cmp.Or(err, c.catchUp(ctx))
+	return cmp.Or(err, c.awaitCatchUp(ctx))
 }
 
 func (c *Copy) copyAndCompare(ctx context.Context) error {
 	err := c.scan(ctx, func(keys []Key) error {
-		_, missing, err := c.Master.Has(ctx, keys)
+		_, missing, err := c.Master.PartitionByExistence(ctx, keys)
 		if err != nil {
 			return err
 		}
@@ -81,11 +81,11 @@ func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 			continue
 		}
 		for cursor := ""; cursor != "0"; {
-			replies, err := c.Replica.do(ctx, selecting(database), []string{"SCAN", cmp.Or(cursor, "0"), "COUNT", strconv.Itoa(batch)})
+			replies, err := c.Replica.sendChecked(ctx, selectCommand(database), []string{"SCAN", cmp.Or(cursor, "0"), "COUNT", strconv.Itoa(batchSize)})
 			if err != nil {
 				return err
 			}
-			page := flat(replies[1])
+			page := flatten(replies[1])
 			cursor = page[0]
 			var keys []Key
 			for _, name := range page[1:] {
@@ -99,8 +99,8 @@ func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 	return nil
 }
 
-// catchUp waits until the replica has all that the master has written by now. For a detached replica it only checks the role of the master.
-func (c *Copy) catchUp(ctx context.Context) error {
+// awaitCatchUp waits until the replica has all that the master has written by now. For a detached replica it only checks the role of the master.
+func (c *Copy) awaitCatchUp(ctx context.Context) error {
 	master, err := c.Master.Info(ctx, "replication")
 	if err != nil {
 		return err
@@ -129,14 +129,14 @@ func (c *Copy) copyMissing(ctx context.Context, keys []Key) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	if _, err := c.Master.each(ctx, keys, "WATCH"); err != nil {
+	if _, err := c.Master.sendPerKey(ctx, keys, "WATCH"); err != nil {
 		return err
 	}
-	_, missing, err := c.Master.Has(ctx, keys)
+	_, missing, err := c.Master.PartitionByExistence(ctx, keys)
 	if err != nil {
 		return err
 	}
-	commands, err := c.dump(ctx, missing)
+	commands, err := c.restoreCommands(ctx, missing)
 	if err != nil {
 		return err
 	}
@@ -147,17 +147,17 @@ func (c *Copy) copyMissing(ctx context.Context, keys []Key) error {
 	if half := len(keys) / 2; len(replies) < len(commands) && half > 0 { // a client of the master has written one of them, which is left out in the end
 		return cmp.Or(c.copyMissing(ctx, keys[:half]), c.copyMissing(ctx, keys[half:]))
 	}
-	c.Copied += len(flat(replies))
-	return c.Master.refusal(commands, replies)
+	c.Copied += len(flatten(replies))
+	return c.Master.firstRefusal(commands, replies)
 }
 
-// dump returns the commands that make keys as the replica has them once it has caught up.
-func (c *Copy) dump(ctx context.Context, keys []Key) (commands [][]string, err error) {
-	if err := c.catchUp(ctx); err != nil {
+// restoreCommands returns the commands that make keys as the replica has them once it has caught up.
+func (c *Copy) restoreCommands(ctx context.Context, keys []Key) (commands [][]string, err error) {
+	if err := c.awaitCatchUp(ctx); err != nil {
 		return nil, err
 	}
-	dumps, dumpErr := c.Replica.each(ctx, keys, "DUMP")
-	ttls, err := c.Replica.each(ctx, keys, "PTTL")
+	dumps, dumpErr := c.Replica.sendPerKey(ctx, keys, "DUMP")
+	ttls, err := c.Replica.sendPerKey(ctx, keys, "PTTL")
 	if err = cmp.Or(dumpErr, err); err != nil {
 		return nil, err
 	}
@@ -173,20 +173,20 @@ func (c *Copy) dump(ctx context.Context, keys []Key) (commands [][]string, err e
 
 // compare finds the keys whose values differ.
 func (c *Copy) compare(ctx context.Context, keys []Key) error {
-	sizes, err := c.Master.each(ctx, keys, "MEMORY", "USAGE")
+	sizes, err := c.Master.sendPerKey(ctx, keys, "MEMORY", "USAGE")
 	if err != nil {
 		return err
 	}
 	var small []Key
 	for i, k := range keys {
-		if size, exists := sizes[i].(int64); size > maxValue {
+		if size, exists := sizes[i].(int64); size > maxValueBytes {
 			c.NotCompared = append(c.NotCompared, k)
 		} else if exists {
 			small = append(small, k)
 		}
 	}
-	ours, masterErr := c.Master.each(ctx, small, "DUMP")
-	theirs, err := c.Replica.each(ctx, small, "DUMP")
+	ours, masterErr := c.Master.sendPerKey(ctx, small, "DUMP")
+	theirs, err := c.Replica.sendPerKey(ctx, small, "DUMP")
 	err = cmp.Or(masterErr, err)
 	for i := 0; err == nil && i < len(small); i++ {
 		if ours[i] != theirs[i] { // which lag causes too, and the order of a hash table
@@ -198,14 +198,14 @@ func (c *Copy) compare(ctx context.Context, keys []Key) error {
 
 // compareValues compares a key of the database that both have selected.
 func (c *Copy) compareValues(ctx context.Context, k Key) error {
-	if _, err := c.Master.do(ctx, []string{"WATCH", k.Name}); err != nil {
+	if _, err := c.Master.sendChecked(ctx, []string{"WATCH", k.Name}); err != nil {
 		return err
 	}
-	if err := c.catchUp(ctx); err != nil {
+	if err := c.awaitCatchUp(ctx); err != nil {
 		return err
 	}
-	ours, masterErr := c.Master.value(ctx, k.Name)
-	theirs, replicaErr := c.Replica.value(ctx, k.Name)
+	ours, masterErr := c.Master.readKey(ctx, k.Name)
+	theirs, replicaErr := c.Replica.readKey(ctx, k.Name)
 	// The transaction only checks the WATCH. It is empty because Redis 7.0 and earlier refuse to queue any command at maxmemory.
 	unchanged, err := c.Master.transact(ctx, nil)
 	if err == nil && unchanged == nil {

@@ -45,7 +45,7 @@ func TestValuesAreComparedAtMaxmemory(t *testing.T) {
 		r.must(err)
 		return info["master_link_status"] == "up"
 	})
-	r.must(c.catchUp(t.Context()))
+	r.must(c.awaitCatchUp(t.Context()))
 	r.do(c.Replica, "SET", "k", "replica")
 	r.do(c.Master, "CONFIG", "SET", "maxmemory", "1")
 

@@ -34,7 +34,7 @@ func (s *Server) Plan(ctx context.Context, writes []lostwrites.Write) (*Plan, er
 	for i, w := range writes {
 		commands[i] = append([]string{"COMMAND", "GETKEYS"}, w.Args...)
 	}
-	if _, err := s.do(ctx, []string{"COMMAND", "GETKEYS", "GET", "key"}); err != nil {
+	if _, err := s.sendChecked(ctx, []string{"COMMAND", "GETKEYS", "GET", "key"}); err != nil {
 		return nil, err
 	}
 	replies, err := s.send(ctx, commands...)
@@ -46,7 +46,7 @@ func (s *Server) Plan(ctx context.Context, writes []lostwrites.Write) (*Plan, er
 		if err, refused := replies[i].(error); refused && redis.HasErrorPrefix(err, "BUSY") {
 			return nil, fmt.Errorf("%s: %w", s.Addr, err)
 		}
-		p.add(w, flat(replies[i]))
+		p.add(w, flatten(replies[i]))
 	}
 	return p, nil
 }
@@ -108,8 +108,8 @@ func (p *Plan) Skip(keys []Key) (also []Key) {
 	return also
 }
 
-// Among returns those of keys that are in the plan.
-func (p *Plan) Among(keys []Key) []Key {
+// FilterPlanned returns those of keys that are in the plan.
+func (p *Plan) FilterPlanned(keys []Key) []Key {
 	planned := setOf(p.Keys)
 	return slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return !planned[k] })
 }
@@ -188,7 +188,7 @@ func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Gua
 	}()
 	unwritten := setOf(g.Missing)
 	for conflicts := 0; len(p.writes) > 0; {
-		n := min(len(p.writes), batch)
+		n := min(len(p.writes), batchSize)
 		for n < len(p.writes) && p.writes[n].Transaction == p.writes[n-1].Transaction {
 			n++
 		}
@@ -201,7 +201,7 @@ func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Gua
 			p.Skip(present)
 			continue
 		}
-		refused, err := s.playTogether(ctx, p.writes[:n], j)
+		refused, err := s.playBatch(ctx, p.writes[:n], j)
 		if errors.Is(err, errConflict) && conflicts < maxConflicts {
 			conflicts++
 			continue
@@ -222,7 +222,7 @@ func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Gua
 // the keys exist already, it returns them and watches nothing.
 func (s *Server) watchMissing(ctx context.Context, keys []Key, g *Guard) (present []Key, err error) {
 	if !g.watchUnavailable {
-		_, err := s.each(ctx, keys, "WATCH")
+		_, err := s.sendPerKey(ctx, keys, "WATCH")
 		g.watchUnavailable = redis.HasErrorPrefix(err, "NOPERM") || redis.HasErrorPrefix(err, "unknown command")
 		switch {
 		case g.watchUnavailable && g.RequireWatch:
@@ -231,19 +231,19 @@ func (s *Server) watchMissing(ctx context.Context, keys []Key, g *Guard) (presen
 			return nil, err
 		}
 	}
-	if present, _, err = s.Has(ctx, keys); err == nil && len(present) > 0 {
+	if present, _, err = s.PartitionByExistence(ctx, keys); err == nil && len(present) > 0 {
 		_, err = s.transact(ctx, nil) // like UNWATCH, but needs no further ACL permission
 	}
 	return present, err
 }
 
-// playTogether plays writes in one transaction. The journal has them before the server does.
-func (s *Server) playTogether(ctx context.Context, writes []lostwrites.Write, j *lostwrites.Journal) (refusals []string, err error) {
+// playBatch plays writes in one transaction. The journal has them before the server does.
+func (s *Server) playBatch(ctx context.Context, writes []lostwrites.Write, j *lostwrites.Journal) (refusals []string, err error) {
 	var commands, selects [][]string
 	for _, w := range writes {
-		commands, selects = append(commands, selecting(w.Database), w.Args), append(selects, selecting(w.Database))
+		commands, selects = append(commands, selectCommand(w.Database), w.Args), append(selects, selectCommand(w.Database))
 	}
-	if _, err := s.do(ctx, slices.CompactFunc(selects, slices.Equal)...); err != nil { // a transaction would go on in another database
+	if _, err := s.sendChecked(ctx, slices.CompactFunc(selects, slices.Equal)...); err != nil { // a transaction would go on in another database
 		return nil, err
 	}
 	if err := s.queue(ctx, commands); err != nil {

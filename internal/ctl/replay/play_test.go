@@ -63,12 +63,12 @@ func TestPlayConflict(t *testing.T) {
 	r.must(err)
 	defer func() { _ = journal.Close() }()
 
-	guard := Guard{Missing: p.Among(p.Keys)}
+	guard := Guard{Missing: p.FilterPlanned(p.Keys)}
 	_, err = s.watchMissing(t.Context(), guard.Missing, &guard)
 	r.must(err)
 	r.must(client.Set(t.Context(), "k", "new", 0).Err())
 	first := p.writes[0]
-	if _, err := s.playTogether(t.Context(), p.writes, journal); !errors.Is(err, errConflict) || journal.Played(first) {
+	if _, err := s.playBatch(t.Context(), p.writes, journal); !errors.Is(err, errConflict) || journal.Played(first) {
 		t.Fatalf("got %v, recorded: %t; want a conflict, and no record", err, journal.Played(first))
 	}
 	result, err := s.Play(t.Context(), p, journal, guard)
@@ -103,8 +103,8 @@ func TestPlayRetriesConflicts(t *testing.T) {
 		err           error
 		values        string
 	}{
-		{"each batch has its own limit", [2]int{maxConflicts, maxConflicts}, 2*maxConflicts + 2, batch + 1, nil, "[250 1]"},
-		{"too many conflicts", [2]int{0, maxConflicts + 1}, maxConflicts + 2, batch, errConflict, "[250 <nil>]"},
+		{"each batch has its own limit", [2]int{maxConflicts, maxConflicts}, 2*maxConflicts + 2, batchSize + 1, nil, "[250 1]"},
+		{"too many conflicts", [2]int{0, maxConflicts + 1}, maxConflicts + 2, batchSize, errConflict, "[250 <nil>]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)
@@ -114,8 +114,8 @@ func TestPlayRetriesConflicts(t *testing.T) {
 			journal, err := lostwrites.OpenJournal(filepath.Join(t.TempDir(), "m.resp"))
 			r.must(err)
 			defer func() { _ = journal.Close() }()
-			p := planOf(append(slices.Repeat([]string{"0 INCR a"}, batch), "0 INCR b")...)
-			last := p.writes[batch]
+			p := planOf(append(slices.Repeat([]string{"0 INCR a"}, batchSize), "0 INCR b")...)
+			last := p.writes[batchSize]
 
 			execs, current, keys := 0, 0, []string{"a", "b"}
 			s.conn.AddHook(beforeExec(func() {
@@ -128,7 +128,7 @@ func TestPlayRetriesConflicts(t *testing.T) {
 				r.must(client.Set(t.Context(), keys[current], "new", 0).Err())
 				r.must(client.Del(t.Context(), keys[current]).Err())
 			}))
-			result, err := s.Play(t.Context(), p, journal, Guard{Missing: p.Among(p.Keys)})
+			result, err := s.Play(t.Context(), p, journal, Guard{Missing: p.FilterPlanned(p.Keys)})
 			if !errors.Is(err, c.err) || execs != c.execs || result.Played != c.played {
 				t.Errorf("got %+v, %v after %d EXECs; want %d writes, %v after %d", result, err, execs, c.played, c.err, c.execs)
 			}

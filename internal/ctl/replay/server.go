@@ -16,8 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
-// batch is how many keys or commands go to a server at once.
-const batch = 250
+// batchSize is how many keys or commands go to a server at once.
+const batchSize = 250
 
 // Key is a key in a database.
 type Key struct {
@@ -63,7 +63,7 @@ func (s *Server) Close() { _, _ = s.conn.Close(), s.client.Close() }
 // send returns the reply to each command. A refusal is a reply that is an error.
 func (s *Server) send(ctx context.Context, commands ...[]string) ([]any, error) {
 	replies := make([]any, 0, len(commands))
-	for part := range slices.Chunk(commands, 4*batch) {
+	for part := range slices.Chunk(commands, 4*batchSize) {
 		pipe := s.conn.Pipeline()
 		for _, c := range part {
 			args := []any{cmp.Or(s.renamed[strings.ToLower(c[0])], c[0])}
@@ -96,14 +96,14 @@ func isRefusal(err error) bool {
 	return errors.As(err, &refusal)
 }
 
-// do is send for commands of which none may be refused.
-func (s *Server) do(ctx context.Context, commands ...[]string) ([]any, error) {
+// sendChecked is send for commands of which none may be refused.
+func (s *Server) sendChecked(ctx context.Context, commands ...[]string) ([]any, error) {
 	replies, err := s.send(ctx, commands...)
-	return replies, cmp.Or(err, s.refusal(commands, replies))
+	return replies, cmp.Or(err, s.firstRefusal(commands, replies))
 }
 
-// refusal returns the first one among replies.
-func (s *Server) refusal(commands [][]string, replies []any) error {
+// firstRefusal returns the first one among replies.
+func (s *Server) firstRefusal(commands [][]string, replies []any) error {
 	for i, reply := range replies {
 		if err, refused := reply.(error); refused {
 			return fmt.Errorf("%s rejected %s: %w", s.Addr, commands[i][0], err)
@@ -114,10 +114,10 @@ func (s *Server) refusal(commands [][]string, replies []any) error {
 
 // queue opens a transaction of commands. MULTI goes alone: what followed a refused one would be carried out.
 func (s *Server) queue(ctx context.Context, commands [][]string) error {
-	if _, err := s.do(ctx, []string{"MULTI"}); err != nil {
+	if _, err := s.sendChecked(ctx, []string{"MULTI"}); err != nil {
 		return err
 	}
-	_, err := s.do(ctx, commands...)
+	_, err := s.sendChecked(ctx, commands...)
 	if err != nil {
 		_, _ = s.send(ctx, []string{"DISCARD"}) // else the connection is broken, which discards it too
 	}
@@ -126,7 +126,7 @@ func (s *Server) queue(ctx context.Context, commands [][]string) error {
 
 // exec carries the open transaction out. The replies are nil only if a watched key has changed.
 func (s *Server) exec(ctx context.Context) ([]any, error) {
-	reply, err := s.do(ctx, []string{"EXEC"})
+	reply, err := s.sendChecked(ctx, []string{"EXEC"})
 	if err != nil {
 		return nil, err
 	}
@@ -141,20 +141,20 @@ func (s *Server) transact(ctx context.Context, commands [][]string) ([]any, erro
 	return s.exec(ctx)
 }
 
-func selecting(database int) []string { return []string{"SELECT", strconv.Itoa(database)} }
+func selectCommand(database int) []string { return []string{"SELECT", strconv.Itoa(database)} }
 
-// each sends a command for each key, in its database, and returns the replies.
-func (s *Server) each(ctx context.Context, keys []Key, command ...string) ([]any, error) {
+// sendPerKey sends a command for each key, in its database, and returns the replies.
+func (s *Server) sendPerKey(ctx context.Context, keys []Key, command ...string) ([]any, error) {
 	var commands [][]string
 	at := make([]int, len(keys))
 	for i, k := range keys {
 		if i == 0 || k.Database != keys[i-1].Database {
-			commands = append(commands, selecting(k.Database))
+			commands = append(commands, selectCommand(k.Database))
 		}
 		at[i] = len(commands)
 		commands = append(commands, append(slices.Clone(command), k.Name))
 	}
-	replies, err := s.do(ctx, commands...)
+	replies, err := s.sendChecked(ctx, commands...)
 	if err != nil {
 		return nil, err
 	}
@@ -164,9 +164,9 @@ func (s *Server) each(ctx context.Context, keys []Key, command ...string) ([]any
 	return replies[:len(keys)], nil
 }
 
-// Has tells the keys that the server has from those that it lacks.
-func (s *Server) Has(ctx context.Context, keys []Key) (present, missing []Key, err error) {
-	replies, err := s.each(ctx, keys, "EXISTS")
+// PartitionByExistence tells the keys that the server has from those that it lacks.
+func (s *Server) PartitionByExistence(ctx context.Context, keys []Key) (present, missing []Key, err error) {
+	replies, err := s.sendPerKey(ctx, keys, "EXISTS")
 	for i, n := range replies {
 		if n == int64(0) {
 			missing = append(missing, keys[i])
@@ -179,16 +179,16 @@ func (s *Server) Has(ctx context.Context, keys []Key) (present, missing []Key, e
 
 // Do sends one command, and returns the strings of its reply.
 func (s *Server) Do(ctx context.Context, command ...string) ([]string, error) {
-	replies, err := s.do(ctx, command)
+	replies, err := s.sendChecked(ctx, command)
 	if err != nil {
 		return nil, err
 	}
-	return flat(replies[0]), nil
+	return flatten(replies[0]), nil
 }
 
 // Info returns the fields of a section of INFO.
 func (s *Server) Info(ctx context.Context, section string) (map[string]string, error) {
-	replies, err := s.do(ctx, []string{"INFO", section})
+	replies, err := s.sendChecked(ctx, []string{"INFO", section})
 	if err != nil {
 		return nil, err
 	}
@@ -201,14 +201,14 @@ func (s *Server) Info(ctx context.Context, section string) (map[string]string, e
 	return fields, nil
 }
 
-// flat returns the strings of a reply, however they are nested.
-func flat(reply any) (out []string) {
+// flatten returns the strings of a reply, however they are nested.
+func flatten(reply any) (out []string) {
 	switch r := reply.(type) {
 	case string:
 		return []string{r}
 	case []any:
 		for _, member := range r {
-			out = append(out, flat(member)...)
+			out = append(out, flatten(member)...)
 		}
 	}
 	return out

@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// maxValue bounds, in bytes, a value that is read only to be shown or compared: the master serves nobody meanwhile.
-const maxValue = 1 << 20
+// maxValueBytes bounds, in bytes, a value that is read only to be shown or compared: the master serves nobody meanwhile.
+const maxValueBytes = 1 << 20
 
 // value is what a key holds, in a form that does not depend on how the server stores it.
 type value struct {
@@ -24,8 +24,8 @@ type value struct {
 	ttl int64
 }
 
-// reading is the command that reads a whole value of a kind.
-func reading(kind, key string) []string {
+// readCommand is the command that reads a whole value of a kind.
+func readCommand(kind, key string) []string {
 	switch kind {
 	case "string":
 		return []string{"GET", key}
@@ -43,27 +43,27 @@ func reading(kind, key string) []string {
 	return []string{"DUMP", key}
 }
 
-// read returns the value of a key. ask carries out commands in its database and returns their replies.
-func read(key string, ask func(...[]string) ([]any, error)) (value, error) {
+// readValue returns the value of a key. ask carries out commands in its database and returns their replies.
+func readValue(key string, ask func(...[]string) ([]any, error)) (value, error) {
 	replies, err := ask([]string{"TYPE", key})
 	if err != nil {
 		return value{}, err
 	}
 	v := value{kind: fmt.Sprint(replies[0])}
-	if replies, err = ask(reading(v.kind, key), []string{"PTTL", key}); err != nil {
+	if replies, err = ask(readCommand(v.kind, key), []string{"PTTL", key}); err != nil {
 		return value{}, err
 	}
 	v.ttl, _ = replies[1].(int64)
 	switch v.kind {
 	case "hash", "zset":
-		v.members = slices.Collect(slices.Chunk(flat(replies[0]), 2))
+		v.members = slices.Collect(slices.Chunk(flatten(replies[0]), 2))
 	case "stream":
 		entries, _ := replies[0].([]any)
 		for _, entry := range entries {
-			v.members = append(v.members, flat(entry))
+			v.members = append(v.members, flatten(entry))
 		}
 	default:
-		v.members = slices.Collect(slices.Chunk(flat(replies[0]), 1))
+		v.members = slices.Collect(slices.Chunk(flatten(replies[0]), 1))
 	}
 	if v.kind == "hash" || v.kind == "set" {
 		slices.SortFunc(v.members, slices.Compare)
@@ -71,17 +71,17 @@ func read(key string, ask func(...[]string) ([]any, error)) (value, error) {
 	return v, nil
 }
 
-// value reads a key of the selected database.
-func (s *Server) value(ctx context.Context, key string) (value, error) {
-	return read(key, func(commands ...[]string) ([]any, error) { return s.do(ctx, commands...) })
+// readKey reads a key of the selected database.
+func (s *Server) readKey(ctx context.Context, key string) (value, error) {
+	return readValue(key, func(commands ...[]string) ([]any, error) { return s.sendChecked(ctx, commands...) })
 }
 
 func (v value) equal(other value) bool {
 	return v.kind == other.kind && slices.EqualFunc(v.members, other.members, slices.Equal)
 }
 
-// beside describes a value on one line. Of more than three members it names those that the other value lacks.
-func (v value) beside(other value) string {
+// describeAgainst describes a value on one line. Of more than three members it names those that the other value lacks.
+func (v value) describeAgainst(other value) string {
 	if v.kind == "none" {
 		return "missing"
 	}
@@ -114,42 +114,42 @@ func (v value) beside(other value) string {
 // Where it cannot, the writes are named.
 func (s *Server) Preview(ctx context.Context, p *Plan, k Key) (now, then string, err error) {
 	var named []string
-	size, alone := 0, true
+	size, isolated := 0, true
 	for _, w := range p.byKey[k] {
 		named = append(named, w.String())
 		size += len(strings.Join(w.Args, " "))
-		alone = alone && len(p.keys[w.Number]) == 1 && w.Args[1] == k.Name && staysInKey(w.Args[0])
+		isolated = isolated && len(p.keys[w.Number]) == 1 && w.Args[1] == k.Name && affectsOnlyItsKey(w.Args[0])
 	}
 	then = "changed by " + text.Few(named, "; ")
-	var is, will value
-	usage, err := s.each(ctx, []Key{k}, "MEMORY", "USAGE")
+	var current, future value
+	usage, err := s.sendPerKey(ctx, []Key{k}, "MEMORY", "USAGE")
 	if err == nil {
-		if bytes, _ := usage[0].(int64); bytes > maxValue {
+		if bytes, _ := usage[0].(int64); bytes > maxValueBytes {
 			return fmt.Sprintf("%d bytes, too large to show", bytes), then, nil
 		}
-		is, err = s.value(ctx, k.Name)
+		current, err = s.readKey(ctx, k.Name)
 	}
 	if isRefusal(err) {
 		return "unknown: " + err.Error(), then, nil
 	}
-	if err != nil || !alone || size > maxValue {
-		return is.beside(will), then, err
+	if err != nil || !isolated || size > maxValueBytes {
+		return current.describeAgainst(future), then, err
 	}
-	will, err = s.try(ctx, k.Name, is.ttl, p.byKey[k])
+	future, err = s.simulate(ctx, k.Name, current.ttl, p.byKey[k])
 	if isRefusal(err) {
-		return is.beside(will), then + "; the preview on a temporary copy failed: " + err.Error(), nil
+		return current.describeAgainst(future), then + "; the preview on a temporary copy failed: " + err.Error(), nil
 	}
-	return is.beside(will), will.beside(is), err
+	return current.describeAgainst(future), future.describeAgainst(current), err
 }
 
-// staysInKey reports whether a command with one key is known to change nothing else. Those of modules have a dot in their names.
-func staysInKey(command string) bool {
+// affectsOnlyItsKey reports whether a command with one key is known to change nothing else. Those of modules have a dot in their names.
+func affectsOnlyItsKey(command string) bool {
 	return !strings.Contains(command, ".") && !slices.Contains([]string{"MOVE", "EVAL", "EVALSHA", "FCALL", "XGROUP"}, command)
 }
 
-// try returns what writes make of a copy of a key in the selected database.
-func (s *Server) try(ctx context.Context, key string, ttl int64, writes []lostwrites.Write) (value, error) {
-	dump, err := s.do(ctx, []string{"DUMP", key})
+// simulate returns what writes make of a copy of a key in the selected database.
+func (s *Server) simulate(ctx context.Context, key string, ttl int64, writes []lostwrites.Write) (value, error) {
+	dump, err := s.sendChecked(ctx, []string{"DUMP", key})
 	if err != nil {
 		return value{}, err
 	}
@@ -161,12 +161,12 @@ func (s *Server) try(ctx context.Context, key string, ttl int64, writes []lostwr
 	for _, w := range writes {
 		before = append(before, append([]string{w.Args[0], scratch}, w.Args[2:]...))
 	}
-	return read(scratch, func(commands ...[]string) ([]any, error) {
+	return readValue(scratch, func(commands ...[]string) ([]any, error) {
 		all := slices.Concat(before, commands, [][]string{{"DEL", scratch}})
 		replies, err := s.transact(ctx, all)
 		if err != nil {
 			return nil, err
 		}
-		return replies[len(before):], s.refusal(all, replies)
+		return replies[len(before):], s.firstRefusal(all, replies)
 	})
 }

@@ -12,23 +12,23 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// check says why no instance of a group may be restarted now.
-func (p *planner) check(g *group) error {
+// checkGroup says why no instance of a group may be restarted now.
+func (p *planner) checkGroup(g *group) error {
 	if err := CheckMaster(g.Master); err != nil {
 		return err
 	}
 	for _, in := range g.instances {
 		o, at := in.GetObservation(), in.Member.Address
 		switch {
-		case in.GetQuarantine() != nil && (in.Restarts || in.turn != never):
+		case in.GetQuarantine() != nil && (in.Restarts || in.unitIndex != noUnit):
 			return CheckQuarantine(g.GetName(), in.Instance)
-		case p.setAside(in.Instance) && in.Restarts:
+		case p.isExcluded(in.Instance) && in.Restarts:
 			return fmt.Errorf("instance %s of %s is in maintenance mode (%s), which this rolling restart did not start. "+
 				"Wait until that maintenance ends, or use --host to restart other hosts. "+
 				"Ending it may undo another operator's change, and allows the instance to be restarted and promoted. "+
 				"If that operator agrees, run: sentinelctl maintenance end %s",
 				at, g.GetName(), in.GetMaintenance().GetReason(), text.Args(at))
-		case p.setAside(in.Instance):
+		case p.isExcluded(in.Instance):
 		case !o.GetConnected() || o.GetDown() || o.GetAuthRejected() || o.GetInfoAgeMs() < 0:
 			return fmt.Errorf("instance %s of %s does not respond; start it, or if it is permanently gone, run: sentinelctl forget %s", at, g.GetName(), text.Args(at))
 		case o.GetRunId() == "":
@@ -63,14 +63,14 @@ func CheckQuarantine(name string, in *sentinelv1.Instance) error {
 		address(in), name, text.Args(name))
 }
 
-// setAside reports whether an instance is quarantined, or in a maintenance that this roll did not start.
-func (p *planner) setAside(in *sentinelv1.Instance) bool {
+// isExcluded reports whether an instance is quarantined, or in a maintenance that this roll did not start.
+func (p *planner) isExcluded(in *sentinelv1.Instance) bool {
 	return in.GetQuarantine() != nil || in.GetMaintenance() != nil && in.GetMaintenance().GetReason() != p.Reason
 }
 
 // mayBeMaster reports whether nothing lasting keeps an instance from being promoted. A master does not tell its priority.
 func (p *planner) mayBeMaster(in *instance) bool {
-	return !p.setAside(in.Instance) && (in.GetObservation().GetFollows() == nil || in.GetObservation().GetPriority() > 0)
+	return !p.isExcluded(in.Instance) && (in.GetObservation().GetFollows() == nil || in.GetObservation().GetPriority() > 0)
 }
 
 // CheckVersions says which replica would be older than a master at an address, and so could load no full copy of it. The members that are about to
@@ -87,7 +87,7 @@ func CheckVersions(m *sentinelv1.Master, master string, restarted []Member) erro
 
 func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentinelv1.Instance) error {
 	for _, in := range replicas {
-		if Older(in, master) {
+		if IsOlder(in, master) {
 			return fmt.Errorf("instance %s of %s runs %s, which is too old for a full resync from %s (%s); upgrade the older instance first",
 				address(in), name, Version(in), address(master), Version(master))
 		}
@@ -95,8 +95,8 @@ func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentine
 	return nil
 }
 
-// Older reports whether a runs an older release than b. The last number of a version changes no format.
-func Older(a, b *sentinelv1.Instance) bool {
+// IsOlder reports whether a runs an older release than b. The last number of a version changes no format.
+func IsOlder(a, b *sentinelv1.Instance) bool {
 	release := func(in *sentinelv1.Instance) []int {
 		n := make([]int, 4) // what is not there stays 0
 		_, _ = fmt.Sscanf(in.GetObservation().GetVersion(), "%d.%d", &n[0], &n[1])

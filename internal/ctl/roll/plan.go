@@ -67,37 +67,37 @@ type Member struct {
 // group is a master with its instances, as they will be after the steps so far.
 type group struct {
 	*sentinelv1.Master
-	instances    []*instance
-	master, home *instance
-	// number is that of its last step.
-	number int
+	instances        []*instance
+	master, returnTo *instance
+	// lastStep is that of its last step.
+	lastStep int
 }
 
 type instance struct {
 	*sentinelv1.Instance
 	Member
 	group *group
-	// turn is the place of its step in the order; never for one without.
-	turn int
+	// unitIndex is the place of its step in the order; never for one without.
+	unitIndex int
 }
 
-const never = math.MaxInt
+const noUnit = math.MaxInt
 
 // New plans a roll over all masters as they are now, or says why there can be none.
 func New(masters []*sentinelv1.Master, o Options, now time.Time) (Plan, error) {
-	p := planner{Options: o, Plan: Plan{[]Step{}, []Member{}}, mastersOn: map[string]int{}, taken: map[int]int{}}
-	units, err := p.units(masters, now)
+	p := planner{Options: o, Plan: Plan{[]Step{}, []Member{}}, mastersOn: map[string]int{}, stepsAt: map[int]int{}}
+	units, err := p.orderUnits(masters, now)
 	if err != nil {
 		return Plan{}, err
 	}
-	for turn, unit := range units {
-		if err := p.restart(turn, unit); err != nil {
+	for index, unit := range units {
+		if err := p.planRestart(index, unit); err != nil {
 			return Plan{}, err
 		}
 	}
 	for _, g := range p.groups {
-		if g.home != nil && g.master != g.home {
-			p.add(Step{Switchovers: []Switchover{p.move(g, g.home)}, Members: []Member{}, Unprotected: []string{}}, g)
+		if g.returnTo != nil && g.master != g.returnTo {
+			p.addStep(Step{Switchovers: []Switchover{p.planSwitchover(g, g.returnTo)}, Members: []Member{}, Unprotected: []string{}}, g)
 		}
 	}
 	return p.Plan, nil
@@ -108,14 +108,14 @@ type planner struct {
 	Plan
 	groups []*group
 	// mastersOn counts the masters of each host, taken the steps of each number. Each number up to full has all its steps.
-	mastersOn map[string]int
-	taken     map[int]int
-	full      int
+	mastersOn   map[string]int
+	stepsAt     map[int]int
+	fullThrough int
 }
 
-// units returns, in their order, the instances that each run of the command may restart. Replicas come before their master, and hosts with few
+// orderUnits returns, in their order, the instances that each run of the command may restart. Replicas come before their master, and hosts with few
 // masters before those with many.
-func (p *planner) units(masters []*sentinelv1.Master, now time.Time) ([][]*instance, error) {
+func (p *planner) orderUnits(masters []*sentinelv1.Master, now time.Time) ([][]*instance, error) {
 	var keys []string
 	at, moves := map[string][]*instance{}, map[string]int{}
 	for _, m := range masters {
@@ -124,13 +124,13 @@ func (p *planner) units(masters []*sentinelv1.Master, now time.Time) ([][]*insta
 			if p.ByInstance {
 				key = in.Member.Address
 			}
-			if in.Restarts && !slices.ContainsFunc(at[key], restarts) {
+			if in.Restarts && !slices.ContainsFunc(at[key], isRestarted) {
 				keys = append(keys, key)
 			}
 			if in.Restarts && in == in.group.master {
 				moves[key]++
 			}
-			if in.Restarts || in.GetQuarantine() != nil || !p.setAside(in.Instance) {
+			if in.Restarts || in.GetQuarantine() != nil || !p.isExcluded(in.Instance) {
 				at[key] = append(at[key], in)
 			}
 		}
@@ -139,11 +139,11 @@ func (p *planner) units(masters []*sentinelv1.Master, now time.Time) ([][]*insta
 		slices.SortStableFunc(keys, func(a, b string) int { return cmp.Compare(moves[a], moves[b]) })
 	}
 	units := make([][]*instance, len(keys))
-	for turn, key := range keys {
-		units[turn] = at[key]
+	for index, key := range keys {
+		units[index] = at[key]
 		for _, in := range at[key] {
-			in.turn = turn
-			if err := p.check(in.group); err != nil {
+			in.unitIndex = index
+			if err := p.checkGroup(in.group); err != nil {
 				return nil, err
 			}
 		}
@@ -151,13 +151,13 @@ func (p *planner) units(masters []*sentinelv1.Master, now time.Time) ([][]*insta
 	return units, nil
 }
 
-func restarts(in *instance) bool { return in.Restarts }
+func isRestarted(in *instance) bool { return in.Restarts }
 
 func (p *planner) newGroup(m *sentinelv1.Master, now time.Time) *group {
 	g := &group{Master: m}
 	named := len(p.Names) == 0 || slices.Contains(p.Names, m.GetName())
 	for _, of := range m.GetInstances() {
-		in := &instance{Instance: of, Member: Member{Master: m.GetName(), Address: address(of)}, group: g, turn: never}
+		in := &instance{Instance: of, Member: Member{Master: m.GetName(), Address: address(of)}, group: g, unitIndex: noUnit}
 		switch {
 		case !named || len(p.Host) > 0 && !IsOn(of, p.Host...):
 		case startedSince(of.GetObservation(), p.Since, now):
@@ -174,7 +174,7 @@ func (p *planner) newGroup(m *sentinelv1.Master, now time.Time) *group {
 	g.instances = append(g.instances, g.master)
 	for _, in := range g.instances {
 		if p.Return && in.Member.Address == cmp.Or(p.First[m.GetName()], g.master.Member.Address) {
-			g.home = in
+			g.returnTo = in
 		}
 	}
 	p.mastersOn[Host(g.master.Instance)]++
@@ -182,9 +182,9 @@ func (p *planner) newGroup(m *sentinelv1.Master, now time.Time) *group {
 	return g
 }
 
-// restart adds the step for one unit.
-func (p *planner) restart(turn int, unit []*instance) error {
-	first := unit[slices.IndexFunc(unit, restarts)].GetAddress()
+// planRestart adds the step for one unit.
+func (p *planner) planRestart(index int, unit []*instance) error {
+	first := unit[slices.IndexFunc(unit, isRestarted)].GetAddress()
 	s := Step{Host: first.GetHost(), Port: first.GetPort(), Switchovers: []Switchover{}, Unprotected: []string{}}
 	var groups []*group
 	for _, in := range unit {
@@ -194,58 +194,58 @@ func (p *planner) restart(turn int, unit []*instance) error {
 			continue
 		}
 		groups = append(groups, g)
-		able := slices.DeleteFunc(slices.Clone(g.instances), func(x *instance) bool { return x.turn == turn || !p.mayBeMaster(x) })
-		if g.master.turn == turn {
-			to, err := p.successor(g, able, turn)
+		eligible := slices.DeleteFunc(slices.Clone(g.instances), func(x *instance) bool { return x.unitIndex == index || !p.mayBeMaster(x) })
+		if g.master.unitIndex == index {
+			to, err := p.chooseSuccessor(g, eligible, index)
 			if err != nil {
 				return err
 			}
-			s.Switchovers = append(s.Switchovers, p.move(g, to))
+			s.Switchovers = append(s.Switchovers, p.planSwitchover(g, to))
 		}
-		if len(able) < 2 {
+		if len(eligible) < 2 {
 			s.Unprotected = append(s.Unprotected, g.GetName())
 		}
 	}
-	p.add(s, groups...)
+	p.addStep(s, groups...)
 	return nil
 }
 
-// successor chooses the master for a turn. An instance that is restarted late or never is the best: the command may bring a newer version, and
+// chooseSuccessor chooses the master for a turn. An instance that is restarted late or never is the best: the command may bring a newer version, and
 // a master must not have that before its replicas.
-func (p *planner) successor(g *group, able []*instance, turn int) (*instance, error) {
-	if len(able) == 0 {
+func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*instance, error) {
+	if len(eligible) == 0 {
 		return nil, fmt.Errorf("no replica of %s can take over while the command runs for %s; see sentinelctl explain %s",
 			g.GetName(), g.master.Member.Address, text.Args(g.GetName()))
 	}
 	var unchanged []*sentinelv1.Instance
 	for _, in := range g.instances {
-		if in.turn > turn {
+		if in.unitIndex > index {
 			unchanged = append(unchanged, in.Instance)
 		}
 	}
 	var refusal error
-	able = slices.DeleteFunc(able, func(in *instance) bool {
-		if in.turn < turn {
+	eligible = slices.DeleteFunc(eligible, func(in *instance) bool {
+		if in.unitIndex < index {
 			return false // its version is not known yet
 		}
 		err := checkVersions(g.GetName(), in.Instance, unchanged)
 		refusal = cmp.Or(refusal, err)
 		return err != nil
 	})
-	if len(able) == 0 {
+	if len(eligible) == 0 {
 		return nil, refusal
 	}
 	rank := func(in *instance) []int {
 		away := 1
-		if in == g.home {
+		if in == g.returnTo {
 			away = 0
 		}
-		return []int{-max(in.turn, turn), away, int(in.GetObservation().GetPriority()), p.mastersOn[Host(in.Instance)]}
+		return []int{-max(in.unitIndex, index), away, int(in.GetObservation().GetPriority()), p.mastersOn[Host(in.Instance)]}
 	}
-	return slices.MinFunc(able, func(a, b *instance) int { return slices.Compare(rank(a), rank(b)) }), nil
+	return slices.MinFunc(eligible, func(a, b *instance) int { return slices.Compare(rank(a), rank(b)) }), nil
 }
 
-func (p *planner) move(g *group, to *instance) Switchover {
+func (p *planner) planSwitchover(g *group, to *instance) Switchover {
 	from := g.master
 	g.master = to
 	p.mastersOn[Host(from.Instance)]--
@@ -253,20 +253,20 @@ func (p *planner) move(g *group, to *instance) Switchover {
 	return Switchover{g.GetName(), from.Member.Address, to.Member.Address}
 }
 
-// add gives a step the first number that has room, behind the last steps of its groups.
-func (p *planner) add(s Step, groups ...*group) {
-	s.Number = p.full + 1
+// addStep gives a step the first number that has room, behind the last steps of its groups.
+func (p *planner) addStep(s Step, groups ...*group) {
+	s.Number = p.fullThrough + 1
 	for _, g := range groups {
-		s.Number = max(s.Number, g.number+1)
+		s.Number = max(s.Number, g.lastStep+1)
 	}
-	for p.taken[s.Number] == p.Parallel {
+	for p.stepsAt[s.Number] == p.Parallel {
 		s.Number++
 	}
-	for p.taken[s.Number]++; p.taken[p.full+1] == p.Parallel; {
-		p.full++
+	for p.stepsAt[s.Number]++; p.stepsAt[p.fullThrough+1] == p.Parallel; {
+		p.fullThrough++
 	}
 	for _, g := range groups {
-		g.number = s.Number
+		g.lastStep = s.Number
 	}
 	behind, _ := slices.BinarySearchFunc(p.Steps, s.Number+1, func(s Step, number int) int { return cmp.Compare(s.Number, number) })
 	p.Steps = slices.Insert(p.Steps, behind, s)

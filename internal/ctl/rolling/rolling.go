@@ -78,7 +78,7 @@ type Runner struct {
 }
 
 func (r *Runner) Run(ctx context.Context) error {
-	masters, err := r.read(ctx)
+	masters, err := r.readMasters(ctx)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		return nil
 	}
 	r.Console.Progressf("if this command is interrupted, resume with: %s", r.ResumeCommand)
-	if err := r.carryOut(ctx, plan, masters); err != nil {
+	if err := r.runPlan(ctx, plan, masters); err != nil {
 		if ctx.Err() != nil {
 			r.Console.Noticef("resume with: %s", r.ResumeCommand)
 			return ctx.Err()
@@ -110,8 +110,8 @@ func (r *Runner) Run(ctx context.Context) error {
 	return nil
 }
 
-// read reads all masters, since any of them may have an instance on a host, and completes the options.
-func (r *Runner) read(ctx context.Context) ([]*sentinelv1.Master, error) {
+// readMasters reads all masters, since any of them may have an instance on a host, and completes the options.
+func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) {
 	state := r.NewReader()
 	all, err := state.Masters(ctx)
 	if err != nil {

@@ -19,8 +19,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// carryOut makes the steps of a plan. After an error those that run are finished, and no other is begun.
-func (r *Runner) carryOut(ctx context.Context, plan roll.Plan, masters []*sentinelv1.Master) error {
+// runPlan makes the steps of a plan. After an error those that run are finished, and no other is begun.
+func (r *Runner) runPlan(ctx context.Context, plan roll.Plan, masters []*sentinelv1.Master) error {
 	for _, m := range masters { // what this roll has left when it was killed
 		for _, in := range m.GetInstances() {
 			if in.GetMaintenance().GetReason() != r.Plan.Reason {
@@ -33,7 +33,7 @@ func (r *Runner) carryOut(ctx context.Context, plan roll.Plan, masters []*sentin
 	}
 	var together errgroup.Group
 	for i, s := range plan.Steps {
-		together.Go(func() error { return r.step(ctx, s) })
+		together.Go(func() error { return r.runStep(ctx, s) })
 		if i+1 < len(plan.Steps) && plan.Steps[i+1].Number == s.Number {
 			continue
 		}
@@ -43,14 +43,14 @@ func (r *Runner) carryOut(ctx context.Context, plan roll.Plan, masters []*sentin
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
-	return r.awaitMembers(ctx, plan.Done)
+	return r.awaitMembersInSync(ctx, plan.Done)
 }
 
-func (r *Runner) step(ctx context.Context, s roll.Step) error {
+func (r *Runner) runStep(ctx context.Context, s roll.Step) error {
 	ctx, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
 	for _, w := range s.Switchovers {
-		if err := r.move(ctx, s, w); err != nil {
+		if err := r.switchOver(ctx, s, w); err != nil {
 			return err
 		}
 	}
@@ -60,11 +60,11 @@ func (r *Runner) step(ctx context.Context, s roll.Step) error {
 	if err := r.restart(ctx, s); err != nil {
 		return err
 	}
-	return r.awaitMembers(ctx, s.Members)
+	return r.awaitMembersInSync(ctx, s.Members)
 }
 
-// ready waits until the replicas of a master have everything, but for those that a step takes away, and returns the master.
-func (r *Runner) ready(ctx context.Context, s roll.Step, name string) (*sentinelv1.Master, error) {
+// awaitOtherReplicas waits until the replicas of a master have everything, but for those that a step takes away, and returns the master.
+func (r *Runner) awaitOtherReplicas(ctx context.Context, s roll.Step, name string) (*sentinelv1.Master, error) {
 	m, err := r.Switcher.AwaitInSync(ctx, name, func(at string) bool {
 		return !slices.ContainsFunc(s.Members, func(in roll.Member) bool { return in.Address == at })
 	})
@@ -77,8 +77,8 @@ func (r *Runner) ready(ctx context.Context, s roll.Step, name string) (*sentinel
 	return m, nil
 }
 
-func (r *Runner) move(ctx context.Context, s roll.Step, w roll.Switchover) error {
-	m, err := r.ready(ctx, s, w.Master)
+func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover) error {
+	m, err := r.awaitOtherReplicas(ctx, s, w.Master)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 		}
 	}()
 	for _, in := range s.Members {
-		m, err := r.ready(ctx, s, in.Master)
+		m, err := r.awaitOtherReplicas(ctx, s, in.Master)
 		if err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 			return err
 		}
 	}
-	if err := r.awaitFree(ctx, s, roll.Host(before[s.Members[0]])); err != nil {
+	if err := r.awaitSafeToRestart(ctx, s, roll.Host(before[s.Members[0]])); err != nil {
 		return err
 	}
 	r.Console.Progressf("step %d: running the command with HOST=%s PORT=%d", s.Number, s.Host, s.Port)
@@ -132,7 +132,7 @@ func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 	}
 	for _, in := range s.Members {
 		if in.Restarts {
-			if err := r.awaitProcess(ctx, s, in.Master, before[in]); err != nil {
+			if err := r.awaitNewProcess(ctx, s, in.Master, before[in]); err != nil {
 				return err
 			}
 		}
@@ -147,8 +147,8 @@ func (r *Runner) startMaintenance(ctx context.Context, at *sentinelv1.Address, f
 		Instance: at, Reason: r.Plan.Reason, DurationMs: r.MaxWait.Milliseconds(), Force: force, KeepExisting: true,
 	}
 	return poll.Until(ctx, func() error {
-		answer, err := r.API.StartMaintenance(ctx, q)
-		return cmp.Or(err, r.checkMaintenance(answer.GetMaster(), at))
+		resp, err := r.API.StartMaintenance(ctx, q)
+		return cmp.Or(err, r.checkMaintenance(resp.GetMaster(), at))
 	})
 }
 
@@ -164,8 +164,8 @@ func (r *Runner) endMaintenance(ctx context.Context, name string, at *sentinelv1
 		if replaced = r.checkMaintenance(now.GetMaster(), at); err != nil || replaced != nil {
 			return err
 		}
-		answer, err := r.API.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: at, Reason: &r.Plan.Reason})
-		replaced = r.checkMaintenance(answer.GetMaster(), at)
+		resp, err := r.API.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: at, Reason: &r.Plan.Reason})
+		replaced = r.checkMaintenance(resp.GetMaster(), at)
 		return err
 	})
 	if err != nil {
@@ -187,9 +187,9 @@ func (r *Runner) checkMaintenance(m *sentinelv1.Master, at *sentinelv1.Address) 
 		client.HostPort(at), m.GetName(), p.GetReason())
 }
 
-// awaitFree waits until no master needs a member of a step to take writes, as one with a fence does. It fails where the command is for a host, and
+// awaitSafeToRestart waits until no master needs a member of a step to take writes, as one with a fence does. It fails where the command is for a host, and
 // an instance has come to that since the plan was made.
-func (r *Runner) awaitFree(ctx context.Context, s roll.Step, host string) error {
+func (r *Runner) awaitSafeToRestart(ctx context.Context, s roll.Step, host string) error {
 	for _, in := range s.Members {
 		err := poll.Until(ctx, func() error {
 			e, err := r.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: in.Master})
@@ -216,12 +216,12 @@ func (r *Runner) awaitFree(ctx context.Context, s roll.Step, host string) error 
 	return err
 }
 
-// awaitProcess waits until another process than before answers for an instance, and has loaded its data.
-func (r *Runner) awaitProcess(ctx context.Context, s roll.Step, name string, before *sentinelv1.Instance) error {
+// awaitNewProcess waits until another process than before answers for an instance, and has loaded its data.
+func (r *Runner) awaitNewProcess(ctx context.Context, s roll.Step, name string, before *sentinelv1.Instance) error {
 	at := client.HostPort(before.GetAddress())
 	return poll.Until(ctx, func() error {
-		answer, err := r.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
-		m := answer.GetMaster()
+		resp, err := r.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
+		m := resp.GetMaster()
 		in, master := render.InstanceAt(m, before.GetAddress()), render.InstanceAt(m, m.GetAddress())
 		switch o := in.GetObservation(); {
 		case err != nil:
@@ -232,7 +232,7 @@ func (r *Runner) awaitProcess(ctx context.Context, s roll.Step, name string, bef
 			return poll.NotYet("instance %s of %s is still the same process; the --exec command must restart it", at, name)
 		case o.GetLoading():
 			return poll.NotYet("instance %s of %s is still loading its data; increase --max-wait", at, name)
-		case roll.Older(in, master):
+		case roll.IsOlder(in, master):
 			return exit.Checkf("instance %s of %s came back with %s, which is too old for a full resync from its master (%s); upgrade the instance",
 				at, name, roll.Version(in), roll.Version(master))
 		}
@@ -241,8 +241,8 @@ func (r *Runner) awaitProcess(ctx context.Context, s roll.Step, name string, bef
 	})
 }
 
-// awaitMembers waits until each of the members follows its master and has everything.
-func (r *Runner) awaitMembers(ctx context.Context, members []roll.Member) error {
+// awaitMembersInSync waits until each of the members follows its master and has everything.
+func (r *Runner) awaitMembersInSync(ctx context.Context, members []roll.Member) error {
 	for _, in := range members {
 		m, err := r.Switcher.AwaitInSync(ctx, in.Master, func(at string) bool { return at == in.Address })
 		if err != nil {

@@ -54,11 +54,11 @@ func (l lazyConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method s
 }
 
 func (s *Session) Status(ctx context.Context) (*sentinelv1.GetStatusResponse, error) {
-	answer, err := s.API.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: s.Consistency()})
+	resp, err := s.API.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: s.Consistency()})
 	if err == nil {
-		answer.Local = answer.GetLocal() || s.Settings.Local
+		resp.Local = resp.GetLocal() || s.Settings.Local
 	}
-	return answer, err
+	return resp, err
 }
 
 // diagnose is a diagnosis as one message.

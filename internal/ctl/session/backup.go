@@ -14,16 +14,16 @@ import (
 
 // backup fetches a backup. Its first piece must come within the time of a request, and each further one within as much again.
 func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
-	answer, err := ask(ctx, r, func(first context.Context, c *client.Client, how sentinelv1.Consistency) (*fetched, error) {
-		return r.fetch(ctx, first, c, how)
+	resp, err := readWithFallback(ctx, r, func(first context.Context, c *client.Client, consistency sentinelv1.Consistency) (*backupDownload, error) {
+		return r.downloadBackup(ctx, first, c, consistency)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return answer.data, nil
+	return resp.data, nil
 }
 
-func (r *Reader) fetch(ctx, first context.Context, c *client.Client, how sentinelv1.Consistency) (*fetched, error) {
+func (r *Reader) downloadBackup(ctx, first context.Context, c *client.Client, consistency sentinelv1.Consistency) (*backupDownload, error) {
 	call, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	begun := context.AfterFunc(first, func() { cancel(context.Cause(first)) })
@@ -34,11 +34,11 @@ func (r *Reader) fetch(ctx, first context.Context, c *client.Client, how sentine
 		}
 		return err
 	}
-	stream, err := sentinelv1.NewClusterServiceClient(c).CreateBackup(call, &sentinelv1.CreateBackupRequest{Consistency: how})
+	stream, err := sentinelv1.NewClusterServiceClient(c).CreateBackup(call, &sentinelv1.CreateBackupRequest{Consistency: consistency})
 	if err != nil {
 		return nil, failed(err)
 	}
-	out := &fetched{}
+	out := &backupDownload{}
 	for {
 		part, err := stream.Recv()
 		switch {
@@ -50,21 +50,21 @@ func (r *Reader) fetch(ctx, first context.Context, c *client.Client, how sentine
 		out.ageMs = part.GetAgeMs()
 		out.data = append(out.data, part.GetData()...)
 		if begun() {
-			out.next = time.AfterFunc(r.session.Settings.Timeout, func() { cancel(context.DeadlineExceeded) })
-			defer out.next.Stop()
-		} else if out.next != nil {
-			out.next.Reset(r.session.Settings.Timeout)
+			out.chunkTimer = time.AfterFunc(r.session.Settings.Timeout, func() { cancel(context.DeadlineExceeded) })
+			defer out.chunkTimer.Stop()
+		} else if out.chunkTimer != nil {
+			out.chunkTimer.Reset(r.session.Settings.Timeout)
 		}
 	}
 }
 
-// fetched is a backup as it came.
-type fetched struct {
+// backupDownload is a backup as it came.
+type backupDownload struct {
 	data  []byte
 	ageMs int64
-	// next ends the wait for the next piece.
-	next *time.Timer
+	// chunkTimer ends the wait for the next piece.
+	chunkTimer *time.Timer
 }
 
 // GetAgeMs is how old the state was.
-func (f *fetched) GetAgeMs() int64 { return f.ageMs }
+func (f *backupDownload) GetAgeMs() int64 { return f.ageMs }

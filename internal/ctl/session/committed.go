@@ -29,8 +29,8 @@ func (s *Session) CommittedMasters(ctx context.Context) (map[string]*sentinelv1.
 // committed returns a master as the leader knows it: one node's own copy may name a former master.
 func (s *Session) CommittedMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
 	r := s.LeaderReader()
-	answer, err := r.Master(ctx, name)
-	switch f := answer.GetMaster().GetFailover(); {
+	resp, err := r.Master(ctx, name)
+	switch f := resp.GetMaster().GetFailover(); {
 	case err != nil:
 		return nil, err
 	case r.IsLocal():
@@ -38,7 +38,7 @@ func (s *Session) CommittedMaster(ctx context.Context, name string) (*sentinelv1
 	case f != nil && f.GetSwitchedAt() == nil:
 		return nil, exit.With(exit.Refused, fmt.Errorf("a failover of %s is in progress; nothing was changed. Run the command again when the failover has finished", name))
 	}
-	return answer.GetMaster(), nil
+	return resp.GetMaster(), nil
 }
 
 // CurrentSettings reads the cluster-wide settings from the leader, even with --local. It falls back

@@ -14,11 +14,11 @@ func (r *Reader) Master(ctx context.Context, name string) (*sentinelv1.GetMaster
 }
 
 func (r *Reader) Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error) {
-	return readAll(ctx, r, API.ListMasters, &sentinelv1.ListMastersRequest{PageSize: PageSize}, "masters", 0)
+	return readPages(ctx, r, API.ListMasters, &sentinelv1.ListMastersRequest{PageSize: PageSize}, "masters", 0)
 }
 
 func (r *Reader) Replicas(ctx context.Context, name string) (*sentinelv1.ListReplicasResponse, error) {
-	return readAll(ctx, r, API.ListReplicas, &sentinelv1.ListReplicasRequest{Name: name, PageSize: PageSize}, "replicas", 0)
+	return readPages(ctx, r, API.ListReplicas, &sentinelv1.ListReplicasRequest{Name: name, PageSize: PageSize}, "replicas", 0)
 }
 
 func (r *Reader) Nodes(ctx context.Context) (*sentinelv1.ListNodesResponse, error) {
@@ -31,7 +31,7 @@ func (r *Reader) Settings(ctx context.Context) (*sentinelv1.GetSettingsResponse,
 
 // failovers reads so many failovers; 0 is all.
 func (r *Reader) Failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest, limit int) (*sentinelv1.ListFailoversResponse, error) {
-	return readAll(ctx, r, API.ListFailovers, q, "failovers", limit)
+	return readPages(ctx, r, API.ListFailovers, q, "failovers", limit)
 }
 
 func (r *Reader) CheckQuorum(ctx context.Context, name string) (*sentinelv1.CheckQuorumResponse, error) {

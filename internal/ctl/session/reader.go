@@ -53,12 +53,12 @@ func (r *Reader) Print(m proto.Message, t func() *render.Table, more ...console.
 	return r.session.console.Print(m, t, append([]console.Field{{Name: "local", Value: r.IsLocal()}}, more...)...)
 }
 
-// aged is an answer that says how old it may be.
-type aged interface{ GetAgeMs() int64 }
+// agedResponse is an answer that says how old it may be.
+type agedResponse interface{ GetAgeMs() int64 }
 
-// ask makes one call within the time of a request. While no leader answers, two fifths of the time are spent on waiting
+// readWithFallback makes one call within the time of a request. While no leader answers, two fifths of the time are spent on waiting
 // for one and the rest on the node's own copy.
-func ask[R aged](ctx context.Context, r *Reader, call func(context.Context, *client.Client, sentinelv1.Consistency) (R, error)) (R, error) {
+func readWithFallback[R agedResponse](ctx context.Context, r *Reader, call func(context.Context, *client.Client, sentinelv1.Consistency) (R, error)) (R, error) {
 	var none R
 	c, err := r.session.Client()
 	if err != nil {
@@ -68,46 +68,46 @@ func ask[R aged](ctx context.Context, r *Reader, call func(context.Context, *cli
 	defer cancel()
 	if !r.IsLocal() {
 		first, cancel := context.WithTimeout(ctx, r.session.Settings.Timeout*2/5)
-		answer, err := call(first, c, r.consistency)
+		resp, err := call(first, c, r.consistency)
 		cancel()
 		if !exit.IsNoLeader(err) || ctx.Err() != nil {
-			return answer, err
+			return resp, err
 		}
 		r.consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
 	}
-	answer, err := call(ctx, c, r.consistency)
+	resp, err := call(ctx, c, r.consistency)
 	if err == nil {
-		r.ageMs = answer.GetAgeMs()
+		r.ageMs = resp.GetAgeMs()
 	}
-	return answer, err
+	return resp, err
 }
 
 // method is one call of the API, such as calls.GetMaster.
 type method[Q, A any] = func(API, context.Context, Q, ...grpc.CallOption) (A, error)
 
-// read is [ask] for a call of the API. It sets the question's consistency.
-func read[Q proto.Message, A aged](ctx context.Context, r *Reader, m method[Q, A], question Q) (A, error) {
-	return ask(ctx, r, func(ctx context.Context, c *client.Client, how sentinelv1.Consistency) (A, error) {
-		set(question, "consistency", protoreflect.ValueOfEnum(how.Number()))
-		return m(newAPI(c), ctx, question)
+// read is [readWithFallback] for a call of the API. It sets the question's consistency.
+func read[Q proto.Message, A agedResponse](ctx context.Context, r *Reader, m method[Q, A], req Q) (A, error) {
+	return readWithFallback(ctx, r, func(ctx context.Context, c *client.Client, consistency sentinelv1.Consistency) (A, error) {
+		setField(req, "consistency", protoreflect.ValueOfEnum(consistency.Number()))
+		return m(newAPI(c), ctx, req)
 	})
 }
 
-func set(m proto.Message, field protoreflect.Name, v protoreflect.Value) {
+func setField(m proto.Message, field protoreflect.Name, v protoreflect.Value) {
 	m.ProtoReflect().Set(m.ProtoReflect().Descriptor().Fields().ByName(field), v)
 }
 
-// readAll reads pages into one answer, until its list has limit members; 0 is all.
-func readAll[Q proto.Message, A interface {
+// readPages reads pages into one answer, until its list has limit members; 0 is all.
+func readPages[Q proto.Message, A interface {
 	proto.Message
-	aged
+	agedResponse
 	GetNextPageToken() string
-}](ctx context.Context, r *Reader, m method[Q, A], question Q, list protoreflect.Name, limit int) (A, error) {
+}](ctx context.Context, r *Reader, m method[Q, A], req Q, list protoreflect.Name, limit int) (A, error) {
 	var all A
 	var members protoreflect.List
 	for token := ""; ; {
-		set(question, "page_token", protoreflect.ValueOfString(token))
-		page, err := read(ctx, r, m, question)
+		setField(req, "page_token", protoreflect.ValueOfString(token))
+		page, err := read(ctx, r, m, req)
 		if err != nil {
 			return page, err
 		}
@@ -124,7 +124,7 @@ func readAll[Q proto.Message, A interface {
 			members.Truncate(limit)
 		}
 		if token = page.GetNextPageToken(); token == "" || members.Len() == limit {
-			set(all, "next_page_token", protoreflect.ValueOfString(""))
+			setField(all, "next_page_token", protoreflect.ValueOfString(""))
 			return all, nil
 		}
 	}
