@@ -39,10 +39,12 @@ func (a *app) tracker(brief bool) *operation.Tracker {
 	return &operation.Tracker{Session: a.session, Console: a.console, Brief: brief}
 }
 
-// changesState marks commands that change the state, for which a deadline means an unknown outcome.
+// changesState annotates commands that change the cluster state. If such a command times out, its
+// outcome is unknown.
 var changesState = map[string]string{"changes": "state"}
 
-// startsOperation marks those that begin an operation: the operation has an id, and the command, repeated, would begin another.
+// startsOperation annotates commands that start a failover or switchover. Unlike other changes,
+// they are not safe to repeat, because a repeat would start another operation.
 var startsOperation = map[string]string{"changes": "operation"}
 
 // aboutCommands introduces the help, the man page and the command reference.
@@ -54,6 +56,7 @@ const aboutGlobalFlags = `You can also set each global flag with an environment 
 with a "name value" line in ~/.config/sentinelctl/config or /etc/sentineld/sentinelctl.conf. A flag
 overrides the environment, which overrides the files.`
 
+// newRootCommand builds the command tree.
 func (a *app) newRootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "sentinelctl",
@@ -95,10 +98,11 @@ func (a *app) newRootCommand() *cobra.Command {
 	return root
 }
 
-// negativeNumberError is how pflag calls an argument like -1.
+// negativeNumberError matches the error that pflag returns for an argument such as -1.
 var negativeNumberError = regexp.MustCompile(`^unknown shorthand flag: '[0-9]' in (-[0-9.]+)$`)
 
-// flagError says of a negative number what it is: no flag, and no value that any command takes. For an unknown flag it names the one that was meant.
+// flagError turns a flag parsing error into a usage error. It adds a hint for a truncated flag
+// name, for a negative number, and for a name that begins with a dash.
 func flagError(cmd *cobra.Command, err error) error {
 	if name, unknown := strings.CutPrefix(err.Error(), "unknown flag: --"); unknown {
 		meant := ""
@@ -123,7 +127,8 @@ func flagError(cmd *cobra.Command, err error) error {
 	return exit.Usagef("%w", err)
 }
 
-// requireSubcommand is the command that only holds others: it lists them, or says that there is no such one.
+// requireSubcommand is the RunE of commands that only contain subcommands. It returns a usage error
+// that lists the subcommands, or suggests one if the argument is unknown.
 func requireSubcommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return exit.Usagef("a command is required\n\n%s", strings.TrimSpace(cmd.UsageString()))
@@ -132,7 +137,8 @@ func requireSubcommand(cmd *cobra.Command, args []string) error {
 	cmd.SuggestionsMinimumDistance = 2
 	near := cmd.SuggestionsFor(args[0])
 	for _, c := range cmd.Commands() {
-		if slices.Contains(c.SuggestFor, args[0]) { // another word for it is a better guess than a similar one
+		// A synonym is a better guess than a similar spelling.
+		if slices.Contains(c.SuggestFor, args[0]) {
 			near = []string{c.Name()}
 		}
 	}
@@ -142,7 +148,8 @@ func requireSubcommand(cmd *cobra.Command, args []string) error {
 	return exit.Usagef("unknown command %q: %s", args[0], hint)
 }
 
-// argsBetween checks the number of arguments, of which the usage line has the names; most < 0 is any number.
+// argsBetween returns a validator that accepts between least and most arguments. A negative most
+// means no upper limit.
 func argsBetween(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, given []string) error {
 		if len(given) >= least && (most < 0 || len(given) <= most) {
@@ -152,10 +159,11 @@ func argsBetween(least, most int) cobra.PositionalArgs {
 	}
 }
 
-// usageLine is a command's line in the help, without what every command has.
+// usageLine returns the usage line of a command without the "[flags]" suffix.
 func usageLine(cmd *cobra.Command) string { return strings.TrimSuffix(cmd.UseLine(), " [flags]") }
 
-// reportError says what went wrong, and gives the exit code.
+// reportError prints the error of a command, if any, on stderr and returns the exit code. A
+// cancelled ctx means that the user interrupted the command.
 func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) int {
 	change := cmd != nil && cmd.Annotations["changes"] != ""
 	code := exit.Code(err, change, ctx.Err() != nil)
@@ -194,10 +202,11 @@ func reportUnreachable(out *console.Console, err error) {
 	_, _ = fmt.Fprintln(out.Err, strings.Join(lines, "\n"))
 }
 
-// ms is a span that the API has in milliseconds.
+// ms converts milliseconds from the API to a duration.
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// changeAndPrint is [call] for a change, and prints its outcome.
+// changeAndPrint sends a request that changes the state. It prints done if the response reports a
+// change, and same otherwise.
 func changeAndPrint[Q any, A console.Change](ctx context.Context, out *console.Console, call func(context.Context, Q, ...grpc.CallOption) (A, error), req Q, done, same string) error {
 	resp, err := call(ctx, req)
 	if err != nil {

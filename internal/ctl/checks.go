@@ -13,10 +13,12 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// failoverChecks are what stands in the way of a failover, by master; a master without obstacles has none. nil: not known.
+// failoverChecks maps master names to the blockers of their failovers. A master without blockers
+// has no entry. The map is nil if the blockers are unknown.
 type failoverChecks map[string]*sentinelv1.FailoverCheck
 
-// checks asks the leader whether failovers of masters would succeed. Where that is not known, the masters are shown all the same.
+// readFailoverChecks asks the cluster whether failovers of the masters would succeed. If the
+// request fails, it returns nil, so that the masters can still be shown.
 func readFailoverChecks(ctx context.Context, out *console.Console, r *session.Reader, masters []*sentinelv1.Master) failoverChecks {
 	all := failoverChecks{}
 	for part := range slices.Chunk(masters, session.PageSize) {
@@ -25,7 +27,7 @@ func readFailoverChecks(ctx context.Context, out *console.Console, r *session.Re
 			names = append(names, m.GetName())
 		}
 		resp, err := r.CheckFailovers(ctx, names)
-		if status.Code(err) == codes.Unimplemented { // an older version
+		if status.Code(err) == codes.Unimplemented { // The node runs an older version.
 			return nil
 		}
 		if err != nil {
@@ -39,7 +41,8 @@ func readFailoverChecks(ctx context.Context, out *console.Console, r *session.Re
 	return all
 }
 
-// jsonFields is the JSON of the checks, in the order of the masters.
+// jsonFields returns the JSON field "failover_checks", in the order of masters. It returns no field
+// if the checks are unknown.
 func (c failoverChecks) jsonFields(masters []*sentinelv1.Master) []console.Field {
 	if c == nil {
 		return nil

@@ -51,6 +51,7 @@ func showSettings(ctx context.Context, a *app) error {
 	})
 }
 
+// changeSettings applies NAME=VALUE pairs to the cluster-wide settings in one request.
 func changeSettings(ctx context.Context, a *app, pairs []string) error {
 	var flags []string
 	for _, pair := range pairs {

@@ -55,6 +55,8 @@ The exit code is 5 if differences are found.`,
 	return cmd
 }
 
+// writeComparison writes the configuration drift, followed by the commands that fix it. Risky
+// commands are commented out.
 func writeComparison(w io.Writer, c *sentinelv1.CompareInstancesResponse) error {
 	var b strings.Builder
 	t := render.NewTable("INSTANCE", "SETTING", "CURRENT", "EXPECTED (MASTER "+c.GetMaster()+")")

@@ -15,7 +15,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// completionTimeout is how long somebody who pressed the tab key is kept waiting for names from the cluster.
+// completionTimeout limits how long a shell completion waits for the cluster.
 const completionTimeout = time.Second
 
 func completionCmd(a *app) *cobra.Command {
@@ -49,7 +49,8 @@ It also completes the names of masters and nodes by querying the cluster.`,
 // completer provides shell completions that query the cluster.
 type completer struct{ app *app }
 
-// names that the cluster knows; none when it does not answer soon, because a completion has nowhere to complain.
+// fromCluster returns the candidates that list reads from a node's local state. If the read fails
+// or is slow, it returns no candidates, because a completion cannot display errors.
 func (c completer) fromCluster(cmd *cobra.Command, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	if c.app.resolveGlobalFlags(cmd) != nil {
 		return nil, cobra.ShellCompDirectiveError
@@ -62,7 +63,7 @@ func (c completer) fromCluster(cmd *cobra.Command, list func(context.Context, *s
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// firstArgument is [app.complete] for the first argument.
+// firstArgument is like [completer.fromCluster], but completes only the first argument.
 func (c completer) firstArgument(cmd *cobra.Command, args []string, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -70,6 +71,7 @@ func (c completer) firstArgument(cmd *cobra.Command, args []string, list func(co
 	return c.fromCluster(cmd, list)
 }
 
+// master completes the first argument with the names of all masters.
 func (c completer) master(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		all, err := r.Masters(ctx)
@@ -81,7 +83,7 @@ func (c completer) master(cmd *cobra.Command, args []string, _ string) ([]string
 	})
 }
 
-// instanceNames are what name gives of all instances; "" is left out.
+// instanceNames calls name for every instance of every master, and returns the non-empty results.
 func instanceNames(ctx context.Context, r *session.Reader, name func(*sentinelv1.Master, *sentinelv1.Instance) string) ([]string, error) {
 	all, err := r.Masters(ctx)
 	var names []string
@@ -95,7 +97,8 @@ func instanceNames(ctx context.Context, r *session.Reader, name func(*sentinelv1
 	return names, err
 }
 
-// replica offers the replicas of the master that is named, or of all.
+// replica offers the replicas of the master in the first argument, or of all masters if there is no
+// argument.
 func (c completer) replica(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return c.fromCluster(cmd, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		return instanceNames(ctx, r, func(m *sentinelv1.Master, in *sentinelv1.Instance) string {
@@ -107,6 +110,7 @@ func (c completer) replica(cmd *cobra.Command, args []string, _ string) ([]strin
 	})
 }
 
+// anyReplica completes the first argument with the replicas of all masters.
 func (c completer) anyReplica(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -122,6 +126,7 @@ func (c completer) drainedNode(cmd *cobra.Command, args []string, _ string) ([]s
 	return c.matchingNodes(cmd, args, func(n *sentinelv1.Node) bool { return n.GetDrain() != nil })
 }
 
+// matchingNodes completes the first argument with the nodes for which want returns true.
 func (c completer) matchingNodes(cmd *cobra.Command, args []string, want func(*sentinelv1.Node) bool) ([]string, cobra.ShellCompDirective) {
 	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		all, err := r.Nodes(ctx)
@@ -135,7 +140,8 @@ func (c completer) matchingNodes(cmd *cobra.Command, args []string, want func(*s
 	})
 }
 
-// nodeName is how a node is named to the cluster; one that has not introduced itself has only its Raft id.
+// nodeName returns the name by which commands refer to a node: its node ID, or its Raft ID if the
+// node has not registered yet.
 func nodeName(n *sentinelv1.Node) string {
 	if n.GetNodeId() != "" {
 		return n.GetNodeId()
@@ -143,7 +149,7 @@ func nodeName(n *sentinelv1.Node) string {
 	return n.GetRaftId()
 }
 
-// operationID offers the ids of the kept failovers, newest first.
+// operationID offers the operation IDs in the failover history, newest first.
 func (c completer) operationID(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	ids, directive := c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		all, err := r.Failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
@@ -156,7 +162,7 @@ func (c completer) operationID(cmd *cobra.Command, args []string, _ string) ([]s
 	return ids, directive | cobra.ShellCompDirectiveKeepOrder
 }
 
-// completeFile leaves the one argument to the shell.
+// completeFile lets the shell complete the first argument as a file name.
 func completeFile(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -164,6 +170,7 @@ func completeFile(_ *cobra.Command, args []string, _ string) ([]string, cobra.Sh
 	return nil, cobra.ShellCompDirectiveDefault
 }
 
+// completeOption offers "OPTION=" for every per-master option.
 func completeOption(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 	names := options.Names()
 	for i := range names {
@@ -172,7 +179,7 @@ func completeOption(*cobra.Command, []string, string) ([]string, cobra.ShellComp
 	return names, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
 }
 
-// remainingMasters offers the masters that are not named yet.
+// remainingMasters offers the masters that are not yet on the command line.
 func (c completer) remainingMasters(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 	names, directive := c.master(cmd, nil, word)
 	return slices.DeleteFunc(names, func(n string) bool { return slices.Contains(args, n) }), directive
@@ -187,7 +194,7 @@ func (c completer) host(cmd *cobra.Command, args []string, _ string) ([]string, 
 	})
 }
 
-// instanceInMaintenance offers the instances in maintenance.
+// instanceInMaintenance offers the instances that are in maintenance mode.
 func (c completer) instanceInMaintenance(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		return instanceNames(ctx, r, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string {

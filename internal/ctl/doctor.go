@@ -74,7 +74,8 @@ only warnings.`,
 	return cmd
 }
 
-// printDiagnosis writes the findings, grouped by their subjects, and what they come to.
+// printDiagnosis writes the findings, grouped by subject, followed by the totals. names are the
+// masters that were checked, or empty for all.
 func printDiagnosis(out *console.Console, d *sentinelv1.DiagnoseResponse, names []string) error {
 	screen, s := findingsScreen(out), d.GetSummary()
 	screen.Redundant = func(f *sentinelv1.Finding, command string) bool { return repeatsDoctor(names, f, command) }

@@ -16,7 +16,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// recentEventCount is how many past events somebody at a terminal sees before what happens from now on.
+// recentEventCount is the number of past events that --follow prints first on a terminal.
 const recentEventCount = 10
 
 func eventsCmd(a *app) *cobra.Command {
@@ -59,7 +59,7 @@ events. No event is lost between the past events and the new events.`,
 	return cmd
 }
 
-// parseSince reads a span before now or a time; empty is the beginning.
+// parseSince parses a duration before now, or a timestamp. It returns the zero time for "".
 func parseSince(s string, now time.Time) (time.Time, error) {
 	if s == "" {
 		return time.Time{}, nil
@@ -74,14 +74,15 @@ func parseSince(s string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-// events prints what happened after a point, no earlier than from, and then goes on if it is to follow; of what happened before now only the
-// last so many, unless last is 0.
+// streamEvents prints the events after a cursor, skipping those older than from. A nil cursor
+// starts at the present. If followOn is set, it keeps printing new events. If last is positive, it
+// prints only that many of the past events.
 func streamEvents(ctx context.Context, a *app, after *sentinelv1.EventCursor, master string, from time.Time, last int, followOn bool) error {
 	c, err := a.session.Client()
 	if err != nil {
 		return err
 	}
-	// A watch waits for a node to come; somebody at a terminal wants to know that there is none.
+	// A watch waits indefinitely for a node, so check first that one is reachable.
 	s, err := a.session.Status(ctx)
 	if exit.IsNoNode(err) {
 		return err
@@ -103,7 +104,7 @@ func streamEvents(ctx context.Context, a *app, after *sentinelv1.EventCursor, ma
 			return err
 		}
 		if followOn {
-			// The time of a request bounds the first answer; from then on there is no hurry.
+			// The request timeout applies only until the first response.
 			timeout.Stop()
 		}
 		switch u := r.GetUpdate().(type) {
@@ -136,6 +137,7 @@ func streamEvents(ctx context.Context, a *app, after *sentinelv1.EventCursor, ma
 	return nil
 }
 
+// printEvents prints the events that are not older than from.
 func printEvents(out *console.Console, events []*sentinelv1.Event, from time.Time, local bool) error {
 	for _, e := range events {
 		if e.GetAt().AsTime().Before(from) {
@@ -148,7 +150,7 @@ func printEvents(out *console.Console, events []*sentinelv1.Event, from time.Tim
 	return nil
 }
 
-// printEvent writes one event as one line: JSON, or columns that stay aligned from event to event.
+// printEvent writes an event on one line, as JSON or in fixed-width columns.
 func printEvent(out *console.Console, w io.Writer, e *sentinelv1.Event, local bool) error {
 	if out.JSON {
 		_, err := fmt.Fprintf(w, "%s,\"local\":%t}\n", bytes.TrimSuffix(sentinelv1.JSON(e), []byte("}")), local)

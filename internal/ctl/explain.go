@@ -53,7 +53,8 @@ Exits with code 5 if a failover would not succeed.`,
 	return cmd
 }
 
-// printQuorum writes one answer as it is, several as a list with their names.
+// printQuorum prints the quorum checks, and fails if any of them is negative. In JSON, --all
+// produces a list with the master names, and a single check is printed as it is.
 func printQuorum(out *console.Console, r *session.Reader, names []string, responses []*sentinelv1.CheckQuorumResponse, all bool) error {
 	defer r.NoteIfLocal()
 	bad := 0
@@ -123,6 +124,7 @@ Exits with code 5 if an automatic failover is not possible now.`,
 	}
 }
 
+// printExplanation prints the findings, the failover prediction and the candidates as text.
 func printExplanation(out *console.Console, r *session.Reader, name string, e *sentinelv1.ExplainMasterResponse, v *sentinelv1.Verdict) error {
 	defer r.NoteIfLocal()
 	screen, self := findingsScreen(out), "sentinelctl explain "+text.Args(name)
@@ -154,6 +156,7 @@ type printedReasons struct {
 	states []string
 }
 
+// newPrintedReasons starts with the findings about master that have already been shown.
 func newPrintedReasons(master string, shown []*sentinelv1.Finding) *printedReasons {
 	r := &printedReasons{}
 	for _, f := range shown {
@@ -228,7 +231,8 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons) *r
 	return t
 }
 
-// addSwitchoverTargets says whom a switchover would promote and whom not, where a failover would do otherwise.
+// addSwitchoverTargets adds a row for each replica that a switchover would treat differently from a
+// failover.
 func addSwitchoverTargets(t *render.Table, e *sentinelv1.ExplainMasterResponse) {
 	rejection := map[string]string{}
 	for _, c := range e.GetCandidates() {
@@ -249,6 +253,7 @@ func addSwitchoverTargets(t *render.Table, e *sentinelv1.ExplainMasterResponse) 
 	}
 }
 
+// candidateTable lists the replicas, and why each would not be promoted.
 func candidateTable(candidates []*sentinelv1.Candidate, given *printedReasons) *render.Table {
 	t := render.NewTable("REPLICA", "SELECTED", "LAG", "LAST I/O", "OFFSET", "PRIORITY", "MEASURED", "REASON")
 	for _, c := range candidates {

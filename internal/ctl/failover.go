@@ -58,6 +58,7 @@ replicas then resync from that instance, which replaces their data.`,
 	return cmd
 }
 
+// runFailover asks for confirmation, starts a manual failover and follows it until it finishes.
 func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterRequest, yes bool) error {
 	r := a.session.Reader()
 	before, err := r.Master(ctx, q.GetName())
@@ -74,7 +75,7 @@ func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterReques
 		return a.session.API.FailoverMaster(ctx, q)
 	}
 	if !yes {
-		// Nobody is asked about what would be refused.
+		// Validate first, so that the user is not asked to confirm a request that would be refused.
 		trial := proto.CloneOf(q)
 		trial.ValidateOnly = true
 		if _, err := order(trial); err != nil {
@@ -104,12 +105,12 @@ func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterReques
 	return operation.Outcome(f)
 }
 
-// printAlreadyMaster says that the replica that was named is the master already.
+// printAlreadyMaster reports that the requested instance is already the master.
 func printAlreadyMaster(out *console.Console, resp *sentinelv1.FailoverMasterResponse, q *sentinelv1.FailoverMasterRequest) error {
 	return out.PrintChange(resp, "", fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 }
 
-// failoverPrompt is what the failover will do, for the confirmation.
+// failoverPrompt describes the effect of a failover for the confirmation prompt.
 func failoverPrompt(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string {
 	if render.InstanceAt(m, q.GetTo()).GetQuarantine() != nil {
 		return fmt.Sprintf("make the quarantined instance %s the master of %s. Its data replaces the data of the current master %s and of the replicas. "+

@@ -71,6 +71,7 @@ func historyTable(failovers []*sentinelv1.Failover) *render.Table {
 	return t
 }
 
+// printSteps prints the full record of each failover, separated by empty lines.
 func printSteps(out *console.Console, failovers []*sentinelv1.Failover) error {
 	for i, f := range failovers {
 		if i > 0 {

@@ -32,12 +32,13 @@ with "sentinelctl switchover".`,
 	return cmd
 }
 
-// maintenanceFlags is what begins a maintenance.
+// maintenanceFlags are the flags --for and --reason of commands that start maintenance mode.
 type maintenanceFlags struct {
 	duration time.Duration
 	reason   string
 }
 
+// register adds the flags to cmd. ends is the help text for a duration of 0.
 func (s *maintenanceFlags) register(cmd *cobra.Command, ends string) {
 	cmd.Flags().DurationVar(&s.duration, "for", 0, "end maintenance mode automatically after this duration; 0 = "+ends)
 	cmd.Flags().StringVar(&s.reason, "reason", "", "reason for the maintenance, shown to other operators")

@@ -61,10 +61,12 @@ func mastersTable(masters []*sentinelv1.Master, c failoverChecks, v *sentinelv1.
 	return t
 }
 
-// formatReplicaCount is the number of replicas, and how many of them are up and follow where the asked node sees that not all do.
+// formatReplicaCount returns the number of replicas, such as "2". If the contacted node sees that
+// some are down or not replicating, it returns a ratio, such as "1/2 up".
 func formatReplicaCount(m *sentinelv1.Master) string {
 	up, all := 0, 0
-	down := m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN || m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN // and gives no replica a link
+	// While the master is down, no replica can have a link to it.
+	down := m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN || m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN
 	for _, in := range m.GetInstances() {
 		if in.GetRole() != sentinelv1.Role_ROLE_REPLICA {
 			continue
@@ -72,7 +74,8 @@ func formatReplicaCount(m *sentinelv1.Master) string {
 		all++
 		o := in.GetObservation()
 		if o == nil {
-			return strconv.FormatUint(uint64(m.GetReplicaCount()), 10) // the asked node does not probe
+			// The contacted node does not probe.
+			return strconv.FormatUint(uint64(m.GetReplicaCount()), 10)
 		}
 		if o.GetConnected() && !o.GetDown() && !o.GetAuthRejected() && !o.GetLoading() && (o.GetLinkUp() || down) {
 			up++
@@ -160,6 +163,7 @@ func replicasTable(replicas []*sentinelv1.Instance) *render.Table {
 	return t
 }
 
+// replicaRow returns the cells of one replica. Unknown values are shown as "?".
 func replicaRow(in *sentinelv1.Instance) []any {
 	var by []string
 	for _, v := range in.GetVotes() {
@@ -169,11 +173,11 @@ func replicaRow(in *sentinelv1.Instance) []any {
 	if o == nil || o.GetInfoAgeMs() < 0 {
 		return []any{client.HostPort(in.GetAddress()), render.InstanceStatus(in), "?", "?", "?", "?", "?", "?", strings.Join(by, ", ")}
 	}
-	priority := "?" // a master has none
+	priority := "?" // An instance in the master role reports no priority.
 	if o.GetFollows() != nil {
 		priority = strconv.Itoa(int(o.GetPriority()))
 	}
-	if o.GetDown() || !o.GetConnected() { // these are its last words
+	if o.GetDown() || !o.GetConnected() { // The values are stale, so show their age.
 		old := render.Age(time.Duration(o.GetInfoAgeMs())*time.Millisecond) + " ago"
 		return []any{
 			client.HostPort(in.GetAddress()), render.InstanceStatus(in), strings.TrimLeft(render.Link(o)+", "+old, ", "), client.HostPort(o.GetFollows()),
@@ -186,7 +190,7 @@ func replicaRow(in *sentinelv1.Instance) []any {
 	}
 }
 
-// masterAddrJSON is the JSON of get-master-addr.
+// masterAddrJSON is the JSON output of get-master-addr.
 type masterAddrJSON struct {
 	Name      string `json:"name"`
 	Host      string `json:"host"`

@@ -68,7 +68,7 @@ defaults to 0, which disables crash detection.`,
 	return cmd
 }
 
-// formatDownTimeouts says how long a failover of a new master would be waited for.
+// formatDownTimeouts describes how soon a master with these options is considered down.
 func formatDownTimeouts(o *sentinelv1.MasterOptions) string {
 	crash, silence := o.GetCrashAfterMs(), o.GetDownAfterMs()
 	if crash == 0 || crash >= silence {
@@ -77,11 +77,12 @@ func formatDownTimeouts(o *sentinelv1.MasterOptions) string {
 	return fmt.Sprintf("; it is considered down %d ms after a crash (crash-after-milliseconds), or after %d ms without a response (down-after-milliseconds)", crash, silence)
 }
 
-// replicaDiscoveryTimeout is how long monitor waits for the replicas of a new master.
+// replicaDiscoveryTimeout limits how long monitor waits for the replicas of a new master.
 const replicaDiscoveryTimeout = 3 * time.Second
 
-// awaitReplicas waits until the nodes have found and read the replicas of a new master, so that whoever asks next does not see half of it. One whose
-// replicas need longer is monitored all the same.
+// awaitReplicas waits until the nodes have discovered and probed the replicas of a new master, so
+// that the next command sees the whole group. It gives up silently after replicaDiscoveryTimeout,
+// because the master is monitored either way.
 func awaitReplicas(ctx context.Context, a *app, name string) {
 	ctx, cancel := context.WithTimeout(ctx, replicaDiscoveryTimeout)
 	defer cancel()
@@ -157,7 +158,8 @@ master, run "sentinelctl pause" before you change these three options.
 	return cmd
 }
 
-// optionPairs gives OPTION=VALUE for each OPTION VALUE, as SENTINEL SET takes it. rename-command has two words.
+// optionPairs converts the "OPTION VALUE" syntax of SENTINEL SET to OPTION=VALUE, and passes other
+// arguments through. The option rename-command takes two values.
 func optionPairs(args []string) []string {
 	var pairs []string
 	for len(args) > 0 {
@@ -178,8 +180,9 @@ func optionPairs(args []string) []string {
 	return pairs
 }
 
-// loadRenamedCommands starts from the renamed commands that a master has, because an update replaces them all. The revision keeps
-// an update that comes between from being lost.
+// loadRenamedCommands copies the master's current renamed commands into q if pairs sets
+// rename-command, because an update replaces the whole map. It also sets the expected revision, so
+// that a concurrent update is not overwritten.
 func loadRenamedCommands(ctx context.Context, a *app, q *sentinelv1.UpdateMasterRequest, pairs []string) error {
 	if !slices.ContainsFunc(pairs, func(p string) bool { return strings.HasPrefix(strings.ToLower(p), "rename-command=") }) {
 		return nil
@@ -278,7 +281,7 @@ the master still lists the replica in INFO replication, sentineld discovers the 
 	return cmd
 }
 
-// confirmForget asks before a quarantined instance is forgotten.
+// confirmForget asks for confirmation if the instance at the address is quarantined.
 func confirmForget(ctx context.Context, a *app, at *sentinelv1.Address, yes bool) error {
 	if yes {
 		return nil

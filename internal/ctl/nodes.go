@@ -45,7 +45,7 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 			contact = render.Age(ms(n.GetLastContactMs()))
 		}
 		row := []any{n.GetNodeId(), render.Member(n), reachable, contact}
-		if n.Role == nil { // it did not answer
+		if n.Role == nil { // The node did not respond.
 			row = append(row, "?", "?", "?", "?", "?")
 		} else {
 			row = append(row, n.GetTerm(), n.GetAppliedIndex(), n.GetLagEntries(), render.Age(ms(n.GetUptimeMs())), n.GetInstancesProbed())

@@ -36,7 +36,7 @@ then the same as for the failover or switchover command that started the operati
 	return cmd
 }
 
-// operation prints how far an operation has come.
+// showOperation prints the current record of an operation.
 func showOperation(ctx context.Context, a *app, id string) error {
 	r := a.session.Reader()
 	all, err := r.Failovers(ctx, &sentinelv1.ListFailoversRequest{OperationId: id}, 1)
@@ -52,7 +52,7 @@ func showOperation(ctx context.Context, a *app, id string) error {
 		func() *render.Table { return render.Failover(f) })
 }
 
-// awaitOperation prints the steps of an operation until its end.
+// awaitOperation prints the steps of an operation until it finishes, and returns its outcome.
 func awaitOperation(ctx context.Context, a *app, id string) error {
 	last, err := a.tracker(false).Follow(ctx, id, nil, 0)
 	if err != nil {

@@ -12,8 +12,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// setOptions puts k=v arguments into o and returns the fields that they name. A value @FILE is the file's text and - is
-// what stdin holds, each without the line's end, so that no password stands in a process list.
+// setOptions parses OPTION=VALUE pairs into o, and returns the field paths for the update mask. The
+// value @FILE is read from a file and the value - from stdin, which keeps passwords out of the
+// process list.
 func setOptions(out *console.Console, o *sentinelv1.MasterOptions, pairs []string) ([]string, error) {
 	wanted := raftfsm.Options{RenameCommand: o.GetRenameCommand()}
 	var given []string

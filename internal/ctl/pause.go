@@ -43,7 +43,7 @@ safety checks of "sentinelctl resume".`,
 			for _, name := range names {
 				err := pauseMaster(cmd.Context(), a, &sentinelv1.PauseMasterRequest{Name: name, Reason: why, DurationMs: span.Milliseconds()})
 				if code, _ := exit.Reason(err); all && code == "MASTER_PAUSED" {
-					// Paused it is, and longer than was asked for.
+					// The master is already paused for longer than requested.
 					a.console.Noticef("skipped: %s", render.Printable(a.console.Describe(err)))
 					continue
 				}
@@ -72,7 +72,8 @@ func pauseMaster(ctx context.Context, a *app, q *sentinelv1.PauseMasterRequest) 
 	return a.console.PrintChange(resp, q.GetName()+" is paused "+until, q.GetName()+" is already paused; nothing was changed")
 }
 
-// names are the masters that a command is about: the one named, or all.
+// selectMasters returns the master named in args, or all masters if all is set. Exactly one of the
+// two must be given.
 func selectMasters(ctx context.Context, a *app, all bool, args []string, usage string) ([]string, error) {
 	if all == (len(args) == 1) {
 		return nil, exit.Usagef("usage: %s: specify either a master name or --all", usage)

@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/pod"
 )
 
-// podCmd has the steps of a Redis pod of deploy/chart. They are here, and in no script, so that the image of Redis needs no shell and no client.
+// podCmd returns the hidden commands that the Redis pods of deploy/chart use as hooks.
 func podCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "pod", Short: "Lifecycle hooks for the Redis pods of the Helm chart", Hidden: true, Args: argsBetween(0, -1), RunE: requireSubcommand,
@@ -51,5 +51,6 @@ func podCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-// podAddress is the address that the pod announces. Its name comes by the environment, because Kubernetes puts no variable into the command of a hook.
+// podAddress returns the address that the pod announces. The host comes from the environment,
+// because Kubernetes does not expand variables in the command of a hook.
 func podAddress(port string) string { return net.JoinHostPort(os.Getenv("POD_HOST"), port) }

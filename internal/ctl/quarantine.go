@@ -49,6 +49,8 @@ is down.`,
 	return cmd
 }
 
+// discardQuarantined ends the quarantine of an instance after confirmation. The resync that follows
+// deletes the data that only this instance has.
 func discardQuarantined(ctx context.Context, a *app, name string, at *sentinelv1.Address, yes bool) error {
 	m, err := a.session.CommittedMaster(ctx, name)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
 )
 
+// addRedisFlags adds the flags of commands that connect directly to Redis.
 func addRedisFlags(cmd *cobra.Command, l *redislogin.Flags) {
 	f := cmd.Flags()
 	f.StringVar(&l.User, "redis-user", "", "Redis ACL user name")

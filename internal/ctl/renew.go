@@ -14,10 +14,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
-// renewWithin is how long before its end a certificate is renewed. The doctor warns from then on.
+// renewWithin is how long before its expiry a certificate is renewed. The doctor warns for the same
+// period.
 const renewWithin = 30 * 24 * time.Hour
 
-// renewCertificates renews what tls init has made in dir, and says what to copy where.
+// renewCertificates renews the expiring certificates that "tls init" created in dir, and prints
+// where to install the new files.
 func renewCertificates(out *console.Console, dir string) error {
 	caFile := filepath.Join(dir, "ca.crt")
 	if _, err := os.Stat(caFile); err != nil {
@@ -87,7 +89,8 @@ func clientInstallStep(file, setting string) string {
 		"    If your applications use this certificate, replace their copies too.", file, setting, setting)
 }
 
-// renew renews one certificate if that is due, and reports whether it did.
+// renewCertificate renews a certificate if it expires within renewWithin, and reports whether it
+// did.
 func renewCertificate(out *console.Console, authority *certs.Authority, file string) (bool, error) {
 	cert, err := certs.ReadCertificate(file)
 	if err != nil {

@@ -12,14 +12,16 @@ import (
 )
 
 const (
-	// restartFailoverWindow is how soon restart-guard replaces a master after its restart.
+	// restartFailoverWindow is the time after a restart within which a failover is attributed to
+	// the restart guard.
 	restartFailoverWindow = 15 * time.Second
-	// maxRestartsShown bounds the restarts that history names.
+	// maxRestartsShown limits the number of restarts that history lists.
 	maxRestartsShown = 5
 )
 
-// reportRestarts names the masters that were restarted and stayed the master. That can lose writes, and no failover tells of it.
-// It also reports masters that were chosen by key count.
+// reportRestarts lists on stderr the masters that restarted without a failover. Such a restart can
+// lose writes, but does not appear in the failover history. It also reports masters that were
+// chosen by key count.
 func reportRestarts(ctx context.Context, a *app, master string, failovers []*sentinelv1.Failover) {
 	events, err := retainedEvents(ctx, a, master)
 	if err != nil {
@@ -42,7 +44,8 @@ func reportRestarts(ctx context.Context, a *app, master string, failovers []*sen
 	}
 }
 
-// retainedEvents returns the events that the cluster keeps, of one master or of all.
+// retainedEvents returns the events that the cluster still has for a master, or for all masters if
+// master is empty.
 func retainedEvents(ctx context.Context, a *app, master string) ([]*sentinelv1.Event, error) {
 	c, err := a.session.Client()
 	if err != nil {
@@ -60,7 +63,8 @@ func retainedEvents(ctx context.Context, a *app, master string) ([]*sentinelv1.E
 	return events, ctx.Err()
 }
 
-// restartsWithoutFailover returns the restarts of masters because of which no other instance took over, the oldest first.
+// restartsWithoutFailover returns the restarts of masters that no failover responded to, oldest
+// first. It modifies events.
 func restartsWithoutFailover(events []*sentinelv1.Event, failovers []*sentinelv1.Failover) []*sentinelv1.Event {
 	restarts := slices.DeleteFunc(events, func(e *sentinelv1.Event) bool {
 		return e.GetKind() != raftfsm.EventReboot || e.GetRole() != sentinelv1.Role_ROLE_MASTER
@@ -68,7 +72,9 @@ func restartsWithoutFailover(events []*sentinelv1.Event, failovers []*sentinelv1
 	replaced := map[*sentinelv1.Event]bool{}
 	for _, f := range failovers {
 		for _, e := range slices.Backward(restarts) {
-			if isFailoverForRestart(f, e) { // the loss of an earlier restart is not made good
+			// A failover covers only the latest restart. The writes that earlier restarts lost stay
+			// lost.
+			if isFailoverForRestart(f, e) {
 				replaced[e] = true
 				break
 			}
@@ -77,8 +83,9 @@ func restartsWithoutFailover(events []*sentinelv1.Event, failovers []*sentinelv1
 	return slices.DeleteFunc(restarts, func(e *sentinelv1.Event) bool { return replaced[e] })
 }
 
-// isFailoverForRestart reports whether a failover came in time for a restart. Neither a switchover does, nor the failover of a master that went down again: by then the
-// replicas have copied the loss.
+// isFailoverForRestart reports whether a failover replaced a restarted master before its replicas
+// could resync from it. A switchover does not count, and neither does a failover of a master that
+// went down again after the restart. In both cases, the replicas have already lost the same writes.
 func isFailoverForRestart(f *sentinelv1.Failover, restart *sentinelv1.Event) bool {
 	at := restart.GetAt().AsTime()
 	after := f.GetSwitchedAt().AsTime().Sub(at)

@@ -86,7 +86,7 @@ The overridden check is also recorded in the resume event.`,
 	return cmd
 }
 
-// mastersToResume are the masters that are to be resumed: the one named, or all that are paused or held.
+// mastersToResume returns the master named in args, or with all, every paused or held master.
 func mastersToResume(ctx context.Context, a *app, all bool, args []string, usage string) ([]string, error) {
 	if !all || len(args) > 0 {
 		return selectMasters(ctx, a, all, args, usage)
@@ -108,7 +108,7 @@ func mastersToResume(ctx context.Context, a *app, all bool, args []string, usage
 	return names, nil
 }
 
-// resumeEach resumes what can be: what stands in the way of one master is no reason to leave another.
+// resumeEach resumes the named masters. A failure for one master does not stop the others.
 func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, names []string) error {
 	var failed []string
 	var last error
@@ -137,10 +137,12 @@ func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, 
 	return exit.Failedf("could not resume %s; all other masters were resumed", strings.Join(failed, ", "))
 }
 
-// failoverDecisionWait is how long resume waits in all to learn where masters go: the leader measures anew before it chooses.
+// failoverDecisionWait is the total time that resume waits to learn whether masters fail over. The
+// leader takes fresh measurements before it chooses a replica.
 const failoverDecisionWait = 2 * time.Second
 
-// describeResume says what follows a resume: a master that is down fails over at once, unless something stands in the way.
+// describeResume returns the message for a resumed master. If the master is down, it waits up to
+// wait for a failover, and reports either the new master or the reason why no failover starts.
 func describeResume(ctx context.Context, a *app, name string, resp *sentinelv1.ResumeMasterResponse, wait time.Duration) string {
 	was := resp.GetMaster()
 	at := client.HostPort(was.GetAddress())
@@ -156,7 +158,9 @@ func describeResume(ctx context.Context, a *app, name string, resp *sentinelv1.R
 	r := a.session.LeaderReader()
 	for end := time.Now().Add(wait); ; time.Sleep(50 * time.Millisecond) {
 		e, explainErr := r.Explain(ctx, name)
-		now, err := r.Master(ctx, name) // after that, so that a failover which has begun is not taken for an obstacle
+		// Read the master second, so that a failover that has just started is not mistaken for a
+		// blocker.
+		now, err := r.Master(ctx, name)
 		switch m := now.GetMaster(); {
 		case err != nil || explainErr != nil:
 			return lead + "it is unknown whether a failover will start" + see

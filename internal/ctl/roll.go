@@ -81,6 +81,9 @@ Exit codes:
 	return cmd
 }
 
+// validate checks the flags, and derives the remaining options from them. The start time identifies
+// the rolling restart in maintenance reasons and operation IDs, so that a run with --since
+// recognizes its earlier work.
 func (r *rollFlags) validate(cmd *cobra.Command) (err error) {
 	switch {
 	case r.all == (len(r.Plan.Names) > 0 || r.Host != ""):
@@ -92,7 +95,7 @@ func (r *rollFlags) validate(cmd *cobra.Command) (err error) {
 	case r.MaxWait < time.Second:
 		return exit.Usagef("--max-wait %v: must be at least 1s", r.MaxWait)
 	}
-	began := time.Now().Add(-time.Second) // Redis counts its uptime in whole seconds
+	began := time.Now().Add(-time.Second) // Redis reports its uptime in whole seconds.
 	if r.since != "" {
 		if r.Plan.Since, err = time.Parse(time.RFC3339, r.since); err != nil || r.Plan.Since.After(time.Now()) {
 			return exit.Usagef("--since %s: must be a time in the past, such as %s", r.since, began.UTC().Format(time.RFC3339))
@@ -104,7 +107,7 @@ func (r *rollFlags) validate(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// resumeCommand is the command line that goes on with this roll.
+// resumeCommand returns the command line that continues this rolling restart.
 func (r *rollFlags) resumeCommand(cmd *cobra.Command) string {
 	words := []string{cmd.CommandPath(), "--since", r.since}
 	cmd.Flags().Visit(func(f *pflag.Flag) {

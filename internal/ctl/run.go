@@ -10,7 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
-// checkUTF8 refuses what no message of the API could carry.
+// checkUTF8 rejects arguments that are not valid UTF-8, because protobuf strings cannot carry them.
 func checkUTF8(args []string) error {
 	for _, arg := range args {
 		if !utf8.ValidString(arg) {
@@ -20,11 +20,11 @@ func checkUTF8(args []string) error {
 	return nil
 }
 
-// Run executes one command line and returns its exit code. A cancelled ctx is an interrupt.
+// Run executes one command line and returns its exit code. Cancelling ctx interrupts the command.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	a := newApp(stdin, stdout, stderr)
 	root := a.newRootCommand()                //nolint:contextcheck // each command gets ctx from cobra
-	root.SetArgs(append([]string{}, args...)) // nil would be the process's own
+	root.SetArgs(append([]string{}, args...)) // With nil, cobra would use os.Args.
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)

@@ -18,7 +18,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
-// systemConfig is read last, after the user's own file.
+// systemConfig is the system-wide configuration file. The user's file overrides it.
 const systemConfig = "/etc/sentineld/sentinelctl.conf"
 
 func (a *app) registerGlobalFlags(root *cobra.Command) {
@@ -35,7 +35,8 @@ func (a *app) registerGlobalFlags(root *cobra.Command) {
 	f.StringVar(&s.KeyFile, "key", "", "private key `FILE` for the client certificate")
 }
 
-// resolve fills what no flag gave from the environment and the configuration files, and checks the values.
+// resolveGlobalFlags sets the global flags that are not on the command line from the environment
+// and the configuration files. It then validates them and configures the console.
 func (a *app) resolveGlobalFlags(cmd *cobra.Command) error {
 	files, err := readConfigs()
 	if err != nil {
@@ -75,12 +76,14 @@ func envName(flag string) string {
 	return "SENTINELCTL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// configKeys are the global flags, which the environment and a configuration file may set too.
+// configKeys are the global flags, all of which can also be set in the environment or in a file.
 var configKeys = []string{"endpoints", "timeout", "local", "output", "user", "password-file", "tls", "cacert", "cert", "key"}
 
+// configValue is a value from a configuration file, with its source as FILE:LINE.
 type configValue struct{ value, source string }
 
-// readConfigs reads the user's configuration file and the system's; the user's wins, a missing one is none.
+// readConfigs merges the system's configuration file and the user's, which takes precedence.
+// Missing files are ignored.
 func readConfigs() (map[string]configValue, error) {
 	paths := []string{systemConfig}
 	if dir, err := os.UserConfigDir(); err == nil {
@@ -103,7 +106,7 @@ func readConfigs() (map[string]configValue, error) {
 	return values, nil
 }
 
-// parseConfig reads lines of "name value"; # begins a comment.
+// parseConfig adds the "name value" lines of a file to into. Lines that begin with # are comments.
 func parseConfig(r io.Reader, path string, into map[string]configValue) error {
 	raw, err := files.Read(r)
 	if err != nil {

@@ -96,7 +96,8 @@ failed over. The "masters" row of the output shows how many masters have no repl
 	return cmd
 }
 
-// awaitHealthy asks until a node says that it is healthy; after limit the last answer counts.
+// awaitHealthy polls the status until the cluster is healthy. After limit, it returns the last
+// response or error. Unreachable nodes and a missing leader do not end the wait.
 func awaitHealthy(ctx context.Context, a *app, limit time.Duration) (*sentinelv1.GetStatusResponse, error) {
 	end := time.Now().Add(limit)
 	for {
@@ -139,7 +140,7 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	t.Add("failovers open", s.GetFailoversOpen())
 	t.Add("highest epoch", s.GetEpoch())
 	t.Add("revision", fmt.Sprintf("%d applied, %d committed, term %d", s.GetAppliedIndex(), s.GetCommitIndex(), s.GetTerm()))
-	fsync := "?" // nothing was written since the start
+	fsync := "?" // The node has written nothing since it started.
 	if s.GetFsyncP50Ms() > 0 {
 		fsync = fmt.Sprintf("%.2f ms", s.GetFsyncP50Ms())
 	}
@@ -147,7 +148,8 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	return t
 }
 
-// formatHealth says whether the next node can be stopped. Not every problem stands in the way of that, and a warning may.
+// formatHealth describes whether it is safe to stop a node. This is independent of the problem
+// count: some problems do not make it unsafe, and some warnings do.
 func formatHealth(s *sentinelv1.GetStatusResponse) string {
 	switch {
 	case !s.GetHealthy() && sentinelv1.VerdictOf(s).GetProblems() == 0 && len(s.GetProblems()) > 0:
@@ -172,11 +174,11 @@ func formatLeader(s *sentinelv1.GetStatusResponse) string {
 	return fmt.Sprintf("%s, last contact %d ms ago", s.GetLeaderNodeId(), s.GetAgeMs())
 }
 
-// formatVersions is the version of the nodes, and which node runs what where that differs.
+// formatVersions returns the common version of the nodes, or lists the nodes of each version.
 func formatVersions(versions []*sentinelv1.RunningVersion) string {
 	switch len(versions) {
 	case 0:
-		return "?" // no node has registered
+		return "?" // No node has registered yet.
 	case 1:
 		return versions[0].GetVersion()
 	}

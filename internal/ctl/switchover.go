@@ -64,6 +64,7 @@ Exit codes:
 	return cmd
 }
 
+// runSwitchover starts a switchover, follows it until it finishes, and prints the result.
 func runSwitchover(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRequest, verbose bool) error {
 	tracker := a.tracker(!verbose)
 	resp, err := tracker.BeginSwitchover(ctx, q)

@@ -64,9 +64,11 @@ certificates keep their names and private keys.`,
 	return cmd
 }
 
-// loopbackNames are the names by which programs on a node's own host reach it.
+// loopbackNames are added to every node certificate, for clients on the node's own host.
 var loopbackNames = []string{"localhost", "127.0.0.1", "::1"}
 
+// makeCertificates creates the CA, a certificate for each host and a client certificate in dir. It
+// keeps those that already exist.
 func makeCertificates(out *console.Console, dir string, hosts []string) error {
 	for _, h := range hosts {
 		if h == "" || strings.ContainsAny(h, "/\\ ") || strings.HasPrefix(h, ".") || strings.HasPrefix(h, ",") {

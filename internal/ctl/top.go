@@ -36,7 +36,7 @@ the environment variable NO_COLOR.`,
 			if err != nil {
 				return err
 			}
-			// A watch waits for a node to come; somebody at a terminal wants to know that there is none.
+			// A watch waits indefinitely for a node, so check first that one is reachable.
 			if _, err := a.session.Status(cmd.Context()); err != nil {
 				return err
 			}

@@ -122,7 +122,7 @@ func mayBeApplied(err error) bool {
 	return exit.Code(err, true, false) != exit.Usage
 }
 
-// rulesWithoutHashes are a user's rules without the hashes of passwords.
+// rulesWithoutHashes returns the ACL rules of a user without the password hashes.
 func rulesWithoutHashes(u *sentinelv1.User) []string {
 	var out []string
 	for word := range strings.FieldsSeq(u.GetRules()) {

@@ -10,7 +10,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// verdictField is the JSON of a verdict.
+// verdictField returns the JSON field "verdict", which is null if v is nil.
 func verdictField(v *sentinelv1.Verdict) console.Field {
 	if v == nil {
 		return console.Field{Name: "verdict", Value: nil}
@@ -18,7 +18,7 @@ func verdictField(v *sentinelv1.Verdict) console.Field {
 	return console.Field{Name: "verdict", Value: json.RawMessage(sentinelv1.JSON(v))}
 }
 
-// screen returns the format for findings on stdout.
+// findingsScreen returns the format for findings on stdout.
 func findingsScreen(out *console.Console) render.Screen {
 	return render.Screen{Width: terminal.Width(out.Out)}
 }
@@ -33,7 +33,8 @@ func printVerdict(out *console.Console, v *sentinelv1.Verdict, screen render.Scr
 	return shown, err
 }
 
-// printHeadline says on stderr that there are problems, and which command shows them.
+// printHeadline notes on stderr that there are problems, and which command shows them. It prints
+// nothing if there are no problems or the output is JSON.
 func printHeadline(out *console.Console, v *sentinelv1.Verdict, command string) {
 	if v.GetProblems() > 0 && !out.JSON {
 		_, _ = fmt.Fprintln(out.Err, render.Printable(v.GetHeadline()+"; for details, run: "+command))

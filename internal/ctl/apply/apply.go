@@ -46,7 +46,7 @@ type Applier struct {
 	Timeout time.Duration
 }
 
-// applyJSON is the outcome of apply as JSON.
+// applyJSON is the JSON output of apply.
 type applyJSON struct {
 	DryRun   bool           `json:"dry_run"`
 	Changed  bool           `json:"changed"`
@@ -54,6 +54,9 @@ type applyJSON struct {
 	Masters  []*plan.Change `json:"masters"`
 }
 
+// Apply updates the masters and settings of the cluster to match a file in sentinel.conf syntax,
+// and prints the outcome. prune also removes the masters that are not in the file, and yes skips
+// the prompts.
 func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes bool) error {
 	w, err := a.readConfig(file)
 	if err != nil {
@@ -111,8 +114,11 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	return a.printOutcome(&out, &out.Changed, slices.Concat(first, removals), dryRun)
 }
 
-// applyChanges creates and sets, then removes, unless something went wrong before: no master is given up for a file that cannot be
-// carried out. What needs the address of a master that is removed is created after the removal, and that master is put back if it fails.
+// applyChanges makes the changes in first, and then the removals. It skips the removals if any
+// other change failed, so that a faulty file never removes a master.
+//
+// A new master that needs the address of a removed master is created after the removal. If that
+// creation fails, the removed master is added back.
 func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Change, dryRun bool) {
 	a.attemptAll(ctx, a.sendWithScriptFallback, first, dryRun)
 	var renamed, failed []*plan.Change
@@ -141,19 +147,20 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 	for _, c := range renamed {
 		c.Err, c.Error = nil, ""
 		if dryRun {
-			// Whether it could be created then, nobody can tell before.
+			// The creation cannot be validated while the address is taken.
 			c.Note("its address belongs to a master that would be removed first")
 			continue
 		}
 		a.attempt(ctx, a.sendWithScriptFallback, c, false)
-		// A removal whose outcome is unknown may have been made.
+		// A removal with an unknown outcome may have taken effect.
 		if old := c.InPlaceOf(removals); c.Err != nil && (old.Done || exit.Code(old.Err, true, false) == exit.Unknown) {
 			a.undoRemoval(context.WithoutCancel(ctx), c, old)
 		}
 	}
 }
 
-// validateReplacement tries on the master that holds an address whether another one could take its place.
+// validateReplacement checks whether the new master c could replace old, by validating an
+// equivalent update of old.
 func (a *Applier) validateReplacement(ctx context.Context, c, old *plan.Change) error {
 	q, err := c.Rehearse(old.Master)
 	if err != nil {
@@ -166,7 +173,8 @@ func (a *Applier) validateReplacement(ctx context.Context, c, old *plan.Change) 
 	return err
 }
 
-// undoRemoval watches a removed master again whose address its new name could not take: else nobody would watch it.
+// undoRemoval adds the removed master old back after its replacement c failed, so that its
+// instances do not stay unmonitored. It records the outcome in both changes.
 func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 	q, err := c.Recreate(old.Master, time.Now())
 	if err == nil {
@@ -175,7 +183,7 @@ func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 	why, _ := exit.Reason(err)
 	switch why {
 	case "NOT_A_MASTER", "AUTH_REJECTED", "LOOPBACK_MASTER":
-		// What is wrong with its instances was wrong before it was removed, and is no reason to leave them alone.
+		// The instances had this problem before the removal, so it must not keep them unmonitored.
 		old.Note("added back despite this error: %s", a.Console.Describe(err))
 		q.Force = true
 		_, err = a.send(ctx, old, q, false)
@@ -186,7 +194,7 @@ func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 			return
 		}
 	case "DUPLICATE_MASTER":
-		err = nil // it was never removed
+		err = nil // The master was never removed.
 	}
 	switch {
 	case err == nil:
@@ -201,7 +209,8 @@ func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 	}
 }
 
-// changedPasswords asks the cluster, which never shows a password, which of a file's passwords are other ones than it has.
+// changedPasswords reports, by master name, whether the password in the file differs from the
+// stored one. The cluster never reveals a password, so this is detected by validating an update.
 func (a *Applier) changedPasswords(ctx context.Context, seeds []conf.Seed, masters map[string]*sentinelv1.Master) (map[string]bool, error) {
 	checks, err := plan.PasswordChecks(seeds, masters)
 	if err != nil {
@@ -210,7 +219,7 @@ func (a *Applier) changedPasswords(ctx context.Context, seeds []conf.Seed, maste
 	other := map[string]bool{}
 	for _, q := range checks {
 		resp, err := a.API.UpdateMaster(ctx, q)
-		// The same password is never tried at the instances, so it cannot be refused.
+		// An unchanged password is not tested on the instances, so a refusal implies a change.
 		why, _ := exit.Reason(err)
 		if err != nil && why != "SENTINELS_ACTIVE" {
 			return nil, err
@@ -220,7 +229,8 @@ func (a *Applier) changedPasswords(ctx context.Context, seeds []conf.Seed, maste
 	return other, nil
 }
 
-// readConfig reads a file in sentinel.conf's syntax, - being stdin. The masters that are known need no monitor line.
+// readConfig parses a file in sentinel.conf syntax and prints its warnings. The path "-" is stdin.
+// The masters in known need no monitor line.
 func (a *Applier) readConfig(path string, known ...string) (*conf.Wanted, error) {
 	w, warnings, err := conf.ParseWanted(conf.Input{Args: []string{path}, Open: a.openConfig}, known...)
 	for _, warning := range warnings {
@@ -232,7 +242,7 @@ func (a *Applier) readConfig(path string, known ...string) (*conf.Wanted, error)
 	return w, nil
 }
 
-// openConfig reads a configuration file, or the files of a pattern.
+// openConfig reads stdin, a configuration file, or all files that match a pattern.
 func (a *Applier) openConfig(name string) ([]conf.File, error) {
 	if name == "-" {
 		text, err := files.Read(a.Console.In)

@@ -19,7 +19,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// send makes a change by a request, or with validate only has the cluster say whether it could be made. Warnings become notes of c.
+// send sends a request, or only validates it if validate is set, and reports whether it changes
+// anything. It adds the warnings of the response to the notes of c.
 func (a *Applier) send(ctx context.Context, c *plan.Change, request proto.Message, validate bool) (bool, error) {
 	resp, err := a.call(ctx, request, validate)
 	if err != nil {
@@ -50,7 +51,8 @@ func (a *Applier) call(ctx context.Context, request proto.Message, validate bool
 	return nil, fmt.Errorf("unsupported request type %T", request)
 }
 
-// sendWithScriptFallback sends a change. Scripts that the cluster does not take are no reason not to import the rest.
+// sendWithScriptFallback sends a change. If the cluster rejects its scripts, it sends the change
+// again without them, if the change allows that.
 func (a *Applier) sendWithScriptFallback(ctx context.Context, c *plan.Change, validate bool) (bool, error) {
 	changed, err := a.send(ctx, c, c.Request, validate)
 	if why, meta := exit.Reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") && c.LeaveOutScripts(a.Console.Describe(err)) {
@@ -62,17 +64,18 @@ func (a *Applier) sendWithScriptFallback(ctx context.Context, c *plan.Change, va
 	return changed, err
 }
 
-// sender tries to make a change: [app.try], or a test's.
+// sender sends one change. Tests replace [Applier.sendWithScriptFallback] with their own.
 type sender func(ctx context.Context, c *plan.Change, validate bool) (changed bool, err error)
 
-// attempt tries a change, and reports whether another may be tried after it: without a node that answers, none need be.
+// attempt sends a change and records the outcome in c. It returns false if further changes are
+// pointless, because the cluster is unreachable or the user interrupted the command.
 func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRun bool) bool {
 	if c.Request == nil || c.Err != nil {
 		return true
 	}
 	changed, err := try(ctx, c, dryRun)
 	if !dryRun && exit.Code(err, true, ctx.Err() != nil) == exit.Unknown {
-		// Nothing is changed twice: another try finds out what became of the first.
+		// Changes are idempotent, so a second attempt reveals the outcome of the first.
 		_, err = try(ctx, c, false)
 		changed = err == nil
 	}
@@ -88,11 +91,12 @@ func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRu
 	return s != exit.Unreachable && s != exit.Interrupted
 }
 
-// maxConcurrentChanges bounds the changes that are tried side by side: so many that their changes share the writes to the nodes' disks, and
-// so few that each is answered well within the time of a request.
+// maxConcurrentChanges is large enough for the nodes to batch their disk writes, and small enough
+// for each request to finish well within its timeout.
 const maxConcurrentChanges = 32
 
-// attemptAll tries changes: the first alone, which shows whether any node answers, and then the others side by side.
+// attemptAll sends the first change alone, to learn whether the cluster is reachable, and then the
+// others concurrently. Once the cluster is unreachable, it marks the remaining changes as skipped.
 func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Change, dryRun bool) {
 	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool { return c.Request == nil || c.Err != nil })
 	var fatal atomic.Pointer[plan.Change]
@@ -122,7 +126,8 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 	wg.Wait()
 }
 
-// overallError is the outcome of all: an exit code for a difference that a dry run found, or for what could not be done.
+// overallError combines the outcomes of all changes into the command's error. It returns nil only
+// if nothing failed, no difference remains, and a dry run found nothing to change.
 func overallError(changes []*plan.Change, dryRun bool) error {
 	var failed, differ, todo, unknown []string
 	var states []int
@@ -163,8 +168,9 @@ func overallError(changes []*plan.Change, dryRun bool) error {
 	return nil
 }
 
-// dryRunError names what there is to do, differences and refusals. Where the cluster could not be asked, nothing is known of them, and that is
-// the verdict.
+// dryRunError returns a failed check that lists the pending, differing and failing changes, or nil
+// if there are none. states holds the exit codes of the failures. If any change could not be
+// validated at all, the error has that exit code instead.
 func dryRunError(todo, differ, failed []string, states []int) error {
 	for _, s := range states {
 		if s == exit.Unreachable || s == exit.Unknown || s == exit.Forbidden || s == exit.Interrupted {
@@ -189,11 +195,12 @@ func dryRunError(todo, differ, failed []string, states []int) error {
 	return exit.Checkf("%s; nothing was changed", strings.Join(parts, "; "))
 }
 
+// without returns the names that are not in some.
 func without(names, some []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(some, n) })
 }
 
-// planTable has a row for each change.
+// planTable returns a table with one row for each change.
 func planTable(changes []*plan.Change, dryRun bool) *render.Table {
 	t := render.NewTable("MASTER", "ADDRESS", "ACTION", "DETAIL")
 	for _, c := range changes {
@@ -202,7 +209,8 @@ func planTable(changes []*plan.Change, dryRun bool) *render.Table {
 	return t
 }
 
-// printOutcome prints an outcome, the document as JSON or a table with the notes on stderr, and returns the command's verdict.
+// printOutcome sets *changed, and prints either document as JSON, or a table with the notes on
+// stderr. It returns the overall error.
 func (a *Applier) printOutcome(document any, changed *bool, changes []*plan.Change, dryRun bool) error {
 	*changed = slices.ContainsFunc(changes, func(c *plan.Change) bool { return c.Done })
 	if a.Console.JSON {

@@ -17,10 +17,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
 )
 
-// sentinelLogin is how Sentinels themselves are asked.
+// SentinelLogin holds the credentials for the Redis Sentinels.
 type SentinelLogin struct{ User, Password string }
 
-// importJSON is the outcome of import as JSON.
+// importJSON is the JSON output of import.
 type importJSON struct {
 	DryRun        bool                `json:"dry_run"`
 	Changed       bool                `json:"changed"`
@@ -29,6 +29,8 @@ type importJSON struct {
 	Masters       []*plan.Change      `json:"masters"`
 }
 
+// Import creates paused masters from the Redis Sentinels at the addresses in from, and prints the
+// outcome. with optionally names a file whose options override those of the Sentinels.
 func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin, with string, dryRun bool) error {
 	sentinels, err := a.querySentinels(ctx, from, login)
 	if err != nil {
@@ -59,7 +61,8 @@ func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin
 	return a.printOutcome(&out, &out.Changed, out.Masters, dryRun)
 }
 
-// readOverrides reads what a file has of the Sentinels' masters.
+// readOverrides returns the options that the file named by with has for the Sentinels' masters. It
+// reports and drops any other master.
 func (a *Applier) readOverrides(sentinels []plan.Sentinel, with string) ([]conf.Seed, error) {
 	if with == "" {
 		return nil, nil
@@ -81,7 +84,8 @@ func (a *Applier) readOverrides(sentinels []plan.Sentinel, with string) ([]conf.
 	}), nil
 }
 
-// querySentinels asks all Sentinels, side by side. Each must answer: a silent one may know another master.
+// querySentinels queries all Sentinels concurrently. It fails unless all of them respond, because
+// an unresponsive Sentinel may know a different master.
 func (a *Applier) querySentinels(ctx context.Context, at []string, login SentinelLogin) ([]plan.Sentinel, error) {
 	redislogin.SilenceClientLog()
 	out, errs := make([]plan.Sentinel, len(at)), make([]error, len(at))
@@ -110,6 +114,7 @@ func (a *Applier) querySentinels(ctx context.Context, at []string, login Sentine
 	return out, nil
 }
 
+// querySentinel reads the masters and their replicas from one Sentinel.
 func querySentinel(ctx context.Context, at string, login SentinelLogin) (plan.Sentinel, error) {
 	c := redis.NewSentinelClient(&redis.Options{
 		Addr: at, Username: login.User, Password: login.Password, Protocol: 2, ContextTimeoutEnabled: true,

@@ -16,7 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// readBackup reads a backup from a file, - being stdin, and gives its size.
+// readBackup reads and parses a backup, and also returns its size in bytes. The file "-" is stdin.
 func readBackup(stdin io.Reader, file string) (*raftfsm.Backup, int, error) {
 	data, err := readBackupFile(stdin, file)
 	if err != nil {
@@ -26,6 +26,8 @@ func readBackup(stdin io.Reader, file string) (*raftfsm.Backup, int, error) {
 	return b, len(data), err
 }
 
+// parseBackup decodes a backup. A corrupt backup is a failed check, but a backup from a newer
+// version is an ordinary failure.
 func parseBackup(file string, data []byte) (*raftfsm.Backup, error) {
 	b, err := raftfsm.ReadBackup(bytes.NewReader(data))
 	switch {
@@ -37,6 +39,7 @@ func parseBackup(file string, data []byte) (*raftfsm.Backup, error) {
 	return b, nil
 }
 
+// readBackupFile reads at most the maximum size of a backup from a file, or from stdin for "-".
 func readBackupFile(stdin io.Reader, file string) ([]byte, error) {
 	in := stdin
 	if file != "-" {
@@ -44,7 +47,7 @@ func readBackupFile(stdin io.Reader, file string) ([]byte, error) {
 		if err != nil {
 			return nil, exit.Failedf("read the backup: %w", err)
 		}
-		defer func() { _ = f.Close() }() // it was only read
+		defer func() { _ = f.Close() }() // The file was only read.
 		in = f
 	}
 	data, err := io.ReadAll(io.LimitReader(in, raftfsm.MaxBackupBytes+1))
@@ -57,7 +60,7 @@ func readBackupFile(stdin io.Reader, file string) ([]byte, error) {
 	return data, nil
 }
 
-// summaryJSON is what a backup says of itself, as JSON.
+// summaryJSON is the metadata of a backup in the JSON output.
 type summaryJSON struct {
 	ClusterName  string `json:"cluster_name"`
 	ClusterID    string `json:"cluster_id"`
@@ -84,7 +87,7 @@ func summaryOf(b *raftfsm.Backup, size int) summaryJSON {
 
 func formatUnixMs(ms int64) string { return render.Time(timestamppb.New(time.UnixMilli(ms))) }
 
-// String is one line.
+// String returns the summary as one line.
 func (s summaryJSON) String() string {
 	return fmt.Sprintf("%s of cluster %s (%s) at revision %d, %d bytes",
 		text.Count(s.MasterCount, "master"), render.Printable(s.ClusterName), render.Printable(s.ClusterID), s.Revision, s.SizeBytes)

@@ -29,7 +29,7 @@ func Inspect(out *console.Console, file string) error {
 	return found.mastersTable().Write(out.Out)
 }
 
-// inspection is what "inspect" prints of a backup, as JSON.
+// inspection is the output of inspect.
 type inspection struct {
 	summaryJSON
 	Settings []inspectedOption `json:"settings"`
@@ -56,7 +56,7 @@ type inspectedAddress struct {
 	Port uint16 `json:"port"`
 }
 
-// inspectedOption has no value where that is a password.
+// inspectedOption is an option or setting. Value is nil if the option is a secret.
 type inspectedOption struct {
 	Name   string  `json:"name"`
 	Value  *string `json:"value"`
@@ -115,7 +115,7 @@ func pauseReason(p *raftfsm.Pause) *string {
 	return &p.Reason
 }
 
-// String is NAME=VALUE.
+// String returns NAME=VALUE, with a placeholder for a secret.
 func (o inspectedOption) String() string {
 	if o.Secret {
 		return o.Name + "=(set)"

@@ -20,7 +20,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// chunkSize is how much of a backup goes out in one message.
+// chunkSize is the number of backup bytes in one message.
 const chunkSize = 256 << 10
 
 // API is the part of the gRPC API that a restore uses.
@@ -43,7 +43,9 @@ type Restorer struct {
 	DryRun, Yes bool
 }
 
-// restore has the cluster try it first, so that nobody is asked about what is refused.
+// Run restores the backup in file, or from stdin for "-". The cluster validates the backup first,
+// so that the user is not asked to confirm a restore that would be refused. Proxies and users are
+// restored after the masters.
 func (r *Restorer) Run(ctx context.Context, file string) error {
 	data, err := readBackupFile(r.Console.In, file)
 	if err != nil {
@@ -75,7 +77,8 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 		return err
 	}
 	done, err := r.sendBackup(ctx, data, false)
-	if status.Code(err) == codes.Unavailable && len(status.Convert(err).Details()) == 0 { // it broke, and nobody said that nothing changed
+	// The connection broke, and no node confirmed that nothing changed.
+	if status.Code(err) == codes.Unavailable && len(status.Convert(err).Details()) == 0 {
 		return exit.With(exit.Unknown, errors.New(exit.Message(err)))
 	}
 	if err != nil {
@@ -102,7 +105,8 @@ func (r *Restorer) printRestored(m *sentinelv1.RestoreBackupResponse, summary su
 	return r.Console.PrintChange(m, fmt.Sprintf("%s: %s", done, summary), "the cluster was already restored from this backup; nothing was changed")
 }
 
-// sendBackup sends a backup within the time of a request, or of one for each MiB of it.
+// sendBackup uploads a backup to be restored, or only validated. The time limit is one request
+// timeout, plus one for each full MiB.
 func (r *Restorer) sendBackup(ctx context.Context, data []byte, validate bool) (*sentinelv1.RestoreBackupResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout*time.Duration(1+len(data)>>20))
 	defer cancel()
@@ -112,14 +116,14 @@ func (r *Restorer) sendBackup(ctx context.Context, data []byte, validate bool) (
 	}
 	for part := range slices.Chunk(data, chunkSize) {
 		if stream.Send(&sentinelv1.RestoreBackupRequest{Replace: r.Replace, ValidateOnly: validate, Data: part}) != nil {
-			break // the answer says why
+			break // CloseAndRecv returns the reason.
 		}
 	}
 	return stream.CloseAndRecv()
 }
 
-// restoreProxies makes the proxies of a backup that the cluster lacks, of those masters that the backup has. Where the cluster has another proxy at a port,
-// that one stays.
+// restoreProxies adds the backup's proxies that the cluster does not have. It skips proxies whose
+// master is not in the backup, and keeps any existing proxy on the same port.
 func (r *Restorer) restoreProxies(ctx context.Context, backup *raftfsm.State) error {
 	var errs []error
 	for _, p := range backup.Proxies() {
@@ -144,8 +148,9 @@ func (r *Restorer) restoreProxies(ctx context.Context, backup *raftfsm.State) er
 	return exit.With(exit.Failed, fmt.Errorf("the masters were restored, but some proxies were not: %w; see sentinelctl proxy add", errors.Join(errs...)))
 }
 
-// restoreUsers makes the users of a backup that the cluster lacks. A default user that needs no password counts as lacking, and comes last: from then on
-// whoever has no login is refused.
+// restoreUsers adds the backup's users that the cluster does not have. A default user without a
+// password counts as missing, unless a configuration file defines it. The default user is restored
+// last, because unauthenticated requests are refused from then on.
 func (r *Restorer) restoreUsers(ctx context.Context, users []raftfsm.User) error {
 	if len(users) == 0 {
 		return nil

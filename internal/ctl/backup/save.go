@@ -27,7 +27,8 @@ type Source interface {
 	NoteIfLocal()
 }
 
-// backup fetches a backup whole, reads it back, and only then lets anybody see it.
+// Save downloads a backup, verifies it, and only then writes it atomically to file, or to stdout
+// for "-". It replaces an existing file only if force is set.
 func Save(ctx context.Context, r Source, out *console.Console, file string, force bool) error {
 	if file == "-" && terminal.Is(out.Out) {
 		return exit.Usagef("cannot write a backup to a terminal; specify a file or redirect stdout")
@@ -52,10 +53,12 @@ func Save(ctx context.Context, r Source, out *console.Console, file string, forc
 		out.Noticef("%s", summary)
 		return nil
 	}
-	if err := refuseExisting(file, force); err != nil { // somebody was faster
+	// The file may have appeared during the download.
+	if err := refuseExisting(file, force); err != nil {
 		return err
 	}
-	tmp := filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+"."+rand.Text()) // another one may write the same file now
+	// The name is random, because another process may be writing the same file.
+	tmp := filepath.Join(filepath.Dir(file), "."+filepath.Base(file)+"."+rand.Text())
 	if err := atomicfile.Write(file, tmp, func(w io.Writer) error { _, err := w.Write(data); return err }); err != nil {
 		return exit.Failedf("write the backup: %w", errors.Join(err, os.RemoveAll(tmp)))
 	}
@@ -69,7 +72,7 @@ func Save(ctx context.Context, r Source, out *console.Console, file string, forc
 	return err
 }
 
-// refuseExisting refuses to replace a file that was not asked to give way.
+// refuseExisting returns a refusal if the file exists and force is not set.
 func refuseExisting(file string, force bool) error {
 	if file == "-" || force {
 		return nil

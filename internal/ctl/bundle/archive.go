@@ -15,30 +15,30 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// manifest lists what is in a bundle.
+// manifest lists the contents of a bundle.
 type manifest struct {
 	MadeAt time.Time    `json:"made_at"`
 	MadeBy string       `json:"made_by"`
 	Nodes  []*nodeEntry `json:"nodes"`
-	// Doctor is what the doctor found; its error where it could not be asked.
+	// Doctor describes the file with the doctor's findings, or why that file is missing.
 	Doctor fileEntry `json:"doctor"`
 }
 
-// nodeEntry is a node's part. Error is why it is missing, or ends early.
+// nodeEntry lists the files of one node. Error explains why they are missing or incomplete.
 type nodeEntry struct {
 	NodeID string      `json:"node_id"`
 	Error  string      `json:"error"`
 	Files  []fileEntry `json:"files"`
 }
 
-// fileEntry is a file. Error is why it is missing or not whole.
+// fileEntry describes one file. Error explains why it is missing or incomplete.
 type fileEntry struct {
 	Name  string `json:"name"`
 	Bytes int    `json:"bytes"`
 	Error string `json:"error"`
 }
 
-// archive is an archive in the making.
+// archive writes a tar.gz file, and records its contents in a manifest.
 type archive struct {
 	zip      *gzip.Writer
 	tar      *tar.Writer
@@ -52,7 +52,9 @@ func newArchive(w io.Writer, now time.Time, m *manifest) *archive {
 	return &archive{zip: zip, tar: tar.NewWriter(zip), now: now, root: "sentineld-debug-" + now.Format("20060102T150405Z"), manifest: m}
 }
 
-// addNodeFiles writes each file as soon as its last part is there. A stream that breaks leaves what there was.
+// addNodeFiles adds the files from a stream, starting with part. It writes each file once its last
+// part has arrived. If the stream breaks, it keeps the data so far and records the error in the
+// manifest.
 func (b *archive) addNodeFiles(part *sentinelv1.CollectBundleResponse, next func() (*sentinelv1.CollectBundleResponse, error)) error {
 	var node *nodeEntry
 	var file *fileEntry
@@ -95,7 +97,7 @@ func (b *archive) addNodeFiles(part *sentinelv1.CollectBundleResponse, next func
 	return finish()
 }
 
-// addDiagnosis adds what the doctor found.
+// addDiagnosis adds doctor.json, or records in the manifest why it is missing.
 func (b *archive) addDiagnosis(text []byte, err error) error {
 	b.manifest.Doctor = fileEntry{Name: "doctor.json", Bytes: len(text)}
 	if err != nil {
@@ -114,7 +116,7 @@ func (b *archive) addFile(name string, text []byte) error {
 	return err
 }
 
-// close ends the archive with the manifest.
+// close adds the manifest and finishes the archive.
 func (b *archive) close() error {
 	text, err := json.MarshalIndent(b.manifest, "", "  ")
 	if err != nil {
@@ -123,7 +125,7 @@ func (b *archive) close() error {
 	return errors.Join(b.addFile("manifest.json", append(text, '\n')), b.tar.Close(), b.zip.Close())
 }
 
-// sanitizeName keeps what a node says out of the paths of an archive.
+// sanitizeName turns a name that a node reported into one safe path element.
 func sanitizeName(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r == '.' || r == '-' || r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {

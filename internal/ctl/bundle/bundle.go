@@ -44,14 +44,14 @@ func (c *Collector) Run(ctx context.Context, file string, now time.Time, limit t
 	return c.printBundle(m)
 }
 
-// bundleJSON is the JSON of the command: the file, and its manifest.
+// bundleJSON is the JSON output of the command.
 type bundleJSON struct {
 	File  string `json:"file"`
 	Bytes int64  `json:"bytes"`
 	manifest
 }
 
-// writeBundle makes the file. Nothing is left of it where that fails.
+// writeBundle writes a bundle to a new file. If it fails, it removes the file.
 func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time, limit time.Duration) (_ *bundleJSON, err error) {
 	longer, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -59,7 +59,7 @@ func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time,
 	if err != nil {
 		return nil, err
 	}
-	first, err := stream.Recv() // before a file is made that would have nothing in it
+	first, err := stream.Recv() // Wait for data first, so that a failure leaves no empty file.
 	if errors.Is(err, io.EOF) {
 		err = exit.ErrIncomplete
 	}
@@ -91,7 +91,7 @@ func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time,
 	return done, err
 }
 
-// diagnosisJSON is what the doctor finds, as JSON.
+// diagnosisJSON returns the doctor's findings as JSON.
 func (c *Collector) diagnosisJSON(ctx context.Context) ([]byte, error) {
 	d, err := c.Diagnose(ctx)
 	if err != nil {
@@ -100,6 +100,7 @@ func (c *Collector) diagnosisJSON(ctx context.Context) ([]byte, error) {
 	return append(sentinelv1.JSON(d), '\n'), nil
 }
 
+// printBundle warns about missing data, and prints a summary of the bundle.
 func (c *Collector) printBundle(m *bundleJSON) error {
 	for _, n := range m.Nodes {
 		if n.Error != "" {

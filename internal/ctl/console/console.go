@@ -27,18 +27,20 @@ type Console struct {
 	HasPassword bool
 }
 
-// say writes a line to stderr.
+// Noticef writes a message to stderr, prefixed with the program name. Unprintable characters are
+// made safe for a terminal.
 func (c *Console) Noticef(format string, args ...any) {
 	for line := range strings.SplitSeq("sentinelctl: "+fmt.Sprintf(format, args...), "\n") {
 		_, _ = fmt.Fprintln(c.Err, render.Printable(line))
 	}
 }
 
-// progress writes a line about what goes on.
+// Progressf writes an indented progress line to stderr.
 func (c *Console) Progressf(format string, args ...any) {
 	_, _ = fmt.Fprintf(c.Err, "  %s\n", render.Printable(fmt.Sprintf(format, args...)))
 }
 
+// Linef writes a line to stdout, regardless of the output format.
 func (c *Console) Linef(format string, args ...any) { _, _ = fmt.Fprintf(c.Out, format+"\n", args...) }
 
 // NoteLocalState tells the user that the output shows one node's local copy of the cluster state.
@@ -51,7 +53,8 @@ func (c *Console) NoteLocalState(ageMs int64) {
 	c.Noticef("showing the node's local state, which is %d ms old", ageMs)
 }
 
-// words are an error's, with what the user can do about it here: who was asked in vain, and how to log in.
+// Describe returns the message of an error with a hint, if one applies: the endpoints after a
+// timeout, or the flags for authentication if no password was given.
 func (c *Console) Describe(err error) string {
 	text := exit.Message(err)
 	switch {

@@ -12,7 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
 )
 
-// confirm says what will be done and asks whether to go on. Without a terminal only --yes goes on.
+// Confirm describes an action and asks the user to confirm it. It returns nil if the user agrees or
+// yes is set. Otherwise it returns an error, without asking if stdin is not a terminal.
 func (c *Console) Confirm(yes bool, format string, args ...any) error {
 	what := fmt.Sprintf(format, args...)
 	if yes {
@@ -28,6 +29,8 @@ func (c *Console) Confirm(yes bool, format string, args ...any) error {
 	return err
 }
 
+// ReadValue resolves a value from the command line. "@FILE" stands for the contents of a file and
+// "-" for stdin, both without trailing newlines. Any other value is returned unchanged.
 func (c *Console) ReadValue(v string) (string, error) {
 	name, isFile := strings.CutPrefix(v, "@")
 	if !isFile && v != "-" {

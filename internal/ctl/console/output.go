@@ -11,13 +11,13 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// key is one more key of a JSON document.
+// Field is an additional top-level field of a JSON document.
 type Field struct {
 	Name  string
 	Value any
 }
 
-// print writes an answer: JSON with the further keys, or the table.
+// Print writes m as JSON with the additional fields, or the table that t returns.
 func (c *Console) Print(m proto.Message, t func() *render.Table, more ...Field) error {
 	if !c.JSON {
 		return t().Write(c.Out)
@@ -36,13 +36,14 @@ func (c *Console) Print(m proto.Message, t func() *render.Table, more ...Field) 
 	return c.WriteJSON(append(b, '}'))
 }
 
-// changed is an answer that says whether anything changed.
+// Change is a response that reports whether the request changed anything.
 type Change interface {
 	proto.Message
 	GetChanged() bool
 }
 
-// printChange writes the outcome of a change: one line, and the warnings on stderr.
+// PrintChange writes the warnings of a response to stderr, and then its outcome to stdout. As text,
+// the outcome is done if the request changed something, and same otherwise.
 func (c *Console) PrintChange(m Change, done, same string) error {
 	if w, ok := m.(interface{ GetWarnings() []string }); ok {
 		for _, text := range w.GetWarnings() {
@@ -60,7 +61,7 @@ func (c *Console) PrintChange(m Change, done, same string) error {
 	})
 }
 
-// printLines writes the lines, or the document where JSON is asked for.
+// PrintLines writes document as JSON, or the lines as text.
 func (c *Console) PrintLines(document any, lines ...string) error {
 	t := render.NewTable()
 	for _, line := range lines {
@@ -69,6 +70,7 @@ func (c *Console) PrintLines(document any, lines ...string) error {
 	return c.PrintTable(document, t)
 }
 
+// PrintTable writes document as JSON, or the table as text.
 func (c *Console) PrintTable(document any, t *render.Table) error {
 	if !c.JSON {
 		return t.Write(c.Out)
@@ -80,7 +82,7 @@ func (c *Console) PrintTable(document any, t *render.Table) error {
 	return c.WriteJSON(b)
 }
 
-// writeValue writes a value as a JSON document.
+// WriteValue encodes v and writes it to stdout as indented JSON.
 func (c *Console) WriteValue(v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -89,7 +91,7 @@ func (c *Console) WriteValue(v any) error {
 	return c.WriteJSON(b)
 }
 
-// writeJSON writes a document for people.
+// WriteJSON indents an encoded JSON document and writes it to stdout.
 func (c *Console) WriteJSON(b []byte) error {
 	var out bytes.Buffer
 	if err := json.Indent(&out, b, "", "  "); err != nil {
@@ -100,6 +102,7 @@ func (c *Console) WriteJSON(b []byte) error {
 	return err
 }
 
+// YesNo formats a boolean for a table.
 func YesNo(b bool) string {
 	if b {
 		return "yes"

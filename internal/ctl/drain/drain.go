@@ -25,9 +25,10 @@ import (
 )
 
 const (
-	// idleTimeout is how long a drain may report nothing before the node that carries it out is given up.
+	// idleTimeout is how long a drain may report no progress before the command gives up.
 	idleTimeout = 2 * time.Minute
-	// maxAttempts is how many nodes a drain is begun at, each going on where the last one stopped.
+	// maxAttempts limits how often a drain is started. Each attempt continues where the last one
+	// stopped.
 	maxAttempts = 5
 )
 
@@ -38,7 +39,9 @@ type API interface {
 	DrainHost(context.Context, *sentinelv1.DrainHostRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.DrainHostResponse], error)
 }
 
-// drain has a host drained, by another node where the one that carries it out is lost. Each step may be repeated.
+// Run drains a host and prints the result for each instance. If the node that runs the drain
+// becomes unavailable, Run repeats the request, which is safe because every step is idempotent. It
+// returns a refusal if any instance could not be drained.
 func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.DrainHostRequest) error {
 	var results []*sentinelv1.DrainHostResponse
 	var err error
@@ -67,7 +70,7 @@ func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.Drain
 	return nil
 }
 
-// drainOnce follows a drain at one node, and adds to what was reported of it before.
+// drainOnce follows one attempt, and merges its responses into the results of earlier attempts.
 func drainOnce(ctx context.Context, api API, out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) ([]*sentinelv1.DrainHostResponse, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -109,7 +112,7 @@ func countRefusals(results []*sentinelv1.DrainHostResponse) int {
 	return n
 }
 
-// describeResult is what became of an instance, or would become of it.
+// describeResult describes what happened to an instance, or what would happen in a dry run.
 func describeResult(q *sentinelv1.DrainHostRequest, d *sentinelv1.DrainHostResponse) string {
 	var parts []string
 	if f := d.GetSwitchover(); f.GetSwitched() || f != nil && q.GetValidateOnly() {
@@ -124,7 +127,7 @@ func describeResult(q *sentinelv1.DrainHostRequest, d *sentinelv1.DrainHostRespo
 	return strings.Join(parts, ", ")
 }
 
-// drainJSON is the JSON of a drain.
+// drainJSON is the JSON output of a drain.
 type drainJSON struct {
 	Host      string            `json:"host"`
 	RequestID string            `json:"request_id"`

@@ -20,7 +20,9 @@ type Reader interface {
 	Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error)
 }
 
-// awaitFollowing waits until each of the instances follows its master. Unlike [app.awaitInSync] it asks for no offset, and gives up where no node is there.
+// AwaitReplication waits up to limit until each instance replicates from its master. Unlike
+// [operation.Tracker.AwaitInSync], it does not compare offsets, and it gives up if no node is
+// reachable.
 func AwaitReplication(ctx context.Context, newReader func() Reader, instances []*sentinelv1.Address, limit time.Duration) error {
 	within, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -37,7 +39,8 @@ func AwaitReplication(ctx context.Context, newReader func() Reader, instances []
 	return cmp.Or(failed, err)
 }
 
-// notReplicating returns those of the instances that a node does not see following their master. One that was removed or quarantined is awaited no more.
+// notReplicating returns the instances that the contacted node does not see replicating from their
+// master. It skips masters, and instances that were removed or quarantined.
 func notReplicating(masters []*sentinelv1.Master, instances []*sentinelv1.Address) []string {
 	var left []string
 	for _, m := range masters {

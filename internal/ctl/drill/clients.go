@@ -24,40 +24,45 @@ import (
 )
 
 const (
-	// writeInterval is the pause between two writes of a client, writeLimit how long it waits for a connection or an answer.
+	// writeInterval is the pause between two writes of a test client. writeTimeout limits its wait
+	// for a connection or a reply.
 	writeInterval = 5 * time.Millisecond
 	writeTimeout  = time.Second
-	// keyTTL is how long the keys of a drill that was killed stay.
+	// keyTTL makes the test keys expire if the drill is killed before it deletes them.
 	keyTTL = time.Hour
 )
 
-// route is one way of clients to the master.
+// route is one way for clients to reach the master: through the Sentinel protocol or a proxy.
 type route struct {
 	via  string
 	dial func() *redis.Client
 }
 
-// testClient is what one client saw of a stage.
+// testClient writes through one route during one stage. Its exported fields are part of the report.
 type testClient struct {
 	Via string `json:"via"`
 	// LongestWaitMs is the longest time without an acknowledged write.
 	LongestWaitMs int64 `json:"longest_wait_ms"`
 	Acknowledged  int   `json:"acknowledged"`
 	Failed        int   `json:"failed"`
-	// Lost are the acknowledged writes that the master lacks afterwards; nil where it could not be asked.
+	// Lost counts the acknowledged writes that the master is missing afterwards. It is nil if the
+	// master could not be queried.
 	Lost *int `json:"lost"`
 
 	key string
 	mu  sync.Mutex
-	// ackedNumbers are those of the acknowledged writes. The last of them was sent and acknowledged at these times. err is the last write's.
+	// ackedNumbers are the values of the acknowledged writes. lastSent and lastAcked are the times
+	// of the latest acknowledged write. lastErr is the result of the latest attempt.
 	ackedNumbers        []string
 	lastSent, lastAcked time.Time
 	lastErr             error
 }
 
-// findRoutes makes a Sentinel client's route, and one for each proxy that leads to the master.
+// findRoutes sets up one route through the Sentinel protocol, and one through each proxy that
+// routes to the master. It fails if there is no route.
 func (d *Runner) findRoutes(ctx context.Context) error {
-	master, err := d.Redis.Dial(ctx, d.original, d.original.GetAddress(), "master") // which asks for the password, where a person has to type it
+	// This prompts for the password if necessary.
+	master, err := d.Redis.Dial(ctx, d.original, d.original.GetAddress(), "master")
 	if err != nil {
 		return err
 	}
@@ -125,7 +130,8 @@ func (d *Runner) findRoutes(ctx context.Context) error {
 	return nil
 }
 
-// appendProxies adds the proxies of a node that lead to the master. Each node is asked, for its file may have its own.
+// appendProxies adds the addresses of a node's proxies that route to the master. Each node must be
+// queried, because its configuration file may define additional proxies.
 func (d *Runner) appendProxies(ctx context.Context, proxies []string, n *sentinelv1.Node) ([]string, error) {
 	list, err := d.Nodes.NodeProxies(ctx, n)
 	for _, p := range list {
@@ -141,7 +147,9 @@ func (d *Runner) appendProxies(ctx context.Context, proxies []string, n *sentine
 	return proxies, err
 }
 
-// runStage acts while a client writes by each route, and adds a stage to the report. It does not act unless the writes of all clients reach the master.
+// runStage calls act while one test client writes through each route, and then counts lost writes
+// and adds the stage to the report. It calls act only after the writes of all clients have reached
+// the master.
 func (d *Runner) runStage(ctx context.Context, name string, act func(context.Context, *stage) error) error {
 	s := stage{Name: name, Operations: []string{}}
 	writing, stop := context.WithCancel(ctx)
@@ -154,13 +162,14 @@ func (d *Runner) runStage(ctx context.Context, name string, act func(context.Con
 	}
 	if err := cmp.Or(awaitWrites(ctx, s.Clients, d.Timeout), d.countLost(ctx, s.Clients, false)); err != nil {
 		end()
-		_ = d.countLost(ctx, s.Clients, true) // only to delete the keys, which expire otherwise
+		// Only deletes the keys, which would otherwise expire.
+		_ = d.countLost(ctx, s.Clients, true)
 		return exit.With(exit.Refused, fmt.Errorf("drill stage %s was not started: %s. Check that the Redis user may write to sentineld:drill:*. To use other ports, set --sentinel or --proxy", name, exit.Message(err)))
 	}
 	err := act(ctx, &s)
 	if exit.Code(err, false, false) == exit.Refused && len(d.stages) == 0 {
 		end()
-		_ = d.countLost(ctx, s.Clients, true) // likewise
+		_ = d.countLost(ctx, s.Clients, true) // Only deletes the keys.
 		return err
 	}
 	err = cmp.Or(err, awaitWrites(ctx, s.Clients, recoveryTimeout))
@@ -170,10 +179,11 @@ func (d *Runner) runStage(ctx context.Context, name string, act func(context.Con
 	if exit.Code(lost, false, false) == exit.CheckFailed {
 		return lost
 	}
-	return cmp.Or(err, lost) // that no master can be asked follows from err
+	return cmp.Or(err, lost) // Prefer err, because it explains why the master could not be queried.
 }
 
-// writeUntilDone adds one number after the other to a set. After an error it connects anew, and so asks anew where the master is.
+// writeUntilDone adds consecutive numbers to a set until ctx is done. After an error it reconnects,
+// which also looks up the master again.
 func (c *testClient) writeUntilDone(ctx context.Context, r route) {
 	conn := r.dial()
 	for n := 0; ctx.Err() == nil; n++ {
@@ -194,7 +204,7 @@ func (c *testClient) writeUntilDone(ctx context.Context, r route) {
 		}
 		c.mu.Unlock()
 		if err != nil {
-			_ = conn.Close() // it is broken, or leads to a replica
+			_ = conn.Close() // The connection is broken, or leads to a replica.
 			conn = r.dial()
 		}
 		time.Sleep(writeInterval)
@@ -202,7 +212,8 @@ func (c *testClient) writeUntilDone(ctx context.Context, r route) {
 	_ = conn.Close()
 }
 
-// awaitWrites waits until each client has had a write acknowledged that it sent from now on.
+// awaitWrites waits until each client has received an acknowledgement for a write that it sent
+// after the call began.
 func awaitWrites(ctx context.Context, clients []*testClient, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -220,7 +231,8 @@ func awaitWrites(ctx context.Context, clients []*testClient, limit time.Duration
 	})
 }
 
-// countLost holds what was acknowledged against what the present master has, and fails where something is missing. last deletes the keys.
+// countLost compares the acknowledged writes with the data on the current master, and fails if any
+// are missing. If last is set, it also records the counts and deletes the keys.
 func (d *Runner) countLost(ctx context.Context, clients []*testClient, last bool) (lost error) {
 	resp, err := d.NewReader().Master(ctx, d.Master)
 	if err != nil {

@@ -23,7 +23,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// crashMaster says what a crash costs, asks, and then has the master's process ended.
+// crashMaster runs the crash stage after confirmation. It pauses writes, waits until all writes are
+// safe, runs the crash command, and waits for the failover.
 func (d *Runner) crashMaster(ctx context.Context) error {
 	o := d.original.GetOptions()
 	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
@@ -38,7 +39,8 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 	if d.Yes {
 		d.Console.Noticef("this will %s", what)
 	}
-	now, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master}) // the answer may have taken long
+	// The master may have changed while the prompt was open.
+	now, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
 	if err != nil {
 		return err
 	}
@@ -64,7 +66,7 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 		}
 		// The name keeps the pause from being reported as a problem. The drill works without it.
 		_, _ = master.Do(ctx, "CLIENT", "SETNAME", doctor.DrillClientName)
-		// The pause ends by itself, should this program be killed.
+		// The pause expires automatically in case sentinelctl is killed.
 		lease := 2*d.MaxWait + 2*time.Second
 		if _, err := master.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE"); err != nil {
 			return exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: cannot pause writes (requires Redis 6.2 or later and the ACL permission client|pause): %w", err))
@@ -78,7 +80,7 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 			lift()
 			return err
 		}
-		// The command has its time again after the crash, for it may go on to start Redis.
+		// The command gets a second MaxWait after the crash, because it may go on to start Redis.
 		running, stop := context.WithTimeout(ctx, 2*d.MaxWait)
 		defer stop()
 		var command sync.WaitGroup
@@ -146,7 +148,8 @@ func isCandidate(in *sentinelv1.Instance) bool {
 		(o.GetFollows() == nil || o.GetPriority() > 0)
 }
 
-// originalRunID is that of the master's process at the first master's address; "" where none answers as a master.
+// originalRunID returns the run ID of the process at the original master's address, or "" if no
+// master responds there.
 func (d *Runner) originalRunID(ctx context.Context) string {
 	s, err := d.Redis.Dial(ctx, d.original, d.original.GetAddress(), "master")
 	if err != nil {
@@ -157,8 +160,10 @@ func (d *Runner) originalRunID(ctx context.Context) string {
 	return info["run_id"]
 }
 
-// awaitWritesSafe waits until whoever may be the master after the crash has all writes. That is any replica, for the failover goes by priority first. It is
-// the master's own disk, too: a service manager may start Redis again before the failover, and the replicas then copy what it has loaded.
+// awaitWritesSafe waits until every possible master after the crash has all writes. That includes
+// every candidate replica, because a failover selects by priority first. It also includes the
+// master's own disk: a service manager may restart Redis before the failover, and the replicas then
+// resync from the data that it loaded.
 func (d *Runner) awaitWritesSafe(ctx context.Context, master *replay.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, d.MaxWait)
 	defer cancel()
@@ -209,7 +214,8 @@ func (d *Runner) awaitWritesSafe(ctx context.Context, master *replay.Server) err
 	return cmp.Or(err, ctx.Err())
 }
 
-// awaitProcessExit waits until the master's process is gone. It gives up where the command has failed, and after --max-wait.
+// awaitProcessExit waits until the master no longer responds with the run ID process. It gives up
+// if the crash command fails, or after MaxWait.
 func (d *Runner) awaitProcessExit(ctx context.Context, process string, ended <-chan error) error {
 	within, cancel := context.WithTimeout(ctx, d.MaxWait)
 	defer cancel()
@@ -226,7 +232,8 @@ func (d *Runner) awaitProcessExit(ctx context.Context, process string, ended <-c
 	})
 }
 
-// awaitFailover waits until the cluster has replaced the master, or another process at its address is the master and has its replicas again.
+// awaitFailover waits until the cluster has replaced the crashed master, and records the failovers.
+// It fails if Redis restarted first and remains the master.
 func (d *Runner) awaitFailover(ctx context.Context, s *stage, crashed string) error {
 	ctx, cancel := context.WithTimeout(ctx, ms(d.original.GetOptions().GetDownAfterMs())+recoveryTimeout)
 	defer cancel()
@@ -243,7 +250,7 @@ func (d *Runner) awaitFailover(ctx context.Context, s *stage, crashed string) er
 			}
 			return nil
 		}
-		// No failover comes once a replica is in sync with the new process.
+		// Once a replica is in sync with a restarted master, there will be no failover.
 		e, err := d.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: d.Master})
 		if err != nil {
 			return err

@@ -23,7 +23,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// recoveryTimeout is how long a drill waits for clients and replicas, beyond the time in which the nodes find a master down.
+// recoveryTimeout is how long a drill waits for clients and replicas, in addition to the time that
+// the nodes need to detect a failure.
 const recoveryTimeout = 30 * time.Second
 
 // API is the part of the gRPC API that a drill uses.
@@ -94,10 +95,11 @@ type Runner struct {
 
 	// id names the drill in its report, its keys and the IDs of its switchovers.
 	id string
-	// original is the master at the beginning, and routes are the ways of clients to it.
+	// original is the master as it was before the first stage. routes are the ways for clients to
+	// reach it.
 	original *sentinelv1.Master
 	routes   []route
-	// savedRDB: the master was told to write a dump.
+	// savedRDB is set once the drill has sent BGSAVE to the master.
 	savedRDB bool
 	stages   []stage
 }
@@ -111,15 +113,16 @@ type result struct {
 	Stages []stage `json:"stages"`
 }
 
-// stage is one thing that was done while clients wrote, and what they saw of it.
+// stage is one switchover or crash, with its impact on the test clients.
 type stage struct {
 	Name string `json:"name"`
-	// Happened is in words; Operations are the ids of its failovers.
+	// Happened describes the stage for the report. Operations are the IDs of its failovers.
 	Happened   string        `json:"happened"`
 	Operations []string      `json:"operations"`
 	Clients    []*testClient `json:"clients"`
 }
 
+// Run performs the drill, and prints a report if at least one stage ran.
 func (d *Runner) Run(ctx context.Context) error {
 	d.id = "drill-" + operation.NewID()[:12]
 	resp, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
@@ -145,7 +148,8 @@ func (d *Runner) Run(ctx context.Context) error {
 	return d.report(ctx, err)
 }
 
-// checkPreconditions returns the replica that a switchover would promote, or refuses the drill where explain has a doubt.
+// checkPreconditions refuses the drill if "sentinelctl explain" would report a blocker, warning or
+// problem. Otherwise it returns the replica that a switchover would promote.
 func (d *Runner) checkPreconditions(ctx context.Context) (string, error) {
 	e, err := d.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: d.Master})
 	if err != nil {
@@ -166,6 +170,8 @@ func (d *Runner) checkPreconditions(ctx context.Context) (string, error) {
 	return client.HostPort(e.GetPlannedWinner()), nil
 }
 
+// switchOverAndBack runs two stages: a switchover to successor, and one back to the original
+// master.
 func (d *Runner) switchOverAndBack(ctx context.Context, successor string) error {
 	for i, to := range []string{successor, client.HostPort(d.original.GetAddress())} {
 		name := []string{"switchover", "back"}[i]
@@ -188,7 +194,7 @@ func (d *Runner) switchOverAndBack(ctx context.Context, successor string) error 
 	return nil
 }
 
-// recordFailover puts a failover into the report, and the drill into its history.
+// recordFailover adds a failover to the stage, and marks it as a drill in the cluster's history.
 func (d *Runner) recordFailover(ctx context.Context, s *stage, f *sentinelv1.Failover) {
 	s.Operations = append(s.Operations, f.GetOperationId())
 	if f.GetSwitched() {
@@ -203,7 +209,8 @@ func (d *Runner) recordFailover(ctx context.Context, s *stage, f *sentinelv1.Fai
 	}
 }
 
-// report prints what happened, and returns why the drill was not passed.
+// report prints the stages, the result and any cleanup advice. failed is the error that stopped the
+// drill. If it is not nil, report returns a failed check or the interrupt.
 func (d *Runner) report(ctx context.Context, failed error) error {
 	t, summary := render.NewTable("STAGE", "CLIENT", "LONGEST WAIT", "ACKNOWLEDGED", "FAILED", "LOST"), render.NewTable()
 	for _, s := range d.stages {
@@ -231,10 +238,12 @@ func (d *Runner) report(ctx context.Context, failed error) error {
 		fmt.Fprintln(d.Console.Out)
 		err = summary.Write(d.Console.Out)
 	}
-	now, _ := d.API.GetMaster(context.WithoutCancel(ctx), &sentinelv1.GetMasterRequest{Name: d.Master}) // without it there is no advice
+	// An error only suppresses the advice.
+	now, _ := d.API.GetMaster(context.WithoutCancel(ctx), &sentinelv1.GetMasterRequest{Name: d.Master})
 	if first := client.HostPort(d.original.GetAddress()); now != nil && client.HostPort(now.GetMaster().GetAddress()) != first {
 		d.Console.Noticef("%s is no longer the master. When it is running, in sync and has a replica-priority above 0, switch back with: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
-	} else if d.savedRDB && d.originalRunID(context.WithoutCancel(ctx)) != "" { // a dead master still needs its dump
+	} else if d.savedRDB && d.originalRunID(context.WithoutCancel(ctx)) != "" {
+		// A master that is still down needs its RDB file.
 		d.Console.Noticef(`warning: %s saved an RDB file, which it will load at every start. If it runs with save "", delete that file. Otherwise its replicas would resync from stale data after a crash`, first)
 	}
 	if failed != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 )
 
-// words are an error without the wrapping of its transport.
+// Message returns the text of an error for the user, without the gRPC prefix.
 func Message(err error) string {
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
 		return none.Error()
@@ -28,7 +28,8 @@ func Message(err error) string {
 	return err.Error()
 }
 
-// late reports whether the time was over before a node had said anything.
+// IsTimeout reports whether a deadline expired before any node responded. It is false for an
+// [Error], and for a deadline that a node reported with details.
 func IsTimeout(err error) bool {
 	if none, known := errors.AsType[*Error](err); known && none != nil {
 		return false
@@ -37,13 +38,14 @@ func IsTimeout(err error) bool {
 	return silent || errors.Is(err, context.DeadlineExceeded)
 }
 
-// absent reports whether no node was reached.
+// IsNoNode reports whether the client gave up because no node could serve the request.
 func IsNoNode(err error) bool {
 	_, is := errors.AsType[*client.NoNodeError](err)
 	return is
 }
 
-// leaderless reports whether a node may still answer for itself what it could not answer for the cluster.
+// IsNoLeader reports whether an error may be due to a missing leader. In that case, a node may
+// still be able to respond from its local state.
 func IsNoLeader(err error) bool {
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
 		return none.Sent
@@ -52,7 +54,8 @@ func IsNoLeader(err error) bool {
 	return code == codes.Unavailable || code == codes.DeadlineExceeded
 }
 
-// reason is the reason of an error that a node gave, and what came with it.
+// Reason returns the machine-readable reason and metadata that sentineld attached to an error, or
+// "" and nil if there are none.
 func Reason(err error) (string, map[string]string) {
 	for _, detail := range status.Convert(err).Details() {
 		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetDomain() == "sentineld" {

@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 )
 
-// Exit codes.
+// These are the exit codes of sentinelctl. Scripts depend on their values.
 const (
 	OK          = 0
 	Failed      = 1
@@ -25,7 +25,7 @@ const (
 	Interrupted = 130
 )
 
-// exitError is an error that knows its exit code.
+// Error is an error with an explicit exit code.
 type Error struct {
 	code int
 	err  error
@@ -38,22 +38,25 @@ func (e *Error) Unwrap() error { return e.err }
 // With returns err with an explicit exit code.
 func With(code int, err error) error { return &Error{code, err} }
 
+// Usagef formats an error with the exit code [Usage].
 func Usagef(format string, args ...any) error {
 	return With(Usage, fmt.Errorf(format, args...))
 }
 
+// Failedf formats an error with the exit code [Failed].
 func Failedf(format string, args ...any) error {
 	return With(Failed, fmt.Errorf(format, args...))
 }
 
+// Checkf formats an error with the exit code [CheckFailed].
 func Checkf(format string, args ...any) error {
 	return With(CheckFailed, fmt.Errorf(format, args...))
 }
 
-// errCutShort: the answer of a stream ended where more was to come.
+// ErrIncomplete means that a stream ended before its response was complete.
 var ErrIncomplete = Failedf("the node sent an incomplete response; try again")
 
-// codesByStatus is the exit code of an answer's code, for what reads the state and for what changes it.
+// codesByStatus maps gRPC status codes to exit codes, separately for reads and for changes.
 var codesByStatus = map[codes.Code]struct{ read, change int }{
 	codes.OK:                 {OK, OK},
 	codes.InvalidArgument:    {Usage, Usage},
@@ -67,8 +70,9 @@ var codesByStatus = map[codes.Code]struct{ read, change int }{
 	codes.DeadlineExceeded:   {Unreachable, Unknown},
 }
 
-// exitStatus is the exit code of err. change: the command changes the state; interrupted: the user
-// broke it off.
+// Code returns the exit code for err. The code of an [Error] takes precedence over everything else.
+// change means that the command changes the state, so a lost response leaves the outcome unknown.
+// interrupted means that the user cancelled the command.
 func Code(err error, change, interrupted bool) int {
 	var known *Error
 	var none *client.NoNodeError

@@ -14,14 +14,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
-// usesPort finds the variable by which a command restarts one instance.
+// usesPort matches $PORT and ${PORT}.
 var usesPort = regexp.MustCompile(`\$\{?PORT\b`)
 
 // UsesPort reports whether a command refers to $PORT. A command that does not may affect every
 // instance on its host.
 func UsesPort(command string) bool { return usesPort.MatchString(command) }
 
-// shell runs an operator's command for an instance. Its address is in the environment, and never in the line. What it prints goes to stderr.
+// Run runs a shell command for one instance, and sends its output to out. The address is passed in
+// the environment variables HOST and PORT, and is never interpolated into the command. When ctx is
+// done, the shell receives SIGTERM.
 func Run(ctx context.Context, out io.Writer, command, host string, port uint32) error {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.Env = append(os.Environ(), "HOST="+host, fmt.Sprint("PORT=", port))

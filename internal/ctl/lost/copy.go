@@ -35,6 +35,8 @@ type Copier struct {
 	KeepQuarantine bool
 }
 
+// Run copies the keys that only the replica at the given address has to the master called name, and
+// prints the keys whose values differ.
 func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) error {
 	m, err := cp.Cluster.CommittedMaster(ctx, name)
 	if err != nil {
@@ -74,7 +76,8 @@ func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) 
 	return cmp.Or(redislogin.WithLoginHint(err), cp.Console.PrintLines(document, lines...))
 }
 
-// confirmQuarantineCopy explains what a copy from a quarantined instance destroys, and asks.
+// confirmQuarantineCopy explains which data a copy from a quarantined instance can destroy, and
+// asks for confirmation.
 func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.Address) error {
 	then := ""
 	if !cp.KeepQuarantine {

@@ -17,6 +17,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
+// List prints the unresolved lost-writes files. dir is a node's data directory, or the lost-writes
+// directory inside it.
 func List(out *console.Console, dir string) (err error) {
 	defer func() { err = withFileHint(err) }()
 	if _, err := os.Stat(dir); err != nil {
@@ -44,6 +46,7 @@ func List(out *console.Console, dir string) (err error) {
 	return out.PrintTable(map[string]any{"files": files}, t)
 }
 
+// Show prints the writes in a lost-writes file.
 func Show(out *console.Console, path string) (err error) {
 	defer func() { err = withFileHint(err) }()
 	writes, err := lostwrites.Read(path, -1)
@@ -73,13 +76,15 @@ func MarkDone(out *console.Console, file string) error {
 	return out.PrintLines(map[string]any{"file": path}, "marked as resolved and renamed to "+path)
 }
 
+// noteDeletions points the user to the companion file with deletions, if path has one.
 func noteDeletions(out *console.Console, path string) {
 	if second := lostwrites.Deletions(path); second != "" {
 		out.Noticef("keys that the old master ended up deleting are in a separate file: sentinelctl lost-writes show %s", text.Args(second))
 	}
 }
 
-// withFileHint says where and as whom a file of lost writes can be read.
+// withFileHint explains a missing or unreadable lost-writes file: it is already resolved, or the
+// command must run on another node or as another user. Other errors are returned unchanged.
 func withFileHint(err error) error {
 	if absent, is := errors.AsType[*fs.PathError](err); is && errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(absent.Path + ".done"); err == nil {

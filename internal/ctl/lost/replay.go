@@ -42,7 +42,7 @@ type ReplayOptions struct {
 	Yes, DryRun bool
 }
 
-// player is one run of lost-writes replay.
+// Replayer performs one run of "sentinelctl lost-writes replay".
 type Replayer struct {
 	ReplayOptions
 	Cluster Cluster
@@ -53,11 +53,12 @@ type Replayer struct {
 	server  *replay.Server
 	journal *lostwrites.Journal
 	plan    *replay.Plan
-	// existingKeys and absent are the selected keys, divided by whether the master had them at the preview.
+	// existingKeys and missingKeys are the selected keys, divided by whether the master had them at
+	// the preview.
 	existingKeys, missingKeys []replay.Key
 	// notes report skipped keys. They are printed after the preview, so that they do not scroll away.
 	notes []string
-	// out is the outcome as JSON. Left counts the writes of the file that were never played.
+	// out is the JSON output. Left counts the writes in the file that have not been replayed.
 	out struct {
 		Keys   []map[string]string `json:"keys"`
 		Played int                 `json:"played"`
@@ -68,6 +69,8 @@ type Replayer struct {
 	}
 }
 
+// Run previews the pending writes in the file, asks for confirmation, and replays them. If keys or
+// Patterns are given, it replays only the writes to those keys.
 func (p *Replayer) Run(ctx context.Context, keys []string) error {
 	p.out.Keys = []map[string]string{}
 	writes, err := lostwrites.Read(p.Path, p.Database)
@@ -120,6 +123,7 @@ func (p *Replayer) Run(ctx context.Context, keys []string) error {
 	return p.replayWrites(ctx)
 }
 
+// dialMaster connects to the master that the leader confirms.
 func (p *Replayer) dialMaster(ctx context.Context) (*replay.Server, error) {
 	m, err := p.Cluster.CommittedMaster(ctx, p.Master)
 	if err != nil {
@@ -128,17 +132,18 @@ func (p *Replayer) dialMaster(ctx context.Context) (*replay.Server, error) {
 	return p.Redis.Dial(ctx, m, m.GetAddress(), "master")
 }
 
-// recordsFile reports whether the lost writes of a failover are in a file with the given base name, and whether the database of
-// the first writes is unknown.
+// recordsFile reports whether a failover saved its lost writes in a file with the given base name,
+// and whether the database of the first writes is unknown.
 func recordsFile(f *sentinelv1.Failover, file string) (named, databaseUnknown bool) {
-	if len(f.GetKeptFiles()) == 0 { // an older version recorded the failover
+	if len(f.GetKeptFiles()) == 0 { // An older version recorded the failover.
 		return frozen.KeptWritesName(f.GetKeptWrites(), file), frozen.HasDatabaseUnknown(f.GetKeptWrites())
 	}
 	named = slices.ContainsFunc(f.GetKeptFiles(), func(path string) bool { return filepath.Base(path) == file })
 	return named, f.GetKeptDatabaseUnknown()
 }
 
-// findMasterName finds the master of the file: the one whose history names it, or else whose name and instance are in the file's name.
+// findMasterName returns the master that the file belongs to. It searches the failover history
+// first, and then matches the file name against the names and instances of all masters.
 func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
 	file := filepath.Base(lostwrites.Written(p.Path))
 	history, err := p.History.Failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
@@ -157,10 +162,11 @@ func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	replaced := regexp.MustCompile(`[^\pL\pM\pN._-]`) // in the names of files
+	// These characters are replaced in file names.
+	replaced := regexp.MustCompile(`[^\pL\pM\pN._-]`)
 	for name, m := range masters {
 		rest, is := strings.CutPrefix(file, replaced.ReplaceAllString(name, "_")+"-")
-		_, rest, _ = strings.Cut(rest, "-") // the epoch
+		_, rest, _ = strings.Cut(rest, "-") // Skip the epoch.
 		for _, in := range m.GetInstances() {
 			if at := in.GetAddress(); is && strings.HasPrefix(rest, fmt.Sprintf("%s-%d-", replaced.ReplaceAllString(at.GetHost(), "_"), at.GetPort())) {
 				return name, nil
@@ -335,8 +341,11 @@ func describeOverwrites(keys []replay.Key) string {
 	return fmt.Sprintf("overwriting %s: %s", text.Count(len(keys), "existing key"), list)
 }
 
+// replayWrites replays the plan and prints the result. It marks the file as resolved if no writes
+// are left.
 func (p *Replayer) replayWrites(ctx context.Context) error {
-	server, err := p.dialMaster(ctx) // anew: the answers may have taken long
+	// Connect again, because the master may have changed while a prompt was open.
+	server, err := p.dialMaster(ctx)
 	if err != nil {
 		return err
 	}

@@ -18,10 +18,11 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// lateBy is how long after its bound a failover may take to be closed.
+// Grace is how long a command keeps following an operation after the operation's own time limit.
 const Grace = 5 * time.Second
 
-// unreachableGrace is how long a failover may wait for nothing but what is down before it is reported as done.
+// unreachableGrace is how long a failover may wait only for unreachable instances before it is
+// reported as done.
 const unreachableGrace = time.Second
 
 // Tracker follows operations, and prints their progress.
@@ -32,14 +33,15 @@ type Tracker struct {
 	Brief bool
 }
 
-// newOperation names an operation as the cluster names its own: 32 hexadecimal digits.
+// NewID returns a random operation ID in the cluster's format: 32 hexadecimal digits.
 func NewID() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // it never fails
+	_, _ = rand.Read(b[:]) // It never fails.
 	return hex.EncodeToString(b[:])
 }
 
-// awaitEnd follows an operation that was just begun. Whatever keeps its end from being heard leaves the outcome unknown.
+// AwaitEnd follows an operation that has just started, and returns its last record. Any failure to
+// observe its end, except an interrupt, is reported as an unknown outcome.
 func (t *Tracker) AwaitEnd(ctx context.Context, f *sentinelv1.Failover, limit time.Duration) (*sentinelv1.Failover, error) {
 	last, err := t.Follow(ctx, f.GetOperationId(), &sentinelv1.WatchOperationResponse{Failover: f}, limit)
 	if _, known := errors.AsType[*exit.Error](err); err != nil && !known && ctx.Err() == nil {
@@ -48,8 +50,12 @@ func (t *Tracker) AwaitEnd(ctx context.Context, f *sentinelv1.Failover, limit ti
 	return last.GetFailover(), err
 }
 
-// follow prints the steps of an operation, of which first is the first answer, if any, until it is closed or only waits for what cannot be
-// reached. One whose master was not switched within the limit is given up, and one that was is returned as it is then; 0 is no limit. Without an answer at all it waits no longer than a request.
+// Follow prints the steps of an operation until it finishes or waits only for unreachable
+// instances, and returns the last response. first is the initial record, if the caller has one.
+// Without it, the first response must arrive within the request timeout.
+//
+// When limit expires, Follow returns the last response if the master has been switched, and an
+// error otherwise. A limit of 0 means no limit.
 func (t *Tracker) Follow(ctx context.Context, id string, first *sentinelv1.WatchOperationResponse, limit time.Duration) (*sentinelv1.WatchOperationResponse, error) {
 	c, err := t.Session.Client()
 	if err != nil {
@@ -102,7 +108,7 @@ func (t *Tracker) Follow(ctx context.Context, id string, first *sentinelv1.Watch
 	}
 }
 
-// operationUpdate is what a watch yields.
+// operationUpdate is one result from the watch of an operation.
 type operationUpdate struct {
 	response *sentinelv1.WatchOperationResponse
 	err      error
@@ -110,7 +116,7 @@ type operationUpdate struct {
 
 var errStillOpen = exit.With(exit.Unknown, errors.New("the failover is still in progress"))
 
-// preferContextCause is the caller's own end, where that is why a watch has ended.
+// preferContextCause returns the cause of ctx if ctx is done, and err otherwise.
 func preferContextCause(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
@@ -118,7 +124,8 @@ func preferContextCause(ctx context.Context, err error) error {
 	return err
 }
 
-// howItEnded is how an operation ended, as an exit code.
+// Outcome returns nil if an operation switched the master, and otherwise an error with the right
+// exit code. A switchover that was rolled back changed nothing, so it counts as a refusal.
 func Outcome(f *sentinelv1.Failover) error {
 	planned := f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED
 	switch {
@@ -132,7 +139,8 @@ func Outcome(f *sentinelv1.Failover) error {
 	return exit.Failedf("the failover of %s ended as %s: %s", f.GetMaster(), render.Outcome(f.GetOutcome()), f.GetEndReason())
 }
 
-// ordered prints how to ask for an operation whose end is not known.
+// ReportID tells the user how to look up an operation if err leaves its outcome unknown or is an
+// interrupt. It returns err.
 func (t *Tracker) ReportID(ctx context.Context, err error, id string) error {
 	switch exit.Code(err, true, ctx.Err() != nil) {
 	case exit.Unknown, exit.Interrupted:

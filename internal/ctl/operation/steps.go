@@ -18,13 +18,15 @@ type stepPrinter struct {
 	tracker        *Tracker
 	printedHeading bool
 	printedSteps   int
-	// switched: the failover is at the stage at which what cannot be reached does not hold it up; idle is since when it waits
-	// for nothing else, zero while there is more.
+	// switched is set once the new master is committed. From then on, unreachable instances do not
+	// keep the command waiting. idleSince is when they became all that the failover waits for, or
+	// zero if other work remains.
 	switched  bool
 	idleSince time.Time
 }
 
-// print prints what is new of a failover, and reports whether there will be no more.
+// print prints the new steps of a failover, and reports whether the command should stop following
+// it.
 func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bool) {
 	if !p.printedHeading && !p.tracker.Brief {
 		p.printedHeading = true
@@ -52,7 +54,8 @@ func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bo
 	return false
 }
 
-// recheckTimer is when to look once more whether the rest can be reached.
+// recheckTimer fires when the remaining instances should be checked again. Before the switch, it is
+// nil and never fires.
 func (p *stepPrinter) recheckTimer() <-chan time.Time {
 	if !p.switched {
 		return nil
@@ -60,8 +63,8 @@ func (p *stepPrinter) recheckTimer() <-chan time.Time {
 	return time.After(poll.Interval)
 }
 
-// unreachableInstances are the instances that an open failover still waits for though they are down. busy: there is more to
-// wait for than these.
+// unreachableInstances returns the instances that an open failover still has to reconfigure but
+// that are down. busy is set unless such instances are known to be the only remaining work.
 func (t *Tracker) unreachableInstances(ctx context.Context, f *sentinelv1.Failover) (unreachable []string, busy bool) {
 	resp, err := t.Session.Reader().Master(ctx, f.GetMaster())
 	if err != nil {

@@ -14,11 +14,12 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// switchoverWait is how long a switchover of roll or drill may take until its replica is promoted.
+// switchoverWait is the time within which a switchover of roll or drill must promote its replica.
 const switchoverWait = 5 * time.Second
 
-// awaitInSync waits until the wanted replicas of a master follow it, and have all that it had when the wait began. It returns the master. Replicas in
-// maintenance or quarantine are not waited for.
+// AwaitInSync waits until the wanted replicas of a master are replicating, and have all writes that
+// the master had when the wait began. It ignores replicas in maintenance mode or quarantine, and
+// returns the master as last read.
 func (t *Tracker) AwaitInSync(ctx context.Context, name string, wanted func(address string) bool) (m *sentinelv1.Master, err error) {
 	goal := int64(-1)
 	err = poll.Until(ctx, func() error {
@@ -39,9 +40,11 @@ func (t *Tracker) AwaitInSync(ctx context.Context, name string, wanted func(addr
 			if goal < 0 && c.GetBehindBytes() >= 0 {
 				goal = c.GetOffsetBytes() + c.GetBehindBytes()
 			}
-			// The goal lies beyond the master's offset where the lag was told by an old acknowledgement. A replica that lacks nothing need not reach it.
+			// If the lag came from an old acknowledgement, the goal can exceed the master's offset.
+			// A replica without lag therefore counts as caught up.
 			caughtUp := c.GetBehindBytes() == 0 || goal >= 0 && c.GetOffsetBytes() >= goal
-			// The leader has just read the replica, and says nothing of its link where the priority is 0. The asked node's reading may be 10 s old.
+			// The leader has just measured the replica, but does not report the link of a replica
+			// with priority 0. The contacted node's observation can be up to 10 seconds old.
 			o := in.GetObservation()
 			if c.GetRejection() == "priority" && !o.GetLinkUp() || o.GetRunId() != c.GetRunId() || !caughtUp {
 				return poll.NotYet("replica %s of %s has not caught up; see sentinelctl replicas %s", at, name, text.Args(name))
@@ -63,14 +66,15 @@ func (t *Tracker) BeginSwitchover(ctx context.Context, q *sentinelv1.SwitchoverM
 	return c.Switchover(ctx, q)
 }
 
-// switchTo makes a switchover to an address, and returns it once it has ended.
+// SwitchTo switches a master over to the address to, and returns the record of the finished
+// switchover. It fails if the switchover did not switch the master.
 func (t *Tracker) SwitchTo(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error) {
 	at, err := session.ParseAddress(to)
 	if err != nil {
 		return nil, err
 	}
 	var resp *sentinelv1.SwitchoverMasterResponse
-	err = poll.Until(ctx, func() (err error) { // the id keeps a repeat from moving anything twice
+	err = poll.Until(ctx, func() (err error) { // The request ID makes retries idempotent.
 		resp, err = t.BeginSwitchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: name, To: at, RequestId: requestID, MaxWaitMs: switchoverWait.Milliseconds()})
 		return err
 	})

@@ -31,11 +31,13 @@ import (
 )
 
 const (
-	// maintenanceDuration keeps a pod from being promoted between the end of its hook and the end of its Redis. It is short, so that nobody has to end it.
+	// maintenanceDuration keeps a pod from being promoted between the end of its stop hook and the
+	// exit of Redis. It is short, so that it can simply expire.
 	maintenanceDuration = 3 * time.Second
-	// blockedTimeout is how long a hook waits where nobody can take over: the leader may not have read a replica that has just come into sync.
+	// blockedTimeout is how long the stop hook keeps trying while no replica can take over. The
+	// leader may not yet have measured a replica that has just caught up.
 	blockedTimeout = time.Second
-	// retryInterval is the pause between two tries to hand the master on.
+	// retryInterval is the pause between two attempts to drain the pod.
 	retryInterval = 200 * time.Millisecond
 )
 
@@ -56,6 +58,7 @@ type Hooks struct {
 	PasswordFile string
 }
 
+// Init copies the running sentinelctl binary into dir, from which the Redis container runs it.
 func Init(dir string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -68,7 +71,11 @@ func Init(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "sentinelctl"), program, 0o755) //nolint:gosec // it is a program
 }
 
-// podStart writes the file at each start of the container. Init containers do not run again after a crash, and CONFIG REWRITE has put a role into the file by then.
+// Start writes $REDIS_CONF to file and replaces the process with Redis, as a replica of an
+// unreachable master. It returns only on error.
+//
+// The file is written at every start, because CONFIG REWRITE stores a role in it and init
+// containers do not run again after a crash.
 func Start(file string) error {
 	if err := os.WriteFile(file, []byte(os.Getenv("REDIS_CONF")+"\nreplicaof 127.0.0.1 1\n"), 0o600); err != nil {
 		return err
@@ -81,7 +88,11 @@ func Start(file string) error {
 	return errors.New("the image has neither redis-server nor valkey-server in its PATH; set redis.image to a Redis or Valkey image")
 }
 
-// podReady gives an order only to a pod that the cluster does not know: the nodes find it once the master lists it. All others get their orders from the leader.
+// Ready is the readiness probe of the pod at addr. It succeeds if the pod's Redis is a master, has
+// a replication link, or is quarantined.
+//
+// If the cluster does not know the pod, Ready sends REPLICAOF to it, so that the nodes discover it
+// through the master. Known pods are reconfigured only by the leader.
 func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	self, err := session.ParseAddress(addr)
 	if err != nil {
@@ -140,7 +151,9 @@ func checkResyncSafe(addr string, info map[string]map[string]string, m *sentinel
 		addr, text.Count(keys, "key"), client.HostPort(m.GetAddress()), masterKeys, m.GetAddress().GetHost(), m.GetAddress().GetPort())
 }
 
-// dialRedis dials the pod's Redis at loopback, as the nodes are dialled: a name server may still give the address of the pod before.
+// dialRedis returns a client for the pod's own Redis, with the password and TLS settings of the
+// nodes. It uses the loopback address, because DNS may still return the address of the previous
+// pod.
 func (h *Hooks) dialRedis(self *sentinelv1.Address) (*redis.Client, error) {
 	o := &redis.Options{Addr: net.JoinHostPort("127.0.0.1", fmt.Sprint(self.GetPort())), Protocol: 2, DisableIdentity: true, MaxRetries: -1}
 	var err error
@@ -156,13 +169,15 @@ func (h *Hooks) dialRedis(self *sentinelv1.Address) (*redis.Client, error) {
 	return redis.NewClient(o), nil
 }
 
-// committedMaster is the master as a leader confirms it.
+// committedMaster returns a master as confirmed by the leader.
 func (h *Hooks) committedMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
 	resp, err := h.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
 	return resp.GetMaster(), err
 }
 
-// podStop drains until the pod is not the master. A replica is drained too: a master that stops in the same moment must not choose it.
+// Stop is the preStop hook of the pod at addr. It drains the pod, and retries while the pod is the
+// master and a switchover may still become possible. A replica is drained too, so that a master
+// that stops at the same time does not switch over to it.
 func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 	self, err := session.ParseAddress(addr)
 	if err != nil {
@@ -187,7 +202,7 @@ func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 		case err != nil:
 			return err
 		case m.GetAddress().GetHost() != self.GetHost() && m.GetFailover() == nil:
-			return nil // the last replica, which no drain takes
+			return nil // The pod is the last promotable replica, which a drain always refuses.
 		case m.GetPause() == nil && !slices.ContainsFunc(e.GetSwitchoverBlockers(), isPersistent):
 			possible = time.Now()
 		case time.Since(possible) > blockedTimeout:
@@ -201,7 +216,7 @@ func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 	}
 }
 
-// isPersistent reports whether what stands in the way of a switchover does not end by itself.
+// isPersistent reports whether a switchover blocker will not clear without intervention.
 func isPersistent(b *sentinelv1.Blocker) bool {
 	return !slices.Contains([]string{"in_progress", "saving", "syncing", "master_unseen"}, b.GetCode())
 }

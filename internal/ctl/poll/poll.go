@@ -15,14 +15,17 @@ import (
 // Interval is the pause between two checks of a condition.
 const Interval = 50 * time.Millisecond
 
-// notYetError says what is still waited for.
+// notYetError describes a condition that is not met yet.
 type notYetError string
 
 func (e notYetError) Error() string { return string(e) }
 
+// NotYet returns an error that makes [Until] try again. It describes the unmet condition.
 func NotYet(format string, args ...any) error { return notYetError(fmt.Sprintf(format, args...)) }
 
-// await asks again and again while the answer is [notYet], or no leader is there. When the time of ctx is over, the last answer is the error.
+// Until calls ask repeatedly while it returns [NotYet], times out, or finds no node or no leader.
+// It returns the first other result. If ctx expires, Until returns the last NotYet error as a
+// failed check, or else the last error.
 func Until(ctx context.Context, ask func() error) error {
 	var last error
 	for {
@@ -37,7 +40,8 @@ func Until(ctx context.Context, ask func() error) error {
 		}
 		select {
 		case <-ctx.Done():
-			if errors.Is(ctx.Err(), context.Canceled) { // the last answer would say that the time was over
+			// The last error would wrongly report a timeout.
+			if errors.Is(ctx.Err(), context.Canceled) {
 				return ctx.Err()
 			}
 			return cmp.Or(last, err)

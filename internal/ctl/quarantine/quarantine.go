@@ -21,12 +21,13 @@ type API interface {
 	DiscardQuarantine(context.Context, *sentinelv1.DiscardQuarantineRequest, ...grpc.CallOption) (*sentinelv1.DiscardQuarantineResponse, error)
 }
 
-// discardRequest is valid only for the master that the operator was asked about.
+// DiscardRequest returns the request that ends a quarantine. It is valid only for the generation of
+// the master that the operator confirmed.
 func DiscardRequest(m *sentinelv1.Master, at *sentinelv1.Address) *sentinelv1.DiscardQuarantineRequest {
 	return &sentinelv1.DiscardQuarantineRequest{Name: m.GetName(), Instance: at, ExpectedGeneration: m.GetGeneration()}
 }
 
-// checkDiscard returns the error that a discard would fail with.
+// CheckDiscard returns the error that a discard would fail with, without changing anything.
 func CheckDiscard(ctx context.Context, api API, m *sentinelv1.Master, at *sentinelv1.Address) error {
 	q := DiscardRequest(m, at)
 	q.ValidateOnly = true
@@ -34,11 +35,12 @@ func CheckDiscard(ctx context.Context, api API, m *sentinelv1.Master, at *sentin
 	return err
 }
 
+// EndedMessage returns the message for an instance whose quarantine has ended.
 func EndedMessage(at *sentinelv1.Address) string {
 	return "the quarantine of " + client.HostPort(at) + " has ended; it will resync from the master"
 }
 
-// withKeys names an instance, with its key count if that is known.
+// WithKeyCount returns the address of an instance, followed by its key count if that is known.
 func WithKeyCount(m *sentinelv1.Master, at *sentinelv1.Address) string {
 	if o := render.InstanceAt(m, at).GetObservation(); o != nil && o.Keys != nil {
 		return fmt.Sprintf("%s (%s)", client.HostPort(at), text.Count(o.GetKeys(), "key"))
@@ -46,13 +48,14 @@ func WithKeyCount(m *sentinelv1.Master, at *sentinelv1.Address) string {
 	return client.HostPort(at)
 }
 
-// disablesQuarantine reports whether an update sets the option quarantine to no.
+// IsDisabledBy reports whether an update sets the option quarantine to no.
 func IsDisabledBy(q *sentinelv1.UpdateMasterRequest) bool {
 	o := q.GetOptions()
 	return o != nil && o.Quarantine != nil && !o.GetQuarantine()
 }
 
-// confirmDisabling asks before the option quarantine is set to no for masters that have quarantined instances.
+// ConfirmDisabling asks for confirmation before the option quarantine is set to no, if any of the
+// masters has a quarantined instance.
 func ConfirmDisabling(out *console.Console, yes bool, masters ...*sentinelv1.Master) error {
 	var copies []string
 	for _, m := range masters {

@@ -41,7 +41,8 @@ type Dialer struct {
 	// Timeout limits each connection attempt and each read.
 	Timeout time.Duration
 
-	// typedPassword is the password that a person has typed, read that of the file. The file is read once, for it may be a pipe.
+	// typedPassword is from the prompt, and filePassword from PasswordFile. The file is read only
+	// once, because it may be a pipe.
 	typedPassword, filePassword string
 }
 
@@ -49,7 +50,8 @@ func (d *Dialer) usesTLS(m *sentinelv1.Master) bool {
 	return d.TLS || cmp.Or(d.CAFile, d.Pair.Cert) != "" || m.GetOptions().GetTls() == sentinelv1.TlsMode_TLS_MODE_YES
 }
 
-// cli is how redis-cli reaches an instance with the same login.
+// CLICommand returns a redis-cli command line that connects to an instance with the same
+// credentials. It never contains the password.
 func (d *Dialer) CLICommand(m *sentinelv1.Master, at *sentinelv1.Address) string {
 	line := fmt.Sprintf("redis-cli -h %s -p %d", text.Shell(at.GetHost()), at.GetPort())
 	if d.PasswordFile != "" {
@@ -69,7 +71,7 @@ func (d *Dialer) CLICommand(m *sentinelv1.Master, at *sentinelv1.Address) string
 	return line
 }
 
-// redisOptions are the login and TLS for an instance of a master.
+// Options returns the client options for the instance of m at the given address.
 func (d *Dialer) Options(m *sentinelv1.Master, at *sentinelv1.Address) (o redis.Options, err error) {
 	if d.PasswordFile != "" && d.filePassword == "" {
 		if d.filePassword, err = d.Console.ReadValue("@" + d.PasswordFile); err != nil {
@@ -95,7 +97,8 @@ func (d *Dialer) Options(m *sentinelv1.Master, at *sentinelv1.Address) (o redis.
 	return o, nil
 }
 
-// dialRedis connects to an instance of a master, which must have a role.
+// Dial connects to an instance of m, and checks that it has the given role ("master" or "slave").
+// If Redis requires a password and none was given, Dial prompts for it on the terminal.
 func (d *Dialer) Dial(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.Address, role string) (*replay.Server, error) {
 	o, err := d.Options(m, at)
 	if err != nil {
@@ -115,7 +118,8 @@ func (d *Dialer) Dial(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.
 	return s, WithLoginHint(err)
 }
 
-// redisError says how to log in where Redis asks for that.
+// WithLoginHint adds instructions and the exit code [exit.Forbidden] to an authentication or ACL
+// error from Redis. Other errors are returned unchanged.
 func WithLoginHint(err error) error {
 	if redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS") || redis.HasErrorPrefix(err, "NOPERM") {
 		return exit.With(exit.Forbidden, fmt.Errorf("%w\nauthenticate as a Redis user that may read and write the keys: "+
@@ -124,10 +128,11 @@ func WithLoginHint(err error) error {
 	return err
 }
 
-// quietRedis keeps the Redis client's own complaints off the terminal.
+// SilenceClientLog disables the log of go-redis. The returned errors contain all that the user
+// needs.
 var SilenceClientLog = sync.OnceFunc(func() { redis.SetLogger(discardLogger{}) })
 
-// discardLogger keeps the Redis client's log off the terminal: what matters of it is in the errors.
+// discardLogger is a go-redis logger that prints nothing.
 type discardLogger struct{}
 
 func (discardLogger) Printf(context.Context, string, ...any) {}

@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// ErrNotInSync is for a replica that does not get what its master writes.
+// ErrNotInSync means that the replica did not catch up with its master in time.
 var ErrNotInSync = errors.New("keys that exist only on the replica may have been deleted on the master")
 
 // ErrEvicted means that the master may no longer have all keys that were copied to it.
 var ErrEvicted = errors.New("the master evicted keys during the copy")
 
-// Copy brings to a master the keys that only its replica has.
+// Copy copies to a master the keys that only its replica has.
 type Copy struct {
 	Master, Replica *Server
 	// Wait is how long the replica may take to catch up.
@@ -26,13 +26,14 @@ type Copy struct {
 	// Detached is set if the replica has no link to the master and cannot catch up. Keys that the master has deleted are then copied too.
 	Detached bool
 
-	// Copied counts the keys that the master has got.
+	// Copied counts the keys that were written to the master.
 	Copied int
-	// Differ are keys that have another value on the replica. NotCompared are too large for it, or changed meanwhile.
+	// Differ lists the keys that have a different value on the replica. NotCompared lists the keys
+	// that were too large to compare, or that changed during the comparison.
 	Differ, NotCompared []Key
 }
 
-// Run copies, and then compares the keys that both have.
+// Run copies the missing keys, and then compares the keys that both instances have.
 func (c *Copy) Run(ctx context.Context) error {
 	if err := c.awaitCatchUp(ctx); err != nil {
 		return err
@@ -69,7 +70,7 @@ func (c *Copy) copyAndCompare(ctx context.Context) error {
 	return c.scan(ctx, func(keys []Key) error { return c.compare(ctx, keys) })
 }
 
-// scan visits all keys of the replica, a few of one database at a time.
+// scan calls visit for all keys of the replica, in batches that each belong to one database.
 func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 	databases, err := c.Replica.Info(ctx, "keyspace")
 	if err != nil {
@@ -99,7 +100,8 @@ func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 	return nil
 }
 
-// awaitCatchUp waits until the replica has all that the master has written by now. For a detached replica it only checks the role of the master.
+// awaitCatchUp waits until the replica has all writes that the master has now. For a detached
+// replica, it only checks that the master is still a master.
 func (c *Copy) awaitCatchUp(ctx context.Context) error {
 	master, err := c.Master.Info(ctx, "replication")
 	if err != nil {
@@ -124,7 +126,8 @@ func (c *Copy) awaitCatchUp(ctx context.Context) error {
 	return fmt.Errorf("%s has not caught up with %s within %v, so %w", c.Replica.Addr, c.Master.Addr, c.Wait, ErrNotInSync)
 }
 
-// copyMissing copies keys that the master lacks from before the replica catches up until they are written. So no deletion of them is on its way.
+// copyMissing copies the keys that are missing on the master from before the replica catches up
+// until the write. This rules out a key whose deletion has not yet reached the replica.
 func (c *Copy) copyMissing(ctx context.Context, keys []Key) error {
 	if len(keys) == 0 {
 		return nil
@@ -144,14 +147,16 @@ func (c *Copy) copyMissing(ctx context.Context, keys []Key) error {
 	if err != nil {
 		return err
 	}
-	if half := len(keys) / 2; len(replies) < len(commands) && half > 0 { // a client of the master has written one of them, which is left out in the end
+	// A client wrote to one of the keys. Bisect, so that only that key is skipped.
+	if half := len(keys) / 2; len(replies) < len(commands) && half > 0 {
 		return cmp.Or(c.copyMissing(ctx, keys[:half]), c.copyMissing(ctx, keys[half:]))
 	}
 	c.Copied += len(flatten(replies))
 	return c.Master.firstRefusal(commands, replies)
 }
 
-// restoreCommands returns the commands that make keys as the replica has them once it has caught up.
+// restoreCommands waits for the replica to catch up, and returns RESTORE commands that recreate its
+// keys with their TTLs.
 func (c *Copy) restoreCommands(ctx context.Context, keys []Key) (commands [][]string, err error) {
 	if err := c.awaitCatchUp(ctx); err != nil {
 		return nil, err
@@ -164,14 +169,16 @@ func (c *Copy) restoreCommands(ctx context.Context, keys []Key) (commands [][]st
 	for i, k := range keys {
 		payload, exists := dumps[i].(string)
 		if ttl, _ := ttls[i].(int64); exists && (ttl > 0 || ttl == -1) {
-			// WATCH guards the master. REPLACE is for the replica, which gets this command too, and may be set to crash where it must refuse one.
+			// WATCH already protects the master. REPLACE is for the replica, which also receives
+			// this command and may be configured to crash if a replicated command fails.
 			commands = append(commands, []string{"RESTORE", k.Name, fmt.Sprint(max(ttl, 0)), payload, "REPLACE"})
 		}
 	}
 	return commands, nil
 }
 
-// compare finds the keys whose values differ.
+// compare records which of the keys differ between the instances, and which are too large to
+// compare.
 func (c *Copy) compare(ctx context.Context, keys []Key) error {
 	sizes, err := c.Master.sendPerKey(ctx, keys, "MEMORY", "USAGE")
 	if err != nil {
@@ -189,14 +196,15 @@ func (c *Copy) compare(ctx context.Context, keys []Key) error {
 	theirs, err := c.Replica.sendPerKey(ctx, small, "DUMP")
 	err = cmp.Or(masterErr, err)
 	for i := 0; err == nil && i < len(small); i++ {
-		if ours[i] != theirs[i] { // which lag causes too, and the order of a hash table
+		// Lag and hash table order also change a dump, so compare the values.
+		if ours[i] != theirs[i] {
 			err = c.compareValues(ctx, small[i])
 		}
 	}
 	return err
 }
 
-// compareValues compares a key of the database that both have selected.
+// compareValues compares the value of a key in the database that both connections have selected.
 func (c *Copy) compareValues(ctx context.Context, k Key) error {
 	if _, err := c.Master.sendChecked(ctx, []string{"WATCH", k.Name}); err != nil {
 		return err

@@ -14,21 +14,22 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
-// Plan is which writes of a file are to be played. It has all writes of a key, or none.
+// Plan selects the writes of a file to replay. It contains either all writes to a key or none.
 type Plan struct {
 	// Keys are in the order of their first writes.
 	Keys []Key
-	// Keyless are writes of which the server names no key, such as FLUSHALL. They are never played.
+	// Keyless are writes for which the server reports no key, such as FLUSHALL. They are never
+	// replayed.
 	Keyless []lostwrites.Write
 
 	writes []lostwrites.Write
 	// skipped are the writes that Skip has removed.
 	skipped []lostwrites.Write
-	keys    map[int][]Key // by the number of the write
+	keys    map[int][]Key // Indexed by write number.
 	byKey   map[Key][]lostwrites.Write
 }
 
-// Plan asks the server which keys the writes have.
+// Plan returns a plan with all writes. It asks the server which keys each write affects.
 func (s *Server) Plan(ctx context.Context, writes []lostwrites.Write) (*Plan, error) {
 	commands := make([][]string, len(writes))
 	for i, w := range writes {
@@ -83,7 +84,8 @@ func databaseOfKey(w lostwrites.Write, i int) int {
 	return database
 }
 
-// Skip takes keys out of the plan. It returns the keys that go with them, because a command such as RENAME has both.
+// Skip removes keys from the plan. It also removes and returns the keys that share a command with
+// them, such as the other key of a RENAME.
 func (p *Plan) Skip(keys []Key) (also []Key) {
 	skipped := setOf(keys)
 	for next := slices.Clone(keys); len(next) > 0; next = next[1:] {
@@ -108,7 +110,7 @@ func (p *Plan) Skip(keys []Key) (also []Key) {
 	return also
 }
 
-// FilterPlanned returns those of keys that are in the plan.
+// FilterPlanned returns the given keys that are in the plan.
 func (p *Plan) FilterPlanned(keys []Key) []Key {
 	planned := setOf(p.Keys)
 	return slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return !planned[k] })
@@ -135,7 +137,7 @@ func setOf(keys []Key) map[Key]bool {
 	return set
 }
 
-// ErrUnknownOutcome is for writes that were sent and not answered.
+// ErrUnknownOutcome means that writes were sent but no reply arrived.
 var ErrUnknownOutcome = errors.New("they are recorded as replayed and will not be sent again")
 
 // errConflict means that Redis discarded a transaction because a watched key changed.
@@ -174,7 +176,7 @@ type Guard struct {
 // consumes the plan.
 func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Guard) (r Result, err error) {
 	planned, skippedBefore := p.writes, len(p.skipped)
-	defer func() { // also after an error, because earlier batches stay applied
+	defer func() { // This also runs after an error, because earlier batches stay applied.
 		skipped := p.skipped[skippedBefore:]
 		for _, k := range p.keysOf(skipped) {
 			if slices.ContainsFunc(p.byKey[k], j.Played) {
@@ -232,18 +234,20 @@ func (s *Server) watchMissing(ctx context.Context, keys []Key, g *Guard) (presen
 		}
 	}
 	if present, _, err = s.PartitionByExistence(ctx, keys); err == nil && len(present) > 0 {
-		_, err = s.transact(ctx, nil) // like UNWATCH, but needs no further ACL permission
+		_, err = s.transact(ctx, nil) // Like UNWATCH, but needs no further ACL permission.
 	}
 	return present, err
 }
 
-// playBatch plays writes in one transaction. The journal has them before the server does.
+// playBatch replays writes in one transaction, and returns descriptions of the rejected ones. It
+// records the writes in the journal before EXEC, so that a crash cannot cause a second replay.
 func (s *Server) playBatch(ctx context.Context, writes []lostwrites.Write, j *lostwrites.Journal) (refusals []string, err error) {
 	var commands, selects [][]string
 	for _, w := range writes {
 		commands, selects = append(commands, selectCommand(w.Database), w.Args), append(selects, selectCommand(w.Database))
 	}
-	if _, err := s.sendChecked(ctx, slices.CompactFunc(selects, slices.Equal)...); err != nil { // a transaction would go on in another database
+	// Test each SELECT first, because a transaction would continue in the wrong database.
+	if _, err := s.sendChecked(ctx, slices.CompactFunc(selects, slices.Equal)...); err != nil {
 		return nil, err
 	}
 	if err := s.queue(ctx, commands); err != nil {

@@ -34,7 +34,7 @@ func isPositional(args []string) bool {
 	case "LPOP", "RPOP", "LMPOP", "LMOVE", "RPOPLPUSH", "LTRIM", "LSET", "SPOP", "XTRIM",
 		"ZPOPMIN", "ZPOPMAX", "ZMPOP", "ZREMRANGEBYRANK", "ZREMRANGEBYSCORE", "ZREMRANGEBYLEX":
 		return true
-	case "XADD": // the options come before the ID, which starts with a digit
+	case "XADD": // The options come before the ID, which starts with a digit.
 		for _, arg := range args[min(2, len(args)):] {
 			if strings.EqualFold(arg, "MAXLEN") || strings.EqualFold(arg, "MINID") {
 				return true

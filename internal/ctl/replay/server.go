@@ -1,4 +1,5 @@
-// Package replay brings lost writes to a master: from a file, or from a replica that clients wrote to.
+// Package replay writes lost data to a master, either from a lost-writes file or from a replica
+// that clients wrote to.
 package replay
 
 import (
@@ -16,7 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
-// batchSize is how many keys or commands go to a server at once.
+// batchSize is the number of keys or writes that are processed together.
 const batchSize = 250
 
 // Key is a key in a database.
@@ -32,7 +33,7 @@ func (k Key) String() string {
 	return fmt.Sprintf("%s (database %d)", lostwrites.Quote(k.Name), k.Database)
 }
 
-// Server is one connection to a Redis. No command is ever sent again.
+// Server is one connection to a Redis instance. It never retries a command.
 type Server struct {
 	Addr    string
 	client  *redis.Client
@@ -40,7 +41,8 @@ type Server struct {
 	renamed map[string]string
 }
 
-// Dial connects to a server that must have a role, as INFO names it. renamed is the option rename-command.
+// Dial connects to a server, and checks that INFO reports the given role. renamed holds the option
+// rename-command.
 func Dial(ctx context.Context, o redis.Options, renamed map[string]string, role string) (*Server, error) {
 	o.Protocol, o.MaxRetries, o.DisableIdentity = 2, -1, true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
@@ -57,10 +59,11 @@ func Dial(ctx context.Context, o redis.Options, renamed map[string]string, role 
 	return s, nil
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (s *Server) Close() { _, _ = s.conn.Close(), s.client.Close() }
 
-// send returns the reply to each command. A refusal is a reply that is an error.
+// send pipelines commands and returns one reply for each. If Redis rejects a command, its reply is
+// an error value. The returned error is only for connection and authentication failures.
 func (s *Server) send(ctx context.Context, commands ...[]string) ([]any, error) {
 	replies := make([]any, 0, len(commands))
 	for part := range slices.Chunk(commands, 4*batchSize) {
@@ -73,7 +76,8 @@ func (s *Server) send(ctx context.Context, commands ...[]string) ([]any, error) 
 			pipe.Do(ctx, args...)
 		}
 		sent, failed := pipe.Exec(ctx)
-		if failed != nil && !slices.ContainsFunc(sent, func(c redis.Cmder) bool { return c.Err() != nil }) { // the login
+		// Authentication failed.
+		if failed != nil && !slices.ContainsFunc(sent, func(c redis.Cmder) bool { return c.Err() != nil }) {
 			return nil, fmt.Errorf("%s: %w", s.Addr, failed)
 		}
 		for _, c := range sent {
@@ -91,18 +95,19 @@ func (s *Server) send(ctx context.Context, commands ...[]string) ([]any, error) 
 	return replies, nil
 }
 
+// isRefusal reports whether err is an error reply from Redis, as opposed to a connection failure.
 func isRefusal(err error) bool {
 	var refusal redis.Error
 	return errors.As(err, &refusal)
 }
 
-// sendChecked is send for commands of which none may be refused.
+// sendChecked is like send, but also fails if Redis rejects any command.
 func (s *Server) sendChecked(ctx context.Context, commands ...[]string) ([]any, error) {
 	replies, err := s.send(ctx, commands...)
 	return replies, cmp.Or(err, s.firstRefusal(commands, replies))
 }
 
-// firstRefusal returns the first one among replies.
+// firstRefusal returns an error for the first command that Redis rejected, or nil.
 func (s *Server) firstRefusal(commands [][]string, replies []any) error {
 	for i, reply := range replies {
 		if err, refused := reply.(error); refused {
@@ -112,19 +117,22 @@ func (s *Server) firstRefusal(commands [][]string, replies []any) error {
 	return nil
 }
 
-// queue opens a transaction of commands. MULTI goes alone: what followed a refused one would be carried out.
+// queue opens a transaction and queues the commands. MULTI is sent separately, because if Redis
+// rejected it, pipelined commands would run immediately.
 func (s *Server) queue(ctx context.Context, commands [][]string) error {
 	if _, err := s.sendChecked(ctx, []string{"MULTI"}); err != nil {
 		return err
 	}
 	_, err := s.sendChecked(ctx, commands...)
 	if err != nil {
-		_, _ = s.send(ctx, []string{"DISCARD"}) // else the connection is broken, which discards it too
+		// If this fails, the connection is broken, which also discards the transaction.
+		_, _ = s.send(ctx, []string{"DISCARD"})
 	}
 	return err
 }
 
-// exec carries the open transaction out. The replies are nil only if a watched key has changed.
+// exec executes the open transaction. Without an error, the replies are nil only if a watched key
+// has changed.
 func (s *Server) exec(ctx context.Context) ([]any, error) {
 	reply, err := s.sendChecked(ctx, []string{"EXEC"})
 	if err != nil {
@@ -134,6 +142,7 @@ func (s *Server) exec(ctx context.Context) ([]any, error) {
 	return replies, nil
 }
 
+// transact runs commands in one transaction, and returns the replies like exec.
 func (s *Server) transact(ctx context.Context, commands [][]string) ([]any, error) {
 	if err := s.queue(ctx, commands); err != nil {
 		return nil, err
@@ -143,7 +152,8 @@ func (s *Server) transact(ctx context.Context, commands [][]string) ([]any, erro
 
 func selectCommand(database int) []string { return []string{"SELECT", strconv.Itoa(database)} }
 
-// sendPerKey sends a command for each key, in its database, and returns the replies.
+// sendPerKey sends the command once for each key, in the key's database, and returns one reply per
+// key.
 func (s *Server) sendPerKey(ctx context.Context, keys []Key, command ...string) ([]any, error) {
 	var commands [][]string
 	at := make([]int, len(keys))
@@ -164,7 +174,7 @@ func (s *Server) sendPerKey(ctx context.Context, keys []Key, command ...string) 
 	return replies[:len(keys)], nil
 }
 
-// PartitionByExistence tells the keys that the server has from those that it lacks.
+// PartitionByExistence divides keys into those that the server has and those that it does not have.
 func (s *Server) PartitionByExistence(ctx context.Context, keys []Key) (present, missing []Key, err error) {
 	replies, err := s.sendPerKey(ctx, keys, "EXISTS")
 	for i, n := range replies {
@@ -201,7 +211,7 @@ func (s *Server) Info(ctx context.Context, section string) (map[string]string, e
 	return fields, nil
 }
 
-// flatten returns the strings of a reply, however they are nested.
+// flatten returns all strings in a reply, at any depth of nesting.
 func flatten(reply any) (out []string) {
 	switch r := reply.(type) {
 	case string:

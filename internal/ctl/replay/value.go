@@ -12,19 +12,21 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// maxValueBytes bounds, in bytes, a value that is read only to be shown or compared: the master serves nobody meanwhile.
+// maxValueBytes limits the size of values that are read only to be shown or compared, because
+// reading a large value blocks the master.
 const maxValueBytes = 1 << 20
 
-// value is what a key holds, in a form that does not depend on how the server stores it.
+// value is the content of a key, independent of the server's internal encoding.
 type value struct {
 	kind string
-	// members are the string, the elements, or the pairs of field and value, of member and score.
+	// members holds the string, the elements, the field-value or member-score pairs, or the stream
+	// entries.
 	members [][]string
-	// ttl is in milliseconds; negative for none.
+	// ttl is in milliseconds. It is negative if the key does not expire.
 	ttl int64
 }
 
-// readCommand is the command that reads a whole value of a kind.
+// readCommand returns the command that reads a whole value of the given type.
 func readCommand(kind, key string) []string {
 	switch kind {
 	case "string":
@@ -43,7 +45,8 @@ func readCommand(kind, key string) []string {
 	return []string{"DUMP", key}
 }
 
-// readValue returns the value of a key. ask carries out commands in its database and returns their replies.
+// readValue returns the value of a key. ask must run commands in the key's database and return
+// their replies.
 func readValue(key string, ask func(...[]string) ([]any, error)) (value, error) {
 	replies, err := ask([]string{"TYPE", key})
 	if err != nil {
@@ -71,16 +74,18 @@ func readValue(key string, ask func(...[]string) ([]any, error)) (value, error) 
 	return v, nil
 }
 
-// readKey reads a key of the selected database.
+// readKey returns the value of a key in the selected database.
 func (s *Server) readKey(ctx context.Context, key string) (value, error) {
 	return readValue(key, func(commands ...[]string) ([]any, error) { return s.sendChecked(ctx, commands...) })
 }
 
+// equal reports whether two values have the same type and members. It ignores the TTL.
 func (v value) equal(other value) bool {
 	return v.kind == other.kind && slices.EqualFunc(v.members, other.members, slices.Equal)
 }
 
-// describeAgainst describes a value on one line. Of more than three members it names those that the other value lacks.
+// describeAgainst describes a value on one line. If the value has more than three members, it lists
+// only those that other does not have.
 func (v value) describeAgainst(other value) string {
 	if v.kind == "none" {
 		return "missing"
@@ -110,8 +115,9 @@ func (v value) describeAgainst(other value) string {
 	return line
 }
 
-// Preview describes a key as it is, and as it would be after the plan. Redis itself works that out, on a copy that lasts for one transaction.
-// Where it cannot, the writes are named.
+// Preview describes the current value of a key, and its value after the plan. Redis computes the
+// latter on a temporary copy that exists for one transaction. If that is not possible, Preview
+// lists the writes instead.
 func (s *Server) Preview(ctx context.Context, p *Plan, k Key) (now, then string, err error) {
 	var named []string
 	size, isolated := 0, true
@@ -142,12 +148,14 @@ func (s *Server) Preview(ctx context.Context, p *Plan, k Key) (now, then string,
 	return current.describeAgainst(future), future.describeAgainst(current), err
 }
 
-// affectsOnlyItsKey reports whether a command with one key is known to change nothing else. Those of modules have a dot in their names.
+// affectsOnlyItsKey reports whether a single-key command is known to change nothing but that key.
+// Module commands, which have a dot in their names, are not.
 func affectsOnlyItsKey(command string) bool {
 	return !strings.Contains(command, ".") && !slices.Contains([]string{"MOVE", "EVAL", "EVALSHA", "FCALL", "XGROUP"}, command)
 }
 
-// simulate returns what writes make of a copy of a key in the selected database.
+// simulate applies writes to a temporary copy of a key in the selected database, and returns the
+// resulting value.
 func (s *Server) simulate(ctx context.Context, key string, ttl int64, writes []lostwrites.Write) (value, error) {
 	dump, err := s.sendChecked(ctx, []string{"DUMP", key})
 	if err != nil {

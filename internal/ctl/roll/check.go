@@ -12,7 +12,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// checkGroup says why no instance of a group may be restarted now.
+// checkGroup returns an error if no instance of a group may be restarted now.
 func (p *planner) checkGroup(g *group) error {
 	if err := CheckMaster(g.Master); err != nil {
 		return err
@@ -38,7 +38,8 @@ func (p *planner) checkGroup(g *group) error {
 	return nil
 }
 
-// CheckMaster says why the cluster would not take care of a group while one of its instances is restarted.
+// CheckMaster returns an error if a master is held, paused or unresponsive. The cluster could then
+// not protect the group during a restart.
 func CheckMaster(m *sentinelv1.Master) error {
 	state := ""
 	switch {
@@ -68,13 +69,16 @@ func (p *planner) isExcluded(in *sentinelv1.Instance) bool {
 	return in.GetQuarantine() != nil || in.GetMaintenance() != nil && in.GetMaintenance().GetReason() != p.Reason
 }
 
-// mayBeMaster reports whether nothing lasting keeps an instance from being promoted. A master does not tell its priority.
+// mayBeMaster reports whether an instance is eligible for promotion, apart from transient
+// conditions such as lag. An instance in the master role reports no priority, so it is assumed to
+// be eligible.
 func (p *planner) mayBeMaster(in *instance) bool {
 	return !p.isExcluded(in.Instance) && (in.GetObservation().GetFollows() == nil || in.GetObservation().GetPriority() > 0)
 }
 
-// CheckVersions says which replica would be older than a master at an address, and so could load no full copy of it. The members that are about to
-// be restarted do not count.
+// CheckVersions returns an error if a replica runs an older release than the instance at the
+// address master, because that replica could not load a full resync. Members that are about to be
+// restarted are ignored.
 func CheckVersions(m *sentinelv1.Master, master string, restarted []Member) error {
 	at := slices.IndexFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return address(in) == master })
 	if at < 0 {
@@ -85,6 +89,7 @@ func CheckVersions(m *sentinelv1.Master, master string, restarted []Member) erro
 	}))
 }
 
+// checkVersions returns an error for the first replica that runs an older release than master.
 func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentinelv1.Instance) error {
 	for _, in := range replicas {
 		if IsOlder(in, master) {
@@ -95,10 +100,11 @@ func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentine
 	return nil
 }
 
-// IsOlder reports whether a runs an older release than b. The last number of a version changes no format.
+// IsOlder reports whether a runs an older release than b. It ignores the patch version, which
+// changes no data format, and returns false if the version of a is unknown.
 func IsOlder(a, b *sentinelv1.Instance) bool {
 	release := func(in *sentinelv1.Instance) []int {
-		n := make([]int, 4) // what is not there stays 0
+		n := make([]int, 4) // Missing components stay 0.
 		_, _ = fmt.Sscanf(in.GetObservation().GetVersion(), "%d.%d", &n[0], &n[1])
 		_, _ = fmt.Sscanf(in.GetObservation().GetValkeyVersion(), "%d.%d", &n[2], &n[3])
 		return n
@@ -106,7 +112,7 @@ func IsOlder(a, b *sentinelv1.Instance) bool {
 	return a.GetObservation().GetVersion() != "" && slices.Compare(release(a), release(b)) < 0
 }
 
-// Version names the program of an instance.
+// Version returns the product and version of an instance, such as "Valkey 8.1.0".
 func Version(in *sentinelv1.Instance) string {
 	if v := in.GetObservation().GetValkeyVersion(); v != "" {
 		return "Valkey " + v
@@ -114,18 +120,20 @@ func Version(in *sentinelv1.Instance) string {
 	return "Redis " + in.GetObservation().GetVersion()
 }
 
-// startedSince reports whether a process started at a time or later. It goes by ages, so that no other clock counts.
+// startedSince reports whether a process started at or after since. It uses only ages, so it does
+// not depend on the clocks of other hosts.
 func startedSince(o *sentinelv1.Observation, since, now time.Time) bool {
 	age := time.Duration(o.GetUptimeMs()+o.GetInfoAgeMs()) * time.Millisecond
 	return !since.IsZero() && o.GetRunId() != "" && o.GetConnected() && !now.Add(-age).Before(since)
 }
 
-// Host is the machine of an instance: its IP address where that is known.
+// Host identifies the machine of an instance: by its IP address if that is known, and otherwise by
+// its host name.
 func Host(in *sentinelv1.Instance) string {
 	return strings.ToLower(cmp.Or(in.GetResolvedIp(), in.GetAddress().GetHost()))
 }
 
-// IsOn reports whether an instance is on the host with these names and addresses.
+// IsOn reports whether an instance is on the host with any of the given names or addresses.
 func IsOn(in *sentinelv1.Instance, host ...string) bool {
 	return slices.ContainsFunc(host, func(h string) bool {
 		return strings.EqualFold(h, Host(in)) || strings.EqualFold(h, in.GetAddress().GetHost())

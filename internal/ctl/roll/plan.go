@@ -1,4 +1,5 @@
-// Package roll decides in which order `sentinelctl roll` restarts instances, and where their masters go meanwhile. It is pure.
+// Package roll plans the order of restarts and switchovers for "sentinelctl roll". It is pure;
+// package rolling performs the plan.
 package roll
 
 import (
@@ -12,64 +13,70 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Options say what is restarted, and how.
+// Options select the instances to restart, and how to restart them.
 type Options struct {
-	// Names are the masters whose instances are restarted; none for all. Host has the names and addresses of the one host; none for all.
+	// Names selects masters. Host selects one host by all its names and addresses. An empty list
+	// selects everything.
 	Names, Host []string
-	// ByInstance: the command restarts one instance. Otherwise it may restart any instance of its host.
+	// ByInstance is set if the command restarts only one instance. Otherwise the command may
+	// restart any instance on the host.
 	ByInstance bool
-	// Since: a process that started then or later is done. Zero for none.
+	// Since skips instances whose process started at or after this time. Zero skips none.
 	Since time.Time
-	// Reason is that of this roll's maintenances.
+	// Reason identifies the maintenance that this rolling restart starts.
 	Reason string
-	// Parallel is how many steps may have one number.
+	// Parallel is the maximum number of steps that run concurrently.
 	Parallel int
-	// Return brings each master back in the end: to its address in First, or else to where it is now.
+	// Return switches each master back at the end: to its address in First, or else to its current
+	// address.
 	Return bool
 	First  map[string]string
 }
 
-// Plan is all that a roll does.
+// Plan lists the steps of a rolling restart.
 type Plan struct {
 	Steps []Step `json:"steps"`
 	// Done are the instances that were restarted since [Options.Since].
 	Done []Member `json:"done"`
 }
 
-// Step is one run of the command, with the switchovers before it. One without a host only brings a master back.
+// Step is one run of the command, preceded by its switchovers. A step without a Host only switches
+// a master back.
 type Step struct {
-	// Number is its place in the order. Steps with one number share no group, and run at the same time.
+	// Number is the position in the order. Steps with the same number share no group and run
+	// concurrently.
 	Number      int          `json:"number"`
 	Host        string       `json:"host"`
 	Port        uint32       `json:"port"`
 	Switchovers []Switchover `json:"switchovers"`
-	// Members are in maintenance while the command runs.
+	// Members are in maintenance mode while the command runs.
 	Members []Member `json:"instances"`
-	// Unprotected are the masters whose place no replica could take meanwhile.
+	// Unprotected names the masters that have no promotable replica during the step.
 	Unprotected []string `json:"unprotected"`
 }
 
-// Switchover moves a master.
+// Switchover is a planned change of master.
 type Switchover struct {
 	Master string `json:"master"`
 	From   string `json:"from"`
 	To     string `json:"to"`
 }
 
-// Member is an instance of a master.
+// Member is an instance that a step affects.
 type Member struct {
 	Master  string `json:"master"`
 	Address string `json:"address"`
-	// Restarts: it has to be another process afterwards. One that only shares the host need not.
+	// Restarts is set if the instance must have a new process afterwards. It is false for an
+	// instance that only shares the host.
 	Restarts bool `json:"restarts"`
 }
 
-// group is a master with its instances, as they will be after the steps so far.
+// group models a master and its instances as they will be after the steps planned so far.
 type group struct {
 	*sentinelv1.Master
 	instances        []*instance
 	master, returnTo *instance
-	// lastStep is that of its last step.
+	// lastStep is the number of the latest step that affects the group.
 	lastStep int
 }
 
@@ -77,13 +84,16 @@ type instance struct {
 	*sentinelv1.Instance
 	Member
 	group *group
-	// unitIndex is the place of its step in the order; never for one without.
+	// unitIndex is the position of the instance's unit in the restart order, or noUnit if no step
+	// affects the instance.
 	unitIndex int
 }
 
+// noUnit sorts after every real unit index.
 const noUnit = math.MaxInt
 
-// New plans a roll over all masters as they are now, or says why there can be none.
+// New plans a rolling restart from the current state of all masters. It returns an error if no safe
+// plan exists.
 func New(masters []*sentinelv1.Master, o Options, now time.Time) (Plan, error) {
 	p := planner{Options: o, Plan: Plan{[]Step{}, []Member{}}, mastersOn: map[string]int{}, stepsAt: map[int]int{}}
 	units, err := p.orderUnits(masters, now)
@@ -107,14 +117,16 @@ type planner struct {
 	Options
 	Plan
 	groups []*group
-	// mastersOn counts the masters of each host, taken the steps of each number. Each number up to full has all its steps.
+	// mastersOn counts the masters on each host, and stepsAt the steps with each number. All
+	// numbers up to fullThrough already have Parallel steps.
 	mastersOn   map[string]int
 	stepsAt     map[int]int
 	fullThrough int
 }
 
-// orderUnits returns, in their order, the instances that each run of the command may restart. Replicas come before their master, and hosts with few
-// masters before those with many.
+// orderUnits returns the units in restart order. A unit is the set of instances that one run of the
+// command may restart. With ByInstance, replicas come before their master. Otherwise hosts with
+// fewer masters come first.
 func (p *planner) orderUnits(masters []*sentinelv1.Master, now time.Time) ([][]*instance, error) {
 	var keys []string
 	at, moves := map[string][]*instance{}, map[string]int{}
@@ -135,7 +147,7 @@ func (p *planner) orderUnits(masters []*sentinelv1.Master, now time.Time) ([][]*
 			}
 		}
 	}
-	if !p.ByInstance { // else one group is finished before the next
+	if !p.ByInstance { // With ByInstance, one group is finished before the next.
 		slices.SortStableFunc(keys, func(a, b string) int { return cmp.Compare(moves[a], moves[b]) })
 	}
 	units := make([][]*instance, len(keys))
@@ -153,6 +165,8 @@ func (p *planner) orderUnits(masters []*sentinelv1.Master, now time.Time) ([][]*
 
 func isRestarted(in *instance) bool { return in.Restarts }
 
+// newGroup adds the model of a master to the planner, and decides which of its instances restart.
+// The master is the last of the group's instances.
 func (p *planner) newGroup(m *sentinelv1.Master, now time.Time) *group {
 	g := &group{Master: m}
 	named := len(p.Names) == 0 || slices.Contains(p.Names, m.GetName())
@@ -182,7 +196,7 @@ func (p *planner) newGroup(m *sentinelv1.Master, now time.Time) *group {
 	return g
 }
 
-// planRestart adds the step for one unit.
+// planRestart adds the step for one unit, including a switchover for each master in the unit.
 func (p *planner) planRestart(index int, unit []*instance) error {
 	first := unit[slices.IndexFunc(unit, isRestarted)].GetAddress()
 	s := Step{Host: first.GetHost(), Port: first.GetPort(), Switchovers: []Switchover{}, Unprotected: []string{}}
@@ -210,8 +224,9 @@ func (p *planner) planRestart(index int, unit []*instance) error {
 	return nil
 }
 
-// chooseSuccessor chooses the master for a turn. An instance that is restarted late or never is the best: the command may bring a newer version, and
-// a master must not have that before its replicas.
+// chooseSuccessor picks the replica that takes over while the master's unit restarts. It prefers an
+// instance that restarts late or never, because the command may install a newer version, and a
+// master must not be upgraded before its replicas.
 func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*instance, error) {
 	if len(eligible) == 0 {
 		return nil, fmt.Errorf("no replica of %s can take over while the command runs for %s; see sentinelctl explain %s",
@@ -226,7 +241,7 @@ func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*i
 	var refusal error
 	eligible = slices.DeleteFunc(eligible, func(in *instance) bool {
 		if in.unitIndex < index {
-			return false // its version is not known yet
+			return false // Its version after the restart is not known yet.
 		}
 		err := checkVersions(g.GetName(), in.Instance, unchanged)
 		refusal = cmp.Or(refusal, err)
@@ -245,6 +260,7 @@ func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*i
 	return slices.MinFunc(eligible, func(a, b *instance) int { return slices.Compare(rank(a), rank(b)) }), nil
 }
 
+// planSwitchover makes to the master in the model, and returns the switchover.
 func (p *planner) planSwitchover(g *group, to *instance) Switchover {
 	from := g.master
 	g.master = to
@@ -253,7 +269,8 @@ func (p *planner) planSwitchover(g *group, to *instance) Switchover {
 	return Switchover{g.GetName(), from.Member.Address, to.Member.Address}
 }
 
-// addStep gives a step the first number that has room, behind the last steps of its groups.
+// addStep inserts a step at the lowest number that has room and follows all earlier steps of its
+// groups.
 func (p *planner) addStep(s Step, groups ...*group) {
 	s.Number = p.fullThrough + 1
 	for _, g := range groups {

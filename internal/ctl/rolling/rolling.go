@@ -77,6 +77,8 @@ type Runner struct {
 	Timeout time.Duration
 }
 
+// Run plans the rolling restart, prints the plan, and performs it unless DryRun is set. If it stops
+// early, it tells the user how to resume.
 func (r *Runner) Run(ctx context.Context) error {
 	masters, err := r.readMasters(ctx)
 	if err != nil {
@@ -110,7 +112,8 @@ func (r *Runner) Run(ctx context.Context) error {
 	return nil
 }
 
-// readMasters reads all masters, since any of them may have an instance on a host, and completes the options.
+// readMasters returns all masters, because any of them may have an instance on an affected host. It
+// also resolves Host and, for a resumed restart, finds the original masters in the history.
 func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) {
 	state := r.NewReader()
 	all, err := state.Masters(ctx)
@@ -128,7 +131,8 @@ func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) 
 	if r.Host != "" {
 		ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 		defer cancel()
-		found, _ := net.DefaultResolver.LookupHost(ctx, r.Host) // the cluster may know it by a name that only the nodes resolve
+		// Errors are ignored, because the name may be one that only the nodes can resolve.
+		found, _ := net.DefaultResolver.LookupHost(ctx, r.Host)
 		r.Plan.Host = append([]string{r.Host}, found...)
 	}
 	if !r.Plan.Return || r.Plan.Since.IsZero() {
@@ -136,7 +140,7 @@ func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) 
 	}
 	past, err := state.Failovers(ctx, &sentinelv1.ListFailoversRequest{PageSize: session.PageSize}, 0)
 	r.Plan.First = map[string]string{}
-	for _, f := range past.GetFailovers() { // newest first
+	for _, f := range past.GetFailovers() { // Newest first, so the earliest switchover wins.
 		if strings.HasPrefix(f.GetOperationId(), r.OperationPrefix) {
 			r.Plan.First[f.GetMaster()] = client.HostPort(f.GetFrom())
 		}
@@ -144,6 +148,7 @@ func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) 
 	return all.GetMasters(), err
 }
 
+// printPlan prints the plan, or refuses if the options select no instance.
 func (r *Runner) printPlan(plan roll.Plan) error {
 	if len(plan.Steps)+len(plan.Done) == 0 {
 		return exit.With(exit.Refused, fmt.Errorf("nothing was changed: none of these masters has an instance on %s; see sentinelctl masters", cmp.Or(r.Host, "any host")))

@@ -19,9 +19,11 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// runPlan makes the steps of a plan. After an error those that run are finished, and no other is begun.
+// runPlan performs the steps of a plan, running steps with the same number concurrently. After an
+// error, the running steps finish and no new step starts.
 func (r *Runner) runPlan(ctx context.Context, plan roll.Plan, masters []*sentinelv1.Master) error {
-	for _, m := range masters { // what this roll has left when it was killed
+	// End the maintenance that an earlier, killed run of this restart left behind.
+	for _, m := range masters {
 		for _, in := range m.GetInstances() {
 			if in.GetMaintenance().GetReason() != r.Plan.Reason {
 				continue
@@ -46,6 +48,8 @@ func (r *Runner) runPlan(ctx context.Context, plan roll.Plan, masters []*sentine
 	return r.awaitMembersInSync(ctx, plan.Done)
 }
 
+// runStep performs the switchovers of a step, restarts its instances and waits until they are in
+// sync, all within MaxWait.
 func (r *Runner) runStep(ctx context.Context, s roll.Step) error {
 	ctx, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
@@ -63,7 +67,8 @@ func (r *Runner) runStep(ctx context.Context, s roll.Step) error {
 	return r.awaitMembersInSync(ctx, s.Members)
 }
 
-// awaitOtherReplicas waits until the replicas of a master have everything, but for those that a step takes away, and returns the master.
+// awaitOtherReplicas waits until all replicas of a master outside the step are in sync. It returns
+// the master, or an error if the master is paused, held or unresponsive.
 func (r *Runner) awaitOtherReplicas(ctx context.Context, s roll.Step, name string) (*sentinelv1.Master, error) {
 	m, err := r.Switcher.AwaitInSync(ctx, name, func(at string) bool {
 		return !slices.ContainsFunc(s.Members, func(in roll.Member) bool { return in.Address == at })
@@ -77,6 +82,7 @@ func (r *Runner) awaitOtherReplicas(ctx context.Context, s roll.Step, name strin
 	return m, nil
 }
 
+// switchOver performs a planned switchover, after checking that the plan still applies.
 func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover) error {
 	m, err := r.awaitOtherReplicas(ctx, s, w.Master)
 	if err != nil {
@@ -93,11 +99,13 @@ func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover)
 	return err
 }
 
-// restart runs the command while the members of a step are in maintenance, and waits for their new processes.
+// restart puts the members of a step into maintenance mode, runs the command, and waits for the new
+// processes. It ends the maintenance before it returns, even after an error.
 func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 	before := map[roll.Member]*sentinelv1.Instance{}
 	defer func() {
-		// The cluster has to take care of them again, for a restarted replica may not know its master.
+		// The cluster must manage the instances again, because a restarted replica may not know its
+		// master.
 		for member, in := range before {
 			err = cmp.Or(err, r.endMaintenance(ctx, member.Master, in.GetAddress()))
 		}
@@ -118,7 +126,8 @@ func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 		if now.GetMaintenance() != nil || now.GetObservation().GetRunId() == "" {
 			return exit.Checkf("instance %s of %s was put into maintenance mode or forgotten during the rolling restart", in.Address, in.Master)
 		}
-		before[in] = now // a request without an answer may have been carried out
+		// Record it first, because a request may take effect even if its response is lost.
+		before[in] = now
 		if err := r.startMaintenance(ctx, at, slices.Contains(s.Unprotected, in.Master)); err != nil {
 			return err
 		}
@@ -187,8 +196,9 @@ func (r *Runner) checkMaintenance(m *sentinelv1.Master, at *sentinelv1.Address) 
 		client.HostPort(at), m.GetName(), p.GetReason())
 }
 
-// awaitSafeToRestart waits until no master needs a member of a step to take writes, as one with a fence does. It fails where the command is for a host, and
-// an instance has come to that since the plan was made.
+// awaitSafeToRestart waits until no master needs a member of the step to accept writes, as a fenced
+// master can. If the command affects the whole host, it also fails if an instance on that host is
+// not in maintenance mode, such as one added after planning.
 func (r *Runner) awaitSafeToRestart(ctx context.Context, s roll.Step, host string) error {
 	for _, in := range s.Members {
 		err := poll.Until(ctx, func() error {
@@ -216,7 +226,8 @@ func (r *Runner) awaitSafeToRestart(ctx context.Context, s roll.Step, host strin
 	return err
 }
 
-// awaitNewProcess waits until another process than before answers for an instance, and has loaded its data.
+// awaitNewProcess waits until an instance responds with a new run ID and has loaded its data. It
+// fails if the new process runs an older release than its master.
 func (r *Runner) awaitNewProcess(ctx context.Context, s roll.Step, name string, before *sentinelv1.Instance) error {
 	at := client.HostPort(before.GetAddress())
 	return poll.Until(ctx, func() error {
@@ -241,7 +252,8 @@ func (r *Runner) awaitNewProcess(ctx context.Context, s roll.Step, name string, 
 	})
 }
 
-// awaitMembersInSync waits until each of the members follows its master and has everything.
+// awaitMembersInSync waits until each member replicates from its master and has caught up. It fails
+// if a member was quarantined.
 func (r *Runner) awaitMembersInSync(ctx context.Context, members []roll.Member) error {
 	for _, in := range members {
 		m, err := r.Switcher.AwaitInSync(ctx, in.Master, func(at string) bool { return at == in.Address })

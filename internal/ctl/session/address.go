@@ -8,7 +8,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// parseAddress reads HOST:PORT, IPv6 in brackets.
+// ParseAddress parses HOST:PORT. An IPv6 address must be in brackets.
 func ParseAddress(s string) (*sentinelv1.Address, error) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
@@ -17,7 +17,8 @@ func ParseAddress(s string) (*sentinelv1.Address, error) {
 	return NewAddress(host, port)
 }
 
-// newAddress checks what needs no cluster; the cluster checks the rest.
+// NewAddress builds an address from a non-empty host and a valid port. The cluster does all further
+// validation.
 func NewAddress(host, port string) (*sentinelv1.Address, error) {
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || n == 0 {

@@ -53,6 +53,7 @@ func (l lazyConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method s
 	return c.NewStream(ctx, desc, method, options...)
 }
 
+// Status returns the cluster status from one node. It does not need a leader.
 func (s *Session) Status(ctx context.Context) (*sentinelv1.GetStatusResponse, error) {
 	resp, err := s.API.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: s.Consistency()})
 	if err == nil {
@@ -61,7 +62,7 @@ func (s *Session) Status(ctx context.Context) (*sentinelv1.GetStatusResponse, er
 	return resp, err
 }
 
-// diagnose is a diagnosis as one message.
+// Diagnose runs the doctor's checks within limit, and merges the streamed parts into one response.
 func (s *Session) Diagnose(ctx context.Context, q *sentinelv1.DiagnoseRequest, limit time.Duration) (*sentinelv1.DiagnoseResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

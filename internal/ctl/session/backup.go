@@ -12,7 +12,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// backup fetches a backup. Its first piece must come within the time of a request, and each further one within as much again.
+// Backup downloads a backup. The request timeout applies to each chunk, not to the whole download.
 func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
 	resp, err := readWithFallback(ctx, r, func(first context.Context, c *client.Client, consistency sentinelv1.Consistency) (*backupDownload, error) {
 		return r.downloadBackup(ctx, first, c, consistency)
@@ -23,6 +23,8 @@ func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
 	return resp.data, nil
 }
 
+// downloadBackup makes one attempt to download a backup. The context first limits the wait for the
+// first chunk, and the request timeout limits the wait for each later chunk.
 func (r *Reader) downloadBackup(ctx, first context.Context, c *client.Client, consistency sentinelv1.Consistency) (*backupDownload, error) {
 	call, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -58,13 +60,13 @@ func (r *Reader) downloadBackup(ctx, first context.Context, c *client.Client, co
 	}
 }
 
-// backupDownload is a backup as it came.
+// backupDownload holds the chunks of a backup that have been received.
 type backupDownload struct {
 	data  []byte
 	ageMs int64
-	// chunkTimer ends the wait for the next piece.
+	// chunkTimer cancels the download if the next chunk is late.
 	chunkTimer *time.Timer
 }
 
-// GetAgeMs is how old the state was.
+// GetAgeMs returns the age of the state in the backup, in milliseconds.
 func (f *backupDownload) GetAgeMs() int64 { return f.ageMs }

@@ -9,7 +9,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// present are the cluster's masters by their names, as a majority knows them.
+// CommittedMasters returns all masters by name, as confirmed by the leader. It fails if there is no
+// leader.
 func (s *Session) CommittedMasters(ctx context.Context) (map[string]*sentinelv1.Master, error) {
 	r := s.LeaderReader()
 	list, err := r.Masters(ctx)
@@ -26,7 +27,9 @@ func (s *Session) CommittedMasters(ctx context.Context) (map[string]*sentinelv1.
 	return out, nil
 }
 
-// committed returns a master as the leader knows it: one node's own copy may name a former master.
+// CommittedMaster returns a master as confirmed by the leader, because a node's local state may
+// name a former master. It fails if there is no leader, or if a failover has not switched the
+// master yet.
 func (s *Session) CommittedMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
 	r := s.LeaderReader()
 	resp, err := r.Master(ctx, name)

@@ -6,34 +6,40 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// PageSize is the number of items that a list request asks for.
 const PageSize = 500
 
-// master reads one master.
+// Master reads one master.
 func (r *Reader) Master(ctx context.Context, name string) (*sentinelv1.GetMasterResponse, error) {
 	return read(ctx, r, API.GetMaster, &sentinelv1.GetMasterRequest{Name: name})
 }
 
+// Masters reads all masters.
 func (r *Reader) Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error) {
 	return readPages(ctx, r, API.ListMasters, &sentinelv1.ListMastersRequest{PageSize: PageSize}, "masters", 0)
 }
 
+// Replicas reads all replicas of a master.
 func (r *Reader) Replicas(ctx context.Context, name string) (*sentinelv1.ListReplicasResponse, error) {
 	return readPages(ctx, r, API.ListReplicas, &sentinelv1.ListReplicasRequest{Name: name, PageSize: PageSize}, "replicas", 0)
 }
 
+// Nodes reads the members of the cluster.
 func (r *Reader) Nodes(ctx context.Context) (*sentinelv1.ListNodesResponse, error) {
 	return read(ctx, r, API.ListNodes, &sentinelv1.ListNodesRequest{})
 }
 
+// Settings reads the cluster-wide settings.
 func (r *Reader) Settings(ctx context.Context) (*sentinelv1.GetSettingsResponse, error) {
 	return read(ctx, r, API.GetSettings, &sentinelv1.GetSettingsRequest{})
 }
 
-// failovers reads so many failovers; 0 is all.
+// Failovers reads up to limit failovers that match q, newest first. A limit of 0 reads all.
 func (r *Reader) Failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest, limit int) (*sentinelv1.ListFailoversResponse, error) {
 	return readPages(ctx, r, API.ListFailovers, q, "failovers", limit)
 }
 
+// CheckQuorum reads whether a failover of a master would succeed now.
 func (r *Reader) CheckQuorum(ctx context.Context, name string) (*sentinelv1.CheckQuorumResponse, error) {
 	return read(ctx, r, API.CheckQuorum, &sentinelv1.CheckQuorumRequest{Name: name})
 }
@@ -48,8 +54,9 @@ func (r *Reader) CheckFailovers(ctx context.Context, names []string) (*sentinelv
 	return read(ctx, r, API.CheckFailovers, &sentinelv1.CheckFailoversRequest{Names: names})
 }
 
-// verdict asks what is wrong with the nodes and the named masters, or all of them. It is nil where the node is too old to have one or does
-// not tell: the command goes on without it.
+// Verdict returns the findings for the nodes and for the named masters, or for all masters if none
+// is named. It returns nil if the node is too old to report findings, and prints a warning if the
+// request fails, so that the command can continue.
 func (r *Reader) Verdict(ctx context.Context, names ...string) *sentinelv1.Verdict {
 	ctx, cancel := r.session.WithTimeout(ctx)
 	defer cancel()

@@ -14,17 +14,20 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// reading is how the state is read by one command: linearizable at first, and from the first answer that shows that no
-// leader is there, as the asked node knows it.
+// Reader reads the cluster state for one command. It asks for linearizable reads until one of them
+// finds no leader. From then on, it reads the contacted node's local state. A Reader is not safe
+// for concurrent use.
 type Reader struct {
 	session     *Session
 	consistency sentinelv1.Consistency
 	ageMs       int64
 }
 
+// Reader returns a new reader. With --local, it never asks the leader.
 func (s *Session) Reader() *Reader { return &Reader{session: s, consistency: s.Consistency()} }
 
-// linearizable reads what a change is compared with, --local or not.
+// LeaderReader returns a reader that asks the leader first, even with --local. Commands use it for
+// the state that a change is based on.
 func (s *Session) LeaderReader() *Reader {
 	return &Reader{session: s, consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE}
 }
@@ -38,26 +41,27 @@ func (s *Session) Consistency() sentinelv1.Consistency {
 	return sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE
 }
 
+// IsLocal reports whether the reader uses a node's local state.
 func (r *Reader) IsLocal() bool { return r.consistency == sentinelv1.Consistency_CONSISTENCY_LOCAL }
 
-// mark says on stderr that what was printed is one node's own copy.
+// NoteIfLocal tells the user on stderr if the results came from a node's local state.
 func (r *Reader) NoteIfLocal() {
 	if r.IsLocal() {
 		r.session.console.NoteLocalState(r.ageMs)
 	}
 }
 
-// print writes what was read, and marks it where it is local.
+// Print prints a response with the additional JSON field "local", and then calls NoteIfLocal.
 func (r *Reader) Print(m proto.Message, t func() *render.Table, more ...console.Field) error {
 	defer r.NoteIfLocal()
 	return r.session.console.Print(m, t, append([]console.Field{{Name: "local", Value: r.IsLocal()}}, more...)...)
 }
 
-// agedResponse is an answer that says how old it may be.
+// agedResponse is a response that reports how stale it may be.
 type agedResponse interface{ GetAgeMs() int64 }
 
-// readWithFallback makes one call within the time of a request. While no leader answers, two fifths of the time are spent on waiting
-// for one and the rest on the node's own copy.
+// readWithFallback performs one read within the request timeout. It spends up to two fifths of that
+// time on a linearizable read. If no leader responds, it switches r to local reads and tries again.
 func readWithFallback[R agedResponse](ctx context.Context, r *Reader, call func(context.Context, *client.Client, sentinelv1.Consistency) (R, error)) (R, error) {
 	var none R
 	c, err := r.session.Client()
@@ -82,10 +86,10 @@ func readWithFallback[R agedResponse](ctx context.Context, r *Reader, call func(
 	return resp, err
 }
 
-// method is one call of the API, such as calls.GetMaster.
+// method is a method expression of the API, such as API.GetMaster.
 type method[Q, A any] = func(API, context.Context, Q, ...grpc.CallOption) (A, error)
 
-// read is [readWithFallback] for a call of the API. It sets the question's consistency.
+// read calls an API method through [readWithFallback], and sets the consistency of the request.
 func read[Q proto.Message, A agedResponse](ctx context.Context, r *Reader, m method[Q, A], req Q) (A, error) {
 	return readWithFallback(ctx, r, func(ctx context.Context, c *client.Client, consistency sentinelv1.Consistency) (A, error) {
 		setField(req, "consistency", protoreflect.ValueOfEnum(consistency.Number()))
@@ -93,11 +97,13 @@ func read[Q proto.Message, A agedResponse](ctx context.Context, r *Reader, m met
 	})
 }
 
+// setField sets a field of a message by its protobuf name.
 func setField(m proto.Message, field protoreflect.Name, v protoreflect.Value) {
 	m.ProtoReflect().Set(m.ProtoReflect().Descriptor().Fields().ByName(field), v)
 }
 
-// readPages reads pages into one answer, until its list has limit members; 0 is all.
+// readPages reads all pages of a list and merges them into one response. list names the repeated
+// field. A positive limit caps the number of items.
 func readPages[Q proto.Message, A interface {
 	proto.Message
 	agedResponse

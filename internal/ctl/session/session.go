@@ -58,7 +58,7 @@ func New(c *console.Console) *Session {
 	return s
 }
 
-// client connects to the cluster.
+// Client returns the client for the cluster, and creates it on the first call.
 func (s *Session) Client() (*client.Client, error) {
 	if s.cluster != nil {
 		return s.cluster, nil
@@ -79,7 +79,7 @@ func (s *Session) Client() (*client.Client, error) {
 	return c, nil
 }
 
-// login is whom the nodes are asked as.
+// loginOptions returns the dial options for authentication, or nil if there are no credentials.
 func (s *Session) loginOptions() ([]grpc.DialOption, error) {
 	if s.Settings.User == "" && s.Settings.PasswordFile == "" {
 		return nil, nil
@@ -91,7 +91,8 @@ func (s *Session) loginOptions() ([]grpc.DialOption, error) {
 	return []grpc.DialOption{client.WithLogin(s.Settings.User, password)}, err
 }
 
-// password is the one for the nodes; "" for none. Its file is read once, for it may be a pipe.
+// Password returns the password for the nodes, or "" if there is none. The password is cached,
+// because its file may be a pipe.
 func (s *Session) Password() (password string, err error) {
 	if s.password == "" && s.Settings.PasswordFile != "" {
 		if s.password, err = s.console.ReadValue("@" + s.Settings.PasswordFile); err != nil {
@@ -101,7 +102,7 @@ func (s *Session) Password() (password string, err error) {
 	return s.password, nil
 }
 
-// secure is how the nodes are dialled; nil for plainly.
+// tlsOptions returns the dial options for TLS, or nil if TLS is disabled.
 func (s *Session) tlsOptions() ([]grpc.DialOption, error) {
 	config, err := s.TLSConfig("")
 	if config == nil {
@@ -110,7 +111,8 @@ func (s *Session) tlsOptions() ([]grpc.DialOption, error) {
 	return []grpc.DialOption{client.WithTLS(config)}, nil
 }
 
-// tlsConfig is what the flags say of TLS with a host, "" for the one that is dialled; nil for none.
+// TLSConfig returns the TLS configuration for a host, or nil if TLS is disabled. An empty host
+// stands for whichever host is dialled.
 func (s *Session) TLSConfig(host string) (*tls.Config, error) {
 	set := s.Settings
 	if !set.TLS && set.CAFile == "" && set.CertFile == "" && set.KeyFile == "" {
@@ -126,14 +128,15 @@ func (s *Session) TLSConfig(host string) (*tls.Config, error) {
 	return store.Client(host), nil
 }
 
+// Close closes the connection, if there is one.
 func (s *Session) Close() {
 	if s.cluster != nil {
-		// The process ends here; there is nothing left to lose.
+		// No request is in flight, so an error does not matter.
 		_ = s.cluster.Close()
 	}
 }
 
-// request bounds one call.
+// WithTimeout returns a context that expires after the request timeout.
 func (s *Session) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, s.Settings.Timeout)
 }
