@@ -77,7 +77,8 @@ func formatReplicaCount(m *sentinelv1.Master) string {
 			// The contacted node does not probe.
 			return strconv.FormatUint(uint64(m.GetReplicaCount()), 10)
 		}
-		if o.GetConnected() && !o.GetDown() && !o.GetAuthRejected() && !o.GetLoading() && (o.GetLinkUp() || down) {
+		serving := o.GetConnected() && !o.GetDown() && !o.GetAuthRejected() && !o.GetLoading()
+		if serving && (o.GetLinkUp() || down) {
 			up++
 		}
 	}

@@ -102,7 +102,8 @@ func awaitHealthy(ctx context.Context, a *app, limit time.Duration) (*sentinelv1
 	end := time.Now().Add(limit)
 	for {
 		s, err := a.session.Status(ctx)
-		if s.GetHealthy() || ctx.Err() != nil || time.Now().After(end) || err != nil && !exit.IsNoLeader(err) && !exit.IsNoNode(err) {
+		permanent := err != nil && !exit.IsNoLeader(err) && !exit.IsNoNode(err)
+		if s.GetHealthy() || ctx.Err() != nil || time.Now().After(end) || permanent {
 			return s, err
 		}
 		select {

@@ -128,7 +128,9 @@ func (b *archive) close() error {
 // sanitizeName turns a name that a node reported into one safe path element.
 func sanitizeName(s string) string {
 	s = strings.Map(func(r rune) rune {
-		if r == '.' || r == '-' || r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
+		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		digit := r >= '0' && r <= '9'
+		if letter || digit || strings.ContainsRune(".-_", r) {
 			return r
 		}
 		return '_'

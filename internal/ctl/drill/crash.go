@@ -257,7 +257,8 @@ func (d *Runner) awaitFailover(ctx context.Context, s *stage, crashed string) er
 		}
 		resp, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
 		m := resp.GetMaster()
-		if err == nil && e.GetCanSwitchover() && m.GetEpoch() == d.original.GetEpoch() && m.GetFailover() == nil && render.InstanceAt(m, m.GetAddress()).GetRunId() != crashed {
+		stillMaster := err == nil && m.GetEpoch() == d.original.GetEpoch() && m.GetFailover() == nil
+		if stillMaster && e.GetCanSwitchover() && render.InstanceAt(m, m.GetAddress()).GetRunId() != crashed {
 			s.Happened = "Redis restarted before the failover and is still the master"
 			return exit.Checkf("no failover was attempted, because the service manager restarted Redis first; use a command that keeps Redis stopped")
 		}
