@@ -39,7 +39,7 @@ sentinel monitor same 10.0.0.3 6379 2
 sentinel known-replica same 10.0.0.3 6380
 `
 
-// applyTo is a cluster that the file of these tests differs from in several ways.
+// applyTo returns a cluster that differs from appliedFile in several ways.
 func applyTo() *statefulNode {
 	cache := watchedAt("cache", "10.0.0.1", 2)
 	cache.Options.RenameCommand = map[string]string{"role": "ROLLE"}
@@ -49,7 +49,8 @@ func applyTo() *statefulNode {
 	return k
 }
 
-// TestApply: the dry run prints what would be done, apply does it, and after it nothing is left to do.
+// TestApply checks that a dry run prints the changes, that apply makes them, and that a repeat
+// changes nothing.
 func TestApply(t *testing.T) {
 	k := applyTo()
 	endpoint, file := serveNode(t, k), fileOf(t, appliedFile+"sentinel failover-brake 70\nremove-dead-nodes-after 600\n")
@@ -97,7 +98,8 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// TestApplyInPart: what could not be done is named, nothing is removed then, and the exit code is that of a partial change.
+// TestApplyInPart checks that failed changes are named, that they prevent removals, and that the
+// exit code reports a partial change.
 func TestApplyInPart(t *testing.T) {
 	rejected := refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "authentication failed on 10.0.0.1:6379", nil)
 	for _, c := range []struct {
@@ -105,7 +107,7 @@ func TestApplyInPart(t *testing.T) {
 		refuse map[string]error
 		args   []string
 		status int
-		says   []string // of stdout and stderr together
+		says   []string // Expected in stdout or stderr.
 	}{
 		{
 			"one of several",
@@ -158,7 +160,8 @@ func TestApplyInPart(t *testing.T) {
 	}
 }
 
-// TestApplyRenames: a master may get another name, where the old one is pruned: its address is free only then.
+// TestApplyRenames checks that a master can be renamed if its old name is pruned, which frees the
+// address.
 func TestApplyRenames(t *testing.T) {
 	k := newStatefulNode(watchedAt("old", "10.0.0.9", 2))
 	endpoint, file := serveNode(t, k), fileOf(t, "sentinel monitor fresh 10.0.0.9 6379 2\n")
@@ -174,7 +177,8 @@ func TestApplyRenames(t *testing.T) {
 	}
 }
 
-// TestApplyMovesNoAddress: an address that is none of the master's instances is reported, and stays a difference.
+// TestApplyMovesNoAddress checks that an address outside the master's instances is reported and not
+// applied.
 func TestApplyMovesNoAddress(t *testing.T) {
 	k := newStatefulNode(watchedAt("cache", "10.0.0.1", 2))
 	endpoint, file := serveNode(t, k), fileOf(t, "sentinel monitor cache 10.0.0.7 6379 3\n")
@@ -211,7 +215,8 @@ func TestApplyReadsTheFileFirst(t *testing.T) {
 	}
 }
 
-// TestResume: one, or all that are paused; what stands in the way of one leaves the others alone.
+// TestResume checks resuming one master and all paused masters. A failure for one master must not
+// stop the others.
 func TestResume(t *testing.T) {
 	active := refusalFor(t, codes.FailedPrecondition, "SENTINELS_ACTIVE", "Redis Sentinels are still monitoring b: 10.0.0.8", nil)
 	paused := func() *statefulNode {
@@ -248,7 +253,8 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// TestPauseAllForATime: a master whose pause has no end is left with it and named; alone, that is a refusal.
+// TestPauseAllForATime checks that --all skips and names a master that is paused indefinitely.
+// Naming only that master is refused.
 func TestPauseAllForATime(t *testing.T) {
 	endless := refusalFor(t, codes.FailedPrecondition, "MASTER_PAUSED", "master a is paused indefinitely", nil)
 	other := refusalFor(t, codes.NotFound, "MASTER_NOT_FOUND", "no master named a", nil)
@@ -272,7 +278,8 @@ func TestPauseAllForATime(t *testing.T) {
 	}
 }
 
-// TestApplyRenameFails: the Redis of a master that gets another name is never left unwatched, and what is put back is what it was.
+// TestApplyRenameFails checks that a failed rename never leaves Redis unmonitored, and that the old
+// master is restored unchanged.
 func TestApplyRenameFails(t *testing.T) {
 	rejected := refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "authentication failed on 10.0.0.9:6379", nil)
 	taken := refusalFor(t, codes.AlreadyExists, "ADDRESS_TAKEN", "address belongs to master old", nil)
@@ -283,9 +290,9 @@ func TestApplyRenameFails(t *testing.T) {
 		name    string
 		alter   func(k *statefulNode)
 		file    string
-		removes bool // and puts back
+		removes bool // The master is removed and added back.
 		forced  bool
-		instead string // who watches it in the end, if not old
+		instead string // The master that monitors the address in the end, if not the old one.
 		status  int
 		says    string
 	}{

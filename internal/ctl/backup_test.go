@@ -67,7 +67,7 @@ func sampleBackup(t *testing.T, local bool) []byte {
 	return out.Bytes()
 }
 
-// CreateBackup gives the backup in small pieces.
+// CreateBackup sends the backup in small chunks.
 func (c *cluster) CreateBackup(q *sentinelv1.CreateBackupRequest, s grpc.ServerStreamingServer[sentinelv1.CreateBackupResponse]) error {
 	if err := c.note(s.Context(), q, q.GetConsistency()); err != nil {
 		return err
@@ -131,7 +131,7 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// Without a leader the asked node's own copy is better than none, and everybody hears that it is one.
+// Without a leader, the backup holds the node's local state, and the output says so.
 func TestBackupWithoutALeader(t *testing.T) {
 	fake := sample()
 	fake.backup, fake.fail = sampleBackup(t, true), status.Error(codes.Unavailable, "no leader")
@@ -145,7 +145,7 @@ func TestBackupWithoutALeader(t *testing.T) {
 	}
 }
 
-// What arrives damaged is not written.
+// A corrupt download is not written to the file.
 func TestBackupThatArrivesDamaged(t *testing.T) {
 	fake := sample()
 	fake.backup = sampleBackup(t, false)
@@ -200,7 +200,7 @@ func TestInspect(t *testing.T) {
 	}
 }
 
-// RestoreBackup answers as a cluster that has one master more than the backup.
+// RestoreBackup responds like a cluster that has one more master than the backup.
 func (c *cluster) RestoreBackup(s grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) error {
 	got := &sentinelv1.RestoreBackupRequest{}
 	for {
@@ -238,7 +238,7 @@ func TestRestore(t *testing.T) {
 		status  int
 		stdout  string
 		stderr  string
-		asked   int // how often, each time to try it first
+		asked   int // The number of requests, including the validation.
 		replace bool
 	}{
 		{name: "done", args: []string{"--yes"}, stdout: "restored: " + what + "\n", stderr: "resume --all", asked: 2},
@@ -288,17 +288,18 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// ListUsers has a user beside the default one, which is open.
+// ListUsers returns a default user without a password, and one other user.
 func (c *cluster) ListUsers(context.Context, *sentinelv1.ListUsersRequest) (*sentinelv1.ListUsersResponse, error) {
 	return &sentinelv1.ListUsersResponse{Users: []*sentinelv1.User{{Name: "bob", Rules: "on #1234 +@all"}, {Name: "default", Rules: "on nopass &* +@all"}}}, nil
 }
 
-// SetUser notes what is asked for.
+// SetUser records the request.
 func (c *cluster) SetUser(ctx context.Context, q *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
 	return &sentinelv1.SetUserResponse{Changed: true}, c.note(ctx, q, 0)
 }
 
-// TestRestoreUsersAndProxies: the cluster gets those that it lacks, and the default user last, since that may close it.
+// TestRestoreUsersAndProxies checks that missing users and proxies are added. The default user
+// comes last, because it may lock out the client.
 func TestRestoreUsersAndProxies(t *testing.T) {
 	b, err := raftfsm.ReadBackup(bytes.NewReader(sampleBackup(t, false)))
 	if err != nil {
@@ -329,7 +330,8 @@ func TestRestoreUsersAndProxies(t *testing.T) {
 	if err := raftfsm.WriteBackup(&data, b); err != nil {
 		t.Fatal(err)
 	}
-	for _, changed := range []bool{true, false} { // whoever repeats the command gets what was missing
+	// Repeating the command must add what was missing.
+	for _, changed := range []bool{true, false} {
 		fake := sample()
 		fake.changed = changed
 		if r := ctl(t.Context(), t, fake.serve(t), &data, "restore", "-", "--yes"); r.status != exit.OK {

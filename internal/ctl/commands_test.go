@@ -14,17 +14,18 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestDryDrainShowsWhereMastersMove, though nothing has moved.
+// TestDryDrainShowsWhereMastersMove checks that a dry run shows the planned switchovers.
 func TestDryDrainShowsWhereMastersMove(t *testing.T) {
 	y := newDrainingNode()
-	y.drained[0].Switchover.Switched = false // as a rehearsal gives it
+	y.drained[0].Switchover.Switched = false // As in a dry run.
 	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "drain", "10.0.0.1", "--dry-run")
 	if want := "master moves to 10.0.0.2:6379"; !strings.Contains(r.stdout, want) {
 		t.Errorf("got %q, want %q in it", r.stdout, want)
 	}
 }
 
-// TestNobodyIsAskedAboutARefusedFailover: the refusal comes before the question, which wants a terminal.
+// TestNobodyIsAskedAboutARefusedFailover checks that the refusal comes before the prompt, which
+// would need a terminal.
 func TestNobodyIsAskedAboutARefusedFailover(t *testing.T) {
 	c := sample()
 	c.fail = refusal(t, codes.FailedPrecondition, "use a switchover to move it")
@@ -34,7 +35,7 @@ func TestNobodyIsAskedAboutARefusedFailover(t *testing.T) {
 	}
 }
 
-// TestSetAsSentinelTakesIt: OPTION VALUE is OPTION=VALUE.
+// TestSetAsSentinelTakesIt checks that OPTION VALUE is equivalent to OPTION=VALUE.
 func TestSetAsSentinelTakesIt(t *testing.T) {
 	for _, tt := range []struct{ given, want []string }{
 		{[]string{"quorum", "3", "Down-After-Milliseconds", "5000"}, []string{"quorum=3", "down-after-milliseconds=5000"}},
@@ -72,7 +73,8 @@ func TestClusterSettings(t *testing.T) {
 	}
 }
 
-// TestProxyCommands: what is listed says whose a proxy is and whether it serves; what cannot be a proxy is asked of nobody.
+// TestProxyCommands checks that the list shows the source and state of each proxy, and that an
+// invalid proxy is rejected without a request.
 func TestProxyCommands(t *testing.T) {
 	c := sample()
 	endpoint := c.serve(t)
@@ -92,7 +94,8 @@ func TestProxyCommands(t *testing.T) {
 	}
 }
 
-// TestEventsAtATerminal begin with the last ten; in a pipe they begin now.
+// TestEventsAtATerminal checks that --follow starts with the last ten events on a terminal, and
+// with new events in a pipe.
 func TestEventsAtATerminal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sample()
@@ -111,7 +114,8 @@ func TestEventsAtATerminal(t *testing.T) {
 	})
 }
 
-// TestTopWantsATerminal: a pipe gets no screen full of control characters, and is told what to use.
+// TestTopWantsATerminal checks that top writes no control characters to a pipe, and suggests other
+// commands.
 func TestTopWantsATerminal(t *testing.T) {
 	r := ctl(t.Context(), t, sample().serve(t), nil, "top")
 	if r.status != exit.Usage || r.stdout != "" || !strings.Contains(r.stderr, "requires a terminal") || !strings.Contains(r.stderr, "status") {

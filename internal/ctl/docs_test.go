@@ -21,12 +21,14 @@ func doc(t *testing.T, page string) string {
 	return r.stdout
 }
 
-// TestDocsSample holds the file that packages install, because every change of it asks operators a question at an upgrade.
+// TestDocsSample pins the file that packages install, because any change to it prompts operators
+// during an upgrade.
 func TestDocsSample(t *testing.T) {
 	golden(t, "docs-sentineld.conf", doc(t, "sentineld.conf"))
 }
 
-// TestDocsConfiguration holds docs/reference/configuration.md to the table of directives; -update writes it.
+// TestDocsConfiguration checks that docs/reference/configuration.md matches the table of
+// directives; -update writes it.
 func TestDocsConfiguration(t *testing.T) {
 	current(t, "../../docs/reference/configuration.md", doc(t, "configuration.md"))
 }
@@ -126,7 +128,8 @@ func TestInvocations(t *testing.T) {
 	}
 }
 
-// TestDocsPages: every command and every directive has its place, and every line that is a request is one that man(7) knows.
+// TestDocsPages checks that the man pages cover every command and directive, and use only requests
+// that man(7) defines.
 func TestDocsPages(t *testing.T) {
 	var commands, directives []string
 	var walk func(of *cobra.Command)

@@ -45,7 +45,8 @@ func (c *cluster) CollectBundle(q *sentinelv1.CollectBundleRequest, s grpc.Serve
 	return c.bundleErr
 }
 
-// diagnosed is a cluster that reports a problem, a warning and what passed, in two parts.
+// diagnosed returns a cluster that reports a problem, a warning and a passed check, in two
+// messages.
 func diagnosed() *cluster {
 	c := sample()
 	part := func(findings ...*sentinelv1.Finding) *sentinelv1.DiagnoseResponse {
@@ -91,12 +92,12 @@ func TestDoctor(t *testing.T) {
 	}
 	golden(t, "doctor.json", r.stdout)
 
-	// Warnings alone end with 0; what has no leader's word is marked.
+	// Warnings alone exit with 0, and a result without a leader is marked as local.
 	c.diagnosis[2].Summary.Problems, c.diagnosis[2].Local, c.diagnosis[2].AgeMs = 0, true, 2500
 	if r = ctl(t.Context(), t, at, nil, "doctor", "--local"); r.status != exit.OK || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
 		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.OK, "sentinelctl: showing the node's local state, which is 2500 ms old\n")
 	}
-	// A diagnosis that was broken off is none.
+	// An incomplete diagnosis is an error.
 	c.diagnosis = c.diagnosis[:2]
 	if r = ctl(t.Context(), t, at, nil, "doctor"); r.status != exit.Failed || r.stdout != "" {
 		t.Errorf("broken off: got exit %d, %q; want %d, %q", r.status, r.stdout, exit.Failed, "")
@@ -147,7 +148,7 @@ func TestBundle(t *testing.T) {
 	if len(files) != 5 {
 		t.Errorf("files %v; want 5", files)
 	}
-	// A file that is there is left as it is, and without a name each bundle has one by its time.
+	// An existing file is not overwritten, and the default name contains the time.
 	if r = ctl(t.Context(), t, at, nil, "debug", "bundle", "-"); r.status != exit.Usage {
 		t.Errorf("to stdout: %+v; want %v", r, exit.Usage)
 	}
@@ -176,7 +177,7 @@ func TestBundle(t *testing.T) {
 	if !own {
 		t.Error("--local asked for every node's")
 	}
-	// What came until a stream broke is kept, and the break named.
+	// If the stream breaks, the data so far is kept and the error is reported.
 	c.bundleErr = status.Error(codes.Internal, "out of paper")
 	file = filepath.Join(t.TempDir(), "torn.tar.gz")
 	r = ctl(t.Context(), t, at, nil, "debug", "bundle", file)
@@ -191,7 +192,7 @@ func TestBundle(t *testing.T) {
 	}
 }
 
-// untar gives the files of an archive by their names below its one folder.
+// untar returns the files of an archive by their paths below its top-level directory.
 func untar(t *testing.T, file string) map[string]string {
 	t.Helper()
 	f, err := os.Open(file)

@@ -8,7 +8,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// masters says ok only of a master that would be replaced if it died now, or that has no replica at all; and always why not.
+// The status is ok only if a failover would succeed now, or the master has no replica. Any other
+// status comes with a reason.
 func TestMastersShowWhetherAFailoverWouldSucceed(t *testing.T) {
 	because := func(code, detail string) []*sentinelv1.Blocker {
 		return []*sentinelv1.Blocker{{Code: code, Detail: detail}}

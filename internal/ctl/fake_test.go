@@ -24,7 +24,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// cluster is a node that answers what a test puts into it, and keeps what it was asked.
+// cluster is a fake node that responds with the data that a test sets, and records the requests.
 type cluster struct {
 	sentinelv1.UnimplementedSentinelServiceServer
 	sentinelv1.UnimplementedAdminServiceServer
@@ -37,27 +37,29 @@ type cluster struct {
 	status    *sentinelv1.GetStatusResponse
 	nodes     []*sentinelv1.Node
 	quorumOK  bool
-	// allFindings is the verdict for who asks for them; statusErr refuses a status.
+	// allFindings is the verdict for a request that asks for all findings. statusErr makes
+	// GetStatus fail.
 	allFindings *sentinelv1.Verdict
 	statusErr   error
-	// checks is what CheckFailovers answers; nil on a node of a version that does not know it.
+	// checks is the response of CheckFailovers. Nil simulates a version without that method.
 	checks  []*sentinelv1.FailoverCheck
 	explain *sentinelv1.ExplainMasterResponse
-	// explainOnce is answered once, in the place of explain.
+	// explainOnce replaces explain for one response.
 	explainOnce atomic.Pointer[sentinelv1.ExplainMasterResponse]
-	// diagnosis comes in as many messages; bundle likewise, and after it bundleErr.
+	// diagnosis and bundle are streamed as one message for each element. bundleErr ends the bundle
+	// stream.
 	diagnosis []*sentinelv1.DiagnoseResponse
 	bundle    []*sentinelv1.CollectBundleResponse
 	bundleErr error
-	// fail is the answer to every call that changes, or needs a leader.
+	// fail is the error for every call that changes the state or needs a leader.
 	fail error
-	// hang makes the same calls wait for the caller to give up.
+	// hang makes the same calls block until the caller gives up.
 	hang bool
-	// silent operations are never reported to end.
+	// silent keeps operations from ever being reported as finished.
 	silent bool
-	// backup is what CreateBackup gives.
+	// backup is the data that CreateBackup sends.
 	backup []byte
-	// changed is what changes answer.
+	// changed is the value of the field Changed in responses.
 	changed bool
 
 	mu    sync.Mutex
@@ -69,7 +71,7 @@ func (c *cluster) serve(t *testing.T) string {
 	return serveNode(t, c)
 }
 
-// services are those of a node.
+// services are the gRPC services of a node.
 type services interface {
 	sentinelv1.SentinelServiceServer
 	sentinelv1.AdminServiceServer
@@ -143,7 +145,7 @@ func (c *cluster) GetMaster(ctx context.Context, q *sentinelv1.GetMasterRequest)
 	return &sentinelv1.GetMasterResponse{ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Master: m}, err
 }
 
-// ListMasters gives one master a page, whatever the page's size.
+// ListMasters returns one master on each page, regardless of the page size.
 func (c *cluster) ListMasters(ctx context.Context, q *sentinelv1.ListMastersRequest) (*sentinelv1.ListMastersResponse, error) {
 	if err := c.note(ctx, q, q.GetConsistency()); err != nil {
 		return nil, err
@@ -225,7 +227,7 @@ func (c *cluster) ForgetReplica(ctx context.Context, q *sentinelv1.ForgetReplica
 	return &sentinelv1.ForgetReplicaResponse{ClusterId: "c1", Revision: 43, Changed: c.changed}, c.note(ctx, q, 0)
 }
 
-// SwitchoverMaster answers an open failover; WatchOperation how it ended.
+// SwitchoverMaster returns an open failover, whose end WatchOperation reports.
 func (c *cluster) AddProxy(ctx context.Context, q *sentinelv1.AddProxyRequest) (*sentinelv1.AddProxyResponse, error) {
 	return &sentinelv1.AddProxyResponse{Changed: c.changed}, c.note(ctx, q, 0)
 }
@@ -257,14 +259,15 @@ func (c *cluster) SwitchoverMaster(q *sentinelv1.SwitchoverMasterRequest, s sent
 	return nil
 }
 
-// open is the first failover as it was when it was begun.
+// open returns the first failover as it was at its start.
 func (c *cluster) open() *sentinelv1.Failover {
 	f := proto.CloneOf(c.failovers[0])
 	f.Outcome, f.Switched, f.SwitchedAt, f.EndedAt, f.Steps = 0, false, nil, nil, nil
 	return f
 }
 
-// WatchOperation sends the first failover as it was begun, and then, unless silent, as it is.
+// WatchOperation sends the first failover as it was at its start and then, unless silent is set,
+// its final record.
 func (c *cluster) WatchOperation(q *sentinelv1.WatchOperationRequest, s sentinelv1.AdminService_WatchOperationServer) error {
 	if err := c.note(s.Context(), q, 0); err != nil {
 		return err
@@ -282,7 +285,7 @@ func (c *cluster) WatchOperation(q *sentinelv1.WatchOperationRequest, s sentinel
 	return s.Send(&sentinelv1.WatchOperationResponse{ClusterId: "c1", Revision: 47, Failover: c.failovers[0]})
 }
 
-// FailoverMaster answers an open failover; WatchOperation how it ended.
+// FailoverMaster returns an open failover, whose end WatchOperation reports.
 func (c *cluster) FailoverMaster(ctx context.Context, q *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
 	if err := c.note(ctx, q, 0); err != nil {
 		return nil, err
@@ -381,7 +384,7 @@ func at(ms int64) *timestamppb.Timestamp {
 	return timestamppb.New(time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC).Add(time.Duration(ms) * time.Millisecond))
 }
 
-// sample is a cluster with something of everything.
+// sample returns a cluster with an example of every kind of data.
 func sample() *cluster {
 	quorum, downAfter, user := int32(2), int64(5000), "sentinel"
 	options := &sentinelv1.MasterOptions{
@@ -485,13 +488,13 @@ func sample() *cluster {
 	}
 }
 
-// result is what a command did.
+// result is the exit code and output of a command.
 type result struct {
 	status         int
 	stdout, stderr string
 }
 
-// ctl runs one command line against a node. Nothing of the machine's own configuration takes part.
+// ctl runs one command line against a node, ignoring the user's own configuration.
 func ctl(ctx context.Context, t *testing.T, endpoints string, stdin io.Reader, args ...string) result {
 	t.Helper()
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
@@ -544,7 +547,7 @@ func interruptAfter(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// askedToChange reports whether the last request was not one that reads.
+// askedToChange reports whether the last request was a change.
 func (c *cluster) askedToChange() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -557,7 +560,7 @@ func (c *cluster) askedToChange() bool {
 	return !reads
 }
 
-// refusal is an error as sentineld gives it.
+// refusal returns an error with the details that sentineld attaches.
 func refusal(t *testing.T, code codes.Code, text string) error {
 	t.Helper()
 	s, err := status.New(code, text).WithDetails(&errdetails.ErrorInfo{Domain: "sentineld"})

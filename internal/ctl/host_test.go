@@ -18,7 +18,7 @@ import (
 type drainingNode struct {
 	*cluster
 	drained []*sentinelv1.DrainHostResponse
-	// lose is after how many instances the first drain loses its node.
+	// lose is the number of instances after which the first drain loses its node.
 	lose   int
 	drains int
 }
@@ -166,7 +166,8 @@ func TestHostDrain(t *testing.T) {
 	}
 }
 
-// The node that drains is lost after one instance: the drain goes on under the same id, and each instance is printed once.
+// If the node is lost after one instance, the drain continues with the same ID, and each instance
+// is printed once.
 func TestHostDrainOutlivesItsNode(t *testing.T) {
 	y := newDrainingNode()
 	y.lose = 1

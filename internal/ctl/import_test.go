@@ -19,14 +19,14 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// fakeSentinel is a Redis Sentinel as far as import asks it.
+// fakeSentinel implements the Redis Sentinel commands that import uses.
 type fakeSentinel struct {
 	masters  map[string]map[string]string
 	replicas map[string][]string
 	pass     string
 }
 
-// newFakeSentinel knows cache and queue, as all of these tests' Sentinels do.
+// newFakeSentinel returns a Sentinel that monitors the masters cache and queue.
 func newFakeSentinel() *fakeSentinel {
 	field := func(name, host string, more ...string) map[string]string {
 		f := map[string]string{
@@ -46,7 +46,7 @@ func newFakeSentinel() *fakeSentinel {
 	}
 }
 
-// serve answers on a port until the test ends.
+// serve listens on a port until the test ends.
 func (o *fakeSentinel) serve(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -139,7 +139,8 @@ func readCommand(in *bufio.Reader) ([]string, error) {
 	return args, err
 }
 
-// sentinels serves fake Sentinels and returns their addresses, and a function that gives them names that do not change from run to run.
+// sentinels serves fake Sentinels. It returns their addresses, and a function that replaces those
+// addresses with stable names.
 func sentinels(t *testing.T, all ...*fakeSentinel) (from string, plain func(string) string) {
 	t.Helper()
 	var at, pairs []string
@@ -150,7 +151,8 @@ func sentinels(t *testing.T, all ...*fakeSentinel) (from string, plain func(stri
 	return strings.Join(at, ","), strings.NewReplacer(pairs...).Replace
 }
 
-// TestImport: all agree; what Sentinels do not show comes from the file; the masters are paused; a repeat changes nothing.
+// TestImport checks an import from Sentinels that agree. Hidden options come from the file, the
+// masters are paused, and a repeat changes nothing.
 func TestImport(t *testing.T) {
 	k := newStatefulNode()
 	k.wants["[fe80::2]:6379"] = true
@@ -199,7 +201,7 @@ func TestImport(t *testing.T) {
 		}
 	}
 
-	// Scripts come along where the node's file lets them.
+	// Scripts are imported if the node's configuration allows them.
 	k.scripts = true
 	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.OK || cache.GetOptions().GetNotificationScript() != "/opt/notify" {
 		t.Errorf("got exit %d, %s%s; %v; want %d", r.status, r.stdout, r.stderr, cache, exit.OK)
@@ -212,7 +214,8 @@ func TestImport(t *testing.T) {
 	}
 }
 
-// TestImportOfThoseWhoDisagree: each disagreement is printed; of options the safest value is taken, of addresses none.
+// TestImportOfThoseWhoDisagree checks that each disagreement is printed. The safest option value
+// wins, and a master with conflicting addresses is not imported.
 func TestImportOfThoseWhoDisagree(t *testing.T) {
 	a, b, c := newFakeSentinel(), newFakeSentinel(), newFakeSentinel()
 	maps.Copy(a.masters["cache"], map[string]string{"quorum": "1", "parallel-syncs": "5", "num-other-sentinels": "4"})
@@ -245,7 +248,8 @@ func TestImportOfThoseWhoDisagree(t *testing.T) {
 	}
 }
 
-// TestImportWithAnotherAddress: where a file has the master elsewhere, that is printed, and the Sentinels' address is taken.
+// TestImportWithAnotherAddress checks that a different address in the file is reported, and that
+// the Sentinels' address wins.
 func TestImportWithAnotherAddress(t *testing.T) {
 	k := newStatefulNode()
 	from, _ := sentinels(t, newFakeSentinel(), newFakeSentinel())
@@ -263,7 +267,7 @@ func TestImportWithAnotherAddress(t *testing.T) {
 	}
 }
 
-// TestImportRefuses: nothing is imported on the word of some.
+// TestImportRefuses checks that nothing is imported unless all Sentinels respond.
 func TestImportRefuses(t *testing.T) {
 	locked := newFakeSentinel()
 	locked.pass = "geheim"
@@ -311,7 +315,8 @@ func TestImportRefuses(t *testing.T) {
 	}
 }
 
-// TestImportOfOddNames: Redis Sentinel takes any name. One that is refused here is told with the way out, and nothing of it reaches the terminal as a command.
+// TestImportOfOddNames checks names that Redis Sentinel accepts but sentineld refuses. The error
+// must explain the fix, and must not send control sequences to the terminal.
 func TestImportOfOddNames(t *testing.T) {
 	s := newFakeSentinel()
 	s.masters = map[string]map[string]string{"a b\x1b[31m": s.masters["cache"]}
@@ -325,7 +330,7 @@ func TestImportOfOddNames(t *testing.T) {
 	}
 }
 
-// deserted is an address at which nobody listens any more.
+// deserted returns an address on which nothing listens.
 func deserted(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -19,7 +19,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// realGroup is the master cache of real servers, with a node that names them.
+// realGroup is a group of real Redis servers, which a fake node reports as the master cache.
 type realGroup struct {
 	t        *testing.T
 	endpoint string
@@ -63,7 +63,7 @@ func (g *realGroup) client(server int) *redis.Client {
 	return redis.NewClient(&redis.Options{Addr: g.servers[server].Addr(), Password: "secret", Protocol: 2, PoolSize: 1, ReadTimeout: time.Minute})
 }
 
-// do sends commands to a server, and compares the reply of those that are followed by " = " and one.
+// do sends commands to a server. A command followed by " = " and a value must return that value.
 func (g *realGroup) do(server int, commands ...string) {
 	g.t.Helper()
 	c := g.client(server)
@@ -289,7 +289,7 @@ func TestPlayRefused(t *testing.T) {
 
 func TestCopy(t *testing.T) {
 	g := newRealGroup(t, 1)
-	var members strings.Builder // so many that each server has them in its own order
+	var members strings.Builder // Enough members that each server stores them in a different order.
 	for i := range 600 {
 		fmt.Fprint(&members, " m", i)
 	}
@@ -298,7 +298,7 @@ func TestCopy(t *testing.T) {
 	line := "copy cache " + g.servers[1].Addr()
 	g.lost("copy cache "+g.servers[0].Addr(), exit.Refused, "is not a replica")
 
-	// A client takes and frees locks meanwhile: none may come back.
+	// A client takes and releases locks during the copy. No released lock may come back.
 	ctx, stop := context.WithCancel(t.Context())
 	var locks sync.WaitGroup
 	defer locks.Wait()

@@ -16,8 +16,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// recorded is what a real cluster answered. Each file of testdata/manual is what "sentinelctl NAME -o json" printed there; of the events
-// those from a crash up to the switch.
+// recorded returns a fake with the responses of a real cluster. Each file in testdata/manual is the
+// output of "sentinelctl NAME -o json". The events cover the time from a crash to the switch.
 func recorded(t *testing.T) *cluster {
 	t.Helper()
 	read := func(name string) []byte {
@@ -65,7 +65,7 @@ func recorded(t *testing.T) *cluster {
 	return c
 }
 
-// TestDocsCommands runs what docs/guides/sentinelctl.md shows; -update writes the output anew.
+// TestDocsCommands runs the commands in docs/guides/sentinelctl.md; -update rewrites their output.
 func TestDocsCommands(t *testing.T) {
 	const path = "../../docs/guides/sentinelctl.md"
 	text, err := os.ReadFile(path)
@@ -87,7 +87,8 @@ func TestDocsCommands(t *testing.T) {
 	current(t, path, page)
 }
 
-// TestDocsNameWhatThereIs: every command and flag of sentinelctl that the documentation names exists.
+// TestDocsNameWhatThereIs checks that every sentinelctl command and flag in the documentation
+// exists.
 func TestDocsNameWhatThereIs(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*/*.md")
 	if err != nil || len(pages) == 0 {

@@ -16,7 +16,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestNotesOfAMaster: what speaks against a master stands beside its name.
+// TestNotesOfAMaster checks that the problems of a master appear next to its name.
 func TestNotesOfAMaster(t *testing.T) {
 	auth := []*sentinelv1.Vote{{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_AUTH}, {NodeId: "n3", Cause: sentinelv1.Cause_CAUSE_AUTH}}
 	for _, c := range []struct {
@@ -44,7 +44,8 @@ func TestNotesOfAMaster(t *testing.T) {
 			in: &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{AuthRejected: true, TlsError: "connection closed"}},
 		},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "authentication or TLS handshake failed (n1, n3)", // the asked node is let in
+			// The contacted node can connect.
+			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "authentication or TLS handshake failed (n1, n3)",
 			in: &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{}},
 		},
 		{
@@ -84,7 +85,7 @@ func TestTheReasonOfAHoldIsToldOnce(t *testing.T) {
 	}
 }
 
-// TestUnknownIsAQuestionMark: what was never read is not shown as zero.
+// TestUnknownIsAQuestionMark checks that a value that was never read is not shown as zero.
 func TestUnknownIsAQuestionMark(t *testing.T) {
 	var out strings.Builder
 	rows := replicasTable([]*sentinelv1.Instance{{
@@ -102,7 +103,7 @@ func TestUnknownIsAQuestionMark(t *testing.T) {
 	}
 }
 
-// TestLastWordsOfAReplica that is down are marked as old.
+// TestLastWordsOfAReplica checks that the values of a replica that is down are marked as stale.
 func TestLastWordsOfAReplica(t *testing.T) {
 	var out strings.Builder
 	rows := replicasTable([]*sentinelv1.Instance{{
@@ -119,7 +120,8 @@ func TestLastWordsOfAReplica(t *testing.T) {
 	}
 }
 
-// TestLocalAccounts: status and events are marked like every other answer where no leader stands behind them.
+// TestLocalAccounts checks that status and events, like other reads, are marked as local if there
+// is no leader.
 func TestLocalAccounts(t *testing.T) {
 	fake := sample()
 	fake.status.Local, fake.status.AgeMs = true, 61000
@@ -140,7 +142,7 @@ func TestLocalAccounts(t *testing.T) {
 	}
 }
 
-// TestFailoverPrintsItsSteps as they are made.
+// TestFailoverPrintsItsSteps checks that the steps are printed as they happen.
 func TestFailoverPrintsItsSteps(t *testing.T) {
 	r := ctl(t.Context(), t, sample().serve(t), nil, "failover", "cache", "--force", "--yes")
 	want := "  cache to 10.0.0.1:6379, epoch 3\n  +3.2 ms  promote 10.0.0.1:6379 (took 1.5 ms)\n"
@@ -149,7 +151,8 @@ func TestFailoverPrintsItsSteps(t *testing.T) {
 	}
 }
 
-// TestFailoverEndsWithoutTheDead: an open failover that waits for nothing but what is down is done for its operator.
+// TestFailoverEndsWithoutTheDead checks that the command exits once the failover waits only for
+// instances that are down.
 func TestFailoverEndsWithoutTheDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := sample()
@@ -162,7 +165,8 @@ func TestFailoverEndsWithoutTheDead(t *testing.T) {
 	})
 }
 
-// TestFailoverToTheMaster changes nothing and asks nothing.
+// TestFailoverToTheMaster checks that a failover to the current master changes nothing and does not
+// prompt.
 func TestFailoverToTheMaster(t *testing.T) {
 	fake := sample()
 	endpoint := fake.serve(t)
@@ -170,7 +174,7 @@ func TestFailoverToTheMaster(t *testing.T) {
 	if r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.1:6379"); r.status != exit.OK || r.stdout != same {
 		t.Errorf("got exit %d, %q %q; want %d, %q", r.status, r.stdout, r.stderr, exit.OK, same)
 	}
-	// A failover away from it is open: the cluster decides.
+	// If a failover away from that instance is open, the cluster decides.
 	fake.masters[0].Failover = &sentinelv1.Failover{To: addr("10.0.0.2", 6379)}
 	r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.1:6379", "--yes")
 	if _, asked := fake.asked[len(fake.asked)-1].(*sentinelv1.FailoverMasterRequest); !asked || r.stdout != same {
@@ -178,7 +182,7 @@ func TestFailoverToTheMaster(t *testing.T) {
 	}
 }
 
-// TestAnswerNamesNobodyElse: who was asked is named only where nobody answered.
+// TestAnswerNamesNobodyElse checks that an error lists the endpoints only if no node responded.
 func TestAnswerNamesNobodyElse(t *testing.T) {
 	fake := sample()
 	fake.fail = refusal(t, codes.DeadlineExceeded, "a majority of the nodes did not respond in time")
@@ -187,7 +191,8 @@ func TestAnswerNamesNobodyElse(t *testing.T) {
 	}
 }
 
-// TestPasswordOfASavedFile: neither the mark before it nor the end of its line is a part of it.
+// TestPasswordOfASavedFile checks that a byte order mark and the line ending are not part of a
+// password.
 func TestPasswordOfASavedFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pass")
 	if err := os.WriteFile(file, []byte("\ufeffsecret1\r\n"), 0o600); err != nil {

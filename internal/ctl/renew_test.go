@@ -58,7 +58,7 @@ func TestRenew(t *testing.T) {
   Copy sentineld-tls/client/client.crt to each host that runs sentinelctl.
     Replace the file that sentinelctl's "cert" setting (or --cert) points to.
 `, "--renew")
-		time.Sleep(2830 * day) // these have ended, and the authority is about to
+		time.Sleep(2830 * day) // The certificates have expired, and the CA is about to.
 		tlsInit(exit.OK, 4, `
   Copy sentineld-tls/b/ca.crt to host b.
     Replace the file that the node's "tls-ca-cert-file" setting points to.

@@ -26,7 +26,7 @@ func golden(t *testing.T, name, got string) {
 	current(t, filepath.Join("testdata", name+".golden"), got)
 }
 
-// current compares a committed file with what it is made from.
+// current compares a committed file with freshly generated contents; -update rewrites it.
 func current(t *testing.T, path, got string) {
 	t.Helper()
 	if *update {
@@ -43,7 +43,7 @@ func current(t *testing.T, path, got string) {
 	}
 }
 
-// TestOutput holds what every command that reads prints, as a table and as JSON.
+// TestOutput pins the output of every read command, as a table and as JSON.
 func TestOutput(t *testing.T) {
 	at := sample().serve(t)
 	for _, c := range []struct {
@@ -89,7 +89,8 @@ func TestOutput(t *testing.T) {
 	}
 }
 
-// A switchover asks more of its candidate than a failover does; the table shows where that makes a difference.
+// A switchover has stricter requirements for its candidate than a failover. The table shows any
+// difference.
 func TestExplainPlanned(t *testing.T) {
 	best, next := addr("10.0.0.2", 6379), addr("10.0.0.3", 6379)
 	unlinked := &sentinelv1.Candidate{Address: best, Rejection: "link-down", Detail: "its link to the master is down"}
@@ -129,7 +130,7 @@ func TestExplainPlanned(t *testing.T) {
 	}
 }
 
-// TestChanges holds what commands that change say, and what they ask of the cluster.
+// TestChanges pins the output and the requests of commands that change the state.
 func TestChanges(t *testing.T) {
 	for _, c := range []struct {
 		args  []string
@@ -260,7 +261,7 @@ func TestFailoverWaitsAndPrintsTheSteps(t *testing.T) {
 	}
 }
 
-// TestExitStatus is the table of exit codes, by what goes wrong.
+// TestExitStatus checks the exit code for each kind of error.
 func TestExitStatus(t *testing.T) {
 	refused := func(c codes.Code) error { return status.Error(c, "because of "+c.String()) }
 	for _, c := range []struct {
@@ -297,7 +298,7 @@ func TestExitStatus(t *testing.T) {
 	}
 }
 
-// TestExitStatusOfCommands runs into each status through the whole program.
+// TestExitStatusOfCommands provokes each exit code through the whole program.
 func TestExitStatusOfCommands(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -364,14 +365,15 @@ func TestExitStatusOfCommands(t *testing.T) {
 	}
 }
 
-// TestUnknownOutcome: a change that was sent and not answered may have been made.
+// TestUnknownOutcome checks that a change without a response is reported as possibly applied.
 func TestUnknownOutcome(t *testing.T) {
 	for _, c := range []struct {
 		args []string
 		says string
 	}{
 		{[]string{"remove", "cache", "--yes"}, "outcome unknown: timed out waiting for a response"},
-		{[]string{"reset", "*"}, "endpoints: ENDPOINT; check the result"}, // somebody must know which nodes to look at
+		// The user must know which nodes to check.
+		{[]string{"reset", "*"}, "endpoints: ENDPOINT; check the result"},
 		{[]string{"failover", "cache", "--yes"}, "the operation ID is [0-9a-f]{32}; to check the outcome, run: sentinelctl operation "},
 		{[]string{"switchover", "cache"}, "operation [0-9a-f]{32} --wait\nsentinelctl: outcome unknown: timed out"},
 	} {
@@ -403,7 +405,7 @@ func TestInterrupt(t *testing.T) {
 	})
 }
 
-// TestLocal: what reads the state does so without a leader, and says how old it is.
+// TestLocal checks that reads work without a leader, and report the age of the state.
 func TestLocal(t *testing.T) {
 	for name, with := range map[string]func(*cluster){
 		"no leader": func(c *cluster) { c.fail = refusal(t, codes.Unavailable, "no leader") },
@@ -454,7 +456,7 @@ func TestEventsSince(t *testing.T) {
 	})
 }
 
-// TestSecrets: a password comes from a file or from stdin, and is never shown.
+// TestSecrets checks that a password is read from a file or stdin, and is never shown.
 func TestSecrets(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pass")
 	if err := os.WriteFile(file, []byte("from a file\n"), 0o600); err != nil {

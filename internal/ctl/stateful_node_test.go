@@ -16,24 +16,26 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// statefulNode is a node that applies changes, passwords too, as far as plans need it.
+// statefulNode is a fake node that applies the changes that apply and import make, including
+// passwords.
 type statefulNode struct {
 	*cluster
-	// one change at a time: those to masters come side by side.
+	// This lock serializes changes, which arrive concurrently.
 	one       sync.Mutex
 	passwords map[string]string
 	settings  *sentinelv1.Settings
-	// refuse is the answer to changes of a master of that name.
+	// refuse holds the error for changes to the master of each name.
 	refuse map[string]error
-	// lost is the answer to changes that are made all the same, dropped to creations that are not, whatever their address.
+	// lost is the error for changes that take effect anyway. dropped is the error for creations
+	// that do not, regardless of their address.
 	lost, dropped map[string]error
-	// objects is the answer to creations that are not forced.
+	// objects is the error for creations without force.
 	objects map[string]error
-	// rehearsal is the answer to updates that are only tried.
+	// rehearsal is the error for updates that are only validated.
 	rehearsal error
-	// wants holds the addresses of instances that want a password.
+	// wants holds the addresses of instances that require a password.
 	wants map[string]bool
-	// scripts may be changed.
+	// scripts allows changes to script options.
 	scripts bool
 }
 
@@ -44,7 +46,7 @@ func newStatefulNode(masters ...*sentinelv1.Master) *statefulNode {
 	}
 }
 
-// watchedAt is a master with a replica, and Redis's defaults.
+// watchedAt returns a master with one replica and the default options of Redis Sentinel.
 func watchedAt(name, host string, quorum int32) *sentinelv1.Master {
 	return &sentinelv1.Master{
 		Name: name, Address: addr(host, 6379), Revision: 40,
@@ -116,7 +118,7 @@ func (k *statefulNode) MonitorMaster(ctx context.Context, q *sentinelv1.MonitorM
 	return r, k.lost[q.GetName()]
 }
 
-// options takes what is set, and reports whether anything changed.
+// options applies the options that are set, and reports whether anything changed.
 func (k *statefulNode) options(m *sentinelv1.Master, o *sentinelv1.MasterOptions) bool {
 	before, pass := proto.CloneOf(m), k.passwords[m.GetName()]
 	o = proto.CloneOf(o)
@@ -206,7 +208,7 @@ func (k *statefulNode) ResumeMaster(ctx context.Context, q *sentinelv1.ResumeMas
 	return &sentinelv1.ResumeMasterResponse{Changed: changed, Master: m}, nil
 }
 
-// changesAsked counts the changes that were not only tried.
+// changesAsked counts the changes that were not merely validated.
 func (k *statefulNode) changesAsked() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()

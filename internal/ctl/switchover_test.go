@@ -16,7 +16,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// planned is a cluster whose first operation is a switchover that is done.
+// planned returns a cluster whose first operation is a finished switchover.
 func planned() *cluster {
 	fake := sample()
 	fake.failovers = []*sentinelv1.Failover{{
@@ -37,14 +37,14 @@ func planned() *cluster {
 	return fake
 }
 
-// rolledBack makes of it one that came to nothing.
+// rolledBack turns f into a switchover that was rolled back.
 func rolledBack(f *sentinelv1.Failover) {
 	f.Switched, f.SwitchedAt, f.Steps = false, nil, f.GetSteps()[:1]
 	f.Outcome, f.EndReason = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, "10.0.0.2:6379 is still 12 bytes behind after 5000 ms"
 	f.LossKind, f.LossBytes = sentinelv1.LossKind_LOSS_KIND_UNSPECIFIED, nil
 }
 
-// TestSwitchoverOutput holds what is printed of operations, and the exit code for each end.
+// TestSwitchoverOutput pins the output of operations, and the exit code for each outcome.
 func TestSwitchoverOutput(t *testing.T) {
 	removed := func(f *sentinelv1.Failover) {
 		rolledBack(f)
@@ -80,14 +80,14 @@ func TestSwitchoverOutput(t *testing.T) {
 			if table.status != c.status || doc.status != c.status {
 				t.Errorf("exit %d, as JSON %d, want %d; stderr %q", table.status, doc.status, c.status, table.stderr)
 			}
-			// The ids that the program makes are not the same twice.
+			// The generated IDs differ from run to run.
 			id := regexp.MustCompile(`"[0-9a-f]{32}"`)
 			golden(t, c.name, table.stdout+"--- stderr\n"+table.stderr+"--- json\n"+id.ReplaceAllString(doc.stdout, `"ID"`))
 		})
 	}
 }
 
-// TestSwitchoverAsksOnce: one request, with an id, for as long as was said.
+// TestSwitchoverAsksOnce checks that there is one request, with an ID and the given time limit.
 func TestSwitchoverAsksOnce(t *testing.T) {
 	fake := planned()
 	r := ctl(t.Context(), t, fake.serve(t), nil, "switchover", "cache", "--to", "10.0.0.2:6379", "--max-wait", "1.5s")
@@ -98,7 +98,7 @@ func TestSwitchoverAsksOnce(t *testing.T) {
 	}
 }
 
-// TestSwitchoverExitStatus: each way in which it is not done.
+// TestSwitchoverExitStatus checks the exit code for each way in which a switchover can fail.
 func TestSwitchoverExitStatus(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -131,7 +131,8 @@ func TestSwitchoverExitStatus(t *testing.T) {
 	}
 }
 
-// TestInterruptedSwitchover goes on, and the command that asks for it is printed.
+// TestInterruptedSwitchover checks that an interrupt prints the command that looks up the
+// operation.
 func TestInterruptedSwitchover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := planned()
@@ -143,7 +144,8 @@ func TestInterruptedSwitchover(t *testing.T) {
 	})
 }
 
-// TestOperationThatWaitsForTheDead: a replica that is down holds up nobody once the master is switched.
+// TestOperationThatWaitsForTheDead checks that a replica that is down does not delay the command
+// after the switch.
 func TestOperationThatWaitsForTheDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := planned()
@@ -160,7 +162,7 @@ func TestOperationThatWaitsForTheDead(t *testing.T) {
 	})
 }
 
-// TestSwitchoverThatIsNotHeardToEnd: the bound of the switchover bounds the wait for its end.
+// TestSwitchoverThatIsNotHeardToEnd checks that the wait for the end of a switchover is limited.
 func TestSwitchoverThatIsNotHeardToEnd(t *testing.T) {
 	fake := planned()
 	fake.silent = true
@@ -171,7 +173,8 @@ func TestSwitchoverThatIsNotHeardToEnd(t *testing.T) {
 	if exit.Code(err, true, false) != exit.Unknown {
 		t.Errorf("got %v; want an error that means exit code %d", err, exit.Unknown)
 	}
-	fake.failovers[0].OperationId = "OTHER" // its record is no longer kept: it was begun all the same
+	// The record has expired, but the operation was started.
+	fake.failovers[0].OperationId = "OTHER"
 	_, err = a.tracker(false).AwaitEnd(t.Context(), &sentinelv1.Failover{OperationId: "OP4"}, time.Minute)
 	if exit.Code(err, true, false) != exit.Unknown || !strings.Contains(err.Error(), "no such operation") {
 		t.Errorf("got %v; want with %q", err, "no such operation")

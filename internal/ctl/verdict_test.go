@@ -12,7 +12,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// evicting is a problem that stands in the way of no failover.
+// evicting returns a problem that does not block a failover.
 func evicting(master string) *sentinelv1.Finding {
 	return &sentinelv1.Finding{
 		Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "evicting", Master: master, Text: "master " + master + " evicts keys",
@@ -53,7 +53,8 @@ warning  one\?voter
 	}
 }
 
-// TestOmittedProblems: status counts what it does not show, and masters asks for what a verdict omits.
+// TestOmittedProblems checks that status counts the problems that it omits, and that masters
+// requests them.
 func TestOmittedProblems(t *testing.T) {
 	fake := sample()
 	listed := slices.Repeat([]*sentinelv1.Finding{evicting("another")}, 50)

@@ -20,7 +20,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestVerdict: what is said, and the exit code, claim no more than is known.
+// TestVerdict checks that the message and the exit code claim no more than is known.
 func TestVerdict(t *testing.T) {
 	made := func(name string, code codes.Code) *plan.Change {
 		d := &plan.Change{Name: name, Action: "set"}
@@ -68,8 +68,8 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// TestAttemptAll: after the first, changes are done side by side; none is begun any more once no node answers, and each keeps
-// its place.
+// TestAttemptAll checks that changes after the first run concurrently, that none starts once the
+// cluster is unreachable, and that they keep their order.
 func TestAttemptAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var met sync.WaitGroup
@@ -82,7 +82,7 @@ func TestAttemptAll(t *testing.T) {
 			i := slices.Index(changes, c)
 			if i >= 1 && i <= maxConcurrentChanges {
 				met.Done()
-				met.Wait() // for ever, unless they run side by side
+				met.Wait() // Blocks forever unless the changes run concurrently.
 			}
 			if i == maxConcurrentChanges {
 				return false, status.Error(codes.Unavailable, "no leader")
@@ -105,7 +105,8 @@ func TestAttemptAll(t *testing.T) {
 	})
 }
 
-// TestAttemptAgain: a change whose outcome is unknown, as where the leader changes in its midst, is tried once more.
+// TestAttemptAgain checks that a change with an unknown outcome, as after a leader change, is sent
+// once more.
 func TestAttemptAgain(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -122,7 +123,7 @@ func TestAttemptAgain(t *testing.T) {
 		d, tries := &plan.Change{Name: "m", Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}, 0
 		try := func(context.Context, *plan.Change, bool) (bool, error) {
 			tries++
-			return false, c.answers[tries-1] // no change: the first try has made it
+			return false, c.answers[tries-1] // The first attempt has already made the change.
 		}
 		(&Applier{Console: &console.Console{}}).attempt(t.Context(), try, d, c.dry)
 		if d.Done != c.done || (d.Err == nil) != c.done || tries != c.tries || d.Action != "set" {

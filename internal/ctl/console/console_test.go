@@ -20,7 +20,7 @@ func TestConfirmOnATerminal(t *testing.T) {
 	}
 }
 
-// TestHowToLogIn: a refusal for want of a password names the flags, unless one was given.
+// TestHowToLogIn checks that an authentication error names the flags, unless a password was given.
 func TestHowToLogIn(t *testing.T) {
 	err := status.Error(codes.Unauthenticated, "authentication required")
 	for file, want := range map[string]string{

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// An interrupt is not reported as a time that was over.
+// An interrupt is not reported as a timeout.
 func TestAwaitIsInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	err := Until(ctx, func() error {

@@ -39,7 +39,8 @@ func TestValuesAreComparedAtMaxmemory(t *testing.T) {
 	c := Copy{Master: r.start("master", harness.RedisOptions{}), Wait: 20 * time.Second}
 	r.do(c.Master, "SET", "k", "master")
 	c.Replica = r.start("slave", harness.RedisOptions{ReplicaOf: c.Master.Addr, Config: []string{"replica-read-only no"}})
-	// A master changes its replication ID when its first replica connects, and catchUp reads that ID only once.
+	// A master changes its replication ID when its first replica connects, and awaitCatchUp reads
+	// that ID only once.
 	wait.Poller{Limit: c.Wait}.True(t, "the replica is connected", func() bool {
 		info, err := c.Replica.Info(t.Context(), "replication")
 		r.must(err)

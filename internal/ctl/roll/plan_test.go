@@ -13,7 +13,8 @@ import (
 
 var now = time.Unix(1_800_000_000, 0)
 
-// master reads "NAME INSTANCE...", the master first. An instance is a host and a port, such as a1, and then what is special: a1,young,redis=8.0.2.
+// master parses "NAME INSTANCE...", with the master first. An instance is a host and port, such as
+// a1, followed by its attributes, as in a1,young,redis=8.0.2.
 func master(line string) *sentinelv1.Master {
 	words := strings.Fields(line)
 	m := &sentinelv1.Master{Name: words[0], Status: sentinelv1.MasterStatus_MASTER_STATUS_OK}
@@ -56,7 +57,8 @@ func master(line string) *sentinelv1.Master {
 	return m
 }
 
-// written is a plan in short: the number of each step, its switchovers, its members, in brackets where they need not restart, and ! where a master is unprotected.
+// written formats a plan compactly: the number, switchovers and members of each step. Brackets mark
+// members that need not restart, and ! marks an unprotected master.
 func written(p Plan) string {
 	var steps []string
 	for _, s := range p.Steps {
@@ -160,7 +162,8 @@ func TestNew(t *testing.T) {
 	}
 }
 
-// The old master may be older than its successor, for it is restarted at once. Nobody else may.
+// The old master may be older than its successor, because it is restarted immediately. No other
+// instance may be.
 func TestCheckVersions(t *testing.T) {
 	m := master("m a1 b1,redis=8.0.2 c1")
 	leaving := []Member{{"m", "a:1", true}, {"m", "c:1", true}}
