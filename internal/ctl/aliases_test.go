@@ -20,7 +20,8 @@ func (driftedCluster) CompareInstances(context.Context, *sentinelv1.CompareInsta
 	}, nil
 }
 
-// TestFormerCommandNames checks that a renamed command has the same output and exit code under its former name.
+// TestFormerCommandNames checks that a renamed command has the same output and exit code under its
+// former name.
 func TestFormerCommandNames(t *testing.T) {
 	endpoint := serveNode(t, driftedCluster{sample()})
 	absent := filepath.Join(t.TempDir(), "absent.resp")

@@ -105,7 +105,8 @@ func (r *markdownPage) summaries(commands []*cobra.Command) {
 	}
 }
 
-// flags writes a table of the visible flags. As in the help, a default is omitted if it is a zero value.
+// flags writes a table of the visible flags. As in the help, a default is omitted if it is a zero
+// value.
 func (r *markdownPage) flags(flags *pflag.FlagSet) {
 	r.table("Flag", "Default", "Description")
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -125,7 +126,8 @@ func (r *markdownPage) flags(flags *pflag.FlagSet) {
 	})
 }
 
-// text writes help text. Indented lines become a list if they begin with a dash, and a code block otherwise.
+// text writes help text. Indented lines become a list if they begin with a dash, and a code block
+// otherwise.
 func (r *markdownPage) text(help string) {
 	for _, block := range helpBlocks(help) {
 		if text := unindent(block.text); block.verbatim && !strings.HasPrefix(text, "- ") {

@@ -33,12 +33,14 @@ func TestDocsConfiguration(t *testing.T) {
 	current(t, "../../docs/reference/configuration.md", doc(t, "configuration.md"))
 }
 
-// TestDocsCommandReference checks that docs/reference/commands.md matches the commands; -update writes it.
+// TestDocsCommandReference checks that docs/reference/commands.md matches the commands; -update
+// writes it.
 func TestDocsCommandReference(t *testing.T) {
 	current(t, "../../docs/reference/commands.md", doc(t, "commands.md"))
 }
 
-// TestHelpGroups checks that every top-level command is in a group. The command reference omits a command that is not.
+// TestHelpGroups checks that every top-level command is in a group. The command reference omits a
+// command that is not.
 func TestHelpGroups(t *testing.T) {
 	root := newApp(nil, nil, nil).newRootCommand()
 	for _, c := range root.Commands() {
@@ -64,8 +66,9 @@ func TestHelpWidth(t *testing.T) {
 	}
 }
 
-// TestHelpExamples checks that every visible command has an example of itself, and that each command line in an example
-// has an existing command, valid flags and the right number of arguments.
+// TestHelpExamples checks that every visible command has an example of itself, and that each
+// command line in an example has an existing command, valid flags and the right number of
+// arguments.
 func TestHelpExamples(t *testing.T) {
 	root := newApp(nil, nil, nil).newRootCommand()
 	for _, c := range append(visibleCommands(root), root) {
@@ -98,7 +101,8 @@ var (
 	exampleComment = regexp.MustCompile(`(?m)(^|\s)#.*$`)
 	// shellWord matches one word, which may contain quotes and command substitutions.
 	shellWord = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\$\([^)]*\)|[^\s'"|;&<>()])+`)
-	// invocation matches a call of sentinelctl up to the end of the line or the next shell operator.
+	// invocation matches a call of sentinelctl up to the end of the line or the next shell
+	// operator.
 	invocation = regexp.MustCompile(`(?:^|[\s(])sentinelctl((?: +` + shellWord.String() + `)+)`)
 )
 

@@ -92,7 +92,8 @@ func printDiagnosis(out *console.Console, d *sentinelv1.DiagnoseResponse, names 
 	return err
 }
 
-// repeatsDoctor reports whether a command would only repeat the checks that doctor has just run for names.
+// repeatsDoctor reports whether a command would only repeat the checks that doctor has just run for
+// names.
 func repeatsDoctor(names []string, f *sentinelv1.Finding, command string) bool {
 	if command == "sentinelctl doctor "+text.Args(f.GetMaster()) {
 		// After a timeout, checking one master instead of several is a real fix.

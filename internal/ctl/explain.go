@@ -149,10 +149,12 @@ func printExplanation(out *console.Console, r *session.Reader, name string, e *s
 // seeAbove replaces a reason that the output has already given.
 const seeAbove = "see above"
 
-// printedReasons records what explain has printed about a master, so that it gives each reason once.
+// printedReasons records what explain has printed about a master, so that it gives each reason
+// once.
 type printedReasons struct {
 	texts []string
-	// states are the codes of the findings that report the same state as the blocker with that code.
+	// states are the codes of the findings that report the same state as the blocker with that
+	// code.
 	states []string
 }
 
@@ -185,7 +187,8 @@ func (r *printedReasons) add(b *sentinelv1.Blocker) bool {
 	return true
 }
 
-// explainTable shows whether a failover and a switchover are possible, and the reasons that have not been given yet.
+// explainTable shows whether a failover and a switchover are possible, and the reasons that have
+// not been given yet.
 func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons) *render.Table {
 	t := render.NewTable()
 	winner := "none"

@@ -510,8 +510,9 @@ func ctl(ctx context.Context, t *testing.T, endpoints string, stdin io.Reader, a
 // memoryEndpoint is the name of a node that is served in memory.
 const memoryEndpoint = "node:26479"
 
-// memoryApp returns the program with an in-memory connection to a node. Unlike a socket, such a connection works in the
-// virtual time of testing/synctest, in which a timeout expires only after the node has done all that it can.
+// memoryApp returns the program with an in-memory connection to a node. Unlike a socket, such a
+// connection works in the virtual time of testing/synctest, in which a timeout expires only after
+// the node has done all that it can.
 func memoryApp(t *testing.T, node services) *app {
 	t.Helper()
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
@@ -525,7 +526,7 @@ func memoryApp(t *testing.T, node services) *app {
 	return a
 }
 
-// execute runs one command line, like [run], and closes the program's connection.
+// execute runs one command line, like [Run], and closes the program's connection.
 func execute(ctx context.Context, a *app, args ...string) result {
 	var stdout, stderr bytes.Buffer
 	a.console.Out, a.console.Err = &stdout, &stderr

@@ -27,7 +27,8 @@ func wrapFlagUsages(root *cobra.Command) {
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", fmt.Sprintf(".FlagUsagesWrapped %d ", helpWidth)))
 }
 
-// visibleCommands returns the documented commands below parent, each followed by its own subcommands.
+// visibleCommands returns the documented commands below parent, each followed by its own
+// subcommands.
 func visibleCommands(parent *cobra.Command) []*cobra.Command {
 	var all []*cobra.Command
 	for _, c := range parent.Commands() {
@@ -38,7 +39,8 @@ func visibleCommands(parent *cobra.Command) []*cobra.Command {
 	return all
 }
 
-// description returns the long help of a command, or its summary as a sentence if it has no long help.
+// description returns the long help of a command, or its summary as a sentence if it has no long
+// help.
 func description(c *cobra.Command) string { return cmp.Or(c.Long, c.Short+".") }
 
 // helpBlock is a paragraph of help text, or a run of indented lines whose layout must be kept.
@@ -65,7 +67,8 @@ func helpBlocks(text string) []helpBlock {
 	return blocks
 }
 
-// wrapHelp breaks a paragraph into lines of at most helpWidth columns. It breaks only at spaces, so option names stay whole.
+// wrapHelp breaks a paragraph into lines of at most helpWidth columns. It breaks only at spaces, so
+// option names stay whole.
 func wrapHelp(paragraph string) string {
 	var lines []string
 	for word := range strings.FieldsSeq(paragraph) {

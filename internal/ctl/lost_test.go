@@ -173,7 +173,8 @@ func TestPlayFiltered(t *testing.T) {
 	g.lost(play+" --yes --missing play", exit.OK, "replayed 5 writes", "the file is resolved")
 	g.do(0, "MGET cart:1 total live late = [old 11 old old]")
 
-	// The writes to a missing key can span batches. If an earlier run stopped halfway, that is reported.
+	// The writes to a missing key can span batches. If an earlier run stopped halfway, that is
+	// reported.
 	file = g.file(slices.Repeat([]string{"INCR count"}, 600)...)
 	g.lost("replay "+file+" --only-missing --yes", exit.OK, "replayed 600 writes")
 	file = g.file("INCR count", "INCR count")

@@ -17,7 +17,8 @@ func (c *cluster) DiscardQuarantine(ctx context.Context, q *sentinelv1.DiscardQu
 	return &sentinelv1.DiscardQuarantineResponse{Changed: true}, c.note(ctx, q, sentinelv1.Consistency_CONSISTENCY_UNSPECIFIED)
 }
 
-// withQuarantine returns the sample cluster, in which one replica of the first master is quarantined.
+// withQuarantine returns the sample cluster, in which one replica of the first master is
+// quarantined.
 func withQuarantine() (fake *cluster, m *sentinelv1.Master, in *sentinelv1.Instance) {
 	fake = sample()
 	m = fake.masters[0]

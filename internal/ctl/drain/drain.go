@@ -1,5 +1,5 @@
-// Package drain drives "sentinelctl host drain" across node failures, and waits for the instances of
-// an undrained host.
+// Package drain drives "sentinelctl host drain" across node failures, and waits for the instances
+// of an undrained host.
 package drain
 
 import (

@@ -1,4 +1,5 @@
-// Package drill tests a switchover or a failover while clients write, and reports the client impact.
+// Package drill tests a switchover or a failover while clients write, and reports the client
+// impact.
 package drill
 
 import (

@@ -90,7 +90,8 @@ func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Maste
 	return cp.Console.Confirm(cp.Yes, "copy the missing keys from %s to the master %s%s", quarantine.WithKeyCount(m, at), quarantine.WithKeyCount(m, m.GetAddress()), then)
 }
 
-// copyQuarantined copies the missing keys of a quarantined instance, and ends the quarantine only if the copy is complete.
+// copyQuarantined copies the missing keys of a quarantined instance, and ends the quarantine only
+// if the copy is complete.
 func (cp *Copier) copyQuarantined(ctx context.Context, c *replay.Copy, m *sentinelv1.Master, at *sentinelv1.Address) error {
 	c.Detached = true
 	err := c.Run(ctx)
@@ -120,7 +121,8 @@ func (cp *Copier) copyQuarantined(ctx context.Context, c *replay.Copy, m *sentin
 	return cmp.Or(redislogin.WithLoginHint(err), cp.Console.PrintLines(document, lines...))
 }
 
-// copyReport returns the result of a copy as text and as JSON. differs is printed before each key whose values differ.
+// copyReport returns the result of a copy as text and as JSON. differs is printed before each key
+// whose values differ.
 func copyReport(c *replay.Copy, differs string) (lines []string, document map[string]any) {
 	lines = []string{fmt.Sprintf("copied %s from %s to the master %s", text.Count(c.Copied, "key"), c.Replica.Addr, c.Master.Addr)}
 	for _, k := range c.Differ {

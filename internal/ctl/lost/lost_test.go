@@ -10,7 +10,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestNamesKeptFile checks that the typed fields take precedence, and that kept_writes is parsed only if an older server omitted them.
+// TestNamesKeptFile checks that the typed fields take precedence, and that kept_writes is parsed
+// only if an older server omitted them.
 func TestNamesKeptFile(t *testing.T) {
 	const (
 		file = "cache-3-10.0.0.3-6379-4100.resp"

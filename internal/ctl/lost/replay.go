@@ -26,7 +26,8 @@ import (
 type ReplayOptions struct {
 	// Path is the lost-writes file.
 	Path string
-	// Master names the master to write to. If it is empty, the master is derived from the file name.
+	// Master names the master to write to. If it is empty, the master is derived from the file
+	// name.
 	Master string
 	// Missing is the action for keys that the master does not have: "ask", "play" or "skip".
 	Missing string
@@ -56,7 +57,8 @@ type Replayer struct {
 	// existingKeys and missingKeys are the selected keys, divided by whether the master had them at
 	// the preview.
 	existingKeys, missingKeys []replay.Key
-	// notes report skipped keys. They are printed after the preview, so that they do not scroll away.
+	// notes report skipped keys. They are printed after the preview, so that they do not scroll
+	// away.
 	notes []string
 	// out is the JSON output. Left counts the writes in the file that have not been replayed.
 	out struct {
@@ -192,8 +194,8 @@ func (p *Replayer) formatList(items []string, separator string) string {
 	return few + " (use --limit 0 to list all)"
 }
 
-// selectKeys reduces the plan to the keys that match --match or are named, either literally or as they
-// are printed. Without names and patterns, it keeps all keys.
+// selectKeys reduces the plan to the keys that match --match or are named, either literally or as
+// they are printed. Without names and patterns, it keeps all keys.
 func (p *Replayer) selectKeys(names []string) error {
 	if len(names)+len(p.Patterns) == 0 {
 		if len(p.plan.Keyless) > 0 {
@@ -249,8 +251,8 @@ func (p *Replayer) skipExisting(ctx context.Context, played []lostwrites.Write) 
 	return nil
 }
 
-// preview shows the keys of the plan. Existing keys come last, so that they stay on the screen. JSON
-// lists them first, as released versions do.
+// preview shows the keys of the plan. Existing keys come last, so that they stay on the screen.
+// JSON lists them first, as released versions do.
 func (p *Replayer) preview(ctx context.Context) error {
 	lists := [][]replay.Key{p.plan.FilterPlanned(p.missingKeys), p.plan.FilterPlanned(p.existingKeys)}
 	if p.Console.JSON {
@@ -295,7 +297,8 @@ func (p *Replayer) decideMissing() (err error) {
 	return nil
 }
 
-// printWarnings reports the skipped keys, and the writes whose effect may differ from that on the old master.
+// printWarnings reports the skipped keys, and the writes whose effect may differ from that on the
+// old master.
 func (p *Replayer) printWarnings() {
 	p.addNote("warning: some transactions will be replayed only in part, because these keys are skipped", p.plan.Split())
 	p.addNote("warning: a later FLUSHDB or FLUSHALL deleted the writes to these keys. "+
@@ -309,8 +312,8 @@ func (p *Replayer) printWarnings() {
 	}
 }
 
-// confirm asks for confirmation, and names the keys that will be overwritten. With --yes or --dry-run,
-// it only prints the same summary.
+// confirm asks for confirmation, and names the keys that will be overwritten. With --yes or
+// --dry-run, it only prints the same summary.
 func (p *Replayer) confirm() error {
 	if len(p.plan.Keys) == 0 {
 		return nil

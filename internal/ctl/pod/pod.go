@@ -129,8 +129,9 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	return exit.Checkf("%s is not the master and is not in sync yet; if this persists, run: sentinelctl explain %s", addr, text.Args(name))
 }
 
-// checkResyncSafe keeps the probe from overwriting a volume that has significantly more keys than the master. The leader cannot quarantine a pod that
-// it does not know, so the probe applies the same limits itself: 10% and 100 keys, or an empty master.
+// checkResyncSafe keeps the probe from overwriting a volume that has significantly more keys than
+// the master. The leader cannot quarantine a pod that it does not know, so the probe applies the
+// same limits itself: 10% and 100 keys, or an empty master.
 func checkResyncSafe(addr string, info map[string]map[string]string, m *sentinelv1.Master) error {
 	if info["Persistence"]["loading"] == "1" {
 		return exit.Checkf("%s is loading its data", addr)

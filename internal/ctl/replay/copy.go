@@ -23,7 +23,8 @@ type Copy struct {
 	Master, Replica *Server
 	// Wait is how long the replica may take to catch up.
 	Wait time.Duration
-	// Detached is set if the replica has no link to the master and cannot catch up. Keys that the master has deleted are then copied too.
+	// Detached is set if the replica has no link to the master and cannot catch up. Keys that the
+	// master has deleted are then copied too.
 	Detached bool
 
 	// Copied counts the keys that were written to the master.
@@ -41,7 +42,8 @@ func (c *Copy) Run(ctx context.Context) error {
 	if !c.Detached {
 		return c.copyAndCompare(ctx)
 	}
-	// A detached replica is resynced afterwards, so success must mean that the master still has every key.
+	// A detached replica is resynced afterwards, so success must mean that the master still has
+	// every key.
 	before, err := c.Master.Info(ctx, "stats")
 	if err != nil {
 		return err
@@ -214,7 +216,8 @@ func (c *Copy) compareValues(ctx context.Context, k Key) error {
 	}
 	ours, masterErr := c.Master.readKey(ctx, k.Name)
 	theirs, replicaErr := c.Replica.readKey(ctx, k.Name)
-	// The transaction only checks the WATCH. It is empty because Redis 7.0 and earlier refuse to queue any command at maxmemory.
+	// The transaction only checks the WATCH. It is empty because Redis 7.0 and earlier refuse to
+	// queue any command at maxmemory.
 	unchanged, err := c.Master.transact(ctx, nil)
 	if err == nil && unchanged == nil {
 		c.NotCompared = append(c.NotCompared, k)

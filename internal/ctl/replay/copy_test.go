@@ -13,7 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// A full resync deletes the keys that only the replica has. If one happens during a copy, the command must not report success.
+// A full resync deletes the keys that only the replica has. If one happens during a copy, the
+// command must not report success.
 func TestCopyFailsIfTheReplicaResyncs(t *testing.T) {
 	r := newRig(t)
 	c := Copy{Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}), Wait: 3 * time.Second}
@@ -33,7 +34,8 @@ func TestCopyFailsIfTheReplicaResyncs(t *testing.T) {
 	}
 }
 
-// Redis 7.0 and earlier reject every command queued in MULTI at maxmemory. Comparing values writes nothing, so it must still work.
+// Redis 7.0 and earlier reject every command queued in MULTI at maxmemory. Comparing values writes
+// nothing, so it must still work.
 func TestValuesAreComparedAtMaxmemory(t *testing.T) {
 	r := newRig(t)
 	c := Copy{Master: r.start("master", harness.RedisOptions{}), Wait: 20 * time.Second}

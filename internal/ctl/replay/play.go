@@ -152,12 +152,14 @@ type Result struct {
 	// Played counts the writes that the server accepted. Refusals describe the rejected writes.
 	Played   int
 	Refusals []string
-	// Appeared are the keys that were skipped entirely, because they were no longer missing or share
-	// a command with such a key.
+	// Appeared are the keys that were skipped entirely, because they were no longer missing or
+	// share a command with such a key.
 	Appeared []Key
-	// Partial are the keys whose remaining writes were skipped after an earlier batch wrote to them.
+	// Partial are the keys whose remaining writes were skipped after an earlier batch wrote to
+	// them.
 	Partial []Key
-	// Split are the keys in Appeared and Partial that have a skipped write in a replayed transaction.
+	// Split are the keys in Appeared and Partial that have a skipped write in a replayed
+	// transaction.
 	Split []Key
 }
 
@@ -220,8 +222,8 @@ func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Gua
 	return r, nil
 }
 
-// watchMissing makes the next transaction fail if a client creates one of the keys first. If some of
-// the keys exist already, it returns them and watches nothing.
+// watchMissing makes the next transaction fail if a client creates one of the keys first. If some
+// of the keys exist already, it returns them and watches nothing.
 func (s *Server) watchMissing(ctx context.Context, keys []Key, g *Guard) (present []Key, err error) {
 	if !g.watchUnavailable {
 		_, err := s.sendPerKey(ctx, keys, "WATCH")

@@ -47,8 +47,8 @@ func isPositional(args []string) bool {
 	return false
 }
 
-// Flushed returns the keys that have planned writes from before a FLUSHALL, or from before a FLUSHDB
-// of their database. The flush is never replayed, so those writes restore deleted data.
+// Flushed returns the keys that have planned writes from before a FLUSHALL, or from before a
+// FLUSHDB of their database. The flush is never replayed, so those writes restore deleted data.
 func (p *Plan) Flushed() []Key {
 	lastAll, last := 0, map[int]int{}
 	for _, w := range p.Keyless {
@@ -67,7 +67,8 @@ func (p *Plan) Flushed() []Key {
 // Split returns the skipped keys that share a transaction with a planned write.
 func (p *Plan) Split() []Key { return p.split(p.writes, p.skipped) }
 
-// split returns the keys of the skipped writes that share a transaction with one of the kept writes.
+// split returns the keys of the skipped writes that share a transaction with one of the kept
+// writes.
 func (p *Plan) split(kept, skipped []lostwrites.Write) []Key {
 	planned := map[int]bool{}
 	for _, w := range kept {

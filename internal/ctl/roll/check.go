@@ -55,7 +55,8 @@ func CheckMaster(m *sentinelv1.Master) error {
 	return fmt.Errorf("master %s %s; see sentinelctl explain %s", m.GetName(), state, text.Args(m.GetName()))
 }
 
-// CheckQuarantine refuses to restart a quarantined instance, because its data may exist only in memory.
+// CheckQuarantine refuses to restart a quarantined instance, because its data may exist only in
+// memory.
 func CheckQuarantine(name string, in *sentinelv1.Instance) error {
 	if in.GetQuarantine() == nil {
 		return nil
@@ -64,7 +65,8 @@ func CheckQuarantine(name string, in *sentinelv1.Instance) error {
 		address(in), name, text.Args(name))
 }
 
-// isExcluded reports whether an instance is quarantined, or in a maintenance that this roll did not start.
+// isExcluded reports whether an instance is quarantined, or in a maintenance that this roll did not
+// start.
 func (p *planner) isExcluded(in *sentinelv1.Instance) bool {
 	return in.GetQuarantine() != nil || in.GetMaintenance() != nil && in.GetMaintenance().GetReason() != p.Reason
 }

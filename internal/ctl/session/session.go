@@ -1,5 +1,5 @@
-// Package session connects sentinelctl to a cluster. It applies the connection flags and the request
-// timeout, and reads the cluster state with or without a leader.
+// Package session connects sentinelctl to a cluster. It applies the connection flags and the
+// request timeout, and reads the cluster state with or without a leader.
 package session
 
 import (
