@@ -2,38 +2,44 @@ package detector
 
 import "time"
 
-// Census is what this node reaches of all groups at one moment.
+// Census summarizes which instances this node can reach at one moment, across all groups.
 type Census struct {
-	// Masters are those of all groups; Silent are those of them that this node holds down, or that have not answered it lately.
+	// Masters is the number of monitored masters. Silent is the number of masters that this node
+	// considers down or that have not responded recently.
 	Masters, Silent int
-	// Reached: an instance that is not held down has answered lately, and its answer shows that the way to those that are
-	// silent is there on this node's side. It matters only where [Brake.Asks].
+	// Reached is true if an instance that is not down has responded recently, and its reply shows
+	// that this node's own route to the unresponsive masters works. It needs to be computed only if
+	// [Brake.Asks] returns true.
 	Reached bool
 }
 
-// brakeLeast is how many masters must be silent before a node doubts itself: of fewer, half may well be on one machine.
+// brakeLeast is the minimum number of unresponsive masters that engages the brake. With fewer
+// masters, half of them may well run on one failed machine.
 const brakeLeast = 10
 
-// brakeRelease is for how long something must answer again until a node that has doubted itself trusts its verdicts: what
-// was cut off with it does not come back at one moment.
+// brakeRelease is how long instances must be reachable again before the brake is released. After a
+// partition, connections do not all recover at the same moment.
 const brakeRelease = 2 * time.Second
 
-// Brake has a node doubt itself where too much is down at once: a network that takes away more than half of all masters and
-// leaves nothing at all is most likely this node's own. A rack that dies with most of the masters is another thing: their
-// replicas elsewhere answer. The zero value has no doubts.
+// Brake suspends a node's down votes when the node itself is probably partitioned: too many masters
+// are unresponsive, and no other instance responds either. The failure of a rack with most of the
+// masters does not engage the brake, because their replicas in other racks still respond. The zero
+// value is a released brake.
 type Brake struct {
 	on      bool
-	reached time.Time // since when something answers again; zero while nothing does
+	reached time.Time // reached is when instances became reachable again, or zero while none is.
 }
 
-// Judge reports whether the node is to withhold new verdicts. percent is the share of all masters from which on it doubts
-// itself; 0 = never. It is asked again while verdicts are withheld.
+// Judge updates the brake and reports whether the node must withhold new down votes. The brake
+// engages if more than percent of all masters are unresponsive; 0 disables it. The caller must keep
+// calling this method while votes are withheld.
 func (b *Brake) Judge(now time.Time, c Census, percent int) bool {
 	tooMany := c.tooMany(percent)
 	switch {
 	case !b.on:
 		b.on = tooMany && !c.Reached
-	case !tooMany && !c.Reached, percent == 0: // an operator has said so, or the masters are gone
+	case !tooMany && !c.Reached, percent == 0:
+		// The masters were removed, or an operator disabled the brake.
 		b.Release()
 	case !c.Reached:
 		b.reached = time.Time{}
@@ -45,12 +51,14 @@ func (b *Brake) Judge(now time.Time, c Census, percent int) bool {
 	return b.on
 }
 
-// Asks reports whether Judge goes by what is reached: where few are silent and there is no doubt it does not.
+// Asks reports whether the result of [Brake.Judge] depends on [Census.Reached]. It does not if the
+// brake is released and few masters are unresponsive.
 func (b *Brake) Asks(c Census, percent int) bool { return b.on || c.tooMany(percent) }
 
+// tooMany reports whether enough masters are unresponsive to engage the brake.
 func (c Census) tooMany(percent int) bool {
 	return percent > 0 && c.Silent >= brakeLeast && 100*c.Silent > percent*c.Masters
 }
 
-// Release ends the doubt: there is nothing to withhold.
+// Release resets the brake. The caller uses it when there are no votes to withhold.
 func (b *Brake) Release() { *b = Brake{} }

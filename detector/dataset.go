@@ -30,7 +30,7 @@ func (i *Info) Dataset() Dataset {
 	}
 }
 
-// A difference between two datasets is significant from this many keys and this percentage on.
+// A difference between two datasets is significant if it reaches both of these thresholds.
 const (
 	significantKeys    = 100
 	significantPercent = 10

@@ -1,4 +1,5 @@
-// Package detector judges one Redis instance from what was seen of it: classes of replies, INFO, the tracking of
-// unanswered probes, the verdict, and the node's doubt in itself. It is pure: it takes the present moment as an argument
-// and knows no clock, goroutine, network or Raft.
+// Package detector decides whether a Redis instance is subjectively down (SDOWN). It classifies
+// replies, parses INFO, tracks unanswered probes, and detects when the node itself was paused or
+// partitioned. The package is pure: it takes the current time as an argument and uses no clock,
+// goroutine, network or Raft.
 package detector

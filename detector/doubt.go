@@ -2,23 +2,24 @@ package detector
 
 import "time"
 
-// Pulse notices pauses of the whole process: stopped by a signal, a frozen virtual machine, a starved processor. It beats
-// at a fixed period; a beat that comes late measures the pause. It reads the monotonic clock that its caller passes, so
-// that a wall clock that jumps is no pause.
+// Pulse detects pauses of the whole process, such as a stop signal, a frozen virtual machine or CPU
+// starvation. The caller records a beat at a fixed interval, and the delay of a beat is the length
+// of the pause. The times must have a monotonic clock reading, so that a jump of the wall clock
+// does not count as a pause.
 type Pulse struct {
-	// Every is the period; above 0.
+	// Every is the interval between beats. It must be positive.
 	Every time.Duration
 	last  time.Time
 }
 
-// Beat records a beat and says how late it came; 0 for the first.
+// Beat records a beat and returns how late it was. It returns 0 for the first beat.
 func (p *Pulse) Beat(now time.Time) time.Duration {
 	late := p.Late(now)
 	p.last = now
 	return late
 }
 
-// Late is how long the next beat is overdue; at least 0.
+// Late returns how long the next beat is overdue, or 0 if it is not overdue.
 func (p *Pulse) Late(now time.Time) time.Duration {
 	if p.last.IsZero() {
 		return 0
@@ -26,5 +27,6 @@ func (p *Pulse) Late(now time.Time) time.Duration {
 	return max(0, now.Sub(p.last)-p.Every)
 }
 
-// Doubts reports whether a pause of this length matters to an instance with this down-after.
+// Doubts reports whether a pause of this node was long enough to invalidate the timers of an
+// instance with the given down-after.
 func Doubts(pause, downAfter time.Duration) bool { return pause > downAfter/10 }

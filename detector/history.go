@@ -2,51 +2,54 @@ package detector
 
 import "github.com/raftsentinel/raftsentinel/raftfsm"
 
-// zeroReplID is what Redis shows where there is no second history.
+// zeroReplID is the value of master_replid2 if the instance has no previous history.
 const zeroReplID = "0000000000000000000000000000000000000000"
 
-// History is an instance's place in the replication histories: which history its data is of, and up to where it shares
-// the one before. A Redis names each history by a replication id; a promotion begins a new one and remembers the former
-// as the second id, with the first offset that is no longer shared (Redis docs, "Replication ID explained").
+// History identifies the replication history of an instance's data, and the point up to which the
+// data is shared with the previous history. Redis identifies each history by a replication ID. A
+// promotion starts a new history and keeps the previous ID as the second ID, together with the
+// first offset that is no longer shared (see "Replication ID explained" in the Redis docs).
 type History struct {
 	ReplID  string
 	ReplID2 string
-	// SecondOffset is the first offset that ReplID2 no longer vouches for; -1 for none.
+	// SecondOffset is the first offset that does not belong to ReplID2, or -1 if there is none.
 	SecondOffset int64
-	// Offset is how far the data goes; -1 where it is not known.
+	// Offset is the replication offset of the data, or -1 if it is unknown.
 	Offset int64
 }
 
-// History is what the instance says of its histories.
+// History returns the replication IDs and offsets of the reading.
 func (i *Info) History() History {
 	return History{ReplID: i.ReplID, ReplID2: i.ReplID2, SecondOffset: i.SecondOffset, Offset: i.Offset}
 }
 
+// known reports whether id is a real replication ID, rather than empty or all zeros.
 func known(id string) bool { return id != "" && id != zeroReplID }
 
-// SameHistory reports whether a and b now write or follow one history, by the same replication id. How far each has come
-// is not compared.
+// SameHistory reports whether l and o have the same current replication ID. Offsets are not
+// compared.
 func (l History) SameHistory(o History) bool { return known(l.ReplID) && l.ReplID == o.ReplID }
 
-// PromotedFrom reports whether the instance was promoted from a follower of the history replID: it began a history of its
-// own where it left that one.
+// PromotedFrom reports whether the instance left the history replID to start its own, as a promoted
+// replica does.
 func (l History) PromotedFrom(replID string) bool {
 	return known(replID) && l.ReplID2 == replID && l.ReplID != replID
 }
 
-// Continues reports whether l carries on the history replID, by still being of it or by having been promoted from it.
+// Continues reports whether l is still in the history replID or was promoted from it.
 func (l History) Continues(replID string) bool {
 	return known(replID) && (l.ReplID == replID || l.ReplID2 == replID)
 }
 
-// Related reports whether the two have a history in common, however long ago one of them left it.
+// Related reports whether l and o share a current or previous history, regardless of when they
+// diverged.
 func (l History) Related(o History) bool {
 	return l.Continues(o.ReplID) || o.Continues(l.ReplID) || (known(l.ReplID2) && l.ReplID2 == o.ReplID2)
 }
 
-// IsPrefixOf reports whether l could follow master without copying its data whole: l's data is a prefix of master's. It is
-// the condition of a partial resynchronisation (Redis replication.c, masterTryPartialResync) apart from the backlog,
-// whose length INFO does not bound.
+// IsPrefixOf reports whether l's data is a prefix of master's data, so that l could replicate from
+// master without a full resync. This is Redis's condition for a partial resync
+// (masterTryPartialResynchronization in replication.c), except that the backlog is not checked.
 func (l History) IsPrefixOf(master History) bool {
 	switch {
 	case l.Offset < 0 || !known(l.ReplID):
@@ -59,13 +62,14 @@ func (l History) IsPrefixOf(master History) bool {
 	return false
 }
 
-// HasAllOf reports whether nothing that old holds is missing in l: both of one history and l as far, or l promoted from
-// old's history no earlier than where old stands.
+// HasAllOf reports whether l contains all of old's data. Either both are in the same history and l
+// is at least as far, or l was promoted from old's history at or after old's offset.
 func (l History) HasAllOf(old History) bool { return old.IsPrefixOf(l) }
 
-// LostBytes is how much of old's history the promoted instance never had, in bytes of the replication stream. It is exact
-// only while old's process survived; ok is false where it cannot have: the promoted one did not leave old's very history,
-// or left it further on than old now stands, which is then back from an older copy of its data.
+// LostBytes returns how many bytes of old's replication stream the promoted instance never
+// received. The result is exact only if old's process has not restarted. ok is false if the
+// readings rule that out: the instance was not promoted from old's current history, or it was
+// promoted beyond old's current offset, which means that old has restarted with older data.
 func LostBytes(old, promoted History) (bytes int64, ok bool) {
 	if !promoted.PromotedFrom(old.ReplID) || promoted.SecondOffset < 1 || old.Offset < promoted.SecondOffset-1 {
 		return 0, false
@@ -73,8 +77,9 @@ func LostBytes(old, promoted History) (bytes int64, ok bool) {
 	return old.Offset - (promoted.SecondOffset - 1), true
 }
 
-// Departs returns the first offset of l's own stream that o never had: one of the two was promoted from the other's history, or both were from a third one. ok is
-// false where that is not known.
+// Departs returns the first offset at which the streams of l and o differ. The offset is known if
+// one instance was promoted from the other's history, or both were promoted from a third history.
+// Otherwise ok is false.
 func (l History) Departs(o History) (offset int64, ok bool) {
 	switch {
 	case o.PromotedFrom(l.ReplID):
@@ -87,21 +92,26 @@ func (l History) Departs(o History) (offset int64, ok bool) {
 	return offset, offset > 0
 }
 
-// InSync reports whether a replica has at this moment a whole copy of its master's data and follows it: the fact that a
-// node states as "has been in sync under this replication id".
+// InSync reports whether the instance is a replica that has a complete dataset and is connected to
+// its master. Nodes record this in the Raft log as the replication ID under which the replica was
+// last in sync.
 func (i *Info) InSync() bool {
 	return i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress && i.whole()
 }
 
-// Promotable reports whether the data of a replica is a whole copy, so that promoting it would not empty the group. syncedID
-// is the replication id under which it was last known in sync, "" for never; reached is the highest offset that the group's
-// data is known to have come to, -1 for unknown.
+// Promotable reports whether a replica has a complete dataset, so that promoting it would not empty
+// the group. syncedID is the replication ID under which the replica was last known to be in sync,
+// or "" if it never was. reached is the highest known offset of the group, or -1 if it is unknown.
 //
-// Real Redis shows three states that look promotable and are not: a replica that waits for its first copy (offset 0 or 1,
-// link never up), one whose copy broke off while it replaced the former data (offset 0 or 1, link down, loading 0, the
-// id of before), and one in the midst of it. With its link up the copy is whole, even at offset 0: nothing was written
-// yet. With its link down it must have been seen in sync under an id that it still shows, and an offset of 0 or 1 is
-// believed only where the group had come no further.
+// Three states of a replica look promotable but are not:
+//   - It is waiting for its first full resync (offset 0 or 1, link never up).
+//   - A full resync failed while replacing the previous data (offset 0 or 1, link down, loading 0,
+//     and still the previous replication ID).
+//   - A full resync is in progress.
+//
+// If the link is up, the dataset is complete even at offset 0, which means that nothing has been
+// written yet. If the link is down, the replica must have been seen in sync under an ID that it
+// still reports, and an offset of 0 or 1 is accepted only if the group never got further.
 func (i *Info) Promotable(syncedID string, reached int64) bool {
 	if i.Role != raftfsm.RoleReplica || i.SyncInProgress || !i.whole() {
 		return false
@@ -113,8 +123,9 @@ func (i *Info) Promotable(syncedID string, reached int64) bool {
 	return i.History().Continues(syncedID) && (i.Offset > 1 || untouched)
 }
 
-// whole: nothing is being loaded, and there is a history.
+// whole reports whether the instance has a replication ID and is not loading data.
 func (i *Info) whole() bool { return !i.Loading && !i.AsyncLoading && known(i.ReplID) }
 
-// Restarted reports whether the process at an address is another than the one known by its run id.
+// Restarted reports whether the reading comes from a different process than the one with the given
+// run ID. It returns false if either ID is unknown.
 func (i *Info) Restarted(runID string) bool { return runID != "" && i.RunID != "" && i.RunID != runID }

@@ -16,19 +16,20 @@ import (
 
 var errInfo = errors.New("invalid INFO reply")
 
-// Bounds on what an instance may make us keep.
+// These limits cap the memory that an INFO reply can make a node retain.
 const (
 	maxInfoReplicas = 1024
 	maxInfoWord     = 256
 )
 
-// MaxInfoText bounds what is kept of a text, in bytes.
+// MaxInfoText is the maximum size of [Info.Text], in bytes.
 const MaxInfoText = 4096
 
 // skippedSections are the sections of INFO whose text is not kept.
 var skippedSections = []string{"# Persistence", "# Memory", "# Keyspace", "# Clients", "# Stats", "# Errorstats"}
 
-// KeepText returns the whole lines of an INFO text that are kept: those outside the skipped sections.
+// KeepText returns the part of an INFO reply that is stored in [Info.Text]: whole lines outside the
+// skipped sections, up to [MaxInfoText] bytes.
 func KeepText(text []byte) string {
 	size := 0
 	for line := range kept(text) {
@@ -46,7 +47,7 @@ func KeepText(text []byte) string {
 	return keep
 }
 
-// kept are the lines that are kept, as many as there is room for.
+// kept yields the lines outside the skipped sections until [MaxInfoText] is reached.
 func kept(text []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		skip, room := false, MaxInfoText
@@ -64,12 +65,14 @@ func kept(text []byte) iter.Seq[[]byte] {
 	}
 }
 
-// emptyAOF bounds the size of an append-only file without a key: from Redis 7.0 on it begins with an RDB file that holds nothing.
+// emptyAOF is the size in bytes below which an AOF is assumed to contain no keys. Since Redis 7.0,
+// even an empty AOF starts with an RDB preamble.
 const emptyAOF = 512
 
-// ParseInfo reads the text of INFO: the sections that [Info] names, in any order, together with any
-// others, which it skips. A field that is missing or cannot be read has its zero value, or -1 for offsets and times; it
-// fails only where the text does not say the role, because then nothing else in it can be judged. What it keeps of the text it copies.
+// ParseInfo parses an INFO reply. It accepts the sections that [Info] lists in any order, and skips
+// all others. A missing or malformed field gets its zero value, or -1 for offsets and times. The
+// only error is a missing role, without which the other fields cannot be interpreted. The result
+// does not refer to the memory of text.
 func ParseInfo(text []byte) (*Info, error) {
 	i := &Info{SecondOffset: -1, Offset: -1, MasterLinkDown: -1, MasterLastIO: -1, Keys: -1}
 	var masterOffset, replicaOffset int64 = -1, -1
@@ -77,7 +80,7 @@ func ParseInfo(text []byte) (*Info, error) {
 	for line := range bytes.Lines(text) {
 		name, value, ok := bytes.Cut(bytes.TrimRight(line, "\r\n"), []byte(":"))
 		if string(name) == "# Keyspace" {
-			i.Keys = max(i.Keys, 0) // of a database without keys there is no line
+			i.Keys = max(i.Keys, 0) // Empty databases have no line.
 		}
 		if !ok || len(name) > maxInfoWord {
 			continue
@@ -95,11 +98,12 @@ func ParseInfo(text []byte) (*Info, error) {
 	}
 	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.failed, kept.untouched()
 	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loaded == 0
-	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that no write has created came from a file, and saved includes a diskless resync.
+	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that exist without any write
+	// must then have come from a file. Note that a diskless resync also sets kept.saved.
 	i.Dump = kept.saves > 0 || kept.loaded > 0 || !From7(i.Version) && (kept.saved || kept.changes == 0 && i.Keys > 0 && !kept.aof)
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.size >= 0 && kept.size < emptyAOF
 	i.AOFNew = kept.aof && kept.base == 0 && !i.Rewriting
-	if i.AOF && (From7(i.Version) || i.Expiring > 0) { // keys that expire make the file grow, too
+	if i.AOF && (From7(i.Version) || i.Expiring > 0) { // Expiring keys also make the file grow.
 		i.Changes = max(0, kept.changes)
 	}
 	switch i.Role {
@@ -116,7 +120,8 @@ func ParseInfo(text []byte) (*Info, error) {
 	return i, nil
 }
 
-// Differs reports whether an INFO differs in anything but what changes by itself: offsets, ages and lags. j may be nil.
+// Differs reports whether two readings differ in role, replication or persistence state. It ignores
+// values that change all the time, such as offsets, ages and lag. If j is nil, it returns true.
 func (i *Info) Differs(j *Info) bool {
 	return j == nil || i.RunID != j.RunID || i.Role != j.Role || i.Loading != j.Loading || i.Saving != j.Saving ||
 		i.Rewriting != j.Rewriting || i.ReplID != j.ReplID || i.ReplID2 != j.ReplID2 || i.MasterHost != j.MasterHost ||
@@ -125,11 +130,13 @@ func (i *Info) Differs(j *Info) bool {
 		!slices.EqualFunc(i.Replicas, j.Replicas, func(a, b ReplicaLine) bool { return a.Addr == b.Addr && a.State == b.State })
 }
 
-// Lags reports whether a master has heard nothing for a while of a replica that it still has a link to. Replicas report every second.
+// Lags reports whether a master lists an online replica that has not acknowledged anything for more
+// than two seconds. Replicas normally acknowledge every second.
 func (i *Info) Lags() bool {
 	return slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" && r.Lag > 2*time.Second })
 }
 
+// set stores one INFO field in i. Unknown fields are ignored.
 func (i *Info) set(name, value []byte) {
 	switch string(name) {
 	case "redis_version":
@@ -171,25 +178,31 @@ func (i *Info) set(name, value []byte) {
 		i.BacklogFrom = number(value, 0)
 	case "repl_backlog_histlen":
 		i.BacklogSize = number(value, 0)
-	case "min_slaves_good_slaves": // it is there where both settings are not 0
+	case "min_slaves_good_slaves":
+		// Redis reports this field only if both min-replicas settings are nonzero.
 		i.LimitsWrites, i.GoodReplicas = true, int(number(value, 0))
 	default:
 		i.setReplica(name, value)
 	}
 }
 
-// persistence is what is read of the section Persistence to judge what a restart keeps.
+// persistence holds the fields of INFO persistence that show which data survives a restart.
 type persistence struct {
-	aof, failed bool // the append-only file is on; its last rewrite or write failed
-	// size and base are the append-only file's now and at the start or the last rewrite; changes those since the last RDB file. -1 for unknown.
+	// aof is true if the AOF is enabled, and failed if its last rewrite or write failed.
+	aof, failed bool
+	// size is the current size of the AOF, and base is its size at startup or after the last
+	// rewrite. changes counts the changes since the last RDB save. Each is -1 if it is unknown.
 	size, base, changes int64
-	loaded              int64 // keys in the last RDB file that was loaded, with those that had expired; -1 for unknown
-	saved               bool  // the process has written an RDB file
-	saves               int64 // how many, by SAVE too, as Redis says since 7.0
-	lastSave            int64 // when, or when it started
+	// loaded counts the keys in the last loaded RDB file, including expired keys; -1 if unknown.
+	loaded int64
+	saved  bool // saved is true if the process has run a background save.
+	// saves counts the RDB saves, including SAVE. Redis reports it since 7.0.
+	saves int64
+	// lastSave is the Unix time of the last save, or of the start of the process.
+	lastSave int64
 }
 
-// set reads a field, and reports whether it is one of the section's that nothing else reads.
+// set stores an INFO field, and reports whether the field is one of those in p.
 func (p *persistence) set(name, value []byte) bool {
 	switch string(name) {
 	case "aof_enabled":
@@ -218,8 +231,9 @@ func (p *persistence) set(name, value []byte) bool {
 	return true
 }
 
-// untouched reports whether nothing was written since the process started. What it loads from an append-only file counts as changes, so that
-// there the file's own growth says it. From Redis 7.0 on it grows from what the last rewrite has made, and only a file that has not says anything.
+// untouched reports whether the process has received no write since it started. Commands loaded
+// from an AOF count as changes, so with an AOF the file's growth is used instead. Since Redis 7.0,
+// growth is measured from the last rewrite, and only a file that has not grown is conclusive.
 func (p *persistence) untouched() bool {
 	if p.aof {
 		return p.size >= 0 && p.size == p.base
@@ -227,10 +241,12 @@ func (p *persistence) untouched() bool {
 	return p.changes == 0 && !p.saved
 }
 
-// sinceEpoch is a time that no link has been down for. Where it never was up, Redis 6 counts from 1970.
+// sinceEpoch is longer than any real link downtime. If the link was never up, Redis 6 reports the
+// time since 1970.
 const sinceEpoch = 1e9 * time.Second
 
-// setReplica reads what only a replica says of itself, and a master's slaveN lines.
+// setReplica stores the fields that only a replica reports, the dbN lines of the keyspace section,
+// and the slaveN lines of a master.
 func (i *Info) setReplica(name, value []byte) {
 	switch string(name) {
 	case "master_host":
@@ -268,7 +284,7 @@ func (i *Info) setReplica(name, value []byte) {
 		if !ok {
 			return
 		}
-		// Valkey lists a replica by both connections of a copy over two.
+		// During a dual-channel full resync, Valkey lists the replica once per connection.
 		if bytes.HasSuffix(value, []byte("-channel")) {
 			i.Replicas = slices.DeleteFunc(i.Replicas, func(l ReplicaLine) bool { return l.Addr == line.Addr })
 		}
@@ -279,7 +295,7 @@ func (i *Info) setReplica(name, value []byte) {
 // maxTTL is the longest TTL, in milliseconds, that a time.Duration holds.
 const maxTTL = math.MaxInt64 / int64(time.Millisecond)
 
-// addKeys reads keys=1,expires=0,avg_ttl=0 of one database.
+// addKeys adds the counts of one database, given as keys=1,expires=0,avg_ttl=0, to the totals.
 func (i *Info) addKeys(value []byte) {
 	i.Keys = max(i.Keys, 0)
 	for pair := range bytes.SplitSeq(value, []byte(",")) {
@@ -288,7 +304,7 @@ func (i *Info) addKeys(value []byte) {
 			i.Keys += number(v, 0)
 		case "expires":
 			i.Expiring += number(v, 0)
-		case "avg_ttl": // the shortest one of all databases
+		case "avg_ttl": // Keep the shortest average of all databases.
 			ttl := time.Duration(min(number(v, 0), maxTTL)) * time.Millisecond
 			if ttl > 0 && (i.AverageTTL == 0 || ttl < i.AverageTTL) {
 				i.AverageTTL = ttl
@@ -297,8 +313,8 @@ func (i *Info) addKeys(value []byte) {
 	}
 }
 
-// parseReplicaLine reads ip=10.0.0.2,port=6379,state=online,offset=123,lag=0. An unusable address drops the line: it
-// would name nothing that could be probed.
+// parseReplicaLine parses a value such as ip=10.0.0.2,port=6379,state=online,offset=123,lag=0. It
+// returns false if the address is invalid, because such a replica could not be probed.
 func parseReplicaLine(value []byte) (ReplicaLine, bool) {
 	line := ReplicaLine{Offset: -1, Lag: -1}
 	var host string
@@ -331,7 +347,7 @@ func parseReplicaLine(value []byte) (ReplicaLine, bool) {
 	return line, true
 }
 
-// From7 reports whether a version of Redis, or the one that a Valkey says it is, is 7.0 or later.
+// From7 reports whether a redis_version is 7.0 or later. Valkey also reports a redis_version.
 func From7(version string) bool {
 	major, _, _ := strings.Cut(version, ".")
 	n, err := strconv.Atoi(major)
@@ -348,7 +364,7 @@ func roleOf(value string) raftfsm.Role {
 	return raftfsm.RoleUnknown
 }
 
-// word keeps a value that cannot hurt where it is shown: printable ASCII of bounded length.
+// word returns value if it is short printable ASCII, which is safe to display, and "" otherwise.
 func word(value []byte) string {
 	if len(value) > maxInfoWord {
 		return ""
@@ -361,6 +377,7 @@ func word(value []byte) string {
 	return string(value)
 }
 
+// number parses an integer. It returns missing if the value is malformed or less than missing.
 func number(value []byte, missing int64) int64 {
 	n, err := strconv.ParseInt(string(value), 10, 64)
 	if err != nil || n < missing {
@@ -369,7 +386,9 @@ func number(value []byte, missing int64) int64 {
 	return n
 }
 
-// seconds is -1 (a nanosecond below zero, not a duration) for what Redis writes as -1: unknown or never.
+// seconds parses a number of seconds, and returns missing if the value is malformed or too large.
+// Redis reports -1 for "unknown" or "never", which is returned as the marker -1 (one nanosecond
+// below zero).
 func seconds(value []byte, missing time.Duration) time.Duration {
 	n, err := strconv.ParseInt(string(value), 10, 64)
 	switch {

@@ -7,85 +7,95 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Observation is what this node last saw of one instance. Values are immutable once published.
+// Observation is this node's latest knowledge of one instance. It is immutable once published.
 type Observation struct {
 	Addr raftfsm.Addr
-	// Down is this node's own verdict; Cause and DownSince belong to it.
+	// Down is true if this node considers the instance down (SDOWN). Cause and DownSince are set
+	// only then.
 	Down      bool
 	Cause     raftfsm.Cause
 	DownSince time.Time
-	// LatestCause is why the latest probe failed, even before the instance is down; zero if it
-	// succeeded. Cause, in contrast, stays as it was at the verdict. See [Observation.CurrentCause].
+	// LatestCause is why the latest probe failed, even before the instance is down. It is zero if
+	// the probe succeeded. Cause, in contrast, keeps the value that it had when the instance became
+	// SDOWN. See [Observation.CurrentCause].
 	LatestCause raftfsm.Cause
-	// Refusal is the error with which the instance now answers PING; [ReplyNone] if it does not.
+	// Refusal is the error that the instance currently returns for PING, or [ReplyNone].
 	Refusal ReplyClass
-	// Unseen is why this node cannot look at the instance for a reason of its own, UnseenSince since when; "" where it can.
+	// Unseen is the local error that prevents this node from probing the instance, or "" if there
+	// is none. UnseenSince is when probing became impossible.
 	Unseen      string
 	UnseenSince time.Time
-	// AuthRejected: the instance lives and rejects our password or rights.
+	// AuthRejected is true if the instance is alive but rejects sentineld's credentials, ACL
+	// permissions or TLS handshake.
 	AuthRejected bool
-	// Handshake is why TLS fails where that is what it rejects; "" where it is the login.
+	// Handshake is why the TLS handshake failed. It is "" if the rejection is not about TLS.
 	Handshake string
-	// Fault is why it could not be asked the last time, or what was wrong with its answer, in words; "" since an acceptable one.
+	// Fault describes why the last probe failed or what was wrong with the reply. An acceptable
+	// reply clears it.
 	Fault string
-	// Connected: the probe connection stands.
+	// Connected is true while the probe connection is established.
 	Connected bool
-	// LastReply is when the last acceptable reply came; zero for never. LastReplyClass is the class of the last reply of any
-	// kind, and LastAnyReply when that came.
+	// LastReply is the time of the last acceptable reply, or zero if there was none. LastAnyReply
+	// and LastReplyClass are the time and class of the last reply of any kind.
 	LastReply      time.Time
 	LastAnyReply   time.Time
 	LastReplyClass ReplyClass
-	// LastPong is when it last answered as one that serves: +PONG.
+	// LastPong is the time of the last reply that showed the instance serving, such as +PONG.
 	LastPong time.Time
-	// Outage is the latest period in which it did not serve.
+	// Outage is the latest period in which the instance did not serve.
 	Outage Outage
-	// Writes is how far it had come as a master when.
+	// Writes records how the instance's offset advanced over time while it was a master.
 	Writes Writes
 	// LastPingSent is when the oldest unanswered PING was sent, or zero when none is pending.
 	LastPingSent time.Time
-	// PingTime is the round trip of the last answered probe; at rest what the kernel measured up to the last INFO.
+	// PingTime is the round-trip time of the last answered probe.
 	PingTime time.Duration
-	// Info is the last INFO read, nil for never; InfoAt is when it arrived, or was asked for where nobody waited for it.
+	// Info is the last INFO reading, or nil if there is none. InfoAt is when it was requested.
 	Info   *Info
 	InfoAt time.Time
-	// Symptoms show whether its clients get errors or have to wait.
+	// Symptoms show whether the instance's clients get errors or have to wait.
 	Symptoms *Symptoms
-	// Began is what its process said first.
+	// Began holds values from the first reading of the current process.
 	Began Beginning
-	// Start describes its data at the last restart or promotion. It is nil only if Info is.
+	// Start describes the data at the last restart or promotion. It is nil only if Info is nil.
 	Start *Start
-	// RoleSince is when the role that Info says was first said; zero for never.
+	// RoleSince is when the instance first reported its current role, or zero if it never has.
 	RoleSince time.Time
-	// Rebooted: its process replaced another one and has not given a +PONG since.
+	// Rebooted is true if the instance has restarted and has not replied +PONG since.
 	Rebooted bool
-	// Denied are the commands that a failover needs and that our user may not use there, in lower case, as this node found last.
+	// Denied lists the commands, in lower case, that a failover needs and that sentineld's user may
+	// not run, as of this node's last check.
 	Denied []string
-	// FormerLogin: it does not accept the login that was set, but the one before it, as this node found last.
+	// FormerLogin is true if, at this node's last check, the instance accepted only the previous
+	// credentials.
 	FormerLogin bool
-	// SavesNothing: it writes no RDB file, not even when it is stopped in order, as this node found last.
+	// SavesNothing is true if, at this node's last check, RDB saving was disabled. The instance
+	// then writes no RDB file even on a clean shutdown.
 	SavesNothing bool
 	// Modules are the sorted names of the loaded modules, as this node last read them. The slice is nil if they are unknown, and empty if there are none.
 	Modules []string
 }
 
-// Beginning is what a process said when it was first read, its data loaded.
+// Beginning holds the values that a process reported in its first reading after loading its data.
 type Beginning struct {
 	RunID   string
 	Changes int64
 }
 
-// Untouched reports whether the process that Info is of has taken no write since it started, as far as it says. Where one reading does not say, what has
-// changed since the first one does.
+// Untouched reports whether the current process has received no write since it started, according
+// to INFO. If a single reading is inconclusive, the change counter is compared with that of the
+// first reading.
 func (o Observation) Untouched() bool {
 	i := o.Info
 	return i != nil && (i.Untouched || i.Changes > 0 && o.Began == Beginning{i.RunID, i.Changes})
 }
 
-// SilentFor is how long an instance must owe an answer to be named as silent, whatever its down-after. A slow command takes less.
+// SilentFor is how long a reply must be overdue before the instance is reported as unresponsive,
+// regardless of down-after. It is longer than a typical slow command.
 const SilentFor = 5 * time.Second
 
-// Silence is for how long the instance has owed this node an answer. The time since its last one alone says nothing: where there are many instances, each is
-// asked rarely.
+// Silence returns how long this node has been waiting for a reply from the instance. The time since
+// the last reply would be misleading, because probes are rare if there are many instances.
 func (o Observation) Silence(now time.Time) time.Duration {
 	switch {
 	case o.Unseen != "":
@@ -98,7 +108,7 @@ func (o Observation) Silence(now time.Time) time.Duration {
 	return 0
 }
 
-// Judged reports whether there is any evidence of whether the instance lives.
+// Judged reports whether this node has any evidence that the instance is up or down.
 func (o Observation) Judged() bool {
 	return o.Down || o.Unseen == "" && (o.AuthRejected || !o.LastReply.IsZero() || !o.LastAnyReply.IsZero())
 }
@@ -115,7 +125,7 @@ func (o Observation) Why() string {
 	return cmp.Or(o.Fault, raftfsm.CauseWord(o.CurrentCause()))
 }
 
-// Rejects tells in words what an instance that lives has against us.
+// Rejects describes why a live instance rejects sentineld, as a phrase that follows its name.
 func (o Observation) Rejects() string {
 	if o.Handshake != "" {
 		return "fails the TLS handshake: " + o.Handshake
@@ -123,26 +133,27 @@ func (o Observation) Rejects() string {
 	return "rejects sentineld (wrong credentials or missing ACL permissions)"
 }
 
-// ReplyClass is what a reply to a probe means.
+// ReplyClass classifies the reply to a probe.
 type ReplyClass uint8
 
-// The classes.
+// The reply classes. See [ReplyClass.Acceptable] for those that count as a sign of health.
 const (
 	ReplyNone       ReplyClass = iota
-	ReplyPong                  // +PONG: acceptable
-	ReplyLoading               // -LOADING: acceptable, alive and not serving
-	ReplyMasterDown            // -MASTERDOWN: acceptable, a replica that serves no stale data
-	ReplyAuth                  // -NOAUTH, -WRONGPASS, -NOPERM: alive, rejects us
-	ReplyBusy                  // -BUSY: blocked by a script or function
-	ReplyMisconf               // -MISCONF: it cannot save its data, and takes no writes
-	ReplyProtected             // -DENIED: protected mode
-	ReplyOther                 // any other error: not acceptable
+	ReplyPong                  // +PONG.
+	ReplyLoading               // -LOADING: alive, but not serving yet.
+	ReplyMasterDown            // -MASTERDOWN: a replica that does not serve stale data.
+	ReplyAuth                  // -NOAUTH, -WRONGPASS or -NOPERM: alive, but rejects sentineld.
+	ReplyBusy                  // -BUSY: blocked by a script or function.
+	ReplyMisconf               // -MISCONF: cannot save its data, and rejects writes.
+	ReplyProtected             // -DENIED: protected mode.
+	ReplyOther                 // Any other error.
 )
 
 // Info holds the INFO sections server, replication, persistence, keyspace, memory, clients, stats and
 // errorstats. A missing field has its zero value, or -1 for offsets and times.
 type Info struct {
-	// Version is the redis_version. A Valkey says 7.2.4 there for ever, and its own version in Valkey.
+	// Version is the redis_version. Valkey always reports 7.2.4 there; its real version is in the
+	// field Valkey.
 	Version string
 	Valkey  string
 	RunID   string
@@ -157,39 +168,47 @@ type Info struct {
 	LoadedPercent int
 	LoadingLeft   time.Duration
 	Clients       Clients
-	// LimitsWrites: as a master it refuses writes where fewer replicas are in sync than its min-replicas-to-write; GoodReplicas are in sync then.
+	// LimitsWrites is true if the instance, as a master, rejects writes while it has fewer than
+	// min-replicas-to-write replicas in sync. GoodReplicas is then the number of such replicas.
 	LimitsWrites bool
 	GoodReplicas int
-	// Saving: it writes an RDB file. Rewriting: it rewrites its AOF, or will as soon as it may.
+	// Saving is true during a background RDB save. Rewriting is true if an AOF rewrite is running
+	// or scheduled.
 	Saving    bool
 	Rewriting bool
-	// AOF: its append-only file is on. AOFComplete: that holds all of its data, too.
+	// AOF is true if the append-only file is enabled, and AOFComplete if the file also contains the
+	// whole dataset.
 	AOF         bool
 	AOFComplete bool
-	// Untouched: its process has taken no write since it started, as one reading shows it; see [Observation.Untouched].
+	// Untouched is true if this reading alone shows that the process has received no write since it
+	// started. See [Observation.Untouched].
 	Untouched bool
-	// Changes are those since it wrote an RDB file, with those that it loaded from its append-only file. 0 where one reading reports whether it is untouched:
-	// without such a file, and before Redis 7.0 unless keys expire.
+	// Changes equals Written if Untouched may be inconclusive, and is 0 otherwise. Untouched is
+	// conclusive without an AOF, and before Redis 7.0 if no keys expire.
 	Changes int64
-	// Written are the changes since it wrote or loaded an RDB file; those that it loaded from an append-only file count, too. AOFEmpty: that file is on, and
-	// holds nothing.
+	// Written counts the changes since an RDB file was last saved or loaded, including the commands
+	// loaded from an AOF. AOFEmpty is true if the AOF is enabled and contains no data.
 	Written  int64
 	AOFEmpty bool
-	// AOFNew: that file began with this process, or with no key and without a preamble (aof-use-rdb-preamble no).
+	// AOFNew is true if the AOF was created by this process, or was started without keys and
+	// without a preamble (aof-use-rdb-preamble no).
 	AOFNew bool
-	// LoadedNothing: its process has no append-only file and found no key in an RDB file, as Redis says since 7.0. All that it has was written since its start.
+	// LoadedNothing is true if the process has no AOF and loaded no key from an RDB file, so all of
+	// its data was written since it started. Redis reports this since 7.0.
 	LoadedNothing bool
-	// Dump: its process has written an RDB file, or loaded keys from one.
+	// Dump is true if the process has saved an RDB file or loaded keys from one.
 	Dump bool
-	// LastSave is when its process wrote an RDB file last, or else started, in Unix time by its own clock: only a change of it says anything.
+	// LastSave is the Unix time of the last RDB save, or of the start of the process. It comes from
+	// the instance's clock, so only a change in its value is meaningful.
 	LastSave int64
-	// Database is the one that has all keys; 0 where none does. Databases are those that have any.
+	// Database is the number of the database that has all keys, or 0 if there is no such database.
+	// Databases counts the databases that have keys.
 	Database, Databases int
-	// Keys are those of all databases; -1 where it does not say. Expiring are those of them that expire.
+	// Keys counts the keys in all databases, or is -1 if unknown. Expiring counts those with a TTL.
 	Keys, Expiring int64
 	// AverageTTL is a master's estimate of the remaining TTL of those keys; 0 if there is none.
 	AverageTTL time.Duration
-	// Size is how many bytes of memory its data takes, roughly; 0 where that was not read.
+	// Size is the approximate memory use of the data in bytes, or 0 if it was not read.
 	Size int64
 
 	ReplID       string
@@ -197,25 +216,27 @@ type Info struct {
 	SecondOffset int64
 	// Offset is slave_repl_offset of a replica, master_repl_offset of a master.
 	Offset int64
-	// BacklogFrom is the first offset that its replication backlog holds, BacklogSize how many bytes it holds; 0 for none.
+	// BacklogFrom is the first offset in the replication backlog, and BacklogSize is the number of
+	// bytes in it. Both are 0 without a backlog.
 	BacklogFrom, BacklogSize int64
 
-	// Of a replica.
+	// Only a replica reports the fields from MasterHost to Unannounced.
 	MasterHost     string
 	MasterPort     int
 	MasterLinkUp   bool
-	MasterLinkDown time.Duration // since when the link is down; -1 = never was up
-	MasterLastIO   time.Duration // since the last byte from the master; -1 = unknown
+	MasterLinkDown time.Duration // Link downtime; -1 if the link was never up.
+	MasterLastIO   time.Duration // Time since the last byte from the master; -1 if unknown.
 	SyncInProgress bool
 	Priority       int
-	// Unannounced: it is not announced to clients (replica-announced no).
+	// Unannounced is true if the replica is hidden from clients (replica-announced no).
 	Unannounced   bool
 	FailoverState string
 
-	// Replicas that a master lists, in its order.
+	// Replicas are the replicas that a master lists, in the order of INFO.
 	Replicas []ReplicaLine
 
-	// Text is what it said in the sections server and replication, at most [MaxInfoText] bytes of it in whole lines.
+	// Text is the raw text of the server and replication sections, cut to whole lines and at most
+	// [MaxInfoText] bytes.
 	Text string
 }
 

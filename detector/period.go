@@ -2,13 +2,13 @@ package detector
 
 import "time"
 
-// The bounds of ProbePeriod.
+// The limits of [ProbePeriod].
 const (
 	ShortestProbePeriod = 50 * time.Millisecond
 	LongestProbePeriod  = 2 * time.Second
 )
 
-// ProbePeriod is how often an instance is probed: ten times in down-after, within the bounds.
+// ProbePeriod returns the interval between probes: a tenth of down-after, clamped to the limits.
 func ProbePeriod(downAfter time.Duration) time.Duration {
 	return min(max(downAfter/10, ShortestProbePeriod), LongestProbePeriod)
 }

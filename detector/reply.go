@@ -2,8 +2,8 @@ package detector
 
 import "strings"
 
-// ClassifyReply classes the reply to a probe from its text without the leading type byte: "PONG", or the text of an
-// error. "" is no reply.
+// ClassifyReply classifies the reply to a probe. text is "PONG" or an error message, without the
+// leading type byte. An empty text means that there was no reply.
 func ClassifyReply(text string) ReplyClass {
 	word, _, _ := strings.Cut(text, " ")
 	switch word {
@@ -24,20 +24,20 @@ func ClassifyReply(text string) ReplyClass {
 	case "DENIED":
 		return ReplyProtected
 	}
-	// Redis before 6 has no code of its own for a rejected password.
+	// Before version 6, Redis has no dedicated error code for a wrong password.
 	if strings.HasPrefix(text, "ERR invalid password") || strings.HasPrefix(text, "ERR operation not permitted") {
 		return ReplyAuth
 	}
 	return ReplyOther
 }
 
-// Acceptable reports whether a reply of this class proves that the instance does its work, or will do it without help:
-// +PONG, -LOADING and -MASTERDOWN, as in Redis Sentinel.
+// Acceptable reports whether the reply shows that the instance works or will recover without help.
+// As in Redis Sentinel, these replies are +PONG, -LOADING and -MASTERDOWN.
 func (c ReplyClass) Acceptable() bool {
 	return c == ReplyPong || c == ReplyLoading || c == ReplyMasterDown
 }
 
-// Fault says in words what is wrong with an instance that answers so, where that is known.
+// Fault describes the problem that the reply indicates, or returns "" if there is no description.
 func (c ReplyClass) Fault() string {
 	switch c {
 	case ReplyBusy:
@@ -51,7 +51,7 @@ func (c ReplyClass) Fault() string {
 	}
 }
 
-// String is the lower-case word for c.
+// String returns the name of the class in lower case.
 func (c ReplyClass) String() string {
 	switch c {
 	case ReplyNone:

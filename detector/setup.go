@@ -2,12 +2,14 @@ package detector
 
 import "github.com/raftsentinel/raftsentinel/raftfsm"
 
-// Setup is what an instance is compared by. File says that it was started with a configuration file.
+// Setup is the configuration of an instance that is checked for drift. File is true if the instance
+// was started with a configuration file.
 type Setup struct {
 	File     bool
 	Modules  []string
 	Settings map[string]string
-	// Users are the rules of ACL LIST by name, which have the hashes of passwords; nil where UsersUnknown says why.
+	// Users maps each user name to its rules from ACL LIST, which include password hashes. If the
+	// users could not be read, Users is nil and UsersUnknown is the reason.
 	Users        map[string]raftfsm.Secret
 	UsersUnknown string
 }

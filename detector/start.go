@@ -54,13 +54,15 @@ const (
 // Otherwise Loaded may be from long after At.
 func (s *Start) Witnessed() bool { return s.Promoted || !s.BeforeAt.IsZero() }
 
-// With returns the observation after one more reading.
+// With returns the observation updated with a new INFO reading that was taken at the given time.
 func (o Observation) With(i *Info, at time.Time) Observation {
 	o.Start = o.nextStart(i, at)
 	o.Info, o.InfoAt = i, at
 	return o
 }
 
+// nextStart returns the [Start] that applies after the reading i. It changes if the process has
+// restarted, finished loading or been promoted.
 func (o Observation) nextStart(i *Info, at time.Time) *Start {
 	s := o.Start
 	if s == nil || s.RunID != i.RunID {
@@ -85,7 +87,7 @@ func (o Observation) nextStart(i *Info, at time.Time) *Start {
 func (o Observation) restart(i *Info) *Start {
 	s := &Start{RunID: i.RunID}
 	switch {
-	case o.Start != nil && o.Start.At.IsZero(): // the previous process exited while it was loading
+	case o.Start != nil && o.Start.At.IsZero(): // The previous process exited while it was loading.
 		s.Before, s.BeforeAt, s.Exited, s.Crashed = o.Start.Before, o.Start.BeforeAt, o.Start.Exited, o.Start.Crashed
 	case o.Info != nil && !o.Info.Loading:
 		s.Before, s.BeforeAt, s.Exited = o.Info.Dataset(), o.InfoAt, o.InfoAt
@@ -111,7 +113,7 @@ func (s Start) serving(i *Info, began, at time.Time) *Start {
 		s.Keys.ExpiredPercent = s.Before.expiredPercent(at.Sub(s.BeforeAt))
 	}
 	s.LeastKeys = max(s.Keys.Total-i.Written, 0)
-	if i.AOF { // the keys that it loaded count as writes
+	if i.AOF { // Keys loaded from an AOF count as writes.
 		s.LeastKeys = min(s.Keys.Total, s.Before.Keys)
 	}
 	switch {
@@ -126,6 +128,7 @@ func (s Start) serving(i *Info, began, at time.Time) *Start {
 	return &s
 }
 
+// sourceOf infers from a reading where the process got its initial data.
 func sourceOf(i *Info) Source {
 	switch {
 	case i.AOF && i.AOFEmpty && i.Keys == 0:
@@ -155,7 +158,8 @@ func (s *Start) promoted(was, i *Info, at time.Time) *Start {
 		next.Keys = raftfsm.KeyCount{Total: was.Keys, Expiring: was.Expiring}
 	}
 	next.LeastKeys = next.Keys.Total
-	if s.Estimated && s.Loaded.ReplID == i.ReplID2 && i.ReplID2 != s.Before.ReplID { // it has not synced since an AOF restart
+	// The instance has not synced since it restarted from an AOF.
+	if s.Estimated && s.Loaded.ReplID == i.ReplID2 && i.ReplID2 != s.Before.ReplID {
 		next.Parent, next.Estimated = s.Parent, true
 	}
 	return next
@@ -180,7 +184,7 @@ func (s *Start) Lacks(d Dataset) bool {
 	switch {
 	case d.HasSignificantlyMore(s.Keys), s.Keys.Total == 0 && keys > 0:
 		return true
-	case s.Source == SourceUnproven: // clients may have created the same keys again
+	case s.Source == SourceUnproven: // Clients may have created the same keys again.
 		return 2*s.Keys.Total < keys || smaller
 	}
 	return s.Keys.Total < keys && smaller

@@ -167,7 +167,8 @@ func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) E
 		}
 		return Episode{}
 	case ClientsWaiting:
-		if info.Written > previous.Written { // a save lowers the count
+		// A save lowers the count, so only an increase proves a write.
+		if info.Written > previous.Written {
 			e = Episode{}
 		}
 		switch waiting := info.Clients.Waiting(); {
@@ -190,7 +191,7 @@ func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) E
 
 // noteworthy reports whether a health check may find something new after an episode has changed.
 func noteworthy(kind Symptom, was, is Episode) bool {
-	if kind == ClientsWaiting { // on a busy queue, unconfirmed episodes come and go all the time
+	if kind == ClientsWaiting { // On a busy queue, unconfirmed episodes come and go all the time.
 		return is.Confirmed() != was.Confirmed() || is.Confirmed() && is.Count > was.Count
 	}
 	return is.Open() != was.Open() || is.Confirmed() != was.Confirmed()

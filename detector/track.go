@@ -7,61 +7,69 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Limits are how patiently an instance is judged.
+// Limits are the timeouts after which an instance is considered down. Except for DownAfter, a value
+// of 0 disables the timeout.
 type Limits struct {
-	// DownAfter is how long it may give no acceptable reply; above 0.
+	// DownAfter is how long the instance may go without an acceptable reply. It must be positive.
 	DownAfter time.Duration
-	// Reboot is how long a process that replaced another may take to its first +PONG; 0 = no limit of its own.
+	// Reboot is how long a restarted process may take to reply +PONG for the first time.
 	Reboot time.Duration
-	// Crash is how long its port may refuse connections; 0 = no limit of its own.
+	// Crash is how long the port may refuse connections.
 	Crash time.Duration
-	// Restart is how long it may take from a crash until it serves again, across processes; 0 = no limit of its own.
+	// Restart is how long the instance may take to serve again after a crash, even if it restarts
+	// several times.
 	Restart time.Duration
 }
 
-// ProbeKind is what a probe asked. A user may have the right to one thing and not to another.
+// ProbeKind is the type of a probe. ACL permissions may allow one type and deny another.
 type ProbeKind uint8
 
-// The kinds.
+// The probe types.
 const (
 	ProbePing ProbeKind = iota
 	ProbeInfo
-	ProbeLogin // what opens a connection
+	ProbeLogin // The handshake and authentication of a new connection.
 	probeKinds
 )
 
-// Track judges one instance by what its probes met. The zero value has seen nothing and holds it neither up nor down.
+// Track decides from probe results whether one instance is down. In the zero value, the instance is
+// neither up nor down.
 //
-// Silence is counted from the sending of the first probe that got no acceptable reply, or from the moment the connection
-// broke, whichever came first. A pause of the instance shorter than down-after therefore never counts, however the probes
-// fall into it.
+// A silence is a period without an acceptable reply. It starts when the first probe without such a
+// reply was sent, or when the connection broke, whichever is earlier. A pause of the instance that
+// is shorter than down-after therefore never makes it SDOWN, regardless of when the probes were
+// sent.
 type Track struct {
-	// silence is since when no acceptable reply came; zero while nothing is amiss.
+	// silence is the start of the current silence, or zero if there is none.
 	silence time.Time
-	// cause is the last evidence within the silence.
+	// cause is the most recent kind of failure during the silence.
 	cause raftfsm.Cause
 	// latest is why the latest probe failed, and refusal is the error that PING gets now.
 	latest  raftfsm.Cause
 	refusal ReplyClass
-	// pending is the sending of the oldest probe whose reply may still come; zero for none.
+	// pending is when the oldest probe that may still be answered was sent, or zero.
 	pending   time.Time
 	connected bool
-	// gone is since when its port has refused every connection, and goneStill when it last did; zero where it does not.
+	// gone and goneStill are the first and the latest time in an unbroken series of refused
+	// connections. gone is zero if the port is not refusing connections.
 	gone, goneStill time.Time
 	// outage is the latest period without service. crashed is when, in an ongoing one, the port first refused
 	// a connection or a new process first responded; zero if neither has happened. crashedStill is the last
 	// refusal or LOADING reply: unlike a timeout, these prove that the instance does not serve.
 	outage                Outage
 	crashed, crashedStill time.Time
-	// runID of the process last seen, and since when its successors owe a +PONG; zero for never replaced.
+	// runID identifies the last process seen. rebooted is when a restart was first noticed, or zero
+	// if the instance has replied +PONG since.
 	runID    string
 	rebooted time.Time
-	// rejected are the kinds of probes whose password or rights were rejected last.
+	// rejected records, for each probe type, whether its last reply was an authentication or ACL
+	// error.
 	rejected [probeKinds]bool
-	// refused: the last PING got an error that says that the instance does not do its work, such as -MISCONF. It answers INFO all the same.
+	// refused is true if the last PING got an error that shows that the instance does not work,
+	// such as -MISCONF. INFO still succeeds in that state.
 	refused bool
 
-	// unseen is why this node cannot look, and unseenSince since when; "" where it can.
+	// unseen is the local error that prevents probing, or "". unseenSince is when it began.
 	unseen      string
 	unseenSince time.Time
 
@@ -73,7 +81,8 @@ type Track struct {
 	lastClass                    ReplyClass
 }
 
-// Sent records that a probe, or the attempt to connect for one, set out.
+// Sent records that a probe was sent or that a connection attempt began. It starts a silence unless
+// one is in progress.
 func (t *Track) Sent(now time.Time) {
 	if t.silence.IsZero() {
 		t.silence, t.cause = now, raftfsm.CauseTimeout
@@ -83,11 +92,11 @@ func (t *Track) Sent(now time.Time) {
 	}
 }
 
-// Connected records that a connection stands and our password was not rejected on it. It is no evidence of life: the kernel
-// of a hung process accepts too.
+// Connected records that a connection was established and the credentials were not rejected. This
+// does not end a silence, because the kernel also accepts connections for a hung process.
 func (t *Track) Connected() { t.connected, t.rejected[ProbeLogin], t.gone = true, false, time.Time{} }
 
-// Broken records that the connection broke or could not be made.
+// Broken records that the connection broke or could not be established.
 func (t *Track) Broken(now time.Time, cause raftfsm.Cause) {
 	t.Dropped()
 	t.unseen = ""
@@ -104,7 +113,9 @@ func (t *Track) Broken(now time.Time, cause raftfsm.Cause) {
 			t.gone = now
 		}
 		t.goneStill = now
-	case !t.down: // a host that falls silent after its master is no sign of life
+	case !t.down:
+		// If the instance is down, a host that then becomes unreachable must not reset the crash
+		// timer.
 		t.gone = time.Time{}
 	}
 }
@@ -120,12 +131,13 @@ func (t *Track) noteOutage(now time.Time) {
 	t.outage.Last = now
 }
 
-// Dropped records that this node gave the connection up. That says nothing of the instance: an open silence goes on, and
-// none is opened.
+// Dropped records that this node closed the connection. That is no evidence about the instance, so
+// it neither starts nor ends a silence.
 func (t *Track) Dropped() { t.connected, t.pending = false, time.Time{} }
 
-// Unseen records that this node could not look at the instance for a reason of its own, such as a want of descriptors. That says nothing of the instance:
-// the next probe begins the count anew. A verdict that has been reached stands until there is evidence again.
+// Unseen records that a local error, such as a lack of file descriptors, prevented a probe. That is
+// no evidence about the instance, so the timers restart with the next probe. An instance that is
+// already down stays down until there is new evidence.
 func (t *Track) Unseen(now time.Time, why string) {
 	t.Dropped()
 	if t.unseen == "" {
@@ -138,8 +150,9 @@ func (t *Track) Unseen(now time.Time, why string) {
 	}
 }
 
-// Answered records a reply. An acceptable one ends the silence, but for an INFO after a PING that was refused; a rejected password ends it too, because the dead reject
-// nothing; any other leaves it as it was.
+// Answered records a reply. An acceptable reply ends the silence, unless it is the reply to an INFO
+// while PING is failing. An authentication error also ends the silence, because it proves that the
+// process is alive. Any other error lets the silence continue.
 func (t *Track) Answered(now time.Time, kind ProbeKind, class ReplyClass) {
 	t.pending, t.gone, t.unseen = time.Time{}, time.Time{}, ""
 	t.lastAny, t.lastClass = now, class
@@ -171,11 +184,13 @@ func (t *Track) Answered(now time.Time, kind ProbeKind, class ReplyClass) {
 	}
 }
 
-// Refused reports whether only a PING can end the silence.
+// Refused reports whether PING is failing with an error, so that only a successful PING can end the
+// silence.
 func (t *Track) Refused() bool { return t.refused }
 
-// Process records the run id that an INFO showed, before the reply itself is recorded. Another one than before starts the
-// clocks of [Limits.Reboot] and [Limits.Restart], unless they still run for an earlier process.
+// Process records the run ID from an INFO reply. Call it before [Track.Answered]. A new run ID
+// starts the timers for [Limits.Reboot] and [Limits.Restart], unless they are still running for an
+// earlier process.
 func (t *Track) Process(now time.Time, runID string) {
 	if t.runID != "" && runID != "" && runID != t.runID {
 		t.rebooted, t.crashed = cmp.Or(t.rebooted, now), cmp.Or(t.crashed, now)
@@ -185,8 +200,8 @@ func (t *Track) Process(now time.Time, runID string) {
 	}
 }
 
-// Doubt begins the count again at now, because this node itself was not there for part of it. A verdict that has been
-// reached stands until first-hand evidence takes it back.
+// Doubt restarts all running timers at now, because this node was paused for part of the time that
+// they measured. An instance that is already down stays down until a reply proves otherwise.
 func (t *Track) Doubt(now time.Time) {
 	if t.down {
 		return
@@ -205,13 +220,15 @@ func (t *Track) Doubt(now time.Time) {
 	}
 }
 
-// Gone is since when its port has refused every connection; ok is false where it does not.
+// Gone returns the time since which the port has refused every connection. ok is false if the port
+// is not refusing connections.
 func (t *Track) Gone() (since time.Time, ok bool) { return t.gone, !t.gone.IsZero() }
 
 // Crashed returns when the instance crashed, if it has not served since.
 func (t *Track) Crashed() (since time.Time, ok bool) { return t.crashed, !t.crashed.IsZero() }
 
-// Outage returns the latest period in which the instance did not serve. A timeout begins one once the instance is down.
+// Outage returns the latest period in which the instance did not serve. A timeout counts as an
+// outage once the instance is down.
 func (t *Track) Outage() Outage {
 	if t.down && !t.outage.Ongoing && !t.lastPong.IsZero() {
 		return Outage{Since: t.downSince, Last: t.downSince, Ongoing: true}
@@ -219,9 +236,12 @@ func (t *Track) Outage() Outage {
 	return t.outage
 }
 
-// Judge brings the verdict up to date and reports whether it changed. Under changed limits it judges what is at hand anew.
+// Judge recomputes the down state under the given limits, and reports whether the state changed.
+// The limits may differ from those of the previous call.
 //
-// Silence counts by itself. A crash counts only once the port refuses a connection at the end of its time too: the process may be back since the last.
+// A silence reaches its limit through the passage of time alone. A crash reaches its limit only if
+// a connection is still refused after that time, because the process may have come back since the
+// previous attempt.
 func (t *Track) Judge(now time.Time, l Limits) bool {
 	if t.connected && !t.pending.IsZero() && now.Sub(t.pending) >= SilentFor {
 		t.latest, t.refusal = raftfsm.CauseTimeout, ReplyNone
@@ -247,8 +267,8 @@ func (t *Track) Judge(now time.Time, l Limits) bool {
 	return true
 }
 
-// Deadline is when [Track.Judge] will find the instance down if nothing more is heard; ok is false where nothing is
-// amiss, or it is down already.
+// Deadline returns when [Track.Judge] will consider the instance down if no reply arrives. ok is
+// false if no such timer is running or the instance is already down.
 func (t *Track) Deadline(l Limits) (at time.Time, ok bool) {
 	if t.down {
 		return time.Time{}, false
@@ -264,13 +284,13 @@ func (t *Track) Deadline(l Limits) (at time.Time, ok bool) {
 	return at, ok
 }
 
-// Silence is since when no acceptable reply came; ok is false while nothing is amiss.
+// Silence returns the start of the current silence. ok is false if there is none.
 func (t *Track) Silence() (since time.Time, ok bool) { return t.silence, !t.silence.IsZero() }
 
-// Down returns the verdict as of the last [Track.Judge].
+// Down returns the down state as of the last call to [Track.Judge].
 func (t *Track) Down() bool { return t.down }
 
-// Observation is what the track knows of the instance at a.
+// Observation returns an observation of the instance at a, with the fields that t tracks.
 func (t *Track) Observation(a raftfsm.Addr) Observation {
 	return Observation{
 		Unseen: t.unseen, UnseenSince: t.unseenSince,

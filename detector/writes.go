@@ -8,43 +8,49 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Writes is how far the writes of a master had come, at the moments when it was read. By that a replica's offset says how old its data is, whatever an
-// instance says of its link or its clock. The zero value knows nothing. A value is immutable.
+// Writes records how a master's replication offset advanced over time. It translates a replica's
+// offset into the age of its data, without relying on the link status or the clock that an instance
+// reports. The zero value is an empty record. Values are immutable.
 type Writes struct {
-	// replID is the history that the marks are of.
+	// replID is the replication history that the marks belong to.
 	replID string
-	// former is the history that it was promoted from, whose offsets go on in its own; formerEnd is the first one that the two do not share.
+	// former is the history that the master was promoted from, whose offsets continue in replID.
+	// formerEnd is the first offset that the two histories do not share.
 	former    string
 	formerEnd int64
-	marks     []mark // the oldest first
-	// Of the last reading.
+	marks     []mark // Oldest first.
+	// at, offset and written are from the last reading.
 	at              time.Time
 	offset, written int64
-	// runID and lastSave are of its process: when that wrote an RDB file last, by its own clock.
+	// runID identifies the process, and lastSave is the time of its last RDB save by its own clock.
 	runID    string
 	lastSave int64
-	// dumped is up to where the RDB file holds the writes at least; -1 for nowhere.
+	// dumped is an offset up to which the RDB file is known to contain all writes, or -1.
 	dumped int64
-	// left is since when it has gone on in another history, which nobody has taken over; zero where it has not.
+	// left is when the master was first seen in a new history that no replica has joined, or zero.
 	left time.Time
 }
 
 // mark is a reading that showed new writes.
 type mark struct {
-	read   time.Time
-	came   time.Time // when the first of them came, as far as readings tell: in the middle since the last one
-	before int64     // the offset of the reading before, -1 for none: who has no more lacks a write
+	read time.Time
+	// came estimates when the first of the writes arrived: halfway since the previous reading.
+	came time.Time
+	// before is the offset of the previous reading, or -1. Data that ends there is missing a write.
+	before int64
 	offset int64
-	pings  int64 // how many PINGs may stand behind the last of them
+	pings  int64 // pings is the maximum number of PINGs that can follow the last write.
 }
 
-// mostMarks bounds what is kept of one master; the oldest goes first, and older writes count as if they were as old as the next.
+// mostMarks limits the marks that are kept for one master. The oldest mark is dropped first, and
+// its writes then count as being as old as the next mark.
 const mostMarks = 512
 
-// pingSize is what a master's PING to its replicas adds to its offset.
+// pingSize is the number of bytes that a master's PING to its replicas adds to the offset.
 const pingSize = 14
 
-// Add is what is known after one more reading of a master. Marks older than keep are dropped.
+// Add returns the record updated with a new reading. Marks older than keep are dropped. If the
+// instance is not a master, the result is empty.
 func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	if i.Role != raftfsm.RoleMaster {
 		return Writes{}
@@ -56,7 +62,8 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	w.runID, w.lastSave = i.RunID, i.LastSave
 	if i.ReplID != w.replID {
 		if len(w.marks) > 0 && !slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" }) {
-			// It was restarted, or gave its backlog up for want of replicas: those that there were lack all that comes.
+			// The master restarted, or freed its backlog because it had no replicas. Its former
+			// replicas are missing all writes from now on.
 			if w.left.IsZero() {
 				w.left = now
 			}
@@ -70,7 +77,7 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	w.former, w.formerEnd = i.ReplID2, i.SecondOffset
 	elapsed := now.Sub(w.at)
 	wrote := i.Written > w.written || !isPings(i.Offset-w.offset, elapsed)
-	if w.at.IsZero() || wrote || i.Written != w.written { // a dump sets the count back
+	if w.at.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
 		first := 0
 		for first < len(w.marks) && (now.Sub(w.marks[first].read) > keep || len(w.marks)-first >= mostMarks) {
 			first++
@@ -91,16 +98,19 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	return w
 }
 
-// mostPings is how many PINGs a master sends in a time: one a second at most, and mostly one in ten.
+// mostPings returns the maximum number of PINGs that a master sends to its replicas within d. It
+// sends at most one per second, and by default one every ten seconds.
 func mostPings(d time.Duration) int64 { return int64(min(d, time.Minute)/time.Second) + 1 }
 
-// isPings reports whether so many bytes of a master's stream may be PINGs alone.
+// isPings reports whether the given growth of the replication stream could consist of PINGs only.
 func isPings(bytes int64, within time.Duration) bool {
 	return bytes >= 0 && bytes%pingSize == 0 && bytes/pingSize <= mostPings(within)
 }
 
-// Lacks is when the first write had come that is missing in data of the given history, which was read at a moment: what the master showed later says nothing of it.
-// It is zero where none is missing; ok is false where that cannot be known.
+// Lacks returns when the master received the oldest write that is missing from a replica. h is the
+// replica's position, and read is when that position was read; later readings of the master are
+// ignored. The result is zero if no write is missing. ok is false if the offsets are not
+// comparable.
 func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
 	if !w.comparable(h) {
 		return time.Time{}, false
@@ -119,13 +129,14 @@ func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
 	return w.left, true
 }
 
-// comparable reports whether offsets of a history mean the same in the master's.
+// comparable reports whether the offset of h can be compared with the master's offsets.
 func (w Writes) comparable(h History) bool {
 	return known(h.ReplID) && h.Offset >= 0 && (h.ReplID == w.replID || h.ReplID == w.former && h.Offset < w.formerEnd)
 }
 
-// HasDump reports whether the master has written an RDB file while it was read.
+// HasDump reports whether the master has saved an RDB file since the record began.
 func (w Writes) HasDump() bool { return w.dumped >= 0 && w.replID != "" }
 
-// Dumped reports whether an RDB file of the master holds writes that are missing in data of the given history.
+// Dumped reports whether the master's RDB file contains writes that are missing from data at
+// position h.
 func (w Writes) Dumped(h History) bool { return w.comparable(h) && w.dumped > h.Offset }

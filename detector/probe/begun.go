@@ -4,8 +4,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Unjudged are the masters of s on which this node has no evidence of its own yet, neither an answer nor a verdict, in name order. If one
-// of them died, this node would not notice.
+// Unjudged returns the sorted names of the masters for which this node has no evidence yet: they
+// have not replied and are not SDOWN. This node would not notice if one of them failed.
 func (f *Fleet) Unjudged(s *raftfsm.State) []string {
 	var out []string
 	for m := range s.Masters() {
@@ -16,8 +16,9 @@ func (f *Fleet) Unjudged(s *raftfsm.State) []string {
 	return out
 }
 
-// Untried counts the instances of s that this node has not tried to reach since it started. Once there was none it is 0 for good: what
-// is watched later does not make a node a new one.
+// Untried returns the number of instances that this node has not yet tried to connect to since it
+// started. Once the result is 0 it stays 0, so that instances added later do not make the node look
+// newly started.
 func (f *Fleet) Untried(s *raftfsm.State) int {
 	if f.allTried.Load() || f.o.Observer {
 		return 0

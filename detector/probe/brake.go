@@ -8,10 +8,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// brakeRetry is how often a node that withholds verdicts asks itself again.
+// brakeRetry is how often the brake is re-evaluated while votes are withheld.
 const brakeRetry = 100 * time.Millisecond
 
-// Braked is why this node withholds its verdicts, doubting itself; "" where it does not.
+// Braked returns why the failover brake is withholding this node's down votes, or "" if it is not.
 func (f *Fleet) Braked() string {
 	if reason := f.braked.Load(); reason != nil {
 		return *reason
@@ -19,7 +19,8 @@ func (f *Fleet) Braked() string {
 	return ""
 }
 
-// brake reports whether new verdicts are to be withheld, and makes it known. The reporter alone calls it.
+// brake updates the failover brake and reports whether new down votes must be withheld. It logs and
+// publishes the reason when the brake engages. Only the reporter's goroutine calls it.
 func (r *reporter) brake(s *raftfsm.State) bool {
 	now := time.Now()
 	c := r.census(s, now)
@@ -37,8 +38,9 @@ func (r *reporter) brake(s *raftfsm.State) bool {
 	return true
 }
 
-// census serves for a tenth of the shortest down-after where nothing is withheld: what is silent was so long before
-// its verdict falls, and with hundreds of verdicts in a second all instances would be looked at for each.
+// census returns the input for the brake. While the brake is released, the result is cached for a
+// tenth of the shortest down-after. That is safe because a master is unresponsive long before it
+// becomes SDOWN, and it avoids a scan of all instances for each of hundreds of votes per second.
 func (r *reporter) census(s *raftfsm.State, now time.Time) detector.Census {
 	trusts := r.f.braked.Load() == nil
 	if !trusts || now.Sub(r.countedAt) >= time.Duration(r.f.shortestDownAfter.Load())/10 {
@@ -48,7 +50,8 @@ func (r *reporter) census(s *raftfsm.State, now time.Time) detector.Census {
 	return r.counted
 }
 
-// release ends the doubt: this node reaches something again, or has nothing to withhold.
+// release releases the brake, because instances are reachable again or there is no vote to
+// withhold.
 func (r *reporter) release() {
 	r.doubts.Release()
 	if r.f.braked.Swap(nil) != nil {
@@ -56,7 +59,7 @@ func (r *reporter) release() {
 	}
 }
 
-// count counts the masters and, of those, the silent.
+// count returns a census with the numbers of all masters and of the unresponsive masters.
 func (f *Fleet) count(s *raftfsm.State, now time.Time) (c detector.Census) {
 	for m := range s.Masters() {
 		c.Masters++
@@ -67,12 +70,14 @@ func (f *Fleet) count(s *raftfsm.State, now time.Time) (c detector.Census) {
 	return c
 }
 
-// reaches reports whether an answer shows that the way to those that are silent is there. An instance on this node's own machine shows nothing
-// of the way to others, so that it counts only where all that is silent is here too. brief: one answer from elsewhere is enough, and
-// nobody else is looked at.
+// reaches reports whether a recent reply shows that this node's own network works. An instance on
+// this node's machine proves nothing about the route to other machines, so it counts only if all
+// unresponsive masters are local too. If brief is true, the scan stops at the first reachable
+// remote instance.
 func (f *Fleet) reaches(s *raftfsm.State, now time.Time, brief bool) (reached bool) {
 	self, _ := s.Node(f.o.Cluster.RaftID())
-	here, away := false, false // something here answers; some master elsewhere is silent
+	// here is set if a local instance responds, and away if a remote master does not.
+	here, away := false, false
 	for m := range s.Masters() {
 		for _, in := range m.Instances {
 			w, ok := f.watch(in.Addr)
@@ -95,13 +100,13 @@ func (f *Fleet) reaches(s *raftfsm.State, now time.Time, brief bool) (reached bo
 	return reached || here && !away
 }
 
-// reached reports whether an instance that is not held down has answered within its last two probe periods.
+// reached reports whether the instance is not down and has responded within two probe periods.
 func (w *watch) reached(now time.Time) bool {
 	seen := w.snapshot.Load()
 	return !seen.obs.Down && !seen.obs.LastAnyReply.IsZero() && now.Sub(seen.obs.LastAnyReply) <= 2*w.f.spaced(seen.plan)
 }
 
-// isLocal reports whether an instance is on the machine of a node, as far as their addresses show it.
+// isLocal reports whether the addresses show that the instance runs on the same machine as node n.
 func isLocal(in raftfsm.Instance, n *raftfsm.Node) bool {
 	if in.Addr.IsLoopback() {
 		return true

@@ -11,17 +11,20 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// clientName is what the instance's CLIENT LIST shows for a probe's connection.
+// clientName is the name of probe connections in CLIENT LIST.
 const clientName = "sentineld-probe"
 
 const (
-	// dialsInFlight bounds the burst when many connections are to be made at once: at a start, or when a switch takes many instances away.
+	// dialsInFlight limits concurrent dials when many connections are needed at once, such as at
+	// startup or after a network switch fails.
 	dialsInFlight = 64
-	// slotTime is how long a dial counts as one of them at most: dials to hosts that swallow packets must not keep the living waiting.
+	// slotTime is the longest time for which a dial occupies a slot, so that dials to hosts that
+	// drop packets do not delay dials to healthy hosts.
 	slotTime = 100 * time.Millisecond
 )
 
-// open gets a new connection, or takes the one that answered beside the last; nil where the attempt was aborted.
+// open returns the spare connection if there is one, and otherwise connects. It returns nil if ctx
+// is canceled first.
 func (w *watch) open(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	conn := w.spare
@@ -39,11 +42,11 @@ func (w *watch) open(ctx context.Context) *redisconn.Conn {
 	}
 	w.track.Connected()
 	w.handshake = ""
-	w.infoDue = time.Time{} // another process may answer now
+	w.infoDue = time.Time{} // The instance may have restarted, so read INFO first.
 	return conn
 }
 
-// connect tries until a connection stands, or the context ends.
+// connect retries until it has a connection. It returns nil if ctx is canceled first.
 func (w *watch) connect(ctx context.Context) *redisconn.Conn {
 	for ctx.Err() == nil {
 		w.backOff(ctx)
@@ -58,8 +61,9 @@ func (w *watch) connect(ctx context.Context) *redisconn.Conn {
 	return nil
 }
 
-// backOff waits until the next attempt to connect is due, and judges the instance whenever a deadline passes meanwhile.
-// A refresh shortens the wait as far as the rate limit on redials allows: a restarted instance may be back, and a command is waiting for its INFO.
+// backOff waits until the next connection attempt is due, and updates the down state if a deadline
+// passes meanwhile. A refresh shortens the wait as far as the redial rate limit allows, because a
+// restarted instance may be back and a command is waiting for its INFO.
 func (w *watch) backOff(ctx context.Context) {
 	began, delay := time.Now(), w.retryDelay()
 	for ctx.Err() == nil {
@@ -74,11 +78,16 @@ func (w *watch) backOff(ctx context.Context) {
 	w.redial.Store(false)
 }
 
-// retryDelay is nothing before the first attempt after a break, then the period of probes, or more where many are lost, with one
-// attempt more just before the verdict, so that a process that comes back within down-after is found. It is jittered: many may
-// have broken at once. A master whose process is gone is tried far more often by the leader, which may have little time
-// once it is back without its data, and by every node where a crash counts as down after a time of its own: then at the end of that time too,
-// however many are lost, since the crash counts only if the port still refuses.
+// retryDelay returns how long to wait before the next connection attempt. The first attempt after a
+// break is immediate. Later attempts are one probe period apart, or further if many instances are
+// unreachable, with jitter because many connections may have broken at once. One extra attempt
+// comes just before the SDOWN deadline, to find a process that is back within down-after.
+//
+// A master whose process has exited is redialed much more often in two cases. With the restart
+// guard, the leader does so because it has little time to react if the master returns without its
+// data. With crash-after, every node does so, and also dials at the moment when crash-after
+// expires, regardless of the rate limit, because a crash counts only if the port still refuses
+// connections.
 func (w *watch) retryDelay() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -103,7 +112,8 @@ func (w *watch) retryDelay() time.Duration {
 	return delay
 }
 
-// attempt dials once; nil where that fails. The caller holds a slot, which is given back.
+// attempt dials once and records the result. It returns nil on failure. The caller must hold a dial
+// slot, which this method releases.
 func (w *watch) attempt(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	p := w.plan
@@ -129,7 +139,8 @@ func (w *watch) attempt(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	cause := redisconn.CauseOf(err)
-	w.gone = cause == raftfsm.CauseRefused || cause == raftfsm.CauseReset // as it dies, it takes connections that it never answers
+	// A dying process may still accept connections and then reset them.
+	w.gone = cause == raftfsm.CauseRefused || cause == raftfsm.CauseReset
 	class, refused := redisconn.Refusal(err)
 	switch {
 	case ctx.Err() != nil:
@@ -142,7 +153,7 @@ func (w *watch) attempt(ctx context.Context) *redisconn.Conn {
 	case redisconn.OwnFault(err):
 		w.track.Unseen(done, err.Error())
 	case timedOut(err) && verdict:
-		w.track.Dropped() // cut short by the verdict, which stands on what was seen before
+		w.track.Dropped() // The SDOWN deadline cut the dial short, so keep the earlier cause.
 	default:
 		w.broken(done, err)
 	}
@@ -156,7 +167,8 @@ func (w *watch) attempt(ctx context.Context) *redisconn.Conn {
 	return nil
 }
 
-// dial connects. The caller holds a slot, which is given back.
+// dial connects to the instance. The caller must hold a dial slot, which is released when the dial
+// finishes or after [slotTime], whichever is earlier.
 func (w *watch) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 	free := sync.OnceFunc(func() { <-w.f.dials })
 	defer free()
@@ -164,8 +176,10 @@ func (w *watch) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 	return w.f.o.Dialer.Dial(ctx, p.target, clientName)
 }
 
-// second tries another connection while the first is silent: a firewall may have dropped the established flow. An answer
-// on either counts, and the first is kept until there is one: at maxclients it is the only one there is. The caller holds mu.
+// second starts to probe over a second connection while the first is unresponsive, because a
+// firewall may have dropped the established flow. A reply on either connection counts. The first
+// connection is kept until the second gets an acceptable reply, because at maxclients no other can
+// be opened. The caller holds mu.
 func (w *watch) second(ctx context.Context) {
 	now := time.Now()
 	if w.seconding || w.spare != nil || now.Before(w.seconded.Add(redialPeriod(0, w.f.lost.Load()))) {
@@ -189,7 +203,7 @@ func (w *watch) second(ctx context.Context) {
 			w.handshake = redisconn.Handshake(err)
 			w.answered(time.Now(), detector.ProbeLogin, said)
 		default:
-			return // no evidence: the first connection stands
+			return // The failure proves nothing while the first connection is open.
 		}
 		w.publish()
 		if conn == nil {
@@ -204,6 +218,8 @@ func (w *watch) second(ctx context.Context) {
 	})
 }
 
+// tryAnother waits for a dial slot, opens a new connection and sends PING. On success, the caller
+// owns the connection.
 func (w *watch) tryAnother(ctx context.Context, p *plan) (*redisconn.Conn, detector.ReplyClass, error) {
 	select {
 	case <-ctx.Done():

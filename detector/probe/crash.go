@@ -8,20 +8,24 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// A process that is gone says so: its port refuses connections. Where crash-after-milliseconds is set, a master counts as down after that time, and not after
-// down-after. A firewall that rejects connections looks the same, so the replicas have a say: one that has its link to the master keeps it up.
+// This file implements crash-after-milliseconds. The port of a process that has exited refuses
+// connections, so a master can be considered down after that shorter time instead of down-after. A
+// firewall that rejects connections looks the same, so the replicas must confirm the crash: the
+// shorter time does not apply while a replica is still connected to the master.
 //
-// If an in-sync replica can take over, that time keeps running while a new process loads its data.
+// If an in-sync replica can take over, the timer keeps running while a new process loads its data.
 
-// linksEvery is how often the replicas of a master whose port refuses are asked at most.
+// linksEvery is the minimum interval between INFO requests to the replicas of a crashed master.
 const linksEvery = 50 * time.Millisecond
 
-// limits are those by which the instance is judged now. A verdict that was reached stands until the port takes connections again: by then a replica may
-// have taken the master's place. The caller holds mu.
+// limits returns the timeouts that currently apply to the instance. The crash timeouts apply only
+// if the replicas confirm the crash. Once the instance is down, it stays down until its port
+// accepts connections again, even if a replica has replaced it as master. The caller holds mu.
 func (w *watch) limits() detector.Limits {
 	l := w.plan.limits
 	if w.track.Down() {
-		l.Crash = w.plan.group.Options.CrashAfter // also where it is the master no more
+		// This applies even if it is no longer the master.
+		l.Crash = w.plan.group.Options.CrashAfter
 	}
 	if since, gone := w.track.Gone(); l.Crash > 0 && !w.track.Down() && (!gone || !w.f.unlinked(w.plan.group, since)) {
 		l.Crash = 0
@@ -43,8 +47,9 @@ func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 	})
 }
 
-// unlinked reports whether every replica that answers, and one at least, says that it has no link to the master, as read since a moment: it is down, or the
-// replica is a master itself by now, or follows another member.
+// unlinked reports whether the replicas confirm that the master is gone. At least one replica must
+// respond, and every responding replica must have reported, after since, that its link is down,
+// that it is now a master, or that it replicates from another member of the group.
 func (f *Fleet) unlinked(m *raftfsm.Master, since time.Time) bool {
 	said := false
 	for _, in := range m.Replicas() {
@@ -60,7 +65,8 @@ func (f *Fleet) unlinked(m *raftfsm.Master, since time.Time) bool {
 	return said
 }
 
-// followsAnother reports whether a replica follows a member of the group that is not the master.
+// followsAnother reports whether a replica replicates from a member of the group other than the
+// master.
 func followsAnother(m *raftfsm.Master, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	if err != nil || at == m.Address {
@@ -70,7 +76,8 @@ func followsAnother(m *raftfsm.Master, i *detector.Info) bool {
 	return member
 }
 
-// askLinks refreshes the replicas of a master that has crashed, because they have a say in whether it is down.
+// askLinks requests a fresh INFO from the replicas of a crashed master, because they must confirm
+// the crash. It does nothing if crash-after is disabled.
 func (w *watch) askLinks() {
 	w.mu.Lock()
 	since, crashed := w.track.Crashed()

@@ -1,4 +1,5 @@
-// Package probe watches the fleet: it derives from the replicated state which instances to probe and how patiently, paces
-// the probes on a grid common to the process, publishes observations, and proposes this node's verdicts and the facts that
-// instances state of themselves.
+// Package probe monitors all Redis instances. It derives from the replicated state which instances
+// to probe and with which timeouts, schedules the probes on a time grid shared by the process, and
+// publishes observations. It proposes this node's down votes, and the facts that instances report
+// about themselves, to the Raft log.
 package probe

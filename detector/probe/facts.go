@@ -14,39 +14,44 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// factReporter commits what instances state of themselves, when it changes. One reading by any node is enough; so that three
-// nodes do not say the same thing thrice, the leader says it, and another node only what still stands after a while:
-// then the leader cannot reach the instance.
+// factReporter proposes changes in the facts that instances report about themselves, such as their
+// role and replication ID. One reading by any node is enough. To avoid duplicate entries, the
+// leader proposes a change first. Another node proposes it only if the difference persists, which
+// means that the leader cannot reach the instance.
 type factReporter struct {
 	marks
 	f     *Fleet
 	loop  watchdog.Loop
-	mu    sync.Mutex           // guards what follows
-	since map[string]time.Time // groups that differ, and since when
-	later map[string]time.Time // groups whose last entry failed or changed nothing: not before
-	// corrected counts, while this node does not lead, what it has said of a group lately.
+	mu    sync.Mutex           // mu guards the maps below, which are keyed by master name.
+	since map[string]time.Time // since is when a group began to differ from the state.
+	// later is the earliest retry after a proposal that failed or changed nothing.
+	later map[string]time.Time
+	// corrected counts the recent proposals that this node made as a follower.
 	corrected map[string]correction
 }
 
-// correction is how often this node has corrected the leader on a group, and when last. Where two nodes reach two processes at
-// one address, each would undo the other's facts for ever: every further correction waits twice as long.
+// correction records how often and when this node last proposed facts about a group as a follower.
+// Each further proposal waits twice as long. Otherwise, two nodes that reach different processes at
+// one address would overwrite each other's facts forever.
 type correction struct {
 	times int
 	last  time.Time
 }
 
-// Waits of the factReporter.
+// Timing and limits of the [factReporter].
 const (
-	// notLeading is how long a difference stands before a node that does not lead proposes it; each further voter waits
-	// another nextVoter.
+	// notLeading is how long a difference must persist before a follower proposes it. Each further
+	// voter, in ID order, waits an additional [nextVoter].
 	notLeading = 1200 * time.Millisecond
 	nextVoter  = 400 * time.Millisecond
 	factsRetry = 500 * time.Millisecond
-	// gather is for how long what is new is gathered, so that what many groups have to say shares one write to the disks.
+	// gather is how long changes are collected, so that the facts of many groups share one disk
+	// write.
 	gather = 50 * time.Millisecond
-	// factsAtOnce are proposals in flight, for the moment in which everything is new.
+	// factsAtOnce limits concurrent proposals, for times when all groups have changed at once.
 	factsAtOnce = 64
-	// forgetAfter is after how long a correction is forgotten; the longest wait is backoffLimit doublings.
+	// forgetAfter is when a [correction] expires, and [backoffLimit] is how often its delay can
+	// double.
 	forgetAfter  = time.Hour
 	backoffLimit = 9
 )
@@ -58,6 +63,7 @@ func newFactReporter(f *Fleet) *factReporter {
 	}
 }
 
+// run proposes the facts of marked groups until ctx is canceled.
 func (t *factReporter) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -82,7 +88,8 @@ func (t *factReporter) run(ctx context.Context) {
 	}
 }
 
-// round proposes what is due, and gives the time to the next round; 0 = when something changes.
+// round proposes the differences that are due and waits for the results. It returns the delay until
+// the next round, or 0 if no round is needed before something changes.
 func (t *factReporter) round(ctx context.Context) time.Duration {
 	c := t.f.o.Cluster
 	s, now, leading := c.State(), time.Now(), c.Leading()
@@ -129,8 +136,9 @@ func (t *factReporter) round(ctx context.Context) time.Duration {
 	return next
 }
 
-// standing says since when a group differs, and until when it is left alone. One that does is looked at again, one that does
-// not is forgotten.
+// standing records whether a group differs from the state, which it does if facts is not nil. It
+// returns when the difference began and the earliest time for a retry. A group that differs is
+// marked for the next round, and the times of any other group are deleted.
 func (t *factReporter) standing(name string, facts *raftlogv1.StateFacts, now time.Time) (since, held time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,7 +154,8 @@ func (t *factReporter) standing(name string, facts *raftlogv1.StateFacts, now ti
 	return t.since[name], t.later[name]
 }
 
-// backoff is how many times the wait before a correction doubles.
+// backoff returns how many times the delay before this node's next proposal for the group is
+// doubled.
 func (t *factReporter) backoff(name string, now time.Time) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -158,13 +167,14 @@ func (t *factReporter) backoff(name string, now time.Time) int {
 	return min(c.times, backoffLimit)
 }
 
+// correct records that this node proposes facts about the group as a follower.
 func (t *factReporter) correct(name string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.corrected[name] = correction{times: t.corrected[name].times + 1, last: now}
 }
 
-// turn is how long this node leaves a difference to others.
+// turn returns how long this node, as a follower, waits for other nodes to propose a difference.
 func (t *factReporter) turn(s *raftfsm.State) time.Duration {
 	self, rank := t.f.o.Cluster.RaftID(), 0
 	for _, v := range s.Servers() {
@@ -175,6 +185,7 @@ func (t *factReporter) turn(s *raftfsm.State) time.Duration {
 	return notLeading + time.Duration(rank)*nextVoter
 }
 
+// propose submits the facts. If that fails or changes nothing, it delays the next attempt.
 func (t *factReporter) propose(ctx context.Context, facts *raftlogv1.StateFacts) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -193,9 +204,9 @@ func (t *factReporter) propose(ctx context.Context, facts *raftlogv1.StateFacts)
 	}
 }
 
-// difference is what the instances of a group say otherwise than the state; nil for nothing. While a failover is about to
-// switch the group, nothing is said of it: what happens to its instances then is reported by the failover itself, and another
-// entry would only stand in its way.
+// difference returns the facts in which a group's instances differ from the state, or nil if there
+// are none. It also returns nil while a failover has not yet switched the master: the failover
+// records its own changes, and another log entry would only get in its way.
 func (t *factReporter) difference(s *raftfsm.State, name string) *raftlogv1.StateFacts {
 	m, ok := s.Master(name)
 	if !ok || m.Failover != nil && !m.Failover.Switched {
@@ -236,8 +247,9 @@ func (t *factReporter) difference(s *raftfsm.State, name string) *raftlogv1.Stat
 	return out
 }
 
-// listed are the replicas in the committed master's own INFO; nil where there is none that may be compared with m, or
-// if it reports that it is not a master. An RDB channel never introduces a new replica, because its address may not be the announced one.
+// listed returns the replicas in the recorded master's INFO. It returns nil if there is no reading
+// that is current for m, or if the instance is loading or is not a master. An RDB channel never
+// introduces a new replica, because its address may not be the announced one.
 func (t *factReporter) listed(m *raftfsm.Master) map[raftfsm.Addr]bool {
 	seen, ok := t.f.current(m, m.Address)
 	if !ok || seen.obs.Info.Role != raftfsm.RoleMaster || seen.obs.Info.Loading {
@@ -252,9 +264,13 @@ func (t *factReporter) listed(m *raftfsm.Master) map[raftfsm.Addr]bool {
 	return out
 }
 
-// untold reports whether a replica may not have been told yet who the master is: it was last read with another history, or has had no master since it started, and
-// the master has been one for less than failover-timeout. It is not forgotten until then: it follows another one, and would go on to. Neither is one that says that it
-// follows the master, which may have died before its list was read again.
+// untold reports whether a replica that the master does not list may still be about to connect, and
+// so must not be removed from the group yet. That is the case if the master has had its role for
+// less than failover-timeout, and one of the following applies:
+//   - The replica has never been connected since it started, or was last seen with another
+//     replication ID. If it were removed, it would never be repointed.
+//   - The replica reports that it replicates from the master, which may have died before its list
+//     was read again.
 func (t *factReporter) untold(m *raftfsm.Master, in raftfsm.Instance) bool {
 	master, _ := t.f.Observe(m.Address)
 	o, _ := t.f.Observe(in.Addr)
@@ -262,7 +278,8 @@ func (t *factReporter) untold(m *raftfsm.Master, in raftfsm.Instance) bool {
 	return (alone || t.f.follows(m, in.Addr) || in.ReplID != "" && in.ReplID != m.Record(m.Address).ReplID) && time.Since(master.RoleSince) < m.Options.FailoverTimeout
 }
 
-// follows reports whether an instance that answers says that it is a replica of the committed master.
+// follows reports whether the instance at a is up and is configured as a replica of the recorded
+// master.
 func (f *Fleet) follows(m *raftfsm.Master, a raftfsm.Addr) bool {
 	o, _ := f.Observe(a)
 	if o.Down || o.Info == nil || o.Info.Role != raftfsm.RoleReplica {
@@ -272,10 +289,12 @@ func (f *Fleet) follows(m *raftfsm.Master, a raftfsm.Addr) bool {
 	return err == nil && at == m.Address
 }
 
-// goneConflictsLevel is the feature level from which the state forgets addresses in conflict that the master lists no more.
+// goneConflictsLevel is the first feature level at which the state drops conflicting addresses that
+// the master no longer lists.
 const goneConflictsLevel = 9
 
-// conflicting reports whether it is known already that the address cannot join the group.
+// conflicting reports whether the state already records a conflict that keeps a from joining m, and
+// the conflict still applies.
 func (t *factReporter) conflicting(s *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 	owner, owned := s.Owner(a)
 	return slices.ContainsFunc(m.Conflicts, func(c raftfsm.Conflict) bool {
@@ -283,7 +302,8 @@ func (t *factReporter) conflicting(s *raftfsm.State, m *raftfsm.Master, a raftfs
 	})
 }
 
-// reported is an instance as its own last INFO has it; ok is false where that may not be compared with m.
+// reported returns the instance record updated with its last INFO. It returns false if there is no
+// reading that is current for m.
 func (f *Fleet) reported(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.Instance, bool) {
 	seen, ok := f.current(m, in.Addr)
 	if !ok {
@@ -292,8 +312,9 @@ func (f *Fleet) reported(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.Instan
 	return seen.facts(), true
 }
 
-// current is what was seen of the instance at a, if its INFO was asked for when the state already was what it is in m. A plan
-// made of an earlier revision does not know what was taken away since; when it is replaced, the group is looked at again.
+// current returns the snapshot of the instance at a, provided that its INFO was requested after the
+// last relevant change to m. A plan from an earlier revision does not reflect later removals, so
+// its snapshot is rejected; the group is compared again when the plan is replaced.
 func (f *Fleet) current(m *raftfsm.Master, a raftfsm.Addr) (*snapshot, bool) {
 	w, ok := f.watch(a)
 	if !ok {
@@ -307,15 +328,16 @@ func (f *Fleet) current(m *raftfsm.Master, a raftfsm.Addr) (*snapshot, bool) {
 	return seen, true
 }
 
-// facts are what the state knows of the instance, brought up to date with what its INFO says.
+// facts returns the instance's record from the state, updated with its last INFO.
 func (s *snapshot) facts() raftfsm.Instance {
 	in, info := *s.plan.known, s.obs.Info
 	if info == nil || info.Loading {
-		return in // what a process says while it loads may change
+		return in // The values may still change while the process is loading.
 	}
 	in.RunID, in.Role = info.RunID, info.Role
 	in.ReplID, in.ReplID2, in.SecondOffset = info.ReplID, info.ReplID2, info.SecondOffset
-	if s.synced != "" && s.plan.ownHistory(s.synced) { // also where its master has died before the state knew the master's history
+	// This also applies if the master died before the state recorded its history.
+	if s.synced != "" && s.plan.ownHistory(s.synced) {
 		in.SyncedReplID = s.synced
 	}
 	if s.plan.keeps {
@@ -324,7 +346,8 @@ func (s *snapshot) facts() raftfsm.Instance {
 	return in
 }
 
-// branch returns what the lineage in the state is missing of the master's present history, or nil.
+// branch returns the branch that the recorded lineage needs for the master's current history, or
+// nil if it needs none.
 func (s *snapshot) branch() *raftlogv1.Branch {
 	b, missing := s.obs.Branch(s.plan.group.Lineage)
 	if !missing || !s.plan.lineage {
@@ -333,8 +356,10 @@ func (s *snapshot) branch() *raftlogv1.Branch {
 	return b.Proto()
 }
 
-// kept is the replication id under which an instance was last in sync with its append-only file complete since: a restart leaves nothing else to
-// tell whose data it has. What it keeps of the data that a copy has replaced, or that the file did not take in whole, is not the group's.
+// kept returns the replication ID of the group's data in the instance's AOF: the ID under which the
+// instance was last in sync, if its AOF has been complete since. After a restart, nothing else
+// shows whose data the instance has. The result is "" if a full resync is replacing the data, or if
+// the AOF is disabled or incomplete.
 func (s *snapshot) kept(info *detector.Info) string {
 	switch {
 	case info.SyncInProgress || !info.AOF:
@@ -347,7 +372,8 @@ func (s *snapshot) kept(info *detector.Info) string {
 	return info.ReplID
 }
 
-// listsOthers reports whether the master lists other replicas than the group has, or one that is to be confirmed, or an address may have ceased to be in conflict.
+// listsOthers reports whether the group's membership may need an update: the master lists different
+// replicas than the state has, a replica is unconfirmed, or an address conflict may have ended.
 func (s *snapshot) listsOthers() bool {
 	known, listed := s.plan.group.Instances, s.obs.Info.Replicas
 	return len(listed) != len(known)-1 || len(s.plan.group.Conflicts) > 0 || slices.ContainsFunc(known, func(in raftfsm.Instance) bool {
@@ -356,7 +382,8 @@ func (s *snapshot) listsOthers() bool {
 	})
 }
 
-// ownHistory is the state machine's: in sync counts only under a history of the group.
+// ownHistory reports whether id is the current or previous replication ID of the recorded master.
+// As in the state machine, a replica counts as in sync only under these IDs.
 func (p *plan) ownHistory(id string) bool { return id == p.head.ReplID || id == p.head.ReplID2 }
 
 func factsProto(in raftfsm.Instance) *raftlogv1.InstanceFacts {

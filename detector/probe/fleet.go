@@ -20,52 +20,59 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Cluster is the replicated state as the fleet needs it.
+// Cluster is the part of the Raft node that a [Fleet] uses.
 type Cluster interface {
-	// State is the latest state applied here; Changed is closed when a later one is. Take the channel first.
+	// State returns the latest state applied on this node. Changed returns a channel that is closed
+	// when a later state is applied. To miss no change, call Changed before State.
 	State() *raftfsm.State
 	Changed() <-chan struct{}
-	// Propose commits a command and returns after it is applied here.
+	// Propose commits a command and returns after this node has applied it.
 	Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error)
-	// RaftID is this node's Raft server id; "" while it has none.
+	// RaftID returns this node's Raft server ID, or "" if it has none yet.
 	RaftID() string
-	// Leading reports whether this node leads.
+	// Leading reports whether this node is the leader.
 	Leading() bool
-	// Removed is closed once this node is out of its cluster for good.
+	// Removed returns a channel that is closed once this node is permanently removed from its
+	// cluster.
 	Removed() <-chan struct{}
 }
 
-// Options of a fleet.
+// Options configure a [Fleet].
 type Options struct {
 	Cluster Cluster
 	Dialer  redisconn.Dialer
-	// Observer: this node probes nothing and votes on nothing.
+	// Observer disables probing and voting.
 	Observer bool
 	Log      *slog.Logger
 }
 
 // Fleet probes every instance of every group. Observations may be read at any time, from any goroutine.
 type Fleet struct {
-	o      Options
-	origin time.Time    // a step of the clock, before Run began
-	phase  atomic.Int64 // nanoseconds from there to the grid of this node
+	o Options
+	// origin is a multiple of gridStep on the wall clock, at or before the start of Run.
+	origin time.Time
+	phase  atomic.Int64 // phase is the offset of this node's grid from origin, in nanoseconds.
 
-	// demand is how many probes a second all plans ask for, in thousandths; the goroutine's that follows the state.
+	// demand is the total probe rate that the plans request, in probes per 1000 seconds. Only the
+	// goroutine that runs [Fleet.follow] uses it.
 	demand int64
-	// level is the state's feature level; the same goroutine's.
+	// level is the state's feature level. It belongs to the same goroutine as demand.
 	level uint32
 	// shortestDownAfter is the shortest down-after of any plan so far.
 	shortestDownAfter atomic.Int64
-	// stretch is how many times as many probes are asked for as are sent, in thousandths, at least 1000.
+	// stretch is the factor by which the demand exceeds the probe budget, in thousandths. It is at
+	// least 1000.
 	stretch atomic.Int64
-	// lost is how many instances do not answer at present.
+	// lost counts the instances that are unreachable or are loading as a master.
 	lost atomic.Int64
 
-	loop    watchdog.Loop // of the goroutine that follows the state
-	watches sync.Map      // raftfsm.Addr -> *watch
+	loop    watchdog.Loop // loop monitors the goroutine that runs [Fleet.follow].
+	watches sync.Map      // Maps raftfsm.Addr to *watch.
 	members sync.WaitGroup
-	dials   chan struct{} // a slot per dial in flight
-	pulse   struct {
+	// dials is a semaphore with one slot per dial in flight. It is not an errgroup limit, because a
+	// slow dial gives its slot back after [slotTime], before the dial has finished.
+	dials chan struct{}
+	pulse struct {
 		sync.Mutex
 		detector.Pulse
 	}
@@ -73,20 +80,21 @@ type Fleet struct {
 	news struct {
 		sync.Mutex
 		changed chan struct{}
-		groups  map[string]bool // of which something changed, until News takes them
+		// groups names the groups that changed since the last call to [Fleet.News].
+		groups map[string]bool
 	}
-	// braked is why verdicts are withheld; nil where they are not.
+	// braked is why down votes are withheld, or nil if they are not.
 	braked       atomic.Pointer[string]
 	reporter     *reporter
 	factReporter *factReporter
-	// allTried: every instance was tried once since the start.
+	// allTried is set once every instance has been dialed at least once.
 	allTried atomic.Bool
 }
 
-// errOptions is a mistake of the composition root.
+// errOptions indicates a programming error in the caller of [New].
 var errOptions = errors.New("probe: options need a cluster and a log")
 
-// New validates the options and starts nothing.
+// New validates the options and returns a fleet. Probing starts with [Fleet.Run].
 func New(o Options) (*Fleet, error) {
 	if o.Cluster == nil || o.Log == nil {
 		return nil, errOptions
@@ -101,7 +109,7 @@ func New(o Options) (*Fleet, error) {
 	return f, nil
 }
 
-// Run probes until ctx ends, and returns after the last goroutine has ended.
+// Run probes until ctx is canceled, and returns after all of its goroutines have exited.
 func (f *Fleet) Run(ctx context.Context) error {
 	if f.o.Observer {
 		<-ctx.Done()
@@ -120,7 +128,8 @@ func (f *Fleet) Run(ctx context.Context) error {
 	return nil
 }
 
-// Observe is what this node last saw of the instance at a; ok is false where it is not probed.
+// Observe returns the latest observation of the instance at a. ok is false if the instance is not
+// probed.
 func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
 	w, ok := f.watch(a)
 	if !ok {
@@ -129,7 +138,7 @@ func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
 	return w.snapshot.Load().obs, true
 }
 
-// Probed counts the instances that are probed.
+// Probed returns the number of instances that are probed.
 func (f *Fleet) Probed() int {
 	n := 0
 	for range f.all() {
@@ -138,7 +147,8 @@ func (f *Fleet) Probed() int {
 	return n
 }
 
-// StandsBy reports whether what this node sees agrees with a vote that it holds in the state.
+// StandsBy reports whether this node's current observation still supports a vote that it has in the
+// state.
 func (f *Fleet) StandsBy(v raftfsm.Vote) bool {
 	o, ok := f.Observe(v.Instance)
 	if raftfsm.Counts(v.Cause) {
@@ -147,23 +157,27 @@ func (f *Fleet) StandsBy(v raftfsm.Vote) bool {
 	return ok && stanceOf(o) == stanceAuth
 }
 
-// Refresh asks for a fresh INFO of the instance at a now; its arrival is seen in [detector.Observation.InfoAt]. It does
-// nothing where a is not probed.
+// Refresh requests an immediate INFO from the instance at a, without waiting for the reply.
+// [detector.Observation.InfoAt] shows when the reading has been updated. Refresh does nothing if
+// the instance is not probed.
 func (f *Fleet) Refresh(a raftfsm.Addr) {
 	if w, ok := f.watch(a); ok {
 		w.refresh()
 	}
 }
 
-// Changed is closed when after the call any verdict changes, or an INFO comes that was asked for off its turn or that
-// differs from the last one in more than offsets and ages; many changes may be reported at once. Take the channel first, then observe.
+// Changed returns a channel that is closed at the next significant change: an instance's down state
+// changes, an INFO arrives that was requested out of schedule, or an INFO differs from the previous
+// one in more than offsets and ages. Several changes may be reported together. To miss no change,
+// call Changed before [Fleet.Observe].
 func (f *Fleet) Changed() <-chan struct{} {
 	f.news.Lock()
 	defer f.news.Unlock()
 	return f.news.changed
 }
 
-// News are the groups of which something was reported by [Fleet.Changed] since the last call. It is for one caller.
+// News returns the sorted names of the groups for which [Fleet.Changed] has fired since the last
+// call, and clears the list. There must be only one caller.
 func (f *Fleet) News() []string {
 	f.news.Lock()
 	defer f.news.Unlock()
@@ -172,6 +186,7 @@ func (f *Fleet) News() []string {
 	return groups
 }
 
+// addNews records a change in a group and wakes the callers of [Fleet.Changed].
 func (f *Fleet) addNews(master string) {
 	f.news.Lock()
 	defer f.news.Unlock()
@@ -180,7 +195,7 @@ func (f *Fleet) addNews(master string) {
 	f.news.changed = make(chan struct{})
 }
 
-// dropNews drops the news of a group that is removed: on a node that does not lead nobody takes them.
+// dropNews forgets the changes of a removed group. On a follower, nothing else would clear them.
 func (f *Fleet) dropNews(master string) {
 	f.news.Lock()
 	defer f.news.Unlock()
@@ -195,14 +210,15 @@ func (f *Fleet) watch(a raftfsm.Addr) (*watch, bool) {
 	return w.(*watch), true
 }
 
-// all returns every watch.
+// all yields every watch.
 func (f *Fleet) all() iter.Seq[*watch] {
 	return func(yield func(*watch) bool) {
 		f.watches.Range(func(_, w any) bool { return yield(w.(*watch)) })
 	}
 }
 
-// watchPulse notices pauses of the process, and makes every instance that was silent meanwhile be counted afresh.
+// watchPulse detects pauses of this process until ctx is canceled. After a pause, it restarts the
+// timers of all instances that the pause may have affected.
 func (f *Fleet) watchPulse(ctx context.Context) {
 	tick := time.NewTicker(gridStep)
 	defer tick.Stop()
@@ -223,15 +239,17 @@ func (f *Fleet) watchPulse(ctx context.Context) {
 	}
 }
 
-// Overdue is how long the process's own beat is missing.
+// Overdue returns how long this process's own heartbeat is overdue. A large value means that the
+// process has just been paused.
 func (f *Fleet) Overdue(now time.Time) time.Duration {
 	f.pulse.Lock()
 	defer f.pulse.Unlock()
 	return f.pulse.Late(now)
 }
 
-// Stuck is for how long a part of the fleet, any one of its loops, has made no progress although it has something to do. What
-// waits for the network is not stuck; a node that can look at no instance, for a reason of its own, is.
+// Stuck returns the longest time for which one of the fleet's loops has had work but made no
+// progress. Waiting for the network does not count. Time during which local errors prevent the
+// probing of all instances does count.
 func (f *Fleet) Stuck() time.Duration {
 	stuck := max(f.Overdue(time.Now()), f.loop.Stuck(), f.reporter.loop.Stuck(), f.factReporter.loop.Stuck(), f.countUnseen().allFor(time.Now()))
 	for w := range f.all() {

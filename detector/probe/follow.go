@@ -6,7 +6,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// groups is what the follower of the state remembers: the instances of each group.
+// groups maps each master name to the instances that [Fleet.follow] last saw in its group.
 type groups map[string]*group
 
 type group struct {
@@ -14,7 +14,9 @@ type group struct {
 	members uint64
 }
 
-// follow keeps the fleet as the state wants it until ctx ends. A node that is out of its cluster probes nothing more. Only masters that changed are looked at.
+// follow starts, updates and stops watches as the replicated state changes, until ctx is canceled.
+// It visits only the masters that changed. If this node is removed from its cluster, all probing
+// stops.
 func (f *Fleet) follow(ctx context.Context) {
 	known := groups{}
 	var revision uint64
@@ -25,7 +27,9 @@ func (f *Fleet) follow(ctx context.Context) {
 		changed := f.o.Cluster.Changed()
 		s := f.o.Cluster.State()
 		if s.Index() < revision || s.Cluster().ID != cluster || s.FeatureLevel() != f.level {
-			revision = 0 // another history, restored or recovered, or plans of another kind
+			// The state was restored or recovered, or the feature level changed, so rebuild all
+			// plans.
+			revision = 0
 		}
 		f.level = s.FeatureLevel()
 		f.sync(ctx, known, s, revision)
@@ -43,11 +47,12 @@ func (f *Fleet) follow(ctx context.Context) {
 	}
 }
 
+// sync updates the watches of all groups that changed after the given revision.
 func (f *Fleet) sync(ctx context.Context, known groups, s *raftfsm.State, revision uint64) {
 	for name := range s.ChangedSince(revision) {
 		f.syncGroup(ctx, known, s, name)
 	}
-	if len(known) != s.MasterCount() { // a snapshot does not list what was removed before it
+	if len(known) != s.MasterCount() { // A snapshot does not list the masters removed before it.
 		for name := range known {
 			if _, ok := s.Master(name); !ok {
 				f.syncGroup(ctx, known, s, name)
@@ -60,6 +65,8 @@ func (f *Fleet) sync(ctx context.Context, known groups, s *raftfsm.State, revisi
 	f.factReporter.wake()
 }
 
+// syncGroup updates the watches of one group. An instance that left the group is no longer probed,
+// unless it now belongs to another group.
 func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, name string) {
 	before := known[name]
 	if before == nil {
@@ -99,7 +106,7 @@ func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, n
 	f.factReporter.mark(name)
 }
 
-// syncInstance begins or goes on probing a as the group m wants it.
+// syncInstance starts a watch for the instance a of group m, or updates the plan of its watch.
 func (f *Fleet) syncInstance(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, members uint64) {
 	p := f.planFor(m, a, members)
 	f.demand += p.rate()

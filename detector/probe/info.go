@@ -8,21 +8,26 @@ import (
 )
 
 const (
-	// InfoEvery is how often INFO takes the place of a PING. It is the probe nearest to that, so that a reading is never more than 15 s old, however
-	// rare probes are: one of more than 20 s is too old for the checks of load balancers and for finding a group in order.
+	// InfoEvery is how often an INFO replaces a PING. The probe nearest to the due time is used, so
+	// a reading is at most 15 s old even if probes are rare. Load balancer checks and the health
+	// check of a group reject readings older than 20 s.
 	InfoEvery = 10 * time.Second
-	// infoSoon is how soon it is asked for again where it was refused, and where a replica does not get what its master writes. Until such a one is read in
-	// sync under the history that its master has now, it cannot be promoted without its master; and how much it lacks is known as exactly as its master
-	// was read. Redis Sentinel asks every second, too.
+	// infoSoon is the shorter INFO interval that applies after INFO was refused, or while a replica
+	// is not receiving its master's writes. Such a replica cannot be promoted after its master
+	// fails until it has been seen in sync under the master's current history, and its lag is only
+	// as precise as the master's last reading. Redis Sentinel also polls every second.
 	infoSoon = time.Second
-	// turning is for how long a new master is read every infoSoon: whoever moved the master by hand while the failover went on may make it a replica again.
+	// turning is how long a new master is read every [infoSoon]. An operator who changed roles
+	// manually during the failover may turn it into a replica again.
 	turning = time.Minute
 )
 
-// kind chooses the next probe. The caller holds mu.
+// kind chooses whether the next probe is PING or INFO, and clears a pending refresh if it chooses
+// INFO. The caller holds mu.
 func (w *watch) kind(now time.Time) detector.ProbeKind {
 	deciding := w.deciding(now)
-	if w.pinged = w.track.Refused() && !w.pinged; w.pinged { // in turns: an INFO would not say that it works again
+	// While PING fails, send PING every other time, because INFO cannot show a recovery.
+	if w.pinged = w.track.Refused() && !w.pinged; w.pinged {
 		return detector.ProbePing
 	}
 	if !w.urgent && !deciding && now.Add(w.period()/2).Before(w.infoDue) {
@@ -32,9 +37,10 @@ func (w *watch) kind(now time.Time) detector.ProbeKind {
 	return detector.ProbeInfo
 }
 
-// deciding reports whether this node may have to decide about a failover of the group: it leads, and there is one, or a verdict stands against the
-// master, or the master has been silent towards this node for half of down-after. What the instances say is then kept fresh, so that nobody has
-// to wait for it. One that takes the lead over asks anew.
+// deciding reports whether this node is the leader and may soon have to decide on a failover of the
+// group: a failover is in progress, the master has a down vote, or the master has not replied for
+// half of down-after. Every probe is then an INFO, so that the decision does not have to wait for
+// fresh readings. A new leader requests its own readings.
 func (w *watch) deciding(now time.Time) bool {
 	if !w.f.o.Cluster.Leading() {
 		return false
@@ -51,7 +57,8 @@ func (w *watch) loadsAsMaster() bool {
 	return w.info != nil && w.info.Loading && w.info.Role == raftfsm.RoleMaster
 }
 
-// refresh asks for an INFO now. If the instance is disconnected but not yet considered down, it also asks for an early attempt to connect.
+// refresh requests an immediate INFO. If the instance is disconnected but not yet considered down,
+// it also requests an early connection attempt.
 func (w *watch) refresh() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -62,8 +69,9 @@ func (w *watch) refresh() {
 	w.wakeUp()
 }
 
-// read takes the INFO in a reply, if it holds one, and plans the next. What it says may be as old as its question: it counts as of then. The
-// caller holds mu.
+// read stores the INFO in a reply, if there is one, and schedules the next INFO. The reading is
+// dated to when it was requested, because it may describe any moment since then. The caller holds
+// mu.
 func (w *watch) read(now time.Time, asked *plan, sent time.Time, r reply) {
 	i := r.info
 	switch {
@@ -97,7 +105,8 @@ func (w *watch) read(now time.Time, asked *plan, sent time.Time, r reply) {
 			w.infoDue = now
 		case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.Lags(), w.symptoms.Unsettled(),
 			w.plan.primary && now.Sub(w.turnedAt) < turning,
-			w.plan.primary && w.plan.group.Options.MaxFailoverLoss > 0: // writes since its last reading would not count against that bound
+			// Writes since the last reading would not count toward that limit.
+			w.plan.primary && w.plan.group.Options.MaxFailoverLoss > 0:
 			w.infoDue = now.Add(infoSoon)
 		default:
 			w.infoDue = now.Add(InfoEvery)
@@ -105,8 +114,10 @@ func (w *watch) read(now time.Time, asked *plan, sent time.Time, r reply) {
 	}
 }
 
-// askMaster has the master asked where a replica is in sync under a history that the state does not know of, for it has begun one; and where a replica has
-// no link to it, for its writes are lost with it. It is called without w's lock, for the other watch may be asking in turn.
+// askMaster refreshes the master if a replica's INFO suggests that the master's reading is stale.
+// Either the replica is in sync under an unknown replication ID, so the master has started a new
+// history, or the replica's link is down, so the master's new writes are at risk. The caller must
+// not hold mu, because the master's watch may be refreshing this one.
 func (w *watch) askMaster(i *detector.Info, p *plan) {
 	if i == nil || p.primary || i.Role != raftfsm.RoleReplica {
 		return

@@ -12,15 +12,17 @@ import (
 
 var errNoConnection = errors.New("its probe has no connection")
 
-// loan is somebody's request for the connection of a watch.
+// loan is a request to borrow the connection of a watch.
 type loan struct {
 	conn chan *redisconn.Conn
-	back chan struct{}   // closed when it is given back
-	gone <-chan struct{} // closed when nobody waits for it any more
+	back chan struct{}   // Closed when the borrower returns the connection.
+	gone <-chan struct{} // Closed if the borrower stops waiting.
 }
 
-// Lend gives the connection over which the instance at a is probed, for where a new one cannot be made. No reply is outstanding on it. The instance
-// is not probed until giveBack is called, which must be done in any case. A connection on which an exchange has failed is replaced then.
+// Lend hands out the probe connection of the instance at a, for use when no new connection can be
+// opened. No reply is outstanding on the connection. The caller must call giveBack, and the
+// instance is not probed until then. If an exchange on the connection has failed, the watch then
+// reconnects.
 func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error) {
 	w, ok := f.watch(a)
 	if !ok || !w.snapshot.Load().obs.Connected {
@@ -38,7 +40,7 @@ func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, gi
 	}
 }
 
-// request has the watch's goroutine look at a loan as soon as no reply is outstanding.
+// request queues a loan and wakes the watch, which serves it as soon as no reply is outstanding.
 func (w *watch) request(ctx context.Context, l *loan) error {
 	select {
 	case w.loans <- l:
@@ -51,11 +53,11 @@ func (w *watch) request(ctx context.Context, l *loan) error {
 	return nil
 }
 
-// lend lets whoever asked for the connection use it, if anybody did, and waits until it is back. It returns false when the connection is of no more
-// use.
+// lend hands the connection to a waiting borrower, if there is one, and waits for its return. It
+// returns false if the connection is no longer usable.
 //
-// The instance is not judged meanwhile. That is for a moment only, because whoever uses the connection waits for no reply for longer than a second
-// or so, and no silence has begun: what follows is judged as after any other reply.
+// The down state is not updated during a loan. That is harmless, because borrowers wait only about
+// a second for a reply and no silence is in progress. The next probe is evaluated as usual.
 func (w *watch) lend(ctx context.Context, conn *redisconn.Conn) bool {
 	var l *loan
 	select {
@@ -81,7 +83,8 @@ func (w *watch) lend(ctx context.Context, conn *redisconn.Conn) bool {
 	return false
 }
 
-// rename gives a connection that was lent its name back, and reports whether it works. An instance may refuse the name alone.
+// rename restores the client name of a returned connection, and reports whether the connection
+// still works. An error reply to CLIENT SETNAME does not make it unusable.
 func (w *watch) rename(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Lock()
 	limit := w.plan.dialTimeout()

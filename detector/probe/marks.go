@@ -6,11 +6,12 @@ import (
 	"sync"
 )
 
-// marks are the groups that may differ from what the state says of them, for a goroutine that compares them.
+// marks is the set of groups that may differ from the replicated state. One goroutine takes the
+// groups from the set and compares them.
 type marks struct {
 	mu    sync.Mutex
 	names map[string]bool
-	// woken has the goroutine compare them now.
+	// woken signals that goroutine to compare now.
 	woken chan struct{}
 }
 
@@ -18,7 +19,7 @@ func newMarks() marks {
 	return marks{names: map[string]bool{}, woken: make(chan struct{}, 1)}
 }
 
-// mark has a group compared; wake has it done now.
+// mark adds a group to the set. Call [marks.wake] to start the comparison.
 func (m *marks) mark(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -32,7 +33,8 @@ func (m *marks) wake() {
 	}
 }
 
-// take returns the groups in order and removes their marks. One that is set while they are compared is for the next time.
+// take returns the sorted group names and empties the set. A group that is marked during the
+// comparison is returned by the next call.
 func (m *marks) take() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -9,36 +9,41 @@ import (
 
 const (
 	gridStep = 100 * time.Millisecond
-	// probesPerSecond is how many probes a node sends in a second: where more are asked for, all periods are stretched alike, to two fifths of
-	// down-after and to rarestProbe at most. Probing must not keep a node, nor a network, from what probing is for.
+	// probesPerSecond is a node's probe budget, which keeps probing from overloading the node or
+	// the network. If the plans request more, all periods are stretched by the same factor, up to
+	// two fifths of down-after or [rarestProbe], whichever is shorter.
 	probesPerSecond = 3000
 	rarestProbe     = 10 * time.Second
-	// redialsPerSecond is how many attempts to reach lost instances a node makes in a second, wherever that leaves each of them one in
-	// rarestProbe: a rack that is gone must not keep a node from failing its masters over.
+	// redialsPerSecond limits a node's attempts to reconnect to unreachable instances, so that the
+	// loss of a rack does not delay the failovers. Each instance is still dialed once per
+	// [rarestProbe].
 	redialsPerSecond = 100
-	// guardPeriod is how often a master is tried whose process is gone.
+	// guardPeriod is the redial interval for a master whose process has exited.
 	guardPeriod = 20 * time.Millisecond
 )
 
 func (p *plan) period() time.Duration { return detector.ProbePeriod(p.limits.DownAfter) }
 
-// rate is how many probes a second the plan asks for, in thousandths.
+// rate returns the probe rate that the plan requests, in probes per 1000 seconds.
 func (p *plan) rate() int64 { return int64(1000 * time.Second / p.period()) }
 
-// stretched is a period where more probes are asked for than are sent: stretch is how many times as many, in thousandths.
+// stretched returns the probe period multiplied by stretch, which is in thousandths. The result is
+// limited as described at [probesPerSecond], but is never shorter than period.
 func stretched(period, downAfter time.Duration, stretch int64) time.Duration {
-	bound := min((2 * downAfter / 5).Truncate(gridStep), rarestProbe) // on the grid, which rounds up
+	// Truncate, because the grid rounds periods up.
+	bound := min((2 * downAfter / 5).Truncate(gridStep), rarestProbe)
 	return max(period, min(period*time.Duration(stretch)/1000, bound))
 }
 
-// spaced is how often the instance is probed where there are so many.
+// spaced returns the probe period of a plan after stretching it to fit the probe budget.
 func (f *Fleet) spaced(p *plan) time.Duration {
 	return stretched(p.period(), p.limits.DownAfter, f.stretch.Load())
 }
 
-// period is how often the instance is probed now: as its plan has it where this node may have to decide about a failover, else as
-// often as there is room for. A master that is loading is probed more often, because it may have to be replaced or demoted as soon as it accepts writes.
-// The caller holds mu.
+// period returns the current probe period. It is the plan's own period if this node may have to
+// decide on a failover, and the stretched period otherwise. A master that is loading is probed more
+// often, because it may have to be replaced or demoted as soon as it accepts writes. The caller
+// holds mu.
 func (w *watch) period() time.Duration {
 	if w.loadsAsMaster() {
 		return min(redialPeriod(gridStep, w.f.lost.Load()), w.f.spaced(w.plan))
@@ -49,13 +54,14 @@ func (w *watch) period() time.Duration {
 	return w.f.spaced(w.plan)
 }
 
-// redialPeriod is the pause between two attempts to reach an instance, of so many that are lost.
+// redialPeriod returns the interval between connection attempts, given the number of unreachable
+// instances. It is period, or longer if [redialsPerSecond] requires that.
 func redialPeriod(period time.Duration, lost int64) time.Duration {
 	return max(period, min(time.Duration(lost)*time.Second/redialsPerSecond, rarestProbe))
 }
 
-// phase is how far a node's grid lies behind the steps of the clock. The voters' grids lie evenly between two steps, as far as
-// their clocks agree: whenever an instance falls silent, a quorum of them asks it soon.
+// phase returns the offset of this node's probe grid. The voters' grids are spread evenly over one
+// grid step, as far as their clocks agree, so a quorum probes an instance soon after it fails.
 func phase(s *raftfsm.State, self string) time.Duration {
 	rank, voters := 0, 0
 	for _, v := range s.Servers() {
@@ -69,11 +75,12 @@ func phase(s *raftfsm.State, self string) time.Duration {
 	return time.Duration(rank) * gridStep / time.Duration(max(voters, 1))
 }
 
-// grid is a moment of this node's grid.
+// grid returns the origin of this node's probe grid.
 func (f *Fleet) grid() time.Time { return f.origin.Add(time.Duration(f.phase.Load())) }
 
-// due is the first moment after now at which an instance is to be probed. Moments lie on a grid common to the process, so
-// that one wake-up serves many instances; seed spreads those of a long period over the grid's steps.
+// due returns the first probe time after now. Probe times lie on a grid shared by the process, so
+// that one wake-up serves many instances. seed spreads instances with a long period over the steps
+// of the grid.
 func due(origin, now time.Time, period time.Duration, seed uint64) time.Time {
 	step := min(gridStep, period)
 	slots := uint64((period + step - 1) / step)

@@ -10,35 +10,39 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// plan is how one instance is to be probed, as the state has it. It is immutable.
+// plan describes how to probe one instance. It is derived from the replicated state and is
+// immutable.
 type plan struct {
-	// group is what this plan was made of, nobody's to change.
+	// group is the state from which the plan was made. It must not be modified.
 	group  *raftfsm.Master
 	target redisconn.Target
 	limits detector.Limits
-	// known is the instance in the state, nobody else's to change.
+	// known is the instance's record in the state. It must not be modified.
 	known *raftfsm.Instance
-	// primary: it is the committed master; head is that one, as the state has it.
+	// primary is true if the instance is the recorded master, and head is that master's record.
 	primary bool
 	head    *raftfsm.Instance
-	// hot: a verdict stands against the group's master, or a failover is open.
+	// hot is true if the group's master has a down vote or a failover is in progress.
 	hot bool
-	// members counts changes of the group that took instances away, so that an older list of replicas does not bring them back.
+	// members counts the removals from the group, so that an older replica list cannot add a
+	// removed instance again. It is set only for the master.
 	members uint64
-	// keeps: the state takes in what an append-only file keeps.
+	// keeps is true if the feature level lets the state record which history an AOF contains.
 	keeps bool
-	// lineage: the state records the lineage of the master.
+	// lineage is true if the feature level lets the state record the master's lineage.
 	lineage bool
-	// guarded: it is the master, and is to be replaced if it comes back from a restart without its data.
+	// guarded is true if the instance is the master and the restart guard would replace it after a
+	// restart without data.
 	guarded bool
 }
 
-// keptLevel is the feature level from which it does.
+// keptLevel is the first feature level at which the state records which history an AOF contains.
 const keptLevel = 5
 
-// guardLevel is the feature level from which a master is replaced that lost its data.
+// guardLevel is the first feature level with the restart guard.
 const guardLevel = 6
 
+// planFor returns the plan for the instance a of group m.
 func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan {
 	p := &plan{
 		group:   m,
@@ -49,7 +53,8 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 		keeps:   f.level >= keptLevel,
 		lineage: f.level >= raftfsm.QuarantineLevel,
 	}
-	p.known, p.head = m.Record(a), m.Record(m.Address) // both are the group's, or it would not be probed
+	// Both exist, because only members of a group are probed.
+	p.known, p.head = m.Record(a), m.Record(m.Address)
 	if p.primary {
 		p.members = members
 		p.limits.Reboot, p.limits.Crash = m.Options.MasterRebootDownAfter, m.Options.CrashAfter
@@ -58,12 +63,14 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 	return p
 }
 
-// contested reports whether any verdict stands that can lead to a failover. A replica that is down for a week leads to none.
+// contested reports whether the master has a vote that counts toward a failover. Votes on replicas
+// are ignored, because a replica may be down for weeks without causing one.
 func contested(m *raftfsm.Master) bool {
 	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return raftfsm.Counts(v.Cause) && v.Instance == m.Address })
 }
 
-// sameWay reports whether connections made under q serve p too.
+// sameWay reports whether connections opened under q are still valid under p: the IP address,
+// credentials, TLS setting and renamed commands have not changed.
 func (p *plan) sameWay(q *plan) bool {
 	a, b := p.target, q.target
 	moved := a.IP != b.IP && a.IP != "" && b.IP != ""
@@ -71,13 +78,14 @@ func (p *plan) sameWay(q *plan) bool {
 		maps.Equal(a.Rename, b.Rename)
 }
 
-// sameFacts reports whether an INFO that was asked for under q may be compared with the state that p came from. One from
-// before a change could only undo it.
+// sameFacts reports whether an INFO requested under q may be compared with the state behind p. A
+// reading from before a state change could only undo that change.
 func (p *plan) sameFacts(q *plan) bool {
 	return p.group.Generation == q.group.Generation && *p.known == *q.known && p.members == q.members
 }
 
-// dialTimeout is how long an attempt to connect may take: a lost first packet is sent again by the kernel after 1 s.
+// dialTimeout returns the time limit for a connection attempt. The maximum of 2 s allows for a lost
+// SYN, which the kernel retransmits after 1 s.
 func (p *plan) dialTimeout() time.Duration {
 	return min(max(p.limits.DownAfter/2, gridStep), 2*time.Second)
 }

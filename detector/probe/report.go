@@ -12,14 +12,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// stance is what this node has to say of an instance.
+// stance is this node's view of an instance, which determines its vote.
 type stance uint8
 
 const (
-	stanceNone stance = iota // no first-hand evidence yet: neither up nor down
+	stanceNone stance = iota // There is no evidence yet.
 	stanceUp
 	stanceDown
-	stanceAuth // it lives and rejects us: reported, and never counted
+	// The instance is alive but rejects sentineld. This is reported, but never counts toward the
+	// quorum.
+	stanceAuth
 )
 
 func stanceOf(o detector.Observation) stance {
@@ -34,20 +36,21 @@ func stanceOf(o detector.Observation) stance {
 	return stanceNone
 }
 
-// reporter keeps this node's verdicts in the state equal to those that it holds. It compares levels, never counts edges:
-// a report that was lost, refused or expired shows as a difference that still stands.
+// reporter keeps this node's votes in the replicated state equal to its current observations. It is
+// level-triggered: if a report is lost, rejected or expires, the difference remains and is proposed
+// again.
 type reporter struct {
 	marks
 	f    *Fleet
 	loop watchdog.Loop
-	// What follows belongs to the goroutine that reports.
+	// Only the reporter's goroutine uses the fields below.
 	doubts detector.Brake
-	// counted is its last census, of countedAt.
+	// counted is the cached census, which was taken at countedAt.
 	counted   detector.Census
 	countedAt time.Time
 }
 
-// Bounds on one attempt to propose, and on the wait before the next where nothing else shows that it may succeed now.
+// The timeout of one proposal, and the range of the backoff between failed proposals.
 const (
 	proposeTimeout = time.Second
 	firstRetry     = 20 * time.Millisecond
@@ -58,7 +61,8 @@ func newReporter(f *Fleet) *reporter {
 	return &reporter{marks: newMarks(), f: f}
 }
 
-// run proposes what differs, one entry at a time with everything that is pending, until ctx ends.
+// run proposes vote changes until ctx is canceled. One proposal is in flight at a time, and it
+// contains all pending changes.
 func (r *reporter) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -92,7 +96,8 @@ func (r *reporter) run(ctx context.Context) {
 	}
 }
 
-// propose reports whether it is worth comparing again at once.
+// propose submits a report and returns true if it was accepted. Otherwise the caller should back
+// off.
 func (r *reporter) propose(ctx context.Context, report *raftlogv1.Report) bool {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -110,13 +115,14 @@ func (r *reporter) propose(ctx context.Context, report *raftlogv1.Report) bool {
 	return true
 }
 
-// difference is the report that makes the state say what this node holds; nil where it does. The groups without a difference
-// are not looked at again before they change. Where the node doubts itself, new verdicts that count are withheld.
+// difference returns the report that brings this node's votes in line with its observations, or nil
+// if there is nothing to report. Groups without a difference are unmarked. If the brake is engaged,
+// new votes that would count toward a quorum are left out, and withheld is true.
 func (r *reporter) difference(s *raftfsm.State) (report *raftlogv1.Report, withheld bool) {
 	self := r.f.o.Cluster.RaftID()
 	node, registered := s.Node(self)
 	if !registered {
-		return nil, false // the registration will come as a change of the state; the marks stay
+		return nil, false // The groups stay marked, and the registration will wake the reporter.
 	}
 	report = &raftlogv1.Report{Node: self, Base: node.ReportBase}
 	for _, name := range r.take() {
@@ -143,8 +149,9 @@ func (r *reporter) difference(s *raftfsm.State) (report *raftlogv1.Report, withh
 	return report, withheld
 }
 
-// compare adds what differs in one group. A verdict that was not judged under the group's present generation is left out: the
-// watch is about to judge anew, and marks the group then.
+// compare adds the vote changes of one group to the report. It skips instances whose snapshot is
+// from another generation of the group, because those are about to get a new plan, which marks the
+// group again.
 func (r *reporter) compare(m *raftfsm.Master, self string, report *raftlogv1.Report) {
 	for _, in := range m.Instances {
 		w, ok := r.f.watch(in.Addr)
@@ -158,7 +165,8 @@ func (r *reporter) compare(m *raftfsm.Master, self string, report *raftlogv1.Rep
 		i := slices.IndexFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Node == self && v.Instance == in.Addr })
 		v := &raftlogv1.Verdict{Master: m.Name, Instance: in.Addr.Proto(), Generation: m.Generation}
 		if in.Maintenance != nil {
-			// Nothing is said of it, and what was on its way when the maintenance began is taken back.
+			// An instance in maintenance gets no votes. Withdraw a vote that was in flight when the
+			// maintenance began.
 			if i >= 0 {
 				report.Up = append(report.Up, v)
 			}
@@ -183,5 +191,5 @@ func (r *reporter) compare(m *raftfsm.Master, self string, report *raftlogv1.Rep
 	}
 }
 
-// unixMilli is a moment of the monotonic clock on the wall clock as that is now.
+// unixMilli converts a monotonic time to Unix milliseconds, using the current wall clock.
 func unixMilli(t time.Time) int64 { return time.Now().UnixMilli() - time.Since(t).Milliseconds() }

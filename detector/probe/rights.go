@@ -8,33 +8,38 @@ import (
 )
 
 const (
-	// rightsTick is how often a node looks for instances whose rights it does not know. It asks rightsAtOnce of them then,
-	// rightsParallel at a time, so that thousands cost next to nothing.
+	// rightsTick is how often a node looks for instances that are due for inspection. It inspects
+	// up to [rightsAtOnce] of them per tick, [rightsParallel] at a time, so that thousands of
+	// instances cost almost nothing.
 	rightsTick     = time.Second
 	rightsAtOnce   = 20
 	rightsParallel = 4
-	// rightsLimit bounds one question. One that failed is asked again after rightsRetry, and so is an instance that denies something, because somebody
-	// will mend that. All are after rightsEvery: an access list may change without a restart.
+	// rightsLimit is the timeout of one inspection. It is repeated after [rightsRetry] if it failed
+	// or found a problem, which an operator is likely to fix soon. Otherwise it is repeated after
+	// [rightsEvery], because ACLs can change without a restart.
 	rightsLimit = 2 * time.Second
 	rightsRetry = time.Minute
 	rightsEvery = time.Hour
 )
 
-// rights are what a node knows of what its user may do at an instance. A value is immutable once published.
+// rights holds the ACL permissions and settings of an instance that a failover depends on. It is
+// immutable once published.
 type rights struct {
 	denied []string
-	// former: it does not accept the login that was set, but the one before it.
+	// former is true if the instance accepts only the previous credentials.
 	former bool
-	// savesNothing: it writes no RDB file.
+	// savesNothing is true if RDB saving is disabled.
 	savesNothing bool
 	// modules are the names of the loaded modules; nil if unknown.
 	modules []string
-	// until is when they are to be asked for anew.
+	// until is when the next inspection is due.
 	until time.Time
 }
 
-// watchRights has every node know of every instance whether a failover may do there what it must, whether it saves its data, and which modules it has, before one is due: who
-// leads next cannot ask what is dead by then. It asks over a connection of its own, which the question ends.
+// watchRights periodically inspects every instance until ctx is canceled. It checks whether
+// sentineld has the ACL permissions for a failover, whether the instance saves its data, and which
+// modules are loaded. Every node does this in advance, because the next leader cannot query an
+// instance that has already failed.
 func (f *Fleet) watchRights(ctx context.Context) {
 	tick := time.NewTicker(rightsTick)
 	defer tick.Stop()
@@ -48,7 +53,7 @@ func (f *Fleet) watchRights(ctx context.Context) {
 	}
 }
 
-// askRights asks the instances that are due.
+// askRights inspects up to [rightsAtOnce] instances that are due, and waits for the results.
 func (f *Fleet) askRights(ctx context.Context) {
 	var due []*watch
 	now := time.Now()
@@ -65,21 +70,24 @@ func (f *Fleet) askRights(ctx context.Context) {
 			return nil
 		})
 	}
-	_ = each.Wait() // none fails
+	_ = each.Wait() // The goroutines return no errors.
 }
 
-// wantsRights reports whether to ask: never before an instance answers, and anew once its login or its process has changed.
+// wantsRights reports whether the instance is responsive and is due for an inspection. A restart or
+// a change of credentials makes it due immediately.
 func (w *watch) wantsRights(now time.Time) bool {
 	s := w.snapshot.Load()
 	return !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading && (s.rights == nil || !now.Before(s.rights.until))
 }
 
+// askRights inspects the instance and publishes the result. It opens a separate connection, because
+// the permission check leaves a connection unusable.
 func (w *watch) askRights(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, rightsLimit)
 	defer cancel()
 	seen := w.snapshot.Load()
 	known := &rights{until: time.Now().Add(rightsRetry)}
-	// It has no name: whether it may have one is part of the question.
+	// The connection has no name, because CLIENT SETNAME is one of the permissions to check.
 	conn, err := w.f.o.Dialer.Dial(ctx, seen.plan.target, "")
 	if err == nil {
 		known.former, known.savesNothing = conn.FormerLogin(), conn.SavesNothing(ctx)
@@ -87,17 +95,20 @@ func (w *watch) askRights(ctx context.Context) {
 		known.denied, err = conn.FailoverRights(ctx)
 		_ = conn.Close()
 	}
-	if known.modules == nil { // it may just have died, and its modules are needed to choose its successor
+	// The instance may just have died, and its modules are needed to choose its successor.
+	if known.modules == nil {
 		known.modules = seen.obs.Modules
 	}
 	if err == nil && !known.former && len(known.denied) == 0 {
 		known.until = time.Now().Add(rightsEvery)
 	}
-	if now := w.snapshot.Load(); now.plan.sameWay(seen.plan) && now.obs.Info.RunID == seen.obs.Info.RunID { // else it is asked at the next tick
+	// If the instance has changed meanwhile, the next tick inspects it again.
+	if now := w.snapshot.Load(); now.plan.sameWay(seen.plan) && now.obs.Info.RunID == seen.obs.Info.RunID {
 		w.setRights(known)
 	}
 }
 
+// setRights publishes an inspection result, and logs a warning if permissions are newly missing.
 func (w *watch) setRights(r *rights) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

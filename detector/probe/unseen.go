@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// unseenCount is how many instances this node cannot look at for a reason of its own, such as a want of descriptors.
+// unseenCount summarizes the instances that this node cannot probe because of a local error, such
+// as a lack of file descriptors.
 type unseenCount struct {
 	all, unseen int
-	why         string    // of one of them
-	since       time.Time // when the last of them was lost from sight
+	why         string    // The most recent of these errors.
+	since       time.Time // When that error began.
 }
 
-// countUnseen looks at the last observation of every instance.
+// countUnseen counts the local errors in the latest observations of all instances.
 func (f *Fleet) countUnseen() (s unseenCount) {
 	for w := range f.all() {
 		s.all++
@@ -26,7 +27,8 @@ func (f *Fleet) countUnseen() (s unseenCount) {
 	return s
 }
 
-// allFor returns for how long nothing at all could be looked at; 0 where anything can.
+// allFor returns how long local errors have prevented the probing of all instances, or 0 if any
+// instance can be probed.
 func (s unseenCount) allFor(now time.Time) time.Duration {
 	if s.unseen == 0 || s.unseen < s.all {
 		return 0
@@ -34,7 +36,7 @@ func (s unseenCount) allFor(now time.Time) time.Duration {
 	return now.Sub(s.since)
 }
 
-// Withheld is why this node has no verdict, on any instance or on some; "" where it judges all.
+// Withheld returns why this node does not vote on some or all instances, or "" if it votes on all.
 func (f *Fleet) Withheld() string {
 	if why := f.Braked(); why != "" {
 		return why

@@ -15,62 +15,72 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// watch probes one instance. This file is the way of a probe from its timer to the verdict: [watch.run] connects, [watch.idle] waits until the
-// next probe is due, [watch.probe] sends it and waits for the reply, [watch.judge] holds the instance down once it was silent for down-after, and
-// [watch.publish] makes that known. Between two probes, [watch.lend] lets an order go over the connection where no other can be made.
+// watch probes one instance. [watch.run] connects and then loops over three steps:
+//   - [watch.probe] sends a probe and waits for the reply.
+//   - [watch.idle] waits until the next probe is due.
+//   - [watch.lend] lends the connection to a caller that cannot open its own.
 //
-// One goroutine does all of it; only in the midst of a silence is there a second one, which tries another connection. Every wait, for the network
-// too, ends at the latest when the verdict is due, so that it falls then and not at the next probe.
+// Along the way, [watch.judge] marks the instance down once it has been unresponsive for
+// down-after, and [watch.publish] makes the result visible to other goroutines.
+//
+// One goroutine does all of this. A second goroutine exists only during a silence, to try another
+// connection. Every wait, including network I/O, ends by the SDOWN deadline, so the instance is
+// marked down on time rather than at the next probe.
 type watch struct {
 	f    *Fleet
 	addr raftfsm.Addr
-	seed uint64          // where on the grid its probes lie
-	ctx  context.Context // ends with the watch
+	seed uint64          // seed selects the grid steps on which probes are sent.
+	ctx  context.Context // ctx is canceled when the watch stops.
 	stop context.CancelFunc
-	// snapshot is what others see of it.
+	// snapshot is the state that other goroutines read.
 	snapshot atomic.Pointer[snapshot]
-	woken    chan struct{} // ends a wait for time or for a dial slot
-	loans    chan *loan    // at most one, that [watch.lend] has not looked at yet
-	loop     watchdog.Loop // rests while it waits for time or the network
-	tried    atomic.Bool   // an attempt to connect has ended
-	redial   atomic.Bool   // a refresh is waiting for a connection
+	woken    chan struct{} // woken interrupts [watch.sleep].
+	loans    chan *loan    // loans holds at most one request that [watch.lend] has not yet served.
+	loop     watchdog.Loop // loop rests during waits for a timer or the network.
+	tried    atomic.Bool   // tried is set once a connection attempt has finished.
+	redial   atomic.Bool   // redial is set while a refresh is waiting for a connection.
 
 	mu       sync.Mutex
 	plan     *plan
 	track    detector.Track
 	pingTime time.Duration
 	info     *detector.Info
-	infoAt   time.Time // when info was asked for
-	infoPlan *plan     // the plan under which it was
+	infoAt   time.Time // When info was requested.
+	infoPlan *plan     // The plan at that time.
 	writes   detector.Writes
 	symptoms *detector.Symptoms
-	roleAt   time.Time // since when it says the role that info says
-	turnedAt time.Time // when it was seen to change its role last
+	roleAt   time.Time // When the current role was first reported.
+	turnedAt time.Time // When the role was last seen to change.
 	began    detector.Beginning
 	start    *detector.Start
-	synced   string    // the replication id under which it was read in sync, and that it has shown since
-	infoDue  time.Time // when the next INFO is due
-	urgent   bool      // an INFO is wanted now
-	pinged   bool      // the last probe was a PING that could not wait for an INFO
-	awaited  bool      // somebody waits for the INFO that was asked for last
-	// abort ends what the goroutine does on its present connection, or its attempt to get one; wake ends only its listening between two probes.
+	// synced is the replication ID under which the instance was seen in sync, if it has reported
+	// that ID ever since.
+	synced  string
+	infoDue time.Time // When the next INFO is due.
+	urgent  bool      // An immediate INFO was requested.
+	pinged  bool      // The last probe was a PING that took priority over INFO.
+	awaited bool      // A caller is waiting for the last requested INFO.
+	// abort cancels the current connection or connection attempt. wake only interrupts
+	// [watch.idle].
 	abort, wake context.CancelFunc
-	failures    int    // attempts to connect since the last reply
-	gone        bool   // the last one was refused or reset: there is no process
-	handshake   string // why TLS failed the last time, though the instance answered
-	fault       string // why it could not be asked the last time, or what was wrong with its answer
-	// spare is a second connection that answered; seconding: one is being tried, seconded: when one was tried last.
+	failures    int    // Connection attempts since the last acceptable reply.
+	gone        bool   // The last failed attempt was refused or reset.
+	handshake   string // See [detector.Observation.Handshake].
+	fault       string // See [detector.Observation.Fault].
+	// spare is a second connection that got a reply. seconding is true while one is being tried,
+	// and seconded is when the last attempt began.
 	spare     *redisconn.Conn
 	seconding bool
 	seconded  time.Time
-	lost      bool    // the fleet counts it among those that do not answer
-	rights    *rights // nil: to be asked for
+	lost      bool    // The instance is counted in [Fleet.lost].
+	rights    *rights // Nil if an inspection is needed.
 }
 
 // snapshot is what a watch publishes. It is immutable.
 type snapshot struct {
 	obs detector.Observation
-	// plan under which the verdict holds, and the one under which the INFO was asked for; nil without one.
+	// plan is the plan under which the down state was computed. infoPlan is the plan under which
+	// the INFO was requested, or nil if there is no INFO.
 	plan, infoPlan *plan
 	rights         *rights
 	synced         string
@@ -88,7 +98,7 @@ func newWatch(ctx context.Context, f *Fleet, p *plan) *watch {
 	return w
 }
 
-// run probes over one connection after the other until the watch is stopped.
+// run probes the instance, reconnecting as needed, until the watch is stopped.
 func (w *watch) run() {
 	w.loop.Step()
 	for w.ctx.Err() == nil {
@@ -107,7 +117,7 @@ func (w *watch) run() {
 	w.leave()
 }
 
-// leave undoes at its end what the watch has beside it.
+// leave closes the spare connection and removes the stopped watch from the fleet's counts.
 func (w *watch) leave() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -119,8 +129,9 @@ func (w *watch) leave() {
 	w.loop.Rest()
 }
 
-// idle listens on the connection until the next probe is due, or wanted at once, or somebody wants to use the connection: a break is known the
-// moment it happens. It returns false when the connection is of no more use.
+// idle waits until the next probe is due, a refresh is requested, or a borrower wants the
+// connection. It reads from the connection meanwhile, so a break is noticed immediately. It returns
+// false if the connection is no longer usable.
 func (w *watch) idle(ctx context.Context, conn *redisconn.Conn) bool {
 	for {
 		listen, cancel := context.WithCancel(ctx)
@@ -160,8 +171,9 @@ func (w *watch) idle(ctx context.Context, conn *redisconn.Conn) bool {
 	}
 }
 
-// probe sends a PING, or an INFO in its place, and waits for the reply, however long: meanwhile it judges, and has another connection tried. It
-// returns false when the connection is of no more use.
+// probe sends PING or INFO and waits for the reply for as long as the connection lasts. While the
+// reply is overdue, it updates the down state and tries a second connection. It returns false if
+// the connection is no longer usable.
 func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Lock()
 	sent := time.Now()
@@ -172,7 +184,8 @@ func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Unlock()
 	r := w.ask(bounded{ctx, until}, conn, kind, false)
 	for timedOut(r.err) && ctx.Err() == nil {
-		// The reply may have arrived while this process was not there: only what is not there now is late.
+		// The reply may have arrived while this process was paused, so check the socket once more
+		// before treating it as overdue.
 		if r = w.ask(bounded{ctx, time.Now().Add(lastLook)}, conn, kind, true); !timedOut(r.err) {
 			break
 		}
@@ -188,15 +201,16 @@ func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
 	return w.heard(ctx, conn, asked, sent, r)
 }
 
-// reply is what came of a probe.
+// reply is the result of a probe.
 type reply struct {
 	kind  detector.ProbeKind
 	class detector.ReplyClass
 	info  *detector.Info
-	err   error // the connection failed
+	err   error // Set if the connection failed or timed out.
 }
 
-// ask sends a probe, or reads on for the reply to the last one.
+// ask sends a probe and reads the reply. If late is true, it sends nothing and continues to wait
+// for the reply to the previous probe.
 func (w *watch) ask(ctx context.Context, conn *redisconn.Conn, kind detector.ProbeKind, late bool) reply {
 	w.loop.Rest()
 	defer w.loop.Step()
@@ -223,21 +237,23 @@ func (w *watch) ask(ctx context.Context, conn *redisconn.Conn, kind detector.Pro
 	return r
 }
 
-// bounded is a context with a deadline that costs no timer: a connection takes the deadline for its own. It is not for
-// dialling, which waits for Done.
+// bounded is a context that reports a deadline without starting a timer, because a connection
+// applies the deadline to its socket. Done does not fire at the deadline, so this type must not be
+// used for dialing.
 type bounded struct {
 	context.Context
 	until time.Time
 }
 
-// Deadline is the bound.
+// Deadline implements [context.Context].
 func (b bounded) Deadline() (time.Time, bool) { return b.until, true }
 
-// lastLook is for what has arrived and was not seen yet.
+// lastLook is the timeout for reading a reply that may already be in the socket.
 const lastLook = time.Millisecond
 
-// bound is how long to wait for a reply before something is to be done: at half of down-after another connection is tried,
-// then the verdict falls, then one is tried again and again. The caller holds mu.
+// bound returns how long to wait for a reply before acting. The first wait ends at half of
+// down-after, when a second connection is tried, and the next at the SDOWN deadline. After that,
+// each wait lasts one dial timeout. The caller holds mu.
 func (w *watch) bound(now time.Time) time.Time {
 	later := now.Add(w.plan.dialTimeout())
 	since, silent := w.track.Silence()
@@ -254,7 +270,8 @@ func (w *watch) bound(now time.Time) time.Time {
 	return later
 }
 
-// heard takes what came of a probe that was sent at a moment under a plan.
+// heard records and publishes the result of a probe, which was sent at the given time under the
+// plan asked. It returns false if the connection is no longer usable.
 func (w *watch) heard(ctx context.Context, conn *redisconn.Conn, asked *plan, sent time.Time, r reply) bool {
 	now := time.Now()
 	w.mu.Lock()
@@ -281,16 +298,17 @@ func (w *watch) heard(ctx context.Context, conn *redisconn.Conn, asked *plan, se
 	return r.err == nil && ctx.Err() == nil
 }
 
-// broken records that the connection broke or could not be made. The caller holds mu.
+// broken records that the connection broke or could not be established. The caller holds mu.
 func (w *watch) broken(now time.Time, err error) {
 	w.track.Broken(now, redisconn.CauseOf(err))
 	w.fault = redisconn.Words(err)
 }
 
-// answered records a reply, on whichever connection. The caller holds mu.
+// answered records a reply on either connection and updates the down state. The caller holds mu.
 func (w *watch) answered(now time.Time, kind detector.ProbeKind, class detector.ReplyClass) {
 	w.track.Answered(now, kind, class)
-	if !w.track.Refused() || !class.Acceptable() { // INFO succeeds although PING gets MISCONF
+	// Keep the fault if INFO succeeds while PING gets MISCONF.
+	if !w.track.Refused() || !class.Acceptable() {
 		w.fault = class.Fault()
 	}
 	if class.Acceptable() {
@@ -299,8 +317,8 @@ func (w *watch) answered(now time.Time, kind detector.ProbeKind, class detector.
 	w.track.Judge(now, w.limits())
 }
 
-// judge brings the verdict up to date at a moment that had been planned. Where the process was not there in between, it
-// counts afresh instead. The caller holds mu.
+// judge updates the down state after a wait that should have ended at planned, and publishes any
+// change. If this process was paused meanwhile, it restarts the timers first. The caller holds mu.
 func (w *watch) judge(now, planned time.Time) {
 	downAfter := w.plan.limits.DownAfter
 	if detector.Doubts(now.Sub(planned), downAfter) || detector.Doubts(w.f.Overdue(now), downAfter) {
@@ -311,7 +329,7 @@ func (w *watch) judge(now, planned time.Time) {
 	}
 }
 
-// paused counts afresh after a pause of the process.
+// paused restarts the timers if a pause of this process was long enough to affect them.
 func (w *watch) paused(pause time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -320,7 +338,8 @@ func (w *watch) paused(pause time.Duration) {
 	}
 }
 
-// publish makes what is known visible, and wakes those to whom it matters. The caller holds mu.
+// publish stores a new snapshot, and wakes the reporters and the callers of [Fleet.Changed] if the
+// change concerns them. The caller holds mu.
 func (w *watch) publish() {
 	was := w.snapshot.Load()
 	next := &snapshot{obs: w.track.Observation(w.addr), plan: w.plan, infoPlan: w.infoPlan, rights: w.rights, synced: w.synced}
@@ -328,7 +347,7 @@ func (w *watch) publish() {
 	next.obs.Began, next.obs.Start, next.obs.Handshake, next.obs.Fault = w.began, w.start, w.handshake, w.fault
 	next.obs.Symptoms = w.symptoms
 	if next.obs.Connected && next.obs.LatestCause == raftfsm.CauseTimeout {
-		next.obs.Fault = "" // the instance hangs now, whatever was wrong before
+		next.obs.Fault = "" // The instance hangs now, so an earlier error is out of date.
 	}
 	if w.rights != nil {
 		next.obs.Denied, next.obs.FormerLogin, next.obs.SavesNothing = w.rights.denied, w.rights.former, w.rights.savesNothing
@@ -336,7 +355,7 @@ func (w *watch) publish() {
 	}
 	w.snapshot.Store(next)
 	_, silent := w.track.Silence()
-	if w.ctx.Err() != nil { // the instance concerns nobody any more
+	if w.ctx.Err() != nil { // The watch has been stopped.
 		w.countLost(false)
 		return
 	}
@@ -350,7 +369,8 @@ func (w *watch) publish() {
 		w.f.factReporter.mark(w.plan.group.Name)
 		w.f.factReporter.wake()
 	}
-	cut := w.plan.group.Options.Fence && next.obs.Connected != was.obs.Connected // the master may have lost it, too
+	// With the fence option, the master may have lost its connection to this instance too.
+	cut := w.plan.group.Options.Fence && next.obs.Connected != was.obs.Connected
 	if verdict || cut || next.obs.Info != was.obs.Info && (w.awaited || next.obs.Info.Differs(was.obs.Info)) {
 		w.f.addNews(w.plan.group.Name)
 	}
@@ -368,8 +388,8 @@ func (w *watch) logVerdict(o detector.Observation) {
 		"cause", o.Why(), "silent_ms", time.Since(o.DownSince).Milliseconds())
 }
 
-// slot waits until a slot for a dial is free and takes it, and judges the instance as [watch.backOff] does. If the context is cancelled, it returns
-// false without a slot.
+// slot waits for a free dial slot and takes it. Like [watch.backOff], it keeps the down state
+// current while it waits. If ctx is canceled, it returns false without a slot.
 func (w *watch) slot(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		if !w.sleep(ctx, time.Now().Add(time.Hour), w.f.dials) {
@@ -378,13 +398,14 @@ func (w *watch) slot(ctx context.Context) bool {
 		if ctx.Err() == nil {
 			return true
 		}
-		<-w.f.dials // the slot came together with the end
+		<-w.f.dials // The slot became free just as ctx was canceled.
 	}
 	return false
 }
 
-// sleep returns when a slot is taken, with true, and else with false: at the moment, at the end of the context, when the watch is woken, or when a
-// deadline has passed and the instance was judged.
+// sleep waits until the given time, the SDOWN deadline, a wake-up or the cancellation of ctx. If
+// slots is not nil, it also returns as soon as it has taken a slot, and only then is the result
+// true. If the timer fired, it updates the down state.
 func (w *watch) sleep(ctx context.Context, until time.Time, slots chan<- struct{}) bool {
 	w.mu.Lock()
 	until = w.sooner(until)
@@ -410,7 +431,7 @@ func (w *watch) sleep(ctx context.Context, until time.Time, slots chan<- struct{
 	return taken
 }
 
-// sooner is the moment at which the verdict is due where that comes before the given one. The caller holds mu.
+// sooner returns at or the SDOWN deadline, whichever is earlier. The caller holds mu.
 func (w *watch) sooner(at time.Time) time.Time {
 	if d, ok := w.track.Deadline(w.limits()); ok && d.Before(at) {
 		return d
@@ -418,7 +439,7 @@ func (w *watch) sooner(at time.Time) time.Time {
 	return at
 }
 
-// wakeUp ends the goroutine's present wait. The caller holds mu.
+// wakeUp interrupts the current [watch.idle] or [watch.sleep]. The caller holds mu.
 func (w *watch) wakeUp() {
 	w.wake()
 	select {
@@ -427,9 +448,9 @@ func (w *watch) wakeUp() {
 	}
 }
 
-// replan goes on under another plan. Probes under way are disturbed only where the way to the instance changed, or where a
-// silence is to be measured by another limit; the count of the silence goes on in any case, and what is at hand is judged
-// anew at once.
+// replan switches the watch to a new plan. It aborts the connection only if the connection settings
+// changed, or if the limits changed during a silence. A silence is never reset, and new limits are
+// applied to it immediately.
 func (w *watch) replan(p *plan) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -459,7 +480,7 @@ func (w *watch) replan(p *plan) {
 	}
 }
 
-// countLost has the fleet count the watch among those whose instance does not answer. The caller holds mu.
+// countLost sets whether this watch is counted in [Fleet.lost]. The caller holds mu.
 func (w *watch) countLost(lost bool) {
 	switch {
 	case lost && !w.lost:

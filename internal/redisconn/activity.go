@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Figures reads those of the numbers of INFO's sections clients, memory and stats that have one of the names.
+// Figures returns the named numeric fields from the INFO sections clients, memory and stats.
 func (c *Conn) Figures(ctx context.Context, names ...string) (map[string]int64, error) {
 	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "clients"}, []string{"INFO", "memory"}, []string{"INFO", "stats"})
 	figures := map[string]int64{}
@@ -24,7 +24,8 @@ func (c *Conn) Figures(ctx context.Context, names ...string) (map[string]int64, 
 	return figures, err
 }
 
-// Subscribers returns how many connections listen to a channel. Where the user has no right to PUBSUB, a message to the channel says so.
+// Subscribers returns the number of subscribers to a channel. If PUBSUB fails, for example for lack
+// of ACL permissions, it publishes a message and returns the number of receivers.
 func (c *Conn) Subscribers(ctx context.Context, channel string) (int64, error) {
 	reply, err := c.Do(ctx, "PUBSUB", "NUMSUB", channel)
 	if err == nil {
@@ -35,7 +36,8 @@ func (c *Conn) Subscribers(ctx context.Context, channel string) (int64, error) {
 	return n, err
 }
 
-// SlowCall is an entry of SLOWLOG without any value. Key is "" where the command has none, or where it is not known which argument is one.
+// SlowCall is a SLOWLOG entry without the command's values. Key is "" if the command has no key or
+// the position of its key is unknown.
 type SlowCall struct {
 	Command, Key, Client string
 	At                   time.Time
@@ -48,7 +50,8 @@ func (c *Conn) Slowlog(ctx context.Context) ([]SlowCall, error) {
 	entries, _ := reply.([]any)
 	var out []SlowCall
 	for _, e := range entries {
-		fields, _ := e.([]any) // id, time, microseconds, arguments, the client's address and name
+		// The fields are ID, time, microseconds, arguments, client address and client name.
+		fields, _ := e.([]any)
 		args, _ := element[[]any](fields, 3)
 		at, _ := element[int64](fields, 1)
 		micros, _ := element[int64](fields, 2)
@@ -64,7 +67,7 @@ func (c *Conn) Slowlog(ctx context.Context) ([]SlowCall, error) {
 	return out, err
 }
 
-// element returns an element of a reply, where it has one of that type there.
+// element returns list[i] if it exists and has type T.
 func element[T any](list []any, i int) (v T, ok bool) {
 	if i < len(list) {
 		v, ok = list[i].(T)
@@ -72,7 +75,7 @@ func element[T any](list []any, i int) (v T, ok bool) {
 	return v, ok
 }
 
-// keyOf returns the first key of a command.
+// keyOf returns the first key of a command, or "" if it is unknown.
 func keyOf(command string, args []any) (key string) {
 	switch {
 	case strings.HasPrefix(command, "eval"), strings.HasPrefix(command, "fcall"):
@@ -85,7 +88,8 @@ func keyOf(command string, args []any) (key string) {
 	return key
 }
 
-// The usual commands that write, and those that read a whole key. The first argument of each is a key.
+// These are the common commands that write, and those that read a whole key. The first argument of
+// each is a key.
 var (
 	writeCommands = strings.Fields(`append copy decr decrby del expire expireat geoadd getdel getex getset hdel hincrby hincrbyfloat hmset hset hsetnx incr
 		incrby incrbyfloat linsert lmove lpop lpush lpushx lrem lset ltrim mset msetnx persist pexpire pexpireat pfadd psetex rename restore rpop rpoplpush rpush
@@ -93,5 +97,6 @@ var (
 	largeReads = strings.Fields(`dump get hgetall hkeys hvals lrange mget sdiff sinter smembers sort sunion xrange zrange zrangebyscore zrevrange`)
 )
 
-// IsWrite reports whether a command, in lower case, is one of the usual ones that write. COMMAND INFO knows all, and needs a right that few users have.
+// IsWrite reports whether a lower-case command name is a common write command. COMMAND INFO would
+// cover all commands, but few users have the ACL permission for it.
 func IsWrite(command string) bool { return slices.Contains(writeCommands, command) }

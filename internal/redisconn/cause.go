@@ -16,12 +16,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// own are errors by which the system refuses this process a connection, whatever instance it is to.
+// own lists the errors that come from this process's own limits or permissions, regardless of the
+// instance.
 var own = []error{
 	syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EADDRNOTAVAIL, syscall.EACCES, syscall.EPERM, errTooLong,
 }
 
-// OwnFault reports whether an error of this package comes from this node's own limits or rights. It says nothing of the instance.
+// OwnFault reports whether err was caused by this node's own limits or permissions. Such an error
+// is no evidence about the instance.
 func OwnFault(err error) bool {
 	return slices.ContainsFunc(own, func(e error) bool { return errors.Is(err, e) })
 }
@@ -32,10 +34,12 @@ func AtMaxClients(err error) bool {
 	return ok && strings.HasPrefix(reply.Text, "ERR max number of clients")
 }
 
-// maxWords bounds what an instance answers as people read it, in bytes: the beginning says what it is about.
+// maxWords limits the length of an error description, in bytes. The start of a message is enough to
+// identify the problem.
 const maxWords = 160
 
-// Words says why an instance could not be asked, or how it refused: the same at each attempt, and without its address, which stands beside it.
+// Words describes a connection error or error reply for people. The text is the same for every
+// attempt, and omits the instance's address, which callers show separately.
 func Words(err error) string {
 	if reply, ok := errors.AsType[ReplyError](err); ok {
 		return cmp.Or(detector.ClassifyReply(reply.Text).Fault(), text.Shorten(reply.Text, maxWords))
@@ -43,7 +47,8 @@ func Words(err error) string {
 	if handshake := Handshake(err); handshake != "" {
 		return "TLS handshake: " + handshake
 	}
-	if failed, ok := errors.AsType[*net.DNSError](err); ok { // the text before the last clause names ports that differ each time
+	// Keep only the last clause. The rest has port numbers that differ on each attempt.
+	if failed, ok := errors.AsType[*net.DNSError](err); ok {
 		return "its host name does not resolve: " + strings.TrimSpace(failed.Err[strings.LastIndexByte(failed.Err, ':')+1:])
 	}
 	if failed, ok := errors.AsType[syscall.Errno](err); ok {
@@ -57,7 +62,7 @@ func Words(err error) string {
 	default:
 	}
 	words := err.Error()
-	for _, own := range []string{"instance ", ""} { // the address, and the command
+	for _, own := range []string{"instance ", ""} { // Strip the address, then the command.
 		if _, rest, found := strings.Cut(words, ": "); found && strings.HasPrefix(words, own) {
 			words = rest
 		}
@@ -65,7 +70,7 @@ func Words(err error) string {
 	return text.Shorten(words, maxWords)
 }
 
-// CauseOf is the cause that an error of this package stands for, if the instance is to be held down for it.
+// CauseOf maps an error from this package to the cause that a down vote would report.
 func CauseOf(err error) raftfsm.Cause {
 	var dns *net.DNSError
 	if class, refused := Refusal(err); refused {

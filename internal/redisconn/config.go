@@ -7,7 +7,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// config reads settings by CONFIG GET. values has none that the instance does not know, and refused is its refusal of any.
+// config reads settings with CONFIG GET. Settings that the instance does not know are missing from
+// values. refused is set if any CONFIG GET got an error reply, and err if the connection failed.
 func (c *Conn) config(ctx context.Context, names ...string) (values map[string]string, refused, err error) {
 	commands := make([][]string, len(names))
 	for i, name := range names {
@@ -31,7 +32,8 @@ func (c *Conn) config(ctx context.Context, names ...string) (values map[string]s
 	return values, refused, nil
 }
 
-// Logins reads the password that an instance wants, and what it logs in by at its own master. What it does not say is empty.
+// Logins returns the password that the instance requires, and the credentials that it uses for its
+// master. Values that it does not report are empty.
 func (c *Conn) Logins(ctx context.Context) (requirepass, masterauth raftfsm.Secret, masteruser string, err error) {
 	values, _, err := c.config(ctx, "requirepass", "masterauth", "masteruser")
 	return raftfsm.NewSecret(values["requirepass"]), raftfsm.NewSecret(values["masterauth"]), values["masteruser"], err

@@ -24,43 +24,47 @@ var (
 	errDeadline = fmt.Errorf("%w: %w", os.ErrDeadlineExceeded, context.DeadlineExceeded)
 )
 
-// Bounds on one exchange, in bytes. Memory grows with what has arrived, never with what a length announces.
+// The limits on the replies of one exchange, in bytes. Buffers grow with the bytes received, never
+// with an announced length.
 const (
 	maxReply = 1 << 20
-	maxList  = 32 << 20 // CLIENT LIST; INFO has a line for each replica and each database
+	maxList  = 32 << 20 // For CLIENT LIST, and for INFO, which has a line per replica and database.
 )
 
-// Conn is one connection. It is for one goroutine at a time, and useless after its first error that is no [ReplyError], except for the Late
-// methods after a deadline.
+// Conn is a connection to a Redis instance. It is not safe for concurrent use. After any error
+// other than a [ReplyError], the connection is unusable, except that [Conn.ReadLate] and its
+// variants can continue after a timeout.
 type Conn struct {
-	net     net.Conn
-	addr    raftfsm.Addr
-	rename  map[string]string
-	in      reader
-	out     []byte
-	rtt     time.Duration
-	sent    time.Time
-	waiting int // replies of the exchange whose deadline fired while reading; 0 = none
-	// sections: it takes several sections in one INFO.
+	net    net.Conn
+	addr   raftfsm.Addr
+	rename map[string]string
+	in     reader
+	out    []byte
+	rtt    time.Duration
+	sent   time.Time
+	// waiting is the number of replies in an exchange that timed out while reading, or 0.
+	waiting int
+	// sections is true if the instance accepts several sections in one INFO command.
 	sections bool
-	// unsized: the size of its data is not asked for.
+	// unsized is true if the next INFO omits the memory section.
 	unsized bool
-	failed  error   // why the connection is useless
-	name    string  // under which the instance lists it; "" for none
-	former  bool    // the instance rejected the login, and the former one is in use
-	refused Refused // nil where refusals are not kept
+	failed  error   // Why the connection is unusable, or nil.
+	name    string  // The name set with CLIENT SETNAME, or "".
+	former  bool    // The previous credentials are in use.
+	refused Refused // Nil unless [Conn.Spare] was called.
 }
 
-// FormerLogin reports whether the instance has rejected the login, so that the connection goes by the one before it.
+// FormerLogin reports whether the instance rejected the current credentials, so that the connection
+// uses the previous ones.
 func (c *Conn) FormerLogin() bool { return c.former }
 
-// ReplyError is an error reply: the instance lives and says no. Text is the reply without its leading '-'. Inside the
-// reply to EXEC it stands as an element.
+// ReplyError is an error reply, which shows that the instance is alive but rejected the command.
+// Text is the reply without its leading '-'. It can also be an element of the reply to EXEC.
 type ReplyError struct{ Text string }
 
 func (e ReplyError) Error() string { return e.Text }
 
-// forbids reports whether the user has no right to the command.
+// forbids reports whether the command was rejected for lack of ACL permissions.
 func (e ReplyError) forbids() bool {
 	return strings.HasPrefix(e.Text, "NOPERM") || strings.Contains(e.Text, "has no permissions")
 }
@@ -73,17 +77,19 @@ func (e ReplyError) isUnknown() bool {
 	return strings.Contains(e.Text, "unknown command") || strings.Contains(e.Text, "unknown subcommand")
 }
 
-// Do sends one command and reads its reply: string, int64, nil, []any, or ReplyError as the error. The context's deadline
-// is the connection's, and its cancellation ends the wait.
+// Do sends one command and returns its reply as a string, int64, nil or []any. An error reply is
+// returned as a [ReplyError]. The deadline and cancellation of ctx apply.
 func (c *Conn) Do(ctx context.Context, args ...string) (any, error) {
 	replies, err := c.exchange(ctx, maxReply, args)
 	return single(replies, err)
 }
 
-// ReadLate reads the reply to a command whose deadline fired before its reply was seen, within a fresh deadline. Go reports
-// an exceeded deadline even where the answer already waits in the socket: a node that was itself paused must look again
-// before it calls an instance silent. It may follow a deadline error of Do, Ping or Role, and its own; after a reply the
-// connection is whole again, and [Conn.RTT] counts from when the command was sent.
+// ReadLate continues to read the reply to a command that timed out, under the deadline of ctx. Go
+// reports a timeout even if the reply is already in the socket, so a node that was itself paused
+// must read again before it considers an instance unresponsive.
+//
+// ReadLate may be called after a timeout of [Conn.Do], [Conn.Ping] or ReadLate itself. After a
+// reply, the connection is usable again, and [Conn.RTT] counts from when the command was sent.
 func (c *Conn) ReadLate(ctx context.Context) (reply any, err error) {
 	var replies []any
 	err = c.late(ctx, 1, func() (err error) {
@@ -93,7 +99,7 @@ func (c *Conn) ReadLate(ctx context.Context) (reply any, err error) {
 	return single(replies, err)
 }
 
-// Close closes.
+// Close closes the connection.
 func (c *Conn) Close() error {
 	if c.failed == nil {
 		c.failed = net.ErrClosed
@@ -102,12 +108,13 @@ func (c *Conn) Close() error {
 	return c.net.Close()
 }
 
-// LocalAddr is the local end.
+// LocalAddr returns the local network address.
 func (c *Conn) LocalAddr() net.Addr { return c.net.LocalAddr() }
 
-// RTT is the time that the last reply took, from before its command was written.
+// RTT returns the round-trip time of the last exchange, measured from just before the write.
 func (c *Conn) RTT() time.Duration { return c.rtt }
 
+// single returns the reply of a one-command exchange, and turns an error reply into an error.
 func single(replies []any, err error) (any, error) {
 	if err != nil {
 		return nil, err
@@ -118,7 +125,8 @@ func single(replies []any, err error) (any, error) {
 	return replies[0], nil
 }
 
-// exchange sends the commands in one write and reads a reply to each; error replies are elements.
+// exchange sends the commands in one write and returns one reply per command. Error replies are
+// returned as elements. limit is the maximum total size of the replies, in bytes.
 func (c *Conn) exchange(ctx context.Context, limit int, commands ...[]string) ([]any, error) {
 	if c.refused != nil {
 		return c.sendUnrefused(ctx, limit, commands)
@@ -126,6 +134,7 @@ func (c *Conn) exchange(ctx context.Context, limit int, commands ...[]string) ([
 	return c.send(ctx, limit, commands)
 }
 
+// send is like [Conn.exchange], but bypasses the cache of refused commands.
 func (c *Conn) send(ctx context.Context, limit int, commands [][]string) (replies []any, err error) {
 	err = c.converse(ctx, limit, func() (err error) {
 		replies, err = c.in.replies(len(commands))
@@ -134,13 +143,14 @@ func (c *Conn) send(ctx context.Context, limit int, commands [][]string) (replie
 	return replies, err
 }
 
-// converse sends the commands in one write and has read take a reply to each.
+// converse sends the commands in one write and calls read to consume the replies. A failed write
+// or read makes the connection unusable.
 func (c *Conn) converse(ctx context.Context, limit int, read func() error, commands ...[]string) error {
 	if c.failed != nil {
 		return c.fault(commands[0], fmt.Errorf("%w (%w)", errBroken, c.failed))
 	}
 	if err := ctx.Err(); err != nil {
-		return c.fault(commands[0], err) // nothing was sent: the connection is as good as before
+		return c.fault(commands[0], err) // Nothing was sent, so the connection is still usable.
 	}
 	c.out = c.out[:0]
 	for _, args := range commands {
@@ -173,7 +183,8 @@ func (c *Conn) converse(ctx context.Context, limit int, read func() error, comma
 	return nil
 }
 
-// late goes on to read the replies to an exchange of n commands, whose deadline fired.
+// late calls read again for an exchange of n commands that timed out. On success, the connection is
+// usable again.
 func (c *Conn) late(ctx context.Context, n int, read func() error) error {
 	what := []string{"late reply"}
 	if c.waiting != n {
@@ -191,8 +202,9 @@ func (c *Conn) late(ctx context.Context, n int, read func() error) error {
 	return nil
 }
 
-// within runs f under the context's deadline and cancellation. The error of a deadline is both [os.ErrDeadlineExceeded]
-// and [context.DeadlineExceeded]; that of a cancellation is [context.Canceled] alone.
+// within runs f with the deadline and cancellation of ctx applied to the socket. A timeout error
+// matches both [os.ErrDeadlineExceeded] and [context.DeadlineExceeded]. A cancellation matches only
+// [context.Canceled].
 func (c *Conn) within(ctx context.Context, f func() error) error {
 	deadline, _ := ctx.Deadline()
 	if err := c.net.SetDeadline(deadline); err != nil {
@@ -202,11 +214,12 @@ func (c *Conn) within(ctx context.Context, f func() error) error {
 		done := make(chan struct{})
 		stop := context.AfterFunc(ctx, func() {
 			defer close(done)
-			_ = c.net.SetDeadline(time.Unix(1, 0)) // fails only where closed, which unblocks as well
+			// This fails only on a closed socket, which also unblocks f.
+			_ = c.net.SetDeadline(time.Unix(1, 0))
 		})
 		defer func() {
 			if !stop() {
-				<-done // else it could cut short the next exchange
+				<-done // Wait for the callback, or it could interrupt the next exchange.
 			}
 		}()
 	}
@@ -220,12 +233,13 @@ func (c *Conn) within(ctx context.Context, f func() error) error {
 	return errDeadline
 }
 
-// fault says what failed. Of the command only its name is shown: arguments may be secrets.
+// fault wraps err with the instance's address and the command name. It omits the arguments, which
+// may be secrets.
 func (c *Conn) fault(args []string, err error) error {
 	return fmt.Errorf("instance %s: %s: %w", c.addr, strings.ToLower(args[0]), err)
 }
 
-// called is what the instance calls a command.
+// called returns the name under which the instance knows a command, after rename-command.
 func (c *Conn) called(name string) string {
 	if to, ok := c.rename[strings.ToLower(name)]; ok {
 		return to

@@ -15,25 +15,26 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Target is how one instance is reached.
+// Target holds the address and connection settings of one instance.
 type Target struct {
 	Addr raftfsm.Addr
-	// IP is the address that the host name had last, "" for unknown. It is dialled where the name server does not answer.
+	// IP is the last known address of the host name, or "". It is dialed if DNS is unavailable.
 	IP string
-	// User is the ACL user, "" for the default one.
+	// User is the ACL user, or "" for the default user.
 	User string
 	Pass raftfsm.Secret
-	// FormerUser and FormerPass are tried where the login is rejected; without a user it is User. A user without a password is for an instance that
-	// wanted no login.
+	// FormerUser and FormerPass are tried if User and Pass are rejected. FormerUser defaults to
+	// User. A FormerUser without a password means that the instance used to require no
+	// authentication.
 	FormerUser string
 	FormerPass raftfsm.Secret
-	// Rename maps a lower-case command to what the instance calls it.
+	// Rename maps lower-case command names to their names on the instance.
 	Rename map[string]string
-	// TLS is the option of the group: yes, no, or "" for what the dialer does by default.
+	// TLS is the group's tls option: "yes", "no", or "" for the dialer's default.
 	TLS string
 }
 
-// TargetOf is how the instance a of the group m is reached.
+// TargetOf returns the target for the instance a of group m.
 func TargetOf(m *raftfsm.Master, a raftfsm.Addr) Target {
 	o := m.Options
 	var ip string
@@ -47,16 +48,18 @@ func TargetOf(m *raftfsm.Master, a raftfsm.Addr) Target {
 type Dialer struct {
 	// DialContext replaces the network, in tests.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
-	// TLS is how a host is dialled by TLS; nil checks it by the system's authorities. TLSDefault has all dialled so whose group does not say.
+	// TLS returns the TLS configuration for a host. If it is nil, certificates are verified against
+	// the system CAs. TLSDefault enables TLS for targets that do not set it.
 	TLS        func(host string) *tls.Config
 	TLSDefault bool
 }
 
-// Dial connects, authenticates and names the connection; the context bounds all of it. "" as the name leaves it
-// unnamed. A [ReplyError] inside the error is an instance that lives and refuses us.
+// Dial connects, authenticates and sets the client name, all within ctx. An empty clientName leaves
+// the connection unnamed. An error that wraps a [ReplyError] means that the instance is alive but
+// rejected the connection.
 //
-// An instance may refuse the name alone: it is loading, or the user has no right to CLIENT. The connection works without; whoever needs the name asks
-// for it with [Conn.SetName].
+// Dial succeeds if only the name is rejected, for example because the instance is loading or the
+// user may not run CLIENT. A caller that depends on the name must call [Conn.SetName].
 func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, error) {
 	dial := d.DialContext
 	if dial == nil {
@@ -82,8 +85,9 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 	return c, nil
 }
 
-// dial connects, to the address that a host name had last where the name server fails, or gives no answer in half of the time: that says nothing of the
-// instance. That the name has no address any more does.
+// dial connects by host name. If the DNS lookup fails or uses up half of the available time, it
+// dials the last known IP address instead, because a DNS outage is no evidence about the instance.
+// If DNS reports that the name does not exist, that error is returned.
 func (t Target) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	var dialer net.Dialer
 	if t.IP == "" {
@@ -94,7 +98,8 @@ func (t Target) dial(ctx context.Context, network, address string) (net.Conn, er
 	if end, ok := ctx.Deadline(); ok {
 		lookUp := time.AfterFunc(time.Until(end)/2, cancel)
 		defer lookUp.Stop()
-		dialer.ControlContext = func(context.Context, string, string, syscall.RawConn) error { // the name has an address
+		// This hook runs once the name has been resolved.
+		dialer.ControlContext = func(context.Context, string, string, syscall.RawConn) error {
 			lookUp.Stop()
 			return nil
 		}
@@ -113,6 +118,7 @@ func (d *Dialer) secure(host string) *tls.Config {
 	return d.TLS(host)
 }
 
+// open authenticates a new connection and sets its name. See [Dialer.Dial].
 func (c *Conn) open(ctx context.Context, t Target, clientName string) error {
 	if !t.Pass.IsZero() {
 		if err := c.auth(ctx, t); err != nil {
@@ -137,7 +143,7 @@ func (c *Conn) open(ctx context.Context, t Target, clientName string) error {
 	return err
 }
 
-// auth presents the login, then the former one.
+// auth authenticates with the current credentials, and falls back to the previous ones.
 func (c *Conn) auth(ctx context.Context, t Target) error {
 	err := c.present(ctx, t.User, t.Pass)
 	if errors.Is(err, errPassword) && (t.FormerUser != "" || !t.FormerPass.IsZero()) {
@@ -152,10 +158,10 @@ func (c *Conn) auth(ctx context.Context, t Target) error {
 	return err
 }
 
-// present sends AUTH. An instance that has no password set accepts any: Redis Sentinel works with such, so do we.
+// present sends AUTH. As in Redis Sentinel, it is not an error if the instance has no password.
 func (c *Conn) present(ctx context.Context, user string, pass raftfsm.Secret) error {
 	args := []string{"AUTH", pass.Reveal()}
-	if user != "" && user != "default" { // which Redis before 6 does not know by name
+	if user != "" && user != "default" { // Redis before 6 accepts no user name, not even "default".
 		args = []string{"AUTH", user, pass.Reveal()}
 	}
 	_, err := c.Do(ctx, args...)
@@ -171,7 +177,8 @@ func (c *Conn) present(ctx context.Context, user string, pass raftfsm.Secret) er
 	return c.fault(args, fmt.Errorf("%w: %w", errPassword, ReplyError{Text: withoutSecret(refused.Text, pass)}))
 }
 
-// withoutSecret drops what an instance echoes of our words: an unknown command is answered with its arguments.
+// withoutSecret removes the password from an error reply. Redis echoes the arguments of an unknown
+// command.
 func withoutSecret(text string, pass raftfsm.Secret) string {
 	text, _, _ = strings.Cut(text, ", with args")
 	return strings.ReplaceAll(text, pass.Reveal(), pass.String())

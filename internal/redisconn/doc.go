@@ -1,4 +1,6 @@
-// Package redisconn is one Redis as we talk to it: dialling, TLS, AUTH with a fallback password, renamed commands, and the
-// verbs that probes and failovers need. A connection is small (a few KiB, no goroutine of its own), never dials again by
-// itself and never repeats a command: what fails is reported.
+// Package redisconn is sentineld's connection to a Redis instance. It handles dialing, TLS,
+// authentication with fallback credentials and renamed commands, and provides the commands that
+// probes, failovers and diagnostics need. A connection takes a few KiB and has no goroutine. It
+// never reconnects and never repeats a command whose outcome is unknown: every failure is returned
+// to the caller.
 package redisconn

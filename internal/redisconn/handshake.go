@@ -12,19 +12,21 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 )
 
-// HandshakeError is a TLS handshake that failed though the other side answers: by a certificate, a name, or because it speaks no TLS. Like a rejected
-// password it comes from an instance that lives.
+// HandshakeError is a TLS handshake that failed although the peer responded, because of a
+// certificate, a host name, or a port without TLS. Like a rejected password, it shows that the
+// instance is alive.
 type HandshakeError struct{ err error }
 
 func (e HandshakeError) Error() string { return "TLS handshake: " + e.err.Error() }
 
-// Unwrap gives what crypto/tls says.
+// Unwrap returns the underlying error.
 func (e HandshakeError) Unwrap() error { return e.err }
 
 var errPlain = errors.New("the port does not use TLS")
 
-// handshake is TLS's. Redis without TLS takes the greeting for the beginning of a line and answers nothing, as an instance that hangs:
-// half of ctx's time is kept to ask such a port by a PING without TLS.
+// handshake performs the TLS handshake. Redis without TLS treats the ClientHello as an incomplete
+// line and does not reply, which looks like a hung instance. To tell the two apart, the handshake
+// gets only half of the time, and the rest is used to try a plaintext PING.
 func handshake(ctx context.Context, c *tls.Conn, dial func() (net.Conn, error)) error {
 	limit := ctx
 	if until, ok := ctx.Deadline(); ok {
@@ -42,7 +44,8 @@ func handshake(ctx context.Context, c *tls.Conn, dial func() (net.Conn, error)) 
 	return nil
 }
 
-// answersPlain reports whether a new connection answers a PING without TLS, be it by an error.
+// answersPlain reports whether a plaintext PING on a new connection gets a reply. An error reply
+// counts.
 func answersPlain(ctx context.Context, dial func() (net.Conn, error)) bool {
 	c, err := dial()
 	if err != nil {
@@ -58,7 +61,8 @@ func answersPlain(ctx context.Context, dial func() (net.Conn, error)) bool {
 	return err == nil && (answer[0] == '+' || answer[0] == '-')
 }
 
-// handshakeError distinguishes a handshake that the other side answered from one that broke off.
+// handshakeError wraps err in a [HandshakeError] if the peer responded, and in an ordinary error if
+// the connection broke.
 func handshakeError(err error) error {
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)
@@ -68,13 +72,15 @@ func handshakeError(err error) error {
 	return fmt.Errorf("TLS handshake: %w", err)
 }
 
-// isAlert reports whether one of the two sides gave up by TLS's own rules. With TLS 1.3 the other side may do so after the handshake, at the first read.
+// isAlert reports whether err is a TLS alert from either side. With TLS 1.3, the peer's alert may
+// arrive after the handshake, on the first read.
 func isAlert(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && (op.Op == "remote error" || op.Op == "local error")
 }
 
-// Handshake is why no TLS connection comes about with an instance that lives; "" for any other error. The words are the same at each attempt.
+// Handshake returns why TLS failed with a live instance, or "" if err is any other error. The text
+// is the same for every attempt.
 func Handshake(err error) string {
 	if bad, is := errors.AsType[x509.CertificateInvalidError](err); is && bad.Reason == x509.Expired && bad.Cert != nil {
 		return fmt.Sprintf("its certificate is only valid from %s to %s", bad.Cert.NotBefore.Format(time.DateTime), bad.Cert.NotAfter.Format(time.DateTime))
@@ -88,7 +94,8 @@ func Handshake(err error) string {
 	return ""
 }
 
-// Refusal says what an instance that lives has against us, as a reply to a probe would.
+// Refusal reports whether err shows that a live instance rejected sentineld, and returns the
+// matching reply class. A failed TLS handshake counts as [detector.ReplyAuth].
 func Refusal(err error) (detector.ReplyClass, bool) {
 	if reply, ok := errors.AsType[ReplyError](err); ok {
 		return detector.ClassifyReply(reply.Text), true

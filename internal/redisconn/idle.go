@@ -6,9 +6,9 @@ import (
 	"os"
 )
 
-// Idle listens on a connection on which nothing is asked, so that a break is known the moment it happens and not at the
-// next command. It returns at the context's deadline or cancellation with an error that is [context.DeadlineExceeded] or
-// [context.Canceled]; the connection is then as good as before. After any other error it is useless.
+// Idle reads from a connection with no outstanding command, so that a break is noticed immediately
+// rather than at the next command. It always returns an error. After [context.DeadlineExceeded] or
+// [context.Canceled] the connection is still usable; after any other error it is not.
 func (c *Conn) Idle(ctx context.Context) error {
 	what := []string{"idle"}
 	if c.failed != nil {

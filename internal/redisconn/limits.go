@@ -9,13 +9,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// The settings by which a master refuses writes that too few replicas would receive, as Redis calls them since 5.0.
+// These settings make a master reject writes if it has too few replicas. They have had these names
+// since Redis 5.0.
 const (
 	toWrite = "min-replicas-to-write"
 	maxLag  = "min-replicas-max-lag"
 )
 
-// WriteLimits reads them.
+// WriteLimits reads min-replicas-to-write and min-replicas-max-lag.
 func (c *Conn) WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error) {
 	values, refused, err := c.config(ctx, toWrite, maxLag)
 	if err = cmp.Or(err, refused); err != nil {
@@ -36,7 +37,8 @@ func (c *Conn) WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error) {
 	return raftfsm.WriteLimits{ToWrite: found[0], MaxLag: found[1]}, nil
 }
 
-// SetWriteLimits changes them, the lag first: with another one the number would mean something else for a moment.
+// SetWriteLimits sets min-replicas-max-lag and then min-replicas-to-write. In the other order, the
+// new count would briefly apply with the old lag.
 func (c *Conn) SetWriteLimits(ctx context.Context, l raftfsm.WriteLimits) error {
 	replies, err := c.exchange(ctx, maxReply,
 		[]string{"CONFIG", "SET", maxLag, strconv.FormatUint(uint64(l.MaxLag), 10)},

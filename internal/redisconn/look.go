@@ -9,25 +9,29 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 )
 
-// Survey is what an instance says to a visitor. Each question but the first answers for itself: a user may have no right to it, and a list of
-// clients may be too long.
+// Survey is the result of [Conn.Survey]. Every part except Info has its own error field, because
+// the user may lack the ACL permission for it, or the client list may be too long.
 type Survey struct {
 	Info *detector.Info
-	// Lacks are the commands that a failover needs and that the instance does not know under the names that it was dialed with. Of
-	// REPLICAOF and SLAVEOF one is enough.
+	// Lacks lists the commands that a failover needs and that the instance does not know under
+	// their configured names. One of REPLICAOF and SLAVEOF is enough.
 	Lacks        []string
 	LacksUnknown error
-	// Listening is how many connections listen to the channel that was asked for.
+	// Listening is the number of subscribers to the requested channel.
 	Listening        int64
 	ListeningUnknown error
-	// Clients are the connections that were wanted.
+	// Clients are the connections that matched the filter.
 	Clients        []Client
 	ClientsUnknown error
 }
 
-// Survey asks for all but the clients in one write: many instances may be visited at a time. It changes nothing. Where the user has a right to
-// neither PUBSUB nor CLIENT LIST, a message to the channel says how many listen; none of them takes it for one of a Sentinel's. An error is INFO's,
-// or the connection's.
+// Survey reads an instance's INFO, its missing commands, the number of subscribers to channel, and
+// the clients that match keep. It changes nothing. All but the client list is requested in one
+// write, because many instances may be surveyed at once.
+//
+// If the user may run neither PUBSUB nor CLIENT LIST, Survey counts the subscribers by publishing a
+// message that cannot be mistaken for a Sentinel's. It returns an error only if INFO or the
+// connection fails.
 func (c *Conn) Survey(ctx context.Context, channel string, keep func(Client) bool) (*Survey, error) {
 	commands := append(slices.Clone(c.infos()), c.commandInfo(), []string{"PUBSUB", "NUMSUB", channel})
 	replies, err := c.exchange(ctx, maxList, commands...)
@@ -51,7 +55,8 @@ func (c *Conn) Survey(ctx context.Context, channel string, keep func(Client) boo
 	return s, nil
 }
 
-// wrong is what is the matter with a reply that is not of the kind that was asked for.
+// wrong returns the error for a reply of an unexpected type: the reply itself if it is a
+// [ReplyError], and a protocol error otherwise.
 func (c *Conn) wrong(command string, reply any) error {
 	if refused, ok := reply.(ReplyError); ok {
 		return refused
@@ -59,7 +64,7 @@ func (c *Conn) wrong(command string, reply any) error {
 	return c.fault([]string{command}, fmt.Errorf("%w: unexpected reply of type %T", errProtocol, reply))
 }
 
-// subscribers reads the reply to PUBSUB NUMSUB for one channel.
+// subscribers parses the reply to PUBSUB NUMSUB for one channel.
 func (c *Conn) subscribers(reply any) (int64, error) {
 	if pair, ok := reply.([]any); ok && len(pair) == 2 {
 		if n, ok := pair[1].(int64); ok {
@@ -69,8 +74,8 @@ func (c *Conn) subscribers(reply any) (int64, error) {
 	return 0, c.wrong("pubsub", reply)
 }
 
-// Listen subscribes to a channel and hands over its messages, until heard wants no more or the context ends. The connection
-// is of no other use afterwards.
+// Listen subscribes to a channel and calls handle for each message, until handle returns false or
+// ctx is canceled. The connection is unusable afterwards.
 func (c *Conn) Listen(ctx context.Context, channel string, heard func(message string) bool) error {
 	if _, err := c.Do(ctx, "SUBSCRIBE", channel); err != nil {
 		return err
@@ -92,10 +97,10 @@ func (c *Conn) Listen(ctx context.Context, channel string, heard func(message st
 	}
 }
 
-// needs are the commands that the watching and a failover use.
+// needs lists the commands that monitoring and failovers use.
 var needs = []string{"REPLICAOF", "SLAVEOF", "CONFIG", "CLIENT", "MULTI", "EXEC", "INFO", "PING"}
 
-// commandInfo asks for them under the names that the instance has for them.
+// commandInfo returns the COMMAND INFO command that asks for [needs] under their configured names.
 func (c *Conn) commandInfo() []string {
 	command := []string{"COMMAND", "INFO"}
 	for _, name := range needs {
@@ -104,7 +109,7 @@ func (c *Conn) commandInfo() []string {
 	return command
 }
 
-// lacks reads the reply to it.
+// lacks parses the reply to [Conn.commandInfo] and returns the unknown commands in lower case.
 func (c *Conn) lacks(reply any) ([]string, error) {
 	known, ok := reply.([]any)
 	if !ok || len(known) != len(needs) {
@@ -116,7 +121,7 @@ func (c *Conn) lacks(reply any) ([]string, error) {
 			lacks = append(lacks, strings.ToLower(needs[i]))
 		}
 	}
-	// The first two are one command: Redis before 5 knows the second alone.
+	// REPLICAOF and SLAVEOF are aliases. Redis before 5 knows only SLAVEOF.
 	both := len(lacks) > 1 && lacks[0] == "replicaof" && lacks[1] == "slaveof"
 	switch {
 	case both:

@@ -5,13 +5,15 @@ import (
 	"strings"
 )
 
-// Refused are the commands that an instance has refused a user, with its replies. Redis writes each refusal to its ACL LOG, which people watch.
+// Refused caches the commands that an instance rejected as forbidden or unknown, with its replies.
+// Redis writes each denial to its ACL LOG, which operators monitor, so they should not be repeated.
 type Refused map[string]ReplyError
 
-// Spare has the connection send no command again that is in r, but answer it as the instance did. What is refused from now on is added to r.
+// Spare makes the connection answer the commands in r from that cache instead of sending them. New
+// refusals are added to r.
 func (c *Conn) Spare(r Refused) { c.refused = r }
 
-// sendUnrefused is an exchange without the commands that were refused before.
+// sendUnrefused is like [Conn.send], but answers previously refused commands from the cache.
 func (c *Conn) sendUnrefused(ctx context.Context, limit int, commands [][]string) ([]any, error) {
 	replies := make([]any, len(commands))
 	var fresh [][]string

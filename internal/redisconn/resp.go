@@ -13,7 +13,7 @@ import (
 // Sizes of a connection's buffers, in bytes.
 const (
 	firstBuffer = 128
-	keptBuffer  = 512 // a larger one is given back after its exchange
+	keptBuffer  = 512 // A larger buffer is released after its exchange.
 	infoBuffer  = 16 << 10
 	maxDepth    = 8
 	maxLine     = 64 << 10
@@ -39,16 +39,17 @@ func appendBulk(b []byte, s string) []byte {
 	return append(b, "\r\n"...)
 }
 
-// reader parses replies. It keeps the bytes of an exchange until all its replies are whole, so that a read which a
-// deadline cut short can be taken up again from the first byte.
+// reader parses RESP2 replies. It keeps the bytes of an exchange until all replies are complete, so
+// that parsing can restart from the first byte after a timeout.
 type reader struct {
 	src   io.Reader
 	buf   []byte
-	at    int // what is before is parsed
-	limit int // bound on the bytes of one exchange
+	at    int // The bytes before this index have been parsed.
+	limit int // The maximum size of one exchange, in bytes.
 }
 
-// begin starts an exchange on a clean buffer; bytes that wait there answer nothing.
+// begin empties the buffer for a new exchange. Unparsed bytes are an unsolicited reply, which is an
+// error.
 func (r *reader) begin() error {
 	if r.at < len(r.buf) {
 		return errUnasked
@@ -58,10 +59,11 @@ func (r *reader) begin() error {
 	return nil
 }
 
-// large are buffers as an INFO needs one, for whoever reads one next. Nothing that was parsed points into them.
+// large pools the buffers that are big enough for an INFO reply. Parsed values must not point into
+// a buffer after it is returned.
 var large = sync.Pool{New: func() any { return new([infoBuffer]byte) }}
 
-// giveBack parts with a buffer that is larger than what is kept.
+// giveBack releases the buffer if it is larger than [keptBuffer].
 func (r *reader) giveBack() {
 	if cap(r.buf) <= keptBuffer {
 		return
@@ -72,7 +74,7 @@ func (r *reader) giveBack() {
 	r.buf, r.at = nil, 0
 }
 
-// larger is an empty buffer with room for more than so many bytes.
+// larger returns an empty buffer with a capacity of more than size bytes.
 func larger(size int) []byte {
 	switch {
 	case size < keptBuffer:
@@ -98,8 +100,9 @@ func (r *reader) replies(n int) ([]any, error) {
 	return out, nil
 }
 
-// texts is replies for those who parse at once what they get: a text is a []byte where it lies, which holds until done. An instance that takes no
-// connection says why, once, and closes it: that is the error then.
+// texts is like [reader.replies], but returns bulk strings as []byte slices of the buffer, which
+// are valid until [reader.done]. An instance that rejects a connection sends one error reply and
+// closes it; that reply is then returned as the error.
 func (r *reader) texts(n int) ([]any, error) {
 	r.at = 0
 	out := make([]any, n)
@@ -131,14 +134,14 @@ func (r *reader) texts(n int) ([]any, error) {
 	return out, nil
 }
 
-// done gives back what the replies that were read took.
+// done releases a large buffer if all of its bytes have been parsed.
 func (r *reader) done() {
 	if r.at == len(r.buf) {
 		r.giveBack()
 	}
 }
 
-// push reads the next message to a subscriber. It may have come together with what was read before.
+// push reads the next Pub/Sub message, which may already be in the buffer.
 func (r *reader) push() ([]any, error) {
 	r.buf = r.buf[:copy(r.buf, r.buf[r.at:])]
 	r.at = 0
@@ -153,6 +156,7 @@ func (r *reader) push() ([]any, error) {
 	return list, nil
 }
 
+// value parses one reply of any type. depth is the number of enclosing arrays.
 func (r *reader) value(depth int) (any, error) {
 	line, err := r.line()
 	if err != nil {
@@ -189,7 +193,7 @@ func (r *reader) bulk(length string) (any, error) {
 	return string(s), nil
 }
 
-// text takes a bulk string; nil is a null.
+// text reads the body of a bulk string and returns it as a slice of the buffer, or nil for a null.
 func (r *reader) text(length string) ([]byte, error) {
 	n, err := r.length(length)
 	if err != nil || n < 0 {
@@ -224,7 +228,7 @@ func (r *reader) array(length string, depth int) (any, error) {
 	return list, nil
 }
 
-// length reads an announced length; -1 is a null.
+// length parses the length of a bulk string or array and checks it against the limit. -1 is a null.
 func (r *reader) length(text string) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < -1 {
@@ -236,7 +240,7 @@ func (r *reader) length(text string) (int, error) {
 	return n, nil
 }
 
-// line takes a line without its CRLF; it is valid until the next fill.
+// line returns the next line without its CRLF. The slice is valid until the next [reader.fill].
 func (r *reader) line() ([]byte, error) {
 	from := r.at
 	for {
@@ -259,7 +263,7 @@ func (r *reader) line() ([]byte, error) {
 	}
 }
 
-// fill reads more, at least one byte.
+// fill reads at least one more byte into the buffer, and grows the buffer if necessary.
 func (r *reader) fill() error {
 	if len(r.buf) >= r.limit {
 		return fmt.Errorf("%w: the limit is %d bytes", errTooLong, r.limit)
@@ -271,7 +275,7 @@ func (r *reader) fill() error {
 	r.buf = r.buf[:len(r.buf)+n]
 	switch {
 	case n > 0:
-		return nil // an error beside data comes again
+		return nil // An error that came with data recurs on the next read.
 	case err == nil:
 		return io.ErrNoProgress
 	case err == io.EOF:

@@ -18,16 +18,18 @@ var (
 	errNoMulti   = errors.New("the other commands cannot be checked without MULTI")
 )
 
-// use is a command that we send to instances, with arguments that would change no role and close nothing even if it were carried out.
+// use is a command whose permission is checked. Its arguments would change no role and close no
+// connection even if it were executed.
 type use struct {
 	args []string
-	// lesser: a failover does without it, and only a switchover is worse for clients.
+	// lesser is true if a failover does not need the command, but a switchover has more client
+	// impact without it.
 	lesser bool
-	// option: only what an option has us do needs it.
+	// option is true if only an optional feature needs the command.
 	option bool
 }
 
-// used are all of them but MULTI and EXEC, which are tried apart.
+// used lists the commands to check. MULTI and EXEC are checked separately.
 var used = []use{
 	{args: []string{"PING"}},
 	{args: []string{"INFO", "server"}},
@@ -43,31 +45,35 @@ var used = []use{
 	{args: []string{"SLAVEOF", "nobody", "none"}},
 }
 
-// Rights are the commands that an instance refuses us, in lower case: "client kill". Nothing is in it that there is another way for.
+// Rights lists the commands that an instance rejects, in lower case, such as "client kill". A
+// command is not listed if an equivalent one is available.
 type Rights struct {
-	// Denied are those that a failover needs and the user may not use, Missing those that it needs and that are not known under the names that the
-	// instance was dialed with.
+	// Denied and Missing are commands that a failover needs. The user lacks the ACL permission for
+	// those in Denied, and the instance does not know those in Missing under their configured
+	// names.
 	Denied, Missing []string
-	// Switchover are those of both kinds without which a switchover is worse for clients, and a failover no different.
+	// Switchover lists denied or missing commands that only reduce the client impact of a
+	// switchover.
 	Switchover []string
-	// Options are those of both kinds that only options need.
+	// Options lists denied or missing commands that only optional features need.
 	Options []string
 	// OutOfMemory is true if the instance refused to queue a command because it is at maxmemory, as Redis 7.0 and earlier do. Such a command is permitted.
 	OutOfMemory bool
 }
 
-// Rights says which of the commands that we send are refused. Nothing of them is carried out: Redis refuses what it refuses as it queues a command
-// in a MULTI, and the queue is given up. The connection is of no other use afterwards.
+// Rights checks which of the commands that sentineld uses are rejected, without executing them. It
+// queues them in a MULTI, where Redis checks names and permissions, and never sends EXEC. The
+// connection is unusable afterwards.
 //
-// An error says what could not be found out; what was found stands beside it.
+// If the check is incomplete, Rights returns the partial result together with an error.
 func (c *Conn) Rights(ctx context.Context) (r Rights, err error) {
 	defer func() {
 		if c.failed == nil {
 			c.failed = errDiscarded
 		}
 	}()
-	// Each step waits for the one before: what follows a MULTI that was refused would be carried out, and a forbidden EXEC ends
-	// the MULTI, while an unknown one does not.
+	// Send these one at a time. Commands after a rejected MULTI would be executed, and a forbidden
+	// EXEC ends the transaction, while an unknown EXEC does not.
 	for _, command := range []string{"MULTI", "EXEC", "MULTI"} {
 		replies, err := c.exchange(ctx, maxReply, []string{command})
 		if err == nil {
@@ -91,19 +97,21 @@ func (c *Conn) Rights(ctx context.Context) (r Rights, err error) {
 	for i, u := range used {
 		err = errors.Join(err, r.note(u, replies[i]))
 	}
-	// One of the two is enough, and where both are refused, one is reported.
+	// Either of REPLICAOF and SLAVEOF is enough. If both are rejected, report only REPLICAOF.
 	other := slices.Contains(slices.Concat(r.Denied, r.Missing), "slaveof")
 	spare := func(name string) bool { return name == "slaveof" || name == "replicaof" && !other }
 	r.Denied, r.Missing = slices.DeleteFunc(r.Denied, spare), slices.DeleteFunc(r.Missing, spare)
 	return r, err
 }
 
-// note takes what an instance says to a command as it queues it. An error is for a refusal that is about something else.
+// note adds a command to the matching list if its reply says that it is forbidden or unknown. It
+// returns an error if the command was rejected for an unexpected reason.
 func (r *Rights) note(u use, reply any) error {
 	refusal, refused := reply.(ReplyError)
 	name := nameOf(u.args)
 	switch {
-	case !refused, name == "multi" && strings.Contains(refusal.Text, "can not be nested"): // it is open then, for sure
+	case !refused, name == "multi" && strings.Contains(refusal.Text, "can not be nested"):
+		// The nesting error proves that a transaction is open.
 	case refusal.isOOM():
 		r.OutOfMemory = true
 	case !refusal.forbids() && !refusal.isUnknown():
@@ -120,7 +128,7 @@ func (r *Rights) note(u use, reply any) error {
 	return nil
 }
 
-// nameOf is how an access list names a command.
+// nameOf returns the command name in lower case, with the subcommand for CLIENT and CONFIG.
 func nameOf(args []string) string {
 	if args[0] == "CLIENT" || args[0] == "CONFIG" {
 		return strings.ToLower(args[0] + " " + args[1])
@@ -128,16 +136,17 @@ func nameOf(args []string) string {
 	return strings.ToLower(args[0])
 }
 
-// compared are the settings that [Conn.Settings] reads.
+// compared lists the settings that [Conn.Settings] reads.
 var compared = []string{
 	"maxmemory", "maxmemory-policy", "appendonly", "save", "replica-priority", "replica-read-only", "min-replicas-to-write",
 	"requirepass", "masterauth", "repl-diskless-sync", "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas",
 	"client-output-buffer-limit", "repl-timeout",
 }
 
-// Settings reads what the configuration of an instance says of memory, persistence, replicas and passwords, by the names of
-// redis.conf. A password is reported as "set", or "" for none. One that it does not say is not in the answer; where the user may
-// not ask for them, unknown says so, and some are known by INFO all the same.
+// Settings returns the instance's memory, persistence, replication and password settings, keyed by
+// their redis.conf names. A password is reported as "set", or as "" if there is none. Settings that
+// the instance does not report are omitted. If CONFIG GET is rejected, unknown is the reason, and
+// the result has only the settings that INFO shows.
 func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknown error, err error) {
 	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "memory"}, []string{"INFO", "persistence"}, []string{"INFO", "replication"})
 	if err != nil {
@@ -159,7 +168,8 @@ func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknow
 	return settings, unknown, err
 }
 
-// settingsOf reads what INFO says of settings.
+// settingsOf copies the settings that appear in an INFO text into the map, under their redis.conf
+// names.
 func settingsOf(text string, into map[string]string) {
 	yesOrNo := map[string]string{"1": "yes", "0": "no"}
 	for line := range strings.Lines(text) {
@@ -179,7 +189,8 @@ func settingsOf(text string, into map[string]string) {
 	}
 }
 
-// CertificateEnds is when the first certificate of the instance's chain ends; zero without TLS.
+// CertificateEnds returns the earliest expiry time in the instance's certificate chain, or zero
+// without TLS.
 func (c *Conn) CertificateEnds() time.Time {
 	var first time.Time
 	link, ok := c.net.(*tls.Conn)
@@ -194,8 +205,8 @@ func (c *Conn) CertificateEnds() time.Time {
 	return first
 }
 
-// FailoverRights says which of the commands without which there is no failover the user may not use, in lower case. Like after [Conn.Rights], the
-// connection is of no other use.
+// FailoverRights returns the rejected commands without which a failover is impossible, in lower
+// case. As with [Conn.Rights], the connection is unusable afterwards.
 func (c *Conn) FailoverRights(ctx context.Context) (denied []string, err error) {
 	r, err := c.Rights(ctx)
 	for _, name := range slices.Concat(r.Denied, r.Missing) {
@@ -206,16 +217,20 @@ func (c *Conn) FailoverRights(ctx context.Context) (denied []string, err error) 
 	return denied, err
 }
 
-// SavesNothing reports whether the instance writes no RDB file, not even when it is stopped in order: its option save is empty.
+// SavesNothing reports whether the save setting is empty, so that the instance writes no RDB file
+// even on a clean shutdown.
 func (c *Conn) SavesNothing(ctx context.Context) bool {
 	values, _, _ := c.config(ctx, "save")
 	save, known := values["save"]
 	return known && save == ""
 }
 
-// MayReadWrites returns the refusal where [Conn.ReadWrites] is not allowed here: the user has no right to PSYNC, or it has another name. PSYNC is never carried out, and
-// not asked for in a MULTI, which Redis refuses before it looks at rights. A connection that listens to a channel is refused it as the last thing. The connection
-// is of no other use afterwards.
+// MayReadWrites returns an error if [Conn.ReadWrites] would be rejected because PSYNC is forbidden
+// or renamed. The connection is unusable afterwards.
+//
+// PSYNC is never executed. It is sent on a subscribed connection, where Redis rejects it after
+// checking its name and permission. A MULTI would not work, because Redis rejects PSYNC there
+// before it checks permissions.
 func (c *Conn) MayReadWrites(ctx context.Context) error {
 	if _, err := c.Do(ctx, "SUBSCRIBE", helloChannel); err != nil {
 		return err

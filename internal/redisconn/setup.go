@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Setup reads what an instance is compared by, with the settings of these names, none of which may be a password.
+// Setup reads the configuration that is checked for drift, including the named settings. The names
+// must not include password settings.
 func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, err error) {
 	if s.Settings, _, err = c.config(ctx, names...); err != nil {
 		return s, err

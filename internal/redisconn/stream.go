@@ -19,29 +19,31 @@ var (
 	errTooMuch  = errors.New("the writes exceed the read limit")
 )
 
-// maxStream bounds, in bytes, what is read of a replication stream.
+// maxStream is the maximum number of bytes that are read from a replication stream.
 const maxStream = 64 << 20
 
-// Place is a place in the replication stream of a master.
+// Place is a position in a master's replication stream.
 type Place struct {
-	// ReplID names the history, Offset is the first offset that is wanted.
+	// ReplID identifies the history, and Offset is the first offset to return.
 	ReplID string
 	Offset int64
-	// Earlier is an offset that INFO once showed, so that a command ends there; -1 for none. Reading begins behind it, to learn which database is selected.
+	// Earlier is an earlier offset from INFO, which is therefore the end of a command, or -1.
+	// Reading starts after it, to learn which database is selected.
 	Earlier int64
-	// Database is what [Conn.MarkDatabase] was given.
+	// Database is the database that was passed to [Conn.MarkDatabase].
 	Database int
 }
 
-// helloChannel is where Sentinels publish. None of them ever selects another database than 0.
+// helloChannel is the channel on which Sentinels publish. They always use database 0.
 const helloChannel = "__sentinel__:hello"
 
-// markOf is the message by which the database of writes is learnt.
+// markOf returns the marker message that [Conn.MarkDatabase] publishes from a database.
 func markOf(database int) string { return fmt.Sprint("sentineld in database ", database) }
 
-// MarkDatabase publishes a message from a database. Redis writes it into its replication stream with a SELECT before it, unless that database is what the stream
-// has selected. So [Conn.ReadWrites] knows the database of writes that were all made there, where the last SELECT may be long gone. It must be sent before writes
-// are stopped: PUBLISH would wait, too.
+// MarkDatabase publishes a marker message from the given database. Redis puts a SELECT before the
+// message in the replication stream, unless the stream has already selected that database. From
+// this, [Conn.ReadWrites] can infer the database of earlier writes even if their SELECT has left
+// the backlog. Call it before pausing writes, because a pause also blocks PUBLISH.
 func (c *Conn) MarkDatabase(ctx context.Context, database int) error {
 	if database != 0 {
 		if _, err := c.Do(ctx, "SELECT", strconv.Itoa(database)); err != nil {
@@ -52,11 +54,16 @@ func (c *Conn) MarkDatabase(ctx context.Context, database int) error {
 	return err
 }
 
-// ReadWrites copies the writes of a master from a place in its stream on to out, as redis-cli --pipe takes them, and those to keys that were deleted in the end to
-// deletions; [Writes] says what they are. They end where its offset is now: its writes must have been stopped before. They come from its backlog. PSYNC is sent only where that holds them, and the connection is closed
-// at any other answer than +CONTINUE, because a master that is asked for more than it has forks to copy all its data.
+// ReadWrites copies a master's writes, from position p up to its current offset, in the format of
+// redis-cli --pipe. Writes to keys that were finally deleted go to deletions, and all others to
+// out. The caller must have stopped writes on the master.
 //
-// An error beside writes says why there are not more of them. The connection is of no other use.
+// The writes come from the replication backlog. A master that cannot continue the stream forks for
+// a full resync, so PSYNC is sent only if the backlog has the offset, and the connection is closed
+// on any reply other than +CONTINUE.
+//
+// If only some writes could be copied, the result counts them and the error explains why. The
+// connection is unusable afterwards.
 func (c *Conn) ReadWrites(ctx context.Context, p Place, out, deletions io.Writer) (Writes, error) {
 	info, err := c.Info(ctx)
 	if err != nil {
@@ -85,12 +92,12 @@ func (c *Conn) ReadWrites(ctx context.Context, p Place, out, deletions io.Writer
 		data, err = io.ReadAll(io.LimitReader(in, min(size, maxStream)))
 		return err
 	})
-	_ = c.Close() // it is a replica's link now
+	_ = c.Close() // After PSYNC, the connection is a replication link.
 	kept, copyErr := piece{
 		data: data, begin: begin, from: p.Offset, marked: p.Database, only: info.Databases == 1 && info.Database == p.Database,
 	}.copyTo(out, deletions)
 	switch {
-	case err != nil: // it cut the stream off
+	case err != nil: // The read error takes precedence.
 	case size > maxStream && (copyErr == nil || errors.Is(copyErr, io.ErrUnexpectedEOF)):
 		err = fmt.Errorf("%w: read %d of %d bytes", errTooMuch, maxStream, size)
 	case copyErr == nil && int64(len(data)) < size:
@@ -104,12 +111,13 @@ func (c *Conn) ReadWrites(ctx context.Context, p Place, out, deletions io.Writer
 	return kept, nil
 }
 
-// holds reports whether the backlog holds all from an offset on.
+// holds reports whether the backlog contains the whole stream from the given offset.
 func holds(i *detector.Info, offset int64) bool {
 	return i.BacklogSize > 0 && offset >= i.BacklogFrom && offset <= i.BacklogFrom+i.BacklogSize
 }
 
-// psync asks for the replication stream from an offset on.
+// psync sends PSYNC and returns the replication stream from the given offset. Any reply other than
+// +CONTINUE is an error.
 func (c *Conn) psync(replID string, offset int64) (io.Reader, error) {
 	if err := c.in.begin(); err != nil {
 		return nil, err

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// step is one command of a transaction. The optional ones go with the one that the transaction is for.
+// step is one command of a transaction. If an optional step is rejected, the other steps still run.
 type step struct {
 	args     []string
 	optional bool
@@ -18,18 +18,22 @@ func replicaOf(args ...string) step { return step{args: append([]string{"REPLICA
 
 func rewrite() step { return step{args: []string{"CONFIG", "REWRITE"}, optional: true} }
 
-// transact runs the steps in one MULTI, sent in one write. had is the replication offset right after them, -1 where the instance does not say: an
-// instant before, clients may have written still. beside joins the refusals of optional steps; err is the refusal of another one, or a failed connection.
+// transact runs the steps in one MULTI, sent in one write. offset is the replication offset right
+// after the steps, or -1 if it is unknown; it is read then because clients may write until the last
+// moment. optionalErr joins the rejections of optional steps. err is the rejection of a required
+// step, or a connection failure.
 //
-// A command refused while it was queued discards the whole transaction (EXECABORT), so nothing has happened and it is
-// sent again without that command, or with the order under its other name. Where MULTI itself is refused, the rest of the
-// write has run by itself, and its replies are the outcome.
+// A command that is rejected while being queued discards the whole transaction (EXECABORT). Nothing
+// has happened then, so the transaction is sent again without the optional command, or with SLAVEOF
+// instead of REPLICAOF. If MULTI itself is rejected, the steps have run individually, and their
+// replies are the outcome.
 //
-// At maxmemory, Redis 7.0 and earlier refuse to queue any command, although they run these commands outside a transaction. The steps are then sent again
-// without MULTI.
+// At maxmemory, Redis 7.0 and earlier refuse to queue any command, although they run these commands
+// outside a transaction. The steps are then sent again without MULTI.
 func (c *Conn) transact(ctx context.Context, steps ...step) (had int64, beside error, err error) {
 	for {
-		// INFO stays outside: within the transaction it has Redis 6.0 add an EXEC to the backlog of a master that steps down, which shifts its offsets.
+		// INFO must be outside the transaction. Inside, it makes Redis 6.0 add an EXEC to the
+		// backlog of a master that is being demoted, which shifts its offsets.
 		replies, err := c.exchange(ctx, maxReply, append(inMulti(steps), []string{"INFO", "replication"})...)
 		if err != nil {
 			return -1, beside, err
@@ -42,7 +46,7 @@ func (c *Conn) transact(ctx context.Context, steps ...step) (had int64, beside e
 		if ran {
 			failed, err := c.outcome(steps, outcome)
 			if err != nil && asSlaveOf(steps, outcome) {
-				continue // without MULTI: the others ran, and run again
+				continue // MULTI was rejected, so the other steps have run and will run again.
 			}
 			info, _ := replies[len(replies)-1].(string)
 			return offsetIn(info), errors.Join(beside, failed), err
@@ -99,7 +103,7 @@ func inMulti(steps []step) [][]string {
 	return slices.Concat([][]string{{"MULTI"}}, commandsOf(steps), [][]string{{"EXEC"}})
 }
 
-// outcome reads each step's own reply.
+// outcome sorts the error replies of executed steps into those of optional and required steps.
 func (c *Conn) outcome(steps []step, replies []any) (beside error, err error) {
 	if len(replies) != len(steps) {
 		return nil, c.fault([]string{"exec"}, fmt.Errorf("%w: %d replies to %d commands", errProtocol, len(replies), len(steps)))
@@ -117,8 +121,9 @@ func (c *Conn) outcome(steps []step, replies []any) (beside error, err error) {
 	return beside, err
 }
 
-// asSlaveOf has an order that was refused sent once more, as SLAVEOF, and reports whether it is to be. Redis before 5 knows that name alone, and
-// the user that the documentation of Redis gives to Sentinel has a right to that name alone.
+// asSlaveOf rewrites a REPLICAOF step to SLAVEOF if the reply rejects it as unknown or forbidden,
+// and reports whether it did. Redis before 5 knows only SLAVEOF, and the ACL user that the Redis
+// documentation suggests for Sentinel may run only SLAVEOF.
 func (s *step) asSlaveOf(reply any) bool {
 	refusal, refused := reply.(ReplyError)
 	if !refused || s.args[0] != "REPLICAOF" || !refusal.isUnknown() && !refusal.forbids() {
@@ -128,7 +133,7 @@ func (s *step) asSlaveOf(reply any) bool {
 	return true
 }
 
-// asSlaveOf is [step.asSlaveOf] for the one among the steps that is an order to follow.
+// asSlaveOf applies [step.asSlaveOf] to the steps, and reports whether it rewrote one.
 func asSlaveOf(steps []step, replies []any) bool {
 	for i := range min(len(steps), len(replies)) {
 		if steps[i].asSlaveOf(replies[i]) {
@@ -138,7 +143,7 @@ func asSlaveOf(steps []step, replies []any) bool {
 	return false
 }
 
-// execRefusal is for an EXEC that ran nothing though each command had been queued.
+// execRefusal returns the error for an EXEC that ran nothing although all commands were queued.
 func (c *Conn) execRefusal(reply any) error {
 	if refusal, ok := reply.(ReplyError); ok {
 		return refusal
@@ -146,6 +151,7 @@ func (c *Conn) execRefusal(reply any) error {
 	return c.fault([]string{"exec"}, fmt.Errorf("%w: unexpected reply of type %T", errProtocol, reply))
 }
 
+// refused wraps the error reply with the command of the step.
 func (s step) refused(e ReplyError) error {
 	return fmt.Errorf("%s: %w", strings.ToLower(strings.Join(s.args, " ")), e)
 }

@@ -15,8 +15,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// What [detector.ParseInfo] wants. INFO takes several sections only from Redis 7.0 on, and all sections cost ten times as
-// much: one command per section in one write works everywhere, and one is enough where the first reading showed that it will do.
+// These commands request the sections that [detector.ParseInfo] needs. Requesting all sections
+// costs ten times as much, and INFO accepts several sections only since Redis 7.0. One command per
+// section works on every version, and the single command is used once a reading has shown that the
+// version supports it.
 var (
 	infoCommands = [][]string{
 		{"INFO", "server"},
@@ -30,8 +32,10 @@ var (
 	infoCommand = [][]string{{"INFO", "server", "replication", "persistence", "keyspace", "clients", "stats", "errorstats"}}
 )
 
-// The section memory is long. It is read where the number of keys says little of how much data there is: up to fewKeys, and in the first
-// reading, which may be of a process that was restarted. It is also read from every replica with keys, which may have to be compared with such a process at once.
+// These variants add the memory section, which is long. It is read if the key count says little
+// about the amount of data, which is the case up to [fewKeys] keys, and in the first reading, which
+// may be of a restarted process. It is also read from every replica with keys, which may have to be
+// compared with such a process immediately.
 var (
 	sizedCommands = append(slices.Clip(infoCommands), []string{"INFO", "memory"})
 	sizedCommand  = [][]string{append(slices.Clip(infoCommand[0]), "memory")}
@@ -39,6 +43,7 @@ var (
 
 const fewKeys = 1000
 
+// infos returns the INFO commands for the next reading, chosen from the previous reading.
 func (c *Conn) infos() [][]string {
 	switch {
 	case c.sections && c.unsized:
@@ -51,7 +56,7 @@ func (c *Conn) infos() [][]string {
 	return sizedCommands
 }
 
-// Ping sends PING and classes the reply; err is for a connection that failed.
+// Ping sends PING and classifies the reply. It returns an error only if the connection fails.
 func (c *Conn) Ping(ctx context.Context) (detector.ReplyClass, error) {
 	return pong(c.Do(ctx, "PING"))
 }
@@ -61,6 +66,7 @@ func (c *Conn) PingLate(ctx context.Context) (detector.ReplyClass, error) {
 	return pong(c.ReadLate(ctx))
 }
 
+// pong classifies the result of a PING. An error reply becomes a class, not an error.
 func pong(reply any, err error) (detector.ReplyClass, error) {
 	var refused ReplyError
 	switch {
@@ -68,7 +74,7 @@ func pong(reply any, err error) (detector.ReplyClass, error) {
 		if class := detector.ClassifyReply(refused.Text); class != detector.ReplyNone && class != detector.ReplyPong {
 			return class, nil
 		}
-		return detector.ReplyOther, nil // "-" and "-PONG"
+		return detector.ReplyOther, nil // The malformed replies "-" and "-PONG".
 	case err != nil:
 		return detector.ReplyNone, err
 	}
@@ -78,27 +84,27 @@ func pong(reply any, err error) (detector.ReplyClass, error) {
 	return detector.ReplyOther, nil
 }
 
-// Info sends INFO for the sections that [detector.ParseInfo] reads. A refusal is the [ReplyError].
+// Info reads and parses INFO. If the instance rejects the command, the error is a [ReplyError].
 func (c *Conn) Info(ctx context.Context) (*detector.Info, error) {
 	var a infoReply
 	err := c.converse(ctx, maxList, func() error { return a.read(c) }, c.infos()...)
 	return a.info, cmp.Or(err, a.refused)
 }
 
-// InfoLate is [Conn.ReadLate] for an Info.
+// InfoLate is [Conn.ReadLate] for [Conn.Info].
 func (c *Conn) InfoLate(ctx context.Context) (*detector.Info, error) {
 	var a infoReply
 	err := c.late(ctx, len(c.infos()), func() error { return a.read(c) })
 	return a.info, cmp.Or(err, a.refused)
 }
 
-// infoReply is what came of an INFO.
+// infoReply is the result of an INFO exchange.
 type infoReply struct {
 	info    *detector.Info
-	refused error // what is the matter with a reply that is whole
+	refused error // The reply was complete, but was an error or could not be parsed.
 }
 
-// read reads and parses the replies where they lie.
+// read reads the replies and parses them directly from the connection's buffer.
 func (a *infoReply) read(c *Conn) error {
 	replies, err := c.in.texts(len(c.infos()))
 	if err != nil {
@@ -109,6 +115,7 @@ func (a *infoReply) read(c *Conn) error {
 	return nil
 }
 
+// parseInfo parses the replies to [Conn.infos], and notes which commands the next reading needs.
 func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 	var text []byte
 	for _, r := range replies {
@@ -118,7 +125,7 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 		case string:
 			text = joined(text, []byte(r))
 		case ReplyError:
-			c.sections = false // it may be several sections that are refused
+			c.sections = false // The instance may have rejected the multi-section form.
 			return nil, r
 		default:
 			return nil, c.fault(infoCommands[0], fmt.Errorf("%w: unexpected reply of type %T", errProtocol, r))
@@ -134,7 +141,7 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 	return info, nil
 }
 
-// joined is one text of two sections; the first alone stays where it lies.
+// joined concatenates two INFO sections. If a is nil, it returns b without copying.
 func joined(a, b []byte) []byte {
 	if a == nil {
 		return b
@@ -142,8 +149,9 @@ func joined(a, b []byte) []byte {
 	return slices.Concat(a, []byte("\r\n"), b)
 }
 
-// Promote sends REPLICAOF NO ONE, and INFO behind it in the same write. After an error the promotion may or may not have happened, unless the
-// error holds a [ReplyError]: then it has not. The configuration file still says what it said: see [Conn.SaveConfig].
+// Promote sends REPLICAOF NO ONE and INFO in one write, and returns the INFO. After a [ReplyError],
+// the instance was not promoted; after any other error, the outcome is unknown. Promote does not
+// rewrite the configuration file; see [Conn.SaveConfig].
 func (c *Conn) Promote(ctx context.Context) (*detector.Info, error) {
 	order := replicaOf("NO", "ONE")
 	for {
@@ -159,7 +167,8 @@ func (c *Conn) Promote(ctx context.Context) (*detector.Info, error) {
 	}
 }
 
-// promoted reads the INFO behind a promotion that was accepted: what is refused of it must not read like a refused promotion.
+// promoted parses the INFO that follows an accepted promotion, and checks the role. It never
+// returns a [ReplyError], which callers would take for a rejected promotion.
 func (c *Conn) promoted(replies []any) (*detector.Info, error) {
 	info, err := c.parseInfo(replies)
 	if refused, ok := errors.AsType[ReplyError](err); ok {
@@ -172,16 +181,19 @@ func (c *Conn) promoted(replies []any) (*detector.Info, error) {
 	return info, err
 }
 
-// Demote makes a master a replica of the one at a: REPLICAOF. Its clients are disconnected an instant before: those that wait in a blocking command would
-// be answered by UNBLOCKED, and writes that come until the next master is known by READONLY. Most libraries raise an error that they are answered, and make a
-// connection anew that was closed. After an error it may or may not have happened, unless the error holds a [ReplyError]: then it has not. had is as in
-// [Conn.Follow].
+// Demote makes a master a replica of the instance at a. It disconnects normal clients just before
+// that. Otherwise blocked clients would get UNBLOCKED, and writers would get READONLY until they
+// learn of the new master. Most client libraries raise such errors, but reconnect after a
+// disconnect.
+//
+// After a [ReplyError], the instance was not demoted; after any other error, the outcome is
+// unknown. offset is as in [Conn.Follow].
 func (c *Conn) Demote(ctx context.Context, a raftfsm.Addr) (had int64, err error) {
 	had, _, err = c.transact(ctx, killNormal, replicaOf(a.Host, strconv.Itoa(int(a.Port))))
 	return had, err
 }
 
-// offsetIn is the replication offset in an INFO; -1 for none.
+// offsetIn returns the replication offset in an INFO text, or -1 if there is none.
 func offsetIn(text string) int64 {
 	info, err := detector.ParseInfo([]byte(text))
 	if err != nil {
@@ -190,24 +202,26 @@ func offsetIn(text string) int64 {
 	return info.Offset
 }
 
-// PauseWrites sends CLIENT PAUSE with WRITE: writes of clients wait until lease has passed or [Conn.Unpause], reads go on, and
-// so does replication. A [ReplyError] comes from a server that cannot: Redis before 6.2.
+// PauseWrites sends CLIENT PAUSE WRITE, which blocks client writes until the lease expires or
+// [Conn.Unpause] is called. Reads and replication continue. Redis before 6.2 does not support this
+// and returns a [ReplyError].
 func (c *Conn) PauseWrites(ctx context.Context, lease time.Duration) error {
 	_, err := c.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE")
 	return err
 }
 
-// Unpause lets the writes go on that [Conn.PauseWrites] has stopped.
+// Unpause resumes the writes that [Conn.PauseWrites] has blocked.
 func (c *Conn) Unpause(ctx context.Context) error {
 	_, err := c.Do(ctx, "CLIENT", "UNPAUSE")
 	return err
 }
 
-// killBatch is how many connections one write closes: all of an application's at once would come back at once.
+// killBatch is how many connections are closed at a time. If all of an application's connections
+// were closed at once, they would all reconnect at once.
 const killBatch = 100
 
-// KillClients closes connections by their ids, with a pause after each hundred, and says how many it has closed; those that
-// are gone already do not count.
+// KillClients closes connections by ID, in batches with a pause between them. It returns how many
+// it closed, which excludes connections that were already gone.
 func (c *Conn) KillClients(ctx context.Context, ids []int64, pause time.Duration) (closed int, err error) {
 	for batch := range slices.Chunk(ids, killBatch) {
 		if closed > 0 {
@@ -237,14 +251,14 @@ func (c *Conn) KillClients(ctx context.Context, ids []int64, pause time.Duration
 	return closed, nil
 }
 
-// What closes the connections of clients, but for the one that it is sent on.
+// These steps close client connections, except the connection that sends them.
 var (
 	killNormal      = step{args: []string{"CLIENT", "KILL", "TYPE", "normal"}, optional: true}
 	killSubscribers = step{args: []string{"CLIENT", "KILL", "TYPE", "pubsub"}, optional: true}
 )
 
-// SaveConfig sends CONFIG REWRITE, by which a role outlives a restart. Redis writes the file and waits for its disk twice,
-// and answers nobody meanwhile.
+// SaveConfig sends CONFIG REWRITE, so that the instance keeps its role after a restart. Redis waits
+// for the disk twice and serves no clients meanwhile.
 func (c *Conn) SaveConfig(ctx context.Context) error {
 	save := rewrite()
 	_, err := c.Do(ctx, save.args...)
@@ -254,10 +268,12 @@ func (c *Conn) SaveConfig(ctx context.Context) error {
 	return err
 }
 
-// Follow makes the instance a replica of the master at a: REPLICAOF, CONFIG REWRITE, and CLIENT KILL of normal and pubsub
-// clients where disconnect is set, in one MULTI. had is its replication offset at that moment, up to which it had what was
-// written to it; -1 where it does not say. rewriteErr says why the configuration file could not be rewritten, or the
-// clients not be disconnected; the instance follows all the same.
+// Follow makes the instance a replica of the master at a. It sends REPLICAOF and CONFIG REWRITE in
+// one MULTI, which also closes normal and Pub/Sub clients if disconnect is true.
+//
+// offset is the instance's replication offset at that moment, or -1 if it is unknown. rewriteErr is
+// set if the configuration file could not be rewritten or the clients could not be disconnected;
+// the instance has still become a replica.
 func (c *Conn) Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (had int64, rewriteErr error, err error) {
 	steps := []step{replicaOf(a.Host, strconv.Itoa(int(a.Port))), rewrite()}
 	if disconnect {
@@ -270,22 +286,23 @@ func (c *Conn) Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (had
 type Client struct {
 	ID   int64
 	Name string
-	// Host is the other end's address, without its port.
+	// Host is the client's address without the port.
 	Host string
-	// Subscribed: it listens to channels.
+	// Subscribed is true for a Pub/Sub subscriber.
 	Subscribed bool
-	// Replicates: it is the link to a replica or to the master.
+	// Replicates is true for a replication link, to either a replica or the master.
 	Replicates bool
-	// Blocked is true if it is waiting in Command, and Idle is the time since it sent that command.
+	// Blocked is true if the client is waiting in Command, and Idle is the time since it sent that
+	// command.
 	Blocked bool
 	Idle    time.Duration
-	// Command is the last one that it has sent, in lower case.
+	// Command is the client's last command, in lower case.
 	Command string
 }
 
 var clientList = []string{"CLIENT", "LIST"}
 
-// Clients lists the connections that keep wants, by CLIENT LIST.
+// Clients returns the connections in CLIENT LIST for which keep returns true.
 func (c *Conn) Clients(ctx context.Context, keep func(Client) bool) ([]Client, error) {
 	replies, err := c.exchange(ctx, maxList, clientList)
 	if err != nil {
@@ -294,7 +311,7 @@ func (c *Conn) Clients(ctx context.Context, keep func(Client) bool) ([]Client, e
 	return c.clients(replies[0], keep)
 }
 
-// clients reads the reply to CLIENT LIST.
+// clients parses the reply to CLIENT LIST and filters it with keep.
 func (c *Conn) clients(reply any, keep func(Client) bool) ([]Client, error) {
 	text, ok := reply.(string)
 	if !ok {
@@ -322,14 +339,15 @@ func (c *Conn) clients(reply any, keep func(Client) bool) ([]Client, error) {
 			}
 		}
 		if o.ID > 0 && keep(o) {
-			o.Name, o.Host, o.Command = strings.Clone(o.Name), strings.Clone(o.Host), strings.Clone(o.Command) // the list may be long
+			// Copy the strings, so that they do not keep the whole list in memory.
+			o.Name, o.Host, o.Command = strings.Clone(o.Name), strings.Clone(o.Host), strings.Clone(o.Command)
 			found = append(found, o)
 		}
 	}
 	return found, nil
 }
 
-// ControlClients lists the ids of the connections named with the prefix: id to name.
+// ControlClients returns the names of the connections whose name starts with prefix, keyed by ID.
 func (c *Conn) ControlClients(ctx context.Context, prefix string) (map[int64]string, error) {
 	list, err := c.Clients(ctx, func(o Client) bool { return strings.HasPrefix(o.Name, prefix) })
 	if err != nil {
@@ -342,10 +360,10 @@ func (c *Conn) ControlClients(ctx context.Context, prefix string) (map[int64]str
 	return found, nil
 }
 
-// ownNames begin the names of our own connections, of whatever node.
+// ownNames is the name prefix of the connections of all sentineld nodes.
 const ownNames = "sentineld-"
 
-// Applications lists the ids of the connections that are neither replication's nor ours.
+// Applications returns the IDs of all connections except replication links and sentineld's own.
 func (c *Conn) Applications(ctx context.Context) ([]int64, error) {
 	list, err := c.Clients(ctx, func(o Client) bool { return !o.Replicates && !strings.HasPrefix(o.Name, ownNames) })
 	if err != nil {
@@ -358,20 +376,22 @@ func (c *Conn) Applications(ctx context.Context) ([]int64, error) {
 	return ids, nil
 }
 
-// KillClient closes a connection of the instance by its id; killing one that is gone is no error.
+// KillClient closes a connection by its ID. It is not an error if the connection is already gone.
 func (c *Conn) KillClient(ctx context.Context, id int64) error {
 	_, err := c.Do(ctx, "CLIENT", "KILL", "ID", strconv.FormatInt(id, 10))
 	return err
 }
 
-// KillUser closes all connections of a user but this one, subscribers apart, and says how many there were.
+// KillUser closes a user's connections, except subscribers and this connection, and returns their
+// number.
 func (c *Conn) KillUser(ctx context.Context, user string) (closed int64, err error) {
 	reply, err := c.Do(ctx, "CLIENT", "KILL", "USER", user, "TYPE", "normal", "SKIPME", "yes")
 	closed, _ = reply.(int64)
 	return closed, err
 }
 
-// KillAll closes all connections of clients but this one, those of the nodes too, and says how many there were.
+// KillAll closes all other client connections, including those of sentineld nodes, and returns
+// their number.
 func (c *Conn) KillAll(ctx context.Context) (closed int, err error) {
 	replies, err := c.exchange(ctx, maxReply, killNormal.args, killSubscribers.args)
 	for _, r := range replies {
@@ -385,8 +405,8 @@ func (c *Conn) KillAll(ctx context.Context) (closed int, err error) {
 	return closed, err
 }
 
-// SetName has the instance list this connection under a name; it sends nothing where that is so already. After a [ReplyError] the connection works
-// as before.
+// SetName sets the connection's client name, unless it already has that name. After a [ReplyError],
+// the connection is still usable.
 func (c *Conn) SetName(ctx context.Context, name string) error {
 	if name == c.name && c.failed == nil {
 		return nil

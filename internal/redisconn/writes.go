@@ -9,36 +9,42 @@ import (
 	"strings"
 )
 
-// Writes says what was kept of a replication stream.
+// Writes counts the commands that were copied from a replication stream.
 type Writes struct {
-	// Commands are those that were kept, without SELECT, MULTI and EXEC. A deletion counts for each of its keys. Bytes is how much was written out.
+	// Commands counts the commands in the main output, without SELECT, MULTI and EXEC. A deletion
+	// counts once per key. Bytes is the size of that output.
 	Commands, Bytes int64
-	// Deletions are the commands that were kept apart: all to keys that were deleted in the end.
+	// Deletions counts the commands in the separate output for keys that were finally deleted.
 	Deletions int64
-	// Unselected are the first of both whose database is not known.
+	// Unselected counts the leading commands, in both outputs, whose database is unknown.
 	Unselected int64
 }
 
-// maxArguments bounds how many arguments a command announces, as Redis does.
+// maxArguments is the maximum number of arguments that a command may announce, as in Redis.
 const maxArguments = 1 << 20
 
 const unknownDB = -1
 
-// piece is a piece of a replication stream that begins with a command.
+// piece is a part of a replication stream that starts at a command boundary.
 type piece struct {
 	data []byte
-	// begin is the offset of its first byte. Of the commands that begin before the offset from only SELECT counts.
+	// begin is the offset of the first byte. Commands that start before the offset from are read
+	// only to learn the selected database.
 	begin, from int64
-	// marked is the database that [Conn.MarkDatabase] was given; only: no other one has keys.
+	// marked is the database that was passed to [Conn.MarkDatabase]. only is true if no other
+	// database has keys.
 	marked int
 	only   bool
 }
 
-// copyTo copies the writes to out, as redis-cli --pipe takes them, and those to keys that were deleted in the end to deletions: Redis writes a DEL for each key
-// that expired or was evicted, as for a client's, and the new master may have that key anew. A transaction is copied whole or not at all. Left out is what
-// writes nothing: PING and REPLCONF are for replicas, PUBLISH is for those who listened then.
+// copyTo copies the writes to out in the format of redis-cli --pipe. Writes to keys that were
+// finally deleted go to deletions instead: an expired or evicted key produces the same DEL as a
+// client does, and the key may have been created again on the new master. A transaction is copied
+// completely or not at all. Commands that write no data, such as PING, REPLCONF and PUBLISH, are
+// omitted.
 //
-// An error is for a stream that ends within a command or a transaction, for one that is malformed, and for out. All that was whole before is copied.
+// It returns an error if the stream is malformed, ends inside a command or transaction, or cannot
+// be written out. All complete commands before that point are still copied.
 func (p piece) copyTo(out, deletions io.Writer) (Writes, error) {
 	size, db, streamErr := p.survey()
 	p.data = p.data[:size]
@@ -73,8 +79,10 @@ func (p piece) copyTo(out, deletions io.Writer) (Writes, error) {
 	return kept, streamErr
 }
 
-// survey returns the size of what is whole, and the database of the first commands: that of the mark where no SELECT stands before it, or the only one that has
-// keys where no other is selected. The error says why there is not more.
+// survey returns the size of the longest prefix of complete commands and transactions, and the
+// database of the commands before the first SELECT. That is the marked database if no SELECT
+// precedes the marker, or if it is the only database that has keys or is selected. Otherwise it is
+// [unknownDB]. The error explains why the prefix is not the whole data.
 func (p piece) survey() (size, db int, err error) {
 	db = unknownDB
 	selected := false
@@ -110,6 +118,7 @@ type key struct {
 	name string
 }
 
+// key returns the identity of a key. An unknown database is assumed to be the marked one.
 func (p piece) key(db int, name []byte) key {
 	if db == unknownDB {
 		db = p.marked
@@ -117,8 +126,9 @@ func (p piece) key(db int, name []byte) key {
 	return key{db, string(name)}
 }
 
-// deleted are the keys whose last write is a deletion. Those that a command wrote together with others are false: that command is not kept apart, and what
-// became of them stays behind it.
+// deleted returns a map that is true for the keys whose last write is a deletion. A key that a
+// command wrote together with other keys is false: that command stays in the main output, so the
+// key's later commands must stay there too.
 func (p piece) deleted(db int) map[key]bool {
 	out := map[key]bool{}
 	for s := p.stream(db); s.next() == nil; {
@@ -142,22 +152,23 @@ func (p piece) deleted(db int) map[key]bool {
 	return out
 }
 
-// stream reads commands, each an array of bulk strings.
+// stream parses the commands of a replication stream, each an array of bulk strings.
 type stream struct {
 	rest []byte
-	// at is the offset of the last command, raw is that as it was sent, name its name in upper case.
+	// at, raw, name and args describe the current command: its offset, its encoded bytes, its name
+	// in upper case and its arguments.
 	at   int64
 	raw  []byte
 	name string
 	args [][]byte
-	db   int // that it has selected
-	// multi: a transaction is open.
+	db   int // The selected database.
+	// multi is true inside a transaction.
 	multi bool
 }
 
 func (p piece) stream(db int) *stream { return &stream{rest: p.data, at: p.begin, db: db} }
 
-// next reads a command. [io.EOF] is for a stream that ends before it.
+// next advances to the next command. It returns [io.EOF] if the stream ends at a command boundary.
 func (s *stream) next() error {
 	s.at += int64(len(s.raw))
 	s.raw, s.args = nil, s.args[:0]
@@ -203,7 +214,8 @@ func (s *stream) next() error {
 	return nil
 }
 
-// number reads a line that announces one, and returns what follows.
+// number parses an array or bulk string header of the given kind, and returns the announced length
+// and the remaining input.
 func number(in []byte, kind byte) (n int, rest []byte, err error) {
 	line, _, ended := bytes.Cut(in[:min(len(in), 32)], []byte("\r\n"))
 	if !ended && len(in) < 32 {
@@ -219,7 +231,7 @@ func number(in []byte, kind byte) (n int, rest []byte, err error) {
 	return int(long), in[len(line)+2:], nil
 }
 
-// writes reports whether the last command is a write that begins at an offset or behind it.
+// writes reports whether the current command is a write that starts at or after the offset from.
 func (s *stream) writes(from int64) bool {
 	switch s.name {
 	case "PING", "REPLCONF", "PUBLISH", "SPUBLISH", "SELECT", "MULTI", "EXEC":
@@ -230,7 +242,8 @@ func (s *stream) writes(from int64) bool {
 
 func (s *stream) deletes() bool { return s.name == "DEL" || s.name == "UNLINK" }
 
-// keys are those that the last command may write. Of one that takes several, some arguments may be none.
+// keys returns the keys that the current command may write. For a command with several keys, the
+// result may include arguments that are not keys.
 func (s *stream) keys() [][]byte {
 	switch s.name {
 	case "MSET", "MSETNX":
@@ -252,15 +265,16 @@ func (s *stream) keys() [][]byte {
 // copier writes commands out, with the SELECT, MULTI and EXEC that they need.
 type copier struct {
 	out     io.Writer
-	pending bytes.Buffer // up to the end of the transaction
-	opened  bool         // it has one
-	// selected is the database that the copy has selected.
+	pending bytes.Buffer // Output that is buffered until the transaction ends.
+	opened  bool         // pending contains a MULTI.
+	// selected is the database that is selected in the output.
 	selected int
-	// kept is what was written out, next that with what is pending.
+	// kept counts what has been written out, and next also includes what is pending.
 	kept, next Writes
 }
 
-// keep takes a command of a stream. Where its database is not known, it is played in the marked one; whoever plays it begins in 0.
+// keep buffers a command from the stream. If its database is unknown, the command is replayed in
+// the marked database. A replay starts in database 0, so that case needs no SELECT.
 func (k *copier) keep(s *stream, marked int, command []byte) {
 	db := s.db
 	if db == unknownDB {
@@ -281,6 +295,7 @@ func (k *copier) keep(s *stream, marked int, command []byte) {
 	k.next.Commands++
 }
 
+// flush ends the open transaction, if there is one, and writes out the pending commands.
 func (k *copier) flush() error {
 	if k.opened {
 		k.pending.Write(appendCommand(nil, "EXEC", nil))
