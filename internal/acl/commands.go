@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// Categories are Redis's, in its order.
+// Categories returns Redis's ACL categories, in Redis's order.
 func Categories() []string { return slices.Clone(categories) }
 
 var categories = strings.Fields("keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin " +
 	"fast slow blocking dangerous connection transaction scripting")
 
-// byCategories are the commands of a Sentinel, by the categories that Redis gives them. A subcommand is named after its command and "|".
+// byCategories maps a set of Redis's ACL categories to the Sentinel commands that have them.
+// Subcommands are written as command|subcommand.
 var byCategories = map[string]string{
 	"slow": `
 		acl acl|cat acl|genpass acl|help acl|whoami client sentinel|help`,
@@ -34,13 +35,13 @@ var byCategories = map[string]string{
 	"pubsub fast":          `publish`,
 }
 
-// command is one that rules can name.
+// command is a command that ACL rules can refer to.
 type command struct {
 	name       string
 	categories []string
 }
 
-// commands are all, in the order of their names.
+// commands lists all commands, sorted by name.
 var commands = func() []command {
 	var out []command
 	for of, names := range byCategories {
@@ -52,7 +53,8 @@ var commands = func() []command {
 	return out
 }()
 
-// CategoriesOf are those of a command, by its full name, such as client|list; none where there is no such command.
+// CategoriesOf returns the categories of a command, given its full name such as client|list. It
+// returns nil for an unknown command.
 func CategoriesOf(name string) []string {
 	i, known := slices.BinarySearchFunc(commands, name, func(c command, name string) int { return strings.Compare(c.name, name) })
 	if !known {

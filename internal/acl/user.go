@@ -1,4 +1,5 @@
-// Package acl decides who may do what, by Redis's rules for a Sentinel: users with passwords, commands, categories and channels.
+// Package acl implements Redis's ACL rules as they apply to a Sentinel: users with passwords,
+// commands, categories and channels.
 package acl
 
 import (
@@ -12,31 +13,35 @@ import (
 	"unicode"
 )
 
-// DefaultUser is whom a connection belongs to that has not logged in.
+// DefaultUser is the user of connections that have not authenticated.
 const DefaultUser = "default"
 
-// User is somebody who may log in, and what is allowed then. It is immutable: [User.With] gives another one.
+// User is an ACL user with its passwords and permissions. It is immutable: [User.With] returns a
+// modified copy.
 type User struct {
 	Name string
-	// On: the user may log in. NoPass: with any password, and the default user without.
+	// On is true if the user may authenticate. NoPass accepts any password, and lets connections
+	// act as the default user without authenticating.
 	On, NoPass bool
-	// hashes are the passwords' SHA-256, in hexadecimal digits.
+	// hashes are the hex-encoded SHA-256 hashes of the passwords.
 	hashes []string
-	// rules are those about commands, as they are told; allowed is what they come to.
+	// rules are the command rules as they are displayed, and allowed is the resulting set of
+	// commands.
 	rules   []string
 	allowed map[string]bool
-	// keys are told and decide nothing: no command of a Sentinel has one.
+	// keys are displayed but never enforced, because no Sentinel command takes a key.
 	keys, channels []string
 	sanitize       string
 }
 
-// New is a user without any right, who may not log in.
+// New returns a disabled user with no permissions.
 func New(name string) User { return User{Name: name, rules: []string{"-@all"}} }
 
-// Open is the default user of a Sentinel without a configuration: everybody may do everything.
+// Open returns the default user of an unconfigured Sentinel, which has no password and all
+// permissions.
 func Open() User { return open }
 
-// open is made once: it is asked for at every command.
+// open is built once, because it is needed for every command.
 var open = func() User {
 	u, err := New(DefaultUser).With("on", "nopass", "~*", "&*", "+@all")
 	if err != nil {
@@ -45,7 +50,7 @@ var open = func() User {
 	return u
 }()
 
-// Reasons why a rule is refused, in Redis's words.
+// The errors for invalid rules, most of them in Redis's wording.
 var (
 	errSyntax   = errors.New("Syntax error")
 	errUnknown  = errors.New("Unknown command or category name in ACL")
@@ -56,26 +61,27 @@ var (
 	errSelector = errors.New("selectors are not supported because Sentinel commands have no keys")
 )
 
-// RuleError is a rule that was refused. It never shows a password.
+// RuleError is an invalid rule. Rules that may contain a password are masked.
 type RuleError struct {
 	Rule string
 	Err  error
 }
 
-// Error is Redis's text.
+// Error returns the same text as Redis.
 func (e *RuleError) Error() string {
 	return fmt.Sprintf("Error in ACL SETUSER modifier '%s': %v", e.Rule, e.Err)
 }
 
-// Unwrap gives the reason.
+// Unwrap returns the reason why the rule is invalid.
 func (e *RuleError) Unwrap() error { return e.Err }
 
-// With applies rules in their order, all or none.
+// With returns a copy of the user with the rules applied in order. If any rule is invalid, it
+// returns a [RuleError].
 func (u User) With(rules ...string) (User, error) {
 	u.hashes, u.rules, u.keys, u.channels = slices.Clone(u.hashes), slices.Clone(u.rules), slices.Clone(u.keys), slices.Clone(u.channels)
 	for _, rule := range rules {
 		if err := u.apply(rule); err != nil {
-			if strings.IndexAny(rule, "><#!") == 0 { // what stands for a hash may be a password
+			if strings.IndexAny(rule, "><#!") == 0 { // A malformed hash may really be a password.
 				rule = rule[:1] + "***"
 			}
 			return User{}, &RuleError{rule, err}
@@ -109,7 +115,8 @@ func (u *User) apply(rule string) error {
 		u.rules = []string{"-@all"}
 	case "sanitize-payload", "skip-sanitize-payload":
 		u.sanitize = word
-	case "clearselectors", "alldbs", "resetdbs", "+@array", "-@array": // no command of a Sentinel has a database, nor is of that category
+	case "clearselectors", "alldbs", "resetdbs", "+@array", "-@array":
+		// These have no effect, because no Sentinel command uses a database or is in that category.
 	case "reset":
 		*u = New(u.Name)
 		u.sanitize = "sanitize-payload"
@@ -121,14 +128,16 @@ func (u *User) apply(rule string) error {
 	return nil
 }
 
-// applyValue takes a rule that begins with its kind.
+// applyValue applies a rule that consists of a prefix and a value, such as >password or +command.
 func (u *User) applyValue(rule string) error {
 	value := rule[1:]
 	if databases, is := strings.CutPrefix(strings.ToLower(rule), "db="); is && databases != "" && strings.Trim(databases, "0123456789,") == "" {
 		return nil
 	}
 	if strings.IndexAny(rule, "~%&") == 0 && spaced(value) {
-		return errSyntax // in a line of a file it would be several rules, or another user
+		// In an ACL file, whitespace would split the pattern into several rules or start another
+		// user.
+		return errSyntax
 	}
 	switch rule[0] {
 	case '>':
@@ -187,7 +196,7 @@ func (u *User) removeHash(h string) error {
 	return nil
 }
 
-// addRule notes a rule about commands in the place of those that it overrules.
+// addRule appends a command rule and removes the earlier rules that it overrides.
 func (u *User) addRule(sign, name string) error {
 	if category, is := strings.CutPrefix(name, "@"); is {
 		if !slices.Contains(categories, category) {
@@ -202,7 +211,7 @@ func (u *User) addRule(sign, name string) error {
 	return nil
 }
 
-// allowedBy are the commands that rules allow, by their full names.
+// allowedBy evaluates the rules in order, and maps full command names to whether they are allowed.
 func allowedBy(rules []string) map[string]bool {
 	allowed := map[string]bool{}
 	for _, rule := range rules {
@@ -221,13 +230,13 @@ func allowedBy(rules []string) map[string]bool {
 	return allowed
 }
 
-// Hash is how a password is kept.
+// Hash returns the hex-encoded SHA-256 hash under which a password is stored.
 func Hash(password string) string {
 	sum := sha256.Sum256([]byte(password))
 	return hex.EncodeToString(sum[:])
 }
 
-// Admits tells whether the user may log in with a password. It takes as long for any.
+// Admits reports whether the user may authenticate with the password. It compares in constant time.
 func (u User) Admits(password string) bool {
 	got, right := Hash(password), 0
 	for _, h := range u.hashes {
@@ -236,23 +245,24 @@ func (u User) Admits(password string) bool {
 	return u.On && (u.NoPass || right == 1)
 }
 
-// Open tells whether whoever comes is this user without a password.
+// Open reports whether the user is enabled and needs no password.
 func (u User) Open() bool { return u.On && u.NoPass }
 
-// always are the commands by which somebody logs in or leaves; nobody can be denied them.
+// always lists the commands that authenticate or end a session. No rule can deny them.
 var always = []string{"auth", "hello", "quit", "reset"}
 
-// May tells whether the user may run a command, by its full name, such as sentinel|set.
+// May reports whether the user may run a command, given its full name such as sentinel|set.
 func (u User) May(command string) bool { return u.allowed[command] || slices.Contains(always, command) }
 
-// MayHear tells whether the user may subscribe to a channel or, exactly, to a pattern. match is Redis's glob.
+// MayHear reports whether the user may subscribe to a channel. If pattern is true, channel is a
+// pattern, which must equal an allowed pattern exactly. match implements Redis's glob matching.
 func (u User) MayHear(channel string, pattern bool, match func(pattern, s string) bool) bool {
 	return slices.ContainsFunc(u.channels, func(allowed string) bool {
 		return allowed == "*" || allowed == channel || !pattern && match(allowed, channel)
 	})
 }
 
-// Flags are those of ACL GETUSER.
+// Flags returns the flags that ACL GETUSER shows.
 func (u User) Flags() []string {
 	flags := []string{map[bool]string{true: "on", false: "off"}[u.On]}
 	if u.NoPass {
@@ -264,16 +274,16 @@ func (u User) Flags() []string {
 	return flags
 }
 
-// Hashes are the passwords as they are kept.
+// Hashes returns the password hashes.
 func (u User) Hashes() []string { return slices.Clone(u.hashes) }
 
-// Commands are the rules about commands.
+// Commands returns the command rules, separated by spaces.
 func (u User) Commands() string { return strings.Join(u.rules, " ") }
 
-// Keys and Channels are the patterns, each with its sign.
+// Keys returns the key patterns with their prefixes, separated by spaces.
 func (u User) Keys() string { return strings.Join(u.keys, " ") }
 
-// Channels are the patterns of channels, each with its sign.
+// Channels returns the channel patterns with their prefixes, separated by spaces.
 func (u User) Channels() string {
 	var out []string
 	for _, c := range u.channels {
@@ -282,7 +292,7 @@ func (u User) Channels() string {
 	return strings.Join(out, " ")
 }
 
-// String is the user as a line of an ACL file, which holds no password that could be read.
+// String returns the user as a line of an ACL file. Passwords appear only as hashes.
 func (u User) String() string {
 	words := append([]string{"user", u.Name}, u.Flags()...)
 	for _, h := range u.hashes {
@@ -298,12 +308,13 @@ func (u User) String() string {
 	return strings.Join(append(words, u.Commands()), " ")
 }
 
-// spaced tells of a name or pattern that would not be one word of a line.
+// spaced reports whether s contains whitespace or a NUL byte, and so would not be one word in an
+// ACL file.
 func spaced(s string) bool {
 	return strings.ContainsFunc(s, func(r rune) bool { return r == 0 || unicode.IsSpace(r) })
 }
 
-// CheckName refuses what is no name of a user.
+// CheckName returns an error if name is not a valid user name.
 func CheckName(name string) error {
 	if name == "" || spaced(name) {
 		return errors.New("Usernames can't contain spaces or null characters")

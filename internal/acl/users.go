@@ -8,16 +8,17 @@ import (
 	"strings"
 )
 
-// Users are all who may log in; the default user is always among them. It is immutable, and the zero Users has the open default user alone.
+// Users is an immutable set of users that always includes the default user. The zero value has only
+// the [Open] default user.
 type Users struct{ byName map[string]User }
 
-// String tells how many there are: a configuration is printed in places where hashes have no business.
+// String returns only the number of users, so that printing a configuration does not reveal hashes.
 func (s Users) String() string { return fmt.Sprintf("%d users", len(s.byName)) }
 
-// GoString is String.
+// GoString returns the same text as [Users.String].
 func (s Users) GoString() string { return s.String() }
 
-// Get finds a user.
+// Get returns the user with the given name.
 func (s Users) Get(name string) (User, bool) {
 	u, known := s.byName[name]
 	if !known && name == DefaultUser {
@@ -26,13 +27,13 @@ func (s Users) Get(name string) (User, bool) {
 	return u, known
 }
 
-// Default is the user of connections that have not logged in.
+// Default returns the user of connections that have not authenticated.
 func (s Users) Default() User {
 	u, _ := s.Get(DefaultUser)
 	return u
 }
 
-// With has a user in the place of the one of that name.
+// With returns a copy of the set in which u is added or replaces the user with the same name.
 func (s Users) With(u User) Users {
 	byName := maps.Clone(s.byName)
 	if byName == nil {
@@ -42,13 +43,14 @@ func (s Users) With(u User) Users {
 	return Users{byName}
 }
 
-// Defines tells whether a user was defined here; the default user exists without.
+// Defines reports whether a user was explicitly defined. The default user exists even if it was
+// not.
 func (s Users) Defines(name string) bool {
 	_, is := s.byName[name]
 	return is
 }
 
-// Names are those of all users, in order.
+// Names returns the sorted names of all users.
 func (s Users) Names() []string {
 	names := slices.Collect(maps.Keys(s.byName))
 	if !slices.Contains(names, DefaultUser) {
@@ -58,7 +60,7 @@ func (s Users) Names() []string {
 	return names
 }
 
-// Lines are those of an ACL file with these users, in the order of their names.
+// Lines returns the users as lines of an ACL file, sorted by name.
 func (s Users) Lines() []string {
 	var lines []string
 	for _, name := range s.Names() {
@@ -68,7 +70,8 @@ func (s Users) Lines() []string {
 	return lines
 }
 
-// Login gives the user whom name and password admit. A name that nobody has takes as long as a wrong password.
+// Login returns the named user and reports whether the password is accepted. An unknown name takes
+// as long as a wrong password.
 func (s Users) Login(name, password string) (User, bool) {
 	u, known := s.Get(name)
 	if !known {
@@ -82,7 +85,8 @@ var (
 	errLine  = errors.New("expected lines of the form: user NAME rules")
 )
 
-// Define adds a user from the words behind "user", as a configuration or an ACL file has them.
+// Define returns a copy of the set with a new user. words are the arguments of a "user" line in a
+// configuration or ACL file.
 func (s Users) Define(words []string) (Users, error) {
 	if len(words) == 0 {
 		return s, errLine
@@ -95,7 +99,8 @@ func (s Users) Define(words []string) (Users, error) {
 		return s, fmt.Errorf("user %s: %w", name, errTwice)
 	}
 	u, err := New(name).With(words[1:]...)
-	if rule, is := errors.AsType[*RuleError](err); is && errors.Is(err, errSyntax) { // it goes to a log, and may be a password without its sign
+	// Omit the rule: this error is logged, and the rule may be a password without its prefix.
+	if rule, is := errors.AsType[*RuleError](err); is && errors.Is(err, errSyntax) {
 		return s, fmt.Errorf("user %s: rule %d is not a valid ACL rule (a password must start with >)", name, slices.Index(words[1:], rule.Rule)+1)
 	}
 	if err != nil {
@@ -104,7 +109,7 @@ func (s Users) Define(words []string) (Users, error) {
 	return s.With(u), nil
 }
 
-// Parse reads an ACL file: a line for each user. The error has one line for each fault.
+// Parse parses an ACL file, which has one line per user. The error has one line per invalid line.
 func Parse(text string) (Users, error) {
 	var users Users
 	var faults []error

@@ -1,4 +1,4 @@
-// Package atomicfile replaces files whole.
+// Package atomicfile replaces files atomically.
 package atomicfile
 
 import (
@@ -10,8 +10,9 @@ import (
 	"path/filepath"
 )
 
-// Write gives a file, for its owner alone, the content that write writes. After a crash or an error it has its old content or the new one.
-// The new one is made in tmp, a name in the same directory, which an error may leave behind.
+// Write replaces the file at path with the output of write, readable only by its owner. After a
+// crash or an error, the file has either its old or its new content. The new content is first
+// written to tmp, which must be in the same directory and may be left behind after an error.
 func Write(path, tmp string, write func(io.Writer) error) error {
 	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package certs keeps the certificates of a node: what it serves with, what it presents to others, and what it checks others by. All of them can be
-// replaced while connections stand.
+// Package certs manages a node's TLS server certificate, client certificate and CAs, all of which
+// can be reloaded without closing connections. It also issues and renews certificates.
 package certs
 
 import (
@@ -18,48 +18,52 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// Pair is a certificate and its key, both in PEM; Password opens a key that is encrypted.
+// Pair names the PEM files of a certificate and its key. Password decrypts an encrypted key.
 type Pair struct{ Cert, Key, Password string }
 
-// Files say where the certificates are, and how strict to be.
+// Files holds the paths of the certificates and the TLS settings.
 type Files struct {
-	// Server is presented to clients; Client to servers, Server where it is empty.
+	// Server is presented to clients, and Client to servers. Client defaults to Server.
 	Server, Client Pair
-	// CAFile and CADir hold the authorities that others are checked by; without both it is those of the system.
+	// CAFile and CADir contain the CAs that verify peers. If both are empty, the system CAs are
+	// used.
 	CAFile, CADir string
-	// ClientAuth is what clients have to present.
+	// ClientAuth is the policy for client certificates.
 	ClientAuth tls.ClientAuthType
-	// Names has a server's certificate be for the host that was dialled. Without it any certificate of the authorities will do, as with Redis; where
-	// none are configured, the name is checked in any case.
+	// Names requires a server's certificate to match the dialed host. Otherwise, as in Redis, any
+	// certificate from the configured CAs is accepted. With the system CAs, the name is always
+	// verified.
 	Names bool
-	// Least and Most are versions of TLS; 0 is Go's choice. Ciphers are for TLS 1.2; nil is Go's choice.
+	// Least and Most are the minimum and maximum TLS version, and Ciphers are the TLS 1.2 cipher
+	// suites. Zero values select the defaults.
 	Least, Most uint16
 	Ciphers     []uint16
 }
 
-// Store gives TLS configurations that always go by the certificates that were read last.
+// Store provides TLS configurations that use the most recently loaded certificates.
 type Store struct {
 	now atomic.Pointer[material]
-	// reading is held while files are read and put to use. Else a refresh could bring back the files that Use has just replaced.
+	// reading serializes loads. Without it, [Store.Refresh] could bring back files that [Store.Use]
+	// has just replaced.
 	reading sync.Mutex
 }
 
-// material is what the files held.
+// material is the loaded content of the files.
 type material struct {
 	files          Files
-	server, client *tls.Certificate // nil for none
-	authorities    *x509.CertPool   // nil for the system's
+	server, client *tls.Certificate // Nil if not configured.
+	authorities    *x509.CertPool   // Nil for the system CAs.
 	stamps         []stamp
 }
 
-// New reads the files.
+// New returns a store with the given files loaded.
 func New(f Files) (*Store, error) {
 	s := &Store{}
 	return s, s.Use(f)
 }
 
-// Use has other files count for all connections from now on. After an error those of before do, and so they do where the new certificate has ended and
-// theirs has not.
+// Use loads the given files for all future connections. On error, the previous certificates stay in
+// use. It is an error to replace a valid certificate with an expired one.
 func (s *Store) Use(f Files) error {
 	s.reading.Lock()
 	defer s.reading.Unlock()
@@ -79,7 +83,7 @@ func (s *Store) use(f Files) error {
 	return nil
 }
 
-// Refresh reads the files anew where one of them has changed, and reports whether one has.
+// Refresh reloads the files if any of them has changed, and reports whether one had changed.
 func (s *Store) Refresh() (changed bool, err error) {
 	s.reading.Lock()
 	defer s.reading.Unlock()
@@ -90,7 +94,8 @@ func (s *Store) Refresh() (changed bool, err error) {
 	return true, s.use(m.files)
 }
 
-// Ends is when the first of the node's own certificates ends, or the authority that it is checked by; zero for none.
+// Ends returns the earliest expiry time of the node's own certificates and their CAs, or zero if
+// the node has no certificate.
 func (s *Store) Ends() time.Time { return s.now.Load().ends() }
 
 func (m *material) ended(now time.Time) bool { end := m.ends(); return !end.IsZero() && now.After(end) }
@@ -108,7 +113,8 @@ func (m *material) ends() time.Time {
 	return first
 }
 
-// end is until when a certificate is accepted by those who have the same authorities.
+// end returns when peers with the same CAs stop accepting c. That is the expiry time of its
+// longest-lived chain.
 func (m *material) end(c *tls.Certificate) time.Time {
 	if m.authorities == nil {
 		return c.Leaf.NotAfter
@@ -122,7 +128,7 @@ func (m *material) end(c *tls.Certificate) time.Time {
 	chains, err := c.Leaf.Verify(x509.VerifyOptions{
 		Roots: m.authorities, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: c.Leaf.NotBefore.Add(time.Second),
 	})
-	if err != nil { // it is another authority's, whose certificate is not here
+	if err != nil { // The issuer is not among the configured CAs.
 		return c.Leaf.NotAfter
 	}
 	var latest time.Time
@@ -140,17 +146,19 @@ func (m *material) end(c *tls.Certificate) time.Time {
 	return latest
 }
 
-// Server is a configuration to serve clients by. protocols are those of ALPN.
+// Server returns a server configuration with the configured client certificate policy. protocols
+// are the ALPN protocols.
 func (s *Store) Server(protocols ...string) *tls.Config {
 	return s.server(func(f Files) tls.ClientAuthType { return f.ClientAuth }, protocols...)
 }
 
-// ServerOfAll wants no certificate of anybody, whatever is configured.
+// ServerOfAll is like [Store.Server], but never requests a client certificate.
 func (s *Store) ServerOfAll(protocols ...string) *tls.Config {
 	return s.server(func(Files) tls.ClientAuthType { return tls.NoClientCert }, protocols...)
 }
 
-// ServerOfNodes wants one of everybody, whatever is configured: only nodes come, and each has its own.
+// ServerOfNodes is like [Store.Server], but always requires a client certificate. It is for ports
+// that only nodes use, because every node has one.
 func (s *Store) ServerOfNodes() *tls.Config {
 	return s.server(func(Files) tls.ClientAuthType { return tls.RequireAndVerifyClientCert })
 }
@@ -168,7 +176,7 @@ func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string)
 	}}
 }
 
-// Client is a configuration to dial a host by.
+// Client returns a client configuration for dialing host.
 func (s *Store) Client(host string) *tls.Config {
 	m := s.now.Load()
 	c := &tls.Config{
@@ -178,7 +186,8 @@ func (s *Store) Client(host string) *tls.Config {
 		c.Certificates = []tls.Certificate{*m.client}
 	}
 	if m.authorities != nil && !m.files.Names {
-		c.InsecureSkipVerify = true // the chain is checked all the same, and the name alone is not
+		// This skips only the name check. VerifyConnection still verifies the chain.
+		c.InsecureSkipVerify = true
 		c.VerifyConnection = m.verifyChain
 	}
 	return c
@@ -186,7 +195,7 @@ func (s *Store) Client(host string) *tls.Config {
 
 func (m *material) least() uint16 { return max(m.files.Least, tls.VersionTLS12) }
 
-// verifyChain checks that a server's certificate is of one of the authorities.
+// verifyChain verifies a server's certificate against the CAs, without checking the host name.
 func (m *material) verifyChain(seen tls.ConnectionState) error {
 	if len(seen.PeerCertificates) == 0 {
 		return errors.New("the server did not present a certificate")
@@ -202,7 +211,8 @@ func (m *material) verifyChain(seen tls.ConnectionState) error {
 }
 
 func read(f Files) (*material, error) {
-	m := &material{files: f, stamps: stampsOf(f)} // before the files: what changes meanwhile is read again
+	// Take the stamps first, so that a change during the read triggers another reload.
+	m := &material{files: f, stamps: stampsOf(f)}
 	var err error
 	if m.server, err = f.Server.read(); err != nil {
 		return nil, err
@@ -239,7 +249,7 @@ func (p Pair) read() (*tls.Certificate, error) {
 	return &c, nil
 }
 
-// opened is a key in PEM without its encryption.
+// opened returns a PEM key in decrypted form. An unencrypted key is returned unchanged.
 func opened(key []byte, password string) ([]byte, error) {
 	block, _ := pem.Decode(key)
 	switch {
@@ -262,7 +272,8 @@ func opened(key []byte, password string) ([]byte, error) {
 	return key, nil
 }
 
-// authorities are those of a file and of a directory; nil for those of the system.
+// authorities loads the CAs from a file and a directory. If both are empty, it returns nil, which
+// selects the system CAs.
 func authorities(file, dir string) (*x509.CertPool, error) {
 	if file == "" && dir == "" {
 		return nil, nil //nolint:nilnil // there are none
@@ -290,7 +301,8 @@ func authorityFiles(file, dir string) []string {
 	if file != "" {
 		names = append(names, file)
 	}
-	entries, _ := os.ReadDir(dir) // one that cannot be read holds no authority, which is an error elsewhere
+	// An unreadable directory yields no CAs. Having no CA at all is reported by the caller.
+	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		if name := filepath.Join(dir, e.Name()); isFile(name) {
 			names = append(names, name)
@@ -304,7 +316,7 @@ func isFile(name string) bool {
 	return err == nil && i.Mode().IsRegular()
 }
 
-// stamp reports whether a file is still what it was.
+// stamp is the size and modification time of a file, which are used to detect changes.
 type stamp struct {
 	name string
 	size int64

@@ -12,29 +12,30 @@ import (
 	"time"
 )
 
-// handshakeLimit bounds a TLS handshake, on both sides.
+// handshakeLimit is the timeout of a TLS handshake, for both clients and servers.
 const handshakeLimit = 3 * time.Second
 
-// refusalLimit is how long a client without TLS stays connected to read its refusal.
+// refusalLimit is how long a rejected plaintext client stays connected to read the error message.
 const refusalLimit = 100 * time.Millisecond
 
 // recordHandshake is the first byte of every TLS connection.
 const recordHandshake = 0x16
 
-// errPlain refuses a connection without TLS.
+// errPlain is the error for a rejected plaintext connection.
 var errPlain = errors.New("this port accepts only TLS connections")
 
-// Listener serves by TLS whoever begins so. Others are served as they come, or refused.
+// Listener accepts TLS and plaintext connections on one port, and tells them apart by their first
+// byte.
 type Listener struct {
 	net.Listener
 	Config *tls.Config
-	// Plain reports whether connections without TLS are served now.
+	// Plain reports whether plaintext connections are currently allowed.
 	Plain func() bool
-	// Refusal is sent to a client without TLS that is not served; "" for nothing.
+	// Refusal, if not empty, is sent to a rejected plaintext client.
 	Refusal string
 }
 
-// Accept implements net.Listener. It waits for nobody's handshake.
+// Accept implements [net.Listener]. It does not wait for the TLS handshake.
 func (l *Listener) Accept() (net.Conn, error) {
 	raw, err := l.Listener.Accept()
 	if err != nil {
@@ -43,16 +44,16 @@ func (l *Listener) Accept() (net.Conn, error) {
 	return &serverConn{Conn: raw, l: l}, nil
 }
 
-// serverConn finds out with its first read what it is.
+// serverConn detects on first use whether the client speaks TLS.
 type serverConn struct {
 	net.Conn
 	l    *Listener
 	once sync.Once
-	real net.Conn // by which it reads and writes from then on
+	real net.Conn // The TLS or plaintext connection, once detected.
 	err  error
 }
 
-// NetConn is the connection beneath.
+// NetConn returns the underlying connection.
 func (c *serverConn) NetConn() net.Conn { return c.Conn }
 
 func (c *serverConn) Read(b []byte) (int, error) {
@@ -63,7 +64,7 @@ func (c *serverConn) Read(b []byte) (int, error) {
 	return c.real.Read(b)
 }
 
-// Write sends. A server that speaks first speaks plainly.
+// Write implements [net.Conn]. Like Read, it first waits for the client's first byte.
 func (c *serverConn) Write(b []byte) (int, error) {
 	c.once.Do(c.meet)
 	if c.err != nil {
@@ -72,7 +73,8 @@ func (c *serverConn) Write(b []byte) (int, error) {
 	return c.real.Write(b)
 }
 
-// Certificate is the client's, which was checked; nil where it has presented none, or has not sent anything yet.
+// Certificate returns the client's verified certificate. It returns nil if the client presented
+// none or has not sent anything yet.
 func (c *serverConn) Certificate() *x509.Certificate {
 	secure, ok := c.real.(*tls.Conn)
 	if !ok || len(secure.ConnectionState().VerifiedChains) == 0 {
@@ -81,6 +83,8 @@ func (c *serverConn) Certificate() *x509.Certificate {
 	return secure.ConnectionState().PeerCertificates[0]
 }
 
+// meet reads the client's first byte, and then performs the TLS handshake, or accepts or rejects a
+// plaintext connection.
 func (c *serverConn) meet() {
 	first := make([]byte, 1)
 	if _, c.err = io.ReadFull(c.Conn, first); c.err != nil {
@@ -101,7 +105,8 @@ func (c *serverConn) meet() {
 	}
 }
 
-// refuse tells a client why it is not served. What it sends is read for a moment: a socket that is closed with unread bytes resets the connection.
+// refuse sends the refusal to a plaintext client. It then discards input for a moment, because
+// closing a socket with unread data would reset the connection.
 func (c *serverConn) refuse() {
 	if c.l.Refusal == "" {
 		return
@@ -111,7 +116,7 @@ func (c *serverConn) refuse() {
 	_, _ = io.Copy(io.Discard, c.Conn)
 }
 
-// begun gives back the byte that was read to see what comes.
+// begun is a connection that replays the byte that was read to detect TLS.
 type begun struct {
 	net.Conn
 	whole io.Reader
@@ -122,7 +127,8 @@ func (c begun) Read(b []byte) (int, error) { return c.whole.Read(b) }
 // DialFunc opens a connection.
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Dialer gives connections by TLS. Where plain says so, a host that answers and speaks none is dialled once more without it.
+// Dialer returns a function that dials with TLS. If the handshake fails and plain returns true, it
+// dials again without TLS, except after a certificate error or a timeout.
 func Dialer(dial DialFunc, config func(host string) *tls.Config, plain func() bool) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		raw, err := dial(ctx, network, address)

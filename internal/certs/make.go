@@ -19,18 +19,19 @@ import (
 
 const (
 	authorityLife = 10 * 365 * 24 * time.Hour
-	leafLife      = 825 * 24 * time.Hour // what programs accept at most
+	leafLife      = 825 * 24 * time.Hour // The longest lifetime that some clients accept.
 )
 
-// Authority signs the certificates of a cluster.
+// Authority is a CA that signs the certificates of a cluster.
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
-	// PEM is its certificate.
+	// PEM is the CA's certificate.
 	PEM []byte
 }
 
-// OpenAuthority reads the authority in dir, or makes one there: ca.crt and ca.key.
+// OpenAuthority loads the CA from ca.crt and ca.key in dir. If ca.crt does not exist, it creates
+// both files.
 func OpenAuthority(dir, name string) (a *Authority, made bool, err error) {
 	certFile, keyFile := filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key")
 	if _, err := os.Lstat(certFile); err == nil {
@@ -54,10 +55,12 @@ func OpenAuthority(dir, name string) (a *Authority, made bool, err error) {
 	return a, true, err
 }
 
-// Issue writes a certificate for hosts, addresses or names, that is good for serving and for dialling.
+// Issue writes a new key and a certificate for the given IP addresses and DNS names. The
+// certificate is valid for both server and client authentication.
 func (a *Authority) Issue(certFile, keyFile, name string, hosts ...string) error {
 	template := newTemplate(name, leafLife)
-	// OpenSSL takes a certificate with its issuer's name for one that has signed itself, and refuses it.
+	// OpenSSL treats a certificate with the same subject as its issuer as self-signed and rejects
+	// it.
 	template.Subject.OrganizationalUnit = []string{"member"}
 	template.KeyUsage, template.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	for _, h := range hosts {
@@ -75,15 +78,17 @@ func (a *Authority) Issue(certFile, keyFile, name string, hosts ...string) error
 }
 
 func newTemplate(name string, life time.Duration) *x509.Certificate {
-	serial, _ := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)) // never fails: see crypto/rand
+	// crypto/rand never fails.
+	serial, _ := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	now := time.Now()
 	return &x509.Certificate{
 		SerialNumber: serial, Subject: pkix.Name{CommonName: name},
-		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(life), // clocks differ
+		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(life), // Allow for clock skew.
 	}
 }
 
-// sign makes a key and its certificate, both in PEM. Without an authority it signs itself.
+// sign generates a key and its certificate, both in PEM. If by is nil, the certificate is
+// self-signed.
 func sign(template *x509.Certificate, by *Authority) (cert, key []byte, err error) {
 	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -103,7 +108,7 @@ func sign(template *x509.Certificate, by *Authority) (cert, key []byte, err erro
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), nil
 }
 
-// write never replaces a file.
+// write creates the key file and the certificate file. It fails if either exists.
 func write(certFile, keyFile string, cert, key []byte) error {
 	if _, err := tls.X509KeyPair(cert, key); err != nil {
 		return err

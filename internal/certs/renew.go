@@ -30,8 +30,9 @@ func ReadCertificate(file string) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// Renew gives the certificate in a file a new end, and returns that. It may be the authority's own. Names and key stay, so that
-// old and new certificates accept each other, and hosts can get theirs in any order.
+// Renew reissues the certificate in a file and returns its new expiry time. The file may be the
+// CA's own certificate. The names and the key stay the same, so old and new certificates work
+// together and hosts can be updated in any order.
 func (a *Authority) Renew(file string) (time.Time, error) {
 	cert, err := ReadCertificate(file)
 	if err != nil {
@@ -43,7 +44,8 @@ func (a *Authority) Renew(file string) (time.Time, error) {
 	fresh := newTemplate("", leafLife)
 	if cert.IsCA {
 		fresh = newTemplate("", authorityLife)
-		fresh.NotBefore = cert.NotBefore // it covers what it has signed before
+		// The CA must stay valid for the certificates that it has already signed.
+		fresh.NotBefore = cert.NotBefore
 	}
 	cert.SerialNumber, cert.NotBefore, cert.NotAfter = fresh.SerialNumber, fresh.NotBefore, fresh.NotAfter
 	der, err := x509.CreateCertificate(rand.Reader, cert, a.cert, cert.PublicKey, a.key)
@@ -53,7 +55,7 @@ func (a *Authority) Renew(file string) (time.Time, error) {
 	return cert.NotAfter, Replace(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
-// Replace gives a file of certificates another content, whole or not at all. Everybody may read it.
+// Replace atomically replaces the content of a certificate file and makes it world-readable.
 func Replace(file string, text []byte) error {
 	return atomicfile.Write(file, file+".tmp", func(out io.Writer) error {
 		_, err := out.Write(text)

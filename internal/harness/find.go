@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 )
 
-// FindRedis finds a Redis (or Valkey) server: redis-server or valkey-server in PATH, or else the check tool of Debian's
-// redis-tools or valkey-tools, which is the server when it is called by its name. For the latter a link is made in dir.
-// The error says what to install.
+// FindRedis returns the path of redis-server or valkey-server in PATH. Failing that, it uses the
+// check tool from Debian's redis-tools or valkey-tools, which acts as the server when it is run
+// under the server's name, and creates such a link in dir. The error says what to install.
 func FindRedis(dir string) (string, error) {
 	for _, name := range []string{"redis-server", "valkey-server"} {
 		if path, err := exec.LookPath(name); err == nil {
@@ -31,7 +31,7 @@ func FindRedis(dir string) (string, error) {
 	return "", fmt.Errorf("%w: neither redis-server nor valkey-server is in PATH; to install Redis without starting a service, run: sudo apt-get install -y redis-tools", errNoRedis)
 }
 
-// FindNode finds the sentineld program: beside the running program, or in PATH.
+// FindNode returns the path of sentineld, from the directory of the running program or from PATH.
 func FindNode() (string, error) {
 	if self, err := os.Executable(); err == nil {
 		beside := filepath.Join(filepath.Dir(self), "sentineld")

@@ -21,7 +21,8 @@ var (
 	errUnstopped = errors.New("did not stop in time")
 )
 
-// Harness owns processes, ports and one temporary directory. Everything that was started through it ends with it.
+// Harness owns a set of processes, a block of ports and a temporary directory. [Harness.Close]
+// releases all of them.
 type Harness struct {
 	dir   string
 	block *block
@@ -32,8 +33,8 @@ type Harness struct {
 	closed bool
 }
 
-// New makes a harness with a directory of its own under parent; an empty parent is the system's directory for temporary
-// files. Nothing runs yet. The caller closes it, on failure too.
+// New returns a harness with its own directory under parent, or under the system's temporary
+// directory if parent is empty. It starts no process. The caller must close the harness.
 func New(parent string) (*Harness, error) {
 	dir, err := os.MkdirTemp(parent, "sentineld-harness-")
 	if err != nil {
@@ -46,11 +47,11 @@ func New(parent string) (*Harness, error) {
 	return &Harness{dir: dir, block: b}, nil
 }
 
-// Dir is the harness's directory; it is removed by Close.
+// Dir returns the harness's directory, which [Harness.Close] removes.
 func (s *Harness) Dir() string { return s.dir }
 
-// Close kills every process that is left, frozen ones too, waits for their ends, gives the ports back and removes the
-// directory. It may be called more than once.
+// Close kills all remaining processes, including frozen ones, and waits for them to exit. It then
+// releases the ports and removes the directory. It may be called more than once.
 func (s *Harness) Close() error {
 	s.mu.Lock()
 	procs, closed := s.procs, s.closed
@@ -67,7 +68,7 @@ func (s *Harness) Close() error {
 	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
-// WriteLogs writes the last limit bytes of what each process has said, in the order in which they were made.
+// WriteLogs writes the last limit bytes of each process's output, in order of creation.
 func (s *Harness) WriteLogs(w io.Writer, limit int64) error {
 	s.mu.Lock()
 	procs := s.procs
@@ -80,7 +81,7 @@ func (s *Harness) WriteLogs(w io.Writer, limit int64) error {
 	return nil
 }
 
-// add makes the process known to Close before it can be started.
+// add registers a process before it can be started, so that [Harness.Close] will stop it.
 func (s *Harness) add(p *Process) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +92,7 @@ func (s *Harness) add(p *Process) error {
 	return nil
 }
 
-// redisServer finds the server once.
+// redisServer returns the cached result of [FindRedis].
 func (s *Harness) redisServer() (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +112,7 @@ func (s *Harness) dirFor(name string) (string, error) {
 	return dir, nil
 }
 
-// tail is the end of a file, or why it cannot be read.
+// tail returns the last limit bytes of a file, or the error text if the file cannot be read.
 func tail(path string, limit int64) string {
 	f, err := os.Open(path)
 	if err != nil {

@@ -14,36 +14,38 @@ import (
 	"sync"
 )
 
-// NodeOptions say how a node is started. The zero value is a cluster of one on free ports.
+// NodeOptions configure a node. The zero value is a single-node cluster on free ports.
 type NodeOptions struct {
-	// Name is the node-id and unique in the harness; empty: node-PORT.
+	// Name is the node-id, which must be unique in the harness. The default is node-PORT.
 	Name string
-	// Binary is the sentineld program; empty: as FindNode finds it.
+	// Binary is the path of sentineld. The default comes from [FindNode].
 	Binary string
-	// Host is the address that it serves at; empty: 127.0.0.1.
+	// Host is the bind address. The default is 127.0.0.1.
 	Host string
-	// Port of the Sentinel protocol; 0: one that is free, as are those 100, 200 and 300 above it.
+	// Port is the Sentinel protocol port. The default is a free port for which the ports 100, 200
+	// and 300 above it are also free.
 	Port int
-	// GRPCPort, RaftPort and HTTPPort; 0: 100, 200 and 300 above Port.
+	// GRPCPort, RaftPort and HTTPPort default to Port plus 100, 200 and 300.
 	GRPCPort, RaftPort, HTTPPort int
-	// Peers are HOST:GRPCPORT of the cluster's nodes, this one included; none: no cluster-peers line.
+	// Peers are the gRPC addresses of all nodes, including this one. If there are none,
+	// cluster-peers is not set.
 	Peers []string
-	// BootstrapExpect goes with Peers; 0: all of Peers.
+	// BootstrapExpect applies only with Peers. The default is the number of peers.
 	BootstrapExpect int
-	// Config are further lines of the configuration file, which win over the harness's own.
+	// Config holds extra configuration lines, which override those of the harness.
 	Config []string
 	// Env is added to the environment, as NAME=VALUE.
 	Env []string
 }
 
-// Node is one real sentineld.
+// Node is a sentineld process.
 type Node struct {
 	*Process
 	options NodeOptions
 	dir     string
 }
 
-// Node makes a node that does not run yet.
+// Node creates a node without starting it.
 func (s *Harness) Node(o NodeOptions) (*Node, error) {
 	var err error
 	if o.Binary == "" {
@@ -102,21 +104,21 @@ func (o *NodeOptions) lines(data string) []string {
 	return append(lines, o.Config...)
 }
 
-// Addr is HOST:PORT of the Sentinel protocol.
+// Addr returns the address of the Sentinel protocol.
 func (n *Node) Addr() string { return n.at(n.options.Port) }
 
-// GRPCAddr is HOST:PORT for sentinelctl and other nodes.
+// GRPCAddr returns the address for sentinelctl and other nodes.
 func (n *Node) GRPCAddr() string { return n.at(n.options.GRPCPort) }
 
-// HTTPAddr is HOST:PORT of metrics and health.
+// HTTPAddr returns the address of the metrics and health endpoints.
 func (n *Node) HTTPAddr() string { return n.at(n.options.HTTPPort) }
 
 func (n *Node) at(port int) string { return net.JoinHostPort(n.options.Host, strconv.Itoa(port)) }
 
-// Dir holds its configuration file sentineld.conf, its log, and its state in data.
+// Dir returns the directory that contains sentineld.conf, the log and the data directory.
 func (n *Node) Dir() string { return n.dir }
 
-// ConfigPath is its configuration file.
+// ConfigPath returns the path of sentineld.conf.
 func (n *Node) ConfigPath() string { return filepath.Join(n.dir, "sentineld.conf") }
 
 const loopback = "127.0.0.1"
@@ -125,22 +127,22 @@ func local(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(por
 
 // ClusterOptions are common to the nodes of a cluster.
 type ClusterOptions struct {
-	// Prefix begins the names of the nodes, which a number follows; empty: n.
+	// Prefix is followed by a number to form each node's name. The default is "n".
 	Prefix string
-	// Binary, Config and Env: as in NodeOptions.
+	// Binary, Config and Env are as in [NodeOptions].
 	Binary string
 	Config []string
 	Env    []string
-	// Hosts are the addresses of the nodes, one for each; none: 127.0.0.1 for all.
+	// Hosts has one bind address per node. The default is 127.0.0.1 for all.
 	Hosts []string
 }
 
-// Cluster is nodes that know each other.
+// Cluster is a set of nodes that are configured as each other's peers.
 type Cluster struct {
 	Nodes []*Node
 }
 
-// Cluster makes n nodes, with consistent ports and the same cluster-peers line, that do not run yet.
+// Cluster creates n nodes with the same cluster-peers line, without starting them.
 func (s *Harness) Cluster(n int, o ClusterOptions) (*Cluster, error) {
 	hosts := o.Hosts
 	if len(hosts) == 0 {
@@ -169,12 +171,12 @@ func (s *Harness) Cluster(n int, o ClusterOptions) (*Cluster, error) {
 	return c, nil
 }
 
-// Start starts all nodes side by side and waits until each answers. It says nothing about a leader.
+// Start starts all nodes concurrently and waits until each responds. It does not wait for a leader.
 func (c *Cluster) Start(ctx context.Context) error {
 	return c.each(func(n *Node) error { return n.Start(ctx) })
 }
 
-// Stop stops all nodes in an orderly way, side by side.
+// Stop stops all nodes gracefully and concurrently.
 func (c *Cluster) Stop() error {
 	return c.each(func(n *Node) error { return n.Stop() })
 }
@@ -189,10 +191,10 @@ func (c *Cluster) each(do func(*Node) error) error {
 	return errors.Join(errs...)
 }
 
-// Addrs are HOST:PORT of the Sentinel protocol, node by node.
+// Addrs returns the Sentinel protocol address of each node.
 func (c *Cluster) Addrs() []string { return c.list((*Node).Addr) }
 
-// GRPCAddrs are HOST:PORT for sentinelctl, node by node.
+// GRPCAddrs returns the gRPC address of each node.
 func (c *Cluster) GRPCAddrs() []string { return c.list((*Node).GRPCAddr) }
 
 func (c *Cluster) list(addr func(*Node) string) []string {

@@ -12,9 +12,10 @@ import (
 	"syscall"
 )
 
-// Ports come from blocks of 400 below the range that kernels use for outgoing connections. One harness holds one block by a
-// lock on a file, which the kernel frees when the process dies. Node i of a block listens on i, i+100, i+200 and i+300,
-// the daemon's own scheme; instances of Redis take the upper half of each hundred.
+// Ports come from blocks of 400 below the kernel's ephemeral range. A harness reserves one block
+// with a file lock, which the kernel releases if the process dies. Node i of a block listens on i,
+// i+100, i+200 and i+300, like the daemon's defaults. Redis instances use the upper half of each
+// hundred.
 const (
 	firstBlock = 20000
 	blockSize  = 400
@@ -22,7 +23,7 @@ const (
 	nodePorts  = 50
 )
 
-// block is a range of ports that no other harness of this user hands out.
+// block is a range of ports that no other harness of this user allocates from.
 type block struct {
 	lock *os.File
 	base int
@@ -32,7 +33,7 @@ type block struct {
 	redis int
 }
 
-// reserveBlock takes a free block, beginning at a random one.
+// reserveBlock locks a free block, searching from a random start.
 func reserveBlock() (*block, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("sentineld-ports-%d", os.Getuid()))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -42,7 +43,7 @@ func reserveBlock() (*block, error) {
 	for i := range blocks {
 		base := firstBlock + (start+i)%blocks*blockSize
 		if base <= 26700 && base+blockSize > 26379 {
-			continue // the usual ports of Sentinels and sentineld stay free for those
+			continue // Leave the default ports of Redis Sentinel and sentineld free.
 		}
 		f, err := os.OpenFile(filepath.Join(dir, strconv.Itoa(base)), os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
@@ -58,7 +59,7 @@ func reserveBlock() (*block, error) {
 
 func (b *block) release() { _ = b.lock.Close() }
 
-// node gives a port such that it and those 100, 200 and 300 above are free.
+// node allocates a free port for which the ports 100, 200 and 300 above it are also free.
 func (b *block) node() (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -72,7 +73,7 @@ func (b *block) node() (int, error) {
 	return 0, fmt.Errorf("port of a node: %w in %d to %d", errNoPorts, b.base, b.base+nodePorts-1)
 }
 
-// single gives one free port.
+// single allocates one free port.
 func (b *block) single() (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

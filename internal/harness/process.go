@@ -21,42 +21,42 @@ const (
 	pollEvery    = 5 * time.Millisecond
 )
 
-// Process is a program that can be started again and again with the same arguments. Its output goes to one file, which
-// every start appends to. Methods are safe for concurrent use.
+// Process is a program that can be started repeatedly with the same arguments. All runs append
+// their output to one log file. Its methods are safe for concurrent use.
 type Process struct {
 	name    string
 	path    string
 	args    []string
-	env     []string // added to this process's own
+	env     []string // Added to the parent's environment.
 	dir     string
 	logPath string
-	ready   []string // addresses that answer PING once it is up
+	ready   []string // Addresses that respond to PING once the process is ready.
 
 	mu      sync.Mutex
 	run     *run
-	retired bool // its harness is closed
+	retired bool // The harness is closed.
 }
 
-// run is one life of a process.
+// run is one execution of a [Process].
 type run struct {
 	proc *os.Process
-	done chan struct{} // closed once it is reaped
-	// end is nil where waiting failed; both are read after done only.
+	done chan struct{} // Closed once the process has been reaped.
+	// end and endErr are the results of Wait. They must not be read before done is closed.
 	end    *os.ProcessState
 	endErr error
 }
 
-// Name is unique in its harness.
+// Name returns the name of the process, which is unique in its harness.
 func (p *Process) Name() string { return p.name }
 
-// LogPath is the file that holds what the process wrote to stdout and stderr.
+// LogPath returns the path of the file with the process's stdout and stderr.
 func (p *Process) LogPath() string { return p.logPath }
 
-// Log is the last limit bytes of what it wrote.
+// Log returns the last limit bytes of the process's output.
 func (p *Process) Log(limit int64) string { return tail(p.logPath, limit) }
 
-// Start starts the process and waits until it answers, at most 15 s and until ctx ends. A process that is
-// not ready by then is killed; the error shows the end of what it wrote.
+// Start launches the process and waits for [Process.Ready]. If the process does not become ready,
+// it is killed, and the error includes the end of its output.
 func (p *Process) Start(ctx context.Context) error {
 	if err := p.Launch(); err != nil {
 		return err
@@ -99,8 +99,8 @@ func (p *Process) Launch() error {
 	return nil
 }
 
-// live starts the program and waits for its end. It keeps its thread all the while: the kernel sends the signal of a
-// parent's death when the thread that forked ends, not the process.
+// live starts the program and waits for it to exit. It stays on one OS thread, because the kernel
+// sends the parent-death signal when the forking thread exits, not when the process does.
 func (r *run) live(started chan<- error, path string, argv []string, attr *os.ProcAttr) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -123,7 +123,8 @@ func (r *run) over() bool {
 	}
 }
 
-// Ready waits until the process answers a PING, with whatever it likes, at most 15 s and until ctx ends.
+// Ready waits until the process sends any reply to PING. It gives up after 15 s, when ctx is
+// canceled, or when the process exits.
 func (p *Process) Ready(ctx context.Context) error {
 	r := p.current()
 	if r == nil {
@@ -147,8 +148,8 @@ func (p *Process) Ready(ctx context.Context) error {
 	return nil
 }
 
-// answers reports whether something answers PING in the Redis protocol. To accept a connection is not enough: the kernel
-// does that for a process that has not yet begun to serve, and never will.
+// answers reports whether addr sends any reply to PING. A successful connect is not enough, because
+// the kernel also accepts connections for a process that will never serve.
 func answers(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -179,13 +180,13 @@ func (p *Process) current() *run {
 	return p.run
 }
 
-// Running reports whether the process lives; a frozen one does.
+// Running reports whether the process is alive. A frozen process counts as alive.
 func (p *Process) Running() bool {
 	r := p.current()
 	return r != nil && !r.over()
 }
 
-// PID is the id of the present or last life, 0 before the first.
+// PID returns the process ID of the current or last run, or 0 before the first run.
 func (p *Process) PID() int {
 	if r := p.current(); r != nil {
 		return r.proc.Pid
@@ -193,7 +194,7 @@ func (p *Process) PID() int {
 	return 0
 }
 
-// Signal sends one signal and waits for nothing.
+// Signal sends a signal without waiting for its effect.
 func (p *Process) Signal(sig os.Signal) error {
 	r := p.current()
 	if r == nil {
@@ -205,10 +206,11 @@ func (p *Process) Signal(sig os.Signal) error {
 	return nil
 }
 
-// Kill ends the process by SIGKILL and waits until it is gone. A process that is gone already is no error.
+// Kill sends SIGKILL and waits for the process to exit. It is not an error if it has already
+// exited.
 func (p *Process) Kill() error { return KillAll(p) }
 
-// KillAll sends SIGKILL to every process and only then waits until they are gone.
+// KillAll sends SIGKILL to all processes and then waits for them to exit.
 func KillAll(procs ...*Process) error {
 	var errs []error
 	for _, p := range procs {
@@ -224,8 +226,8 @@ func KillAll(procs ...*Process) error {
 	return errors.Join(errs...)
 }
 
-// Stop asks the process to end by SIGTERM and waits for that at most 10 s; after that it kills it and returns an error.
-// An exit status other than 0 is an error too.
+// Stop sends SIGTERM and waits up to 10 s for the process to exit. After that, it kills the process
+// and returns an error. A nonzero exit status is also an error.
 func (p *Process) Stop() error {
 	if !p.Running() {
 		return nil
@@ -257,7 +259,7 @@ func (p *Process) awaitEnd(limit time.Duration) error {
 	}
 }
 
-// Ended is closed when the present life is over; nil before the first.
+// Ended returns a channel that is closed when the current run exits, or nil before the first run.
 func (p *Process) Ended() <-chan struct{} {
 	if r := p.current(); r != nil {
 		return r.done
@@ -265,7 +267,8 @@ func (p *Process) Ended() <-chan struct{} {
 	return nil
 }
 
-// ExitCode is how the last life ended: -1 by a signal, or while it lives.
+// ExitCode returns the exit status of the last run, or -1 if it is still running or was killed by a
+// signal.
 func (p *Process) ExitCode() int {
 	if r := p.current(); r != nil && r.over() && r.endErr == nil {
 		return r.end.ExitCode()
@@ -273,13 +276,14 @@ func (p *Process) ExitCode() int {
 	return -1
 }
 
-// Freeze stops the process by SIGSTOP: it keeps its connections and answers nothing.
+// Freeze sends SIGSTOP. The process keeps its connections but stops responding.
 func (p *Process) Freeze() error { return p.Signal(syscall.SIGSTOP) }
 
-// Thaw lets a frozen process go on.
+// Thaw resumes a frozen process.
 func (p *Process) Thaw() error { return p.Signal(syscall.SIGCONT) }
 
-// Restart kills the process if it lives and starts it again, with the same port, directory and files.
+// Restart kills the process if it is running, and starts it again with the same port, directory and
+// files.
 func (p *Process) Restart(ctx context.Context) error {
 	if err := p.Kill(); err != nil {
 		return err
@@ -287,21 +291,22 @@ func (p *Process) Restart(ctx context.Context) error {
 	return p.Start(ctx)
 }
 
-// SetEnv replaces what is added to the environment, from the next start on.
+// SetEnv replaces the extra environment variables for later starts.
 func (p *Process) SetEnv(env ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.env = env
 }
 
-// SetProgram replaces the program that runs, from the next start on: an upgrade, or a way back.
+// SetProgram replaces the executable for later starts, as in an upgrade or a rollback.
 func (p *Process) SetProgram(path string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.path = path
 }
 
-// Via has another program start it, from the next start on: command ends with what takes the process's own program and arguments, as nsenter does.
+// Via runs later starts through a wrapper command, such as nsenter. The program and its arguments
+// are appended to command.
 func (p *Process) Via(command ...string) error {
 	path, err := exec.LookPath(command[0])
 	if err != nil {

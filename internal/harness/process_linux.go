@@ -2,7 +2,8 @@ package harness
 
 import "syscall"
 
-// ownGroup keeps a terminal's signals from the child, and ends the child with its parent.
+// ownGroup returns attributes that shield the child from terminal signals and kill it when its
+// parent dies.
 func ownGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -4,7 +4,8 @@ package harness
 
 import "syscall"
 
-// ownGroup keeps a terminal's signals from the child. Only Linux can also end the child with its parent.
+// ownGroup returns attributes that shield the child from terminal signals. Only Linux can also kill
+// the child when its parent dies.
 func ownGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true}
 }

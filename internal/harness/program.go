@@ -2,19 +2,19 @@ package harness
 
 import "path/filepath"
 
-// ProgramOptions say how a program of another kind is started.
+// ProgramOptions configure an arbitrary program.
 type ProgramOptions struct {
-	// Name is unique in the harness.
+	// Name must be unique in the harness.
 	Name string
-	// Path is the program; a bare name is not looked for in PATH.
+	// Path is the executable. It is not looked up in PATH.
 	Path string
 	Args []string
 	// Env is added to the environment, as NAME=VALUE.
 	Env []string
 }
 
-// Program makes a process of any program, which does not run yet. It counts as ready once it lives, and its log holds
-// what it writes.
+// Program creates a process for an arbitrary program without starting it. The process counts as
+// ready as soon as it is running.
 func (s *Harness) Program(o ProgramOptions) (*Process, error) {
 	dir, err := s.dirFor(o.Name)
 	if err != nil {
@@ -24,5 +24,5 @@ func (s *Harness) Program(o ProgramOptions) (*Process, error) {
 	return p, s.add(p)
 }
 
-// Port gives a port on 127.0.0.1 that is free and that the harness gives to nobody else.
+// Port allocates a free port on 127.0.0.1. The harness never returns the same port twice.
 func (s *Harness) Port() (int, error) { return s.block.single() }

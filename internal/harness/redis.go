@@ -7,25 +7,25 @@ import (
 	"strconv"
 )
 
-// RedisOptions say how a Redis server is started. The zero value is an empty master on a free port.
+// RedisOptions configure a Redis server. The zero value is an empty master on a free port.
 type RedisOptions struct {
-	// Name is unique in the harness; empty: redis-PORT.
+	// Name must be unique in the harness. The default is redis-PORT.
 	Name string
-	// Binary is the server's program; empty: as FindRedis finds it.
+	// Binary is the path of the server. The default comes from [FindRedis].
 	Binary string
-	// Host is the address that it serves at and announces; empty: 127.0.0.1. Another one, such as 127.0.0.2, stands
-	// for another machine.
+	// Host is the address to bind and announce. The default is 127.0.0.1. Another address, such as
+	// 127.0.0.2, simulates another machine.
 	Host string
-	// Port at the host; 0: a free one.
+	// Port defaults to a free port.
 	Port int
-	// ReplicaOf is HOST:PORT of the master; empty: a master.
+	// ReplicaOf is the master's HOST:PORT. If it is empty, the server is a master.
 	ReplicaOf string
-	// Config are further lines of redis.conf, which win over the harness's own.
+	// Config holds extra lines for redis.conf, which override those of the harness.
 	Config []string
 }
 
-// Redis is one real server. Its configuration file is written once, so that what CONFIG REWRITE makes of it
-// survives a restart.
+// Redis is a Redis server process. Its configuration file is written only once, so changes by
+// CONFIG REWRITE survive a restart.
 type Redis struct {
 	*Process
 	host string
@@ -33,7 +33,7 @@ type Redis struct {
 	dir  string
 }
 
-// Redis makes a server that does not run yet.
+// Redis creates a server without starting it.
 func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
 	var err error
 	if o.Binary == "" {
@@ -87,11 +87,11 @@ func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
 	return r, s.add(r.Process)
 }
 
-// Port is where it listens at its host.
+// Port returns the server's port.
 func (r *Redis) Port() int { return r.port }
 
-// Addr is HOST:PORT.
+// Addr returns the server's HOST:PORT.
 func (r *Redis) Addr() string { return net.JoinHostPort(r.host, strconv.Itoa(r.port)) }
 
-// Dir holds its data, its configuration file redis.conf and its log.
+// Dir returns the directory that contains the data, redis.conf and the log.
 func (r *Redis) Dir() string { return r.dir }

@@ -6,24 +6,24 @@ import (
 	"path/filepath"
 )
 
-// SentinelOptions say how a Redis Sentinel is started. The zero value watches nothing, on a free port.
+// SentinelOptions configure a Redis Sentinel. The zero value monitors nothing and uses a free port.
 type SentinelOptions struct {
-	// Name is unique in the harness; empty: sentinel-PORT.
+	// Name must be unique in the harness. The default is sentinel-PORT.
 	Name string
-	// Port on 127.0.0.1; 0: a free one.
+	// Port is the port on 127.0.0.1. The default is a free port.
 	Port int
-	// Config are further lines of sentinel.conf.
+	// Config holds extra lines for sentinel.conf.
 	Config []string
 }
 
-// Sentinel is one real Redis Sentinel on 127.0.0.1, to compare with and to import from.
+// Sentinel is a Redis Sentinel process on 127.0.0.1, for comparisons and imports.
 type Sentinel struct {
 	*Process
 	port int
 	conf string
 }
 
-// Sentinel makes a Redis Sentinel that does not run yet.
+// Sentinel creates a Redis Sentinel without starting it.
 func (s *Harness) Sentinel(o SentinelOptions) (*Sentinel, error) {
 	path, err := s.redisServer()
 	if err != nil {
@@ -52,8 +52,8 @@ func (s *Harness) Sentinel(o SentinelOptions) (*Sentinel, error) {
 	return v, s.add(v.Process)
 }
 
-// Addr is HOST:PORT.
+// Addr returns the Sentinel's HOST:PORT.
 func (v *Sentinel) Addr() string { return local(v.port) }
 
-// ConfigPath is its configuration file.
+// ConfigPath returns the path of sentinel.conf.
 func (v *Sentinel) ConfigPath() string { return v.conf }

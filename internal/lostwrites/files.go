@@ -1,4 +1,5 @@
-// Package lostwrites knows the files of writes that failovers lost: their names, and which of them nobody has dealt with.
+// Package lostwrites manages the files that hold the writes lost in failovers. It names and parses
+// the files, and tracks which files and writes an operator has handled.
 package lostwrites
 
 import (
@@ -10,17 +11,18 @@ import (
 	"strings"
 )
 
-// Dir is where the files are, in the data directory of a node.
+// Dir is the subdirectory of a node's data directory that contains the files.
 const Dir = "lost-writes"
 
-// How the names of the files end.
+// The suffixes of the file names.
 const (
 	writes    = ".resp"
 	deletions = "-deletions.resp"
 	done      = ".done"
 )
 
-// Waiting returns an absolute path for each failover in dir that nobody has dealt with: its file of writes, or its file of deletions where it has no other.
+// Waiting returns one absolute path per failover in dir that is not marked as done. The path is the
+// file of writes, or the file of deletions if that is the only file.
 func Waiting(dir string) ([]string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -41,10 +43,11 @@ func Waiting(dir string) ([]string, error) {
 	return slices.DeleteFunc(paths, func(path string) bool { return second[path] }), err
 }
 
-// Written returns the path that a file had before it was dealt with.
+// Written returns the path that a file had before it was marked as done.
 func Written(path string) string { return strings.TrimSuffix(path, done) }
 
-// Deletions returns the file of deletions that belongs to a file of writes, dealt with or not; "" for none.
+// Deletions returns the path of the deletions file that belongs to a file of writes, or "" if there
+// is none. Either file may be marked as done.
 func Deletions(path string) string {
 	name := strings.TrimSuffix(Written(path), writes) + deletions
 	for _, path := range []string{name, name + done} {
@@ -55,7 +58,8 @@ func Deletions(path string) string {
 	return ""
 }
 
-// Done marks a file and its file of deletions as dealt with, and returns its new path. It may be repeated.
+// Done marks a file and its deletions file as done by renaming them, and returns the file's new
+// path. It is idempotent.
 func Done(path string) (string, error) {
 	path = Written(path)
 	if !strings.HasSuffix(path, writes) {

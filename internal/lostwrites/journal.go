@@ -11,14 +11,15 @@ import (
 	"syscall"
 )
 
-// Journal records which writes of a file were played, so that no INCR counts twice. It is FILE.played, with a write's number on each line.
-// A negative number takes an earlier line back.
+// Journal records which writes of a file have been replayed, so that no INCR is applied twice. It
+// is stored as FILE.played, with one write number per line. A negative number revokes an earlier
+// line.
 type Journal struct {
 	file   *os.File
 	played map[int]bool
 }
 
-// OpenJournal opens the journal of a file. One process can have it open.
+// OpenJournal opens and locks the journal of a file. It fails if another process has it open.
 func OpenJournal(path string) (*Journal, error) {
 	f, err := os.OpenFile(Written(path)+".played", os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -42,10 +43,10 @@ func OpenJournal(path string) (*Journal, error) {
 	return j, nil
 }
 
-// Played reports whether a write was sent and not refused.
+// Played reports whether a write was sent and was not rejected.
 func (j *Journal) Played(w Write) bool { return j.played[w.Number] }
 
-// Record puts on the disk that writes count as played, or no longer.
+// Record durably marks the writes as replayed or as not replayed.
 func (j *Journal) Record(writes []Write, played bool) error {
 	if len(writes) == 0 {
 		return nil
@@ -68,5 +69,5 @@ func (j *Journal) Record(writes []Write, played bool) error {
 	return nil
 }
 
-// Close lets another process open the journal.
+// Close closes the journal and releases its lock.
 func (j *Journal) Close() error { return j.file.Close() }

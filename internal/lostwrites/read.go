@@ -16,17 +16,18 @@ import (
 
 // Write is one command of a file. An MSET is read as a transaction with a SET for each key.
 type Write struct {
-	// Number counts the writes of the file from 1. Transaction is the number of the first write that was carried out together with this one.
+	// Number is the position of the write in the file, starting at 1. Transaction is the Number of
+	// the first write of its transaction.
 	Number, Transaction int
 	Database            int
-	// Args begin with the command's name in upper case.
+	// Args starts with the command name in upper case.
 	Args []string
 }
 
-// String is the command on one short line.
+// String formats the command on one short line.
 func (w Write) String() string { return Words(w.Args) }
 
-// Words writes keys or values on one short line.
+// Words formats keys or values on one line. It shortens long items and long lists.
 func Words(words []string) string {
 	const most, width = 12, 80
 	var out []string
@@ -39,7 +40,7 @@ func Words(words []string) string {
 	return strings.Join(out, " ")
 }
 
-// Quote returns a key or value as one printable word.
+// Quote returns a key or value as one printable word, in quotes if necessary.
 func Quote(s string) string {
 	if s == "" || !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r == ' ' || r == '"' || !unicode.IsPrint(r) }) {
 		return strconv.Quote(s)
@@ -47,7 +48,8 @@ func Quote(s string) string {
 	return s
 }
 
-// Read returns the writes of a file. first is the database of its first writes, in place of what the file begins with; -1 leaves that.
+// Read parses the writes in a file. first overrides the database in which the file starts; -1 keeps
+// the file's own.
 func Read(path string, first int) ([]Write, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -87,7 +89,7 @@ var (
 	lineEnd      = []byte("\r\n")
 )
 
-// command reads an array of bulk strings.
+// command parses one RESP array of bulk strings and returns the remaining input.
 func command(in []byte) (args []string, rest []byte, err error) {
 	n, rest := length(in, "*")
 	if n < 1 {
@@ -104,7 +106,8 @@ func command(in []byte) (args []string, rest []byte, err error) {
 	return args, rest, nil
 }
 
-// length reads a line that announces one; it is negative for any other line.
+// length parses an array or bulk string header of the given kind. For any other line, n is
+// negative.
 func length(in []byte, kind string) (n int, rest []byte) {
 	line, rest, _ := bytes.Cut(in, lineEnd)
 	digits, is := strings.CutPrefix(string(line), kind)

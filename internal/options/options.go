@@ -1,4 +1,5 @@
-// Package options translates the per-master options and the settings of the cluster between sentinel.conf's names and the API's messages.
+// Package options converts per-master options and cluster settings between their sentinel.conf
+// names and API messages.
 package options
 
 import (
@@ -13,13 +14,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Hidden stands where a password does.
+// Hidden is displayed in place of a password.
 const Hidden = "******"
 
-// Rename is the option that is a map of commands' names, and no single value.
+// Rename is the only option whose value is a map rather than a single value.
 const Rename = "rename-command"
 
-// tlsModes are the values of the option tls, and tlsWords the same the other way round.
+// tlsModes maps the values of the tls option to the API's enum, and [tlsWords] is its inverse.
 var (
 	tlsModes = map[string]sentinelv1.TlsMode{
 		"": sentinelv1.TlsMode_TLS_MODE_UNSPECIFIED, "yes": sentinelv1.TlsMode_TLS_MODE_YES, "no": sentinelv1.TlsMode_TLS_MODE_NO,
@@ -29,13 +30,13 @@ var (
 	}
 )
 
-// Option is an option that can be set, with its field in MasterOptions.
+// Option is a settable option together with its field in MasterOptions.
 type Option struct {
 	raftfsm.Option
 	field protoreflect.FieldDescriptor
 }
 
-// table is in the order of the state machine's.
+// table lists the settable options in the order of [raftfsm.OptionTable].
 var table = func() (out []*Option) {
 	fields := (*sentinelv1.MasterOptions)(nil).ProtoReflect().Descriptor().Fields()
 	for _, o := range raftfsm.OptionTable() {
@@ -49,7 +50,7 @@ var table = func() (out []*Option) {
 // Table lists the options that can be set.
 func Table() []*Option { return slices.Clone(table) }
 
-// Names are the options' names, in the table's order.
+// Names returns the names of the options in the order of [Table].
 func Names() []string {
 	var names []string
 	for _, o := range table {
@@ -58,7 +59,8 @@ func Names() []string {
 	return names
 }
 
-// Value is an option's value in a message, as the state machine's table has it, and whether it is there. Renamed commands are no single value.
+// Value returns the option's value in a message, in the text form that the state machine uses, and
+// reports whether the field is set. It does not support [Rename].
 func (opt *Option) Value(o *sentinelv1.MasterOptions) (value string, set bool) {
 	m := o.ProtoReflect()
 	switch opt.field.Kind() {
@@ -75,7 +77,7 @@ func (opt *Option) Value(o *sentinelv1.MasterOptions) (value string, set bool) {
 	return value, m.Has(opt.field)
 }
 
-// Put gives the option's field the value that the option has in from.
+// Put copies the option's value from the state machine's options into a message.
 func (opt *Option) Put(to *sentinelv1.MasterOptions, from *raftfsm.Options) {
 	var value protoreflect.Value
 	switch v := opt.At(from).(type) {
@@ -99,7 +101,7 @@ func (opt *Option) Put(to *sentinelv1.MasterOptions, from *raftfsm.Options) {
 	to.ProtoReflect().Set(opt.field, value)
 }
 
-// Put puts the named options into a message, with the values that they have in from, and returns their fields.
+// Put copies the named options into a message and returns their field names.
 func Put(to *sentinelv1.MasterOptions, from raftfsm.Options, names ...string) (fields []string) {
 	for _, name := range names {
 		i := slices.IndexFunc(table, func(o *Option) bool { return o.Name == name })
@@ -109,7 +111,7 @@ func Put(to *sentinelv1.MasterOptions, from raftfsm.Options, names ...string) (f
 	return fields
 }
 
-// Shown are the options of a master that have a value, each with it, as people are shown them.
+// Shown returns the name and display value of each option that has a value. Passwords are masked.
 func Shown(o *sentinelv1.MasterOptions) (out [][2]string) {
 	for _, opt := range table {
 		if v := opt.shown(o); v != "" {
@@ -119,7 +121,7 @@ func Shown(o *sentinelv1.MasterOptions) (out [][2]string) {
 	return out
 }
 
-// Get is an option's value in a message, as it may be shown; empty where there is none.
+// Get returns the display value of an option in a message, or "" if it has none.
 func Get(o *sentinelv1.MasterOptions, name string) string {
 	return table[slices.IndexFunc(table, func(o *Option) bool { return o.Name == name })].shown(o)
 }
@@ -137,7 +139,7 @@ func (opt *Option) shown(o *sentinelv1.MasterOptions) string {
 	}
 	v, set := opt.Value(o)
 	if !set && opt.field.Kind() == protoreflect.BoolKind {
-		return "" // an older node gives none
+		return "" // An older node does not send this option.
 	}
 	return v
 }

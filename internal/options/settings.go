@@ -6,7 +6,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Settings is the message for settings of the cluster that internal/conf has checked.
+// Settings converts cluster settings to a message. The values must have been validated by
+// internal/conf.
 func Settings(values map[string]string) *sentinelv1.Settings {
 	s := &sentinelv1.Settings{}
 	for name, value := range values {
@@ -25,7 +26,7 @@ func Settings(values map[string]string) *sentinelv1.Settings {
 	return s
 }
 
-// SettingValues are the settings in a message, by their names in the configuration.
+// SettingValues returns the settings in a message, keyed by their configuration names.
 func SettingValues(s *sentinelv1.Settings) map[string]string {
 	return map[string]string{
 		"announce-hostnames":      yesNo(s.GetAnnounceHostnames()),

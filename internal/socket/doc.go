@@ -1,2 +1,3 @@
-// Package socket reads and writes sockets that do not block, without the cost of telling the Go scheduler of each call.
+// Package socket reads and writes non-blocking sockets without the cost of notifying the Go
+// scheduler of each system call.
 package socket

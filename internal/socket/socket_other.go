@@ -7,10 +7,11 @@ import (
 	"syscall"
 )
 
-// Read takes what has arrived; EAGAIN where that is nothing.
+// Read reads the available bytes. It returns EAGAIN if there are none.
 func Read(fd uintptr, b []byte) (int, syscall.Errno) { return result(syscall.Read(int(fd), b)) }
 
-// Write sends as much as the socket takes at once; EAGAIN where that is nothing.
+// Write writes as much as the socket accepts without blocking. It returns EAGAIN if that is
+// nothing.
 func Write(fd uintptr, b []byte) (int, syscall.Errno) { return result(syscall.Write(int(fd), b)) }
 
 func result(n int, err error) (int, syscall.Errno) {

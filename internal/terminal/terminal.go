@@ -11,12 +11,13 @@ import (
 	"github.com/charmbracelet/x/term"
 )
 
-// Confirm says what will be done and reports whether the person agrees.
+// Confirm describes an action and reports whether the user agrees to it.
 func Confirm(in io.Reader, out io.Writer, what string) (bool, error) {
 	return Ask(in, out, "This will "+what+".\nContinue?")
 }
 
-// Ask reports whether the person answers yes. It reads one line and no more, for another question may follow.
+// Ask prints a question and reports whether the user answers yes. It reads exactly one line,
+// because another question may follow.
 func Ask(in io.Reader, out io.Writer, question string) (bool, error) {
 	if _, err := fmt.Fprintf(out, "%s [y/N] ", question); err != nil {
 		return false, fmt.Errorf("ask for confirmation: %w", err)
@@ -34,7 +35,7 @@ func Ask(in io.Reader, out io.Writer, question string) (bool, error) {
 	return false, nil
 }
 
-// Password asks for a password, which is not shown. It returns "" where nobody can be asked.
+// Password prompts for a password without echo. It returns "" if in is not a terminal.
 func Password(in *os.File, out io.Writer, prompt string) string {
 	if !term.IsTerminal(in.Fd()) {
 		return ""
@@ -45,7 +46,7 @@ func Password(in *os.File, out io.Writer, prompt string) string {
 	return string(typed)
 }
 
-// Is reports whether a person may type at r: a character device that is not the null device.
+// Is reports whether r looks like a terminal: a character device other than the null device.
 func Is(r any) bool {
 	f, ok := r.(*os.File)
 	if !ok {

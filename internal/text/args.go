@@ -2,8 +2,8 @@ package text
 
 import "strings"
 
-// Args returns a name and flags as the arguments of a command, quoted for a shell. A name that begins with "-" stands last, behind "--":
-// a master may be called --all.
+// Args returns a name and flags as shell-quoted command arguments. A name that starts with "-" goes
+// last, after "--", because a master may be named --all.
 func Args(name string, flags ...string) string {
 	var words []string
 	for _, flag := range flags {

@@ -1,4 +1,4 @@
-// Package text writes what people read: cut to a length, counted, and quoted for a shell.
+// Package text has helpers that truncate text, format counts and quote words for a shell.
 package text
 
 import (
@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// Cut returns the beginning of s, at most so many bytes of it, and no part of a character.
+// Cut truncates s to the given number of bytes without splitting a character.
 func Cut(s string, most int) string {
 	if len(s) <= most {
 		return s
@@ -19,10 +19,11 @@ func Cut(s string, most int) string {
 	return s[:most]
 }
 
-// CutBytes returns at most so many bytes of s, as Redis cuts a word that it repeats in an error. It may end within a character.
+// CutBytes truncates s to the given number of bytes, as Redis does when it echoes an argument in an
+// error. It may split a character.
 func CutBytes(s string, most int) string { return s[:min(len(s), most)] }
 
-// Shorten is [Cut] for people: "..." follows what was cut.
+// Shorten is like [Cut], but appends "..." if it truncates.
 func Shorten(s string, most int) string {
 	if len(s) <= most {
 		return s
@@ -30,7 +31,7 @@ func Shorten(s string, most int) string {
 	return Cut(s, most) + "..."
 }
 
-// Count is how many there are of something: 1 master, 2 masters.
+// Count formats a number with a singular or plural noun, such as "1 master" or "2 masters".
 func Count[N int | int32 | uint32 | int64 | uint64](n N, word string) string {
 	if n == 1 {
 		return "1 " + word
@@ -38,7 +39,7 @@ func Count[N int | int32 | uint32 | int64 | uint64](n N, word string) string {
 	return fmt.Sprintf("%d %ss", n, word)
 }
 
-// Few joins the first three items, and says how many more there are: "a, b, c and 197 more".
+// Few joins the first three items and counts the rest, as in "a, b, c and 197 more".
 func Few(items []string, between string) string {
 	const named = 3
 	if len(items) <= named {
@@ -47,7 +48,7 @@ func Few(items []string, between string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(items[:named], between), len(items)-named)
 }
 
-// Shell returns a word as a POSIX shell reads it back. It is quoted only where it has to be.
+// Shell quotes a word for a POSIX shell, if it needs quoting.
 func Shell(word string) string {
 	special := func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.:/@,+", r)
@@ -58,5 +59,6 @@ func Shell(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// SetsDirection reports whether a character has the text behind it shown from right to left, or the other way, whatever its script.
+// SetsDirection reports whether r is a Unicode control character that embeds, overrides or isolates
+// the text direction.
 func SetsDirection(r rune) bool { return r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 }

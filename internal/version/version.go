@@ -1,4 +1,4 @@
-// Package version says which release the programs are of.
+// Package version reports the version of the programs.
 package version
 
 import (
@@ -11,10 +11,11 @@ import (
 //go:embed RELEASE
 var release string
 
-// linked is set by the linker, with -X, where make builds the programs.
+// linked is set with the linker flag -X when make builds the programs.
 var linked string
 
-// String is the release, such as 0.4.0, or a build on the way to it: 0.4.0-dev+COMMIT, without +COMMIT where Go did not note it.
+// String returns the release, such as 0.4.0, or a development version, such as 0.4.0-dev+COMMIT.
+// The commit is omitted if Go did not record it.
 func String() string {
 	if linked != "" {
 		return linked
@@ -28,7 +29,8 @@ func String() string {
 	return dev
 }
 
-// commit is the beginning of the commit's id, where Go has noted it: of the working tree, or by go install PATH@COMMIT of the module.
+// commit returns the short commit ID from the build information, or "". The ID comes from the
+// working tree, or from the module version after go install PATH@COMMIT.
 func commit(info *debug.BuildInfo) string {
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
@@ -41,5 +43,5 @@ func commit(info *debug.BuildInfo) string {
 	return ""
 }
 
-// pseudo is the end of a version that Go makes from a commit's time and id.
+// pseudo matches the timestamp and commit ID at the end of a Go pseudo-version.
 var pseudo = regexp.MustCompile(`\d{14}-([0-9a-f]{12})(\+incompatible)?$`)

@@ -1,4 +1,4 @@
-// Package watchdog tells a loop that is stuck from one that is busy or idle.
+// Package watchdog distinguishes a stuck loop from one that is busy or idle.
 package watchdog
 
 import (
@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// Loop is what a loop tells of itself: it takes a step whenever it begins a piece of work that ends soon by itself, and rests
-// while it waits for work, for the network, or for a disk, which no restart would hurry. The zero value rests.
+// Loop tracks the progress of one loop. The loop calls [Loop.Step] when it starts work that should
+// finish soon, and [Loop.Rest] before it waits for work, the network or a disk, because a restart
+// would not shorten such a wait. The zero value is at rest.
 type Loop struct {
 	mu    sync.Mutex
-	since time.Time // when the present piece of work was begun; zero at rest
+	since time.Time // Start of the current step; zero at rest.
 }
 
-// Step begins a piece of work, or the next one.
+// Step records the start of a piece of work.
 func (l *Loop) Step() {
 	now := time.Now()
 	l.mu.Lock()
@@ -21,14 +22,14 @@ func (l *Loop) Step() {
 	l.since = now
 }
 
-// Rest ends the present piece of work.
+// Rest records that the loop is waiting.
 func (l *Loop) Rest() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.since = time.Time{}
 }
 
-// Stuck is how long the present piece of work has been under way; 0 at rest.
+// Stuck returns how long the current step has been running, or 0 at rest.
 func (l *Loop) Stuck() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

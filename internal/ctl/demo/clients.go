@@ -15,10 +15,10 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// writeEvery is the pause between two writes of the demonstration's client.
+// writeEvery is the interval between the writes of the demo client.
 const writeEvery = time.Millisecond
 
-// silence keeps the Redis client's own complaints off the terminal: broken connections are what is being shown.
+// silence discards the log output of the Redis client. Broken connections are expected in the demo.
 type silence struct{}
 
 func (silence) Printf(context.Context, string, ...any) {}
@@ -31,25 +31,27 @@ func redisOptions(addr string) *redis.Options {
 	}
 }
 
-// clientView is the failover as clients see it: by a watch on each node, and a writer that follows the reported master.
+// clientView records a failover as clients see it, with a watch on each node and a writer that
+// follows the reported master.
 type clientView struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 
 	mu sync.Mutex
-	// reported is when each node first reported another master than the old one.
+	// reported is when each node first reported a new master.
 	reported []time.Time
 	kill     time.Time
-	// target is where the writer writes; moved is closed when it changes.
+	// target is the address that the writer uses, and moved is closed when it changes.
 	target string
 	moved  chan struct{}
 	writes writes
 }
 
-// writes are what a writer has had acknowledged. It counts up one key: what the new master lacks was lost.
+// writes records the writer's acknowledged writes. The writer increments one key, so a lower value
+// on the new master reveals lost writes.
 type writes struct {
 	acknowledged int
-	// before is the last acknowledgement by the old master, after the first by another.
+	// before is the old master's last acknowledgement, and after is the new master's first.
 	before, after ack
 }
 
@@ -58,7 +60,7 @@ type ack struct {
 	value int64
 }
 
-// watchClients starts the clients; they end with clientView.stop.
+// watchClients starts the watches and the writer. They run until [clientView.stop] is called.
 func (d *demo) watchClients(ctx context.Context, old string) *clientView {
 	ctx, cancel := context.WithCancel(ctx)
 	v := &clientView{cancel: cancel, reported: make([]time.Time, len(d.each)), target: old, moved: make(chan struct{})}
@@ -105,6 +107,7 @@ func (v *clientView) move(addr string) {
 	}
 }
 
+// where returns the current master's address and a channel that is closed when it changes.
 func (v *clientView) where() (string, <-chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -117,7 +120,7 @@ func (v *clientView) killed(at time.Time) {
 	v.kill = at
 }
 
-// write counts up a key on the present master until ctx ends.
+// write increments a key on the current master until ctx is canceled.
 func (v *clientView) write(ctx context.Context, old string) {
 	tick := time.NewTicker(writeEvery)
 	defer tick.Stop()
@@ -136,7 +139,7 @@ func (v *clientView) write(ctx context.Context, old string) {
 			case <-tick.C:
 			}
 		}
-		_ = c.Close() // its server may be dead
+		_ = c.Close() // The server may be dead.
 	}
 }
 
@@ -158,7 +161,7 @@ func (v *clientView) seen() (reported []time.Time, w writes) {
 	return slices.Clone(v.reported), v.writes
 }
 
-// awaitWrites waits until the writer has had enough acknowledged to be called running.
+// awaitWrites waits until the writer has had 100 writes acknowledged.
 func (v *clientView) awaitWrites(ctx context.Context) error {
 	return await(ctx, "a client writes", 5*time.Second, func(context.Context) error {
 		if _, w := v.seen(); w.acknowledged < 100 {
@@ -168,7 +171,7 @@ func (v *clientView) awaitWrites(ctx context.Context) error {
 	})
 }
 
-// reached waits until every watch reports the new master and the writer writes to it.
+// reached waits until every watch has reported the new master and the writer has written to it.
 func (v *clientView) reached(ctx context.Context, d *demo, to string) (reported []time.Time, w writes, err error) {
 	err = await(ctx, "clients reach the new master", 5*time.Second, func(context.Context) error {
 		reported, w := v.seen()
@@ -186,7 +189,7 @@ func (v *clientView) reached(ctx context.Context, d *demo, to string) (reported 
 	return reported, w, err
 }
 
-// print prints what the clients saw of a crash.
+// print prints what the clients observed during a crash failover.
 func (v *clientView) print(ctx context.Context, d *demo, to string) error {
 	reported, w, err := v.reached(ctx, d, to)
 	if err != nil {
@@ -204,7 +207,7 @@ func (v *clientView) print(ctx context.Context, d *demo, to string) error {
 	return nil
 }
 
-// observations are what the clients saw, in the order of time.
+// observations returns the clients' observations in chronological order.
 func observations(d *demo, reported []time.Time, w writes, to string) []observation {
 	all := []observation{
 		{w.before.at, "last write acknowledged by the old master"},
@@ -217,7 +220,7 @@ func observations(d *demo, reported []time.Time, w writes, to string) []observat
 	return all
 }
 
-// lost is the number of acknowledged writes that the new master lacked.
+// lost returns the number of acknowledged writes that the new master was missing.
 func (w writes) lost() int64 { return max(0, w.before.value+1-w.after.value) }
 
 func (w writes) String() string {
@@ -235,7 +238,8 @@ func fineOffset(d time.Duration) string {
 	return fmt.Sprintf("%+.1f ms", float64(d)/float64(time.Millisecond))
 }
 
-// eventStream is the events from now on, buffered, so that reading them keeps nobody waiting.
+// eventStream delivers cluster events through a buffer, so that a slow reader does not block the
+// watch.
 type eventStream struct {
 	cancel context.CancelFunc
 	ch     chan *sentinelv1.Event
@@ -243,7 +247,8 @@ type eventStream struct {
 	work   sync.WaitGroup
 }
 
-// follow begins to follow the events. It returns once the cluster follows too, so that nothing after it is missed.
+// follow starts an event stream at the cluster's current revision, so that no later event is
+// missed.
 func (d *demo) follow(ctx context.Context) (*eventStream, error) {
 	status, err := sentinelv1.NewClusterServiceClient(d.all).GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 	if err != nil {
@@ -273,7 +278,7 @@ func (s *eventStream) read(ctx context.Context, c *client.Client, from *sentinel
 	}
 }
 
-// next waits for one event.
+// next waits for the next event, for at most limit.
 func (s *eventStream) next(ctx context.Context, limit time.Duration) (*sentinelv1.Event, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no event for %v", limit))
 	defer cancel()
@@ -288,7 +293,7 @@ func (s *eventStream) next(ctx context.Context, limit time.Duration) (*sentinelv
 	}
 }
 
-// ready is an event that is there already, or nil.
+// ready returns the next event if it has already arrived, or nil.
 func (s *eventStream) ready() *sentinelv1.Event {
 	select {
 	case e := <-s.ch:

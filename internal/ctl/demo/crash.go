@@ -14,7 +14,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// crash kills the master and prints what follows, as the cluster itself reports it.
+// crash kills the master and prints the failover as the cluster reports it.
 func (d *demo) crash(ctx context.Context) error {
 	old := d.redis[0].Addr()
 	seen := d.watchClients(ctx, old)
@@ -59,7 +59,7 @@ func (d *demo) crash(ctx context.Context) error {
 	return seen.print(ctx, d, client.HostPort(f.GetTo()))
 }
 
-// progress is what the events of one failover have reported so far.
+// progress collects the events of one failover.
 type progress struct {
 	reporters []string
 	odown     bool
@@ -83,8 +83,8 @@ func (p *progress) add(e *sentinelv1.Event) {
 	}
 }
 
-// timeline prints one line per event, each with its distance from the kill and from the earliest moment at which the
-// master may count as down.
+// timeline prints one line per event, with the time since the kill and the time since down-after
+// expired.
 type timeline struct {
 	d      *demo
 	killed time.Time
@@ -99,7 +99,7 @@ func (l timeline) print(at time.Time, what string) {
 	l.d.printf("  %11s  %12s  %s\n", offset(from), past, render.Printable(what))
 }
 
-// offset is a time as a signed number of milliseconds. The events' own times are whole milliseconds.
+// offset formats a duration as signed whole milliseconds, which is the precision of event times.
 func offset(d time.Duration) string {
 	return fmt.Sprintf("%+d ms", d.Round(time.Millisecond).Milliseconds())
 }
@@ -110,7 +110,8 @@ func (l timeline) event(e *sentinelv1.Event) {
 	}
 }
 
-// describe is an event in words; empty for one that only repeats another of the same failover.
+// describe returns the description of an event, or "" if it only repeats another event of the
+// failover.
 func describe(e *sentinelv1.Event) string {
 	if e.GetKind() == "+slave" {
 		return ""
@@ -118,7 +119,7 @@ func describe(e *sentinelv1.Event) string {
 	return render.Happened(e)
 }
 
-// printCandidates prints from the failover's record which replica was chosen, and why each other was not.
+// printCandidates prints which replica the failover chose, and why it rejected the others.
 func (d *demo) printCandidates(ctx context.Context, l timeline, e *sentinelv1.Event) error {
 	f, err := d.failover(ctx, e.GetEpoch())
 	if err != nil {
@@ -137,7 +138,7 @@ func (d *demo) printCandidates(ctx context.Context, l timeline, e *sentinelv1.Ev
 	return nil
 }
 
-// failover reads a failover of the demonstration's master by its epoch.
+// failover returns the record of the failover with the given epoch.
 func (d *demo) failover(ctx context.Context, epoch uint64) (*sentinelv1.Failover, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -153,7 +154,8 @@ func (d *demo) failover(ctx context.Context, epoch uint64) (*sentinelv1.Failover
 	return nil, fmt.Errorf("there is no record of failover %d", epoch)
 }
 
-// record is the record of the closed failover, after a check that the events agree with it.
+// record returns the record of the finished failover. It returns an error if expected events are
+// missing or the failover did not complete.
 func (d *demo) record(ctx context.Context, p progress) (*sentinelv1.Failover, error) {
 	switch {
 	case len(p.reporters) < quorum || !p.odown:
@@ -173,7 +175,7 @@ func (d *demo) record(ctx context.Context, p progress) (*sentinelv1.Failover, er
 	return f, nil
 }
 
-// printSteps prints the steps of the record, timed from the decision.
+// printSteps prints the steps of a failover, timed from the decision.
 func (d *demo) printSteps(f *sentinelv1.Failover) {
 	what := "failover"
 	if f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED {
@@ -192,7 +194,7 @@ func (d *demo) printSteps(f *sentinelv1.Failover) {
 	}
 }
 
-// checkSwitched checks that the candidate is the master on every node, and by its own INFO.
+// checkSwitched verifies that the record, the events, all nodes and Redis agree on the new master.
 func (d *demo) checkSwitched(ctx context.Context, f *sentinelv1.Failover, p progress) error {
 	to := client.HostPort(f.GetTo())
 	if to != client.HostPort(p.selected.GetInstance()) || to != client.HostPort(p.switched.GetTo()) {
@@ -205,7 +207,7 @@ func (d *demo) checkSwitched(ctx context.Context, f *sentinelv1.Failover, p prog
 	return d.leads(ctx, f)
 }
 
-// leads waits until every node reports the new master, and asks it whether it is one.
+// leads waits until every node reports the new master, and then checks its role with INFO.
 func (d *demo) leads(ctx context.Context, f *sentinelv1.Failover) error {
 	to := client.HostPort(f.GetTo())
 	if err := await(ctx, "every node reports the new master", 5*time.Second, func(ctx context.Context) error {
@@ -240,7 +242,7 @@ func (d *demo) comeback(ctx context.Context) error {
 		return err
 	}
 	defer events.stop()
-	if err := old.Kill(); err != nil { // reaps it
+	if err := old.Kill(); err != nil { // This reaps the process that was killed earlier.
 		return err
 	}
 	d.printf("\nRestarting the old master %s, which is still configured as a master.\n\n  %11s\n", old.Addr(), "from start")
@@ -276,7 +278,8 @@ func (d *demo) printReturn(e *sentinelv1.Event, began time.Time) {
 	}
 }
 
-// isReplica waits until the old master follows the new one by its own INFO and in the eyes of every node.
+// isReplica waits until the old master replicates from the new one, according to its own INFO and
+// to every node.
 func (d *demo) isReplica(ctx context.Context, master string) error {
 	old := d.redis[0].Addr()
 	if err := await(ctx, "the old master becomes a replica", 20*time.Second, func(ctx context.Context) error {

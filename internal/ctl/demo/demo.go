@@ -1,5 +1,6 @@
-// Package demo shows a failover and a switchover with real processes on this machine. It prints only what the cluster, Redis and
-// clients really reported, and fails where anything is missing.
+// Package demo implements "sentinelctl demo", which shows a failover and a switchover with real
+// processes on this machine. It prints only what the cluster, Redis and clients actually reported,
+// and fails if an expected result is missing.
 package demo
 
 import (
@@ -24,34 +25,37 @@ const (
 	masterName = "demo"
 	quorum     = 2
 	downAfter  = time.Second
-	// limit bounds the whole demonstration; it usually takes less than half.
+	// limit is the timeout of the whole demo, which usually takes less than half as long.
 	limit = time.Minute
-	// lastLog is how much of each node's log is shown when the demonstration fails, in bytes.
+	// lastLog is how many bytes of each node's log are shown if the demo fails.
 	lastLog = 3000
-	// askAgain is the pause between two looks at something that is awaited.
+	// askAgain is the interval at which [await] checks its condition.
 	askAgain = 50 * time.Millisecond
 )
 
-// Options say how a demonstration runs.
+// Options configure [Run].
 type Options struct {
-	// Out gets the demonstration, Say what went wrong besides the error.
+	// Out receives the report. Say prints diagnostics, such as node logs, if the demo fails.
 	Out io.Writer
 	Say func(format string, args ...any)
-	// Node is the sentineld program; empty: beside this one, or in PATH.
+	// Node is the path of sentineld. If it is empty, sentineld is found next to this program or in
+	// PATH.
 	Node string
-	// Programs stands before the names of the programs in what the demonstration has people type; empty where they are in PATH.
+	// Programs is the path prefix for the programs in suggested commands, or "" if they are in
+	// PATH.
 	Programs string
-	// Keep leaves everything running at the end, until the context ends.
+	// Keep leaves all processes running after the demo, until the context is canceled.
 	Keep bool
-	// Show is called where somebody is at the terminal. What is printed meanwhile comes to Out afterwards.
+	// Show, if not nil, displays the cluster live during the demo. The report is buffered meanwhile
+	// and is written to Out afterwards.
 	Show ShowFunc
 }
 
-// ShowFunc shows a cluster and one of its masters while the demonstration runs, with captions that say what is done. It ends with ctx, or
-// earlier if the person leaves.
+// ShowFunc displays a cluster and one of its masters, with captions that describe the current step.
+// It returns when ctx is canceled or the user quits.
 type ShowFunc func(ctx context.Context, cluster *client.Client, master string, captions <-chan string) error
 
-// Run is one demonstration. Whatever it started has ended when it returns.
+// Run runs the demo. All processes that it started have exited when it returns.
 func Run(signals context.Context, o Options) (err error) {
 	signals, interrupt := context.WithCancel(signals)
 	defer interrupt()
@@ -80,7 +84,7 @@ func Run(signals context.Context, o Options) (err error) {
 	}()
 	for _, step := range []func(context.Context) error{
 		func(ctx context.Context) error { return d.start(ctx, o.Node) },
-		d.green, // before it there is no master to show
+		d.green, // The live view needs a monitored master.
 		func(context.Context) error {
 			if o.Show != nil {
 				endShow = d.show(signals, o.Show, interrupt)
@@ -114,10 +118,10 @@ type demo struct {
 
 	redis []*harness.Redis
 	nodes *harness.Cluster
-	// each holds a client of one node alone, all one of all nodes.
+	// each has one client per node, and all is a client that may use any node.
 	each []*client.Client
 	all  *client.Client
-	// left is closed when nobody looks on any more; nil where nobody did.
+	// left is closed when the live view exits. It is nil if there is no live view.
 	left <-chan struct{}
 }
 
@@ -173,7 +177,7 @@ func (d *demo) start(ctx context.Context, node string) error {
 	return err
 }
 
-// addrs are the Redis servers as the cluster names them.
+// addrs returns the addresses of the Redis servers.
 func (d *demo) addrs() []string {
 	out := make([]string, len(d.redis))
 	for i, r := range d.redis {
@@ -182,13 +186,13 @@ func (d *demo) addrs() []string {
 	return out
 }
 
-// message is an error without the wrapping of its transport.
+// message returns the text of an error without the gRPC prefix.
 func message(err error) string { return status.Convert(err).Message() }
 
-// errDied ends all waiting.
+// errDied makes [await] give up immediately.
 var errDied = errors.New("a node has died")
 
-// await looks again and again until a check passes; what it then still missed is in the error.
+// await calls check until it succeeds. After limit, it returns an error with the last failure.
 func await(ctx context.Context, what string, limit time.Duration, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -209,7 +213,8 @@ func await(ctx context.Context, what string, limit time.Duration, check func(con
 	}
 }
 
-// green waits until the cluster has formed, monitors the master, and waits until every node sees the master and all replicas.
+// green waits until the cluster has formed, starts monitoring the master, waits until every node
+// sees all instances up, and prints the topology.
 func (d *demo) green(ctx context.Context) error {
 	if err := await(ctx, "the replicas are in sync", 15*time.Second, d.replicasOnline); err != nil {
 		return err
@@ -250,7 +255,7 @@ func (d *demo) green(ctx context.Context) error {
 	return nil
 }
 
-// replicasOnline asks the master itself whether both replicas are in sync.
+// replicasOnline returns nil if the master reports both replicas as online.
 func (d *demo) replicasOnline(ctx context.Context) error {
 	text, err := info(ctx, d.redis[0].Addr())
 	if err != nil {
@@ -262,14 +267,14 @@ func (d *demo) replicasOnline(ctx context.Context) error {
 	return nil
 }
 
-// info is INFO replication of one Redis.
+// info returns the output of INFO replication from the server at addr.
 func info(ctx context.Context, addr string) (string, error) {
 	c := redis.NewClient(redisOptions(addr))
 	text, err := c.Info(ctx, "replication").Result()
 	return text, errors.Join(err, c.Close())
 }
 
-// formed is nil once every node votes and hears the same leader.
+// formed returns nil if every node knows all three voters and reports the same leader.
 func (d *demo) formed(ctx context.Context) error {
 	leader := ""
 	for i, c := range d.each {
@@ -290,7 +295,7 @@ func (d *demo) formed(ctx context.Context) error {
 	return nil
 }
 
-// everyNode checks the master as each node knows it by itself.
+// everyNode runs check on the master as each node reports it from its local state.
 func (d *demo) everyNode(ctx context.Context, check func(*sentinelv1.Master) error) error {
 	for i, c := range d.each {
 		r, err := sentinelv1.NewSentinelServiceClient(c).GetMaster(ctx,
@@ -305,7 +310,7 @@ func (d *demo) everyNode(ctx context.Context, check func(*sentinelv1.Master) err
 	return nil
 }
 
-// allUp is nil if a node sees the master and its replicas, all up and in sync.
+// allUp returns nil if a node reports the expected master and replicas, all up and in sync.
 func allUp(m *sentinelv1.Master, master string, replicas int) error {
 	if got := client.HostPort(m.GetAddress()); got != master {
 		return fmt.Errorf("the node reports %s as the master, expected %s", got, master)
@@ -332,7 +337,7 @@ func allUp(m *sentinelv1.Master, master string, replicas int) error {
 	return nil
 }
 
-// tryNext prints what to do with a cluster of one's own.
+// tryNext prints commands for the user to try next.
 func (d *demo) tryNext(ctx context.Context, o Options) {
 	ctl := text.Shell(o.Programs+"sentinelctl") + " "
 	if !o.Keep {

@@ -15,10 +15,11 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// keys are those that an empty restart would lose.
+// keys is the number of keys that are written before the master restarts without its data.
 const keys = 1000
 
-// emptyRestart restarts the master, which keeps nothing on disk, and prints who has its data then.
+// emptyRestart restarts the master, which has no persistence, and verifies that a replica takes
+// over with all keys.
 func (d *demo) emptyRestart(ctx context.Context) error {
 	old, err := d.master(ctx)
 	if err != nil {
@@ -29,7 +30,7 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 		for n := range keys {
 			pipe.Set(ctx, fmt.Sprint("key-", n), n, 0)
 		}
-		pipe.ConfigSet(ctx, "repl-diskless-sync-delay", "5") // Redis's own default
+		pipe.ConfigSet(ctx, "repl-diskless-sync-delay", "5") // This is Redis's default.
 		pipe.ConfigRewrite(ctx)
 		if _, err := pipe.Exec(ctx); err != nil {
 			return err
@@ -65,7 +66,8 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 	return d.awaitSync(ctx, next)
 }
 
-// quickCrash kills the master once more, where a port that refuses connections counts at once.
+// quickCrash enables crash-after-milliseconds, kills the master and prints how long the failover
+// took.
 func (d *demo) quickCrash(ctx context.Context) error {
 	const crashAfter = 200
 	old, err := d.master(ctx)
@@ -95,7 +97,7 @@ func (d *demo) quickCrash(ctx context.Context) error {
 	return nil
 }
 
-// master is the Redis that is the master now.
+// master returns the server that is currently the master.
 func (d *demo) master(ctx context.Context) (*harness.Redis, error) {
 	m, err := d.all.Master(ctx, masterName)
 	if err != nil {
@@ -109,7 +111,7 @@ func (d *demo) master(ctx context.Context) (*harness.Redis, error) {
 	return nil, fmt.Errorf("the master %s is not one of the three servers", m.Addr)
 }
 
-// next waits until another one is the master, and says how long that took.
+// next waits until old has been replaced, and returns the new master and the time since began.
 func (d *demo) next(ctx context.Context, old *harness.Redis, began time.Time) (addr string, took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
@@ -126,7 +128,7 @@ func (d *demo) next(ctx context.Context, old *harness.Redis, began time.Time) (a
 	}
 }
 
-// last is the record of the newest failover.
+// last returns the record of the newest failover.
 func (d *demo) last(ctx context.Context) (*sentinelv1.Failover, error) {
 	r, err := sentinelv1.NewAdminServiceClient(d.all).ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: masterName})
 	if err != nil {

@@ -10,10 +10,11 @@ import (
 	"time"
 )
 
-// lookFor is the pause after each part of the demonstration while somebody looks on.
+// lookFor is the pause after each part of the demo while the live view is open.
 const lookFor = 3 * time.Second
 
-// buffer keeps what is printed until it is released, and gives its sentences as captions meanwhile.
+// buffer holds back the report while the live view is open, and sends its unindented sentences to
+// the view as captions.
 type buffer struct {
 	out      io.Writer
 	captions chan string
@@ -33,14 +34,14 @@ func (b *buffer) Write(p []byte) (int, error) {
 		if line = strings.TrimRight(line, "\n"); strings.HasSuffix(line, ".") && line[0] != ' ' {
 			select {
 			case b.captions <- line:
-			default: // another one comes soon
+			default: // Drop the caption. Another one will follow soon.
 			}
 		}
 	}
 	return b.text.Write(p)
 }
 
-// release writes what was kept, and from then on everything at once.
+// release writes out the buffered text and stops buffering.
 func (b *buffer) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -48,7 +49,8 @@ func (b *buffer) release() {
 	_, _ = b.text.WriteTo(b.out)
 }
 
-// show has the cluster shown until end is called, or the person leaves. Who interrupts it interrupts the demonstration.
+// show runs the live view until end is called or the user quits. If the user interrupts the view,
+// it calls interrupt to stop the demo.
 func (d *demo) show(ctx context.Context, show ShowFunc, interrupt func()) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	b := &buffer{out: d.out, captions: make(chan string, 16)}
@@ -69,7 +71,7 @@ func (d *demo) show(ctx context.Context, show ShowFunc, interrupt func()) (end f
 	}
 }
 
-// look gives whoever looks on the time to see what a part has led to.
+// look pauses so that the user can see the result of a step, if the live view is open.
 func (d *demo) look(context.Context) error {
 	if d.left != nil {
 		select {

@@ -10,7 +10,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// switchover moves the master to a replica while a client writes, and prints what that cost.
+// switchover runs a switchover while a client writes, and prints the client impact.
 func (d *demo) switchover(ctx context.Context) error {
 	m, err := d.all.Master(ctx, masterName)
 	if err != nil {
@@ -46,7 +46,7 @@ func (d *demo) switchover(ctx context.Context) error {
 	return nil
 }
 
-// order has the switchover made, and returns its record once it has ended.
+// order requests the switchover and returns its record once it has completed.
 func (d *demo) order(ctx context.Context) (*sentinelv1.Failover, error) {
 	const id = "demo-switchover"
 	if _, err := d.all.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: masterName, RequestId: id}); err != nil {

@@ -17,17 +17,17 @@ import (
 
 const passOption = "auth-pass"
 
-// group is a master with its replicas, as a file or Sentinels have it.
+// group is the desired state of a master and its replicas, from a file or from Redis Sentinels.
 type group struct {
 	name     string
 	address  raftfsm.Addr
 	replicas []raftfsm.Addr
 	epoch    uint64
 	imported bool
-	// paused is the reason for which it is paused when it is created; empty for not.
+	// paused is the pause reason with which the master is created, or "" to create it unpaused.
 	paused  string
 	options raftfsm.Options
-	// named are the options that are to have these values; the others are left as they are.
+	// named lists the options to apply. All other options keep their current values.
 	named []string
 }
 
@@ -39,13 +39,13 @@ func groupOf(s conf.Seed) group {
 	return g
 }
 
-// values are those of an option: one, but for the renamed commands.
+// values returns the values of an option. Only rename-command can have more than one.
 func (g group) values(name string) []string {
 	opt, _ := raftfsm.LookupOption(name)
 	return opt.Values(&g.options)
 }
 
-// put sets the named options in a message and returns its fields.
+// put copies the named options into o and returns their field names.
 func (g group) put(o *sentinelv1.MasterOptions, named []string) ([]string, error) {
 	if slices.Contains(named, passOption) && !utf8.ValidString(g.options.AuthPass.Reveal()) {
 		return nil, errors.New("option auth-pass: the password is not valid UTF-8, which gRPC requires; set it with SENTINEL SET, " +
@@ -54,7 +54,7 @@ func (g group) put(o *sentinelv1.MasterOptions, named []string) ([]string, error
 	return options.Put(o, g.options, named...), nil
 }
 
-// create is the change that makes the group.
+// create returns the change that starts monitoring the group.
 func (g group) create() *Change {
 	c := newChange(g.name, g.address.String(), create)
 	c.group = g
@@ -70,8 +70,9 @@ func (g group) create() *Change {
 	return c
 }
 
-// compare is the change that sets the named options in which a master differs. The cluster never shows a password: whether another
-// one is wanted is the answer to a request of [PasswordChecks].
+// compare returns the change that updates the named options in which master m differs from g. The
+// cluster never reveals a password, so otherPassword must say whether it differs; see
+// [PasswordChecks].
 func (g group) compare(m *sentinelv1.Master, otherPassword bool) *Change {
 	c := newChange(g.name, addressOf(m.GetAddress()).String(), None)
 	c.group, c.Master = g, m
@@ -109,12 +110,14 @@ func (g group) compare(m *sentinelv1.Master, otherPassword bool) *Change {
 	return c
 }
 
-// request makes the request that gives the group the named options.
+// request sets c.Request to the create or update request that applies the named options. If that
+// fails, it sets c.Err.
 func (c *Change) request(named []string) {
 	g, o := c.group, &sentinelv1.MasterOptions{}
 	update := &sentinelv1.UpdateMasterRequest{Name: g.name, Options: o}
 	if slices.Contains(named, options.Rename) {
-		// An update replaces all renamed commands: those that are not named stay, and nobody else's change is lost.
+		// An update replaces the whole map. Keep the entries that are not named, and check the
+		// revision so that no concurrent change is lost.
 		all := map[string]string{}
 		maps.Copy(all, c.Master.GetOptions().GetRenameCommand())
 		maps.Copy(all, g.options.RenameCommand)
@@ -133,7 +136,7 @@ func (c *Change) request(named []string) {
 		return
 	}
 	if g.imported && o.CrashAfterMs == nil {
-		o.CrashAfterMs = new(int64(0)) // as under Redis Sentinel
+		o.CrashAfterMs = new(int64(0)) // Behave as Redis Sentinel did.
 	}
 	q := &sentinelv1.MonitorMasterRequest{Name: g.name, Address: message(g.address), Options: o, PausedReason: g.paused, Epoch: g.epoch}
 	for _, r := range g.replicas {
@@ -142,7 +145,8 @@ func (c *Change) request(named []string) {
 	c.Request = q
 }
 
-// PasswordChecks are the requests by which the cluster is asked whether a file's passwords are other ones than it has. They change nothing.
+// PasswordChecks returns validate-only requests whose responses show whether the passwords in a
+// file differ from those in the cluster.
 func PasswordChecks(seeds []conf.Seed, masters map[string]*sentinelv1.Master) ([]*sentinelv1.UpdateMasterRequest, error) {
 	var out []*sentinelv1.UpdateMasterRequest
 	for _, seed := range seeds {

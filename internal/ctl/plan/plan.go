@@ -1,5 +1,5 @@
-// Package plan decides what "sentinelctl apply" and "import" change: it compares what a file or Redis Sentinels have with what the
-// cluster has, and makes the requests. It sends none of them.
+// Package plan computes the changes for "sentinelctl apply" and "sentinelctl import". It compares a
+// file or Redis Sentinels with the cluster and builds the requests, but does not send them.
 package plan
 
 import (
@@ -15,17 +15,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Actions of a change. A master that differs has differences which are reported and left.
+// The values of [Change.Action]. The action "differs" reports differences without applying them.
 const (
 	create  = "create"
 	set     = "set"
 	remove  = "remove"
 	differs = "differs"
-	// None is the action where everything is as it should be.
+	// None means that nothing needs to change.
 	None = "none"
 )
 
-// Change is what is to become of one master, or of the settings of the cluster, and what became of it.
+// Change is the planned change to one master or to the cluster settings, and its outcome.
 type Change struct {
 	Name        string       `json:"name"`
 	Address     string       `json:"address"`
@@ -35,23 +35,23 @@ type Change struct {
 	Notes       []string     `json:"notes"`
 	Error       string       `json:"error"`
 
-	// Err is the error of which Error is the text.
+	// Err is the error whose text is in Error.
 	Err error `json:"-"`
-	// Left: some of the differences are not for this command to remove.
+	// Left is true if this command will not resolve some of the differences.
 	Left bool `json:"-"`
-	// Request makes the change; nil where there is none to make.
+	// Request applies the change. It is nil if there is nothing to apply.
 	Request proto.Message `json:"-"`
-	// Master is what the cluster has; nil where it has none.
+	// Master is the current master in the cluster, or nil if there is none.
 	Master *sentinelv1.Master `json:"-"`
 
-	// group is what is wanted, and named are those of its options that Request carries.
+	// group is the desired state, and named lists the options that Request sets.
 	group group
 	named []string
-	// scripts may be left out, see [Change.LeaveOutScripts].
+	// scripts is true if [Change.LeaveOutScripts] may drop the script options.
 	scripts bool
 }
 
-// Difference is one option, as it is and as it is wanted; passwords are hidden.
+// Difference is the current and the desired value of one option. Passwords are masked.
 type Difference struct {
 	Option string `json:"option"`
 	Was    string `json:"was"`
@@ -62,12 +62,13 @@ func newChange(name, address, action string) *Change {
 	return &Change{Name: name, Address: address, Action: action, Differences: []Difference{}, Notes: []string{}}
 }
 
-// Note adds a sentence for people.
+// Note adds a remark to show to the user.
 func (c *Change) Note(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 
-// Result is what became of the change, or with a dry run would become of it, in a word or two.
+// Result returns a short label for the outcome of the change, or for its expected outcome in a dry
+// run.
 func (c *Change) Result(dryRun bool) string {
 	switch {
 	case c.Err != nil && dryRun:
@@ -82,7 +83,7 @@ func (c *Change) Result(dryRun bool) string {
 	return c.Action
 }
 
-// Detail describes the differences in one line, or says what went wrong.
+// Detail returns the differences on one line, or the error if there is one.
 func (c *Change) Detail() string {
 	if c.Err != nil {
 		return c.Error
@@ -108,8 +109,8 @@ func orNone(s string) string {
 	return s
 }
 
-// Apply compares the masters of a file with those of the cluster. It moves no master's address. The passwords are the answers to
-// [PasswordChecks], by master.
+// Apply compares the masters in a file with those in the cluster. It never changes a master's
+// address. passwords is true for the masters whose password differs, according to [PasswordChecks].
 func Apply(seeds []conf.Seed, masters map[string]*sentinelv1.Master, passwords map[string]bool) []*Change {
 	out := []*Change{}
 	for _, seed := range seeds {
@@ -144,14 +145,14 @@ func Settings(wanted map[string]string, now *sentinelv1.Settings) *Change {
 	return c
 }
 
-// Remove ends the watch over a master.
+// Remove returns the change that stops monitoring a master.
 func Remove(m *sentinelv1.Master) *Change {
 	c := newChange(m.GetName(), addressOf(m.GetAddress()).String(), remove)
 	c.Master, c.Request = m, &sentinelv1.RemoveMasterRequest{Name: m.GetName(), AllowMissing: true}
 	return c
 }
 
-// leave marks differences that stay.
+// leave records that a difference will not be applied.
 func (c *Change) leave() {
 	c.Left = true
 	if c.Action == None {
@@ -159,7 +160,7 @@ func (c *Change) leave() {
 	}
 }
 
-// has reports whether an address is that of an instance of a master.
+// has reports whether address belongs to the master m or one of its replicas.
 func has(m *sentinelv1.Master, address string) bool {
 	return addressOf(m.GetAddress()).String() == address || slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool {
 		return addressOf(in.GetAddress()).String() == address

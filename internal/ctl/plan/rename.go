@@ -11,10 +11,11 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// loginOptions are those that the login to an instance depends on.
+// loginOptions are the options that are needed to connect and authenticate to an instance.
 var loginOptions = []string{"auth-user", passOption, "tls"}
 
-// InPlaceOf returns the removal that frees the address of what is to be created; nil where none does.
+// InPlaceOf returns the removal that frees the address of the master that c creates. It returns nil
+// if there is none, or if c creates no master.
 func (c *Change) InPlaceOf(removals []*Change) *Change {
 	i := slices.IndexFunc(removals, func(r *Change) bool { return has(r.Master, c.Address) })
 	if c.Action != create || i < 0 {
@@ -23,8 +24,8 @@ func (c *Change) InPlaceOf(removals []*Change) *Change {
 	return removals[i]
 }
 
-// Rehearse is the request that tries the options of what is to be created on the master that holds its address, before that one is
-// given up: while the address is taken, the creation itself cannot be tried.
+// Rehearse returns a request that validates the new master's options on holder, the master that
+// still has its address. The creation itself cannot be validated until holder is removed.
 func (c *Change) Rehearse(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRequest, error) {
 	named := slices.Clone(c.group.named)
 	for _, name := range loginOptions {
@@ -38,16 +39,17 @@ func (c *Change) Rehearse(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRe
 	return q, err
 }
 
-// Recreate returns the request that makes the removed master what it was, where its address was not taken after all. Its password cannot be
-// read back: it gets the login of the new one, which its instances accepted in the rehearsal.
+// Recreate returns the request that restores a removed master after its replacement could not be
+// created. The old password cannot be read back, so the request uses the replacement's credentials,
+// which the instances accepted in [Change.Rehearse].
 func (c *Change) Recreate(removed *sentinelv1.Master, now time.Time) (*sentinelv1.MonitorMasterRequest, error) {
 	q := former(removed, now)
 	_, err := c.group.put(q.GetOptions(), loginOptions)
 	return q, err
 }
 
-// former is the request that makes a master what it was, without its password. A pause keeps its end; one that has run out meanwhile is
-// none.
+// former returns the request that recreates m without its password. A pause keeps its expiry time,
+// and is dropped if it has expired.
 func former(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMasterRequest {
 	q := &sentinelv1.MonitorMasterRequest{
 		Name: m.GetName(), Address: m.GetAddress(), Options: proto.CloneOf(m.GetOptions()), Epoch: m.GetEpoch(),
@@ -64,7 +66,7 @@ func former(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMasterReques
 	return q
 }
 
-// MadeIn reports whether what was to be created is among the cluster's masters.
+// MadeIn reports whether the master that c creates exists in masters.
 func (c *Change) MadeIn(masters map[string]*sentinelv1.Master) bool {
 	return masters[c.Name] != nil && has(masters[c.Name], c.Address)
 }

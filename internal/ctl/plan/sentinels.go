@@ -15,16 +15,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxReason is how long the reason of a pause may be.
+// maxReason is the maximum length of a pause reason, in bytes.
 const maxReason = 512
 
-// Sentinel is what one Redis Sentinel answered.
+// Sentinel is the state that one Redis Sentinel reported.
 type Sentinel struct {
 	Addr    string
 	Masters map[string]SentinelMaster
 }
 
-// SentinelMaster is what a Sentinel has of one master: the fields of SENTINEL MASTER and of each entry of SENTINEL REPLICAS.
+// SentinelMaster holds the fields of SENTINEL MASTER and of each entry of SENTINEL REPLICAS.
 type SentinelMaster struct {
 	Fields   map[string]string
 	Replicas []map[string]string
@@ -46,19 +46,20 @@ func hostPort(fields map[string]string) string {
 	return fields["ip"] + ":" + fields["port"]
 }
 
-// Disagreement is something about a master of which not every Sentinel has the same.
+// Disagreement is a property of a master for which the sources of an import report different
+// values.
 type Disagreement struct {
 	Master string `json:"master"`
 	What   string `json:"what"`
-	// Says is what each Sentinel has.
+	// Says lists the value from each source.
 	Says []Statement `json:"says"`
-	// Taken is the value that is imported; empty for none.
+	// Taken is the imported value, or "" if none is imported.
 	Taken string `json:"taken"`
-	// who disagree; "" for the Sentinels.
+	// who names the sources that disagree. "" means the Sentinels.
 	who string
 }
 
-// Statement is the value that one Sentinel has.
+// Statement is the value that one source reports.
 type Statement struct {
 	Sentinel string `json:"sentinel"`
 	Value    string `json:"value"`
@@ -72,8 +73,9 @@ func (d Disagreement) String() string {
 	return fmt.Sprintf("%s disagree on %s: %s; imported value: %s", cmp.Or(d.who, "the Sentinels"), d.What, strings.Join(says, ", "), orNone(d.Taken))
 }
 
-// Import compares the masters of Sentinels with those of the cluster. What Sentinels do not show comes from a file; what the file names
-// wins. Passwords are as for [Apply].
+// Import compares the masters of Redis Sentinels with those in the cluster. file supplies the
+// options that Sentinels do not report, and overrides those that they do. passwords is as for
+// [Apply].
 func Import(
 	sentinels []Sentinel, file []conf.Seed, masters map[string]*sentinelv1.Master, passwords map[string]bool,
 ) ([]*Change, []Disagreement, error) {
@@ -98,15 +100,16 @@ func Import(
 	return changes, disagreements, nil
 }
 
-// merged is a group as all Sentinels together have it.
+// merged is a group combined from the reports of all Sentinels.
 type merged struct {
 	group
 	disagreements []Disagreement
 	notes         []string
-	// err is why it cannot be imported.
+	// err is why the group cannot be imported.
 	err error
 }
 
+// merge combines what the Sentinels report about the named master.
 func merge(name string, all []Sentinel) *merged {
 	m := &merged{group: group{name: name, imported: true, options: raftfsm.DefaultOptions(), paused: pauseReason(all)}}
 	var known []Statement
@@ -132,14 +135,15 @@ func merge(name string, all []Sentinel) *merged {
 	m.mergeOptions(having)
 	m.mergeReplicas(having)
 	m.warn(having, len(all))
-	if err := raftfsm.CheckNewName(name); err != nil { // Redis Sentinel takes any
+	if err := raftfsm.CheckNewName(name); err != nil { // Redis Sentinel accepts any name.
 		m.err = fmt.Errorf("%w; monitor it under a different name (sentinelctl monitor NAME %s %d %d), and configure its clients to use that name",
 			err, text.Shell(m.address.Host), m.address.Port, m.options.Quorum)
 	}
 	return m
 }
 
-// agree returns the value that all have, or the safest of several, and whether it is the only one.
+// agree returns the value that get extracts from each Sentinel, and true if all values are equal.
+// Otherwise it records a disagreement and returns the value that safest chooses.
 func (m *merged) agree(having []Sentinel, what string, get func(SentinelMaster) string, safest func([]string) string) (string, bool) {
 	var says []Statement
 	var values []string
@@ -156,7 +160,8 @@ func (m *merged) agree(having []Sentinel, what string, get func(SentinelMaster) 
 	return taken, false
 }
 
-// sentinelOptions are the options that Sentinels show, and which of several values is the safest.
+// sentinelOptions lists the options that Sentinels report, each with the function that chooses the
+// safest of conflicting values.
 var sentinelOptions = []struct {
 	name   string
 	safest func(values []string) string
@@ -169,13 +174,13 @@ var sentinelOptions = []struct {
 	{"client-reconfig-script", neither},
 }
 
-// most is the greatest number: it fails over later, and with more votes.
+// most returns the largest number, which makes a failover later or requires more votes.
 func most(values []string) string { return slices.MaxFunc(values, compareNumbers) }
 
-// least is the smallest number: fewer replicas are away at a time.
+// least returns the smallest number, so that fewer replicas resync at a time.
 func least(values []string) string { return slices.MinFunc(values, compareNumbers) }
 
-// neither: no program is run that only some would run.
+// neither returns no value, so that a script is not imported unless all Sentinels run it.
 func neither([]string) string { return "" }
 
 func compareNumbers(a, b string) int {
@@ -201,7 +206,8 @@ func (m *merged) mergeOptions(having []Sentinel) {
 	m.epoch, _ = strconv.ParseUint(epoch, 10, 64)
 }
 
-// mergeReplicas takes every replica that any Sentinel knows: the cluster drops one that the master does not list.
+// mergeReplicas imports every replica that any Sentinel knows. The cluster later drops those that
+// the master does not list.
 func (m *merged) mergeReplicas(having []Sentinel) {
 	m.agree(having, "replicas", func(s SentinelMaster) string { return strings.Join(s.replicas(), " ") }, func([]string) string { return "all of them" })
 	var all []string
@@ -220,7 +226,8 @@ func (m *merged) mergeReplicas(having []Sentinel) {
 	}
 }
 
-// warn notes what speaks for importing at another moment.
+// warn adds notes if the master is down or failing over, or if it has more Sentinels than were
+// queried.
 func (m *merged) warn(having []Sentinel, asked int) {
 	for _, s := range having {
 		fields := s.Masters[m.name].Fields
@@ -240,10 +247,10 @@ func (m *merged) warn(having []Sentinel, asked int) {
 	}
 }
 
-// add takes what a file has of the master.
+// add overrides the merged options with those from a file. The file's address is not used.
 func (m *merged) add(seed conf.Seed) error {
 	if !seed.Address.IsZero() && m.err == nil && seed.Address != m.address {
-		// A file may be older than the last failover; the Sentinels know better where the master is.
+		// The file may predate the last failover, so trust the Sentinels.
 		m.disagreements = append(m.disagreements, Disagreement{
 			Master: m.name, What: "the master's address", Taken: m.address.String(), who: "the file and the Sentinels",
 			Says: []Statement{{seed.Place.String(), seed.Address.String()}, {"every Sentinel", m.address.String()}},
@@ -265,7 +272,8 @@ func (m *merged) add(seed conf.Seed) error {
 	return nil
 }
 
-// change creates the group, paused, or brings one that exists up to date while it is paused; else it is only compared.
+// change returns the change that imports the group. A new master is created paused. An existing
+// master is updated if it is paused, and otherwise only compared.
 func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change {
 	if m.err != nil {
 		c := newChange(m.name, m.address.String(), None)
@@ -290,8 +298,9 @@ func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change 
 	return c
 }
 
-// LeaveOutScripts takes the scripts out of an import whose scripts the cluster refused, and notes why. It reports whether there were any;
-// Request is nil if nothing else is left.
+// LeaveOutScripts removes the script options from an import after the cluster has rejected them,
+// and adds a note with the reason. It reports whether there were any. Request becomes nil if no
+// other option remains.
 func (c *Change) LeaveOutScripts(why string) bool {
 	isScript := func(name string) bool { return strings.HasSuffix(name, "-script") }
 	if !c.scripts || !slices.ContainsFunc(c.named, isScript) {
@@ -311,7 +320,7 @@ func (c *Change) LeaveOutScripts(why string) bool {
 	return true
 }
 
-// pauseReason says why an imported master is paused.
+// pauseReason returns the pause reason for an imported master.
 func pauseReason(from []Sentinel) string {
 	const format = "imported from the Sentinels %s, which still handle failovers; stop them, then resume this master"
 	var addrs []string

@@ -1,2 +1,3 @@
-// Package render writes for people what the API answers: aligned tables, and the words for enums, sizes, times, failovers and events.
+// Package render formats API responses for people: aligned tables, and text for enums, sizes,
+// times, findings, failovers and events.
 package render

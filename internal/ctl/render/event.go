@@ -9,7 +9,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Event is the message that Redis Sentinel would publish, and in parentheses what sentineld knows besides: node, cause, detail, actor.
+// Event returns the message that Redis Sentinel would publish for an event. Any node, cause, detail
+// and actor follow in parentheses.
 func Event(e *sentinelv1.Event) string {
 	text := e.GetPayload()
 	var more []string
@@ -22,7 +23,8 @@ func Event(e *sentinelv1.Event) string {
 	if d := e.GetDetail(); d != "" && !strings.Contains(text, d) {
 		more = append(more, d)
 	}
-	if by := e.GetActor(); strings.Contains(by, "@") || net.ParseIP(by) != nil { // else it is a node
+	// Any other actor is a node.
+	if by := e.GetActor(); strings.Contains(by, "@") || net.ParseIP(by) != nil {
 		more = append(more, "by "+by)
 	}
 	if len(more) == 0 {
@@ -31,7 +33,7 @@ func Event(e *sentinelv1.Event) string {
 	return strings.TrimSpace(text + " (" + strings.Join(more, ", ") + ")")
 }
 
-// Happened is an event in words; empty for one that only repeats another.
+// Happened describes an event in plain words. It returns "" for an event that only repeats another.
 func Happened(e *sentinelv1.Event) string {
 	it := client.HostPort(e.GetInstance())
 	switch e.GetKind() {

@@ -8,7 +8,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Failover is a failover with its votes, candidates and steps.
+// Failover returns a table of a failover with its votes, candidates and steps.
 func Failover(f *sentinelv1.Failover) *Table {
 	t := NewTable()
 	t.Add("master", f.GetMaster())
@@ -47,7 +47,7 @@ func Failover(f *sentinelv1.Failover) *Table {
 	return t
 }
 
-// Kind is why a failover ran, and whether a drill brought it about.
+// Kind returns the kind of a failover, and marks a drill as such.
 func Kind(f *sentinelv1.Failover) string {
 	if f.GetDrill() {
 		return Enum(f.GetKind()) + " (drill)"
@@ -55,7 +55,7 @@ func Kind(f *sentinelv1.Failover) string {
 	return Enum(f.GetKind())
 }
 
-// Outcome is how a failover ended, or "open".
+// Outcome returns how a failover ended, or "open" if it has not.
 func Outcome(o sentinelv1.FailoverOutcome) string {
 	if o == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED {
 		return "open"
@@ -63,14 +63,14 @@ func Outcome(o sentinelv1.FailoverOutcome) string {
 	return Enum(o)
 }
 
-// Loss is how much of the old master's writes a failover may have lost; empty where that does not apply.
+// Loss formats the amount of lost writes. It returns "" if the kind is unspecified.
 func Loss(kind sentinelv1.LossKind, bytes int64) string {
 	switch kind {
 	case sentinelv1.LossKind_LOSS_KIND_EXACT:
 		return Bytes(bytes)
 	case sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND:
 		if bytes == 0 {
-			return "unknown" // "at least 0 B" would read like nothing
+			return "unknown" // "at least 0 B" would suggest that nothing was lost.
 		}
 		return "at least " + Bytes(bytes)
 	case sentinelv1.LossKind_LOSS_KIND_UNKNOWN:
@@ -80,7 +80,8 @@ func Loss(kind sentinelv1.LossKind, bytes int64) string {
 	return ""
 }
 
-// Took is the time from the decision to the committed switch.
+// Took formats the time from the decision to the committed switch, or returns "" if there was no
+// switch.
 func Took(f *sentinelv1.Failover) string {
 	if f.GetSwitchedAt() == nil || f.GetBegunAt() == nil {
 		return ""
@@ -88,7 +89,8 @@ func Took(f *sentinelv1.Failover) string {
 	return fmt.Sprintf("%d ms", f.GetSwitchedAt().AsTime().Sub(f.GetBegunAt().AsTime()).Milliseconds())
 }
 
-// Candidate is why a candidate was chosen or not.
+// Candidate describes whether a candidate was selected or why it was rejected, with its
+// measurements.
 func Candidate(c *sentinelv1.Candidate) string {
 	if c.GetChosen() {
 		return "selected, " + measured(c)
@@ -100,7 +102,7 @@ func Candidate(c *sentinelv1.Candidate) string {
 	return fmt.Sprintf("%s (%s)", why, measured(c))
 }
 
-// measured is what was measured of a candidate.
+// measured formats a candidate's offset, priority and lag.
 func measured(c *sentinelv1.Candidate) string {
 	text := fmt.Sprintf("offset %d, priority %d", c.GetOffsetBytes(), c.GetPriority())
 	if c.GetBehindBytes() >= 0 {
@@ -115,7 +117,7 @@ func measured(c *sentinelv1.Candidate) string {
 	return text
 }
 
-// Step is one step of a failover: when it ended, what it was, how long it took.
+// Step formats one step of a failover: when it finished, its name and its duration.
 func Step(s *sentinelv1.Step) string {
 	text := fmt.Sprintf("+%.1f ms  %s", s.GetAtMs(), StepName(s))
 	if s.GetInstance() != nil {
@@ -128,7 +130,7 @@ func Step(s *sentinelv1.Step) string {
 	return text
 }
 
-// StepName is the name of a step for people. In the state, JSON and events it has the name that was stored first.
+// StepName returns the display name of a step. The state, JSON and events keep the original name.
 func StepName(s *sentinelv1.Step) string {
 	switch s.GetName() {
 	case "level":

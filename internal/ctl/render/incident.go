@@ -26,7 +26,7 @@ func incidents(findings []*sentinelv1.Finding) []*incident {
 	for i, f := range findings {
 		keys[i] = keyOf(f)
 		switch {
-		case !f.IsProblem(): // it cannot be a cause
+		case !f.IsProblem(): // Only a problem can be a cause.
 		case f.GetMaster() == "":
 			ofNodes = append(ofNodes, i)
 		default:

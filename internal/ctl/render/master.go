@@ -13,11 +13,12 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// noted are the codes of blockers for which [MasterNote] has words of its own, or the table a column.
+// noted lists the blocker codes that [MasterNote] skips, because it describes those states itself.
 var noted = []string{"paused", "held", "in_progress"}
 
-// MasterStatus is the master's own, unless that is ok and the master has a problem or could not be failed over. That there is no replica at all
-// is what somebody may want.
+// MasterStatus returns the status to display for a master. If the API reports ok, a problem or a
+// failover blocker overrides that. Having no replica does not count as a blocker, because it may be
+// intentional.
 func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) string {
 	switch code := problem.GetCode(); {
 	case m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_OK:
@@ -33,8 +34,9 @@ func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem
 	return Enum(m.GetStatus())
 }
 
-// MasterNote is what is out of the ordinary about a master. The check of its failover and its worst problem may be nil. The problem is told in
-// place of the check where the status is due to it.
+// MasterNote summarizes anything unusual about a master. check and problem, the master's worst
+// problem, may be nil. If the problem determines the displayed status, it is shown instead of the
+// check.
 func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) string {
 	var notes []string
 	shown := MasterStatus(m, check, problem) != MasterStatus(m, check, nil)
@@ -44,7 +46,8 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 	if f := m.GetFailover(); f != nil {
 		notes = append(notes, "failover to "+client.HostPort(f.GetTo()))
 	}
-	if h := m.GetHold(); h != nil && (!shown || !strings.Contains(problem.GetText(), h.GetReason())) { // the problem may already quote the reason
+	// The problem may already quote the reason.
+	if h := m.GetHold(); h != nil && (!shown || !strings.Contains(problem.GetText(), h.GetReason())) {
 		notes = append(notes, "held: "+h.GetReason())
 	}
 	if p := m.GetPause(); p != nil {
@@ -72,7 +75,8 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 	return strings.Join(notes, "; ")
 }
 
-// seenNotes are the complaints of single nodes, the asked one among them, about the master.
+// seenNotes returns the errors that individual nodes, including the queried node, have with the
+// master.
 func seenNotes(m *sentinelv1.Master) []string {
 	var notes []string
 	in := InstanceAt(m, m.GetAddress())
@@ -111,7 +115,7 @@ func seenNotes(m *sentinelv1.Master) []string {
 	return notes
 }
 
-// maintenanceNotes are the instances of a master that are in maintenance.
+// maintenanceNotes returns a note for each instance of the group that is in maintenance mode.
 func maintenanceNotes(m *sentinelv1.Master) []string {
 	var notes []string
 	for _, in := range m.GetInstances() {
@@ -122,7 +126,7 @@ func maintenanceNotes(m *sentinelv1.Master) []string {
 	return notes
 }
 
-// Maintenance is who put an instance into maintenance, why and until when.
+// Maintenance describes who put an instance into maintenance mode, until when and why.
 func Maintenance(p *sentinelv1.Pause) string {
 	if p == nil {
 		return ""
@@ -137,12 +141,12 @@ func Maintenance(p *sentinelv1.Pause) string {
 	return text
 }
 
-// Quarantine is the start of a quarantine and the key counts at that time.
+// Quarantine formats the start of a quarantine and the key counts at that time.
 func Quarantine(q *sentinelv1.Quarantine) string {
 	return fmt.Sprintf("since %s (key count %d, master %d)", Time(q.GetSince()), q.GetKeys(), q.GetMasterKeys())
 }
 
-// InstanceAt finds an instance of a master; nil for none.
+// InstanceAt returns the instance of m with address a, or nil.
 func InstanceAt(m *sentinelv1.Master, a *sentinelv1.Address) *sentinelv1.Instance {
 	for _, in := range m.GetInstances() {
 		if proto.Equal(in.GetAddress(), a) {
@@ -152,7 +156,7 @@ func InstanceAt(m *sentinelv1.Master, a *sentinelv1.Address) *sentinelv1.Instanc
 	return nil
 }
 
-// InstanceStatus is the asked node's own verdict on an instance.
+// InstanceStatus returns the status of an instance as the queried node sees it.
 func InstanceStatus(in *sentinelv1.Instance) string {
 	o := in.GetObservation()
 	switch {
@@ -176,10 +180,10 @@ func InstanceStatus(in *sentinelv1.Instance) string {
 	return "ok"
 }
 
-// Link is how the link of a replica to its master is; empty for a master.
+// Link describes a replica's link to its master. It returns "" for a master.
 func Link(o *sentinelv1.Observation) string {
 	switch {
-	case o.GetFollows() == nil: // it was a master when it was last heard
+	case o.GetFollows() == nil: // It was a master at the last contact.
 		return ""
 	case o.GetLinkUp():
 		return "up"
@@ -189,7 +193,7 @@ func Link(o *sentinelv1.Observation) string {
 	return "down " + Age(time.Duration(o.GetLinkDownMs())*time.Millisecond)
 }
 
-// WhyNot is what is against a replica; empty for the chosen one.
+// WhyNot returns why a candidate was rejected, or "" for the chosen candidate.
 func WhyNot(c *sentinelv1.Candidate) string {
 	if c.GetDetail() == "" {
 		return c.GetRejection()

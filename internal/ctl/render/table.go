@@ -17,7 +17,7 @@ type Table struct {
 	width int
 }
 
-// NewTable begins a table; without headings it has rows alone.
+// NewTable returns an empty table. The headings are optional.
 func NewTable(head ...string) *Table { return &Table{head: head} }
 
 // Add appends a row.
@@ -35,7 +35,7 @@ func (t *Table) WrapAt(width int) *Table {
 	return t
 }
 
-// Write writes the table.
+// Write writes the aligned table to w.
 func (t *Table) Write(w io.Writer) error {
 	lines := t.rows
 	if len(t.head) > 0 {
@@ -81,7 +81,7 @@ func lastColumn(prefix, margin, text string, width int) []string {
 	return append([]string{Printable(strings.TrimRight(prefix, " "))}, Wrap(margin, text, width)...)
 }
 
-// cell keeps what a terminal would obey, or would break a line, out of a table; empty is a dash.
+// cell returns s without control characters, or a dash if s is empty.
 func cell(s string) string {
 	if s == "" {
 		return "-"
@@ -89,10 +89,11 @@ func cell(s string) string {
 	return Printable(s)
 }
 
-// joiner makes one sign of several, such as a family.
+// joiner is the zero-width joiner, which combines several emoji into one.
 const joiner = '\u200d'
 
-// Printable replaces what a terminal would not print but obey.
+// Printable replaces control and other non-printable characters with '?', so that the text cannot
+// manipulate a terminal.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) || r == joiner {

@@ -68,7 +68,7 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 			if s.Width <= 0 || fits(lines, next) {
 				lines, shown = append(lines, next...), append(shown, f)
 			} else {
-				warnings = fewWarnings // a warning must not take the place of an omitted problem
+				warnings = fewWarnings // A warning must not take the place of an omitted problem.
 			}
 		}
 	}
@@ -147,7 +147,7 @@ func codes(findings []*sentinelv1.Finding) string {
 	return strings.Join(all, ", ")
 }
 
-// Advice is what stands between a finding and its commands: what clients feel, and what to do.
+// Advice returns the lines between a finding and its commands: the client impact and the fix.
 func Advice(f *sentinelv1.Finding) (lines []string) {
 	if f.GetEffect() != "" {
 		lines = append(lines, f.GetEffect())
@@ -163,7 +163,7 @@ func Advice(f *sentinelv1.Finding) (lines []string) {
 	return lines
 }
 
-// More says how many findings there are beside those that are shown; empty for none.
+// More returns the line that counts the findings that are not shown, or "" if all are shown.
 func More(v *sentinelv1.Verdict, shown int) string {
 	n := int(v.GetProblems()+v.GetWarnings()) - shown
 	if n <= 0 {

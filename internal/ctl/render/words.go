@@ -11,7 +11,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Enum is an enum's value as a word: FAILOVER_KIND_PLANNED is planned.
+// Enum returns an enum value in lower case without its prefix. For example, FAILOVER_KIND_PLANNED
+// becomes "planned".
 func Enum(v interface {
 	protoreflect.Enum
 	String() string
@@ -21,7 +22,7 @@ func Enum(v interface {
 	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(v.String(), prefix)), "_", "-")
 }
 
-// Age is a span of time: 350 ms, 12.5 s, 3m20s.
+// Age formats a duration, such as "350 ms", "12.5 s" or "3m20s".
 func Age(d time.Duration) string {
 	switch {
 	case d < time.Second:
@@ -32,7 +33,7 @@ func Age(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// Ago is how many milliseconds ago something was; below 0 is never.
+// Ago formats an age in milliseconds. A negative age is "never".
 func Ago(ms int64) string {
 	if ms < 0 {
 		return "never"
@@ -40,7 +41,7 @@ func Ago(ms int64) string {
 	return Age(time.Duration(ms)*time.Millisecond) + " ago"
 }
 
-// Bytes is a number of bytes; negative is unknown.
+// Bytes formats a size. A negative size is unknown and is shown as "?".
 func Bytes(n int64) string {
 	switch {
 	case n < 0:
@@ -53,7 +54,7 @@ func Bytes(n int64) string {
 	return fmt.Sprintf("%.1f MB", float64(n)/1e6)
 }
 
-// Time is a time in UTC, to the millisecond; empty for nil.
+// Time formats a time in UTC with milliseconds. It returns "" for nil.
 func Time(t *timestamppb.Timestamp) string {
 	if t == nil {
 		return ""
@@ -61,7 +62,7 @@ func Time(t *timestamppb.Timestamp) string {
 	return t.AsTime().UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// Member is a member's part, and whether it is drained.
+// Member returns a node's role in the cluster, and marks a drained node as such.
 func Member(n *sentinelv1.Node) string {
 	word := "non-voter"
 	switch {
@@ -70,7 +71,7 @@ func Member(n *sentinelv1.Node) string {
 	case n.GetVoter():
 		word = "voter"
 	case n.Role != nil:
-		word = Enum(n.GetRole()) // joining, or an observer
+		word = Enum(n.GetRole()) // The node is joining or is an observer.
 	}
 	if n.GetDrain() != nil {
 		word += ", drained"

@@ -14,19 +14,22 @@ import (
 )
 
 const (
-	// gather is how long changes are gathered before they are shown: thousands may come at once.
+	// gather is how long updates are collected before a redraw, because thousands may arrive at
+	// once.
 	gather = 50 * time.Millisecond
-	// askAgain is the pause between two rounds of questions; where a round takes long, the pause is restFactor times as long, so
-	// that nobody's terminal keeps a large cluster busy.
+	// askAgain is the minimum pause between two polls. After a slow poll, the pause is [restFactor]
+	// times its duration, so that a terminal cannot keep a large cluster busy.
 	askAgain   = 500 * time.Millisecond
 	restFactor = 10
 	// lastFailovers is how many failovers of a master are shown.
 	lastFailovers = 5
-	// maxChecks bounds, in bytes, what stands in the way of failovers: with 10,000 paused masters that is more than the 4 MiB that gRPC takes.
+	// maxChecks is the maximum size of a CheckFailovers response, in bytes. With 10,000 paused
+	// masters, the response exceeds gRPC's default of 4 MiB.
 	maxChecks = 64 << 20
 )
 
-// asker learns what is shown: masters and events by watches, which tell of changes at once; the rest by questions, again and again.
+// asker fetches the data to display. It receives masters and events from watches, and polls for
+// everything else.
 type asker struct {
 	cluster *client.Client
 	timeout time.Duration
@@ -37,10 +40,11 @@ type asker struct {
 	mu     sync.Mutex
 	news   News
 	looked string
-	// due and ask hold a token while news wait to be sent, and while a round of questions should begin at once.
+	// due is signaled when an update is waiting to be sent, and ask when a poll should start early.
 	due, ask chan struct{}
 }
 
+// signal sends to c without blocking.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -48,7 +52,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-// add changes what is sent next.
+// add applies a change to the pending update and schedules its delivery.
 func (a *asker) add(change func(*News)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -59,7 +63,7 @@ func (a *asker) add(change func(*News)) {
 	signal(a.due)
 }
 
-// look says which master is looked at; empty for none.
+// look sets the master whose details are polled, or none if master is empty.
 func (a *asker) look(master string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -69,7 +73,7 @@ func (a *asker) look(master string) {
 	}
 }
 
-// deliver sends the news until ctx ends.
+// deliver sends batched updates to the screen until ctx is canceled.
 func (a *asker) deliver(ctx context.Context) error {
 	for {
 		select {
@@ -118,7 +122,7 @@ func (a *asker) watchEvents(ctx context.Context) error {
 	return nil
 }
 
-// question asks until ctx ends.
+// question polls the cluster until ctx is canceled.
 func (a *asker) question(ctx context.Context) error {
 	for ctx.Err() == nil {
 		began := time.Now()
@@ -128,7 +132,7 @@ func (a *asker) question(ctx context.Context) error {
 		}
 		a.add(func(n *News) { n.Answers = answers })
 		took := time.Since(began)
-		// What changes is asked about at once, and yet not without a pause.
+		// Always pause briefly. After that, a change ends the wait early.
 		for _, wait := range []struct {
 			time  time.Duration
 			early chan struct{}
@@ -144,7 +148,7 @@ func (a *asker) question(ctx context.Context) error {
 	return nil
 }
 
-// round asks everything once.
+// round fetches the status, the nodes, the failover checks and the details of the open master.
 func (a *asker) round(ctx context.Context) *Answers {
 	how := sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE
 	if a.local {
@@ -157,7 +161,7 @@ func (a *asker) round(ctx context.Context) *Answers {
 		return err
 	})
 	if err == nil && out.Status.GetLocal() {
-		how = sentinelv1.Consistency_CONSISTENCY_LOCAL // no leader answers
+		how = sentinelv1.Consistency_CONSISTENCY_LOCAL // No leader is available.
 	}
 	if err == nil {
 		err = a.call(ctx, &how, func(ctx context.Context) error {
@@ -170,7 +174,7 @@ func (a *asker) round(ctx context.Context) *Answers {
 		err = a.call(ctx, &how, func(ctx context.Context) error {
 			r, err := admin.CheckFailovers(ctx, &sentinelv1.CheckFailoversRequest{Consistency: how}, grpc.MaxCallRecvMsgSize(maxChecks))
 			out.Checks = r.GetMasters()
-			if status.Code(err) == codes.Unimplemented { // an older version
+			if status.Code(err) == codes.Unimplemented { // The node runs an older version.
 				return nil
 			}
 			return err
@@ -188,6 +192,7 @@ func (a *asker) round(ctx context.Context) *Answers {
 	return &out
 }
 
+// detail fetches the data for the page of one master.
 func (a *asker) detail(ctx context.Context, how sentinelv1.Consistency, name string) *Detail {
 	d := &Detail{Name: name}
 	admin := sentinelv1.NewAdminServiceClient(a.cluster)
@@ -215,7 +220,8 @@ func (a *asker) detail(ctx context.Context, how sentinelv1.Consistency, name str
 	return d
 }
 
-// call makes one call. Where no leader answers, the node's own copy is asked for, from then on.
+// call runs one request. If the leader is unavailable, it changes *how to local consistency and
+// retries, so the rest of the poll also reads the node's local state.
 func (a *asker) call(ctx context.Context, how *sentinelv1.Consistency, do func(context.Context) error) error {
 	once := func() error {
 		ctx, cancel := context.WithTimeout(ctx, a.timeout*2/5)

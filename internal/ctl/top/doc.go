@@ -1,2 +1,2 @@
-// Package top shows a cluster on a terminal, as it is and as it changes. It gives no orders.
+// Package top implements "sentinelctl top", a live, read-only view of a cluster in the terminal.
 package top

@@ -10,10 +10,10 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// mostFindings is how many the page of findings has.
+// mostFindings is the maximum number of findings on the findings page.
 const mostFindings = 200
 
-// headline is the first line of every page.
+// headline returns the first line of every page.
 func (m *Model) headline() line {
 	v := m.verdict
 	text := " " + render.Printable(v.GetHeadline())
@@ -30,13 +30,14 @@ func (m *Model) headline() line {
 	return line{good, text}
 }
 
-// firstFindings stand below the headline of the list: the problems that a third of the screen has room for, and how many findings are left.
+// firstFindings returns the problems to show above the master list. It fills up to a third of the
+// screen and then adds the number of remaining findings.
 func (m *Model) firstFindings() (out []line) {
 	left := m.verdict.GetProblems() + m.verdict.GetWarnings()
 	for _, f := range m.verdict.GetFindings() {
 		lines := m.finding(f)
 		if !f.IsProblem() || len(out)+len(lines) > m.height/3 {
-			// No command is shown without its advice, which says what it may lose.
+			// Never show a command without its advice, which warns of possible data loss.
 			return append(out, line{lines[0].style, fmt.Sprintf(" %d more (F5): %s", left, render.Printable(label(f)))})
 		}
 		out = append(out, lines...)
@@ -45,7 +46,7 @@ func (m *Model) firstFindings() (out []line) {
 	return out
 }
 
-// allFindings is the page of problems and warnings.
+// allFindings returns the page of problems and warnings.
 func (m *Model) allFindings() []line {
 	out, all := []line{{head, " PROBLEMS AND WARNINGS, most severe first"}}, m.verdict.GetFindings()
 	if len(all) == 0 {
@@ -58,7 +59,7 @@ func (m *Model) allFindings() []line {
 	return append(out, line{plain, " " + render.More(m.verdict, len(all))})
 }
 
-// problemsOf are those of one master.
+// problemsOf returns the lines for the problems of one master.
 func (m *Model) problemsOf(master string) (out []line) {
 	for _, f := range m.verdict.GetFindings() {
 		if f.IsProblem() && f.GetMaster() == master {
@@ -70,6 +71,7 @@ func (m *Model) problemsOf(master string) (out []line) {
 
 func label(f *sentinelv1.Finding) string { return render.Enum(f.GetSeverity()) + ": " + f.GetText() }
 
+// finding returns the lines for a finding, with its advice and commands.
 func (m *Model) finding(f *sentinelv1.Finding) []line {
 	s := busy
 	if f.IsProblem() && !f.GetSettling() {
@@ -85,9 +87,9 @@ func (m *Model) finding(f *sentinelv1.Finding) []line {
 	return out
 }
 
-// command breaks a command into lines of the screen that a shell reads as one.
+// command wraps a shell command with backslash continuations, so that it can still be pasted.
 func (m *Model) command(c string) (out []line) {
-	const margin = 5 // for an escaped wide character, a quote and the backslash
+	const margin = 5 // Room for an escaped wide character, a quote and the backslash.
 	text, quote, escaped := "     ", "", false
 	for _, r := range render.Printable(c) {
 		if !escaped && ansi.StringWidth(text) > m.width-margin {

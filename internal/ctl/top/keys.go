@@ -2,7 +2,8 @@ package top
 
 import "strings"
 
-// Key takes a key by its name, such as "down" or "f3", and the text that it types, if any.
+// Key handles a key press. name is the key's name, such as "down" or "f3", and text is the text
+// that the key types, if any.
 func (m *Model) Key(name, text string) {
 	if name == "f10" {
 		m.ended = true
@@ -50,7 +51,7 @@ func (m *Model) Key(name, text string) {
 	}
 }
 
-// turn goes to a page, or back from it.
+// turn opens a page, or returns to the master list if that page is already open.
 func (m *Model) turn(to page) {
 	if m.page == to {
 		to = pageMasters
@@ -58,7 +59,7 @@ func (m *Model) turn(to page) {
 	m.page, m.first = to, 0
 }
 
-// typed takes a key while there is a prompt; false where the key is for the list.
+// typed handles a key while a prompt is open. It returns false if the prompt does not use the key.
 func (m *Model) typed(name, text string) bool {
 	field := &m.search
 	if m.prompt == promptFilter {
@@ -92,7 +93,8 @@ func (m *Model) typed(name, text string) bool {
 	return true
 }
 
-// move moves the mark in the list, and the text of the other pages.
+// move handles a navigation key. It moves the selection in the master list, and scrolls other
+// pages.
 func (m *Model) move(name string) {
 	const far = 1 << 30
 	by := map[string]int{"up": -1, "down": 1, "pgup": 1 - m.space(), "pgdown": m.space() - 1, "home": -far, "end": far}[strings.ToLower(name)]

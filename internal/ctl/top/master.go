@@ -10,7 +10,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// master is the page of one master. What the watch tells is newer than the answers, which are shown as soon as they are there.
+// master returns the page of the selected master. It prefers data from the watch, which is newer,
+// and adds polled details once they arrive.
 func (m *Model) master() []line {
 	r, d := m.rows[m.at], m.last.Detail
 	if d == nil || d.Name != m.at {
@@ -38,7 +39,8 @@ func (m *Model) master() []line {
 	return append(append(out, line{head, " EVENTS, newest first"}), m.eventsOf(m.at)...)
 }
 
-// instances are those of the watch, with what the asked node sees of each, and below it who holds it down.
+// instances returns the instance table. The instances and their down votes come from now, the
+// watched state, and the queried node's observations come from seen.
 func (m *Model) instances(now, seen *sentinelv1.Master) []line {
 	rows, styles := [][]string{{"INSTANCE", "ROLE", "STATUS", "REPLICA OF", "LINK", "LAG", "PING"}}, []style{head}
 	var below [][]line
@@ -87,13 +89,14 @@ func (m *Model) instances(now, seen *sentinelv1.Master) []line {
 	return out
 }
 
-// writes are the replicas that the master must have in sync to take writes, by the option fence, and which of them are not.
+// writes returns the lines that name the replicas that must be in sync for the master to accept
+// writes under the fence option, and those among them that are not.
 func (m *Model) writes(r *row, d *Detail) []line {
 	var needed, missing []string
 	for _, a := range d.Explain.GetWritesNeed() {
 		needed = append(needed, client.HostPort(a))
 		o := render.InstanceAt(d.Master, a).GetObservation()
-		// The master of before the last switch may not have been read since.
+		// The previous master may not have been read since the switch.
 		if o != nil && (o.GetDown() || !o.GetConnected() || !o.GetLinkUp() && (o.GetFollows() != nil || r.m.GetHold() != nil)) {
 			missing = append(missing, client.HostPort(a))
 		}
@@ -108,7 +111,8 @@ func (m *Model) writes(r *row, d *Detail) []line {
 	}
 }
 
-// explanation is who would win a failover, and why each other would not.
+// explanation returns the lines that show which replica a failover would promote, and why the
+// others would not be chosen.
 func (m *Model) explanation(e *sentinelv1.ExplainMasterResponse) []line {
 	out := []line{{head, " FAILOVER CANDIDATE"}}
 	switch {

@@ -14,42 +14,42 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// keptEvents is how many of the last events can be looked at.
+// keptEvents is the number of recent events that are kept for display.
 const keptEvents = 500
 
-// News is what was learnt since the last one. What is unset has not changed.
+// News is a batch of changes for the [Model]. Unset fields are unchanged.
 type News struct {
-	// Reset: what was known of masters is void, because another cluster answers.
+	// Reset discards all known masters, because a different cluster is responding.
 	Reset   bool
-	Masters map[string]*sentinelv1.Master // by name; nil for one that was removed
+	Masters map[string]*sentinelv1.Master // Keyed by name; nil for a removed master.
 	Events  []*sentinelv1.Event
 	Answers *Answers
-	// Caption is a line of the caller's own; it is shown above the keys.
+	// Caption is a line of text from the caller, which is shown above the key bar.
 	Caption string
 }
 
-// Answers are those of one round of questions.
+// Answers are the results of one poll.
 type Answers struct {
-	// Err is why there are none, in words.
+	// Err describes why the poll failed. The other fields are then unset.
 	Err    string
 	Status *sentinelv1.GetStatusResponse
 	Nodes  []*sentinelv1.Node
 	Checks []*sentinelv1.FailoverCheck
-	// Detail is of the master that is looked at; nil where none was.
+	// Detail describes the open master, or is nil if no master is open.
 	Detail *Detail
 }
 
-// Detail is what is asked about one master alone.
+// Detail is the polled data for the page of one master.
 type Detail struct {
 	Name string
-	// Err is why the rest is unset, in words.
+	// Err describes why some of the fields below are unset.
 	Err       string
 	Master    *sentinelv1.Master
 	Explain   *sentinelv1.ExplainMasterResponse
 	Failovers []*sentinelv1.Failover
 }
 
-// page is one of the pictures.
+// page identifies one of the screens.
 type page int
 
 const (
@@ -60,7 +60,7 @@ const (
 	pageHelp
 )
 
-// prompt is what typed text is for.
+// prompt identifies the input field that receives typed text.
 type prompt int
 
 const (
@@ -69,36 +69,36 @@ const (
 	promptFilter
 )
 
-// row is a master as the list has it.
+// row is one master in the master list.
 type row struct {
 	m     *sentinelv1.Master
 	check *sentinelv1.FailoverCheck
-	// problem is its worst one; nil for none.
+	// problem is the master's worst problem, or nil.
 	problem *sentinelv1.Finding
 
 	name, status, address, replicas, note string
-	// rank orders by urgency: 0 first.
+	// rank orders rows by urgency. 0 is the most urgent.
 	rank int
-	// text is what a search and a filter look into.
+	// text is the lower-case text that searches and filters match against.
 	text string
 }
 
-// Model is all that is shown. It knows no clock, no network and no terminal.
+// Model is the state of the display. It uses no clock, network or terminal.
 type Model struct {
 	width, height int
 	colour        bool
 	now           time.Time
 
 	rows   map[string]*row
-	ok     int    // how many of them are
-	shown  []*row // those that pass the filter, in order
+	ok     int    // The number of rows with status ok.
+	shown  []*row // The rows that match the filter, sorted.
 	checks map[string]*sentinelv1.FailoverCheck
-	events []*sentinelv1.Event // oldest first
+	events []*sentinelv1.Event // Oldest first.
 	last   Answers
-	// verdict is that of the last status, worst its first problem of each master.
+	// verdict is from the last status, and worst maps each master to its worst problem in it.
 	verdict *sentinelv1.Verdict
 	worst   map[string]*sentinelv1.Finding
-	// lost is since when no answer comes, and why none does; zero while they come.
+	// lost is when polls began to fail, or zero while they succeed. lostWhy is the last error.
 	lost    time.Time
 	lostWhy string
 	caption string
@@ -109,13 +109,14 @@ type Model struct {
 	filter string
 	search string
 	prompt prompt
-	// at is the master that is marked, or looked at; first is the first row, or line, that is shown.
+	// at is the name of the selected master, and first is the index of the first visible row or
+	// line.
 	at    string
 	first int
 	ended bool
 }
 
-// NewModel is an empty picture. With a master's name it begins with that master.
+// NewModel returns an empty model. If master is not empty, the model starts on that master's page.
 func NewModel(master string) *Model {
 	m := &Model{width: 80, height: 24, rows: map[string]*row{}, at: master}
 	if master != "" {
@@ -124,16 +125,16 @@ func NewModel(master string) *Model {
 	return m
 }
 
-// Resize says how large the terminal is.
+// Resize sets the size of the terminal.
 func (m *Model) Resize(width, height int) { m.width, m.height = width, height }
 
-// Colour says whether the terminal has colours.
+// Colour sets whether the terminal supports colours.
 func (m *Model) Colour(has bool) { m.colour = has }
 
-// Tick moves the clock.
+// Tick sets the current time.
 func (m *Model) Tick(now time.Time) { m.now = now }
 
-// Looked is the master that is looked at; empty for none.
+// Looked returns the name of the master whose page is open, or "".
 func (m *Model) Looked() string {
 	if m.page == pageMaster {
 		return m.at
@@ -141,10 +142,10 @@ func (m *Model) Looked() string {
 	return ""
 }
 
-// Ended reports whether the person has left.
+// Ended reports whether the user has quit.
 func (m *Model) Ended() bool { return m.ended }
 
-// Learn takes what is new.
+// Learn applies a batch of changes.
 func (m *Model) Learn(n News) {
 	if n.Reset {
 		clear(m.rows)
@@ -154,7 +155,7 @@ func (m *Model) Learn(n News) {
 			delete(m.rows, name)
 		} else {
 			if old := m.rows[name]; old != nil && old.m.GetEpoch() != v.GetEpoch() {
-				delete(m.worst, name) // that was the master before
+				delete(m.worst, name) // The problem concerned the previous master.
 			}
 			m.rows[name] = newRow(v, m.checks[name], m.worst[name])
 		}
@@ -175,7 +176,7 @@ func (m *Model) Learn(n News) {
 	}
 }
 
-// answered takes a round of answers; changed: the list is another for it.
+// answered applies the results of a poll, and reports whether any row changed.
 func (m *Model) answered(a Answers) (changed bool) {
 	if a.Err != "" {
 		if m.lost.IsZero() {
@@ -199,7 +200,7 @@ func (m *Model) answered(a Answers) (changed bool) {
 	return changed
 }
 
-// same reports whether two checks say the same.
+// same reports whether two checks have the same blockers and warnings.
 func same(a, b *sentinelv1.FailoverCheck) bool {
 	equal := func(a, b *sentinelv1.Blocker) bool {
 		return a.GetCode() == b.GetCode() && a.GetDetail() == b.GetDetail()
@@ -235,7 +236,7 @@ func (r *row) answers() bool {
 	return r.m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK && r.status != "sdown" && r.status != "silent"
 }
 
-// order is a column that the masters can be sorted by.
+// order is a sort column of the master list.
 type order struct {
 	head string
 	less func(a, b *row) int
@@ -271,19 +272,19 @@ func (m *Model) arrange() {
 	})
 }
 
-// place is where the marked master stands in the list; the first one where it is not in it.
+// place returns the index of the selected master in the list, or 0 if it is not listed.
 func (m *Model) place() int {
 	return max(0, slices.IndexFunc(m.shown, func(r *row) bool { return r.m.GetName() == m.at }))
 }
 
-// mark marks the master at a place of the list, or the nearest one.
+// mark selects the master at index i, clamped to the list.
 func (m *Model) mark(i int) {
 	if len(m.shown) > 0 {
 		m.at = m.shown[min(max(i, 0), len(m.shown)-1)].m.GetName()
 	}
 }
 
-// find marks the next master from a place on that the search fits.
+// find selects the first master at or after index from that matches the search, wrapping around.
 func (m *Model) find(from int) {
 	for i := range m.shown {
 		at := (from + i) % len(m.shown)

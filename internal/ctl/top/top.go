@@ -14,26 +14,27 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 )
 
-// Options say what is shown, and where.
+// Options configure [Run].
 type Options struct {
 	Cluster *client.Client
 	// In and Out are the terminal.
 	In  io.Reader
 	Out io.Writer
-	// Master is the one that is looked at first; empty: the list.
+	// Master is the master whose page is opened first. If it is empty, the master list is shown.
 	Master string
-	// Local: the asked node's own copy is shown.
+	// Local shows the queried node's local state instead of reading through the leader.
 	Local bool
-	// Timeout bounds one request.
+	// Timeout limits one request.
 	Timeout time.Duration
-	// Words are an error's, for people.
+	// Words formats an error for the user.
 	Words func(error) string
-	// Captions are shown above the keys, the latest alone. nil for none.
+	// Captions supplies lines to show above the key bar, each replacing the last. It may be nil.
 	Captions <-chan string
 }
 
-// Run shows the cluster until the person leaves, which is no error, or interrupts it, or ctx ends. A lost connection is shown and made again; what ends it
-// is a refusal that every node would repeat.
+// Run shows the cluster until the user quits or interrupts, or ctx is canceled. Quitting is not an
+// error. If the connection is lost, Run shows that and reconnects. It gives up only on an error
+// that every node would return.
 func Run(ctx context.Context, o Options) error {
 	left := make(chan struct{})
 	group, ctx := errgroup.WithContext(ctx)
@@ -79,14 +80,14 @@ func Run(ctx context.Context, o Options) error {
 	return group.Wait()
 }
 
-// tick is the clock's message.
+// tick is the message that advances the clock.
 type tick time.Time
 
 func nextTick() tea.Cmd {
 	return tea.Tick(time.Second, func(t time.Time) tea.Msg { return tick(t) })
 }
 
-// screen hands on what the terminal says to the model.
+// screen adapts the [Model] to Bubble Tea.
 type screen struct {
 	model *Model
 	look  func(master string)

@@ -14,7 +14,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// style is what a line looks like where there are colours. Nothing is said by colour alone.
+// style is the ANSI colour code of a line. No information is conveyed by colour alone.
 type style string
 
 const (
@@ -32,7 +32,7 @@ type line struct {
 	text  string
 }
 
-// View is the whole screen, as many lines as it has.
+// View renders the whole screen.
 func (m *Model) View() string {
 	top, body, end := []line{m.headline()}, m.text(), m.foot()
 	if m.page == pageMasters {
@@ -52,7 +52,7 @@ func (m *Model) View() string {
 	return strings.Join(out, "\n")
 }
 
-// paint fits a line to the screen.
+// paint truncates a line to the screen width and applies its colour.
 func (m *Model) paint(l line) string {
 	text := fit(strings.TrimRight(l.text, " "), m.width)
 	switch {
@@ -72,7 +72,7 @@ func pad(text string, width int) string {
 	return text + strings.Repeat(" ", max(0, width-ansi.StringWidth(text)))
 }
 
-// wrap breaks a text into lines of the screen, all of them indented.
+// wrap wraps text to the screen width and indents every line.
 func (m *Model) wrap(s style, indent int, text string) []line {
 	var out []line
 	for part := range strings.SplitSeq(ansi.Wrap(render.Printable(text), max(10, m.width-indent), " "), "\n") {
@@ -81,7 +81,7 @@ func (m *Model) wrap(s style, indent int, text string) []line {
 	return out
 }
 
-// table aligns cells; the first row is the heading.
+// table aligns cells in columns. The first row is the heading.
 func table(rows [][]string, styles []style) []line {
 	var width []int
 	for _, row := range rows {
@@ -103,7 +103,7 @@ func table(rows [][]string, styles []style) []line {
 	return out
 }
 
-// cluster is the summary and the nodes.
+// cluster returns the summary line and the node table.
 func (m *Model) cluster() []line {
 	s := m.last.Status
 	if s == nil {
@@ -115,7 +115,8 @@ func (m *Model) cluster() []line {
 	rows, styles := [][]string{{"NODE", "ROLE", "REACHABLE", "LAG", "UPTIME", "SEES DOWN", "GRPC", "VERSION"}}, []style{head}
 	nodes := slices.Clone(m.last.Nodes)
 	missing := func(n *sentinelv1.Node) bool { return n.Role == nil || n.Heard != nil && !n.GetHeard() }
-	slices.SortStableFunc(nodes, func(a, b *sentinelv1.Node) int { // with many nodes, the first are those that somebody looks for
+	// List unreachable nodes first, because not all nodes may fit.
+	slices.SortStableFunc(nodes, func(a, b *sentinelv1.Node) int {
 		switch {
 		case missing(a) == missing(b):
 			return 0
@@ -143,7 +144,7 @@ func (m *Model) cluster() []line {
 	return append(out, table(rows, styles)...)
 }
 
-// masters is the list, as much of it as the screen has room for.
+// masters returns the visible part of the master list, and scrolls it to show the selection.
 func (m *Model) masters() []line {
 	space, at := m.space(), m.place()
 	m.first = max(0, min(m.first, at, len(m.shown)-space), at-space+1)
@@ -172,7 +173,7 @@ func (m *Model) masters() []line {
 	return out
 }
 
-// space is how many masters, or lines of another page, the screen has room for.
+// space returns how many masters, or lines of another page, fit on the screen.
 func (m *Model) space() int {
 	used := 1 + len(m.foot())
 	if m.page == pageMasters {
@@ -181,7 +182,7 @@ func (m *Model) space() int {
 	return max(1, m.height-used)
 }
 
-// lastEvents are the newest so many.
+// lastEvents returns a heading and the n newest events, padded to n lines.
 func (m *Model) lastEvents(n int) []line {
 	out := []line{{head, " EVENTS"}}
 	for _, e := range m.events[max(0, len(m.events)-n):] {
@@ -190,7 +191,8 @@ func (m *Model) lastEvents(n int) []line {
 	return append(out, make([]line, max(0, n+1-len(out)))...)
 }
 
-// eventsOf are all events, or those of one master, newest first and in full.
+// eventsOf returns the wrapped events of one master, or all events if master is empty, newest
+// first.
 func (m *Model) eventsOf(master string) []line {
 	var out []line
 	for _, e := range slices.Backward(m.events) {
@@ -203,7 +205,7 @@ func (m *Model) eventsOf(master string) []line {
 	return out
 }
 
-// eventTime is the layout with which a line of an event begins.
+// eventTime is the time layout at the start of an event line.
 const eventTime = " 15:04:05.000  "
 
 func eventText(e *sentinelv1.Event) string {
@@ -214,7 +216,7 @@ func eventText(e *sentinelv1.Event) string {
 	return render.Printable(text + render.Happened(e))
 }
 
-// foot is what was typed and the keys.
+// foot returns the bottom lines: the caption, and the prompt or key bar.
 func (m *Model) foot() []line {
 	var out []line
 	if m.caption != "" {
@@ -233,7 +235,7 @@ func (m *Model) foot() []line {
 	return append(out, line{marked, " F1Help  F3Search  F4Filter  F5Problems  F6Sort  F7Events  EnterMaster  F10Quit"})
 }
 
-// text is the whole text of a page other than the list.
+// text returns all lines of the current page, or nil for the master list.
 func (m *Model) text() []line {
 	switch m.page {
 	case pageMaster:
