@@ -3,6 +3,9 @@ package redisconn
 import (
 	"context"
 	"fmt"
+	"maps"
+	"strconv"
+	"strings"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -37,4 +40,65 @@ func (c *Conn) config(ctx context.Context, names ...string) (values map[string]s
 func (c *Conn) Logins(ctx context.Context) (requirepass, masterauth raftfsm.Secret, masteruser string, err error) {
 	values, _, err := c.config(ctx, "requirepass", "masterauth", "masteruser")
 	return raftfsm.NewSecret(values["requirepass"]), raftfsm.NewSecret(values["masterauth"]), values["masteruser"], err
+}
+
+// compared lists the settings that [Conn.Settings] reads.
+var compared = []string{
+	"maxmemory", "maxmemory-policy", "appendonly", "save", "replica-priority", "replica-read-only", "min-replicas-to-write",
+	"requirepass", "masterauth", "repl-diskless-sync", "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas",
+	"client-output-buffer-limit", "repl-timeout",
+}
+
+// Settings returns the instance's memory, persistence, replication and password settings, keyed by
+// their redis.conf names. A password is reported as "set", or as "" if there is none. Settings that
+// the instance does not report are omitted. If CONFIG GET is rejected, unknown is the reason, and
+// the result has only the settings that INFO shows.
+func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknown error, err error) {
+	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "memory"}, []string{"INFO", "persistence"}, []string{"INFO", "replication"})
+	if err != nil {
+		return nil, nil, err
+	}
+	settings = map[string]string{}
+	for _, r := range replies {
+		if text, ok := r.(string); ok {
+			settingsOf(text, settings)
+		}
+	}
+	values, unknown, err := c.config(ctx, compared...)
+	maps.Copy(settings, values)
+	for _, name := range []string{"requirepass", "masterauth"} {
+		if settings[name] != "" {
+			settings[name] = "set"
+		}
+	}
+	return settings, unknown, err
+}
+
+// settingsOf copies the settings that appear in an INFO text into the map, under their redis.conf
+// names.
+func settingsOf(text string, into map[string]string) {
+	yesOrNo := map[string]string{"1": "yes", "0": "no"}
+	for line := range strings.Lines(text) {
+		key, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
+		switch key {
+		case "maxmemory":
+			if _, err := strconv.ParseInt(value, 10, 64); err == nil {
+				into["maxmemory"] = value
+			}
+		case "maxmemory_policy":
+			into["maxmemory-policy"] = value
+		case "aof_enabled":
+			into["appendonly"] = yesOrNo[value]
+		case "slave_read_only":
+			into["replica-read-only"] = yesOrNo[value]
+		}
+	}
+}
+
+// SavesNothing reports whether the save setting is empty, so that the instance writes no RDB file
+// even on a clean shutdown.
+func (c *Conn) SavesNothing(ctx context.Context) bool {
+	values, _, _ := c.config(ctx, "save")
+	save, known := values["save"]
+	return known && save == ""
 }

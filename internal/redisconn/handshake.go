@@ -102,3 +102,19 @@ func Refusal(err error) (detector.ReplyClass, bool) {
 	}
 	return detector.ReplyAuth, Handshake(err) != ""
 }
+
+// CertificateEnds returns the earliest expiry time in the instance's certificate chain, or zero
+// without TLS.
+func (c *Conn) CertificateEnds() time.Time {
+	var first time.Time
+	link, ok := c.net.(*tls.Conn)
+	if !ok {
+		return first
+	}
+	for _, cert := range link.ConnectionState().PeerCertificates {
+		if first.IsZero() || cert.NotAfter.Before(first) {
+			first = cert.NotAfter
+		}
+	}
+	return first
+}

@@ -3,14 +3,10 @@ package redisconn
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 )
 
 var (
@@ -136,75 +132,6 @@ func nameOf(args []string) string {
 	return strings.ToLower(args[0])
 }
 
-// compared lists the settings that [Conn.Settings] reads.
-var compared = []string{
-	"maxmemory", "maxmemory-policy", "appendonly", "save", "replica-priority", "replica-read-only", "min-replicas-to-write",
-	"requirepass", "masterauth", "repl-diskless-sync", "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas",
-	"client-output-buffer-limit", "repl-timeout",
-}
-
-// Settings returns the instance's memory, persistence, replication and password settings, keyed by
-// their redis.conf names. A password is reported as "set", or as "" if there is none. Settings that
-// the instance does not report are omitted. If CONFIG GET is rejected, unknown is the reason, and
-// the result has only the settings that INFO shows.
-func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknown error, err error) {
-	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "memory"}, []string{"INFO", "persistence"}, []string{"INFO", "replication"})
-	if err != nil {
-		return nil, nil, err
-	}
-	settings = map[string]string{}
-	for _, r := range replies {
-		if text, ok := r.(string); ok {
-			settingsOf(text, settings)
-		}
-	}
-	values, unknown, err := c.config(ctx, compared...)
-	maps.Copy(settings, values)
-	for _, name := range []string{"requirepass", "masterauth"} {
-		if settings[name] != "" {
-			settings[name] = "set"
-		}
-	}
-	return settings, unknown, err
-}
-
-// settingsOf copies the settings that appear in an INFO text into the map, under their redis.conf
-// names.
-func settingsOf(text string, into map[string]string) {
-	yesOrNo := map[string]string{"1": "yes", "0": "no"}
-	for line := range strings.Lines(text) {
-		key, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
-		switch key {
-		case "maxmemory":
-			if _, err := strconv.ParseInt(value, 10, 64); err == nil {
-				into["maxmemory"] = value
-			}
-		case "maxmemory_policy":
-			into["maxmemory-policy"] = value
-		case "aof_enabled":
-			into["appendonly"] = yesOrNo[value]
-		case "slave_read_only":
-			into["replica-read-only"] = yesOrNo[value]
-		}
-	}
-}
-
-// CertificateEnds returns the earliest expiry time in the instance's certificate chain, or zero
-// without TLS.
-func (c *Conn) CertificateEnds() time.Time {
-	var first time.Time
-	link, ok := c.net.(*tls.Conn)
-	if !ok {
-		return first
-	}
-	for _, cert := range link.ConnectionState().PeerCertificates {
-		if first.IsZero() || cert.NotAfter.Before(first) {
-			first = cert.NotAfter
-		}
-	}
-	return first
-}
-
 // FailoverRights returns the rejected commands without which a failover is impossible, in lower
 // case. As with [Conn.Rights], the connection is unusable afterwards.
 func (c *Conn) FailoverRights(ctx context.Context) (denied []string, err error) {
@@ -215,14 +142,6 @@ func (c *Conn) FailoverRights(ctx context.Context) (denied []string, err error) 
 		}
 	}
 	return denied, err
-}
-
-// SavesNothing reports whether the save setting is empty, so that the instance writes no RDB file
-// even on a clean shutdown.
-func (c *Conn) SavesNothing(ctx context.Context) bool {
-	values, _, _ := c.config(ctx, "save")
-	save, known := values["save"]
-	return known && save == ""
 }
 
 // MayReadWrites returns an error if [Conn.ReadWrites] would be rejected because PSYNC is forbidden

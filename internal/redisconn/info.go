@@ -1,0 +1,126 @@
+package redisconn
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// These commands request the sections that [detector.ParseInfo] needs. Requesting all sections
+// costs ten times as much, and INFO accepts several sections only since Redis 7.0. One command per
+// section works on every version, and the single command is used once a reading has shown that the
+// version supports it.
+var (
+	infoCommands = [][]string{
+		{"INFO", "server"},
+		{"INFO", "replication"},
+		{"INFO", "persistence"},
+		{"INFO", "keyspace"},
+		{"INFO", "clients"},
+		{"INFO", "stats"},
+		{"INFO", "errorstats"},
+	}
+	infoCommand = [][]string{{"INFO", "server", "replication", "persistence", "keyspace", "clients", "stats", "errorstats"}}
+)
+
+// These variants add the memory section, which is long. It is read if the key count says little
+// about the amount of data, which is the case up to [fewKeys] keys, and in the first reading, which
+// may be of a restarted process. It is also read from every replica with keys, which may have to be
+// compared with such a process immediately.
+var (
+	sizedCommands = append(slices.Clip(infoCommands), []string{"INFO", "memory"})
+	sizedCommand  = [][]string{append(slices.Clip(infoCommand[0]), "memory")}
+)
+
+const fewKeys = 1000
+
+// infos returns the INFO commands for the next reading, chosen from the previous reading.
+func (c *Conn) infos() [][]string {
+	switch {
+	case c.sections && c.unsized:
+		return infoCommand
+	case c.sections:
+		return sizedCommand
+	case c.unsized:
+		return infoCommands
+	}
+	return sizedCommands
+}
+
+// Info reads and parses INFO. If the instance rejects the command, the error is a [ReplyError].
+func (c *Conn) Info(ctx context.Context) (*detector.Info, error) {
+	var a infoReply
+	err := c.converse(ctx, maxList, func() error { return a.read(c) }, c.infos()...)
+	return a.info, cmp.Or(err, a.refused)
+}
+
+// InfoLate is [Conn.ReadLate] for [Conn.Info].
+func (c *Conn) InfoLate(ctx context.Context) (*detector.Info, error) {
+	var a infoReply
+	err := c.late(ctx, len(c.infos()), func() error { return a.read(c) })
+	return a.info, cmp.Or(err, a.refused)
+}
+
+// infoReply is the result of an INFO exchange.
+type infoReply struct {
+	info    *detector.Info
+	refused error // The reply was complete, but was an error or could not be parsed.
+}
+
+// read reads the replies and parses them directly from the connection's buffer.
+func (a *infoReply) read(c *Conn) error {
+	replies, err := c.in.texts(len(c.infos()))
+	if err != nil {
+		return err
+	}
+	a.info, a.refused = c.parseInfo(replies)
+	c.in.done()
+	return nil
+}
+
+// parseInfo parses the replies to [Conn.infos], and notes which commands the next reading needs.
+func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
+	var text []byte
+	for _, r := range replies {
+		switch r := r.(type) {
+		case []byte:
+			text = joined(text, r)
+		case string:
+			text = joined(text, []byte(r))
+		case ReplyError:
+			c.sections = false // The instance may have rejected the multi-section form.
+			return nil, r
+		default:
+			return nil, c.fault(infoCommands[0], fmt.Errorf("%w: unexpected reply of type %T", errProtocol, r))
+		}
+	}
+	info, err := detector.ParseInfo(text)
+	if err != nil {
+		return nil, c.fault(infoCommands[0], err)
+	}
+	info.Text = detector.KeepText(text)
+	c.sections = detector.From7(info.Version)
+	c.unsized = !info.Loading && (info.Keys <= 0 || info.Keys > fewKeys && info.Role != raftfsm.RoleReplica)
+	return info, nil
+}
+
+// joined concatenates two INFO sections. If a is nil, it returns b without copying.
+func joined(a, b []byte) []byte {
+	if a == nil {
+		return b
+	}
+	return slices.Concat(a, []byte("\r\n"), b)
+}
+
+// offsetIn returns the replication offset in an INFO text, or -1 if there is none.
+func offsetIn(text string) int64 {
+	info, err := detector.ParseInfo([]byte(text))
+	if err != nil {
+		return -1
+	}
+	return info.Offset
+}

@@ -1,0 +1,36 @@
+package redisconn
+
+import (
+	"context"
+	"errors"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+)
+
+// Ping sends PING and classifies the reply. It returns an error only if the connection fails.
+func (c *Conn) Ping(ctx context.Context) (detector.ReplyClass, error) {
+	return pong(c.Do(ctx, "PING"))
+}
+
+// PingLate is [Conn.ReadLate] for a PING.
+func (c *Conn) PingLate(ctx context.Context) (detector.ReplyClass, error) {
+	return pong(c.ReadLate(ctx))
+}
+
+// pong classifies the result of a PING. An error reply becomes a class, not an error.
+func pong(reply any, err error) (detector.ReplyClass, error) {
+	var refused ReplyError
+	switch {
+	case errors.As(err, &refused):
+		if class := detector.ClassifyReply(refused.Text); class != detector.ReplyNone && class != detector.ReplyPong {
+			return class, nil
+		}
+		return detector.ReplyOther, nil // The malformed replies "-" and "-PONG".
+	case err != nil:
+		return detector.ReplyNone, err
+	}
+	if text, ok := reply.(string); ok && text == "PONG" {
+		return detector.ReplyPong, nil
+	}
+	return detector.ReplyOther, nil
+}
