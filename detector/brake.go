@@ -9,55 +9,57 @@ type Census struct {
 	Masters, Silent int
 	// Reached is true if an instance that is not down has responded recently, and its reply shows
 	// that this node's own route to the unresponsive masters works. It needs to be computed only if
-	// [Brake.Asks] returns true.
+	// [Brake.NeedsReachability] returns true.
 	Reached bool
 }
 
-// brakeLeast is the minimum number of unresponsive masters that engages the brake. With fewer
+// brakeMinMasters is the minimum number of unresponsive masters that engages the brake. With fewer
 // masters, half of them may well run on one failed machine.
-const brakeLeast = 10
+const brakeMinMasters = 10
 
-// brakeRelease is how long instances must be reachable again before the brake is released. After a
+// brakeReleaseDelay is how long instances must be reachable again before the brake is released. After a
 // partition, connections do not all recover at the same moment.
-const brakeRelease = 2 * time.Second
+const brakeReleaseDelay = 2 * time.Second
 
 // Brake suspends a node's down votes when the node itself is probably partitioned: too many masters
 // are unresponsive, and no other instance responds either. The failure of a rack with most of the
 // masters does not engage the brake, because their replicas in other racks still respond. The zero
 // value is a released brake.
 type Brake struct {
-	on      bool
-	reached time.Time // reached is when instances became reachable again, or zero while none is.
+	engaged        bool
+	reachableSince time.Time // This is when instances became reachable again, or zero while none is.
 }
 
 // Judge updates the brake and reports whether the node must withhold new down votes. The brake
 // engages if more than percent of all masters are unresponsive; 0 disables it. The caller must keep
 // calling this method while votes are withheld.
 func (b *Brake) Judge(now time.Time, c Census, percent int) bool {
-	tooMany := c.tooMany(percent)
+	tooMany := c.exceedsThreshold(percent)
 	switch {
-	case !b.on:
-		b.on = tooMany && !c.Reached
+	case !b.engaged:
+		b.engaged = tooMany && !c.Reached
 	case !tooMany && !c.Reached, percent == 0:
 		// The masters were removed, or an operator disabled the brake.
 		b.Release()
 	case !c.Reached:
-		b.reached = time.Time{}
-	case b.reached.IsZero():
-		b.reached = now
-	case now.Sub(b.reached) >= brakeRelease:
+		b.reachableSince = time.Time{}
+	case b.reachableSince.IsZero():
+		b.reachableSince = now
+	case now.Sub(b.reachableSince) >= brakeReleaseDelay:
 		b.Release()
 	}
-	return b.on
+	return b.engaged
 }
 
-// Asks reports whether the result of [Brake.Judge] depends on [Census.Reached]. It does not if the
+// NeedsReachability reports whether the result of [Brake.Judge] depends on [Census.Reached]. It does not if the
 // brake is released and few masters are unresponsive.
-func (b *Brake) Asks(c Census, percent int) bool { return b.on || c.tooMany(percent) }
+func (b *Brake) NeedsReachability(c Census, percent int) bool {
+	return b.engaged || c.exceedsThreshold(percent)
+}
 
-// tooMany reports whether enough masters are unresponsive to engage the brake.
-func (c Census) tooMany(percent int) bool {
-	return percent > 0 && c.Silent >= brakeLeast && 100*c.Silent > percent*c.Masters
+// exceedsThreshold reports whether enough masters are unresponsive to engage the brake.
+func (c Census) exceedsThreshold(percent int) bool {
+	return percent > 0 && c.Silent >= brakeMinMasters && 100*c.Silent > percent*c.Masters
 }
 
 // Release resets the brake. The caller uses it when there are no votes to withhold.

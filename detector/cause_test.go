@@ -30,7 +30,7 @@ func TestCurrentCause(t *testing.T) {
 		fail(&track, now.Add(2*time.Second))
 		o := track.Observation(raftfsm.Addr{})
 		if o.CurrentCause() != want || o.Why() != raftfsm.CauseWord(want) || o.Refusal != ReplyNone || o.Cause != raftfsm.CauseError {
-			t.Errorf("got %+v (%s), want the current cause %v, and the verdict unchanged", o, o.Why(), want)
+			t.Errorf("got %+v (%s), want the current cause %v, and the SDOWN cause unchanged", o, o.Why(), want)
 		}
 	}
 }

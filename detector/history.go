@@ -23,28 +23,28 @@ func (i *Info) History() History {
 	return History{ReplID: i.ReplID, ReplID2: i.ReplID2, SecondOffset: i.SecondOffset, Offset: i.Offset}
 }
 
-// known reports whether id is a real replication ID, rather than empty or all zeros.
-func known(id string) bool { return id != "" && id != zeroReplID }
+// isValidReplID reports whether id is a real replication ID, rather than empty or all zeros.
+func isValidReplID(id string) bool { return id != "" && id != zeroReplID }
 
 // SameHistory reports whether l and o have the same current replication ID. Offsets are not
 // compared.
-func (l History) SameHistory(o History) bool { return known(l.ReplID) && l.ReplID == o.ReplID }
+func (l History) SameHistory(o History) bool { return isValidReplID(l.ReplID) && l.ReplID == o.ReplID }
 
 // PromotedFrom reports whether the instance left the history replID to start its own, as a promoted
 // replica does.
 func (l History) PromotedFrom(replID string) bool {
-	return known(replID) && l.ReplID2 == replID && l.ReplID != replID
+	return isValidReplID(replID) && l.ReplID2 == replID && l.ReplID != replID
 }
 
 // Continues reports whether l is still in the history replID or was promoted from it.
 func (l History) Continues(replID string) bool {
-	return known(replID) && (l.ReplID == replID || l.ReplID2 == replID)
+	return isValidReplID(replID) && (l.ReplID == replID || l.ReplID2 == replID)
 }
 
 // Related reports whether l and o share a current or previous history, regardless of when they
 // diverged.
 func (l History) Related(o History) bool {
-	return l.Continues(o.ReplID) || o.Continues(l.ReplID) || (known(l.ReplID2) && l.ReplID2 == o.ReplID2)
+	return l.Continues(o.ReplID) || o.Continues(l.ReplID) || (isValidReplID(l.ReplID2) && l.ReplID2 == o.ReplID2)
 }
 
 // IsPrefixOf reports whether l's data is a prefix of master's data, so that l could replicate from
@@ -52,7 +52,7 @@ func (l History) Related(o History) bool {
 // (masterTryPartialResynchronization in replication.c), except that the backlog is not checked.
 func (l History) IsPrefixOf(master History) bool {
 	switch {
-	case l.Offset < 0 || !known(l.ReplID):
+	case l.Offset < 0 || !isValidReplID(l.ReplID):
 		return false
 	case l.ReplID == master.ReplID:
 		return l.Offset <= master.Offset
@@ -96,7 +96,7 @@ func (l History) Departs(o History) (offset int64, ok bool) {
 // its master. Nodes record this in the Raft log as the replication ID under which the replica was
 // last in sync.
 func (i *Info) InSync() bool {
-	return i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress && i.whole()
+	return i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress && i.hasCompleteData()
 }
 
 // Promotable reports whether a replica has a complete dataset, so that promoting it would not empty
@@ -113,7 +113,7 @@ func (i *Info) InSync() bool {
 // written yet. If the link is down, the replica must have been seen in sync under an ID that it
 // still reports, and an offset of 0 or 1 is accepted only if the group never got further.
 func (i *Info) Promotable(syncedID string, reached int64) bool {
-	if i.Role != raftfsm.RoleReplica || i.SyncInProgress || !i.whole() {
+	if i.Role != raftfsm.RoleReplica || i.SyncInProgress || !i.hasCompleteData() {
 		return false
 	}
 	if i.MasterLinkUp {
@@ -123,8 +123,10 @@ func (i *Info) Promotable(syncedID string, reached int64) bool {
 	return i.History().Continues(syncedID) && (i.Offset > 1 || untouched)
 }
 
-// whole reports whether the instance has a replication ID and is not loading data.
-func (i *Info) whole() bool { return !i.Loading && !i.AsyncLoading && known(i.ReplID) }
+// hasCompleteData reports whether the instance has a replication ID and is not loading data.
+func (i *Info) hasCompleteData() bool {
+	return !i.Loading && !i.AsyncLoading && isValidReplID(i.ReplID)
+}
 
 // Restarted reports whether the reading comes from a different process than the one with the given
 // run ID. It returns false if either ID is unknown.

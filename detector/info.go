@@ -19,7 +19,7 @@ var errInfo = errors.New("invalid INFO reply")
 // These limits cap the memory that an INFO reply can make a node retain.
 const (
 	maxInfoReplicas = 1024
-	maxInfoWord     = 256
+	maxInfoValue    = 256
 )
 
 // MaxInfoText is the maximum size of [Info.Text], in bytes.
@@ -32,12 +32,12 @@ var skippedSections = []string{"# Persistence", "# Memory", "# Keyspace", "# Cli
 // skipped sections, up to [MaxInfoText] bytes.
 func KeepText(text []byte) string {
 	size := 0
-	for line := range kept(text) {
+	for line := range keptLines(text) {
 		size += len(line)
 	}
 	var b strings.Builder
 	b.Grow(size)
-	for line := range kept(text) {
+	for line := range keptLines(text) {
 		b.Write(line)
 	}
 	keep := b.String()
@@ -47,8 +47,8 @@ func KeepText(text []byte) string {
 	return keep
 }
 
-// kept yields the lines outside the skipped sections until [MaxInfoText] is reached.
-func kept(text []byte) iter.Seq[[]byte] {
+// keptLines yields the lines outside the skipped sections until [MaxInfoText] is reached.
+func keptLines(text []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		skip, room := false, MaxInfoText
 		for line := range bytes.Lines(text) {
@@ -65,9 +65,9 @@ func kept(text []byte) iter.Seq[[]byte] {
 	}
 }
 
-// emptyAOF is the size in bytes below which an AOF is assumed to contain no keys. Since Redis 7.0,
+// emptyAOFSize is the size in bytes below which an AOF is assumed to contain no keys. Since Redis 7.0,
 // even an empty AOF starts with an RDB preamble.
-const emptyAOF = 512
+const emptyAOFSize = 512
 
 // ParseInfo parses an INFO reply. It accepts the sections that [Info] lists in any order, and skips
 // all others. A missing or malformed field gets its zero value, or -1 for offsets and times. The
@@ -76,33 +76,33 @@ const emptyAOF = 512
 func ParseInfo(text []byte) (*Info, error) {
 	i := &Info{SecondOffset: -1, Offset: -1, MasterLinkDown: -1, MasterLastIO: -1, Keys: -1}
 	var masterOffset, replicaOffset int64 = -1, -1
-	kept := persistence{size: -1, base: -1, changes: -1, loaded: -1}
+	kept := persistence{aofSize: -1, aofBaseSize: -1, changes: -1, loadedKeys: -1}
 	for line := range bytes.Lines(text) {
 		name, value, ok := bytes.Cut(bytes.TrimRight(line, "\r\n"), []byte(":"))
 		if string(name) == "# Keyspace" {
 			i.Keys = max(i.Keys, 0) // Empty databases have no line.
 		}
-		if !ok || len(name) > maxInfoWord {
+		if !ok || len(name) > maxInfoValue {
 			continue
 		}
 		switch string(name) {
 		case "master_repl_offset":
-			masterOffset = number(value, -1)
+			masterOffset = parseNumber(value, -1)
 		case "slave_repl_offset":
-			replicaOffset = number(value, -1)
+			replicaOffset = parseNumber(value, -1)
 		default:
-			if !kept.set(name, value) && !i.Clients.set(name, value) {
-				i.set(name, value)
+			if !kept.setField(name, value) && !i.Clients.setField(name, value) {
+				i.setField(name, value)
 			}
 		}
 	}
-	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.failed, kept.untouched()
-	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loaded == 0
+	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed, kept.hasNoWrites()
+	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loadedKeys == 0
 	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that exist without any write
 	// must then have come from a file. Note that a diskless resync also sets kept.saved.
-	i.Dump = kept.saves > 0 || kept.loaded > 0 || !From7(i.Version) && (kept.saved || kept.changes == 0 && i.Keys > 0 && !kept.aof)
-	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.size >= 0 && kept.size < emptyAOF
-	i.AOFNew = kept.aof && kept.base == 0 && !i.Rewriting
+	i.Dump = kept.saves > 0 || kept.loadedKeys > 0 || !From7(i.Version) && (kept.saved || kept.changes == 0 && i.Keys > 0 && !kept.aof)
+	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.aofSize >= 0 && kept.aofSize < emptyAOFSize
+	i.AOFNew = kept.aof && kept.aofBaseSize == 0 && !i.Rewriting
 	if i.AOF && (From7(i.Version) || i.Expiring > 0) { // Expiring keys also make the file grow.
 		i.Changes = max(0, kept.changes)
 	}
@@ -130,36 +130,36 @@ func (i *Info) Differs(j *Info) bool {
 		!slices.EqualFunc(i.Replicas, j.Replicas, func(a, b ReplicaLine) bool { return a.Addr == b.Addr && a.State == b.State })
 }
 
-// Lags reports whether a master lists an online replica that has not acknowledged anything for more
+// HasLaggingReplica reports whether a master lists an online replica that has not acknowledged anything for more
 // than two seconds. Replicas normally acknowledge every second.
-func (i *Info) Lags() bool {
+func (i *Info) HasLaggingReplica() bool {
 	return slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" && r.Lag > 2*time.Second })
 }
 
-// set stores one INFO field in i. Unknown fields are ignored.
-func (i *Info) set(name, value []byte) {
+// setField stores one INFO field in i. Unknown fields are ignored.
+func (i *Info) setField(name, value []byte) {
 	switch string(name) {
 	case "redis_version":
-		i.Version = word(value)
+		i.Version = printableValue(value)
 	case "valkey_version":
-		i.Valkey = word(value)
+		i.Valkey = printableValue(value)
 	case "run_id":
-		i.RunID = word(value)
+		i.RunID = printableValue(value)
 	case "role":
-		i.Role = roleOf(string(value))
+		i.Role = parseRole(string(value))
 	case "config_file":
 		i.NoConfigFile = len(value) == 0
 	case "uptime_in_seconds":
-		i.Uptime = max(0, seconds(value, 0))
+		i.Uptime = max(0, parseSeconds(value, 0))
 	case "used_memory_dataset":
-		i.Size = number(value, 0)
+		i.Size = parseNumber(value, 0)
 	case "loading":
 		i.Loading = string(value) == "1"
 	case "loading_loaded_perc":
 		percent, _, _ := bytes.Cut(value, []byte("."))
-		i.LoadedPercent = int(min(number(percent, 0), 100))
+		i.LoadedPercent = int(min(parseNumber(percent, 0), 100))
 	case "loading_eta_seconds":
-		i.LoadingLeft = max(0, seconds(value, 0))
+		i.LoadingLeft = max(0, parseSeconds(value, 0))
 	case "async_loading":
 		i.AsyncLoading = string(value) == "1"
 	case "rdb_bgsave_in_progress":
@@ -167,62 +167,62 @@ func (i *Info) set(name, value []byte) {
 	case "aof_rewrite_in_progress", "aof_rewrite_scheduled":
 		i.Rewriting = i.Rewriting || string(value) == "1"
 	case "master_replid":
-		i.ReplID = word(value)
+		i.ReplID = printableValue(value)
 	case "master_replid2":
-		i.ReplID2 = word(value)
+		i.ReplID2 = printableValue(value)
 	case "second_repl_offset":
-		i.SecondOffset = number(value, -1)
+		i.SecondOffset = parseNumber(value, -1)
 	case "master_failover_state":
-		i.FailoverState = word(value)
+		i.FailoverState = printableValue(value)
 	case "repl_backlog_first_byte_offset":
-		i.BacklogFrom = number(value, 0)
+		i.BacklogFrom = parseNumber(value, 0)
 	case "repl_backlog_histlen":
-		i.BacklogSize = number(value, 0)
+		i.BacklogSize = parseNumber(value, 0)
 	case "min_slaves_good_slaves":
 		// Redis reports this field only if both min-replicas settings are nonzero.
-		i.LimitsWrites, i.GoodReplicas = true, int(number(value, 0))
+		i.LimitsWrites, i.GoodReplicas = true, int(parseNumber(value, 0))
 	default:
-		i.setReplica(name, value)
+		i.setReplicationOrKeyspaceField(name, value)
 	}
 }
 
 // persistence holds the fields of INFO persistence that show which data survives a restart.
 type persistence struct {
-	// aof is true if the AOF is enabled, and failed if its last rewrite or write failed.
-	aof, failed bool
-	// size is the current size of the AOF, and base is its size at startup or after the last
+	// aof is true if the AOF is enabled, and aofFailed if its last rewrite or write failed.
+	aof, aofFailed bool
+	// aofSize is the current size of the AOF, and aofBaseSize is its size at startup or after the last
 	// rewrite. changes counts the changes since the last RDB save. Each is -1 if it is unknown.
-	size, base, changes int64
-	// loaded counts the keys in the last loaded RDB file, including expired keys; -1 if unknown.
-	loaded int64
-	saved  bool // saved is true if the process has run a background save.
+	aofSize, aofBaseSize, changes int64
+	// loadedKeys counts the keys in the last loaded RDB file, including expired keys; -1 if unknown.
+	loadedKeys int64
+	saved      bool // saved is true if the process has run a background save.
 	// saves counts the RDB saves, including SAVE. Redis reports it since 7.0.
 	saves int64
 	// lastSave is the Unix time of the last save, or of the start of the process.
 	lastSave int64
 }
 
-// set stores an INFO field, and reports whether the field is one of those in p.
-func (p *persistence) set(name, value []byte) bool {
+// setField stores an INFO field, and reports whether the field is one of those in p.
+func (p *persistence) setField(name, value []byte) bool {
 	switch string(name) {
 	case "aof_enabled":
 		p.aof = string(value) == "1"
 	case "aof_last_bgrewrite_status", "aof_last_write_status":
-		p.failed = p.failed || string(value) != "ok"
+		p.aofFailed = p.aofFailed || string(value) != "ok"
 	case "aof_current_size":
-		p.size = number(value, -1)
+		p.aofSize = parseNumber(value, -1)
 	case "aof_base_size":
-		p.base = number(value, -1)
+		p.aofBaseSize = parseNumber(value, -1)
 	case "rdb_changes_since_last_save":
-		p.changes = number(value, -1)
+		p.changes = parseNumber(value, -1)
 	case "rdb_last_load_keys_loaded", "rdb_last_load_keys_expired":
-		if p.loaded = max(p.loaded, 0); string(value) != "0" {
-			p.loaded += number(value, 1)
+		if p.loadedKeys = max(p.loadedKeys, 0); string(value) != "0" {
+			p.loadedKeys += parseNumber(value, 1)
 		}
 	case "rdb_saves":
-		p.saves = number(value, 0)
+		p.saves = parseNumber(value, 0)
 	case "rdb_last_save_time":
-		p.lastSave = number(value, 0)
+		p.lastSave = parseNumber(value, 0)
 	case "rdb_last_bgsave_time_sec":
 		p.saved = string(value) != "-1"
 	default:
@@ -231,46 +231,46 @@ func (p *persistence) set(name, value []byte) bool {
 	return true
 }
 
-// untouched reports whether the process has received no write since it started. Commands loaded
+// hasNoWrites reports whether the process has received no write since it started. Commands loaded
 // from an AOF count as changes, so with an AOF the file's growth is used instead. Since Redis 7.0,
 // growth is measured from the last rewrite, and only a file that has not grown is conclusive.
-func (p *persistence) untouched() bool {
+func (p *persistence) hasNoWrites() bool {
 	if p.aof {
-		return p.size >= 0 && p.size == p.base
+		return p.aofSize >= 0 && p.aofSize == p.aofBaseSize
 	}
 	return p.changes == 0 && !p.saved
 }
 
-// sinceEpoch is longer than any real link downtime. If the link was never up, Redis 6 reports the
+// neverUpThreshold is longer than any real link downtime. If the link was never up, Redis 6 reports the
 // time since 1970.
-const sinceEpoch = 1e9 * time.Second
+const neverUpThreshold = 1e9 * time.Second
 
-// setReplica stores the fields that only a replica reports, the dbN lines of the keyspace section,
+// setReplicationOrKeyspaceField stores the fields that only a replica reports, the dbN lines of the keyspace section,
 // and the slaveN lines of a master.
-func (i *Info) setReplica(name, value []byte) {
+func (i *Info) setReplicationOrKeyspaceField(name, value []byte) {
 	switch string(name) {
 	case "master_host":
-		i.MasterHost = word(value)
+		i.MasterHost = printableValue(value)
 	case "master_port":
-		i.MasterPort = int(number(value, 0))
+		i.MasterPort = int(parseNumber(value, 0))
 	case "master_link_status":
 		i.MasterLinkUp = string(value) == "up"
 	case "master_link_down_since_seconds":
-		if i.MasterLinkDown = seconds(value, -1); i.MasterLinkDown >= sinceEpoch {
+		if i.MasterLinkDown = parseSeconds(value, -1); i.MasterLinkDown >= neverUpThreshold {
 			i.MasterLinkDown = -1
 		}
 	case "master_last_io_seconds_ago":
-		i.MasterLastIO = seconds(value, -1)
+		i.MasterLastIO = parseSeconds(value, -1)
 	case "master_sync_in_progress":
 		i.SyncInProgress = string(value) == "1"
 	case "slave_priority":
-		i.Priority = int(number(value, 0))
+		i.Priority = int(parseNumber(value, 0))
 	case "replica_announced":
 		i.Unannounced = string(value) == "0"
 	default:
 		if n, found := bytes.CutPrefix(name, []byte("db")); found && len(n) > 0 && len(bytes.Trim(n, "0123456789")) == 0 {
 			if i.Database = 0; i.Keys <= 0 {
-				i.Database = int(number(n, 0))
+				i.Database = int(parseNumber(n, 0))
 			}
 			i.Databases++
 			i.addKeys(value)
@@ -301,11 +301,11 @@ func (i *Info) addKeys(value []byte) {
 	for pair := range bytes.SplitSeq(value, []byte(",")) {
 		switch name, v, _ := bytes.Cut(pair, []byte("=")); string(name) {
 		case "keys":
-			i.Keys += number(v, 0)
+			i.Keys += parseNumber(v, 0)
 		case "expires":
-			i.Expiring += number(v, 0)
+			i.Expiring += parseNumber(v, 0)
 		case "avg_ttl": // Keep the shortest average of all databases.
-			ttl := time.Duration(min(number(v, 0), maxTTL)) * time.Millisecond
+			ttl := time.Duration(min(parseNumber(v, 0), maxTTL)) * time.Millisecond
 			if ttl > 0 && (i.AverageTTL == 0 || ttl < i.AverageTTL) {
 				i.AverageTTL = ttl
 			}
@@ -325,13 +325,13 @@ func parseReplicaLine(value []byte) (ReplicaLine, bool) {
 		case "ip":
 			host = string(v)
 		case "port":
-			port = number(v, 0)
+			port = parseNumber(v, 0)
 		case "state":
-			line.State = word(v)
+			line.State = printableValue(v)
 		case "offset":
-			line.Offset = number(v, -1)
+			line.Offset = parseNumber(v, -1)
 		case "lag":
-			line.Lag = seconds(v, -1)
+			line.Lag = parseSeconds(v, -1)
 		case "type":
 			line.RDBChannel = string(v) == "rdb-channel"
 		}
@@ -354,7 +354,7 @@ func From7(version string) bool {
 	return err == nil && n >= 7
 }
 
-func roleOf(value string) raftfsm.Role {
+func parseRole(value string) raftfsm.Role {
 	switch value {
 	case "master":
 		return raftfsm.RoleMaster
@@ -364,9 +364,9 @@ func roleOf(value string) raftfsm.Role {
 	return raftfsm.RoleUnknown
 }
 
-// word returns value if it is short printable ASCII, which is safe to display, and "" otherwise.
-func word(value []byte) string {
-	if len(value) > maxInfoWord {
+// printableValue returns value if it is short printable ASCII, which is safe to display, and "" otherwise.
+func printableValue(value []byte) string {
+	if len(value) > maxInfoValue {
 		return ""
 	}
 	for _, c := range value {
@@ -377,8 +377,8 @@ func word(value []byte) string {
 	return string(value)
 }
 
-// number parses an integer. It returns missing if the value is malformed or less than missing.
-func number(value []byte, missing int64) int64 {
+// parseNumber parses an integer. It returns missing if the value is malformed or less than missing.
+func parseNumber(value []byte, missing int64) int64 {
 	n, err := strconv.ParseInt(string(value), 10, 64)
 	if err != nil || n < missing {
 		return missing
@@ -386,10 +386,10 @@ func number(value []byte, missing int64) int64 {
 	return n
 }
 
-// seconds parses a number of seconds, and returns missing if the value is malformed or too large.
+// parseSeconds parses a number of seconds, and returns missing if the value is malformed or too large.
 // Redis reports -1 for "unknown" or "never", which is returned as the marker -1 (one nanosecond
 // below zero).
-func seconds(value []byte, missing time.Duration) time.Duration {
+func parseSeconds(value []byte, missing time.Duration) time.Duration {
 	n, err := strconv.ParseInt(string(value), 10, 64)
 	switch {
 	case err != nil || n > math.MaxInt64/int64(time.Second):

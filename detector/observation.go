@@ -22,9 +22,9 @@ type Observation struct {
 	// Refusal is the error that the instance currently returns for PING, or [ReplyNone].
 	Refusal ReplyClass
 	// Unseen is the local error that prevents this node from probing the instance, or "" if there
-	// is none. UnseenSince is when probing became impossible.
-	Unseen      string
-	UnseenSince time.Time
+	// is none. LocalErrorSince is when probing became impossible.
+	Unseen          string
+	LocalErrorSince time.Time
 	// AuthRejected is true if the instance is alive but rejects sentineld's credentials, ACL
 	// permissions or TLS handshake.
 	AuthRejected bool

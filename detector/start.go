@@ -66,7 +66,7 @@ func (o Observation) With(i *Info, at time.Time) Observation {
 func (o Observation) nextStart(i *Info, at time.Time) *Start {
 	s := o.Start
 	if s == nil || s.RunID != i.RunID {
-		s = o.restart(i)
+		s = o.startOfNewProcess(i)
 	}
 	switch {
 	case i.Loading:
@@ -76,15 +76,15 @@ func (o Observation) nextStart(i *Info, at time.Time) *Start {
 		if o.Outage.Last.After(began) {
 			began = o.Outage.Last
 		}
-		return s.serving(i, began, at)
-	case i.Role == raftfsm.RoleMaster && (o.Info.Role != raftfsm.RoleMaster || known(i.ReplID2) && i.ReplID2 != o.Info.ReplID2):
-		return s.promoted(o.Info, i, at)
+		return s.withFirstReading(i, began, at)
+	case i.Role == raftfsm.RoleMaster && (o.Info.Role != raftfsm.RoleMaster || isValidReplID(i.ReplID2) && i.ReplID2 != o.Info.ReplID2):
+		return s.afterPromotion(o.Info, i, at)
 	}
 	return s
 }
 
-// restart returns the start of a process that this node has not read before.
-func (o Observation) restart(i *Info) *Start {
+// startOfNewProcess returns the start of a process that this node has not read before.
+func (o Observation) startOfNewProcess(i *Info) *Start {
 	s := &Start{RunID: i.RunID}
 	switch {
 	case o.Start != nil && o.Start.At.IsZero(): // The previous process exited while it was loading.
@@ -98,16 +98,16 @@ func (o Observation) restart(i *Info) *Start {
 	return s
 }
 
-// youngProcess is the uptime up to which a process counts as just started, even if this node did
+// recentStartUptime is the uptime up to which a process counts as just started, even if this node did
 // not see the restart.
-const youngProcess = 10 * time.Second
+const recentStartUptime = 10 * time.Second
 
-// serving completes a start with the first reading after the data was loaded.
-func (s Start) serving(i *Info, began, at time.Time) *Start {
+// withFirstReading completes a start with the first reading after the data was loaded.
+func (s Start) withFirstReading(i *Info, began, at time.Time) *Start {
 	s.At, s.Loaded, s.Source = began, i.Dataset(), sourceOf(i)
 	s.Keys = raftfsm.KeyCount{Total: max(i.Keys, 0), Expiring: i.Expiring}
 	switch {
-	case s.Source == SourceNothing && (s.Witnessed() || i.Uptime <= youngProcess):
+	case s.Source == SourceNothing && (s.Witnessed() || i.Uptime <= recentStartUptime):
 		s.Keys = raftfsm.KeyCount{}
 	case s.Source == SourceFile, s.Source == SourceOffsets:
 		s.Keys.ExpiredPercent = s.Before.expiredPercent(at.Sub(s.BeforeAt))
@@ -120,10 +120,10 @@ func (s Start) serving(i *Info, began, at time.Time) *Start {
 	case i.Role == raftfsm.RoleMaster && s.Source == SourceFile && !i.AOF && From7(i.Version) && s.Before.Backlog:
 		// The file has no replication ID, so it was saved before the previous history began.
 		s.Source, s.Parent = SourceOffsets, raftfsm.Position{ReplID: s.Before.ReplID, Offset: -1}
-	case (i.AOF || !known(i.ReplID2)) && s.Witnessed() && !s.Lacks(s.Before):
+	case (i.AOF || !isValidReplID(i.ReplID2)) && s.Witnessed() && !s.Lacks(s.Before):
 		s.Parent, s.Estimated = s.Before.Position, true
 	default:
-		s.Parent = i.parent()
+		s.Parent = i.parentPosition()
 	}
 	return &s
 }
@@ -137,9 +137,9 @@ func sourceOf(i *Info) Source {
 		return SourceUnproven
 	case i.AOF:
 		return SourceFile
-	case i.LoadedNothing && (i.Keys == 0 || !known(i.ReplID2)):
+	case i.LoadedNothing && (i.Keys == 0 || !isValidReplID(i.ReplID2)):
 		return SourceNothing
-	case known(i.ReplID2):
+	case isValidReplID(i.ReplID2):
 		return SourceOffsets
 	case i.Keys == 0 && !i.Dump:
 		return SourceNothing
@@ -149,9 +149,9 @@ func sourceOf(i *Info) Source {
 	return SourceFile
 }
 
-// promoted returns the start of a replica that has become a master between two readings.
-func (s *Start) promoted(was, i *Info, at time.Time) *Start {
-	next := &Start{RunID: s.RunID, At: at, Promoted: true, Loaded: i.Dataset(), Source: SourceOffsets, Parent: i.parent()}
+// afterPromotion returns the start of a replica that has become a master between two readings.
+func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
+	next := &Start{RunID: s.RunID, At: at, Promoted: true, Loaded: i.Dataset(), Source: SourceOffsets, Parent: i.parentPosition()}
 	// Clients may have written since the promotion, so the lower of the two counts is the safe one.
 	next.Keys = raftfsm.KeyCount{Total: max(i.Keys, 0), Expiring: i.Expiring}
 	if !was.Loading && was.Keys >= 0 && was.Keys < i.Keys {
@@ -165,9 +165,9 @@ func (s *Start) promoted(was, i *Info, at time.Time) *Start {
 	return next
 }
 
-// parent returns the position at which the instance left its previous history, or zero.
-func (i *Info) parent() raftfsm.Position {
-	if !known(i.ReplID2) {
+// parentPosition returns the position at which the instance left its previous history, or zero.
+func (i *Info) parentPosition() raftfsm.Position {
+	if !isValidReplID(i.ReplID2) {
 		return raftfsm.Position{}
 	}
 	return raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
@@ -194,12 +194,12 @@ func (s *Start) Lacks(d Dataset) bool {
 // It returns false if the lineage is up to date, or if the instance does not serve as a master.
 func (o Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
 	i, s, last := o.Info, o.Start, l.Last()
-	if s == nil || i.Loading || i.Role != raftfsm.RoleMaster || !known(i.ReplID) || i.ReplID == last.ReplID {
+	if s == nil || i.Loading || i.Role != raftfsm.RoleMaster || !isValidReplID(i.ReplID) || i.ReplID == last.ReplID {
 		return raftfsm.Branch{}, false
 	}
 	b := raftfsm.Branch{ReplID: i.ReplID, Master: o.Addr, RunID: i.RunID, Parent: s.Parent, Estimated: s.Estimated, Keys: s.Keys}
 	b.Dropped.Known = s.Estimated && !s.Promoted
-	if last.RunID == i.RunID && !known(i.ReplID2) {
+	if last.RunID == i.RunID && !isValidReplID(i.ReplID2) {
 		// Redis changes its replication ID whenever it creates or frees the backlog. The data is the same.
 		b.Parent, b.Estimated = raftfsm.Position{ReplID: last.ReplID, Offset: raftfsm.EndOfHistory}, false
 		b.Keys, b.Dropped.Known = last.Keys, true

@@ -21,34 +21,36 @@ type Clients struct {
 // clients in this way, but so does BLPOP with a timeout of 0.
 func (c Clients) Waiting() int64 { return max(0, c.Blocked-c.Timed) }
 
-// set reads an INFO field, and reports whether the field is one of those in c.
-func (c *Clients) set(name, value []byte) bool {
+// setField reads an INFO field, and reports whether the field is one of those in c.
+func (c *Clients) setField(name, value []byte) bool {
 	switch string(name) {
 	case "connected_clients":
-		c.Connected = number(value, 0)
+		c.Connected = parseNumber(value, 0)
 	case "maxclients":
-		c.Max = number(value, 0)
+		c.Max = parseNumber(value, 0)
 	case "blocked_clients":
-		c.Blocked = number(value, 0)
+		c.Blocked = parseNumber(value, 0)
 	case "clients_in_timeout_table":
-		c.Timed = number(value, 0)
+		c.Timed = parseNumber(value, 0)
 	case "paused_actions":
 		c.Paused = string(value) != "none"
 	case "rejected_connections":
-		c.Errors[RejectedConnections] = number(value, 0)
+		c.Errors[RejectedConnections] = parseNumber(value, 0)
 	case "errorstat_OOM":
-		c.Errors[OutOfMemory] = errorCount(value)
+		c.Errors[OutOfMemory] = parseErrorCount(value)
 	case "errorstat_NOREPLICAS":
-		c.Errors[NoReplicas] = errorCount(value)
+		c.Errors[NoReplicas] = parseErrorCount(value)
 	case "errorstat_READONLY":
-		c.Errors[ReadOnly] = errorCount(value)
+		c.Errors[ReadOnly] = parseErrorCount(value)
 	default:
 		return false
 	}
 	return true
 }
 
-func errorCount(value []byte) int64 { return number(bytes.TrimPrefix(value, []byte("count=")), 0) }
+func parseErrorCount(value []byte) int64 {
+	return parseNumber(bytes.TrimPrefix(value, []byte("count=")), 0)
+}
 
 // AwaitsFailover reports whether the instance has paused writes because Redis's own FAILOVER
 // command is waiting for a replica. In the second state, the instance already reports the replica role.
@@ -148,7 +150,7 @@ func (s *Symptoms) Next(previous, info *Info, now time.Time) *Symptoms {
 	}
 	for kind := range symptomKinds {
 		after.episodes[kind] = nextEpisode(kind, after.episodes[kind], previous, info, now)
-		if noteworthy(kind, before.episodes[kind], after.episodes[kind]) {
+		if needsHealthCheck(kind, before.episodes[kind], after.episodes[kind]) {
 			after.changed = now
 		}
 	}
@@ -189,8 +191,8 @@ func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) E
 	return e
 }
 
-// noteworthy reports whether a health check may find something new after an episode has changed.
-func noteworthy(kind Symptom, was, is Episode) bool {
+// needsHealthCheck reports whether a health check may find something new after an episode has changed.
+func needsHealthCheck(kind Symptom, was, is Episode) bool {
 	if kind == ClientsWaiting { // On a busy queue, unconfirmed episodes come and go all the time.
 		return is.Confirmed() != was.Confirmed() || is.Confirmed() && is.Count > was.Count
 	}

@@ -18,9 +18,9 @@ type step struct {
 
 func sent(t *Track, now time.Time)      { t.Sent(now) }
 func connected(t *Track, _ time.Time)   { t.Connected() }
-func dropped(t *Track, _ time.Time)     { t.Dropped() }
-func doubt(t *Track, now time.Time)     { t.Doubt(now) }
-func unseen(t *Track, now time.Time)    { t.Unseen(now, "no descriptors") }
+func dropped(t *Track, _ time.Time)     { t.RecordClosed() }
+func doubt(t *Track, now time.Time)     { t.RestartTimers(now) }
+func unseen(t *Track, now time.Time)    { t.RecordLocalError(now, "no descriptors") }
 func nothing(*Track, time.Time)         {}
 func pong(t *Track, now time.Time)      { t.Answered(now, ProbePing, ReplyPong) }
 func loading(t *Track, now time.Time)   { t.Answered(now, ProbePing, ReplyLoading) }
@@ -34,9 +34,9 @@ func infoPong(t *Track, now time.Time)  { t.Answered(now, ProbeInfo, ReplyPong) 
 func refused(t *Track, now time.Time)   { t.Broken(now, raftfsm.CauseRefused) }
 func reset(t *Track, now time.Time)     { t.Broken(now, raftfsm.CauseReset) }
 func unreach(t *Track, now time.Time)   { t.Broken(now, raftfsm.CauseUnreachable) }
-func processA(t *Track, now time.Time)  { t.Process(now, "a") }
-func processB(t *Track, now time.Time)  { t.Process(now, "b") }
-func processNo(t *Track, now time.Time) { t.Process(now, "") }
+func processA(t *Track, now time.Time)  { t.RecordRunID(now, "a") }
+func processB(t *Track, now time.Time)  { t.RecordRunID(now, "b") }
+func processNo(t *Track, now time.Time) { t.RecordRunID(now, "") }
 
 func answered(kind ProbeKind, class ReplyClass) func(*Track, time.Time) {
 	return func(t *Track, now time.Time) { t.Answered(now, kind, class) }
@@ -294,11 +294,11 @@ func describe(t *Track) string {
 func TestRebootLimitSpansProcesses(t *testing.T) {
 	var track Track
 	now, limits := time.Unix(1000, 0), Limits{DownAfter: time.Minute, Reboot: 8 * time.Second}
-	track.Process(now, "first")
+	track.RecordRunID(now, "first")
 	track.Answered(now, ProbeInfo, ReplyPong)
 	for n, runID := range []string{"second", "third", "fourth"} {
 		track.Broken(now, raftfsm.CauseReset)
-		track.Process(now, runID)
+		track.RecordRunID(now, runID)
 		track.Answered(now, ProbeInfo, ReplyLoading)
 		now = now.Add(3 * time.Second)
 		if track.Judge(now, limits); track.Down() != (n == 2) {

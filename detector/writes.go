@@ -14,37 +14,37 @@ import (
 type Writes struct {
 	// replID is the replication history that the marks belong to.
 	replID string
-	// former is the history that the master was promoted from, whose offsets continue in replID.
-	// formerEnd is the first offset that the two histories do not share.
-	former    string
-	formerEnd int64
-	marks     []mark // Oldest first.
-	// at, offset and written are from the last reading.
-	at              time.Time
+	// parentReplID is the history that the master was promoted from, whose offsets continue in replID.
+	// parentEnd is the first offset that the two histories do not share.
+	parentReplID string
+	parentEnd    int64
+	marks        []writeMark // Oldest first.
+	// readAt, offset and written are from the last reading.
+	readAt          time.Time
 	offset, written int64
 	// runID identifies the process, and lastSave is the time of its last RDB save by its own clock.
 	runID    string
 	lastSave int64
-	// dumped is an offset up to which the RDB file is known to contain all writes, or -1.
-	dumped int64
-	// left is when the master was first seen in a new history that no replica has joined, or zero.
-	left time.Time
+	// savedOffset is an offset up to which the RDB file is known to contain all writes, or -1.
+	savedOffset int64
+	// divergedAt is when the master was first seen in a new history that no replica has joined, or zero.
+	divergedAt time.Time
 }
 
-// mark is a reading that showed new writes.
-type mark struct {
-	read time.Time
-	// came estimates when the first of the writes arrived: halfway since the previous reading.
-	came time.Time
-	// before is the offset of the previous reading, or -1. Data that ends there is missing a write.
-	before int64
-	offset int64
-	pings  int64 // pings is the maximum number of PINGs that can follow the last write.
+// writeMark is a reading that showed new writes.
+type writeMark struct {
+	readAt time.Time
+	// writtenAt estimates when the first of the writes arrived: halfway since the previous reading.
+	writtenAt time.Time
+	// previousOffset is the offset of the previous reading, or -1. Data that ends there is missing a write.
+	previousOffset int64
+	offset         int64
+	maxPings       int64 // maxPings is the maximum number of PINGs that can follow the last write.
 }
 
-// mostMarks limits the marks that are kept for one master. The oldest mark is dropped first, and
+// maxMarks limits the marks that are kept for one master. The oldest mark is dropped first, and
 // its writes then count as being as old as the next mark.
-const mostMarks = 512
+const maxMarks = 512
 
 // pingSize is the number of bytes that a master's PING to its replicas adds to the offset.
 const pingSize = 14
@@ -55,7 +55,7 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	if i.Role != raftfsm.RoleMaster {
 		return Writes{}
 	}
-	if i.Loading || i.Offset < 0 || !known(i.ReplID) {
+	if i.Loading || i.Offset < 0 || !isValidReplID(i.ReplID) {
 		return w
 	}
 	saved := i.RunID == w.runID && i.LastSave != w.lastSave
@@ -64,47 +64,47 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 		if len(w.marks) > 0 && !slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" }) {
 			// The master restarted, or freed its backlog because it had no replicas. Its former
 			// replicas are missing all writes from now on.
-			if w.left.IsZero() {
-				w.left = now
+			if w.divergedAt.IsZero() {
+				w.divergedAt = now
 			}
 			if saved {
-				w.dumped = math.MaxInt64
+				w.savedOffset = math.MaxInt64
 			}
 			return w
 		}
-		w = Writes{replID: i.ReplID, runID: i.RunID, lastSave: i.LastSave, dumped: -1}
+		w = Writes{replID: i.ReplID, runID: i.RunID, lastSave: i.LastSave, savedOffset: -1}
 	}
-	w.former, w.formerEnd = i.ReplID2, i.SecondOffset
-	elapsed := now.Sub(w.at)
-	wrote := i.Written > w.written || !isPings(i.Offset-w.offset, elapsed)
-	if w.at.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
+	w.parentReplID, w.parentEnd = i.ReplID2, i.SecondOffset
+	elapsed := now.Sub(w.readAt)
+	wrote := i.Written > w.written || !couldBeOnlyPings(i.Offset-w.offset, elapsed)
+	if w.readAt.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
 		first := 0
-		for first < len(w.marks) && (now.Sub(w.marks[first].read) > keep || len(w.marks)-first >= mostMarks) {
+		for first < len(w.marks) && (now.Sub(w.marks[first].readAt) > keep || len(w.marks)-first >= maxMarks) {
 			first++
 		}
-		m := mark{read: now, came: now, before: -1, offset: i.Offset, pings: mostPings(elapsed)}
-		if !w.at.IsZero() {
-			m.came = w.at.Add(elapsed / 2)
+		m := writeMark{readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed)}
+		if !w.readAt.IsZero() {
+			m.writtenAt = w.readAt.Add(elapsed / 2)
 			if wrote {
-				m.before = w.offset
+				m.previousOffset = w.offset
 			}
 		}
 		w.marks = append(slices.Clip(w.marks[first:]), m)
 	}
-	if saved && !w.at.IsZero() {
-		w.dumped = w.offset
+	if saved && !w.readAt.IsZero() {
+		w.savedOffset = w.offset
 	}
-	w.at, w.offset, w.written, w.left = now, i.Offset, i.Written, time.Time{}
+	w.readAt, w.offset, w.written, w.divergedAt = now, i.Offset, i.Written, time.Time{}
 	return w
 }
 
-// mostPings returns the maximum number of PINGs that a master sends to its replicas within d. It
+// maxPingsWithin returns the maximum number of PINGs that a master sends to its replicas within d. It
 // sends at most one per second, and by default one every ten seconds.
-func mostPings(d time.Duration) int64 { return int64(min(d, time.Minute)/time.Second) + 1 }
+func maxPingsWithin(d time.Duration) int64 { return int64(min(d, time.Minute)/time.Second) + 1 }
 
-// isPings reports whether the given growth of the replication stream could consist of PINGs only.
-func isPings(bytes int64, within time.Duration) bool {
-	return bytes >= 0 && bytes%pingSize == 0 && bytes/pingSize <= mostPings(within)
+// couldBeOnlyPings reports whether the given growth of the replication stream could consist of PINGs only.
+func couldBeOnlyPings(bytes int64, within time.Duration) bool {
+	return bytes >= 0 && bytes%pingSize == 0 && bytes/pingSize <= maxPingsWithin(within)
 }
 
 // Lacks returns when the master received the oldest write that is missing from a replica. h is the
@@ -112,31 +112,31 @@ func isPings(bytes int64, within time.Duration) bool {
 // ignored. The result is zero if no write is missing. ok is false if the offsets are not
 // comparable.
 func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
-	if !w.comparable(h) {
+	if !w.isComparable(h) {
 		return time.Time{}, false
 	}
 	for _, m := range w.marks {
-		if m.read.After(read) {
+		if m.readAt.After(read) {
 			return time.Time{}, true
 		}
-		if lacks := m.offset - h.Offset; lacks > 0 && (h.Offset <= m.before || lacks%pingSize != 0 || lacks/pingSize > m.pings) {
-			return m.came, true
+		if lacks := m.offset - h.Offset; lacks > 0 && (h.Offset <= m.previousOffset || lacks%pingSize != 0 || lacks/pingSize > m.maxPings) {
+			return m.writtenAt, true
 		}
 	}
-	if w.left.After(read) {
+	if w.divergedAt.After(read) {
 		return time.Time{}, true
 	}
-	return w.left, true
+	return w.divergedAt, true
 }
 
-// comparable reports whether the offset of h can be compared with the master's offsets.
-func (w Writes) comparable(h History) bool {
-	return known(h.ReplID) && h.Offset >= 0 && (h.ReplID == w.replID || h.ReplID == w.former && h.Offset < w.formerEnd)
+// isComparable reports whether the offset of h can be compared with the master's offsets.
+func (w Writes) isComparable(h History) bool {
+	return isValidReplID(h.ReplID) && h.Offset >= 0 && (h.ReplID == w.replID || h.ReplID == w.parentReplID && h.Offset < w.parentEnd)
 }
 
 // HasDump reports whether the master has saved an RDB file since the record began.
-func (w Writes) HasDump() bool { return w.dumped >= 0 && w.replID != "" }
+func (w Writes) HasDump() bool { return w.savedOffset >= 0 && w.replID != "" }
 
 // Dumped reports whether the master's RDB file contains writes that are missing from data at
 // position h.
-func (w Writes) Dumped(h History) bool { return w.comparable(h) && w.dumped > h.Offset }
+func (w Writes) Dumped(h History) bool { return w.isComparable(h) && w.savedOffset > h.Offset }

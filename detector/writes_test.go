@@ -83,11 +83,11 @@ func TestWrites(t *testing.T) {
 func TestWritesAreBounded(t *testing.T) {
 	var w Writes
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	for i := range 3 * mostMarks {
+	for i := range 3 * maxMarks {
 		w = w.Add(now.Add(time.Duration(i)*time.Second), &Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: int64(1000 * i)}, time.Hour)
 	}
-	if len(w.marks) != mostMarks {
-		t.Errorf("%d marks are kept; want %d", len(w.marks), mostMarks)
+	if len(w.marks) != maxMarks {
+		t.Errorf("%d marks are kept; want %d", len(w.marks), maxMarks)
 	}
 	if w = w.Add(now.Add(3*time.Hour), &Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: 1e9}, time.Hour); len(w.marks) != 1 {
 		t.Errorf("%d marks are kept after hours; want 1", len(w.marks))

@@ -11,14 +11,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// inHall runs a test with so many masters, each with a replica on a machine of its own, and a fleet that has found them all.
-func inHall(t *testing.T, masters int, test func(*harness)) {
+// withDataCenter runs a test with so many masters, each with a replica on a machine of its own, and a fleet that has found them all.
+func withDataCenter(t *testing.T, masters int, test func(*harness)) {
 	t.Helper()
 	withHarness(t, nil, func(r *harness) {
 		for n := range masters {
-			r.net.Add(hallMaster(n))
-			r.net.Add(hallReplica(n)).Replicate(addrOf(hallMaster(n)))
-			r.fakeCluster.monitor(fmt.Sprintf("m%02d", n), hallMaster(n))
+			r.net.Add(masterAddrOf(n))
+			r.net.Add(replicaAddrOf(n)).Replicate(addrOf(masterAddrOf(n)))
+			r.fakeCluster.monitor(fmt.Sprintf("m%02d", n), masterAddrOf(n))
 		}
 		r.start()
 		time.Sleep(3 * time.Second)
@@ -26,8 +26,8 @@ func inHall(t *testing.T, masters int, test func(*harness)) {
 	})
 }
 
-func hallMaster(n int) string  { return fmt.Sprintf("10.1.0.%d:6379", n+1) }
-func hallReplica(n int) string { return fmt.Sprintf("10.2.0.%d:6379", n+1) }
+func masterAddrOf(n int) string  { return fmt.Sprintf("10.1.0.%d:6379", n+1) }
+func replicaAddrOf(n int) string { return fmt.Sprintf("10.2.0.%d:6379", n+1) }
 
 // held counts the masters that the state says this node holds down.
 func (r *harness) held() (n int) {
@@ -51,7 +51,7 @@ func (r *harness) cut(on bool, at ...string) {
 
 func everything(masters int) (all []string) {
 	for n := range masters {
-		all = append(all, hallMaster(n), hallReplica(n))
+		all = append(all, masterAddrOf(n), replicaAddrOf(n))
 	}
 	return all
 }
@@ -59,9 +59,9 @@ func everything(masters int) (all []string) {
 // A node whose own network is cut stays silent about all of it, says why, and goes on as if nothing had been when it is back.
 func TestBrakeWithholdsVerdicts(t *testing.T) {
 	const masters = 20
-	inHall(t, masters, func(r *harness) {
+	withDataCenter(t, masters, func(r *harness) {
 		r.cut(true, everything(masters)...)
-		r.downAfter(hallMaster(0), 3*time.Second)
+		r.downAfter(masterAddrOf(0), 3*time.Second)
 		time.Sleep(time.Minute)
 		if n := r.held(); n != 0 || len(r.fakeCluster.reports()) != 0 {
 			t.Errorf("%d masters are reported, by %d reports; want none", n, len(r.fakeCluster.reports()))
@@ -83,7 +83,7 @@ func TestBrakeLetsGo(t *testing.T) {
 	all := everything
 	onlyMasters := func(masters int) (out []string) {
 		for n := range masters {
-			out = append(out, hallMaster(n))
+			out = append(out, masterAddrOf(n))
 		}
 		return out
 	}
@@ -102,7 +102,7 @@ func TestBrakeLetsGo(t *testing.T) {
 		{"another share", 20, all, func(r *harness) { r.fakeCluster.brake("100") }, 20},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inHall(t, c.masters, func(r *harness) {
+			withDataCenter(t, c.masters, func(r *harness) {
 				if c.before != nil {
 					c.before(r)
 				}
@@ -122,10 +122,10 @@ func TestBrakeIsReleased(t *testing.T) {
 	const masters = 12
 	for name, release := range map[string]func(*harness){
 		"by an operator":    func(r *harness) { r.fakeCluster.brake("0") },
-		"something answers": func(r *harness) { r.cut(false, hallReplica(3)) },
+		"something answers": func(r *harness) { r.cut(false, replicaAddrOf(3)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inHall(t, masters, func(r *harness) {
+			withDataCenter(t, masters, func(r *harness) {
 				r.cut(true, everything(masters)...)
 				time.Sleep(10 * time.Second)
 				if n := r.held(); n != 0 {
@@ -144,8 +144,8 @@ func TestBrakeIsReleased(t *testing.T) {
 // An instance on the node's own machine answers over no network, and proves nothing where others are silent.
 func TestBrakeIgnoresTheOwnMachine(t *testing.T) {
 	const masters = 12
-	inHall(t, masters, func(r *harness) {
-		at := addrOf(hallReplica(5))
+	withDataCenter(t, masters, func(r *harness) {
+		at := addrOf(replicaAddrOf(5))
 		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
 			RaftId: "a", NodeId: "a", MaxLevel: raftfsm.Level, Raft: raftfsm.Addr{Host: at.Host, Port: 26579}.Proto(),
 		}}})

@@ -179,20 +179,20 @@ type harness struct {
 	fakeCluster *fakeCluster
 	fleet       *Fleet
 	stop        func()
-	// verdicts counts those that fell, also the ones that were taken back in the same moment.
-	verdicts verdictCounter
+	// sdowns counts those that fell, also the ones that were taken back in the same moment.
+	sdowns downLogCounter
 }
 
-type verdictCounter struct {
+type downLogCounter struct {
 	slog.Handler
 	n atomic.Int64
 	// hold, not nil, keeps who logs a verdict waiting.
 	hold atomic.Pointer[chan struct{}]
 }
 
-func (c *verdictCounter) Enabled(context.Context, slog.Level) bool { return true }
+func (c *downLogCounter) Enabled(context.Context, slog.Level) bool { return true }
 
-func (c *verdictCounter) Handle(_ context.Context, r slog.Record) error {
+func (c *downLogCounter) Handle(_ context.Context, r slog.Record) error {
 	if r.Message == "instance is subjectively down" {
 		c.n.Add(1)
 		if hold := c.hold.Load(); hold != nil {
@@ -231,7 +231,7 @@ func withHarness(t *testing.T, dial func(*fakeredis.Net) func(context.Context, s
 		if dial != nil {
 			way = dial(r.net)
 		}
-		f, err := New(Options{Cluster: r.fakeCluster, Dialer: redisconn.Dialer{DialContext: way}, Log: slog.New(&r.verdicts)})
+		f, err := New(Options{Cluster: r.fakeCluster, Dialer: redisconn.Dialer{DialContext: way}, Log: slog.New(&r.sdowns)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,17 +15,17 @@ import (
 const clientName = "sentineld-probe"
 
 const (
-	// dialsInFlight limits concurrent dials when many connections are needed at once, such as at
+	// maxConcurrentDials limits concurrent dials when many connections are needed at once, such as at
 	// startup or after a network switch fails.
-	dialsInFlight = 64
-	// slotTime is the longest time for which a dial occupies a slot, so that dials to hosts that
+	maxConcurrentDials = 64
+	// maxDialSlotTime is the longest time for which a dial occupies a slot, so that dials to hosts that
 	// drop packets do not delay dials to healthy hosts.
-	slotTime = 100 * time.Millisecond
+	maxDialSlotTime = 100 * time.Millisecond
 )
 
-// open returns the spare connection if there is one, and otherwise connects. It returns nil if ctx
+// openConn returns the spare connection if there is one, and otherwise connects. It returns nil if ctx
 // is canceled first.
-func (w *watch) open(ctx context.Context) *redisconn.Conn {
+func (w *watch) openConn(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	conn := w.spare
 	w.spare = nil
@@ -36,12 +36,12 @@ func (w *watch) open(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if conn == nil {
-		w.track.Dropped()
+		w.track.RecordClosed()
 		w.publish()
 		return nil
 	}
 	w.track.Connected()
-	w.handshake = ""
+	w.tlsError = ""
 	w.infoDue = time.Time{} // The instance may have restarted, so read INFO first.
 	return conn
 }
@@ -50,13 +50,13 @@ func (w *watch) open(ctx context.Context) *redisconn.Conn {
 func (w *watch) connect(ctx context.Context) *redisconn.Conn {
 	for ctx.Err() == nil {
 		w.backOff(ctx)
-		if !w.slot(ctx) {
+		if !w.acquireDialSlot(ctx) {
 			break
 		}
-		if conn := w.attempt(ctx); conn != nil {
+		if conn := w.dialOnce(ctx); conn != nil {
 			return conn
 		}
-		w.askLinks()
+		w.refreshReplicasAfterCrash()
 	}
 	return nil
 }
@@ -67,15 +67,15 @@ func (w *watch) connect(ctx context.Context) *redisconn.Conn {
 func (w *watch) backOff(ctx context.Context) {
 	began, delay := time.Now(), w.retryDelay()
 	for ctx.Err() == nil {
-		if w.redial.Load() {
-			delay = min(delay, redialPeriod(guardPeriod, w.f.lost.Load()))
+		if w.redialRequested.Load() {
+			delay = min(delay, redialPeriod(crashRedialPeriod, w.f.unreachable.Load()))
 		}
 		if time.Since(began) >= delay {
 			break
 		}
 		w.sleep(ctx, began.Add(delay), nil)
 	}
-	w.redial.Store(false)
+	w.redialRequested.Store(false)
 }
 
 // retryDelay returns how long to wait before the next connection attempt. The first attempt after a
@@ -91,13 +91,13 @@ func (w *watch) backOff(ctx context.Context) {
 func (w *watch) retryDelay() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.failures == 0 {
+	if w.dialAttempts == 0 {
 		return 0
 	}
 	period := w.plan.period()
-	pause := redialPeriod(period, w.f.lost.Load())
-	if w.gone && (w.plan.limits.Crash > 0 || w.plan.guarded && w.f.o.Cluster.Leading()) {
-		pause = redialPeriod(guardPeriod, w.f.lost.Load())
+	pause := redialPeriod(period, w.f.unreachable.Load())
+	if w.processGone && (w.plan.limits.Crash > 0 || w.plan.restartGuarded && w.f.opts.Cluster.Leading()) {
+		pause = redialPeriod(crashRedialPeriod, w.f.unreachable.Load())
 	}
 	delay := pause*3/4 + rand.N(pause/2)
 	if since, gone := w.track.Gone(); gone && w.plan.limits.Crash > 0 {
@@ -112,18 +112,18 @@ func (w *watch) retryDelay() time.Duration {
 	return delay
 }
 
-// attempt dials once and records the result. It returns nil on failure. The caller must hold a dial
+// dialOnce dials once and records the result. It returns nil on failure. The caller must hold a dial
 // slot, which this method releases.
-func (w *watch) attempt(ctx context.Context) *redisconn.Conn {
+func (w *watch) dialOnce(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	p := w.plan
 	now := time.Now()
 	w.track.Sent(now)
-	w.failures++
+	w.dialAttempts++
 	w.publish()
-	until, verdict := now.Add(p.dialTimeout()), false
+	until, cutAtDownDeadline := now.Add(p.dialTimeout()), false
 	if d, ok := w.track.Deadline(w.limits()); ok && d.Before(until) {
-		until, verdict = d, true
+		until, cutAtDownDeadline = d, true
 	}
 	w.mu.Unlock()
 	within, cancel := context.WithDeadline(ctx, until)
@@ -140,68 +140,68 @@ func (w *watch) attempt(ctx context.Context) *redisconn.Conn {
 	defer w.mu.Unlock()
 	cause := redisconn.CauseOf(err)
 	// A dying process may still accept connections and then reset them.
-	w.gone = cause == raftfsm.CauseRefused || cause == raftfsm.CauseReset
+	w.processGone = cause == raftfsm.CauseRefused || cause == raftfsm.CauseReset
 	class, refused := redisconn.Refusal(err)
 	switch {
 	case ctx.Err() != nil:
-		w.track.Dropped()
+		w.track.RecordClosed()
 	case refused:
-		w.track.Dropped()
-		w.handshake = redisconn.Handshake(err)
-		w.answered(done, detector.ProbeLogin, class)
+		w.track.RecordClosed()
+		w.tlsError = redisconn.Handshake(err)
+		w.recordReply(done, detector.ProbeLogin, class)
 		w.fault = redisconn.Words(err)
-	case redisconn.OwnFault(err):
-		w.track.Unseen(done, err.Error())
-	case timedOut(err) && verdict:
-		w.track.Dropped() // The SDOWN deadline cut the dial short, so keep the earlier cause.
+	case redisconn.IsLocalError(err):
+		w.track.RecordLocalError(done, err.Error())
+	case isTimeout(err) && cutAtDownDeadline:
+		w.track.RecordClosed() // The SDOWN deadline cut the dial short, so keep the earlier cause.
 	default:
-		w.broken(done, err)
+		w.recordBreak(done, err)
 	}
 	w.publish()
 	switch {
-	case timedOut(err):
-		w.judge(done, until)
-	case w.gone:
-		w.judge(done, done)
+	case isTimeout(err):
+		w.updateDownState(done, until)
+	case w.processGone:
+		w.updateDownState(done, done)
 	}
 	return nil
 }
 
 // dial connects to the instance. The caller must hold a dial slot, which is released when the dial
-// finishes or after [slotTime], whichever is earlier.
+// finishes or after [maxDialSlotTime], whichever is earlier.
 func (w *watch) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 	free := sync.OnceFunc(func() { <-w.f.dials })
 	defer free()
-	defer time.AfterFunc(slotTime, free).Stop()
-	return w.f.o.Dialer.Dial(ctx, p.target, clientName)
+	defer time.AfterFunc(maxDialSlotTime, free).Stop()
+	return w.f.opts.Dialer.Dial(ctx, p.target, clientName)
 }
 
-// second starts to probe over a second connection while the first is unresponsive, because a
+// startSecondConn starts to probe over a second connection while the first is unresponsive, because a
 // firewall may have dropped the established flow. A reply on either connection counts. The first
 // connection is kept until the second gets an acceptable reply, because at maxclients no other can
 // be opened. The caller holds mu.
-func (w *watch) second(ctx context.Context) {
+func (w *watch) startSecondConn(ctx context.Context) {
 	now := time.Now()
-	if w.seconding || w.spare != nil || now.Before(w.seconded.Add(redialPeriod(0, w.f.lost.Load()))) {
+	if w.secondConnPending || w.spare != nil || now.Before(w.secondConnAt.Add(redialPeriod(0, w.f.unreachable.Load()))) {
 		return
 	}
-	w.seconding, w.seconded = true, now
+	w.secondConnPending, w.secondConnAt = true, now
 	w.track.Sent(now)
 	p, until := w.plan, now.Add(w.plan.dialTimeout())
-	w.f.members.Go(func() {
+	w.f.watchGoroutines.Go(func() {
 		within, cancel := context.WithDeadline(ctx, until)
 		defer cancel()
-		conn, class, err := w.tryAnother(within, p)
+		conn, class, err := w.dialAndPing(within, p)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.seconding = false
-		said, refused := redisconn.Refusal(err)
+		w.secondConnPending = false
+		refusal, refused := redisconn.Refusal(err)
 		switch {
 		case err == nil:
-			w.answered(time.Now(), detector.ProbePing, class)
+			w.recordReply(time.Now(), detector.ProbePing, class)
 		case refused:
-			w.handshake = redisconn.Handshake(err)
-			w.answered(time.Now(), detector.ProbeLogin, said)
+			w.tlsError = redisconn.Handshake(err)
+			w.recordReply(time.Now(), detector.ProbeLogin, refusal)
 		default:
 			return // The failure proves nothing while the first connection is open.
 		}
@@ -218,9 +218,9 @@ func (w *watch) second(ctx context.Context) {
 	})
 }
 
-// tryAnother waits for a dial slot, opens a new connection and sends PING. On success, the caller
+// dialAndPing waits for a dial slot, opens a new connection and sends PING. On success, the caller
 // owns the connection.
-func (w *watch) tryAnother(ctx context.Context, p *plan) (*redisconn.Conn, detector.ReplyClass, error) {
+func (w *watch) dialAndPing(ctx context.Context, p *plan) (*redisconn.Conn, detector.ReplyClass, error) {
 	select {
 	case <-ctx.Done():
 		return nil, detector.ReplyNone, ctx.Err()

@@ -19,7 +19,7 @@ import (
 // Instances that are down come and go for years. Each gives back what its watch has taken, at whatever moment it ends.
 func TestRemovedWatchesLeaveNothing(t *testing.T) {
 	withGroup(t, func(r *harness) {
-		for i := range 3 * dialsInFlight {
+		for i := range 3 * maxConcurrentDials {
 			name, addr := fmt.Sprint("gone", i), fmt.Sprintf("10.0.9.%d:6379", i+1)
 			in := r.net.Add(addr)
 			if i%2 == 0 {
@@ -37,7 +37,7 @@ func TestRemovedWatchesLeaveNothing(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		if slots, lost := len(r.fleet.dials), r.fleet.lost.Load(); slots != 0 || lost != 0 {
+		if slots, lost := len(r.fleet.dials), r.fleet.unreachable.Load(); slots != 0 || lost != 0 {
 			t.Errorf("%d slots for dials are taken, and %d instances counted as lost; want 0 and 0", slots, lost)
 		}
 		if news := r.fleet.News(); len(news) > 1 {
@@ -56,8 +56,8 @@ func TestAnEndedWatchIsNotCountedAsLost(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(third).Crash()
 		time.Sleep(5 * time.Second)
-		w, _ := r.fleet.watch(addrOf(third))
-		if lost := r.fleet.lost.Load(); lost != 1 {
+		w, _ := r.fleet.lookupWatch(addrOf(third))
+		if lost := r.fleet.unreachable.Load(); lost != 1 {
 			t.Fatalf("%d instances are counted as lost; want 1", lost)
 		}
 		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
@@ -65,7 +65,7 @@ func TestAnEndedWatchIsNotCountedAsLost(t *testing.T) {
 		w.mu.Lock()
 		w.publish()
 		w.mu.Unlock()
-		if lost := r.fleet.lost.Load(); lost != 0 {
+		if lost := r.fleet.unreachable.Load(); lost != 0 {
 			t.Errorf("%d instances are counted as lost; want none, for none is left", lost)
 		}
 	})
@@ -92,7 +92,7 @@ func TestOwnFaultIsNoVerdict(t *testing.T) {
 		r.at(master).Restart(false)
 		time.Sleep(time.Minute)
 		if o := r.observe(master); o.Down || o.Judged() || len(r.fakeCluster.reports()) != 0 {
-			t.Errorf("got a verdict, or none withheld: %+v, %d reports", o, len(r.fakeCluster.reports()))
+			t.Errorf("got an SDOWN, or no vote withheld: %+v, %d reports", o, len(r.fakeCluster.reports()))
 		}
 		if why := r.fleet.Withheld(); !strings.Contains(why, "1 of 1 instances") || !strings.Contains(why, "too many open files") {
 			t.Errorf("withheld: %q; want how many, and why", why)

@@ -15,8 +15,8 @@ import (
 //
 // If an in-sync replica can take over, the timer keeps running while a new process loads its data.
 
-// linksEvery is the minimum interval between INFO requests to the replicas of a crashed master.
-const linksEvery = 50 * time.Millisecond
+// linkCheckInterval is the minimum interval between INFO requests to the replicas of a crashed master.
+const linkCheckInterval = 50 * time.Millisecond
 
 // limits returns the timeouts that currently apply to the instance. The crash timeouts apply only
 // if the replicas confirm the crash. Once the instance is down, it stays down until its port
@@ -27,10 +27,10 @@ func (w *watch) limits() detector.Limits {
 		// This applies even if it is no longer the master.
 		l.Crash = w.plan.group.Options.CrashAfter
 	}
-	if since, gone := w.track.Gone(); l.Crash > 0 && !w.track.Down() && (!gone || !w.f.unlinked(w.plan.group, since)) {
+	if since, gone := w.track.Gone(); l.Crash > 0 && !w.track.Down() && (!gone || !w.f.replicasConfirmCrash(w.plan.group, since)) {
 		l.Crash = 0
 	}
-	if since, crashed := w.track.Crashed(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) && w.f.unlinked(w.plan.group, since) {
+	if since, crashed := w.track.Crashed(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) && w.f.replicasConfirmCrash(w.plan.group, since) {
 		l.Restart = w.plan.limits.Crash
 	}
 	return l
@@ -47,27 +47,27 @@ func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 	})
 }
 
-// unlinked reports whether the replicas confirm that the master is gone. At least one replica must
+// replicasConfirmCrash reports whether the replicas confirm that the master is gone. At least one replica must
 // respond, and every responding replica must have reported, after since, that its link is down,
 // that it is now a master, or that it replicates from another member of the group.
-func (f *Fleet) unlinked(m *raftfsm.Master, since time.Time) bool {
-	said := false
+func (f *Fleet) replicasConfirmCrash(m *raftfsm.Master, since time.Time) bool {
+	confirmed := false
 	for _, in := range m.Replicas() {
 		o, _ := f.Observe(in.Addr)
 		switch {
 		case !o.Connected || o.Down || o.Info == nil || in.Quarantine != nil:
-		case o.InfoAt.Before(since), o.Info.Role == raftfsm.RoleReplica && o.Info.MasterLinkUp && !followsAnother(m, o.Info):
+		case o.InfoAt.Before(since), o.Info.Role == raftfsm.RoleReplica && o.Info.MasterLinkUp && !replicatesFromOtherMember(m, o.Info):
 			return false
 		default:
-			said = true
+			confirmed = true
 		}
 	}
-	return said
+	return confirmed
 }
 
-// followsAnother reports whether a replica replicates from a member of the group other than the
+// replicatesFromOtherMember reports whether a replica replicates from a member of the group other than the
 // master.
-func followsAnother(m *raftfsm.Master, i *detector.Info) bool {
+func replicatesFromOtherMember(m *raftfsm.Master, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	if err != nil || at == m.Address {
 		return false
@@ -76,22 +76,22 @@ func followsAnother(m *raftfsm.Master, i *detector.Info) bool {
 	return member
 }
 
-// askLinks requests a fresh INFO from the replicas of a crashed master, because they must confirm
+// refreshReplicasAfterCrash requests a fresh INFO from the replicas of a crashed master, because they must confirm
 // the crash. It does nothing if crash-after is disabled.
-func (w *watch) askLinks() {
+func (w *watch) refreshReplicasAfterCrash() {
 	w.mu.Lock()
 	since, crashed := w.track.Crashed()
 	if gone, ok := w.track.Gone(); ok {
 		since = gone
 	}
-	m, asks := w.plan.group, crashed && w.plan.limits.Crash > 0
+	m, needed := w.plan.group, crashed && w.plan.limits.Crash > 0
 	w.mu.Unlock()
-	if !asks {
+	if !needed {
 		return
 	}
 	for _, in := range m.Replicas() {
 		o, _ := w.f.Observe(in.Addr)
-		if o.Info == nil || o.InfoAt.Before(since) || o.Info.MasterLinkUp && time.Since(o.InfoAt) >= linksEvery {
+		if o.Info == nil || o.InfoAt.Before(since) || o.Info.MasterLinkUp && time.Since(o.InfoAt) >= linkCheckInterval {
 			w.f.Refresh(in.Addr)
 		}
 	}

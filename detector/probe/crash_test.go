@@ -22,8 +22,8 @@ func TestCrashIsOver(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				next(r)
 				time.Sleep(5 * time.Second)
-				if n := r.verdicts.n.Load(); n != 0 {
-					t.Errorf("got %d verdicts; want none before down-after", n)
+				if n := r.sdowns.n.Load(); n != 0 {
+					t.Errorf("got %d SDOWNs; want none before down-after", n)
 				}
 			})
 		})
@@ -50,8 +50,8 @@ func TestManyCrashesAreOver(t *testing.T) {
 			r.at(name(i, 0)).Restart(false)
 		}
 		time.Sleep(5 * time.Second)
-		if n := r.verdicts.n.Load(); n != 0 {
-			t.Errorf("got %d verdicts; want none", n)
+		if n := r.sdowns.n.Load(); n != 0 {
+			t.Errorf("got %d SDOWNs; want none", n)
 		}
 	})
 }

@@ -19,15 +19,15 @@ import (
 // leader proposes a change first. Another node proposes it only if the difference persists, which
 // means that the leader cannot reach the instance.
 type factReporter struct {
-	marks
-	f     *Fleet
-	loop  watchdog.Loop
-	mu    sync.Mutex           // mu guards the maps below, which are keyed by master name.
-	since map[string]time.Time // since is when a group began to differ from the state.
-	// later is the earliest retry after a proposal that failed or changed nothing.
-	later map[string]time.Time
-	// corrected counts the recent proposals that this node made as a follower.
-	corrected map[string]correction
+	dirtyGroups
+	f            *Fleet
+	loop         watchdog.Loop
+	mu           sync.Mutex           // mu guards the maps below, which are keyed by master name.
+	differsSince map[string]time.Time // differsSince is when a group began to differ from the state.
+	// retryAt is the earliest retry after a proposal that failed or changed nothing.
+	retryAt map[string]time.Time
+	// corrections counts the recent proposals that this node made as a follower.
+	corrections map[string]correction
 }
 
 // correction records how often and when this node last proposed facts about a group as a follower.
@@ -40,26 +40,26 @@ type correction struct {
 
 // Timing and limits of the [factReporter].
 const (
-	// notLeading is how long a difference must persist before a follower proposes it. Each further
-	// voter, in ID order, waits an additional [nextVoter].
-	notLeading = 1200 * time.Millisecond
-	nextVoter  = 400 * time.Millisecond
-	factsRetry = 500 * time.Millisecond
-	// gather is how long changes are collected, so that the facts of many groups share one disk
+	// followerDelay is how long a difference must persist before a follower proposes it. Each further
+	// voter, in ID order, waits an additional [voterStagger].
+	followerDelay   = 1200 * time.Millisecond
+	voterStagger    = 400 * time.Millisecond
+	factsRetryDelay = 500 * time.Millisecond
+	// factsBatchDelay is how long changes are collected, so that the facts of many groups share one disk
 	// write.
-	gather = 50 * time.Millisecond
-	// factsAtOnce limits concurrent proposals, for times when all groups have changed at once.
-	factsAtOnce = 64
-	// forgetAfter is when a [correction] expires, and [backoffLimit] is how often its delay can
+	factsBatchDelay = 50 * time.Millisecond
+	// maxConcurrentProposals limits concurrent proposals, for times when all groups have changed at once.
+	maxConcurrentProposals = 64
+	// correctionExpiry is when a [correction] expires, and [maxBackoffDoublings] is how often its delay can
 	// double.
-	forgetAfter  = time.Hour
-	backoffLimit = 9
+	correctionExpiry    = time.Hour
+	maxBackoffDoublings = 9
 )
 
 func newFactReporter(f *Fleet) *factReporter {
 	return &factReporter{
-		marks: newMarks(), f: f,
-		since: map[string]time.Time{}, later: map[string]time.Time{}, corrected: map[string]correction{},
+		dirtyGroups: newDirtyGroups(), f: f,
+		differsSince: map[string]time.Time{}, retryAt: map[string]time.Time{}, corrections: map[string]correction{},
 	}
 }
 
@@ -77,10 +77,10 @@ func (t *factReporter) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(gather):
+		case <-time.After(factsBatchDelay):
 		}
 		t.loop.Step()
-		next := t.round(ctx)
+		next := t.proposeDue(ctx)
 		t.loop.Rest()
 		if next > 0 {
 			timer.Reset(next)
@@ -88,14 +88,14 @@ func (t *factReporter) run(ctx context.Context) {
 	}
 }
 
-// round proposes the differences that are due and waits for the results. It returns the delay until
+// proposeDue proposes the differences that are due and waits for the results. It returns the delay until
 // the next round, or 0 if no round is needed before something changes.
-func (t *factReporter) round(ctx context.Context) time.Duration {
-	c := t.f.o.Cluster
+func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
+	c := t.f.opts.Cluster
 	s, now, leading := c.State(), time.Now(), c.Leading()
 	var turn time.Duration
 	if !leading {
-		turn = t.turn(s)
+		turn = t.delayAsFollower(s)
 	}
 	var next time.Duration
 	sooner := func(d time.Duration) {
@@ -105,19 +105,19 @@ func (t *factReporter) round(ctx context.Context) time.Duration {
 	}
 	var todo []*raftlogv1.StateFacts
 	for _, name := range t.take() {
-		facts := t.difference(s, name)
-		since, held := t.standing(name, facts, now)
-		due := since.Add(turn << t.backoff(name, now))
+		facts := t.changedFacts(s, name)
+		since, held := t.trackDifference(name, facts, now)
+		due := since.Add(turn << t.backoffDoublings(name, now))
 		switch {
 		case facts == nil:
 		case due.After(now):
 			sooner(due.Sub(now))
 		case held.After(now):
 			sooner(held.Sub(now))
-		case len(todo) < factsAtOnce:
+		case len(todo) < maxConcurrentProposals:
 			todo = append(todo, facts)
 			if !leading {
-				t.correct(name, now)
+				t.recordCorrection(name, now)
 			}
 		default:
 			sooner(time.Millisecond)
@@ -136,89 +136,89 @@ func (t *factReporter) round(ctx context.Context) time.Duration {
 	return next
 }
 
-// standing records whether a group differs from the state, which it does if facts is not nil. It
+// trackDifference records whether a group differs from the state, which it does if facts is not nil. It
 // returns when the difference began and the earliest time for a retry. A group that differs is
 // marked for the next round, and the times of any other group are deleted.
-func (t *factReporter) standing(name string, facts *raftlogv1.StateFacts, now time.Time) (since, held time.Time) {
+func (t *factReporter) trackDifference(name string, facts *raftlogv1.StateFacts, now time.Time) (since, held time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if facts == nil {
-		delete(t.since, name)
-		delete(t.later, name)
+		delete(t.differsSince, name)
+		delete(t.retryAt, name)
 		return now, now
 	}
-	if _, ok := t.since[name]; !ok {
-		t.since[name] = now
+	if _, ok := t.differsSince[name]; !ok {
+		t.differsSince[name] = now
 	}
 	t.mark(name)
-	return t.since[name], t.later[name]
+	return t.differsSince[name], t.retryAt[name]
 }
 
-// backoff returns how many times the delay before this node's next proposal for the group is
+// backoffDoublings returns how many times the delay before this node's next proposal for the group is
 // doubled.
-func (t *factReporter) backoff(name string, now time.Time) int {
+func (t *factReporter) backoffDoublings(name string, now time.Time) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.corrected[name]
-	if now.Sub(c.last) > forgetAfter {
-		delete(t.corrected, name)
+	c := t.corrections[name]
+	if now.Sub(c.last) > correctionExpiry {
+		delete(t.corrections, name)
 		return 0
 	}
-	return min(c.times, backoffLimit)
+	return min(c.times, maxBackoffDoublings)
 }
 
-// correct records that this node proposes facts about the group as a follower.
-func (t *factReporter) correct(name string, now time.Time) {
+// recordCorrection records that this node proposes facts about the group as a follower.
+func (t *factReporter) recordCorrection(name string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.corrected[name] = correction{times: t.corrected[name].times + 1, last: now}
+	t.corrections[name] = correction{times: t.corrections[name].times + 1, last: now}
 }
 
-// turn returns how long this node, as a follower, waits for other nodes to propose a difference.
-func (t *factReporter) turn(s *raftfsm.State) time.Duration {
-	self, rank := t.f.o.Cluster.RaftID(), 0
+// delayAsFollower returns how long this node, as a follower, waits for other nodes to propose a difference.
+func (t *factReporter) delayAsFollower(s *raftfsm.State) time.Duration {
+	self, rank := t.f.opts.Cluster.RaftID(), 0
 	for _, v := range s.Servers() {
 		if v.Voter && v.ID < self {
 			rank++
 		}
 	}
-	return notLeading + time.Duration(rank)*nextVoter
+	return followerDelay + time.Duration(rank)*voterStagger
 }
 
 // propose submits the facts. If that fails or changes nothing, it delays the next attempt.
 func (t *factReporter) propose(ctx context.Context, facts *raftlogv1.StateFacts) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	c := &raftlogv1.Command{Header: header(t.f.o.Cluster), Op: &raftlogv1.Command_StateFacts{StateFacts: facts}}
-	res, err := t.f.o.Cluster.Propose(ctx, c)
+	c := &raftlogv1.Command{Header: newHeader(t.f.opts.Cluster), Op: &raftlogv1.Command_StateFacts{StateFacts: facts}}
+	res, err := t.f.opts.Cluster.Propose(ctx, c)
 	if err == nil {
 		err = res.Err()
 	}
 	if err != nil {
-		t.f.o.Log.Debug("instance state not committed; retrying", "master", facts.GetMaster(), "error", err)
+		t.f.opts.Log.Debug("instance state not committed; retrying", "master", facts.GetMaster(), "error", err)
 	}
 	if err != nil || !res.Changed {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.later[facts.GetMaster()] = time.Now().Add(factsRetry)
+		t.retryAt[facts.GetMaster()] = time.Now().Add(factsRetryDelay)
 	}
 }
 
-// difference returns the facts in which a group's instances differ from the state, or nil if there
+// changedFacts returns the facts in which a group's instances differ from the state, or nil if there
 // are none. It also returns nil while a failover has not yet switched the master: the failover
 // records its own changes, and another log entry would only get in its way.
-func (t *factReporter) difference(s *raftfsm.State, name string) *raftlogv1.StateFacts {
+func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.StateFacts {
 	m, ok := s.Master(name)
 	if !ok || m.Failover != nil && !m.Failover.Switched {
 		return nil
 	}
-	listed := t.listed(m)
+	listed := t.listedReplicas(m)
 	out := &raftlogv1.StateFacts{Master: name, Generation: m.Generation}
 	for _, in := range m.Instances {
-		reported, ok := t.f.reported(m, in)
-		seen := listed[in.Addr] || !in.Unconfirmed || in.Quarantine != nil || in.Addr == m.Address || m.Unverified && listed == nil && t.f.follows(m, in.Addr)
+		reported, ok := t.f.reportedFacts(m, in)
+		seen := listed[in.Addr] || !in.Unconfirmed || in.Quarantine != nil || in.Addr == m.Address || m.Unverified && listed == nil && t.f.replicatesFromMaster(m, in.Addr)
 		switch {
-		case !seen && listed != nil && !m.Restored && !m.Unverified && !t.untold(m, in):
+		case !seen && listed != nil && !m.Restored && !m.Unverified && !t.mayStillConnect(m, in):
 			out.Gone = append(out.Gone, in.Addr.Proto())
 		case !seen:
 		case ok && reported != in:
@@ -229,7 +229,7 @@ func (t *factReporter) difference(s *raftfsm.State, name string) *raftlogv1.Stat
 		delete(listed, in.Addr)
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(listed), raftfsm.Addr.Compare) {
-		if !t.conflicting(s, m, a) {
+		if !t.hasKnownConflict(s, m, a) {
 			out.Instances = append(out.Instances, factsProto(raftfsm.Instance{Addr: a, SecondOffset: -1}))
 		}
 	}
@@ -238,8 +238,8 @@ func (t *factReporter) difference(s *raftfsm.State, name string) *raftlogv1.Stat
 			out.Gone = append(out.Gone, c.Addr.Proto())
 		}
 	}
-	if master, ok := t.f.current(m, m.Address); ok {
-		out.Branch = master.branch()
+	if master, ok := t.f.currentSnapshot(m, m.Address); ok {
+		out.Branch = master.missingBranch()
 	}
 	if len(out.GetInstances())+len(out.GetGone()) == 0 && out.GetBranch() == nil {
 		return nil
@@ -247,11 +247,11 @@ func (t *factReporter) difference(s *raftfsm.State, name string) *raftlogv1.Stat
 	return out
 }
 
-// listed returns the replicas in the recorded master's INFO. It returns nil if there is no reading
+// listedReplicas returns the replicas in the recorded master's INFO. It returns nil if there is no reading
 // that is current for m, or if the instance is loading or is not a master. An RDB channel never
 // introduces a new replica, because its address may not be the announced one.
-func (t *factReporter) listed(m *raftfsm.Master) map[raftfsm.Addr]bool {
-	seen, ok := t.f.current(m, m.Address)
+func (t *factReporter) listedReplicas(m *raftfsm.Master) map[raftfsm.Addr]bool {
+	seen, ok := t.f.currentSnapshot(m, m.Address)
 	if !ok || seen.obs.Info.Role != raftfsm.RoleMaster || seen.obs.Info.Loading {
 		return nil
 	}
@@ -264,23 +264,23 @@ func (t *factReporter) listed(m *raftfsm.Master) map[raftfsm.Addr]bool {
 	return out
 }
 
-// untold reports whether a replica that the master does not list may still be about to connect, and
+// mayStillConnect reports whether a replica that the master does not list may still be about to connect, and
 // so must not be removed from the group yet. That is the case if the master has had its role for
 // less than failover-timeout, and one of the following applies:
 //   - The replica has never been connected since it started, or was last seen with another
 //     replication ID. If it were removed, it would never be repointed.
 //   - The replica reports that it replicates from the master, which may have died before its list
 //     was read again.
-func (t *factReporter) untold(m *raftfsm.Master, in raftfsm.Instance) bool {
+func (t *factReporter) mayStillConnect(m *raftfsm.Master, in raftfsm.Instance) bool {
 	master, _ := t.f.Observe(m.Address)
 	o, _ := t.f.Observe(in.Addr)
 	alone := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && o.Info.MasterLinkDown < 0
-	return (alone || t.f.follows(m, in.Addr) || in.ReplID != "" && in.ReplID != m.Record(m.Address).ReplID) && time.Since(master.RoleSince) < m.Options.FailoverTimeout
+	return (alone || t.f.replicatesFromMaster(m, in.Addr) || in.ReplID != "" && in.ReplID != m.Record(m.Address).ReplID) && time.Since(master.RoleSince) < m.Options.FailoverTimeout
 }
 
-// follows reports whether the instance at a is up and is configured as a replica of the recorded
+// replicatesFromMaster reports whether the instance at a is up and is configured as a replica of the recorded
 // master.
-func (f *Fleet) follows(m *raftfsm.Master, a raftfsm.Addr) bool {
+func (f *Fleet) replicatesFromMaster(m *raftfsm.Master, a raftfsm.Addr) bool {
 	o, _ := f.Observe(a)
 	if o.Down || o.Info == nil || o.Info.Role != raftfsm.RoleReplica {
 		return false
@@ -293,35 +293,35 @@ func (f *Fleet) follows(m *raftfsm.Master, a raftfsm.Addr) bool {
 // the master no longer lists.
 const goneConflictsLevel = 9
 
-// conflicting reports whether the state already records a conflict that keeps a from joining m, and
+// hasKnownConflict reports whether the state already records a conflict that keeps a from joining m, and
 // the conflict still applies.
-func (t *factReporter) conflicting(s *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
+func (t *factReporter) hasKnownConflict(s *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 	owner, owned := s.Owner(a)
 	return slices.ContainsFunc(m.Conflicts, func(c raftfsm.Conflict) bool {
-		return c.Addr == a && (c.Other == m.Name || owned && owner.Name == c.Other && (!s.Moved(a, owner, m) || t.listed(owner)[a]))
+		return c.Addr == a && (c.Other == m.Name || owned && owner.Name == c.Other && (!s.Moved(a, owner, m) || t.listedReplicas(owner)[a]))
 	})
 }
 
-// reported returns the instance record updated with its last INFO. It returns false if there is no
+// reportedFacts returns the instance record updated with its last INFO. It returns false if there is no
 // reading that is current for m.
-func (f *Fleet) reported(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.Instance, bool) {
-	seen, ok := f.current(m, in.Addr)
+func (f *Fleet) reportedFacts(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.Instance, bool) {
+	seen, ok := f.currentSnapshot(m, in.Addr)
 	if !ok {
 		return in, false
 	}
 	return seen.facts(), true
 }
 
-// current returns the snapshot of the instance at a, provided that its INFO was requested after the
+// currentSnapshot returns the snapshot of the instance at a, provided that its INFO was requested after the
 // last relevant change to m. A plan from an earlier revision does not reflect later removals, so
 // its snapshot is rejected; the group is compared again when the plan is replaced.
-func (f *Fleet) current(m *raftfsm.Master, a raftfsm.Addr) (*snapshot, bool) {
-	w, ok := f.watch(a)
+func (f *Fleet) currentSnapshot(m *raftfsm.Master, a raftfsm.Addr) (*snapshot, bool) {
+	w, ok := f.lookupWatch(a)
 	if !ok {
 		return nil, false
 	}
 	seen := w.snapshot.Load()
-	if seen.infoPlan == nil || !seen.infoPlan.sameFacts(seen.plan) || seen.plan.group.Name != m.Name ||
+	if seen.infoPlan == nil || !seen.infoPlan.sameRecordedFacts(seen.plan) || seen.plan.group.Name != m.Name ||
 		seen.plan.group.Revision != m.Revision {
 		return nil, false
 	}
@@ -330,51 +330,51 @@ func (f *Fleet) current(m *raftfsm.Master, a raftfsm.Addr) (*snapshot, bool) {
 
 // facts returns the instance's record from the state, updated with its last INFO.
 func (s *snapshot) facts() raftfsm.Instance {
-	in, info := *s.plan.known, s.obs.Info
+	in, info := *s.plan.record, s.obs.Info
 	if info == nil || info.Loading {
 		return in // The values may still change while the process is loading.
 	}
 	in.RunID, in.Role = info.RunID, info.Role
 	in.ReplID, in.ReplID2, in.SecondOffset = info.ReplID, info.ReplID2, info.SecondOffset
 	// This also applies if the master died before the state recorded its history.
-	if s.synced != "" && s.plan.ownHistory(s.synced) {
-		in.SyncedReplID = s.synced
+	if s.syncedReplID != "" && s.plan.isGroupReplID(s.syncedReplID) {
+		in.SyncedReplID = s.syncedReplID
 	}
-	if s.plan.keeps {
-		in.KeptReplID = s.kept(info)
+	if s.plan.recordsKeptReplID {
+		in.KeptReplID = s.keptReplID(info)
 	}
 	return in
 }
 
-// branch returns the branch that the recorded lineage needs for the master's current history, or
+// missingBranch returns the branch that the recorded lineage needs for the master's current history, or
 // nil if it needs none.
-func (s *snapshot) branch() *raftlogv1.Branch {
+func (s *snapshot) missingBranch() *raftlogv1.Branch {
 	b, missing := s.obs.Branch(s.plan.group.Lineage)
-	if !missing || !s.plan.lineage {
+	if !missing || !s.plan.recordsLineage {
 		return nil
 	}
 	return b.Proto()
 }
 
-// kept returns the replication ID of the group's data in the instance's AOF: the ID under which the
+// keptReplID returns the replication ID of the group's data in the instance's AOF: the ID under which the
 // instance was last in sync, if its AOF has been complete since. After a restart, nothing else
 // shows whose data the instance has. The result is "" if a full resync is replacing the data, or if
 // the AOF is disabled or incomplete.
-func (s *snapshot) kept(info *detector.Info) string {
+func (s *snapshot) keptReplID(info *detector.Info) string {
 	switch {
 	case info.SyncInProgress || !info.AOF:
 		return ""
-	case !(info.InSync() && s.plan.ownHistory(info.ReplID)) && !(s.plan.primary && info.Role == raftfsm.RoleMaster):
-		return s.plan.known.KeptReplID
+	case !(info.InSync() && s.plan.isGroupReplID(info.ReplID)) && !(s.plan.isMaster && info.Role == raftfsm.RoleMaster):
+		return s.plan.record.KeptReplID
 	case !info.AOFComplete:
 		return ""
 	}
 	return info.ReplID
 }
 
-// listsOthers reports whether the group's membership may need an update: the master lists different
+// membershipMayDiffer reports whether the group's membership may need an update: the master lists different
 // replicas than the state has, a replica is unconfirmed, or an address conflict may have ended.
-func (s *snapshot) listsOthers() bool {
+func (s *snapshot) membershipMayDiffer() bool {
 	known, listed := s.plan.group.Instances, s.obs.Info.Replicas
 	return len(listed) != len(known)-1 || len(s.plan.group.Conflicts) > 0 || slices.ContainsFunc(known, func(in raftfsm.Instance) bool {
 		return in.Unconfirmed || in.Addr != s.plan.group.Address &&
@@ -382,9 +382,11 @@ func (s *snapshot) listsOthers() bool {
 	})
 }
 
-// ownHistory reports whether id is the current or previous replication ID of the recorded master.
+// isGroupReplID reports whether id is the current or previous replication ID of the recorded master.
 // As in the state machine, a replica counts as in sync only under these IDs.
-func (p *plan) ownHistory(id string) bool { return id == p.head.ReplID || id == p.head.ReplID2 }
+func (p *plan) isGroupReplID(id string) bool {
+	return id == p.masterRecord.ReplID || id == p.masterRecord.ReplID2
+}
 
 func factsProto(in raftfsm.Instance) *raftlogv1.InstanceFacts {
 	return &raftlogv1.InstanceFacts{

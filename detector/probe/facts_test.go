@@ -216,14 +216,14 @@ func TestListIsNotComparedWithAStateThatItsWatchHasNotSeen(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		now := r.fakeCluster.State()
 		forget := &raftlogv1.Command{
-			Header: header(r.fakeCluster),
+			Header: newHeader(r.fakeCluster),
 			Op:     &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addrOf(third).Proto()}},
 		}
 		next, res := raftfsm.Apply(now, now.Index()+1, forget)
 		if _, still := must(next.Master("m")).Instance(addrOf(third)); res.Code != raftfsm.OK || still {
 			t.Fatalf("got %v, %v; want it accepted, and %s no member any more", res.Code, res.Detail, third)
 		}
-		if d := r.fleet.factReporter.difference(next, "m"); d != nil {
+		if d := r.fleet.factReporter.changedFacts(next, "m"); d != nil {
 			t.Errorf("an older list brings it back: %v; want nothing", d)
 		}
 	})
@@ -236,15 +236,15 @@ func TestMarkIsNotLost(t *testing.T) {
 		factReporter.mark("m")
 		factReporter.take()
 		factReporter.mark("m")
-		factReporter.standing("m", nil, time.Now())
+		factReporter.trackDifference("m", nil, time.Now())
 		if names := factReporter.take(); len(names) != 1 {
 			t.Errorf("to be compared: %v; want 1", names)
 		}
-		factReporter.standing("m", &raftlogv1.StateFacts{}, time.Now())
+		factReporter.trackDifference("m", &raftlogv1.StateFacts{}, time.Now())
 		if names := factReporter.take(); len(names) != 1 {
 			t.Errorf("a difference that stands is not looked at again: %v; want 1", names)
 		}
-		factReporter.standing("m", nil, time.Now())
+		factReporter.trackDifference("m", nil, time.Now())
 		if names := factReporter.take(); len(names) != 0 {
 			t.Errorf("without a mark or a difference: %v; want none", names)
 		}
@@ -257,7 +257,7 @@ func TestFollowerStatesWhatStillStands(t *testing.T) {
 		before := len(r.fakeCluster.facts())
 		r.at(replica).Restart(false)
 		r.fleet.Refresh(addrOf(replica))
-		time.Sleep(notLeading - 100*time.Millisecond)
+		time.Sleep(followerDelay - 100*time.Millisecond)
 		if len(r.fakeCluster.facts()) != before {
 			t.Error("a follower did not wait for the leader")
 		}
@@ -332,7 +332,7 @@ func TestContestedGroupIsMeasuredOften(t *testing.T) {
 		for range 10 {
 			for _, a := range []string{replica, third} {
 				if o := r.observe(a); time.Since(o.InfoAt) > 100*time.Millisecond || o.InfoAt.Before(fallen) {
-					t.Fatalf("%s: INFO is %v old %v after the verdict", a, time.Since(o.InfoAt), time.Since(fallen))
+					t.Fatalf("%s: INFO is %v old %v after the SDOWN", a, time.Since(o.InfoAt), time.Since(fallen))
 				}
 			}
 			time.Sleep(77 * time.Millisecond)
@@ -357,7 +357,7 @@ func TestReplicasAreMeasuredBeforeTheVerdict(t *testing.T) {
 			}
 		}
 		if r.observe(master).Down {
-			t.Fatal("the verdict fell before its time")
+			t.Fatal("SDOWN came before its time")
 		}
 	})
 }
@@ -405,8 +405,8 @@ func TestWhatAFileKeeps(t *testing.T) {
 	} {
 		i := synced
 		c.change(&i)
-		s := &snapshot{plan: &plan{known: &raftfsm.Instance{KeptReplID: "before"}, head: &raftfsm.Instance{ReplID: "group"}}}
-		if got := s.kept(&i); got != c.want {
+		s := &snapshot{plan: &plan{record: &raftfsm.Instance{KeptReplID: "before"}, masterRecord: &raftfsm.Instance{ReplID: "group"}}}
+		if got := s.keptReplID(&i); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
@@ -420,7 +420,7 @@ func TestInSyncIsStatedAfterTheMastersDeath(t *testing.T) {
 		r.fakeCluster.monitor("m", master)
 		r.start()
 		seen := func() bool {
-			w, ok := r.fleet.watch(addrOf(replica))
+			w, ok := r.fleet.lookupWatch(addrOf(replica))
 			return ok && w.snapshot.Load().obs.Info != nil && w.snapshot.Load().obs.Info.InSync()
 		}
 		wait.Poller{Interval: time.Millisecond}.True(r.t, "the replica is seen in sync", seen)

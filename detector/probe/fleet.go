@@ -48,44 +48,44 @@ type Options struct {
 
 // Fleet probes every instance of every group. Observations may be read at any time, from any goroutine.
 type Fleet struct {
-	o Options
+	opts Options
 	// origin is a multiple of gridStep on the wall clock, at or before the start of Run.
 	origin time.Time
 	phase  atomic.Int64 // phase is the offset of this node's grid from origin, in nanoseconds.
 
 	// demand is the total probe rate that the plans request, in probes per 1000 seconds. Only the
-	// goroutine that runs [Fleet.follow] uses it.
+	// goroutine that runs [Fleet.followState] uses it.
 	demand int64
-	// level is the state's feature level. It belongs to the same goroutine as demand.
-	level uint32
+	// featureLevel is the state's feature level. It belongs to the same goroutine as demand.
+	featureLevel uint32
 	// shortestDownAfter is the shortest down-after of any plan so far.
 	shortestDownAfter atomic.Int64
 	// stretch is the factor by which the demand exceeds the probe budget, in thousandths. It is at
 	// least 1000.
 	stretch atomic.Int64
-	// lost counts the instances that are unreachable or are loading as a master.
-	lost atomic.Int64
+	// unreachable counts the instances that are unreachable or are loading as a master.
+	unreachable atomic.Int64
 
-	loop    watchdog.Loop // loop monitors the goroutine that runs [Fleet.follow].
-	watches sync.Map      // Maps raftfsm.Addr to *watch.
-	members sync.WaitGroup
+	loop            watchdog.Loop // loop monitors the goroutine that runs [Fleet.followState].
+	watches         sync.Map      // Maps raftfsm.Addr to *watch.
+	watchGoroutines sync.WaitGroup
 	// dials is a semaphore with one slot per dial in flight. It is not an errgroup limit, because a
-	// slow dial gives its slot back after [slotTime], before the dial has finished.
+	// slow dial gives its slot back after [maxDialSlotTime], before the dial has finished.
 	dials chan struct{}
 	pulse struct {
 		sync.Mutex
 		detector.Pulse
 	}
 
-	news struct {
+	changes struct {
 		sync.Mutex
 		changed chan struct{}
 		// groups names the groups that changed since the last call to [Fleet.News].
 		groups map[string]bool
 	}
-	// braked is why down votes are withheld, or nil if they are not.
-	braked       atomic.Pointer[string]
-	reporter     *reporter
+	// brakeReason is why down votes are withheld, or nil if they are not.
+	brakeReason  atomic.Pointer[string]
+	voteReporter *voteReporter
 	factReporter *factReporter
 	// allTried is set once every instance has been dialed at least once.
 	allTried atomic.Bool
@@ -99,31 +99,31 @@ func New(o Options) (*Fleet, error) {
 	if o.Cluster == nil || o.Log == nil {
 		return nil, errOptions
 	}
-	f := &Fleet{o: o, dials: make(chan struct{}, dialsInFlight)}
+	f := &Fleet{opts: o, dials: make(chan struct{}, maxConcurrentDials)}
 	f.pulse.Every = gridStep
-	f.news.changed, f.news.groups = make(chan struct{}), map[string]bool{}
+	f.changes.changed, f.changes.groups = make(chan struct{}), map[string]bool{}
 	f.shortestDownAfter.Store(math.MaxInt64)
 	f.stretch.Store(1000)
-	f.reporter = newReporter(f)
+	f.voteReporter = newVoteReporter(f)
 	f.factReporter = newFactReporter(f)
 	return f, nil
 }
 
 // Run probes until ctx is canceled, and returns after all of its goroutines have exited.
 func (f *Fleet) Run(ctx context.Context) error {
-	if f.o.Observer {
+	if f.opts.Observer {
 		<-ctx.Done()
 		return nil
 	}
 	now := time.Now()
 	f.origin = now.Add(-time.Duration(now.UnixNano() % int64(gridStep)))
 	var duties sync.WaitGroup
-	duties.Go(func() { f.watchPulse(ctx) })
-	duties.Go(func() { f.reporter.run(ctx) })
+	duties.Go(func() { f.detectPauses(ctx) })
+	duties.Go(func() { f.voteReporter.run(ctx) })
 	duties.Go(func() { f.factReporter.run(ctx) })
-	duties.Go(func() { f.watchRights(ctx) })
-	f.follow(ctx)
-	f.members.Wait()
+	duties.Go(func() { f.runInspections(ctx) })
+	f.followState(ctx)
+	f.watchGoroutines.Wait()
 	duties.Wait()
 	return nil
 }
@@ -131,7 +131,7 @@ func (f *Fleet) Run(ctx context.Context) error {
 // Observe returns the latest observation of the instance at a. ok is false if the instance is not
 // probed.
 func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
-	w, ok := f.watch(a)
+	w, ok := f.lookupWatch(a)
 	if !ok {
 		return detector.Observation{}, false
 	}
@@ -141,7 +141,7 @@ func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
 // Probed returns the number of instances that are probed.
 func (f *Fleet) Probed() int {
 	n := 0
-	for range f.all() {
+	for range f.allWatches() {
 		n++
 	}
 	return n
@@ -161,7 +161,7 @@ func (f *Fleet) StandsBy(v raftfsm.Vote) bool {
 // [detector.Observation.InfoAt] shows when the reading has been updated. Refresh does nothing if
 // the instance is not probed.
 func (f *Fleet) Refresh(a raftfsm.Addr) {
-	if w, ok := f.watch(a); ok {
+	if w, ok := f.lookupWatch(a); ok {
 		w.refresh()
 	}
 }
@@ -171,38 +171,38 @@ func (f *Fleet) Refresh(a raftfsm.Addr) {
 // one in more than offsets and ages. Several changes may be reported together. To miss no change,
 // call Changed before [Fleet.Observe].
 func (f *Fleet) Changed() <-chan struct{} {
-	f.news.Lock()
-	defer f.news.Unlock()
-	return f.news.changed
+	f.changes.Lock()
+	defer f.changes.Unlock()
+	return f.changes.changed
 }
 
 // News returns the sorted names of the groups for which [Fleet.Changed] has fired since the last
 // call, and clears the list. There must be only one caller.
 func (f *Fleet) News() []string {
-	f.news.Lock()
-	defer f.news.Unlock()
-	groups := slices.Sorted(maps.Keys(f.news.groups))
-	clear(f.news.groups)
+	f.changes.Lock()
+	defer f.changes.Unlock()
+	groups := slices.Sorted(maps.Keys(f.changes.groups))
+	clear(f.changes.groups)
 	return groups
 }
 
-// addNews records a change in a group and wakes the callers of [Fleet.Changed].
-func (f *Fleet) addNews(master string) {
-	f.news.Lock()
-	defer f.news.Unlock()
-	f.news.groups[master] = true
-	close(f.news.changed)
-	f.news.changed = make(chan struct{})
+// notifyChange records a change in a group and wakes the callers of [Fleet.Changed].
+func (f *Fleet) notifyChange(master string) {
+	f.changes.Lock()
+	defer f.changes.Unlock()
+	f.changes.groups[master] = true
+	close(f.changes.changed)
+	f.changes.changed = make(chan struct{})
 }
 
-// dropNews forgets the changes of a removed group. On a follower, nothing else would clear them.
-func (f *Fleet) dropNews(master string) {
-	f.news.Lock()
-	defer f.news.Unlock()
-	delete(f.news.groups, master)
+// forgetChanges forgets the changes of a removed group. On a follower, nothing else would clear them.
+func (f *Fleet) forgetChanges(master string) {
+	f.changes.Lock()
+	defer f.changes.Unlock()
+	delete(f.changes.groups, master)
 }
 
-func (f *Fleet) watch(a raftfsm.Addr) (*watch, bool) {
+func (f *Fleet) lookupWatch(a raftfsm.Addr) (*watch, bool) {
 	w, ok := f.watches.Load(a)
 	if !ok {
 		return nil, false
@@ -210,25 +210,25 @@ func (f *Fleet) watch(a raftfsm.Addr) (*watch, bool) {
 	return w.(*watch), true
 }
 
-// all yields every watch.
-func (f *Fleet) all() iter.Seq[*watch] {
+// allWatches yields every watch.
+func (f *Fleet) allWatches() iter.Seq[*watch] {
 	return func(yield func(*watch) bool) {
 		f.watches.Range(func(_, w any) bool { return yield(w.(*watch)) })
 	}
 }
 
-// watchPulse detects pauses of this process until ctx is canceled. After a pause, it restarts the
+// detectPauses detects pauses of this process until ctx is canceled. After a pause, it restarts the
 // timers of all instances that the pause may have affected.
-func (f *Fleet) watchPulse(ctx context.Context) {
+func (f *Fleet) detectPauses(ctx context.Context) {
 	tick := time.NewTicker(gridStep)
 	defer tick.Stop()
 	for {
 		f.pulse.Lock()
 		late := f.pulse.Beat(time.Now())
 		f.pulse.Unlock()
-		if detector.Doubts(late, time.Duration(f.shortestDownAfter.Load())) {
-			for w := range f.all() {
-				w.paused(late)
+		if detector.IsSignificantPause(late, time.Duration(f.shortestDownAfter.Load())) {
+			for w := range f.allWatches() {
+				w.handleProcessPause(late)
 			}
 		}
 		select {
@@ -251,13 +251,13 @@ func (f *Fleet) Overdue(now time.Time) time.Duration {
 // progress. Waiting for the network does not count. Time during which local errors prevent the
 // probing of all instances does count.
 func (f *Fleet) Stuck() time.Duration {
-	stuck := max(f.Overdue(time.Now()), f.loop.Stuck(), f.reporter.loop.Stuck(), f.factReporter.loop.Stuck(), f.countUnseen().allFor(time.Now()))
-	for w := range f.all() {
+	stuck := max(f.Overdue(time.Now()), f.loop.Stuck(), f.voteReporter.loop.Stuck(), f.factReporter.loop.Stuck(), f.countLocalErrors().allAffectedFor(time.Now()))
+	for w := range f.allWatches() {
 		stuck = max(stuck, w.loop.Stuck())
 	}
 	return stuck
 }
 
-func header(c Cluster) *raftlogv1.Header {
+func newHeader(c Cluster) *raftlogv1.Header {
 	return &raftlogv1.Header{Level: 1, Proposer: c.RaftID(), ProposedAtMs: time.Now().UnixMilli()}
 }

@@ -6,49 +6,49 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// groups maps each master name to the instances that [Fleet.follow] last saw in its group.
+// groups maps each master name to the instances that [Fleet.followState] last saw in its group.
 type groups map[string]*group
 
 type group struct {
-	addrs   map[raftfsm.Addr]bool
-	members uint64
+	addrs    map[raftfsm.Addr]bool
+	removals uint64
 }
 
-// follow starts, updates and stops watches as the replicated state changes, until ctx is canceled.
+// followState starts, updates and stops watches as the replicated state changes, until ctx is canceled.
 // It visits only the masters that changed. If this node is removed from its cluster, all probing
 // stops.
-func (f *Fleet) follow(ctx context.Context) {
+func (f *Fleet) followState(ctx context.Context) {
 	known := groups{}
 	var revision uint64
 	var cluster string
 	defer f.loop.Rest()
 	for {
 		f.loop.Step()
-		changed := f.o.Cluster.Changed()
-		s := f.o.Cluster.State()
-		if s.Index() < revision || s.Cluster().ID != cluster || s.FeatureLevel() != f.level {
+		changed := f.opts.Cluster.Changed()
+		s := f.opts.Cluster.State()
+		if s.Index() < revision || s.Cluster().ID != cluster || s.FeatureLevel() != f.featureLevel {
 			// The state was restored or recovered, or the feature level changed, so rebuild all
 			// plans.
 			revision = 0
 		}
-		f.level = s.FeatureLevel()
-		f.sync(ctx, known, s, revision)
+		f.featureLevel = s.FeatureLevel()
+		f.syncGroups(ctx, known, s, revision)
 		revision, cluster = s.Index(), s.Cluster().ID
 		f.loop.Rest()
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-f.o.Cluster.Removed():
-			f.sync(ctx, known, raftfsm.New(), 0)
+		case <-f.opts.Cluster.Removed():
+			f.syncGroups(ctx, known, raftfsm.New(), 0)
 			<-ctx.Done()
 			return
 		}
 	}
 }
 
-// sync updates the watches of all groups that changed after the given revision.
-func (f *Fleet) sync(ctx context.Context, known groups, s *raftfsm.State, revision uint64) {
+// syncGroups updates the watches of all groups that changed after the given revision.
+func (f *Fleet) syncGroups(ctx context.Context, known groups, s *raftfsm.State, revision uint64) {
 	for name := range s.ChangedSince(revision) {
 		f.syncGroup(ctx, known, s, name)
 	}
@@ -59,9 +59,9 @@ func (f *Fleet) sync(ctx context.Context, known groups, s *raftfsm.State, revisi
 			}
 		}
 	}
-	f.phase.Store(int64(phase(s, f.o.Cluster.RaftID())))
+	f.phase.Store(int64(gridPhase(s, f.opts.Cluster.RaftID())))
 	f.stretch.Store(max(1000, f.demand/probesPerSecond))
-	f.reporter.wake()
+	f.voteReporter.wake()
 	f.factReporter.wake()
 }
 
@@ -79,7 +79,7 @@ func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, n
 			now[in.Addr] = true
 		}
 	}
-	members := before.members
+	members := before.removals
 	for a := range before.addrs {
 		if now[a] {
 			continue
@@ -87,7 +87,7 @@ func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, n
 		members++
 		if other, owned := s.Owner(a); owned {
 			f.syncInstance(ctx, other, a, 0)
-		} else if w, watched := f.watch(a); watched {
+		} else if w, watched := f.lookupWatch(a); watched {
 			f.demand -= w.snapshot.Load().plan.rate()
 			w.stop()
 			f.watches.Delete(a)
@@ -95,14 +95,14 @@ func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, n
 	}
 	if !ok {
 		delete(known, name)
-		f.dropNews(name)
+		f.forgetChanges(name)
 		return
 	}
-	known[name] = &group{addrs: now, members: members}
+	known[name] = &group{addrs: now, removals: members}
 	for _, in := range m.Instances {
 		f.syncInstance(ctx, m, in.Addr, members)
 	}
-	f.reporter.mark(name)
+	f.voteReporter.mark(name)
 	f.factReporter.mark(name)
 }
 
@@ -111,12 +111,12 @@ func (f *Fleet) syncInstance(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 	p := f.planFor(m, a, members)
 	f.demand += p.rate()
 	f.shortestDownAfter.Store(min(f.shortestDownAfter.Load(), int64(p.limits.DownAfter)))
-	if w, ok := f.watch(a); ok {
+	if w, ok := f.lookupWatch(a); ok {
 		f.demand -= w.snapshot.Load().plan.rate()
 		w.replan(p)
 		return
 	}
 	w := newWatch(ctx, f, p)
 	f.watches.Store(a, w)
-	f.members.Go(w.run)
+	f.watchGoroutines.Go(w.run)
 }

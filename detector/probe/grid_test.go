@@ -23,7 +23,7 @@ func TestDueLiesOnTheGrid(t *testing.T) {
 		{now: 300, period: 2000, want: 2300, seed: 23},
 		{now: 5000, period: 2000, want: 6300, seed: 3},
 	} {
-		got := due(origin, origin.Add(time.Duration(tc.now)*time.Millisecond), time.Duration(tc.period)*time.Millisecond, tc.seed)
+		got := nextProbeTime(origin, origin.Add(time.Duration(tc.now)*time.Millisecond), time.Duration(tc.period)*time.Millisecond, tc.seed)
 		if ms := got.Sub(origin).Milliseconds(); ms != int64(tc.want) {
 			t.Errorf("now %d, period %d, seed %d: due at %d, want %d", tc.now, tc.period, tc.seed, ms, tc.want)
 		}
@@ -48,7 +48,7 @@ func TestVotersProbeInTurn(t *testing.T) {
 		{ID: "c", Voter: true}, {ID: "a", Voter: true}, {ID: "ab"}, {ID: "b", Voter: true},
 	})
 	for id, want := range map[string]time.Duration{"a": 0, "b": gridStep / 3, "c": 2 * gridStep / 3} {
-		if got := phase(s, id); got != want {
+		if got := gridPhase(s, id); got != want {
 			t.Errorf("%s: %v, want %v", id, got, want)
 		}
 	}
@@ -67,7 +67,7 @@ func TestPeriodIsStretchedWhereTooManyAreProbed(t *testing.T) {
 		{2000, 60000, 9000, 10000}, // what is known must not grow too old
 		{50, 100, 9000, 50},        // never shorter than it was
 	} {
-		got := stretched(time.Duration(tc.period)*time.Millisecond, time.Duration(tc.downAfter)*time.Millisecond, int64(tc.stretch))
+		got := stretchPeriod(time.Duration(tc.period)*time.Millisecond, time.Duration(tc.downAfter)*time.Millisecond, int64(tc.stretch))
 		if got != time.Duration(tc.want)*time.Millisecond {
 			t.Errorf("%+v: got %v; want %v", tc, got, time.Duration(tc.want)*time.Millisecond)
 		}
@@ -84,7 +84,7 @@ func TestTheLostAreDialledInTurn(t *testing.T) {
 		{100 * time.Millisecond, 50, 500 * time.Millisecond},
 		{2 * time.Second, 50, 2 * time.Second}, // never sooner than it was
 		{2 * time.Second, 300, 3 * time.Second},
-		{2 * time.Second, 18000, rarestProbe},
+		{2 * time.Second, 18000, maxProbeInterval},
 	} {
 		if got := redialPeriod(tc.period, tc.lost); got != tc.want {
 			t.Errorf("%+v: got %v; want %v", tc, got, tc.want)

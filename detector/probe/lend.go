@@ -14,9 +14,9 @@ var errNoConnection = errors.New("its probe has no connection")
 
 // loan is a request to borrow the connection of a watch.
 type loan struct {
-	conn chan *redisconn.Conn
-	back chan struct{}   // Closed when the borrower returns the connection.
-	gone <-chan struct{} // Closed if the borrower stops waiting.
+	conn      chan *redisconn.Conn
+	returned  chan struct{}   // Closed when the borrower returns the connection.
+	abandoned <-chan struct{} // Closed if the borrower stops waiting.
 }
 
 // Lend hands out the probe connection of the instance at a, for use when no new connection can be
@@ -24,24 +24,24 @@ type loan struct {
 // instance is not probed until then. If an exchange on the connection has failed, the watch then
 // reconnects.
 func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error) {
-	w, ok := f.watch(a)
+	w, ok := f.lookupWatch(a)
 	if !ok || !w.snapshot.Load().obs.Connected {
 		return nil, nil, fmt.Errorf("instance %s: %w", a, errNoConnection)
 	}
-	l := &loan{conn: make(chan *redisconn.Conn), back: make(chan struct{}), gone: ctx.Done()}
-	if err := w.request(ctx, l); err != nil {
+	l := &loan{conn: make(chan *redisconn.Conn), returned: make(chan struct{}), abandoned: ctx.Done()}
+	if err := w.queueLoan(ctx, l); err != nil {
 		return nil, nil, err
 	}
 	select {
 	case c = <-l.conn:
-		return c, sync.OnceFunc(func() { close(l.back) }), nil
+		return c, sync.OnceFunc(func() { close(l.returned) }), nil
 	case <-ctx.Done():
 		return nil, nil, fmt.Errorf("instance %s: its probe is waiting for a reply: %w", a, ctx.Err())
 	}
 }
 
-// request queues a loan and wakes the watch, which serves it as soon as no reply is outstanding.
-func (w *watch) request(ctx context.Context, l *loan) error {
+// queueLoan queues a loan and wakes the watch, which serves it as soon as no reply is outstanding.
+func (w *watch) queueLoan(ctx context.Context, l *loan) error {
 	select {
 	case w.loans <- l:
 	case <-ctx.Done():
@@ -53,12 +53,12 @@ func (w *watch) request(ctx context.Context, l *loan) error {
 	return nil
 }
 
-// lend hands the connection to a waiting borrower, if there is one, and waits for its return. It
+// serveLoan hands the connection to a waiting borrower, if there is one, and waits for its return. It
 // returns false if the connection is no longer usable.
 //
 // The down state is not updated during a loan. That is harmless, because borrowers wait only about
 // a second for a reply and no silence is in progress. The next probe is evaluated as usual.
-func (w *watch) lend(ctx context.Context, conn *redisconn.Conn) bool {
+func (w *watch) serveLoan(ctx context.Context, conn *redisconn.Conn) bool {
 	var l *loan
 	select {
 	case l = <-w.loans:
@@ -69,23 +69,23 @@ func (w *watch) lend(ctx context.Context, conn *redisconn.Conn) bool {
 	defer w.loop.Step()
 	select {
 	case l.conn <- conn:
-	case <-l.gone:
+	case <-l.abandoned:
 		return true
 	}
-	<-l.back
-	if w.rename(ctx, conn) {
+	<-l.returned
+	if w.restoreClientName(ctx, conn) {
 		return true
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.track.Dropped()
+	w.track.RecordClosed()
 	w.publish()
 	return false
 }
 
-// rename restores the client name of a returned connection, and reports whether the connection
+// restoreClientName restores the client name of a returned connection, and reports whether the connection
 // still works. An error reply to CLIENT SETNAME does not make it unusable.
-func (w *watch) rename(ctx context.Context, conn *redisconn.Conn) bool {
+func (w *watch) restoreClientName(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Lock()
 	limit := w.plan.dialTimeout()
 	w.mu.Unlock()

@@ -43,8 +43,8 @@ func TestLentConnectionComesBack(t *testing.T) {
 				t.Fatalf("connections %v; want %q", names, []string{clientName})
 			}
 		}
-		if n := r.verdicts.n.Load(); n != 0 {
-			t.Errorf("got %d verdicts; want 0", n)
+		if n := r.sdowns.n.Load(); n != 0 {
+			t.Errorf("got %d SDOWNs; want 0", n)
 		}
 		r.at(replica).Crash()
 		if took := r.downAfter(replica, 3*time.Second); took != time.Second {
@@ -74,7 +74,7 @@ func TestLentConnectionComesBackBroken(t *testing.T) {
 		_ = c.Close()
 		giveBack()
 		if took := r.downAfter(replica, 3*time.Second); took != time.Second {
-			t.Errorf("the verdict fell %v after it came back; want %v", took, time.Second)
+			t.Errorf("SDOWN came %v after it came back; want %v", took, time.Second)
 		}
 	})
 }
@@ -122,11 +122,11 @@ func TestClosedConnectionsAreNoVerdict(t *testing.T) {
 			}
 			time.Sleep(time.Duration(1+i%97) * time.Millisecond)
 		}
-		if n := r.verdicts.n.Load(); n != 0 {
-			t.Errorf("got %d verdicts; want 0", n)
+		if n := r.sdowns.n.Load(); n != 0 {
+			t.Errorf("got %d SDOWNs; want 0", n)
 		}
 		if o := r.observe(replica); o.Down || !o.Connected || len(r.fakeCluster.reports()) != 0 {
-			t.Errorf("got %+v; want it up and connected, and no verdict reported", o)
+			t.Errorf("got %+v; want it up and connected, and no vote reported", o)
 		}
 	})
 }

@@ -11,15 +11,15 @@ const (
 	gridStep = 100 * time.Millisecond
 	// probesPerSecond is a node's probe budget, which keeps probing from overloading the node or
 	// the network. If the plans request more, all periods are stretched by the same factor, up to
-	// two fifths of down-after or [rarestProbe], whichever is shorter.
-	probesPerSecond = 3000
-	rarestProbe     = 10 * time.Second
+	// two fifths of down-after or [maxProbeInterval], whichever is shorter.
+	probesPerSecond  = 3000
+	maxProbeInterval = 10 * time.Second
 	// redialsPerSecond limits a node's attempts to reconnect to unreachable instances, so that the
 	// loss of a rack does not delay the failovers. Each instance is still dialed once per
-	// [rarestProbe].
+	// [maxProbeInterval].
 	redialsPerSecond = 100
-	// guardPeriod is the redial interval for a master whose process has exited.
-	guardPeriod = 20 * time.Millisecond
+	// crashRedialPeriod is the redial interval for a master whose process has exited.
+	crashRedialPeriod = 20 * time.Millisecond
 )
 
 func (p *plan) period() time.Duration { return detector.ProbePeriod(p.limits.DownAfter) }
@@ -27,17 +27,17 @@ func (p *plan) period() time.Duration { return detector.ProbePeriod(p.limits.Dow
 // rate returns the probe rate that the plan requests, in probes per 1000 seconds.
 func (p *plan) rate() int64 { return int64(1000 * time.Second / p.period()) }
 
-// stretched returns the probe period multiplied by stretch, which is in thousandths. The result is
+// stretchPeriod returns the probe period multiplied by stretch, which is in thousandths. The result is
 // limited as described at [probesPerSecond], but is never shorter than period.
-func stretched(period, downAfter time.Duration, stretch int64) time.Duration {
+func stretchPeriod(period, downAfter time.Duration, stretch int64) time.Duration {
 	// Truncate, because the grid rounds periods up.
-	bound := min((2 * downAfter / 5).Truncate(gridStep), rarestProbe)
+	bound := min((2 * downAfter / 5).Truncate(gridStep), maxProbeInterval)
 	return max(period, min(period*time.Duration(stretch)/1000, bound))
 }
 
-// spaced returns the probe period of a plan after stretching it to fit the probe budget.
-func (f *Fleet) spaced(p *plan) time.Duration {
-	return stretched(p.period(), p.limits.DownAfter, f.stretch.Load())
+// budgetedPeriod returns the probe period of a plan after stretching it to fit the probe budget.
+func (f *Fleet) budgetedPeriod(p *plan) time.Duration {
+	return stretchPeriod(p.period(), p.limits.DownAfter, f.stretch.Load())
 }
 
 // period returns the current probe period. It is the plan's own period if this node may have to
@@ -45,24 +45,24 @@ func (f *Fleet) spaced(p *plan) time.Duration {
 // often, because it may have to be replaced or demoted as soon as it accepts writes. The caller
 // holds mu.
 func (w *watch) period() time.Duration {
-	if w.loadsAsMaster() {
-		return min(redialPeriod(gridStep, w.f.lost.Load()), w.f.spaced(w.plan))
+	if w.isLoadingMaster() {
+		return min(redialPeriod(gridStep, w.f.unreachable.Load()), w.f.budgetedPeriod(w.plan))
 	}
-	if w.deciding(time.Now()) {
+	if w.failoverMayBeNear(time.Now()) {
 		return w.plan.period()
 	}
-	return w.f.spaced(w.plan)
+	return w.f.budgetedPeriod(w.plan)
 }
 
 // redialPeriod returns the interval between connection attempts, given the number of unreachable
 // instances. It is period, or longer if [redialsPerSecond] requires that.
 func redialPeriod(period time.Duration, lost int64) time.Duration {
-	return max(period, min(time.Duration(lost)*time.Second/redialsPerSecond, rarestProbe))
+	return max(period, min(time.Duration(lost)*time.Second/redialsPerSecond, maxProbeInterval))
 }
 
-// phase returns the offset of this node's probe grid. The voters' grids are spread evenly over one
+// gridPhase returns the offset of this node's probe grid. The voters' grids are spread evenly over one
 // grid step, as far as their clocks agree, so a quorum probes an instance soon after it fails.
-func phase(s *raftfsm.State, self string) time.Duration {
+func gridPhase(s *raftfsm.State, self string) time.Duration {
 	rank, voters := 0, 0
 	for _, v := range s.Servers() {
 		if v.Voter && v.ID < self {
@@ -75,13 +75,13 @@ func phase(s *raftfsm.State, self string) time.Duration {
 	return time.Duration(rank) * gridStep / time.Duration(max(voters, 1))
 }
 
-// grid returns the origin of this node's probe grid.
-func (f *Fleet) grid() time.Time { return f.origin.Add(time.Duration(f.phase.Load())) }
+// gridOrigin returns the origin of this node's probe grid.
+func (f *Fleet) gridOrigin() time.Time { return f.origin.Add(time.Duration(f.phase.Load())) }
 
-// due returns the first probe time after now. Probe times lie on a grid shared by the process, so
+// nextProbeTime returns the first probe time after now. Probe times lie on a grid shared by the process, so
 // that one wake-up serves many instances. seed spreads instances with a long period over the steps
 // of the grid.
-func due(origin, now time.Time, period time.Duration, seed uint64) time.Time {
+func nextProbeTime(origin, now time.Time, period time.Duration, seed uint64) time.Time {
 	step := min(gridStep, period)
 	slots := uint64((period + step - 1) / step)
 	period = time.Duration(slots) * step

@@ -108,7 +108,7 @@ func TestMasterWithABoundOfLossIsReadOften(t *testing.T) {
 		r.net.Add(master)
 		r.fakeCluster.monitor("m", master, "down-after-milliseconds", "1000", "max-failover-loss-milliseconds", "1000")
 		r.start()
-		time.Sleep(2 * turning)
+		time.Sleep(2 * newMasterPeriod)
 		if _, infos := r.asked(master, 30*time.Second); infos < 28 {
 			t.Errorf("got %d INFOs in 30 s; want one a second", infos)
 		}
@@ -126,7 +126,7 @@ func TestTheLostAreCounted(t *testing.T) {
 			counts := func(want int64) {
 				t.Helper()
 				synctest.Wait()
-				if got := r.fleet.lost.Load(); got != want {
+				if got := r.fleet.unreachable.Load(); got != want {
 					t.Errorf("%s: %d counted as lost, want %d", what, got, want)
 				}
 			}
@@ -161,8 +161,8 @@ func TestManyThatReturnInTimeAreNotHeldDown(t *testing.T) {
 			r.at(name(i)).Restart(false)
 		}
 		time.Sleep(2 * time.Second)
-		if n := r.verdicts.n.Load(); n != 0 {
-			t.Errorf("got %d verdicts; want 0", n)
+		if n := r.sdowns.n.Load(); n != 0 {
+			t.Errorf("got %d SDOWNs; want 0", n)
 		}
 	})
 }

@@ -17,23 +17,23 @@ type plan struct {
 	group  *raftfsm.Master
 	target redisconn.Target
 	limits detector.Limits
-	// known is the instance's record in the state. It must not be modified.
-	known *raftfsm.Instance
-	// primary is true if the instance is the recorded master, and head is that master's record.
-	primary bool
-	head    *raftfsm.Instance
-	// hot is true if the group's master has a down vote or a failover is in progress.
-	hot bool
-	// members counts the removals from the group, so that an older replica list cannot add a
+	// record is the instance's record in the state. It must not be modified.
+	record *raftfsm.Instance
+	// isMaster is true if the instance is the recorded master, and masterRecord is that master's record.
+	isMaster     bool
+	masterRecord *raftfsm.Instance
+	// failoverLikely is true if the group's master has a down vote or a failover is in progress.
+	failoverLikely bool
+	// removals counts the removals from the group, so that an older replica list cannot add a
 	// removed instance again. It is set only for the master.
-	members uint64
-	// keeps is true if the feature level lets the state record which history an AOF contains.
-	keeps bool
-	// lineage is true if the feature level lets the state record the master's lineage.
-	lineage bool
-	// guarded is true if the instance is the master and the restart guard would replace it after a
+	removals uint64
+	// recordsKeptReplID is true if the feature level lets the state record which history an AOF contains.
+	recordsKeptReplID bool
+	// recordsLineage is true if the feature level lets the state record the master's lineage.
+	recordsLineage bool
+	// restartGuarded is true if the instance is the master and the restart guard would replace it after a
 	// restart without data.
-	guarded bool
+	restartGuarded bool
 }
 
 // keptLevel is the first feature level at which the state records which history an AOF contains.
@@ -45,43 +45,43 @@ const guardLevel = 6
 // planFor returns the plan for the instance a of group m.
 func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan {
 	p := &plan{
-		group:   m,
-		target:  redisconn.TargetOf(m, a),
-		limits:  detector.Limits{DownAfter: m.Options.DownAfter},
-		primary: a == m.Address,
-		hot:     m.Failover != nil || contested(m),
-		keeps:   f.level >= keptLevel,
-		lineage: f.level >= raftfsm.QuarantineLevel,
+		group:             m,
+		target:            redisconn.TargetOf(m, a),
+		limits:            detector.Limits{DownAfter: m.Options.DownAfter},
+		isMaster:          a == m.Address,
+		failoverLikely:    m.Failover != nil || masterHasDownVote(m),
+		recordsKeptReplID: f.featureLevel >= keptLevel,
+		recordsLineage:    f.featureLevel >= raftfsm.QuarantineLevel,
 	}
 	// Both exist, because only members of a group are probed.
-	p.known, p.head = m.Record(a), m.Record(m.Address)
-	if p.primary {
-		p.members = members
+	p.record, p.masterRecord = m.Record(a), m.Record(m.Address)
+	if p.isMaster {
+		p.removals = members
 		p.limits.Reboot, p.limits.Crash = m.Options.MasterRebootDownAfter, m.Options.CrashAfter
-		p.guarded = m.Options.RestartGuard && !m.Resting() && f.level >= guardLevel
+		p.restartGuarded = m.Options.RestartGuard && !m.Resting() && f.featureLevel >= guardLevel
 	}
 	return p
 }
 
-// contested reports whether the master has a vote that counts toward a failover. Votes on replicas
+// masterHasDownVote reports whether the master has a vote that counts toward a failover. Votes on replicas
 // are ignored, because a replica may be down for weeks without causing one.
-func contested(m *raftfsm.Master) bool {
+func masterHasDownVote(m *raftfsm.Master) bool {
 	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return raftfsm.Counts(v.Cause) && v.Instance == m.Address })
 }
 
-// sameWay reports whether connections opened under q are still valid under p: the IP address,
+// sameConnSettings reports whether connections opened under q are still valid under p: the IP address,
 // credentials, TLS setting and renamed commands have not changed.
-func (p *plan) sameWay(q *plan) bool {
+func (p *plan) sameConnSettings(q *plan) bool {
 	a, b := p.target, q.target
 	moved := a.IP != b.IP && a.IP != "" && b.IP != ""
 	return !moved && a.User == b.User && a.Pass == b.Pass && a.FormerUser == b.FormerUser && a.FormerPass == b.FormerPass && a.TLS == b.TLS &&
 		maps.Equal(a.Rename, b.Rename)
 }
 
-// sameFacts reports whether an INFO requested under q may be compared with the state behind p. A
+// sameRecordedFacts reports whether an INFO requested under q may be compared with the state behind p. A
 // reading from before a state change could only undo that change.
-func (p *plan) sameFacts(q *plan) bool {
-	return p.group.Generation == q.group.Generation && *p.known == *q.known && p.members == q.members
+func (p *plan) sameRecordedFacts(q *plan) bool {
+	return p.group.Generation == q.group.Generation && *p.record == *q.record && p.removals == q.removals
 }
 
 // dialTimeout returns the time limit for a connection attempt. The maximum of 2 s allows for a lost

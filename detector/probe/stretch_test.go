@@ -34,11 +34,11 @@ func TestTooManyProbesAreStretched(t *testing.T) {
 		const one = "10.9.0.1:6379"
 		r.at(one).Hang()
 		took := r.downAfter(one, 5*time.Second)
-		if since := time.Since(r.observe(one).DownSince); since < time.Second || since > time.Second+lastLook {
-			t.Errorf("the verdict fell %v after the first unanswered probe; want at least %v and at most %v", since, time.Second, time.Second+lastLook)
+		if since := time.Since(r.observe(one).DownSince); since < time.Second || since > time.Second+lateReadTimeout {
+			t.Errorf("SDOWN came %v after the first unanswered probe; want at least %v and at most %v", since, time.Second, time.Second+lateReadTimeout)
 		}
-		if took > 1200*time.Millisecond+lastLook {
-			t.Errorf("the verdict fell %v after the hang; want at most %v", took, 1200*time.Millisecond+lastLook)
+		if took > 1200*time.Millisecond+lateReadTimeout {
+			t.Errorf("SDOWN came %v after the hang; want at most %v", took, 1200*time.Millisecond+lateReadTimeout)
 		}
 		for i := range masters / 2 {
 			name := fmt.Sprintf("10.9.%d.%d:6379", i/200, 1+i%200)

@@ -48,13 +48,13 @@ func TestStuckWatch(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.fakeCluster.set(true, errNoLeader) // else the other loops would wait for the watch too, and time for them
 		release := make(chan struct{})
-		r.verdicts.hold.Store(&release)
+		r.sdowns.hold.Store(&release)
 		r.at(master).Crash()
 		if longest := r.stuck(time.Minute); longest < 50*time.Second {
 			t.Errorf("stuck for %v only; want at least %v", longest, 50*time.Second)
 		}
 		close(release)
-		r.verdicts.hold.Store(nil)
+		r.sdowns.hold.Store(nil)
 		time.Sleep(time.Second)
 		if longest := r.stuck(time.Minute); longest > time.Second {
 			t.Errorf("stuck for %v still; want at most %v", longest, time.Second)

@@ -14,14 +14,14 @@ func TestCrashIsKnownAtDownAfter(t *testing.T) {
 		time.Sleep(37 * time.Millisecond)
 		r.at(master).Crash()
 		if took := r.downAfter(master, 5*time.Second); took != time.Second {
-			t.Errorf("the verdict fell %v after the crash, want exactly down-after", took)
+			t.Errorf("SDOWN came %v after the crash, want exactly down-after", took)
 		}
 		o := r.observe(master)
 		if o.Cause != raftfsm.CauseRefused || o.Connected {
 			t.Errorf("cause %v, connected %v; want cause %v and not connected", o.Cause, o.Connected, raftfsm.CauseRefused)
 		}
 		if e := r.fakeCluster.reports(); len(e) != 1 || e[0].at.Sub(o.DownSince) != time.Second {
-			t.Errorf("want one report at the moment of the verdict, got %v", e)
+			t.Errorf("want one report at the moment of the SDOWN, got %v", e)
 		}
 		if v := r.fakeCluster.votes(master); len(v) != 1 || v[0].Cause != raftfsm.CauseRefused {
 			t.Errorf("votes: %v; want one with cause %v", v, raftfsm.CauseRefused)
@@ -45,11 +45,11 @@ func TestHangCountsFromTheFirstUnansweredProbe(t *testing.T) {
 			r.at(master).Hang()
 			took := r.downAfter(master, 5*time.Second)
 			o := r.observe(master)
-			if since := time.Since(o.DownSince); since < time.Second || since > time.Second+lastLook {
-				t.Errorf("the verdict fell %v after the first unanswered probe; want at least %v and at most %v", since, time.Second, time.Second+lastLook)
+			if since := time.Since(o.DownSince); since < time.Second || since > time.Second+lateReadTimeout {
+				t.Errorf("SDOWN came %v after the first unanswered probe; want at least %v and at most %v", since, time.Second, time.Second+lateReadTimeout)
 			}
-			if took < time.Second || took > 1100*time.Millisecond+lastLook {
-				t.Errorf("the verdict fell %v after the hang; want at least %v and at most %v", took, time.Second, 1100*time.Millisecond+lastLook)
+			if took < time.Second || took > 1100*time.Millisecond+lateReadTimeout {
+				t.Errorf("SDOWN came %v after the hang; want at least %v and at most %v", took, time.Second, 1100*time.Millisecond+lateReadTimeout)
 			}
 			if o.Cause != raftfsm.CauseTimeout || o.LastPingSent.IsZero() {
 				t.Errorf("got %+v; want cause %v, and a PING that was sent", o, raftfsm.CauseTimeout)
@@ -75,8 +75,8 @@ func TestPauseShorterThanDownAfterNeverCounts(t *testing.T) {
 				}
 				time.Sleep(533 * time.Millisecond)
 			}
-			if n := r.verdicts.n.Load(); n != 0 {
-				t.Errorf("got %d verdicts; want 0", n)
+			if n := r.sdowns.n.Load(); n != 0 {
+				t.Errorf("got %d SDOWNs; want 0", n)
 			}
 		})
 	}
@@ -93,8 +93,8 @@ func TestRestartWithinDownAfterNeverCounts(t *testing.T) {
 				t.Fatalf("got %+v; want it up and connected", o)
 			}
 		}
-		if n := r.verdicts.n.Load(); n != 0 {
-			t.Errorf("got %d verdicts; want 0", n)
+		if n := r.sdowns.n.Load(); n != 0 {
+			t.Errorf("got %d SDOWNs; want 0", n)
 		}
 	})
 }
@@ -102,8 +102,8 @@ func TestRestartWithinDownAfterNeverCounts(t *testing.T) {
 func TestDroppedPackets(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Drop()
-		if took := r.downAfter(master, 5*time.Second); took < time.Second || took > 1100*time.Millisecond+lastLook {
-			t.Errorf("the verdict fell after %v; want at least %v and at most %v", took, time.Second, 1100*time.Millisecond+lastLook)
+		if took := r.downAfter(master, 5*time.Second); took < time.Second || took > 1100*time.Millisecond+lateReadTimeout {
+			t.Errorf("SDOWN came after %v; want at least %v and at most %v", took, time.Second, 1100*time.Millisecond+lateReadTimeout)
 		}
 		if o := r.observe(master); o.Cause != raftfsm.CauseTimeout {
 			t.Errorf("cause %v; want %v", o.Cause, raftfsm.CauseTimeout)
@@ -142,7 +142,7 @@ func TestNeverReachedIsDownAfterDownAfter(t *testing.T) {
 			r.fakeCluster.monitor("m", master)
 			r.start()
 			if took := r.downAfter(master, 3*time.Second); took != time.Second {
-				t.Errorf("swallow %v: the verdict fell after %v; want %v", swallow, took, time.Second)
+				t.Errorf("swallow %v: SDOWN came after %v; want %v", swallow, took, time.Second)
 			}
 		})
 	}
@@ -195,7 +195,7 @@ func TestOptionsLeaveTheClockAlone(t *testing.T) {
 		time.Sleep(700 * time.Millisecond)
 		r.fakeCluster.setOption("m", "auth-pass", "x")
 		if took := r.downAfter(master, 2*time.Second); took != 300*time.Millisecond {
-			t.Errorf("the verdict fell %v after the change; want %v", took, 300*time.Millisecond)
+			t.Errorf("SDOWN came %v after the change; want %v", took, 300*time.Millisecond)
 		}
 		r.fakeCluster.setOption("m", "auth-pass", "y")
 		time.Sleep(time.Second)
@@ -210,7 +210,7 @@ func TestOptionsLeaveTheClockAlone(t *testing.T) {
 		r.fakeCluster.setOption("m", "down-after-milliseconds", "800")
 		// The first probe that goes unanswered left 99 ms after the hang, the verdict is due 800 ms after that.
 		if took := r.downAfter(master, 2*time.Second); took != 200*time.Millisecond {
-			t.Errorf("the verdict fell %v after down-after was lowered; want %v", took, 200*time.Millisecond)
+			t.Errorf("SDOWN came %v after down-after was lowered; want %v", took, 200*time.Millisecond)
 		}
 		r.fakeCluster.setOption("m", "down-after-milliseconds", "5000")
 		synctest.Wait()
@@ -229,7 +229,7 @@ func TestBusyIsNoAnswer(t *testing.T) {
 		r.at(replica).SetBusy(true)
 		took := r.downAfter(replica, 3*time.Second)
 		if took < time.Second || took > 1100*time.Millisecond {
-			t.Errorf("the verdict fell after %v; want at least %v and at most %v", took, time.Second, 1100*time.Millisecond)
+			t.Errorf("SDOWN came after %v; want at least %v and at most %v", took, time.Second, 1100*time.Millisecond)
 		}
 		if o := r.observe(replica); o.Cause != raftfsm.CauseError || time.Since(o.DownSince) != time.Second {
 			t.Errorf("got %+v; want cause %v, down for 1s", o, raftfsm.CauseError)
@@ -267,7 +267,7 @@ func TestRebootLimit(t *testing.T) {
 		r.at(master).SetLoading(true)
 		took := r.downAfter(master, 10*time.Second)
 		if took != 3*time.Second {
-			t.Errorf("the verdict fell after %v; want %v", took, 3*time.Second)
+			t.Errorf("SDOWN came after %v; want %v", took, 3*time.Second)
 		}
 		if o := r.observe(master); o.Cause != raftfsm.CauseReboot {
 			t.Errorf("cause %v; want %v", o.Cause, raftfsm.CauseReboot)

@@ -39,10 +39,10 @@ func New(name string) User { return User{Name: name, rules: []string{"-@all"}} }
 
 // Open returns the default user of an unconfigured Sentinel, which has no password and all
 // permissions.
-func Open() User { return open }
+func Open() User { return openUser }
 
-// open is built once, because it is needed for every command.
-var open = func() User {
+// openUser is built once, because it is needed for every command.
+var openUser = func() User {
 	u, err := New(DefaultUser).With("on", "nopass", "~*", "&*", "+@all")
 	if err != nil {
 		panic(err)
@@ -52,13 +52,13 @@ var open = func() User {
 
 // The errors for invalid rules, most of them in Redis's wording.
 var (
-	errSyntax   = errors.New("Syntax error")
-	errUnknown  = errors.New("Unknown command or category name in ACL")
-	errNoSuch   = errors.New("The password you are trying to remove from the user does not exist")
-	errHash     = errors.New("The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters")
-	errKeys     = errors.New("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns")
-	errChannels = errors.New("Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels")
-	errSelector = errors.New("selectors are not supported because Sentinel commands have no keys")
+	errSyntax         = errors.New("Syntax error")
+	errUnknown        = errors.New("Unknown command or category name in ACL")
+	errNoSuchPassword = errors.New("The password you are trying to remove from the user does not exist")
+	errHash           = errors.New("The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters")
+	errKeys           = errors.New("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns")
+	errChannels       = errors.New("Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels")
+	errSelector       = errors.New("selectors are not supported because Sentinel commands have no keys")
 )
 
 // RuleError is an invalid rule. Rules that may contain a password are masked.
@@ -134,7 +134,7 @@ func (u *User) applyValue(rule string) error {
 	if databases, is := strings.CutPrefix(strings.ToLower(rule), "db="); is && databases != "" && strings.Trim(databases, "0123456789,") == "" {
 		return nil
 	}
-	if strings.IndexAny(rule, "~%&") == 0 && spaced(value) {
+	if strings.IndexAny(rule, "~%&") == 0 && hasSpaceOrNUL(value) {
 		// In an ACL file, whitespace would split the pattern into several rules or start another
 		// user.
 		return errSyntax
@@ -159,7 +159,7 @@ func (u *User) applyValue(rule string) error {
 		if slices.Contains(u.keys, "~*") && rule != "~*" {
 			return errKeys
 		}
-		u.keys = addTo(u.keys, rule)
+		u.keys = appendUnique(u.keys, rule)
 	case '&':
 		if slices.Contains(u.channels, "*") && value != "*" {
 			return errChannels
@@ -167,7 +167,7 @@ func (u *User) applyValue(rule string) error {
 		if value == "*" {
 			u.channels = nil
 		}
-		u.channels = addTo(u.channels, value)
+		u.channels = appendUnique(u.channels, value)
 	case '+', '-':
 		return u.addRule(rule[:1], strings.ToLower(value))
 	case '(':
@@ -178,19 +178,19 @@ func (u *User) applyValue(rule string) error {
 	return nil
 }
 
-func addTo(list []string, s string) []string {
+func appendUnique(list []string, s string) []string {
 	if slices.Contains(list, s) {
 		return list
 	}
 	return append(list, s)
 }
 
-func (u *User) addHash(h string) { u.hashes, u.NoPass = addTo(u.hashes, h), false }
+func (u *User) addHash(h string) { u.hashes, u.NoPass = appendUnique(u.hashes, h), false }
 
 func (u *User) removeHash(h string) error {
 	i := slices.Index(u.hashes, h)
 	if i < 0 {
-		return errNoSuch
+		return errNoSuchPassword
 	}
 	u.hashes = slices.Delete(u.hashes, i, i+1)
 	return nil
@@ -236,8 +236,8 @@ func Hash(password string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Admits reports whether the user may authenticate with the password. It compares in constant time.
-func (u User) Admits(password string) bool {
+// AcceptsPassword reports whether the user may authenticate with the password. It compares in constant time.
+func (u User) AcceptsPassword(password string) bool {
 	got, right := Hash(password), 0
 	for _, h := range u.hashes {
 		right |= subtle.ConstantTimeCompare([]byte(h), []byte(got))
@@ -248,11 +248,13 @@ func (u User) Admits(password string) bool {
 // Open reports whether the user is enabled and needs no password.
 func (u User) Open() bool { return u.On && u.NoPass }
 
-// always lists the commands that authenticate or end a session. No rule can deny them.
-var always = []string{"auth", "hello", "quit", "reset"}
+// alwaysAllowed lists the commands that authenticate or end a session. No rule can deny them.
+var alwaysAllowed = []string{"auth", "hello", "quit", "reset"}
 
 // May reports whether the user may run a command, given its full name such as sentinel|set.
-func (u User) May(command string) bool { return u.allowed[command] || slices.Contains(always, command) }
+func (u User) May(command string) bool {
+	return u.allowed[command] || slices.Contains(alwaysAllowed, command)
+}
 
 // MayHear reports whether the user may subscribe to a channel. If pattern is true, channel is a
 // pattern, which must equal an allowed pattern exactly. match implements Redis's glob matching.
@@ -308,15 +310,15 @@ func (u User) String() string {
 	return strings.Join(append(words, u.Commands()), " ")
 }
 
-// spaced reports whether s contains whitespace or a NUL byte, and so would not be one word in an
+// hasSpaceOrNUL reports whether s contains whitespace or a NUL byte, and so would not be one word in an
 // ACL file.
-func spaced(s string) bool {
+func hasSpaceOrNUL(s string) bool {
 	return strings.ContainsFunc(s, func(r rune) bool { return r == 0 || unicode.IsSpace(r) })
 }
 
 // CheckName returns an error if name is not a valid user name.
 func CheckName(name string) error {
-	if name == "" || spaced(name) {
+	if name == "" || hasSpaceOrNUL(name) {
 		return errors.New("Usernames can't contain spaces or null characters")
 	}
 	return nil

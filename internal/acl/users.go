@@ -77,12 +77,12 @@ func (s Users) Login(name, password string) (User, bool) {
 	if !known {
 		u = User{hashes: []string{strings.Repeat("0", 64)}}
 	}
-	return u, u.Admits(password) && known
+	return u, u.AcceptsPassword(password) && known
 }
 
 var (
-	errTwice = errors.New("Duplicate user found. A user can only be defined once in config files")
-	errLine  = errors.New("expected lines of the form: user NAME rules")
+	errDuplicateUser = errors.New("Duplicate user found. A user can only be defined once in config files")
+	errLine          = errors.New("expected lines of the form: user NAME rules")
 )
 
 // Define returns a copy of the set with a new user. words are the arguments of a "user" line in a
@@ -96,7 +96,7 @@ func (s Users) Define(words []string) (Users, error) {
 		return s, err
 	}
 	if _, twice := s.byName[name]; twice {
-		return s, fmt.Errorf("user %s: %w", name, errTwice)
+		return s, fmt.Errorf("user %s: %w", name, errDuplicateUser)
 	}
 	u, err := New(name).With(words[1:]...)
 	// Omit the rule: this error is logged, and the rule may be a password without its prefix.

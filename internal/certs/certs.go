@@ -42,17 +42,17 @@ type Files struct {
 
 // Store provides TLS configurations that use the most recently loaded certificates.
 type Store struct {
-	now atomic.Pointer[material]
-	// reading serializes loads. Without it, [Store.Refresh] could bring back files that [Store.Use]
+	current atomic.Pointer[material]
+	// loadMu serializes loads. Without it, [Store.Refresh] could bring back files that [Store.Use]
 	// has just replaced.
-	reading sync.Mutex
+	loadMu sync.Mutex
 }
 
 // material is the loaded content of the files.
 type material struct {
 	files          Files
 	server, client *tls.Certificate // Nil if not configured.
-	authorities    *x509.CertPool   // Nil for the system CAs.
+	cas            *x509.CertPool   // Nil for the system CAs.
 	stamps         []stamp
 }
 
@@ -65,58 +65,61 @@ func New(f Files) (*Store, error) {
 // Use loads the given files for all future connections. On error, the previous certificates stay in
 // use. It is an error to replace a valid certificate with an expired one.
 func (s *Store) Use(f Files) error {
-	s.reading.Lock()
-	defer s.reading.Unlock()
-	return s.use(f)
+	s.loadMu.Lock()
+	defer s.loadMu.Unlock()
+	return s.load(f)
 }
 
-func (s *Store) use(f Files) error {
-	m, err := read(f)
+func (s *Store) load(f Files) error {
+	m, err := loadMaterial(f)
 	if err != nil {
 		return err
 	}
 	now := time.Now()
-	if old := s.now.Load(); old != nil && m.ended(now) && !old.ended(now) {
-		return fmt.Errorf("a certificate in the new files expired on %s UTC", m.ends().UTC().Format(time.DateTime))
+	if old := s.current.Load(); old != nil && m.isExpired(now) && !old.isExpired(now) {
+		return fmt.Errorf("a certificate in the new files expired on %s UTC", m.earliestExpiry().UTC().Format(time.DateTime))
 	}
-	s.now.Store(m)
+	s.current.Store(m)
 	return nil
 }
 
 // Refresh reloads the files if any of them has changed, and reports whether one had changed.
 func (s *Store) Refresh() (changed bool, err error) {
-	s.reading.Lock()
-	defer s.reading.Unlock()
-	m := s.now.Load()
+	s.loadMu.Lock()
+	defer s.loadMu.Unlock()
+	m := s.current.Load()
 	if slices.Equal(m.stamps, stampsOf(m.files)) {
 		return false, nil
 	}
-	return true, s.use(m.files)
+	return true, s.load(m.files)
 }
 
 // Ends returns the earliest expiry time of the node's own certificates and their CAs, or zero if
 // the node has no certificate.
-func (s *Store) Ends() time.Time { return s.now.Load().ends() }
+func (s *Store) Ends() time.Time { return s.current.Load().earliestExpiry() }
 
-func (m *material) ended(now time.Time) bool { end := m.ends(); return !end.IsZero() && now.After(end) }
+func (m *material) isExpired(now time.Time) bool {
+	end := m.earliestExpiry()
+	return !end.IsZero() && now.After(end)
+}
 
-func (m *material) ends() time.Time {
+func (m *material) earliestExpiry() time.Time {
 	var first time.Time
 	for _, c := range []*tls.Certificate{m.server, m.client} {
 		if c == nil {
 			continue
 		}
-		if end := m.end(c); first.IsZero() || end.Before(first) {
+		if end := m.chainExpiry(c); first.IsZero() || end.Before(first) {
 			first = end
 		}
 	}
 	return first
 }
 
-// end returns when peers with the same CAs stop accepting c. That is the expiry time of its
+// chainExpiry returns when peers with the same CAs stop accepting c. That is the expiry time of its
 // longest-lived chain.
-func (m *material) end(c *tls.Certificate) time.Time {
-	if m.authorities == nil {
+func (m *material) chainExpiry(c *tls.Certificate) time.Time {
+	if m.cas == nil {
 		return c.Leaf.NotAfter
 	}
 	between := x509.NewCertPool()
@@ -126,7 +129,7 @@ func (m *material) end(c *tls.Certificate) time.Time {
 		}
 	}
 	chains, err := c.Leaf.Verify(x509.VerifyOptions{
-		Roots: m.authorities, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: c.Leaf.NotBefore.Add(time.Second),
+		Roots: m.cas, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: c.Leaf.NotBefore.Add(time.Second),
 	})
 	if err != nil { // The issuer is not among the configured CAs.
 		return c.Leaf.NotAfter
@@ -165,27 +168,27 @@ func (s *Store) ServerOfNodes() *tls.Config {
 
 func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { //nolint:gosec // the version stands in what it gives
-		m := s.now.Load()
+		m := s.current.Load()
 		if m.server == nil {
 			return nil, errors.New("no certificate is configured")
 		}
 		return &tls.Config{
-			Certificates: []tls.Certificate{*m.server}, ClientAuth: auth(m.files), ClientCAs: m.authorities, NextProtos: protocols,
-			MinVersion: m.least(), MaxVersion: m.files.Most, CipherSuites: m.files.Ciphers,
+			Certificates: []tls.Certificate{*m.server}, ClientAuth: auth(m.files), ClientCAs: m.cas, NextProtos: protocols,
+			MinVersion: m.minVersion(), MaxVersion: m.files.Most, CipherSuites: m.files.Ciphers,
 		}, nil
 	}}
 }
 
 // Client returns a client configuration for dialing host.
 func (s *Store) Client(host string) *tls.Config {
-	m := s.now.Load()
+	m := s.current.Load()
 	c := &tls.Config{
-		ServerName: host, RootCAs: m.authorities, MinVersion: m.least(), MaxVersion: m.files.Most, CipherSuites: m.files.Ciphers,
+		ServerName: host, RootCAs: m.cas, MinVersion: m.minVersion(), MaxVersion: m.files.Most, CipherSuites: m.files.Ciphers,
 	}
 	if m.client != nil {
 		c.Certificates = []tls.Certificate{*m.client}
 	}
-	if m.authorities != nil && !m.files.Names {
+	if m.cas != nil && !m.files.Names {
 		// This skips only the name check. VerifyConnection still verifies the chain.
 		c.InsecureSkipVerify = true
 		c.VerifyConnection = m.verifyChain
@@ -193,7 +196,7 @@ func (s *Store) Client(host string) *tls.Config {
 	return c
 }
 
-func (m *material) least() uint16 { return max(m.files.Least, tls.VersionTLS12) }
+func (m *material) minVersion() uint16 { return max(m.files.Least, tls.VersionTLS12) }
 
 // verifyChain verifies a server's certificate against the CAs, without checking the host name.
 func (m *material) verifyChain(seen tls.ConnectionState) error {
@@ -204,13 +207,13 @@ func (m *material) verifyChain(seen tls.ConnectionState) error {
 	for _, c := range seen.PeerCertificates[1:] {
 		others.AddCert(c)
 	}
-	if _, err := seen.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: m.authorities, Intermediates: others}); err != nil {
+	if _, err := seen.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: m.cas, Intermediates: others}); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: seen.PeerCertificates, Err: err}
 	}
 	return nil
 }
 
-func read(f Files) (*material, error) {
+func loadMaterial(f Files) (*material, error) {
 	// Take the stamps first, so that a change during the read triggers another reload.
 	m := &material{files: f, stamps: stampsOf(f)}
 	var err error
@@ -223,7 +226,7 @@ func read(f Files) (*material, error) {
 	if m.client == nil {
 		m.client = m.server
 	}
-	m.authorities, err = authorities(f.CAFile, f.CADir)
+	m.cas, err = loadCAs(f.CAFile, f.CADir)
 	return m, err
 }
 
@@ -239,7 +242,7 @@ func (p Pair) read() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	if key, err = opened(key, p.Password); err != nil {
+	if key, err = decryptKey(key, p.Password); err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Key, err)
 	}
 	c, err := tls.X509KeyPair(chain, key)
@@ -249,8 +252,8 @@ func (p Pair) read() (*tls.Certificate, error) {
 	return &c, nil
 }
 
-// opened returns a PEM key in decrypted form. An unencrypted key is returned unchanged.
-func opened(key []byte, password string) ([]byte, error) {
+// decryptKey returns a PEM key in decrypted form. An unencrypted key is returned unchanged.
+func decryptKey(key []byte, password string) ([]byte, error) {
 	block, _ := pem.Decode(key)
 	switch {
 	case block == nil:
@@ -272,14 +275,14 @@ func opened(key []byte, password string) ([]byte, error) {
 	return key, nil
 }
 
-// authorities loads the CAs from a file and a directory. If both are empty, it returns nil, which
+// loadCAs loads the CAs from a file and a directory. If both are empty, it returns nil, which
 // selects the system CAs.
-func authorities(file, dir string) (*x509.CertPool, error) {
+func loadCAs(file, dir string) (*x509.CertPool, error) {
 	if file == "" && dir == "" {
 		return nil, nil //nolint:nilnil // there are none
 	}
 	pool, found := x509.NewCertPool(), false
-	for _, name := range authorityFiles(file, dir) {
+	for _, name := range caFiles(file, dir) {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			return nil, err
@@ -296,7 +299,7 @@ func authorities(file, dir string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-func authorityFiles(file, dir string) []string {
+func caFiles(file, dir string) []string {
 	var names []string
 	if file != "" {
 		names = append(names, file)
@@ -325,7 +328,7 @@ type stamp struct {
 
 func stampsOf(f Files) []stamp {
 	var out []stamp
-	for _, name := range append([]string{f.Server.Cert, f.Server.Key, f.Client.Cert, f.Client.Key}, authorityFiles(f.CAFile, f.CADir)...) {
+	for _, name := range append([]string{f.Server.Cert, f.Server.Key, f.Client.Cert, f.Client.Key}, caFiles(f.CAFile, f.CADir)...) {
 		s := stamp{name: name}
 		if i, err := os.Stat(name); name != "" && err == nil {
 			s.size, s.at = i.Size(), i.ModTime()

@@ -213,8 +213,8 @@ func TestRenewal(t *testing.T) {
 	if err := echo(standing, nil); err != nil {
 		t.Errorf("a connection that stood has ended: got %v; want no error", err)
 	}
-	if left := time.Until(s.Ends()); left < leafLife-2*time.Hour || left > leafLife {
-		t.Errorf("it ends in %v; want at least %v and at most %v", left, leafLife-2*time.Hour, leafLife)
+	if left := time.Until(s.Ends()); left < leafLifetime-2*time.Hour || left > leafLifetime {
+		t.Errorf("it ends in %v; want at least %v and at most %v", left, leafLifetime-2*time.Hour, leafLifetime)
 	}
 }
 
@@ -229,7 +229,7 @@ func TestEndedCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	cert, key, err := sign(newTemplate("old", -time.Minute), authority)
-	if err := errors.Join(err, os.Remove(files.Server.Cert), os.Remove(files.Server.Key), write(files.Server.Cert, files.Server.Key, cert, key)); err != nil {
+	if err := errors.Join(err, os.Remove(files.Server.Cert), os.Remove(files.Server.Key), createPair(files.Server.Cert, files.Server.Key, cert, key)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Refresh(); err == nil || !strings.Contains(err.Error(), "expired on") || !s.Ends().Equal(good) {
@@ -306,7 +306,7 @@ func TestEndOfTheAuthority(t *testing.T) {
 	template := newTemplate("ca", 5*24*time.Hour)
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
 	cert, key, err := sign(template, nil)
-	if err := errors.Join(err, write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"), cert, key)); err != nil {
+	if err := errors.Join(err, createPair(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"), cert, key)); err != nil {
 		t.Fatal(err)
 	}
 	if got := time.Until(open(t, issue(t, dir, "node", "127.0.0.1")).Ends()); got > 5*24*time.Hour {
@@ -327,7 +327,7 @@ func TestRefreshDoesNotUndoUse(t *testing.T) {
 		if err := errors.Join(s.Use(next), <-refreshed); err != nil {
 			t.Fatal(err)
 		}
-		if got := s.now.Load().files.Server; got != next.Server {
+		if got := s.current.Load().files.Server; got != next.Server {
 			t.Fatalf("round %d: %s is in use; want %s", round, got.Cert, next.Server.Cert)
 		}
 	}

@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// handshakeLimit is the timeout of a TLS handshake, for both clients and servers.
-const handshakeLimit = 3 * time.Second
+// handshakeTimeout is the timeout of a TLS handshake, for both clients and servers.
+const handshakeTimeout = 3 * time.Second
 
-// refusalLimit is how long a rejected plaintext client stays connected to read the error message.
-const refusalLimit = 100 * time.Millisecond
+// refusalLinger is how long a rejected plaintext client stays connected to read the error message.
+const refusalLinger = 100 * time.Millisecond
 
 // recordHandshake is the first byte of every TLS connection.
 const recordHandshake = 0x16
@@ -47,58 +47,58 @@ func (l *Listener) Accept() (net.Conn, error) {
 // serverConn detects on first use whether the client speaks TLS.
 type serverConn struct {
 	net.Conn
-	l    *Listener
-	once sync.Once
-	real net.Conn // The TLS or plaintext connection, once detected.
-	err  error
+	l      *Listener
+	once   sync.Once
+	active net.Conn // The TLS or plaintext connection, once detected.
+	err    error
 }
 
 // NetConn returns the underlying connection.
 func (c *serverConn) NetConn() net.Conn { return c.Conn }
 
 func (c *serverConn) Read(b []byte) (int, error) {
-	c.once.Do(c.meet)
+	c.once.Do(c.detectTLS)
 	if c.err != nil {
 		return 0, c.err
 	}
-	return c.real.Read(b)
+	return c.active.Read(b)
 }
 
 // Write implements [net.Conn]. Like Read, it first waits for the client's first byte.
 func (c *serverConn) Write(b []byte) (int, error) {
-	c.once.Do(c.meet)
+	c.once.Do(c.detectTLS)
 	if c.err != nil {
 		return 0, c.err
 	}
-	return c.real.Write(b)
+	return c.active.Write(b)
 }
 
 // Certificate returns the client's verified certificate. It returns nil if the client presented
 // none or has not sent anything yet.
 func (c *serverConn) Certificate() *x509.Certificate {
-	secure, ok := c.real.(*tls.Conn)
+	secure, ok := c.active.(*tls.Conn)
 	if !ok || len(secure.ConnectionState().VerifiedChains) == 0 {
 		return nil
 	}
 	return secure.ConnectionState().PeerCertificates[0]
 }
 
-// meet reads the client's first byte, and then performs the TLS handshake, or accepts or rejects a
+// detectTLS reads the client's first byte, and then performs the TLS handshake, or accepts or rejects a
 // plaintext connection.
-func (c *serverConn) meet() {
+func (c *serverConn) detectTLS() {
 	first := make([]byte, 1)
 	if _, c.err = io.ReadFull(c.Conn, first); c.err != nil {
 		return
 	}
-	whole := begun{c.Conn, io.MultiReader(bytes.NewReader(first), c.Conn)}
+	whole := prefixedConn{c.Conn, io.MultiReader(bytes.NewReader(first), c.Conn)}
 	switch {
 	case first[0] == recordHandshake:
-		ctx, cancel := context.WithTimeout(context.Background(), handshakeLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 		defer cancel()
 		secure := tls.Server(whole, c.l.Config)
-		c.real, c.err = secure, secure.HandshakeContext(ctx)
+		c.active, c.err = secure, secure.HandshakeContext(ctx)
 	case c.l.Plain():
-		c.real = whole
+		c.active = whole
 	default:
 		c.err = errPlain
 		c.refuse()
@@ -111,18 +111,18 @@ func (c *serverConn) refuse() {
 	if c.l.Refusal == "" {
 		return
 	}
-	_ = c.SetDeadline(time.Now().Add(refusalLimit))
+	_ = c.SetDeadline(time.Now().Add(refusalLinger))
 	_, _ = io.WriteString(c.Conn, c.l.Refusal)
 	_, _ = io.Copy(io.Discard, c.Conn)
 }
 
-// begun is a connection that replays the byte that was read to detect TLS.
-type begun struct {
+// prefixedConn is a connection that replays the byte that was read to detect TLS.
+type prefixedConn struct {
 	net.Conn
 	whole io.Reader
 }
 
-func (c begun) Read(b []byte) (int, error) { return c.whole.Read(b) }
+func (c prefixedConn) Read(b []byte) (int, error) { return c.whole.Read(b) }
 
 // DialFunc opens a connection.
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -139,7 +139,7 @@ func Dialer(dial DialFunc, config func(host string) *tls.Config, plain func() bo
 		if err != nil {
 			return nil, errors.Join(err, raw.Close())
 		}
-		limit, cancel := context.WithTimeout(ctx, handshakeLimit)
+		limit, cancel := context.WithTimeout(ctx, handshakeTimeout)
 		defer cancel()
 		secure := tls.Client(raw, config(host))
 		err = secure.HandshakeContext(limit)

@@ -41,9 +41,9 @@ func (a *Authority) Renew(file string) (time.Time, error) {
 	if err := cert.CheckSignatureFrom(a.cert); err != nil {
 		return time.Time{}, fmt.Errorf("%s was issued by a different CA; renew it with that CA, or move it out of this directory: %w", file, err)
 	}
-	fresh := newTemplate("", leafLife)
+	fresh := newTemplate("", leafLifetime)
 	if cert.IsCA {
-		fresh = newTemplate("", authorityLife)
+		fresh = newTemplate("", caLifetime)
 		// The CA must stay valid for the certificates that it has already signed.
 		fresh.NotBefore = cert.NotBefore
 	}

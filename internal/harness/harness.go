@@ -11,21 +11,21 @@ import (
 )
 
 var (
-	errNoRedis   = errors.New("no Redis server on this machine")
-	errNoNode    = errors.New("no sentineld on this machine")
-	errNoPorts   = errors.New("no free ports")
-	errClosed    = errors.New("harness is closed")
-	errRunning   = errors.New("already running")
-	errStopped   = errors.New("not running")
-	errNotReady  = errors.New("not ready in time")
-	errUnstopped = errors.New("did not stop in time")
+	errNoRedis     = errors.New("no Redis server on this machine")
+	errNoNode      = errors.New("no sentineld on this machine")
+	errNoPorts     = errors.New("no free ports")
+	errClosed      = errors.New("harness is closed")
+	errRunning     = errors.New("already running")
+	errStopped     = errors.New("not running")
+	errNotReady    = errors.New("not ready in time")
+	errStopTimeout = errors.New("did not stop in time")
 )
 
 // Harness owns a set of processes, a block of ports and a temporary directory. [Harness.Close]
 // releases all of them.
 type Harness struct {
 	dir   string
-	block *block
+	block *portBlock
 
 	mu     sync.Mutex
 	redis  string
@@ -104,7 +104,7 @@ func (s *Harness) redisServer() (string, error) {
 	return path, err
 }
 
-func (s *Harness) dirFor(name string) (string, error) {
+func (s *Harness) createDir(name string) (string, error) {
 	dir := filepath.Join(s.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return "", fmt.Errorf("create the directory for %s: %w", name, err)

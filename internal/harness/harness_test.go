@@ -206,7 +206,7 @@ func TestHarnessesDoNotShareBlocks(t *testing.T) {
 	}
 	seen := map[int]bool{}
 	for range 10 {
-		n, err := a.block.node()
+		n, err := a.block.allocNodePorts()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -215,7 +215,7 @@ func TestHarnessesDoNotShareBlocks(t *testing.T) {
 		}
 	}
 	for range 60 {
-		p, err := a.block.single()
+		p, err := a.block.allocPort()
 		if err != nil {
 			t.Fatal(err)
 		}

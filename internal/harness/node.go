@@ -58,7 +58,7 @@ func (s *Harness) Node(o NodeOptions) (*Node, error) {
 	}
 	o.Host = cmp.Or(o.Host, loopback)
 	if o.Port == 0 {
-		if o.Port, err = s.block.node(); err != nil {
+		if o.Port, err = s.block.allocNodePorts(); err != nil {
 			return nil, err
 		}
 	}
@@ -66,7 +66,7 @@ func (s *Harness) Node(o NodeOptions) (*Node, error) {
 	o.GRPCPort = cmp.Or(o.GRPCPort, o.Port+100)
 	o.RaftPort = cmp.Or(o.RaftPort, o.Port+200)
 	o.HTTPPort = cmp.Or(o.HTTPPort, o.Port+300)
-	dir, err := s.dirFor(o.Name)
+	dir, err := s.createDir(o.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (s *Harness) Node(o NodeOptions) (*Node, error) {
 		return nil, fmt.Errorf("%s: %w", o.Name, err)
 	}
 	conf := filepath.Join(dir, "sentineld.conf")
-	if err := writeLines(conf, o.lines(data)); err != nil {
+	if err := writeLines(conf, o.configLines(data)); err != nil {
 		return nil, fmt.Errorf("%s: %w", o.Name, err)
 	}
 	n := &Node{options: o, dir: dir}
@@ -86,7 +86,7 @@ func (s *Harness) Node(o NodeOptions) (*Node, error) {
 	return n, s.add(n.Process)
 }
 
-func (o *NodeOptions) lines(data string) []string {
+func (o *NodeOptions) configLines(data string) []string {
 	lines := []string{
 		fmt.Sprintf("node-id %s", o.Name),
 		"bind " + o.Host,
@@ -105,15 +105,17 @@ func (o *NodeOptions) lines(data string) []string {
 }
 
 // Addr returns the address of the Sentinel protocol.
-func (n *Node) Addr() string { return n.at(n.options.Port) }
+func (n *Node) Addr() string { return n.addrWithPort(n.options.Port) }
 
 // GRPCAddr returns the address for sentinelctl and other nodes.
-func (n *Node) GRPCAddr() string { return n.at(n.options.GRPCPort) }
+func (n *Node) GRPCAddr() string { return n.addrWithPort(n.options.GRPCPort) }
 
 // HTTPAddr returns the address of the metrics and health endpoints.
-func (n *Node) HTTPAddr() string { return n.at(n.options.HTTPPort) }
+func (n *Node) HTTPAddr() string { return n.addrWithPort(n.options.HTTPPort) }
 
-func (n *Node) at(port int) string { return net.JoinHostPort(n.options.Host, strconv.Itoa(port)) }
+func (n *Node) addrWithPort(port int) string {
+	return net.JoinHostPort(n.options.Host, strconv.Itoa(port))
+}
 
 // Dir returns the directory that contains sentineld.conf, the log and the data directory.
 func (n *Node) Dir() string { return n.dir }
@@ -123,7 +125,7 @@ func (n *Node) ConfigPath() string { return filepath.Join(n.dir, "sentineld.conf
 
 const loopback = "127.0.0.1"
 
-func local(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(port)) }
+func loopbackAddr(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(port)) }
 
 // ClusterOptions are common to the nodes of a cluster.
 type ClusterOptions struct {
@@ -151,7 +153,7 @@ func (s *Harness) Cluster(n int, o ClusterOptions) (*Cluster, error) {
 	ports := make([]int, n)
 	peers := make([]string, n)
 	for i := range ports {
-		p, err := s.block.node()
+		p, err := s.block.allocNodePorts()
 		if err != nil {
 			return nil, err
 		}

@@ -23,8 +23,8 @@ const (
 	nodePorts  = 50
 )
 
-// block is a range of ports that no other harness of this user allocates from.
-type block struct {
+// portBlock is a range of ports that no other harness of this user allocates from.
+type portBlock struct {
 	lock *os.File
 	base int
 
@@ -34,7 +34,7 @@ type block struct {
 }
 
 // reserveBlock locks a free block, searching from a random start.
-func reserveBlock() (*block, error) {
+func reserveBlock() (*portBlock, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("sentineld-ports-%d", os.Getuid()))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("reserve ports: %w", err)
@@ -50,22 +50,22 @@ func reserveBlock() (*block, error) {
 			return nil, fmt.Errorf("reserve ports: %w", err)
 		}
 		if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil {
-			return &block{lock: f, base: base}, nil
+			return &portBlock{lock: f, base: base}, nil
 		}
 		_ = f.Close()
 	}
 	return nil, fmt.Errorf("reserve ports: %w: all %d blocks starting at %d are in use", errNoPorts, blocks, firstBlock)
 }
 
-func (b *block) release() { _ = b.lock.Close() }
+func (b *portBlock) release() { _ = b.lock.Close() }
 
-// node allocates a free port for which the ports 100, 200 and 300 above it are also free.
-func (b *block) node() (int, error) {
+// allocNodePorts allocates a free port for which the ports 100, 200 and 300 above it are also free.
+func (b *portBlock) allocNodePorts() (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for ; b.nodes < nodePorts; b.nodes++ {
 		p := b.base + b.nodes
-		if free(p) && free(p+100) && free(p+200) && free(p+300) {
+		if isPortFree(p) && isPortFree(p+100) && isPortFree(p+200) && isPortFree(p+300) {
 			b.nodes++
 			return p, nil
 		}
@@ -73,13 +73,13 @@ func (b *block) node() (int, error) {
 	return 0, fmt.Errorf("port of a node: %w in %d to %d", errNoPorts, b.base, b.base+nodePorts-1)
 }
 
-// single allocates one free port.
-func (b *block) single() (int, error) {
+// allocPort allocates one free port.
+func (b *portBlock) allocPort() (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for ; b.redis < 4*nodePorts; b.redis++ {
 		p := b.base + b.redis/nodePorts*100 + nodePorts + b.redis%nodePorts
-		if free(p) {
+		if isPortFree(p) {
 			b.redis++
 			return p, nil
 		}
@@ -87,7 +87,7 @@ func (b *block) single() (int, error) {
 	return 0, fmt.Errorf("port of a server: %w from %d to %d", errNoPorts, b.base, b.base+blockSize-1)
 }
 
-func free(port int) bool {
+func isPortFree(port int) bool {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
 		return false

@@ -18,7 +18,7 @@ import (
 const (
 	readyTimeout = 15 * time.Second
 	stopTimeout  = 10 * time.Second
-	pollEvery    = 5 * time.Millisecond
+	pollInterval = 5 * time.Millisecond
 )
 
 // Process is a program that can be started repeatedly with the same arguments. All runs append
@@ -74,7 +74,7 @@ func (p *Process) Launch() error {
 	if p.retired {
 		return fmt.Errorf("start %s: %w", p.name, errClosed)
 	}
-	if p.run != nil && !p.run.over() {
+	if p.run != nil && !p.run.hasExited() {
 		return fmt.Errorf("start %s: %w", p.name, errRunning)
 	}
 	out, err := os.OpenFile(p.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -89,7 +89,7 @@ func (p *Process) Launch() error {
 	defer func() { _ = none.Close() }()
 	r := &run{done: make(chan struct{})}
 	started := make(chan error, 1)
-	go r.live(started, p.path, append([]string{p.path}, p.args...), &os.ProcAttr{
+	go r.startAndWait(started, p.path, append([]string{p.path}, p.args...), &os.ProcAttr{
 		Dir: p.dir, Env: append(os.Environ(), p.env...), Files: []*os.File{none, out, out}, Sys: ownGroup(),
 	})
 	if err := <-started; err != nil {
@@ -99,9 +99,9 @@ func (p *Process) Launch() error {
 	return nil
 }
 
-// live starts the program and waits for it to exit. It stays on one OS thread, because the kernel
+// startAndWait starts the program and waits for it to exit. It stays on one OS thread, because the kernel
 // sends the parent-death signal when the forking thread exits, not when the process does.
-func (r *run) live(started chan<- error, path string, argv []string, attr *os.ProcAttr) {
+func (r *run) startAndWait(started chan<- error, path string, argv []string, attr *os.ProcAttr) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	proc, err := os.StartProcess(path, argv, attr)
@@ -114,7 +114,7 @@ func (r *run) live(started chan<- error, path string, argv []string, attr *os.Pr
 	close(r.done)
 }
 
-func (r *run) over() bool {
+func (r *run) hasExited() bool {
 	select {
 	case <-r.done:
 		return true
@@ -126,16 +126,16 @@ func (r *run) over() bool {
 // Ready waits until the process sends any reply to PING. It gives up after 15 s, when ctx is
 // canceled, or when the process exits.
 func (p *Process) Ready(ctx context.Context) error {
-	r := p.current()
+	r := p.currentRun()
 	if r == nil {
 		return fmt.Errorf("%s: %w", p.name, errStopped)
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	tick := time.NewTicker(pollEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for _, addr := range p.ready {
-		for !answers(ctx, addr) {
+		for !respondsToPing(ctx, addr) {
 			select {
 			case <-r.done:
 				return fmt.Errorf("%s exited immediately (status %d): %w; its output:\n%s", p.name, p.ExitCode(), errStopped, p.Log(2000))
@@ -148,9 +148,9 @@ func (p *Process) Ready(ctx context.Context) error {
 	return nil
 }
 
-// answers reports whether addr sends any reply to PING. A successful connect is not enough, because
+// respondsToPing reports whether addr sends any reply to PING. A successful connect is not enough, because
 // the kernel also accepts connections for a process that will never serve.
-func answers(ctx context.Context, addr string) bool {
+func respondsToPing(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -174,7 +174,7 @@ func (p *Process) retire() {
 	p.retired = true
 }
 
-func (p *Process) current() *run {
+func (p *Process) currentRun() *run {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.run
@@ -182,13 +182,13 @@ func (p *Process) current() *run {
 
 // Running reports whether the process is alive. A frozen process counts as alive.
 func (p *Process) Running() bool {
-	r := p.current()
-	return r != nil && !r.over()
+	r := p.currentRun()
+	return r != nil && !r.hasExited()
 }
 
 // PID returns the process ID of the current or last run, or 0 before the first run.
 func (p *Process) PID() int {
-	if r := p.current(); r != nil {
+	if r := p.currentRun(); r != nil {
 		return r.proc.Pid
 	}
 	return 0
@@ -196,7 +196,7 @@ func (p *Process) PID() int {
 
 // Signal sends a signal without waiting for its effect.
 func (p *Process) Signal(sig os.Signal) error {
-	r := p.current()
+	r := p.currentRun()
 	if r == nil {
 		return fmt.Errorf("signal %s: %w", p.name, errStopped)
 	}
@@ -221,7 +221,7 @@ func KillAll(procs ...*Process) error {
 		}
 	}
 	for _, p := range procs {
-		errs = append(errs, p.awaitEnd(stopTimeout))
+		errs = append(errs, p.awaitExit(stopTimeout))
 	}
 	return errors.Join(errs...)
 }
@@ -235,7 +235,7 @@ func (p *Process) Stop() error {
 	if err := p.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
 	}
-	if err := p.awaitEnd(stopTimeout); err != nil {
+	if err := p.awaitExit(stopTimeout); err != nil {
 		return errors.Join(err, p.Kill())
 	}
 	if code := p.ExitCode(); code != 0 {
@@ -244,8 +244,8 @@ func (p *Process) Stop() error {
 	return nil
 }
 
-func (p *Process) awaitEnd(limit time.Duration) error {
-	r := p.current()
+func (p *Process) awaitExit(limit time.Duration) error {
+	r := p.currentRun()
 	if r == nil {
 		return nil
 	}
@@ -255,13 +255,13 @@ func (p *Process) awaitEnd(limit time.Duration) error {
 	case <-r.done:
 		return nil
 	case <-t.C:
-		return fmt.Errorf("%s (pid %d): %w", p.name, r.proc.Pid, errUnstopped)
+		return fmt.Errorf("%s (pid %d): %w", p.name, r.proc.Pid, errStopTimeout)
 	}
 }
 
 // Ended returns a channel that is closed when the current run exits, or nil before the first run.
 func (p *Process) Ended() <-chan struct{} {
-	if r := p.current(); r != nil {
+	if r := p.currentRun(); r != nil {
 		return r.done
 	}
 	return nil
@@ -270,7 +270,7 @@ func (p *Process) Ended() <-chan struct{} {
 // ExitCode returns the exit status of the last run, or -1 if it is still running or was killed by a
 // signal.
 func (p *Process) ExitCode() int {
-	if r := p.current(); r != nil && r.over() && r.endErr == nil {
+	if r := p.currentRun(); r != nil && r.hasExited() && r.endErr == nil {
 		return r.end.ExitCode()
 	}
 	return -1

@@ -16,7 +16,7 @@ type ProgramOptions struct {
 // Program creates a process for an arbitrary program without starting it. The process counts as
 // ready as soon as it is running.
 func (s *Harness) Program(o ProgramOptions) (*Process, error) {
-	dir, err := s.dirFor(o.Name)
+	dir, err := s.createDir(o.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -25,4 +25,4 @@ func (s *Harness) Program(o ProgramOptions) (*Process, error) {
 }
 
 // Port allocates a free port on 127.0.0.1. The harness never returns the same port twice.
-func (s *Harness) Port() (int, error) { return s.block.single() }
+func (s *Harness) Port() (int, error) { return s.block.allocPort() }

@@ -42,7 +42,7 @@ func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
 		}
 	}
 	if o.Port == 0 {
-		if o.Port, err = s.block.single(); err != nil {
+		if o.Port, err = s.block.allocPort(); err != nil {
 			return nil, err
 		}
 	}
@@ -52,7 +52,7 @@ func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
 	if o.Name == "" {
 		o.Name = fmt.Sprintf("redis-%d", o.Port)
 	}
-	dir, err := s.dirFor(o.Name)
+	dir, err := s.createDir(o.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -30,12 +30,12 @@ func (s *Harness) Sentinel(o SentinelOptions) (*Sentinel, error) {
 		return nil, err
 	}
 	if o.Port == 0 {
-		if o.Port, err = s.block.single(); err != nil {
+		if o.Port, err = s.block.allocPort(); err != nil {
 			return nil, err
 		}
 	}
 	o.Name = cmp.Or(o.Name, fmt.Sprintf("sentinel-%d", o.Port))
-	dir, err := s.dirFor(o.Name)
+	dir, err := s.createDir(o.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (s *Harness) Sentinel(o SentinelOptions) (*Sentinel, error) {
 }
 
 // Addr returns the Sentinel's HOST:PORT.
-func (v *Sentinel) Addr() string { return local(v.port) }
+func (v *Sentinel) Addr() string { return loopbackAddr(v.port) }
 
 // ConfigPath returns the path of sentinel.conf.
 func (v *Sentinel) ConfigPath() string { return v.conf }

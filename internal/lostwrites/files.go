@@ -16,9 +16,9 @@ const Dir = "lost-writes"
 
 // The suffixes of the file names.
 const (
-	writes    = ".resp"
-	deletions = "-deletions.resp"
-	done      = ".done"
+	writesSuffix    = ".resp"
+	deletionsSuffix = "-deletions.resp"
+	doneSuffix      = ".done"
 )
 
 // Waiting returns one absolute path per failover in dir that is not marked as done. The path is the
@@ -35,7 +35,7 @@ func Waiting(dir string) ([]string, error) {
 	var paths []string
 	second := map[string]bool{}
 	for _, e := range entries {
-		if path := filepath.Join(dir, e.Name()); e.Type().IsRegular() && strings.HasSuffix(path, writes) {
+		if path := filepath.Join(dir, e.Name()); e.Type().IsRegular() && strings.HasSuffix(path, writesSuffix) {
 			paths = append(paths, path)
 			second[Deletions(path)] = true
 		}
@@ -44,13 +44,13 @@ func Waiting(dir string) ([]string, error) {
 }
 
 // Written returns the path that a file had before it was marked as done.
-func Written(path string) string { return strings.TrimSuffix(path, done) }
+func Written(path string) string { return strings.TrimSuffix(path, doneSuffix) }
 
 // Deletions returns the path of the deletions file that belongs to a file of writes, or "" if there
 // is none. Either file may be marked as done.
 func Deletions(path string) string {
-	name := strings.TrimSuffix(Written(path), writes) + deletions
-	for _, path := range []string{name, name + done} {
+	name := strings.TrimSuffix(Written(path), writesSuffix) + deletionsSuffix
+	for _, path := range []string{name, name + doneSuffix} {
 		if _, err := os.Stat(path); err == nil {
 			return path
 		}
@@ -62,16 +62,16 @@ func Deletions(path string) string {
 // path. It is idempotent.
 func Done(path string) (string, error) {
 	path = Written(path)
-	if !strings.HasSuffix(path, writes) {
-		return "", errors.New(path + " is not a lost-writes file: the name must end in " + writes)
+	if !strings.HasSuffix(path, writesSuffix) {
+		return "", errors.New(path + " is not a lost-writes file: the name must end in " + writesSuffix)
 	}
-	if err := os.Rename(path, path+done); err != nil {
-		if _, absent := os.Stat(path + done); absent != nil || !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Rename(path, path+doneSuffix); err != nil {
+		if _, absent := os.Stat(path + doneSuffix); absent != nil || !errors.Is(err, fs.ErrNotExist) {
 			return "", err
 		}
 	}
-	if second := Deletions(path); strings.HasSuffix(second, writes) {
-		return path + done, os.Rename(second, second+done)
+	if second := Deletions(path); strings.HasSuffix(second, writesSuffix) {
+		return path + doneSuffix, os.Rename(second, second+doneSuffix)
 	}
-	return path + done, nil
+	return path + doneSuffix, nil
 }

@@ -60,7 +60,7 @@ func Read(path string, first int) ([]Write, error) {
 	for rest := data; len(rest) > 0 || multi; {
 		at := len(data) - len(rest)
 		var args []string
-		if args, rest, err = command(rest); err == nil && args[0] == "SELECT" && (at > 0 || first < 0) {
+		if args, rest, err = parseCommand(rest); err == nil && args[0] == "SELECT" && (at > 0 || first < 0) {
 			database, err = strconv.Atoi(strings.Join(args[1:], " "))
 		}
 		if err != nil {
@@ -89,14 +89,14 @@ var (
 	lineEnd      = []byte("\r\n")
 )
 
-// command parses one RESP array of bulk strings and returns the remaining input.
-func command(in []byte) (args []string, rest []byte, err error) {
-	n, rest := length(in, "*")
+// parseCommand parses one RESP array of bulk strings and returns the remaining input.
+func parseCommand(in []byte) (args []string, rest []byte, err error) {
+	n, rest := parseHeader(in, "*")
 	if n < 1 {
 		return nil, nil, errNoCommand
 	}
 	for range n {
-		size, value := length(rest, "$")
+		size, value := parseHeader(rest, "$")
 		if size < 0 || size > len(value) || !bytes.HasPrefix(value[size:], lineEnd) {
 			return nil, nil, errNoCommand
 		}
@@ -106,9 +106,9 @@ func command(in []byte) (args []string, rest []byte, err error) {
 	return args, rest, nil
 }
 
-// length parses an array or bulk string header of the given kind. For any other line, n is
+// parseHeader parses an array or bulk string header of the given kind. For any other line, n is
 // negative.
-func length(in []byte, kind string) (n int, rest []byte) {
+func parseHeader(in []byte, kind string) (n int, rest []byte) {
 	line, rest, _ := bytes.Cut(in, lineEnd)
 	digits, is := strings.CutPrefix(string(line), kind)
 	n, err := strconv.Atoi(digits)

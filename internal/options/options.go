@@ -20,12 +20,12 @@ const Hidden = "******"
 // Rename is the only option whose value is a map rather than a single value.
 const Rename = "rename-command"
 
-// tlsModes maps the values of the tls option to the API's enum, and [tlsWords] is its inverse.
+// tlsModes maps the values of the tls option to the API's enum, and [tlsModeNames] is its inverse.
 var (
 	tlsModes = map[string]sentinelv1.TlsMode{
 		"": sentinelv1.TlsMode_TLS_MODE_UNSPECIFIED, "yes": sentinelv1.TlsMode_TLS_MODE_YES, "no": sentinelv1.TlsMode_TLS_MODE_NO,
 	}
-	tlsWords = map[sentinelv1.TlsMode]string{
+	tlsModeNames = map[sentinelv1.TlsMode]string{
 		sentinelv1.TlsMode_TLS_MODE_UNSPECIFIED: "", sentinelv1.TlsMode_TLS_MODE_YES: "yes", sentinelv1.TlsMode_TLS_MODE_NO: "no",
 	}
 )
@@ -68,7 +68,7 @@ func (opt *Option) Value(o *sentinelv1.MasterOptions) (value string, set bool) {
 		value = opt.Switch(m.Get(opt.field).Bool())
 	case protoreflect.EnumKind:
 		var known bool
-		if value, known = tlsWords[o.GetTls()]; !known {
+		if value, known = tlsModeNames[o.GetTls()]; !known {
 			value = o.GetTls().String()
 		}
 	default:
@@ -114,7 +114,7 @@ func Put(to *sentinelv1.MasterOptions, from raftfsm.Options, names ...string) (f
 // Shown returns the name and display value of each option that has a value. Passwords are masked.
 func Shown(o *sentinelv1.MasterOptions) (out [][2]string) {
 	for _, opt := range table {
-		if v := opt.shown(o); v != "" {
+		if v := opt.displayValue(o); v != "" {
 			out = append(out, [2]string{opt.Name, v})
 		}
 	}
@@ -123,10 +123,10 @@ func Shown(o *sentinelv1.MasterOptions) (out [][2]string) {
 
 // Get returns the display value of an option in a message, or "" if it has none.
 func Get(o *sentinelv1.MasterOptions, name string) string {
-	return table[slices.IndexFunc(table, func(o *Option) bool { return o.Name == name })].shown(o)
+	return table[slices.IndexFunc(table, func(o *Option) bool { return o.Name == name })].displayValue(o)
 }
 
-func (opt *Option) shown(o *sentinelv1.MasterOptions) string {
+func (opt *Option) displayValue(o *sentinelv1.MasterOptions) string {
 	switch {
 	case opt.Name == Rename:
 		var pairs []string

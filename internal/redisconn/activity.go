@@ -29,7 +29,7 @@ func (c *Conn) Figures(ctx context.Context, names ...string) (map[string]int64, 
 func (c *Conn) Subscribers(ctx context.Context, channel string) (int64, error) {
 	reply, err := c.Do(ctx, "PUBSUB", "NUMSUB", channel)
 	if err == nil {
-		return c.subscribers(reply)
+		return c.parseSubscribers(reply)
 	}
 	reply, err = c.Do(ctx, "PUBLISH", channel, "sentineld")
 	n, _ := reply.(int64)
@@ -59,7 +59,7 @@ func (c *Conn) Slowlog(ctx context.Context) ([]SlowCall, error) {
 		name, _ := element[string](fields, 5)
 		if command, ok := element[string](args, 0); ok {
 			out = append(out, SlowCall{
-				Command: strings.ToUpper(command), Key: keyOf(strings.ToLower(command), args), Client: strings.TrimSpace(client + " " + name),
+				Command: strings.ToUpper(command), Key: firstKey(strings.ToLower(command), args), Client: strings.TrimSpace(client + " " + name),
 				At: time.Unix(at, 0), Took: time.Duration(micros) * time.Microsecond,
 			})
 		}
@@ -75,8 +75,8 @@ func element[T any](list []any, i int) (v T, ok bool) {
 	return v, ok
 }
 
-// keyOf returns the first key of a command, or "" if it is unknown.
-func keyOf(command string, args []any) (key string) {
+// firstKey returns the first key of a command, or "" if it is unknown.
+func firstKey(command string, args []any) (key string) {
 	switch {
 	case strings.HasPrefix(command, "eval"), strings.HasPrefix(command, "fcall"):
 		if keys, _ := element[string](args, 2); keys != "0" {

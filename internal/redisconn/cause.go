@@ -16,16 +16,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// own lists the errors that come from this process's own limits or permissions, regardless of the
+// localErrors lists the errors that come from this process's own limits or permissions, regardless of the
 // instance.
-var own = []error{
+var localErrors = []error{
 	syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EADDRNOTAVAIL, syscall.EACCES, syscall.EPERM, errTooLong,
 }
 
-// OwnFault reports whether err was caused by this node's own limits or permissions. Such an error
+// IsLocalError reports whether err was caused by this node's own limits or permissions. Such an error
 // is no evidence about the instance.
-func OwnFault(err error) bool {
-	return slices.ContainsFunc(own, func(e error) bool { return errors.Is(err, e) })
+func IsLocalError(err error) bool {
+	return slices.ContainsFunc(localErrors, func(e error) bool { return errors.Is(err, e) })
 }
 
 // AtMaxClients reports whether an instance rejected a connection because it has reached maxclients.
@@ -34,15 +34,15 @@ func AtMaxClients(err error) bool {
 	return ok && strings.HasPrefix(reply.Text, "ERR max number of clients")
 }
 
-// maxWords limits the length of an error description, in bytes. The start of a message is enough to
+// maxErrorText limits the length of an error description, in bytes. The start of a message is enough to
 // identify the problem.
-const maxWords = 160
+const maxErrorText = 160
 
 // Words describes a connection error or error reply for people. The text is the same for every
 // attempt, and omits the instance's address, which callers show separately.
 func Words(err error) string {
 	if reply, ok := errors.AsType[ReplyError](err); ok {
-		return cmp.Or(detector.ClassifyReply(reply.Text).Fault(), text.Shorten(reply.Text, maxWords))
+		return cmp.Or(detector.ClassifyReply(reply.Text).Fault(), text.Shorten(reply.Text, maxErrorText))
 	}
 	if handshake := Handshake(err); handshake != "" {
 		return "TLS handshake: " + handshake
@@ -67,7 +67,7 @@ func Words(err error) string {
 			words = rest
 		}
 	}
-	return text.Shorten(words, maxWords)
+	return text.Shorten(words, maxErrorText)
 }
 
 // CauseOf maps an error from this package to the cause that a down vote would report.

@@ -33,9 +33,9 @@ func TestWords(t *testing.T) {
 		{&net.DNSError{Err: "read udp 10.0.0.1:41234->10.0.0.2:53: no such host", Name: "r1"}, "its host name does not resolve: no such host"},
 		{ReplyError{"DENIED Redis is running in protected mode because protected mode is enabled and no password is set"}, detector.ReplyProtected.Fault()},
 		{ReplyError{"ERR max number of clients reached"}, "ERR max number of clients reached"},
-		{ReplyError{"ERR " + strings.Repeat("x", 1000)}, "ERR " + strings.Repeat("x", maxWords-4) + "..."},
+		{ReplyError{"ERR " + strings.Repeat("x", 1000)}, "ERR " + strings.Repeat("x", maxErrorText-4) + "..."},
 	} {
-		if got := Words(c.fault([]string{"INFO"}, tt.err)); got != tt.want {
+		if got := Words(c.wrapError([]string{"INFO"}, tt.err)); got != tt.want {
 			t.Errorf("%v: got %q, want %q", tt.err, got, tt.want)
 		}
 	}

@@ -31,18 +31,18 @@ var clientList = []string{"CLIENT", "LIST"}
 
 // Clients returns the connections in CLIENT LIST for which keep returns true.
 func (c *Conn) Clients(ctx context.Context, keep func(Client) bool) ([]Client, error) {
-	replies, err := c.exchange(ctx, maxList, clientList)
+	replies, err := c.exchange(ctx, maxLargeReply, clientList)
 	if err != nil {
 		return nil, err
 	}
-	return c.clients(replies[0], keep)
+	return c.parseClients(replies[0], keep)
 }
 
-// clients parses the reply to CLIENT LIST and filters it with keep.
-func (c *Conn) clients(reply any, keep func(Client) bool) ([]Client, error) {
+// parseClients parses the reply to CLIENT LIST and filters it with keep.
+func (c *Conn) parseClients(reply any, keep func(Client) bool) ([]Client, error) {
 	text, ok := reply.(string)
 	if !ok {
-		return nil, c.wrong("client", reply)
+		return nil, c.unexpectedReply("client", reply)
 	}
 	var found []Client
 	for line := range strings.Lines(text) {
@@ -87,12 +87,12 @@ func (c *Conn) ControlClients(ctx context.Context, prefix string) (map[int64]str
 	return found, nil
 }
 
-// ownNames is the name prefix of the connections of all sentineld nodes.
-const ownNames = "sentineld-"
+// ownNamePrefix is the name prefix of the connections of all sentineld nodes.
+const ownNamePrefix = "sentineld-"
 
 // Applications returns the IDs of all connections except replication links and sentineld's own.
 func (c *Conn) Applications(ctx context.Context) ([]int64, error) {
-	list, err := c.Clients(ctx, func(o Client) bool { return !o.Replicates && !strings.HasPrefix(o.Name, ownNames) })
+	list, err := c.Clients(ctx, func(o Client) bool { return !o.Replicates && !strings.HasPrefix(o.Name, ownNamePrefix) })
 	if err != nil {
 		return nil, err
 	}

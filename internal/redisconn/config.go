@@ -10,9 +10,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// config reads settings with CONFIG GET. Settings that the instance does not know are missing from
+// configGet reads settings with CONFIG GET. Settings that the instance does not know are missing from
 // values. refused is set if any CONFIG GET got an error reply, and err if the connection failed.
-func (c *Conn) config(ctx context.Context, names ...string) (values map[string]string, refused, err error) {
+func (c *Conn) configGet(ctx context.Context, names ...string) (values map[string]string, refused, err error) {
 	commands := make([][]string, len(names))
 	for i, name := range names {
 		commands[i] = []string{"CONFIG", "GET", name}
@@ -38,12 +38,12 @@ func (c *Conn) config(ctx context.Context, names ...string) (values map[string]s
 // Logins returns the password that the instance requires, and the credentials that it uses for its
 // master. Values that it does not report are empty.
 func (c *Conn) Logins(ctx context.Context) (requirepass, masterauth raftfsm.Secret, masteruser string, err error) {
-	values, _, err := c.config(ctx, "requirepass", "masterauth", "masteruser")
+	values, _, err := c.configGet(ctx, "requirepass", "masterauth", "masteruser")
 	return raftfsm.NewSecret(values["requirepass"]), raftfsm.NewSecret(values["masterauth"]), values["masteruser"], err
 }
 
-// compared lists the settings that [Conn.Settings] reads.
-var compared = []string{
+// reportedSettings lists the settings that [Conn.Settings] reads.
+var reportedSettings = []string{
 	"maxmemory", "maxmemory-policy", "appendonly", "save", "replica-priority", "replica-read-only", "min-replicas-to-write",
 	"requirepass", "masterauth", "repl-diskless-sync", "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas",
 	"client-output-buffer-limit", "repl-timeout",
@@ -61,10 +61,10 @@ func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknow
 	settings = map[string]string{}
 	for _, r := range replies {
 		if text, ok := r.(string); ok {
-			settingsOf(text, settings)
+			copyInfoSettings(text, settings)
 		}
 	}
-	values, unknown, err := c.config(ctx, compared...)
+	values, unknown, err := c.configGet(ctx, reportedSettings...)
 	maps.Copy(settings, values)
 	for _, name := range []string{"requirepass", "masterauth"} {
 		if settings[name] != "" {
@@ -74,9 +74,9 @@ func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknow
 	return settings, unknown, err
 }
 
-// settingsOf copies the settings that appear in an INFO text into the map, under their redis.conf
+// copyInfoSettings copies the settings that appear in an INFO text into the map, under their redis.conf
 // names.
-func settingsOf(text string, into map[string]string) {
+func copyInfoSettings(text string, into map[string]string) {
 	yesOrNo := map[string]string{"1": "yes", "0": "no"}
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
@@ -98,7 +98,7 @@ func settingsOf(text string, into map[string]string) {
 // SavesNothing reports whether the save setting is empty, so that the instance writes no RDB file
 // even on a clean shutdown.
 func (c *Conn) SavesNothing(ctx context.Context) bool {
-	values, _, _ := c.config(ctx, "save")
+	values, _, _ := c.configGet(ctx, "save")
 	save, known := values["save"]
 	return known && save == ""
 }

@@ -13,13 +13,13 @@ import (
 )
 
 var (
-	errBroken   = errors.New("the connection has already failed")
-	errNotLate  = errors.New("no reply is outstanding")
-	errUnasked  = errors.New("unsolicited reply")
-	errProtocol = errors.New("not the Redis protocol")
-	errListens  = errors.New("the connection is subscribed to a channel")
-	errTooLong  = errors.New("reply too long")
-	errPassword = errors.New("password rejected")
+	errBroken         = errors.New("the connection has already failed")
+	errNoPendingReply = errors.New("no reply is outstanding")
+	errUnsolicited    = errors.New("unsolicited reply")
+	errProtocol       = errors.New("not the Redis protocol")
+	errSubscribed     = errors.New("the connection is subscribed to a channel")
+	errTooLong        = errors.New("reply too long")
+	errPassword       = errors.New("password rejected")
 	// errDeadline is built once, because every idle period between two probes returns it.
 	errDeadline = fmt.Errorf("%w: %w", os.ErrDeadlineExceeded, context.DeadlineExceeded)
 )
@@ -27,8 +27,8 @@ var (
 // The limits on the replies of one exchange, in bytes. Buffers grow with the bytes received, never
 // with an announced length.
 const (
-	maxReply = 1 << 20
-	maxList  = 32 << 20 // For CLIENT LIST, and for INFO, which has a line per replica and database.
+	maxReply      = 1 << 20
+	maxLargeReply = 32 << 20 // For CLIENT LIST, and for INFO, which has a line per replica and database.
 )
 
 // Conn is a connection to a Redis instance. It is not safe for concurrent use. After any error
@@ -42,21 +42,21 @@ type Conn struct {
 	out    []byte
 	rtt    time.Duration
 	sent   time.Time
-	// waiting is the number of replies in an exchange that timed out while reading, or 0.
-	waiting int
-	// sections is true if the instance accepts several sections in one INFO command.
-	sections bool
-	// unsized is true if the next INFO omits the memory section.
-	unsized bool
-	failed  error   // Why the connection is unusable, or nil.
-	name    string  // The name set with CLIENT SETNAME, or "".
-	former  bool    // The previous credentials are in use.
-	refused Refused // Nil unless [Conn.Spare] was called.
+	// pendingReplies is the number of replies in an exchange that timed out while reading, or 0.
+	pendingReplies int
+	// multiSectionInfo is true if the instance accepts several sections in one INFO command.
+	multiSectionInfo bool
+	// skipMemoryInfo is true if the next INFO omits the memory section.
+	skipMemoryInfo bool
+	failed         error   // Why the connection is unusable, or nil.
+	name           string  // The name set with CLIENT SETNAME, or "".
+	formerLogin    bool    // The previous credentials are in use.
+	refused        Refused // Nil unless [Conn.Spare] was called.
 }
 
 // FormerLogin reports whether the instance rejected the current credentials, so that the connection
 // uses the previous ones.
-func (c *Conn) FormerLogin() bool { return c.former }
+func (c *Conn) FormerLogin() bool { return c.formerLogin }
 
 // ReplyError is an error reply, which shows that the instance is alive but rejected the command.
 // Text is the reply without its leading '-'. It can also be an element of the reply to EXEC.
@@ -64,8 +64,8 @@ type ReplyError struct{ Text string }
 
 func (e ReplyError) Error() string { return e.Text }
 
-// forbids reports whether the command was rejected for lack of ACL permissions.
-func (e ReplyError) forbids() bool {
+// isNoPerm reports whether the command was rejected for lack of ACL permissions.
+func (e ReplyError) isNoPerm() bool {
 	return strings.HasPrefix(e.Text, "NOPERM") || strings.Contains(e.Text, "has no permissions")
 }
 
@@ -81,7 +81,7 @@ func (e ReplyError) isUnknown() bool {
 // returned as a [ReplyError]. The deadline and cancellation of ctx apply.
 func (c *Conn) Do(ctx context.Context, args ...string) (any, error) {
 	replies, err := c.exchange(ctx, maxReply, args)
-	return single(replies, err)
+	return singleReply(replies, err)
 }
 
 // ReadLate continues to read the reply to a command that timed out, under the deadline of ctx. Go
@@ -92,11 +92,11 @@ func (c *Conn) Do(ctx context.Context, args ...string) (any, error) {
 // reply, the connection is usable again, and [Conn.RTT] counts from when the command was sent.
 func (c *Conn) ReadLate(ctx context.Context) (reply any, err error) {
 	var replies []any
-	err = c.late(ctx, 1, func() (err error) {
-		replies, err = c.in.replies(1)
+	err = c.resumeRead(ctx, 1, func() (err error) {
+		replies, err = c.in.readReplies(1)
 		return err
 	})
-	return single(replies, err)
+	return singleReply(replies, err)
 }
 
 // Close closes the connection.
@@ -104,7 +104,7 @@ func (c *Conn) Close() error {
 	if c.failed == nil {
 		c.failed = net.ErrClosed
 	}
-	c.waiting = 0
+	c.pendingReplies = 0
 	return c.net.Close()
 }
 
@@ -114,8 +114,8 @@ func (c *Conn) LocalAddr() net.Addr { return c.net.LocalAddr() }
 // RTT returns the round-trip time of the last exchange, measured from just before the write.
 func (c *Conn) RTT() time.Duration { return c.rtt }
 
-// single returns the reply of a one-command exchange, and turns an error reply into an error.
-func single(replies []any, err error) (any, error) {
+// singleReply returns the reply of a one-command exchange, and turns an error reply into an error.
+func singleReply(replies []any, err error) (any, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -129,37 +129,37 @@ func single(replies []any, err error) (any, error) {
 // returned as elements. limit is the maximum total size of the replies, in bytes.
 func (c *Conn) exchange(ctx context.Context, limit int, commands ...[]string) ([]any, error) {
 	if c.refused != nil {
-		return c.sendUnrefused(ctx, limit, commands)
+		return c.sendUnlessRefused(ctx, limit, commands)
 	}
 	return c.send(ctx, limit, commands)
 }
 
 // send is like [Conn.exchange], but bypasses the cache of refused commands.
 func (c *Conn) send(ctx context.Context, limit int, commands [][]string) (replies []any, err error) {
-	err = c.converse(ctx, limit, func() (err error) {
-		replies, err = c.in.replies(len(commands))
+	err = c.roundTrip(ctx, limit, func() (err error) {
+		replies, err = c.in.readReplies(len(commands))
 		return err
 	}, commands...)
 	return replies, err
 }
 
-// converse sends the commands in one write and calls read to consume the replies. A failed write
+// roundTrip sends the commands in one write and calls read to consume the replies. A failed write
 // or read makes the connection unusable.
-func (c *Conn) converse(ctx context.Context, limit int, read func() error, commands ...[]string) error {
+func (c *Conn) roundTrip(ctx context.Context, limit int, read func() error, commands ...[]string) error {
 	if c.failed != nil {
-		return c.fault(commands[0], fmt.Errorf("%w (%w)", errBroken, c.failed))
+		return c.wrapError(commands[0], fmt.Errorf("%w (%w)", errBroken, c.failed))
 	}
 	if err := ctx.Err(); err != nil {
-		return c.fault(commands[0], err) // Nothing was sent, so the connection is still usable.
+		return c.wrapError(commands[0], err) // Nothing was sent, so the connection is still usable.
 	}
 	c.out = c.out[:0]
 	for _, args := range commands {
-		c.out = appendCommand(c.out, c.called(args[0]), args[1:])
+		c.out = appendCommand(c.out, c.commandName(args[0]), args[1:])
 	}
 	c.sent = time.Now()
 	c.in.limit = limit
 	written := false
-	err := c.within(ctx, func() error {
+	err := c.withContext(ctx, func() error {
 		if err := c.in.begin(); err != nil {
 			return err
 		}
@@ -169,43 +169,43 @@ func (c *Conn) converse(ctx context.Context, limit int, read func() error, comma
 		written = true
 		return read()
 	})
-	if cap(c.out) > keptBuffer {
+	if cap(c.out) > maxKeptBuffer {
 		c.out = nil
 	}
 	if err != nil {
 		c.failed = err
 		if written && errors.Is(err, os.ErrDeadlineExceeded) {
-			c.waiting = len(commands)
+			c.pendingReplies = len(commands)
 		}
-		return c.fault(commands[0], err)
+		return c.wrapError(commands[0], err)
 	}
 	c.rtt = time.Since(c.sent)
 	return nil
 }
 
-// late calls read again for an exchange of n commands that timed out. On success, the connection is
+// resumeRead calls read again for an exchange of n commands that timed out. On success, the connection is
 // usable again.
-func (c *Conn) late(ctx context.Context, n int, read func() error) error {
+func (c *Conn) resumeRead(ctx context.Context, n int, read func() error) error {
 	what := []string{"late reply"}
-	if c.waiting != n {
-		return c.fault(what, errNotLate)
+	if c.pendingReplies != n {
+		return c.wrapError(what, errNoPendingReply)
 	}
-	if err := c.within(ctx, read); err != nil {
+	if err := c.withContext(ctx, read); err != nil {
 		c.failed = err
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			c.waiting = 0
+			c.pendingReplies = 0
 		}
-		return c.fault(what, err)
+		return c.wrapError(what, err)
 	}
-	c.failed, c.waiting = nil, 0
+	c.failed, c.pendingReplies = nil, 0
 	c.rtt = time.Since(c.sent)
 	return nil
 }
 
-// within runs f with the deadline and cancellation of ctx applied to the socket. A timeout error
+// withContext runs f with the deadline and cancellation of ctx applied to the socket. A timeout error
 // matches both [os.ErrDeadlineExceeded] and [context.DeadlineExceeded]. A cancellation matches only
 // [context.Canceled].
-func (c *Conn) within(ctx context.Context, f func() error) error {
+func (c *Conn) withContext(ctx context.Context, f func() error) error {
 	deadline, _ := ctx.Deadline()
 	if err := c.net.SetDeadline(deadline); err != nil {
 		return err
@@ -233,14 +233,14 @@ func (c *Conn) within(ctx context.Context, f func() error) error {
 	return errDeadline
 }
 
-// fault wraps err with the instance's address and the command name. It omits the arguments, which
+// wrapError wraps err with the instance's address and the command name. It omits the arguments, which
 // may be secrets.
-func (c *Conn) fault(args []string, err error) error {
+func (c *Conn) wrapError(args []string, err error) error {
 	return fmt.Errorf("instance %s: %s: %w", c.addr, strings.ToLower(args[0]), err)
 }
 
-// called returns the name under which the instance knows a command, after rename-command.
-func (c *Conn) called(name string) string {
+// commandName returns the name under which the instance knows a command, after rename-command.
+func (c *Conn) commandName(name string) string {
 	if to, ok := c.rename[strings.ToLower(name)]; ok {
 		return to
 	}

@@ -97,8 +97,8 @@ func TestUnaskedReply(t *testing.T) {
 	if class, err := c.Ping(bounded(t)); class != detector.ReplyPong || err != nil {
 		t.Fatalf("got %v, %v; want %v and no error", class, err, detector.ReplyPong)
 	}
-	if _, err := c.Ping(bounded(t)); !errors.Is(err, errUnasked) {
-		t.Errorf("an answer to the former command was taken for one to this: %v; want %v", err, errUnasked)
+	if _, err := c.Ping(bounded(t)); !errors.Is(err, errUnsolicited) {
+		t.Errorf("an answer to the former command was taken for one to this: %v; want %v", err, errUnsolicited)
 	}
 }
 
@@ -136,8 +136,8 @@ func TestPartialReplyIsTakenUpAgain(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, []any{"abcde", int64(7)}) || c.RTT() != 2*time.Second {
 			t.Errorf("got %v, %v after %v; want abcde and 7 after 2s, and no error", got, err, c.RTT())
 		}
-		if _, err := c.ReadLate(deadline(time.Second)); !errors.Is(err, errNotLate) {
-			t.Errorf("nothing is outstanding: %v; want %v", err, errNotLate)
+		if _, err := c.ReadLate(deadline(time.Second)); !errors.Is(err, errNoPendingReply) {
+			t.Errorf("nothing is outstanding: %v; want %v", err, errNoPendingReply)
 		}
 	})
 }
@@ -216,7 +216,7 @@ func TestCommandThatWasNotSentHasNoLateReply(t *testing.T) {
 		if _, err := c.Ping(ctx); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatal(err)
 		}
-		if _, err := c.PingLate(t.Context()); !errors.Is(err, errNotLate) {
+		if _, err := c.PingLate(t.Context()); !errors.Is(err, errNoPendingReply) {
 			t.Error(err)
 		}
 	})
@@ -232,8 +232,8 @@ func TestCancellation(t *testing.T) {
 		if !errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || time.Since(begun) != time.Second {
 			t.Errorf("got %v after %v; want %v after 1s", err, time.Since(begun), context.Canceled)
 		}
-		if _, err := c.PingLate(t.Context()); !errors.Is(err, errNotLate) {
-			t.Errorf("late after a cancellation: %v; want %v", err, errNotLate)
+		if _, err := c.PingLate(t.Context()); !errors.Is(err, errNoPendingReply) {
+			t.Errorf("late after a cancellation: %v; want %v", err, errNoPendingReply)
 		}
 		_ = c.Close()
 	})
@@ -254,7 +254,7 @@ func TestCancelledBeforeLeavesTheConnectionWhole(t *testing.T) {
 // All that a promotion asks goes out in one write: this server reads once.
 func TestPromotedAndDemotedAgainAtOnce(t *testing.T) {
 	_, err := scripted(t, "+OK\r\n$0\r\n\r\n$52\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n\r\n"+
-		strings.Repeat("$0\r\n\r\n", len(sizedCommands)-2), 100, false).Promote(bounded(t))
+		strings.Repeat("$0\r\n\r\n", len(infoCommandsWithMemory)-2), 100, false).Promote(bounded(t))
 	if err == nil || !strings.Contains(err.Error(), "replica of 10.0.0.9:6379") {
 		t.Error(err)
 	}
@@ -304,7 +304,7 @@ func FuzzReader(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := reader{src: strings.NewReader(string(data)), limit: 1 << 12}
-		values, err := r.replies(1)
+		values, err := r.readReplies(1)
 		if (err == nil) != (len(values) == 1) {
 			t.Errorf("got %v, %v; want one value or an error", values, err)
 		}

@@ -70,7 +70,7 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 		return nil, fmt.Errorf("instance %s: connect: %w", t.Addr, err)
 	}
 	if t.TLS == "yes" || t.TLS == "" && d.TLSDefault {
-		tc := tls.Client(nc, d.secure(t.Addr.Host))
+		tc := tls.Client(nc, d.tlsConfig(t.Addr.Host))
 		if err := handshake(ctx, tc, func() (net.Conn, error) { return dial(ctx, "tcp", t.Addr.String()) }); err != nil {
 			_ = nc.Close()
 			return nil, fmt.Errorf("instance %s: %w", t.Addr, err)
@@ -78,7 +78,7 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 		nc = tc
 	}
 	c := &Conn{net: nc, addr: t.Addr, rename: t.Rename, in: reader{src: nc}}
-	if err := c.open(ctx, t, clientName); err != nil {
+	if err := c.initSession(ctx, t, clientName); err != nil {
 		_ = nc.Close()
 		return nil, err
 	}
@@ -111,15 +111,15 @@ func (t Target) dial(ctx context.Context, network, address string) (net.Conn, er
 	return new(net.Dialer).DialContext(ctx, network, raftfsm.Addr{Host: t.IP, Port: t.Addr.Port}.String())
 }
 
-func (d *Dialer) secure(host string) *tls.Config {
+func (d *Dialer) tlsConfig(host string) *tls.Config {
 	if d.TLS == nil {
 		return &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
 	}
 	return d.TLS(host)
 }
 
-// open authenticates a new connection and sets its name. See [Dialer.Dial].
-func (c *Conn) open(ctx context.Context, t Target, clientName string) error {
+// initSession authenticates a new connection and sets its name. See [Dialer.Dial].
+func (c *Conn) initSession(ctx context.Context, t Target, clientName string) error {
 	if !t.Pass.IsZero() {
 		if err := c.auth(ctx, t); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (c *Conn) open(ctx context.Context, t Target, clientName string) error {
 	}
 	err := c.SetName(ctx, clientName)
 	if refused, ok := errors.AsType[ReplyError](err); ok {
-		if refused.forbids() || refused.isUnknown() {
+		if refused.isNoPerm() || refused.isUnknown() {
 			return nil
 		}
 		switch detector.ClassifyReply(refused.Text) {
@@ -145,21 +145,21 @@ func (c *Conn) open(ctx context.Context, t Target, clientName string) error {
 
 // auth authenticates with the current credentials, and falls back to the previous ones.
 func (c *Conn) auth(ctx context.Context, t Target) error {
-	err := c.present(ctx, t.User, t.Pass)
+	err := c.sendAuth(ctx, t.User, t.Pass)
 	if errors.Is(err, errPassword) && (t.FormerUser != "" || !t.FormerPass.IsZero()) {
-		if t.FormerPass.IsZero() || c.present(ctx, cmp.Or(t.FormerUser, t.User), t.FormerPass) == nil {
-			c.former = true
+		if t.FormerPass.IsZero() || c.sendAuth(ctx, cmp.Or(t.FormerUser, t.User), t.FormerPass) == nil {
+			c.formerLogin = true
 			return nil
 		}
 		if c.failed != nil {
-			return c.fault([]string{"auth"}, c.failed)
+			return c.wrapError([]string{"auth"}, c.failed)
 		}
 	}
 	return err
 }
 
-// present sends AUTH. As in Redis Sentinel, it is not an error if the instance has no password.
-func (c *Conn) present(ctx context.Context, user string, pass raftfsm.Secret) error {
+// sendAuth sends AUTH. As in Redis Sentinel, it is not an error if the instance has no password.
+func (c *Conn) sendAuth(ctx context.Context, user string, pass raftfsm.Secret) error {
 	args := []string{"AUTH", pass.Reveal()}
 	if user != "" && user != "default" { // Redis before 6 accepts no user name, not even "default".
 		args = []string{"AUTH", user, pass.Reveal()}
@@ -174,7 +174,7 @@ func (c *Conn) present(ctx context.Context, user string, pass raftfsm.Secret) er
 			return nil
 		}
 	}
-	return c.fault(args, fmt.Errorf("%w: %w", errPassword, ReplyError{Text: withoutSecret(refused.Text, pass)}))
+	return c.wrapError(args, fmt.Errorf("%w: %w", errPassword, ReplyError{Text: withoutSecret(refused.Text, pass)}))
 }
 
 // withoutSecret removes the password from an error reply. Redis echoes the arguments of an unknown

@@ -190,7 +190,7 @@ func TestFailoverRights(t *testing.T) {
 			{[]string{"replicaof", "slaveof", "info"}, []string{"info", "replicaof"}},
 		} {
 			replica.Deny(c.denied...)
-			if got, err := control(t, n, replica).FailoverRights(t.Context()); err != nil || !slices.Equal(got, c.want) {
+			if got, err := control(t, n, replica).DeniedFailoverCommands(t.Context()); err != nil || !slices.Equal(got, c.want) {
 				t.Errorf("without %v: %v, %v; want no error and %v", c.denied, got, err, c.want)
 			}
 		}
@@ -283,8 +283,8 @@ func TestLateReplies(t *testing.T) {
 			time.Since(begun) != 100*time.Millisecond {
 			t.Fatalf("got %v after %v; want cause %v and after %v", err, time.Since(begun), raftfsm.CauseTimeout, 100*time.Millisecond)
 		}
-		if _, err := c.InfoLate(t.Context()); !errors.Is(err, errNotLate) {
-			t.Errorf("INFO was not asked: %v; want %v", err, errNotLate)
+		if _, err := c.InfoLate(t.Context()); !errors.Is(err, errNoPendingReply) {
+			t.Errorf("INFO was not asked: %v; want %v", err, errNoPendingReply)
 		}
 		master.Resume()
 		if class, err := c.PingLate(within(time.Millisecond)); class != detector.ReplyPong || err != nil {

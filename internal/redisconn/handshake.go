@@ -22,7 +22,7 @@ func (e HandshakeError) Error() string { return "TLS handshake: " + e.err.Error(
 // Unwrap returns the underlying error.
 func (e HandshakeError) Unwrap() error { return e.err }
 
-var errPlain = errors.New("the port does not use TLS")
+var errNoTLS = errors.New("the port does not use TLS")
 
 // handshake performs the TLS handshake. Redis without TLS treats the ClientHello as an incomplete
 // line and does not reply, which looks like a hung instance. To tell the two apart, the handshake
@@ -35,8 +35,8 @@ func handshake(ctx context.Context, c *tls.Conn, dial func() (net.Conn, error)) 
 		defer cancel()
 	}
 	err := c.HandshakeContext(limit)
-	if err != nil && limit.Err() != nil && ctx.Err() == nil && answersPlain(ctx, dial) {
-		return HandshakeError{errPlain}
+	if err != nil && limit.Err() != nil && ctx.Err() == nil && respondsWithoutTLS(ctx, dial) {
+		return HandshakeError{errNoTLS}
 	}
 	if err != nil {
 		return handshakeError(err)
@@ -44,9 +44,9 @@ func handshake(ctx context.Context, c *tls.Conn, dial func() (net.Conn, error)) 
 	return nil
 }
 
-// answersPlain reports whether a plaintext PING on a new connection gets a reply. An error reply
+// respondsWithoutTLS reports whether a plaintext PING on a new connection gets a reply. An error reply
 // counts.
-func answersPlain(ctx context.Context, dial func() (net.Conn, error)) bool {
+func respondsWithoutTLS(ctx context.Context, dial func() (net.Conn, error)) bool {
 	c, err := dial()
 	if err != nil {
 		return false

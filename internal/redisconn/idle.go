@@ -12,9 +12,9 @@ import (
 func (c *Conn) Idle(ctx context.Context) error {
 	what := []string{"idle"}
 	if c.failed != nil {
-		return c.fault(what, c.failed)
+		return c.wrapError(what, c.failed)
 	}
-	err := c.within(ctx, func() error {
+	err := c.withContext(ctx, func() error {
 		if err := c.in.begin(); err != nil {
 			return err
 		}
@@ -24,8 +24,8 @@ func (c *Conn) Idle(ctx context.Context) error {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.Canceled):
 		return err
 	case err == nil:
-		err = errUnasked
+		err = errUnsolicited
 	}
 	c.failed = err
-	return c.fault(what, err)
+	return c.wrapError(what, err)
 }

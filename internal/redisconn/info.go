@@ -32,84 +32,84 @@ var (
 // may be of a restarted process. It is also read from every replica with keys, which may have to be
 // compared with such a process immediately.
 var (
-	sizedCommands = append(slices.Clip(infoCommands), []string{"INFO", "memory"})
-	sizedCommand  = [][]string{append(slices.Clip(infoCommand[0]), "memory")}
+	infoCommandsWithMemory = append(slices.Clip(infoCommands), []string{"INFO", "memory"})
+	infoCommandWithMemory  = [][]string{append(slices.Clip(infoCommand[0]), "memory")}
 )
 
 const fewKeys = 1000
 
-// infos returns the INFO commands for the next reading, chosen from the previous reading.
-func (c *Conn) infos() [][]string {
+// nextInfoCommands returns the INFO commands for the next reading, chosen from the previous reading.
+func (c *Conn) nextInfoCommands() [][]string {
 	switch {
-	case c.sections && c.unsized:
+	case c.multiSectionInfo && c.skipMemoryInfo:
 		return infoCommand
-	case c.sections:
-		return sizedCommand
-	case c.unsized:
+	case c.multiSectionInfo:
+		return infoCommandWithMemory
+	case c.skipMemoryInfo:
 		return infoCommands
 	}
-	return sizedCommands
+	return infoCommandsWithMemory
 }
 
 // Info reads and parses INFO. If the instance rejects the command, the error is a [ReplyError].
 func (c *Conn) Info(ctx context.Context) (*detector.Info, error) {
 	var a infoReply
-	err := c.converse(ctx, maxList, func() error { return a.read(c) }, c.infos()...)
-	return a.info, cmp.Or(err, a.refused)
+	err := c.roundTrip(ctx, maxLargeReply, func() error { return a.read(c) }, c.nextInfoCommands()...)
+	return a.info, cmp.Or(err, a.replyErr)
 }
 
 // InfoLate is [Conn.ReadLate] for [Conn.Info].
 func (c *Conn) InfoLate(ctx context.Context) (*detector.Info, error) {
 	var a infoReply
-	err := c.late(ctx, len(c.infos()), func() error { return a.read(c) })
-	return a.info, cmp.Or(err, a.refused)
+	err := c.resumeRead(ctx, len(c.nextInfoCommands()), func() error { return a.read(c) })
+	return a.info, cmp.Or(err, a.replyErr)
 }
 
 // infoReply is the result of an INFO exchange.
 type infoReply struct {
-	info    *detector.Info
-	refused error // The reply was complete, but was an error or could not be parsed.
+	info     *detector.Info
+	replyErr error // The reply was complete, but was an error or could not be parsed.
 }
 
 // read reads the replies and parses them directly from the connection's buffer.
 func (a *infoReply) read(c *Conn) error {
-	replies, err := c.in.texts(len(c.infos()))
+	replies, err := c.in.readRepliesInPlace(len(c.nextInfoCommands()))
 	if err != nil {
 		return err
 	}
-	a.info, a.refused = c.parseInfo(replies)
-	c.in.done()
+	a.info, a.replyErr = c.parseInfo(replies)
+	c.in.finish()
 	return nil
 }
 
-// parseInfo parses the replies to [Conn.infos], and notes which commands the next reading needs.
+// parseInfo parses the replies to [Conn.nextInfoCommands], and notes which commands the next reading needs.
 func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 	var text []byte
 	for _, r := range replies {
 		switch r := r.(type) {
 		case []byte:
-			text = joined(text, r)
+			text = joinSections(text, r)
 		case string:
-			text = joined(text, []byte(r))
+			text = joinSections(text, []byte(r))
 		case ReplyError:
-			c.sections = false // The instance may have rejected the multi-section form.
+			c.multiSectionInfo = false // The instance may have rejected the multi-section form.
 			return nil, r
 		default:
-			return nil, c.fault(infoCommands[0], fmt.Errorf("%w: unexpected reply of type %T", errProtocol, r))
+			return nil, c.wrapError(infoCommands[0], fmt.Errorf("%w: unexpected reply of type %T", errProtocol, r))
 		}
 	}
 	info, err := detector.ParseInfo(text)
 	if err != nil {
-		return nil, c.fault(infoCommands[0], err)
+		return nil, c.wrapError(infoCommands[0], err)
 	}
 	info.Text = detector.KeepText(text)
-	c.sections = detector.From7(info.Version)
-	c.unsized = !info.Loading && (info.Keys <= 0 || info.Keys > fewKeys && info.Role != raftfsm.RoleReplica)
+	c.multiSectionInfo = detector.From7(info.Version)
+	c.skipMemoryInfo = !info.Loading && (info.Keys <= 0 || info.Keys > fewKeys && info.Role != raftfsm.RoleReplica)
 	return info, nil
 }
 
-// joined concatenates two INFO sections. If a is nil, it returns b without copying.
-func joined(a, b []byte) []byte {
+// joinSections concatenates two INFO sections. If a is nil, it returns b without copying.
+func joinSections(a, b []byte) []byte {
 	if a == nil {
 		return b
 	}

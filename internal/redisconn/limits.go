@@ -12,25 +12,25 @@ import (
 // These settings make a master reject writes if it has too few replicas. They have had these names
 // since Redis 5.0.
 const (
-	toWrite = "min-replicas-to-write"
-	maxLag  = "min-replicas-max-lag"
+	minReplicasToWrite = "min-replicas-to-write"
+	minReplicasMaxLag  = "min-replicas-max-lag"
 )
 
 // WriteLimits reads min-replicas-to-write and min-replicas-max-lag.
 func (c *Conn) WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error) {
-	values, refused, err := c.config(ctx, toWrite, maxLag)
+	values, refused, err := c.configGet(ctx, minReplicasToWrite, minReplicasMaxLag)
 	if err = cmp.Or(err, refused); err != nil {
 		return raftfsm.WriteLimits{}, err
 	}
 	var found [2]uint32
-	for i, name := range []string{toWrite, maxLag} {
+	for i, name := range []string{minReplicasToWrite, minReplicasMaxLag} {
 		text, known := values[name]
 		if !known {
-			return raftfsm.WriteLimits{}, fmt.Errorf("instance %s does not support %s: Redis 5.0 or later is required", c.addr, toWrite)
+			return raftfsm.WriteLimits{}, fmt.Errorf("instance %s does not support %s: Redis 5.0 or later is required", c.addr, minReplicasToWrite)
 		}
 		n, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {
-			return raftfsm.WriteLimits{}, c.fault([]string{"config", "get"}, fmt.Errorf("%w: %w", errProtocol, err))
+			return raftfsm.WriteLimits{}, c.wrapError([]string{"config", "get"}, fmt.Errorf("%w: %w", errProtocol, err))
 		}
 		found[i] = uint32(n)
 	}
@@ -41,8 +41,8 @@ func (c *Conn) WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error) {
 // new count would briefly apply with the old lag.
 func (c *Conn) SetWriteLimits(ctx context.Context, l raftfsm.WriteLimits) error {
 	replies, err := c.exchange(ctx, maxReply,
-		[]string{"CONFIG", "SET", maxLag, strconv.FormatUint(uint64(l.MaxLag), 10)},
-		[]string{"CONFIG", "SET", toWrite, strconv.FormatUint(uint64(l.ToWrite), 10)})
+		[]string{"CONFIG", "SET", minReplicasMaxLag, strconv.FormatUint(uint64(l.MaxLag), 10)},
+		[]string{"CONFIG", "SET", minReplicasToWrite, strconv.FormatUint(uint64(l.ToWrite), 10)})
 	if err != nil {
 		return err
 	}

@@ -9,16 +9,16 @@ import (
 
 // Ping sends PING and classifies the reply. It returns an error only if the connection fails.
 func (c *Conn) Ping(ctx context.Context) (detector.ReplyClass, error) {
-	return pong(c.Do(ctx, "PING"))
+	return classifyPing(c.Do(ctx, "PING"))
 }
 
 // PingLate is [Conn.ReadLate] for a PING.
 func (c *Conn) PingLate(ctx context.Context) (detector.ReplyClass, error) {
-	return pong(c.ReadLate(ctx))
+	return classifyPing(c.ReadLate(ctx))
 }
 
-// pong classifies the result of a PING. An error reply becomes a class, not an error.
-func pong(reply any, err error) (detector.ReplyClass, error) {
+// classifyPing classifies the result of a PING. An error reply becomes a class, not an error.
+func classifyPing(reply any, err error) (detector.ReplyClass, error) {
 	var refused ReplyError
 	switch {
 	case errors.As(err, &refused):

@@ -455,8 +455,8 @@ func TestRealSizePerConnection(t *testing.T) {
 	if _, err := c.Ping(bounded(t)); err != nil {
 		t.Fatal(err)
 	}
-	if kept := cap(c.in.buf) + cap(c.out); kept > 2*keptBuffer {
-		t.Errorf("got %d bytes of buffers at rest; want at most %v", kept, 2*keptBuffer)
+	if kept := cap(c.in.buf) + cap(c.out); kept > 2*maxKeptBuffer {
+		t.Errorf("got %d bytes of buffers at rest; want at most %v", kept, 2*maxKeptBuffer)
 	}
 	if c.LocalAddr().(*net.TCPAddr).Port == 0 {
 		t.Errorf("got %v; want a port", c.LocalAddr())

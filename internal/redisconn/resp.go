@@ -12,11 +12,11 @@ import (
 
 // Sizes of a connection's buffers, in bytes.
 const (
-	firstBuffer = 128
-	keptBuffer  = 512 // A larger buffer is released after its exchange.
-	infoBuffer  = 16 << 10
-	maxDepth    = 8
-	maxLine     = 64 << 10
+	firstBuffer   = 128
+	maxKeptBuffer = 512 // A larger buffer is released after its exchange.
+	infoBuffer    = 16 << 10
+	maxDepth      = 8
+	maxLine       = 64 << 10
 )
 
 // appendCommand appends a command in RESP2, as an array of bulk strings.
@@ -44,71 +44,71 @@ func appendBulk(b []byte, s string) []byte {
 type reader struct {
 	src   io.Reader
 	buf   []byte
-	at    int // The bytes before this index have been parsed.
+	pos   int // The bytes before this index have been parsed.
 	limit int // The maximum size of one exchange, in bytes.
 }
 
 // begin empties the buffer for a new exchange. Unparsed bytes are an unsolicited reply, which is an
 // error.
 func (r *reader) begin() error {
-	if r.at < len(r.buf) {
-		return errUnasked
+	if r.pos < len(r.buf) {
+		return errUnsolicited
 	}
-	r.buf, r.at = r.buf[:0], 0
-	r.giveBack()
+	r.buf, r.pos = r.buf[:0], 0
+	r.releaseBuffer()
 	return nil
 }
 
-// large pools the buffers that are big enough for an INFO reply. Parsed values must not point into
+// infoBufferPool pools the buffers that are big enough for an INFO reply. Parsed values must not point into
 // a buffer after it is returned.
-var large = sync.Pool{New: func() any { return new([infoBuffer]byte) }}
+var infoBufferPool = sync.Pool{New: func() any { return new([infoBuffer]byte) }}
 
-// giveBack releases the buffer if it is larger than [keptBuffer].
-func (r *reader) giveBack() {
-	if cap(r.buf) <= keptBuffer {
+// releaseBuffer releases the buffer if it is larger than [maxKeptBuffer].
+func (r *reader) releaseBuffer() {
+	if cap(r.buf) <= maxKeptBuffer {
 		return
 	}
 	if cap(r.buf) == infoBuffer {
-		large.Put((*[infoBuffer]byte)(r.buf[:infoBuffer]))
+		infoBufferPool.Put((*[infoBuffer]byte)(r.buf[:infoBuffer]))
 	}
-	r.buf, r.at = nil, 0
+	r.buf, r.pos = nil, 0
 }
 
-// larger returns an empty buffer with a capacity of more than size bytes.
-func larger(size int) []byte {
+// allocBuffer returns an empty buffer with a capacity of more than size bytes.
+func allocBuffer(size int) []byte {
 	switch {
-	case size < keptBuffer:
+	case size < maxKeptBuffer:
 		return make([]byte, 0, max(firstBuffer, 4*size))
 	case size < infoBuffer:
-		return large.Get().(*[infoBuffer]byte)[:0]
+		return infoBufferPool.Get().(*[infoBuffer]byte)[:0]
 	}
 	return make([]byte, 0, 4*size)
 }
 
-// replies reads n replies, from the first byte of the exchange.
-func (r *reader) replies(n int) ([]any, error) {
-	r.at = 0
+// readReplies reads n replies, from the first byte of the exchange.
+func (r *reader) readReplies(n int) ([]any, error) {
+	r.pos = 0
 	out := make([]any, n)
 	for i := range out {
-		v, err := r.value(0)
+		v, err := r.readValue(0)
 		if err != nil {
 			return nil, err
 		}
 		out[i] = v
 	}
-	r.done()
+	r.finish()
 	return out, nil
 }
 
-// texts is like [reader.replies], but returns bulk strings as []byte slices of the buffer, which
-// are valid until [reader.done]. An instance that rejects a connection sends one error reply and
+// readRepliesInPlace is like [reader.readReplies], but returns bulk strings as []byte slices of the buffer, which
+// are valid until [reader.finish]. An instance that rejects a connection sends one error reply and
 // closes it; that reply is then returned as the error.
-func (r *reader) texts(n int) ([]any, error) {
-	r.at = 0
+func (r *reader) readRepliesInPlace(n int) ([]any, error) {
+	r.pos = 0
 	out := make([]any, n)
 	for i := range out {
-		begin := r.at
-		line, err := r.line()
+		begin := r.pos
+		line, err := r.readLine()
 		if refusal, ok := out[0].(ReplyError); err != nil && ok && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return nil, refusal
 		}
@@ -117,7 +117,7 @@ func (r *reader) texts(n int) ([]any, error) {
 		}
 		var text []byte
 		if len(line) > 0 && line[0] == '$' {
-			text, err = r.text(string(line[1:]))
+			text, err = r.readBulkInPlace(string(line[1:]))
 		}
 		if err != nil {
 			return nil, err
@@ -126,26 +126,26 @@ func (r *reader) texts(n int) ([]any, error) {
 			out[i] = text
 			continue
 		}
-		r.at = begin
-		if out[i], err = r.value(0); err != nil {
+		r.pos = begin
+		if out[i], err = r.readValue(0); err != nil {
 			return nil, err
 		}
 	}
 	return out, nil
 }
 
-// done releases a large buffer if all of its bytes have been parsed.
-func (r *reader) done() {
-	if r.at == len(r.buf) {
-		r.giveBack()
+// finish releases a large buffer if all of its bytes have been parsed.
+func (r *reader) finish() {
+	if r.pos == len(r.buf) {
+		r.releaseBuffer()
 	}
 }
 
-// push reads the next Pub/Sub message, which may already be in the buffer.
-func (r *reader) push() ([]any, error) {
-	r.buf = r.buf[:copy(r.buf, r.buf[r.at:])]
-	r.at = 0
-	v, err := r.value(0)
+// readPush reads the next Pub/Sub message, which may already be in the buffer.
+func (r *reader) readPush() ([]any, error) {
+	r.buf = r.buf[:copy(r.buf, r.buf[r.pos:])]
+	r.pos = 0
+	v, err := r.readValue(0)
 	if err != nil {
 		return nil, err
 	}
@@ -156,9 +156,9 @@ func (r *reader) push() ([]any, error) {
 	return list, nil
 }
 
-// value parses one reply of any type. depth is the number of enclosing arrays.
-func (r *reader) value(depth int) (any, error) {
-	line, err := r.line()
+// readValue parses one reply of any type. depth is the number of enclosing arrays.
+func (r *reader) readValue(depth int) (any, error) {
+	line, err := r.readLine()
 	if err != nil {
 		return nil, err
 	}
@@ -178,48 +178,48 @@ func (r *reader) value(depth int) (any, error) {
 		}
 		return n, nil
 	case '$':
-		return r.bulk(text)
+		return r.readBulk(text)
 	case '*':
-		return r.array(text, depth)
+		return r.readArray(text, depth)
 	}
 	return nil, fmt.Errorf("%w: the reply starts with %.20q", errProtocol, line)
 }
 
-func (r *reader) bulk(length string) (any, error) {
-	s, err := r.text(length)
+func (r *reader) readBulk(length string) (any, error) {
+	s, err := r.readBulkInPlace(length)
 	if s == nil {
 		return nil, err
 	}
 	return string(s), nil
 }
 
-// text reads the body of a bulk string and returns it as a slice of the buffer, or nil for a null.
-func (r *reader) text(length string) ([]byte, error) {
-	n, err := r.length(length)
+// readBulkInPlace reads the body of a bulk string and returns it as a slice of the buffer, or nil for a null.
+func (r *reader) readBulkInPlace(length string) ([]byte, error) {
+	n, err := r.parseLength(length)
 	if err != nil || n < 0 {
 		return nil, err
 	}
-	for len(r.buf)-r.at < n+2 {
+	for len(r.buf)-r.pos < n+2 {
 		if err := r.fill(); err != nil {
 			return nil, err
 		}
 	}
-	s, end := r.buf[r.at:r.at+n], r.buf[r.at+n:r.at+n+2]
+	s, end := r.buf[r.pos:r.pos+n], r.buf[r.pos+n:r.pos+n+2]
 	if string(end) != "\r\n" {
 		return nil, fmt.Errorf("%w: unterminated bulk string", errProtocol)
 	}
-	r.at += n + 2
+	r.pos += n + 2
 	return s, nil
 }
 
-func (r *reader) array(length string, depth int) (any, error) {
-	n, err := r.length(length)
+func (r *reader) readArray(length string, depth int) (any, error) {
+	n, err := r.parseLength(length)
 	if err != nil || n < 0 {
 		return nil, err
 	}
 	list := make([]any, 0, min(n, 16))
 	for range n {
-		v, err := r.value(depth + 1)
+		v, err := r.readValue(depth + 1)
 		if err != nil {
 			return nil, err
 		}
@@ -228,8 +228,8 @@ func (r *reader) array(length string, depth int) (any, error) {
 	return list, nil
 }
 
-// length parses the length of a bulk string or array and checks it against the limit. -1 is a null.
-func (r *reader) length(text string) (int, error) {
+// parseLength parses the length of a bulk string or array and checks it against the limit. -1 is a null.
+func (r *reader) parseLength(text string) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < -1 {
 		return 0, fmt.Errorf("%w: invalid length %.20q", errProtocol, text)
@@ -240,21 +240,21 @@ func (r *reader) length(text string) (int, error) {
 	return n, nil
 }
 
-// line returns the next line without its CRLF. The slice is valid until the next [reader.fill].
-func (r *reader) line() ([]byte, error) {
-	from := r.at
+// readLine returns the next line without its CRLF. The slice is valid until the next [reader.fill].
+func (r *reader) readLine() ([]byte, error) {
+	from := r.pos
 	for {
 		if i := bytes.IndexByte(r.buf[from:], '\n'); i >= 0 {
 			end := from + i
-			line := r.buf[r.at:end]
-			r.at = end + 1
+			line := r.buf[r.pos:end]
+			r.pos = end + 1
 			if n := len(line); n > 0 && line[n-1] == '\r' {
 				return line[:n-1], nil
 			}
 			return nil, fmt.Errorf("%w: a line without CR", errProtocol)
 		}
 		from = len(r.buf)
-		if from-r.at > maxLine {
+		if from-r.pos > maxLine {
 			return nil, fmt.Errorf("%w: a line of more than %d bytes", errTooLong, maxLine)
 		}
 		if err := r.fill(); err != nil {
@@ -269,7 +269,7 @@ func (r *reader) fill() error {
 		return fmt.Errorf("%w: the limit is %d bytes", errTooLong, r.limit)
 	}
 	if len(r.buf) == cap(r.buf) {
-		r.buf = append(larger(cap(r.buf)), r.buf...)
+		r.buf = append(allocBuffer(cap(r.buf)), r.buf...)
 	}
 	n, err := r.src.Read(r.buf[len(r.buf):cap(r.buf)])
 	r.buf = r.buf[:len(r.buf)+n]

@@ -14,26 +14,26 @@ import (
 // the instance was not promoted; after any other error, the outcome is unknown. Promote does not
 // rewrite the configuration file; see [Conn.SaveConfig].
 func (c *Conn) Promote(ctx context.Context) (*detector.Info, error) {
-	order := replicaOf("NO", "ONE")
+	order := replicaOfStep("NO", "ONE")
 	for {
-		replies, err := c.exchange(ctx, maxList, append([][]string{order.args}, c.infos()...)...)
+		replies, err := c.exchange(ctx, maxLargeReply, append([][]string{order.args}, c.nextInfoCommands()...)...)
 		if err != nil {
 			return nil, err
 		}
 		if refusal, refused := replies[0].(ReplyError); !refused {
-			return c.promoted(replies[1:])
-		} else if !order.asSlaveOf(refusal) {
+			return c.parsePromotionInfo(replies[1:])
+		} else if !order.fallBackToSlaveOf(refusal) {
 			return nil, refusal
 		}
 	}
 }
 
-// promoted parses the INFO that follows an accepted promotion, and checks the role. It never
+// parsePromotionInfo parses the INFO that follows an accepted promotion, and checks the role. It never
 // returns a [ReplyError], which callers would take for a rejected promotion.
-func (c *Conn) promoted(replies []any) (*detector.Info, error) {
+func (c *Conn) parsePromotionInfo(replies []any) (*detector.Info, error) {
 	info, err := c.parseInfo(replies)
 	if refused, ok := errors.AsType[ReplyError](err); ok {
-		return nil, c.fault([]string{"info"}, errors.New(refused.Text))
+		return nil, c.wrapError([]string{"info"}, errors.New(refused.Text))
 	}
 	if err == nil && info.Role != raftfsm.RoleMaster {
 		err = fmt.Errorf("instance %s: accepted REPLICAOF NO ONE but is a replica of %s:%d again; something else is reconfiguring it",
@@ -49,9 +49,9 @@ func (c *Conn) promoted(replies []any) (*detector.Info, error) {
 //
 // After a [ReplyError], the instance was not demoted; after any other error, the outcome is
 // unknown. offset is as in [Conn.Follow].
-func (c *Conn) Demote(ctx context.Context, a raftfsm.Addr) (had int64, err error) {
-	had, _, err = c.transact(ctx, killNormal, replicaOf(a.Host, strconv.Itoa(int(a.Port))))
-	return had, err
+func (c *Conn) Demote(ctx context.Context, a raftfsm.Addr) (offset int64, err error) {
+	offset, _, err = c.transact(ctx, killNormal, replicaOfStep(a.Host, strconv.Itoa(int(a.Port))))
+	return offset, err
 }
 
 // Follow makes the instance a replica of the master at a. It sends REPLICAOF and CONFIG REWRITE in
@@ -60,8 +60,8 @@ func (c *Conn) Demote(ctx context.Context, a raftfsm.Addr) (had int64, err error
 // offset is the instance's replication offset at that moment, or -1 if it is unknown. rewriteErr is
 // set if the configuration file could not be rewritten or the clients could not be disconnected;
 // the instance has still become a replica.
-func (c *Conn) Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (had int64, rewriteErr error, err error) {
-	steps := []step{replicaOf(a.Host, strconv.Itoa(int(a.Port))), rewrite()}
+func (c *Conn) Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (offset int64, rewriteErr error, err error) {
+	steps := []step{replicaOfStep(a.Host, strconv.Itoa(int(a.Port))), configRewriteStep()}
 	if disconnect {
 		steps = append(steps, killNormal, killSubscribers)
 	}
@@ -71,10 +71,10 @@ func (c *Conn) Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (had
 // SaveConfig sends CONFIG REWRITE, so that the instance keeps its role after a restart. Redis waits
 // for the disk twice and serves no clients meanwhile.
 func (c *Conn) SaveConfig(ctx context.Context) error {
-	save := rewrite()
+	save := configRewriteStep()
 	_, err := c.Do(ctx, save.args...)
 	if refused, ok := errors.AsType[ReplyError](err); ok {
-		return save.refused(refused)
+		return save.wrapRefusal(refused)
 	}
 	return err
 }

@@ -13,10 +13,10 @@ import (
 // Setup reads the configuration that is checked for drift, including the named settings. The names
 // must not include password settings.
 func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, err error) {
-	if s.Settings, _, err = c.config(ctx, names...); err != nil {
+	if s.Settings, _, err = c.configGet(ctx, names...); err != nil {
 		return s, err
 	}
-	replies, err := c.exchange(ctx, maxList, []string{"INFO", "server"}, []string{"INFO", "modules"}, []string{"ACL", "LIST"})
+	replies, err := c.exchange(ctx, maxLargeReply, []string{"INFO", "server"}, []string{"INFO", "modules"}, []string{"ACL", "LIST"})
 	if err != nil {
 		return s, err
 	}
@@ -33,7 +33,7 @@ func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, er
 	slices.Sort(s.Modules)
 	users, listed := replies[2].([]any)
 	if !listed {
-		s.UsersUnknown = c.wrong("acl", replies[2]).Error()
+		s.UsersUnknown = c.unexpectedReply("acl", replies[2]).Error()
 		return s, nil
 	}
 	s.Users = map[string]raftfsm.Secret{}

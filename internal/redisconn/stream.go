@@ -13,10 +13,10 @@ import (
 )
 
 var (
-	errBacklog  = errors.New("the replication backlog no longer has all of the writes")
-	errRenamed  = errors.New("the instance has started a new replication history")
-	errFullSync = errors.New("the instance refused a partial resync, so the connection was closed to avoid a full resync")
-	errTooMuch  = errors.New("the writes exceed the read limit")
+	errBacklog     = errors.New("the replication backlog no longer has all of the writes")
+	errNewHistory  = errors.New("the instance has started a new replication history")
+	errFullSync    = errors.New("the instance refused a partial resync, so the connection was closed to avoid a full resync")
+	errStreamLimit = errors.New("the writes exceed the read limit")
 )
 
 // maxStream is the maximum number of bytes that are read from a replication stream.
@@ -37,8 +37,8 @@ type Place struct {
 // helloChannel is the channel on which Sentinels publish. They always use database 0.
 const helloChannel = "__sentinel__:hello"
 
-// markOf returns the marker message that [Conn.MarkDatabase] publishes from a database.
-func markOf(database int) string { return fmt.Sprint("sentineld in database ", database) }
+// markerMessage returns the marker message that [Conn.MarkDatabase] publishes from a database.
+func markerMessage(database int) string { return fmt.Sprint("sentineld in database ", database) }
 
 // MarkDatabase publishes a marker message from the given database. Redis puts a SELECT before the
 // message in the replication stream, unless the stream has already selected that database. From
@@ -50,7 +50,7 @@ func (c *Conn) MarkDatabase(ctx context.Context, database int) error {
 			return err
 		}
 	}
-	_, err := c.Do(ctx, "PUBLISH", helloChannel, markOf(database))
+	_, err := c.Do(ctx, "PUBLISH", helloChannel, markerMessage(database))
 	return err
 }
 
@@ -71,20 +71,20 @@ func (c *Conn) ReadWrites(ctx context.Context, p Place, out, deletions io.Writer
 	}
 	switch {
 	case info.ReplID != p.ReplID:
-		return Writes{}, c.fault([]string{"psync"}, errRenamed)
+		return Writes{}, c.wrapError([]string{"psync"}, errNewHistory)
 	case info.Offset < p.Offset:
 		return Writes{}, nil
-	case !holds(info, p.Offset):
-		return Writes{}, c.fault([]string{"psync"}, fmt.Errorf("%w: the writes start at offset %d, but the backlog starts at %d and has %d bytes; increase repl-backlog-size to keep more",
+	case !backlogContains(info, p.Offset):
+		return Writes{}, c.wrapError([]string{"psync"}, fmt.Errorf("%w: the writes start at offset %d, but the backlog starts at %d and has %d bytes; increase repl-backlog-size to keep more",
 			errBacklog, p.Offset, info.BacklogFrom, info.BacklogSize))
 	}
 	begin := p.Offset
-	if p.Earlier >= 0 && p.Earlier < begin && holds(info, p.Earlier+1) {
+	if p.Earlier >= 0 && p.Earlier < begin && backlogContains(info, p.Earlier+1) {
 		begin = p.Earlier + 1
 	}
 	size := info.Offset - begin + 1
 	var data []byte
-	err = c.within(ctx, func() error {
+	err = c.withContext(ctx, func() error {
 		in, err := c.psync(p.ReplID, begin)
 		if err != nil {
 			return err
@@ -93,26 +93,26 @@ func (c *Conn) ReadWrites(ctx context.Context, p Place, out, deletions io.Writer
 		return err
 	})
 	_ = c.Close() // After PSYNC, the connection is a replication link.
-	kept, copyErr := piece{
-		data: data, begin: begin, from: p.Offset, marked: p.Database, only: info.Databases == 1 && info.Database == p.Database,
+	kept, copyErr := segment{
+		data: data, begin: begin, from: p.Offset, markedDB: p.Database, singleDB: info.Databases == 1 && info.Database == p.Database,
 	}.copyTo(out, deletions)
 	switch {
 	case err != nil: // The read error takes precedence.
 	case size > maxStream && (copyErr == nil || errors.Is(copyErr, io.ErrUnexpectedEOF)):
-		err = fmt.Errorf("%w: read %d of %d bytes", errTooMuch, maxStream, size)
+		err = fmt.Errorf("%w: read %d of %d bytes", errStreamLimit, maxStream, size)
 	case copyErr == nil && int64(len(data)) < size:
 		err = io.ErrUnexpectedEOF
 	default:
 		err = copyErr
 	}
 	if err != nil {
-		return kept, c.fault([]string{"psync"}, err)
+		return kept, c.wrapError([]string{"psync"}, err)
 	}
 	return kept, nil
 }
 
-// holds reports whether the backlog contains the whole stream from the given offset.
-func holds(i *detector.Info, offset int64) bool {
+// backlogContains reports whether the backlog contains the whole stream from the given offset.
+func backlogContains(i *detector.Info, offset int64) bool {
 	return i.BacklogSize > 0 && offset >= i.BacklogFrom && offset <= i.BacklogFrom+i.BacklogSize
 }
 
@@ -122,7 +122,7 @@ func (c *Conn) psync(replID string, offset int64) (io.Reader, error) {
 	if err := c.in.begin(); err != nil {
 		return nil, err
 	}
-	if _, err := c.net.Write(appendCommand(nil, c.called("PSYNC"), []string{replID, strconv.FormatInt(offset, 10)})); err != nil {
+	if _, err := c.net.Write(appendCommand(nil, c.commandName("PSYNC"), []string{replID, strconv.FormatInt(offset, 10)})); err != nil {
 		return nil, err
 	}
 	in := bufio.NewReader(c.net)

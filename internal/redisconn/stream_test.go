@@ -109,8 +109,8 @@ func TestRealReadWrites(t *testing.T) {
 		t.Errorf("from its end on: got %.300q, %+v, %v; want nothing and no error", got, kept, err)
 	}
 	for want, p := range map[error]Place{
-		errRenamed: {ReplID: infoOf(t, other).ReplID, Offset: place.Offset, Earlier: -1},
-		errBacklog: {ReplID: place.ReplID, Offset: before.BacklogFrom - 1, Earlier: -1},
+		errNewHistory: {ReplID: infoOf(t, other).ReplID, Offset: place.Offset, Earlier: -1},
+		errBacklog:    {ReplID: place.ReplID, Offset: before.BacklogFrom - 1, Earlier: -1},
 	} {
 		if got, _, err := read(bounded(t), p); got != "" || !errors.Is(err, want) {
 			t.Errorf("got %.300q, %v; want nothing and %v", got, err, want)
@@ -167,7 +167,7 @@ func TestRealReaderIsNoReplica(t *testing.T) {
 	c := mustDial(t, &Dialer{}, target(t, master.Addr()), "")
 	poll.True(t, "the replica", func() bool { return len(infoOf(t, c).Replicas) == 1 })
 	reader, at := mustDial(t, &Dialer{}, target(t, master.Addr()), ""), infoOf(t, c)
-	if err := reader.within(bounded(t), func() error {
+	if err := reader.withContext(bounded(t), func() error {
 		_, err := reader.psync(at.ReplID, at.Offset+1)
 		return err
 	}); err != nil {
@@ -190,7 +190,7 @@ func master(size int, answer string) (c *Conn, left chan error) {
 	left = make(chan error, 1)
 	go func() {
 		b := make([]byte, 1<<12)
-		for _, reply := range []string{strings.Repeat(info, len(sizedCommands)), answer} {
+		for _, reply := range []string{strings.Repeat(info, len(infoCommandsWithMemory)), answer} {
 			_, readErr := theirs.Read(b)
 			if _, err := io.WriteString(theirs, reply); err != nil || readErr != nil {
 				left <- errors.Join(readErr, err)
@@ -230,8 +230,8 @@ func TestReadWritesTooMuch(t *testing.T) {
 	stream := strings.Repeat(command, maxStream>>20+1)
 	c, left := master(len(stream), "+CONTINUE\r\n"+stream)
 	kept, err := c.ReadWrites(bounded(t), Place{ReplID: "id", Offset: 1, Earlier: -1}, io.Discard, io.Discard)
-	if want := int64(maxStream / len(command)); kept.Commands != want || kept.Bytes != want*int64(len(command)) || !errors.Is(err, errTooMuch) {
-		t.Errorf("got %+v, %v; want %d commands and %v", kept, err, want, errTooMuch)
+	if want := int64(maxStream / len(command)); kept.Commands != want || kept.Bytes != want*int64(len(command)) || !errors.Is(err, errStreamLimit) {
+		t.Errorf("got %+v, %v; want %d commands and %v", kept, err, want, errStreamLimit)
 	}
 	if err := <-left; err == nil {
 		t.Error("the connection is still open")

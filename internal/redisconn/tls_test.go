@@ -123,8 +123,8 @@ func TestPlainPortWhereTLSIsWanted(t *testing.T) {
 		_, err := d.Dial(ctx, target(t, r.Addr()), "")
 		return err
 	}
-	if err := dial(); CauseOf(err) != raftfsm.CauseAuth || !errors.Is(err, errPlain) {
-		t.Errorf("got %v, which stands for %v; want cause %v and %v", err, CauseOf(err), raftfsm.CauseAuth, errPlain)
+	if err := dial(); CauseOf(err) != raftfsm.CauseAuth || !errors.Is(err, errNoTLS) {
+		t.Errorf("got %v, which stands for %v; want cause %v and %v", err, CauseOf(err), raftfsm.CauseAuth, errNoTLS)
 	}
 	if err := r.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)

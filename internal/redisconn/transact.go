@@ -14,9 +14,9 @@ type step struct {
 	optional bool
 }
 
-func replicaOf(args ...string) step { return step{args: append([]string{"REPLICAOF"}, args...)} }
+func replicaOfStep(args ...string) step { return step{args: append([]string{"REPLICAOF"}, args...)} }
 
-func rewrite() step { return step{args: []string{"CONFIG", "REWRITE"}, optional: true} }
+func configRewriteStep() step { return step{args: []string{"CONFIG", "REWRITE"}, optional: true} }
 
 // transact runs the steps in one MULTI, sent in one write. offset is the replication offset right
 // after the steps, or -1 if it is unknown; it is read then because clients may write until the last
@@ -30,13 +30,13 @@ func rewrite() step { return step{args: []string{"CONFIG", "REWRITE"}, optional:
 //
 // At maxmemory, Redis 7.0 and earlier refuse to queue any command, although they run these commands
 // outside a transaction. The steps are then sent again without MULTI.
-func (c *Conn) transact(ctx context.Context, steps ...step) (had int64, beside error, err error) {
+func (c *Conn) transact(ctx context.Context, steps ...step) (offset int64, optionalErr error, err error) {
 	for {
 		// INFO must be outside the transaction. Inside, it makes Redis 6.0 add an EXEC to the
 		// backlog of a master that is being demoted, which shifts its offsets.
 		replies, err := c.exchange(ctx, maxReply, append(inMulti(steps), []string{"INFO", "replication"})...)
 		if err != nil {
-			return -1, beside, err
+			return -1, optionalErr, err
 		}
 		queued, exec := replies[1:len(steps)+1], replies[len(steps)+1]
 		outcome, ran := exec.([]any)
@@ -44,14 +44,14 @@ func (c *Conn) transact(ctx context.Context, steps ...step) (had int64, beside e
 			outcome, ran = queued, true
 		}
 		if ran {
-			failed, err := c.outcome(steps, outcome)
-			if err != nil && asSlaveOf(steps, outcome) {
+			failed, err := c.splitErrors(steps, outcome)
+			if err != nil && fallBackToSlaveOf(steps, outcome) {
 				continue // MULTI was rejected, so the other steps have run and will run again.
 			}
 			info, _ := replies[len(replies)-1].(string)
-			return offsetIn(info), errors.Join(beside, failed), err
+			return offsetIn(info), errors.Join(optionalErr, failed), err
 		}
-		if asSlaveOf(steps, queued) {
+		if fallBackToSlaveOf(steps, queued) {
 			continue
 		}
 		var kept []step
@@ -64,31 +64,31 @@ func (c *Conn) transact(ctx context.Context, steps ...step) (had int64, beside e
 			case refusal.isOOM():
 				kept, outOfMemory = append(kept, s), true
 			case !s.optional:
-				return -1, beside, refusal
+				return -1, optionalErr, refusal
 			default:
-				beside = errors.Join(beside, s.refused(refusal))
+				optionalErr = errors.Join(optionalErr, s.wrapRefusal(refusal))
 			}
 		}
 		if outOfMemory {
-			had, failed, err := c.pipeline(ctx, kept)
-			return had, errors.Join(beside, failed), err
+			offset, failed, err := c.pipeline(ctx, kept)
+			return offset, errors.Join(optionalErr, failed), err
 		}
 		if len(kept) == len(steps) {
-			return -1, beside, c.execRefusal(exec)
+			return -1, optionalErr, c.execRefusal(exec)
 		}
 		steps = kept
 	}
 }
 
 // pipeline runs the steps in one write without MULTI. Its results are those of [Conn.transact].
-func (c *Conn) pipeline(ctx context.Context, steps []step) (had int64, beside error, err error) {
+func (c *Conn) pipeline(ctx context.Context, steps []step) (offset int64, optionalErr error, err error) {
 	replies, err := c.exchange(ctx, maxReply, append(commandsOf(steps), []string{"INFO", "replication"})...)
 	if err != nil {
 		return -1, nil, err
 	}
-	beside, err = c.outcome(steps, replies[:len(steps)])
+	optionalErr, err = c.splitErrors(steps, replies[:len(steps)])
 	info, _ := replies[len(steps)].(string)
-	return offsetIn(info), beside, err
+	return offsetIn(info), optionalErr, err
 }
 
 func commandsOf(steps []step) [][]string {
@@ -103,40 +103,40 @@ func inMulti(steps []step) [][]string {
 	return slices.Concat([][]string{{"MULTI"}}, commandsOf(steps), [][]string{{"EXEC"}})
 }
 
-// outcome sorts the error replies of executed steps into those of optional and required steps.
-func (c *Conn) outcome(steps []step, replies []any) (beside error, err error) {
+// splitErrors sorts the error replies of executed steps into those of optional and required steps.
+func (c *Conn) splitErrors(steps []step, replies []any) (optionalErr error, err error) {
 	if len(replies) != len(steps) {
-		return nil, c.fault([]string{"exec"}, fmt.Errorf("%w: %d replies to %d commands", errProtocol, len(replies), len(steps)))
+		return nil, c.wrapError([]string{"exec"}, fmt.Errorf("%w: %d replies to %d commands", errProtocol, len(replies), len(steps)))
 	}
 	for i, s := range steps {
 		refusal, refused := replies[i].(ReplyError)
 		switch {
 		case !refused:
 		case s.optional:
-			beside = errors.Join(beside, s.refused(refusal))
+			optionalErr = errors.Join(optionalErr, s.wrapRefusal(refusal))
 		default:
 			err = refusal
 		}
 	}
-	return beside, err
+	return optionalErr, err
 }
 
-// asSlaveOf rewrites a REPLICAOF step to SLAVEOF if the reply rejects it as unknown or forbidden,
+// fallBackToSlaveOf rewrites a REPLICAOF step to SLAVEOF if the reply rejects it as unknown or forbidden,
 // and reports whether it did. Redis before 5 knows only SLAVEOF, and the ACL user that the Redis
 // documentation suggests for Sentinel may run only SLAVEOF.
-func (s *step) asSlaveOf(reply any) bool {
+func (s *step) fallBackToSlaveOf(reply any) bool {
 	refusal, refused := reply.(ReplyError)
-	if !refused || s.args[0] != "REPLICAOF" || !refusal.isUnknown() && !refusal.forbids() {
+	if !refused || s.args[0] != "REPLICAOF" || !refusal.isUnknown() && !refusal.isNoPerm() {
 		return false
 	}
 	s.args = append([]string{"SLAVEOF"}, s.args[1:]...)
 	return true
 }
 
-// asSlaveOf applies [step.asSlaveOf] to the steps, and reports whether it rewrote one.
-func asSlaveOf(steps []step, replies []any) bool {
+// fallBackToSlaveOf applies [step.fallBackToSlaveOf] to the steps, and reports whether it rewrote one.
+func fallBackToSlaveOf(steps []step, replies []any) bool {
 	for i := range min(len(steps), len(replies)) {
-		if steps[i].asSlaveOf(replies[i]) {
+		if steps[i].fallBackToSlaveOf(replies[i]) {
 			return true
 		}
 	}
@@ -148,10 +148,10 @@ func (c *Conn) execRefusal(reply any) error {
 	if refusal, ok := reply.(ReplyError); ok {
 		return refusal
 	}
-	return c.fault([]string{"exec"}, fmt.Errorf("%w: unexpected reply of type %T", errProtocol, reply))
+	return c.wrapError([]string{"exec"}, fmt.Errorf("%w: unexpected reply of type %T", errProtocol, reply))
 }
 
-// refused wraps the error reply with the command of the step.
-func (s step) refused(e ReplyError) error {
+// wrapRefusal wraps the error reply with the command of the step.
+func (s step) wrapRefusal(e ReplyError) error {
 	return fmt.Errorf("%s: %w", strings.ToLower(strings.Join(s.args, " ")), e)
 }

@@ -25,16 +25,16 @@ const maxArguments = 1 << 20
 
 const unknownDB = -1
 
-// piece is a part of a replication stream that starts at a command boundary.
-type piece struct {
+// segment is a part of a replication stream that starts at a command boundary.
+type segment struct {
 	data []byte
 	// begin is the offset of the first byte. Commands that start before the offset from are read
 	// only to learn the selected database.
 	begin, from int64
-	// marked is the database that was passed to [Conn.MarkDatabase]. only is true if no other
+	// markedDB is the database that was passed to [Conn.MarkDatabase]. singleDB is true if no other
 	// database has keys.
-	marked int
-	only   bool
+	markedDB int
+	singleDB bool
 }
 
 // copyTo copies the writes to out in the format of redis-cli --pipe. Writes to keys that were
@@ -45,54 +45,54 @@ type piece struct {
 //
 // It returns an error if the stream is malformed, ends inside a command or transaction, or cannot
 // be written out. All complete commands before that point are still copied.
-func (p piece) copyTo(out, deletions io.Writer) (Writes, error) {
-	size, db, streamErr := p.survey()
+func (p segment) copyTo(out, deletions io.Writer) (Writes, error) {
+	size, db, streamErr := p.scan()
 	p.data = p.data[:size]
-	deleted := p.deleted(db)
+	deleted := p.deletedKeys(db)
 	main, apart := copier{out: out, selected: unknownDB}, copier{out: deletions, selected: unknownDB}
 	var err error
 	for s := p.stream(db); err == nil && s.next() == nil; {
-		if keys := s.keys(); !s.writes(p.from) {
-		} else if s.deletes() {
+		if keys := s.keys(); !s.isWriteFrom(p.from) {
+		} else if s.isDeletion() {
 			for _, key := range keys {
 				to := &main
 				if deleted[p.key(s.db, key)] {
 					to = &apart
 				}
-				to.keep(s, p.marked, appendCommand(nil, s.name, []string{string(key)}))
+				to.add(s, p.markedDB, appendCommand(nil, s.name, []string{string(key)}))
 			}
 		} else if len(keys) == 1 && deleted[p.key(s.db, keys[0])] {
-			apart.keep(s, p.marked, s.raw)
+			apart.add(s, p.markedDB, s.raw)
 		} else {
-			main.keep(s, p.marked, s.raw)
+			main.add(s, p.markedDB, s.raw)
 		}
-		if !s.multi {
+		if !s.inMulti {
 			err = errors.Join(main.flush(), apart.flush())
 		}
 	}
-	kept := main.kept
-	kept.Deletions = apart.kept.Commands
-	kept.Unselected += apart.kept.Unselected
+	kept := main.written
+	kept.Deletions = apart.written.Commands
+	kept.Unselected += apart.written.Unselected
 	if err != nil {
 		return kept, err
 	}
 	return kept, streamErr
 }
 
-// survey returns the size of the longest prefix of complete commands and transactions, and the
+// scan returns the size of the longest prefix of complete commands and transactions, and the
 // database of the commands before the first SELECT. That is the marked database if no SELECT
 // precedes the marker, or if it is the only database that has keys or is selected. Otherwise it is
 // [unknownDB]. The error explains why the prefix is not the whole data.
-func (p piece) survey() (size, db int, err error) {
+func (p segment) scan() (size, db int, err error) {
 	db = unknownDB
 	selected := false
 	s := p.stream(unknownDB)
 	for {
 		if err := s.next(); err != nil {
-			if selected && p.only && db == unknownDB {
-				db = p.marked
+			if selected && p.singleDB && db == unknownDB {
+				db = p.markedDB
 			}
-			if errors.Is(err, io.EOF) && !s.multi {
+			if errors.Is(err, io.EOF) && !s.inMulti {
 				return size, db, nil
 			}
 			if errors.Is(err, io.EOF) {
@@ -100,15 +100,15 @@ func (p piece) survey() (size, db int, err error) {
 			}
 			return size, db, fmt.Errorf("replication stream at offset %d: %w", s.at, err)
 		}
-		if !s.multi {
+		if !s.inMulti {
 			size = len(p.data) - len(s.rest)
 		}
 		switch {
 		case s.name == "SELECT":
 			selected = true
-			p.only = p.only && s.db == p.marked
-		case s.name == "PUBLISH" && !selected && len(s.args) == 2 && string(s.args[0]) == helloChannel && (p.marked == 0 || string(s.args[1]) == markOf(p.marked)):
-			db = p.marked
+			p.singleDB = p.singleDB && s.db == p.markedDB
+		case s.name == "PUBLISH" && !selected && len(s.args) == 2 && string(s.args[0]) == helloChannel && (p.markedDB == 0 || string(s.args[1]) == markerMessage(p.markedDB)):
+			db = p.markedDB
 		}
 	}
 }
@@ -119,20 +119,20 @@ type key struct {
 }
 
 // key returns the identity of a key. An unknown database is assumed to be the marked one.
-func (p piece) key(db int, name []byte) key {
+func (p segment) key(db int, name []byte) key {
 	if db == unknownDB {
-		db = p.marked
+		db = p.markedDB
 	}
 	return key{db, string(name)}
 }
 
-// deleted returns a map that is true for the keys whose last write is a deletion. A key that a
+// deletedKeys returns a map that is true for the keys whose last write is a deletion. A key that a
 // command wrote together with other keys is false: that command stays in the main output, so the
 // key's later commands must stay there too.
-func (p piece) deleted(db int) map[key]bool {
+func (p segment) deletedKeys(db int) map[key]bool {
 	out := map[key]bool{}
 	for s := p.stream(db); s.next() == nil; {
-		if !s.writes(p.from) {
+		if !s.isWriteFrom(p.from) {
 			continue
 		}
 		keys := s.keys()
@@ -140,7 +140,7 @@ func (p piece) deleted(db int) map[key]bool {
 			k := p.key(s.db, name)
 			deleted, known := out[k]
 			switch {
-			case s.deletes():
+			case s.isDeletion():
 				out[k] = deleted || !known
 			case len(keys) > 1:
 				out[k] = false
@@ -162,11 +162,11 @@ type stream struct {
 	name string
 	args [][]byte
 	db   int // The selected database.
-	// multi is true inside a transaction.
-	multi bool
+	// inMulti is true inside a transaction.
+	inMulti bool
 }
 
-func (p piece) stream(db int) *stream { return &stream{rest: p.data, at: p.begin, db: db} }
+func (p segment) stream(db int) *stream { return &stream{rest: p.data, at: p.begin, db: db} }
 
 // next advances to the next command. It returns [io.EOF] if the stream ends at a command boundary.
 func (s *stream) next() error {
@@ -175,7 +175,7 @@ func (s *stream) next() error {
 	if len(s.rest) == 0 {
 		return io.EOF
 	}
-	n, rest, err := number(s.rest, '*')
+	n, rest, err := parseHeader(s.rest, '*')
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (s *stream) next() error {
 	}
 	for i := range n {
 		var size int
-		if size, rest, err = number(rest, '$'); err != nil {
+		if size, rest, err = parseHeader(rest, '$'); err != nil {
 			return err
 		}
 		if len(rest) < size+2 {
@@ -208,15 +208,15 @@ func (s *stream) next() error {
 		}
 		s.db = int(db)
 	case "MULTI", "EXEC":
-		s.multi = s.name == "MULTI"
+		s.inMulti = s.name == "MULTI"
 	}
 	s.raw, s.rest = s.rest[:len(s.rest)-len(rest)], rest
 	return nil
 }
 
-// number parses an array or bulk string header of the given kind, and returns the announced length
+// parseHeader parses an array or bulk string header of the given kind, and returns the announced length
 // and the remaining input.
-func number(in []byte, kind byte) (n int, rest []byte, err error) {
+func parseHeader(in []byte, kind byte) (n int, rest []byte, err error) {
 	line, _, ended := bytes.Cut(in[:min(len(in), 32)], []byte("\r\n"))
 	if !ended && len(in) < 32 {
 		return 0, nil, io.ErrUnexpectedEOF
@@ -231,8 +231,8 @@ func number(in []byte, kind byte) (n int, rest []byte, err error) {
 	return int(long), in[len(line)+2:], nil
 }
 
-// writes reports whether the current command is a write that starts at or after the offset from.
-func (s *stream) writes(from int64) bool {
+// isWriteFrom reports whether the current command is a write that starts at or after the offset from.
+func (s *stream) isWriteFrom(from int64) bool {
 	switch s.name {
 	case "PING", "REPLCONF", "PUBLISH", "SPUBLISH", "SELECT", "MULTI", "EXEC":
 		return false
@@ -240,7 +240,7 @@ func (s *stream) writes(from int64) bool {
 	return s.at >= from
 }
 
-func (s *stream) deletes() bool { return s.name == "DEL" || s.name == "UNLINK" }
+func (s *stream) isDeletion() bool { return s.name == "DEL" || s.name == "UNLINK" }
 
 // keys returns the keys that the current command may write. For a command with several keys, the
 // result may include arguments that are not keys.
@@ -266,19 +266,19 @@ func (s *stream) keys() [][]byte {
 type copier struct {
 	out     io.Writer
 	pending bytes.Buffer // Output that is buffered until the transaction ends.
-	opened  bool         // pending contains a MULTI.
+	inMulti bool         // pending contains a MULTI.
 	// selected is the database that is selected in the output.
 	selected int
-	// kept counts what has been written out, and next also includes what is pending.
-	kept, next Writes
+	// written counts what has been written out, and withPending also includes what is pending.
+	written, withPending Writes
 }
 
-// keep buffers a command from the stream. If its database is unknown, the command is replayed in
+// add buffers a command from the stream. If its database is unknown, the command is replayed in
 // the marked database. A replay starts in database 0, so that case needs no SELECT.
-func (k *copier) keep(s *stream, marked int, command []byte) {
+func (k *copier) add(s *stream, marked int, command []byte) {
 	db := s.db
 	if db == unknownDB {
-		k.next.Unselected++
+		k.withPending.Unselected++
 		if marked != 0 {
 			db = marked
 		}
@@ -287,24 +287,24 @@ func (k *copier) keep(s *stream, marked int, command []byte) {
 		k.pending.Write(appendCommand(nil, "SELECT", []string{strconv.Itoa(db)}))
 		k.selected = db
 	}
-	if s.multi && !k.opened {
+	if s.inMulti && !k.inMulti {
 		k.pending.Write(appendCommand(nil, "MULTI", nil))
-		k.opened = true
+		k.inMulti = true
 	}
 	k.pending.Write(command)
-	k.next.Commands++
+	k.withPending.Commands++
 }
 
 // flush ends the open transaction, if there is one, and writes out the pending commands.
 func (k *copier) flush() error {
-	if k.opened {
+	if k.inMulti {
 		k.pending.Write(appendCommand(nil, "EXEC", nil))
-		k.opened = false
+		k.inMulti = false
 	}
-	k.next.Bytes += int64(k.pending.Len())
+	k.withPending.Bytes += int64(k.pending.Len())
 	if _, err := k.pending.WriteTo(k.out); err != nil {
 		return err
 	}
-	k.kept = k.next
+	k.written = k.withPending
 	return nil
 }

@@ -70,7 +70,7 @@ func TestWritesIn(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var out, deletions bytes.Buffer
 			const begin = 1000
-			kept, err := piece{data: []byte(c.before + c.in), begin: begin, from: begin + int64(len(c.before))}.copyTo(&out, &deletions)
+			kept, err := segment{data: []byte(c.before + c.in), begin: begin, from: begin + int64(len(c.before))}.copyTo(&out, &deletions)
 			c.kept.Bytes = int64(len(c.want))
 			if out.String() != c.want || deletions.Len() > 0 || kept != c.kept || !errors.Is(err, c.err) {
 				t.Errorf("got %q, %q, %+v, %v; want %q, %+v, %v", out.String(), deletions.String(), kept, err, c.want, c.kept, c.err)
@@ -84,7 +84,7 @@ func TestWritesInBegin(t *testing.T) {
 	in := said("SELECT 0", "set a 1", "set b 2")
 	first := int64(len(said("SELECT 0")))
 	for from, want := range map[int64]int64{0: 2, first: 2, first + 1: 1, int64(len(in)) - 1: 0} {
-		if kept, err := (piece{data: []byte(in), from: from}).copyTo(io.Discard, io.Discard); err != nil || kept.Commands != want {
+		if kept, err := (segment{data: []byte(in), from: from}).copyTo(io.Discard, io.Discard); err != nil || kept.Commands != want {
 			t.Errorf("from %d: got %+v, %v; want %d commands and no error", from, kept, err, want)
 		}
 	}
@@ -111,7 +111,7 @@ func TestWritesInDeletions(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var out, deletions bytes.Buffer
 			begin := said("SELECT 0")
-			kept, err := piece{data: []byte(begin + c.in), from: int64(len(begin))}.copyTo(&out, &deletions)
+			kept, err := segment{data: []byte(begin + c.in), from: int64(len(begin))}.copyTo(&out, &deletions)
 			without := func(text string) string { return strings.TrimPrefix(text, begin) }
 			if without(out.String()) != c.want || without(deletions.String()) != without(c.deletions) || (kept.Deletions > 0) != (c.deletions != "") || err != nil && !strings.HasSuffix(c.name, "cut") {
 				t.Errorf("got %q and %q, %+v, %v; want %q and %q", out.String(), deletions.String(), kept, err, c.want, c.deletions)
@@ -122,7 +122,7 @@ func TestWritesInDeletions(t *testing.T) {
 
 // The database of the first commands is known by the mark, or because no other one has keys or is selected.
 func TestWritesInDatabase(t *testing.T) {
-	mark := "PUBLISH " + helloChannel + " " + strings.ReplaceAll(markOf(3), " ", "\x00")
+	mark := "PUBLISH " + helloChannel + " " + strings.ReplaceAll(markerMessage(3), " ", "\x00")
 	for _, c := range []struct {
 		name  string
 		in    []string
@@ -138,7 +138,7 @@ func TestWritesInDatabase(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer
 			in := strings.ReplaceAll(said(c.in...), "\x00", " ")
-			kept, err := piece{data: []byte(in), marked: 3, only: c.only}.copyTo(&out, io.Discard)
+			kept, err := segment{data: []byte(in), markedDB: 3, singleDB: c.only}.copyTo(&out, io.Discard)
 			if (kept.Unselected == 0) != c.known || out.String() != said("SELECT 3", "set a 1") || err != nil {
 				t.Errorf("got %q, %+v, %v; want it known %t", out.String(), kept, err, c.known)
 			}
@@ -148,7 +148,7 @@ func TestWritesInDatabase(t *testing.T) {
 
 func TestWritesInFullDisk(t *testing.T) {
 	full := errors.New("no space left")
-	kept, err := piece{data: []byte(said("set a 1", "set b 2"))}.copyTo(fullDisk{full}, io.Discard)
+	kept, err := segment{data: []byte(said("set a 1", "set b 2"))}.copyTo(fullDisk{full}, io.Discard)
 	if !errors.Is(err, full) || kept != (Writes{}) {
 		t.Errorf("got %+v, %v; want nothing and %v", kept, err, full)
 	}
@@ -161,11 +161,11 @@ func FuzzWritesIn(f *testing.F) {
 	f.Add([]byte(said("set a 1", "mset b 2 c 3", "del a b", "del c", "set c 1", "MULTI", "set d 1", "del d", "EXEC")), 0)
 	f.Fuzz(func(t *testing.T, in []byte, from int) {
 		var once, twice, none bytes.Buffer
-		kept, _ := piece{data: in, from: int64(from)}.copyTo(&once, io.Discard)
+		kept, _ := segment{data: in, from: int64(from)}.copyTo(&once, io.Discard)
 		if kept.Bytes != int64(once.Len()) {
 			t.Fatalf("%d bytes are written, %+v is told", once.Len(), kept)
 		}
-		again, err := piece{data: once.Bytes()}.copyTo(&twice, &none)
+		again, err := segment{data: once.Bytes()}.copyTo(&twice, &none)
 		if err != nil || again.Commands != kept.Commands || !bytes.Equal(once.Bytes(), twice.Bytes()) || none.Len() > 0 {
 			t.Fatalf("kept %+v %q; of which %+v %q, %v, and %q apart", kept, once.Bytes(), again, twice.Bytes(), err, none.Bytes())
 		}

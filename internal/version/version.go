@@ -37,11 +37,11 @@ func commit(info *debug.BuildInfo) string {
 			return s.Value[:12]
 		}
 	}
-	if found := pseudo.FindStringSubmatch(info.Main.Version); found != nil {
+	if found := pseudoVersionSuffix.FindStringSubmatch(info.Main.Version); found != nil {
 		return found[1]
 	}
 	return ""
 }
 
-// pseudo matches the timestamp and commit ID at the end of a Go pseudo-version.
-var pseudo = regexp.MustCompile(`\d{14}-([0-9a-f]{12})(\+incompatible)?$`)
+// pseudoVersionSuffix matches the timestamp and commit ID at the end of a Go pseudo-version.
+var pseudoVersionSuffix = regexp.MustCompile(`\d{14}-([0-9a-f]{12})(\+incompatible)?$`)

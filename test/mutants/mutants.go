@@ -52,8 +52,8 @@ var mutants = []mutant{
 
 	{
 		"a silence is counted from the last good reply, so a verdict comes early", "detector/track.go",
-		"t.silence, t.cause = now, raftfsm.CauseTimeout",
-		"t.silence, t.cause = now, raftfsm.CauseTimeout\nif !t.lastReply.IsZero() {\nt.silence = t.lastReply\n}",
+		"t.silenceSince, t.silenceCause = now, raftfsm.CauseTimeout",
+		"t.silenceSince, t.silenceCause = now, raftfsm.CauseTimeout\nif !t.lastReply.IsZero() {\nt.silenceSince = t.lastReply\n}",
 	},
 	{
 		"a verdict is never taken back", "detector/track.go",
@@ -61,15 +61,15 @@ var mutants = []mutant{
 	},
 	{
 		"an instance that rejects the password is down", "detector/track.go",
-		"t.silence, t.rebooted = time.Time{}, time.Time{}", "t.rebooted = time.Time{}",
+		"t.silenceSince, t.rebootedAt = time.Time{}, time.Time{}", "t.rebootedAt = time.Time{}",
 	},
 	{
 		"one refused connection is a crash, although the process may be back", "detector/track.go",
-		"t.goneStill.Sub(t.gone) >= l.Crash", "now.Sub(t.gone) >= l.Crash",
+		"t.lastRefusedAt.Sub(t.refusingSince) >= l.Crash", "now.Sub(t.refusingSince) >= l.Crash",
 	},
 	{
 		"a pause of the node itself counts towards crash-after", "detector/track.go",
-		"if !t.gone.IsZero() {\n\t\tt.gone = now\n\t}", "",
+		"if !t.refusingSince.IsZero() {\n\t\tt.refusingSince = now\n\t}", "",
 	},
 	{
 		"an instance that a script blocks counts as working", "detector/reply.go",
@@ -77,7 +77,7 @@ var mutants = []mutant{
 	},
 	{
 		"verdicts on a dead rack are withheld although its replicas elsewhere answer", "detector/brake.go",
-		"b.on = tooMany && !c.Reached", "b.on = tooMany",
+		"b.engaged = tooMany && !c.Reached", "b.engaged = tooMany",
 	},
 	{
 		"an old master with one byte more counts as contained in its successor", "detector/history.go",

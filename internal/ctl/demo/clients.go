@@ -15,13 +15,13 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// writeEvery is the interval between the writes of the demo client.
-const writeEvery = time.Millisecond
+// writeInterval is the interval between the writes of the demo client.
+const writeInterval = time.Millisecond
 
-// silence discards the log output of the Redis client. Broken connections are expected in the demo.
-type silence struct{}
+// discardLogger discards the log output of the Redis client. Broken connections are expected in the demo.
+type discardLogger struct{}
 
-func (silence) Printf(context.Context, string, ...any) {}
+func (discardLogger) Printf(context.Context, string, ...any) {}
 
 func redisOptions(addr string) *redis.Options {
 	return &redis.Options{
@@ -63,20 +63,20 @@ type ack struct {
 // watchClients starts the watches and the writer. They run until [clientView.stop] is called.
 func (d *demo) watchClients(ctx context.Context, old string) *clientView {
 	ctx, cancel := context.WithCancel(ctx)
-	v := &clientView{cancel: cancel, reported: make([]time.Time, len(d.each)), target: old, moved: make(chan struct{})}
-	for i, c := range d.each {
+	v := &clientView{cancel: cancel, reported: make([]time.Time, len(d.nodeClients)), target: old, moved: make(chan struct{})}
+	for i, c := range d.nodeClients {
 		v.work.Go(func() {
 			for u, err := range c.Watch(ctx, masterName) {
 				if err == nil && u.Master.Addr != "" && u.Master.Addr != old {
-					v.report(i, time.Now())
+					v.recordReport(i, time.Now())
 				}
 			}
 		})
 	}
 	v.work.Go(func() {
-		for u, err := range d.all.Watch(ctx, masterName) {
+		for u, err := range d.clusterClient.Watch(ctx, masterName) {
 			if err == nil && u.Master.Addr != "" {
-				v.move(u.Master.Addr)
+				v.setTarget(u.Master.Addr)
 			}
 		}
 	})
@@ -89,7 +89,7 @@ func (v *clientView) stop() {
 	v.work.Wait()
 }
 
-func (v *clientView) report(i int, at time.Time) {
+func (v *clientView) recordReport(i int, at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.reported[i].IsZero() {
@@ -97,7 +97,7 @@ func (v *clientView) report(i int, at time.Time) {
 	}
 }
 
-func (v *clientView) move(addr string) {
+func (v *clientView) setTarget(addr string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.target != addr {
@@ -107,14 +107,14 @@ func (v *clientView) move(addr string) {
 	}
 }
 
-// where returns the current master's address and a channel that is closed when it changes.
-func (v *clientView) where() (string, <-chan struct{}) {
+// currentTarget returns the current master's address and a channel that is closed when it changes.
+func (v *clientView) currentTarget() (string, <-chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.target, v.moved
 }
 
-func (v *clientView) killed(at time.Time) {
+func (v *clientView) setKillTime(at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.kill = at
@@ -122,10 +122,10 @@ func (v *clientView) killed(at time.Time) {
 
 // write increments a key on the current master until ctx is canceled.
 func (v *clientView) write(ctx context.Context, old string) {
-	tick := time.NewTicker(writeEvery)
+	tick := time.NewTicker(writeInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		addr, moved := v.where()
+		addr, moved := v.currentTarget()
 		c := redis.NewClient(redisOptions(addr))
 		for here := true; here; {
 			if n, err := c.Incr(ctx, "sentinelctl:demo").Result(); err == nil {
@@ -155,7 +155,7 @@ func (v *clientView) acknowledge(byOld bool, a ack) {
 	}
 }
 
-func (v *clientView) seen() (reported []time.Time, w writes) {
+func (v *clientView) results() (reported []time.Time, w writes) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return slices.Clone(v.reported), v.writes
@@ -164,17 +164,17 @@ func (v *clientView) seen() (reported []time.Time, w writes) {
 // awaitWrites waits until the writer has had 100 writes acknowledged.
 func (v *clientView) awaitWrites(ctx context.Context) error {
 	return await(ctx, "a client writes", 5*time.Second, func(context.Context) error {
-		if _, w := v.seen(); w.acknowledged < 100 {
+		if _, w := v.results(); w.acknowledged < 100 {
 			return fmt.Errorf("%d writes acknowledged", w.acknowledged)
 		}
 		return nil
 	})
 }
 
-// reached waits until every watch has reported the new master and the writer has written to it.
-func (v *clientView) reached(ctx context.Context, d *demo, to string) (reported []time.Time, w writes, err error) {
+// awaitNewMaster waits until every watch has reported the new master and the writer has written to it.
+func (v *clientView) awaitNewMaster(ctx context.Context, d *demo, to string) (reported []time.Time, w writes, err error) {
 	err = await(ctx, "clients reach the new master", 5*time.Second, func(context.Context) error {
-		reported, w := v.seen()
+		reported, w := v.results()
 		for i, at := range reported {
 			if at.IsZero() {
 				return fmt.Errorf("the watch on %s has not reported a new master", d.nodes.Nodes[i].Name())
@@ -185,13 +185,13 @@ func (v *clientView) reached(ctx context.Context, d *demo, to string) (reported 
 		}
 		return nil
 	})
-	reported, w = v.seen()
+	reported, w = v.results()
 	return reported, w, err
 }
 
 // print prints what the clients observed during a crash failover.
 func (v *clientView) print(ctx context.Context, d *demo, to string) error {
-	reported, w, err := v.reached(ctx, d, to)
+	reported, w, err := v.awaitNewMaster(ctx, d, to)
 	if err != nil {
 		return err
 	}
@@ -199,9 +199,9 @@ func (v *clientView) print(ctx context.Context, d *demo, to string) error {
 	for _, r := range observations(d, reported, w, to) {
 		from, past := r.at.Sub(v.kill), ""
 		if from >= downAfter {
-			past = fineOffset(from - downAfter)
+			past = formatFineOffset(from - downAfter)
 		}
-		d.printf("  %11s  %12s  %s\n", fineOffset(from), past, r.what)
+		d.printf("  %11s  %12s  %s\n", formatFineOffset(from), past, r.what)
 	}
 	d.printf("\n  %s\n", w)
 	return nil
@@ -234,7 +234,7 @@ type observation struct {
 	what string
 }
 
-func fineOffset(d time.Duration) string {
+func formatFineOffset(d time.Duration) string {
 	return fmt.Sprintf("%+.1f ms", float64(d)/float64(time.Millisecond))
 }
 
@@ -247,17 +247,17 @@ type eventStream struct {
 	work   sync.WaitGroup
 }
 
-// follow starts an event stream at the cluster's current revision, so that no later event is
+// streamEvents starts an event stream at the cluster's current revision, so that no later event is
 // missed.
-func (d *demo) follow(ctx context.Context) (*eventStream, error) {
-	status, err := sentinelv1.NewClusterServiceClient(d.all).GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+func (d *demo) streamEvents(ctx context.Context) (*eventStream, error) {
+	status, err := sentinelv1.NewClusterServiceClient(d.clusterClient).GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	s := &eventStream{cancel: cancel, ch: make(chan *sentinelv1.Event, 256)}
 	from := &sentinelv1.EventCursor{ClusterId: status.GetClusterId(), Index: status.GetRevision(), Ordinal: math.MaxInt32}
-	s.work.Go(func() { s.read(ctx, d.all, from) })
+	s.work.Go(func() { s.read(ctx, d.clusterClient, from) })
 	return s, nil
 }
 
@@ -293,8 +293,8 @@ func (s *eventStream) next(ctx context.Context, limit time.Duration) (*sentinelv
 	}
 }
 
-// ready returns the next event if it has already arrived, or nil.
-func (s *eventStream) ready() *sentinelv1.Event {
+// tryNext returns the next event if it has already arrived, or nil.
+func (s *eventStream) tryNext() *sentinelv1.Event {
 	select {
 	case e := <-s.ch:
 		return e

@@ -19,7 +19,7 @@ func (d *demo) crash(ctx context.Context) error {
 	old := d.redis[0].Addr()
 	seen := d.watchClients(ctx, old)
 	defer seen.stop()
-	events, err := d.follow(ctx)
+	events, err := d.streamEvents(ctx)
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (d *demo) crash(ctx context.Context) error {
 	if err := d.redis[0].Signal(syscall.SIGKILL); err != nil {
 		return err
 	}
-	seen.killed(killed)
+	seen.setKillTime(killed)
 	line := timeline{d: d, killed: killed}
 	line.print(killed, "SIGKILL")
 	var so progress
@@ -48,7 +48,7 @@ func (d *demo) crash(ctx context.Context) error {
 			return err
 		}
 	}
-	f, err := d.record(ctx, so)
+	f, err := d.completedFailover(ctx, so)
 	if err != nil {
 		return err
 	}
@@ -94,13 +94,13 @@ func (l timeline) print(at time.Time, what string) {
 	from := at.Sub(l.killed)
 	past := ""
 	if from >= downAfter {
-		past = offset(from - downAfter)
+		past = formatOffset(from - downAfter)
 	}
-	l.d.printf("  %11s  %12s  %s\n", offset(from), past, render.Printable(what))
+	l.d.printf("  %11s  %12s  %s\n", formatOffset(from), past, render.Printable(what))
 }
 
-// offset formats a duration as signed whole milliseconds, which is the precision of event times.
-func offset(d time.Duration) string {
+// formatOffset formats a duration as signed whole milliseconds, which is the precision of event times.
+func formatOffset(d time.Duration) string {
 	return fmt.Sprintf("%+d ms", d.Round(time.Millisecond).Milliseconds())
 }
 
@@ -116,12 +116,12 @@ func describe(e *sentinelv1.Event) string {
 	if e.GetKind() == "+slave" {
 		return ""
 	}
-	return render.Happened(e)
+	return render.DescribeEvent(e)
 }
 
 // printCandidates prints which replica the failover chose, and why it rejected the others.
 func (d *demo) printCandidates(ctx context.Context, l timeline, e *sentinelv1.Event) error {
-	f, err := d.failover(ctx, e.GetEpoch())
+	f, err := d.failoverByEpoch(ctx, e.GetEpoch())
 	if err != nil {
 		return err
 	}
@@ -138,11 +138,11 @@ func (d *demo) printCandidates(ctx context.Context, l timeline, e *sentinelv1.Ev
 	return nil
 }
 
-// failover returns the record of the failover with the given epoch.
-func (d *demo) failover(ctx context.Context, epoch uint64) (*sentinelv1.Failover, error) {
+// failoverByEpoch returns the record of the failover with the given epoch.
+func (d *demo) failoverByEpoch(ctx context.Context, epoch uint64) (*sentinelv1.Failover, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	r, err := sentinelv1.NewAdminServiceClient(d.all).ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: masterName})
+	r, err := sentinelv1.NewAdminServiceClient(d.clusterClient).ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: masterName})
 	if err != nil {
 		return nil, fmt.Errorf("read the record of failover %d: %w", epoch, err)
 	}
@@ -154,9 +154,9 @@ func (d *demo) failover(ctx context.Context, epoch uint64) (*sentinelv1.Failover
 	return nil, fmt.Errorf("there is no record of failover %d", epoch)
 }
 
-// record returns the record of the finished failover. It returns an error if expected events are
+// completedFailover returns the record of the finished failover. It returns an error if expected events are
 // missing or the failover did not complete.
-func (d *demo) record(ctx context.Context, p progress) (*sentinelv1.Failover, error) {
+func (d *demo) completedFailover(ctx context.Context, p progress) (*sentinelv1.Failover, error) {
 	switch {
 	case len(p.reporters) < quorum || !p.odown:
 		return nil, fmt.Errorf("%d nodes reported the master down (quorum reached: %t), which is not enough for a failover", len(p.reporters), p.odown)
@@ -165,7 +165,7 @@ func (d *demo) record(ctx context.Context, p progress) (*sentinelv1.Failover, er
 	case p.switched == nil:
 		return nil, fmt.Errorf("the failover ended without a switch: %s", p.ended.GetDetail())
 	}
-	f, err := d.failover(ctx, p.selected.GetEpoch())
+	f, err := d.failoverByEpoch(ctx, p.selected.GetEpoch())
 	if err != nil {
 		return nil, err
 	}
@@ -204,14 +204,14 @@ func (d *demo) checkSwitched(ctx context.Context, f *sentinelv1.Failover, p prog
 	if to == d.redis[0].Addr() || !slices.Contains(d.addrs(), to) {
 		return fmt.Errorf("the new master %s is not one of the replicas", to)
 	}
-	return d.leads(ctx, f)
+	return d.awaitMaster(ctx, f)
 }
 
-// leads waits until every node reports the new master, and then checks its role with INFO.
-func (d *demo) leads(ctx context.Context, f *sentinelv1.Failover) error {
+// awaitMaster waits until every node reports the new master, and then checks its role with INFO.
+func (d *demo) awaitMaster(ctx context.Context, f *sentinelv1.Failover) error {
 	to := client.HostPort(f.GetTo())
 	if err := await(ctx, "every node reports the new master", 5*time.Second, func(ctx context.Context) error {
-		return d.everyNode(ctx, func(m *sentinelv1.Master) error {
+		return d.checkEveryNode(ctx, func(m *sentinelv1.Master) error {
 			if got := client.HostPort(m.GetAddress()); got != to || m.GetEpoch() != f.GetEpoch() {
 				return fmt.Errorf("the node reports %s in epoch %d", got, m.GetEpoch())
 			}
@@ -220,7 +220,7 @@ func (d *demo) leads(ctx context.Context, f *sentinelv1.Failover) error {
 	}); err != nil {
 		return err
 	}
-	text, err := info(ctx, to)
+	text, err := replicationInfo(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -230,14 +230,14 @@ func (d *demo) leads(ctx context.Context, f *sentinelv1.Failover) error {
 	return nil
 }
 
-// comeback restarts the old master and waits until it is a replica of the new one.
-func (d *demo) comeback(ctx context.Context) error {
-	m, err := d.all.Master(ctx, masterName)
+// rejoinOldMaster restarts the old master and waits until it is a replica of the new one.
+func (d *demo) rejoinOldMaster(ctx context.Context) error {
+	m, err := d.clusterClient.Master(ctx, masterName)
 	if err != nil {
 		return err
 	}
 	old := d.redis[0]
-	events, err := d.follow(ctx)
+	events, err := d.streamEvents(ctx)
 	if err != nil {
 		return err
 	}
@@ -251,15 +251,15 @@ func (d *demo) comeback(ctx context.Context) error {
 		return err
 	}
 	done := make(chan error, 1)
-	go func() { done <- d.isReplica(ctx, m.Addr) }()
+	go func() { done <- d.awaitReplica(ctx, m.Addr) }()
 	for {
 		select {
 		case err := <-done:
 			if err != nil {
 				return err
 			}
-			for e := events.ready(); e != nil; e = events.ready() {
-				d.printReturn(e, began)
+			for e := events.tryNext(); e != nil; e = events.tryNext() {
+				d.printRejoinEvent(e, began)
 			}
 			d.printf("  %11s  every node sees it as a replica of %s, link up\n", "", m.Addr)
 			return nil
@@ -267,23 +267,23 @@ func (d *demo) comeback(ctx context.Context) error {
 			if !ok {
 				return fmt.Errorf("follow the events: %w", <-done)
 			}
-			d.printReturn(e, began)
+			d.printRejoinEvent(e, began)
 		}
 	}
 }
 
-func (d *demo) printReturn(e *sentinelv1.Event, began time.Time) {
+func (d *demo) printRejoinEvent(e *sentinelv1.Event, began time.Time) {
 	if what := describe(e); what != "" {
-		d.printf("  %11s  %s\n", offset(e.GetAt().AsTime().Sub(began)), render.Printable(what))
+		d.printf("  %11s  %s\n", formatOffset(e.GetAt().AsTime().Sub(began)), render.Printable(what))
 	}
 }
 
-// isReplica waits until the old master replicates from the new one, according to its own INFO and
+// awaitReplica waits until the old master replicates from the new one, according to its own INFO and
 // to every node.
-func (d *demo) isReplica(ctx context.Context, master string) error {
+func (d *demo) awaitReplica(ctx context.Context, master string) error {
 	old := d.redis[0].Addr()
 	if err := await(ctx, "the old master becomes a replica", 20*time.Second, func(ctx context.Context) error {
-		text, err := info(ctx, old)
+		text, err := replicationInfo(ctx, old)
 		if err != nil {
 			return err
 		}
@@ -298,6 +298,6 @@ func (d *demo) isReplica(ctx context.Context, master string) error {
 		return err
 	}
 	return await(ctx, "every node sees all replicas again", 20*time.Second, func(ctx context.Context) error {
-		return d.everyNode(ctx, func(m *sentinelv1.Master) error { return allUp(m, master, 2) })
+		return d.checkEveryNode(ctx, func(m *sentinelv1.Master) error { return checkAllUp(m, master, 2) })
 	})
 }

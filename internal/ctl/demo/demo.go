@@ -25,12 +25,12 @@ const (
 	masterName = "demo"
 	quorum     = 2
 	downAfter  = time.Second
-	// limit is the timeout of the whole demo, which usually takes less than half as long.
-	limit = time.Minute
-	// lastLog is how many bytes of each node's log are shown if the demo fails.
-	lastLog = 3000
-	// askAgain is the interval at which [await] checks its condition.
-	askAgain = 50 * time.Millisecond
+	// demoTimeout is the timeout of the whole demo, which usually takes less than half as long.
+	demoTimeout = time.Minute
+	// logTailBytes is how many bytes of each node's log are shown if the demo fails.
+	logTailBytes = 3000
+	// pollInterval is the interval at which [await] checks its condition.
+	pollInterval = 50 * time.Millisecond
 )
 
 // Options configure [Run].
@@ -59,20 +59,20 @@ type ShowFunc func(ctx context.Context, cluster *client.Client, master string, c
 func Run(signals context.Context, o Options) (err error) {
 	signals, interrupt := context.WithCancel(signals)
 	defer interrupt()
-	ctx, cancel := context.WithTimeoutCause(signals, limit, fmt.Errorf("the demo did not finish within %v", limit))
+	ctx, cancel := context.WithTimeoutCause(signals, demoTimeout, fmt.Errorf("the demo did not finish within %v", demoTimeout))
 	defer cancel()
-	redis.SetLogger(silence{})
+	redis.SetLogger(discardLogger{})
 	s, err := harness.New("")
 	if err != nil {
 		return err
 	}
-	d := &demo{out: o.Out, stage: s}
+	d := &demo{out: o.Out, harness: s}
 	endShow := func() {}
 	defer func() {
 		endShow()
 		if err != nil && signals.Err() == nil && d.nodes != nil {
 			for _, n := range d.nodes.Nodes {
-				if text := n.Log(lastLog); text != "" {
+				if text := n.Log(logTailBytes); text != "" {
 					o.Say("last log output of %s:\n%s", n.Name(), text)
 				}
 			}
@@ -84,14 +84,14 @@ func Run(signals context.Context, o Options) (err error) {
 	}()
 	for _, step := range []func(context.Context) error{
 		func(ctx context.Context) error { return d.start(ctx, o.Node) },
-		d.green, // The live view needs a monitored master.
+		d.awaitHealthy, // The live view needs a monitored master.
 		func(context.Context) error {
 			if o.Show != nil {
-				endShow = d.show(signals, o.Show, interrupt)
+				endShow = d.startLiveView(signals, o.Show, interrupt)
 			}
 			return nil
 		},
-		d.look, d.crash, d.look, d.comeback, d.switchover, d.look, d.emptyRestart, d.look, d.quickCrash, d.look,
+		d.pauseForViewer, d.crash, d.pauseForViewer, d.rejoinOldMaster, d.switchover, d.pauseForViewer, d.emptyRestart, d.pauseForViewer, d.quickCrash, d.pauseForViewer,
 	} {
 		if err := step(ctx); err != nil {
 			if cause := context.Cause(ctx); cause != nil {
@@ -104,7 +104,7 @@ func Run(signals context.Context, o Options) (err error) {
 		}
 	}
 	endShow()
-	d.tryNext(ctx, o)
+	d.printNextSteps(ctx, o)
 	if o.Keep {
 		<-signals.Done()
 	}
@@ -113,21 +113,21 @@ func Run(signals context.Context, o Options) (err error) {
 
 // demo is the state of the demonstration.
 type demo struct {
-	out   io.Writer
-	stage *harness.Harness
+	out     io.Writer
+	harness *harness.Harness
 
 	redis []*harness.Redis
 	nodes *harness.Cluster
-	// each has one client per node, and all is a client that may use any node.
-	each []*client.Client
-	all  *client.Client
-	// left is closed when the live view exits. It is nil if there is no live view.
-	left <-chan struct{}
+	// nodeClients has one client per node, and clusterClient is a client that may use any node.
+	nodeClients   []*client.Client
+	clusterClient *client.Client
+	// viewClosed is closed when the live view exits. It is nil if there is no live view.
+	viewClosed <-chan struct{}
 }
 
 func (d *demo) close() error {
 	var errs []error
-	for _, c := range append(d.each, d.all) {
+	for _, c := range append(d.nodeClients, d.clusterClient) {
 		if c != nil {
 			errs = append(errs, c.Close())
 		}
@@ -146,13 +146,13 @@ func (d *demo) start(ctx context.Context, node string) error {
 		if i > 0 {
 			o.ReplicaOf = d.redis[0].Addr()
 		}
-		r, err := d.stage.Redis(o) //nolint:contextcheck // it only looks for a free port
+		r, err := d.harness.Redis(o) //nolint:contextcheck // it only looks for a free port
 		if err != nil {
 			return err
 		}
 		d.redis = append(d.redis, r)
 	}
-	nodes, err := d.stage.Cluster(3, harness.ClusterOptions{Prefix: "node-", Binary: node}) //nolint:contextcheck // it only looks for free ports
+	nodes, err := d.harness.Cluster(3, harness.ClusterOptions{Prefix: "node-", Binary: node}) //nolint:contextcheck // it only looks for free ports
 	if err != nil {
 		return err
 	}
@@ -171,9 +171,9 @@ func (d *demo) start(ctx context.Context, node string) error {
 		if err != nil {
 			return err
 		}
-		d.each = append(d.each, c)
+		d.nodeClients = append(d.nodeClients, c)
 	}
-	d.all, err = client.Dial(nodes.GRPCAddrs())
+	d.clusterClient, err = client.Dial(nodes.GRPCAddrs())
 	return err
 }
 
@@ -186,8 +186,8 @@ func (d *demo) addrs() []string {
 	return out
 }
 
-// message returns the text of an error without the gRPC prefix.
-func message(err error) string { return status.Convert(err).Message() }
+// errorMessage returns the text of an error without the gRPC prefix.
+func errorMessage(err error) string { return status.Convert(err).Message() }
 
 // errDied makes [await] give up immediately.
 var errDied = errors.New("a node has died")
@@ -207,33 +207,33 @@ func await(ctx context.Context, what string, limit time.Duration, check func(con
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("waiting until %s: timed out after %v: %s", what, limit, message(last))
-		case <-time.After(askAgain):
+			return fmt.Errorf("waiting until %s: timed out after %v: %s", what, limit, errorMessage(last))
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// green waits until the cluster has formed, starts monitoring the master, waits until every node
+// awaitHealthy waits until the cluster has formed, starts monitoring the master, waits until every node
 // sees all instances up, and prints the topology.
-func (d *demo) green(ctx context.Context) error {
-	if err := await(ctx, "the replicas are in sync", 15*time.Second, d.replicasOnline); err != nil {
+func (d *demo) awaitHealthy(ctx context.Context) error {
+	if err := await(ctx, "the replicas are in sync", 15*time.Second, d.checkReplicasOnline); err != nil {
 		return err
 	}
-	if err := await(ctx, "the cluster has formed", 15*time.Second, d.formed); err != nil {
+	if err := await(ctx, "the cluster has formed", 15*time.Second, d.checkFormed); err != nil {
 		return err
 	}
-	if _, err := sentinelv1.NewAdminServiceClient(d.all).MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
+	if _, err := sentinelv1.NewAdminServiceClient(d.clusterClient).MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
 		Name: masterName, Address: &sentinelv1.Address{Host: "127.0.0.1", Port: uint32(d.redis[0].Port())},
 		Options: &sentinelv1.MasterOptions{Quorum: new(int32(quorum)), DownAfterMs: new(downAfter.Milliseconds())},
 	}); err != nil {
 		return fmt.Errorf("monitor the master: %w", err)
 	}
 	if err := await(ctx, "every node sees all instances up", 20*time.Second, func(ctx context.Context) error {
-		return d.everyNode(ctx, func(m *sentinelv1.Master) error { return allUp(m, d.redis[0].Addr(), 2) })
+		return d.checkEveryNode(ctx, func(m *sentinelv1.Master) error { return checkAllUp(m, d.redis[0].Addr(), 2) })
 	}); err != nil {
 		return err
 	}
-	status, err := sentinelv1.NewClusterServiceClient(d.all).GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+	status, err := sentinelv1.NewClusterServiceClient(d.clusterClient).GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 	if err != nil {
 		return err
 	}
@@ -255,9 +255,9 @@ func (d *demo) green(ctx context.Context) error {
 	return nil
 }
 
-// replicasOnline returns nil if the master reports both replicas as online.
-func (d *demo) replicasOnline(ctx context.Context) error {
-	text, err := info(ctx, d.redis[0].Addr())
+// checkReplicasOnline returns nil if the master reports both replicas as online.
+func (d *demo) checkReplicasOnline(ctx context.Context) error {
+	text, err := replicationInfo(ctx, d.redis[0].Addr())
 	if err != nil {
 		return err
 	}
@@ -267,23 +267,23 @@ func (d *demo) replicasOnline(ctx context.Context) error {
 	return nil
 }
 
-// info returns the output of INFO replication from the server at addr.
-func info(ctx context.Context, addr string) (string, error) {
+// replicationInfo returns the output of INFO replication from the server at addr.
+func replicationInfo(ctx context.Context, addr string) (string, error) {
 	c := redis.NewClient(redisOptions(addr))
 	text, err := c.Info(ctx, "replication").Result()
 	return text, errors.Join(err, c.Close())
 }
 
-// formed returns nil if every node knows all three voters and reports the same leader.
-func (d *demo) formed(ctx context.Context) error {
+// checkFormed returns nil if every node knows all three voters and reports the same leader.
+func (d *demo) checkFormed(ctx context.Context) error {
 	leader := ""
-	for i, c := range d.each {
+	for i, c := range d.nodeClients {
 		s, err := sentinelv1.NewClusterServiceClient(c).GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 		switch name := d.nodes.Nodes[i].Name(); {
 		case !d.nodes.Nodes[i].Running():
 			return fmt.Errorf("%s: %w", name, errDied)
 		case err != nil:
-			return fmt.Errorf("%s: %s", name, message(err))
+			return fmt.Errorf("%s: %s", name, errorMessage(err))
 		case s.GetVoters() != 3 || s.GetLeaderNodeId() == "" || s.GetAgeMs() < 0:
 			return fmt.Errorf("%s knows %d of 3 voters and leader %q", name, s.GetVoters(), s.GetLeaderNodeId())
 		case leader != "" && leader != s.GetLeaderNodeId():
@@ -295,23 +295,23 @@ func (d *demo) formed(ctx context.Context) error {
 	return nil
 }
 
-// everyNode runs check on the master as each node reports it from its local state.
-func (d *demo) everyNode(ctx context.Context, check func(*sentinelv1.Master) error) error {
-	for i, c := range d.each {
+// checkEveryNode runs check on the master as each node reports it from its local state.
+func (d *demo) checkEveryNode(ctx context.Context, check func(*sentinelv1.Master) error) error {
+	for i, c := range d.nodeClients {
 		r, err := sentinelv1.NewSentinelServiceClient(c).GetMaster(ctx,
 			&sentinelv1.GetMasterRequest{Name: masterName, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 		if err == nil {
 			err = check(r.GetMaster())
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %s", d.nodes.Nodes[i].Name(), message(err))
+			return fmt.Errorf("%s: %s", d.nodes.Nodes[i].Name(), errorMessage(err))
 		}
 	}
 	return nil
 }
 
-// allUp returns nil if a node reports the expected master and replicas, all up and in sync.
-func allUp(m *sentinelv1.Master, master string, replicas int) error {
+// checkAllUp returns nil if a node reports the expected master and replicas, all up and in sync.
+func checkAllUp(m *sentinelv1.Master, master string, replicas int) error {
 	if got := client.HostPort(m.GetAddress()); got != master {
 		return fmt.Errorf("the node reports %s as the master, expected %s", got, master)
 	}
@@ -337,8 +337,8 @@ func allUp(m *sentinelv1.Master, master string, replicas int) error {
 	return nil
 }
 
-// tryNext prints commands for the user to try next.
-func (d *demo) tryNext(ctx context.Context, o Options) {
+// printNextSteps prints commands for the user to try next.
+func (d *demo) printNextSteps(ctx context.Context, o Options) {
 	ctl := text.Shell(o.Programs+"sentinelctl") + " "
 	if !o.Keep {
 		d.printf("\nWhat to try next\n")
@@ -370,7 +370,7 @@ func (d *demo) tryNext(ctx context.Context, o Options) {
 func (d *demo) masterPID(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	m, err := d.all.Master(ctx, masterName)
+	m, err := d.clusterClient.Master(ctx, masterName)
 	for _, r := range d.redis {
 		if err == nil && r.Addr() == m.Addr {
 			return r.PID()

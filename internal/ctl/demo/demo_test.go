@@ -73,7 +73,7 @@ func TestRecordNeedsEveryEvent(t *testing.T) {
 				p.add(e)
 			}
 		}
-		if _, err := (&demo{}).record(t.Context(), p); p.ended == nil || err == nil {
+		if _, err := (&demo{}).completedFailover(t.Context(), p); p.ended == nil || err == nil {
 			t.Errorf("without event %d, %s: got no error, want one", missing, whole[missing].GetKind())
 		}
 	}
@@ -96,7 +96,7 @@ func TestAllUp(t *testing.T) {
 		m.Instances[1].Observation.LinkUp, m.Instances[1].Observation.Follows = true, addr("h", 1)
 		return m
 	}
-	if err := allUp(good(), "h:1", 1); err != nil {
+	if err := checkAllUp(good(), "h:1", 1); err != nil {
 		t.Fatal(err)
 	}
 	for name, spoil := range map[string]func(*sentinelv1.Master){
@@ -114,7 +114,7 @@ func TestAllUp(t *testing.T) {
 	} {
 		m := good()
 		spoil(m)
-		if allUp(m, "h:1", 1) == nil {
+		if checkAllUp(m, "h:1", 1) == nil {
 			t.Errorf("%s: got no error, want one", name)
 		}
 	}
@@ -123,7 +123,7 @@ func TestAllUp(t *testing.T) {
 // TestNextCommands: a shell that is given the printed lines calls the programs with these arguments, and no others.
 func TestNextCommands(t *testing.T) {
 	var out strings.Builder
-	(&demo{out: &out}).tryNext(t.Context(), Options{})
+	(&demo{out: &out}).printNextSteps(t.Context(), Options{})
 	const stubs = `sentinelctl() { echo sentinelctl "$@"; }; sentineld() { echo sentineld "$@"; }`
 	got, err := exec.CommandContext(t.Context(), "sh", "-ec", stubs+strings.TrimPrefix(out.String(), "\nWhat to try next")).CombinedOutput()
 	const want = `sentinelctl demo --keep

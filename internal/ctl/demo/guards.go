@@ -15,19 +15,19 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// keys is the number of keys that are written before the master restarts without its data.
-const keys = 1000
+// keyCount is the number of keys that are written before the master restarts without its data.
+const keyCount = 1000
 
 // emptyRestart restarts the master, which has no persistence, and verifies that a replica takes
 // over with all keys.
 func (d *demo) emptyRestart(ctx context.Context) error {
-	old, err := d.master(ctx)
+	old, err := d.currentMaster(ctx)
 	if err != nil {
 		return err
 	}
 	if err := withRedis(old.Addr(), func(c *redis.Client) error {
 		pipe := c.Pipeline()
-		for n := range keys {
+		for n := range keyCount {
 			pipe.Set(ctx, fmt.Sprint("key-", n), n, 0)
 		}
 		pipe.ConfigSet(ctx, "repl-diskless-sync-delay", "5") // This is Redis's default.
@@ -37,14 +37,14 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 		}
 		return c.Wait(ctx, 2, time.Second).Err()
 	}); err != nil {
-		return fmt.Errorf("write %d keys: %w", keys, err)
+		return fmt.Errorf("write %d keys: %w", keyCount, err)
 	}
 	d.printf("\nKilling and immediately restarting the master %s. It has no persistence, so it comes back empty.\n\n  %11s\n", old.Addr(), "from kill")
 	began := time.Now()
 	if err := errors.Join(old.Kill(), old.Launch()); err != nil {
 		return err
 	}
-	next, took, err := d.next(ctx, old, began)
+	next, took, err := d.awaitReplacement(ctx, old, began)
 	if err != nil {
 		return err
 	}
@@ -55,13 +55,13 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	f, err := d.last(ctx)
+	f, err := d.newestFailover(ctx)
 	if err != nil {
 		return err
 	}
-	d.printf("  %11s  the master is %s, with %d keys\n  %11s  %s\n", offset(took), next, size, "", render.Printable(f.GetReason()))
-	if size < keys {
-		return fmt.Errorf("only %d of %d keys are left", size, keys)
+	d.printf("  %11s  the master is %s, with %d keys\n  %11s  %s\n", formatOffset(took), next, size, "", render.Printable(f.GetReason()))
+	if size < keyCount {
+		return fmt.Errorf("only %d of %d keys are left", size, keyCount)
 	}
 	return d.awaitSync(ctx, next)
 }
@@ -70,11 +70,11 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 // took.
 func (d *demo) quickCrash(ctx context.Context) error {
 	const crashAfter = 200
-	old, err := d.master(ctx)
+	old, err := d.currentMaster(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := sentinelv1.NewAdminServiceClient(d.all).UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
+	if _, err := sentinelv1.NewAdminServiceClient(d.clusterClient).UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
 		Name: masterName, Options: &sentinelv1.MasterOptions{CrashAfterMs: new(int64(crashAfter)), FailoverCooldownMs: new(int64(0))},
 		UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"crash_after_ms", "failover_cooldown_ms"}},
 	}); err != nil {
@@ -89,17 +89,17 @@ func (d *demo) quickCrash(ctx context.Context) error {
 	if err := old.Kill(); err != nil {
 		return err
 	}
-	next, took, err := d.next(ctx, old, began)
+	next, took, err := d.awaitReplacement(ctx, old, began)
 	if err != nil {
 		return err
 	}
-	d.printf("  %11s  the master is %s\n", offset(took), next)
+	d.printf("  %11s  the master is %s\n", formatOffset(took), next)
 	return nil
 }
 
-// master returns the server that is currently the master.
-func (d *demo) master(ctx context.Context) (*harness.Redis, error) {
-	m, err := d.all.Master(ctx, masterName)
+// currentMaster returns the server that is currently the master.
+func (d *demo) currentMaster(ctx context.Context) (*harness.Redis, error) {
+	m, err := d.clusterClient.Master(ctx, masterName)
 	if err != nil {
 		return nil, err
 	}
@@ -111,12 +111,12 @@ func (d *demo) master(ctx context.Context) (*harness.Redis, error) {
 	return nil, fmt.Errorf("the master %s is not one of the three servers", m.Addr)
 }
 
-// next waits until old has been replaced, and returns the new master and the time since began.
-func (d *demo) next(ctx context.Context, old *harness.Redis, began time.Time) (addr string, took time.Duration, err error) {
+// awaitReplacement waits until old has been replaced, and returns the new master and the time since began.
+func (d *demo) awaitReplacement(ctx context.Context, old *harness.Redis, began time.Time) (addr string, took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	for {
-		m, err := d.all.Master(ctx, masterName)
+		m, err := d.clusterClient.Master(ctx, masterName)
 		if err == nil && m.Addr != old.Addr() {
 			return m.Addr, time.Since(began), nil
 		}
@@ -128,9 +128,9 @@ func (d *demo) next(ctx context.Context, old *harness.Redis, began time.Time) (a
 	}
 }
 
-// last returns the record of the newest failover.
-func (d *demo) last(ctx context.Context) (*sentinelv1.Failover, error) {
-	r, err := sentinelv1.NewAdminServiceClient(d.all).ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: masterName})
+// newestFailover returns the record of the newest failover.
+func (d *demo) newestFailover(ctx context.Context) (*sentinelv1.Failover, error) {
+	r, err := sentinelv1.NewAdminServiceClient(d.clusterClient).ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: masterName})
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (d *demo) last(ctx context.Context) (*sentinelv1.Failover, error) {
 // awaitSync waits until every node sees the master with both replicas in sync.
 func (d *demo) awaitSync(ctx context.Context, master string) error {
 	return await(ctx, "every node sees all replicas again", 20*time.Second, func(ctx context.Context) error {
-		return d.everyNode(ctx, func(m *sentinelv1.Master) error { return allUp(m, master, 2) })
+		return d.checkEveryNode(ctx, func(m *sentinelv1.Master) error { return checkAllUp(m, master, 2) })
 	})
 }
 

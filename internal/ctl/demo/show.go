@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// lookFor is the pause after each part of the demo while the live view is open.
-const lookFor = 3 * time.Second
+// viewerPause is the pause after each part of the demo while the live view is open.
+const viewerPause = 3 * time.Second
 
-// buffer holds back the report while the live view is open, and sends its unindented sentences to
+// reportBuffer holds back the report while the live view is open, and sends its unindented sentences to
 // the view as captions.
-type buffer struct {
+type reportBuffer struct {
 	out      io.Writer
 	captions chan string
 
@@ -24,7 +24,7 @@ type buffer struct {
 	released bool
 }
 
-func (b *buffer) Write(p []byte) (int, error) {
+func (b *reportBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.released {
@@ -42,24 +42,24 @@ func (b *buffer) Write(p []byte) (int, error) {
 }
 
 // release writes out the buffered text and stops buffering.
-func (b *buffer) release() {
+func (b *reportBuffer) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.released = true
 	_, _ = b.text.WriteTo(b.out)
 }
 
-// show runs the live view until end is called or the user quits. If the user interrupts the view,
+// startLiveView runs the live view until end is called or the user quits. If the user interrupts the view,
 // it calls interrupt to stop the demo.
-func (d *demo) show(ctx context.Context, show ShowFunc, interrupt func()) (end func()) {
+func (d *demo) startLiveView(ctx context.Context, show ShowFunc, interrupt func()) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	b := &buffer{out: d.out, captions: make(chan string, 16)}
+	b := &reportBuffer{out: d.out, captions: make(chan string, 16)}
 	d.out = b
 	done := make(chan struct{})
-	d.left = done
+	d.viewClosed = done
 	go func() {
 		defer close(done)
-		err := show(ctx, d.all, masterName, b.captions)
+		err := show(ctx, d.clusterClient, masterName, b.captions)
 		if ctx.Err() == nil && errors.Is(err, context.Canceled) {
 			interrupt()
 		}
@@ -71,12 +71,12 @@ func (d *demo) show(ctx context.Context, show ShowFunc, interrupt func()) (end f
 	}
 }
 
-// look pauses so that the user can see the result of a step, if the live view is open.
-func (d *demo) look(context.Context) error {
-	if d.left != nil {
+// pauseForViewer pauses so that the user can see the result of a step, if the live view is open.
+func (d *demo) pauseForViewer(context.Context) error {
+	if d.viewClosed != nil {
 		select {
-		case <-d.left:
-		case <-time.After(lookFor):
+		case <-d.viewClosed:
+		case <-time.After(viewerPause):
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ func TestShow(t *testing.T) {
 	var out strings.Builder
 	d := &demo{out: &out}
 	seen := make(chan string, 10)
-	end := d.show(t.Context(), func(ctx context.Context, _ *client.Client, master string, captions <-chan string) error {
+	end := d.startLiveView(t.Context(), func(ctx context.Context, _ *client.Client, master string, captions <-chan string) error {
 		seen <- master
 		for {
 			select {
@@ -45,8 +45,8 @@ func TestShow(t *testing.T) {
 func TestShowInterrupted(t *testing.T) {
 	interrupted := false
 	d := &demo{out: &strings.Builder{}}
-	d.show(t.Context(), func(context.Context, *client.Client, string, <-chan string) error { return context.Canceled }, func() { interrupted = true })
-	<-d.left
+	d.startLiveView(t.Context(), func(context.Context, *client.Client, string, <-chan string) error { return context.Canceled }, func() { interrupted = true })
+	<-d.viewClosed
 	if !interrupted {
 		t.Error("the demonstration goes on")
 	}

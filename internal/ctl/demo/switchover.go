@@ -12,7 +12,7 @@ import (
 
 // switchover runs a switchover while a client writes, and prints the client impact.
 func (d *demo) switchover(ctx context.Context) error {
-	m, err := d.all.Master(ctx, masterName)
+	m, err := d.clusterClient.Master(ctx, masterName)
 	if err != nil {
 		return err
 	}
@@ -23,21 +23,21 @@ func (d *demo) switchover(ctx context.Context) error {
 	}
 	d.printf("\nRunning a planned switchover (sentinelctl switchover %s) while a client writes to %s.\n", masterName, m.Addr)
 	ordered := time.Now()
-	f, err := d.order(ctx)
+	f, err := d.runSwitchover(ctx)
 	if err != nil {
 		return err
 	}
 	d.printSteps(f)
-	if err := d.leads(ctx, f); err != nil {
+	if err := d.awaitMaster(ctx, f); err != nil {
 		return err
 	}
-	reported, w, err := seen.reached(ctx, d, client.HostPort(f.GetTo()))
+	reported, w, err := seen.awaitNewMaster(ctx, d, client.HostPort(f.GetTo()))
 	if err != nil {
 		return err
 	}
 	d.printf("\nWhat clients saw, timed by the clients\n\n  %11s\n", "from start")
 	for _, r := range observations(d, reported, w, client.HostPort(f.GetTo())) {
-		d.printf("  %11s  %s\n", fineOffset(r.at.Sub(ordered)), r.what)
+		d.printf("  %11s  %s\n", formatFineOffset(r.at.Sub(ordered)), r.what)
 	}
 	d.printf("\n  %s\n", w)
 	if lost := w.lost(); lost > 0 {
@@ -46,14 +46,14 @@ func (d *demo) switchover(ctx context.Context) error {
 	return nil
 }
 
-// order requests the switchover and returns its record once it has completed.
-func (d *demo) order(ctx context.Context) (*sentinelv1.Failover, error) {
+// runSwitchover requests the switchover and returns its record once it has completed.
+func (d *demo) runSwitchover(ctx context.Context) (*sentinelv1.Failover, error) {
 	const id = "demo-switchover"
-	if _, err := d.all.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: masterName, RequestId: id}); err != nil {
+	if _, err := d.clusterClient.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: masterName, RequestId: id}); err != nil {
 		return nil, fmt.Errorf("start the switchover: %w", err)
 	}
 	var f *sentinelv1.Failover
-	for m, err := range d.all.WatchOperation(ctx, id) {
+	for m, err := range d.clusterClient.WatchOperation(ctx, id) {
 		if err != nil {
 			return nil, fmt.Errorf("follow the switchover: %w", err)
 		}

@@ -24,9 +24,9 @@ type group struct {
 	replicas []raftfsm.Addr
 	epoch    uint64
 	imported bool
-	// paused is the pause reason with which the master is created, or "" to create it unpaused.
-	paused  string
-	options raftfsm.Options
+	// pauseReason is the pause reason with which the master is created, or "" to create it unpaused.
+	pauseReason string
+	options     raftfsm.Options
 	// named lists the options to apply. All other options keep their current values.
 	named []string
 }
@@ -45,8 +45,8 @@ func (g group) values(name string) []string {
 	return opt.Values(&g.options)
 }
 
-// put copies the named options into o and returns their field names.
-func (g group) put(o *sentinelv1.MasterOptions, named []string) ([]string, error) {
+// putOptions copies the named options into o and returns their field names.
+func (g group) putOptions(o *sentinelv1.MasterOptions, named []string) ([]string, error) {
 	if slices.Contains(named, passOption) && !utf8.ValidString(g.options.AuthPass.Reveal()) {
 		return nil, errors.New("option auth-pass: the password is not valid UTF-8, which gRPC requires; set it with SENTINEL SET, " +
 			"or in the configuration file of a node that does not monitor the master yet")
@@ -66,7 +66,7 @@ func (g group) create() *Change {
 			c.Differences = append(c.Differences, Difference{Option: name, Wanted: v})
 		}
 	}
-	c.request(g.named)
+	c.buildRequest(g.named)
 	return c
 }
 
@@ -105,14 +105,14 @@ func (g group) compare(m *sentinelv1.Master, otherPassword bool) *Change {
 			}
 		}
 		c.Action = set
-		c.request(differing)
+		c.buildRequest(differing)
 	}
 	return c
 }
 
-// request sets c.Request to the create or update request that applies the named options. If that
+// buildRequest sets c.Request to the create or update request that applies the named options. If that
 // fails, it sets c.Err.
-func (c *Change) request(named []string) {
+func (c *Change) buildRequest(named []string) {
 	g, o := c.group, &sentinelv1.MasterOptions{}
 	update := &sentinelv1.UpdateMasterRequest{Name: g.name, Options: o}
 	if slices.Contains(named, options.Rename) {
@@ -124,7 +124,7 @@ func (c *Change) request(named []string) {
 		g.options.RenameCommand = all
 		update.ExpectedRevision = c.Master.GetRevision()
 	}
-	fields, err := g.put(o, named)
+	fields, err := g.putOptions(o, named)
 	if err != nil {
 		c.Err, c.Error = err, err.Error()
 		return
@@ -138,9 +138,9 @@ func (c *Change) request(named []string) {
 	if g.imported && o.CrashAfterMs == nil {
 		o.CrashAfterMs = new(int64(0)) // Behave as Redis Sentinel did.
 	}
-	q := &sentinelv1.MonitorMasterRequest{Name: g.name, Address: message(g.address), Options: o, PausedReason: g.paused, Epoch: g.epoch}
+	q := &sentinelv1.MonitorMasterRequest{Name: g.name, Address: addressProto(g.address), Options: o, PausedReason: g.pauseReason, Epoch: g.epoch}
 	for _, r := range g.replicas {
-		q.Replicas = append(q.Replicas, message(r))
+		q.Replicas = append(q.Replicas, addressProto(r))
 	}
 	c.Request = q
 }
@@ -155,7 +155,7 @@ func PasswordChecks(seeds []conf.Seed, masters map[string]*sentinelv1.Master) ([
 			continue
 		}
 		q := &sentinelv1.UpdateMasterRequest{Name: g.name, Options: &sentinelv1.MasterOptions{}, ValidateOnly: true, Force: true}
-		if _, err := g.put(q.GetOptions(), []string{passOption}); err != nil {
+		if _, err := g.putOptions(q.GetOptions(), []string{passOption}); err != nil {
 			return nil, err
 		}
 		out = append(out, q)

@@ -47,8 +47,8 @@ type Change struct {
 	// group is the desired state, and named lists the options that Request sets.
 	group group
 	named []string
-	// scripts is true if [Change.LeaveOutScripts] may drop the script options.
-	scripts bool
+	// mayDropScripts is true if [Change.LeaveOutScripts] may drop the script options.
+	mayDropScripts bool
 }
 
 // Difference is the current and the desired value of one option. Passwords are masked.
@@ -120,9 +120,9 @@ func Apply(seeds []conf.Seed, masters map[string]*sentinelv1.Master, passwords m
 			continue
 		}
 		c := g.compare(m, passwords[g.name])
-		if !has(m, g.address.String()) {
+		if !hasInstance(m, g.address.String()) {
 			c.Note("the address in the file, %s, is neither this master nor one of its replicas; apply never changes the address of a master", g.address)
-			c.leave()
+			c.markUnresolved()
 		}
 		out = append(out, c)
 	}
@@ -152,16 +152,16 @@ func Remove(m *sentinelv1.Master) *Change {
 	return c
 }
 
-// leave records that a difference will not be applied.
-func (c *Change) leave() {
+// markUnresolved records that a difference will not be applied.
+func (c *Change) markUnresolved() {
 	c.Left = true
 	if c.Action == None {
 		c.Action = differs
 	}
 }
 
-// has reports whether address belongs to the master m or one of its replicas.
-func has(m *sentinelv1.Master, address string) bool {
+// hasInstance reports whether address belongs to the master m or one of its replicas.
+func hasInstance(m *sentinelv1.Master, address string) bool {
 	return addressOf(m.GetAddress()).String() == address || slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool {
 		return addressOf(in.GetAddress()).String() == address
 	})
@@ -171,6 +171,6 @@ func addressOf(a *sentinelv1.Address) raftfsm.Addr {
 	return raftfsm.Addr{Host: a.GetHost(), Port: uint16(a.GetPort())}
 }
 
-func message(a raftfsm.Addr) *sentinelv1.Address {
+func addressProto(a raftfsm.Addr) *sentinelv1.Address {
 	return &sentinelv1.Address{Host: a.Host, Port: uint32(a.Port)}
 }

@@ -17,7 +17,7 @@ var loginOptions = []string{"auth-user", passOption, "tls"}
 // InPlaceOf returns the removal that frees the address of the master that c creates. It returns nil
 // if there is none, or if c creates no master.
 func (c *Change) InPlaceOf(removals []*Change) *Change {
-	i := slices.IndexFunc(removals, func(r *Change) bool { return has(r.Master, c.Address) })
+	i := slices.IndexFunc(removals, func(r *Change) bool { return hasInstance(r.Master, c.Address) })
 	if c.Action != create || i < 0 {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (c *Change) Rehearse(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRe
 		}
 	}
 	q := &sentinelv1.UpdateMasterRequest{Name: holder.GetName(), Options: &sentinelv1.MasterOptions{}, ValidateOnly: true}
-	fields, err := c.group.put(q.GetOptions(), named)
+	fields, err := c.group.putOptions(q.GetOptions(), named)
 	q.UpdateMask = &fieldmaskpb.FieldMask{Paths: fields}
 	return q, err
 }
@@ -43,14 +43,14 @@ func (c *Change) Rehearse(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRe
 // created. The old password cannot be read back, so the request uses the replacement's credentials,
 // which the instances accepted in [Change.Rehearse].
 func (c *Change) Recreate(removed *sentinelv1.Master, now time.Time) (*sentinelv1.MonitorMasterRequest, error) {
-	q := former(removed, now)
-	_, err := c.group.put(q.GetOptions(), loginOptions)
+	q := recreateRequest(removed, now)
+	_, err := c.group.putOptions(q.GetOptions(), loginOptions)
 	return q, err
 }
 
-// former returns the request that recreates m without its password. A pause keeps its expiry time,
+// recreateRequest returns the request that recreates m without its password. A pause keeps its expiry time,
 // and is dropped if it has expired.
-func former(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMasterRequest {
+func recreateRequest(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMasterRequest {
 	q := &sentinelv1.MonitorMasterRequest{
 		Name: m.GetName(), Address: m.GetAddress(), Options: proto.CloneOf(m.GetOptions()), Epoch: m.GetEpoch(),
 	}
@@ -68,5 +68,5 @@ func former(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMasterReques
 
 // MadeIn reports whether the master that c creates exists in masters.
 func (c *Change) MadeIn(masters map[string]*sentinelv1.Master) bool {
-	return masters[c.Name] != nil && has(masters[c.Name], c.Address)
+	return masters[c.Name] != nil && hasInstance(masters[c.Name], c.Address)
 }

@@ -55,8 +55,8 @@ type Disagreement struct {
 	Says []Statement `json:"says"`
 	// Taken is the imported value, or "" if none is imported.
 	Taken string `json:"taken"`
-	// who names the sources that disagree. "" means the Sentinels.
-	who string
+	// sources names the sources that disagree. "" means the Sentinels.
+	sources string
 }
 
 // Statement is the value that one source reports.
@@ -70,7 +70,7 @@ func (d Disagreement) String() string {
 	for _, s := range d.Says {
 		says = append(says, s.Sentinel+" reports "+orNone(s.Value))
 	}
-	return fmt.Sprintf("%s disagree on %s: %s; imported value: %s", cmp.Or(d.who, "the Sentinels"), d.What, strings.Join(says, ", "), orNone(d.Taken))
+	return fmt.Sprintf("%s disagree on %s: %s; imported value: %s", cmp.Or(d.sources, "the Sentinels"), d.What, strings.Join(says, ", "), orNone(d.Taken))
 }
 
 // Import compares the masters of Redis Sentinels with those in the cluster. file supplies the
@@ -89,7 +89,7 @@ func Import(
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		m := merge(name, sentinels)
 		if i := slices.IndexFunc(file, func(s conf.Seed) bool { return s.Name == name }); i >= 0 {
-			if err := m.add(file[i]); err != nil {
+			if err := m.applyFile(file[i]); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -111,7 +111,7 @@ type merged struct {
 
 // merge combines what the Sentinels report about the named master.
 func merge(name string, all []Sentinel) *merged {
-	m := &merged{group: group{name: name, imported: true, options: raftfsm.DefaultOptions(), paused: pauseReason(all)}}
+	m := &merged{group: group{name: name, imported: true, options: raftfsm.DefaultOptions(), pauseReason: pauseReason(all)}}
 	var known []Statement
 	var having []Sentinel
 	for _, s := range all {
@@ -124,7 +124,7 @@ func merge(name string, all []Sentinel) *merged {
 	if len(having) < len(all) {
 		m.disagreements = append(m.disagreements, Disagreement{Master: name, What: "whether it exists", Says: known, Taken: "known"})
 	}
-	at, same := m.agree(having, "the master's address", func(s SentinelMaster) string { return hostPort(s.Fields) }, neither)
+	at, same := m.reconcile(having, "the master's address", func(s SentinelMaster) string { return hostPort(s.Fields) }, noValue)
 	if !same {
 		m.err = errors.New("the Sentinels disagree on the master's address")
 		return m
@@ -134,7 +134,7 @@ func merge(name string, all []Sentinel) *merged {
 	}
 	m.mergeOptions(having)
 	m.mergeReplicas(having)
-	m.warn(having, len(all))
+	m.addWarnings(having, len(all))
 	if err := raftfsm.CheckNewName(name); err != nil { // Redis Sentinel accepts any name.
 		m.err = fmt.Errorf("%w; monitor it under a different name (sentinelctl monitor NAME %s %d %d), and configure its clients to use that name",
 			err, text.Shell(m.address.Host), m.address.Port, m.options.Quorum)
@@ -142,9 +142,9 @@ func merge(name string, all []Sentinel) *merged {
 	return m
 }
 
-// agree returns the value that get extracts from each Sentinel, and true if all values are equal.
+// reconcile returns the value that get extracts from each Sentinel, and true if all values are equal.
 // Otherwise it records a disagreement and returns the value that safest chooses.
-func (m *merged) agree(having []Sentinel, what string, get func(SentinelMaster) string, safest func([]string) string) (string, bool) {
+func (m *merged) reconcile(having []Sentinel, what string, get func(SentinelMaster) string, safest func([]string) string) (string, bool) {
 	var says []Statement
 	var values []string
 	for _, s := range having {
@@ -166,22 +166,22 @@ var sentinelOptions = []struct {
 	name   string
 	safest func(values []string) string
 }{
-	{"quorum", most},
-	{"down-after-milliseconds", most},
-	{"failover-timeout", most},
-	{"parallel-syncs", least},
-	{"notification-script", neither},
-	{"client-reconfig-script", neither},
+	{"quorum", largest},
+	{"down-after-milliseconds", largest},
+	{"failover-timeout", largest},
+	{"parallel-syncs", smallest},
+	{"notification-script", noValue},
+	{"client-reconfig-script", noValue},
 }
 
-// most returns the largest number, which makes a failover later or requires more votes.
-func most(values []string) string { return slices.MaxFunc(values, compareNumbers) }
+// largest returns the largest number, which makes a failover later or requires more votes.
+func largest(values []string) string { return slices.MaxFunc(values, compareNumbers) }
 
-// least returns the smallest number, so that fewer replicas resync at a time.
-func least(values []string) string { return slices.MinFunc(values, compareNumbers) }
+// smallest returns the smallest number, so that fewer replicas resync at a time.
+func smallest(values []string) string { return slices.MinFunc(values, compareNumbers) }
 
-// neither returns no value, so that a script is not imported unless all Sentinels run it.
-func neither([]string) string { return "" }
+// noValue returns no value, so that a script is not imported unless all Sentinels run it.
+func noValue([]string) string { return "" }
 
 func compareNumbers(a, b string) int {
 	x, _ := strconv.ParseInt(a, 10, 64)
@@ -191,7 +191,7 @@ func compareNumbers(a, b string) int {
 
 func (m *merged) mergeOptions(having []Sentinel) {
 	for _, o := range sentinelOptions {
-		value, _ := m.agree(having, o.name, func(s SentinelMaster) string { return s.Fields[o.name] }, o.safest)
+		value, _ := m.reconcile(having, o.name, func(s SentinelMaster) string { return s.Fields[o.name] }, o.safest)
 		if value == "" {
 			continue
 		}
@@ -202,14 +202,14 @@ func (m *merged) mergeOptions(having []Sentinel) {
 		}
 		m.options, m.named = options, append(m.named, o.name)
 	}
-	epoch, _ := m.agree(having, "config-epoch", func(s SentinelMaster) string { return s.Fields["config-epoch"] }, most)
+	epoch, _ := m.reconcile(having, "config-epoch", func(s SentinelMaster) string { return s.Fields["config-epoch"] }, largest)
 	m.epoch, _ = strconv.ParseUint(epoch, 10, 64)
 }
 
 // mergeReplicas imports every replica that any Sentinel knows. The cluster later drops those that
 // the master does not list.
 func (m *merged) mergeReplicas(having []Sentinel) {
-	m.agree(having, "replicas", func(s SentinelMaster) string { return strings.Join(s.replicas(), " ") }, func([]string) string { return "all of them" })
+	m.reconcile(having, "replicas", func(s SentinelMaster) string { return strings.Join(s.replicas(), " ") }, func([]string) string { return "all of them" })
 	var all []string
 	for _, s := range having {
 		all = append(all, s.Masters[m.name].replicas()...)
@@ -226,9 +226,9 @@ func (m *merged) mergeReplicas(having []Sentinel) {
 	}
 }
 
-// warn adds notes if the master is down or failing over, or if it has more Sentinels than were
+// addWarnings adds notes if the master is down or failing over, or if it has more Sentinels than were
 // queried.
-func (m *merged) warn(having []Sentinel, asked int) {
+func (m *merged) addWarnings(having []Sentinel, asked int) {
 	for _, s := range having {
 		fields := s.Masters[m.name].Fields
 		flags := strings.Split(fields["flags"], ",")
@@ -247,12 +247,12 @@ func (m *merged) warn(having []Sentinel, asked int) {
 	}
 }
 
-// add overrides the merged options with those from a file. The file's address is not used.
-func (m *merged) add(seed conf.Seed) error {
+// applyFile overrides the merged options with those from a file. The file's address is not used.
+func (m *merged) applyFile(seed conf.Seed) error {
 	if !seed.Address.IsZero() && m.err == nil && seed.Address != m.address {
 		// The file may predate the last failover, so trust the Sentinels.
 		m.disagreements = append(m.disagreements, Disagreement{
-			Master: m.name, What: "the master's address", Taken: m.address.String(), who: "the file and the Sentinels",
+			Master: m.name, What: "the master's address", Taken: m.address.String(), sources: "the file and the Sentinels",
 			Says: []Statement{{seed.Place.String(), seed.Address.String()}, {"every Sentinel", m.address.String()}},
 		})
 	}
@@ -282,18 +282,18 @@ func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change 
 	}
 	if present == nil {
 		c := m.create()
-		c.scripts = true
+		c.mayDropScripts = true
 		return c
 	}
 	c := m.compare(present, otherPassword)
-	c.scripts = true
+	c.mayDropScripts = true
 	if len(c.Differences) > 0 && present.GetPause() == nil {
 		c.Action, c.Request, c.Left = differs, nil, true
 		c.Note("the master is not paused, so it was compared but not updated")
 	}
-	if !has(present, m.address.String()) {
+	if !hasInstance(present, m.address.String()) {
 		c.Note("the Sentinels report %s as the master, but this cluster does not know that address as the master or one of its replicas", m.address)
-		c.leave()
+		c.markUnresolved()
 	}
 	return c
 }
@@ -303,7 +303,7 @@ func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change 
 // other option remains.
 func (c *Change) LeaveOutScripts(why string) bool {
 	isScript := func(name string) bool { return strings.HasSuffix(name, "-script") }
-	if !c.scripts || !slices.ContainsFunc(c.named, isScript) {
+	if !c.mayDropScripts || !slices.ContainsFunc(c.named, isScript) {
 		return false
 	}
 	for _, name := range c.named {
@@ -315,7 +315,7 @@ func (c *Change) LeaveOutScripts(why string) bool {
 	rest := slices.DeleteFunc(slices.Clone(c.named), isScript)
 	c.Request, c.named = nil, nil
 	if len(rest) > 0 {
-		c.request(rest)
+		c.buildRequest(rest)
 	}
 	return true
 }

@@ -33,8 +33,8 @@ func Event(e *sentinelv1.Event) string {
 	return strings.TrimSpace(text + " (" + strings.Join(more, ", ") + ")")
 }
 
-// Happened describes an event in plain words. It returns "" for an event that only repeats another.
-func Happened(e *sentinelv1.Event) string {
+// DescribeEvent describes an event in plain words. It returns "" for an event that only repeats another.
+func DescribeEvent(e *sentinelv1.Event) string {
 	it := client.HostPort(e.GetInstance())
 	switch e.GetKind() {
 	case "+new-epoch", "+failover-step":

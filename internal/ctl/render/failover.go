@@ -93,17 +93,17 @@ func Took(f *sentinelv1.Failover) string {
 // measurements.
 func Candidate(c *sentinelv1.Candidate) string {
 	if c.GetChosen() {
-		return "selected, " + measured(c)
+		return "selected, " + measurements(c)
 	}
 	why := c.GetDetail()
 	if why == "" {
 		why = c.GetRejection()
 	}
-	return fmt.Sprintf("%s (%s)", why, measured(c))
+	return fmt.Sprintf("%s (%s)", why, measurements(c))
 }
 
-// measured formats a candidate's offset, priority and lag.
-func measured(c *sentinelv1.Candidate) string {
+// measurements formats a candidate's offset, priority and lag.
+func measurements(c *sentinelv1.Candidate) string {
 	text := fmt.Sprintf("offset %d, priority %d", c.GetOffsetBytes(), c.GetPriority())
 	if c.GetBehindBytes() >= 0 {
 		text += ", " + Bytes(c.GetBehindBytes()) + " behind"

@@ -13,8 +13,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// noted lists the blocker codes that [MasterNote] skips, because it describes those states itself.
-var noted = []string{"paused", "held", "in_progress"}
+// describedBlockers lists the blocker codes that [MasterNote] skips, because it describes those states itself.
+var describedBlockers = []string{"paused", "held", "in_progress"}
 
 // MasterStatus returns the status to display for a master. If the API reports ok, a problem or a
 // failover blocker overrides that. Having no replica does not count as a blocker, because it may be
@@ -56,7 +56,7 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 	if m.GetDownVotes() > 0 {
 		notes = append(notes, fmt.Sprintf("%d of %d nodes consider it down", m.GetDownVotes(), m.GetVoters()))
 	}
-	notes = append(notes, seenNotes(m)...)
+	notes = append(notes, nodeErrorNotes(m)...)
 	notes = append(notes, maintenanceNotes(m)...)
 	for _, in := range m.GetInstances() {
 		at := client.HostPort(in.GetAddress())
@@ -68,16 +68,16 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 		notes = append(notes, fmt.Sprintf("%s belongs to %s", client.HostPort(c.GetAddress()), c.GetOwner()))
 	}
 	for _, b := range slices.Concat(check.GetBlockers(), check.GetWarnings()) {
-		if !slices.Contains(noted, b.GetCode()) {
+		if !slices.Contains(describedBlockers, b.GetCode()) {
 			notes = append(notes, b.GetDetail())
 		}
 	}
 	return strings.Join(notes, "; ")
 }
 
-// seenNotes returns the errors that individual nodes, including the queried node, have with the
+// nodeErrorNotes returns the errors that individual nodes, including the queried node, have with the
 // master.
-func seenNotes(m *sentinelv1.Master) []string {
+func nodeErrorNotes(m *sentinelv1.Master) []string {
 	var notes []string
 	in := InstanceAt(m, m.GetAddress())
 	o := in.GetObservation()

@@ -89,14 +89,14 @@ func cell(s string) string {
 	return Printable(s)
 }
 
-// joiner is the zero-width joiner, which combines several emoji into one.
-const joiner = '\u200d'
+// zeroWidthJoiner is the zero-width joiner, which combines several emoji into one.
+const zeroWidthJoiner = '\u200d'
 
 // Printable replaces control and other non-printable characters with '?', so that the text cannot
 // manipulate a terminal.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) || r == joiner {
+		if unicode.IsPrint(r) || r == zeroWidthJoiner {
 			return r
 		}
 		return '?'

@@ -13,17 +13,17 @@ import (
 const (
 	// screenful is the height of a standard terminal.
 	screenful = 24
-	// belowVerdict is the number of lines that follow the findings: the count of omitted findings, an empty line, and
+	// footerLines is the number of lines that follow the findings: the count of omitted findings, an empty line, and
 	// the footer of the status command.
-	belowVerdict = 5
-	// fewWarnings is the maximum number of warnings in a verdict.
-	fewWarnings = 5
+	footerLines = 5
+	// maxWarnings is the maximum number of warnings in a verdict.
+	maxWarnings = 5
 	// indent aligns a line with the text that follows a severity.
 	indent = "         "
 	// minMargin replaces the usual indentation if space is short.
 	minMargin = "  "
-	// tallProblem is the number of lines that a problem can take between the headline and one line of repeated findings.
-	tallProblem = screenful - belowVerdict - 2
+	// maxProblemLines is the number of lines that a problem can take between the headline and one line of repeated findings.
+	maxProblemLines = screenful - footerLines - 2
 )
 
 // Screen formats findings as text.
@@ -44,7 +44,7 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 	for _, in := range s.group(v.GetFindings()) {
 		next := s.finding(Enum(in.cause.GetSeverity())+"  ", in.cause, "")
 		if !in.cause.IsProblem() {
-			if warnings++; warnings > fewWarnings || !fits(lines, next) {
+			if warnings++; warnings > maxWarnings || !fits(lines, next) {
 				break
 			}
 		} else if len(lines) >= screenful {
@@ -58,7 +58,7 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 		for i, f := range in.related {
 			next := s.finding(indent+"also: ", f, in.cause.GetEffect())
 			if i > 0 && !fits(lines, next) {
-				warnings = fewWarnings
+				warnings = maxWarnings
 				break
 			}
 			lines, shown = append(lines, next...), append(shown, f)
@@ -68,18 +68,18 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 			if s.Width <= 0 || fits(lines, next) {
 				lines, shown = append(lines, next...), append(shown, f)
 			} else {
-				warnings = fewWarnings // A warning must not take the place of an omitted problem.
+				warnings = maxWarnings // A warning must not take the place of an omitted problem.
 			}
 		}
 	}
-	if more := More(v, len(shown)+repeated); more != "" {
+	if more := OmittedFindings(v, len(shown)+repeated); more != "" {
 		lines = append(lines, Wrap("", more, s.Width)...)
 	}
 	return strings.Join(lines, "\n") + "\n", shown
 }
 
 // fits reports whether the next lines leave room for the footer on the first screen.
-func fits(lines, next []string) bool { return len(lines)+len(next) <= screenful-belowVerdict }
+func fits(lines, next []string) bool { return len(lines)+len(next) <= screenful-footerLines }
 
 // group returns the incidents to show.
 func (s Screen) group(findings []*sentinelv1.Finding) []*incident {
@@ -101,7 +101,7 @@ func (s Screen) finding(prefix string, f *sentinelv1.Finding, knownEffect string
 		return lines
 	}
 	advice := s.advice(strings.Repeat(" ", len(prefix)), f, knownEffect)
-	if s.Width > 0 && len(lines)+len(advice) > tallProblem {
+	if s.Width > 0 && len(lines)+len(advice) > maxProblemLines {
 		advice = s.advice(minMargin, f, knownEffect)
 	}
 	return append(lines, advice...)
@@ -163,8 +163,8 @@ func Advice(f *sentinelv1.Finding) (lines []string) {
 	return lines
 }
 
-// More returns the line that counts the findings that are not shown, or "" if all are shown.
-func More(v *sentinelv1.Verdict, shown int) string {
+// OmittedFindings returns the line that counts the findings that are not shown, or "" if all are shown.
+func OmittedFindings(v *sentinelv1.Verdict, shown int) string {
 	n := int(v.GetProblems()+v.GetWarnings()) - shown
 	if n <= 0 {
 		return ""

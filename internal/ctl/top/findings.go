@@ -10,16 +10,16 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// mostFindings is the maximum number of findings on the findings page.
-const mostFindings = 200
+// maxFindings is the maximum number of findings on the findings page.
+const maxFindings = 200
 
 // headline returns the first line of every page.
 func (m *Model) headline() line {
 	v := m.verdict
 	text := " " + render.Printable(v.GetHeadline())
 	switch {
-	case !m.lost.IsZero():
-		return line{bad, fmt.Sprintf(" No response for %s, showing stale data: %s", render.Age(m.now.Sub(m.lost).Truncate(time.Second)), m.lostWhy)}
+	case !m.failingSince.IsZero():
+		return line{bad, fmt.Sprintf(" No response for %s, showing stale data: %s", render.Age(m.now.Sub(m.failingSince).Truncate(time.Second)), m.pollError)}
 	case v == nil:
 		return line{busy, " Querying the nodes"}
 	case v.GetNeedOperator() > 0:
@@ -30,12 +30,12 @@ func (m *Model) headline() line {
 	return line{good, text}
 }
 
-// firstFindings returns the problems to show above the master list. It fills up to a third of the
+// topProblems returns the problems to show above the master list. It fills up to a third of the
 // screen and then adds the number of remaining findings.
-func (m *Model) firstFindings() (out []line) {
+func (m *Model) topProblems() (out []line) {
 	left := m.verdict.GetProblems() + m.verdict.GetWarnings()
 	for _, f := range m.verdict.GetFindings() {
-		lines := m.finding(f)
+		lines := m.findingLines(f)
 		if !f.IsProblem() || len(out)+len(lines) > m.height/3 {
 			// Never show a command without its advice, which warns of possible data loss.
 			return append(out, line{lines[0].style, fmt.Sprintf(" %d more (F5): %s", left, render.Printable(label(f)))})
@@ -46,24 +46,24 @@ func (m *Model) firstFindings() (out []line) {
 	return out
 }
 
-// allFindings returns the page of problems and warnings.
-func (m *Model) allFindings() []line {
+// findingsPage returns the page of problems and warnings.
+func (m *Model) findingsPage() []line {
 	out, all := []line{{head, " PROBLEMS AND WARNINGS, most severe first"}}, m.verdict.GetFindings()
 	if len(all) == 0 {
 		return append(out, line{plain, " none"})
 	}
-	all = all[:min(len(all), mostFindings)]
+	all = all[:min(len(all), maxFindings)]
 	for _, f := range all {
-		out = append(out, m.finding(f)...)
+		out = append(out, m.findingLines(f)...)
 	}
-	return append(out, line{plain, " " + render.More(m.verdict, len(all))})
+	return append(out, line{plain, " " + render.OmittedFindings(m.verdict, len(all))})
 }
 
 // problemsOf returns the lines for the problems of one master.
 func (m *Model) problemsOf(master string) (out []line) {
 	for _, f := range m.verdict.GetFindings() {
 		if f.IsProblem() && f.GetMaster() == master {
-			out = append(out, m.finding(f)...)
+			out = append(out, m.findingLines(f)...)
 		}
 	}
 	return out
@@ -71,8 +71,8 @@ func (m *Model) problemsOf(master string) (out []line) {
 
 func label(f *sentinelv1.Finding) string { return render.Enum(f.GetSeverity()) + ": " + f.GetText() }
 
-// finding returns the lines for a finding, with its advice and commands.
-func (m *Model) finding(f *sentinelv1.Finding) []line {
+// findingLines returns the lines for a finding, with its advice and commands.
+func (m *Model) findingLines(f *sentinelv1.Finding) []line {
 	s := busy
 	if f.IsProblem() && !f.GetSettling() {
 		s = bad
@@ -82,13 +82,13 @@ func (m *Model) finding(f *sentinelv1.Finding) []line {
 		out = append(out, m.wrap(plain, 3, l)...)
 	}
 	for _, c := range f.GetCommands() {
-		out = append(out, m.command(c)...)
+		out = append(out, m.wrapCommand(c)...)
 	}
 	return out
 }
 
-// command wraps a shell command with backslash continuations, so that it can still be pasted.
-func (m *Model) command(c string) (out []line) {
+// wrapCommand wraps a shell command with backslash continuations, so that it can still be pasted.
+func (m *Model) wrapCommand(c string) (out []line) {
 	const margin = 5 // Room for an escaped wide character, a quote and the backslash.
 	text, quote, escaped := "     ", "", false
 	for _, r := range render.Printable(c) {

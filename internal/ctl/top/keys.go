@@ -2,65 +2,65 @@ package top
 
 import "strings"
 
-// Key handles a key press. name is the key's name, such as "down" or "f3", and text is the text
+// HandleKey handles a key press. name is the key's name, such as "down" or "f3", and text is the text
 // that the key types, if any.
-func (m *Model) Key(name, text string) {
+func (m *Model) HandleKey(name, text string) {
 	if name == "f10" {
-		m.ended = true
+		m.quit = true
 		return
 	}
-	if m.prompt != promptNone && m.typed(name, text) {
+	if m.prompt != promptNone && m.handlePromptKey(name, text) {
 		return
 	}
 	switch name {
 	case "q":
-		m.ended = true
+		m.quit = true
 	case "f1", "?", "h":
-		m.turn(pageHelp)
+		m.togglePage(pageHelp)
 	case "f5", "p":
-		m.turn(pageProblems)
+		m.togglePage(pageProblems)
 	case "f7", "e":
-		m.turn(pageEvents)
+		m.togglePage(pageEvents)
 	case "esc", "backspace", "left":
 		if m.page == pageMasters && m.filter != "" && name == "esc" {
 			m.filter = ""
-			m.arrange()
+			m.filterAndSort()
 		}
-		m.turn(pageMasters)
+		m.togglePage(pageMasters)
 	case "enter", "right":
 		if m.page == pageMasters && len(m.shown) > 0 {
-			m.mark(m.place())
-			m.turn(pageMaster)
+			m.selectIndex(m.selectedIndex())
+			m.togglePage(pageMaster)
 		}
 	case "f3", "/":
-		m.turn(pageMasters)
+		m.togglePage(pageMasters)
 		m.prompt, m.search = promptSearch, ""
 	case "n":
-		m.find(m.place() + 1)
+		m.findNext(m.selectedIndex() + 1)
 	case "f4", "\\":
-		m.turn(pageMasters)
+		m.togglePage(pageMasters)
 		m.prompt = promptFilter
 	case "f6", ">":
-		m.sort = (m.sort + 1) % len(orders)
-		m.arrange()
+		m.sort = (m.sort + 1) % len(sortColumns)
+		m.filterAndSort()
 	case "i", "I":
-		m.upward = !m.upward
-		m.arrange()
+		m.reversed = !m.reversed
+		m.filterAndSort()
 	default:
 		m.move(name)
 	}
 }
 
-// turn opens a page, or returns to the master list if that page is already open.
-func (m *Model) turn(to page) {
+// togglePage opens a page, or returns to the master list if that page is already open.
+func (m *Model) togglePage(to page) {
 	if m.page == to {
 		to = pageMasters
 	}
-	m.page, m.first = to, 0
+	m.page, m.scroll = to, 0
 }
 
-// typed handles a key while a prompt is open. It returns false if the prompt does not use the key.
-func (m *Model) typed(name, text string) bool {
+// handlePromptKey handles a key while a prompt is open. It returns false if the prompt does not use the key.
+func (m *Model) handlePromptKey(name, text string) bool {
 	field := &m.search
 	if m.prompt == promptFilter {
 		field = &m.filter
@@ -77,7 +77,7 @@ func (m *Model) typed(name, text string) bool {
 		}
 	case "f3":
 		if m.prompt == promptSearch {
-			m.find(m.place() + 1)
+			m.findNext(m.selectedIndex() + 1)
 		}
 		return true
 	default:
@@ -87,9 +87,9 @@ func (m *Model) typed(name, text string) bool {
 		*field += text
 	}
 	if m.prompt == promptSearch && m.search != "" {
-		m.find(m.place())
+		m.findNext(m.selectedIndex())
 	}
-	m.arrange()
+	m.filterAndSort()
 	return true
 }
 
@@ -97,12 +97,12 @@ func (m *Model) typed(name, text string) bool {
 // pages.
 func (m *Model) move(name string) {
 	const far = 1 << 30
-	by := map[string]int{"up": -1, "down": 1, "pgup": 1 - m.space(), "pgdown": m.space() - 1, "home": -far, "end": far}[strings.ToLower(name)]
+	by := map[string]int{"up": -1, "down": 1, "pgup": 1 - m.bodyHeight(), "pgdown": m.bodyHeight() - 1, "home": -far, "end": far}[strings.ToLower(name)]
 	switch {
 	case by == 0:
 	case m.page == pageMasters:
-		m.mark(m.place() + by)
+		m.selectIndex(m.selectedIndex() + by)
 	default:
-		m.first = max(0, min(m.first+by, len(m.text())-m.space()))
+		m.scroll = max(0, min(m.scroll+by, len(m.pageLines())-m.bodyHeight()))
 	}
 }

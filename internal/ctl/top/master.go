@@ -10,38 +10,38 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// master returns the page of the selected master. It prefers data from the watch, which is newer,
+// masterPage returns the page of the selected master. It prefers data from the watch, which is newer,
 // and adds polled details once they arrive.
-func (m *Model) master() []line {
-	r, d := m.rows[m.at], m.last.Detail
-	if d == nil || d.Name != m.at {
+func (m *Model) masterPage() []line {
+	r, d := m.rows[m.selected], m.lastPoll.Detail
+	if d == nil || d.Name != m.selected {
 		d = &Detail{}
 	}
 	if r == nil {
 		if d.Err != "" {
 			return m.wrap(bad, 1, d.Err)
 		}
-		return []line{{busy, " " + render.Printable(m.at) + ": no master with this name is monitored"}}
+		return []line{{busy, " " + render.Printable(m.selected) + ": no master with this name is monitored"}}
 	}
 	out := []line{{head, fmt.Sprintf(" %s  %s  %s  epoch %d  quorum %d of %d", r.name, r.status, r.address, r.m.GetEpoch(),
 		r.m.GetOptions().GetQuorum(), r.m.GetVoters())}}
-	out = append(out, m.problemsOf(m.at)...)
+	out = append(out, m.problemsOf(m.selected)...)
 	if r.note != render.Printable(r.problem.GetText()) && r.note != "" {
 		out = append(out, m.wrap(busy, 1, r.note)...)
 	}
 	if d.Err != "" {
 		out = append(out, m.wrap(bad, 1, d.Err)...)
 	}
-	out = append(out, m.instances(r.m, d.Master)...)
-	out = append(out, m.writes(r, d)...)
-	out = append(out, m.explanation(d.Explain)...)
-	out = append(out, failovers(d.Failovers)...)
-	return append(append(out, line{head, " EVENTS, newest first"}), m.eventsOf(m.at)...)
+	out = append(out, m.instanceTable(r.m, d.Master)...)
+	out = append(out, m.fenceLines(r, d)...)
+	out = append(out, m.candidateLines(d.Explain)...)
+	out = append(out, failoverTable(d.Failovers)...)
+	return append(append(out, line{head, " EVENTS, newest first"}), m.eventsOf(m.selected)...)
 }
 
-// instances returns the instance table. The instances and their down votes come from now, the
+// instanceTable returns the instance table. The instances and their down votes come from now, the
 // watched state, and the queried node's observations come from seen.
-func (m *Model) instances(now, seen *sentinelv1.Master) []line {
+func (m *Model) instanceTable(now, seen *sentinelv1.Master) []line {
 	rows, styles := [][]string{{"INSTANCE", "ROLE", "STATUS", "REPLICA OF", "LINK", "LAG", "PING"}}, []style{head}
 	var below [][]line
 	for _, in := range now.GetInstances() {
@@ -89,9 +89,9 @@ func (m *Model) instances(now, seen *sentinelv1.Master) []line {
 	return out
 }
 
-// writes returns the lines that name the replicas that must be in sync for the master to accept
+// fenceLines returns the lines that name the replicas that must be in sync for the master to accept
 // writes under the fence option, and those among them that are not.
-func (m *Model) writes(r *row, d *Detail) []line {
+func (m *Model) fenceLines(r *row, d *Detail) []line {
 	var needed, missing []string
 	for _, a := range d.Explain.GetWritesNeed() {
 		needed = append(needed, client.HostPort(a))
@@ -104,16 +104,16 @@ func (m *Model) writes(r *row, d *Detail) []line {
 	switch text := "writes require " + strings.Join(needed, " and ") + " to be in sync"; {
 	case len(needed) == 0:
 		return nil
-	case len(missing) > 0 && r.answers():
+	case len(missing) > 0 && r.isUp():
 		return m.wrap(bad, 1, text+". Not in sync: "+strings.Join(missing, ", ")+"; clients may get NOREPLICAS")
 	default:
 		return m.wrap(plain, 1, text)
 	}
 }
 
-// explanation returns the lines that show which replica a failover would promote, and why the
+// candidateLines returns the lines that show which replica a failover would promote, and why the
 // others would not be chosen.
-func (m *Model) explanation(e *sentinelv1.ExplainMasterResponse) []line {
+func (m *Model) candidateLines(e *sentinelv1.ExplainMasterResponse) []line {
 	out := []line{{head, " FAILOVER CANDIDATE"}}
 	switch {
 	case e == nil:
@@ -141,7 +141,7 @@ func (m *Model) explanation(e *sentinelv1.ExplainMasterResponse) []line {
 	return out
 }
 
-func failovers(all []*sentinelv1.Failover) []line {
+func failoverTable(all []*sentinelv1.Failover) []line {
 	rows, styles := [][]string{{"FAILOVERS", "EPOCH", "KIND", "TO", "OUTCOME", "TOOK", "LOST", "FROM"}}, []style{head}
 	for _, f := range all {
 		rows = append(rows, []string{

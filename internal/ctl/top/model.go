@@ -17,19 +17,19 @@ import (
 // keptEvents is the number of recent events that are kept for display.
 const keptEvents = 500
 
-// News is a batch of changes for the [Model]. Unset fields are unchanged.
-type News struct {
+// Update is a batch of changes for the [Model]. Unset fields are unchanged.
+type Update struct {
 	// Reset discards all known masters, because a different cluster is responding.
 	Reset   bool
 	Masters map[string]*sentinelv1.Master // Keyed by name; nil for a removed master.
 	Events  []*sentinelv1.Event
-	Answers *Answers
+	Poll    *PollResult
 	// Caption is a line of text from the caller, which is shown above the key bar.
 	Caption string
 }
 
-// Answers are the results of one poll.
-type Answers struct {
+// PollResult are the results of one poll.
+type PollResult struct {
 	// Err describes why the poll failed. The other fields are then unset.
 	Err    string
 	Status *sentinelv1.GetStatusResponse
@@ -89,36 +89,36 @@ type Model struct {
 	colour        bool
 	now           time.Time
 
-	rows   map[string]*row
-	ok     int    // The number of rows with status ok.
-	shown  []*row // The rows that match the filter, sorted.
-	checks map[string]*sentinelv1.FailoverCheck
-	events []*sentinelv1.Event // Oldest first.
-	last   Answers
+	rows     map[string]*row
+	okCount  int    // The number of rows with status ok.
+	shown    []*row // The rows that match the filter, sorted.
+	checks   map[string]*sentinelv1.FailoverCheck
+	events   []*sentinelv1.Event // Oldest first.
+	lastPoll PollResult
 	// verdict is from the last status, and worst maps each master to its worst problem in it.
 	verdict *sentinelv1.Verdict
 	worst   map[string]*sentinelv1.Finding
-	// lost is when polls began to fail, or zero while they succeed. lostWhy is the last error.
-	lost    time.Time
-	lostWhy string
-	caption string
+	// failingSince is when polls began to fail, or zero while they succeed. pollError is the last error.
+	failingSince time.Time
+	pollError    string
+	caption      string
 
-	page   page
-	sort   int
-	upward bool
-	filter string
-	search string
-	prompt prompt
-	// at is the name of the selected master, and first is the index of the first visible row or
+	page     page
+	sort     int
+	reversed bool
+	filter   string
+	search   string
+	prompt   prompt
+	// selected is the name of the selected master, and scroll is the index of the first visible row or
 	// line.
-	at    string
-	first int
-	ended bool
+	selected string
+	scroll   int
+	quit     bool
 }
 
 // NewModel returns an empty model. If master is not empty, the model starts on that master's page.
 func NewModel(master string) *Model {
-	m := &Model{width: 80, height: 24, rows: map[string]*row{}, at: master}
+	m := &Model{width: 80, height: 24, rows: map[string]*row{}, selected: master}
 	if master != "" {
 		m.page = pageMaster
 	}
@@ -128,25 +128,25 @@ func NewModel(master string) *Model {
 // Resize sets the size of the terminal.
 func (m *Model) Resize(width, height int) { m.width, m.height = width, height }
 
-// Colour sets whether the terminal supports colours.
-func (m *Model) Colour(has bool) { m.colour = has }
+// SetColour sets whether the terminal supports colours.
+func (m *Model) SetColour(has bool) { m.colour = has }
 
 // Tick sets the current time.
 func (m *Model) Tick(now time.Time) { m.now = now }
 
-// Looked returns the name of the master whose page is open, or "".
-func (m *Model) Looked() string {
+// OpenMaster returns the name of the master whose page is open, or "".
+func (m *Model) OpenMaster() string {
 	if m.page == pageMaster {
-		return m.at
+		return m.selected
 	}
 	return ""
 }
 
-// Ended reports whether the user has quit.
-func (m *Model) Ended() bool { return m.ended }
+// HasQuit reports whether the user has quit.
+func (m *Model) HasQuit() bool { return m.quit }
 
-// Learn applies a batch of changes.
-func (m *Model) Learn(n News) {
+// Apply applies a batch of changes.
+func (m *Model) Apply(n Update) {
 	if n.Reset {
 		clear(m.rows)
 	}
@@ -161,38 +161,38 @@ func (m *Model) Learn(n News) {
 		}
 	}
 	for _, e := range n.Events {
-		if render.Happened(e) != "" {
+		if render.DescribeEvent(e) != "" {
 			m.events = append(m.events, e)
 		}
 	}
 	m.events = m.events[max(0, len(m.events)-keptEvents):]
 	m.caption = cmp.Or(n.Caption, m.caption)
 	changed := n.Reset || len(n.Masters) > 0
-	if n.Answers != nil {
-		changed = m.answered(*n.Answers) || changed
+	if n.Poll != nil {
+		changed = m.applyPoll(*n.Poll) || changed
 	}
 	if changed {
-		m.arrange()
+		m.filterAndSort()
 	}
 }
 
-// answered applies the results of a poll, and reports whether any row changed.
-func (m *Model) answered(a Answers) (changed bool) {
+// applyPoll applies the results of a poll, and reports whether any row changed.
+func (m *Model) applyPoll(a PollResult) (changed bool) {
 	if a.Err != "" {
-		if m.lost.IsZero() {
-			m.lost = m.now
+		if m.failingSince.IsZero() {
+			m.failingSince = m.now
 		}
-		m.lostWhy = a.Err
+		m.pollError = a.Err
 		return false
 	}
-	m.lost, m.last, m.verdict = time.Time{}, a, sentinelv1.VerdictOf(a.Status)
+	m.failingSince, m.lastPoll, m.verdict = time.Time{}, a, sentinelv1.VerdictOf(a.Status)
 	m.worst = m.verdict.WorstProblems()
 	m.checks = map[string]*sentinelv1.FailoverCheck{}
 	for _, c := range a.Checks {
 		m.checks[c.GetName()] = c
 	}
 	for name, r := range m.rows {
-		if check := m.checks[name]; !same(r.check, check) || !proto.Equal(r.problem, m.worst[name]) {
+		if check := m.checks[name]; !sameCheck(r.check, check) || !proto.Equal(r.problem, m.worst[name]) {
 			m.rows[name] = newRow(r.m, check, m.worst[name])
 			changed = true
 		}
@@ -200,8 +200,8 @@ func (m *Model) answered(a Answers) (changed bool) {
 	return changed
 }
 
-// same reports whether two checks have the same blockers and warnings.
-func same(a, b *sentinelv1.FailoverCheck) bool {
+// sameCheck reports whether two checks have the same blockers and warnings.
+func sameCheck(a, b *sentinelv1.FailoverCheck) bool {
 	equal := func(a, b *sentinelv1.Blocker) bool {
 		return a.GetCode() == b.GetCode() && a.GetDetail() == b.GetDetail()
 	}
@@ -225,24 +225,24 @@ func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sent
 	}
 	r.rank = slices.Index([]bool{
 		m.GetHold() != nil, r.status == "odown", m.GetFailover() != nil || r.status == "silent",
-		!r.answers(), r.status != "ok", up < m.GetReplicaCount(), r.note != "", true,
+		!r.isUp(), r.status != "ok", up < m.GetReplicaCount(), r.note != "", true,
 	}, true)
 	r.text = strings.ToLower(r.name + " " + r.status + " " + r.address + " " + r.note)
 	return r
 }
 
-// answers reports whether the master itself is up.
-func (r *row) answers() bool {
+// isUp reports whether the master itself is up.
+func (r *row) isUp() bool {
 	return r.m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK && r.status != "sdown" && r.status != "silent"
 }
 
-// order is a sort column of the master list.
-type order struct {
-	head string
-	less func(a, b *row) int
+// sortColumn is a sort column of the master list.
+type sortColumn struct {
+	head    string
+	compare func(a, b *row) int
 }
 
-var orders = []order{
+var sortColumns = []sortColumn{
 	{"STATUS", func(a, b *row) int { return a.rank - b.rank }},
 	{"MASTER", func(*row, *row) int { return 0 }},
 	{"ADDRESS", func(a, b *row) int { return strings.Compare(a.address, b.address) }},
@@ -250,46 +250,46 @@ var orders = []order{
 	{"REPLICAS", func(a, b *row) int { return cmp.Compare(a.m.GetReplicaCount(), b.m.GetReplicaCount()) }},
 }
 
-// arrange filters and sorts the masters.
-func (m *Model) arrange() {
-	m.shown, m.ok = m.shown[:0], 0
+// filterAndSort filters and sorts the masters.
+func (m *Model) filterAndSort() {
+	m.shown, m.okCount = m.shown[:0], 0
 	words := strings.Fields(strings.ToLower(m.filter))
 	for _, r := range m.rows {
 		if r.status == "ok" {
-			m.ok++
+			m.okCount++
 		}
 		if !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(r.text, w) }) {
 			m.shown = append(m.shown, r)
 		}
 	}
-	by := orders[m.sort].less
+	by := sortColumns[m.sort].compare
 	slices.SortFunc(m.shown, func(a, b *row) int {
 		c := cmp.Or(by(a, b), strings.Compare(a.name, b.name))
-		if m.upward {
+		if m.reversed {
 			return -c
 		}
 		return c
 	})
 }
 
-// place returns the index of the selected master in the list, or 0 if it is not listed.
-func (m *Model) place() int {
-	return max(0, slices.IndexFunc(m.shown, func(r *row) bool { return r.m.GetName() == m.at }))
+// selectedIndex returns the index of the selected master in the list, or 0 if it is not listed.
+func (m *Model) selectedIndex() int {
+	return max(0, slices.IndexFunc(m.shown, func(r *row) bool { return r.m.GetName() == m.selected }))
 }
 
-// mark selects the master at index i, clamped to the list.
-func (m *Model) mark(i int) {
+// selectIndex selects the master at index i, clamped to the list.
+func (m *Model) selectIndex(i int) {
 	if len(m.shown) > 0 {
-		m.at = m.shown[min(max(i, 0), len(m.shown)-1)].m.GetName()
+		m.selected = m.shown[min(max(i, 0), len(m.shown)-1)].m.GetName()
 	}
 }
 
-// find selects the first master at or after index from that matches the search, wrapping around.
-func (m *Model) find(from int) {
+// findNext selects the first master at or after index from that matches the search, wrapping around.
+func (m *Model) findNext(from int) {
 	for i := range m.shown {
 		at := (from + i) % len(m.shown)
 		if strings.Contains(m.shown[at].text, strings.ToLower(m.search)) {
-			m.mark(at)
+			m.selectIndex(at)
 			return
 		}
 	}

@@ -38,14 +38,14 @@ type Options struct {
 func Run(ctx context.Context, o Options) error {
 	left := make(chan struct{})
 	group, ctx := errgroup.WithContext(ctx)
-	a := &asker{
-		cluster: o.Cluster, timeout: o.Timeout, local: o.Local, words: o.Words, looked: o.Master,
-		due: make(chan struct{}, 1), ask: make(chan struct{}, 1),
+	a := &fetcher{
+		cluster: o.Cluster, timeout: o.Timeout, local: o.Local, formatError: o.Words, openMaster: o.Master,
+		updateReady: make(chan struct{}, 1), pollNow: make(chan struct{}, 1),
 	}
 	asking, stop := context.WithCancel(ctx)
-	p := tea.NewProgram(&screen{model: NewModel(o.Master), look: a.look}, tea.WithContext(ctx), tea.WithInput(o.In), tea.WithOutput(o.Out),
+	p := tea.NewProgram(&screen{model: NewModel(o.Master), setOpenMaster: a.setOpenMaster}, tea.WithContext(ctx), tea.WithInput(o.In), tea.WithOutput(o.Out),
 		tea.WithoutSignalHandler())
-	a.send = func(n News) { p.Send(n) }
+	a.send = func(n Update) { p.Send(n) }
 	group.Go(func() error {
 		defer close(left)
 		defer stop()
@@ -55,7 +55,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		return err
 	})
-	for _, work := range []func(context.Context) error{a.deliver, a.watchMasters, a.watchEvents, a.question} {
+	for _, work := range []func(context.Context) error{a.deliver, a.watchMasters, a.watchEvents, a.poll} {
 		group.Go(func() error {
 			err := work(asking)
 			if asking.Err() != nil {
@@ -71,7 +71,7 @@ func Run(ctx context.Context, o Options) error {
 				if !more {
 					return nil
 				}
-				a.add(func(n *News) { n.Caption = text })
+				a.update(func(n *Update) { n.Caption = text })
 			case <-left:
 				return nil
 			}
@@ -89,8 +89,8 @@ func nextTick() tea.Cmd {
 
 // screen adapts the [Model] to Bubble Tea.
 type screen struct {
-	model *Model
-	look  func(master string)
+	model         *Model
+	setOpenMaster func(master string)
 }
 
 func (s *screen) Init() tea.Cmd {
@@ -107,20 +107,20 @@ func (s *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case tea.WindowSizeMsg:
 		m.Resize(msg.Width, msg.Height)
 	case tea.ColorProfileMsg:
-		m.Colour(msg.Profile >= colorprofile.ANSI)
-	case News:
+		m.SetColour(msg.Profile >= colorprofile.ANSI)
+	case Update:
 		m.Tick(time.Now())
-		m.Learn(msg)
+		m.Apply(msg)
 	case tea.PasteMsg:
-		m.Key("paste", render.Printable(msg.Content))
+		m.HandleKey("paste", render.Printable(msg.Content))
 	case tea.KeyPressMsg:
 		if msg.String() == "ctrl+c" {
 			return s, tea.Interrupt
 		}
-		m.Key(msg.String(), msg.Text)
+		m.HandleKey(msg.String(), msg.Text)
 	}
-	s.look(m.Looked())
-	if m.Ended() {
+	s.setOpenMaster(m.OpenMaster())
+	if m.HasQuit() {
 		return s, tea.Quit
 	}
 	return s, nil

@@ -56,8 +56,8 @@ func only(f *sentinelv1.Finding) *sentinelv1.Verdict {
 }
 
 // healthy is a cluster of three nodes and three masters.
-func healthy() News {
-	a := &Answers{Status: &sentinelv1.GetStatusResponse{
+func healthy() Update {
+	a := &PollResult{Status: &sentinelv1.GetStatusResponse{
 		ClusterName: "prod", LeaderNodeId: "n1", Masters: 3, MastersOk: 3, Healthy: true, UptimeMs: 3_600_000,
 		Verdict: &sentinelv1.Verdict{Headline: "No problems found"},
 	}}
@@ -67,7 +67,7 @@ func healthy() News {
 			Heard: new(true), Role: new(sentinelv1.NodeRole_NODE_ROLE_FOLLOWER), LagEntries: new(uint64(0)), UptimeMs: new(int64(3_600_000)),
 		})
 	}
-	n := News{Masters: map[string]*sentinelv1.Master{}, Answers: a}
+	n := Update{Masters: map[string]*sentinelv1.Master{}, Poll: a}
 	for i, name := range []string{"cache", "orders", "sessions"} {
 		n.Masters[name] = group(name, i+1)
 	}
@@ -75,7 +75,7 @@ func healthy() News {
 }
 
 // crash is what is learnt while two nodes hold the master of orders down and the failover has begun.
-func crash() News {
+func crash() Update {
 	m := group("orders", 2)
 	m.Status, m.DownVotes = sentinelv1.MasterStatus_MASTER_STATUS_ODOWN, 2
 	m.Failover = &sentinelv1.Failover{Epoch: 1, To: addr("10.0.2.3", 6379)}
@@ -91,7 +91,7 @@ func crash() News {
 		&sentinelv1.Event{Kind: "+new-epoch", At: at(1004)},
 		&sentinelv1.Event{Kind: "+try-failover", At: at(1004), Master: "orders", Epoch: 1, Detail: "2 of 2 votes"})
 	n.Masters = map[string]*sentinelv1.Master{"orders": m}
-	s := n.Answers.Status
+	s := n.Poll.Status
 	s.MastersOk, s.MastersOdown, s.FailoversOpen, s.Healthy = 2, 1, 1, false
 	s.Verdict = only(&sentinelv1.Finding{
 		Code: "master_down", Text: "master orders at 10.0.2.1:6379 is down: 2 votes, quorum 2", Effect: "clients cannot write", Settling: true,
@@ -100,7 +100,7 @@ func crash() News {
 }
 
 // switched is the end of that failover, and what is known of the master then.
-func switched() News {
+func switched() Update {
 	m := group("orders", 2)
 	m.Epoch, m.Address = 1, addr("10.0.2.3", 6379)
 	m.Instances[0].Role, m.Instances[2].Role = sentinelv1.Role_ROLE_REPLICA, sentinelv1.Role_ROLE_MASTER
@@ -109,11 +109,11 @@ func switched() News {
 	}
 	n := healthy()
 	n.Masters = map[string]*sentinelv1.Master{"orders": m}
-	n.Answers.Status.Verdict = only(&sentinelv1.Finding{
+	n.Poll.Status.Verdict = only(&sentinelv1.Finding{
 		Code: "instance_silent", Text: "instance 10.0.2.1:6379 of orders does not respond", Advice: "start Redis, or forget the instance if it is permanently gone",
 		Commands: []string{"sentinelctl forget 10.0.2.1:6379"},
 	})
-	n.Answers.Checks = []*sentinelv1.FailoverCheck{{
+	n.Poll.Checks = []*sentinelv1.FailoverCheck{{
 		Name: "orders", Warnings: []*sentinelv1.Blocker{{Code: "replica_down", Detail: "replica 10.0.2.1:6379 is down: refused"}},
 	}}
 	n.Events = []*sentinelv1.Event{{Kind: "+switch-master", At: at(1019), Master: "orders", To: m.GetAddress()}}
@@ -121,7 +121,7 @@ func switched() News {
 	seen.Instances[0].Observation = &sentinelv1.Observation{Down: true, InfoAgeMs: 1000}
 	seen.Instances[1].Observation = &sentinelv1.Observation{Connected: true, LinkUp: true, Follows: m.GetAddress(), LagBytes: 42, PingMs: 0.25}
 	seen.Instances[2].Observation = &sentinelv1.Observation{Connected: true, PingMs: 0.2}
-	n.Answers.Detail = &Detail{
+	n.Poll.Detail = &Detail{
 		Name: "orders", Master: seen,
 		Explain: &sentinelv1.ExplainMasterResponse{
 			Winner: addr("10.0.2.2", 6379), PredictedLossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND, PredictedLossBytes: new(int64(42)),
@@ -138,15 +138,15 @@ func switched() News {
 }
 
 // held is a master whose replica takes writes as a master, and cuts the other one off.
-func held() News {
+func held() Update {
 	n := switched()
 	m := n.Masters["orders"]
 	m.Hold = &sentinelv1.Pause{Reason: "10.0.2.2:6379 reports that it is a master"}
 	m.Instances[0].Votes = nil
 	blockers := []*sentinelv1.Blocker{{Code: "held", Detail: "the master is held: " + m.GetHold().GetReason()}}
-	n.Answers.Checks = []*sentinelv1.FailoverCheck{{Name: "orders", Blockers: blockers}}
-	n.Answers.Status.Verdict = only(&sentinelv1.Finding{Code: "held", Text: "master orders is held: " + m.GetHold().GetReason()})
-	d := n.Answers.Detail
+	n.Poll.Checks = []*sentinelv1.FailoverCheck{{Name: "orders", Blockers: blockers}}
+	n.Poll.Status.Verdict = only(&sentinelv1.Finding{Code: "held", Text: "master orders is held: " + m.GetHold().GetReason()})
+	d := n.Poll.Detail
 	d.Master.Instances[1].Observation = &sentinelv1.Observation{Connected: true, PingMs: 0.25}
 	d.Master.Instances[0].Observation = &sentinelv1.Observation{Connected: true, Follows: m.GetAddress(), LinkDownMs: 2000}
 	d.Explain = &sentinelv1.ExplainMasterResponse{
@@ -160,11 +160,11 @@ func press(m *Model, keys ...string) {
 	for _, k := range keys {
 		if text, typed := strings.CutPrefix(k, "text:"); typed {
 			for _, r := range text {
-				m.Key(string(r), string(r))
+				m.HandleKey(string(r), string(r))
 			}
 			continue
 		}
-		m.Key(k, "")
+		m.HandleKey(k, "")
 	}
 }
 
@@ -172,28 +172,28 @@ func press(m *Model, keys ...string) {
 func TestView(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		news []News
+		news []Update
 		keys []string
 	}{
-		{name: "healthy", news: []News{healthy()}},
-		{name: "crash", news: []News{healthy(), crash()}},
-		{name: "switched", news: []News{healthy(), crash(), switched()}},
-		{name: "master", news: []News{healthy(), crash(), switched()}, keys: []string{"f3", "text:ord", "enter", "enter"}},
-		{name: "held", news: []News{healthy(), held()}, keys: []string{"f3", "text:ord", "enter", "enter"}},
-		{name: "problems", news: []News{healthy(), crash()}, keys: []string{"f5"}},
-		{name: "events", news: []News{healthy(), crash(), switched()}, keys: []string{"f7"}},
-		{name: "help", news: []News{healthy()}, keys: []string{"f1"}},
-		{name: "filter", news: []News{healthy()}, keys: []string{"f4", "text:10.0.3", "enter"}},
-		{name: "lost", news: []News{healthy(), {Answers: &Answers{Err: "no node reachable: 10.0.0.1:26479: connection refused"}}}},
+		{name: "healthy", news: []Update{healthy()}},
+		{name: "crash", news: []Update{healthy(), crash()}},
+		{name: "switched", news: []Update{healthy(), crash(), switched()}},
+		{name: "master", news: []Update{healthy(), crash(), switched()}, keys: []string{"f3", "text:ord", "enter", "enter"}},
+		{name: "held", news: []Update{healthy(), held()}, keys: []string{"f3", "text:ord", "enter", "enter"}},
+		{name: "problems", news: []Update{healthy(), crash()}, keys: []string{"f5"}},
+		{name: "events", news: []Update{healthy(), crash(), switched()}, keys: []string{"f7"}},
+		{name: "help", news: []Update{healthy()}, keys: []string{"f1"}},
+		{name: "filter", news: []Update{healthy()}, keys: []string{"f4", "text:10.0.3", "enter"}},
+		{name: "lost", news: []Update{healthy(), {Poll: &PollResult{Err: "no node reachable: 10.0.0.1:26479: connection refused"}}}},
 	} {
 		for _, size := range [][2]int{{80, 24}, {120, 40}} {
 			for _, colour := range []bool{false, true} {
 				m := NewModel("")
 				m.Resize(size[0], size[1])
-				m.Colour(colour)
+				m.SetColour(colour)
 				m.Tick(noon)
 				for _, n := range tt.news {
-					m.Learn(n)
+					m.Apply(n)
 				}
 				press(m, tt.keys...)
 				m.Tick(noon.Add(3 * time.Second))
@@ -249,8 +249,8 @@ func TestAnySizeFits(t *testing.T) {
 		for _, key := range []string{"esc", "enter", "f1", "f5", "f7", "f3", "f4"} {
 			m := NewModel("")
 			m.Resize(size[0], size[1])
-			m.Learn(n)
-			m.Learn(crash())
+			m.Apply(n)
+			m.Apply(crash())
 			press(m, key, "down", "pgdown", "end", "up", "home")
 			view := m.View()
 			checkSize(t, fmt.Sprint(size, key), view, size[0], size[1])
@@ -264,19 +264,19 @@ func TestAnySizeFits(t *testing.T) {
 // TestFirstLine: it is the node's headline at once, and only while the node answers.
 func TestFirstLine(t *testing.T) {
 	old := healthy()
-	old.Answers.Status.Verdict, old.Answers.Status.Problems = nil, []string{"node n2 is not heard"}
+	old.Poll.Status.Verdict, old.Poll.Status.Problems = nil, []string{"node n2 is not heard"}
 	m := NewModel("")
 	for i, tt := range []struct {
-		news News
+		news Update
 		want string
 	}{
 		{healthy(), " No problems found\n"},
 		{switched(), " 1 problem needs attention\n"},
-		{News{Answers: &Answers{Err: "no node reachable"}}, " No response for 4.0 s, showing stale data: no node reachable\n"},
+		{Update{Poll: &PollResult{Err: "no node reachable"}}, " No response for 4.0 s, showing stale data: no node reachable\n"},
 		{healthy(), " No problems found\n"},
 		{old, " Problems reported by this node (which runs an older version): 1\n problem: node n2 is not heard\n"},
 	} {
-		m.Learn(tt.news)
+		m.Apply(tt.news)
 		m.Tick(noon.Add(time.Duration(i) * 4 * time.Second))
 		if got := m.View(); !strings.HasPrefix(got, tt.want) {
 			t.Errorf("got\n%s\nwant it to begin with %q", got, tt.want)
@@ -291,7 +291,7 @@ func TestCommandsCanBePasted(t *testing.T) {
 	for width := 10; width < 70; width++ {
 		m.Resize(width, 24)
 		var pasted strings.Builder
-		for _, l := range m.command(command) {
+		for _, l := range m.wrapCommand(command) {
 			pasted.WriteString(m.paint(l) + "\n")
 		}
 		if got, err := exec.CommandContext(t.Context(), "sh", "-c", pasted.String()).CombinedOutput(); err != nil || string(got) != want {
@@ -303,22 +303,22 @@ func TestCommandsCanBePasted(t *testing.T) {
 // TestProblems: no master is ok while it has a problem.
 func TestProblems(t *testing.T) {
 	m := NewModel("")
-	m.Learn(healthy())
+	m.Apply(healthy())
 	for code, want := range map[string]string{"master_silent": "silent", "master_down": "sdown", "sentinels_active": "problem"} {
-		a := healthy().Answers
+		a := healthy().Poll
 		a.Status.Verdict = only(&sentinelv1.Finding{Code: code, Text: "why"})
-		m.Learn(News{Answers: a})
-		if got := m.shown[0]; got.status != want || got.note != "why" || m.ok != 2 {
-			t.Errorf("%s: the first master is %s (%s), and %d are ok; want %s (why), and 2", code, got.status, got.note, m.ok, want)
+		m.Apply(Update{Poll: a})
+		if got := m.shown[0]; got.status != want || got.note != "why" || m.okCount != 2 {
+			t.Errorf("%s: the first master is %s (%s), and %d are ok; want %s (why), and 2", code, got.status, got.note, m.okCount, want)
 		}
 	}
-	if m.Learn(held()); m.ok != 2 {
-		t.Errorf("%d masters are ok where one of three is held, want 2", m.ok)
+	if m.Apply(held()); m.okCount != 2 {
+		t.Errorf("%d masters are ok where one of three is held, want 2", m.okCount)
 	}
 	down := held()
 	down.Masters["orders"].Status = sentinelv1.MasterStatus_MASTER_STATUS_ODOWN
-	m.Learn(down)
-	if got := m.writes(m.rows["orders"], m.last.Detail); len(got) != 1 || got[0].style != plain {
+	m.Apply(down)
+	if got := m.fenceLines(m.rows["orders"], m.lastPoll.Detail); len(got) != 1 || got[0].style != plain {
 		t.Errorf("of a master that is down: got %v, want no word of a missing replica", got)
 	}
 }
@@ -342,20 +342,20 @@ func TestList(t *testing.T) {
 		{[]string{"f6", "I"}, "sessions: sessions orders cache"},
 	} {
 		m := NewModel("")
-		m.Learn(healthy())
+		m.Apply(healthy())
 		press(m, tt.keys...)
-		m.mark(m.place())
+		m.selectIndex(m.selectedIndex())
 		var names []string
 		for _, r := range m.shown {
 			names = append(names, r.name)
 		}
-		if got := m.at + ": " + strings.Join(names, " "); got != tt.want || m.Ended() {
-			t.Errorf("%q: got %q, ended %t; want %q", tt.keys, got, m.Ended(), tt.want)
+		if got := m.selected + ": " + strings.Join(names, " "); got != tt.want || m.HasQuit() {
+			t.Errorf("%q: got %q, ended %t; want %q", tt.keys, got, m.HasQuit(), tt.want)
 		}
 	}
 	for _, key := range []string{"q", "f10"} {
 		m := NewModel("")
-		if press(m, key); !m.Ended() {
+		if press(m, key); !m.HasQuit() {
 			t.Errorf("%s does not end it", key)
 		}
 	}
@@ -364,23 +364,23 @@ func TestList(t *testing.T) {
 // TestRemoved: what is no longer watched is no longer shown.
 func TestRemoved(t *testing.T) {
 	m := NewModel("")
-	m.Learn(healthy())
-	m.Learn(News{Masters: map[string]*sentinelv1.Master{"orders": nil}})
+	m.Apply(healthy())
+	m.Apply(Update{Masters: map[string]*sentinelv1.Master{"orders": nil}})
 	if v := m.View(); strings.Contains(v, "orders") || !strings.Contains(v, "sessions") {
 		t.Errorf("got %s\nwant it without orders alone", v)
 	}
-	m.Learn(News{Reset: true})
+	m.Apply(Update{Reset: true})
 	if v := m.View(); strings.Contains(v, "sessions") {
 		t.Errorf("after a reset: got %s\nwant it without masters", v)
 	}
 }
 
-func thousands() News {
+func thousands() Update {
 	n := healthy()
 	for i := range 10_000 {
 		name := fmt.Sprintf("master-%05d", i)
 		n.Masters[name] = group(name, i%250)
-		n.Answers.Checks = append(n.Answers.Checks, &sentinelv1.FailoverCheck{Name: name, Blockers: []*sentinelv1.Blocker{{Code: "no_replica", Detail: "none"}}})
+		n.Poll.Checks = append(n.Poll.Checks, &sentinelv1.FailoverCheck{Name: name, Blockers: []*sentinelv1.Blocker{{Code: "no_replica", Detail: "none"}}})
 	}
 	return n
 }
@@ -388,9 +388,9 @@ func thousands() News {
 // BenchmarkAnswers10000 is a round of answers with 10,000 masters, each of them with a remark, and the screen after it.
 func BenchmarkAnswers10000(b *testing.B) {
 	m, n := NewModel(""), thousands()
-	m.Learn(n)
+	m.Apply(n)
 	for b.Loop() {
-		m.Learn(News{Answers: n.Answers})
+		m.Apply(Update{Poll: n.Poll})
 		m.View()
 	}
 }
@@ -398,9 +398,9 @@ func BenchmarkAnswers10000(b *testing.B) {
 // BenchmarkKey10000 is a key that moves the mark among 10,000 masters, and the screen after it.
 func BenchmarkKey10000(b *testing.B) {
 	m := NewModel("")
-	m.Learn(thousands())
+	m.Apply(thousands())
 	for b.Loop() {
-		m.Key("pgdown", "")
+		m.HandleKey("pgdown", "")
 		m.View()
 	}
 }
@@ -408,10 +408,10 @@ func BenchmarkKey10000(b *testing.B) {
 // BenchmarkChange10000 is a change of one of 10,000 masters.
 func BenchmarkChange10000(b *testing.B) {
 	m := NewModel("")
-	m.Learn(thousands())
-	n := News{Masters: crash().Masters}
+	m.Apply(thousands())
+	n := Update{Masters: crash().Masters}
 	for b.Loop() {
-		m.Learn(n)
+		m.Apply(n)
 		m.View()
 	}
 }

@@ -34,12 +34,12 @@ type line struct {
 
 // View renders the whole screen.
 func (m *Model) View() string {
-	top, body, end := []line{m.headline()}, m.text(), m.foot()
+	top, body, end := []line{m.headline()}, m.pageLines(), m.footer()
 	if m.page == pageMasters {
-		top, body = slices.Concat(top, m.firstFindings(), m.cluster()), m.masters()
+		top, body = slices.Concat(top, m.topProblems(), m.clusterSummary()), m.masterList()
 		end = append(m.lastEvents(m.height/5), end...)
 	} else {
-		body = body[min(m.first, len(body)):]
+		body = body[min(m.scroll, len(body)):]
 	}
 	space := max(0, m.height-len(top)-len(end))
 	body = append(body[:min(space, len(body))], make([]line, max(0, space-len(body)))...)
@@ -54,7 +54,7 @@ func (m *Model) View() string {
 
 // paint truncates a line to the screen width and applies its colour.
 func (m *Model) paint(l line) string {
-	text := fit(strings.TrimRight(l.text, " "), m.width)
+	text := truncate(strings.TrimRight(l.text, " "), m.width)
 	switch {
 	case !m.colour || l.style == plain:
 		return text
@@ -64,7 +64,7 @@ func (m *Model) paint(l line) string {
 	return "\x1b[" + string(l.style) + "m" + text + "\x1b[m"
 }
 
-func fit(text string, width int) string {
+func truncate(text string, width int) string {
 	return ansi.Truncate(text, width, ".."[:min(2, max(0, width))])
 }
 
@@ -103,17 +103,17 @@ func table(rows [][]string, styles []style) []line {
 	return out
 }
 
-// cluster returns the summary line and the node table.
-func (m *Model) cluster() []line {
-	s := m.last.Status
+// clusterSummary returns the summary line and the node table.
+func (m *Model) clusterSummary() []line {
+	s := m.lastPoll.Status
 	if s == nil {
 		return nil
 	}
 	out := []line{{plain, fmt.Sprintf(" %s: %d of %d masters ok, %d down, %d failing over; leader %s; %s UTC", render.Printable(s.GetClusterName()),
-		m.ok, len(m.rows), s.GetMastersSdown()+s.GetMastersOdown(), s.GetFailoversOpen(), cmp.Or(s.GetLeaderNodeId(), "unknown"),
+		m.okCount, len(m.rows), s.GetMastersSdown()+s.GetMastersOdown(), s.GetFailoversOpen(), cmp.Or(s.GetLeaderNodeId(), "unknown"),
 		m.now.UTC().Format(time.TimeOnly))}}
 	rows, styles := [][]string{{"NODE", "ROLE", "REACHABLE", "LAG", "UPTIME", "SEES DOWN", "GRPC", "VERSION"}}, []style{head}
-	nodes := slices.Clone(m.last.Nodes)
+	nodes := slices.Clone(m.lastPoll.Nodes)
 	missing := func(n *sentinelv1.Node) bool { return n.Role == nil || n.Heard != nil && !n.GetHeard() }
 	// List unreachable nodes first, because not all nodes may fit.
 	slices.SortStableFunc(nodes, func(a, b *sentinelv1.Node) int {
@@ -144,20 +144,20 @@ func (m *Model) cluster() []line {
 	return append(out, table(rows, styles)...)
 }
 
-// masters returns the visible part of the master list, and scrolls it to show the selection.
-func (m *Model) masters() []line {
-	space, at := m.space(), m.place()
-	m.first = max(0, min(m.first, at, len(m.shown)-space), at-space+1)
-	part := m.shown[min(m.first, len(m.shown)):min(m.first+space, len(m.shown))]
+// masterList returns the visible part of the master list, and scrolls it to show the selection.
+func (m *Model) masterList() []line {
+	space, at := m.bodyHeight(), m.selectedIndex()
+	m.scroll = max(0, min(m.scroll, at, len(m.shown)-space), at-space+1)
+	part := m.shown[min(m.scroll, len(m.shown)):min(m.scroll+space, len(m.shown))]
 	heads := []string{"MASTER", "STATUS", "ADDRESS", "EPOCH", "REPLICAS", "NOTE"}
-	if i := slices.Index(heads, orders[m.sort].head); i >= 0 {
-		heads[i] += map[bool]string{true: "^", false: "*"}[m.upward]
+	if i := slices.Index(heads, sortColumns[m.sort].head); i >= 0 {
+		heads[i] += map[bool]string{true: "^", false: "*"}[m.reversed]
 	}
 	rows, styles := [][]string{heads}, []style{head}
 	for i, r := range part {
 		s := []style{bad, bad, busy, bad, bad, busy, plain, plain}[r.rank]
-		name := "  " + fit(r.name, max(8, m.width/3))
-		if m.first+i == at {
+		name := "  " + truncate(r.name, max(8, m.width/3))
+		if m.scroll+i == at {
 			name, s = "> "+name[2:], marked
 		}
 		rows = append(rows, []string{name, r.status, r.address, fmt.Sprint(r.m.GetEpoch()), r.replicas, cmp.Or(r.note, " ")})
@@ -167,17 +167,17 @@ func (m *Model) masters() []line {
 	out := table(rows, styles)
 	if len(m.shown) == 0 && m.filter != "" {
 		out = append(out, line{plain, "   No master matches the filter " + m.filter})
-	} else if s := m.last.Status; s != nil && s.GetMasters() == 0 {
+	} else if s := m.lastPoll.Status; s != nil && s.GetMasters() == 0 {
 		out = append(out, line{plain, "   No masters are monitored. Run: sentinelctl monitor NAME HOST PORT QUORUM"})
 	}
 	return out
 }
 
-// space returns how many masters, or lines of another page, fit on the screen.
-func (m *Model) space() int {
-	used := 1 + len(m.foot())
+// bodyHeight returns how many masters, or lines of another page, fit on the screen.
+func (m *Model) bodyHeight() int {
+	used := 1 + len(m.footer())
 	if m.page == pageMasters {
-		used += len(m.firstFindings()) + len(m.cluster()) + 1 + len(m.lastEvents(m.height/5))
+		used += len(m.topProblems()) + len(m.clusterSummary()) + 1 + len(m.lastEvents(m.height/5))
 	}
 	return max(1, m.height-used)
 }
@@ -213,11 +213,11 @@ func eventText(e *sentinelv1.Event) string {
 	if e.GetMaster() != "" {
 		text += e.GetMaster() + "  "
 	}
-	return render.Printable(text + render.Happened(e))
+	return render.Printable(text + render.DescribeEvent(e))
 }
 
-// foot returns the bottom lines: the caption, and the prompt or key bar.
-func (m *Model) foot() []line {
+// footer returns the bottom lines: the caption, and the prompt or key bar.
+func (m *Model) footer() []line {
 	var out []line
 	if m.caption != "" {
 		out = m.wrap(busy, 1, m.caption)
@@ -235,13 +235,13 @@ func (m *Model) foot() []line {
 	return append(out, line{marked, " F1Help  F3Search  F4Filter  F5Problems  F6Sort  F7Events  EnterMaster  F10Quit"})
 }
 
-// text returns all lines of the current page, or nil for the master list.
-func (m *Model) text() []line {
+// pageLines returns all lines of the current page, or nil for the master list.
+func (m *Model) pageLines() []line {
 	switch m.page {
 	case pageMaster:
-		return m.master()
+		return m.masterPage()
 	case pageProblems:
-		return m.allFindings()
+		return m.findingsPage()
 	case pageEvents:
 		out := []line{{head, " EVENTS, newest first"}}
 		return append(out, m.eventsOf("")...)

@@ -55,8 +55,8 @@ func TestManyPausedMasters(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	a := asker{cluster: c, timeout: time.Minute, words: error.Error}
-	if got := a.round(t.Context()); got.Err != "" || len(got.Checks) != node.many {
+	a := fetcher{cluster: c, timeout: time.Minute, formatError: error.Error}
+	if got := a.pollOnce(t.Context()); got.Err != "" || len(got.Checks) != node.many {
 		t.Errorf("got %d masters, %q; want %d", len(got.Checks), got.Err, node.many)
 	}
 }

@@ -33,15 +33,15 @@ type Survey struct {
 // message that cannot be mistaken for a Sentinel's. It returns an error only if INFO or the
 // connection fails.
 func (c *Conn) Survey(ctx context.Context, channel string, keep func(Client) bool) (*Survey, error) {
-	commands := append(slices.Clone(c.infos()), c.commandInfo(), []string{"PUBSUB", "NUMSUB", channel})
-	replies, err := c.exchange(ctx, maxList, commands...)
+	commands := append(slices.Clone(c.nextInfoCommands()), c.commandInfo(), []string{"PUBSUB", "NUMSUB", channel})
+	replies, err := c.exchange(ctx, maxLargeReply, commands...)
 	if err != nil {
 		return nil, err
 	}
 	n := len(replies) - 2
 	s := &Survey{}
-	s.Lacks, s.LacksUnknown = c.lacks(replies[n])
-	s.Listening, s.ListeningUnknown = c.subscribers(replies[n+1])
+	s.Lacks, s.LacksUnknown = c.parseMissingCommands(replies[n])
+	s.Listening, s.ListeningUnknown = c.parseSubscribers(replies[n+1])
 	if s.Info, err = c.parseInfo(replies[:n]); err != nil {
 		return nil, err
 	}
@@ -55,70 +55,70 @@ func (c *Conn) Survey(ctx context.Context, channel string, keep func(Client) boo
 	return s, nil
 }
 
-// wrong returns the error for a reply of an unexpected type: the reply itself if it is a
+// unexpectedReply returns the error for a reply of an unexpected type: the reply itself if it is a
 // [ReplyError], and a protocol error otherwise.
-func (c *Conn) wrong(command string, reply any) error {
+func (c *Conn) unexpectedReply(command string, reply any) error {
 	if refused, ok := reply.(ReplyError); ok {
 		return refused
 	}
-	return c.fault([]string{command}, fmt.Errorf("%w: unexpected reply of type %T", errProtocol, reply))
+	return c.wrapError([]string{command}, fmt.Errorf("%w: unexpected reply of type %T", errProtocol, reply))
 }
 
-// subscribers parses the reply to PUBSUB NUMSUB for one channel.
-func (c *Conn) subscribers(reply any) (int64, error) {
+// parseSubscribers parses the reply to PUBSUB NUMSUB for one channel.
+func (c *Conn) parseSubscribers(reply any) (int64, error) {
 	if pair, ok := reply.([]any); ok && len(pair) == 2 {
 		if n, ok := pair[1].(int64); ok {
 			return n, nil
 		}
 	}
-	return 0, c.wrong("pubsub", reply)
+	return 0, c.unexpectedReply("pubsub", reply)
 }
 
 // Listen subscribes to a channel and calls handle for each message, until handle returns false or
 // ctx is canceled. The connection is unusable afterwards.
-func (c *Conn) Listen(ctx context.Context, channel string, heard func(message string) bool) error {
+func (c *Conn) Listen(ctx context.Context, channel string, handle func(message string) bool) error {
 	if _, err := c.Do(ctx, "SUBSCRIBE", channel); err != nil {
 		return err
 	}
-	c.failed = errListens
+	c.failed = errSubscribed
 	for {
 		var push []any
-		err := c.within(ctx, func() (err error) {
-			push, err = c.in.push()
+		err := c.withContext(ctx, func() (err error) {
+			push, err = c.in.readPush()
 			return err
 		})
 		if err != nil {
-			return c.fault([]string{"subscribe"}, err)
+			return c.wrapError([]string{"subscribe"}, err)
 		}
 		message, ok := push[len(push)-1].(string)
-		if ok && push[0] == "message" && !heard(message) {
+		if ok && push[0] == "message" && !handle(message) {
 			return nil
 		}
 	}
 }
 
-// needs lists the commands that monitoring and failovers use.
-var needs = []string{"REPLICAOF", "SLAVEOF", "CONFIG", "CLIENT", "MULTI", "EXEC", "INFO", "PING"}
+// requiredCommands lists the commands that monitoring and failovers use.
+var requiredCommands = []string{"REPLICAOF", "SLAVEOF", "CONFIG", "CLIENT", "MULTI", "EXEC", "INFO", "PING"}
 
-// commandInfo returns the COMMAND INFO command that asks for [needs] under their configured names.
+// commandInfo returns the COMMAND INFO command that asks for [requiredCommands] under their configured names.
 func (c *Conn) commandInfo() []string {
 	command := []string{"COMMAND", "INFO"}
-	for _, name := range needs {
-		command = append(command, c.called(name))
+	for _, name := range requiredCommands {
+		command = append(command, c.commandName(name))
 	}
 	return command
 }
 
-// lacks parses the reply to [Conn.commandInfo] and returns the unknown commands in lower case.
-func (c *Conn) lacks(reply any) ([]string, error) {
+// parseMissingCommands parses the reply to [Conn.commandInfo] and returns the unknown commands in lower case.
+func (c *Conn) parseMissingCommands(reply any) ([]string, error) {
 	known, ok := reply.([]any)
-	if !ok || len(known) != len(needs) {
-		return nil, c.wrong("command", reply)
+	if !ok || len(known) != len(requiredCommands) {
+		return nil, c.unexpectedReply("command", reply)
 	}
 	var lacks []string
 	for i, entry := range known {
 		if entry == nil {
-			lacks = append(lacks, strings.ToLower(needs[i]))
+			lacks = append(lacks, strings.ToLower(requiredCommands[i]))
 		}
 	}
 	// REPLICAOF and SLAVEOF are aliases. Redis before 5 knows only SLAVEOF.

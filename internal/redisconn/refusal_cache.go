@@ -13,16 +13,16 @@ type Refused map[string]ReplyError
 // refusals are added to r.
 func (c *Conn) Spare(r Refused) { c.refused = r }
 
-// sendUnrefused is like [Conn.send], but answers previously refused commands from the cache.
-func (c *Conn) sendUnrefused(ctx context.Context, limit int, commands [][]string) ([]any, error) {
+// sendUnlessRefused is like [Conn.send], but answers previously refused commands from the cache.
+func (c *Conn) sendUnlessRefused(ctx context.Context, limit int, commands [][]string) ([]any, error) {
 	replies := make([]any, len(commands))
 	var fresh [][]string
-	var places []int
+	var indexes []int
 	for i, command := range commands {
 		if refusal, known := c.refused[strings.Join(command, " ")]; known {
 			replies[i] = refusal
 		} else {
-			fresh, places = append(fresh, command), append(places, i)
+			fresh, indexes = append(fresh, command), append(indexes, i)
 		}
 	}
 	if len(fresh) == 0 {
@@ -33,8 +33,8 @@ func (c *Conn) sendUnrefused(ctx context.Context, limit int, commands [][]string
 		return nil, err
 	}
 	for i, reply := range got {
-		replies[places[i]] = reply
-		if refusal, is := reply.(ReplyError); is && (refusal.forbids() || refusal.isUnknown()) {
+		replies[indexes[i]] = reply
+		if refusal, is := reply.(ReplyError); is && (refusal.isNoPerm() || refusal.isUnknown()) {
 			c.refused[strings.Join(fresh[i], " ")] = refusal
 		}
 	}

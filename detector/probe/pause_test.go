@@ -65,8 +65,8 @@ func TestLateDeadlineWithTheAnswerWaiting(t *testing.T) {
 				t.Fatalf("got %+v; want it up", o)
 			}
 		}
-		if n := r.verdicts.n.Load(); n != 0 {
-			t.Errorf("got %d verdicts; want 0", n)
+		if n := r.sdowns.n.Load(); n != 0 {
+			t.Errorf("got %d SDOWNs; want 0", n)
 		}
 	})
 }
@@ -87,8 +87,8 @@ func TestAnswerThatArrivedInAShortStall(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		i.Resume()
 		time.Sleep(2 * time.Second)
-		if o := r.observe(master); o.Down || r.verdicts.n.Load() != 0 {
-			t.Errorf("got %+v, %d verdicts; want it up, and no verdict", o, r.verdicts.n.Load())
+		if o := r.observe(master); o.Down || r.sdowns.n.Load() != 0 {
+			t.Errorf("got %+v, %d SDOWNs; want it up, and no SDOWN", o, r.sdowns.n.Load())
 		}
 	})
 }
@@ -98,21 +98,21 @@ func TestPauseOfTheProcessIsNotCounted(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
 		time.Sleep(900 * time.Millisecond)
-		w, _ := r.fleet.watch(addrOf(master))
-		w.paused(99 * time.Millisecond)
-		w.paused(300 * time.Millisecond)
+		w, _ := r.fleet.lookupWatch(addrOf(master))
+		w.handleProcessPause(99 * time.Millisecond)
+		w.handleProcessPause(300 * time.Millisecond)
 		if took := r.downAfter(master, 2*time.Second); took != time.Second {
-			t.Errorf("the verdict fell %v after the pause, want down-after", took)
+			t.Errorf("SDOWN came %v after the pause, want down-after", took)
 		}
 	})
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
 		r.downAfter(master, 2*time.Second)
-		w, _ := r.fleet.watch(addrOf(master))
-		w.paused(time.Minute)
+		w, _ := r.fleet.lookupWatch(addrOf(master))
+		w.handleProcessPause(time.Minute)
 		synctest.Wait()
 		if !r.observe(master).Down {
-			t.Error("a pause took a verdict back")
+			t.Error("a pause took an SDOWN back")
 		}
 	})
 }
@@ -131,14 +131,14 @@ func TestLateDeadlineIsDoubted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withGroup(t, func(r *harness) {
 				time.Sleep(time.Millisecond) // the process's own beat comes at full tenths of a second
-				w, _ := r.fleet.watch(addrOf(master))
+				w, _ := r.fleet.lookupWatch(addrOf(master))
 				w.mu.Lock()
 				w.track.Broken(time.Now().Add(-2*time.Second), raftfsm.CauseRefused)
-				w.judge(time.Now(), stall(r.fleet))
+				w.updateDownState(time.Now(), stall(r.fleet))
 				deadline, ok := w.track.Deadline(w.plan.limits)
 				w.mu.Unlock()
-				if !ok || time.Until(deadline) != time.Second || r.verdicts.n.Load() != 0 {
-					t.Errorf("deadline in %v %v, %d verdicts; want a deadline in 1s, and no verdict", time.Until(deadline), ok, r.verdicts.n.Load())
+				if !ok || time.Until(deadline) != time.Second || r.sdowns.n.Load() != 0 {
+					t.Errorf("deadline in %v %v, %d SDOWNs; want a deadline in 1s, and no SDOWN", time.Until(deadline), ok, r.sdowns.n.Load())
 				}
 			})
 		})
@@ -160,7 +160,7 @@ func TestSecondConnection(t *testing.T) {
 		r.net.Add(master)
 		r.fakeCluster.monitor("m", master)
 		r.start()
-		time.Sleep(3 * rightsTick / 2) // there is a connection more while it asks for its rights
+		time.Sleep(3 * inspectTick / 2) // there is a connection more while it asks for its rights
 		for range 10 {
 			time.Sleep(time.Second)
 			mute.Store(new(net.Conn)) // whoever reads next is cut off for ever
@@ -172,8 +172,8 @@ func TestSecondConnection(t *testing.T) {
 				t.Fatalf("got %d connections; want 1", n)
 			}
 		}
-		if n := r.verdicts.n.Load(); n != 0 {
-			t.Errorf("got %d verdicts; want 0", n)
+		if n := r.sdowns.n.Load(); n != 0 {
+			t.Errorf("got %d SDOWNs; want 0", n)
 		}
 	})
 }

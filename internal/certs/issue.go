@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	authorityLife = 10 * 365 * 24 * time.Hour
-	leafLife      = 825 * 24 * time.Hour // The longest lifetime that some clients accept.
+	caLifetime   = 10 * 365 * 24 * time.Hour
+	leafLifetime = 825 * 24 * time.Hour // The longest lifetime that some clients accept.
 )
 
 // Authority is a CA that signs the certificates of a cluster.
@@ -42,13 +42,13 @@ func OpenAuthority(dir, name string) (a *Authority, made bool, err error) {
 		text, err := os.ReadFile(certFile)
 		return &Authority{cert: pair.Leaf, key: pair.PrivateKey.(crypto.Signer), PEM: text}, false, err
 	}
-	template := newTemplate(name, authorityLife)
+	template := newTemplate(name, caLifetime)
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	cert, key, err := sign(template, nil)
 	if err != nil {
 		return nil, false, err
 	}
-	if err := write(certFile, keyFile, cert, key); err != nil {
+	if err := createPair(certFile, keyFile, cert, key); err != nil {
 		return nil, false, err
 	}
 	a, _, err = OpenAuthority(dir, name)
@@ -58,7 +58,7 @@ func OpenAuthority(dir, name string) (a *Authority, made bool, err error) {
 // Issue writes a new key and a certificate for the given IP addresses and DNS names. The
 // certificate is valid for both server and client authentication.
 func (a *Authority) Issue(certFile, keyFile, name string, hosts ...string) error {
-	template := newTemplate(name, leafLife)
+	template := newTemplate(name, leafLifetime)
 	// OpenSSL treats a certificate with the same subject as its issuer as self-signed and rejects
 	// it.
 	template.Subject.OrganizationalUnit = []string{"member"}
@@ -74,7 +74,7 @@ func (a *Authority) Issue(certFile, keyFile, name string, hosts ...string) error
 	if err != nil {
 		return err
 	}
-	return write(certFile, keyFile, cert, key)
+	return createPair(certFile, keyFile, cert, key)
 }
 
 func newTemplate(name string, life time.Duration) *x509.Certificate {
@@ -108,8 +108,8 @@ func sign(template *x509.Certificate, by *Authority) (cert, key []byte, err erro
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), nil
 }
 
-// write creates the key file and the certificate file. It fails if either exists.
-func write(certFile, keyFile string, cert, key []byte) error {
+// createPair creates the key file and the certificate file. It fails if either exists.
+func createPair(certFile, keyFile string, cert, key []byte) error {
 	if _, err := tls.X509KeyPair(cert, key); err != nil {
 		return err
 	}

@@ -20,13 +20,13 @@ func (f *Fleet) Unjudged(s *raftfsm.State) []string {
 // started. Once the result is 0 it stays 0, so that instances added later do not make the node look
 // newly started.
 func (f *Fleet) Untried(s *raftfsm.State) int {
-	if f.allTried.Load() || f.o.Observer {
+	if f.allTried.Load() || f.opts.Observer {
 		return 0
 	}
 	n := 0
 	for m := range s.Masters() {
 		for i := range m.Instances {
-			if w, ok := f.watch(m.Instances[i].Addr); !ok || !w.tried.Load() {
+			if w, ok := f.lookupWatch(m.Instances[i].Addr); !ok || !w.tried.Load() {
 				n++
 			}
 		}

@@ -17,7 +17,7 @@ func TestFormerLoginIsReported(t *testing.T) {
 			t.Error("it is not reported that the replica rejects the new password")
 		}
 		r.at(replica).SetAuth("", "new")
-		time.Sleep(2 * rightsRetry)
+		time.Sleep(2 * inspectRetryDelay)
 		if r.observe(replica).FormerLogin {
 			t.Error("it is still reported")
 		}
@@ -50,7 +50,7 @@ func TestANodeKnowsItsRights(t *testing.T) {
 		}
 		want("new", "replicaof")
 		r.at(replica).Deny()
-		time.Sleep(rightsRetry + 2*rightsTick)
+		time.Sleep(inspectRetryDelay + 2*inspectTick)
 		want("given what it lacked")
 		before := asked()
 		r.at(replica).Deny("replicaof", "slaveof")
@@ -59,7 +59,7 @@ func TestANodeKnowsItsRights(t *testing.T) {
 		if n := asked() - before; n != 0 {
 			t.Errorf("asked %d times without a reason; want 0", n)
 		}
-		time.Sleep(rightsEvery)
+		time.Sleep(inspectInterval)
 		want("asked now and then", "replicaof")
 
 		r.at(replica).Crash()
@@ -98,11 +98,11 @@ func TestModulesAreRemembered(t *testing.T) {
 		want("after a restart", replica, "search")
 
 		r.at(master).SetMaxClients(1)
-		time.Sleep(rightsEvery)
+		time.Sleep(inspectInterval)
 		want("after a failed check", master, "ReJSON", "search")
 
 		r.at(master).Crash()
-		time.Sleep(2 * rightsRetry)
+		time.Sleep(2 * inspectRetryDelay)
 		want("after a crash", master, "ReJSON", "search")
 	})
 }

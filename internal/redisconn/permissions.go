@@ -14,36 +14,36 @@ var (
 	errNoMulti   = errors.New("the other commands cannot be checked without MULTI")
 )
 
-// use is a command whose permission is checked. Its arguments would change no role and close no
+// commandCheck is a command whose permission is checked. Its arguments would change no role and close no
 // connection even if it were executed.
-type use struct {
+type commandCheck struct {
 	args []string
-	// lesser is true if a failover does not need the command, but a switchover has more client
+	// switchoverOnly is true if a failover does not need the command, but a switchover has more client
 	// impact without it.
-	lesser bool
-	// option is true if only an optional feature needs the command.
-	option bool
+	switchoverOnly bool
+	// optionOnly is true if only an optional feature needs the command.
+	optionOnly bool
 }
 
-// used lists the commands to check. MULTI and EXEC are checked separately.
-var used = []use{
+// commandChecks lists the commands to check. MULTI and EXEC are checked separately.
+var commandChecks = []commandCheck{
 	{args: []string{"PING"}},
 	{args: []string{"INFO", "server"}},
 	{args: []string{"CLIENT", "SETNAME", "sentineld-inspect"}},
-	{args: []string{"CLIENT", "LIST"}, lesser: true},
+	{args: []string{"CLIENT", "LIST"}, switchoverOnly: true},
 	{args: []string{"CLIENT", "KILL", "ID", "0"}},
-	{args: []string{"CLIENT", "PAUSE", "never", "WRITE"}, lesser: true},
-	{args: []string{"CLIENT", "UNPAUSE"}, lesser: true},
+	{args: []string{"CLIENT", "PAUSE", "never", "WRITE"}, switchoverOnly: true},
+	{args: []string{"CLIENT", "UNPAUSE"}, switchoverOnly: true},
 	{args: []string{"CONFIG", "REWRITE"}},
-	{args: []string{"CONFIG", "GET", toWrite}, option: true},
-	{args: []string{"CONFIG", "SET", toWrite, "never"}, option: true},
+	{args: []string{"CONFIG", "GET", minReplicasToWrite}, optionOnly: true},
+	{args: []string{"CONFIG", "SET", minReplicasToWrite, "never"}, optionOnly: true},
 	{args: []string{"REPLICAOF", "nobody", "none"}},
 	{args: []string{"SLAVEOF", "nobody", "none"}},
 }
 
-// Rights lists the commands that an instance rejects, in lower case, such as "client kill". A
+// Permissions lists the commands that an instance rejects, in lower case, such as "client kill". A
 // command is not listed if an equivalent one is available.
-type Rights struct {
+type Permissions struct {
 	// Denied and Missing are commands that a failover needs. The user lacks the ACL permission for
 	// those in Denied, and the instance does not know those in Missing under their configured
 	// names.
@@ -62,7 +62,7 @@ type Rights struct {
 // connection is unusable afterwards.
 //
 // If the check is incomplete, Rights returns the partial result together with an error.
-func (c *Conn) Rights(ctx context.Context) (r Rights, err error) {
+func (c *Conn) Rights(ctx context.Context) (r Permissions, err error) {
 	defer func() {
 		if c.failed == nil {
 			c.failed = errDiscarded
@@ -73,7 +73,7 @@ func (c *Conn) Rights(ctx context.Context) (r Rights, err error) {
 	for _, command := range []string{"MULTI", "EXEC", "MULTI"} {
 		replies, err := c.exchange(ctx, maxReply, []string{command})
 		if err == nil {
-			err = r.note(use{args: []string{command}}, replies[0])
+			err = r.recordReply(commandCheck{args: []string{command}}, replies[0])
 		}
 		if err != nil {
 			return r, err
@@ -82,16 +82,16 @@ func (c *Conn) Rights(ctx context.Context) (r Rights, err error) {
 			return r, errNoMulti
 		}
 	}
-	commands := make([][]string, len(used))
-	for i, u := range used {
+	commands := make([][]string, len(commandChecks))
+	for i, u := range commandChecks {
 		commands[i] = u.args
 	}
 	replies, err := c.exchange(ctx, maxReply, commands...)
 	if err != nil {
 		return r, err
 	}
-	for i, u := range used {
-		err = errors.Join(err, r.note(u, replies[i]))
+	for i, u := range commandChecks {
+		err = errors.Join(err, r.recordReply(u, replies[i]))
 	}
 	// Either of REPLICAOF and SLAVEOF is enough. If both are rejected, report only REPLICAOF.
 	other := slices.Contains(slices.Concat(r.Denied, r.Missing), "slaveof")
@@ -100,23 +100,23 @@ func (c *Conn) Rights(ctx context.Context) (r Rights, err error) {
 	return r, err
 }
 
-// note adds a command to the matching list if its reply says that it is forbidden or unknown. It
+// recordReply adds a command to the matching list if its reply says that it is forbidden or unknown. It
 // returns an error if the command was rejected for an unexpected reason.
-func (r *Rights) note(u use, reply any) error {
+func (r *Permissions) recordReply(u commandCheck, reply any) error {
 	refusal, refused := reply.(ReplyError)
-	name := nameOf(u.args)
+	name := aclName(u.args)
 	switch {
 	case !refused, name == "multi" && strings.Contains(refusal.Text, "can not be nested"):
 		// The nesting error proves that a transaction is open.
 	case refusal.isOOM():
 		r.OutOfMemory = true
-	case !refusal.forbids() && !refusal.isUnknown():
+	case !refusal.isNoPerm() && !refusal.isUnknown():
 		return fmt.Errorf("%s: %w", name, refusal)
-	case u.option:
+	case u.optionOnly:
 		r.Options = append(r.Options, name)
-	case u.lesser:
+	case u.switchoverOnly:
 		r.Switchover = append(r.Switchover, name)
-	case refusal.forbids():
+	case refusal.isNoPerm():
 		r.Denied = append(r.Denied, name)
 	default:
 		r.Missing = append(r.Missing, name)
@@ -124,17 +124,17 @@ func (r *Rights) note(u use, reply any) error {
 	return nil
 }
 
-// nameOf returns the command name in lower case, with the subcommand for CLIENT and CONFIG.
-func nameOf(args []string) string {
+// aclName returns the command name in lower case, with the subcommand for CLIENT and CONFIG.
+func aclName(args []string) string {
 	if args[0] == "CLIENT" || args[0] == "CONFIG" {
 		return strings.ToLower(args[0] + " " + args[1])
 	}
 	return strings.ToLower(args[0])
 }
 
-// FailoverRights returns the rejected commands without which a failover is impossible, in lower
-// case. As with [Conn.Rights], the connection is unusable afterwards.
-func (c *Conn) FailoverRights(ctx context.Context) (denied []string, err error) {
+// DeniedFailoverCommands returns the rejected commands without which a failover is impossible, in lower
+// case. As with [Conn.Permissions], the connection is unusable afterwards.
+func (c *Conn) DeniedFailoverCommands(ctx context.Context) (denied []string, err error) {
 	r, err := c.Rights(ctx)
 	for _, name := range slices.Concat(r.Denied, r.Missing) {
 		if name == "info" || name == "replicaof" {
@@ -156,8 +156,8 @@ func (c *Conn) MayReadWrites(ctx context.Context) error {
 	}
 	defer func() { _ = c.Close() }()
 	reply, err := c.Do(ctx, "PSYNC", "?", "-1")
-	if refusal, refused := errors.AsType[ReplyError](err); refused && !refusal.forbids() && !refusal.isUnknown() {
+	if refusal, refused := errors.AsType[ReplyError](err); refused && !refusal.isNoPerm() && !refusal.isUnknown() {
 		return nil
 	}
-	return cmp.Or(err, c.wrong("psync", reply))
+	return cmp.Or(err, c.unexpectedReply("psync", reply))
 }

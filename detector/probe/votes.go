@@ -36,37 +36,37 @@ func stanceOf(o detector.Observation) stance {
 	return stanceNone
 }
 
-// reporter keeps this node's votes in the replicated state equal to its current observations. It is
+// voteReporter keeps this node's votes in the replicated state equal to its current observations. It is
 // level-triggered: if a report is lost, rejected or expires, the difference remains and is proposed
 // again.
-type reporter struct {
-	marks
+type voteReporter struct {
+	dirtyGroups
 	f    *Fleet
 	loop watchdog.Loop
 	// Only the reporter's goroutine uses the fields below.
-	doubts detector.Brake
-	// counted is the cached census, which was taken at countedAt.
-	counted   detector.Census
-	countedAt time.Time
+	brakeState detector.Brake
+	// lastCensus is the cached census, which was taken at lastCensusAt.
+	lastCensus   detector.Census
+	lastCensusAt time.Time
 }
 
 // The timeout of one proposal, and the range of the backoff between failed proposals.
 const (
 	proposeTimeout = time.Second
-	firstRetry     = 20 * time.Millisecond
-	lastRetry      = 250 * time.Millisecond
+	minRetryDelay  = 20 * time.Millisecond
+	maxRetryDelay  = 250 * time.Millisecond
 )
 
-func newReporter(f *Fleet) *reporter {
-	return &reporter{marks: newMarks(), f: f}
+func newVoteReporter(f *Fleet) *voteReporter {
+	return &voteReporter{dirtyGroups: newDirtyGroups(), f: f}
 }
 
 // run proposes vote changes until ctx is canceled. One proposal is in flight at a time, and it
 // contains all pending changes.
-func (r *reporter) run(ctx context.Context) {
+func (r *voteReporter) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	wait := firstRetry
+	wait := minRetryDelay
 	for {
 		select {
 		case <-ctx.Done():
@@ -76,19 +76,19 @@ func (r *reporter) run(ctx context.Context) {
 		}
 		for ctx.Err() == nil {
 			r.loop.Step()
-			report, withheld := r.difference(r.f.o.Cluster.State())
+			report, withheld := r.pendingReport(r.f.opts.Cluster.State())
 			if report == nil {
-				wait = firstRetry
+				wait = minRetryDelay
 				timer.Stop()
 				if withheld {
-					timer.Reset(brakeRetry)
+					timer.Reset(brakeRecheckInterval)
 				}
 				break
 			}
 			r.loop.Rest()
 			if !r.propose(ctx, report) {
 				timer.Reset(wait)
-				wait = min(2*wait, lastRetry)
+				wait = min(2*wait, maxRetryDelay)
 				break
 			}
 		}
@@ -98,28 +98,28 @@ func (r *reporter) run(ctx context.Context) {
 
 // propose submits a report and returns true if it was accepted. Otherwise the caller should back
 // off.
-func (r *reporter) propose(ctx context.Context, report *raftlogv1.Report) bool {
+func (r *voteReporter) propose(ctx context.Context, report *raftlogv1.Report) bool {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	c := &raftlogv1.Command{Header: header(r.f.o.Cluster), Op: &raftlogv1.Command_Report{Report: report}}
-	res, err := r.f.o.Cluster.Propose(ctx, c)
+	c := &raftlogv1.Command{Header: newHeader(r.f.opts.Cluster), Op: &raftlogv1.Command_Report{Report: report}}
+	res, err := r.f.opts.Cluster.Propose(ctx, c)
 	switch {
 	case err != nil:
-		r.f.o.Log.Debug("report not committed; retrying", "down", len(report.GetDown()), "up", len(report.GetUp()),
+		r.f.opts.Log.Debug("report not committed; retrying", "down", len(report.GetDown()), "up", len(report.GetUp()),
 			"error", err)
 		return false
 	case res.Code != raftfsm.OK:
-		r.f.o.Log.Debug("report rejected; re-evaluating", "error", res.Err())
+		r.f.opts.Log.Debug("report rejected; re-evaluating", "error", res.Err())
 		return false
 	}
 	return true
 }
 
-// difference returns the report that brings this node's votes in line with its observations, or nil
+// pendingReport returns the report that brings this node's votes in line with its observations, or nil
 // if there is nothing to report. Groups without a difference are unmarked. If the brake is engaged,
 // new votes that would count toward a quorum are left out, and withheld is true.
-func (r *reporter) difference(s *raftfsm.State) (report *raftlogv1.Report, withheld bool) {
-	self := r.f.o.Cluster.RaftID()
+func (r *voteReporter) pendingReport(s *raftfsm.State) (report *raftlogv1.Report, withheld bool) {
+	self := r.f.opts.Cluster.RaftID()
 	node, registered := s.Node(self)
 	if !registered {
 		return nil, false // The groups stay marked, and the registration will wake the reporter.
@@ -131,7 +131,7 @@ func (r *reporter) difference(s *raftfsm.State) (report *raftlogv1.Report, withh
 			continue
 		}
 		before := len(report.GetDown()) + len(report.GetUp())
-		r.compare(m, self, report)
+		r.addVoteChanges(m, self, report)
 		if len(report.GetDown())+len(report.GetUp()) > before {
 			r.mark(name)
 		}
@@ -139,8 +139,8 @@ func (r *reporter) difference(s *raftfsm.State) (report *raftlogv1.Report, withh
 	counts := func(v *raftlogv1.Verdict) bool { return raftfsm.Counts(v.GetCause()) }
 	switch {
 	case !slices.ContainsFunc(report.GetDown(), counts):
-		r.release()
-	case r.brake(s):
+		r.releaseBrake()
+	case r.updateBrake(s):
 		report.Down, withheld = slices.DeleteFunc(report.GetDown(), counts), true
 	}
 	if len(report.GetDown())+len(report.GetUp()) == 0 {
@@ -149,12 +149,12 @@ func (r *reporter) difference(s *raftfsm.State) (report *raftlogv1.Report, withh
 	return report, withheld
 }
 
-// compare adds the vote changes of one group to the report. It skips instances whose snapshot is
+// addVoteChanges adds the vote changes of one group to the report. It skips instances whose snapshot is
 // from another generation of the group, because those are about to get a new plan, which marks the
 // group again.
-func (r *reporter) compare(m *raftfsm.Master, self string, report *raftlogv1.Report) {
+func (r *voteReporter) addVoteChanges(m *raftfsm.Master, self string, report *raftlogv1.Report) {
 	for _, in := range m.Instances {
-		w, ok := r.f.watch(in.Addr)
+		w, ok := r.f.lookupWatch(in.Addr)
 		if !ok {
 			continue
 		}

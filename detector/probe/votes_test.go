@@ -27,7 +27,7 @@ func TestReportsOfOneMomentAreOneEntry(t *testing.T) {
 			}
 		}
 		if down != 3 {
-			t.Errorf("%d verdicts reported, want 3", down)
+			t.Errorf("%d down votes reported, want 3", down)
 		}
 	})
 }
@@ -68,7 +68,7 @@ func TestExpiredReportIsMadeAgain(t *testing.T) {
 			}}})
 			synctest.Wait()
 			if len(r.fakeCluster.votes(master)) != 1 {
-				t.Error("an expired verdict that still holds was not reported again")
+				t.Error("an expired vote that still holds was not reported again")
 			}
 		}
 	})
@@ -106,8 +106,8 @@ func TestVerdictOfAnotherGenerationIsNotReported(t *testing.T) {
 		if res.Code != raftfsm.OK {
 			t.Fatalf("got %v; want it accepted", res.Detail)
 		}
-		r.fleet.reporter.mark("m")
-		if d, _ := r.fleet.reporter.difference(next); d != nil {
+		r.fleet.voteReporter.mark("m")
+		if d, _ := r.fleet.voteReporter.pendingReport(next); d != nil {
 			t.Errorf("reported: %v; want nothing", d)
 		}
 	})
@@ -129,7 +129,7 @@ func TestRestartedNodeTakesNothingBackWithoutEvidence(t *testing.T) {
 		r.at(master).Resume()
 		time.Sleep(200 * time.Millisecond)
 		if len(r.fakeCluster.votes(master)) != 0 {
-			t.Error("alive, and the verdict from before the restart stands")
+			t.Error("alive, and the vote from before the restart stands")
 		}
 	})
 }
@@ -221,7 +221,7 @@ func TestObserverProbesNothing(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		r.net.Add(master)
 		r.fakeCluster.monitor("m", master)
-		r.fleet.o.Observer = true
+		r.fleet.opts.Observer = true
 		r.start()
 		time.Sleep(time.Minute)
 		if _, ok := r.fleet.Observe(addrOf(master)); ok || len(r.net.Log()) != 0 {

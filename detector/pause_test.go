@@ -18,7 +18,7 @@ func TestDoubts(t *testing.T) {
 		{3001, 30 * time.Second, true},
 		{-100, time.Second, false},
 	} {
-		if got := Doubts(time.Duration(tc.pause)*time.Millisecond, tc.downAfter); got != tc.want {
+		if got := IsSignificantPause(time.Duration(tc.pause)*time.Millisecond, tc.downAfter); got != tc.want {
 			t.Errorf("pause of %d ms, down-after %v: got %v, want %v", tc.pause, tc.downAfter, got, tc.want)
 		}
 	}

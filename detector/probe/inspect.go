@@ -1,0 +1,120 @@
+package probe
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// inspectTick is how often a node looks for instances that are due for inspection. It inspects
+	// up to [inspectionsPerTick] of them per tick, [maxConcurrentInspections] at a time, so that thousands of
+	// instances cost almost nothing.
+	inspectTick              = time.Second
+	inspectionsPerTick       = 20
+	maxConcurrentInspections = 4
+	// inspectTimeout is the timeout of one inspection. It is repeated after [inspectRetryDelay] if it failed
+	// or found a problem, which an operator is likely to fix soon. Otherwise it is repeated after
+	// [inspectInterval], because ACLs can change without a restart.
+	inspectTimeout    = 2 * time.Second
+	inspectRetryDelay = time.Minute
+	inspectInterval   = time.Hour
+)
+
+// inspection holds the ACL permissions and settings of an instance that a failover depends on. It is
+// immutable once published.
+type inspection struct {
+	denied []string
+	// formerLogin is true if the instance accepts only the previous credentials.
+	formerLogin bool
+	// savesNothing is true if RDB saving is disabled.
+	savesNothing bool
+	// modules are the names of the loaded modules; nil if unknown.
+	modules []string
+	// nextDue is when the next inspection is due.
+	nextDue time.Time
+}
+
+// runInspections periodically inspects every instance until ctx is canceled. It checks whether
+// sentineld has the ACL permissions for a failover, whether the instance saves its data, and which
+// modules are loaded. Every node does this in advance, because the next leader cannot query an
+// instance that has already failed.
+func (f *Fleet) runInspections(ctx context.Context) {
+	tick := time.NewTicker(inspectTick)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			f.inspectDue(ctx)
+		}
+	}
+}
+
+// inspectDue inspects up to [inspectionsPerTick] instances that are due, and waits for the results.
+func (f *Fleet) inspectDue(ctx context.Context) {
+	var due []*watch
+	now := time.Now()
+	for w := range f.allWatches() {
+		if len(due) < inspectionsPerTick && w.needsInspection(now) {
+			due = append(due, w)
+		}
+	}
+	var each errgroup.Group
+	each.SetLimit(maxConcurrentInspections)
+	for _, w := range due {
+		each.Go(func() error {
+			w.inspect(ctx)
+			return nil
+		})
+	}
+	_ = each.Wait() // The goroutines return no errors.
+}
+
+// needsInspection reports whether the instance is responsive and is due for an inspection. A restart or
+// a change of credentials makes it due immediately.
+func (w *watch) needsInspection(now time.Time) bool {
+	s := w.snapshot.Load()
+	return !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading && (s.inspection == nil || !now.Before(s.inspection.nextDue))
+}
+
+// inspect inspects the instance and publishes the result. It opens a separate connection, because
+// the permission check leaves a connection unusable.
+func (w *watch) inspect(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	seen := w.snapshot.Load()
+	known := &inspection{nextDue: time.Now().Add(inspectRetryDelay)}
+	// The connection has no name, because CLIENT SETNAME is one of the permissions to check.
+	conn, err := w.f.opts.Dialer.Dial(ctx, seen.plan.target, "")
+	if err == nil {
+		known.formerLogin, known.savesNothing = conn.FormerLogin(), conn.SavesNothing(ctx)
+		known.modules = conn.Modules(ctx)
+		known.denied, err = conn.DeniedFailoverCommands(ctx)
+		_ = conn.Close()
+	}
+	// The instance may just have died, and its modules are needed to choose its successor.
+	if known.modules == nil {
+		known.modules = seen.obs.Modules
+	}
+	if err == nil && !known.formerLogin && len(known.denied) == 0 {
+		known.nextDue = time.Now().Add(inspectInterval)
+	}
+	// If the instance has changed meanwhile, the next tick inspects it again.
+	if now := w.snapshot.Load(); now.plan.sameConnSettings(seen.plan) && now.obs.Info.RunID == seen.obs.Info.RunID {
+		w.setInspection(known)
+	}
+}
+
+// setInspection publishes an inspection result, and logs a warning if permissions are newly missing.
+func (w *watch) setInspection(r *inspection) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(r.denied) > 0 && (w.inspection == nil || len(w.inspection.denied) == 0) {
+		w.f.opts.Log.Warn("sentineld's user is missing ACL permissions that a failover needs", "master", w.plan.group.Name, "instance", w.addr.String(), "denied", r.denied)
+	}
+	w.inspection = r
+	w.publish()
+}

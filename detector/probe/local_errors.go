@@ -1,0 +1,49 @@
+package probe
+
+import (
+	"fmt"
+	"time"
+)
+
+// localErrors summarizes the instances that this node cannot probe because of a local error, such
+// as a lack of file descriptors.
+type localErrors struct {
+	total, affected int
+	latestError     string    // The most recent of these errors.
+	since           time.Time // When that error began.
+}
+
+// countLocalErrors counts the local errors in the latest observations of all instances.
+func (f *Fleet) countLocalErrors() (s localErrors) {
+	for w := range f.allWatches() {
+		s.total++
+		if o := w.snapshot.Load().obs; o.Unseen != "" {
+			s.affected++
+			if o.LocalErrorSince.After(s.since) {
+				s.latestError, s.since = o.Unseen, o.LocalErrorSince
+			}
+		}
+	}
+	return s
+}
+
+// allAffectedFor returns how long local errors have prevented the probing of all instances, or 0 if any
+// instance can be probed.
+func (s localErrors) allAffectedFor(now time.Time) time.Duration {
+	if s.affected == 0 || s.affected < s.total {
+		return 0
+	}
+	return now.Sub(s.since)
+}
+
+// Withheld returns why this node does not vote on some or all instances, or "" if it votes on all.
+func (f *Fleet) Withheld() string {
+	if why := f.Braked(); why != "" {
+		return why
+	}
+	s := f.countLocalErrors()
+	if s.affected == 0 {
+		return ""
+	}
+	return fmt.Sprintf("it cannot probe %d of %d instances because of a local error: %s", s.affected, s.total, s.latestError)
+}
