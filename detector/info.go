@@ -100,7 +100,8 @@ func ParseInfo(text []byte) (*Info, error) {
 	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loadedKeys == 0
 	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that exist without any write
 	// must then have come from a file. Note that a diskless resync also sets kept.saved.
-	i.Dump = kept.saves > 0 || kept.loadedKeys > 0 || !From7(i.Version) && (kept.saved || kept.changes == 0 && i.Keys > 0 && !kept.aof)
+	keysFromRDB := kept.changes == 0 && i.Keys > 0 && !kept.aof
+	i.Dump = kept.saves > 0 || kept.loadedKeys > 0 || !From7(i.Version) && (kept.saved || keysFromRDB)
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.aofSize >= 0 && kept.aofSize < emptyAOFSize
 	i.AOFNew = kept.aof && kept.aofBaseSize == 0 && !i.Rewriting
 	if i.AOF && (From7(i.Version) || i.Expiring > 0) { // Expiring keys also make the file grow.
@@ -123,11 +124,18 @@ func ParseInfo(text []byte) (*Info, error) {
 // Differs reports whether two readings differ in role, replication or persistence state. It ignores
 // values that change all the time, such as offsets, ages and lag. If j is nil, it returns true.
 func (i *Info) Differs(j *Info) bool {
-	return j == nil || i.RunID != j.RunID || i.Role != j.Role || i.Loading != j.Loading || i.Saving != j.Saving ||
-		i.Rewriting != j.Rewriting || i.ReplID != j.ReplID || i.ReplID2 != j.ReplID2 || i.MasterHost != j.MasterHost ||
-		i.MasterPort != j.MasterPort || i.MasterLinkUp != j.MasterLinkUp || i.SyncInProgress != j.SyncInProgress ||
-		i.Priority != j.Priority || i.Unannounced != j.Unannounced || i.FailoverState != j.FailoverState || (i.Size == 0) != (j.Size == 0) ||
-		!slices.EqualFunc(i.Replicas, j.Replicas, func(a, b ReplicaLine) bool { return a.Addr == b.Addr && a.State == b.State })
+	if j == nil {
+		return true
+	}
+	process := i.RunID != j.RunID || i.Role != j.Role || i.FailoverState != j.FailoverState
+	persisting := i.Loading != j.Loading || i.Saving != j.Saving || i.Rewriting != j.Rewriting
+	data := i.ReplID != j.ReplID || i.ReplID2 != j.ReplID2 || (i.Size == 0) != (j.Size == 0)
+	master := i.MasterHost != j.MasterHost || i.MasterPort != j.MasterPort
+	link := i.MasterLinkUp != j.MasterLinkUp || i.SyncInProgress != j.SyncInProgress
+	settings := i.Priority != j.Priority || i.Unannounced != j.Unannounced
+	sameReplica := func(a, b ReplicaLine) bool { return a.Addr == b.Addr && a.State == b.State }
+	return process || persisting || data || master || link || settings ||
+		!slices.EqualFunc(i.Replicas, j.Replicas, sameReplica)
 }
 
 // HasLaggingReplica reports whether a master lists an online replica that has not acknowledged anything for more

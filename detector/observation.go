@@ -110,7 +110,8 @@ func (o Observation) Silence(now time.Time) time.Duration {
 
 // Judged reports whether this node has any evidence that the instance is up or down.
 func (o Observation) Judged() bool {
-	return o.Down || o.Unseen == "" && (o.AuthRejected || !o.LastReply.IsZero() || !o.LastAnyReply.IsZero())
+	responded := o.AuthRejected || !o.LastReply.IsZero() || !o.LastAnyReply.IsZero()
+	return o.Down || o.Unseen == "" && responded
 }
 
 // CurrentCause returns why an instance that is down is failing now. Use it for people; decisions

@@ -116,8 +116,9 @@ func (s Start) withFirstReading(i *Info, began, at time.Time) *Start {
 	if i.AOF { // Keys loaded from an AOF count as writes.
 		s.LeastKeys = min(s.Keys.Total, s.Before.Keys)
 	}
+	rdbWithoutOffsets := s.Source == SourceFile && !i.AOF
 	switch {
-	case i.Role == raftfsm.RoleMaster && s.Source == SourceFile && !i.AOF && From7(i.Version) && s.Before.Backlog:
+	case i.Role == raftfsm.RoleMaster && rdbWithoutOffsets && From7(i.Version) && s.Before.Backlog:
 		// The file has no replication ID, so it was saved before the previous history began.
 		s.Source, s.Parent = SourceOffsets, raftfsm.Position{ReplID: s.Before.ReplID, Offset: -1}
 	case (i.AOF || !isValidReplID(i.ReplID2)) && s.Witnessed() && !s.Lacks(s.Before):
@@ -194,7 +195,8 @@ func (s *Start) Lacks(d Dataset) bool {
 // It returns false if the lineage is up to date, or if the instance does not serve as a master.
 func (o Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
 	i, s, last := o.Info, o.Start, l.Last()
-	if s == nil || i.Loading || i.Role != raftfsm.RoleMaster || !isValidReplID(i.ReplID) || i.ReplID == last.ReplID {
+	servingMaster := s != nil && !i.Loading && i.Role == raftfsm.RoleMaster
+	if !servingMaster || !isValidReplID(i.ReplID) || i.ReplID == last.ReplID {
 		return raftfsm.Branch{}, false
 	}
 	b := raftfsm.Branch{ReplID: i.ReplID, Master: o.Addr, RunID: i.RunID, Parent: s.Parent, Estimated: s.Estimated, Keys: s.Keys}

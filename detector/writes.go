@@ -131,7 +131,8 @@ func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
 
 // isComparable reports whether the offset of h can be compared with the master's offsets.
 func (w Writes) isComparable(h History) bool {
-	return isValidReplID(h.ReplID) && h.Offset >= 0 && (h.ReplID == w.replID || h.ReplID == w.parentReplID && h.Offset < w.parentEnd)
+	inSharedParent := h.ReplID == w.parentReplID && h.Offset < w.parentEnd
+	return isValidReplID(h.ReplID) && h.Offset >= 0 && (h.ReplID == w.replID || inSharedParent)
 }
 
 // HasDump reports whether the master has saved an RDB file since the record began.

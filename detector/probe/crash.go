@@ -43,7 +43,8 @@ func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 	}
 	return slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
 		o, _ := f.Observe(in.Addr)
-		return o.Connected && !o.Down && in.Maintenance == nil && in.Quarantine == nil && o.InSyncUntil(exited) && o.Info.Priority > 0
+		available := o.Connected && !o.Down && in.Maintenance == nil && in.Quarantine == nil
+		return available && o.InSyncUntil(exited) && o.Info.Priority > 0
 	})
 }
 

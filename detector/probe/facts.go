@@ -213,12 +213,14 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 		return nil
 	}
 	listed := t.listedReplicas(m)
+	listIsTrusted := listed != nil && !m.Restored && !m.Unverified
 	out := &raftlogv1.StateFacts{Master: name, Generation: m.Generation}
 	for _, in := range m.Instances {
 		reported, ok := t.f.reportedFacts(m, in)
-		seen := listed[in.Addr] || !in.Unconfirmed || in.Quarantine != nil || in.Addr == m.Address || m.Unverified && listed == nil && t.f.replicatesFromMaster(m, in.Addr)
+		isMember := listed[in.Addr] || !in.Unconfirmed || in.Quarantine != nil || in.Addr == m.Address
+		seen := isMember || m.Unverified && listed == nil && t.f.replicatesFromMaster(m, in.Addr)
 		switch {
-		case !seen && listed != nil && !m.Restored && !m.Unverified && !t.mayStillConnect(m, in):
+		case !seen && listIsTrusted && !t.mayStillConnect(m, in):
 			out.Gone = append(out.Gone, in.Addr.Proto())
 		case !seen:
 		case ok && reported != in:
@@ -274,8 +276,10 @@ func (t *factReporter) listedReplicas(m *raftfsm.Master) map[raftfsm.Addr]bool {
 func (t *factReporter) mayStillConnect(m *raftfsm.Master, in raftfsm.Instance) bool {
 	master, _ := t.f.Observe(m.Address)
 	o, _ := t.f.Observe(in.Addr)
-	alone := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && o.Info.MasterLinkDown < 0
-	return (alone || t.f.replicatesFromMaster(m, in.Addr) || in.ReplID != "" && in.ReplID != m.Record(m.Address).ReplID) && time.Since(master.RoleSince) < m.Options.FailoverTimeout
+	neverConnected := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && o.Info.MasterLinkDown < 0
+	otherHistory := in.ReplID != "" && in.ReplID != m.Record(m.Address).ReplID
+	return (neverConnected || t.f.replicatesFromMaster(m, in.Addr) || otherHistory) &&
+		time.Since(master.RoleSince) < m.Options.FailoverTimeout
 }
 
 // replicatesFromMaster reports whether the instance at a is up and is configured as a replica of the recorded
@@ -298,7 +302,11 @@ const goneConflictsLevel = 9
 func (t *factReporter) hasKnownConflict(s *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 	owner, owned := s.Owner(a)
 	return slices.ContainsFunc(m.Conflicts, func(c raftfsm.Conflict) bool {
-		return c.Addr == a && (c.Other == m.Name || owned && owner.Name == c.Other && (!s.Moved(a, owner, m) || t.listedReplicas(owner)[a]))
+		if c.Addr != a {
+			return false
+		}
+		sameOwner := owned && owner.Name == c.Other
+		return c.Other == m.Name || sameOwner && (!s.Moved(a, owner, m) || t.listedReplicas(owner)[a])
 	})
 }
 
@@ -344,6 +352,12 @@ func (s *snapshot) facts() raftfsm.Instance {
 		in.KeptReplID = s.keptReplID(info)
 	}
 	return in
+}
+
+// mayDifferFromState reports whether the instance's INFO may contain facts that the state does not
+// have yet.
+func (s *snapshot) mayDifferFromState() bool {
+	return s.facts() != *s.plan.record || s.plan.isMaster && (s.membershipMayDiffer() || s.missingBranch() != nil)
 }
 
 // missingBranch returns the branch that the recorded lineage needs for the master's current history, or

@@ -123,7 +123,9 @@ func (w *watch) refreshMasterIfStale(i *detector.Info, p *plan) {
 		return
 	}
 	master, _ := w.f.Observe(p.masterRecord.Addr)
-	if i.InSync() && !p.isGroupReplID(i.ReplID) || !i.MasterLinkUp && master.Connected && time.Since(master.InfoAt) >= fastInfoInterval {
+	newHistory := i.InSync() && !p.isGroupReplID(i.ReplID)
+	writesAtRisk := !i.MasterLinkUp && master.Connected && time.Since(master.InfoAt) >= fastInfoInterval
+	if newHistory || writesAtRisk {
 		w.f.Refresh(p.masterRecord.Addr)
 	}
 }

@@ -77,7 +77,8 @@ func (f *Fleet) inspectDue(ctx context.Context) {
 // a change of credentials makes it due immediately.
 func (w *watch) needsInspection(now time.Time) bool {
 	s := w.snapshot.Load()
-	return !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading && (s.inspection == nil || !now.Before(s.inspection.nextDue))
+	serving := !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading
+	return serving && (s.inspection == nil || !now.Before(s.inspection.nextDue))
 }
 
 // inspect inspects the instance and publishes the result. It opens a separate connection, because

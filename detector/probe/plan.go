@@ -74,8 +74,8 @@ func masterHasDownVote(m *raftfsm.Master) bool {
 func (p *plan) sameConnSettings(q *plan) bool {
 	a, b := p.target, q.target
 	moved := a.IP != b.IP && a.IP != "" && b.IP != ""
-	return !moved && a.User == b.User && a.Pass == b.Pass && a.FormerUser == b.FormerUser && a.FormerPass == b.FormerPass && a.TLS == b.TLS &&
-		maps.Equal(a.Rename, b.Rename)
+	sameLogins := a.User == b.User && a.Pass == b.Pass && a.FormerUser == b.FormerUser && a.FormerPass == b.FormerPass
+	return !moved && sameLogins && a.TLS == b.TLS && maps.Equal(a.Rename, b.Rename)
 }
 
 // sameRecordedFacts reports whether an INFO requested under q may be compared with the state behind p. A

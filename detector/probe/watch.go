@@ -365,13 +365,14 @@ func (w *watch) publish() {
 		w.f.voteReporter.mark(w.plan.group.Name)
 		w.f.voteReporter.wake()
 	}
-	if next.obs.Info != was.obs.Info && (next.facts() != *w.plan.record || w.plan.isMaster && (next.membershipMayDiffer() || next.missingBranch() != nil)) {
+	newInfo := next.obs.Info != was.obs.Info
+	if newInfo && next.mayDifferFromState() {
 		w.f.factReporter.mark(w.plan.group.Name)
 		w.f.factReporter.wake()
 	}
 	// With the fence option, the master may have lost its connection to this instance too.
 	fenceAffected := w.plan.group.Options.Fence && next.obs.Connected != was.obs.Connected
-	if voteChanged || fenceAffected || next.obs.Info != was.obs.Info && (w.infoAwaited || next.obs.Info.Differs(was.obs.Info)) {
+	if voteChanged || fenceAffected || newInfo && (w.infoAwaited || next.obs.Info.Differs(was.obs.Info)) {
 		w.f.notifyChange(w.plan.group.Name)
 	}
 	if voteChanged && next.obs.Down != was.obs.Down {
@@ -471,7 +472,8 @@ func (w *watch) replan(p *plan) {
 	if factsChanged {
 		w.infoDue = time.Time{}
 	}
-	if factsChanged && p.isMaster || p.failoverLikely && !was.failoverLikely && w.f.opts.Cluster.Leading() {
+	becameLikely := p.failoverLikely && !was.failoverLikely
+	if factsChanged && p.isMaster || becameLikely && w.f.opts.Cluster.Leading() {
 		w.infoRequested = true
 	}
 	w.publish()

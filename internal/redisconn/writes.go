@@ -107,7 +107,7 @@ func (p segment) scan() (size, db int, err error) {
 		case s.name == "SELECT":
 			selected = true
 			p.singleDB = p.singleDB && s.db == p.markedDB
-		case s.name == "PUBLISH" && !selected && len(s.args) == 2 && string(s.args[0]) == helloChannel && (p.markedDB == 0 || string(s.args[1]) == markerMessage(p.markedDB)):
+		case !selected && s.isMarker(p.markedDB):
 			db = p.markedDB
 		}
 	}
@@ -238,6 +238,13 @@ func (s *stream) isWriteFrom(from int64) bool {
 		return false
 	}
 	return s.at >= from
+}
+
+// isMarker reports whether the current command was published from database db. That is the marker
+// of [Conn.MarkDatabase] or, for database 0, any message on [helloChannel].
+func (s *stream) isMarker(db int) bool {
+	isHello := s.name == "PUBLISH" && len(s.args) == 2 && string(s.args[0]) == helloChannel
+	return isHello && (db == 0 || string(s.args[1]) == markerMessage(db))
 }
 
 func (s *stream) isDeletion() bool { return s.name == "DEL" || s.name == "UNLINK" }

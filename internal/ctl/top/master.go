@@ -97,7 +97,8 @@ func (m *Model) fenceLines(r *row, d *Detail) []line {
 		needed = append(needed, client.HostPort(a))
 		o := render.InstanceAt(d.Master, a).GetObservation()
 		// The previous master may not have been read since the switch.
-		if o != nil && (o.GetDown() || !o.GetConnected() || !o.GetLinkUp() && (o.GetFollows() != nil || r.m.GetHold() != nil)) {
+		unlinked := !o.GetLinkUp() && (o.GetFollows() != nil || r.m.GetHold() != nil)
+		if o != nil && (o.GetDown() || !o.GetConnected() || unlinked) {
 			missing = append(missing, client.HostPort(a))
 		}
 	}
