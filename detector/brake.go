@@ -17,8 +17,8 @@ type Census struct {
 // masters, half of them may well run on one failed machine.
 const brakeMinMasters = 10
 
-// brakeReleaseDelay is how long instances must be reachable again before the brake is released. After a
-// partition, connections do not all recover at the same moment.
+// brakeReleaseDelay is how long instances must be reachable again before the brake is released.
+// After a partition, connections do not all recover at the same moment.
 const brakeReleaseDelay = 2 * time.Second
 
 // Brake suspends a node's down votes when the node itself is probably partitioned: too many masters
@@ -51,8 +51,8 @@ func (b *Brake) Judge(now time.Time, c Census, percent int) bool {
 	return b.engaged
 }
 
-// NeedsReachability reports whether the result of [Brake.Judge] depends on [Census.Reached]. It does not if the
-// brake is released and few masters are unresponsive.
+// NeedsReachability reports whether the result of [Brake.Judge] depends on [Census.Reached]. It
+// does not if the brake is released and few masters are unresponsive.
 func (b *Brake) NeedsReachability(c Census, percent int) bool {
 	return b.engaged || c.exceedsThreshold(percent)
 }

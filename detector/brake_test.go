@@ -29,7 +29,8 @@ func TestBrake(t *testing.T) {
 	}
 }
 
-// What was cut off comes back little by little: the first answer ends no doubt, and one that does not last begins anew.
+// Connections recover gradually. The first reply does not release the brake, and the release delay
+// restarts if the replies stop.
 func TestBrakeSettles(t *testing.T) {
 	var b Brake
 	cut, back := Census{Masters: 20, Silent: 20}, Census{Masters: 20, Silent: 19, Reached: true}

@@ -15,7 +15,8 @@ type Dataset struct {
 	AverageTTL time.Duration
 	// Size is the memory that the data uses, or 0 if it was not read.
 	Size int64
-	// Backlog is set if the instance had a replication backlog. An RDB file has a replication ID only then.
+	// Backlog is set if the instance had a replication backlog. An RDB file has a replication ID
+	// only then.
 	Backlog bool
 	// Master is set for a master, and Linked for a replica that was connected to its master.
 	Master, Linked bool

@@ -65,8 +65,8 @@ func keptLines(text []byte) iter.Seq[[]byte] {
 	}
 }
 
-// emptyAOFSize is the size in bytes below which an AOF is assumed to contain no keys. Since Redis 7.0,
-// even an empty AOF starts with an RDB preamble.
+// emptyAOFSize is the size in bytes below which an AOF is assumed to contain no keys. Since Redis
+// 7.0, even an empty AOF starts with an RDB preamble.
 const emptyAOFSize = 512
 
 // ParseInfo parses an INFO reply. It accepts the sections that [Info] lists in any order, and skips
@@ -138,8 +138,8 @@ func (i *Info) Differs(j *Info) bool {
 		!slices.EqualFunc(i.Replicas, j.Replicas, sameReplica)
 }
 
-// HasLaggingReplica reports whether a master lists an online replica that has not acknowledged anything for more
-// than two seconds. Replicas normally acknowledge every second.
+// HasLaggingReplica reports whether a master lists an online replica that has not acknowledged
+// anything for more than two seconds. Replicas normally acknowledge every second.
 func (i *Info) HasLaggingReplica() bool {
 	return slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" && r.Lag > 2*time.Second })
 }
@@ -198,10 +198,12 @@ func (i *Info) setField(name, value []byte) {
 type persistence struct {
 	// aof is true if the AOF is enabled, and aofFailed if its last rewrite or write failed.
 	aof, aofFailed bool
-	// aofSize is the current size of the AOF, and aofBaseSize is its size at startup or after the last
-	// rewrite. changes counts the changes since the last RDB save. Each is -1 if it is unknown.
+	// aofSize is the current size of the AOF, and aofBaseSize is its size at startup or after the
+	// last rewrite. changes counts the changes since the last RDB save. Each is -1 if it is
+	// unknown.
 	aofSize, aofBaseSize, changes int64
-	// loadedKeys counts the keys in the last loaded RDB file, including expired keys; -1 if unknown.
+	// loadedKeys counts the keys in the last loaded RDB file, including expired keys; -1 if
+	// unknown.
 	loadedKeys int64
 	saved      bool // saved is true if the process has run a background save.
 	// saves counts the RDB saves, including SAVE. Redis reports it since 7.0.
@@ -249,12 +251,12 @@ func (p *persistence) hasNoWrites() bool {
 	return p.changes == 0 && !p.saved
 }
 
-// neverUpThreshold is longer than any real link downtime. If the link was never up, Redis 6 reports the
-// time since 1970.
+// neverUpThreshold is longer than any real link downtime. If the link was never up, Redis 6 reports
+// the time since 1970.
 const neverUpThreshold = 1e9 * time.Second
 
-// setReplicationOrKeyspaceField stores the fields that only a replica reports, the dbN lines of the keyspace section,
-// and the slaveN lines of a master.
+// setReplicationOrKeyspaceField stores the fields that only a replica reports, the dbN lines of the
+// keyspace section, and the slaveN lines of a master.
 func (i *Info) setReplicationOrKeyspaceField(name, value []byte) {
 	switch string(name) {
 	case "master_host":
@@ -372,7 +374,8 @@ func parseRole(value string) raftfsm.Role {
 	return raftfsm.RoleUnknown
 }
 
-// printableValue returns value if it is short printable ASCII, which is safe to display, and "" otherwise.
+// printableValue returns value if it is short printable ASCII, which is safe to display, and ""
+// otherwise.
 func printableValue(value []byte) string {
 	if len(value) > maxInfoValue {
 		return ""
@@ -394,9 +397,9 @@ func parseNumber(value []byte, missing int64) int64 {
 	return n
 }
 
-// parseSeconds parses a number of seconds, and returns missing if the value is malformed or too large.
-// Redis reports -1 for "unknown" or "never", which is returned as the marker -1 (one nanosecond
-// below zero).
+// parseSeconds parses a number of seconds, and returns missing if the value is malformed or too
+// large. Redis reports -1 for "unknown" or "never", which is returned as the marker -1 (one
+// nanosecond below zero).
 func parseSeconds(value []byte, missing time.Duration) time.Duration {
 	n, err := strconv.ParseInt(string(value), 10, 64)
 	switch {

@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// What Redis 7.0.15 says, shortened to what is read and some that is not.
+// These replies are from Redis 7.0.15, shortened to the parsed fields and a few others.
 const (
 	masterText = "# Server\r\nredis_version:7.0.15\r\nos:Linux 6.1:x\r\nrun_id:0b43b6fc6a75f8343af81c87d12c6055cf652f87\r\n" +
 		"uptime_in_seconds:3\r\n\r\n# Replication\r\nrole:master\r\nconnected_slaves:2\r\n" +
@@ -109,7 +109,7 @@ func TestParseInfo(t *testing.T) {
 	}
 }
 
-// What a process says of its files and its keys is what a restart is judged by.
+// The persistence and keyspace fields determine which data survives a restart.
 func TestWhatARestartKeeps(t *testing.T) {
 	const aof = "role:master\r\naof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_last_bgrewrite_status:ok\r\naof_last_write_status:ok\r\n"
 	for _, c := range []struct {
@@ -194,7 +194,8 @@ func FuzzParseInfo(f *testing.F) {
 	})
 }
 
-// From Redis 7.0 on an append-only file alone does not say whether a process was written to: its growth since the first reading does.
+// Since Redis 7.0, one reading with an AOF does not show whether the process was written to. The
+// growth since the first reading does.
 func TestUntouched(t *testing.T) {
 	for _, c := range []struct {
 		version string
@@ -223,7 +224,8 @@ func TestUntouched(t *testing.T) {
 func TestWhatWasLoadedOrSaved(t *testing.T) {
 	const none = "redis_version:7.0.15 rdb_last_load_keys_expired:0 rdb_last_load_keys_loaded:0 "
 	for text, want := range map[string][2]bool{
-		none + "rdb_saves:0 rdb_last_bgsave_time_sec:0":                                    {true, false}, // a copy without a disk
+		// A diskless resync.
+		none + "rdb_saves:0 rdb_last_bgsave_time_sec:0":                                    {true, false},
 		none + "rdb_saves:1":                                                               {true, true},
 		"rdb_last_load_keys_expired:0 rdb_last_load_keys_loaded:3":                         {false, true},
 		"rdb_last_load_keys_expired:3 rdb_last_load_keys_loaded:0":                         {false, true},
@@ -238,7 +240,7 @@ func TestWhatWasLoadedOrSaved(t *testing.T) {
 	}
 }
 
-// TestParseInfoOfSize: the texts are of Redis 7.0 that has begun an append-only file, and of one that has loaded it.
+// The replies are from one Redis 7.0 that has created an AOF and one that has loaded it.
 func TestParseInfoOfSize(t *testing.T) {
 	for base, want := range map[string]bool{"0": true, "89": false} {
 		text := []byte("role:master\r\n# Memory\r\nused_memory_dataset:90192\r\n# Persistence\r\naof_enabled:1\r\naof_base_size:" + base + "\r\n")

@@ -72,7 +72,8 @@ type Observation struct {
 	// SavesNothing is true if, at this node's last check, RDB saving was disabled. The instance
 	// then writes no RDB file even on a clean shutdown.
 	SavesNothing bool
-	// Modules are the sorted names of the loaded modules, as this node last read them. The slice is nil if they are unknown, and empty if there are none.
+	// Modules are the sorted names of the loaded modules, as this node last read them. The slice is
+	// nil if they are unknown, and empty if there are none.
 	Modules []string
 }
 
@@ -150,8 +151,8 @@ const (
 	ReplyOther                 // Any other error.
 )
 
-// Info holds the INFO sections server, replication, persistence, keyspace, memory, clients, stats and
-// errorstats. A missing field has its zero value, or -1 for offsets and times.
+// Info holds the INFO sections server, replication, persistence, keyspace, memory, clients, stats
+// and errorstats. A missing field has its zero value, or -1 for offsets and times.
 type Info struct {
 	// Version is the redis_version. Valkey always reports 7.2.4 there; its real version is in the
 	// field Valkey.
@@ -160,7 +161,8 @@ type Info struct {
 	RunID   string
 	Role    raftfsm.Role
 	Uptime  time.Duration
-	// NoConfigFile is true if the server runs without a configuration file, so CONFIG REWRITE fails.
+	// NoConfigFile is true if the server runs without a configuration file, so CONFIG REWRITE
+	// fails.
 	NoConfigFile bool
 
 	Loading      bool
@@ -247,7 +249,8 @@ type ReplicaLine struct {
 	State  string
 	Offset int64
 	Lag    time.Duration
-	// RDBChannel marks the connection on which a Valkey replica receives a dual-channel full resync. Valkey 8.1 ignores replica-announce-ip for this
-	// connection, so Addr may not be the address that the replica announces.
+	// RDBChannel marks the connection on which a Valkey replica receives a dual-channel full
+	// resync. Valkey 8.1 ignores replica-announce-ip for this connection, so Addr may not be the
+	// address that the replica announces.
 	RDBChannel bool
 }

@@ -27,6 +27,6 @@ func (p *Pulse) Late(now time.Time) time.Duration {
 	return max(0, now.Sub(p.last)-p.Every)
 }
 
-// IsSignificantPause reports whether a pause of this node was long enough to invalidate the timers of an
-// instance with the given down-after.
+// IsSignificantPause reports whether a pause of this node was long enough to invalidate the timers
+// of an instance with the given down-after.
 func IsSignificantPause(pause, downAfter time.Duration) bool { return pause > downAfter/10 }

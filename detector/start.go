@@ -7,7 +7,8 @@ import (
 )
 
 // Start describes the data that an instance had when it was last restarted or promoted. Every node
-// records it for every instance, so a new leader knows as much as the previous one. It is immutable.
+// records it for every instance, so a new leader knows as much as the previous one. It is
+// immutable.
 type Start struct {
 	RunID string
 	// At is when the instance began to serve. It is zero while the process loads its data, and so
@@ -15,8 +16,9 @@ type Start struct {
 	At time.Time
 	// Promoted is set if the process was a replica until At. Otherwise it was started.
 	Promoted bool
-	// Before is the last reading of the previous process, BeforeAt is its time, and Exited is when that
-	// process stopped responding. They are zero after a promotion, and if this node never read it.
+	// Before is the last reading of the previous process, BeforeAt is its time, and Exited is when
+	// that process stopped responding. They are zero after a promotion, and if this node never read
+	// it.
 	Before           Dataset
 	BeforeAt, Exited time.Time
 	// Crashed is set if this node saw that process exit, as opposed to losing contact with it.
@@ -45,8 +47,8 @@ const (
 	SourceOffsets
 	// SourceNothing means that the process started empty.
 	SourceNothing
-	// SourceUnproven means that clients may have written all of the data since the start. Redis does
-	// not report that before 7.0, or with an AOF.
+	// SourceUnproven means that clients may have written all of the data since the start. Redis
+	// does not report that before 7.0, or with an AOF.
 	SourceUnproven
 )
 
@@ -98,8 +100,8 @@ func (o Observation) startOfNewProcess(i *Info) *Start {
 	return s
 }
 
-// recentStartUptime is the uptime up to which a process counts as just started, even if this node did
-// not see the restart.
+// recentStartUptime is the uptime up to which a process counts as just started, even if this node
+// did not see the restart.
 const recentStartUptime = 10 * time.Second
 
 // withFirstReading completes a start with the first reading after the data was loaded.
@@ -178,7 +180,8 @@ func (i *Info) parentPosition() raftfsm.Position {
 const sizeSlack = 1 << 20
 
 // Lacks reports, by key counts, whether the process started with significantly less than d. Memory
-// size only confirms that a missing key was a large one: the same data can differ sevenfold in size.
+// size only confirms that a missing key was a large one: the same data can differ sevenfold in
+// size.
 func (s *Start) Lacks(d Dataset) bool {
 	keys := d.Unexpired(s.Keys)
 	smaller := s.Loaded.Size > 0 && 2*s.Loaded.Size+sizeSlack < d.Size
@@ -191,8 +194,9 @@ func (s *Start) Lacks(d Dataset) bool {
 	return s.Keys.Total < keys && smaller
 }
 
-// Branch returns the branch to append to the lineage of the instance, which is the committed master.
-// It returns false if the lineage is up to date, or if the instance does not serve as a master.
+// Branch returns the branch to append to the lineage of the instance, which is the committed
+// master. It returns false if the lineage is up to date, or if the instance does not serve as a
+// master.
 func (o Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
 	i, s, last := o.Info, o.Start, l.Last()
 	servingMaster := s != nil && !i.Loading && i.Role == raftfsm.RoleMaster
@@ -202,7 +206,8 @@ func (o Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
 	b := raftfsm.Branch{ReplID: i.ReplID, Master: o.Addr, RunID: i.RunID, Parent: s.Parent, Estimated: s.Estimated, Keys: s.Keys}
 	b.Dropped.Known = s.Estimated && !s.Promoted
 	if last.RunID == i.RunID && !isValidReplID(i.ReplID2) {
-		// Redis changes its replication ID whenever it creates or frees the backlog. The data is the same.
+		// Redis changes its replication ID whenever it creates or frees the backlog. The data is
+		// the same.
 		b.Parent, b.Estimated = raftfsm.Position{ReplID: last.ReplID, Offset: raftfsm.EndOfHistory}, false
 		b.Keys, b.Dropped.Known = last.Keys, true
 	}

@@ -53,7 +53,8 @@ func parseErrorCount(value []byte) int64 {
 }
 
 // AwaitsFailover reports whether the instance has paused writes because Redis's own FAILOVER
-// command is waiting for a replica. In the second state, the instance already reports the replica role.
+// command is waiting for a replica. In the second state, the instance already reports the replica
+// role.
 func (i *Info) AwaitsFailover() bool {
 	return i.FailoverState == "waiting-for-sync" || i.FailoverState == "failover-in-progress"
 }
@@ -85,7 +86,8 @@ const EpisodeGap = 10 * time.Second
 type Episode struct {
 	// First and Last are the times of the first and the latest reading with the symptom.
 	First, Last time.Time
-	// Count is the number of errors. For [ClientsWaiting], it is how often more clients waited than before.
+	// Count is the number of errors. For [ClientsWaiting], it is how often more clients waited than
+	// before.
 	Count int64
 }
 
@@ -124,7 +126,8 @@ func (s *Symptoms) Of(kind Symptom) Episode {
 func (s *Symptoms) ChangedSince(t time.Time) bool { return s != nil && s.changed.After(t) }
 
 // Unsettled reports whether the instance should be read again soon, to confirm or end an episode.
-// An idle queue has waiting clients all the time, so that episode counts only until it is confirmed.
+// An idle queue has waiting clients all the time, so that episode counts only until it is
+// confirmed.
 func (s *Symptoms) Unsettled() bool {
 	for kind := range ClientsWaiting {
 		if s.Of(kind).Open() {
@@ -191,7 +194,8 @@ func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) E
 	return e
 }
 
-// needsHealthCheck reports whether a health check may find something new after an episode has changed.
+// needsHealthCheck reports whether a health check may find something new after an episode has
+// changed.
 func needsHealthCheck(kind Symptom, was, is Episode) bool {
 	if kind == ClientsWaiting { // On a busy queue, unconfirmed episodes come and go all the time.
 		return is.Confirmed() != was.Confirmed() || is.Confirmed() && is.Count > was.Count

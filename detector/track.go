@@ -50,20 +50,21 @@ type Track struct {
 	// pendingSince is when the oldest probe that may still be answered was sent, or zero.
 	pendingSince time.Time
 	connected    bool
-	// refusingSince and lastRefusedAt are the first and the latest time in an unbroken series of refused
-	// connections. refusingSince is zero if the port is not refusing connections.
+	// refusingSince and lastRefusedAt are the first and the latest time in an unbroken series of
+	// refused connections. refusingSince is zero if the port is not refusing connections.
 	refusingSince, lastRefusedAt time.Time
-	// outage is the latest period without service. crashedAt is when, in an ongoing one, the port first refused
-	// a connection or a new process first responded; zero if neither has happened. crashConfirmedAt is the last
-	// refusal or LOADING reply: unlike a timeout, these prove that the instance does not serve.
+	// outage is the latest period without service. crashedAt is when, in an ongoing one, the port
+	// first refused a connection or a new process first responded; zero if neither has happened.
+	// crashConfirmedAt is the last refusal or LOADING reply: unlike a timeout, these prove that the
+	// instance does not serve.
 	outage                      Outage
 	crashedAt, crashConfirmedAt time.Time
-	// runID identifies the last process seen. rebootedAt is when a restart was first noticed, or zero
-	// if the instance has replied +PONG since.
+	// runID identifies the last process seen. rebootedAt is when a restart was first noticed, or
+	// zero if the instance has replied +PONG since.
 	runID      string
 	rebootedAt time.Time
-	// authRejected records, for each probe type, whether its last reply was an authentication or ACL
-	// error.
+	// authRejected records, for each probe type, whether its last reply was an authentication or
+	// ACL error.
 	authRejected [probeKinds]bool
 	// pingFailing is true if the last PING got an error that shows that the instance does not work,
 	// such as -MISCONF. INFO still succeeds in that state.
@@ -133,13 +134,13 @@ func (t *Track) noteOutage(now time.Time) {
 	t.outage.Last = now
 }
 
-// RecordClosed records that this node closed the connection. That is no evidence about the instance, so
-// it neither starts nor ends a silence.
+// RecordClosed records that this node closed the connection. That is no evidence about the
+// instance, so it neither starts nor ends a silence.
 func (t *Track) RecordClosed() { t.connected, t.pendingSince = false, time.Time{} }
 
-// RecordLocalError records that a local error, such as a lack of file descriptors, prevented a probe. That is
-// no evidence about the instance, so the timers restart with the next probe. An instance that is
-// already down stays down until there is new evidence.
+// RecordLocalError records that a local error, such as a lack of file descriptors, prevented a
+// probe. That is no evidence about the instance, so the timers restart with the next probe. An
+// instance that is already down stays down until there is new evidence.
 func (t *Track) RecordLocalError(now time.Time, why string) {
 	t.RecordClosed()
 	if t.localError == "" {
@@ -186,8 +187,8 @@ func (t *Track) Answered(now time.Time, kind ProbeKind, class ReplyClass) {
 	}
 }
 
-// PingFailing reports whether PING is failing with an error, so that only a successful PING can end the
-// silence.
+// PingFailing reports whether PING is failing with an error, so that only a successful PING can end
+// the silence.
 func (t *Track) PingFailing() bool { return t.pingFailing }
 
 // RecordRunID records the run ID from an INFO reply. Call it before [Track.Answered]. A new run ID
@@ -202,8 +203,9 @@ func (t *Track) RecordRunID(now time.Time, runID string) {
 	}
 }
 
-// RestartTimers restarts all running timers at now, because this node was paused for part of the time that
-// they measured. An instance that is already down stays down until a reply proves otherwise.
+// RestartTimers restarts all running timers at now, because this node was paused for part of the
+// time that they measured. An instance that is already down stays down until a reply proves
+// otherwise.
 func (t *Track) RestartTimers(now time.Time) {
 	if t.down {
 		return

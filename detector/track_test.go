@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// A scenario is a list of things that happen at milliseconds, and the verdict expected right after each.
+// step is one event of a scenario, with its time in milliseconds and the expected down state after
+// it.
 type step struct {
 	at   int
 	do   func(*Track, time.Time)
@@ -243,7 +244,7 @@ func TestTrack(t *testing.T) {
 	}
 }
 
-// TestTrackNoticesAReboot until the new process has given a +PONG.
+// A restart is tracked until the new process has replied +PONG.
 func TestTrackNoticesAReboot(t *testing.T) {
 	var tr Track
 	for i, s := range []struct {

@@ -14,8 +14,8 @@ import (
 type Writes struct {
 	// replID is the replication history that the marks belong to.
 	replID string
-	// parentReplID is the history that the master was promoted from, whose offsets continue in replID.
-	// parentEnd is the first offset that the two histories do not share.
+	// parentReplID is the history that the master was promoted from, whose offsets continue in
+	// replID. parentEnd is the first offset that the two histories do not share.
 	parentReplID string
 	parentEnd    int64
 	marks        []writeMark // Oldest first.
@@ -27,7 +27,8 @@ type Writes struct {
 	lastSave int64
 	// savedOffset is an offset up to which the RDB file is known to contain all writes, or -1.
 	savedOffset int64
-	// divergedAt is when the master was first seen in a new history that no replica has joined, or zero.
+	// divergedAt is when the master was first seen in a new history that no replica has joined, or
+	// zero.
 	divergedAt time.Time
 }
 
@@ -36,7 +37,8 @@ type writeMark struct {
 	readAt time.Time
 	// writtenAt estimates when the first of the writes arrived: halfway since the previous reading.
 	writtenAt time.Time
-	// previousOffset is the offset of the previous reading, or -1. Data that ends there is missing a write.
+	// previousOffset is the offset of the previous reading, or -1. Data that ends there is missing
+	// a write.
 	previousOffset int64
 	offset         int64
 	maxPings       int64 // maxPings is the maximum number of PINGs that can follow the last write.
@@ -98,11 +100,12 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	return w
 }
 
-// maxPingsWithin returns the maximum number of PINGs that a master sends to its replicas within d. It
-// sends at most one per second, and by default one every ten seconds.
+// maxPingsWithin returns the maximum number of PINGs that a master sends to its replicas within d.
+// It sends at most one per second, and by default one every ten seconds.
 func maxPingsWithin(d time.Duration) int64 { return int64(min(d, time.Minute)/time.Second) + 1 }
 
-// couldBeOnlyPings reports whether the given growth of the replication stream could consist of PINGs only.
+// couldBeOnlyPings reports whether the given growth of the replication stream could consist of
+// PINGs only.
 func couldBeOnlyPings(bytes int64, within time.Duration) bool {
 	return bytes >= 0 && bytes%pingSize == 0 && bytes/pingSize <= maxPingsWithin(within)
 }

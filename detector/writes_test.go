@@ -79,7 +79,7 @@ func TestWrites(t *testing.T) {
 	}
 }
 
-// However long a master is written to, what is kept of it is bounded.
+// The record has a size limit, however long the master is written to.
 func TestWritesAreBounded(t *testing.T) {
 	var w Writes
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -13,8 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// BenchmarkInstance says what a watched instance costs over real sockets: bytes of heap and stack, and goroutines. What
-// the simulated instance needs for a connection is measured before and taken off.
+// BenchmarkInstance measures the heap, stack and goroutines per probed instance over real sockets.
+// The cost of the simulated instance's side is measured first and subtracted.
 func BenchmarkInstance(b *testing.B) {
 	const groups = 500
 	n := fakeredis.NewNet()
@@ -65,7 +65,8 @@ func BenchmarkInstance(b *testing.B) {
 	}
 }
 
-// servingCost is what the simulated side needs for one connection to each instance, and a bare socket on ours.
+// servingCost measures one connection to each instance: the simulated side plus a bare client
+// socket.
 func servingCost(b *testing.B, dial func(context.Context, string, string) (net.Conn, error), ports map[string]string) (int64, int) {
 	before, running := memory()
 	var conns []net.Conn
@@ -87,7 +88,7 @@ func servingCost(b *testing.B, dial func(context.Context, string, string) (net.C
 	return after - before, now - running
 }
 
-// memory is heap and stacks in use, and goroutines.
+// memory returns the heap and stack bytes in use, and the number of goroutines.
 func memory() (bytes int64, goroutines int) {
 	runtime.GC()
 	runtime.GC()

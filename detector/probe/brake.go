@@ -19,8 +19,8 @@ func (f *Fleet) Braked() string {
 	return ""
 }
 
-// updateBrake updates the failover brake and reports whether new down votes must be withheld. It logs and
-// publishes the reason when the brake engages. Only the reporter's goroutine calls it.
+// updateBrake updates the failover brake and reports whether new down votes must be withheld. It
+// logs and publishes the reason when the brake engages. Only the reporter's goroutine calls it.
 func (r *voteReporter) updateBrake(s *raftfsm.State) bool {
 	now := time.Now()
 	c := r.cachedCensus(s, now)
@@ -38,9 +38,9 @@ func (r *voteReporter) updateBrake(s *raftfsm.State) bool {
 	return true
 }
 
-// cachedCensus returns the input for the brake. While the brake is released, the result is cached for a
-// tenth of the shortest down-after. That is safe because a master is unresponsive long before it
-// becomes SDOWN, and it avoids a scan of all instances for each of hundreds of votes per second.
+// cachedCensus returns the input for the brake. While the brake is released, the result is cached
+// for a tenth of the shortest down-after. That is safe because a master is unresponsive long before
+// it becomes SDOWN, and it avoids a scan of all instances for each of hundreds of votes per second.
 func (r *voteReporter) cachedCensus(s *raftfsm.State, now time.Time) detector.Census {
 	trusts := r.f.brakeReason.Load() == nil
 	if !trusts || now.Sub(r.lastCensusAt) >= time.Duration(r.f.shortestDownAfter.Load())/10 {
@@ -70,8 +70,8 @@ func (f *Fleet) countMasters(s *raftfsm.State, now time.Time) (c detector.Census
 	return c
 }
 
-// networkWorks reports whether a recent reply shows that this node's own network works. An instance on
-// this node's machine proves nothing about the route to other machines, so it counts only if all
+// networkWorks reports whether a recent reply shows that this node's own network works. An instance
+// on this node's machine proves nothing about the route to other machines, so it counts only if all
 // unresponsive masters are local too. If brief is true, the scan stops at the first reachable
 // remote instance.
 func (f *Fleet) networkWorks(s *raftfsm.State, now time.Time, brief bool) (reached bool) {

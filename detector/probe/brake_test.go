@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// withDataCenter runs a test with so many masters, each with a replica on a machine of its own, and a fleet that has found them all.
+// withDataCenter runs a test with the given number of masters, each with a replica on another
+// machine, and a fleet that has discovered them all.
 func withDataCenter(t *testing.T, masters int, test func(*harness)) {
 	t.Helper()
 	withHarness(t, nil, func(r *harness) {
@@ -29,7 +30,7 @@ func withDataCenter(t *testing.T, masters int, test func(*harness)) {
 func masterAddrOf(n int) string  { return fmt.Sprintf("10.1.0.%d:6379", n+1) }
 func replicaAddrOf(n int) string { return fmt.Sprintf("10.2.0.%d:6379", n+1) }
 
-// held counts the masters that the state says this node holds down.
+// held counts the masters on which this node has a down vote in the state.
 func (r *harness) held() (n int) {
 	synctest.Wait()
 	for m := range r.fakeCluster.State().Masters() {
@@ -38,7 +39,7 @@ func (r *harness) held() (n int) {
 	return n
 }
 
-// cut takes this node's way to instances away, or gives it back.
+// cut partitions this node from the instances, or heals the partition.
 func (r *harness) cut(on bool, at ...string) {
 	for _, a := range at {
 		if on {
@@ -56,7 +57,7 @@ func everything(masters int) (all []string) {
 	return all
 }
 
-// A node whose own network is cut stays silent about all of it, says why, and goes on as if nothing had been when it is back.
+// A partitioned node casts no votes, reports why, and continues normally once the partition heals.
 func TestBrakeWithholdsVerdicts(t *testing.T) {
 	const masters = 20
 	withDataCenter(t, masters, func(r *harness) {
@@ -77,8 +78,8 @@ func TestBrakeWithholdsVerdicts(t *testing.T) {
 	})
 }
 
-// Whatever may be down: as long as anything elsewhere answers, or the share is not reached, or an operator has said so, it is
-// reported, all of it and in time.
+// All failures are reported on time if any remote instance responds, the threshold is not reached,
+// or the brake is disabled.
 func TestBrakeLetsGo(t *testing.T) {
 	all := everything
 	onlyMasters := func(masters int) (out []string) {
@@ -116,8 +117,8 @@ func TestBrakeLetsGo(t *testing.T) {
 	}
 }
 
-// The doubt ends, and what is really down is reported: by an operator's word, or because something answers again and goes on
-// doing so.
+// The brake is released, and real failures are reported, if an operator disables it or an instance
+// keeps responding again.
 func TestBrakeIsReleased(t *testing.T) {
 	const masters = 12
 	for name, release := range map[string]func(*harness){
@@ -141,7 +142,8 @@ func TestBrakeIsReleased(t *testing.T) {
 	}
 }
 
-// An instance on the node's own machine answers over no network, and proves nothing where others are silent.
+// An instance on the node's own machine responds without a network, so it proves nothing about
+// remote instances.
 func TestBrakeIgnoresTheOwnMachine(t *testing.T) {
 	const masters = 12
 	withDataCenter(t, masters, func(r *harness) {

@@ -18,14 +18,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// fakeCluster is a cluster of one log: what is proposed is applied by the real state machine at once.
+// fakeCluster applies each proposal immediately to the real state machine.
 type fakeCluster struct {
 	mu      sync.Mutex
 	state   *raftfsm.State
 	changed chan struct{}
 	leading bool
 	removed chan struct{}
-	fail    error // what Propose returns instead
+	fail    error // If set, Propose returns this error.
 	entries []entry
 	calls   int
 }
@@ -107,7 +107,7 @@ func (l *fakeCluster) set(leading bool, fail error) {
 
 var errNoLeader = errors.New("no leader")
 
-// reports are those proposed by the node under test, with their times.
+// reports returns the reports that the node under test proposed, with their times.
 func (l *fakeCluster) reports() (out []entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -157,7 +157,7 @@ func options(kv ...string) (out []*raftlogv1.OptionValue) {
 	return out
 }
 
-// votes of the node under test against an instance.
+// votes returns the votes of the node under test on an instance.
 func (l *fakeCluster) votes(addr string) (out []raftfsm.Vote) {
 	a, _ := raftfsm.ParseAddr(addr)
 	m, ok := l.State().Owner(a)
@@ -172,21 +172,21 @@ func (l *fakeCluster) votes(addr string) (out []raftfsm.Vote) {
 	return out
 }
 
-// harness is a fleet that probes a simulated network, inside a bubble.
+// harness is a fleet that probes a simulated network in virtual time.
 type harness struct {
 	t           *testing.T
 	net         *fakeredis.Net
 	fakeCluster *fakeCluster
 	fleet       *Fleet
 	stop        func()
-	// sdowns counts those that fell, also the ones that were taken back in the same moment.
+	// sdowns counts the transitions to SDOWN, including those that were cleared immediately.
 	sdowns downLogCounter
 }
 
 type downLogCounter struct {
 	slog.Handler
 	n atomic.Int64
-	// hold, not nil, keeps who logs a verdict waiting.
+	// hold, if not nil, blocks the goroutine that logs an SDOWN.
 	hold atomic.Pointer[chan struct{}]
 }
 
@@ -208,7 +208,8 @@ const (
 	third   = "10.0.0.3:6379"
 )
 
-// withGroup runs a test with a master, two replicas and a fleet that has found them and stands still.
+// withGroup runs a test with a master, two replicas and a fleet that has discovered them and
+// settled.
 func withGroup(t *testing.T, test func(*harness)) {
 	t.Helper()
 	withHarness(t, nil, func(r *harness) {
@@ -260,7 +261,7 @@ func (r *harness) start() {
 	synctest.Wait()
 }
 
-// begin opens a forced failover of a group to its replica.
+// begin starts a forced failover of a group to its replica.
 func (r *harness) begin(name string) raftfsm.Result {
 	r.t.Helper()
 	m := must(r.fakeCluster.State().Master(name))
@@ -287,7 +288,7 @@ func (r *harness) observe(a string) detector.Observation {
 	return o
 }
 
-// downAfter waits for the verdict against a and gives the time that it took.
+// downAfter waits until the instance at a is SDOWN and returns how long that took.
 func (r *harness) downAfter(a string, atMost time.Duration) time.Duration {
 	r.t.Helper()
 	start := time.Now()

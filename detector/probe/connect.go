@@ -15,16 +15,16 @@ import (
 const clientName = "sentineld-probe"
 
 const (
-	// maxConcurrentDials limits concurrent dials when many connections are needed at once, such as at
-	// startup or after a network switch fails.
+	// maxConcurrentDials limits concurrent dials when many connections are needed at once, such as
+	// at startup or after a network switch fails.
 	maxConcurrentDials = 64
-	// maxDialSlotTime is the longest time for which a dial occupies a slot, so that dials to hosts that
-	// drop packets do not delay dials to healthy hosts.
+	// maxDialSlotTime is the longest time for which a dial occupies a slot, so that dials to hosts
+	// that drop packets do not delay dials to healthy hosts.
 	maxDialSlotTime = 100 * time.Millisecond
 )
 
-// openConn returns the spare connection if there is one, and otherwise connects. It returns nil if ctx
-// is canceled first.
+// openConn returns the spare connection if there is one, and otherwise connects. It returns nil if
+// ctx is canceled first.
 func (w *watch) openConn(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	conn := w.spare
@@ -112,8 +112,8 @@ func (w *watch) retryDelay() time.Duration {
 	return delay
 }
 
-// dialOnce dials once and records the result. It returns nil on failure. The caller must hold a dial
-// slot, which this method releases.
+// dialOnce dials once and records the result. It returns nil on failure. The caller must hold a
+// dial slot, which this method releases.
 func (w *watch) dialOnce(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	p := w.plan
@@ -176,8 +176,8 @@ func (w *watch) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 	return w.f.opts.Dialer.Dial(ctx, p.target, clientName)
 }
 
-// startSecondConn starts to probe over a second connection while the first is unresponsive, because a
-// firewall may have dropped the established flow. A reply on either connection counts. The first
+// startSecondConn starts to probe over a second connection while the first is unresponsive, because
+// a firewall may have dropped the established flow. A reply on either connection counts. The first
 // connection is kept until the second gets an acceptable reply, because at maxclients no other can
 // be opened. The caller holds mu.
 func (w *watch) startSecondConn(ctx context.Context) {

@@ -16,7 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// Instances that are down come and go for years. Each gives back what its watch has taken, at whatever moment it ends.
+// Unreachable instances are added and removed for years. Each watch must release its resources,
+// whenever it is stopped.
 func TestRemovedWatchesLeaveNothing(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		for i := range 3 * maxConcurrentDials {
@@ -28,7 +29,7 @@ func TestRemovedWatchesLeaveNothing(t *testing.T) {
 				in.Hang()
 			}
 			r.fakeCluster.monitor(name, addr)
-			if i%8 == 7 { // some at once, so that they wait for each other
+			if i%8 == 7 { // Several at once, so that they wait for each other.
 				time.Sleep(time.Duration(i*37) * time.Millisecond % (3 * time.Second))
 				for k := i - 7; k <= i; k++ {
 					r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: fmt.Sprint("gone", k)}}})
@@ -51,7 +52,7 @@ func TestRemovedWatchesLeaveNothing(t *testing.T) {
 	})
 }
 
-// Its second connection, or a new plan, may have a watch publish once more after its end.
+// A second connection or a new plan can make a watch publish once more after it has stopped.
 func TestAnEndedWatchIsNotCountedAsLost(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(third).Crash()
@@ -71,7 +72,8 @@ func TestAnEndedWatchIsNotCountedAsLost(t *testing.T) {
 	})
 }
 
-// A master that is away for a moment while this node has no descriptor left is not down, and whoever asks learns what the node lacks.
+// A brief outage of the master while this node is out of file descriptors is no SDOWN, and the node
+// reports its local error.
 func TestOwnFaultIsNoVerdict(t *testing.T) {
 	var refuse atomic.Bool
 	way := func(n *fakeredis.Net) func(context.Context, string, string) (net.Conn, error) {

@@ -15,7 +15,8 @@ import (
 //
 // If an in-sync replica can take over, the timer keeps running while a new process loads its data.
 
-// linkCheckInterval is the minimum interval between INFO requests to the replicas of a crashed master.
+// linkCheckInterval is the minimum interval between INFO requests to the replicas of a crashed
+// master.
 const linkCheckInterval = 50 * time.Millisecond
 
 // limits returns the timeouts that currently apply to the instance. The crash timeouts apply only
@@ -36,7 +37,8 @@ func (w *watch) limits() detector.Limits {
 	return l
 }
 
-// hasSuccessor reports whether an in-sync replica can take over from a master that exited at the given time, or is taking over already.
+// hasSuccessor reports whether an in-sync replica can take over from a master that exited at the
+// given time, or is taking over already.
 func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 	if m.Failover != nil && !m.Failover.Switched {
 		return true
@@ -48,9 +50,9 @@ func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 	})
 }
 
-// replicasConfirmCrash reports whether the replicas confirm that the master is gone. At least one replica must
-// respond, and every responding replica must have reported, after since, that its link is down,
-// that it is now a master, or that it replicates from another member of the group.
+// replicasConfirmCrash reports whether the replicas confirm that the master is gone. At least one
+// replica must respond, and every responding replica must have reported, after since, that its link
+// is down, that it is now a master, or that it replicates from another member of the group.
 func (f *Fleet) replicasConfirmCrash(m *raftfsm.Master, since time.Time) bool {
 	confirmed := false
 	for _, in := range m.Replicas() {
@@ -66,8 +68,8 @@ func (f *Fleet) replicasConfirmCrash(m *raftfsm.Master, since time.Time) bool {
 	return confirmed
 }
 
-// replicatesFromOtherMember reports whether a replica replicates from a member of the group other than the
-// master.
+// replicatesFromOtherMember reports whether a replica replicates from a member of the group other
+// than the master.
 func replicatesFromOtherMember(m *raftfsm.Master, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	if err != nil || at == m.Address {
@@ -77,8 +79,8 @@ func replicatesFromOtherMember(m *raftfsm.Master, i *detector.Info) bool {
 	return member
 }
 
-// refreshReplicasAfterCrash requests a fresh INFO from the replicas of a crashed master, because they must confirm
-// the crash. It does nothing if crash-after is disabled.
+// refreshReplicasAfterCrash requests a fresh INFO from the replicas of a crashed master, because
+// they must confirm the crash. It does nothing if crash-after is disabled.
 func (w *watch) refreshReplicasAfterCrash() {
 	w.mu.Lock()
 	since, crashed := w.track.Crashed()

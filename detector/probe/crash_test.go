@@ -8,7 +8,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// A crash counts only if the port still refuses at the end of the time.
+// A crash counts only if the port still refuses connections when crash-after expires.
 func TestCrashIsOver(t *testing.T) {
 	for name, next := range map[string]func(r *harness){
 		"it is restarted, and hangs": func(r *harness) { r.at(master).Restart(false); r.at(master).Hang() },
@@ -30,7 +30,7 @@ func TestCrashIsOver(t *testing.T) {
 	}
 }
 
-// However many are restarted at once, each is tried again before its crash counts.
+// However many instances restart at once, each is dialed again before its crash counts.
 func TestManyCrashesAreOver(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		const masters = 150
@@ -72,7 +72,8 @@ func TestCrashCounts(t *testing.T) {
 	})
 }
 
-// A master that crashed stays down when another one has its place. What it said last would count as its present word otherwise.
+// A crashed master stays down after it is replaced. Otherwise its last reading would count as
+// current.
 func TestCrashOutlastsTheSwitch(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.fakeCluster.setOption("m", "down-after-milliseconds", "30000", "crash-after-milliseconds", "200")
@@ -96,7 +97,8 @@ func TestCrashOutlastsTheSwitch(t *testing.T) {
 	})
 }
 
-// The crash timer keeps running while new processes load, but only if an in-sync replica can take over.
+// The crash timer keeps running while new processes load, but only if an in-sync replica can take
+// over.
 func TestCrashTimerSpansLoading(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(r *harness)

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// dirtyGroups is the set of groups that may differ from the replicated state. One goroutine takes the
-// groups from the set and compares them.
+// dirtyGroups is the set of groups that may differ from the replicated state. One goroutine takes
+// the groups from the set and compares them.
 type dirtyGroups struct {
 	mu    sync.Mutex
 	names map[string]bool

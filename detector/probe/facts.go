@@ -40,18 +40,19 @@ type correction struct {
 
 // Timing and limits of the [factReporter].
 const (
-	// followerDelay is how long a difference must persist before a follower proposes it. Each further
-	// voter, in ID order, waits an additional [voterStagger].
+	// followerDelay is how long a difference must persist before a follower proposes it. Each
+	// further voter, in ID order, waits an additional [voterStagger].
 	followerDelay   = 1200 * time.Millisecond
 	voterStagger    = 400 * time.Millisecond
 	factsRetryDelay = 500 * time.Millisecond
-	// factsBatchDelay is how long changes are collected, so that the facts of many groups share one disk
-	// write.
+	// factsBatchDelay is how long changes are collected, so that the facts of many groups share one
+	// disk write.
 	factsBatchDelay = 50 * time.Millisecond
-	// maxConcurrentProposals limits concurrent proposals, for times when all groups have changed at once.
+	// maxConcurrentProposals limits concurrent proposals, for times when all groups have changed at
+	// once.
 	maxConcurrentProposals = 64
-	// correctionExpiry is when a [correction] expires, and [maxBackoffDoublings] is how often its delay can
-	// double.
+	// correctionExpiry is when a [correction] expires, and [maxBackoffDoublings] is how often its
+	// delay can double.
 	correctionExpiry    = time.Hour
 	maxBackoffDoublings = 9
 )
@@ -88,8 +89,8 @@ func (t *factReporter) run(ctx context.Context) {
 	}
 }
 
-// proposeDue proposes the differences that are due and waits for the results. It returns the delay until
-// the next round, or 0 if no round is needed before something changes.
+// proposeDue proposes the differences that are due and waits for the results. It returns the delay
+// until the next round, or 0 if no round is needed before something changes.
 func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 	c := t.f.opts.Cluster
 	s, now, leading := c.State(), time.Now(), c.Leading()
@@ -136,9 +137,9 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 	return next
 }
 
-// trackDifference records whether a group differs from the state, which it does if facts is not nil. It
-// returns when the difference began and the earliest time for a retry. A group that differs is
-// marked for the next round, and the times of any other group are deleted.
+// trackDifference records whether a group differs from the state, which it does if facts is not
+// nil. It returns when the difference began and the earliest time for a retry. A group that differs
+// is marked for the next round, and the times of any other group are deleted.
 func (t *factReporter) trackDifference(name string, facts *raftlogv1.StateFacts, now time.Time) (since, held time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -154,8 +155,8 @@ func (t *factReporter) trackDifference(name string, facts *raftlogv1.StateFacts,
 	return t.differsSince[name], t.retryAt[name]
 }
 
-// backoffDoublings returns how many times the delay before this node's next proposal for the group is
-// doubled.
+// backoffDoublings returns how many times the delay before this node's next proposal for the group
+// is doubled.
 func (t *factReporter) backoffDoublings(name string, now time.Time) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -174,7 +175,8 @@ func (t *factReporter) recordCorrection(name string, now time.Time) {
 	t.corrections[name] = correction{times: t.corrections[name].times + 1, last: now}
 }
 
-// delayAsFollower returns how long this node, as a follower, waits for other nodes to propose a difference.
+// delayAsFollower returns how long this node, as a follower, waits for other nodes to propose a
+// difference.
 func (t *factReporter) delayAsFollower(s *raftfsm.State) time.Duration {
 	self, rank := t.f.opts.Cluster.RaftID(), 0
 	for _, v := range s.Servers() {
@@ -204,9 +206,9 @@ func (t *factReporter) propose(ctx context.Context, facts *raftlogv1.StateFacts)
 	}
 }
 
-// changedFacts returns the facts in which a group's instances differ from the state, or nil if there
-// are none. It also returns nil while a failover has not yet switched the master: the failover
-// records its own changes, and another log entry would only get in its way.
+// changedFacts returns the facts in which a group's instances differ from the state, or nil if
+// there are none. It also returns nil while a failover has not yet switched the master: the
+// failover records its own changes, and another log entry would only get in its way.
 func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.StateFacts {
 	m, ok := s.Master(name)
 	if !ok || m.Failover != nil && !m.Failover.Switched {
@@ -249,9 +251,9 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 	return out
 }
 
-// listedReplicas returns the replicas in the recorded master's INFO. It returns nil if there is no reading
-// that is current for m, or if the instance is loading or is not a master. An RDB channel never
-// introduces a new replica, because its address may not be the announced one.
+// listedReplicas returns the replicas in the recorded master's INFO. It returns nil if there is no
+// reading that is current for m, or if the instance is loading or is not a master. An RDB channel
+// never introduces a new replica, because its address may not be the announced one.
 func (t *factReporter) listedReplicas(m *raftfsm.Master) map[raftfsm.Addr]bool {
 	seen, ok := t.f.currentSnapshot(m, m.Address)
 	if !ok || seen.obs.Info.Role != raftfsm.RoleMaster || seen.obs.Info.Loading {
@@ -266,9 +268,9 @@ func (t *factReporter) listedReplicas(m *raftfsm.Master) map[raftfsm.Addr]bool {
 	return out
 }
 
-// mayStillConnect reports whether a replica that the master does not list may still be about to connect, and
-// so must not be removed from the group yet. That is the case if the master has had its role for
-// less than failover-timeout, and one of the following applies:
+// mayStillConnect reports whether a replica that the master does not list may still be about to
+// connect, and so must not be removed from the group yet. That is the case if the master has had
+// its role for less than failover-timeout, and one of the following applies:
 //   - The replica has never been connected since it started, or was last seen with another
 //     replication ID. If it were removed, it would never be repointed.
 //   - The replica reports that it replicates from the master, which may have died before its list
@@ -282,8 +284,8 @@ func (t *factReporter) mayStillConnect(m *raftfsm.Master, in raftfsm.Instance) b
 		time.Since(master.RoleSince) < m.Options.FailoverTimeout
 }
 
-// replicatesFromMaster reports whether the instance at a is up and is configured as a replica of the recorded
-// master.
+// replicatesFromMaster reports whether the instance at a is up and is configured as a replica of
+// the recorded master.
 func (f *Fleet) replicatesFromMaster(m *raftfsm.Master, a raftfsm.Addr) bool {
 	o, _ := f.Observe(a)
 	if o.Down || o.Info == nil || o.Info.Role != raftfsm.RoleReplica {
@@ -297,8 +299,8 @@ func (f *Fleet) replicatesFromMaster(m *raftfsm.Master, a raftfsm.Addr) bool {
 // the master no longer lists.
 const goneConflictsLevel = 9
 
-// hasKnownConflict reports whether the state already records a conflict that keeps a from joining m, and
-// the conflict still applies.
+// hasKnownConflict reports whether the state already records a conflict that keeps a from joining
+// m, and the conflict still applies.
 func (t *factReporter) hasKnownConflict(s *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 	owner, owned := s.Owner(a)
 	return slices.ContainsFunc(m.Conflicts, func(c raftfsm.Conflict) bool {
@@ -310,8 +312,8 @@ func (t *factReporter) hasKnownConflict(s *raftfsm.State, m *raftfsm.Master, a r
 	})
 }
 
-// reportedFacts returns the instance record updated with its last INFO. It returns false if there is no
-// reading that is current for m.
+// reportedFacts returns the instance record updated with its last INFO. It returns false if there
+// is no reading that is current for m.
 func (f *Fleet) reportedFacts(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.Instance, bool) {
 	seen, ok := f.currentSnapshot(m, in.Addr)
 	if !ok {
@@ -320,9 +322,9 @@ func (f *Fleet) reportedFacts(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.I
 	return seen.facts(), true
 }
 
-// currentSnapshot returns the snapshot of the instance at a, provided that its INFO was requested after the
-// last relevant change to m. A plan from an earlier revision does not reflect later removals, so
-// its snapshot is rejected; the group is compared again when the plan is replaced.
+// currentSnapshot returns the snapshot of the instance at a, provided that its INFO was requested
+// after the last relevant change to m. A plan from an earlier revision does not reflect later
+// removals, so its snapshot is rejected; the group is compared again when the plan is replaced.
 func (f *Fleet) currentSnapshot(m *raftfsm.Master, a raftfsm.Addr) (*snapshot, bool) {
 	w, ok := f.lookupWatch(a)
 	if !ok {
@@ -360,8 +362,8 @@ func (s *snapshot) mayDifferFromState() bool {
 	return s.facts() != *s.plan.record || s.plan.isMaster && (s.membershipMayDiffer() || s.missingBranch() != nil)
 }
 
-// missingBranch returns the branch that the recorded lineage needs for the master's current history, or
-// nil if it needs none.
+// missingBranch returns the branch that the recorded lineage needs for the master's current
+// history, or nil if it needs none.
 func (s *snapshot) missingBranch() *raftlogv1.Branch {
 	b, missing := s.obs.Branch(s.plan.group.Lineage)
 	if !missing || !s.plan.recordsLineage {
@@ -370,10 +372,10 @@ func (s *snapshot) missingBranch() *raftlogv1.Branch {
 	return b.Proto()
 }
 
-// keptReplID returns the replication ID of the group's data in the instance's AOF: the ID under which the
-// instance was last in sync, if its AOF has been complete since. After a restart, nothing else
-// shows whose data the instance has. The result is "" if a full resync is replacing the data, or if
-// the AOF is disabled or incomplete.
+// keptReplID returns the replication ID of the group's data in the instance's AOF: the ID under
+// which the instance was last in sync, if its AOF has been complete since. After a restart, nothing
+// else shows whose data the instance has. The result is "" if a full resync is replacing the data,
+// or if the AOF is disabled or incomplete.
 func (s *snapshot) keptReplID(info *detector.Info) string {
 	switch {
 	case info.SyncInProgress || !info.AOF:
@@ -386,8 +388,9 @@ func (s *snapshot) keptReplID(info *detector.Info) string {
 	return info.ReplID
 }
 
-// membershipMayDiffer reports whether the group's membership may need an update: the master lists different
-// replicas than the state has, a replica is unconfirmed, or an address conflict may have ended.
+// membershipMayDiffer reports whether the group's membership may need an update: the master lists
+// different replicas than the state has, a replica is unconfirmed, or an address conflict may have
+// ended.
 func (s *snapshot) membershipMayDiffer() bool {
 	known, listed := s.plan.group.Instances, s.obs.Info.Replicas
 	return len(listed) != len(known)-1 || len(s.plan.group.Conflicts) > 0 || slices.ContainsFunc(known, func(in raftfsm.Instance) bool {
@@ -396,8 +399,8 @@ func (s *snapshot) membershipMayDiffer() bool {
 	})
 }
 
-// isGroupReplID reports whether id is the current or previous replication ID of the recorded master.
-// As in the state machine, a replica counts as in sync only under these IDs.
+// isGroupReplID reports whether id is the current or previous replication ID of the recorded
+// master. As in the state machine, a replica counts as in sync only under these IDs.
 func (p *plan) isGroupReplID(id string) bool {
 	return id == p.masterRecord.ReplID || id == p.masterRecord.ReplID2
 }

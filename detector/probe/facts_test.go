@@ -99,7 +99,7 @@ func TestListOfAMasterThatSaysItIsNoneIsIgnored(t *testing.T) {
 	})
 }
 
-// TestConflictEndsWithTheListing: an instance of another group is in conflict for as long as the master lists it, and no reset is needed.
+// An instance of another group is in conflict only while the master lists it. No reset is needed.
 func TestConflictEndsWithTheListing(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		const other = "10.0.0.4:6379"
@@ -133,7 +133,7 @@ func TestResetConfirmsOrDrops(t *testing.T) {
 	})
 }
 
-// A replica that hangs while the others are told of the new master is told later, though a reset came in between.
+// A replica that hangs while the others are repointed is repointed later, even after a reset.
 func TestResetWaitsForAReplicaThatDoesNotKnowTheMasterYet(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(third).Crash()
@@ -168,7 +168,8 @@ func TestResetDropsNothingWithoutTheMaster(t *testing.T) {
 	})
 }
 
-// The committed master needs nobody's list: what it says of itself counts, though it became the master unconfirmed.
+// The recorded master is confirmed by its own INFO, even if it was unconfirmed when it became the
+// master.
 func TestAnAdoptedMasterIsConfirmedByItself(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
@@ -182,7 +183,7 @@ func TestAnAdoptedMasterIsConfirmedByItself(t *testing.T) {
 	})
 }
 
-// Whoever moves the master by hand while the cluster does may make the new one a replica again: that is seen at once.
+// A manual role change during a failover may demote the new master. That must be noticed quickly.
 func TestNewMasterIsReadEverySecond(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(replica).Promote()
@@ -211,7 +212,8 @@ func TestForgottenReplicaComesBackOnlyIfListed(t *testing.T) {
 	})
 }
 
-// The state may be read before the watches have their plans from it: their list is older than the change all the same.
+// The reporter may see a state before the watches get their new plans. Their replica list still
+// predates the change.
 func TestListIsNotComparedWithAStateThatItsWatchHasNotSeen(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		now := r.fakeCluster.State()
@@ -229,7 +231,7 @@ func TestListIsNotComparedWithAStateThatItsWatchHasNotSeen(t *testing.T) {
 	})
 }
 
-// What is marked while the groups are compared is compared again.
+// A group that is marked during a comparison is compared again.
 func TestMarkIsNotLost(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		factReporter := newFactReporter(r.fleet)
@@ -265,7 +267,7 @@ func TestFollowerStatesWhatStillStands(t *testing.T) {
 		if len(r.fakeCluster.facts()) == before {
 			t.Error("a follower that alone sees it keeps it to itself")
 		}
-		// Another node's newer facts are not undone by an older reading of our own.
+		// An older local reading does not undo another node's newer facts.
 		in, _ := must(r.fakeCluster.State().Master("m")).Instance(addrOf(third))
 		in.RunID = "newer"
 		m := must(r.fakeCluster.State().Master("m"))
@@ -280,7 +282,7 @@ func TestFollowerStatesWhatStillStands(t *testing.T) {
 	})
 }
 
-// Two nodes may reach two processes at one address. The one that does not lead gives way, and asks ever more seldom.
+// Two nodes may reach different processes at one address. The follower yields and backs off.
 func TestTwoTruthsAboutOneAddressDoNotFillTheLog(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.fakeCluster.set(false, nil)
@@ -321,7 +323,8 @@ func TestNothingIsStatedBeforeTheSwitch(t *testing.T) {
 	})
 }
 
-// While a verdict stands, INFO of every instance of the group comes at once and with every probe.
+// While the master has a down vote, every instance of the group is read immediately and with every
+// probe.
 func TestContestedGroupIsMeasuredOften(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		time.Sleep(37 * time.Millisecond)
@@ -340,7 +343,8 @@ func TestContestedGroupIsMeasuredOften(t *testing.T) {
 	})
 }
 
-// From half of down-after on, replicas are read before anybody votes: nobody waits for them when the quorum is there.
+// After half of down-after, the replicas are read before any vote, so the failover need not wait
+// for them.
 func TestReplicasAreMeasuredBeforeTheVerdict(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		time.Sleep(37 * time.Millisecond)
@@ -387,7 +391,8 @@ func must[T any](v T, ok bool) T {
 	return v
 }
 
-// Whose data an append-only file holds is stated while the instance is in sync and the file is complete, and stands until a copy begins or the file is off.
+// The replication ID of an AOF is recorded while the instance is in sync and the file is complete.
+// It stays until a full resync starts or the AOF is disabled.
 func TestWhatAFileKeeps(t *testing.T) {
 	synced := detector.Info{Role: raftfsm.RoleReplica, ReplID: "group", MasterLinkUp: true, AOF: true, AOFComplete: true}
 	for _, c := range []struct {
@@ -412,7 +417,8 @@ func TestWhatAFileKeeps(t *testing.T) {
 	}
 }
 
-// A master may die an instant after its replicas were first read in sync. That they were is stated all the same: it is what lets them take over.
+// A master may die just after its replicas were first seen in sync. That fact is still recorded,
+// because it lets them take over.
 func TestInSyncIsStatedAfterTheMastersDeath(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		r.net.Add(master)
@@ -428,7 +434,7 @@ func TestInSyncIsStatedAfterTheMastersDeath(t *testing.T) {
 			t.Fatalf("it is stated already: %+v", in)
 		}
 		r.at(master).Crash()
-		r.fleet.Refresh(addrOf(replica)) // it has no link any more
+		r.fleet.Refresh(addrOf(replica)) // Its link is down now.
 		time.Sleep(5 * time.Second)
 		if in, _ := must(r.fakeCluster.State().Master("m")).Instance(addrOf(replica)); in.SyncedReplID == "" || in.SyncedReplID != in.ReplID {
 			t.Errorf("got %+v; want the data of its own history %s in its file", in, in.ReplID)
@@ -436,7 +442,8 @@ func TestInSyncIsStatedAfterTheMastersDeath(t *testing.T) {
 	})
 }
 
-// Two groups have a password each. The address of a replica of one of them is given to a replica of the other, so that nobody can read whose data it has.
+// Two groups have different passwords. A replica's address moves from one group to the other, so no
+// node can read which data it has.
 func TestAnAddressThatRejectsTheLoginBelongsToWhoeverListsItAlone(t *testing.T) {
 	const other = "10.0.1.1:6379"
 	for _, c := range []struct {

@@ -46,7 +46,8 @@ type Options struct {
 	Log      *slog.Logger
 }
 
-// Fleet probes every instance of every group. Observations may be read at any time, from any goroutine.
+// Fleet probes every instance of every group. Observations may be read at any time, from any
+// goroutine.
 type Fleet struct {
 	opts Options
 	// origin is a multiple of gridStep on the wall clock, at or before the start of Run.
@@ -195,7 +196,8 @@ func (f *Fleet) notifyChange(master string) {
 	f.changes.changed = make(chan struct{})
 }
 
-// forgetChanges forgets the changes of a removed group. On a follower, nothing else would clear them.
+// forgetChanges forgets the changes of a removed group. On a follower, nothing else would clear
+// them.
 func (f *Fleet) forgetChanges(master string) {
 	f.changes.Lock()
 	defer f.changes.Unlock()

@@ -14,9 +14,9 @@ type group struct {
 	removals uint64
 }
 
-// followState starts, updates and stops watches as the replicated state changes, until ctx is canceled.
-// It visits only the masters that changed. If this node is removed from its cluster, all probing
-// stops.
+// followState starts, updates and stops watches as the replicated state changes, until ctx is
+// canceled. It visits only the masters that changed. If this node is removed from its cluster, all
+// probing stops.
 func (f *Fleet) followState(ctx context.Context) {
 	known := groups{}
 	var revision uint64

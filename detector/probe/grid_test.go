@@ -60,12 +60,12 @@ func TestPeriodIsStretchedWhereTooManyAreProbed(t *testing.T) {
 	}{
 		{100, 1000, 1000, 100},
 		{100, 1000, 2000, 200},
-		{100, 1000, 9000, 400}, // five in two down-afters, come what may
+		{100, 1000, 9000, 400}, // At least five probes in two down-afters.
 		{100, 600, 9000, 200},  // on the grid, which rounds up
 		{100, 1000, 1300, 130},
 		{2000, 30000, 2250, 4500},
-		{2000, 60000, 9000, 10000}, // what is known must not grow too old
-		{50, 100, 9000, 50},        // never shorter than it was
+		{2000, 60000, 9000, 10000}, // Readings must not become too old.
+		{50, 100, 9000, 50},        // Never shorter than the plan's period.
 	} {
 		got := stretchPeriod(time.Duration(tc.period)*time.Millisecond, time.Duration(tc.downAfter)*time.Millisecond, int64(tc.stretch))
 		if got != time.Duration(tc.want)*time.Millisecond {
@@ -82,7 +82,7 @@ func TestTheLostAreDialledInTurn(t *testing.T) {
 	}{
 		{100 * time.Millisecond, 1, 100 * time.Millisecond},
 		{100 * time.Millisecond, 50, 500 * time.Millisecond},
-		{2 * time.Second, 50, 2 * time.Second}, // never sooner than it was
+		{2 * time.Second, 50, 2 * time.Second}, // Never shorter than the plan's period.
 		{2 * time.Second, 300, 3 * time.Second},
 		{2 * time.Second, 18000, maxProbeInterval},
 	} {

@@ -12,18 +12,18 @@ const (
 	// a reading is at most 15 s old even if probes are rare. Load balancer checks and the health
 	// check of a group reject readings older than 20 s.
 	InfoEvery = 10 * time.Second
-	// fastInfoInterval is the shorter INFO interval that applies after INFO was refused, or while a replica
-	// is not receiving its master's writes. Such a replica cannot be promoted after its master
-	// fails until it has been seen in sync under the master's current history, and its lag is only
-	// as precise as the master's last reading. Redis Sentinel also polls every second.
+	// fastInfoInterval is the shorter INFO interval that applies after INFO was refused, or while a
+	// replica is not receiving its master's writes. Such a replica cannot be promoted after its
+	// master fails until it has been seen in sync under the master's current history, and its lag
+	// is only as precise as the master's last reading. Redis Sentinel also polls every second.
 	fastInfoInterval = time.Second
-	// newMasterPeriod is how long a new master is read every [fastInfoInterval]. An operator who changed roles
-	// manually during the failover may turn it into a replica again.
+	// newMasterPeriod is how long a new master is read every [fastInfoInterval]. An operator who
+	// changed roles manually during the failover may turn it into a replica again.
 	newMasterPeriod = time.Minute
 )
 
-// chooseProbe chooses whether the next probe is PING or INFO, and clears a pending refresh if it chooses
-// INFO. The caller holds mu.
+// chooseProbe chooses whether the next probe is PING or INFO, and clears a pending refresh if it
+// chooses INFO. The caller holds mu.
 func (w *watch) chooseProbe(now time.Time) detector.ProbeKind {
 	deciding := w.failoverMayBeNear(now)
 	// While PING fails, send PING every other time, because INFO cannot show a recovery.
@@ -37,10 +37,10 @@ func (w *watch) chooseProbe(now time.Time) detector.ProbeKind {
 	return detector.ProbeInfo
 }
 
-// failoverMayBeNear reports whether this node is the leader and may soon have to decide on a failover of the
-// group: a failover is in progress, the master has a down vote, or the master has not replied for
-// half of down-after. Every probe is then an INFO, so that the decision does not have to wait for
-// fresh readings. A new leader requests its own readings.
+// failoverMayBeNear reports whether this node is the leader and may soon have to decide on a
+// failover of the group: a failover is in progress, the master has a down vote, or the master has
+// not replied for half of down-after. Every probe is then an INFO, so that the decision does not
+// have to wait for fresh readings. A new leader requests its own readings.
 func (w *watch) failoverMayBeNear(now time.Time) bool {
 	if !w.f.opts.Cluster.Leading() {
 		return false
@@ -52,7 +52,8 @@ func (w *watch) failoverMayBeNear(now time.Time) bool {
 	return ok && !o.LastReply.IsZero() && now.Sub(o.LastReply) > w.plan.limits.DownAfter/2
 }
 
-// isLoadingMaster reports whether the instance is loading its data and will accept writes afterwards. The caller holds mu.
+// isLoadingMaster reports whether the instance is loading its data and will accept writes
+// afterwards. The caller holds mu.
 func (w *watch) isLoadingMaster() bool {
 	return w.info != nil && w.info.Loading && w.info.Role == raftfsm.RoleMaster
 }
@@ -69,9 +70,9 @@ func (w *watch) refresh() {
 	w.wakeUp()
 }
 
-// recordInfo stores the INFO in a reply, if there is one, and schedules the next INFO. The reading is
-// dated to when it was requested, because it may describe any moment since then. The caller holds
-// mu.
+// recordInfo stores the INFO in a reply, if there is one, and schedules the next INFO. The reading
+// is dated to when it was requested, because it may describe any moment since then. The caller
+// holds mu.
 func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeResult) {
 	i := r.info
 	switch {
@@ -114,10 +115,10 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 	}
 }
 
-// refreshMasterIfStale refreshes the master if a replica's INFO suggests that the master's reading is stale.
-// Either the replica is in sync under an unknown replication ID, so the master has started a new
-// history, or the replica's link is down, so the master's new writes are at risk. The caller must
-// not hold mu, because the master's watch may be refreshing this one.
+// refreshMasterIfStale refreshes the master if a replica's INFO suggests that the master's reading
+// is stale. Either the replica is in sync under an unknown replication ID, so the master has
+// started a new history, or the replica's link is down, so the master's new writes are at risk. The
+// caller must not hold mu, because the master's watch may be refreshing this one.
 func (w *watch) refreshMasterIfStale(i *detector.Info, p *plan) {
 	if i == nil || p.isMaster || i.Role != raftfsm.RoleReplica {
 		return

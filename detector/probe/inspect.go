@@ -9,21 +9,21 @@ import (
 
 const (
 	// inspectTick is how often a node looks for instances that are due for inspection. It inspects
-	// up to [inspectionsPerTick] of them per tick, [maxConcurrentInspections] at a time, so that thousands of
-	// instances cost almost nothing.
+	// up to [inspectionsPerTick] of them per tick, [maxConcurrentInspections] at a time, so that
+	// thousands of instances cost almost nothing.
 	inspectTick              = time.Second
 	inspectionsPerTick       = 20
 	maxConcurrentInspections = 4
-	// inspectTimeout is the timeout of one inspection. It is repeated after [inspectRetryDelay] if it failed
-	// or found a problem, which an operator is likely to fix soon. Otherwise it is repeated after
-	// [inspectInterval], because ACLs can change without a restart.
+	// inspectTimeout is the timeout of one inspection. It is repeated after [inspectRetryDelay] if
+	// it failed or found a problem, which an operator is likely to fix soon. Otherwise it is
+	// repeated after [inspectInterval], because ACLs can change without a restart.
 	inspectTimeout    = 2 * time.Second
 	inspectRetryDelay = time.Minute
 	inspectInterval   = time.Hour
 )
 
-// inspection holds the ACL permissions and settings of an instance that a failover depends on. It is
-// immutable once published.
+// inspection holds the ACL permissions and settings of an instance that a failover depends on. It
+// is immutable once published.
 type inspection struct {
 	denied []string
 	// formerLogin is true if the instance accepts only the previous credentials.
@@ -73,8 +73,8 @@ func (f *Fleet) inspectDue(ctx context.Context) {
 	_ = each.Wait() // The goroutines return no errors.
 }
 
-// needsInspection reports whether the instance is responsive and is due for an inspection. A restart or
-// a change of credentials makes it due immediately.
+// needsInspection reports whether the instance is responsive and is due for an inspection. A
+// restart or a change of credentials makes it due immediately.
 func (w *watch) needsInspection(now time.Time) bool {
 	s := w.snapshot.Load()
 	serving := !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading
@@ -109,7 +109,8 @@ func (w *watch) inspect(ctx context.Context) {
 	}
 }
 
-// setInspection publishes an inspection result, and logs a warning if permissions are newly missing.
+// setInspection publishes an inspection result, and logs a warning if permissions are newly
+// missing.
 func (w *watch) setInspection(r *inspection) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A login that an instance does not accept yet is reported, for as long as it does not.
+// New credentials are reported as not yet accepted for as long as the instance rejects them.
 func TestFormerLoginIsReported(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.fakeCluster.setOption("m", "auth-pass", "old")
@@ -24,14 +24,15 @@ func TestFormerLoginIsReported(t *testing.T) {
 	})
 }
 
-// A node knows without being asked where a failover may not do what it must: of what is new, of what was restarted, and after a while
-// of what was changed at run time.
+// A node finds missing permissions on its own: immediately for new and restarted instances, and
+// eventually after a change at run time.
 func TestANodeKnowsItsRights(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		r.net.Add(master)
 		r.net.Add(replica).Replicate(addrOf(master))
 		r.at(replica).Deny("replicaof", "slaveof")
-		r.fakeCluster.monitor("m", master, "down-after-milliseconds", "30000") // hours of it
+		// The test simulates hours.
+		r.fakeCluster.monitor("m", master, "down-after-milliseconds", "30000")
 		r.start()
 		time.Sleep(10 * time.Second)
 		asked := func() (n int) {
@@ -74,7 +75,8 @@ func TestANodeKnowsItsRights(t *testing.T) {
 	})
 }
 
-// Any node may be the next leader, so a follower must know the master's modules too, and remember them after the master has died.
+// Any node may be the next leader, so a follower must know the master's modules too, and remember
+// them after the master has died.
 func TestModulesAreRemembered(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		r.net.Add(master).SetModules("search", "lua", "ReJSON")

@@ -53,8 +53,8 @@ func (w *watch) queueLoan(ctx context.Context, l *loan) error {
 	return nil
 }
 
-// serveLoan hands the connection to a waiting borrower, if there is one, and waits for its return. It
-// returns false if the connection is no longer usable.
+// serveLoan hands the connection to a waiting borrower, if there is one, and waits for its return.
+// It returns false if the connection is no longer usable.
 //
 // The down state is not updated during a loan. That is harmless, because borrowers wait only about
 // a second for a reply and no silence is in progress. The next probe is evaluated as usual.
@@ -83,8 +83,8 @@ func (w *watch) serveLoan(ctx context.Context, conn *redisconn.Conn) bool {
 	return false
 }
 
-// restoreClientName restores the client name of a returned connection, and reports whether the connection
-// still works. An error reply to CLIENT SETNAME does not make it unusable.
+// restoreClientName restores the client name of a returned connection, and reports whether the
+// connection still works. An error reply to CLIENT SETNAME does not make it unusable.
 func (w *watch) restoreClientName(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Lock()
 	limit := w.plan.dialTimeout()

@@ -17,7 +17,7 @@ func (r *harness) lend(a string) (*redisconn.Conn, func(), error) {
 	return r.fleet.Lend(ctx, addrOf(a))
 }
 
-// The connection of a watch carries something else and comes back: its instance was never silent, though no new connection can be made.
+// Lending and returning a connection causes no silence, even if no new connection can be opened.
 func TestLentConnectionComesBack(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		time.Sleep(20 * time.Second)
@@ -53,7 +53,8 @@ func TestLentConnectionComesBack(t *testing.T) {
 	})
 }
 
-// One that comes back broken is replaced, and what is silent from then on is held down at down-after.
+// A connection that comes back broken is replaced, and a later silence causes an SDOWN after
+// down-after.
 func TestLentConnectionComesBackBroken(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		c, giveBack, err := r.lend(replica)
@@ -79,7 +80,7 @@ func TestLentConnectionComesBackBroken(t *testing.T) {
 	})
 }
 
-// What is silent, gone or not known has no connection to lend, and says so soon.
+// Lend fails quickly for an instance that is unresponsive, dead or unknown.
 func TestNothingToLend(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
@@ -97,7 +98,7 @@ func TestNothingToLend(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.fakeCluster.setOption("m", "auth-pass", "another") // the watch wants another connection meanwhile
+		r.fakeCluster.setOption("m", "auth-pass", "another") // This makes the watch reconnect.
 		time.Sleep(100 * time.Millisecond)
 		giveBack()
 		time.Sleep(time.Second)
@@ -107,7 +108,7 @@ func TestNothingToLend(t *testing.T) {
 	})
 }
 
-// Whatever closes the connections of all nodes again and again is no crash.
+// Repeatedly closing the connections of all nodes does not look like a crash.
 func TestClosedConnectionsAreNoVerdict(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		ctx := r.t.Context()

@@ -27,8 +27,8 @@ func (f *Fleet) countLocalErrors() (s localErrors) {
 	return s
 }
 
-// allAffectedFor returns how long local errors have prevented the probing of all instances, or 0 if any
-// instance can be probed.
+// allAffectedFor returns how long local errors have prevented the probing of all instances, or 0 if
+// any instance can be probed.
 func (s localErrors) allAffectedFor(now time.Time) time.Duration {
 	if s.affected == 0 || s.affected < s.total {
 		return 0

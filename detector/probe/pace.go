@@ -27,8 +27,8 @@ func (p *plan) period() time.Duration { return detector.ProbePeriod(p.limits.Dow
 // rate returns the probe rate that the plan requests, in probes per 1000 seconds.
 func (p *plan) rate() int64 { return int64(1000 * time.Second / p.period()) }
 
-// stretchPeriod returns the probe period multiplied by stretch, which is in thousandths. The result is
-// limited as described at [probesPerSecond], but is never shorter than period.
+// stretchPeriod returns the probe period multiplied by stretch, which is in thousandths. The result
+// is limited as described at [probesPerSecond], but is never shorter than period.
 func stretchPeriod(period, downAfter time.Duration, stretch int64) time.Duration {
 	// Truncate, because the grid rounds periods up.
 	bound := min((2 * downAfter / 5).Truncate(gridStep), maxProbeInterval)
@@ -60,8 +60,8 @@ func redialPeriod(period time.Duration, lost int64) time.Duration {
 	return max(period, min(time.Duration(lost)*time.Second/redialsPerSecond, maxProbeInterval))
 }
 
-// gridPhase returns the offset of this node's probe grid. The voters' grids are spread evenly over one
-// grid step, as far as their clocks agree, so a quorum probes an instance soon after it fails.
+// gridPhase returns the offset of this node's probe grid. The voters' grids are spread evenly over
+// one grid step, as far as their clocks agree, so a quorum probes an instance soon after it fails.
 func gridPhase(s *raftfsm.State, self string) time.Duration {
 	rank, voters := 0, 0
 	for _, v := range s.Servers() {
@@ -78,9 +78,9 @@ func gridPhase(s *raftfsm.State, self string) time.Duration {
 // gridOrigin returns the origin of this node's probe grid.
 func (f *Fleet) gridOrigin() time.Time { return f.origin.Add(time.Duration(f.phase.Load())) }
 
-// nextProbeTime returns the first probe time after now. Probe times lie on a grid shared by the process, so
-// that one wake-up serves many instances. seed spreads instances with a long period over the steps
-// of the grid.
+// nextProbeTime returns the first probe time after now. Probe times lie on a grid shared by the
+// process, so that one wake-up serves many instances. seed spreads instances with a long period
+// over the steps of the grid.
 func nextProbeTime(origin, now time.Time, period time.Duration, seed uint64) time.Time {
 	step := min(gridStep, period)
 	slots := uint64((period + step - 1) / step)

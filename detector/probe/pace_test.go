@@ -9,7 +9,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// asked counts what was asked of an instance from now on.
+// asked counts the PING and INFO commands that an instance receives during d.
 func (r *harness) asked(a string, d time.Duration) (pings, infos int) {
 	r.t.Helper()
 	synctest.Wait()
@@ -28,8 +28,8 @@ func (r *harness) asked(a string, d time.Duration) (pings, infos int) {
 	return pings, infos
 }
 
-// Whoever leads keeps what the instances of a group say fresh while its master is down. The others, who decide nothing, go on as ever,
-// and a replica that is down concerns nobody's pace.
+// The leader keeps a group's readings fresh while its master is down. Followers keep their usual
+// pace, and a replica that is down changes nothing.
 func TestOnlyTheLeaderAsksForInfoWhereAFailoverIsNear(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		for _, tc := range []struct {
@@ -58,7 +58,7 @@ func TestOnlyTheLeaderAsksForInfoWhereAFailoverIsNear(t *testing.T) {
 	})
 }
 
-// However far apart probes are, INFO is not older than what checks and decisions take for current.
+// Even with rare probes, INFO stays fresh enough for health checks and decisions.
 func TestInfoStaysCurrentWhereProbesAreRare(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		r.net.Add(master)
@@ -78,7 +78,8 @@ func TestInfoStaysCurrentWhereProbesAreRare(t *testing.T) {
 	})
 }
 
-// A replica whose link is down is read every second: once it is in sync again somebody has to know before its master dies.
+// A replica with its link down is read every second, so that it is known to be in sync again before
+// its master dies.
 func TestReplicaWithoutItsLinkIsReadOften(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		r.net.Add(master)
@@ -102,7 +103,7 @@ func TestReplicaWithoutItsLinkIsReadOften(t *testing.T) {
 	})
 }
 
-// max-failover-loss-milliseconds counts the writes that were read of the master.
+// max-failover-loss-milliseconds counts only the writes that were seen in the master's readings.
 func TestMasterWithABoundOfLossIsReadOften(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		r.net.Add(master)
@@ -115,7 +116,7 @@ func TestMasterWithABoundOfLossIsReadOften(t *testing.T) {
 	})
 }
 
-// However instances are lost, they are counted for as long as they are watched.
+// Unreachable instances are counted while they are probed, whatever the failure.
 func TestTheLostAreCounted(t *testing.T) {
 	for what, lose := range map[string]func(*harness, string){
 		"crash": func(r *harness, a string) { r.at(a).Crash() },
@@ -142,7 +143,7 @@ func TestTheLostAreCounted(t *testing.T) {
 	}
 }
 
-// A rack whose processes are back just before the verdict is found so, however many they are.
+// Processes that return just before the SDOWN deadline are found in time, however many there are.
 func TestManyThatReturnInTimeAreNotHeldDown(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		const masters = 300

@@ -14,12 +14,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// stalled is a connection of a process that stalls until a moment: a read that is under way comes back only then, with an
-// exceeded deadline, and what has arrived meanwhile waits for the next read.
+// stalled simulates a connection of a paused process. A read in progress returns only after the
+// pause, with a timeout, and data that arrived meanwhile is left for the next read.
 type stalled struct {
 	net.Conn
 	until *atomic.Int64
-	// arrived is what waits. Only one goroutine reads a connection.
+	// arrived is the data for the next read. Only one goroutine reads a connection.
 	arrived []byte
 }
 
@@ -71,7 +71,8 @@ func TestLateDeadlineWithTheAnswerWaiting(t *testing.T) {
 	})
 }
 
-// Where the stall is too short to doubt anything by its length, the answer that arrived in it still counts.
+// A reply that arrived during a pause counts, even if the pause was too short to restart the
+// timers.
 func TestAnswerThatArrivedInAShortStall(t *testing.T) {
 	var until atomic.Int64
 	withHarness(t, stalling(&until), func(r *harness) {
@@ -93,7 +94,7 @@ func TestAnswerThatArrivedInAShortStall(t *testing.T) {
 	})
 }
 
-// A pause of the process that swallowed part of a silence is not counted.
+// The part of a silence that overlaps a pause of this process does not count.
 func TestPauseOfTheProcessIsNotCounted(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
@@ -117,7 +118,8 @@ func TestPauseOfTheProcessIsNotCounted(t *testing.T) {
 	})
 }
 
-// A deadline that fires late, or while the process's own pulse is missing, counts afresh instead of judging.
+// A deadline that fires late, or while the process's heartbeat is overdue, restarts the timers
+// instead of causing an SDOWN.
 func TestLateDeadlineIsDoubted(t *testing.T) {
 	for name, stall := range map[string]func(*Fleet) (planned time.Time){
 		"late": func(*Fleet) time.Time { return time.Now().Add(-101 * time.Millisecond) },
@@ -130,7 +132,7 @@ func TestLateDeadlineIsDoubted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withGroup(t, func(r *harness) {
-				time.Sleep(time.Millisecond) // the process's own beat comes at full tenths of a second
+				time.Sleep(time.Millisecond) // The heartbeat comes at full tenths of a second.
 				w, _ := r.fleet.lookupWatch(addrOf(master))
 				w.mu.Lock()
 				w.track.Broken(time.Now().Add(-2*time.Second), raftfsm.CauseRefused)
@@ -145,7 +147,8 @@ func TestLateDeadlineIsDoubted(t *testing.T) {
 	}
 }
 
-// A firewall that forgets an established flow is no death: a second connection is tried at half of down-after.
+// A firewall that drops an established flow causes no SDOWN, because a second connection is tried
+// at half of down-after.
 func TestSecondConnection(t *testing.T) {
 	var mute atomic.Pointer[net.Conn]
 	withHarness(t, func(n *fakeredis.Net) func(context.Context, string, string) (net.Conn, error) {
@@ -160,10 +163,10 @@ func TestSecondConnection(t *testing.T) {
 		r.net.Add(master)
 		r.fakeCluster.monitor("m", master)
 		r.start()
-		time.Sleep(3 * inspectTick / 2) // there is a connection more while it asks for its rights
+		time.Sleep(3 * inspectTick / 2) // Wait for the inspection, which opens an extra connection.
 		for range 10 {
 			time.Sleep(time.Second)
-			mute.Store(new(net.Conn)) // whoever reads next is cut off for ever
+			mute.Store(new(net.Conn)) // The next connection to be used is partitioned permanently.
 			time.Sleep(650 * time.Millisecond)
 			if o := r.observe(master); o.Down || time.Since(o.LastReply) > 150*time.Millisecond {
 				t.Fatalf("silent for %v: %+v; want it up, and a reply of the last %v", time.Since(o.LastReply), o, 150*time.Millisecond)
@@ -178,7 +181,7 @@ func TestSecondConnection(t *testing.T) {
 	})
 }
 
-// muted drops what the first connection that writes after mute was set would send.
+// muted drops all writes of the first connection that writes after mute is set.
 type muted struct {
 	net.Conn
 	mute *atomic.Pointer[net.Conn]

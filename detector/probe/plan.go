@@ -19,7 +19,8 @@ type plan struct {
 	limits detector.Limits
 	// record is the instance's record in the state. It must not be modified.
 	record *raftfsm.Instance
-	// isMaster is true if the instance is the recorded master, and masterRecord is that master's record.
+	// isMaster is true if the instance is the recorded master, and masterRecord is that master's
+	// record.
 	isMaster     bool
 	masterRecord *raftfsm.Instance
 	// failoverLikely is true if the group's master has a down vote or a failover is in progress.
@@ -27,12 +28,13 @@ type plan struct {
 	// removals counts the removals from the group, so that an older replica list cannot add a
 	// removed instance again. It is set only for the master.
 	removals uint64
-	// recordsKeptReplID is true if the feature level lets the state record which history an AOF contains.
+	// recordsKeptReplID is true if the feature level lets the state record which history an AOF
+	// contains.
 	recordsKeptReplID bool
 	// recordsLineage is true if the feature level lets the state record the master's lineage.
 	recordsLineage bool
-	// restartGuarded is true if the instance is the master and the restart guard would replace it after a
-	// restart without data.
+	// restartGuarded is true if the instance is the master and the restart guard would replace it
+	// after a restart without data.
 	restartGuarded bool
 }
 
@@ -63,14 +65,14 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 	return p
 }
 
-// masterHasDownVote reports whether the master has a vote that counts toward a failover. Votes on replicas
-// are ignored, because a replica may be down for weeks without causing one.
+// masterHasDownVote reports whether the master has a vote that counts toward a failover. Votes on
+// replicas are ignored, because a replica may be down for weeks without causing one.
 func masterHasDownVote(m *raftfsm.Master) bool {
 	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return raftfsm.Counts(v.Cause) && v.Instance == m.Address })
 }
 
-// sameConnSettings reports whether connections opened under q are still valid under p: the IP address,
-// credentials, TLS setting and renamed commands have not changed.
+// sameConnSettings reports whether connections opened under q are still valid under p: the IP
+// address, credentials, TLS setting and renamed commands have not changed.
 func (p *plan) sameConnSettings(q *plan) bool {
 	a, b := p.target, q.target
 	moved := a.IP != b.IP && a.IP != "" && b.IP != ""
@@ -78,8 +80,8 @@ func (p *plan) sameConnSettings(q *plan) bool {
 	return !moved && sameLogins && a.TLS == b.TLS && maps.Equal(a.Rename, b.Rename)
 }
 
-// sameRecordedFacts reports whether an INFO requested under q may be compared with the state behind p. A
-// reading from before a state change could only undo that change.
+// sameRecordedFacts reports whether an INFO requested under q may be compared with the state behind
+// p. A reading from before a state change could only undo that change.
 func (p *plan) sameRecordedFacts(q *plan) bool {
 	return p.group.Generation == q.group.Generation && *p.record == *q.record && p.removals == q.removals
 }

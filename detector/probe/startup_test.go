@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// A node has no say on a master before it has heard from it, or has held it down for itself; it has begun once it has tried.
+// A node has no evidence on a master before a reply or its own SDOWN. It counts as started once it
+// has tried to connect.
 func TestBegun(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		r.net.Add(master)

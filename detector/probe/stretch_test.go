@@ -9,8 +9,8 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Twice as many probes as are sent are asked for: each period is twice as long, a hang counts from its first unanswered probe all
-// the same, and with half of the masters gone everything is as it was.
+// If the demand is twice the probe budget, each period doubles, and a hang still counts from its
+// first unanswered probe. Removing half of the masters restores the periods.
 func TestTooManyProbesAreStretched(t *testing.T) {
 	withHarness(t, nil, func(r *harness) {
 		const masters = 2 * probesPerSecond / 10 // ten a second each

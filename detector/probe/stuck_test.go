@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// stuck looks for a while, and returns the longest that the fleet was seen stuck.
+// stuck samples the fleet for a while, and returns the longest time that it was stuck.
 func (r *harness) stuck(within time.Duration) (longest time.Duration) {
 	for end := time.Now().Add(within); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		longest = max(longest, r.fleet.Stuck())
@@ -16,7 +16,7 @@ func (r *harness) stuck(within time.Duration) (longest time.Duration) {
 	return longest
 }
 
-// A fleet that waits for instances, for a leader, or for nothing is not stuck.
+// A fleet that is idle, or is waiting for instances or a leader, is not stuck.
 func TestNotStuck(t *testing.T) {
 	for name, what := range map[string]func(r *harness){
 		"at rest":        func(*harness) {},
@@ -43,10 +43,11 @@ func TestNotStuck(t *testing.T) {
 	}
 }
 
-// One watch that hangs in the midst of its work is enough.
+// One watch that hangs during a step makes the fleet stuck.
 func TestStuckWatch(t *testing.T) {
 	withGroup(t, func(r *harness) {
-		r.fakeCluster.set(true, errNoLeader) // else the other loops would wait for the watch too, and time for them
+		// Otherwise the other loops would block on the watch too, and virtual time would stop.
+		r.fakeCluster.set(true, errNoLeader)
 		release := make(chan struct{})
 		r.sdowns.hold.Store(&release)
 		r.at(master).Crash()

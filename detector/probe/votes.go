@@ -36,9 +36,9 @@ func stanceOf(o detector.Observation) stance {
 	return stanceNone
 }
 
-// voteReporter keeps this node's votes in the replicated state equal to its current observations. It is
-// level-triggered: if a report is lost, rejected or expires, the difference remains and is proposed
-// again.
+// voteReporter keeps this node's votes in the replicated state equal to its current observations.
+// It is level-triggered: if a report is lost, rejected or expires, the difference remains and is
+// proposed again.
 type voteReporter struct {
 	dirtyGroups
 	f    *Fleet
@@ -115,9 +115,9 @@ func (r *voteReporter) propose(ctx context.Context, report *raftlogv1.Report) bo
 	return true
 }
 
-// pendingReport returns the report that brings this node's votes in line with its observations, or nil
-// if there is nothing to report. Groups without a difference are unmarked. If the brake is engaged,
-// new votes that would count toward a quorum are left out, and withheld is true.
+// pendingReport returns the report that brings this node's votes in line with its observations, or
+// nil if there is nothing to report. Groups without a difference are unmarked. If the brake is
+// engaged, new votes that would count toward a quorum are left out, and withheld is true.
 func (r *voteReporter) pendingReport(s *raftfsm.State) (report *raftlogv1.Report, withheld bool) {
 	self := r.f.opts.Cluster.RaftID()
 	node, registered := s.Node(self)
@@ -149,9 +149,9 @@ func (r *voteReporter) pendingReport(s *raftfsm.State) (report *raftlogv1.Report
 	return report, withheld
 }
 
-// addVoteChanges adds the vote changes of one group to the report. It skips instances whose snapshot is
-// from another generation of the group, because those are about to get a new plan, which marks the
-// group again.
+// addVoteChanges adds the vote changes of one group to the report. It skips instances whose
+// snapshot is from another generation of the group, because those are about to get a new plan,
+// which marks the group again.
 func (r *voteReporter) addVoteChanges(m *raftfsm.Master, self string, report *raftlogv1.Report) {
 	for _, in := range m.Instances {
 		w, ok := r.f.lookupWatch(in.Addr)

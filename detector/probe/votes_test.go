@@ -48,7 +48,7 @@ func TestReportIsTriedAgainUntilItHolds(t *testing.T) {
 			t.Errorf("got %d attempts in 10 s; want at least 20 and at most 60", calls)
 		}
 		r.fakeCluster.set(true, nil)
-		// A new leader's first entry is what shows that it is worth trying again.
+		// A new leader's first entry triggers the retry.
 		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: "b", Term: 2}}})
 		synctest.Wait()
 		if v := r.fakeCluster.votes(master); len(v) != 1 {
@@ -93,7 +93,7 @@ func TestGenerationIsJudgedAnewFromEvidenceAtHand(t *testing.T) {
 	})
 }
 
-// The reporter may see a state before the watches have judged under it.
+// The reporter may see a state before the watches have their plans for it.
 func TestVerdictOfAnotherGenerationIsNotReported(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
@@ -169,7 +169,7 @@ func TestRemovedMasterIsProbedNoMore(t *testing.T) {
 	})
 }
 
-// A node that is out of its cluster leaves the instances alone, and says nothing more about them.
+// A node that was removed from its cluster stops probing and reporting.
 func TestRemovedNodeProbesNothing(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		close(r.fakeCluster.removed)
@@ -230,7 +230,8 @@ func TestObserverProbesNothing(t *testing.T) {
 	})
 }
 
-// An instance in maintenance is probed and not reported; what was on its way when that began is taken back, once.
+// An instance in maintenance is probed but gets no votes. A vote that was in flight is withdrawn
+// once.
 func TestMaintenanceIsNotReported(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		at, err := raftfsm.ParseAddr(replica)

@@ -53,8 +53,8 @@ type watch struct {
 	roleChangedAt time.Time // When the role was last seen to change.
 	began         detector.Beginning
 	start         *detector.Start
-	// syncedReplID is the replication ID under which the instance was seen in sync, if it has reported
-	// that ID ever since.
+	// syncedReplID is the replication ID under which the instance was seen in sync, if it has
+	// reported that ID ever since.
 	syncedReplID  string
 	infoDue       time.Time // When the next INFO is due.
 	infoRequested bool      // An immediate INFO was requested.
@@ -67,8 +67,8 @@ type watch struct {
 	processGone       bool   // The last failed attempt was refused or reset.
 	tlsError          string // See [detector.Observation.Handshake].
 	fault             string // See [detector.Observation.Fault].
-	// spare is a second connection that got a reply. secondConnPending is true while one is being tried,
-	// and secondConnAt is when the last attempt began.
+	// spare is a second connection that got a reply. secondConnPending is true while one is being
+	// tried, and secondConnAt is when the last attempt began.
 	spare              *redisconn.Conn
 	secondConnPending  bool
 	secondConnAt       time.Time
@@ -209,8 +209,8 @@ type probeResult struct {
 	err   error // Set if the connection failed or timed out.
 }
 
-// exchange sends a probe and reads the reply. If late is true, it sends nothing and continues to wait
-// for the reply to the previous probe.
+// exchange sends a probe and reads the reply. If late is true, it sends nothing and continues to
+// wait for the reply to the previous probe.
 func (w *watch) exchange(ctx context.Context, conn *redisconn.Conn, kind detector.ProbeKind, late bool) probeResult {
 	w.loop.Rest()
 	defer w.loop.Step()
@@ -237,9 +237,9 @@ func (w *watch) exchange(ctx context.Context, conn *redisconn.Conn, kind detecto
 	return r
 }
 
-// deadlineContext is a context that reports a deadline without starting a timer, because a connection
-// applies the deadline to its socket. Done does not fire at the deadline, so this type must not be
-// used for dialing.
+// deadlineContext is a context that reports a deadline without starting a timer, because a
+// connection applies the deadline to its socket. Done does not fire at the deadline, so this type
+// must not be used for dialing.
 type deadlineContext struct {
 	context.Context
 	until time.Time
@@ -270,8 +270,8 @@ func (w *watch) replyDeadline(now time.Time) time.Time {
 	return later
 }
 
-// recordResult records and publishes the result of a probe, which was sent at the given time under the
-// plan asked. It returns false if the connection is no longer usable.
+// recordResult records and publishes the result of a probe, which was sent at the given time under
+// the plan asked. It returns false if the connection is no longer usable.
 func (w *watch) recordResult(ctx context.Context, conn *redisconn.Conn, asked *plan, sent time.Time, r probeResult) bool {
 	now := time.Now()
 	w.mu.Lock()
@@ -317,8 +317,9 @@ func (w *watch) recordReply(now time.Time, kind detector.ProbeKind, class detect
 	w.track.Judge(now, w.limits())
 }
 
-// updateDownState updates the down state after a wait that should have ended at planned, and publishes any
-// change. If this process was paused meanwhile, it restarts the timers first. The caller holds mu.
+// updateDownState updates the down state after a wait that should have ended at planned, and
+// publishes any change. If this process was paused meanwhile, it restarts the timers first. The
+// caller holds mu.
 func (w *watch) updateDownState(now, planned time.Time) {
 	downAfter := w.plan.limits.DownAfter
 	if detector.IsSignificantPause(now.Sub(planned), downAfter) || detector.IsSignificantPause(w.f.Overdue(now), downAfter) {
@@ -389,8 +390,8 @@ func (w *watch) logDownState(o detector.Observation) {
 		"cause", o.Why(), "silent_ms", time.Since(o.DownSince).Milliseconds())
 }
 
-// acquireDialSlot waits for a free dial slot and takes it. Like [watch.backOff], it keeps the down state
-// current while it waits. If ctx is canceled, it returns false without a slot.
+// acquireDialSlot waits for a free dial slot and takes it. Like [watch.backOff], it keeps the down
+// state current while it waits. If ctx is canceled, it returns false without a slot.
 func (w *watch) acquireDialSlot(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		if !w.sleep(ctx, time.Now().Add(time.Hour), w.f.dials) {

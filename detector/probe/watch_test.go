@@ -117,7 +117,7 @@ func TestDroppedPackets(t *testing.T) {
 	})
 }
 
-// TestFaultIsKnownBeforeTheVerdict: what is wrong is said at once, and no more once the instance answers.
+// An error is reported before the instance is SDOWN, and is cleared once it responds.
 func TestFaultIsKnownBeforeTheVerdict(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
@@ -204,11 +204,13 @@ func TestOptionsLeaveTheClockAlone(t *testing.T) {
 		}
 	})
 	withGroup(t, func(r *harness) {
-		time.Sleep(time.Millisecond) // off the probes' grid: at one moment with a probe, either could come first
+		// Leave the probe grid, because the order of simultaneous events is undefined.
+		time.Sleep(time.Millisecond)
 		r.at(master).Hang()
 		time.Sleep(699 * time.Millisecond)
 		r.fakeCluster.setOption("m", "down-after-milliseconds", "800")
-		// The first probe that goes unanswered left 99 ms after the hang, the verdict is due 800 ms after that.
+		// The first unanswered probe was sent 99 ms after the hang, and SDOWN is due 800 ms after
+		// that.
 		if took := r.downAfter(master, 2*time.Second); took != 200*time.Millisecond {
 			t.Errorf("SDOWN came %v after down-after was lowered; want %v", took, 200*time.Millisecond)
 		}
@@ -242,7 +244,7 @@ func TestBusyIsNoAnswer(t *testing.T) {
 	})
 }
 
-// TestRoleSince is when the role was first said, however often it is reported again.
+// RoleSince is when the role was first reported, however often it is repeated.
 func TestRoleSince(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		began := r.observe(master).RoleSince

@@ -236,7 +236,8 @@ func Hash(password string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// AcceptsPassword reports whether the user may authenticate with the password. It compares in constant time.
+// AcceptsPassword reports whether the user may authenticate with the password. It compares in
+// constant time.
 func (u User) AcceptsPassword(password string) bool {
 	got, right := Hash(password), 0
 	for _, h := range u.hashes {
@@ -310,8 +311,8 @@ func (u User) String() string {
 	return strings.Join(append(words, u.Commands()), " ")
 }
 
-// hasSpaceOrNUL reports whether s contains whitespace or a NUL byte, and so would not be one word in an
-// ACL file.
+// hasSpaceOrNUL reports whether s contains whitespace or a NUL byte, and so would not be one word
+// in an ACL file.
 func hasSpaceOrNUL(s string) bool {
 	return strings.ContainsFunc(s, func(r rune) bool { return r == 0 || unicode.IsSpace(r) })
 }

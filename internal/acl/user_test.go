@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestRules: a user as a line of ACL LIST, and the reasons in Redis's words.
+// TestRules checks the ACL LIST line of a user, and Redis's wording of errors.
 func TestRules(t *testing.T) {
 	p1, p2 := Hash("p1"), Hash("p2")
 	for _, tt := range []struct{ rules, want string }{
@@ -34,7 +34,7 @@ func TestRules(t *testing.T) {
 		if err != nil || u.String() != tt.want {
 			t.Errorf("%q: got %q, %v; want %q", tt.rules, u, err, tt.want)
 		}
-		// What is told is read back as the same.
+		// The printed line parses back to the same user.
 		if again, err := (Users{}).Define(strings.Fields(u.String())[1:]); err != nil || again.byName["u"].String() != tt.want {
 			t.Errorf("%q is read back as %q, %v", tt.want, again.byName["u"], err)
 		}
@@ -59,8 +59,8 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// TestRulesAsTold: what Redis 8.0's Sentinel tells in ACL GETUSER after the same rules, in their order and without those that a later one overrules.
-// Redis 7.0 tells the categories that come closest, and what differs from them.
+// The rules are shown as in ACL GETUSER of a Redis 8.0 Sentinel: in order, and without overridden
+// rules. Redis 7.0 instead shows the closest categories and the differences from them.
 func TestRulesAsTold(t *testing.T) {
 	for _, tt := range []struct{ rules, want string }{
 		{"+@all -@dangerous +info", "+@all -@dangerous +info"},
@@ -116,7 +116,7 @@ func TestMay(t *testing.T) {
 	}
 }
 
-// TestPatternsAreOneWord: a pattern that was several words of a line would bring rules with it, or another user.
+// A pattern with whitespace could inject rules or another user into an ACL file.
 func TestPatternsAreOneWord(t *testing.T) {
 	for _, rule := range []string{"~a b", "%R~a\tb", "&a\nuser eve on nopass +@all", "&a\u2028b", "~a\x00"} {
 		if u, err := New("u").With(rule); err == nil {
@@ -135,7 +135,7 @@ func TestMayHear(t *testing.T) {
 		{"&*", "x*", true, true},
 		{"&+switch*", "+switch-master", false, true},
 		{"&+switch*", "+switch*", true, true},
-		{"&+switch*", "+switch-m*", true, false}, // as in Redis: a pattern must be named as it is
+		{"&+switch*", "+switch-m*", true, false}, // As in Redis, a pattern must match literally.
 		{"&+switch*", "+sdown", false, false},
 		{"resetchannels", "+sdown", false, false},
 	} {

@@ -20,7 +20,7 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// issue writes a certificate for hosts by the authority of a directory, and gives the files that go by it.
+// issue writes a certificate for hosts, signed by the CA in dir, and returns its files.
 func issue(t *testing.T, dir, name string, hosts ...string) Files {
 	t.Helper()
 	a, _, err := OpenAuthority(dir, "test")
@@ -43,7 +43,7 @@ func open(t *testing.T, f Files) *Store {
 	return s
 }
 
-// serve answers each line by the same line, by TLS and, where plain, without.
+// serve starts a TLS echo server, which also accepts plaintext if plain is true.
 func serve(t *testing.T, s *Store, plain bool) (address string) {
 	t.Helper()
 	raw, err := net.Listen("tcp", "127.0.0.1:0")
@@ -67,7 +67,7 @@ func serve(t *testing.T, s *Store, plain bool) (address string) {
 	return raw.Addr().String()
 }
 
-// echo returns why a line does not come back over a connection.
+// echo sends a line and returns an error if it is not echoed.
 func echo(conn net.Conn, err error) error {
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func echo(conn net.Conn, err error) error {
 func never() bool  { return false }
 func always() bool { return true }
 
-// TestWhoIsLetIn: both sides check each other by the authority, and by the name where that is asked for.
+// Both sides verify each other against the CA, and verify the host name if configured.
 func TestWhoIsLetIn(t *testing.T) {
 	ours, theirs := t.TempDir(), t.TempDir()
 	server := issue(t, ours, "node", "127.0.0.1")
@@ -97,7 +97,7 @@ func TestWhoIsLetIn(t *testing.T) {
 	strict := client
 	strict.Names = true
 	half := foreign
-	half.CAFile = client.CAFile // knows the server, and is not known there
+	half.CAFile = client.CAFile // This client trusts the server, but the server does not trust it.
 	for _, c := range []struct {
 		name           string
 		server, client Files
@@ -124,7 +124,7 @@ func TestWhoIsLetIn(t *testing.T) {
 	}
 }
 
-// TestBothWays: on its way to TLS a cluster speaks both, and then refuses what is plain.
+// While a cluster migrates to TLS it accepts both protocols. Afterwards it rejects plaintext.
 func TestBothWays(t *testing.T) {
 	dir := t.TempDir()
 	node := open(t, issue(t, dir, "node", "127.0.0.1"))
@@ -143,7 +143,8 @@ func TestBothWays(t *testing.T) {
 			t.Errorf("%s: got %v; want it accepted: %t", name, err, c.want)
 		}
 	}
-	old, err := net.Listen("tcp", "127.0.0.1:0") // speaks no TLS, and ends what it does not understand
+	// This server has no TLS and closes connections that it does not understand.
+	old, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +170,7 @@ func TestBothWays(t *testing.T) {
 	}
 }
 
-// TestRenewal: new files count for new connections, a fault in them changes nothing, and a connection that stands goes on.
+// New files apply to new connections, invalid files change nothing, and open connections continue.
 func TestRenewal(t *testing.T) {
 	dir := t.TempDir()
 	files := issue(t, dir, "node", "127.0.0.1")
@@ -218,7 +219,7 @@ func TestRenewal(t *testing.T) {
 	}
 }
 
-// TestEndedCertificate: one takes the place of none that is still good, and a node starts with it.
+// An expired certificate never replaces a valid one, but a node can start with it.
 func TestEndedCertificate(t *testing.T) {
 	dir := t.TempDir()
 	files := issue(t, dir, "node", "127.0.0.1")
@@ -240,7 +241,7 @@ func TestEndedCertificate(t *testing.T) {
 	}
 }
 
-// TestEncryptedKey: a key is opened by its password.
+// An encrypted key is decrypted with its password.
 func TestEncryptedKey(t *testing.T) {
 	files := issue(t, t.TempDir(), "node", "127.0.0.1")
 	text, err := os.ReadFile(files.Server.Key)
@@ -267,7 +268,7 @@ func TestEncryptedKey(t *testing.T) {
 	}
 }
 
-// A client that says nothing holds up nobody.
+// A client that sends nothing does not block other clients.
 func TestSilentClient(t *testing.T) {
 	s := open(t, issue(t, t.TempDir(), "node", "127.0.0.1"))
 	address := serve(t, s, false)
@@ -283,7 +284,8 @@ func TestSilentClient(t *testing.T) {
 	}
 }
 
-// A host may be called as the authority is. OpenSSL refuses a certificate whose subject is its issuer.
+// A host may have the same name as the CA. OpenSSL rejects a certificate whose subject equals its
+// issuer.
 func TestHostNamedAsTheAuthority(t *testing.T) {
 	dir := t.TempDir()
 	a, _, err := OpenAuthority(dir, "sentineld")
@@ -300,7 +302,7 @@ func TestHostNamedAsTheAuthority(t *testing.T) {
 	}
 }
 
-// TestEndOfTheAuthority: a certificate is of no use once its authority has ended.
+// A certificate is unusable once its CA has expired.
 func TestEndOfTheAuthority(t *testing.T) {
 	dir := t.TempDir()
 	template := newTemplate("ca", 5*24*time.Hour)
@@ -314,7 +316,7 @@ func TestEndOfTheAuthority(t *testing.T) {
 	}
 }
 
-// A rotation changes the old files, and a reload names new ones while those are read anew. The new ones stay.
+// If a reload switches to new files while a refresh reads the rotated old ones, the new files win.
 func TestRefreshDoesNotUndoUse(t *testing.T) {
 	old, next := issue(t, t.TempDir(), "old"), issue(t, t.TempDir(), "new")
 	for round := range 200 {

@@ -83,8 +83,8 @@ func (c *serverConn) Certificate() *x509.Certificate {
 	return secure.ConnectionState().PeerCertificates[0]
 }
 
-// detectTLS reads the client's first byte, and then performs the TLS handshake, or accepts or rejects a
-// plaintext connection.
+// detectTLS reads the client's first byte, and then performs the TLS handshake, or accepts or
+// rejects a plaintext connection.
 func (c *serverConn) detectTLS() {
 	first := make([]byte, 1)
 	if _, c.err = io.ReadFull(c.Conn, first); c.err != nil {

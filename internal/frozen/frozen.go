@@ -1,7 +1,9 @@
-// Package frozen contains the sentences that released versions of sentineld and sentinelctl parse or compute. Never reword them.
+// Package frozen contains the sentences that released versions of sentineld and sentinelctl parse
+// or compute. Never reword them.
 //
-// Current code decides by typed fields. It writes a frozen sentence only where an older version may read it, and recognises one
-// only as a fallback for state and responses that an older version wrote.
+// Current code decides by typed fields. It writes a frozen sentence only where an older version may
+// read it, and recognises one only as a fallback for state and responses that an older version
+// wrote.
 package frozen
 
 import (
@@ -9,32 +11,36 @@ import (
 	"strings"
 )
 
-// Sentences in the replicated state. They must be written until the cluster reaches raftfsm.TypedReasonsLevel.
+// Sentences in the replicated state. They must be written until the cluster reaches
+// raftfsm.TypedReasonsLevel.
 const (
 	noData      = "; no member has any data that is known of"
 	replaces    = "; replaces epoch "
 	emptyMaster = ", which has none"
 )
 
-// NoDataReason extends the reason of a failover whose candidate is empty because no instance was known to have data.
+// NoDataReason extends the reason of a failover whose candidate is empty because no instance was
+// known to have data.
 func NoDataReason(reason string) string { return reason + noData }
 
 // IsNoDataReason recognises the result of [NoDataReason], also as part of a [ReplacementReason].
 func IsNoDataReason(reason string) bool { return strings.Contains(reason, noData) }
 
-// ReplacementReason is the reason of a failover that replaces the one with the given epoch. first is the reason of the first
-// failover in the chain.
+// ReplacementReason is the reason of a failover that replaces the one with the given epoch. first
+// is the reason of the first failover in the chain.
 func ReplacementReason(first string, epoch uint64, why string) string {
 	return fmt.Sprintf("%s%s%d: %s", first, replaces, epoch, why)
 }
 
-// FirstReason returns the first argument of [ReplacementReason]. It returns any other reason unchanged.
+// FirstReason returns the first argument of [ReplacementReason]. It returns any other reason
+// unchanged.
 func FirstReason(reason string) string {
 	first, _, _ := strings.Cut(reason, replaces)
 	return first
 }
 
-// EmptyMasterReason is the reason of a hold that keeps an instance with data from resyncing from an empty master.
+// EmptyMasterReason is the reason of a hold that keeps an instance with data from resyncing from an
+// empty master.
 func EmptyMasterReason(instance string, keys int64, master string) string {
 	return fmt.Sprintf("%s has %d keys, and would have to copy master %s%s", instance, keys, master, emptyMaster)
 }
@@ -42,7 +48,8 @@ func EmptyMasterReason(instance string, keys int64, master string) string {
 // IsEmptyMasterReason recognises the result of [EmptyMasterReason].
 func IsEmptyMasterReason(reason string) bool { return strings.HasSuffix(reason, emptyMaster) }
 
-// Formats of the texts that raftfsm.Apply writes below raftfsm.TypedReasonsLevel. All versions must compute the same state.
+// Formats of the texts that raftfsm.Apply writes below raftfsm.TypedReasonsLevel. All versions must
+// compute the same state.
 const (
 	AwaitCommand   = "%s lacks the writes of the last %v, and is promoted by order alone"
 	AwaitDeadline  = "%s lacks the writes of the last %v, and is promoted at %s"
@@ -53,10 +60,12 @@ const (
 	RestoredMidway = "a backup that was taken in its midst was restored"
 )
 
-// RoleChange is the detail of a role change event. It is written at every level, because it is also Redis Sentinel's payload.
+// RoleChange is the detail of a role change event. It is written at every level, because it is also
+// Redis Sentinel's payload.
 func RoleChange(role string) string { return "new reported role is " + role }
 
-// Sentences in API responses. They are always written, because the version of the caller is unknown.
+// Sentences in API responses. They are always written, because the version of the caller is
+// unknown.
 const (
 	// ForceHint ends the message of a refusal that the force option overrides.
 	ForceHint = " (force overrides)"
@@ -75,13 +84,15 @@ func IsUnresponsiveWarning(warning, instance string) bool {
 	return strings.HasPrefix(warning, instance+unresponsive)
 }
 
-// KeptWrites joins the clauses of a failover's kept_writes. A clause that names a file must end with the file's path.
+// KeptWrites joins the clauses of a failover's kept_writes. A clause that names a file must end
+// with the file's path.
 func KeptWrites(clauses []string) string { return strings.Join(clauses, "; ") }
 
 // KeptWritesName reports whether kept_writes names a file with the given base name.
 func KeptWritesName(kept, file string) bool { return strings.Contains(kept+";", "/"+file+";") }
 
-// DatabaseUnknown is the clause of kept_writes about the first commands of a file, if their database is unknown.
+// DatabaseUnknown is the clause of kept_writes about the first commands of a file, if their
+// database is unknown.
 func DatabaseUnknown(commands int64) string {
 	return fmt.Sprintf("%s %d commands is unknown", databaseUnknown, commands)
 }
@@ -89,12 +100,14 @@ func DatabaseUnknown(commands int64) string {
 // HasDatabaseUnknown reports whether kept_writes contains the clause of [DatabaseUnknown].
 func HasDatabaseUnknown(kept string) bool { return strings.Contains(kept, databaseUnknown) }
 
-// Effects of findings by which a node of v0.13.0 sorts the findings of other nodes. They are sent below raftfsm.TypedReasonsLevel.
+// Effects of findings by which a node of v0.13.0 sorts the findings of other nodes. They are sent
+// below raftfsm.TypedReasonsLevel.
 const (
 	EffectNoWrites   = "clients cannot write"
 	EffectLostWrites = "clients lose what they have written"
 	EffectNone       = "clients feel nothing"
 )
 
-// NoState is the refusal that a newly admitted node sends to a leader. The leader recognises it and does not log it as an error.
+// NoState is the refusal that a newly admitted node sends to a leader. The leader recognises it and
+// does not log it as an error.
 const NoState = "this node has no state yet"

@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 )
 
-// TestReleasesCanParseWhatIsWritten repeats the checks of v0.13.0 literally. If it fails, restore the sentence.
+// TestReleasesCanParseWhatIsWritten repeats the checks of v0.13.0 literally. If it fails, restore
+// the sentence.
 func TestReleasesCanParseWhatIsWritten(t *testing.T) {
 	kept := frozen.KeptWrites([]string{"3 commands in /data/m-1.resp", frozen.DatabaseUnknown(2)})
 	for _, c := range []struct {
@@ -31,7 +32,8 @@ func TestReleasesCanParseWhatIsWritten(t *testing.T) {
 	}
 }
 
-// TestResponsesOfAReleaseAreRecognised uses the wording of v0.13.0. The tests of raftfsm cover the state.
+// TestResponsesOfAReleaseAreRecognised uses the wording of v0.13.0. The tests of raftfsm cover the
+// state.
 func TestResponsesOfAReleaseAreRecognised(t *testing.T) {
 	const warning = "10.0.0.1:6379 does not answer: connection refused"
 	if !frozen.IsUnresponsiveWarning(warning, "10.0.0.1:6379") || frozen.IsUnresponsiveWarning(warning, "10.0.0.1:637") {
@@ -46,7 +48,8 @@ func TestResponsesOfAReleaseAreRecognised(t *testing.T) {
 	}
 }
 
-// TestTextsOfARelease keeps a second copy of the texts of v0.13.0, so that they cannot be reworded by accident.
+// TestTextsOfARelease keeps a second copy of the texts of v0.13.0, so that they cannot be reworded
+// by accident.
 func TestTextsOfARelease(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{frozen.AwaitCommand, "%s lacks the writes of the last %v, and is promoted by order alone"},

@@ -16,7 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// TestMain lets the test binary play sentineld: it answers on the ports of its configuration file until SIGTERM.
+// TestMain lets the test binary act as sentineld. It responds on the configured ports until
+// SIGTERM.
 func TestMain(m *testing.M) {
 	if os.Getenv("STAGE_PLAY_NODE") == "" {
 		os.Exit(m.Run())
@@ -89,7 +90,7 @@ func newRedis(t *testing.T, s *Harness, o RedisOptions) *Redis {
 	return r
 }
 
-// ask sends one inline command and gives the first line of the answer, or the error of waiting 300 ms for one.
+// ask sends one inline command and returns the first line of the reply. It times out after 300 ms.
 func ask(addr, command string) (string, error) {
 	c, err := net.Dial("tcp", addr)
 	if err != nil {

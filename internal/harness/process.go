@@ -99,8 +99,8 @@ func (p *Process) Launch() error {
 	return nil
 }
 
-// startAndWait starts the program and waits for it to exit. It stays on one OS thread, because the kernel
-// sends the parent-death signal when the forking thread exits, not when the process does.
+// startAndWait starts the program and waits for it to exit. It stays on one OS thread, because the
+// kernel sends the parent-death signal when the forking thread exits, not when the process does.
 func (r *run) startAndWait(started chan<- error, path string, argv []string, attr *os.ProcAttr) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -148,8 +148,8 @@ func (p *Process) Ready(ctx context.Context) error {
 	return nil
 }
 
-// respondsToPing reports whether addr sends any reply to PING. A successful connect is not enough, because
-// the kernel also accepts connections for a process that will never serve.
+// respondsToPing reports whether addr sends any reply to PING. A successful connect is not enough,
+// because the kernel also accepts connections for a process that will never serve.
 func respondsToPing(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

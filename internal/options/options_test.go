@@ -9,8 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestEveryOptionHasItsField: an option's value comes through a message and the log, at its default and at another value, and MasterOptions has no field
-// that is no option.
+// Every option survives a round trip through a message and the log, with its default and with
+// another value. MasterOptions has no other fields.
 func TestEveryOptionHasItsField(t *testing.T) {
 	normal, err := raftfsm.DefaultOptions().Set("quorum", "2")
 	if err != nil {

@@ -16,14 +16,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// localErrors lists the errors that come from this process's own limits or permissions, regardless of the
-// instance.
+// localErrors lists the errors that come from this process's own limits or permissions, regardless
+// of the instance.
 var localErrors = []error{
 	syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EADDRNOTAVAIL, syscall.EACCES, syscall.EPERM, errTooLong,
 }
 
-// IsLocalError reports whether err was caused by this node's own limits or permissions. Such an error
-// is no evidence about the instance.
+// IsLocalError reports whether err was caused by this node's own limits or permissions. Such an
+// error is no evidence about the instance.
 func IsLocalError(err error) bool {
 	return slices.ContainsFunc(localErrors, func(e error) bool { return errors.Is(err, e) })
 }
@@ -34,8 +34,8 @@ func AtMaxClients(err error) bool {
 	return ok && strings.HasPrefix(reply.Text, "ERR max number of clients")
 }
 
-// maxErrorText limits the length of an error description, in bytes. The start of a message is enough to
-// identify the problem.
+// maxErrorText limits the length of an error description, in bytes. The start of a message is
+// enough to identify the problem.
 const maxErrorText = 160
 
 // Words describes a connection error or error reply for people. The text is the same for every

@@ -14,7 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 )
 
-// TestWords: people read what is wrong, and neither the address, which stands beside it, nor ports that differ each time, nor a page of advice.
+// A description omits the address, port numbers that change on each attempt, and Redis's long
+// advice.
 func TestWords(t *testing.T) {
 	c := &Conn{}
 	c.addr.Host, c.addr.Port = "::1", 6379
@@ -41,7 +42,8 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// TestInfoOfWhoeverTakesNoConnection: Redis in protected mode, or with as many clients as it takes, says so once, whatever was asked, and closes.
+// In protected mode or at maxclients, Redis sends one error and closes the connection, whatever the
+// command.
 func TestInfoOfWhoeverTakesNoConnection(t *testing.T) {
 	c := scripted(t, "-DENIED Redis is running in protected mode\r\n", 4096, true)
 	_, err := c.Info(t.Context())

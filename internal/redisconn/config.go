@@ -10,8 +10,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// configGet reads settings with CONFIG GET. Settings that the instance does not know are missing from
-// values. refused is set if any CONFIG GET got an error reply, and err if the connection failed.
+// configGet reads settings with CONFIG GET. Settings that the instance does not know are missing
+// from values. refused is set if any CONFIG GET got an error reply, and err if the connection
+// failed.
 func (c *Conn) configGet(ctx context.Context, names ...string) (values map[string]string, refused, err error) {
 	commands := make([][]string, len(names))
 	for i, name := range names {
@@ -74,8 +75,8 @@ func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknow
 	return settings, unknown, err
 }
 
-// copyInfoSettings copies the settings that appear in an INFO text into the map, under their redis.conf
-// names.
+// copyInfoSettings copies the settings that appear in an INFO text into the map, under their
+// redis.conf names.
 func copyInfoSettings(text string, into map[string]string) {
 	yesOrNo := map[string]string{"1": "yes", "0": "no"}
 	for line := range strings.Lines(text) {

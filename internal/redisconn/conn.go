@@ -69,7 +69,8 @@ func (e ReplyError) isNoPerm() bool {
 	return strings.HasPrefix(e.Text, "NOPERM") || strings.Contains(e.Text, "has no permissions")
 }
 
-// isOOM reports whether the command was rejected because the instance is at maxmemory. Redis checks this after the command's name and the ACL.
+// isOOM reports whether the command was rejected because the instance is at maxmemory. Redis checks
+// this after the command's name and the ACL.
 func (e ReplyError) isOOM() bool { return strings.HasPrefix(e.Text, "OOM ") }
 
 // isUnknown reports whether the instance does not know the command under its name.
@@ -183,8 +184,8 @@ func (c *Conn) roundTrip(ctx context.Context, limit int, read func() error, comm
 	return nil
 }
 
-// resumeRead calls read again for an exchange of n commands that timed out. On success, the connection is
-// usable again.
+// resumeRead calls read again for an exchange of n commands that timed out. On success, the
+// connection is usable again.
 func (c *Conn) resumeRead(ctx context.Context, n int, read func() error) error {
 	what := []string{"late reply"}
 	if c.pendingReplies != n {
@@ -202,9 +203,9 @@ func (c *Conn) resumeRead(ctx context.Context, n int, read func() error) error {
 	return nil
 }
 
-// withContext runs f with the deadline and cancellation of ctx applied to the socket. A timeout error
-// matches both [os.ErrDeadlineExceeded] and [context.DeadlineExceeded]. A cancellation matches only
-// [context.Canceled].
+// withContext runs f with the deadline and cancellation of ctx applied to the socket. A timeout
+// error matches both [os.ErrDeadlineExceeded] and [context.DeadlineExceeded]. A cancellation
+// matches only [context.Canceled].
 func (c *Conn) withContext(ctx context.Context, f func() error) error {
 	deadline, _ := ctx.Deadline()
 	if err := c.net.SetDeadline(deadline); err != nil {
@@ -233,8 +234,8 @@ func (c *Conn) withContext(ctx context.Context, f func() error) error {
 	return errDeadline
 }
 
-// wrapError wraps err with the instance's address and the command name. It omits the arguments, which
-// may be secrets.
+// wrapError wraps err with the instance's address and the command name. It omits the arguments,
+// which may be secrets.
 func (c *Conn) wrapError(args []string, err error) error {
 	return fmt.Errorf("instance %s: %s: %w", c.addr, strings.ToLower(args[0]), err)
 }

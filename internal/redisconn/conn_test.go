@@ -17,7 +17,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// scripted is a server that answers anything with the same bytes, a few at a time, and then closes or keeps silent.
+// scripted connects to a server that answers every command with the same bytes, in chunks, and then
+// closes or hangs.
 func scripted(t *testing.T, reply string, chunk int, closes bool) *Conn {
 	t.Helper()
 	client, server := net.Pipe()
@@ -142,7 +143,8 @@ func TestPartialReplyIsTakenUpAgain(t *testing.T) {
 	})
 }
 
-// An INFO that comes in parts, with waits given up between them, is read from its first byte again, however its buffer has grown.
+// An INFO that arrives in parts, with timeouts between them, is parsed again from its first byte,
+// even after the buffer has grown.
 func TestPartialInfoIsTakenUpAgain(t *testing.T) {
 	section := func(text string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text) }
 	long := strings.Repeat("slave0:ip=10.0.0.9,port=6379,state=online,offset=1,lag=0\r\n", 400) // more than a pooled buffer
@@ -251,7 +253,7 @@ func TestCancelledBeforeLeavesTheConnectionWhole(t *testing.T) {
 	}
 }
 
-// All that a promotion asks goes out in one write: this server reads once.
+// A promotion is sent in one write. This server reads only once.
 func TestPromotedAndDemotedAgainAtOnce(t *testing.T) {
 	_, err := scripted(t, "+OK\r\n$0\r\n\r\n$52\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n\r\n"+
 		strings.Repeat("$0\r\n\r\n", len(infoCommandsWithMemory)-2), 100, false).Promote(bounded(t))
@@ -260,7 +262,7 @@ func TestPromotedAndDemotedAgainAtOnce(t *testing.T) {
 	}
 }
 
-// An answer without sense is an error, and nothing else happens.
+// A nonsensical reply is an error and has no other effect.
 func TestOrderAnsweredWithNonsense(t *testing.T) {
 	for _, exec := range []string{"*0\r\n", "+OK\r\n", "$-1\r\n", ":1\r\n"} {
 		_, err := scripted(t, "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"+exec, 100, false).Demote(bounded(t), raftfsm.Addr{Host: "10.0.0.1", Port: 6379})
@@ -314,7 +316,8 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// From Redis 7.0 on one INFO has everything, once the version is known. The first reading asks for the size, too; with many keys no other reading of a master does.
+// Since Redis 7.0, one INFO command is enough once the version is known. For a master with many
+// keys, only the first reading includes the size.
 func TestInfoInOneCommand(t *testing.T) {
 	for version, want := range map[string]int{"6.2.7": 15, "7.0.15": 9, "8.0.0": 9, "?": 15} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestANameServerThatFails: an instance is reached all the same, at the address that its name had last.
+// If DNS fails, the instance is reached at its last known IP address.
 func TestANameServerThatFails(t *testing.T) {
 	before := net.DefaultResolver
 	defer func() { net.DefaultResolver = before }()
@@ -57,7 +57,7 @@ func TestANameServerThatFails(t *testing.T) {
 	}
 }
 
-// answer gives each question, by TCP, that code.
+// answer returns a DNS-over-TCP server that answers every query with the given code.
 func answer(code byte) func(net.Conn) {
 	return func(conn net.Conn) {
 		buf := make([]byte, 1024)

@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// pair is a master with one replica in virtual time, and a control connection to the replica.
+// pair returns a master and a replica in virtual time.
 func pair(t *testing.T) (n *fakeredis.Net, master, replica *fakeredis.Instance) {
 	t.Helper()
 	n = fakeredis.NewNet()
@@ -30,7 +30,7 @@ func control(t *testing.T, n *fakeredis.Net, i *fakeredis.Instance) *Conn {
 	return mustDial(t, &Dialer{DialContext: n.From("n1")}, Target{Addr: i.Addr()}, "sentineld-control:n1:7")
 }
 
-// executed are the words of the log, without refused commands.
+// executed returns the logged commands, without the rejected ones.
 func executed(n *fakeredis.Net) []string {
 	var list []string
 	for _, c := range n.Log() {
@@ -84,7 +84,8 @@ func TestPromote(t *testing.T) {
 	}
 }
 
-// Without its master, a replica that serves no stale data refuses commands to orders: which ones depends on its version.
+// A replica that has lost its master and serves no stale data rejects some commands, depending on
+// its version. Role changes must still work.
 func TestStaleReplicaTakesOrders(t *testing.T) {
 	for _, version := range []string{"5.0.14", "6.0.20", "7.0.15"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -108,7 +109,7 @@ func TestStaleReplicaTakesOrders(t *testing.T) {
 	}
 }
 
-// What a user may not do that names a connection, it can be without.
+// A connection works even if the user may not set its name.
 func TestNameIsNotNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, replica := pair(t)
@@ -159,7 +160,7 @@ func TestKillUser(t *testing.T) {
 	})
 }
 
-// A user without PUBSUB and CLIENT LIST learns by a message how many listen.
+// A user without PUBSUB and CLIENT LIST counts subscribers by publishing a message.
 func TestSurveyWithFewRights(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, replica := pair(t)
@@ -180,7 +181,7 @@ func TestSurveyWithFewRights(t *testing.T) {
 	})
 }
 
-// Only what a failover cannot be without stands in its way.
+// Only commands that are essential to a failover are reported.
 func TestFailoverRights(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, replica := pair(t)

@@ -44,8 +44,8 @@ func handshake(ctx context.Context, c *tls.Conn, dial func() (net.Conn, error)) 
 	return nil
 }
 
-// respondsWithoutTLS reports whether a plaintext PING on a new connection gets a reply. An error reply
-// counts.
+// respondsWithoutTLS reports whether a plaintext PING on a new connection gets a reply. An error
+// reply counts.
 func respondsWithoutTLS(ctx context.Context, dial func() (net.Conn, error)) bool {
 	c, err := dial()
 	if err != nil {

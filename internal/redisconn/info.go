@@ -38,7 +38,8 @@ var (
 
 const fewKeys = 1000
 
-// nextInfoCommands returns the INFO commands for the next reading, chosen from the previous reading.
+// nextInfoCommands returns the INFO commands for the next reading, chosen from the previous
+// reading.
 func (c *Conn) nextInfoCommands() [][]string {
 	switch {
 	case c.multiSectionInfo && c.skipMemoryInfo:
@@ -82,7 +83,8 @@ func (a *infoReply) read(c *Conn) error {
 	return nil
 }
 
-// parseInfo parses the replies to [Conn.nextInfoCommands], and notes which commands the next reading needs.
+// parseInfo parses the replies to [Conn.nextInfoCommands], and notes which commands the next
+// reading needs.
 func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 	var text []byte
 	for _, r := range replies {

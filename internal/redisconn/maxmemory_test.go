@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// atMaxmemory configures a server that is always out of memory. Redis 7.0 and earlier then reject every command queued in MULTI.
+// atMaxmemory configures a server that is always out of memory. Redis 7.0 and earlier then reject
+// every command queued in MULTI.
 var atMaxmemory = []string{"maxmemory 1", "maxmemory-policy noeviction"}
 
 func TestMasterAtMaxmemoryIsDemoted(t *testing.T) {

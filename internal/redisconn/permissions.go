@@ -14,12 +14,12 @@ var (
 	errNoMulti   = errors.New("the other commands cannot be checked without MULTI")
 )
 
-// commandCheck is a command whose permission is checked. Its arguments would change no role and close no
-// connection even if it were executed.
+// commandCheck is a command whose permission is checked. Its arguments would change no role and
+// close no connection even if it were executed.
 type commandCheck struct {
 	args []string
-	// switchoverOnly is true if a failover does not need the command, but a switchover has more client
-	// impact without it.
+	// switchoverOnly is true if a failover does not need the command, but a switchover has more
+	// client impact without it.
 	switchoverOnly bool
 	// optionOnly is true if only an optional feature needs the command.
 	optionOnly bool
@@ -53,7 +53,8 @@ type Permissions struct {
 	Switchover []string
 	// Options lists denied or missing commands that only optional features need.
 	Options []string
-	// OutOfMemory is true if the instance refused to queue a command because it is at maxmemory, as Redis 7.0 and earlier do. Such a command is permitted.
+	// OutOfMemory is true if the instance refused to queue a command because it is at maxmemory, as
+	// Redis 7.0 and earlier do. Such a command is permitted.
 	OutOfMemory bool
 }
 
@@ -100,8 +101,8 @@ func (c *Conn) Rights(ctx context.Context) (r Permissions, err error) {
 	return r, err
 }
 
-// recordReply adds a command to the matching list if its reply says that it is forbidden or unknown. It
-// returns an error if the command was rejected for an unexpected reason.
+// recordReply adds a command to the matching list if its reply says that it is forbidden or
+// unknown. It returns an error if the command was rejected for an unexpected reason.
 func (r *Permissions) recordReply(u commandCheck, reply any) error {
 	refusal, refused := reply.(ReplyError)
 	name := aclName(u.args)
@@ -132,8 +133,8 @@ func aclName(args []string) string {
 	return strings.ToLower(args[0])
 }
 
-// DeniedFailoverCommands returns the rejected commands without which a failover is impossible, in lower
-// case. As with [Conn.Permissions], the connection is unusable afterwards.
+// DeniedFailoverCommands returns the rejected commands without which a failover is impossible, in
+// lower case. As with [Conn.Permissions], the connection is unusable afterwards.
 func (c *Conn) DeniedFailoverCommands(ctx context.Context) (denied []string, err error) {
 	r, err := c.Rights(ctx)
 	for _, name := range slices.Concat(r.Denied, r.Missing) {

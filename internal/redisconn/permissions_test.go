@@ -10,7 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// recommended are the rights of the line in docs/reference/acl-permissions.md.
+// recommended returns the ACL rules from docs/reference/acl-permissions.md.
 func recommended(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile("../../docs/reference/acl-permissions.md")
@@ -23,7 +23,7 @@ func recommended(t *testing.T) string {
 	return "+" + rights
 }
 
-// TestRights: what an access list forbids is named, by the server's own judgement, and nothing is carried out.
+// The server itself reports the forbidden commands, and none is executed.
 func TestRights(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
@@ -96,7 +96,7 @@ func TestRights(t *testing.T) {
 		t.Error("save is not reported")
 	}
 
-	// Without a right to CONFIG, INFO says some.
+	// Without CONFIG, some settings still come from INFO.
 	tg.User, tg.Pass = "noconfig", raftfsm.NewSecret("pw")
 	got, unknown, err = mustDial(t, &Dialer{}, tg, "sentineld-inspect").Settings(bounded(t))
 	var names []string

@@ -19,7 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// limit bounds what must happen; it is no measure of how long it takes.
+// limit is a generous timeout, not an expected duration.
 const limit = 20 * time.Second
 
 func newStage(t *testing.T) *harness.Harness {
@@ -178,7 +178,8 @@ func TestRealControlClients(t *testing.T) {
 	}
 }
 
-// TestRealLook: a Sentinel shows by its subscription and by its connections' names, a renamed command by its refusal.
+// A survey detects a Sentinel by its subscription and its client names, and detects a renamed
+// command.
 func TestRealLook(t *testing.T) {
 	s := newStage(t)
 	r := realRedis(t, s, harness.RedisOptions{Config: []string{"rename-command CONFIG GUESS"}})
@@ -429,7 +430,8 @@ func TestRealBusyScript(t *testing.T) {
 	}
 }
 
-// The restart guard compares sizes as soon as a replica loses its master, so every reading of a replica includes its size.
+// The restart guard compares sizes as soon as a replica loses its master, so every reading of a
+// replica includes its size.
 func TestRealInfoHasTheSizeOfAReplica(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
@@ -463,8 +465,8 @@ func TestRealSizePerConnection(t *testing.T) {
 	}
 }
 
-// A master that steps down disconnects its clients without a word, as Redis Sentinel has it. Redis itself would send an error first to those that wait in a
-// blocking command, and answer writes by another.
+// Demotion disconnects clients without an error reply, as Redis Sentinel does. Redis itself would
+// send errors to blocked clients and to writers.
 func TestDemoteClosesClients(t *testing.T) {
 	s := newStage(t)
 	old, next := realRedis(t, s, harness.RedisOptions{}), realRedis(t, s, harness.RedisOptions{})
@@ -507,8 +509,9 @@ func TestDemoteClosesClients(t *testing.T) {
 	}
 }
 
-// A former master has the replication offsets of its new master. Redis 6.0 adds an EXEC to its backlog where the order's transaction has a command such as
-// INFO; once it is promoted again, its replicas get a stream that begins within a command.
+// A former master must have the same offsets as its new master. If the transaction contains a
+// command such as INFO, Redis 6.0 adds an EXEC to its backlog. After a later promotion, its
+// replicas would get a stream that starts inside a command.
 func TestDemotionKeepsOffsets(t *testing.T) {
 	s := newStage(t)
 	for name, demote := range map[string]func(*Conn, raftfsm.Addr) (int64, error){

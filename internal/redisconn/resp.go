@@ -59,8 +59,8 @@ func (r *reader) begin() error {
 	return nil
 }
 
-// infoBufferPool pools the buffers that are big enough for an INFO reply. Parsed values must not point into
-// a buffer after it is returned.
+// infoBufferPool pools the buffers that are big enough for an INFO reply. Parsed values must not
+// point into a buffer after it is returned.
 var infoBufferPool = sync.Pool{New: func() any { return new([infoBuffer]byte) }}
 
 // releaseBuffer releases the buffer if it is larger than [maxKeptBuffer].
@@ -100,9 +100,9 @@ func (r *reader) readReplies(n int) ([]any, error) {
 	return out, nil
 }
 
-// readRepliesInPlace is like [reader.readReplies], but returns bulk strings as []byte slices of the buffer, which
-// are valid until [reader.finish]. An instance that rejects a connection sends one error reply and
-// closes it; that reply is then returned as the error.
+// readRepliesInPlace is like [reader.readReplies], but returns bulk strings as []byte slices of the
+// buffer, which are valid until [reader.finish]. An instance that rejects a connection sends one
+// error reply and closes it; that reply is then returned as the error.
 func (r *reader) readRepliesInPlace(n int) ([]any, error) {
 	r.pos = 0
 	out := make([]any, n)
@@ -193,7 +193,8 @@ func (r *reader) readBulk(length string) (any, error) {
 	return string(s), nil
 }
 
-// readBulkInPlace reads the body of a bulk string and returns it as a slice of the buffer, or nil for a null.
+// readBulkInPlace reads the body of a bulk string and returns it as a slice of the buffer, or nil
+// for a null.
 func (r *reader) readBulkInPlace(length string) ([]byte, error) {
 	n, err := r.parseLength(length)
 	if err != nil || n < 0 {
@@ -228,7 +229,8 @@ func (r *reader) readArray(length string, depth int) (any, error) {
 	return list, nil
 }
 
-// parseLength parses the length of a bulk string or array and checks it against the limit. -1 is a null.
+// parseLength parses the length of a bulk string or array and checks it against the limit. -1 is a
+// null.
 func (r *reader) parseLength(text string) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < -1 {

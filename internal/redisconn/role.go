@@ -28,8 +28,8 @@ func (c *Conn) Promote(ctx context.Context) (*detector.Info, error) {
 	}
 }
 
-// parsePromotionInfo parses the INFO that follows an accepted promotion, and checks the role. It never
-// returns a [ReplyError], which callers would take for a rejected promotion.
+// parsePromotionInfo parses the INFO that follows an accepted promotion, and checks the role. It
+// never returns a [ReplyError], which callers would take for a rejected promotion.
 func (c *Conn) parsePromotionInfo(replies []any) (*detector.Info, error) {
 	info, err := c.parseInfo(replies)
 	if refused, ok := errors.AsType[ReplyError](err); ok {

@@ -45,8 +45,9 @@ func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, er
 	return s, nil
 }
 
-// Modules returns the sorted names of the loaded modules: an empty slice if there are none, and nil if INFO fails. It omits "lua", which Valkey 9.1 lists
-// as a module although every other server has Lua built in.
+// Modules returns the sorted names of the loaded modules: an empty slice if there are none, and nil
+// if INFO fails. It omits "lua", which Valkey 9.1 lists as a module although every other server has
+// Lua built in.
 func (c *Conn) Modules(ctx context.Context) []string {
 	reply, _ := c.Do(ctx, "INFO", "modules")
 	info, ok := reply.(string)
@@ -63,7 +64,8 @@ func (c *Conn) Modules(ctx context.Context) []string {
 	return names
 }
 
-// modulesIn yields the name and version from each line of the form module:name=search,ver=20809,api=1.
+// modulesIn yields the name and version from each line of the form
+// module:name=search,ver=20809,api=1.
 func modulesIn(info string) iter.Seq2[string, string] {
 	return func(yield func(name, version string) bool) {
 		for line := range strings.Lines(info) {

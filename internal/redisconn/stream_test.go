@@ -16,7 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// write has a server execute commands, each a word list.
+// write executes commands, each given as space-separated words.
 func write(t *testing.T, c *Conn, commands ...string) {
 	t.Helper()
 	for _, command := range commands {
@@ -26,7 +26,7 @@ func write(t *testing.T, c *Conn, commands ...string) {
 	}
 }
 
-// counted is how often a server has sent all its data, and continued a stream.
+// counted returns the server's counters of full and partial resyncs.
 func counted(t *testing.T, c *Conn) (full, partial string) {
 	t.Helper()
 	text, err := c.Do(bounded(t), "INFO", "stats")
@@ -45,7 +45,8 @@ func counted(t *testing.T, c *Conn) (full, partial string) {
 	return full, partial
 }
 
-// What is read of a master's stream are its writes behind the point where another one left its history. Its data is copied in no case.
+// ReadWrites returns a master's writes after the point where the histories diverged, and never
+// causes a full resync.
 func TestRealReadWrites(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
@@ -79,7 +80,7 @@ func TestRealReadWrites(t *testing.T) {
 	if got, kept, err := read(bounded(t), place); got != all || kept != (Writes{Commands: 3, Deletions: 1, Bytes: int64(len(all))}) || err != nil {
 		t.Errorf("from an earlier offset: got %.300q, %+v, %v; want %.300q and no error", got, kept, err, all)
 	}
-	// All in database 0, and no SELECT to be found: the message tells it.
+	// All writes are in database 0 and there is no SELECT, so the marker identifies the database.
 	write(t, app, "set lost 4")
 	zero := Place{ReplID: place.ReplID, Offset: infoOf(t, app).Offset + 1, Earlier: -1}
 	write(t, app, "set lost 5", "set lost 6")
@@ -130,7 +131,8 @@ func TestRealReadWrites(t *testing.T) {
 	})
 }
 
-// Redis deletes keys that expire or are evicted in its stream like a client. What is kept deletes none of them.
+// Expired and evicted keys appear as deletions in the stream. The main output must not contain
+// them.
 func TestRealReadWritesOfKeysThatExpire(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
@@ -142,7 +144,7 @@ func TestRealReadWritesOfKeysThatExpire(t *testing.T) {
 	at := infoOf(t, app)
 	write(t, app, "PEXPIRE session 1", "set short 1 PX 1", "CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET maxmemory 1")
 	poll.True(t, "no key left", func() bool {
-		_, err := app.Do(bounded(t), "set", "more", "1") // which has keys evicted, and is refused
+		_, err := app.Do(bounded(t), "set", "more", "1") // This triggers evictions and is rejected.
 		return err != nil && infoOf(t, app).Keys <= 0
 	})
 	write(t, app, "CONFIG SET maxmemory 0", "set lasting 1")
@@ -158,7 +160,7 @@ func TestRealReadWritesOfKeysThatExpire(t *testing.T) {
 	}
 }
 
-// A master lists whoever reads its stream among its replicas, without a port: it is none.
+// A master lists the stream reader as a replica without a port, which must be ignored.
 func TestRealReaderIsNoReplica(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
@@ -182,7 +184,8 @@ func TestRealReaderIsNoReplica(t *testing.T) {
 	}
 }
 
-// master plays a master that has written so many bytes and holds them all, and answers PSYNC once. left gets how the connection ended.
+// master simulates a master whose backlog has size bytes and that answers one PSYNC. left receives
+// the error with which the connection ended.
 func master(size int, answer string) (c *Conn, left chan error) {
 	info := fmt.Sprintf("role:master\r\nmaster_replid:id\r\nmaster_repl_offset:%d\r\nrepl_backlog_first_byte_offset:1\r\nrepl_backlog_histlen:%d\r\n", size, size)
 	info = fmt.Sprintf("$%d\r\n%s\r\n", len(info), info)
@@ -203,7 +206,8 @@ func master(size int, answer string) (c *Conn, left chan error) {
 	return &Conn{net: ours, in: reader{src: ours}}, left
 }
 
-// Anything but +CONTINUE closes the connection at once: a master that answers +FULLRESYNC is about to copy its data.
+// Any reply but +CONTINUE closes the connection immediately, because +FULLRESYNC starts a full
+// resync.
 func TestReadWritesNotContinued(t *testing.T) {
 	for answer, want := range map[string]error{
 		"+FULLRESYNC 0123 7\r\n": errFullSync, "+OK\r\n": errFullSync, "\r\n": errFullSync, "+CONTINUED\r\n": errFullSync,
@@ -224,7 +228,7 @@ func TestReadWritesNotContinued(t *testing.T) {
 	}
 }
 
-// Of more than is read at once all that is whole is kept.
+// If the stream exceeds the read limit, all complete commands are still copied.
 func TestReadWritesTooMuch(t *testing.T) {
 	command := said("set key " + strings.Repeat("x", 1<<20))
 	stream := strings.Repeat(command, maxStream>>20+1)
@@ -238,12 +242,12 @@ func TestReadWritesTooMuch(t *testing.T) {
 	}
 }
 
-// Whether the user may use PSYNC is found out without a copy of the data.
+// The permission for PSYNC is checked without a full resync.
 func TestRealMayReadWrites(t *testing.T) {
 	t.Parallel()
 	r := realRedis(t, newStage(t), harness.RedisOptions{})
 	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "")
-	// Redis 6.0 gives all channels to everybody, and does not know them by name.
+	// Redis 6.0 allows all channels and has no channel rules.
 	if _, err := c.Do(bounded(t), "ACL", "SETUSER", "may", "on", ">p", "&*", "+subscribe", "+psync"); err != nil {
 		write(t, c, "ACL SETUSER may on >p +subscribe +psync", "ACL SETUSER not on >p +@all -psync", "ACL SETUSER deaf on >p +psync")
 	} else {

@@ -100,7 +100,8 @@ func (c *Conn) Listen(ctx context.Context, channel string, handle func(message s
 // requiredCommands lists the commands that monitoring and failovers use.
 var requiredCommands = []string{"REPLICAOF", "SLAVEOF", "CONFIG", "CLIENT", "MULTI", "EXEC", "INFO", "PING"}
 
-// commandInfo returns the COMMAND INFO command that asks for [requiredCommands] under their configured names.
+// commandInfo returns the COMMAND INFO command that asks for [requiredCommands] under their
+// configured names.
 func (c *Conn) commandInfo() []string {
 	command := []string{"COMMAND", "INFO"}
 	for _, name := range requiredCommands {
@@ -109,7 +110,8 @@ func (c *Conn) commandInfo() []string {
 	return command
 }
 
-// parseMissingCommands parses the reply to [Conn.commandInfo] and returns the unknown commands in lower case.
+// parseMissingCommands parses the reply to [Conn.commandInfo] and returns the unknown commands in
+// lower case.
 func (c *Conn) parseMissingCommands(reply any) ([]string, error) {
 	known, ok := reply.([]any)
 	if !ok || len(known) != len(requiredCommands) {

@@ -73,7 +73,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// An instance that speaks no TLS, or does not like our certificate, lives.
+// An instance without TLS, or one that rejects the client certificate, counts as alive.
 func TestHandshakeThatIsRefused(t *testing.T) {
 	cert, pool := certificate(t, "redis.example")
 	for name, serve := range map[string]func(net.Conn){
@@ -113,7 +113,8 @@ func TestHandshakeThatIsRefused(t *testing.T) {
 	}
 }
 
-// A real Redis on a plain port says nothing to TLS's greeting. It lives; one that is stopped does not count as such.
+// A real Redis on a plaintext port ignores the ClientHello. It counts as alive, but a stopped
+// process does not.
 func TestPlainPortWhereTLSIsWanted(t *testing.T) {
 	r := realRedis(t, newStage(t), harness.RedisOptions{})
 	d := &Dialer{TLSDefault: true}

@@ -121,9 +121,9 @@ func (c *Conn) splitErrors(steps []step, replies []any) (optionalErr error, err 
 	return optionalErr, err
 }
 
-// fallBackToSlaveOf rewrites a REPLICAOF step to SLAVEOF if the reply rejects it as unknown or forbidden,
-// and reports whether it did. Redis before 5 knows only SLAVEOF, and the ACL user that the Redis
-// documentation suggests for Sentinel may run only SLAVEOF.
+// fallBackToSlaveOf rewrites a REPLICAOF step to SLAVEOF if the reply rejects it as unknown or
+// forbidden, and reports whether it did. Redis before 5 knows only SLAVEOF, and the ACL user that
+// the Redis documentation suggests for Sentinel may run only SLAVEOF.
 func (s *step) fallBackToSlaveOf(reply any) bool {
 	refusal, refused := reply.(ReplyError)
 	if !refused || s.args[0] != "REPLICAOF" || !refusal.isUnknown() && !refusal.isNoPerm() {
@@ -133,7 +133,8 @@ func (s *step) fallBackToSlaveOf(reply any) bool {
 	return true
 }
 
-// fallBackToSlaveOf applies [step.fallBackToSlaveOf] to the steps, and reports whether it rewrote one.
+// fallBackToSlaveOf applies [step.fallBackToSlaveOf] to the steps, and reports whether it rewrote
+// one.
 func fallBackToSlaveOf(steps []step, replies []any) bool {
 	for i := range min(len(steps), len(replies)) {
 		if steps[i].fallBackToSlaveOf(replies[i]) {

@@ -214,8 +214,8 @@ func (s *stream) next() error {
 	return nil
 }
 
-// parseHeader parses an array or bulk string header of the given kind, and returns the announced length
-// and the remaining input.
+// parseHeader parses an array or bulk string header of the given kind, and returns the announced
+// length and the remaining input.
 func parseHeader(in []byte, kind byte) (n int, rest []byte, err error) {
 	line, _, ended := bytes.Cut(in[:min(len(in), 32)], []byte("\r\n"))
 	if !ended && len(in) < 32 {
@@ -231,7 +231,8 @@ func parseHeader(in []byte, kind byte) (n int, rest []byte, err error) {
 	return int(long), in[len(line)+2:], nil
 }
 
-// isWriteFrom reports whether the current command is a write that starts at or after the offset from.
+// isWriteFrom reports whether the current command is a write that starts at or after the offset
+// from.
 func (s *stream) isWriteFrom(from int64) bool {
 	switch s.name {
 	case "PING", "REPLCONF", "PUBLISH", "SPUBLISH", "SELECT", "MULTI", "EXEC":

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// said are commands as Redis writes them into its replication stream, one a word list: "set a 1".
+// said encodes commands, such as "set a 1", as a replication stream.
 func said(commands ...string) string {
 	var b []byte
 	for _, c := range commands {
@@ -21,7 +21,7 @@ func said(commands ...string) string {
 func TestWritesIn(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		// before is in front of the offset that is wanted.
+		// before is the part of the stream that precedes the requested offset.
 		before, in string
 		want       string
 		kept       Writes // without Bytes
@@ -79,7 +79,7 @@ func TestWritesIn(t *testing.T) {
 	}
 }
 
-// A command that begins before the wanted offset is not wanted, wherever it ends.
+// A command that starts before the requested offset is skipped, wherever it ends.
 func TestWritesInBegin(t *testing.T) {
 	in := said("SELECT 0", "set a 1", "set b 2")
 	first := int64(len(said("SELECT 0")))
@@ -90,7 +90,8 @@ func TestWritesInBegin(t *testing.T) {
 	}
 }
 
-// Redis writes a DEL for each key that expired or was evicted. Whatever happened to a key that was deleted in the end is kept apart.
+// Redis writes a DEL for each expired or evicted key. All writes to a key that was finally deleted
+// go to the separate output.
 func TestWritesInDeletions(t *testing.T) {
 	for _, c := range []struct {
 		name                string
@@ -120,7 +121,8 @@ func TestWritesInDeletions(t *testing.T) {
 	}
 }
 
-// The database of the first commands is known by the mark, or because no other one has keys or is selected.
+// The database of the first commands is known from the marker, or because no other database has
+// keys or is selected.
 func TestWritesInDatabase(t *testing.T) {
 	mark := "PUBLISH " + helloChannel + " " + strings.ReplaceAll(markerMessage(3), " ", "\x00")
 	for _, c := range []struct {
@@ -154,7 +156,8 @@ func TestWritesInFullDisk(t *testing.T) {
 	}
 }
 
-// FuzzWritesIn: what is kept is a replication stream itself, of which all is kept, and nothing apart.
+// The output is itself a replication stream. Copying it again keeps every command in the main
+// output.
 func FuzzWritesIn(f *testing.F) {
 	f.Add([]byte(said("SELECT 3", "set a 1", "MULTI", "set b 2", "publish c d", "EXEC", "PING", "SELECT 0", "del a")), 20)
 	f.Add([]byte(said("set a 1", "MULTI", "SELECT 1", "set b 2", "EXEC")+"*2\r\n$3\r\ndel"), 0)

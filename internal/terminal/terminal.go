@@ -63,8 +63,8 @@ func Is(r any) bool {
 // minWidth is the narrowest width at which wrapped text is still readable.
 const minWidth = 40
 
-// Width returns the number of columns at which to wrap text for w: the value of COLUMNS, or else the width of the
-// terminal. It returns 0 if neither is known, so that scripts get unwrapped lines.
+// Width returns the number of columns at which to wrap text for w: the value of COLUMNS, or else
+// the width of the terminal. It returns 0 if neither is known, so that scripts get unwrapped lines.
 func Width(w io.Writer) int {
 	width, err := strconv.Atoi(os.Getenv("COLUMNS"))
 	if f, isFile := w.(*os.File); isFile && (err != nil || width <= 0) {

@@ -23,7 +23,7 @@ func TestString(t *testing.T) {
 	}
 }
 
-// TestCommit of a build that Go has noted it for.
+// TestCommit checks builds for which Go recorded a commit.
 func TestCommit(t *testing.T) {
 	for _, tt := range []struct {
 		version, revision, want string

@@ -17,7 +17,7 @@ func TestLoop(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		check("never begun", 0)
-		for range 60 { // busy: a minute of pieces, each short
+		for range 60 { // A busy minute of short steps.
 			l.Step()
 			time.Sleep(time.Second)
 		}

@@ -18,7 +18,8 @@ import (
 // writeInterval is the interval between the writes of the demo client.
 const writeInterval = time.Millisecond
 
-// discardLogger discards the log output of the Redis client. Broken connections are expected in the demo.
+// discardLogger discards the log output of the Redis client. Broken connections are expected in the
+// demo.
 type discardLogger struct{}
 
 func (discardLogger) Printf(context.Context, string, ...any) {}
@@ -171,7 +172,8 @@ func (v *clientView) awaitWrites(ctx context.Context) error {
 	})
 }
 
-// awaitNewMaster waits until every watch has reported the new master and the writer has written to it.
+// awaitNewMaster waits until every watch has reported the new master and the writer has written to
+// it.
 func (v *clientView) awaitNewMaster(ctx context.Context, d *demo, to string) (reported []time.Time, w writes, err error) {
 	err = await(ctx, "clients reach the new master", 5*time.Second, func(context.Context) error {
 		reported, w := v.results()

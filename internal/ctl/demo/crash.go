@@ -99,7 +99,8 @@ func (l timeline) print(at time.Time, what string) {
 	l.d.printf("  %11s  %12s  %s\n", formatOffset(from), past, render.Printable(what))
 }
 
-// formatOffset formats a duration as signed whole milliseconds, which is the precision of event times.
+// formatOffset formats a duration as signed whole milliseconds, which is the precision of event
+// times.
 func formatOffset(d time.Duration) string {
 	return fmt.Sprintf("%+d ms", d.Round(time.Millisecond).Milliseconds())
 }
@@ -154,8 +155,8 @@ func (d *demo) failoverByEpoch(ctx context.Context, epoch uint64) (*sentinelv1.F
 	return nil, fmt.Errorf("there is no record of failover %d", epoch)
 }
 
-// completedFailover returns the record of the finished failover. It returns an error if expected events are
-// missing or the failover did not complete.
+// completedFailover returns the record of the finished failover. It returns an error if expected
+// events are missing or the failover did not complete.
 func (d *demo) completedFailover(ctx context.Context, p progress) (*sentinelv1.Failover, error) {
 	switch {
 	case len(p.reporters) < quorum || !p.odown:
@@ -278,8 +279,8 @@ func (d *demo) printRejoinEvent(e *sentinelv1.Event, began time.Time) {
 	}
 }
 
-// awaitReplica waits until the old master replicates from the new one, according to its own INFO and
-// to every node.
+// awaitReplica waits until the old master replicates from the new one, according to its own INFO
+// and to every node.
 func (d *demo) awaitReplica(ctx context.Context, master string) error {
 	old := d.redis[0].Addr()
 	if err := await(ctx, "the old master becomes a replica", 20*time.Second, func(ctx context.Context) error {

@@ -213,8 +213,8 @@ func await(ctx context.Context, what string, limit time.Duration, check func(con
 	}
 }
 
-// awaitHealthy waits until the cluster has formed, starts monitoring the master, waits until every node
-// sees all instances up, and prints the topology.
+// awaitHealthy waits until the cluster has formed, starts monitoring the master, waits until every
+// node sees all instances up, and prints the topology.
 func (d *demo) awaitHealthy(ctx context.Context) error {
 	if err := await(ctx, "the replicas are in sync", 15*time.Second, d.checkReplicasOnline); err != nil {
 		return err

@@ -20,7 +20,7 @@ func addr(host string, port uint32) *sentinelv1.Address {
 
 func at(ms int64) *timestamppb.Timestamp { return timestamppb.New(time.UnixMilli(ms)) }
 
-// TestTimeline has a line for each event that says something new.
+// The timeline has one line for each event that adds information.
 func TestTimeline(t *testing.T) {
 	var out strings.Builder
 	line := timeline{d: &demo{out: &out}, killed: at(0).AsTime()}
@@ -56,7 +56,7 @@ func TestTimeline(t *testing.T) {
 	}
 }
 
-// TestRecordNeedsEveryEvent: without one of them the demonstration does not claim a failover.
+// The demo does not claim a failover if any expected event is missing.
 func TestRecordNeedsEveryEvent(t *testing.T) {
 	whole := []*sentinelv1.Event{
 		{Kind: "+sdown", NodeId: "n1"},
@@ -79,7 +79,7 @@ func TestRecordNeedsEveryEvent(t *testing.T) {
 	}
 }
 
-// TestAllUp: what a node must see before all is green.
+// TestAllUp checks what a node must report before the group counts as healthy.
 func TestAllUp(t *testing.T) {
 	good := func() *sentinelv1.Master {
 		o := func() *sentinelv1.Observation { return &sentinelv1.Observation{Connected: true, InfoAgeMs: 1} }
@@ -120,7 +120,7 @@ func TestAllUp(t *testing.T) {
 	}
 }
 
-// TestNextCommands: a shell that is given the printed lines calls the programs with these arguments, and no others.
+// A shell that runs the printed lines calls the programs with exactly these arguments.
 func TestNextCommands(t *testing.T) {
 	var out strings.Builder
 	(&demo{out: &out}).printNextSteps(t.Context(), Options{})
@@ -138,7 +138,7 @@ sentinelctl events -f
 	}
 }
 
-// run is one demonstration with real processes; it skips the test where there is no Redis server.
+// run runs the demo with real processes. It skips the test if no Redis server is installed.
 func run(t *testing.T, node string) (out, log string, err error) {
 	t.Helper()
 	if _, err := harness.FindRedis(t.TempDir()); err != nil {

@@ -111,7 +111,8 @@ func (d *demo) currentMaster(ctx context.Context) (*harness.Redis, error) {
 	return nil, fmt.Errorf("the master %s is not one of the three servers", m.Addr)
 }
 
-// awaitReplacement waits until old has been replaced, and returns the new master and the time since began.
+// awaitReplacement waits until old has been replaced, and returns the new master and the time since
+// began.
 func (d *demo) awaitReplacement(ctx context.Context, old *harness.Redis, began time.Time) (addr string, took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()

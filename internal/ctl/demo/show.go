@@ -13,8 +13,8 @@ import (
 // viewerPause is the pause after each part of the demo while the live view is open.
 const viewerPause = 3 * time.Second
 
-// reportBuffer holds back the report while the live view is open, and sends its unindented sentences to
-// the view as captions.
+// reportBuffer holds back the report while the live view is open, and sends its unindented
+// sentences to the view as captions.
 type reportBuffer struct {
 	out      io.Writer
 	captions chan string
@@ -49,8 +49,8 @@ func (b *reportBuffer) release() {
 	_, _ = b.text.WriteTo(b.out)
 }
 
-// startLiveView runs the live view until end is called or the user quits. If the user interrupts the view,
-// it calls interrupt to stop the demo.
+// startLiveView runs the live view until end is called or the user quits. If the user interrupts
+// the view, it calls interrupt to stop the demo.
 func (d *demo) startLiveView(ctx context.Context, show ShowFunc, interrupt func()) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	b := &reportBuffer{out: d.out, captions: make(chan string, 16)}

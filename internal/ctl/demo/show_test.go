@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 )
 
-// TestShow: what is printed while somebody looks at the cluster comes afterwards, whole and in order; its sentences are captions.
+// Output during the live view is written afterwards, complete and in order, and its sentences
+// become captions.
 func TestShow(t *testing.T) {
 	var out strings.Builder
 	d := &demo{out: &out}
@@ -41,7 +42,7 @@ func TestShow(t *testing.T) {
 	}
 }
 
-// TestShowInterrupted: Ctrl-C is read by whoever has the terminal, and is meant for the demonstration.
+// Ctrl-C reaches the live view, which owns the terminal, but must stop the demo.
 func TestShowInterrupted(t *testing.T) {
 	interrupted := false
 	d := &demo{out: &strings.Builder{}}

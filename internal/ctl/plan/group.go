@@ -24,7 +24,8 @@ type group struct {
 	replicas []raftfsm.Addr
 	epoch    uint64
 	imported bool
-	// pauseReason is the pause reason with which the master is created, or "" to create it unpaused.
+	// pauseReason is the pause reason with which the master is created, or "" to create it
+	// unpaused.
 	pauseReason string
 	options     raftfsm.Options
 	// named lists the options to apply. All other options keep their current values.
@@ -110,8 +111,8 @@ func (g group) compare(m *sentinelv1.Master, otherPassword bool) *Change {
 	return c
 }
 
-// buildRequest sets c.Request to the create or update request that applies the named options. If that
-// fails, it sets c.Err.
+// buildRequest sets c.Request to the create or update request that applies the named options. If
+// that fails, it sets c.Err.
 func (c *Change) buildRequest(named []string) {
 	g, o := c.group, &sentinelv1.MasterOptions{}
 	update := &sentinelv1.UpdateMasterRequest{Name: g.name, Options: o}

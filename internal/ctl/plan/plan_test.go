@@ -31,7 +31,7 @@ func seeds(t *testing.T, text string) []conf.Seed {
 	return w.Seeds
 }
 
-// TestApply holds the request that each kind of difference makes.
+// TestApply checks the request for each kind of difference.
 func TestApply(t *testing.T) {
 	for _, c := range []struct {
 		name, file string
@@ -86,7 +86,7 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// TestRestoreKeepsPause, unless it has run out meanwhile.
+// A restored master keeps its pause, unless the pause has expired.
 func TestRestoreKeepsPause(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for _, c := range []struct {
@@ -108,7 +108,7 @@ func TestRestoreKeepsPause(t *testing.T) {
 	}
 }
 
-// TestCrashAfterOfAnImport: an imported master waits for a crash as it did under Redis Sentinel, unless the file says otherwise.
+// An imported master has crash-after disabled, as under Redis Sentinel, unless the file sets it.
 func TestCrashAfterOfAnImport(t *testing.T) {
 	from := []Sentinel{{Addr: "10.0.0.9:26379", Masters: map[string]SentinelMaster{"m": {Fields: map[string]string{"ip": "10.0.0.1", "port": "6379", "quorum": "2"}}}}}
 	const monitor = "sentinel monitor m 10.0.0.1 6379 2\n"
@@ -123,7 +123,8 @@ func TestCrashAfterOfAnImport(t *testing.T) {
 	}
 }
 
-// TestApplyLeavesCrashAfter: a file that does not name the option changes neither a master with the default nor one from before it.
+// A file that does not name crash-after changes neither a master with the default nor one that
+// predates the option.
 func TestApplyLeavesCrashAfter(t *testing.T) {
 	for _, ms := range []int64{0, 2000} {
 		m := master("m", "10.0.0.1")

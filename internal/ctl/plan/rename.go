@@ -48,8 +48,8 @@ func (c *Change) Recreate(removed *sentinelv1.Master, now time.Time) (*sentinelv
 	return q, err
 }
 
-// recreateRequest returns the request that recreates m without its password. A pause keeps its expiry time,
-// and is dropped if it has expired.
+// recreateRequest returns the request that recreates m without its password. A pause keeps its
+// expiry time, and is dropped if it has expired.
 func recreateRequest(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMasterRequest {
 	q := &sentinelv1.MonitorMasterRequest{
 		Name: m.GetName(), Address: m.GetAddress(), Options: proto.CloneOf(m.GetOptions()), Epoch: m.GetEpoch(),

@@ -142,8 +142,8 @@ func merge(name string, all []Sentinel) *merged {
 	return m
 }
 
-// reconcile returns the value that get extracts from each Sentinel, and true if all values are equal.
-// Otherwise it records a disagreement and returns the value that safest chooses.
+// reconcile returns the value that get extracts from each Sentinel, and true if all values are
+// equal. Otherwise it records a disagreement and returns the value that safest chooses.
 func (m *merged) reconcile(having []Sentinel, what string, get func(SentinelMaster) string, safest func([]string) string) (string, bool) {
 	var says []Statement
 	var values []string
@@ -226,8 +226,8 @@ func (m *merged) mergeReplicas(having []Sentinel) {
 	}
 }
 
-// addWarnings adds notes if the master is down or failing over, or if it has more Sentinels than were
-// queried.
+// addWarnings adds notes if the master is down or failing over, or if it has more Sentinels than
+// were queried.
 func (m *merged) addWarnings(having []Sentinel, asked int) {
 	for _, s := range having {
 		fields := s.Masters[m.name].Fields

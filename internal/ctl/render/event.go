@@ -33,7 +33,8 @@ func Event(e *sentinelv1.Event) string {
 	return strings.TrimSpace(text + " (" + strings.Join(more, ", ") + ")")
 }
 
-// DescribeEvent describes an event in plain words. It returns "" for an event that only repeats another.
+// DescribeEvent describes an event in plain words. It returns "" for an event that only repeats
+// another.
 func DescribeEvent(e *sentinelv1.Event) string {
 	it := client.HostPort(e.GetInstance())
 	switch e.GetKind() {

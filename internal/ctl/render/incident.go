@@ -14,11 +14,13 @@ type incident struct {
 	cause *sentinelv1.Finding
 	// repeated are findings whose facts and fix the cause already gives.
 	repeated []*sentinelv1.Finding
-	// related are findings with their own fix, and deferred are findings whose fix must wait for that of the cause.
+	// related are findings with their own fix, and deferred are findings whose fix must wait for
+	// that of the cause.
 	related, deferred []*sentinelv1.Finding
 }
 
-// incidents groups findings under their causes. An incident takes the position of its first finding.
+// incidents groups findings under their causes. An incident takes the position of its first
+// finding.
 func incidents(findings []*sentinelv1.Finding) []*incident {
 	keys := make([]doctor.Finding, len(findings))
 	bySubject := map[doctor.Subject][]int{}
@@ -55,8 +57,9 @@ func incidents(findings []*sentinelv1.Finding) []*incident {
 	return all
 }
 
-// causeOf returns the first of the candidates that is a cause of finding i, or i if there is none. If the possible
-// causes have different subjects, such as two unreachable nodes, none of them is chosen.
+// causeOf returns the first of the candidates that is a cause of finding i, or i if there is none.
+// If the possible causes have different subjects, such as two unreachable nodes, none of them is
+// chosen.
 func causeOf(keys []doctor.Finding, i int, candidates []int) (int, doctor.Relation) {
 	cause, relation := i, doctor.Unrelated
 	for _, c := range candidates {
@@ -80,8 +83,8 @@ func keyOf(f *sentinelv1.Finding) doctor.Finding {
 	}
 }
 
-// repeats reports whether the cause already gives the facts and the fix of f. The two findings may come from different
-// nodes or versions, so the relation of their codes is not enough.
+// repeats reports whether the cause already gives the facts and the fix of f. The two findings may
+// come from different nodes or versions, so the relation of their codes is not enough.
 func repeats(cause, f *sentinelv1.Finding, relation doctor.Relation) bool {
 	if relation == doctor.Quoted {
 		return f.GetWhat() != "" && strings.Contains(cause.GetText(), f.GetWhat())

@@ -13,7 +13,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// describedBlockers lists the blocker codes that [MasterNote] skips, because it describes those states itself.
+// describedBlockers lists the blocker codes that [MasterNote] skips, because it describes those
+// states itself.
 var describedBlockers = []string{"paused", "held", "in_progress"}
 
 // MasterStatus returns the status to display for a master. If the API reports ok, a problem or a
@@ -75,8 +76,8 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 	return strings.Join(notes, "; ")
 }
 
-// nodeErrorNotes returns the errors that individual nodes, including the queried node, have with the
-// master.
+// nodeErrorNotes returns the errors that individual nodes, including the queried node, have with
+// the master.
 func nodeErrorNotes(m *sentinelv1.Master) []string {
 	var notes []string
 	in := InstanceAt(m, m.GetAddress())

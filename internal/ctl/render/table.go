@@ -13,7 +13,8 @@ import (
 type Table struct {
 	head []string
 	rows [][]string
-	// width is the number of columns at which the last cell of a row is wrapped. 0 disables wrapping.
+	// width is the number of columns at which the last cell of a row is wrapped. 0 disables
+	// wrapping.
 	width int
 }
 
@@ -29,7 +30,8 @@ func (t *Table) Add(cells ...any) {
 	t.rows = append(t.rows, row)
 }
 
-// WrapAt makes the table wrap its last column to a total width, and returns the table. 0 disables wrapping.
+// WrapAt makes the table wrap its last column to a total width, and returns the table. 0 disables
+// wrapping.
 func (t *Table) WrapAt(width int) *Table {
 	t.width = width
 	return t
@@ -71,8 +73,8 @@ func (t *Table) Write(w io.Writer) error {
 	return err
 }
 
-// lastColumn wraps text after prefix. If prefix takes more than a third of the width and the text does not fit beside
-// it, the text starts on the next line, after margin.
+// lastColumn wraps text after prefix. If prefix takes more than a third of the width and the text
+// does not fit beside it, the text starts on the next line, after margin.
 func lastColumn(prefix, margin, text string, width int) []string {
 	used := ansi.StringWidth(prefix)
 	if width <= 0 || used <= width/3 || used+ansi.StringWidth(text) <= width {

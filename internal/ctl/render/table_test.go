@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestTable: columns stand below each other whatever the width of their characters, and a sign of several parts stays one.
+// Columns align regardless of character width, and joined emoji stay intact.
 func TestTable(t *testing.T) {
 	table := NewTable("NAME", "NOTE")
 	table.Add("한국어", "family 👨‍👩‍👧")

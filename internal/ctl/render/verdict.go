@@ -13,8 +13,8 @@ import (
 const (
 	// screenful is the height of a standard terminal.
 	screenful = 24
-	// footerLines is the number of lines that follow the findings: the count of omitted findings, an empty line, and
-	// the footer of the status command.
+	// footerLines is the number of lines that follow the findings: the count of omitted findings,
+	// an empty line, and the footer of the status command.
 	footerLines = 5
 	// maxWarnings is the maximum number of warnings in a verdict.
 	maxWarnings = 5
@@ -22,7 +22,8 @@ const (
 	indent = "         "
 	// minMargin replaces the usual indentation if space is short.
 	minMargin = "  "
-	// maxProblemLines is the number of lines that a problem can take between the headline and one line of repeated findings.
+	// maxProblemLines is the number of lines that a problem can take between the headline and one
+	// line of repeated findings.
 	maxProblemLines = screenful - footerLines - 2
 )
 
@@ -32,13 +33,14 @@ type Screen struct {
 	Width int
 	// Ungrouped makes [Screen.Verdict] list each finding separately, instead of under its cause.
 	Ungrouped bool
-	// Redundant reports whether a command of a finding would only repeat the running command. It may be nil.
+	// Redundant reports whether a command of a finding would only repeat the running command. It
+	// may be nil.
 	Redundant func(f *sentinelv1.Finding, command string) bool
 }
 
-// Verdict returns the headline and about a screenful of findings, and also the findings whose text it includes. It
-// never truncates a problem, but starts no further one after a screenful. Warnings are shown without advice, and
-// only while they fit the screen.
+// Verdict returns the headline and about a screenful of findings, and also the findings whose text
+// it includes. It never truncates a problem, but starts no further one after a screenful. Warnings
+// are shown without advice, and only while they fit the screen.
 func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1.Finding) {
 	lines, repeated, warnings := Wrap("", v.GetHeadline(), s.Width), 0, 0
 	for _, in := range s.group(v.GetFindings()) {
@@ -93,8 +95,8 @@ func (s Screen) group(findings []*sentinelv1.Finding) []*incident {
 	return all
 }
 
-// finding returns the text of a finding after prefix. For a problem it adds the fix, the commands, and the impact
-// unless that is knownEffect.
+// finding returns the text of a finding after prefix. For a problem it adds the fix, the commands,
+// and the impact unless that is knownEffect.
 func (s Screen) finding(prefix string, f *sentinelv1.Finding, knownEffect string) []string {
 	lines := Wrap(prefix, f.GetText(), s.Width)
 	if !f.IsProblem() {
@@ -117,8 +119,8 @@ func (s Screen) advice(margin string, f *sentinelv1.Finding, knownEffect string)
 	return append(lines, s.commands(margin+"  ", f)...)
 }
 
-// commands returns the commands of a finding, one per line. They are never wrapped, so that they can be pasted. If one
-// is too long for the margin, all of them are indented less.
+// commands returns the commands of a finding, one per line. They are never wrapped, so that they
+// can be pasted. If one is too long for the margin, all of them are indented less.
 func (s Screen) commands(margin string, f *sentinelv1.Finding) []string {
 	var lines []string
 	for _, c := range f.GetCommands() {
@@ -163,7 +165,8 @@ func Advice(f *sentinelv1.Finding) (lines []string) {
 	return lines
 }
 
-// OmittedFindings returns the line that counts the findings that are not shown, or "" if all are shown.
+// OmittedFindings returns the line that counts the findings that are not shown, or "" if all are
+// shown.
 func OmittedFindings(v *sentinelv1.Verdict, shown int) string {
 	n := int(v.GetProblems()+v.GetWarnings()) - shown
 	if n <= 0 {

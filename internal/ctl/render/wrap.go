@@ -7,11 +7,12 @@ import (
 	"github.com/charmbracelet/x/ansi"
 )
 
-// Wrap returns text as printable lines of at most width columns. The first line starts with prefix, and the others are
-// indented by the width of prefix. A width of 0 disables wrapping.
+// Wrap returns text as printable lines of at most width columns. The first line starts with prefix,
+// and the others are indented by the width of prefix. A width of 0 disables wrapping.
 //
-// Lines break only at spaces, and never inside a command, so a long word or command can exceed the width. The wrapping
-// functions of package ansi do not fit here, because they also break at hyphens, as in replica-priority.
+// Lines break only at spaces, and never inside a command, so a long word or command can exceed the
+// width. The wrapping functions of package ansi do not fit here, because they also break at
+// hyphens, as in replica-priority.
 func Wrap(prefix, text string, width int) []string {
 	prefix, text = Printable(prefix), Printable(text)
 	if width <= 0 || text == "" || ansi.StringWidth(prefix+text) <= width {
@@ -43,8 +44,9 @@ var (
 	shellWord = regexp.MustCompile(`^('[^']*'|\\.|[^ ])*`)
 )
 
-// unbreakable splits a sentence into words, but keeps each command in one piece. Commands in a sentence have no
-// delimiters, so a command extends to the next punctuation mark or connecting word.
+// unbreakable splits a sentence into words, but keeps each command in one piece. Commands in a
+// sentence have no delimiters, so a command extends to the next punctuation mark or connecting
+// word.
 func unbreakable(text string) (units []string) {
 	for inCommand := false; text != ""; {
 		word, _, _ := strings.Cut(text, " ")

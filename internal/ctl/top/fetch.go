@@ -17,14 +17,14 @@ const (
 	// batchDelay is how long updates are collected before a redraw, because thousands may arrive at
 	// once.
 	batchDelay = 50 * time.Millisecond
-	// pollInterval is the minimum pause between two polls. After a slow poll, the pause is [pollBackoffFactor]
-	// times its duration, so that a terminal cannot keep a large cluster busy.
+	// pollInterval is the minimum pause between two polls. After a slow poll, the pause is
+	// [pollBackoffFactor] times its duration, so that a terminal cannot keep a large cluster busy.
 	pollInterval      = 500 * time.Millisecond
 	pollBackoffFactor = 10
 	// shownFailovers is how many failovers of a master are shown.
 	shownFailovers = 5
-	// maxChecksResponse is the maximum size of a CheckFailovers response, in bytes. With 10,000 paused
-	// masters, the response exceeds gRPC's default of 4 MiB.
+	// maxChecksResponse is the maximum size of a CheckFailovers response, in bytes. With 10,000
+	// paused masters, the response exceeds gRPC's default of 4 MiB.
 	maxChecksResponse = 64 << 20
 )
 
@@ -40,7 +40,8 @@ type fetcher struct {
 	mu         sync.Mutex
 	pending    Update
 	openMaster string
-	// updateReady is signaled when an update is waiting to be sent, and pollNow when a poll should start early.
+	// updateReady is signaled when an update is waiting to be sent, and pollNow when a poll should
+	// start early.
 	updateReady, pollNow chan struct{}
 }
 

@@ -14,7 +14,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// pausedMasters is a node of a cluster with so many masters, all of them paused for a reason.
+// pausedMasters is a fake node with many paused masters.
 type pausedMasters struct {
 	sentinelv1.UnimplementedAdminServiceServer
 	sentinelv1.UnimplementedClusterServiceServer
@@ -39,7 +39,7 @@ func (p pausedMasters) CheckFailovers(context.Context, *sentinelv1.CheckFailover
 	return out, nil
 }
 
-// TestManyPausedMasters: what stands in their way is more than gRPC takes by default.
+// The blockers of many paused masters exceed gRPC's default message size.
 func TestManyPausedMasters(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

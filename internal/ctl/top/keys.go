@@ -2,8 +2,8 @@ package top
 
 import "strings"
 
-// HandleKey handles a key press. name is the key's name, such as "down" or "f3", and text is the text
-// that the key types, if any.
+// HandleKey handles a key press. name is the key's name, such as "down" or "f3", and text is the
+// text that the key types, if any.
 func (m *Model) HandleKey(name, text string) {
 	if name == "f10" {
 		m.quit = true
@@ -59,7 +59,8 @@ func (m *Model) togglePage(to page) {
 	m.page, m.scroll = to, 0
 }
 
-// handlePromptKey handles a key while a prompt is open. It returns false if the prompt does not use the key.
+// handlePromptKey handles a key while a prompt is open. It returns false if the prompt does not use
+// the key.
 func (m *Model) handlePromptKey(name, text string) bool {
 	field := &m.search
 	if m.prompt == promptFilter {

@@ -10,8 +10,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// masterPage returns the page of the selected master. It prefers data from the watch, which is newer,
-// and adds polled details once they arrive.
+// masterPage returns the page of the selected master. It prefers data from the watch, which is
+// newer, and adds polled details once they arrive.
 func (m *Model) masterPage() []line {
 	r, d := m.rows[m.selected], m.lastPoll.Detail
 	if d == nil || d.Name != m.selected {

@@ -98,7 +98,8 @@ type Model struct {
 	// verdict is from the last status, and worst maps each master to its worst problem in it.
 	verdict *sentinelv1.Verdict
 	worst   map[string]*sentinelv1.Finding
-	// failingSince is when polls began to fail, or zero while they succeed. pollError is the last error.
+	// failingSince is when polls began to fail, or zero while they succeed. pollError is the last
+	// error.
 	failingSince time.Time
 	pollError    string
 	caption      string
@@ -109,8 +110,8 @@ type Model struct {
 	filter   string
 	search   string
 	prompt   prompt
-	// selected is the name of the selected master, and scroll is the index of the first visible row or
-	// line.
+	// selected is the name of the selected master, and scroll is the index of the first visible row
+	// or line.
 	selected string
 	scroll   int
 	quit     bool
@@ -284,7 +285,8 @@ func (m *Model) selectIndex(i int) {
 	}
 }
 
-// findNext selects the first master at or after index from that matches the search, wrapping around.
+// findNext selects the first master at or after index from that matches the search, wrapping
+// around.
 func (m *Model) findNext(from int) {
 	for i := range m.shown {
 		at := (from + i) % len(m.shown)

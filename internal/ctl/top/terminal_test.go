@@ -43,12 +43,13 @@ var (
 	spaces = regexp.MustCompile(`(?m)^ +| +$| +( )`)
 	times  = regexp.MustCompile(`(\d\d-\d\d )?\d\d:\d\d:\d\d(\.\d{3})?`)
 	cut    = regexp.MustCompile(`(?m)\S*\.\.$`) // an address that the line has no room for
-	// The words of advice and of warnings are tested where they are made. Warnings also depend on the machine.
+	// The wording of advice and warnings is tested in the package that produces it. Warnings also
+	// depend on the machine.
 	advice    = regexp.MustCompile(`(?m)^   no client impact\n(   \S.*\n)+|^ \d+ more \(F5\): warning.*\n`)
 	durations = regexp.MustCompile(`\d+(\.\d+)? ms`)
 )
 
-// screen is the text of the terminal without what differs from run to run, up to a line that begins so.
+// screen returns the normalized text of the terminal, up to the line that starts with end.
 func (m *terminal) screen(t *testing.T, end string) string {
 	t.Helper()
 	text := m.names.Replace(m.do(t, "capture-pane", "-p"))
@@ -58,14 +59,14 @@ func (m *terminal) screen(t *testing.T, end string) string {
 	return strings.TrimSpace(spaces.ReplaceAllString(text, "$1"))
 }
 
-// shows waits until the terminal shows a text, up to a line that begins with end, and says how long that took.
+// shows waits until the terminal shows want, up to the line that starts with end.
 func (m *terminal) shows(t *testing.T, what, end, want string) {
 	t.Helper()
 	want = strings.TrimSpace(want)
 	m.matches(t, what, end, want, func(got string) bool { return got == want })
 }
 
-// begins waits until the first line begins so.
+// begins waits until the first line starts with want.
 func (m *terminal) begins(t *testing.T, what, want string) {
 	t.Helper()
 	m.matches(t, what, "EVENTS", want, func(got string) bool { return strings.HasPrefix(got, want) })
@@ -137,7 +138,8 @@ FAILOVERS EPOCH KIND TO OUTCOME TOOK LOST FROM
 TIME 2 planned C completed N ms 0 B ..
 TIME 1 automatic B completed N ms unknown ..`
 
-// TestTerminal runs sentinelctl top in a real terminal on a real cluster, through a crash, a switchover and the loss of all nodes.
+// TestTerminal runs sentinelctl top in a real terminal on a real cluster, through a crash, a
+// switchover and the loss of all nodes.
 func TestTerminal(t *testing.T) {
 	tier.Extended(t)
 	path, err := exec.LookPath("tmux")
@@ -238,7 +240,7 @@ func startRedis(ctx context.Context, t *testing.T, l *lab.Lab) []*lab.Server {
 	return g.Servers
 }
 
-// monitor puts the master under watch as soon as there is a cluster, and gives the name of the node that leads.
+// monitor starts monitoring the master once the cluster has formed, and returns the leader's name.
 func monitor(ctx context.Context, t *testing.T, c *client.Client, master *lab.Server) string {
 	t.Helper()
 	if err := poll.Until(ctx, func(ctx context.Context) error {

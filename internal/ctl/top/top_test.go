@@ -18,7 +18,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// noon is when the pictures were taken.
+// noon is the time in the golden screens.
 var noon = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 
 func addr(host string, port uint32) *sentinelv1.Address {
@@ -74,7 +74,8 @@ func healthy() Update {
 	return n
 }
 
-// crash is what is learnt while two nodes hold the master of orders down and the failover has begun.
+// crash is the update in which two nodes consider the master orders down and its failover has
+// begun.
 func crash() Update {
 	m := group("orders", 2)
 	m.Status, m.DownVotes = sentinelv1.MasterStatus_MASTER_STATUS_ODOWN, 2
@@ -99,7 +100,7 @@ func crash() Update {
 	return n
 }
 
-// switched is the end of that failover, and what is known of the master then.
+// switched is the update at the end of that failover.
 func switched() Update {
 	m := group("orders", 2)
 	m.Epoch, m.Address = 1, addr("10.0.2.3", 6379)
@@ -137,7 +138,7 @@ func switched() Update {
 	return n
 }
 
-// held is a master whose replica takes writes as a master, and cuts the other one off.
+// held is an update with a held master, one of whose replicas also acts as a master.
 func held() Update {
 	n := switched()
 	m := n.Masters["orders"]
@@ -155,7 +156,7 @@ func held() Update {
 	return n
 }
 
-// press presses keys: names, and texts that are typed.
+// press sends key names or typed text to the model.
 func press(m *Model, keys ...string) {
 	for _, k := range keys {
 		if text, typed := strings.CutPrefix(k, "text:"); typed {
@@ -226,7 +227,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// checkSize: a line that is too long, or one too many, would scroll the screen away.
+// checkSize fails if the view is too wide or too tall, which would scroll the screen.
 func checkSize(t *testing.T, name, view string, width, height int) {
 	t.Helper()
 	lines := strings.Split(view, "\n")
@@ -240,7 +241,7 @@ func checkSize(t *testing.T, name, view string, width, height int) {
 	}
 }
 
-// TestAnySizeFits, also one that nobody can read, with names that are wide or would be obeyed by the terminal.
+// The view fits any size, however small, even with wide or control characters in names.
 func TestAnySizeFits(t *testing.T) {
 	n := healthy()
 	n.Masters["주문-데이터베이스-마스터"] = group("주문-데이터베이스-마스터", 4)
@@ -261,7 +262,7 @@ func TestAnySizeFits(t *testing.T) {
 	}
 }
 
-// TestFirstLine: it is the node's headline at once, and only while the node answers.
+// The first line shows the node's headline immediately, but only while the node responds.
 func TestFirstLine(t *testing.T) {
 	old := healthy()
 	old.Poll.Status.Verdict, old.Poll.Status.Problems = nil, []string{"node n2 is not heard"}
@@ -284,7 +285,7 @@ func TestFirstLine(t *testing.T) {
 	}
 }
 
-// TestCommandsCanBePasted: a shell reads the lines of the screen as the command, wherever they break.
+// A shell parses the wrapped lines as the original command, wherever they break.
 func TestCommandsCanBePasted(t *testing.T) {
 	const command, want = `printf '%s|' '$(it)'\''s' 주문 "it's \"so\"" 'a\  b' end`, `$(it)'s|주문|it's "so"|a\  b|end|`
 	m := NewModel("")
@@ -300,7 +301,7 @@ func TestCommandsCanBePasted(t *testing.T) {
 	}
 }
 
-// TestProblems: no master is ok while it has a problem.
+// A master with a problem is never shown as ok.
 func TestProblems(t *testing.T) {
 	m := NewModel("")
 	m.Apply(healthy())
@@ -323,7 +324,7 @@ func TestProblems(t *testing.T) {
 	}
 }
 
-// TestList: what the keys do with the masters.
+// TestList checks the keys of the master list.
 func TestList(t *testing.T) {
 	for _, tt := range []struct {
 		keys []string
@@ -361,7 +362,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-// TestRemoved: what is no longer watched is no longer shown.
+// A removed master disappears from the view.
 func TestRemoved(t *testing.T) {
 	m := NewModel("")
 	m.Apply(healthy())
@@ -385,7 +386,7 @@ func thousands() Update {
 	return n
 }
 
-// BenchmarkAnswers10000 is a round of answers with 10,000 masters, each of them with a remark, and the screen after it.
+// BenchmarkAnswers10000 measures a poll and redraw with 10,000 masters that each have a note.
 func BenchmarkAnswers10000(b *testing.B) {
 	m, n := NewModel(""), thousands()
 	m.Apply(n)
@@ -395,7 +396,7 @@ func BenchmarkAnswers10000(b *testing.B) {
 	}
 }
 
-// BenchmarkKey10000 is a key that moves the mark among 10,000 masters, and the screen after it.
+// BenchmarkKey10000 measures moving the selection and redrawing with 10,000 masters.
 func BenchmarkKey10000(b *testing.B) {
 	m := NewModel("")
 	m.Apply(thousands())
@@ -405,7 +406,7 @@ func BenchmarkKey10000(b *testing.B) {
 	}
 }
 
-// BenchmarkChange10000 is a change of one of 10,000 masters.
+// BenchmarkChange10000 measures an update to one of 10,000 masters.
 func BenchmarkChange10000(b *testing.B) {
 	m := NewModel("")
 	m.Apply(thousands())
