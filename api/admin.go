@@ -3,38 +3,63 @@ package api
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/access"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// fresh reads the state that a change is tried on.
-func (s *Server) fresh(ctx context.Context) (*raftfsm.State, error) {
-	st, err := s.node.Read(ctx)
-	if err != nil {
-		return nil, s.failure(err, "")
-	}
-	return st, nil
+const (
+	// maxPause is the maximum duration of a pause or a maintenance.
+	maxPause = 10 * 365 * 24 * time.Hour
+	// maxReason is the maximum length of a reason, in bytes.
+	maxReason = preflight.MaxReason
+)
+
+// adminService implements AdminService, which manages masters, instances, users and proxies.
+type adminService struct {
+	sentinelv1.UnimplementedAdminServiceServer
+
+	node            Node
+	failovers       Failovers
+	access          *access.Gate
+	proxies         Proxies
+	log             *slog.Logger
+	scriptsReconfig bool
+	checkScript     func(path string) error
+	levelWait       time.Duration
+	checker         *preflight.Checker
+	drainSteps      *drainSteps
+	errs            *errorMapper
+	reader          *stateReader
+	committer       *committer
+	watchLoop       *watchLoop
+	starter         *failoverStarter
+	maintenance     *maintenanceManager
+	users           *userManager
+	proxyChecker    *proxyChecker
+	// lookupHost returns the addresses of a host name.
+	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
-// unverifiedLevel is the feature level from which a master is found by the leader where nobody has seen it yet.
-const unverifiedLevel = 9
-
 // MonitorMaster adds a master that is to be watched.
-func (s *Server) MonitorMaster(ctx context.Context, req *sentinelv1.MonitorMasterRequest) (*sentinelv1.MonitorMasterResponse, error) {
+func (s *adminService) MonitorMaster(ctx context.Context, req *sentinelv1.MonitorMasterRequest) (*sentinelv1.MonitorMasterResponse, error) {
 	monitor, opts, err := monitorOf(req)
 	if err != nil {
 		return nil, err
 	}
 	name, addr := monitor.GetName(), raftfsm.AddrOf(monitor.GetAddress())
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -47,37 +72,32 @@ func (s *Server) MonitorMaster(ctx context.Context, req *sentinelv1.MonitorMaste
 	if err != nil {
 		return nil, err
 	}
-	visit := visit{force: req.GetForce()}
-	out, err := s.carryOut(ctx, base, change{
+	report := preflight.Report{Force: req.GetForce()}
+	out, err := s.committer.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: monitor}},
 		name:    name, expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, st *raftfsm.State) error {
-			if err := s.visitMaster(ctx, st, &visit, name, addr, opts); err != nil {
-				return err
-			}
-			monitor.Unverified = visit.unverified && st.FeatureLevel() >= unverifiedLevel
-			s.pauseNew(ctx, st, &visit, monitor, opts)
-			return nil
+			return s.checker.CheckMonitor(ctx, st, &report, monitor, opts)
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "monitor", name, out, req.GetValidateOnly())
+	s.committer.record(ctx, "monitor", name, out, req.GetValidateOnly())
 	return &sentinelv1.MonitorMasterResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, name),
-		Warnings: append(visit.warnings, quorumWarning(out.st, name)...),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, name),
+		Warnings: append(report.Warnings, quorumWarning(out.st, name)...),
 	}, nil
 }
 
 // monitorOf checks a request, as far as that needs no state, and returns its command and options.
 func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfsm.Options, error) {
 	none, name := raftfsm.Options{}, req.GetName()
-	if len(name) > maxEcho {
-		return nil, none, invalid("master name %s is %d bytes long; the limit is %d", echo(name), len(name), maxEcho)
+	if len(name) > apierror.MaxEcho {
+		return nil, none, apierror.Invalid("master name %s is %d bytes long; the limit is %d", apierror.Echo(name), len(name), apierror.MaxEcho)
 	}
 	if err := raftfsm.CheckNewName(name); err != nil {
-		return nil, none, invalid("%v", err)
+		return nil, none, apierror.Invalid("%v", err)
 	}
 	addr, err := watchable("master "+name, req.GetAddress())
 	if err != nil {
@@ -89,16 +109,16 @@ func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfs
 	opts, err := raftfsm.DefaultOptions().With(m.GetOptions())
 	switch {
 	case err != nil:
-		return nil, none, invalid("master %s: %v", name, err)
+		return nil, none, apierror.Invalid("master %s: %v", name, err)
 	case opts.Quorum < 1:
-		return nil, none, invalid("master %s: options.quorum is required: 1 or greater", name)
+		return nil, none, apierror.Invalid("master %s: options.quorum is required: 1 or greater", name)
 	}
 	if err := checkWords("paused_reason", req.GetPausedReason(), maxReason); err != nil {
 		return nil, none, err
 	}
 	if until := req.GetPausedUntil(); until != nil {
 		if m.GetPausedReason() == "" || until.AsTime().UnixMilli() <= 0 || time.Until(until.AsTime()) > maxPause {
-			return nil, none, invalid("paused_until: requires a paused_reason and a time within the next ten years")
+			return nil, none, apierror.Invalid("paused_until: requires a paused_reason and a time within the next ten years")
 		}
 		m.PausedUntilMs = until.AsTime().UnixMilli()
 	}
@@ -119,7 +139,7 @@ func watchable(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 		return addr, err
 	}
 	if err := raftfsm.CheckHost(addr.Host); err != nil {
-		return addr, invalid("%s: %v", what, err)
+		return addr, apierror.Invalid("%s: %v", what, err)
 	}
 	return addr, nil
 }
@@ -130,7 +150,7 @@ func otherOptions(m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.OptionV
 	if _, member := m.Instance(a); !member || err != nil || wanted.Equal(m.Options) {
 		return nil
 	}
-	return fail(codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER,
+	return apierror.New(codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER,
 		"master %s already exists with different options (%s); use set to change them", m.Name, differences(m.Options, wanted))
 }
 
@@ -152,15 +172,15 @@ func differences(have, want raftfsm.Options) string {
 		case opt.Secret:
 			out = append(out, opt.Name)
 		default:
-			out = append(out, fmt.Sprintf("%s is %q, not %q", opt.Name, a, text.Shorten(b, maxEcho)))
+			out = append(out, fmt.Sprintf("%s is %q, not %q", opt.Name, a, text.Shorten(b, apierror.MaxEcho)))
 		}
 	}
 	return strings.Join(out, "; ")
 }
 
 // UpdateMaster sets options.
-func (s *Server) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateMasterRequest) (*sentinelv1.UpdateMasterResponse, error) {
-	base, err := s.fresh(ctx)
+func (s *adminService) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateMasterRequest) (*sentinelv1.UpdateMasterResponse, error) {
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -182,34 +202,28 @@ func (s *Server) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateMasterR
 	if whole && set.GetExpectedRevision() == 0 {
 		set.ExpectedRevision = m.Revision
 	}
-	visit := visit{force: req.GetForce()}
-	out, err := s.carryOut(ctx, base, change{
+	report := preflight.Report{Force: req.GetForce()}
+	out, err := s.committer.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: set}},
 		name:    m.Name, expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, _ *raftfsm.State) error {
-			if err := s.visitNames(ctx, &visit, m, wanted); err != nil {
-				return err
-			}
-			if err := s.visitOptions(ctx, &visit, m, wanted, values); err != nil {
-				return err
-			}
-			return s.visitLogin(ctx, &visit, m, wanted, set)
+			return s.checker.CheckUpdate(ctx, &report, m, wanted, set)
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "set", m.Name, out, req.GetValidateOnly())
+	s.committer.record(ctx, "set", m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.UpdateMasterResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, m.Name),
-		Warnings: slices.Concat(visit.warnings, quorumWarning(out.st, m.Name), crashWarning(m, wanted, values), discardWarnings(m, wanted)),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, m.Name),
+		Warnings: slices.Concat(report.Warnings, quorumWarning(out.st, m.Name), crashWarning(m, wanted, values), discardWarnings(m, wanted)),
 	}, nil
 }
 
 // RemoveMaster stops watching a master. A name that was removed before is no error.
-func (s *Server) RemoveMaster(ctx context.Context, req *sentinelv1.RemoveMasterRequest) (*sentinelv1.RemoveMasterResponse, error) {
+func (s *adminService) RemoveMaster(ctx context.Context, req *sentinelv1.RemoveMasterRequest) (*sentinelv1.RemoveMasterResponse, error) {
 	name := req.GetName()
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -220,13 +234,13 @@ func (s *Server) RemoveMaster(ctx context.Context, req *sentinelv1.RemoveMasterR
 		return &sentinelv1.RemoveMasterResponse{ClusterId: base.Cluster().PublicID, Revision: base.Index()}, nil
 	}
 	var warnings []string
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name}}},
 		name:    name, expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, _ *raftfsm.State) error {
-			ctx, cancel := visitBound(ctx)
+			ctx, cancel := preflight.WithTimeout(ctx)
 			defer cancel()
-			warnings = s.awaitLimits(ctx, name)
+			warnings = awaitLimits(ctx, s.node, name)
 			return nil
 		},
 		rebase: func() uint64 { return revisionAfterLimits(base, s.node.State(), name) },
@@ -234,11 +248,11 @@ func (s *Server) RemoveMaster(ctx context.Context, req *sentinelv1.RemoveMasterR
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "remove", name, out, req.GetValidateOnly())
+	s.committer.record(ctx, "remove", name, out, req.GetValidateOnly())
 	return &sentinelv1.RemoveMasterResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings}, nil
 }
 
-// revisionAfterLimits returns the revision to expect after [Server.awaitLimits]. Restoring the
+// revisionAfterLimits returns the revision to expect after [awaitLimits]. Restoring the
 // settings of an instance raises the master's revision, but does not conflict with the caller's
 // request. A failover or a change of options during the wait is still a conflict.
 func revisionAfterLimits(before, after *raftfsm.State, name string) uint64 {
@@ -254,10 +268,10 @@ func revisionAfterLimits(before, after *raftfsm.State, name string) uint64 {
 }
 
 // awaitLimits waits until the instances of a master have the settings again that its fence had changed. It warns of those that do not come to that.
-func (s *Server) awaitLimits(ctx context.Context, name string) (warnings []string) {
+func awaitLimits(ctx context.Context, node Node, name string) (warnings []string) {
 	for {
-		changed := s.node.Changed()
-		m, ok := s.node.State().Master(name)
+		changed := node.Changed()
+		m, ok := node.State().Master(name)
 		if !ok || len(m.OwnLimits) == 0 {
 			return nil
 		}
@@ -273,15 +287,15 @@ func (s *Server) awaitLimits(ctx context.Context, name string) (warnings []strin
 }
 
 // ResetMasters forgets what was learned about the masters whose names match.
-func (s *Server) ResetMasters(ctx context.Context, req *sentinelv1.ResetMastersRequest) (*sentinelv1.ResetMastersResponse, error) {
+func (s *adminService) ResetMasters(ctx context.Context, req *sentinelv1.ResetMastersRequest) (*sentinelv1.ResetMastersResponse, error) {
 	pattern := req.GetPattern()
 	if pattern == "" {
-		return nil, invalid("pattern: must not be empty; * matches every name")
+		return nil, apierror.Invalid("pattern: must not be empty; * matches every name")
 	}
 	if err := checkWords("pattern", pattern, 256); err != nil {
 		return nil, err
 	}
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -298,25 +312,25 @@ func (s *Server) ResetMasters(ctx context.Context, req *sentinelv1.ResetMastersR
 	if len(resp.GetNames()) == 0 {
 		return resp, nil
 	}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command:  &raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: pattern}}},
 		validate: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "reset", pattern, out, req.GetValidateOnly())
+	s.committer.record(ctx, "reset", pattern, out, req.GetValidateOnly())
 	resp.Revision, resp.Changed = out.index, out.changed
 	return resp, nil
 }
 
 // ForgetReplica forgets a replica of a master.
-func (s *Server) ForgetReplica(ctx context.Context, req *sentinelv1.ForgetReplicaRequest) (*sentinelv1.ForgetReplicaResponse, error) {
+func (s *adminService) ForgetReplica(ctx context.Context, req *sentinelv1.ForgetReplicaRequest) (*sentinelv1.ForgetReplicaResponse, error) {
 	addr, err := parseAddress("replica", req.GetAddress())
 	if err != nil {
 		return nil, err
 	}
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -328,16 +342,16 @@ func (s *Server) ForgetReplica(ctx context.Context, req *sentinelv1.ForgetReplic
 		}
 		name = owner.Name
 	}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: name, Address: addr.Proto()}}},
 		name:    name, expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "forget", name, out, req.GetValidateOnly())
+	s.committer.record(ctx, "forget", name, out, req.GetValidateOnly())
 	resp := &sentinelv1.ForgetReplicaResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, name),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, name),
 	}
 	if m, ok := base.Master(name); ok && m.Quarantined(addr) {
 		resp.Quarantine = quarantine(m.Record(addr).Quarantine)
@@ -347,18 +361,18 @@ func (s *Server) ForgetReplica(ctx context.Context, req *sentinelv1.ForgetReplic
 
 // PauseMaster has the cluster observe a master and not act on it. Pausing again, until another time or for another reason, replaces
 // the pause; but a pause without an end is not given one.
-func (s *Server) PauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
+func (s *adminService) PauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
 	return RetryStale(func() (*sentinelv1.PauseMasterResponse, error) { return s.pauseMaster(ctx, req) })
 }
 
-func (s *Server) pauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
+func (s *adminService) pauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
 	if err := checkWords("reason", req.GetReason(), maxReason); err != nil {
 		return nil, err
 	}
 	if req.GetDurationMs() < 0 || req.GetDurationMs() > maxPause.Milliseconds() {
-		return nil, invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 to pause until resumed", req.GetDurationMs())
+		return nil, apierror.Invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 to pause until resumed", req.GetDurationMs())
 	}
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -369,25 +383,25 @@ func (s *Server) pauseMaster(ctx context.Context, req *sentinelv1.PauseMasterReq
 	if m, ok := base.Master(p.GetName()); ok && pausedAlike(m, p) {
 		// The same pause by another operator is no change.
 		return &sentinelv1.PauseMasterResponse{
-			ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: s.view(base).master(m),
+			ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: s.reader.view(base).master(m),
 		}, expect(base, m.Name, req.GetExpectedRevision())
 	}
 	if m, ok := base.Master(p.GetName()); ok && m.Pause != nil && m.Pause.UntilMs == 0 && p.GetUntilMs() != 0 {
 		// Nothing is checked when a pause runs out: the reason for this one may still hold then.
-		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED,
+		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED,
 			"master %s is paused indefinitely (%s), and a timed pause would resume it automatically without safety checks; nothing was changed. "+
 				"Resume it first, or pause it without a duration", m.Name, text.Shorten(m.Pause.Reason, maxReason))
 	}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: p}},
 		name:    p.GetName(), expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "pause", p.GetName(), out, req.GetValidateOnly())
+	s.committer.record(ctx, "pause", p.GetName(), out, req.GetValidateOnly())
 	return &sentinelv1.PauseMasterResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, p.GetName()),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, p.GetName()),
 	}, nil
 }
 
@@ -396,7 +410,7 @@ func pausedAlike(m *raftfsm.Master, p *raftlogv1.Pause) bool {
 }
 
 // ResumeMaster ends the pause of a master, or settles a held one.
-func (s *Server) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeMasterRequest) (*sentinelv1.ResumeMasterResponse, error) {
+func (s *adminService) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeMasterRequest) (*sentinelv1.ResumeMasterResponse, error) {
 	r := &raftlogv1.Resume{Name: req.GetName(), Enforce: req.GetEnforce()}
 	if req.GetAdopt() != nil {
 		addr, err := parseAddress("adopt", req.GetAdopt())
@@ -404,38 +418,38 @@ func (s *Server) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeMasterR
 			return nil, err
 		}
 		if req.GetEnforce() {
-			return nil, invalid("adopt and enforce are mutually exclusive")
+			return nil, apierror.Invalid("adopt and enforce are mutually exclusive")
 		}
 		r.Adopt = addr.Proto()
 	}
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
-	visit := visit{force: req.GetForce(), incomplete: req.GetIncomplete()}
-	out, err := s.carryOut(ctx, base, change{
+	report := preflight.Report{Force: req.GetForce(), Incomplete: req.GetIncomplete()}
+	out, err := s.committer.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: r}},
 		name:    r.GetName(), expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, st *raftfsm.State) error {
-			m, _ := st.Master(r.GetName()) // the state machine has accepted the resume, so that there is one
-			if r.GetAdopt() != nil {
-				if err := s.mayAdopt(ctx, m, raftfsm.AddrOf(r.GetAdopt())); err != nil {
-					return err
-				}
-			}
-			err := s.visitResume(ctx, &visit, m)
-			if st.FeatureLevel() >= 2 { // else not every member would keep it
-				r.Overridden = text.Shorten(strings.Join(visit.overridden, "; "), maxReason)
-			}
-			return err
+			return s.checker.CheckResume(ctx, st, &report, r)
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "resume", r.GetName(), out, req.GetValidateOnly())
+	s.committer.record(ctx, "resume", r.GetName(), out, req.GetValidateOnly())
 	return &sentinelv1.ResumeMasterResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, r.GetName()),
-		Warnings: visit.warnings, MasterUnresponsive: visit.masterUnresponsive,
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, r.GetName()),
+		Warnings: report.Warnings, MasterUnresponsive: report.MasterUnresponsive,
 	}, nil
+}
+
+// quorumWarning warns of a quorum that is larger than the number of voters.
+func quorumWarning(st *raftfsm.State, name string) []string {
+	m, ok := st.Master(name)
+	if !ok || m.Options.Quorum <= st.Voters() {
+		return nil
+	}
+	return []string{fmt.Sprintf("the quorum of %s is %d, but the cluster has only %s, so the quorum can never be reached",
+		name, m.Options.Quorum, text.Count(st.Voters(), "voter"))}
 }

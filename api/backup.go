@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -29,8 +31,8 @@ const (
 )
 
 // CreateBackup streams the state, as a backup that can be restored.
-func (s *Server) CreateBackup(req *sentinelv1.CreateBackupRequest, stream grpc.ServerStreamingServer[sentinelv1.CreateBackupResponse]) error {
-	st, age, err := s.read(stream.Context(), req.GetConsistency())
+func (s *clusterService) CreateBackup(req *sentinelv1.CreateBackupRequest, stream grpc.ServerStreamingServer[sentinelv1.CreateBackupResponse]) error {
+	st, age, err := s.reader.read(stream.Context(), req.GetConsistency())
 	if err != nil {
 		return err
 	}
@@ -45,9 +47,9 @@ func (s *Server) CreateBackup(req *sentinelv1.CreateBackupRequest, stream grpc.S
 		err = out.flush()
 	}
 	if err != nil {
-		return s.readError(err)
+		return s.errs.readError(err)
 	}
-	s.log.Info("backup created", "actor", s.actor(stream.Context()), "index", st.Index(), "masters", st.MasterCount())
+	s.log.Info("backup created", "actor", s.auth.actor(stream.Context()), "index", st.Index(), "masters", st.MasterCount())
 	return nil
 }
 
@@ -76,7 +78,7 @@ func (p *pieces) flush() error {
 
 // RestoreBackup replaces the state by that of a backup. The leader proposes it: a command that another node passes on to the leader
 // must be smaller than a backup can be.
-func (s *Server) RestoreBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) error {
+func (s *clusterService) RestoreBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) error {
 	wish, err := receiveBackup(stream)
 	if err != nil {
 		return err
@@ -101,33 +103,33 @@ func receiveBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupReq
 		part, err := stream.Recv()
 		switch {
 		case errors.Is(err, io.EOF) && wish == nil:
-			return nil, invalid("data: no backup data was received")
+			return nil, apierror.Invalid("data: no backup data was received")
 		case errors.Is(err, io.EOF):
 			return wish, nil
 		case err != nil:
 			return nil, err
 		case len(part.GetData()) > maxPiece:
-			return nil, invalid("data: a chunk is %d bytes long; the limit is %d", len(part.GetData()), maxPiece)
+			return nil, apierror.Invalid("data: a chunk is %d bytes long; the limit is %d", len(part.GetData()), maxPiece)
 		case wish == nil:
 			wish = part
 		default:
 			wish.Data = append(wish.GetData(), part.GetData()...)
 		}
 		if len(wish.GetData()) > raftfsm.MaxBackupBytes {
-			return nil, invalid("data: a backup of more than %d bytes cannot be restored", raftfsm.MaxBackupBytes)
+			return nil, apierror.Invalid("data: a backup of more than %d bytes cannot be restored", raftfsm.MaxBackupBytes)
 		}
 	}
 }
 
 // restoreAtLeader passes a backup on to the leader.
-func (s *Server) restoreAtLeader(ctx context.Context, wish *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
-	conn, out, err := s.toLeader(ctx, true)
+func (s *clusterService) restoreAtLeader(ctx context.Context, wish *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
+	conn, out, err := s.forwarder.toLeader(ctx, true)
 	if err != nil {
 		return nil, err
 	}
 	stream, err := sentinelv1.NewClusterServiceClient(conn).RestoreBackup(out)
 	if err != nil {
-		return nil, s.forwardError(err, true)
+		return nil, s.forwarder.forwardError(err, true)
 	}
 	for part := range slices.Chunk(wish.GetData(), backupPiece) {
 		err := stream.Send(&sentinelv1.RestoreBackupRequest{Replace: wish.GetReplace(), ValidateOnly: wish.GetValidateOnly(), Data: part})
@@ -137,21 +139,21 @@ func (s *Server) restoreAtLeader(ctx context.Context, wish *sentinelv1.RestoreBa
 	}
 	resp, err := stream.CloseAndRecv()
 	if err != nil {
-		return nil, s.forwardError(err, true)
+		return nil, s.forwarder.forwardError(err, true)
 	}
 	return resp, nil
 }
 
 // restoreHere restores a backup on the leader.
-func (s *Server) restoreHere(ctx context.Context, wish *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
+func (s *clusterService) restoreHere(ctx context.Context, wish *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
 	b, err := raftfsm.ReadBackup(bytes.NewReader(wish.GetData()))
 	if errors.Is(err, raftfsm.ErrTooNew) {
-		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL, "%v", err)
+		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL, "%v", err)
 	}
 	if err != nil {
-		return nil, invalid("data: %v", err)
+		return nil, apierror.Invalid("data: %v", err)
 	}
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -164,23 +166,23 @@ func (s *Server) restoreHere(ctx context.Context, wish *sentinelv1.RestoreBackup
 	}
 	restore, err := b.Restore(clusterID, wish.GetReplace())
 	if err != nil {
-		return nil, invalid("data: %v", err)
+		return nil, apierror.Invalid("data: %v", err)
 	}
 	if size := proto.Size(restore); size > raftfsm.MaxRestoreBytes {
-		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 			"the backup needs %d bytes in the Raft log; the limit is %d", size, raftfsm.MaxRestoreBytes)
 	}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command:  &raftlogv1.Command{Op: &raftlogv1.Command_Restore{Restore: restore}},
 		validate: wish.GetValidateOnly(),
 		preflight: func(ctx context.Context, now *raftfsm.State) error {
-			return s.awaitOwnLimits(ctx, now, b.State)
+			return awaitOwnLimits(ctx, s.node, now, b.State)
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "restore", "", out, wish.GetValidateOnly())
+	s.committer.record(ctx, "restore", "", out, wish.GetValidateOnly())
 	resp := restored(out.st, out.index, b.State)
 	resp.Changed = out.changed
 	for m := range base.Masters() {
@@ -198,15 +200,15 @@ func (s *Server) restoreHere(ctx context.Context, wish *sentinelv1.RestoreBackup
 const inheritLevel = 9
 
 // awaitOwnLimits waits until the instances that a restore forgets have the settings again that a fence had changed. Nobody would change them later.
-func (s *Server) awaitOwnLimits(ctx context.Context, now, backup *raftfsm.State) error {
-	ctx, cancel := visitBound(ctx)
+func awaitOwnLimits(ctx context.Context, node Node, now, backup *raftfsm.State) error {
+	ctx, cancel := preflight.WithTimeout(ctx)
 	defer cancel()
 	for m := range now.Masters() {
 		if _, stays := backup.Master(m.Name); stays && now.FeatureLevel() >= inheritLevel {
 			continue
 		}
-		if left := s.awaitLimits(ctx, m.Name); len(left) > 0 {
-			return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+		if left := awaitLimits(ctx, node, m.Name); len(left) > 0 {
+			return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 				"%s; sentineld cannot reset this value after the restore. Retry when the instance responds, or remove master %s first", text.Few(left, "; "), m.Name)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -274,9 +275,9 @@ func TestARestoreLeavesNoFenceBehind(t *testing.T) {
 				}
 				limits(&raftlogv1.Fence{Found: []*raftlogv1.WriteLimits{{Instance: at, ToWrite: 1, MaxLag: 10}}})
 				if c.back {
-					time.AfterFunc(inspectLimit/2, func() { limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{at}}) })
+					time.AfterFunc(preflight.InspectTimeout/2, func() { limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{at}}) })
 				}
-				err := (&Server{node: n}).awaitOwnLimits(t.Context(), n.State(), backup)
+				err := awaitOwnLimits(t.Context(), n, n.State(), backup)
 				if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "10.0.0.1:6379 still has the min-replicas-to-write value set by fencing") {
 					t.Errorf("got %v; want it refused: %t", err, c.refused)
 				}

@@ -12,6 +12,8 @@ import (
 	transport "google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 
+	"github.com/raftsentinel/raftsentinel/api/access"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -27,13 +29,22 @@ const (
 	maxHeader  = 16 << 10
 )
 
+// connLimiter enforces the connection limit of the gRPC port. Connections from other nodes are
+// exempt, but a connection is known to be a node's only after its handshake.
+type connLimiter struct {
+	places      *access.Places
+	fromNode    func(ctx context.Context) bool
+	callerConns callerConns
+	extra       extraConns
+}
+
 // Listener wraps that of a gRPC server, which then takes as many connections of callers as there are places. Of those beyond a few are let in, which
 // [Server.Credentials] tell apart: nodes stay.
-func (s *Server) Listener(l net.Listener) net.Listener { return &callerListener{l, s} }
+func (s *Server) Listener(l net.Listener) net.Listener { return &callerListener{l, s.conns} }
 
 type callerListener struct {
 	net.Listener
-	s *Server
+	limiter *connLimiter
 }
 
 // Accept implements [net.Listener]. What is closed here is closed before the next connection is accepted.
@@ -43,10 +54,10 @@ func (l *callerListener) Accept() (net.Conn, error) {
 		switch {
 		case err != nil:
 			return nil, err
-		case !l.s.places.Full(l.s.Connections()):
-			l.s.callerConns.add(conn)
+		case !l.limiter.places.Full(l.limiter.callerConns.count()):
+			l.limiter.callerConns.add(conn)
 			return conn, nil
-		case l.s.extra.greet(conn, l.s.places.Spare()):
+		case l.limiter.extra.greet(conn, l.limiter.places.Spare()):
 			return conn, nil
 		}
 		_ = conn.Close()
@@ -55,31 +66,31 @@ func (l *callerListener) Accept() (net.Conn, error) {
 
 // Credentials wraps the credentials of a gRPC server whose listener is [Server.Listener].
 func (s *Server) Credentials(of transport.TransportCredentials) transport.TransportCredentials {
-	return &callerCredentials{TransportCredentials: of, s: s}
+	return &callerCredentials{TransportCredentials: of, limiter: s.conns}
 }
 
 type callerCredentials struct {
 	transport.TransportCredentials
-	s *Server
+	limiter *connLimiter
 }
 
 var errFull = errors.New("the port has reached its connection limit")
 
 // ServerHandshake implements [transport.TransportCredentials].
 func (d *callerCredentials) ServerHandshake(raw net.Conn) (net.Conn, transport.AuthInfo, error) {
-	s := d.s
+	limiter := d.limiter
 	conn, info, err := d.TransportCredentials.ServerHandshake(raw)
-	beyond := s.extra.met(raw)
+	beyond := limiter.extra.met(raw)
 	if err != nil {
 		return conn, info, err
 	}
-	node := s.fromNode != nil && s.fromNode(peer.NewContext(context.Background(), &peer.Peer{Addr: raw.RemoteAddr(), AuthInfo: info}))
+	node := limiter.fromNode != nil && limiter.fromNode(peer.NewContext(context.Background(), &peer.Peer{Addr: raw.RemoteAddr(), AuthInfo: info}))
 	switch {
 	case node:
-		s.callerConns.remove(raw)
+		limiter.callerConns.remove(raw)
 	case !beyond:
-	case s.extra.tell(raw, s.places.Spare()):
-		return conn, surplus{info, s.places.Most()}, nil
+	case limiter.extra.tell(raw, limiter.places.Spare()):
+		return conn, surplus{info, limiter.places.Most()}, nil
 	default:
 		return nil, nil, errFull
 	}
@@ -147,12 +158,12 @@ func refuseSurplus(p *peer.Peer) error {
 	if !beyond {
 		return nil
 	}
-	return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_TOO_MANY,
+	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_TOO_MANY,
 		"this node has reached its limit of %d connections; nothing was changed. Try another node", over.most)
 }
 
 // Connections counts those of callers, as of a second ago at most.
-func (s *Server) Connections() int { return s.callerConns.count() }
+func (s *Server) Connections() int { return s.conns.callerConns.count() }
 
 // callerConns counts the connections of callers. It does not wrap them, because gRPC saves the buffers of an idle connection only where
 // that is a bare socket. So it does not learn when one ends, and looks for ended ones once a second.
@@ -205,7 +216,7 @@ func (s *streams) enter(from string) (leave func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.of[from] >= maxStreams {
-		return nil, fail(codes.ResourceExhausted, sentinelv1.ErrorReason_ERROR_REASON_TOO_MANY,
+		return nil, apierror.New(codes.ResourceExhausted, sentinelv1.ErrorReason_ERROR_REASON_TOO_MANY,
 			"this connection has reached its limit of %d watches and other streams; open another connection", maxStreams)
 	}
 	s.of[from]++

@@ -58,14 +58,14 @@ func TestBoundsOfGRPC(t *testing.T) {
 		"connections": {
 			func(_ *testing.T, r *harness) {
 				for range places {
-					r.server.callerConns.add(&fakeConn{})
+					r.server.conns.callerConns.add(&fakeConn{})
 				}
 			}, listMasters, codes.Unavailable, "this node has reached its limit of 3 connections; nothing was changed. Try another node",
 		},
 		"one connection less": {
 			func(_ *testing.T, r *harness) {
 				for range places - 1 {
-					r.server.callerConns.add(&fakeConn{})
+					r.server.conns.callerConns.add(&fakeConn{})
 				}
 			}, listMasters, codes.OK, "",
 		},
@@ -165,7 +165,7 @@ func TestNodesAreAlwaysLetIn(t *testing.T) {
 		for _, most := range []int{0, 1} {
 			o := Options{Log: slog.New(slog.DiscardHandler)}
 			bounded(most)(&o)
-			s := &Server{places: o.Places, fromNode: func(context.Context) bool { return node }}
+			s := &Server{conns: &connLimiter{places: o.Places, fromNode: func(context.Context) bool { return node }}}
 			conn, err := s.Listener(&queue{conns: []net.Conn{&fakeConn{}}}).Accept()
 			if err != nil {
 				t.Fatal(err)
@@ -186,7 +186,7 @@ func TestFewWithoutAPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{Log: slog.New(slog.DiscardHandler)}
 		bounded(0)(&o)
-		s := &Server{places: o.Places}
+		s := &Server{conns: &connLimiter{places: o.Places}}
 		creds := s.Credentials(insecure.NewCredentials())
 		come := func(n int) (in []net.Conn) {
 			q := &queue{}
@@ -217,8 +217,8 @@ func TestFewWithoutAPlace(t *testing.T) {
 		}
 		time.Sleep(surplusLimit)
 		synctest.Wait()
-		if !first[0].(*fakeConn).gone || s.extra.told != 0 || len(s.extra.greeting) != 0 {
-			t.Errorf("after %v: closed %v, %d told, %d greeting; want it closed and none", surplusLimit, first[0].(*fakeConn).gone, s.extra.told, len(s.extra.greeting))
+		if !first[0].(*fakeConn).gone || s.conns.extra.told != 0 || len(s.conns.extra.greeting) != 0 {
+			t.Errorf("after %v: closed %v, %d told, %d greeting; want it closed and none", surplusLimit, first[0].(*fakeConn).gone, s.conns.extra.told, len(s.conns.extra.greeting))
 		}
 	})
 }

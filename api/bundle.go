@@ -18,19 +18,26 @@ type BundleFile struct {
 	Write func(w io.Writer) error
 }
 
+// bundleWriter writes the API's part of a bug report.
+type bundleWriter struct {
+	node     Node
+	reader   *stateReader
+	reporter *statusReporter
+}
+
 // BundleFiles are the files of a bug report that the API can write: what this node would answer now, without secrets.
-func (s *Server) BundleFiles() []BundleFile {
-	st := s.node.State()
+func (b *bundleWriter) BundleFiles() []BundleFile {
+	st := b.node.State()
 	return []BundleFile{
 		{"status.json", func(w io.Writer) error {
-			status, _ := s.status(true, nil)
+			status, _ := b.reporter.status(true, nil)
 			_, err := w.Write(append(sentinelv1.JSON(status), '\n'))
 			return err
 		}},
-		{"nodes.json", func(w io.Writer) error { return s.writeNodes(w, st) }},
-		{"masters.json", func(w io.Writer) error { return s.writeMasters(w, st) }},
-		{"history.json", func(w io.Writer) error { return s.writeHistory(w, st) }},
-		{"events.json", func(w io.Writer) error { return s.writeEvents(w, st) }},
+		{"nodes.json", func(w io.Writer) error { return b.writeNodes(w, st) }},
+		{"masters.json", func(w io.Writer) error { return b.writeMasters(w, st) }},
+		{"history.json", func(w io.Writer) error { return b.writeHistory(w, st) }},
+		{"events.json", func(w io.Writer) error { return b.writeEvents(w, st) }},
 	}
 }
 
@@ -61,25 +68,25 @@ func asMessages[In any, Out proto.Message](items iter.Seq[In], convert func(In) 
 	}
 }
 
-func (s *Server) writeNodes(w io.Writer, st *raftfsm.State) error {
-	v, status, contacts := s.view(st), s.node.Status(), s.node.Contacts()
+func (b *bundleWriter) writeNodes(w io.Writer, st *raftfsm.State) error {
+	v, status, contacts := b.reader.view(st), b.node.Status(), b.node.Contacts()
 	return writeList(w, st, "nodes", asMessages(slices.Values(st.Servers()), func(m raftfsm.Server) *sentinelv1.Node {
 		return v.node(m, status, contacts)
 	}))
 }
 
-func (s *Server) writeMasters(w io.Writer, st *raftfsm.State) error {
-	return writeList(w, st, "masters", asMessages(st.Masters(), s.view(st).master))
+func (b *bundleWriter) writeMasters(w io.Writer, st *raftfsm.State) error {
+	return writeList(w, st, "masters", asMessages(st.Masters(), b.reader.view(st).master))
 }
 
-func (s *Server) writeHistory(w io.Writer, st *raftfsm.State) error {
-	v := s.view(st)
+func (b *bundleWriter) writeHistory(w io.Writer, st *raftfsm.State) error {
+	v := b.reader.view(st)
 	return writeList(w, st, "failovers", asMessages(slices.Values(failoversOf(st, "", "")), func(r failoverOf) *sentinelv1.Failover {
 		return v.failover(r.master, r.f)
 	}))
 }
 
-func (s *Server) writeEvents(w io.Writer, st *raftfsm.State) error {
+func (b *bundleWriter) writeEvents(w io.Writer, st *raftfsm.State) error {
 	events, _ := st.EventsSince(raftfsm.Cursor{})
-	return writeList(w, st, "events", asMessages(events, s.view(st).event))
+	return writeList(w, st, "events", asMessages(events, b.reader.view(st).event))
 }

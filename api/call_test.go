@@ -206,20 +206,20 @@ func TestProtectedMode(t *testing.T) {
 		return peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.ParseIP(ip), Port: 1}})
 	}
 	for _, ip := range []string{"127.0.0.1", "::1", "127.9.9.9", "::ffff:127.0.0.1"} {
-		if _, err := r.server.admit(from(ip), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
+		if _, err := r.server.auth.admit(from(ip), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
 			t.Errorf("%s: got %v; want no error", ip, err)
 		}
 	}
-	_, err := r.server.admit(from("192.0.2.1"), sentinelv1.SentinelService_GetMaster_FullMethodName)
+	_, err := r.server.auth.admit(from("192.0.2.1"), sentinelv1.SentinelService_GetMaster_FullMethodName)
 	wantError(t, err, codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_PROTECTED_MODE)
 	if !strings.Contains(err.Error(), "192.0.2.1") || !strings.Contains(err.Error(), "protected-mode no") {
 		t.Errorf("got error %q, want one with the caller's address and the remedy", err)
 	}
-	if _, err := r.server.admit(from(""), sentinelv1.SentinelService_GetMaster_FullMethodName); err == nil {
+	if _, err := r.server.auth.admit(from(""), sentinelv1.SentinelService_GetMaster_FullMethodName); err == nil {
 		t.Error("an unknown address was let in")
 	}
 	node = true
-	if _, err := r.server.admit(from("192.0.2.1"), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
+	if _, err := r.server.auth.admit(from("192.0.2.1"), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
 		t.Errorf("a node: got %v; want no error", err)
 	}
 }
@@ -230,11 +230,11 @@ func TestActor(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.FromNode = func(context.Context) bool { return node } })
 	ctx := metadata.NewIncomingContext(peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 9)}}),
 		metadata.Pairs(actorKey, "root"))
-	if got := r.server.actor(ctx); got != "10.0.0.9" {
+	if got := r.server.auth.actor(ctx); got != "10.0.0.9" {
 		t.Errorf("a client is %q; want 10.0.0.9", got)
 	}
 	node = true
-	if got := r.server.actor(ctx); got != "root" {
+	if got := r.server.auth.actor(ctx); got != "root" {
 		t.Errorf("a node asks for %q; want root", got)
 	}
 }

@@ -2,11 +2,13 @@ package api
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"unicode"
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -36,15 +38,25 @@ type outcome struct {
 	changed bool
 }
 
+// committer validates, proposes and logs changes of the replicated state.
+type committer struct {
+	node     Node
+	classify func(error) Failure
+	log      *slog.Logger
+	errs     *errorMapper
+	reader   *stateReader
+	auth     *authorizer
+}
+
 // carryOut makes a change. base is the state that a linearizable read returned.
-func (s *Server) carryOut(ctx context.Context, base *raftfsm.State, c change) (outcome, error) {
+func (cm *committer) carryOut(ctx context.Context, base *raftfsm.State, c change) (outcome, error) {
 	if err := expect(base, c.name, c.expected); err != nil {
 		return outcome{}, err
 	}
-	c.command.Header = &raftlogv1.Header{Actor: s.actor(ctx)}
+	c.command.Header = &raftlogv1.Header{Actor: cm.auth.actor(ctx)}
 	_, trial := raftfsm.Apply(base, base.Index()+1, c.command)
 	if err := trial.Err(); err != nil {
-		return outcome{}, s.readError(err)
+		return outcome{}, cm.errs.readError(err)
 	}
 	if !trial.Changed {
 		return outcome{st: base, index: base.Index()}, nil
@@ -62,16 +74,16 @@ func (s *Server) carryOut(ctx context.Context, base *raftfsm.State, c change) (o
 		c.expected = c.rebase()
 	}
 	// The precondition is added to a copy, because lookAgain tries the command on a later state.
-	res, err := s.node.Propose(ctx, &raftlogv1.Command{
+	res, err := cm.node.Propose(ctx, &raftlogv1.Command{
 		Header: c.command.GetHeader(), Op: c.command.GetOp(), Precondition: base.PreconditionFor(c.command, c.name, c.expected),
 	})
 	if err != nil {
-		return s.lookAgain(ctx, c, err)
+		return cm.lookAgain(ctx, c, err)
 	}
 	if err := res.Err(); err != nil {
-		return outcome{}, s.readError(err)
+		return outcome{}, cm.errs.readError(err)
 	}
-	return outcome{st: s.node.State(), index: res.Index, changed: res.Changed}, nil
+	return outcome{st: cm.node.State(), index: res.Index, changed: res.Changed}, nil
 }
 
 // maxAttempts limits how often [RetryStale] attempts a change.
@@ -82,7 +94,7 @@ const maxAttempts = 5
 func RetryStale[R any](attempt func() (R, error)) (R, error) {
 	for n := 1; ; n++ {
 		resp, err := attempt()
-		if n == maxAttempts || ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH {
+		if n == maxAttempts || apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH {
 			return resp, err
 		}
 	}
@@ -90,15 +102,15 @@ func RetryStale[R any](attempt func() (R, error)) (R, error) {
 
 // lookAgain finds out whether a change was made whose proposal failed, as it may when the leader is lost meanwhile: it was where
 // the next leader's state is as the change wanted it. Nothing is proposed again.
-func (s *Server) lookAgain(ctx context.Context, c change, failed error) (outcome, error) {
-	if s.classify(failed) == FailureUnknownOutcome {
-		if st, err := s.node.Read(ctx); err == nil {
+func (cm *committer) lookAgain(ctx context.Context, c change, failed error) (outcome, error) {
+	if cm.classify(failed) == FailureUnknownOutcome {
+		if st, err := cm.node.Read(ctx); err == nil {
 			if _, trial := raftfsm.Apply(st, st.Index()+1, c.command); trial.Err() == nil && !trial.Changed {
 				return outcome{st: st, index: st.Index(), changed: true}, nil
 			}
 		}
 	}
-	return outcome{}, s.changeError(failed)
+	return outcome{}, cm.errs.changeError(failed)
 }
 
 // expect refuses a change whose master has another revision than the caller saw.
@@ -111,35 +123,35 @@ func expect(st *raftfsm.State, name string, expected uint64) error {
 	case !ok:
 		return noMaster(name)
 	case m.Revision != expected:
-		return fail(codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
+		return apierror.New(codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
 			"master %s is at revision %d, not %d; read it again and retry", name, m.Revision, expected)
 	}
 	return nil
 }
 
 // masterAfter is the master after a change; nil where it was removed meanwhile.
-func (s *Server) masterAfter(o outcome, name string) *sentinelv1.Master {
+func (cm *committer) masterAfter(o outcome, name string) *sentinelv1.Master {
 	m, ok := o.st.Master(name)
 	if !ok {
 		return nil
 	}
-	return s.view(o.st).master(m)
+	return cm.reader.view(o.st).master(m)
 }
 
 // record logs a change and who made it.
-func (s *Server) record(ctx context.Context, what, master string, o outcome, validate bool) {
+func (cm *committer) record(ctx context.Context, what, master string, o outcome, validate bool) {
 	if o.changed && !validate {
-		s.log.Info("change applied", "change", what, "master", master, "actor", s.actor(ctx), "index", o.index)
+		cm.log.Info("change applied", "change", what, "master", master, "actor", cm.auth.actor(ctx), "index", o.index)
 	}
 }
 
 // checkWords refuses text that could break a line of a log or of a protocol, or turn one round.
 func checkWords(what, words string, limit int) error {
 	if len(words) > limit {
-		return invalid("%s: the value is %d bytes long; the limit is %d", what, len(words), limit)
+		return apierror.Invalid("%s: the value is %d bytes long; the limit is %d", what, len(words), limit)
 	}
 	if i := strings.IndexFunc(words, func(r rune) bool { return unicode.IsControl(r) || text.SetsDirection(r) }); i >= 0 {
-		return invalid("%s: control characters are not allowed (byte %d)", what, i)
+		return apierror.Invalid("%s: control characters are not allowed (byte %d)", what, i)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/detector"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -231,12 +232,12 @@ func TestExpectedRevisionAndValidateOnly(t *testing.T) {
 }
 
 func TestPreflight(t *testing.T) {
-	master := func(replicas ...string) Inspection {
+	master := func(replicas ...string) preflight.Inspection {
 		in := &detector.Info{Role: raftfsm.RoleMaster}
 		for _, host := range replicas {
 			in.Replicas = append(in.Replicas, detector.ReplicaLine{Addr: raftfsm.Addr{Host: host, Port: 6380}})
 		}
-		return Inspection{Info: in}
+		return preflight.Inspection{Info: in}
 	}
 	inspector := fakeInspector{
 		"10.0.0.1:6379":  master(),
@@ -315,15 +316,15 @@ func TestPasswordIsTriedOnEveryInstance(t *testing.T) {
 // plainInspector reaches instances without TLS: Redis takes a handshake for a command and waits for the end of the line.
 type plainInspector struct{ fakeInspector }
 
-func (p plainInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (Inspection, error) {
+func (p plainInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
 	if o.TLS == "yes" {
 		<-ctx.Done()
 	}
 	if ctx.Err() != nil {
-		return Inspection{}, ctx.Err()
+		return preflight.Inspection{}, ctx.Err()
 	}
 	if o.RenameCommand["ping"] != "" {
-		return Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, Lacks: []string{"ping"}}, nil
+		return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, Lacks: []string{"ping"}}, nil
 	}
 	return p.fakeInspector.Inspect(ctx, a, o)
 }
@@ -361,11 +362,11 @@ type loginInspector struct {
 	user, pass string
 }
 
-func (l *loginInspector) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.Options) (Inspection, error) {
+func (l *loginInspector) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
 	if o.AuthUser != l.user || o.AuthPass.Reveal() != l.pass {
-		return Inspection{AuthRejected: "WRONGPASS"}, nil
+		return preflight.Inspection{AuthRejected: "WRONGPASS"}, nil
 	}
-	return Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, nil
+	return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, nil
 }
 
 // TestLoginInTwoSteps: user and password are changed one after the other, with a typing error between them, and only then on the instances. All the
@@ -407,19 +408,19 @@ type slowInspector struct {
 	takes time.Duration
 }
 
-func (s *slowInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (Inspection, error) {
+func (s *slowInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
 	select {
 	case <-time.After(s.takes):
 		return s.loginInspector.Inspect(ctx, a, o)
 	case <-ctx.Done():
-		return Inspection{}, ctx.Err()
+		return preflight.Inspection{}, ctx.Err()
 	}
 }
 
 // TestPasswordRotationWithSlowInstances: the time to verify the previous password does not grow with the number of instances.
 func TestPasswordRotationWithSlowInstances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newHarness(t, func(o *Options) { o.Inspector = &slowInspector{takes: inspectLimit / 3} })
+		r := newHarness(t, func(o *Options) { o.Inspector = &slowInspector{takes: preflight.InspectTimeout / 3} })
 		r.node.SetFeatureLevel(t, raftfsm.Level)
 		r.monitor(t, "m", "10.0.0.1")
 		r.replica(t, "10.0.0.2")

@@ -3,11 +3,12 @@ package api
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -23,30 +24,30 @@ var nodeRoles = map[string]sentinelv1.NodeRole{
 	roleRemoved: sentinelv1.NodeRole_NODE_ROLE_REMOVED,
 }
 
-// askTheLeader asks the leader a question that it alone can answer; the zero value where there is no leader.
-func askTheLeader[T any](ctx context.Context, s *Server, question func(context.Context, sentinelv1.ClusterServiceClient) T) (none T) {
-	if _, deaf := s.silence(); deaf || forwarded(ctx) {
-		return none
-	}
-	ctx, cancel := context.WithTimeout(ctx, askLeader)
-	defer cancel()
-	conn, err := s.node.LeaderConn(ctx)
-	if err != nil {
-		return none
-	}
-	ctx = metadata.NewOutgoingContext(ctx, metadata.Pairs(forwardedKey, "1"))
-	return question(ctx, sentinelv1.NewClusterServiceClient(conn))
+// clusterService implements ClusterService, which manages the sentineld nodes and backups.
+type clusterService struct {
+	sentinelv1.UnimplementedClusterServiceServer
+
+	node      Node
+	version   string
+	log       *slog.Logger
+	errs      *errorMapper
+	reader    *stateReader
+	committer *committer
+	forwarder *forwarder
+	auth      *authorizer
+	reporter  *statusReporter
 }
 
 // contacts are the leader's contacts with the members; nil where no leader answers, or none is to be asked.
-func (s *Server) contacts(ctx context.Context, c sentinelv1.Consistency) map[string]Contact {
+func (s *clusterService) contacts(ctx context.Context, c sentinelv1.Consistency) map[string]Contact {
 	if s.node.Status().Role == RoleLeader {
 		return s.node.Contacts()
 	}
 	if c == sentinelv1.Consistency_CONSISTENCY_LOCAL {
 		return nil
 	}
-	return askTheLeader(ctx, s, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) map[string]Contact {
+	return askTheLeader(ctx, s.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) map[string]Contact {
 		nodes, err := leader.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 		if err != nil {
 			return nil
@@ -84,16 +85,16 @@ func member(st *raftfsm.State, name string) (raftfsm.Server, bool) {
 	return raftfsm.Server{}, false
 }
 
-func noNode(name string) *Error {
-	return fail(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_NODE_NOT_FOUND, "no member named %s", echo(name))
+func noNode(name string) *apierror.Error {
+	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_NODE_NOT_FOUND, "no member named %s", apierror.Echo(name))
 }
 
 // RemoveNode takes a member out of the cluster.
-func (s *Server) RemoveNode(ctx context.Context, req *sentinelv1.RemoveNodeRequest) (*sentinelv1.RemoveNodeResponse, error) {
+func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveNodeRequest) (*sentinelv1.RemoveNodeResponse, error) {
 	if req.GetNode() == "" {
-		return nil, invalid("node: a node id or Raft id is required")
+		return nil, apierror.Invalid("node: a node id or Raft id is required")
 	}
-	st, err := s.fresh(ctx)
+	st, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -114,12 +115,12 @@ func (s *Server) RemoveNode(ctx context.Context, req *sentinelv1.RemoveNodeReque
 		return out, nil
 	}
 	if err := s.node.RemoveNode(ctx, v.ID, may); err != nil {
-		if refused, ok := errors.AsType[*Error](err); ok { // because of another removal meanwhile
+		if refused, ok := errors.AsType[*apierror.Error](err); ok { // because of another removal meanwhile
 			return nil, refused
 		}
-		return nil, s.changeError(err)
+		return nil, s.errs.changeError(err)
 	}
-	s.log.Info("node removed", "node", st.NodeName(v.ID), "raft_id", v.ID, "actor", s.actor(ctx))
+	s.log.Info("node removed", "node", st.NodeName(v.ID), "raft_id", v.ID, "actor", s.auth.actor(ctx))
 	out.Revision = s.node.State().Index()
 	return out, nil
 }
@@ -127,11 +128,11 @@ func (s *Server) RemoveNode(ctx context.Context, req *sentinelv1.RemoveNodeReque
 // mayRemove refuses to remove a member without which the others could not elect a leader, or fail over a master.
 func mayRemove(st *raftfsm.State, id string, force bool) error {
 	if st.IsVoter(id) && st.Voters() == 1 {
-		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 			"node %s is the only voter and cannot be removed", st.NodeName(id))
 	}
 	if masters := st.Stranded(id); len(masters) > 0 && !force {
-		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 			"%s would remain after removing node %s, which is below the failover quorum of these masters: %s; nothing was changed. "+
 				"Lower their quorum or add a voter first, or force the removal", text.Count(st.Voters()-1, "voter"), st.NodeName(id), text.Few(masters, ", "))
 	}
@@ -139,8 +140,8 @@ func mayRemove(st *raftfsm.State, id string, force bool) error {
 }
 
 // TransferLeadership hands leadership to a voter. Naming the present leader changes nothing.
-func (s *Server) TransferLeadership(ctx context.Context, req *sentinelv1.TransferLeadershipRequest) (*sentinelv1.TransferLeadershipResponse, error) {
-	st, err := s.fresh(ctx)
+func (s *clusterService) TransferLeadership(ctx context.Context, req *sentinelv1.TransferLeadershipRequest) (*sentinelv1.TransferLeadershipResponse, error) {
+	st, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -155,24 +156,24 @@ func (s *Server) TransferLeadership(ctx context.Context, req *sentinelv1.Transfe
 		case !ok:
 			return nil, noNode(req.GetNode())
 		case !v.Voter:
-			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 				"node %s is not a voter, so it cannot become the leader", st.NodeName(v.ID))
 		case v.ID == status.RaftID:
 			return out, nil
 		case st.Drained(v.ID):
-			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 				"node %s is drained; undrain it first", st.NodeName(v.ID))
 		}
 		to = v.ID
 	}
 	if err := s.node.TransferLeadership(ctx, to); err != nil {
-		return nil, s.changeError(err)
+		return nil, s.errs.changeError(err)
 	}
 	out.Changed = true
 	out.LeaderNodeId = ""
 	if leader := s.node.Status().LeaderID; leader != "" {
 		out.LeaderNodeId = st.NodeName(leader)
 	}
-	s.log.Info("leadership transferred", "to", to, "actor", s.actor(ctx))
+	s.log.Info("leadership transferred", "to", to, "actor", s.auth.actor(ctx))
 	return out, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -31,17 +32,17 @@ func address(a raftfsm.Addr) *sentinelv1.Address {
 // parseAddress reads a required address; what names it in the error.
 func parseAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 	if a == nil {
-		return raftfsm.Addr{}, invalid("%s: an address is required", what)
+		return raftfsm.Addr{}, apierror.Invalid("%s: an address is required", what)
 	}
 	if a.GetPort() > 65535 {
-		return raftfsm.Addr{}, invalid("%s: port %d: must be 1 to 65535", what, a.GetPort())
+		return raftfsm.Addr{}, apierror.Invalid("%s: port %d: must be 1 to 65535", what, a.GetPort())
 	}
 	if n := len(a.GetHost()); n > 253 {
-		return raftfsm.Addr{}, invalid("%s: host %s is %d characters long; the limit is 253", what, echo(a.GetHost()), n)
+		return raftfsm.Addr{}, apierror.Invalid("%s: host %s is %d characters long; the limit is 253", what, apierror.Echo(a.GetHost()), n)
 	}
 	addr, err := raftfsm.NewAddr(a.GetHost(), int(a.GetPort()))
 	if err != nil {
-		return raftfsm.Addr{}, invalid("%s: %v", what, err)
+		return raftfsm.Addr{}, apierror.Invalid("%s: %v", what, err)
 	}
 	return addr, nil
 }

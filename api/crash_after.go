@@ -15,7 +15,7 @@ func isCrashAfter(v *raftlogv1.OptionValue) bool { return v.GetName() == raftfsm
 
 // giveCrashAfter writes the default of crash-after-milliseconds into the entry of a new master, and returns the state to try the entry on. A master with an
 // epoch or replicas comes from another control plane and gets none. Neither does one of a cluster that does not know the option.
-func (s *Server) giveCrashAfter(ctx context.Context, st *raftfsm.State, m *raftlogv1.Monitor, o raftfsm.Options) *raftfsm.State {
+func (s *adminService) giveCrashAfter(ctx context.Context, st *raftfsm.State, m *raftlogv1.Monitor, o raftfsm.Options) *raftfsm.State {
 	named := slices.ContainsFunc(m.GetOptions(), isCrashAfter)
 	if named && o.CrashAfter == 0 && st.FeatureLevel() < raftfsm.CrashAfterLevel { // 0 is what it has there
 		m.Options = slices.DeleteFunc(m.Options, isCrashAfter)
@@ -32,7 +32,7 @@ func (s *Server) giveCrashAfter(ctx context.Context, st *raftfsm.State, m *raftl
 }
 
 // awaitLevel waits a moment for a feature level that no node is known to lack: a cluster takes changes a little before it has its level.
-func (s *Server) awaitLevel(ctx context.Context, st *raftfsm.State, level uint32) *raftfsm.State {
+func (s *adminService) awaitLevel(ctx context.Context, st *raftfsm.State, level uint32) *raftfsm.State {
 	ctx, cancel := context.WithTimeout(ctx, s.levelWait)
 	defer cancel()
 	for {

@@ -22,29 +22,39 @@ func (s *Server) Direct() grpc.ClientConnInterface { return direct{s} }
 
 type direct struct{ s *Server }
 
-// services are those that [direct] calls.
-var services = []grpc.ServiceDesc{
-	sentinelv1.SentinelService_ServiceDesc, sentinelv1.AdminService_ServiceDesc, sentinelv1.ClusterService_ServiceDesc,
+// service is a gRPC service with its implementation.
+type service struct {
+	*grpc.ServiceDesc
+	impl any
+}
+
+// services returns the services that can be called in-process.
+func (d direct) services() [3]service {
+	return [...]service{
+		{&sentinelv1.SentinelService_ServiceDesc, d.s.sentinel},
+		{&sentinelv1.AdminService_ServiceDesc, d.s.admin},
+		{&sentinelv1.ClusterService_ServiceDesc, d.s.cluster},
+	}
 }
 
 // Invoke calls a method of the services in this goroutine.
 func (d direct) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
-	for _, desc := range services {
+	for _, desc := range d.services() {
 		for _, m := range desc.Methods {
 			if desc.ServiceName == service && m.MethodName == name {
-				return d.invoke(ctx, m, args, reply)
+				return d.invoke(ctx, desc.impl, m, args, reply)
 			}
 		}
 	}
 	return status.Errorf(codes.Unimplemented, "unknown method %s", method)
 }
 
-func (d direct) invoke(ctx context.Context, m grpc.MethodDesc, args, reply any) error {
-	out, err := m.Handler(d.s, ctx, func(in any) error {
+func (d direct) invoke(ctx context.Context, impl any, m grpc.MethodDesc, args, reply any) error {
+	out, err := m.Handler(impl, ctx, func(in any) error {
 		proto.Merge(in.(proto.Message), args.(proto.Message))
 		return nil
-	}, d.s.unary)
+	}, d.s.interceptor.unary)
 	if err != nil {
 		return err
 	}
@@ -55,12 +65,12 @@ func (d direct) invoke(ctx context.Context, m grpc.MethodDesc, args, reply any) 
 // NewStream calls a method that answers by a stream, in a goroutine that ends with ctx.
 func (d direct) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
-	for _, desc := range services {
+	for _, desc := range d.services() {
 		for _, m := range desc.Streams {
 			if desc.ServiceName == service && m.StreamName == name && !m.ClientStreams {
 				info := &grpc.StreamServerInfo{FullMethod: method, IsServerStream: true}
 				return &directStream{ctx: ctx, answers: make(chan any), call: func(ss grpc.ServerStream) error {
-					return d.s.stream(d.s, ss, info, m.Handler)
+					return d.s.interceptor.stream(desc.impl, ss, info, m.Handler)
 				}}, nil
 			}
 		}

@@ -8,25 +8,41 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// failoverStarter validates and starts the failovers and switchovers that operators request.
+type failoverStarter struct {
+	node      Node
+	failovers Failovers
+	checker   *preflight.Checker
+	errs      *errorMapper
+	reader    *stateReader
+	committer *committer
+	forwarder *forwarder
+	auth      *authorizer
+	// examiner is nil unless [Server.SetExaminer] was called.
+	examiner Examiner
+}
+
 // FailoverMaster begins a forced failover. The interceptor has brought it to the leader.
-func (s *Server) FailoverMaster(ctx context.Context, req *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
-	order, err := s.orderOf(ctx, raftfsm.KindForced, req)
+func (s *adminService) FailoverMaster(ctx context.Context, req *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
+	order, err := s.starter.orderOf(ctx, raftfsm.KindForced, req)
 	if err != nil {
 		return nil, err
 	}
-	return s.beginOrdered(ctx, order, terms{
+	return s.starter.beginOrdered(ctx, order, terms{
 		expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 		may: func(m *raftfsm.Master) error {
 			// Where this node alone gets no answer, clients may still write to the master, and a failover would lose that.
 			if req.GetForce() || m.IsODown() {
 				return nil
 			}
-			return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY,
+			return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY,
 				"master %s at %s is not objectively down; use a switchover to move it without losing writes, or force a failover, which may lose writes",
 				m.Name, m.Address)
 		},
@@ -34,17 +50,17 @@ func (s *Server) FailoverMaster(ctx context.Context, req *sentinelv1.FailoverMas
 }
 
 // MarkDrill marks a failover as one that a drill brought about.
-func (s *Server) MarkDrill(ctx context.Context, req *sentinelv1.MarkDrillRequest) (*sentinelv1.MarkDrillResponse, error) {
-	base, err := s.fresh(ctx)
+func (s *adminService) MarkDrill(ctx context.Context, req *sentinelv1.MarkDrillRequest) (*sentinelv1.MarkDrillResponse, error) {
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
 	mark := &raftlogv1.MarkDrill{Master: req.GetName(), Epoch: req.GetEpoch()}
-	out, err := s.carryOut(ctx, base, change{command: &raftlogv1.Command{Op: &raftlogv1.Command_MarkDrill{MarkDrill: mark}}, name: req.GetName()})
+	out, err := s.committer.carryOut(ctx, base, change{command: &raftlogv1.Command{Op: &raftlogv1.Command_MarkDrill{MarkDrill: mark}}, name: req.GetName()})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "mark of a drill", req.GetName(), out, false)
+	s.committer.record(ctx, "mark of a drill", req.GetName(), out, false)
 	return &sentinelv1.MarkDrillResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
@@ -56,8 +72,8 @@ type ordering interface {
 }
 
 // orderOf turns a request into an order.
-func (s *Server) orderOf(ctx context.Context, kind raftfsm.FailoverKind, req ordering) (Order, error) {
-	order := Order{Master: req.GetName(), Kind: kind, OperationID: req.GetRequestId(), Actor: s.actor(ctx)}
+func (fs *failoverStarter) orderOf(ctx context.Context, kind raftfsm.FailoverKind, req ordering) (Order, error) {
+	order := Order{Master: req.GetName(), Kind: kind, OperationID: req.GetRequestId(), Actor: fs.auth.actor(ctx)}
 	if err := checkWords("request_id", order.OperationID, 128); err != nil {
 		return order, err
 	}
@@ -79,8 +95,8 @@ type terms struct {
 }
 
 // beginOrdered carries out an order up to the point where its failover is committed.
-func (s *Server) beginOrdered(ctx context.Context, order Order, t terms) (*sentinelv1.FailoverMasterResponse, error) {
-	st, err := s.fresh(ctx)
+func (fs *failoverStarter) beginOrdered(ctx context.Context, order Order, t terms) (*sentinelv1.FailoverMasterResponse, error) {
+	st, err := fs.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +104,7 @@ func (s *Server) beginOrdered(ctx context.Context, order Order, t terms) (*senti
 	if !ok {
 		return nil, noMaster(order.Master)
 	}
-	if done, err := s.begun(st, order); done != nil || err != nil {
+	if done, err := fs.begun(st, order); done != nil || err != nil {
 		return done, err
 	}
 	if err := mayMove(st, m, order.To, t.expected); err != nil {
@@ -101,7 +117,7 @@ func (s *Server) beginOrdered(ctx context.Context, order Order, t terms) (*senti
 	if err := t.may(m); err != nil {
 		return nil, err
 	}
-	if err := s.mayOrder(ctx, m); err != nil {
+	if err := fs.checker.CheckFailover(ctx, m); err != nil {
 		err.Text += ": nothing was changed"
 		return nil, err
 	}
@@ -109,9 +125,9 @@ func (s *Server) beginOrdered(ctx context.Context, order Order, t terms) (*senti
 		order.OperationID = newOperation()
 	}
 	if t.validate {
-		return s.rehearse(ctx, st, order)
+		return fs.rehearse(ctx, st, order)
 	}
-	return s.begin(ctx, order)
+	return fs.begin(ctx, order)
 }
 
 // newOperation makes an operation's id.
@@ -127,11 +143,11 @@ func mayMove(st *raftfsm.State, m *raftfsm.Master, to raftfsm.Addr, expected uin
 		return err
 	}
 	if f := m.Failover; f != nil && !f.Switched {
-		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS,
+		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS,
 			"a failover of %s to %s is in progress (operation %s, epoch %d)", m.Name, f.To, f.OperationID, f.Epoch)
 	}
 	if _, member := m.Instance(to); !to.IsZero() && to != m.Address && !member {
-		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
+		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
 			"%s is not a replica of %s", to, m.Name)
 	}
 	return nil
@@ -141,33 +157,33 @@ func mayMove(st *raftfsm.State, m *raftfsm.Master, to raftfsm.Addr, expected uin
 var orderWord = map[raftfsm.FailoverKind]string{raftfsm.KindForced: "failover", raftfsm.KindPlanned: "switchover"}
 
 // begin commits the failover.
-func (s *Server) begin(ctx context.Context, order Order) (*sentinelv1.FailoverMasterResponse, error) {
-	res, err := s.failovers.Begin(ctx, order)
-	st := s.node.State()
+func (fs *failoverStarter) begin(ctx context.Context, order Order) (*sentinelv1.FailoverMasterResponse, error) {
+	res, err := fs.failovers.Begin(ctx, order)
+	st := fs.node.State()
 	if r, ok := errors.AsType[raftfsm.Refusal](err); ok && r.Code == raftfsm.InProgress {
 		// The same request may have been committed meanwhile, by a repeat.
-		if done, _ := s.begun(st, order); done != nil {
+		if done, _ := fs.begun(st, order); done != nil {
 			return done, nil
 		}
 	}
 	if err != nil {
-		return nil, s.changeError(err)
+		return nil, fs.errs.changeError(err)
 	}
 	if err := res.Err(); err != nil {
-		return nil, s.readError(err)
+		return nil, fs.errs.readError(err)
 	}
-	s.record(ctx, orderWord[order.Kind], order.Master, outcome{st: st, index: res.Index, changed: res.Changed}, false)
+	fs.committer.record(ctx, orderWord[order.Kind], order.Master, outcome{st: st, index: res.Index, changed: res.Changed}, false)
 	resp := &sentinelv1.FailoverMasterResponse{
 		ClusterId: st.Cluster().PublicID, Revision: res.Index, Changed: res.Changed, OperationId: order.OperationID, Epoch: res.Epoch,
 	}
 	for _, r := range failoversOf(st, order.Master, order.OperationID) {
-		resp.Failover = s.view(st).failover(r.master, r.f)
+		resp.Failover = fs.reader.view(st).failover(r.master, r.f)
 	}
 	return resp, nil
 }
 
 // begun returns the failover that a repeated request has begun before; nil for a new request.
-func (s *Server) begun(st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
+func (fs *failoverStarter) begun(st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
 	if order.OperationID == "" {
 		return nil, nil
 	}
@@ -177,22 +193,22 @@ func (s *Server) begun(st *raftfsm.State, order Order) (*sentinelv1.FailoverMast
 	}
 	r := found[0]
 	if r.master != order.Master {
-		return nil, invalid("request_id: %q is already used by a failover of %s", order.OperationID, r.master)
+		return nil, apierror.Invalid("request_id: %q is already used by a failover of %s", order.OperationID, r.master)
 	}
 	return &sentinelv1.FailoverMasterResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), OperationId: order.OperationID, Epoch: r.f.Epoch,
-		Failover: s.view(st).failover(r.master, r.f),
+		Failover: fs.reader.view(st).failover(r.master, r.f),
 	}, nil
 }
 
 // rehearse returns the failover that an order would begin.
-func (s *Server) rehearse(ctx context.Context, st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
-	predicted, err := s.failovers.Rehearse(ctx, order)
+func (fs *failoverStarter) rehearse(ctx context.Context, st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
+	predicted, err := fs.failovers.Rehearse(ctx, order)
 	if err != nil {
-		return nil, s.readError(err)
+		return nil, fs.errs.readError(err)
 	}
 	return &sentinelv1.FailoverMasterResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), Changed: true, OperationId: order.OperationID,
-		Failover: s.view(st).failover(order.Master, predicted),
+		Failover: fs.reader.view(st).failover(order.Master, predicted),
 	}, nil
 }

@@ -18,6 +18,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -193,22 +195,22 @@ func readiness(n *testNode, st *raftfsm.State, m *raftfsm.Master, x Explanation)
 	}
 }
 
-type fakeInspector map[string]Inspection
+type fakeInspector map[string]preflight.Inspection
 
-func (f fakeInspector) Inspect(_ context.Context, a raftfsm.Addr, _ raftfsm.Options) (Inspection, error) {
+func (f fakeInspector) Inspect(_ context.Context, a raftfsm.Addr, _ raftfsm.Options) (preflight.Inspection, error) {
 	seen, ok := f[a.String()]
 	if !ok {
-		return Inspection{}, errors.New("connection refused")
+		return preflight.Inspection{}, errors.New("connection refused")
 	}
 	return seen, nil
 }
 
 // Hear knows what two of the Sentinels of watched say of themselves, and one that nobody saw.
-func (f fakeInspector) Hear(_ context.Context, a raftfsm.Addr, _ raftfsm.Options, _ int) []ActiveSentinel {
+func (f fakeInspector) Hear(_ context.Context, a raftfsm.Addr, _ raftfsm.Options, _ int) []preflight.ActiveSentinel {
 	if a.Host != "10.0.0.2" {
 		return nil
 	}
-	return []ActiveSentinel{{Host: "10.0.0.8", Port: 26379, ID: "aa11"}, {Host: "10.9.0.9", Port: 26380, ID: "bb22"}, {Host: "10.0.0.7", Port: 26379, ID: "dd"}}
+	return []preflight.ActiveSentinel{{Host: "10.0.0.8", Port: 26379, ID: "aa11"}, {Host: "10.9.0.9", Port: 26380, ID: "bb22"}, {Host: "10.0.0.7", Port: 26379, ID: "dd"}}
 }
 
 type fakeFleet map[string]detector.Observation
@@ -313,7 +315,7 @@ func (r *harness) report(t *testing.T, node string, cause raftfsm.Cause) {
 // wantError checks code and reason of an error.
 func wantError(t *testing.T, err error, code codes.Code, reason sentinelv1.ErrorReason) {
 	t.Helper()
-	if status.Code(err) != code || ReasonOf(err) != reason {
-		t.Fatalf("got %v %v (%v), want %v %v", status.Code(err), ReasonOf(err), err, code, reason)
+	if status.Code(err) != code || apierror.ReasonOf(err) != reason {
+		t.Fatalf("got %v %v (%v), want %v %v", status.Code(err), apierror.ReasonOf(err), err, code, reason)
 	}
 }

@@ -2,21 +2,93 @@ package api
 
 import (
 	"context"
-	"net/netip"
-	"strings"
+	"slices"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/drain"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// maxDrainRequest limits the request ID of a drain, in bytes. It leaves room for the name of a
+// master in the operation IDs that are derived from the request ID.
+const maxDrainRequest = 64
+
 // resolveWithin bounds the look-up of a host's name.
 const resolveWithin = time.Second
 
+// DrainHost moves all masters away from a host and puts its instances into maintenance. The asked node carries it out, in steps that
+// may each be repeated: a drain survives the loss of a leader, and one that was broken off can be begun again.
+func (s *adminService) DrainHost(req *sentinelv1.DrainHostRequest, stream grpc.ServerStreamingServer[sentinelv1.DrainHostResponse]) error {
+	if err := checkDrain(req); err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(stream.Context())
+	defer stop()
+	st, on, err := s.hostIn(ctx, req.GetHost())
+	if err != nil {
+		return err
+	}
+	results := make(chan *sentinelv1.DrainHostResponse)
+	d := &drain.Drain{Cluster: s.drainSteps, Request: req, Host: on, ID: req.GetRequestId()}
+	if d.ID == "" {
+		d.ID = newOperation()
+	}
+	d.Report = func(result *sentinelv1.DrainHostResponse) {
+		if result.GetRevision() == 0 {
+			st := s.node.State()
+			result.ClusterId, result.Revision = st.Cluster().PublicID, st.Index()
+		}
+		select {
+		case results <- result:
+		case <-ctx.Done():
+		}
+	}
+	var names []string
+	for m := range st.Masters() {
+		if slices.ContainsFunc(m.Instances, on.Has) {
+			names = append(names, m.Name)
+		}
+	}
+	if len(names) == 0 {
+		return emptyHost(req.GetHost())
+	}
+	failed := make(chan error, 1)
+	go func() {
+		defer close(results)
+		failed <- d.Run(ctx, names)
+	}()
+	var lost error
+	for result := range results {
+		if lost == nil {
+			if lost = stream.Send(result); lost != nil {
+				stop() // the caller is gone; the cluster finishes what was begun
+			}
+		}
+	}
+	if err := <-failed; lost == nil {
+		return err
+	}
+	return lost
+}
+
+func checkDrain(req *sentinelv1.DrainHostRequest) error {
+	if err := checkWords("request_id", req.GetRequestId(), maxDrainRequest); err != nil {
+		return err
+	}
+	if _, err := maintenanceEnd(req.GetReason(), req.GetDurationMs()); err != nil {
+		return err
+	}
+	_, err := maxWait(req.GetMaxWaitMs())
+	return err
+}
+
 // UndrainHost ends the maintenance of every instance on a host, or of those that are there for one reason.
-func (s *Server) UndrainHost(ctx context.Context, req *sentinelv1.UndrainHostRequest) (*sentinelv1.UndrainHostResponse, error) {
+func (s *adminService) UndrainHost(ctx context.Context, req *sentinelv1.UndrainHostRequest) (*sentinelv1.UndrainHostResponse, error) {
 	st, on, err := s.hostIn(ctx, req.GetHost())
 	if err != nil {
 		return nil, err
@@ -25,7 +97,7 @@ func (s *Server) UndrainHost(ctx context.Context, req *sentinelv1.UndrainHostReq
 	known := false
 	for m := range st.Masters() {
 		for _, in := range m.Instances {
-			if !on.has(in) {
+			if !on.Has(in) {
 				continue
 			}
 			known = true
@@ -50,26 +122,24 @@ func (s *Server) UndrainHost(ctx context.Context, req *sentinelv1.UndrainHostReq
 	return resp, nil
 }
 
-func emptyHost(name string) *Error {
-	return fail(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
-		"no monitored master has an instance on %s; nothing was changed", echo(name))
+func emptyHost(name string) *apierror.Error {
+	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
+		"no monitored master has an instance on %s; nothing was changed", apierror.Echo(name))
 }
 
-// host is a machine: every name and address that it is known by.
-type host map[string]bool
-
 // hostIn reads a fresh state and finds the names of a host there: the given one, and the addresses that it resolves to.
-func (s *Server) hostIn(ctx context.Context, name string) (*raftfsm.State, host, error) {
+func (s *adminService) hostIn(ctx context.Context, name string) (*raftfsm.State, drain.Host, error) {
 	if _, err := raftfsm.NewAddr(name, 1); err != nil {
-		return nil, nil, invalid("host: %s: expected an IP address or a host name, without a port", echo(name))
+		return nil, nil, apierror.Invalid("host: %s: expected an IP address or a host name, without a port", apierror.Echo(name))
 	}
 	ctx, cancel := bound(ctx)
 	defer cancel()
-	st, err := s.fresh(ctx)
+	st, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	on := host{plainHost(name): true}
+	on := drain.Host{}
+	on.Add(name)
 	if a := (raftfsm.Addr{Host: name, Port: 1}); a.IsName() {
 		ctx, cancel := context.WithTimeout(ctx, resolveWithin)
 		defer cancel()
@@ -78,21 +148,8 @@ func (s *Server) hostIn(ctx context.Context, name string) (*raftfsm.State, host,
 			s.log.Debug("failed to resolve host", "host", name, "error", err)
 		}
 		for _, ip := range found {
-			on[plainHost(ip)] = true
+			on.Add(ip)
 		}
 	}
 	return st, on, nil
-}
-
-// has reports whether an instance is on the host.
-func (h host) has(in raftfsm.Instance) bool {
-	return h[plainHost(in.Addr.Host)] || in.IP != "" && h[plainHost(in.IP)]
-}
-
-// plainHost returns a host name or address in one spelling.
-func plainHost(name string) string {
-	if ip, err := netip.ParseAddr(name); err == nil {
-		return ip.Unmap().String()
-	}
-	return strings.ToLower(strings.TrimSuffix(name, "."))
 }

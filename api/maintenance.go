@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/drain"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -14,9 +16,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// maintenanceManager puts instances into maintenance mode and takes them out of it.
+type maintenanceManager struct {
+	reader    *stateReader
+	committer *committer
+	// adminClient is an in-process client, so its calls are forwarded to the leader if necessary.
+	adminClient sentinelv1.AdminServiceClient
+}
+
 // StartMaintenance puts an instance into maintenance: the cluster leaves it alone. The same maintenance, for the same reason and
 // until the same time, is no change, whoever asked for it.
-func (s *Server) StartMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error) {
+func (s *adminService) StartMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error) {
 	until, err := maintenanceEnd(req.GetReason(), req.GetDurationMs())
 	if err != nil {
 		return nil, err
@@ -26,23 +36,23 @@ func (s *Server) StartMaintenance(ctx context.Context, req *sentinelv1.StartMain
 		merge = keepExisting
 	}
 	return RetryStale(func() (*sentinelv1.StartMaintenanceResponse, error) {
-		return s.startMaintenance(ctx, req, until, merge)
+		return s.maintenance.startMaintenance(ctx, req, until, merge)
 	})
 }
 
 // startMaintenance judges whether the master can spare the instance. The state machine refuses the command if the group has changed
 // since: another replica may be in maintenance by then, and this one be the last.
 // If the instance is already in maintenance mode, merge decides the resulting reason and expiry.
-func (s *Server) startMaintenance(
+func (mm *maintenanceManager) startMaintenance(
 	ctx context.Context, req *sentinelv1.StartMaintenanceRequest, until int64,
 	merge func(existing, requested maintenanceTerms) maintenanceTerms,
 ) (*sentinelv1.StartMaintenanceResponse, error) {
-	base, m, in, err := s.instance(ctx, req.GetInstance())
+	base, m, in, err := mm.reader.instance(ctx, req.GetInstance())
 	if err != nil {
 		return nil, err
 	}
 	if in.Addr == m.Address {
-		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
+		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
 			"%s is the master of %s and would not be monitored in maintenance mode; nothing was changed. Switch over first: sentinelctl switchover %s",
 			in.Addr, m.Name, text.Args(m.Name))
 	}
@@ -51,7 +61,7 @@ func (s *Server) startMaintenance(
 		existing := maintenanceTerms{p.Reason, p.UntilMs}
 		if wanted = merge(existing, wanted); wanted == existing {
 			return &sentinelv1.StartMaintenanceResponse{
-				ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: s.view(base).master(m),
+				ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: mm.reader.view(base).master(m),
 			}, nil
 		}
 	}
@@ -59,22 +69,22 @@ func (s *Server) startMaintenance(
 	if !req.GetForce() {
 		order.ExpectedRevision = m.Revision
 	}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := mm.committer.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: order}},
 		name:    m.Name, validate: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, _ *raftfsm.State) error {
 			if req.GetForce() || in.Maintenance != nil {
 				return nil
 			}
-			return s.leavesAnother(ctx, m, in.Addr)
+			return mm.leavesAnother(ctx, m, in.Addr)
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
+	mm.committer.record(ctx, "maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.StartMaintenanceResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, m.Name),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: mm.committer.masterAfter(out, m.Name),
 	}, nil
 }
 
@@ -99,19 +109,19 @@ func extendExisting(existing, requested maintenanceTerms) maintenanceTerms {
 
 // EndMaintenance takes an instance out of maintenance mode. If the request has a reason, a
 // maintenance with a different reason is not changed.
-func (s *Server) EndMaintenance(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
-	return RetryStale(func() (*sentinelv1.EndMaintenanceResponse, error) { return s.endMaintenance(ctx, req) })
+func (s *adminService) EndMaintenance(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
+	return RetryStale(func() (*sentinelv1.EndMaintenanceResponse, error) { return s.maintenance.endMaintenance(ctx, req) })
 }
 
-func (s *Server) endMaintenance(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
-	base, m, in, err := s.instance(ctx, req.GetInstance())
+func (mm *maintenanceManager) endMaintenance(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
+	base, m, in, err := mm.reader.instance(ctx, req.GetInstance())
 	if err != nil {
 		return nil, err
 	}
 	out := outcome{st: base, index: base.Index()}
 	if inMaintenanceFor(in, req.Reason) {
 		end := &raftlogv1.Maintain{Instance: in.Addr.Proto(), End: true}
-		out, err = s.carryOut(ctx, base, change{
+		out, err = mm.committer.carryOut(ctx, base, change{
 			command: &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: end}},
 			name:    m.Name, validate: req.GetValidateOnly(),
 		})
@@ -119,9 +129,9 @@ func (s *Server) endMaintenance(ctx context.Context, req *sentinelv1.EndMaintena
 			return nil, err
 		}
 	}
-	s.record(ctx, "end of maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
+	mm.committer.record(ctx, "end of maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.EndMaintenanceResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, m.Name),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: mm.committer.masterAfter(out, m.Name),
 	}, nil
 }
 
@@ -138,58 +148,28 @@ func maintenanceEnd(reason string, durationMs int64) (int64, error) {
 	}
 	switch {
 	case durationMs < 0 || durationMs > maxPause.Milliseconds():
-		return 0, invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 for no time limit", durationMs)
+		return 0, apierror.Invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 for no time limit", durationMs)
 	case durationMs == 0:
 		return 0, nil
 	}
 	return time.Now().UnixMilli() + durationMs, nil
 }
 
-// instance finds an instance in a fresh state, by the address that the cluster knows or by the one that clients are given.
-func (s *Server) instance(ctx context.Context, a *sentinelv1.Address) (*raftfsm.State, *raftfsm.Master, raftfsm.Instance, error) {
-	addr, err := parseAddress("instance", a)
-	if err != nil {
-		return nil, nil, raftfsm.Instance{}, err
-	}
-	st, err := s.fresh(ctx)
-	if err != nil {
-		return nil, nil, raftfsm.Instance{}, err
-	}
-	if m, ok := st.Owner(addr); ok {
-		in, _ := m.Instance(addr)
-		return st, m, in, nil
-	}
-	for m := range st.Masters() {
-		for _, in := range m.Instances {
-			if st.Announced(in.Addr) == addr {
-				return st, m, in, nil
-			}
-		}
-	}
-	return nil, nil, raftfsm.Instance{}, fail(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
-		"no monitored master has an instance at %s", addr)
-}
-
 // leavesAnother refuses to take the last replica that could be promoted. One that could not be promoted can always be taken.
-func (s *Server) leavesAnother(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
-	able, err := s.promotable(ctx, m.Name)
+func (mm *maintenanceManager) leavesAnother(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
+	able, err := mm.promotable(ctx, m.Name)
 	if err != nil {
 		return err
 	}
 	if len(able) > 1 || !slices.Contains(able, a) {
 		return nil
 	}
-	return lastReplica(m, a)
-}
-
-func lastReplica(m *raftfsm.Master, a raftfsm.Addr) *Error {
-	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA,
-		"%s is the last healthy replica of %s, so no replica would be eligible for promotion without it; see sentinelctl explain %s", a, m.Name, text.Args(m.Name))
+	return drain.LastReplicaError(m, a)
 }
 
 // promotable returns the replicas of a master that could be promoted at this moment, the best first, as the leader sees them.
-func (s *Server) promotable(ctx context.Context, name string) ([]raftfsm.Addr, error) {
-	x, err := sentinelv1.NewAdminServiceClient(s.Direct()).ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
+func (mm *maintenanceManager) promotable(ctx context.Context, name string) ([]raftfsm.Addr, error) {
+	x, err := mm.adminClient.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
 	if err != nil {
 		return nil, err
 	}

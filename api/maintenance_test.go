@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/drain"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -417,7 +418,7 @@ func TestDrainHostRefusals(t *testing.T) {
 		}, []string{"m 10.0.0.1: best..."}},
 		// The host's name resolves to two instances of m, the best replica among them.
 		{"host-1.example", map[string][]string{"m": {"10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4"}}, func(r *harness, _ *willing) {
-			r.server.lookupHost = func(context.Context, string) ([]string, error) { return []string{"10.0.0.1", "::ffff:10.0.0.2"}, nil }
+			r.server.admin.lookupHost = func(context.Context, string) ([]string, error) { return []string{"10.0.0.1", "::ffff:10.0.0.2"}, nil }
 		}, []string{"m 10.0.0.1 to 10.0.0.3 in maintenance changed", "m 10.0.0.2 in maintenance changed"}},
 		{"nobody elsewhere", map[string][]string{"m": {"10.0.0.1"}}, nil, []string{"m 10.0.0.1: no..."}},
 	} {
@@ -453,7 +454,7 @@ func TestDrainHostRefusals(t *testing.T) {
 	}
 	_, err := r.admin.UndrainHost(t.Context(), &sentinelv1.UndrainHostRequest{Host: "10.9.9.9"})
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND)
-	if a, b := drainOperation("r", strings.Repeat("n", 128)), drainOperation("r", strings.Repeat("n", 127)+"m"); a == b || len(a) > 128 {
+	if a, b := drain.OperationID("r", strings.Repeat("n", 128)), drain.OperationID("r", strings.Repeat("n", 127)+"m"); a == b || len(a) > 128 {
 		t.Errorf("got %q and %q; want at most 128 bytes each", a, b)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -16,7 +17,7 @@ import (
 const yieldLimit = 2 * time.Second
 
 // DrainNode has a member give up leadership and not take it again. Another voter that may lead must be heard.
-func (s *Server) DrainNode(ctx context.Context, req *sentinelv1.DrainNodeRequest) (*sentinelv1.DrainNodeResponse, error) {
+func (s *clusterService) DrainNode(ctx context.Context, req *sentinelv1.DrainNodeRequest) (*sentinelv1.DrainNodeResponse, error) {
 	if err := checkWords("reason", req.GetReason(), maxReason); err != nil {
 		return nil, err
 	}
@@ -35,7 +36,7 @@ func (s *Server) DrainNode(ctx context.Context, req *sentinelv1.DrainNodeRequest
 }
 
 // UndrainNode lets a member lead again.
-func (s *Server) UndrainNode(ctx context.Context, req *sentinelv1.UndrainNodeRequest) (*sentinelv1.UndrainNodeResponse, error) {
+func (s *clusterService) UndrainNode(ctx context.Context, req *sentinelv1.UndrainNodeRequest) (*sentinelv1.UndrainNodeResponse, error) {
 	out, _, err := s.drainNode(ctx, req.GetNode(), &raftlogv1.DrainNode{End: true}, req.GetValidateOnly())
 	if err != nil {
 		return nil, err
@@ -43,11 +44,11 @@ func (s *Server) UndrainNode(ctx context.Context, req *sentinelv1.UndrainNodeReq
 	return &sentinelv1.UndrainNodeResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
-func (s *Server) drainNode(ctx context.Context, name string, c *raftlogv1.DrainNode, validate bool) (outcome, raftfsm.Server, error) {
+func (s *clusterService) drainNode(ctx context.Context, name string, c *raftlogv1.DrainNode, validate bool) (outcome, raftfsm.Server, error) {
 	if name == "" {
-		return outcome{}, raftfsm.Server{}, invalid("node: a node id or Raft id is required")
+		return outcome{}, raftfsm.Server{}, apierror.Invalid("node: a node id or Raft id is required")
 	}
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return outcome{}, raftfsm.Server{}, err
 	}
@@ -56,7 +57,7 @@ func (s *Server) drainNode(ctx context.Context, name string, c *raftlogv1.DrainN
 		return outcome{}, v, noNode(name)
 	}
 	c.Node = v.ID
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command:  &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: c}},
 		validate: validate,
 		preflight: func(_ context.Context, st *raftfsm.State) error {
@@ -70,12 +71,12 @@ func (s *Server) drainNode(ctx context.Context, name string, c *raftlogv1.DrainN
 		return out, v, err
 	}
 	what := map[bool]string{false: "drain of node ", true: "end of the drain of node "}[c.GetEnd()]
-	s.record(ctx, what+base.NodeName(v.ID), "", out, validate)
+	s.committer.record(ctx, what+base.NodeName(v.ID), "", out, validate)
 	return out, v, nil
 }
 
 // leavesALeader refuses to drain a member where no other voter that may lead is heard. It is asked on the leader.
-func (s *Server) leavesALeader(st *raftfsm.State, drained string) error {
+func (s *clusterService) leavesALeader(st *raftfsm.State, drained string) error {
 	contacts := s.node.Contacts()
 	able := func(v raftfsm.Server) bool {
 		return v.Voter && v.ID != drained && !st.Drained(v.ID) && contacts[v.ID].Heard
@@ -83,12 +84,12 @@ func (s *Server) leavesALeader(st *raftfsm.State, drained string) error {
 	if slices.ContainsFunc(st.Servers(), able) {
 		return nil
 	}
-	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 		"no voter other than node %s is reachable and able to become the leader; nothing was changed. Start or undrain another node first", st.NodeName(drained))
 }
 
 // awaitYield waits until another node than the drained one leads, at most for yieldLimit.
-func (s *Server) awaitYield(ctx context.Context, drained string) {
+func (s *clusterService) awaitYield(ctx context.Context, drained string) {
 	ctx, cancel := context.WithTimeout(ctx, yieldLimit)
 	defer cancel()
 	for {

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/detector"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -29,8 +31,8 @@ func (r *harness) tryMonitor(ctx context.Context, name, host string, force bool)
 
 // TestOneInstanceInOneGroup: an instance of another master is recognized by its run id, whatever the spelling of its address.
 func TestOneInstanceInOneGroup(t *testing.T) {
-	master := Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster, RunID: "run1"}}
-	replica := Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica, RunID: "10.0.0.2", MasterHost: "10.0.0.1", MasterPort: 6379}}
+	master := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster, RunID: "run1"}}
+	replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica, RunID: "10.0.0.2", MasterHost: "10.0.0.1", MasterPort: 6379}}
 	r := newHarness(t, func(o *Options) {
 		o.Inspector = fakeInspector{"10.0.0.1:6379": master, "LOCALHOST:6379": master, "again:6379": replica}
 	})
@@ -86,10 +88,10 @@ func TestForcedLogin(t *testing.T) {
 	r.monitor(t, "m", "10.0.0.1")
 	req := &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new("geheim")}}
 	_, err := r.admin.UpdateMaster(t.Context(), req)
-	if err == nil || !strings.HasSuffix(err.Error(), ": nothing was changed"+ForceHint) {
-		t.Errorf("refused: got %v; want an error, %q at the end", err, ": nothing was changed"+ForceHint)
+	if err == nil || !strings.HasSuffix(err.Error(), ": nothing was changed"+apierror.ForceHint) {
+		t.Errorf("refused: got %v; want an error, %q at the end", err, ": nothing was changed"+apierror.ForceHint)
 	}
-	if got := MetaOf(err, withoutHintKey); err != nil && got+ForceHint != status.Convert(err).Message() {
+	if got := apierror.MetaOf(err, apierror.WithoutHintKey); err != nil && got+apierror.ForceHint != status.Convert(err).Message() {
 		t.Errorf("refused: got metadata %q; want the message of %q without the hint", got, err)
 	}
 	req.Force = true
@@ -354,7 +356,7 @@ func TestReadsDoNotWaitForALeaderThatIsLongGone(t *testing.T) {
 			if took, err := read(); took == 0 {
 				t.Errorf("last contact %v ago: got %v at once, want the read to wait for a leader", contact, err)
 			}
-			r.server.began = time.Now()
+			r.server.reader.began = time.Now()
 		}
 		alone(leaderSilence + 1)
 		_, err = r.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m"})

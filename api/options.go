@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/options"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -44,7 +45,7 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 			}
 			renamed = append(renamed, raftfsm.OptionValue(options.Rename, command+" "+name))
 		} else if !slices.Contains(paths, path) {
-			return nil, false, invalid("update_mask: unknown path %q; valid paths are %s", path, strings.Join(paths, ", "))
+			return nil, false, apierror.Invalid("update_mask: unknown path %q; valid paths are %s", path, strings.Join(paths, ", "))
 		}
 	}
 	for _, opt := range single {
@@ -53,7 +54,7 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 		case len(mask) > 0 && !named, len(mask) == 0 && !set:
 			continue
 		case !set && opt.Name == "quorum":
-			return nil, false, invalid("%s: listed in update_mask but has no default; specify a value", opt.Field)
+			return nil, false, apierror.Invalid("%s: listed in update_mask but has no default; specify a value", opt.Field)
 		case !set:
 			v = opt.Default
 		}
@@ -64,7 +65,7 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 		out, whole = append(out, changed...), len(changed) > 0
 	}
 	if len(out) == 0 && len(mask) == 0 {
-		return nil, false, invalid("options: nothing to set; valid fields are %s", strings.Join(paths, ", "))
+		return nil, false, apierror.Invalid("options: nothing to set; valid fields are %s", strings.Join(paths, ", "))
 	}
 	return append(out, renamed...), whole, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/detector"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -13,9 +14,9 @@ import (
 
 // Lost writes are not promised where they cannot be read: neither at first, nor by another user later.
 func TestKeepLostWritesNeedsPsync(t *testing.T) {
-	master, replica := Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica}}
+	master, replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica}}
 	denied := replica
-	denied.Refusals = []Refusal{{Option: "keep-lost-writes", Right: "+psync", Text: "NOPERM this user has no permissions to run the 'psync' command"}}
+	denied.Refusals = []preflight.Refusal{{Option: "keep-lost-writes", Right: "+psync", Text: "NOPERM this user has no permissions to run the 'psync' command"}}
 	inspector := fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": denied, "10.0.0.3:6379": denied}
 	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
 	r.node.SetFeatureLevel(t, raftfsm.Level)

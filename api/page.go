@@ -5,6 +5,8 @@ import (
 	"iter"
 
 	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 )
 
 const (
@@ -20,7 +22,7 @@ func page[In any, Out proto.Message](items iter.Seq[In], size int32, token strin
 	after func(item In, place string) bool, place func(In) string, convert func(In) Out,
 ) (out []Out, more string, err error) {
 	if size < 0 || size > pageMax {
-		return nil, "", invalid("page_size: %d is not allowed; expected 1 to %d, or 0 for the default of %d", size, pageMax, pageDefault)
+		return nil, "", apierror.Invalid("page_size: %d is not allowed; expected 1 to %d, or 0 for the default of %d", size, pageMax, pageDefault)
 	}
 	if size == 0 {
 		size = pageDefault
@@ -56,7 +58,7 @@ func readToken(kind, token string) (string, error) {
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(raw) <= len(kind) || string(raw[:len(kind)+1]) != kind+":" {
-		return "", invalid("page_token: the token was not issued for this list; start again without a token")
+		return "", apierror.Invalid("page_token: the token was not issued for this list; start again without a token")
 	}
 	return string(raw[len(kind)+1:]), nil
 }

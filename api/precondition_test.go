@@ -52,7 +52,7 @@ func racingHarness(t *testing.T) (*harness, *racingNode) {
 // mustSetUser returns the rules of the user after the change.
 func (r *harness) mustSetUser(t *testing.T, name string, rules ...string) string {
 	t.Helper()
-	resp, err := r.server.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: name, Rules: rules})
+	resp, err := r.server.admin.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: name, Rules: rules})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestConcurrentUserChanges(t *testing.T) {
 	}
 
 	n.first = func() {
-		if _, err := r.server.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "ada"}); err != nil {
+		if _, err := r.server.admin.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "ada"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -96,11 +96,11 @@ func TestUserChangeWithALostResponse(t *testing.T) {
 func TestTimedPauseDoesNotReplaceAConcurrentPause(t *testing.T) {
 	r, n := racingHarness(t)
 	n.first = func() {
-		if _, err := r.server.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m"}); err != nil {
+		if _, err := r.server.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m"}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, err := r.server.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m", DurationMs: 60000})
+	_, err := r.server.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m", DurationMs: 60000})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED)
 	if p := r.node.Master(t, "m").Pause; p.UntilMs != 0 {
 		t.Errorf("got %+v; want the indefinite pause", p)
@@ -111,17 +111,17 @@ func TestConcurrentMaintenanceIsKept(t *testing.T) {
 	at, ours := addr("10.0.0.2", 6379), "roll"
 	for name, change := range map[string]func(context.Context, *Server) error{
 		"start": func(ctx context.Context, s *Server) error {
-			_, err := s.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{
+			_, err := s.admin.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{
 				Instance: at, Reason: ours, Force: true, KeepExisting: true,
 			})
 			return err
 		},
 		"end": func(ctx context.Context, s *Server) error {
-			_, err := s.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: at, Reason: &ours})
+			_, err := s.admin.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: at, Reason: &ours})
 			return err
 		},
 		"undrain": func(ctx context.Context, s *Server) error {
-			resp, err := s.UndrainHost(ctx, &sentinelv1.UndrainHostRequest{Host: at.GetHost(), Reason: &ours})
+			resp, err := s.admin.UndrainHost(ctx, &sentinelv1.UndrainHostRequest{Host: at.GetHost(), Reason: &ours})
 			if len(resp.GetInstances()) > 0 {
 				return fmt.Errorf("got %v; want no undrained instance", resp)
 			}
@@ -131,7 +131,7 @@ func TestConcurrentMaintenanceIsKept(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, n := racingHarness(t)
 			start := func(reason string) {
-				if _, err := r.server.StartMaintenance(t.Context(), &sentinelv1.StartMaintenanceRequest{Instance: at, Reason: reason}); err != nil {
+				if _, err := r.server.admin.StartMaintenance(t.Context(), &sentinelv1.StartMaintenanceRequest{Instance: at, Reason: reason}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -154,7 +154,7 @@ func TestExpectedRevisionIsCheckedAtCommit(t *testing.T) {
 	r, n := racingHarness(t)
 	seen := r.node.Master(t, "m").Revision
 	n.first = func() { r.replica(t, "10.0.0.4") }
-	_, err := r.server.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: seen})
+	_, err := r.server.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: seen})
 	wantError(t, err, codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH)
 }
 
@@ -177,7 +177,7 @@ func TestRemoveMasterWithRevisionWaitsForLimits(t *testing.T) {
 				}
 			}
 			q := &sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: r.node.Master(t, "m").Revision}
-			resp, err := r.server.RemoveMaster(t.Context(), q)
+			resp, err := r.server.admin.RemoveMaster(t.Context(), q)
 			if conflict {
 				wantError(t, err, codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH)
 			} else if err != nil || !resp.GetChanged() || len(resp.GetWarnings()) > 0 {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -21,8 +22,15 @@ import (
 // tryPort bounds how long another member may take to say whether it could open a port.
 const tryPort = time.Second
 
+// proxyChecker checks on every node how adding or removing a proxy would affect its port.
+type proxyChecker struct {
+	node      Node
+	proxies   Proxies
+	forwarder *forwarder
+}
+
 // ListProxies lists the proxies of this node.
-func (s *Server) ListProxies(context.Context, *sentinelv1.ListProxiesRequest) (*sentinelv1.ListProxiesResponse, error) {
+func (s *adminService) ListProxies(context.Context, *sentinelv1.ListProxiesRequest) (*sentinelv1.ListProxiesResponse, error) {
 	st := s.node.State()
 	out := &sentinelv1.ListProxiesResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), NodeId: s.node.Status().NodeID}
 	if s.proxies == nil {
@@ -38,31 +46,31 @@ func (s *Server) ListProxies(context.Context, *sentinelv1.ListProxiesRequest) (*
 }
 
 // AddProxy opens a port on every node. Those that answer are asked before whether they can.
-func (s *Server) AddProxy(ctx context.Context, req *sentinelv1.AddProxyRequest) (*sentinelv1.AddProxyResponse, error) {
+func (s *adminService) AddProxy(ctx context.Context, req *sentinelv1.AddProxyRequest) (*sentinelv1.AddProxyResponse, error) {
 	in := req.GetProxy()
 	p := raftfsm.Proxy{Name: in.GetName(), Host: in.GetHost(), Port: int(in.GetPort()), To: cmp.Or(in.GetTo(), raftfsm.ProxyMaster)}
 	if p.Host != "" {
 		if _, err := raftfsm.NewAddr(p.Host, 1); err != nil {
-			return nil, invalid("host %s: %v", echo(p.Host), err)
+			return nil, apierror.Invalid("host %s: %v", apierror.Echo(p.Host), err)
 		}
 	}
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var warnings []string
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command:  &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: p.Command()}},
 		validate: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, st *raftfsm.State) (err error) {
-			warnings, err = s.tryProxy(ctx, st, p)
+			warnings, err = s.proxyChecker.tryProxy(ctx, st, p)
 			return err
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "add proxy "+p.At(), p.Name, out, req.GetValidateOnly())
+	s.committer.record(ctx, "add proxy "+p.At(), p.Name, out, req.GetValidateOnly())
 	return &sentinelv1.AddProxyResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings}, nil
 }
 
@@ -71,7 +79,7 @@ func checkHosts(st *raftfsm.State) error {
 	hosts := map[string]string{}
 	for n := range st.Nodes() {
 		if other, known := hosts[n.GRPC.Host]; known && n.GRPC.Host != "" {
-			return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+			return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
 				"nodes %s and %s share the address %s, so only one of them could open the port; instead, add a proxy line with a different port to each node's configuration file", other, n.NodeID, n.GRPC.Host)
 		}
 		hosts[n.GRPC.Host] = n.NodeID
@@ -80,23 +88,23 @@ func checkHosts(st *raftfsm.State) error {
 }
 
 // tryProxy refuses a proxy whose port this node or another one that answers cannot open.
-func (s *Server) tryProxy(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string, err error) {
+func (pc *proxyChecker) tryProxy(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string, err error) {
 	if err := checkHosts(st); err != nil {
 		return nil, err
 	}
-	if s.proxies != nil {
-		if err := s.proxies.Try(ctx, p); err != nil {
-			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "node %s: %v; nothing was changed", s.node.Status().NodeID, err)
+	if pc.proxies != nil {
+		if err := pc.proxies.Try(ctx, p); err != nil {
+			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "node %s: %v; nothing was changed", pc.node.Status().NodeID, err)
 		}
 	}
 	req := &sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To}, ValidateOnly: true}
-	for name, err := range s.askOthers(ctx, st, tryPort, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
+	for name, err := range pc.forwarder.askOthers(ctx, st, tryPort, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
 		_, err := sentinelv1.NewAdminServiceClient(conn).AddProxy(ctx, req)
 		return err
 	}) {
 		switch {
 		case status.Code(err) == codes.FailedPrecondition:
-			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "%s", status.Convert(err).Message())
+			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "%s", status.Convert(err).Message())
 		case err != nil:
 			warnings = append(warnings, fmt.Sprintf("could not check whether node %s can open port %s; run sentinelctl doctor when the node is reachable again", name, p.At()))
 		}
@@ -106,8 +114,8 @@ func (s *Server) tryProxy(ctx context.Context, st *raftfsm.State, p raftfsm.Prox
 }
 
 // RemoveProxy closes the port of a proxy on every node. That there is none is no error.
-func (s *Server) RemoveProxy(ctx context.Context, req *sentinelv1.RemoveProxyRequest) (*sentinelv1.RemoveProxyResponse, error) {
-	base, err := s.fresh(ctx)
+func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemoveProxyRequest) (*sentinelv1.RemoveProxyResponse, error) {
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -117,33 +125,33 @@ func (s *Server) RemoveProxy(ctx context.Context, req *sentinelv1.RemoveProxyReq
 		case known.At() == p.At():
 			p.Name = known.Name
 		case p.Host == "" && known.Port == p.Port:
-			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
 				"the proxy on port %d listens only on %s, so nothing was changed. To remove it, specify %s", known.Port, known.Host, text.Shell(known.At()))
 		}
 	}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: p.Command()}}, validate: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "remove proxy "+p.At(), p.Name, out, req.GetValidateOnly())
+	s.committer.record(ctx, "remove proxy "+p.At(), p.Name, out, req.GetValidateOnly())
 	return &sentinelv1.RemoveProxyResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: s.stillOpen(ctx, out.st, p),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: s.proxyChecker.stillOpen(ctx, out.st, p),
 	}, nil
 }
 
 // stillOpen names the nodes that go on with a proxy, because their files have it.
-func (s *Server) stillOpen(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string) {
-	if s.proxies != nil {
-		for _, here := range s.proxies.Status() {
-			if of := raftfsm.Proxy(here.Service); of.Overlaps(p) && s.proxies.OfFile(of) {
-				warnings = append(warnings, fmt.Sprintf("node %s still serves port %s; remove the line proxy %s from its configuration file and reload the node", s.node.Status().NodeID, of.At(), of))
+func (pc *proxyChecker) stillOpen(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string) {
+	if pc.proxies != nil {
+		for _, here := range pc.proxies.Status() {
+			if of := raftfsm.Proxy(here.Service); of.Overlaps(p) && pc.proxies.OfFile(of) {
+				warnings = append(warnings, fmt.Sprintf("node %s still serves port %s; remove the line proxy %s from its configuration file and reload the node", pc.node.Status().NodeID, of.At(), of))
 			}
 		}
 	}
 	var mu sync.Mutex
-	for name, err := range s.askOthers(ctx, st, tryPort, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
+	for name, err := range pc.forwarder.askOthers(ctx, st, tryPort, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
 		theirs, err := sentinelv1.NewAdminServiceClient(conn).RemoveProxy(ctx, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port), ValidateOnly: true})
 		mu.Lock()
 		defer mu.Unlock()

@@ -53,7 +53,7 @@ func TestProxies(t *testing.T) {
 		{name: "m", port: 5001, changed: true},
 		{name: "m", port: 5001},
 	} {
-		out, err := r.server.AddProxy(t.Context(), &sentinelv1.AddProxyRequest{
+		out, err := r.server.admin.AddProxy(t.Context(), &sentinelv1.AddProxyRequest{
 			Proxy: &sentinelv1.Proxy{Name: tt.name, Host: tt.host, Port: tt.port}, ValidateOnly: tt.validate,
 		})
 		if status.Code(err) != tt.code || !strings.Contains(status.Convert(err).Message(), tt.says) || out.GetChanged() != tt.changed {
@@ -63,17 +63,17 @@ func TestProxies(t *testing.T) {
 	if got, want := r.node.State().Proxies(), []raftfsm.Proxy{{Name: "m", Port: 5001, To: "master"}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if _, err := r.server.AddProxy(t.Context(), &sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: "m", Host: "10.0.0.1", Port: 5002}}); err != nil {
+	if _, err := r.server.admin.AddProxy(t.Context(), &sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: "m", Host: "10.0.0.1", Port: 5002}}); err != nil {
 		t.Fatal(err)
 	}
 	for port, want := range map[uint32]string{6000: "remove the line proxy m 6000 master from its configuration file", 7000: "", 5001: "", 5002: "To remove it, specify 10.0.0.1:5002"} {
-		out, err := r.server.RemoveProxy(t.Context(), &sentinelv1.RemoveProxyRequest{Port: port})
+		out, err := r.server.admin.RemoveProxy(t.Context(), &sentinelv1.RemoveProxyRequest{Port: port})
 		got := strings.Join(out.GetWarnings(), " ") + status.Convert(err).Message()
 		if !strings.Contains(got, want) || want == "" && strings.Contains(got, "remove") || out.GetChanged() != (port == 5001) {
 			t.Errorf("port %d: got %v, %v; want %q", port, out, err, want)
 		}
 	}
-	all, err := r.server.ListProxies(t.Context(), &sentinelv1.ListProxiesRequest{})
+	all, err := r.server.admin.ListProxies(t.Context(), &sentinelv1.ListProxiesRequest{})
 	if err != nil || len(all.GetProxies()) != 1 || !all.GetProxies()[0].GetFromFile() || all.GetProxies()[0].GetConnections() != 3 {
 		t.Errorf("got %v, %v; want the proxy of the file with 3 clients", all, err)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -14,41 +14,41 @@ import (
 )
 
 // DiscardQuarantine ends the quarantine of an instance, so that the leader resyncs it from the master.
-func (s *Server) DiscardQuarantine(ctx context.Context, req *sentinelv1.DiscardQuarantineRequest) (*sentinelv1.DiscardQuarantineResponse, error) {
-	base, m, in, err := s.instance(ctx, req.GetInstance())
+func (s *adminService) DiscardQuarantine(ctx context.Context, req *sentinelv1.DiscardQuarantineRequest) (*sentinelv1.DiscardQuarantineResponse, error) {
+	base, m, in, err := s.reader.instance(ctx, req.GetInstance())
 	if err != nil {
 		return nil, err
 	}
-	if err := s.mayDiscard(base, m, in, req); err != nil {
+	if err := mayDiscard(s.reader.view(base), m, in, req); err != nil {
 		return nil, err
 	}
 	end := &raftlogv1.EndQuarantine{Master: m.Name, Generation: m.Generation, Instance: in.Addr.Proto(), Reason: raftfsm.EndDiscarded}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_EndQuarantine{EndQuarantine: end}},
 		name:    m.Name, validate: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "discard of quarantined "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
+	s.committer.record(ctx, "discard of quarantined "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.DiscardQuarantineResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, m.Name),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, m.Name),
 	}, nil
 }
 
-func (s *Server) mayDiscard(st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance, req *sentinelv1.DiscardQuarantineRequest) error {
-	switch status := s.view(st).status(m); {
+func mayDiscard(v view, m *raftfsm.Master, in raftfsm.Instance, req *sentinelv1.DiscardQuarantineRequest) error {
+	switch status := v.status(m); {
 	case req.GetName() != m.Name:
-		return fail(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
-			"%s belongs to master %s, not to %s; nothing was changed", in.Addr, m.Name, echo(req.GetName()))
+		return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
+			"%s belongs to master %s, not to %s; nothing was changed", in.Addr, m.Name, apierror.Echo(req.GetName()))
 	case in.Quarantine == nil:
-		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_QUARANTINED,
+		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_QUARANTINED,
 			"%s of master %s is not quarantined; nothing was changed", in.Addr, m.Name)
 	case req.GetExpectedGeneration() != 0 && req.GetExpectedGeneration() != m.Generation:
-		return fail(codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
+		return apierror.New(codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
 			"master %s has changed in the meantime, so %s stays quarantined; check sentinelctl status and repeat the command", m.Name, in.Addr)
 	case status == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN, status == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN:
-		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN,
+		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN,
 			"master %s is down, so %s may have the only copy of the data; nothing was changed. Restore the master first: sentinelctl explain %s",
 			m.Name, in.Addr, text.Args(m.Name))
 	}
@@ -63,15 +63,6 @@ func discardWarnings(m *raftfsm.Master, wanted raftfsm.Options) (warnings []stri
 		}
 	}
 	return warnings
-}
-
-// drainRefusal returns why a quarantined instance must not be stopped, or "" if it may be.
-func (s *Server) drainRefusal(m *raftfsm.Master, a raftfsm.Addr) string {
-	if o := s.view(s.node.State()).seen(a); !m.Quarantined(a) || o.Info != nil && !doctor.UnsavedData(o.Info) {
-		return ""
-	}
-	return fmt.Sprintf("%s is quarantined, and its data is not known to be on disk; run BGSAVE there, or end the quarantine (see sentinelctl explain %s)",
-		a, text.Args(m.Name))
 }
 
 func quarantine(q *raftfsm.Quarantine) *sentinelv1.Quarantine {

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -52,7 +53,7 @@ func TestDiscardQuarantine(t *testing.T) {
 	q := &sentinelv1.DiscardQuarantineRequest{Name: "m", Instance: address(quarantinedAddr), ExpectedGeneration: m.Generation}
 	down := *m
 	down.ODown = 1
-	if err := (&Server{}).mayDiscard(r.node.State(), &down, *m.Record(quarantinedAddr), q); ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
+	if err := mayDiscard(view{st: r.node.State()}, &down, *m.Record(quarantinedAddr), q); apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
 		t.Errorf("master down: got %v, want MASTER_DOWN", err)
 	}
 	for _, q.ValidateOnly = range []bool{true, false} {

@@ -13,63 +13,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// GetMaster returns one master with its replicas.
-func (s *Server) GetMaster(ctx context.Context, req *sentinelv1.GetMasterRequest) (*sentinelv1.GetMasterResponse, error) {
-	st, age, err := s.read(ctx, req.GetConsistency())
-	if err != nil {
-		return nil, err
-	}
-	m, ok := st.Master(req.GetName())
-	if !ok {
-		return nil, noMaster(req.GetName())
-	}
-	return &sentinelv1.GetMasterResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Master: s.view(st).master(m)}, nil
-}
-
-// ListMasters returns a page of masters with their replicas.
-func (s *Server) ListMasters(ctx context.Context, req *sentinelv1.ListMastersRequest) (*sentinelv1.ListMastersResponse, error) {
-	st, age, err := s.read(ctx, req.GetConsistency())
-	if err != nil {
-		return nil, err
-	}
-	masters, more, err := page(st.Masters(), req.GetPageSize(), req.GetPageToken(), "masters",
-		func(m *raftfsm.Master, last string) bool { return m.Name > last },
-		func(m *raftfsm.Master) string { return m.Name }, s.view(st).master)
-	if err != nil {
-		return nil, err
-	}
-	return &sentinelv1.ListMastersResponse{
-		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Masters: masters, NextPageToken: more,
-		Total: uint32(st.MasterCount()),
-	}, nil
-}
-
-// ListReplicas returns a page of the replicas of one master.
-func (s *Server) ListReplicas(ctx context.Context, req *sentinelv1.ListReplicasRequest) (*sentinelv1.ListReplicasResponse, error) {
-	st, age, err := s.read(ctx, req.GetConsistency())
-	if err != nil {
-		return nil, err
-	}
-	m, ok := st.Master(req.GetName())
-	if !ok {
-		return nil, noMaster(req.GetName())
-	}
-	v := s.view(st)
-	replicas, more, err := page(slices.Values(m.Replicas()), req.GetPageSize(), req.GetPageToken(), "replicas",
-		func(in raftfsm.Instance, last string) bool {
-			a, err := raftfsm.ParseAddr(last)
-			return err == nil && in.Addr.Compare(a) > 0
-		},
-		func(in raftfsm.Instance) string { return in.Addr.String() },
-		func(in raftfsm.Instance) *sentinelv1.Instance { return v.instance(m, in) })
-	if err != nil {
-		return nil, err
-	}
-	return &sentinelv1.ListReplicasResponse{
-		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Replicas: replicas, NextPageToken: more, Epoch: m.Epoch,
-	}, nil
-}
-
 // failoverOf is a failover with the name of its master.
 type failoverOf struct {
 	master string
@@ -77,15 +20,15 @@ type failoverOf struct {
 }
 
 // ListFailovers returns a page of failovers, newest first.
-func (s *Server) ListFailovers(ctx context.Context, req *sentinelv1.ListFailoversRequest) (*sentinelv1.ListFailoversResponse, error) {
-	st, age, err := s.read(ctx, req.GetConsistency())
+func (s *adminService) ListFailovers(ctx context.Context, req *sentinelv1.ListFailoversRequest) (*sentinelv1.ListFailoversResponse, error) {
+	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
 	}
 	if _, ok := st.Master(req.GetName()); !ok && req.GetName() != "" {
 		return nil, noMaster(req.GetName())
 	}
-	v := s.view(st)
+	v := s.reader.view(st)
 	failovers, more, err := page(slices.Values(failoversOf(st, req.GetName(), req.GetOperationId())),
 		req.GetPageSize(), req.GetPageToken(), "failovers",
 		func(r failoverOf, last string) bool {
@@ -154,8 +97,8 @@ func oneMaster(st *raftfsm.State, name string) iter.Seq[*raftfsm.Master] {
 
 // CheckQuorum reports whether a failover would succeed, and counts the voters that could agree on it. With LOCAL, a node that does not
 // lead answers what it can know: a majority while it hears the leader, itself alone otherwise.
-func (s *Server) CheckQuorum(ctx context.Context, req *sentinelv1.CheckQuorumRequest) (*sentinelv1.CheckQuorumResponse, error) {
-	st, age, err := s.read(ctx, req.GetConsistency())
+func (s *adminService) CheckQuorum(ctx context.Context, req *sentinelv1.CheckQuorumRequest) (*sentinelv1.CheckQuorumResponse, error) {
+	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
 	}
@@ -174,8 +117,8 @@ func (s *Server) CheckQuorum(ctx context.Context, req *sentinelv1.CheckQuorumReq
 }
 
 // CheckFailovers reports, for many masters, what stands in the way of a failover.
-func (s *Server) CheckFailovers(ctx context.Context, req *sentinelv1.CheckFailoversRequest) (*sentinelv1.CheckFailoversResponse, error) {
-	st, age, err := s.read(ctx, req.GetConsistency())
+func (s *adminService) CheckFailovers(ctx context.Context, req *sentinelv1.CheckFailoversRequest) (*sentinelv1.CheckFailoversResponse, error) {
+	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
 	}
@@ -195,8 +138,8 @@ func (s *Server) CheckFailovers(ctx context.Context, req *sentinelv1.CheckFailov
 }
 
 // ExplainMaster explains what a failover would do now.
-func (s *Server) ExplainMaster(ctx context.Context, req *sentinelv1.ExplainMasterRequest) (*sentinelv1.ExplainMasterResponse, error) {
-	st, age, err := s.read(ctx, req.GetConsistency())
+func (s *adminService) ExplainMaster(ctx context.Context, req *sentinelv1.ExplainMasterRequest) (*sentinelv1.ExplainMasterResponse, error) {
+	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +149,7 @@ func (s *Server) ExplainMaster(ctx context.Context, req *sentinelv1.ExplainMaste
 	}
 	x, err := s.failovers.Explain(ctx, st, m)
 	if err != nil {
-		return nil, s.readError(err)
+		return nil, s.errs.readError(err)
 	}
 	var needed []*sentinelv1.Address
 	if m.Fence != nil {
@@ -215,14 +158,14 @@ func (s *Server) ExplainMaster(ctx context.Context, req *sentinelv1.ExplainMaste
 		}
 	}
 	status := s.node.Status()
-	if err := s.mayOrder(ctx, m); err != nil {
+	if err := s.checker.CheckFailover(ctx, m); err != nil {
 		x.Switchover = append(x.Switchover, Blocker{Code: "sentinels_active", Detail: err.Text})
 	}
-	if fault := s.view(st).seen(m.Address).Fault; fault != "" {
+	if fault := s.reader.view(st).seen(m.Address).Fault; fault != "" {
 		x.Warnings = append(x.Warnings, Blocker{Code: failover.BlockMasterUnseen, Detail: fmt.Sprintf("master %s does not return a valid reply to node %s: %s", m.Address, status.NodeID, fault)})
 	}
 	if x.Planned.OK {
-		x.Warnings = append(x.Warnings, s.worse(ctx, m, x.Planned.Best)...)
+		x.Warnings = append(x.Warnings, s.starter.worse(ctx, m, x.Planned.Best)...)
 	}
 	return &sentinelv1.ExplainMasterResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, CanFailover: len(x.Failover) == 0, Winner: address(x.Choice.Best),

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	"github.com/raftsentinel/raftsentinel/api/access"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -90,10 +92,17 @@ func May(user acl.User, method string) bool {
 	return user.May(rights[method]) && (!hears || user.MayHear(channel, channel == "*", raftfsm.Glob))
 }
 
+// authorizer authenticates callers and checks their ACL permissions.
+type authorizer struct {
+	access    *access.Gate
+	protected bool
+	fromNode  func(ctx context.Context) bool
+}
+
 // admit lets a call in, and notes whose it is. One without a network peer comes from this process, which has asked already.
-func (s *Server) admit(ctx context.Context, method string) (context.Context, error) {
+func (au *authorizer) admit(ctx context.Context, method string) (context.Context, error) {
 	p, ok := peer.FromContext(ctx)
-	if !ok || s.fromNode != nil && s.fromNode(ctx) {
+	if !ok || au.fromNode != nil && au.fromNode(ctx) {
 		return ctx, nil
 	}
 	if err := refuseSurplus(p); err != nil {
@@ -101,28 +110,28 @@ func (s *Server) admit(ctx context.Context, method string) (context.Context, err
 	}
 	right, known := rights[method]
 	if known && right == free {
-		return ctx, s.protect(p.Addr)
+		return ctx, au.protect(p.Addr)
 	}
-	if right != "info" && !s.access.Await(ctx) {
+	if right != "info" && !au.access.Await(ctx) {
 		return ctx, usersUnknown()
 	}
 	name, password, given := credentials(ctx)
-	user := s.access.Users().Default()
+	user := au.access.Users().Default()
 	switch {
 	case given:
 		var in bool
-		if user, in = s.access.Login(ctx, "gRPC", p.Addr.String(), name, password); !in {
-			if !s.access.Known() {
+		if user, in = au.access.Login(ctx, "gRPC", p.Addr.String(), name, password); !in {
+			if !au.access.Known() {
 				return ctx, usersUnknown()
 			}
-			return ctx, fail(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REJECTED,
-				"authentication failed for user %s: wrong password, or the user does not exist or is disabled", echo(name))
+			return ctx, apierror.New(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REJECTED,
+				"authentication failed for user %s: wrong password, or the user does not exist or is disabled", apierror.Echo(name))
 		}
 	case !user.Open():
-		return ctx, fail(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REQUIRED,
+		return ctx, apierror.New(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REQUIRED,
 			"authentication required: provide a password, and a user name unless you use the default user")
 	}
-	if err := s.protect(p.Addr); err != nil {
+	if err := au.protect(p.Addr); err != nil {
 		return ctx, err
 	}
 	if !known || !May(user, method) {
@@ -130,8 +139,8 @@ func (s *Server) admit(ctx context.Context, method string) (context.Context, err
 		if channel, hears := heard[method]; hears {
 			wanted += " and to access channel &" + channel
 		}
-		return ctx, fail(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED,
-			"permission denied: user %s needs the ACL permission to run %s", echo(user.Name), wanted)
+		return ctx, apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED,
+			"permission denied: user %s needs the ACL permission to run %s", apierror.Echo(user.Name), wanted)
 	}
 	ctx = context.WithValue(ctx, userContext{}, user.Name)
 	if user.Name != acl.DefaultUser {
@@ -142,31 +151,31 @@ func (s *Server) admit(ctx context.Context, method string) (context.Context, err
 
 // usersUnknown refuses where the node has no state of its cluster yet.
 func usersUnknown() error {
-	return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_LOADING,
+	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_LOADING,
 		"this node has not loaded the cluster's users yet; try again, or try another node")
 }
 
 type userContext struct{}
 
 // still refuses to go on with a call whose user was let in and exists no more, or has lost the right to it.
-func (s *Server) still(ctx context.Context, method string) error {
+func (au *authorizer) still(ctx context.Context, method string) error {
 	name, is := ctx.Value(userContext{}).(string)
 	if !is {
 		return nil
 	}
-	if user, known := s.access.Users().Get(name); known && May(user, method) {
+	if user, known := au.access.Users().Get(name); known && May(user, method) {
 		return nil
 	}
-	return fail(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED, "user %s no longer has permission for this request", echo(name))
+	return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED, "user %s no longer has permission for this request", apierror.Echo(name))
 }
 
 // protect refuses callers from other machines in protected mode, which applies only while the default user needs no password.
-func (s *Server) protect(a net.Addr) error {
+func (au *authorizer) protect(a net.Addr) error {
 	tcp, ok := a.(*net.TCPAddr)
-	if !s.protected || !ok || tcp.IP.IsLoopback() || !s.access.Users().Default().Open() {
+	if !au.protected || !ok || tcp.IP.IsLoopback() || !au.access.Users().Default().Open() {
 		return nil
 	}
-	return fail(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_PROTECTED_MODE,
+	return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_PROTECTED_MODE,
 		"protected mode is on and the default user has no password, so the non-loopback address %s is refused. "+
 			"Connect from the node's own machine, or set a password for the default user (requirepass). "+
 			"Set protected-mode no only if every host that can reach this port is trusted to change the cluster", tcp.IP)
@@ -199,4 +208,26 @@ func credentials(ctx context.Context) (user, password string, given bool) {
 		return user, password, true
 	}
 	return "", "", false
+}
+
+// actor is who made a call. For a call that another node passed on, it is whom that node names.
+func (au *authorizer) actor(ctx context.Context) string {
+	if named := metadata.ValueFromIncomingContext(ctx, actorKey); len(named) == 1 && au.fromNode != nil && au.fromNode(ctx) {
+		return named[0]
+	}
+	if named, ok := ctx.Value(actorContext{}).(string); ok {
+		return named
+	}
+	p, ok := peer.FromContext(ctx)
+	if !ok {
+		return "local"
+	}
+	return Actor("", p.Addr)
+}
+
+type actorContext struct{}
+
+// WithActor names who makes a call, for calls by [Server.Direct] on behalf of a client of another protocol.
+func WithActor(ctx context.Context, actor string) context.Context {
+	return context.WithValue(ctx, actorContext{}, actor)
 }

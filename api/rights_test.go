@@ -61,7 +61,7 @@ func TestEachCallWantsARight(t *testing.T) {
 					if right == free || login == "app:sesame" && mayLookUp[method] {
 						want = codes.OK
 					}
-					if _, err := r.server.admit(as(login), method); status.Code(err) != want {
+					if _, err := r.server.auth.admit(as(login), method); status.Code(err) != want {
 						t.Errorf("%s as %q: got %v, want %v", method, login, err, want)
 					}
 				}
@@ -70,11 +70,11 @@ func TestEachCallWantsARight(t *testing.T) {
 		if n != len(rights) {
 			t.Errorf("got %d calls and %d rights, want one for each", n, len(rights))
 		}
-		ctx, err := r.server.admit(as("ada:hush"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
-		if got := r.server.actor(ctx); err != nil || got != "ada@192.0.2.1" {
+		ctx, err := r.server.auth.admit(as("ada:hush"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
+		if got := r.server.auth.actor(ctx); err != nil || got != "ada@192.0.2.1" {
 			t.Errorf("the actor is %q, %v; want no error, ada@192.0.2.1", got, err)
 		}
-		_, err = r.server.admit(as("ada:wrong"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
+		_, err = r.server.auth.admit(as("ada:wrong"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
 		if strings.Contains(err.Error(), "wrong\"") {
 			t.Errorf("got error %v, want none with the password", err)
 		}
@@ -110,9 +110,9 @@ func TestWatchOfAFormerUser(t *testing.T) {
 				t.Helper()
 				var err error
 				if rules == nil {
-					_, err = r.server.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "ada"})
+					_, err = r.server.admin.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "ada"})
 				} else {
-					_, err = r.server.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "ada", Rules: rules})
+					_, err = r.server.admin.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "ada", Rules: rules})
 				}
 				if err != nil {
 					t.Fatal(err)

@@ -3,13 +3,14 @@ package api
 import (
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // allowScripts refuses new paths of scripts, because access to a port must not be enough to choose the programs that a node runs. Where
 // this node's file allows it, the path must be that of a script on this machine.
-func (s *Server) allowScripts(now, wanted raftfsm.Options) error {
+func (s *adminService) allowScripts(now, wanted raftfsm.Options) error {
 	for _, o := range []struct{ name, was, is string }{
 		{"notification-script", now.NotificationScript, wanted.NotificationScript},
 		{"client-reconfig-script", now.ClientReconfigScript, wanted.ClientReconfigScript},
@@ -18,13 +19,13 @@ func (s *Server) allowScripts(now, wanted raftfsm.Options) error {
 		case o.was == o.is:
 			continue
 		case !s.scriptsReconfig:
-			return fail(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_SCRIPTS_DENIED,
+			return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_SCRIPTS_DENIED,
 				"%s cannot be changed at runtime; nothing was changed. To allow it, add this line to the node's configuration file: sentinel deny-scripts-reconfig no", o.name)
 		case o.is == "" || s.checkScript == nil:
 			continue
 		}
 		if err := s.checkScript(o.is); err != nil {
-			e := invalid("%s: %v", o.name, err)
+			e := apierror.Invalid("%s: %v", o.name, err)
 			e.Meta = map[string]string{"script": o.name}
 			return e
 		}

@@ -5,17 +5,17 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
 	"github.com/raftsentinel/raftsentinel/api/access"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -23,10 +23,6 @@ import (
 const (
 	// callLimit bounds a unary call that brings no deadline.
 	callLimit = 5 * time.Second
-	// inspectLimit bounds the visits of one preflight; they also leave half of the call's time to the change.
-	inspectLimit = time.Second
-	// hearLimit bounds how long a node listens for the addresses of Sentinels: each publishes its own every two seconds.
-	hearLimit = 2200 * time.Millisecond
 	// leaderSilence is how long a node may hear no leader before reads that need one fail at once.
 	leaderSilence = 2 * time.Second
 	// askLeader bounds how long the leader may take to report what it sees. A node then goes by what it sees itself.
@@ -45,7 +41,7 @@ type Options struct {
 	Failovers Failovers
 	// Fleet is nil on a node that probes nothing. Without an Inspector there are no preflight checks.
 	Fleet     Fleet
-	Inspector Inspector
+	Inspector preflight.Inspector
 
 	// Classify returns the kind of an error of Node.
 	Classify func(error) Failure
@@ -75,48 +71,21 @@ type Options struct {
 // Server implements the services of sentinel.v1. Make the gRPC server with [Server.GRPCOptions] and [Server.Credentials], have it serve [Server.Listener], then [Server.Register] it
 // there, and run [Server.Run] for as long as it serves.
 type Server struct {
-	sentinelv1.UnimplementedSentinelServiceServer
-	sentinelv1.UnimplementedAdminServiceServer
-	sentinelv1.UnimplementedClusterServiceServer
+	sentinel *sentinelService
+	admin    *adminService
+	cluster  *clusterService
+	health   *health.Server
 
-	node      Node
-	failovers Failovers
-	fleet     Fleet
-	inspector Inspector
-	examiner  Examiner
-
-	classify    func(error) Failure
-	access      *access.Gate
-	usersFile   func() string
-	proxies     Proxies
-	protected   bool
-	fromNode    func(ctx context.Context) bool
-	version     string
-	log         *slog.Logger
-	hub         *hub
-	contact     contact
-	health      *health.Server
-	places      *access.Places
-	callerConns callerConns
-	extra       extraConns
-	streams     streams
-	watches     sync.Map // of *admitted
-	// lookupHost returns the addresses of a host name.
-	lookupHost func(ctx context.Context, host string) ([]string, error)
-	// shared are the users of the cluster as access has them.
-	shared struct {
-		sync.Mutex
-		users []raftfsm.User
-	}
-
-	scriptsReconfig bool
-	checkScript     func(path string) error
-	levelWait       time.Duration
-
-	// closing ends the watches.
-	closing chan struct{}
-	// began is when the server was made. A node that never heard a leader has been without one since then.
-	began time.Time
+	node        Node
+	conns       *connLimiter
+	reader      *stateReader
+	auth        *authorizer
+	interceptor *interceptor
+	watchLoop   *watchLoop
+	reporter    *statusReporter
+	starter     *failoverStarter
+	users       *userManager
+	bundle      *bundleWriter
 }
 
 // New validates the options and starts nothing.
@@ -127,15 +96,57 @@ func New(o Options) (*Server, error) {
 	if o.Access == nil {
 		o.Access = access.New(o.Log)
 	}
-	s := &Server{
-		access: o.Access, places: o.Places, usersFile: o.UsersFile, proxies: o.Proxies,
-		node: o.Node, failovers: o.Failovers, fleet: o.Fleet, inspector: o.Inspector, classify: o.Classify,
-		protected: o.Protected, fromNode: o.FromNode, version: o.Version, log: o.Log,
-		hub: newHub(), contact: contact{turned: make(chan struct{})}, health: health.NewServer(), streams: streams{of: map[string]int{}},
-		lookupHost:      net.DefaultResolver.LookupHost,
-		scriptsReconfig: o.ScriptsReconfig, checkScript: o.CheckScript, levelWait: o.LevelWait, closing: make(chan struct{}), began: time.Now(),
+	s := &Server{node: o.Node, health: health.NewServer(), conns: &connLimiter{places: o.Places, fromNode: o.FromNode}}
+	errs := &errorMapper{classify: o.Classify, log: o.Log}
+	s.reader = &stateReader{node: o.Node, fleet: o.Fleet, errs: errs, began: time.Now()}
+	s.auth = &authorizer{access: o.Access, protected: o.Protected, fromNode: o.FromNode}
+	commits := &committer{
+		node: o.Node, classify: o.Classify, log: o.Log, errs: errs, reader: s.reader, auth: s.auth,
 	}
-	s.access.Follow(s.dismiss, nil)
+	peers := &forwarder{node: o.Node, errs: errs, reader: s.reader, auth: s.auth}
+	s.interceptor = &interceptor{
+		streams: streams{of: map[string]int{}}, forwarder: peers, auth: s.auth,
+	}
+	s.watchLoop = &watchLoop{
+		node: o.Node, contact: contact{turned: make(chan struct{})}, errs: errs,
+		closing: make(chan struct{}),
+	}
+	s.reporter = &statusReporter{
+		node: o.Node, failovers: o.Failovers, fleet: o.Fleet, version: o.Version, reader: s.reader,
+		forwarder: peers,
+	}
+	checker := &preflight.Checker{Inspector: o.Inspector, State: o.Node.State, Observe: s.reader.observe}
+	s.starter = &failoverStarter{
+		node: o.Node, failovers: o.Failovers, checker: checker, errs: errs,
+		reader: s.reader, committer: commits, forwarder: peers, auth: s.auth,
+	}
+	maintenance := &maintenanceManager{
+		reader: s.reader, committer: commits, adminClient: sentinelv1.NewAdminServiceClient(s.Direct()),
+	}
+	steps := &drainSteps{
+		node: o.Node, errs: errs, reader: s.reader, starter: s.starter, maintenance: maintenance,
+		closing: s.watchLoop.closing,
+	}
+	s.users = &userManager{
+		node: o.Node, access: o.Access, usersFile: o.UsersFile, reader: s.reader, committer: commits,
+	}
+	ports := &proxyChecker{node: o.Node, proxies: o.Proxies, forwarder: peers}
+	s.bundle = &bundleWriter{node: o.Node, reader: s.reader, reporter: s.reporter}
+
+	s.sentinel = &sentinelService{hub: newHub(), reader: s.reader, watchLoop: s.watchLoop}
+	s.cluster = &clusterService{
+		node: o.Node, version: o.Version, log: o.Log, errs: errs, reader: s.reader, committer: commits,
+		forwarder: peers, auth: s.auth, reporter: s.reporter,
+	}
+	s.admin = &adminService{
+		node: o.Node, failovers: o.Failovers, access: o.Access, proxies: o.Proxies, log: o.Log,
+		scriptsReconfig: o.ScriptsReconfig, checkScript: o.CheckScript, levelWait: o.LevelWait,
+		checker: checker, drainSteps: steps, errs: errs, reader: s.reader, committer: commits,
+		watchLoop: s.watchLoop, starter: s.starter, maintenance: maintenance, users: s.users,
+		proxyChecker: ports, lookupHost: net.DefaultResolver.LookupHost,
+	}
+
+	o.Access.Follow(s.interceptor.dismiss, nil)
 	s.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	s.health.SetServingStatus(healthAdmin, healthv1.HealthCheckResponse_NOT_SERVING)
 	return s, nil
@@ -143,13 +154,13 @@ func New(o Options) (*Server, error) {
 
 // SetExaminer gives the server its examiner, which needs the server to be made. It is called before the server serves; without one a verdict has only
 // what the state and the probes show.
-func (s *Server) SetExaminer(e Examiner) { s.examiner = e }
+func (s *Server) SetExaminer(e Examiner) { s.reporter.examiner, s.starter.examiner = e, e }
 
 // GRPCOptions are what the gRPC server must be made with.
 func (s *Server) GRPCOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(s.unary),
-		grpc.ChainStreamInterceptor(s.stream),
+		grpc.ChainUnaryInterceptor(s.interceptor.unary),
+		grpc.ChainStreamInterceptor(s.interceptor.stream),
 		grpc.ForceServerCodecV2(frameCodec{}),
 		// A watcher whose host is gone is noticed, and watchers may ask as often as every 5 s.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
@@ -160,9 +171,9 @@ func (s *Server) GRPCOptions() []grpc.ServerOption {
 
 // Register adds the services, health and reflection to a gRPC server.
 func (s *Server) Register(g *grpc.Server) {
-	sentinelv1.RegisterSentinelServiceServer(g, s)
-	sentinelv1.RegisterAdminServiceServer(g, s)
-	sentinelv1.RegisterClusterServiceServer(g, s)
+	sentinelv1.RegisterSentinelServiceServer(g, s.sentinel)
+	sentinelv1.RegisterAdminServiceServer(g, s.admin)
+	sentinelv1.RegisterClusterServiceServer(g, s.cluster)
 
 	healthv1.RegisterHealthServer(g, s.health)
 	reflection.Register(g)
@@ -172,7 +183,7 @@ func (s *Server) Register(g *grpc.Server) {
 // watch, so that the gRPC server can stop. It is called once.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.health.Shutdown()
-	defer close(s.closing)
+	defer close(s.watchLoop.closing)
 	tick := time.NewTicker(healthEvery)
 	defer tick.Stop()
 	for {
@@ -189,7 +200,7 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) look() {
 	_, age, err := s.node.Local()
 	if err == nil {
-		s.contact.note(age)
+		s.watchLoop.contact.note(age)
 	}
 	s.serving("", err == nil)
 	s.serving(healthAdmin, err == nil && s.node.Status().LeaderID != "")
@@ -203,64 +214,25 @@ func (s *Server) serving(service string, yes bool) {
 	s.health.SetServingStatus(service, status)
 }
 
-// read returns the state at the wanted consistency, and its age in milliseconds as answers have it.
-func (s *Server) read(ctx context.Context, c sentinelv1.Consistency) (*raftfsm.State, int64, error) {
-	if c == sentinelv1.Consistency_CONSISTENCY_LOCAL {
-		st, age, err := s.node.Local()
-		if err != nil {
-			return nil, 0, s.readError(err)
-		}
-		return st, contactMs(age), nil
-	}
-	if _, known := sentinelv1.Consistency_name[int32(c)]; !known {
-		return nil, 0, invalid("consistency: %d is not a valid value", c)
-	}
-	if silence, deaf := s.silence(); deaf {
-		return nil, 0, s.noContact(silence)
-	}
-	st, err := s.node.Read(ctx)
-	if err != nil {
-		return nil, 0, s.readError(err)
-	}
-	return st, 0, nil
-}
-
-// Freshest returns the state that a leader confirms, if one does within leaderSilence, and else this node's own. It never fails.
+// Freshest returns the state that a leader confirms within two seconds, or else this node's own
+// state, in which case local is true. It never fails.
 func (s *Server) Freshest(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
-	if c != sentinelv1.Consistency_CONSISTENCY_LOCAL {
-		ctx, cancel := context.WithTimeout(ctx, leaderSilence)
-		defer cancel()
-		if st, age, err := s.read(ctx, c); err == nil {
-			return st, age, false
-		}
-	}
-	return s.node.State(), contactMs(s.node.Status().LastContact), true
+	return s.reader.Freshest(ctx, c)
 }
 
-// silence is for how long this node has heard no leader. deaf means that a read does not wait for one any more: with every timing an
-// election takes less, and a LOCAL answer now serves the caller better.
-func (s *Server) silence() (d time.Duration, deaf bool) {
-	d = s.node.LastContact()
-	if d < 0 {
-		d = time.Since(s.began)
-	}
-	return d, d > leaderSilence
+// Findings returns the status without its Verdict field, and the unsorted findings for that field.
+func (s *Server) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, *doctor.List) {
+	return s.reporter.Findings(ctx, req)
 }
 
-func (s *Server) noContact(silence time.Duration) error {
-	if s.node.Status().Role == roleRemoved {
-		return wasRemoved()
-	}
-	return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
-		"this node has had no contact with a leader for %v; nothing was changed. Try again, or read with LOCAL consistency", silence.Round(100*time.Millisecond))
+// Switchover starts a switchover and returns as soon as it is committed. The result is the first
+// response of the SwitchoverMaster RPC. Switchover does not check the caller's permissions.
+func (s *Server) Switchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
+	return s.starter.Switchover(ctx, req)
 }
 
-func contactMs(d time.Duration) int64 {
-	if d < 0 {
-		return -1
-	}
-	return d.Milliseconds()
-}
+// ShareUsers lets the users in the node's current state log in. Call it after every state change.
+func (s *Server) ShareUsers() { s.users.ShareUsers() }
 
-// view adds this node's observations to a state.
-func (s *Server) view(st *raftfsm.State) view { return view{st: st, fleet: s.fleet, now: time.Now()} }
+// BundleFiles returns the API's files for a bug report. They contain no secrets.
+func (s *Server) BundleFiles() []BundleFile { return s.bundle.BundleFiles() }

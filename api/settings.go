@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/options"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -10,8 +11,8 @@ import (
 )
 
 // GetSettings returns the settings of the whole cluster.
-func (s *Server) GetSettings(ctx context.Context, req *sentinelv1.GetSettingsRequest) (*sentinelv1.GetSettingsResponse, error) {
-	st, age, err := s.read(ctx, req.GetConsistency())
+func (s *adminService) GetSettings(ctx context.Context, req *sentinelv1.GetSettingsRequest) (*sentinelv1.GetSettingsResponse, error) {
+	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
 	}
@@ -28,13 +29,13 @@ func settings(s raftfsm.Settings) *sentinelv1.Settings {
 }
 
 // UpdateSettings changes the settings that the request has.
-func (s *Server) UpdateSettings(ctx context.Context, req *sentinelv1.UpdateSettingsRequest) (*sentinelv1.UpdateSettingsResponse, error) {
+func (s *adminService) UpdateSettings(ctx context.Context, req *sentinelv1.UpdateSettingsRequest) (*sentinelv1.UpdateSettingsResponse, error) {
 	configure, wanted := &raftlogv1.Configure{}, req.GetSettings()
 	if wanted == nil {
 		wanted = &sentinelv1.Settings{}
 	}
 	if ms := wanted.GetRemoveDeadNodesAfterMs(); ms%1000 != 0 {
-		return nil, invalid("settings: remove_dead_nodes_after_ms: %d is not allowed; expected a whole number of seconds", ms)
+		return nil, apierror.Invalid("settings: remove_dead_nodes_after_ms: %d is not allowed; expected a whole number of seconds", ms)
 	}
 	values := options.SettingValues(wanted)
 	for _, f := range []struct {
@@ -51,20 +52,20 @@ func (s *Server) UpdateSettings(ctx context.Context, req *sentinelv1.UpdateSetti
 		}
 	}
 	if len(configure.GetSettings()) == 0 {
-		return nil, invalid("settings: nothing to set; valid fields are resolve_hostnames, announce_hostnames, failover_brake_percent, remove_dead_nodes_after_ms")
+		return nil, apierror.Invalid("settings: nothing to set; valid fields are resolve_hostnames, announce_hostnames, failover_brake_percent, remove_dead_nodes_after_ms")
 	}
-	base, err := s.fresh(ctx)
+	base, err := s.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := s.committer.carryOut(ctx, base, change{
 		command:  &raftlogv1.Command{Op: &raftlogv1.Command_Configure{Configure: configure}},
 		validate: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.record(ctx, "configure", "", out, req.GetValidateOnly())
+	s.committer.record(ctx, "configure", "", out, req.GetValidateOnly())
 	return &sentinelv1.UpdateSettingsResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Settings: settings(out.st.Settings()),
 	}, nil

@@ -19,9 +19,21 @@ import (
 // maxStatus bounds another node's status with all findings, in bytes.
 const maxStatus = 64 << 20
 
+// statusReporter builds this node's status and merges it with those of the other members.
+type statusReporter struct {
+	node      Node
+	failovers Failovers
+	fleet     Fleet
+	version   string
+	reader    *stateReader
+	forwarder *forwarder
+	// examiner is nil unless [Server.SetExaminer] was called.
+	examiner Examiner
+}
+
 // GetStatus is this node's account of itself, together with what the leader and the other members find wrong. It always answers.
-func (s *Server) GetStatus(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
-	out, list := s.Findings(ctx, req)
+func (s *clusterService) GetStatus(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
+	out, list := s.reporter.Findings(ctx, req)
 	if !req.GetAllFindings() || !forwarded(ctx) { // a node that wants all may drop a cause, which it has examined anew
 		list.Order()
 	}
@@ -36,11 +48,11 @@ func (s *Server) GetStatus(ctx context.Context, req *sentinelv1.GetStatusRequest
 }
 
 // Findings returns a status without its verdict, and the findings for that in no order.
-func (s *Server) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, *doctor.List) {
-	here := s.node.Status()
+func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, *doctor.List) {
+	here := r.node.Status()
 	leads := here.Role == RoleLeader
 	local := req.GetConsistency() == sentinelv1.Consistency_CONSISTENCY_LOCAL
-	out, list := s.status(leads || !forwarded(ctx) && (local || here.LeaderID == ""), req.GetNames())
+	out, list := r.status(leads || !forwarded(ctx) && (local || here.LeaderID == ""), req.GetNames())
 	if !forwarded(ctx) {
 		list.Add(doctor.JudgeLeader(here))
 	}
@@ -49,18 +61,18 @@ func (s *Server) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest)
 		return out, list
 	}
 	question := &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, Names: req.GetNames(), AllFindings: req.GetAllFindings()}
-	st, leader := s.node.State(), out
+	st, leader := r.node.State(), out
 	var asking sync.WaitGroup
 	if !leads {
-		asking.Go(func() { leader = s.leaderStatus(ctx, question) })
+		asking.Go(func() { leader = r.leaderStatus(ctx, question) })
 	}
-	accounts, silent := s.accounts(ctx, st, question)
+	accounts, silent := r.accounts(ctx, st, question)
 	asking.Wait()
 	delete(silent, leader.GetRaftId())
 	switch {
 	case leads || leader == nil:
 	case leader.GetVerdict() == nil: // of v0.10.0 or older
-		_, list = s.status(true, req.GetNames())
+		_, list = r.status(true, req.GetNames())
 		list.Partial = true
 		list.Add(listOf(leader).Findings)
 	default: // the leader's come first: it says why a master that is down is not replaced
@@ -88,8 +100,8 @@ func (s *Server) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest)
 }
 
 // leaderStatus is the leader's account of itself; nil where none leads or it does not answer soon.
-func (s *Server) leaderStatus(ctx context.Context, question *sentinelv1.GetStatusRequest) *sentinelv1.GetStatusResponse {
-	return askTheLeader(ctx, s, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) *sentinelv1.GetStatusResponse {
+func (r *statusReporter) leaderStatus(ctx context.Context, question *sentinelv1.GetStatusRequest) *sentinelv1.GetStatusResponse {
+	return askTheLeader(ctx, r.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) *sentinelv1.GetStatusResponse {
 		out, err := leader.GetStatus(ctx, question, grpc.MaxCallRecvMsgSize(maxStatus))
 		if err != nil || out.GetRole() != sentinelv1.NodeRole_NODE_ROLE_LEADER {
 			return nil
@@ -100,34 +112,34 @@ func (s *Server) leaderStatus(ctx context.Context, question *sentinelv1.GetStatu
 
 // status is what this node knows by itself. Whether failovers would succeed is judged by the leader, who hears the voters; another
 // node judges only where it alone is asked.
-func (s *Server) status(judges bool, names []string) (*sentinelv1.GetStatusResponse, *doctor.List) {
-	st, status := s.node.State(), s.node.Status()
+func (r *statusReporter) status(judges bool, names []string) (*sentinelv1.GetStatusResponse, *doctor.List) {
+	st, status := r.node.State(), r.node.Status()
 	masters, _ := MastersNamed(st, names) // a name that is not known is passed over
 	out := &sentinelv1.GetStatusResponse{
 		ClusterId: status.ClusterID, Revision: st.Index(), AgeMs: contactMs(status.LastContact), ClusterName: st.Cluster().Name,
 		NodeId: status.NodeID, RaftId: status.RaftID, Role: RoleMessage(status), LeaderRaftId: status.LeaderID,
 		Term: status.Term, CommitIndex: status.CommitIndex, AppliedIndex: status.AppliedIndex,
-		Members: uint32(len(st.Servers())), Voters: uint32(st.Voters()), Loading: status.Loading, Version: s.version,
+		Members: uint32(len(st.Servers())), Voters: uint32(st.Voters()), Loading: status.Loading, Version: r.version,
 		FeatureLevel: st.FeatureLevel(), FsyncP50Ms: float64(status.FsyncP50) / float64(time.Millisecond),
-		Masters: uint32(len(masters)), Epoch: st.Epoch(), Heard: status.Heard, UptimeMs: time.Since(s.began).Milliseconds(),
+		Masters: uint32(len(masters)), Epoch: st.Epoch(), Heard: status.Heard, UptimeMs: time.Since(r.reader.began).Milliseconds(),
 		Drained: st.DrainedNodes(), Versions: runningVersions(st),
 	}
-	if s.fleet != nil {
-		out.InstancesProbed = uint32(s.fleet.Probed())
+	if r.fleet != nil {
+		out.InstancesProbed = uint32(r.fleet.Probed())
 	}
 	if status.LeaderID != "" {
 		out.LeaderNodeId = st.NodeName(status.LeaderID)
 	}
-	v, unjudged := s.view(st), 0
+	v, unjudged := r.reader.view(st), 0
 	found := doctor.JudgeMember(st, status)
 	for _, m := range masters {
 		count(out, v, m)
 		w := doctor.Watched{
 			Now: v.now, State: st, Master: m, Node: status.NodeID, Leads: status.Role == RoleLeader, Seen: v.seen,
-			Successor: func() raftfsm.Addr { return s.failovers.Glance(st, m).Choice.Best },
+			Successor: func() raftfsm.Addr { return r.failovers.Glance(st, m).Choice.Best },
 		}
 		if judges {
-			w.Ready = new(s.failovers.Ready(st, m))
+			w.Ready = new(r.failovers.Ready(st, m))
 			countReadiness(out, m, *w.Ready)
 		}
 		found = append(found, doctor.JudgeMaster(w)...)
@@ -135,8 +147,8 @@ func (s *Server) status(judges bool, names []string) (*sentinelv1.GetStatusRespo
 			unjudged++
 		}
 	}
-	if s.fleet != nil {
-		found = append(found, doctor.JudgeProbes(status.NodeID, unjudged, len(masters), s.fleet.Withheld())...)
+	if r.fleet != nil {
+		found = append(found, doctor.JudgeProbes(status.NodeID, unjudged, len(masters), r.fleet.Withheld())...)
 	}
 	all := problems{st: st, led: isLed(out)}
 	for i := range found {
@@ -146,10 +158,10 @@ func (s *Server) status(judges bool, names []string) (*sentinelv1.GetStatusRespo
 	all.report(out)
 	list := &doctor.List{}
 	list.Add(found)
-	if s.examiner != nil {
-		list.Add(s.examiner.Own())
+	if r.examiner != nil {
+		list.Add(r.examiner.Own())
 		if status.Role == RoleLeader {
-			list.Add(s.examiner.Remembered(masters))
+			list.Add(r.examiner.Remembered(masters))
 		}
 	}
 	return out, list
@@ -211,4 +223,31 @@ func runningVersions(st *raftfsm.State) []*sentinelv1.RunningVersion {
 		out[at].NodeIds = append(out[at].NodeIds, n.NodeID)
 	}
 	return out
+}
+
+// accounts returns the other members' own statuses, and why there is none of those that do not answer soon, both by Raft id.
+func (r *statusReporter) accounts(
+	ctx context.Context, st *raftfsm.State, question *sentinelv1.GetStatusRequest,
+) (accounts map[string]*sentinelv1.GetStatusResponse, silent map[string]string) {
+	accounts, silent = map[string]*sentinelv1.GetStatusResponse{}, map[string]string{}
+	var mu sync.Mutex
+	errs := r.forwarder.askOthers(ctx, st, askMember, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
+		account, err := sentinelv1.NewClusterServiceClient(conn).GetStatus(ctx, question, grpc.MaxCallRecvMsgSize(maxStatus))
+		if err == nil && account.GetRaftId() == n.RaftID {
+			mu.Lock()
+			defer mu.Unlock()
+			accounts[n.RaftID] = account
+		}
+		return err
+	})
+	for n := range st.Nodes() {
+		switch err, asked := errs[n.NodeID]; {
+		case !asked || accounts[n.RaftID] != nil || n.RaftID == r.node.Status().RaftID:
+		case err != nil:
+			silent[n.RaftID] = Silence(err, askMember)
+		default:
+			silent[n.RaftID] = "a different node is running at its address"
+		}
+	}
+	return accounts, silent
 }

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/detector"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -60,7 +61,7 @@ func messages[T interface{ GetFailover() *sentinelv1.Failover }](recv func() (T,
 		case errors.Is(err, io.EOF):
 			return "end"
 		case err != nil:
-			return ReasonOf(err).String()
+			return apierror.ReasonOf(err).String()
 		}
 		return progressOf(m.GetFailover())
 	}
@@ -278,16 +279,6 @@ func TestSwitchoverThatNeedsNothing(t *testing.T) {
 	// A paused master may be switched over by hand.
 	if first, _, err = r.switchover(t); err != nil || !first.GetChanged() || len(first.GetWarnings()) != 1 {
 		t.Errorf("paused: got %v, %v; want no error, changed true, number of warnings 1", first, err)
-	}
-}
-
-func TestVersionsThatPauseWrites(t *testing.T) {
-	for version, want := range map[string]bool{
-		"2.8.24": false, "5.0.14": false, "6.0.16": false, "6.2.0": true, "6.10.1": true, "7.0.15": true, "9.0.0": true, "255.255.255": true, "odd": true,
-	} {
-		if got := pausesWrites(version); got != want {
-			t.Errorf("%s: got %t; want %v", version, got, want)
-		}
 	}
 }
 

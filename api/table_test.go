@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -17,7 +18,7 @@ func TestEveryRefusalHasItsReason(t *testing.T) {
 			t.Errorf("code %d is not in the table", c)
 		}
 		err := refused(raftfsm.Refusal{Code: c, Detail: "why"})
-		if r := ReasonOf(err); r == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED || r == sentinelv1.ErrorReason_ERROR_REASON_INTERNAL {
+		if r := apierror.ReasonOf(err); r == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED || r == sentinelv1.ErrorReason_ERROR_REASON_INTERNAL {
 			t.Errorf("code %d: reason %v; want not %v, not %v", c, r, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, sentinelv1.ErrorReason_ERROR_REASON_INTERNAL)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/detector"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -20,8 +22,8 @@ import (
 )
 
 // watched is the inspection of an instance that three Sentinels watch, two of them from one host.
-func watched() Inspection {
-	return Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster, RunID: "run1"}, Sentinels: []ActiveSentinel{
+func watched() preflight.Inspection {
+	return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster, RunID: "run1"}, Sentinels: []preflight.ActiveSentinel{
 		{Host: "10.0.0.9", ID: "bb"}, {Host: "10.0.0.8", ID: "aa"}, {Host: "10.0.0.9", ID: "bb"}, {Host: "10.0.0.9", ID: "cc"}, {Host: "10.0.0.8", ID: "aa"},
 	}}
 }
@@ -32,23 +34,23 @@ func TestSentinelsActive(t *testing.T) {
 	const who = "10.0.0.8 (aa), 10.0.0.9 (bb), 10.0.0.9 (cc)"
 	for _, c := range []struct {
 		name   string
-		seen   Inspection
+		seen   preflight.Inspection
 		given  string
 		reason string // of the pause; "" for none
 		warns  string
 	}{
-		{"nobody", Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, "", "", ""},
+		{"nobody", preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, "", "", ""},
 		{"three", watched(), "", "Redis Sentinels are still monitoring this master: " + who + "; stop them, then resume", "m was added in the paused state: Redis Sentinels"},
 		{"a reason of its own", watched(), "imported", "imported", ""},
 		{
 			"no address",
-			Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, Sentinels: []ActiveSentinel{{}}},
+			preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, Sentinels: []preflight.ActiveSentinel{{}}},
 			"",
 			"Redis Sentinels are still monitoring this master: one at an unknown address; stop them, then resume", "was added in the paused state",
 		},
 		{
 			"no right to ask",
-			Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, SentinelsUnknown: "NOPERM"},
+			preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, SentinelsUnknown: "NOPERM"},
 			"",
 			"", "could not check whether Redis Sentinels are monitoring 10.0.0.1:6379: NOPERM",
 		},
@@ -114,17 +116,17 @@ func metaOf(err error) map[string]string {
 // TestResumeIsVisited: a resume is refused for what would stand in the way of a failover. Force overrides Sentinels and nothing else,
 // incomplete everything else, and what was overridden is in the answer and in the event.
 func TestResumeIsVisited(t *testing.T) {
-	up := func(change func(*Inspection)) Inspection {
-		i := Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}
+	up := func(change func(*preflight.Inspection)) preflight.Inspection {
+		i := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}
 		change(&i)
 		return i
 	}
-	good := up(func(*Inspection) {})
-	locked := func(why string) Inspection { return Inspection{AuthRejected: why} }
+	good := up(func(*preflight.Inspection) {})
+	locked := func(why string) preflight.Inspection { return preflight.Inspection{AuthRejected: why} }
 	const both = ": nothing was changed"
 	for _, c := range []struct {
 		name              string
-		master, replica   Inspection
+		master, replica   preflight.Inspection
 		reason            sentinelv1.ErrorReason // unspecified: not refused
 		force, incomplete bool                   // what it takes
 		never             bool
@@ -136,13 +138,13 @@ func TestResumeIsVisited(t *testing.T) {
 			name: "Sentinels on a replica alone", master: good, replica: watched(), reason: sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
 			force: true,
 			says:  []string{"Redis Sentinels are still monitoring m: 10.0.0.7:26379, 10.0.0.8:26379, 10.0.0.9 (cc), 10.9.0.9:26380; stop them first"},
-			end:   both + ForceHint,
+			end:   both + apierror.ForceHint,
 		},
 		{
 			name: "login", master: locked("NOAUTH"), replica: good, reason: sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
 			incomplete: true,
 			says:       []string{"authentication failed on 10.0.0.1:6379 (NOAUTH); set the password first: sentinelctl set m auth-pass=-"},
-			end:        both + incompleteHint,
+			end:        both + preflight.IncompleteHint,
 		},
 		{
 			name: "login at all that answer", master: locked("NOAUTH"), replica: locked("WRONGPASS"),
@@ -150,16 +152,16 @@ func TestResumeIsVisited(t *testing.T) {
 			says: []string{"10.0.0.1:6379 (NOAUTH), 10.0.0.2:6379 (WRONGPASS)"}, end: both,
 		},
 		{
-			name: "commands", master: good, replica: up(func(i *Inspection) { i.Lacks = []string{"config", "role"} }),
+			name: "commands", master: good, replica: up(func(i *preflight.Inspection) { i.Lacks = []string{"config", "role"} }),
 			reason: sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING, incomplete: true,
-			says: []string{"10.0.0.2:6379 (config, role)", "sentinelctl set m rename-command="}, end: both + incompleteHint,
+			says: []string{"10.0.0.2:6379 (config, role)", "sentinelctl set m rename-command="}, end: both + preflight.IncompleteHint,
 		},
 		{
 			name: "everything", master: locked("WRONGPASS"), replica: watched(), reason: sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
 			force: true, incomplete: true, says: []string{"10.0.0.8:26379", "authentication failed on 10.0.0.1:6379"}, end: both,
 		},
 		{
-			name: "no rights", master: good, replica: up(func(i *Inspection) { i.SentinelsUnknown, i.LacksUnknown = "NOPERM a", "NOPERM b" }),
+			name: "no rights", master: good, replica: up(func(i *preflight.Inspection) { i.SentinelsUnknown, i.LacksUnknown = "NOPERM a", "NOPERM b" }),
 			says: []string{"NOPERM a", "NOPERM b"},
 		},
 	} {
@@ -350,9 +352,9 @@ func TestResumeBlind(t *testing.T) {
 // locked is an inspector of instances that want a password, and that Sentinels watch.
 type locked struct{ fakeInspector }
 
-func (locked) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.Options) (Inspection, error) {
+func (locked) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
 	if o.AuthPass.IsZero() {
-		return Inspection{AuthRejected: "NOAUTH"}, nil
+		return preflight.Inspection{AuthRejected: "NOAUTH"}, nil
 	}
 	return watched(), nil
 }
@@ -433,8 +435,8 @@ func TestOrdersWhileSentinelsAreActive(t *testing.T) {
 
 // TestOnlyAMasterIsAdopted: clients would be sent to what is named, and could not write to a replica.
 func TestOnlyAMasterIsAdopted(t *testing.T) {
-	replica := Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica, MasterHost: "10.0.0.1", MasterPort: 6379}}
-	master := Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}
+	replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica, MasterHost: "10.0.0.1", MasterPort: 6379}}
+	master := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}
 	for _, c := range []struct {
 		name   string
 		adopt  string

@@ -5,9 +5,12 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/access"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -29,36 +32,50 @@ func sharedUsers(st *raftfsm.State) acl.Users {
 	return users
 }
 
+// userManager changes the cluster's users and keeps the node's [access.Gate] up to date.
+type userManager struct {
+	node      Node
+	access    *access.Gate
+	usersFile func() string
+	reader    *stateReader
+	committer *committer
+	// shared holds the cluster users that were last passed to access.
+	shared struct {
+		sync.Mutex
+		users []raftfsm.User
+	}
+}
+
 // ListUsers lists who may log in on this node.
-func (s *Server) ListUsers(context.Context, *sentinelv1.ListUsersRequest) (*sentinelv1.ListUsersResponse, error) {
+func (s *adminService) ListUsers(context.Context, *sentinelv1.ListUsersRequest) (*sentinelv1.ListUsersResponse, error) {
 	st := s.node.State()
 	out := &sentinelv1.ListUsersResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index()}
 	users := s.access.Users()
 	for _, name := range users.Names() {
 		u, _ := users.Get(name)
-		out.Users = append(out.Users, s.userMessage(u))
+		out.Users = append(out.Users, s.users.userMessage(u))
 	}
 	return out, nil
 }
 
-func (s *Server) userMessage(u acl.User) *sentinelv1.User {
-	return &sentinelv1.User{Name: u.Name, Rules: strings.TrimPrefix(u.String(), "user "+u.Name+" "), FromFile: s.access.OfFile(u.Name)}
+func (um *userManager) userMessage(u acl.User) *sentinelv1.User {
+	return &sentinelv1.User{Name: u.Name, Rules: strings.TrimPrefix(u.String(), "user "+u.Name+" "), FromFile: um.access.OfFile(u.Name)}
 }
 
 // SetUser adds a user, or changes one.
-func (s *Server) SetUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
-	return RetryStale(func() (*sentinelv1.SetUserResponse, error) { return s.setUser(ctx, req) })
+func (s *adminService) SetUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
+	return RetryStale(func() (*sentinelv1.SetUserResponse, error) { return s.users.setUser(ctx, req) })
 }
 
-func (s *Server) setUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
+func (um *userManager) setUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
 	name := req.GetName()
 	if err := acl.CheckName(name); err != nil {
-		return nil, invalid("%v", err)
+		return nil, apierror.Invalid("%v", err)
 	}
-	if err := s.ofCluster(name); err != nil {
+	if err := um.ofCluster(name); err != nil {
 		return nil, err
 	}
-	base, err := s.fresh(ctx)
+	base, err := um.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -69,72 +86,72 @@ func (s *Server) setUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*
 	}
 	next, err := u.With(req.GetRules()...)
 	if err != nil {
-		return nil, invalid("%v", err)
+		return nil, apierror.Invalid("%v", err)
 	}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := um.committer.carryOut(ctx, base, change{
 		command:  &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: next.String()}}},
 		validate: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.ShareUsers()
-	s.record(ctx, "set user "+name, "", out, req.GetValidateOnly())
+	um.ShareUsers()
+	um.committer.record(ctx, "set user "+name, "", out, req.GetValidateOnly())
 	return &sentinelv1.SetUserResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, User: s.userMessage(next),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, User: um.userMessage(next),
 	}, nil
 }
 
 // RemoveUser removes a user. An unknown name is no error.
-func (s *Server) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
+func (s *adminService) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
 	if req.GetName() == acl.DefaultUser {
-		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
 			"the default user cannot be removed, because the cluster would then accept clients without a password; "+
 				"nothing was changed. To disable the user, first create another administrator, then run: sentinelctl user set default off")
 	}
-	return RetryStale(func() (*sentinelv1.RemoveUserResponse, error) { return s.removeUser(ctx, req) })
+	return RetryStale(func() (*sentinelv1.RemoveUserResponse, error) { return s.users.removeUser(ctx, req) })
 }
 
-func (s *Server) removeUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
-	if err := s.ofCluster(req.GetName()); err != nil {
+func (um *userManager) removeUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
+	if err := um.ofCluster(req.GetName()); err != nil {
 		return nil, err
 	}
-	base, err := s.fresh(ctx)
+	base, err := um.reader.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.carryOut(ctx, base, change{
+	out, err := um.committer.carryOut(ctx, base, change{
 		command:  &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: req.GetName()}}},
 		validate: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.ShareUsers()
-	s.record(ctx, "remove user "+req.GetName(), "", out, req.GetValidateOnly())
+	um.ShareUsers()
+	um.committer.record(ctx, "remove user "+req.GetName(), "", out, req.GetValidateOnly())
 	return &sentinelv1.RemoveUserResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
 // ShareUsers lets the users of the node's present state log in. It is called after each change of the state, and before a change of users is answered.
 // It reads the state under its lock, so that a caller who comes late does not bring back a user that was removed meanwhile.
-func (s *Server) ShareUsers() {
-	s.shared.Lock()
-	defer s.shared.Unlock()
-	if st := s.node.State(); !s.access.Known() || !slices.Equal(st.Users(), s.shared.users) {
-		s.shared.users = st.Users()
-		s.access.Share(sharedUsers(st))
+func (um *userManager) ShareUsers() {
+	um.shared.Lock()
+	defer um.shared.Unlock()
+	if st := um.node.State(); !um.access.Known() || !slices.Equal(st.Users(), um.shared.users) {
+		um.shared.users = st.Users()
+		um.access.Share(sharedUsers(st))
 	}
 }
 
 // ofCluster refuses to change a user that is defined in this node's own file.
-func (s *Server) ofCluster(name string) error {
-	if !s.access.OfFile(name) {
+func (um *userManager) ofCluster(name string) error {
+	if !um.access.OfFile(name) {
 		return nil
 	}
 	file := "this node's configuration file or ACL file"
-	if s.usersFile != nil {
-		file = cmp.Or(s.usersFile(), file)
+	if um.usersFile != nil {
+		file = cmp.Or(um.usersFile(), file)
 	}
-	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
-		"user %s is defined in %s; change it there and reload the file (ACL LOAD or SIGHUP)", echo(name), file)
+	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+		"user %s is defined in %s; change it there and reload the file (ACL LOAD or SIGHUP)", apierror.Echo(name), file)
 }

@@ -39,14 +39,14 @@ func TestTwoChangesOfUsersAtOnce(t *testing.T) {
 	r := newHarness(t, func(o *Options) { n.Node, o.Node, o.Access = o.Node, n, access.New(o.Log) })
 	r.node.SetFeatureLevel(t, raftfsm.Level)
 	n.meanwhile = func() {
-		if out, err := r.server.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "ada"}); !out.GetChanged() {
+		if out, err := r.server.admin.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "ada"}); !out.GetChanged() {
 			t.Errorf("ada was not removed: %v", err)
 		}
 	}
-	if _, err := r.server.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "ada", Rules: []string{"on", ">hush", "+@all"}}); err != nil {
+	if _, err := r.server.admin.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "ada", Rules: []string{"on", ">hush", "+@all"}}); err != nil {
 		t.Fatal(err)
 	}
-	if r.server.access.Users().Defines("ada") {
+	if r.server.auth.access.Users().Defines("ada") {
 		t.Error("ada is removed from the cluster, and may log in on this node")
 	}
 }
@@ -54,12 +54,12 @@ func TestTwoChangesOfUsersAtOnce(t *testing.T) {
 func TestDefaultUserCannotBeRemoved(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Access = access.New(o.Log) })
 	r.node.SetFeatureLevel(t, raftfsm.Level)
-	if _, err := r.server.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "default", Rules: []string{">hush"}}); err != nil {
+	if _, err := r.server.admin.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "default", Rules: []string{">hush"}}); err != nil {
 		t.Fatal(err)
 	}
-	_, err := r.server.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "default"})
+	_, err := r.server.admin.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "default"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED)
-	if r.server.access.Users().Default().Open() {
+	if r.server.auth.access.Users().Default().Open() {
 		t.Error("the default user needs no password")
 	}
 }

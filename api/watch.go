@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -49,16 +50,25 @@ type watch interface {
 	beat(st *raftfsm.State, age time.Duration) error
 }
 
+// watchLoop drives watches. Each watch runs in the goroutine of its own stream.
+type watchLoop struct {
+	node    Node
+	contact contact
+	errs    *errorMapper
+	// closing is closed when the server stops, which ends all watches.
+	closing chan struct{}
+}
+
 // follow steps with each new state, and when the leader is lost or found, until the caller leaves, a message cannot be
 // sent, or this node cannot answer any more. It beats every progressEvery.
-func (s *Server) follow(ctx context.Context, w watch) error {
+func (l *watchLoop) follow(ctx context.Context, w watch) error {
 	tick := time.NewTicker(progressEvery)
 	defer tick.Stop()
 	for due := false; ; {
-		changed, turned := s.node.Changed(), s.contact.turn()
-		st, age, err := s.node.Local()
+		changed, turned := l.node.Changed(), l.contact.turn()
+		st, age, err := l.node.Local()
 		if err != nil {
-			return s.readError(err)
+			return l.errs.readError(err)
 		}
 		if err := w.step(st, age); err != nil {
 			return err
@@ -75,24 +85,12 @@ func (s *Server) follow(ctx context.Context, w watch) error {
 		case <-tick.C:
 			due = true
 		case <-ctx.Done():
-			return s.readError(context.Cause(ctx))
-		case <-s.closing:
-			return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_STOPPING,
+			return l.errs.readError(context.Cause(ctx))
+		case <-l.closing:
+			return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_STOPPING,
 				"this node is shutting down; resume the watch on another node")
 		}
 	}
-}
-
-// WatchMasters follows the state.
-func (s *Server) WatchMasters(req *sentinelv1.WatchMastersRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchMastersResponse]) error {
-	for _, name := range req.GetNames() {
-		if err := raftfsm.CheckName(name); err != nil {
-			return invalid("names: %v", err)
-		}
-	}
-	return s.follow(stream.Context(), &masterWatch{
-		hub: s.hub, stream: stream, names: req.GetNames(), cluster: req.GetAfterClusterId(), sent: req.GetAfterRevision(),
-	})
 }
 
 // masterWatch is one watch. It holds no value: what changed since sent is read from the state each time.
@@ -168,17 +166,6 @@ func (w *masterWatch) beat(_ *raftfsm.State, age time.Duration) error {
 		ClusterId: w.cluster, Revision: w.sent,
 		Update: &sentinelv1.WatchMastersResponse_Progress{Progress: &sentinelv1.WatchProgress{AgeMs: contactMs(age)}},
 	})
-}
-
-// WatchEvents follows the events.
-func (s *Server) WatchEvents(req *sentinelv1.WatchEventsRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchEventsResponse]) error {
-	w := &eventWatch{hub: s.hub, stream: stream, master: req.GetMaster()}
-	if after := req.GetAfter(); after != nil {
-		w.placed = true
-		w.cluster = after.GetClusterId()
-		w.after = raftfsm.Cursor{Index: after.GetIndex(), Ordinal: after.GetOrdinal()}
-	}
-	return s.follow(stream.Context(), w)
 }
 
 // eventWatch is one watch of events.

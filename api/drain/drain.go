@@ -1,0 +1,231 @@
+// Package drain moves the masters off a host and puts the host's instances into maintenance mode.
+// It decides the order of the steps and which instances must stay in service. A drain stores no
+// state, and every step is idempotent, so an interrupted drain can be repeated on any node.
+package drain
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// drainParallel is the number of groups that are drained at the same time.
+const drainParallel = 8
+
+// Cluster is the set of operations that a drain is built from. Its methods retry transient errors.
+type Cluster interface {
+	// Group returns a master and its replicas that are eligible for promotion, best first. The
+	// master is nil if it has been removed.
+	Group(ctx context.Context, name string) (*raftfsm.Master, []raftfsm.Addr, error)
+	// BeginSwitchover returns as soon as the switchover is committed.
+	BeginSwitchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error)
+	// AwaitSwitchover waits for a switchover of the named master and returns its last known record.
+	AwaitSwitchover(ctx context.Context, name string, first *sentinelv1.SwitchoverMasterResponse) (*sentinelv1.Failover, error)
+	// ExtendMaintenance puts an instance into maintenance mode. An existing maintenance keeps its
+	// reason and is never shortened.
+	ExtendMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error)
+	// Observe returns this node's latest observation of an instance, or the zero value.
+	Observe(a raftfsm.Addr) detector.Observation
+}
+
+// Drain is one drain of a host.
+type Drain struct {
+	Cluster Cluster
+	// Request must have been validated.
+	Request *sentinelv1.DrainHostRequest
+	Host    Host
+	// ID identifies the drain. The operation IDs of its switchovers are derived from it.
+	ID string
+	// Report is called with the result for each instance, from several goroutines.
+	Report func(*sentinelv1.DrainHostResponse)
+}
+
+// Run drains the groups of the named masters and returns the first error. After an error, groups
+// that have been started are finished, but no other group is started.
+func (d *Drain) Run(ctx context.Context, names []string) error {
+	starting, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var g errgroup.Group
+	g.SetLimit(drainParallel)
+	for _, name := range names {
+		g.Go(func() error {
+			if starting.Err() != nil {
+				return nil
+			}
+			err := d.group(ctx, name)
+			if err != nil {
+				stop(err)
+			}
+			return err
+		})
+	}
+	_ = g.Wait() // The cause is the first error, unless ctx was canceled before it.
+	return context.Cause(starting)
+}
+
+// group drains the instances of one master: the master moves elsewhere first, then the replicas on the host are put into maintenance
+// one by one, the old master last.
+func (d *Drain) group(ctx context.Context, name string) error {
+	m, able, err := d.Cluster.Group(ctx, name)
+	if err != nil || m == nil {
+		return err
+	}
+	var moved *sentinelv1.DrainHostResponse
+	if master, _ := m.Instance(m.Address); d.Host.Has(master) {
+		if moved, able, err = d.switchOver(ctx, m, able); err != nil {
+			return err
+		}
+	}
+	for _, in := range m.Replicas() {
+		if !d.Host.Has(in) {
+			continue
+		}
+		result := &sentinelv1.DrainHostResponse{Master: name, Instance: address(in.Addr)}
+		if able, err = d.take(ctx, m, in.Addr, able, result); err != nil {
+			return err
+		}
+		d.Report(result)
+	}
+	if moved == nil {
+		return nil
+	}
+	if moved.GetRefusal() == "" {
+		if _, err = d.take(ctx, m, m.Address, able, moved); err != nil {
+			return err
+		}
+	}
+	d.Report(moved)
+	return nil
+}
+
+// switchOver moves the master off the host. able are, after it, the replicas that could be promoted next: the old master is one.
+func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, able []raftfsm.Addr) (*sentinelv1.DrainHostResponse, []raftfsm.Addr, error) {
+	result := &sentinelv1.DrainHostResponse{Master: m.Name, Instance: address(m.Address)}
+	first, to, err := d.order(ctx, m, able)
+	if result.Refusal = refusalOf(err); result.Refusal != "" {
+		return result, able, nil
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	able = append(slices.DeleteFunc(slices.Clone(able), func(a raftfsm.Addr) bool { return a == to }), m.Address)
+	result.Changed, result.Switchover = first.GetChanged(), first.GetFailover()
+	if d.Request.GetValidateOnly() || first.GetFailover() == nil {
+		return result, able, nil
+	}
+	if result.Switchover, err = d.Cluster.AwaitSwitchover(ctx, m.Name, first); err != nil {
+		return nil, nil, err
+	}
+	if !result.GetSwitchover().GetSwitched() {
+		result.Refusal = "the switchover of " + m.Name + " ended without changing the master: " + result.GetSwitchover().GetEndReason()
+	}
+	return result, able, nil
+}
+
+// order begins the switchover to the best replica outside of the host that accepts it: one that could be promoted may yet be saving its
+// data, or be too far behind. Where none does, the error is that of the best.
+func (d *Drain) order(ctx context.Context, m *raftfsm.Master, able []raftfsm.Addr) (*sentinelv1.SwitchoverMasterResponse, raftfsm.Addr, error) {
+	var best error
+	for _, to := range able {
+		if in, ok := m.Instance(to); !ok || d.Host.Has(in) {
+			continue
+		}
+		q := &sentinelv1.SwitchoverMasterRequest{
+			Name: m.Name, To: address(to), RequestId: OperationID(d.ID, m.Name), MaxWaitMs: d.Request.GetMaxWaitMs(), ValidateOnly: d.Request.GetValidateOnly(),
+		}
+		first, err := d.Cluster.BeginSwitchover(ctx, q)
+		if apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA {
+			return first, to, err
+		}
+		if best == nil {
+			best = err
+		}
+	}
+	if best == nil {
+		best = apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
+			"no replica of %s on another host is eligible for promotion (see sentinelctl explain %s)", m.Name, text.Args(m.Name))
+	}
+	return nil, raftfsm.Addr{}, best
+}
+
+// take puts an instance into maintenance, unless it is the last that could be promoted. It returns the replicas that still can.
+func (d *Drain) take(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, able []raftfsm.Addr, result *sentinelv1.DrainHostResponse) ([]raftfsm.Addr, error) {
+	if result.Refusal = d.drainRefusal(m, a); result.Refusal != "" {
+		return able, nil
+	}
+	left := slices.DeleteFunc(slices.Clone(able), func(x raftfsm.Addr) bool { return x == a })
+	if len(left) == 0 && len(able) > 0 {
+		result.Refusal = LastReplicaError(m, a).Text
+		return able, nil
+	}
+	if d.Request.GetValidateOnly() && a == m.Address {
+		// It is still the master, for which no maintenance can be tried.
+		result.Changed, result.InMaintenance = true, true
+		return left, nil
+	}
+	out, err := d.Cluster.ExtendMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{
+		Instance: address(a), Reason: d.Request.GetReason(), DurationMs: d.Request.GetDurationMs(), ValidateOnly: d.Request.GetValidateOnly(),
+	})
+	if result.Refusal = refusalOf(err); result.Refusal != "" {
+		return able, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	result.ClusterId, result.Revision, result.InMaintenance = out.GetClusterId(), out.GetRevision(), true
+	result.Changed = result.GetChanged() || out.GetChanged()
+	return left, nil
+}
+
+// drainRefusal returns why a quarantined instance must not be stopped, or "" if it may be.
+func (d *Drain) drainRefusal(m *raftfsm.Master, a raftfsm.Addr) string {
+	if o := d.Cluster.Observe(a); !m.Quarantined(a) || o.Info != nil && !doctor.UnsavedData(o.Info) {
+		return ""
+	}
+	return fmt.Sprintf("%s is quarantined, and its data is not known to be on disk; run BGSAVE there, or end the quarantine (see sentinelctl explain %s)",
+		a, text.Args(m.Name))
+}
+
+// LastReplicaError is the refusal to take the last promotable replica of m out of service.
+func LastReplicaError(m *raftfsm.Master, a raftfsm.Addr) *apierror.Error {
+	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA,
+		"%s is the last healthy replica of %s, so no replica would be eligible for promotion without it; see sentinelctl explain %s", a, m.Name, text.Args(m.Name))
+}
+
+// refusalOf says why the present state forbids something; "" for any other error.
+func refusalOf(err error) string {
+	st := status.Convert(err)
+	if slices.Contains([]codes.Code{codes.FailedPrecondition, codes.NotFound, codes.InvalidArgument, codes.AlreadyExists}, st.Code()) {
+		return st.Message()
+	}
+	return ""
+}
+
+// OperationID is the id of the switchover of a master in a drain.
+func OperationID(request, master string) string {
+	if id := request + "-" + master; len(id) <= 128 {
+		return id
+	}
+	sum := sha256.Sum256([]byte(master))
+	return request + "-" + hex.EncodeToString(sum[:16])
+}
+
+func address(a raftfsm.Addr) *sentinelv1.Address {
+	if a.IsZero() {
+		return nil
+	}
+	return &sentinelv1.Address{Host: a.Host, Port: uint32(a.Port)}
+}

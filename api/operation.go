@@ -1,0 +1,125 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// WatchOperation reports the progress of a failover from the state of this node.
+func (s *adminService) WatchOperation(req *sentinelv1.WatchOperationRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchOperationResponse]) error {
+	id := req.GetOperationId()
+	if id == "" {
+		return apierror.Invalid("operation_id: a value is required")
+	}
+	if err := checkWords("operation_id", id, 128); err != nil {
+		return err
+	}
+	st, r, err := s.findOperation(stream.Context(), id)
+	if err != nil {
+		return err
+	}
+	return s.watchLoop.followOperation(stream.Context(), &operationWatch{
+		master: r.master, operation: id, least: st.Index(),
+		send: func(cluster string, revision uint64, f *sentinelv1.Failover) error {
+			return stream.Send(&sentinelv1.WatchOperationResponse{ClusterId: cluster, Revision: revision, Failover: f})
+		},
+	})
+}
+
+// findOperation looks for a failover in this node's state, and then in all that was committed.
+func (s *adminService) findOperation(ctx context.Context, id string) (*raftfsm.State, failoverOf, error) {
+	ctx, cancel := bound(ctx)
+	defer cancel()
+	for _, how := range []sentinelv1.Consistency{
+		sentinelv1.Consistency_CONSISTENCY_LOCAL, sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE,
+	} {
+		st, _, err := s.reader.read(ctx, how)
+		if err != nil {
+			return nil, failoverOf{}, err
+		}
+		if found := failoversOf(st, "", id); len(found) > 0 {
+			return st, found[0], nil
+		}
+	}
+	return nil, failoverOf{}, noOperation(id)
+}
+
+func noOperation(id string) error {
+	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_OPERATION_NOT_FOUND,
+		"no failover or switchover with the ID %s was found; its history may have expired", apierror.Echo(id))
+}
+
+// operationWatch reports the progress of one failover.
+type operationWatch struct {
+	master, operation string
+	// least is the revision that this node's state must have, so that it is not behind the first answer.
+	least uint64
+	// last is what was sent last; nil for nothing yet.
+	last *sentinelv1.Failover
+	send func(cluster string, revision uint64, f *sentinelv1.Failover) error
+}
+
+// followOperation reports the progress of a failover until its end.
+func (l *watchLoop) followOperation(ctx context.Context, w *operationWatch) error {
+	if err := l.follow(ctx, w); !errors.Is(err, errEnded) {
+		return err
+	}
+	return nil
+}
+
+// errEnded ends a watch that has reported the end.
+var errEnded = errors.New("the operation has ended")
+
+func (w *operationWatch) step(st *raftfsm.State, _ time.Duration) error {
+	if st.Index() < w.least {
+		return nil // this node is behind the one that began it
+	}
+	var f *sentinelv1.Failover
+	if found := failoversOf(st, w.master, w.operation); len(found) > 0 {
+		f = view{st: st}.failover(w.master, found[0].f)
+	} else if _, watched := st.Master(w.master); watched || w.last == nil {
+		return noOperation(w.operation)
+	} else {
+		// The history was removed with its master.
+		f = proto.CloneOf(w.last)
+		f.Outcome, f.EndReason = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_REMOVED, "master "+w.master+" was removed"
+	}
+	if sameProgress(f, w.last) {
+		return nil
+	}
+	w.last = f
+	if err := w.send(st.Cluster().PublicID, st.Index(), f); err != nil {
+		return err
+	}
+	if hasEnded(f) {
+		return errEnded
+	}
+	return nil
+}
+
+// beat sends the failover again, so that a caller can tell a slow failover from a node that hangs.
+func (w *operationWatch) beat(st *raftfsm.State, _ time.Duration) error {
+	if w.last == nil {
+		return nil
+	}
+	return w.send(st.Cluster().PublicID, max(w.least, st.Index()), w.last)
+}
+
+// sameProgress reports whether a failover has made no progress since it was sent last.
+func sameProgress(f, last *sentinelv1.Failover) bool {
+	return last != nil && len(f.GetSteps()) == len(last.GetSteps()) && f.GetSwitched() == last.GetSwitched() &&
+		f.GetOutcome() == last.GetOutcome()
+}
+
+func hasEnded(f *sentinelv1.Failover) bool {
+	return f.GetOutcome() != sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED
+}

@@ -1,0 +1,177 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// timedPauseLevel is the feature level from which a master can be added with a pause that expires.
+const timedPauseLevel = 2
+
+// CheckMonitor checks a new master with the options o. It completes the command: the master is
+// marked as unverified if it could not be confirmed, and paused if Redis Sentinels monitor it.
+func (c *Checker) CheckMonitor(ctx context.Context, st *raftfsm.State, v *Report, monitor *raftlogv1.Monitor, o raftfsm.Options) error {
+	if err := c.visitMaster(ctx, st, v, monitor.GetName(), raftfsm.AddrOf(monitor.GetAddress()), o); err != nil {
+		return err
+	}
+	monitor.Unverified = v.unverified && st.FeatureLevel() >= unverifiedLevel
+	c.pauseNew(ctx, st, v, monitor, o)
+	return nil
+}
+
+// unverifiedLevel is the feature level from which a master is found by the leader where nobody has seen it yet.
+const unverifiedLevel = 9
+
+// visitMaster looks at the instance that is to be watched as a master.
+func (c *Checker) visitMaster(ctx context.Context, st *raftfsm.State, v *Report, name string, a raftfsm.Addr, o raftfsm.Options) error {
+	if a.IsLoopback() {
+		warnLoopback(st, v, a)
+	}
+	if c.Inspector == nil {
+		return nil
+	}
+	ctx, cancel := WithTimeout(ctx)
+	defer cancel()
+	aside, stop := context.WithCancel(ctx)
+	defer stop()
+	otherwise := make(chan bool, 1)
+	go func() { otherwise <- o.TLS != "" && c.answersOtherwise(aside, a, o) }()
+	seen, err := c.Inspector.Inspect(ctx, a, o)
+	if err == nil {
+		stop()
+	}
+	switch other := <-otherwise; {
+	case err != nil && other:
+		return v.object(apierror.Invalid("with tls %q, %s does not respond, but it responds with the opposite setting: %v", o.TLS, a, err))
+	case err != nil:
+		v.warn("%s does not respond yet: %v", a, err)
+		v.unverified = true
+		return nil
+	case seen.Handshake != "" && o.AuthPass.IsZero():
+		v.warn("%s fails the TLS handshake: %s", a, seen.Handshake)
+		return nil
+	case seen.AuthRejected != "" && o.AuthPass.IsZero():
+		v.warn("%s requires a password (%s); set it with: sentinelctl set %s auth-pass=-", a, seen.AuthRejected, text.Args(name))
+		return nil
+	case seen.AuthRejected != "":
+		return v.object(rejected([]string{fmt.Sprintf("%s (%s)", a, seen.AuthRejected)}))
+	case seen.Sentinel:
+		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
+			"%s is a Sentinel, not a Redis server; nothing was changed. Use the address of the master that it monitors", a)
+	case seen.Info == nil:
+		return nil
+	}
+	if err := v.refusals([]raftfsm.Instance{{Addr: a}}, []finding{{seen: seen}}); err != nil {
+		return err
+	}
+	v.unknown(a, seen)
+	v.sentinels = seen.Sentinels
+	if err := knownElsewhere(st, name, a, seen.Info.RunID); err != nil {
+		return err
+	}
+	if seen.Info.Role == raftfsm.RoleReplica {
+		next, err := raftfsm.NewAddr(seen.Info.MasterHost, seen.Info.MasterPort)
+		if err == nil && st.FeatureLevel() >= unverifiedLevel {
+			if _, err = c.Inspector.Inspect(ctx, next, o); err != nil {
+				v.warn("%s is a replica of %s, which does not respond. That instance is used as the master once it responds; otherwise %s becomes the master. Error: %v", a, next, a, err)
+				v.unverified = true
+				return nil
+			}
+		}
+		return v.object(notMaster(a, seen.Info))
+	}
+	return loopbackMaster(v, a, seen.Info)
+}
+
+// answersOtherwise reports whether an instance answers with TLS where the options say that it has none, or without it where they say
+// that it has. It sends no login, which could be read on the way.
+func (c *Checker) answersOtherwise(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) bool {
+	o.AuthUser, o.AuthPass = "", raftfsm.Secret{}
+	if o.TLS == "yes" {
+		o.TLS = "no"
+	} else {
+		o.TLS = "yes"
+	}
+	_, err := c.Inspector.Inspect(ctx, a, o)
+	return err == nil
+}
+
+// knownElsewhere refuses an instance that belongs to another master under another spelling of its address, because it would get orders
+// for both. Its run id shows that it is the same process.
+func knownElsewhere(st *raftfsm.State, name string, a raftfsm.Addr, run string) error {
+	m, known := st.ProcessOwner(run, name)
+	if !known {
+		return nil
+	}
+	at := slices.IndexFunc(m.Instances, func(in raftfsm.Instance) bool { return in.RunID == run })
+	return apierror.New(codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_ADDRESS_TAKEN,
+		"%s is the same Redis process as %s (run ID %s), which belongs to master %s and cannot also belong to master %s; nothing was changed",
+		a, m.Instances[at].Addr, text.Shorten(run, apierror.MaxEcho), m.Name, name)
+}
+
+// warnLoopback warns that nodes on other machines would each watch an instance of their own.
+func warnLoopback(st *raftfsm.State, v *Report, a raftfsm.Addr) {
+	for n := range st.Nodes() {
+		if !n.Raft.IsZero() && !n.Raft.IsLoopback() {
+			v.warn("%s is a loopback address, so node %s at %s would monitor a different instance", a, n.NodeID, n.Raft.Host)
+			return
+		}
+	}
+}
+
+func notMaster(a raftfsm.Addr, in *detector.Info) *apierror.Error {
+	e := apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
+		"%s is a replica of %s:%d; monitor that master instead", a, in.MasterHost, in.MasterPort)
+	if m, err := raftfsm.NewAddr(in.MasterHost, in.MasterPort); err == nil {
+		e.Text = fmt.Sprintf("%s is a replica of %s; monitor that master instead", a, m)
+		e.Meta = map[string]string{"master": m.String()}
+	}
+	return e
+}
+
+// loopbackMaster objects to a master whose remote replicas could never follow its loopback address.
+func loopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
+	if !a.IsLoopback() {
+		return nil
+	}
+	var remote []string
+	for _, r := range in.Replicas {
+		if !r.Addr.IsLoopback() {
+			remote = append(remote, r.Addr.String())
+		}
+	}
+	if len(remote) == 0 {
+		return nil
+	}
+	return v.object(apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER,
+		"%s is a loopback address, which its remote replicas (%s) could not replicate from; use the master's network address",
+		a, text.Few(remote, ", ")))
+}
+
+// pauseNew pauses a new master that Sentinels watch. A pause that the caller asked for stays, but without an end, because nothing is
+// checked when a pause runs out.
+func (c *Checker) pauseNew(ctx context.Context, st *raftfsm.State, v *Report, m *raftlogv1.Monitor, o raftfsm.Options) {
+	if len(v.sentinels) > 0 && m.GetPausedReason() == "" {
+		m.PausedReason = SentinelsReason(Introduce(ctx, c.Inspector, raftfsm.AddrOf(m.GetAddress()), o, v.sentinels))
+		v.warn("%s was added in the paused state: %s", m.GetName(), m.GetPausedReason())
+	}
+	switch {
+	case m.GetPausedUntilMs() == 0:
+	case len(v.sentinels) > 0:
+		m.PausedUntilMs = 0
+		v.warn("%s is paused indefinitely, not for the requested duration, because Redis Sentinels are still monitoring it", m.GetName())
+	case st.FeatureLevel() < timedPauseLevel:
+		m.PausedUntilMs = 0
+		v.warn("%s is paused indefinitely, not for the requested duration, because some nodes do not support adding a master with a timed pause", m.GetName())
+	}
+}

@@ -1,0 +1,120 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// overriddenLevel is the feature level from which every member stores the objections that a resume
+// overrode.
+const overriddenLevel = 2
+
+// CheckResume checks that the cluster can safely manage a paused or held master again, and records
+// the overridden objections in the command. The master must exist in st.
+func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report, r *raftlogv1.Resume) error {
+	m, _ := st.Master(r.GetName())
+	if r.GetAdopt() != nil {
+		if err := c.mayAdopt(ctx, m, raftfsm.AddrOf(r.GetAdopt())); err != nil {
+			return err
+		}
+	}
+	err := c.visitResume(ctx, v, m)
+	if st.FeatureLevel() >= overriddenLevel {
+		r.Overridden = text.Shorten(strings.Join(v.overridden, "; "), MaxReason)
+	}
+	return err
+}
+
+// visitResume checks a master that the cluster is to act on again: that no Sentinels watch it, that its instances accept the login, and
+// that they know the commands of a failover. An instance that does not answer is no objection, because it may be the reason for the
+// resume. It is one that no instance at all says whether Sentinels watch.
+func (c *Checker) visitResume(ctx context.Context, v *Report, m *raftfsm.Master) error {
+	if !m.Resting() || c.Inspector == nil {
+		return nil
+	}
+	bound, cancel := WithTimeout(ctx)
+	defer cancel()
+	var met meeting
+	var no, lacking []string
+	silent, answered := 0, 0
+	for i, f := range c.visitAll(bound, m.Instances, m.Options) {
+		a := m.Instances[i].Addr
+		switch {
+		case f.err != nil:
+			silent++
+			v.MasterUnresponsive = v.MasterUnresponsive || a == m.Address
+			v.warn("%s", frozen.UnresponsiveWarning(a.String(), f.err))
+			continue
+		case f.seen.AuthRejected != "":
+			no = append(no, fmt.Sprintf("%s (%s)", a, f.seen.AuthRejected))
+			continue
+		}
+		met.add(a, f.seen.Sentinels)
+		v.unknown(a, f.seen)
+		if f.seen.SentinelsUnknown == "" {
+			answered++
+		}
+		if len(f.seen.Lacks) > 0 {
+			lacking = append(lacking, fmt.Sprintf("%s (%s)", a, strings.Join(f.seen.Lacks, ", ")))
+		}
+	}
+	if len(met.sentinels) > 0 {
+		active := Introduce(ctx, c.Inspector, met.at, m.Options, met.sentinels)
+		v.objections = append(v.objections, overridable(v.Force, apierror.ForceHint,
+			stillActive(m.Name, active, "stop them first, or both they and sentineld could start a failover")))
+	}
+	if answered == 0 && len(no) == 0 {
+		v.objections = append(v.objections, overridable(v.Force, apierror.ForceHint,
+			apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
+				"could not check on any instance of %s whether Redis Sentinels are still monitoring it (%s); make sure that at least one instance can be queried",
+				m.Name, text.Few(v.Warnings, "; "))))
+	}
+	if len(no) > 0 {
+		e := rejected(no)
+		e.Text += "; set the password first: sentinelctl set " + text.Args(m.Name) + " auth-pass=-"
+		o := overridable(v.Incomplete, IncompleteHint, e)
+		if len(no) == len(m.Instances)-silent {
+			o = objection{Error: e} // nothing could be done on any of them
+		}
+		v.objections = append(v.objections, o)
+	}
+	if len(lacking) > 0 {
+		v.objections = append(v.objections, overridable(v.Incomplete, IncompleteHint,
+			apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
+				"commands required for failover are missing or renamed on %s; configure their new names: sentinelctl set %s rename-command='COMMAND NEWNAME'", text.Few(lacking, ", "), text.Args(m.Name))))
+	}
+	return v.refusal()
+}
+
+// mayAdopt refuses to adopt an instance that is no master: clients would be sent to it and could not write.
+func (c *Checker) mayAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
+	if c.Inspector == nil {
+		return nil
+	}
+	ctx, cancel := WithTimeout(ctx)
+	defer cancel()
+	why := ""
+	switch seen, err := c.Inspector.Inspect(ctx, a, m.Options); {
+	case err != nil:
+		why = fmt.Sprintf("does not respond: %v", err)
+	case seen.AuthRejected != "":
+		why = fmt.Sprintf("rejects the credentials (%s)", seen.AuthRejected)
+	case seen.Info == nil || seen.Info.Role == raftfsm.RoleMaster:
+		return nil
+	default:
+		why = fmt.Sprintf("is a replica of %s:%d", seen.Info.MasterHost, seen.Info.MasterPort)
+	}
+	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
+		"%s %s; only a master can be adopted, so nothing was changed. Adopt the current master and then switch over, or first make this instance a master by running "+
+			"REPLICAOF NO ONE on it", a, why)
+}

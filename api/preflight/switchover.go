@@ -1,0 +1,57 @@
+package preflight
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// CheckSwitchover refuses a switchover that would lose writes. A paused master may be switched over, because a person ordered it.
+func (c *Checker) CheckSwitchover(m *raftfsm.Master) error {
+	if m.Hold != nil {
+		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED,
+			"master %s is held (%s); resolve this with resume first", m.Name, m.Hold.Reason)
+	}
+	down := ""
+	if m.IsODown() {
+		down = "is objectively down"
+	} else {
+		switch o := c.Observe(m.Address); {
+		case o.AuthRejected:
+			down = o.Rejects()
+		case o.Down:
+			down = "does not respond (" + o.Why() + ")"
+		}
+	}
+	if down == "" {
+		return nil
+	}
+	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN,
+		"master %s at %s %s, so a switchover without data loss is not possible", m.Name, m.Address, down)
+}
+
+// VersionWarnings warns of what a master's version of Redis cannot do.
+func (c *Checker) VersionWarnings(m *raftfsm.Master) []string {
+	o := c.Observe(m.Address)
+	if o.Info == nil || o.Info.Version == "" || pausesWrites(o.Info.Version) {
+		return nil
+	}
+	return []string{fmt.Sprintf("master %s at %s runs version %s, which cannot pause writes (this requires 6.2 or later). "+
+		"Writes that arrive while it is demoted will fail. If the new master would miss a write, the switchover is retried once and then rolled back", m.Name, m.Address,
+		o.Info.Version)}
+}
+
+// pausesWrites reports whether this version of Redis has CLIENT PAUSE for writes alone.
+func pausesWrites(version string) bool {
+	major, rest, _ := strings.Cut(version, ".")
+	minor, _, _ := strings.Cut(rest, ".")
+	a, err1 := strconv.Atoi(major)
+	b, err2 := strconv.Atoi(minor)
+	return err1 != nil || err2 != nil || a > 6 || a == 6 && b >= 2
+}

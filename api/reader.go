@@ -1,0 +1,124 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// stateReader reads the replicated state at the consistency that a request needs.
+type stateReader struct {
+	node  Node
+	fleet Fleet
+	errs  *errorMapper
+	// began is when the server was created. A node that has never had contact with a leader counts
+	// its time without a leader from here.
+	began time.Time
+}
+
+// read returns the state at the wanted consistency, and its age in milliseconds as answers have it.
+func (r *stateReader) read(ctx context.Context, c sentinelv1.Consistency) (*raftfsm.State, int64, error) {
+	if c == sentinelv1.Consistency_CONSISTENCY_LOCAL {
+		st, age, err := r.node.Local()
+		if err != nil {
+			return nil, 0, r.errs.readError(err)
+		}
+		return st, contactMs(age), nil
+	}
+	if _, known := sentinelv1.Consistency_name[int32(c)]; !known {
+		return nil, 0, apierror.Invalid("consistency: %d is not a valid value", c)
+	}
+	if silence, deaf := r.silence(); deaf {
+		return nil, 0, r.noContact(silence)
+	}
+	st, err := r.node.Read(ctx)
+	if err != nil {
+		return nil, 0, r.errs.readError(err)
+	}
+	return st, 0, nil
+}
+
+// fresh reads the state that a change is tried on.
+func (r *stateReader) fresh(ctx context.Context) (*raftfsm.State, error) {
+	st, err := r.node.Read(ctx)
+	if err != nil {
+		return nil, r.errs.failure(err, "")
+	}
+	return st, nil
+}
+
+// Freshest returns the state that a leader confirms, if one does within leaderSilence, and else this node's own. It never fails.
+func (r *stateReader) Freshest(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
+	if c != sentinelv1.Consistency_CONSISTENCY_LOCAL {
+		ctx, cancel := context.WithTimeout(ctx, leaderSilence)
+		defer cancel()
+		if st, age, err := r.read(ctx, c); err == nil {
+			return st, age, false
+		}
+	}
+	return r.node.State(), contactMs(r.node.Status().LastContact), true
+}
+
+// silence is for how long this node has heard no leader. deaf means that a read does not wait for one any more: with every timing an
+// election takes less, and a LOCAL answer now serves the caller better.
+func (r *stateReader) silence() (d time.Duration, deaf bool) {
+	d = r.node.LastContact()
+	if d < 0 {
+		d = time.Since(r.began)
+	}
+	return d, d > leaderSilence
+}
+
+func (r *stateReader) noContact(silence time.Duration) error {
+	if r.node.Status().Role == roleRemoved {
+		return wasRemoved()
+	}
+	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
+		"this node has had no contact with a leader for %v; nothing was changed. Try again, or read with LOCAL consistency", silence.Round(100*time.Millisecond))
+}
+
+func contactMs(d time.Duration) int64 {
+	if d < 0 {
+		return -1
+	}
+	return d.Milliseconds()
+}
+
+// view adds this node's observations to a state.
+func (r *stateReader) view(st *raftfsm.State) view {
+	return view{st: st, fleet: r.fleet, now: time.Now()}
+}
+
+// instance finds an instance in a fresh state, by the address that the cluster knows or by the one that clients are given.
+func (r *stateReader) instance(ctx context.Context, a *sentinelv1.Address) (*raftfsm.State, *raftfsm.Master, raftfsm.Instance, error) {
+	addr, err := parseAddress("instance", a)
+	if err != nil {
+		return nil, nil, raftfsm.Instance{}, err
+	}
+	st, err := r.fresh(ctx)
+	if err != nil {
+		return nil, nil, raftfsm.Instance{}, err
+	}
+	if m, ok := st.Owner(addr); ok {
+		in, _ := m.Instance(addr)
+		return st, m, in, nil
+	}
+	for m := range st.Masters() {
+		for _, in := range m.Instances {
+			if st.Announced(in.Addr) == addr {
+				return st, m, in, nil
+			}
+		}
+	}
+	return nil, nil, raftfsm.Instance{}, apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
+		"no monitored master has an instance at %s", addr)
+}
+
+// observe returns this node's latest observation of an instance, or the zero value if the node does
+// not probe the instance.
+func (r *stateReader) observe(a raftfsm.Addr) Observation { return view{fleet: r.fleet}.seen(a) }

@@ -1,0 +1,101 @@
+package api
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// sentinelService implements SentinelService, which applications use to find and watch masters.
+type sentinelService struct {
+	sentinelv1.UnimplementedSentinelServiceServer
+
+	hub       *hub
+	reader    *stateReader
+	watchLoop *watchLoop
+}
+
+// GetMaster returns one master with its replicas.
+func (s *sentinelService) GetMaster(ctx context.Context, req *sentinelv1.GetMasterRequest) (*sentinelv1.GetMasterResponse, error) {
+	st, age, err := s.reader.read(ctx, req.GetConsistency())
+	if err != nil {
+		return nil, err
+	}
+	m, ok := st.Master(req.GetName())
+	if !ok {
+		return nil, noMaster(req.GetName())
+	}
+	return &sentinelv1.GetMasterResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Master: s.reader.view(st).master(m)}, nil
+}
+
+// ListMasters returns a page of masters with their replicas.
+func (s *sentinelService) ListMasters(ctx context.Context, req *sentinelv1.ListMastersRequest) (*sentinelv1.ListMastersResponse, error) {
+	st, age, err := s.reader.read(ctx, req.GetConsistency())
+	if err != nil {
+		return nil, err
+	}
+	masters, more, err := page(st.Masters(), req.GetPageSize(), req.GetPageToken(), "masters",
+		func(m *raftfsm.Master, last string) bool { return m.Name > last },
+		func(m *raftfsm.Master) string { return m.Name }, s.reader.view(st).master)
+	if err != nil {
+		return nil, err
+	}
+	return &sentinelv1.ListMastersResponse{
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Masters: masters, NextPageToken: more,
+		Total: uint32(st.MasterCount()),
+	}, nil
+}
+
+// ListReplicas returns a page of the replicas of one master.
+func (s *sentinelService) ListReplicas(ctx context.Context, req *sentinelv1.ListReplicasRequest) (*sentinelv1.ListReplicasResponse, error) {
+	st, age, err := s.reader.read(ctx, req.GetConsistency())
+	if err != nil {
+		return nil, err
+	}
+	m, ok := st.Master(req.GetName())
+	if !ok {
+		return nil, noMaster(req.GetName())
+	}
+	v := s.reader.view(st)
+	replicas, more, err := page(slices.Values(m.Replicas()), req.GetPageSize(), req.GetPageToken(), "replicas",
+		func(in raftfsm.Instance, last string) bool {
+			a, err := raftfsm.ParseAddr(last)
+			return err == nil && in.Addr.Compare(a) > 0
+		},
+		func(in raftfsm.Instance) string { return in.Addr.String() },
+		func(in raftfsm.Instance) *sentinelv1.Instance { return v.instance(m, in) })
+	if err != nil {
+		return nil, err
+	}
+	return &sentinelv1.ListReplicasResponse{
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Replicas: replicas, NextPageToken: more, Epoch: m.Epoch,
+	}, nil
+}
+
+// WatchMasters follows the state.
+func (s *sentinelService) WatchMasters(req *sentinelv1.WatchMastersRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchMastersResponse]) error {
+	for _, name := range req.GetNames() {
+		if err := raftfsm.CheckName(name); err != nil {
+			return apierror.Invalid("names: %v", err)
+		}
+	}
+	return s.watchLoop.follow(stream.Context(), &masterWatch{
+		hub: s.hub, stream: stream, names: req.GetNames(), cluster: req.GetAfterClusterId(), sent: req.GetAfterRevision(),
+	})
+}
+
+// WatchEvents follows the events.
+func (s *sentinelService) WatchEvents(req *sentinelv1.WatchEventsRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchEventsResponse]) error {
+	w := &eventWatch{hub: s.hub, stream: stream, master: req.GetMaster()}
+	if after := req.GetAfter(); after != nil {
+		w.placed = true
+		w.cluster = after.GetClusterId()
+		w.after = raftfsm.Cursor{Index: after.GetIndex(), Ordinal: after.GetOrdinal()}
+	}
+	return s.watchLoop.follow(stream.Context(), w)
+}
