@@ -54,28 +54,28 @@ type adminService struct {
 
 // MonitorMaster adds a master that is to be watched.
 func (s *adminService) MonitorMaster(ctx context.Context, req *sentinelv1.MonitorMasterRequest) (*sentinelv1.MonitorMasterResponse, error) {
-	monitor, opts, err := monitorOf(req)
+	monitor, opts, err := parseMonitorRequest(req)
 	if err != nil {
 		return nil, err
 	}
 	name, addr := monitor.GetName(), raftfsm.AddrOf(monitor.GetAddress())
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
-	base = s.giveCrashAfter(ctx, base, monitor, opts)
+	base = s.applyDefaultCrashAfter(ctx, base, monitor, opts)
 	if m, ok := base.Master(name); ok {
-		err = otherOptions(m, addr, monitor.GetOptions())
+		err = checkSameOptions(m, addr, monitor.GetOptions())
 	} else {
-		err = s.allowScripts(raftfsm.Options{}, opts)
+		err = s.checkScriptChanges(raftfsm.Options{}, opts)
 	}
 	if err != nil {
 		return nil, err
 	}
 	report := preflight.Report{Force: req.GetForce()}
-	out, err := s.committer.carryOut(ctx, base, change{
+	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: monitor}},
-		name:    name, expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
+		master:  name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, st *raftfsm.State) error {
 			return s.checker.CheckMonitor(ctx, st, &report, monitor, opts)
 		},
@@ -83,15 +83,15 @@ func (s *adminService) MonitorMaster(ctx context.Context, req *sentinelv1.Monito
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "monitor", name, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "monitor", name, out, req.GetValidateOnly())
 	return &sentinelv1.MonitorMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, name),
 		Warnings: append(report.Warnings, quorumWarning(out.st, name)...),
 	}, nil
 }
 
-// monitorOf checks a request, as far as that needs no state, and returns its command and options.
-func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfsm.Options, error) {
+// parseMonitorRequest checks a request, as far as that needs no state, and returns its command and options.
+func parseMonitorRequest(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfsm.Options, error) {
 	none, name := raftfsm.Options{}, req.GetName()
 	if len(name) > apierror.MaxEcho {
 		return nil, none, apierror.Invalid("master name %s is %d bytes long; the limit is %d", apierror.Echo(name), len(name), apierror.MaxEcho)
@@ -99,12 +99,12 @@ func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfs
 	if err := raftfsm.CheckNewName(name); err != nil {
 		return nil, none, apierror.Invalid("%v", err)
 	}
-	addr, err := watchable("master "+name, req.GetAddress())
+	addr, err := parseInstanceAddress("master "+name, req.GetAddress())
 	if err != nil {
 		return nil, none, err
 	}
 	m := &raftlogv1.Monitor{
-		Name: name, Address: addr.Proto(), Options: newOptions(req.GetOptions()), PausedReason: req.GetPausedReason(), Epoch: req.GetEpoch(),
+		Name: name, Address: addr.Proto(), Options: monitorOptionValues(req.GetOptions()), PausedReason: req.GetPausedReason(), Epoch: req.GetEpoch(),
 	}
 	opts, err := raftfsm.DefaultOptions().With(m.GetOptions())
 	switch {
@@ -113,7 +113,7 @@ func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfs
 	case opts.Quorum < 1:
 		return nil, none, apierror.Invalid("master %s: options.quorum is required: 1 or greater", name)
 	}
-	if err := checkWords("paused_reason", req.GetPausedReason(), maxReason); err != nil {
+	if err := checkText("paused_reason", req.GetPausedReason(), maxReason); err != nil {
 		return nil, none, err
 	}
 	if until := req.GetPausedUntil(); until != nil {
@@ -123,7 +123,7 @@ func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfs
 		m.PausedUntilMs = until.AsTime().UnixMilli()
 	}
 	for _, r := range req.GetReplicas() {
-		a, err := watchable("replica of "+name, r)
+		a, err := parseInstanceAddress("replica of "+name, r)
 		if err != nil {
 			return nil, none, err
 		}
@@ -132,8 +132,8 @@ func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfs
 	return m, opts, nil
 }
 
-// watchable parses an address, which must mean the same instance to every node.
-func watchable(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
+// parseInstanceAddress parses an address, which must mean the same instance to every node.
+func parseInstanceAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 	addr, err := parseAddress(what, a)
 	if err != nil {
 		return addr, err
@@ -144,18 +144,18 @@ func watchable(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 	return addr, nil
 }
 
-// otherOptions refuses to monitor a master that exists with other options, and names them; the state machine only knows that they differ.
-func otherOptions(m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.OptionValue) error {
+// checkSameOptions refuses to monitor a master that exists with other options, and names them; the state machine only knows that they differ.
+func checkSameOptions(m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.OptionValue) error {
 	wanted, err := m.Options.With(values)
 	if _, member := m.Instance(a); !member || err != nil || wanted.Equal(m.Options) {
 		return nil
 	}
 	return apierror.New(codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER,
-		"master %s already exists with different options (%s); use set to change them", m.Name, differences(m.Options, wanted))
+		"master %s already exists with different options (%s); use set to change them", m.Name, describeOptionDiff(m.Options, wanted))
 }
 
-// differences names the options that differ, with both values unless they are secret.
-func differences(have, want raftfsm.Options) string {
+// describeOptionDiff names the options that differ, with both values unless they are secret.
+func describeOptionDiff(have, want raftfsm.Options) string {
 	list := func(o raftfsm.Options) map[string]string {
 		values := map[string]string{}
 		for _, v := range o.Values() {
@@ -180,32 +180,32 @@ func differences(have, want raftfsm.Options) string {
 
 // UpdateMaster sets options.
 func (s *adminService) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateMasterRequest) (*sentinelv1.UpdateMasterResponse, error) {
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
 	m, ok := base.Master(req.GetName())
 	if !ok {
-		return nil, noMaster(req.GetName())
+		return nil, masterNotFound(req.GetName())
 	}
-	values, whole, err := updates(m.Options, req.GetOptions(), req.GetUpdateMask().GetPaths())
+	values, needsRevision, err := updateOptionValues(m.Options, req.GetOptions(), req.GetUpdateMask().GetPaths())
 	if err != nil {
 		return nil, err
 	}
 	wanted, err := m.Options.With(values)
 	if err == nil { // what is no option is refused by the state machine, in its words
-		if err := s.allowScripts(m.Options, wanted); err != nil {
+		if err := s.checkScriptChanges(m.Options, wanted); err != nil {
 			return nil, err
 		}
 	}
 	set := &raftlogv1.Set{Name: m.Name, Options: values, ExpectedRevision: req.GetExpectedRevision()}
-	if whole && set.GetExpectedRevision() == 0 {
+	if needsRevision && set.GetExpectedRevision() == 0 {
 		set.ExpectedRevision = m.Revision
 	}
 	report := preflight.Report{Force: req.GetForce()}
-	out, err := s.committer.carryOut(ctx, base, change{
+	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: set}},
-		name:    m.Name, expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
+		master:  m.Name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, _ *raftfsm.State) error {
 			return s.checker.CheckUpdate(ctx, &report, m, wanted, set)
 		},
@@ -213,49 +213,49 @@ func (s *adminService) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateM
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "set", m.Name, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "set", m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.UpdateMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, m.Name),
-		Warnings: slices.Concat(report.Warnings, quorumWarning(out.st, m.Name), crashWarning(m, wanted, values), discardWarnings(m, wanted)),
+		Warnings: slices.Concat(report.Warnings, quorumWarning(out.st, m.Name), crashAfterWarning(m, wanted, values), discardWarnings(m, wanted)),
 	}, nil
 }
 
 // RemoveMaster stops watching a master. A name that was removed before is no error.
 func (s *adminService) RemoveMaster(ctx context.Context, req *sentinelv1.RemoveMasterRequest) (*sentinelv1.RemoveMasterResponse, error) {
 	name := req.GetName()
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if _, ok := base.Master(name); !ok {
 		if _, removed := base.Tombstone(name); !removed && !req.GetAllowMissing() {
-			return nil, noMaster(name)
+			return nil, masterNotFound(name)
 		}
 		return &sentinelv1.RemoveMasterResponse{ClusterId: base.Cluster().PublicID, Revision: base.Index()}, nil
 	}
 	var warnings []string
-	out, err := s.committer.carryOut(ctx, base, change{
+	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name}}},
-		name:    name, expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
+		master:  name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, _ *raftfsm.State) error {
 			ctx, cancel := preflight.WithTimeout(ctx)
 			defer cancel()
-			warnings = awaitLimits(ctx, s.node, name)
+			warnings = awaitUnfenced(ctx, s.node, name)
 			return nil
 		},
-		rebase: func() uint64 { return revisionAfterLimits(base, s.node.State(), name) },
+		rebase: func() uint64 { return revisionAfterUnfence(base, s.node.State(), name) },
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "remove", name, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "remove", name, out, req.GetValidateOnly())
 	return &sentinelv1.RemoveMasterResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings}, nil
 }
 
-// revisionAfterLimits returns the revision to expect after [awaitLimits]. Restoring the
+// revisionAfterUnfence returns the revision to expect after [awaitUnfenced]. Restoring the
 // settings of an instance raises the master's revision, but does not conflict with the caller's
 // request. A failover or a change of options during the wait is still a conflict.
-func revisionAfterLimits(before, after *raftfsm.State, name string) uint64 {
+func revisionAfterUnfence(before, after *raftfsm.State, name string) uint64 {
 	was, _ := before.Master(name)
 	m, ok := after.Master(name)
 	if !ok || slices.Equal(m.OwnLimits, was.OwnLimits) {
@@ -267,8 +267,8 @@ func revisionAfterLimits(before, after *raftfsm.State, name string) uint64 {
 	return m.Revision
 }
 
-// awaitLimits waits until the instances of a master have the settings again that its fence had changed. It warns of those that do not come to that.
-func awaitLimits(ctx context.Context, node Node, name string) (warnings []string) {
+// awaitUnfenced waits until the instances of a master have the settings again that its fence had changed. It warns of those that do not come to that.
+func awaitUnfenced(ctx context.Context, node Node, name string) (warnings []string) {
 	for {
 		changed := node.Changed()
 		m, ok := node.State().Master(name)
@@ -292,10 +292,10 @@ func (s *adminService) ResetMasters(ctx context.Context, req *sentinelv1.ResetMa
 	if pattern == "" {
 		return nil, apierror.Invalid("pattern: must not be empty; * matches every name")
 	}
-	if err := checkWords("pattern", pattern, 256); err != nil {
+	if err := checkText("pattern", pattern, 256); err != nil {
 		return nil, err
 	}
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -305,21 +305,21 @@ func (s *adminService) ResetMasters(ctx context.Context, req *sentinelv1.ResetMa
 			continue
 		}
 		if seen := req.GetExpectedRevision(); seen != 0 && m.Revision > seen {
-			return nil, expect(base, m.Name, seen)
+			return nil, checkRevision(base, m.Name, seen)
 		}
 		resp.Names = append(resp.Names, m.Name)
 	}
 	if len(resp.GetNames()) == 0 {
 		return resp, nil
 	}
-	out, err := s.committer.carryOut(ctx, base, change{
-		command:  &raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: pattern}}},
-		validate: req.GetValidateOnly(),
+	out, err := s.committer.commit(ctx, base, change{
+		command:      &raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: pattern}}},
+		validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "reset", pattern, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "reset", pattern, out, req.GetValidateOnly())
 	resp.Revision, resp.Changed = out.index, out.changed
 	return resp, nil
 }
@@ -330,7 +330,7 @@ func (s *adminService) ForgetReplica(ctx context.Context, req *sentinelv1.Forget
 	if err != nil {
 		return nil, err
 	}
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -342,19 +342,19 @@ func (s *adminService) ForgetReplica(ctx context.Context, req *sentinelv1.Forget
 		}
 		name = owner.Name
 	}
-	out, err := s.committer.carryOut(ctx, base, change{
+	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: name, Address: addr.Proto()}}},
-		name:    name, expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
+		master:  name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "forget", name, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "forget", name, out, req.GetValidateOnly())
 	resp := &sentinelv1.ForgetReplicaResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, name),
 	}
 	if m, ok := base.Master(name); ok && m.Quarantined(addr) {
-		resp.Quarantine = quarantine(m.Record(addr).Quarantine)
+		resp.Quarantine = quarantineMessage(m.Record(addr).Quarantine)
 	}
 	return resp, nil
 }
@@ -366,13 +366,13 @@ func (s *adminService) PauseMaster(ctx context.Context, req *sentinelv1.PauseMas
 }
 
 func (s *adminService) pauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
-	if err := checkWords("reason", req.GetReason(), maxReason); err != nil {
+	if err := checkText("reason", req.GetReason(), maxReason); err != nil {
 		return nil, err
 	}
 	if req.GetDurationMs() < 0 || req.GetDurationMs() > maxPause.Milliseconds() {
 		return nil, apierror.Invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 to pause until resumed", req.GetDurationMs())
 	}
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -380,11 +380,11 @@ func (s *adminService) pauseMaster(ctx context.Context, req *sentinelv1.PauseMas
 	if req.GetDurationMs() > 0 {
 		p.UntilMs = time.Now().UnixMilli() + req.GetDurationMs()
 	}
-	if m, ok := base.Master(p.GetName()); ok && pausedAlike(m, p) {
+	if m, ok := base.Master(p.GetName()); ok && hasSamePause(m, p) {
 		// The same pause by another operator is no change.
 		return &sentinelv1.PauseMasterResponse{
 			ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: s.reader.view(base).master(m),
-		}, expect(base, m.Name, req.GetExpectedRevision())
+		}, checkRevision(base, m.Name, req.GetExpectedRevision())
 	}
 	if m, ok := base.Master(p.GetName()); ok && m.Pause != nil && m.Pause.UntilMs == 0 && p.GetUntilMs() != 0 {
 		// Nothing is checked when a pause runs out: the reason for this one may still hold then.
@@ -392,20 +392,20 @@ func (s *adminService) pauseMaster(ctx context.Context, req *sentinelv1.PauseMas
 			"master %s is paused indefinitely (%s), and a timed pause would resume it automatically without safety checks; nothing was changed. "+
 				"Resume it first, or pause it without a duration", m.Name, text.Shorten(m.Pause.Reason, maxReason))
 	}
-	out, err := s.committer.carryOut(ctx, base, change{
+	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: p}},
-		name:    p.GetName(), expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
+		master:  p.GetName(), expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "pause", p.GetName(), out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "pause", p.GetName(), out, req.GetValidateOnly())
 	return &sentinelv1.PauseMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, p.GetName()),
 	}, nil
 }
 
-func pausedAlike(m *raftfsm.Master, p *raftlogv1.Pause) bool {
+func hasSamePause(m *raftfsm.Master, p *raftlogv1.Pause) bool {
 	return m.Pause != nil && m.Pause.Reason == p.GetReason() && m.Pause.UntilMs == p.GetUntilMs()
 }
 
@@ -422,14 +422,14 @@ func (s *adminService) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeM
 		}
 		r.Adopt = addr.Proto()
 	}
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
 	report := preflight.Report{Force: req.GetForce(), Incomplete: req.GetIncomplete()}
-	out, err := s.committer.carryOut(ctx, base, change{
+	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: r}},
-		name:    r.GetName(), expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
+		master:  r.GetName(), expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, st *raftfsm.State) error {
 			return s.checker.CheckResume(ctx, st, &report, r)
 		},
@@ -437,7 +437,7 @@ func (s *adminService) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeM
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "resume", r.GetName(), out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "resume", r.GetName(), out, req.GetValidateOnly())
 	return &sentinelv1.ResumeMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, r.GetName()),
 		Warnings: report.Warnings, MasterUnresponsive: report.MasterUnresponsive,

@@ -25,9 +25,9 @@ import (
 )
 
 const (
-	// backupPiece is how much of a backup one message holds, and maxPiece how much one may.
-	backupPiece = 256 << 10
-	maxPiece    = 1 << 20
+	// backupChunkSize is how much of a backup one message holds, and maxPiece how much one may.
+	backupChunkSize = 256 << 10
+	maxChunkSize    = 1 << 20
 )
 
 // CreateBackup streams the state, as a backup that can be restored.
@@ -36,7 +36,7 @@ func (s *clusterService) CreateBackup(req *sentinelv1.CreateBackupRequest, strea
 	if err != nil {
 		return err
 	}
-	out := &pieces{send: func(data []byte) error {
+	out := &chunkWriter{send: func(data []byte) error {
 		return stream.Send(&sentinelv1.CreateBackupResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Data: data})
 	}}
 	err = raftfsm.WriteBackup(out, &raftfsm.Backup{
@@ -53,21 +53,21 @@ func (s *clusterService) CreateBackup(req *sentinelv1.CreateBackupRequest, strea
 	return nil
 }
 
-// pieces sends what is written in messages of about [backupPiece].
-type pieces struct {
+// chunkWriter sends what is written in messages of about [backupChunkSize].
+type chunkWriter struct {
 	buf  []byte
 	send func([]byte) error
 }
 
-func (p *pieces) Write(data []byte) (int, error) {
+func (p *chunkWriter) Write(data []byte) (int, error) {
 	p.buf = append(p.buf, data...)
-	if len(p.buf) < backupPiece {
+	if len(p.buf) < backupChunkSize {
 		return len(data), nil
 	}
 	return len(data), p.flush()
 }
 
-func (p *pieces) flush() error {
+func (p *chunkWriter) flush() error {
 	if len(p.buf) == 0 {
 		return nil
 	}
@@ -79,17 +79,17 @@ func (p *pieces) flush() error {
 // RestoreBackup replaces the state by that of a backup. The leader proposes it: a command that another node passes on to the leader
 // must be smaller than a backup can be.
 func (s *clusterService) RestoreBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) error {
-	wish, err := receiveBackup(stream)
+	req, err := receiveBackup(stream)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := bound(stream.Context())
+	ctx, cancel := withCallDeadline(stream.Context())
 	defer cancel()
-	restore := s.restoreHere
+	restore := s.restoreAsLeader
 	if s.node.Status().Role != RoleLeader {
-		restore = s.restoreAtLeader
+		restore = s.forwardRestore
 	}
-	out, err := restore(ctx, wish)
+	out, err := restore(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -98,32 +98,32 @@ func (s *clusterService) RestoreBackup(stream grpc.ClientStreamingServer[sentine
 
 // receiveBackup returns the first message, with the data of all messages.
 func receiveBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) (*sentinelv1.RestoreBackupRequest, error) {
-	var wish *sentinelv1.RestoreBackupRequest
+	var req *sentinelv1.RestoreBackupRequest
 	for {
 		part, err := stream.Recv()
 		switch {
-		case errors.Is(err, io.EOF) && wish == nil:
+		case errors.Is(err, io.EOF) && req == nil:
 			return nil, apierror.Invalid("data: no backup data was received")
 		case errors.Is(err, io.EOF):
-			return wish, nil
+			return req, nil
 		case err != nil:
 			return nil, err
-		case len(part.GetData()) > maxPiece:
-			return nil, apierror.Invalid("data: a chunk is %d bytes long; the limit is %d", len(part.GetData()), maxPiece)
-		case wish == nil:
-			wish = part
+		case len(part.GetData()) > maxChunkSize:
+			return nil, apierror.Invalid("data: a chunk is %d bytes long; the limit is %d", len(part.GetData()), maxChunkSize)
+		case req == nil:
+			req = part
 		default:
-			wish.Data = append(wish.GetData(), part.GetData()...)
+			req.Data = append(req.GetData(), part.GetData()...)
 		}
-		if len(wish.GetData()) > raftfsm.MaxBackupBytes {
+		if len(req.GetData()) > raftfsm.MaxBackupBytes {
 			return nil, apierror.Invalid("data: a backup of more than %d bytes cannot be restored", raftfsm.MaxBackupBytes)
 		}
 	}
 }
 
-// restoreAtLeader passes a backup on to the leader.
-func (s *clusterService) restoreAtLeader(ctx context.Context, wish *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
-	conn, out, err := s.forwarder.toLeader(ctx, true)
+// forwardRestore passes a backup on to the leader.
+func (s *clusterService) forwardRestore(ctx context.Context, req *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
+	conn, out, err := s.forwarder.connectToLeader(ctx, true)
 	if err != nil {
 		return nil, err
 	}
@@ -131,8 +131,8 @@ func (s *clusterService) restoreAtLeader(ctx context.Context, wish *sentinelv1.R
 	if err != nil {
 		return nil, s.forwarder.forwardError(err, true)
 	}
-	for part := range slices.Chunk(wish.GetData(), backupPiece) {
-		err := stream.Send(&sentinelv1.RestoreBackupRequest{Replace: wish.GetReplace(), ValidateOnly: wish.GetValidateOnly(), Data: part})
+	for part := range slices.Chunk(req.GetData(), backupChunkSize) {
+		err := stream.Send(&sentinelv1.RestoreBackupRequest{Replace: req.GetReplace(), ValidateOnly: req.GetValidateOnly(), Data: part})
 		if err != nil {
 			break // the answer says why
 		}
@@ -144,27 +144,27 @@ func (s *clusterService) restoreAtLeader(ctx context.Context, wish *sentinelv1.R
 	return resp, nil
 }
 
-// restoreHere restores a backup on the leader.
-func (s *clusterService) restoreHere(ctx context.Context, wish *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
-	b, err := raftfsm.ReadBackup(bytes.NewReader(wish.GetData()))
+// restoreAsLeader restores a backup on the leader.
+func (s *clusterService) restoreAsLeader(ctx context.Context, req *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
+	b, err := raftfsm.ReadBackup(bytes.NewReader(req.GetData()))
 	if errors.Is(err, raftfsm.ErrTooNew) {
 		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL, "%v", err)
 	}
 	if err != nil {
 		return nil, apierror.Invalid("data: %v", err)
 	}
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
-	clusterID := restoredClusterID(base.Cluster().ID, wish.GetData(), "")
-	if !wish.GetReplace() && base.Cluster().PublicID == clusterID && holds(base, b.State) {
-		return restored(base, base.Index(), b.State), nil
+	clusterID := restoredClusterID(base.Cluster().ID, req.GetData(), "")
+	if !req.GetReplace() && base.Cluster().PublicID == clusterID && hasAllMasters(base, b.State) {
+		return restoreResponse(base, base.Index(), b.State), nil
 	}
-	if wish.GetReplace() || base.Cluster().PublicID == clusterID { // the same backup is restored once more
-		clusterID = restoredClusterID(base.Cluster().ID, wish.GetData(), rand.Text())
+	if req.GetReplace() || base.Cluster().PublicID == clusterID { // the same backup is restored once more
+		clusterID = restoredClusterID(base.Cluster().ID, req.GetData(), rand.Text())
 	}
-	restore, err := b.Restore(clusterID, wish.GetReplace())
+	restore, err := b.Restore(clusterID, req.GetReplace())
 	if err != nil {
 		return nil, apierror.Invalid("data: %v", err)
 	}
@@ -172,42 +172,42 @@ func (s *clusterService) restoreHere(ctx context.Context, wish *sentinelv1.Resto
 		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 			"the backup needs %d bytes in the Raft log; the limit is %d", size, raftfsm.MaxRestoreBytes)
 	}
-	out, err := s.committer.carryOut(ctx, base, change{
-		command:  &raftlogv1.Command{Op: &raftlogv1.Command_Restore{Restore: restore}},
-		validate: wish.GetValidateOnly(),
+	out, err := s.committer.commit(ctx, base, change{
+		command:      &raftlogv1.Command{Op: &raftlogv1.Command_Restore{Restore: restore}},
+		validateOnly: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, now *raftfsm.State) error {
-			return awaitOwnLimits(ctx, s.node, now, b.State)
+			return awaitUnfencedForRestore(ctx, s.node, now, b.State)
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "restore", "", out, wish.GetValidateOnly())
-	resp := restored(out.st, out.index, b.State)
+	s.committer.logChange(ctx, "restore", "", out, req.GetValidateOnly())
+	resp := restoreResponse(out.st, out.index, b.State)
 	resp.Changed = out.changed
 	for m := range base.Masters() {
 		if _, stays := b.State.Master(m.Name); !stays {
 			resp.Removed = append(resp.Removed, m.Name)
 		}
 	}
-	if wish.GetValidateOnly() {
+	if req.GetValidateOnly() {
 		resp.ClusterId = base.Cluster().PublicID
 	}
 	return resp, nil
 }
 
-// inheritLevel is the feature level from which masters that a backup has, too, keep what their instances are still to get back.
-const inheritLevel = 9
+// inheritFenceLevel is the feature level from which masters that a backup has, too, keep what their instances are still to get back.
+const inheritFenceLevel = 9
 
-// awaitOwnLimits waits until the instances that a restore forgets have the settings again that a fence had changed. Nobody would change them later.
-func awaitOwnLimits(ctx context.Context, node Node, now, backup *raftfsm.State) error {
+// awaitUnfencedForRestore waits until the instances that a restore forgets have the settings again that a fence had changed. Nobody would change them later.
+func awaitUnfencedForRestore(ctx context.Context, node Node, now, backup *raftfsm.State) error {
 	ctx, cancel := preflight.WithTimeout(ctx)
 	defer cancel()
 	for m := range now.Masters() {
-		if _, stays := backup.Master(m.Name); stays && now.FeatureLevel() >= inheritLevel {
+		if _, stays := backup.Master(m.Name); stays && now.FeatureLevel() >= inheritFenceLevel {
 			continue
 		}
-		if left := awaitLimits(ctx, node, m.Name); len(left) > 0 {
+		if left := awaitUnfenced(ctx, node, m.Name); len(left) > 0 {
 			return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 				"%s; sentineld cannot reset this value after the restore. Retry when the instance responds, or remove master %s first", text.Few(left, "; "), m.Name)
 		}
@@ -215,7 +215,7 @@ func awaitOwnLimits(ctx context.Context, node Node, now, backup *raftfsm.State) 
 	return nil
 }
 
-func restored(st *raftfsm.State, revision uint64, from *raftfsm.State) *sentinelv1.RestoreBackupResponse {
+func restoreResponse(st *raftfsm.State, revision uint64, from *raftfsm.State) *sentinelv1.RestoreBackupResponse {
 	return &sentinelv1.RestoreBackupResponse{
 		ClusterId: st.Cluster().PublicID, Revision: revision, Masters: uint32(from.MasterCount()), Epoch: st.Epoch(),
 	}
@@ -230,8 +230,8 @@ func restoredClusterID(cluster string, backup []byte, nonce string) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// holds reports whether a state has every master of another one.
-func holds(st, other *raftfsm.State) bool {
+// hasAllMasters reports whether a state has every master of another one.
+func hasAllMasters(st, other *raftfsm.State) bool {
 	for m := range other.Masters() {
 		if _, ok := st.Master(m.Name); !ok {
 			return false

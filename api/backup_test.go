@@ -177,7 +177,7 @@ func TestRestoreRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = stream.Send(&sentinelv1.RestoreBackupRequest{Data: make([]byte, maxPiece+1)}) // the answer says why
+	_ = stream.Send(&sentinelv1.RestoreBackupRequest{Data: make([]byte, maxChunkSize+1)}) // the answer says why
 	_, err = stream.CloseAndRecv()
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 }
@@ -277,7 +277,7 @@ func TestARestoreLeavesNoFenceBehind(t *testing.T) {
 				if c.back {
 					time.AfterFunc(preflight.InspectTimeout/2, func() { limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{at}}) })
 				}
-				err := awaitOwnLimits(t.Context(), n, n.State(), backup)
+				err := awaitUnfencedForRestore(t.Context(), n, n.State(), backup)
 				if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "10.0.0.1:6379 still has the min-replicas-to-write value set by fencing") {
 					t.Errorf("got %v; want it refused: %t", err, c.refused)
 				}

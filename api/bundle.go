@@ -30,7 +30,7 @@ func (b *bundleWriter) BundleFiles() []BundleFile {
 	st := b.node.State()
 	return []BundleFile{
 		{"status.json", func(w io.Writer) error {
-			status, _ := b.reporter.status(true, nil)
+			status, _ := b.reporter.localStatus(true, nil)
 			_, err := w.Write(append(sentinelv1.JSON(status), '\n'))
 			return err
 		}},
@@ -81,7 +81,7 @@ func (b *bundleWriter) writeMasters(w io.Writer, st *raftfsm.State) error {
 
 func (b *bundleWriter) writeHistory(w io.Writer, st *raftfsm.State) error {
 	v := b.reader.view(st)
-	return writeList(w, st, "failovers", asMessages(slices.Values(failoversOf(st, "", "")), func(r failoverOf) *sentinelv1.Failover {
+	return writeList(w, st, "failovers", asMessages(slices.Values(findFailovers(st, "", "")), func(r namedFailover) *sentinelv1.Failover {
 		return v.failover(r.master, r.f)
 	}))
 }

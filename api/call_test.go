@@ -206,20 +206,20 @@ func TestProtectedMode(t *testing.T) {
 		return peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.ParseIP(ip), Port: 1}})
 	}
 	for _, ip := range []string{"127.0.0.1", "::1", "127.9.9.9", "::ffff:127.0.0.1"} {
-		if _, err := r.server.auth.admit(from(ip), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
+		if _, err := r.server.auth.authorize(from(ip), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
 			t.Errorf("%s: got %v; want no error", ip, err)
 		}
 	}
-	_, err := r.server.auth.admit(from("192.0.2.1"), sentinelv1.SentinelService_GetMaster_FullMethodName)
+	_, err := r.server.auth.authorize(from("192.0.2.1"), sentinelv1.SentinelService_GetMaster_FullMethodName)
 	wantError(t, err, codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_PROTECTED_MODE)
 	if !strings.Contains(err.Error(), "192.0.2.1") || !strings.Contains(err.Error(), "protected-mode no") {
 		t.Errorf("got error %q, want one with the caller's address and the remedy", err)
 	}
-	if _, err := r.server.auth.admit(from(""), sentinelv1.SentinelService_GetMaster_FullMethodName); err == nil {
+	if _, err := r.server.auth.authorize(from(""), sentinelv1.SentinelService_GetMaster_FullMethodName); err == nil {
 		t.Error("an unknown address was let in")
 	}
 	node = true
-	if _, err := r.server.auth.admit(from("192.0.2.1"), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
+	if _, err := r.server.auth.authorize(from("192.0.2.1"), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
 		t.Errorf("a node: got %v; want no error", err)
 	}
 }
@@ -286,7 +286,7 @@ func TestPageFitsAMessage(t *testing.T) {
 			}
 		}
 	}
-	out, more, err := page(items, 0, "", "x", func(int, string) bool { return true },
+	out, more, err := paginate(items, 0, "", "x", func(int, string) bool { return true },
 		func(i int) string { return fmt.Sprint(i) }, func(int) *sentinelv1.Failover { return long })
 	if err != nil || len(out) != 2 || more == "" {
 		t.Errorf("got %d items, %q, %v; want no error, 2, not empty", len(out), more, err)
@@ -405,15 +405,15 @@ func TestHealth(t *testing.T) {
 			return resp.GetStatus()
 		}
 		synctest.Wait()
-		if check("") != healthv1.HealthCheckResponse_SERVING || check(healthAdmin) != healthv1.HealthCheckResponse_SERVING {
+		if check("") != healthv1.HealthCheckResponse_SERVING || check(adminHealthService) != healthv1.HealthCheckResponse_SERVING {
 			t.Error("not serving")
 		}
 		r.node.Set(func(b *fakenode.Behavior) {
 			b.Status.LeaderID = ""
 		})
-		time.Sleep(healthEvery + 1)
+		time.Sleep(healthInterval + 1)
 		synctest.Wait()
-		if check("") != healthv1.HealthCheckResponse_SERVING || check(healthAdmin) != healthv1.HealthCheckResponse_NOT_SERVING {
+		if check("") != healthv1.HealthCheckResponse_SERVING || check(adminHealthService) != healthv1.HealthCheckResponse_NOT_SERVING {
 			t.Error("without a leader, local reads are served and changes are not")
 		}
 	})

@@ -495,8 +495,8 @@ func TestNoQuorum(t *testing.T) {
 		began := time.Now()
 		_, err := client.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m"})
 		wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT)
-		if took := time.Since(began); took > callLimit {
-			t.Errorf("took %v; want at most %v", took, callLimit)
+		if took := time.Since(began); took > defaultCallTimeout {
+			t.Errorf("took %v; want at most %v", took, defaultCallTimeout)
 		}
 		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = false })
 		r.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })

@@ -39,15 +39,15 @@ type clusterService struct {
 	reporter  *statusReporter
 }
 
-// contacts are the leader's contacts with the members; nil where no leader answers, or none is to be asked.
-func (s *clusterService) contacts(ctx context.Context, c sentinelv1.Consistency) map[string]Contact {
+// leaderContacts are the leader's contacts with the members; nil where no leader answers, or none is to be asked.
+func (s *clusterService) leaderContacts(ctx context.Context, c sentinelv1.Consistency) map[string]Contact {
 	if s.node.Status().Role == RoleLeader {
 		return s.node.Contacts()
 	}
 	if c == sentinelv1.Consistency_CONSISTENCY_LOCAL {
 		return nil
 	}
-	return askTheLeader(ctx, s.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) map[string]Contact {
+	return queryLeader(ctx, s.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) map[string]Contact {
 		nodes, err := leader.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 		if err != nil {
 			return nil
@@ -75,8 +75,8 @@ func ContactsOf(nodes []*sentinelv1.Node, now time.Time) map[string]Contact {
 	return out
 }
 
-// member finds a member by its node id or Raft id.
-func member(st *raftfsm.State, name string) (raftfsm.Server, bool) {
+// findMember finds a member by its node id or Raft id.
+func findMember(st *raftfsm.State, name string) (raftfsm.Server, bool) {
 	for _, v := range st.Servers() {
 		if v.ID == name || st.NodeName(v.ID) == name {
 			return v, true
@@ -85,7 +85,7 @@ func member(st *raftfsm.State, name string) (raftfsm.Server, bool) {
 	return raftfsm.Server{}, false
 }
 
-func noNode(name string) *apierror.Error {
+func nodeNotFound(name string) *apierror.Error {
 	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_NODE_NOT_FOUND, "no member named %s", apierror.Echo(name))
 }
 
@@ -94,19 +94,19 @@ func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveN
 	if req.GetNode() == "" {
 		return nil, apierror.Invalid("node: a node id or Raft id is required")
 	}
-	st, err := s.reader.fresh(ctx)
+	st, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := &sentinelv1.RemoveNodeResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index()}
-	v, ok := member(st, req.GetNode())
+	v, ok := findMember(st, req.GetNode())
 	switch {
 	case !ok && !req.GetAllowMissing():
-		return nil, noNode(req.GetNode())
+		return nil, nodeNotFound(req.GetNode())
 	case !ok:
 		return out, nil
 	}
-	may := func(st *raftfsm.State) error { return mayRemove(st, v.ID, req.GetForce()) }
+	may := func(st *raftfsm.State) error { return checkRemoveNode(st, v.ID, req.GetForce()) }
 	if err := may(st); err != nil {
 		return nil, err
 	}
@@ -125,8 +125,8 @@ func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveN
 	return out, nil
 }
 
-// mayRemove refuses to remove a member without which the others could not elect a leader, or fail over a master.
-func mayRemove(st *raftfsm.State, id string, force bool) error {
+// checkRemoveNode refuses to remove a member without which the others could not elect a leader, or fail over a master.
+func checkRemoveNode(st *raftfsm.State, id string, force bool) error {
 	if st.IsVoter(id) && st.Voters() == 1 {
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 			"node %s is the only voter and cannot be removed", st.NodeName(id))
@@ -141,7 +141,7 @@ func mayRemove(st *raftfsm.State, id string, force bool) error {
 
 // TransferLeadership hands leadership to a voter. Naming the present leader changes nothing.
 func (s *clusterService) TransferLeadership(ctx context.Context, req *sentinelv1.TransferLeadershipRequest) (*sentinelv1.TransferLeadershipResponse, error) {
-	st, err := s.reader.fresh(ctx)
+	st, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -151,10 +151,10 @@ func (s *clusterService) TransferLeadership(ctx context.Context, req *sentinelv1
 	}
 	to := ""
 	if req.GetNode() != "" {
-		v, ok := member(st, req.GetNode())
+		v, ok := findMember(st, req.GetNode())
 		switch {
 		case !ok:
-			return nil, noNode(req.GetNode())
+			return nil, nodeNotFound(req.GetNode())
 		case !v.Voter:
 			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 				"node %s is not a voter, so it cannot become the leader", st.NodeName(v.ID))

@@ -22,7 +22,7 @@ type view struct {
 	now   time.Time
 }
 
-func address(a raftfsm.Addr) *sentinelv1.Address {
+func addressMessage(a raftfsm.Addr) *sentinelv1.Address {
 	if a.IsZero() {
 		return nil
 	}
@@ -47,7 +47,7 @@ func parseAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 	return addr, nil
 }
 
-func stamp(ms int64) *timestamppb.Timestamp {
+func timestampMessage(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {
 		return nil
 	}
@@ -65,11 +65,11 @@ func ageMs(now, at time.Time) int64 {
 func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 	down := v.st.DownVotes(m, m.Address)
 	out := &sentinelv1.Master{
-		Name: m.Name, Address: address(m.Address), Announced: address(v.st.Announced(m.Address)), Epoch: m.Epoch,
+		Name: m.Name, Address: addressMessage(m.Address), Announced: addressMessage(v.st.Announced(m.Address)), Epoch: m.Epoch,
 		Revision: m.Revision, Generation: m.Generation,
-		Status: v.status(m), Options: shown(m.Options),
-		DownVotes: uint32(down), Voters: uint32(v.st.Voters()), OdownAt: stamp(m.ODownAtMs),
-		Pause: pause(m.Pause), Hold: pause(m.Hold),
+		Status: v.status(m), Options: optionsMessage(m.Options),
+		DownVotes: uint32(down), Voters: uint32(v.st.Voters()), OdownAt: timestampMessage(m.ODownAtMs),
+		Pause: pauseMessage(m.Pause), Hold: pauseMessage(m.Hold),
 		ReplicaCount: uint32(max(0, len(m.Instances)-1)), HistoryCount: uint32(len(m.History)),
 	}
 	if m.Failover != nil {
@@ -79,7 +79,7 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 		out.Instances = append(out.Instances, v.instance(m, in))
 	}
 	for _, c := range m.Disputed() {
-		out.Conflicts = append(out.Conflicts, &sentinelv1.AddressConflict{Address: address(c.Addr), Owner: c.Other})
+		out.Conflicts = append(out.Conflicts, &sentinelv1.AddressConflict{Address: addressMessage(c.Addr), Owner: c.Other})
 	}
 	return out
 }
@@ -87,13 +87,13 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 // status is the worst that is known of the committed master: by the cluster, then by this node.
 func (v view) status(m *raftfsm.Master) sentinelv1.MasterStatus {
 	in, _ := m.Instance(m.Address)
-	seen := v.seen(m.Address)
+	seen := v.observe(m.Address)
 	switch {
 	case m.IsODown():
 		return sentinelv1.MasterStatus_MASTER_STATUS_ODOWN
 	case v.st.DownVotes(m, m.Address) > 0, seen.Down && raftfsm.Counts(seen.Cause):
 		return sentinelv1.MasterStatus_MASTER_STATUS_SDOWN
-	case seen.AuthRejected, rejects(m, m.Address):
+	case seen.AuthRejected, hasAuthVote(m, m.Address):
 		return sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED
 	case in.Role == raftfsm.RoleUnknown && (seen.Info == nil || seen.Info.Role == raftfsm.RoleUnknown):
 		return sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN
@@ -101,8 +101,8 @@ func (v view) status(m *raftfsm.Master) sentinelv1.MasterStatus {
 	return sentinelv1.MasterStatus_MASTER_STATUS_OK
 }
 
-// seen is what this node sees of an instance; zero where it does not probe it.
-func (v view) seen(a raftfsm.Addr) Observation {
+// observe is what this node sees of an instance; zero where it does not probe it.
+func (v view) observe(a raftfsm.Addr) Observation {
 	if v.fleet == nil {
 		return Observation{}
 	}
@@ -110,16 +110,16 @@ func (v view) seen(a raftfsm.Addr) Observation {
 	return o
 }
 
-// rejects reports whether a node has voted that an instance rejects its password.
-func rejects(m *raftfsm.Master, a raftfsm.Addr) bool {
+// hasAuthVote reports whether a node has voted that an instance rejects its password.
+func hasAuthVote(m *raftfsm.Master, a raftfsm.Addr) bool {
 	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == a && v.Cause == raftfsm.CauseAuth })
 }
 
 func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Instance {
 	out := &sentinelv1.Instance{
-		Address: address(in.Addr), Announced: address(v.st.Announced(in.Addr)), Role: sentinelv1.Role_ROLE_REPLICA, ReportedRole: sentinelv1.Role(in.Role), RunId: in.RunID,
+		Address: addressMessage(in.Addr), Announced: addressMessage(v.st.Announced(in.Addr)), Role: sentinelv1.Role_ROLE_REPLICA, ReportedRole: sentinelv1.Role(in.Role), RunId: in.RunID,
 		ReplId: in.ReplID, ReplId2: in.ReplID2, SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID,
-		Unconfirmed: in.Unconfirmed, Maintenance: pause(in.Maintenance), ResolvedIp: in.IP, Quarantine: quarantine(in.Quarantine),
+		Unconfirmed: in.Unconfirmed, Maintenance: pauseMessage(in.Maintenance), ResolvedIp: in.IP, Quarantine: quarantineMessage(in.Quarantine),
 	}
 	if in.Addr == m.Address {
 		out.Role = sentinelv1.Role_ROLE_MASTER
@@ -127,7 +127,7 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 	for _, vote := range m.VotesAgainst(in.Addr) {
 		out.Votes = append(out.Votes, &sentinelv1.Vote{
 			NodeId: v.st.NodeName(vote.Node), RaftId: vote.Node, Cause: sentinelv1.Cause(vote.Cause),
-			Since: stamp(vote.SinceMs), ReportedAt: stamp(vote.ReportedAtMs), Instance: address(in.Addr),
+			Since: timestampMessage(vote.SinceMs), ReportedAt: timestampMessage(vote.ReportedAtMs), Instance: addressMessage(in.Addr),
 			Counts: raftfsm.Counts(vote.Cause) && v.st.IsVoter(vote.Node),
 		})
 	}
@@ -165,7 +165,7 @@ func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observa
 	}
 	follows, err := raftfsm.NewAddr(o.Info.MasterHost, o.Info.MasterPort)
 	if err == nil {
-		out.Follows = address(follows)
+		out.Follows = addressMessage(follows)
 	}
 	out.LinkUp, out.LinkDownMs = o.Info.MasterLinkUp, linkDownMs(o.Info)
 	if owner, ours := v.st.Owner(follows); ours && (owner.Name != m.Name || follows != m.Address) {
@@ -189,23 +189,23 @@ func linkDownMs(in *detector.Info) int64 {
 func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover {
 	out := &sentinelv1.Failover{
 		OperationId: f.OperationID, Master: master, Epoch: f.Epoch, Kind: sentinelv1.FailoverKind(f.Kind),
-		From: address(f.From), To: address(f.To), Switched: f.Switched, Reason: f.Reason,
-		Candidates: candidatesOf(f.Candidates), Outcome: sentinelv1.FailoverOutcome(f.Outcome), EndReason: f.EndReason,
+		From: addressMessage(f.From), To: addressMessage(f.To), Switched: f.Switched, Reason: f.Reason,
+		Candidates: candidateMessages(f.Candidates), Outcome: sentinelv1.FailoverOutcome(f.Outcome), EndReason: f.EndReason,
 		LossKind: sentinelv1.LossKind(f.Loss.Kind), LossBytes: lossBytes(f.Loss), LeaderNodeId: v.st.NodeName(f.Leader),
-		Replaces: f.Replaces, OdownAt: stamp(f.ODownAtMs), BegunAt: stamp(f.BegunAtMs), SwitchedAt: stamp(f.SwitchedAtMs),
-		EndedAt: stamp(f.EndedAtMs), BegunRevision: f.BegunIndex, SwitchedRevision: f.SwitchedIndex, EndedRevision: f.EndedIndex,
+		Replaces: f.Replaces, OdownAt: timestampMessage(f.ODownAtMs), BegunAt: timestampMessage(f.BegunAtMs), SwitchedAt: timestampMessage(f.SwitchedAtMs),
+		EndedAt: timestampMessage(f.EndedAtMs), BegunRevision: f.BegunIndex, SwitchedRevision: f.SwitchedIndex, EndedRevision: f.EndedIndex,
 		Actor: v.st.NodeName(f.Actor), MaxWaitMs: f.MaxWaitMs, KeptWrites: f.Kept, Drill: f.Drill,
 		KeptFiles: f.KeptFiles.Paths, KeptDatabaseUnknown: f.KeptFiles.DatabaseUnknown,
 	}
 	for _, vote := range f.Votes {
 		out.Votes = append(out.Votes, &sentinelv1.FailoverVote{
-			NodeId: v.st.NodeName(vote.Node), Cause: sentinelv1.Cause(vote.Cause), Since: stamp(vote.SinceMs),
-			ReportedAt: stamp(vote.ReportedAtMs),
+			NodeId: v.st.NodeName(vote.Node), Cause: sentinelv1.Cause(vote.Cause), Since: timestampMessage(vote.SinceMs),
+			ReportedAt: timestampMessage(vote.ReportedAtMs),
 		})
 	}
 	for _, step := range f.Steps {
 		out.Steps = append(out.Steps, &sentinelv1.Step{
-			Name: step.Name, Instance: address(step.Instance), AtMs: step.AtMs, TookMs: step.TookMs, Detail: step.Detail,
+			Name: step.Name, Instance: addressMessage(step.Instance), AtMs: step.AtMs, TookMs: step.TookMs, Detail: step.Detail,
 		})
 	}
 	return out
@@ -219,29 +219,29 @@ func lossBytes(l raftfsm.Loss) *int64 {
 	return &l.Bytes
 }
 
-func candidatesOf(in []raftfsm.Candidate) []*sentinelv1.Candidate {
+func candidateMessages(in []raftfsm.Candidate) []*sentinelv1.Candidate {
 	var out []*sentinelv1.Candidate
 	for _, c := range in {
 		out = append(out, &sentinelv1.Candidate{
-			Address: address(c.Addr), Chosen: c.Chosen, Rejection: c.Rejection, Detail: c.Detail, OffsetBytes: c.Offset,
+			Address: addressMessage(c.Addr), Chosen: c.Chosen, Rejection: c.Rejection, Detail: c.Detail, OffsetBytes: c.Offset,
 			Priority: int32(c.Priority), RunId: c.RunID, AgeMs: c.AgeMs, BehindBytes: c.BehindBytes, BehindMs: c.BehindMs,
 		})
 	}
 	return out
 }
 
-func pause(p *raftfsm.Pause) *sentinelv1.Pause {
+func pauseMessage(p *raftfsm.Pause) *sentinelv1.Pause {
 	if p == nil {
 		return nil
 	}
-	return &sentinelv1.Pause{Actor: p.Actor, Reason: p.Reason, Since: stamp(p.SinceMs), Until: stamp(p.UntilMs)}
+	return &sentinelv1.Pause{Actor: p.Actor, Reason: p.Reason, Since: timestampMessage(p.SinceMs), Until: timestampMessage(p.UntilMs)}
 }
 
 func (v view) event(e raftfsm.Event) *sentinelv1.Event {
 	return &sentinelv1.Event{
-		Cursor: v.cursor(e.Cursor), Kind: e.Kind, At: stamp(e.AtMs), Master: e.Master, Instance: address(e.Instance),
-		Role: sentinelv1.Role(e.Role), MasterAddress: address(e.MasterAddr), NodeId: v.st.NodeName(e.Node),
-		Actor: cmp.Or(e.By, v.st.NodeName(e.Actor)), Epoch: e.Epoch, From: address(e.From), To: address(e.To),
+		Cursor: v.cursor(e.Cursor), Kind: e.Kind, At: timestampMessage(e.AtMs), Master: e.Master, Instance: addressMessage(e.Instance),
+		Role: sentinelv1.Role(e.Role), MasterAddress: addressMessage(e.MasterAddr), NodeId: v.st.NodeName(e.Node),
+		Actor: cmp.Or(e.By, v.st.NodeName(e.Actor)), Epoch: e.Epoch, From: addressMessage(e.From), To: addressMessage(e.To),
 		Cause: sentinelv1.Cause(e.Cause), Detail: e.Detail, OffsetMs: e.OffsetMs, Payload: Payload(e),
 	}
 }
@@ -263,7 +263,7 @@ func (v view) node(s raftfsm.Server, status NodeStatus, contacts map[string]Cont
 		}
 	}
 	if a, err := raftfsm.ParseAddr(s.Address); err == nil {
-		out.Raft = address(a)
+		out.Raft = addressMessage(a)
 	}
 	for m := range v.st.Masters() {
 		for _, vote := range m.Votes {
@@ -276,7 +276,7 @@ func (v view) node(s raftfsm.Server, status NodeStatus, contacts map[string]Cont
 	if !ok {
 		return out
 	}
-	out.Registered, out.NodeId, out.Version, out.FeatureLevel, out.Drain = true, n.NodeID, n.Version, n.MaxLevel, pause(n.Drain)
-	out.Raft, out.Grpc, out.Resp, out.Http = address(n.Raft), address(n.GRPC), address(n.RESP), address(n.HTTP)
+	out.Registered, out.NodeId, out.Version, out.FeatureLevel, out.Drain = true, n.NodeID, n.Version, n.MaxLevel, pauseMessage(n.Drain)
+	out.Raft, out.Grpc, out.Resp, out.Http = addressMessage(n.Raft), addressMessage(n.GRPC), addressMessage(n.RESP), addressMessage(n.HTTP)
 	return out
 }

@@ -13,15 +13,16 @@ import (
 
 func isCrashAfter(v *raftlogv1.OptionValue) bool { return v.GetName() == raftfsm.CrashAfterOption }
 
-// giveCrashAfter writes the default of crash-after-milliseconds into the entry of a new master, and returns the state to try the entry on. A master with an
+// applyDefaultCrashAfter writes the default of crash-after-milliseconds into the entry of a new master, and returns the state to try the entry on. A master with an
 // epoch or replicas comes from another control plane and gets none. Neither does one of a cluster that does not know the option.
-func (s *adminService) giveCrashAfter(ctx context.Context, st *raftfsm.State, m *raftlogv1.Monitor, o raftfsm.Options) *raftfsm.State {
+func (s *adminService) applyDefaultCrashAfter(ctx context.Context, st *raftfsm.State, m *raftlogv1.Monitor, o raftfsm.Options) *raftfsm.State {
 	named := slices.ContainsFunc(m.GetOptions(), isCrashAfter)
 	if named && o.CrashAfter == 0 && st.FeatureLevel() < raftfsm.CrashAfterLevel { // 0 is what it has there
 		m.Options = slices.DeleteFunc(m.Options, isCrashAfter)
 	}
 	after := o.CrashAfterOfNew()
-	if _, known := st.Master(m.GetName()); known || named || after == 0 || m.GetEpoch() != 0 || len(m.GetReplicas()) > 0 {
+	imported := m.GetEpoch() != 0 || len(m.GetReplicas()) > 0
+	if _, known := st.Master(m.GetName()); known || named || after == 0 || imported {
 		return st
 	}
 	st = s.awaitLevel(ctx, st, raftfsm.CrashAfterLevel)
@@ -51,9 +52,11 @@ func (s *adminService) awaitLevel(ctx context.Context, st *raftfsm.State, level 
 	}
 }
 
-// crashWarning tells somebody who raises down-after above its default, and does not name crash-after-milliseconds, that a crash counts as soon as before.
-func crashWarning(m *raftfsm.Master, wanted raftfsm.Options, values []*raftlogv1.OptionValue) []string {
-	if m.Options.Patient() || !wanted.Patient() || wanted.CrashAfter == 0 || wanted.CrashAfter >= wanted.DownAfter || slices.ContainsFunc(values, isCrashAfter) {
+// crashAfterWarning tells somebody who raises down-after above its default, and does not name crash-after-milliseconds, that a crash counts as soon as before.
+func crashAfterWarning(m *raftfsm.Master, wanted raftfsm.Options, values []*raftlogv1.OptionValue) []string {
+	raised := !m.Options.Patient() && wanted.Patient()
+	crashIsFaster := wanted.CrashAfter != 0 && wanted.CrashAfter < wanted.DownAfter
+	if !raised || !crashIsFaster || slices.ContainsFunc(values, isCrashAfter) {
 		return nil
 	}
 	return []string{fmt.Sprintf("if %s crashes, it is still considered down after only %d ms; to apply down-after-milliseconds to crashes too, run: sentinelctl set %s",

@@ -18,9 +18,9 @@ import (
 // Direct is a connection to s inside this process, for the other wires: the same interceptors and services, unary calls and answers by
 // streams. A call without a network peer is this process's own: its wire has checked who asks. With a peer and an "authorization" in the
 // incoming metadata of its context, a call is checked as one by gRPC is.
-func (s *Server) Direct() grpc.ClientConnInterface { return direct{s} }
+func (s *Server) Direct() grpc.ClientConnInterface { return directConn{s} }
 
-type direct struct{ s *Server }
+type directConn struct{ s *Server }
 
 // service is a gRPC service with its implementation.
 type service struct {
@@ -29,7 +29,7 @@ type service struct {
 }
 
 // services returns the services that can be called in-process.
-func (d direct) services() [3]service {
+func (d directConn) services() [3]service {
 	return [...]service{
 		{&sentinelv1.SentinelService_ServiceDesc, d.s.sentinel},
 		{&sentinelv1.AdminService_ServiceDesc, d.s.admin},
@@ -38,7 +38,7 @@ func (d direct) services() [3]service {
 }
 
 // Invoke calls a method of the services in this goroutine.
-func (d direct) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
+func (d directConn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	for _, desc := range d.services() {
 		for _, m := range desc.Methods {
@@ -50,7 +50,7 @@ func (d direct) Invoke(ctx context.Context, method string, args, reply any, _ ..
 	return status.Errorf(codes.Unimplemented, "unknown method %s", method)
 }
 
-func (d direct) invoke(ctx context.Context, impl any, m grpc.MethodDesc, args, reply any) error {
+func (d directConn) invoke(ctx context.Context, impl any, m grpc.MethodDesc, args, reply any) error {
 	out, err := m.Handler(impl, ctx, func(in any) error {
 		proto.Merge(in.(proto.Message), args.(proto.Message))
 		return nil
@@ -63,13 +63,13 @@ func (d direct) invoke(ctx context.Context, impl any, m grpc.MethodDesc, args, r
 }
 
 // NewStream calls a method that answers by a stream, in a goroutine that ends with ctx.
-func (d direct) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+func (d directConn) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	for _, desc := range d.services() {
 		for _, m := range desc.Streams {
 			if desc.ServiceName == service && m.StreamName == name && !m.ClientStreams {
 				info := &grpc.StreamServerInfo{FullMethod: method, IsServerStream: true}
-				return &directStream{ctx: ctx, answers: make(chan any), call: func(ss grpc.ServerStream) error {
+				return &directStream{ctx: ctx, responses: make(chan any), call: func(ss grpc.ServerStream) error {
 					return d.s.interceptor.stream(desc.impl, ss, info, m.Handler)
 				}}, nil
 			}
@@ -83,31 +83,31 @@ type directStream struct {
 	grpc.ClientStream // headers and trailers, which nobody has here
 	ctx               context.Context
 	call              func(grpc.ServerStream) error
-	question          proto.Message
-	answers           chan any // closed at the end
-	end               error    // read after that
+	request           proto.Message
+	responses         chan any // closed at the end
+	err               error    // read after that
 }
 
 func (s *directStream) Context() context.Context { return s.ctx }
 
 func (s *directStream) SendMsg(m any) error {
-	s.question = m.(proto.Message)
+	s.request = m.(proto.Message)
 	return nil
 }
 
 func (s *directStream) CloseSend() error {
 	go func() {
-		defer close(s.answers)
-		s.end = s.call(directAnswers{directStream: s})
+		defer close(s.responses)
+		s.err = s.call(directServerStream{directStream: s})
 	}()
 	return nil
 }
 
 // RecvMsg waits for the method, which ends when ctx does.
 func (s *directStream) RecvMsg(m any) error {
-	answer, more := <-s.answers
+	answer, more := <-s.responses
 	if !more {
-		return cmp.Or(s.end, io.EOF)
+		return cmp.Or(s.err, io.EOF)
 	}
 	out := m.(proto.Message)
 	if f, encoded := answer.(frame); encoded {
@@ -117,22 +117,22 @@ func (s *directStream) RecvMsg(m any) error {
 	return nil
 }
 
-// directAnswers is the method's end of the stream.
-type directAnswers struct {
+// directServerStream is the method's end of the stream.
+type directServerStream struct {
 	grpc.ServerStream
 	*directStream
 }
 
-func (a directAnswers) Context() context.Context { return a.ctx }
+func (a directServerStream) Context() context.Context { return a.ctx }
 
-func (a directAnswers) RecvMsg(m any) error {
-	proto.Merge(m.(proto.Message), a.question)
+func (a directServerStream) RecvMsg(m any) error {
+	proto.Merge(m.(proto.Message), a.request)
 	return nil
 }
 
-func (a directAnswers) SendMsg(m any) error {
+func (a directServerStream) SendMsg(m any) error {
 	select {
-	case a.answers <- m:
+	case a.responses <- m:
 		return nil
 	case <-a.ctx.Done():
 		return context.Cause(a.ctx)

@@ -17,12 +17,12 @@ import (
 // Shorten bounds a text that is stored or sent as a reason.
 func Shorten(s string) string { return text.Shorten(s, maxReason) }
 
-func noMaster(name string) *apierror.Error {
+func masterNotFound(name string) *apierror.Error {
 	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "no master named %s", apierror.Echo(name))
 }
 
-// refusals maps the state machine's codes to those of gRPC.
-var refusals = map[raftfsm.Code]struct {
+// refusalCodes maps the state machine's codes to those of gRPC.
+var refusalCodes = map[raftfsm.Code]struct {
 	code   codes.Code
 	reason sentinelv1.ErrorReason
 }{
@@ -53,9 +53,9 @@ var refusals = map[raftfsm.Code]struct {
 	raftfsm.ForeignCluster:  {codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT},
 }
 
-// refused is the error for a refusal by the state machine.
-func refused(r raftfsm.Refusal) error {
-	mapped, ok := refusals[r.Code]
+// refusalError is the error for a refusal by the state machine.
+func refusalError(r raftfsm.Refusal) error {
+	mapped, ok := refusalCodes[r.Code]
 	if !ok {
 		return apierror.New(codes.Internal, sentinelv1.ErrorReason_ERROR_REASON_INTERNAL, "%v", r)
 	}
@@ -70,13 +70,13 @@ type errorMapper struct {
 
 // readError is the error of a read that failed: whatever happened, nothing was changed.
 func (em *errorMapper) readError(err error) error {
-	return em.failure(err, ", or read with LOCAL consistency")
+	return em.noChangeError(err, ", or read with LOCAL consistency")
 }
 
-// failure is the error of a call that changed nothing; hint ends the advice of one that found no majority.
-func (em *errorMapper) failure(err error, hint string) error {
+// noChangeError is the error of a call that changed nothing; hint ends the advice of one that found no majority.
+func (em *errorMapper) noChangeError(err error, hint string) error {
 	if r, ok := errors.AsType[raftfsm.Refusal](err); ok {
-		return refused(r)
+		return refusalError(r)
 	}
 	switch em.classify(err) {
 	case FailureNoLeader:
@@ -86,7 +86,7 @@ func (em *errorMapper) failure(err error, hint string) error {
 		return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_LOADING,
 			"this node has not caught up with its cluster; try another node")
 	case FailureRemoved:
-		return wasRemoved()
+		return nodeRemovedError()
 	case FailureRefused:
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT, "%v: nothing was changed", err)
 	case FailureUnknownOutcome, FailureOther:
@@ -97,14 +97,14 @@ func (em *errorMapper) failure(err error, hint string) error {
 			"a majority of the nodes did not respond in time; nothing was changed. Try again%s", hint)
 	case errors.Is(err, context.Canceled):
 		return apierror.New(codes.Canceled, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT, "the client canceled the request; nothing was changed")
-	case passThrough(err):
+	case isStatusError(err):
 		return err
 	}
 	em.log.Error("call failed", "error", err)
 	return apierror.New(codes.Internal, sentinelv1.ErrorReason_ERROR_REASON_INTERNAL, "%v", err)
 }
 
-func wasRemoved() error {
+func nodeRemovedError() error {
 	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_REMOVED, "this node was removed from its cluster; try another node")
 }
 
@@ -113,18 +113,18 @@ func (em *errorMapper) changeError(err error) error {
 	unknown := em.classify(err) == FailureUnknownOutcome ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 	if unknown {
-		return unknownOutcome()
+		return unknownOutcomeError()
 	}
-	return em.failure(err, "")
+	return em.noChangeError(err, "")
 }
 
-func unknownOutcome() error {
+func unknownOutcomeError() error {
 	return apierror.New(codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME,
 		"the request timed out, and the change may or may not have been applied; try again")
 }
 
-// passThrough reports whether err is a gRPC status already, ours or another node's.
-func passThrough(err error) bool {
+// isStatusError reports whether err is a gRPC status already, ours or another node's.
+func isStatusError(err error) bool {
 	_, ok := status.FromError(err)
 	return ok
 }

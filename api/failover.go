@@ -31,13 +31,13 @@ type failoverStarter struct {
 
 // FailoverMaster begins a forced failover. The interceptor has brought it to the leader.
 func (s *adminService) FailoverMaster(ctx context.Context, req *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
-	order, err := s.starter.orderOf(ctx, raftfsm.KindForced, req)
+	order, err := s.starter.parseOrder(ctx, raftfsm.KindForced, req)
 	if err != nil {
 		return nil, err
 	}
-	return s.starter.beginOrdered(ctx, order, terms{
-		expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
-		may: func(m *raftfsm.Master) error {
+	return s.starter.start(ctx, order, orderConditions{
+		expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
+		check: func(m *raftfsm.Master) error {
 			// Where this node alone gets no answer, clients may still write to the master, and a failover would lose that.
 			if req.GetForce() || m.IsODown() {
 				return nil
@@ -51,30 +51,30 @@ func (s *adminService) FailoverMaster(ctx context.Context, req *sentinelv1.Failo
 
 // MarkDrill marks a failover as one that a drill brought about.
 func (s *adminService) MarkDrill(ctx context.Context, req *sentinelv1.MarkDrillRequest) (*sentinelv1.MarkDrillResponse, error) {
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
 	mark := &raftlogv1.MarkDrill{Master: req.GetName(), Epoch: req.GetEpoch()}
-	out, err := s.committer.carryOut(ctx, base, change{command: &raftlogv1.Command{Op: &raftlogv1.Command_MarkDrill{MarkDrill: mark}}, name: req.GetName()})
+	out, err := s.committer.commit(ctx, base, change{command: &raftlogv1.Command{Op: &raftlogv1.Command_MarkDrill{MarkDrill: mark}}, master: req.GetName()})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "mark of a drill", req.GetName(), out, false)
+	s.committer.logChange(ctx, "mark of a drill", req.GetName(), out, false)
 	return &sentinelv1.MarkDrillResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
-// ordering is what the requests for a failover and for a switchover have in common.
-type ordering interface {
+// orderRequest is what the requests for a failover and for a switchover have in common.
+type orderRequest interface {
 	GetName() string
 	GetTo() *sentinelv1.Address
 	GetRequestId() string
 }
 
-// orderOf turns a request into an order.
-func (fs *failoverStarter) orderOf(ctx context.Context, kind raftfsm.FailoverKind, req ordering) (Order, error) {
+// parseOrder turns a request into an order.
+func (fs *failoverStarter) parseOrder(ctx context.Context, kind raftfsm.FailoverKind, req orderRequest) (Order, error) {
 	order := Order{Master: req.GetName(), Kind: kind, OperationID: req.GetRequestId(), Actor: fs.auth.actor(ctx)}
-	if err := checkWords("request_id", order.OperationID, 128); err != nil {
+	if err := checkText("request_id", order.OperationID, 128); err != nil {
 		return order, err
 	}
 	if req.GetTo() == nil {
@@ -85,36 +85,36 @@ func (fs *failoverStarter) orderOf(ctx context.Context, kind raftfsm.FailoverKin
 	return order, err
 }
 
-// terms are the conditions for carrying out an order.
-type terms struct {
-	// expected is the master's revision that the caller saw; 0 = any.
-	expected uint64
-	validate bool
-	// may refuses a master that this kind of failover is not for.
-	may func(m *raftfsm.Master) error
+// orderConditions are the conditions for carrying out an order.
+type orderConditions struct {
+	// expectedRevision is the master's revision that the caller saw; 0 = any.
+	expectedRevision uint64
+	validateOnly     bool
+	// check refuses a master that this kind of failover is not for.
+	check func(m *raftfsm.Master) error
 }
 
-// beginOrdered carries out an order up to the point where its failover is committed.
-func (fs *failoverStarter) beginOrdered(ctx context.Context, order Order, t terms) (*sentinelv1.FailoverMasterResponse, error) {
-	st, err := fs.reader.fresh(ctx)
+// start carries out an order up to the point where its failover is committed.
+func (fs *failoverStarter) start(ctx context.Context, order Order, t orderConditions) (*sentinelv1.FailoverMasterResponse, error) {
+	st, err := fs.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
 	m, ok := st.Master(order.Master)
 	if !ok {
-		return nil, noMaster(order.Master)
+		return nil, masterNotFound(order.Master)
 	}
-	if done, err := fs.begun(st, order); done != nil || err != nil {
+	if done, err := fs.findExisting(st, order); done != nil || err != nil {
 		return done, err
 	}
-	if err := mayMove(st, m, order.To, t.expected); err != nil {
+	if err := checkOrder(st, m, order.To, t.expectedRevision); err != nil {
 		return nil, err
 	}
 	if order.To == m.Address {
 		// The master is where the order wants it.
 		return &sentinelv1.FailoverMasterResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), Epoch: m.Epoch}, nil
 	}
-	if err := t.may(m); err != nil {
+	if err := t.check(m); err != nil {
 		return nil, err
 	}
 	if err := fs.checker.CheckFailover(ctx, m); err != nil {
@@ -122,24 +122,24 @@ func (fs *failoverStarter) beginOrdered(ctx context.Context, order Order, t term
 		return nil, err
 	}
 	if order.OperationID == "" {
-		order.OperationID = newOperation()
+		order.OperationID = newOperationID()
 	}
-	if t.validate {
-		return fs.rehearse(ctx, st, order)
+	if t.validateOnly {
+		return fs.dryRun(ctx, st, order)
 	}
-	return fs.begin(ctx, order)
+	return fs.commit(ctx, order)
 }
 
-// newOperation makes an operation's id.
-func newOperation() string {
+// newOperationID makes an operation's id.
+func newOperationID() string {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // it never fails
 	return hex.EncodeToString(id[:])
 }
 
-// mayMove checks an order of any kind against the state. The state machine does so again when the failover is committed.
-func mayMove(st *raftfsm.State, m *raftfsm.Master, to raftfsm.Addr, expected uint64) error {
-	if err := expect(st, m.Name, expected); err != nil {
+// checkOrder checks an order of any kind against the state. The state machine does so again when the failover is committed.
+func checkOrder(st *raftfsm.State, m *raftfsm.Master, to raftfsm.Addr, expected uint64) error {
+	if err := checkRevision(st, m.Name, expected); err != nil {
 		return err
 	}
 	if f := m.Failover; f != nil && !f.Switched {
@@ -153,16 +153,16 @@ func mayMove(st *raftfsm.State, m *raftfsm.Master, to raftfsm.Addr, expected uin
 	return nil
 }
 
-// orderWord is the name of an order in the log.
-var orderWord = map[raftfsm.FailoverKind]string{raftfsm.KindForced: "failover", raftfsm.KindPlanned: "switchover"}
+// orderLogNames is the name of an order in the log.
+var orderLogNames = map[raftfsm.FailoverKind]string{raftfsm.KindForced: "failover", raftfsm.KindPlanned: "switchover"}
 
-// begin commits the failover.
-func (fs *failoverStarter) begin(ctx context.Context, order Order) (*sentinelv1.FailoverMasterResponse, error) {
+// commit commits the failover.
+func (fs *failoverStarter) commit(ctx context.Context, order Order) (*sentinelv1.FailoverMasterResponse, error) {
 	res, err := fs.failovers.Begin(ctx, order)
 	st := fs.node.State()
 	if r, ok := errors.AsType[raftfsm.Refusal](err); ok && r.Code == raftfsm.InProgress {
 		// The same request may have been committed meanwhile, by a repeat.
-		if done, _ := fs.begun(st, order); done != nil {
+		if done, _ := fs.findExisting(st, order); done != nil {
 			return done, nil
 		}
 	}
@@ -172,22 +172,22 @@ func (fs *failoverStarter) begin(ctx context.Context, order Order) (*sentinelv1.
 	if err := res.Err(); err != nil {
 		return nil, fs.errs.readError(err)
 	}
-	fs.committer.record(ctx, orderWord[order.Kind], order.Master, outcome{st: st, index: res.Index, changed: res.Changed}, false)
+	fs.committer.logChange(ctx, orderLogNames[order.Kind], order.Master, commitResult{st: st, index: res.Index, changed: res.Changed}, false)
 	resp := &sentinelv1.FailoverMasterResponse{
 		ClusterId: st.Cluster().PublicID, Revision: res.Index, Changed: res.Changed, OperationId: order.OperationID, Epoch: res.Epoch,
 	}
-	for _, r := range failoversOf(st, order.Master, order.OperationID) {
+	for _, r := range findFailovers(st, order.Master, order.OperationID) {
 		resp.Failover = fs.reader.view(st).failover(r.master, r.f)
 	}
 	return resp, nil
 }
 
-// begun returns the failover that a repeated request has begun before; nil for a new request.
-func (fs *failoverStarter) begun(st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
+// findExisting returns the failover that a repeated request has begun before; nil for a new request.
+func (fs *failoverStarter) findExisting(st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
 	if order.OperationID == "" {
 		return nil, nil
 	}
-	found := failoversOf(st, "", order.OperationID)
+	found := findFailovers(st, "", order.OperationID)
 	if len(found) == 0 {
 		return nil, nil
 	}
@@ -201,8 +201,8 @@ func (fs *failoverStarter) begun(st *raftfsm.State, order Order) (*sentinelv1.Fa
 	}, nil
 }
 
-// rehearse returns the failover that an order would begin.
-func (fs *failoverStarter) rehearse(ctx context.Context, st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
+// dryRun returns the failover that an order would begin.
+func (fs *failoverStarter) dryRun(ctx context.Context, st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
 	predicted, err := fs.failovers.Rehearse(ctx, order)
 	if err != nil {
 		return nil, fs.errs.readError(err)

@@ -23,8 +23,8 @@ const (
 	forwardedKey = "sentineld-forwarded"
 	// actorKey carries who asked, on calls that a node passed on.
 	actorKey = "sentineld-actor"
-	// maxForwarded bounds the leader's answer, in bytes. One about 10,000 masters is larger than the 4 MiB that gRPC takes by default.
-	maxForwarded = 64 << 20
+	// maxForwardedBytes bounds the leader's answer, in bytes. One about 10,000 masters is larger than the 4 MiB that gRPC takes by default.
+	maxForwardedBytes = 64 << 20
 )
 
 // leaderOnly are the methods that only the leader can answer. true: a change, whose outcome is unknown when the connection
@@ -47,10 +47,10 @@ type forwarder struct {
 	auth   *authorizer
 }
 
-// answersHere reports whether this node answers the call itself, and whether it is a change that only the leader can make.
-func (f *forwarder) answersHere(req any, method string) (change, here bool) {
-	change, special := leaderOnly[method]
-	if !special || f.node.Status().Role == RoleLeader {
+// route reports whether this node answers the call itself, and whether it is a change that only the leader can make.
+func (f *forwarder) route(req any, method string) (change, here bool) {
+	change, needsLeader := leaderOnly[method]
+	if !needsLeader || f.node.Status().Role == RoleLeader {
 		return change, true
 	}
 	read, ok := req.(interface {
@@ -65,28 +65,28 @@ func (f *forwarder) forward(ctx context.Context, req any, method string, change 
 	if err != nil {
 		return nil, err
 	}
-	conn, out, err := f.toLeader(ctx, change)
+	conn, out, err := f.connectToLeader(ctx, change)
 	if err != nil {
 		return nil, err
 	}
-	if err := conn.Invoke(out, method, req, reply, grpc.MaxCallRecvMsgSize(maxForwarded)); err != nil {
+	if err := conn.Invoke(out, method, req, reply, grpc.MaxCallRecvMsgSize(maxForwardedBytes)); err != nil {
 		return nil, f.forwardError(err, change)
 	}
 	return reply, nil
 }
 
-// toLeader returns the connection to the leader, and the context of a call that is marked as passed on.
-func (f *forwarder) toLeader(ctx context.Context, change bool) (*grpc.ClientConn, context.Context, error) {
-	if forwarded(ctx) {
+// connectToLeader returns the connection to the leader, and the context of a call that is marked as passed on.
+func (f *forwarder) connectToLeader(ctx context.Context, change bool) (*grpc.ClientConn, context.Context, error) {
+	if isForwarded(ctx) {
 		return nil, nil, apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
 			"the request was forwarded to this node, which is no longer the leader; nothing was changed. Try again")
 	}
-	if silence, deaf := f.reader.silence(); deaf && !change {
-		return nil, nil, f.reader.noContact(silence)
+	if elapsed, lost := f.reader.timeWithoutLeader(); lost && !change {
+		return nil, nil, f.reader.noLeaderError(elapsed)
 	}
 	conn, err := f.node.LeaderConn(ctx)
 	if err != nil {
-		return nil, nil, f.errs.failure(err, adviceOf(change))
+		return nil, nil, f.errs.noChangeError(err, retryAdvice(change))
 	}
 	return conn, metadata.NewOutgoingContext(ctx, metadata.Pairs(forwardedKey, "1", actorKey, f.auth.actor(ctx))), nil
 }
@@ -94,20 +94,20 @@ func (f *forwarder) toLeader(ctx context.Context, change bool) (*grpc.ClientConn
 // forwardError is the error of a call that was passed on.
 func (f *forwarder) forwardError(err error, change bool) error {
 	if change && apierror.ReasonOf(err) == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED {
-		return unknownOutcome()
+		return unknownOutcomeError()
 	}
-	return f.errs.failure(err, adviceOf(change))
+	return f.errs.noChangeError(err, retryAdvice(change))
 }
 
-// adviceOf is the end of the advice in the error of a call that found no majority.
-func adviceOf(change bool) string {
+// retryAdvice is the end of the advice in the error of a call that found no majority.
+func retryAdvice(change bool) string {
 	if change {
 		return ""
 	}
 	return ", or read with LOCAL consistency"
 }
 
-func forwarded(ctx context.Context) bool {
+func isForwarded(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0
 }
 
@@ -126,40 +126,40 @@ func newReply(method string) (proto.Message, error) {
 	return t.New().Interface(), nil
 }
 
-// askTheLeader asks the leader a question that it alone can answer; the zero value where there is no leader.
-func askTheLeader[T any](ctx context.Context, f *forwarder, question func(context.Context, sentinelv1.ClusterServiceClient) T) (none T) {
-	if _, deaf := f.reader.silence(); deaf || forwarded(ctx) {
+// queryLeader asks the leader a question that it alone can answer; the zero value where there is no leader.
+func queryLeader[T any](ctx context.Context, f *forwarder, query func(context.Context, sentinelv1.ClusterServiceClient) T) (none T) {
+	if _, lost := f.reader.timeWithoutLeader(); lost || isForwarded(ctx) {
 		return none
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLeader)
+	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)
 	defer cancel()
 	conn, err := f.node.LeaderConn(ctx)
 	if err != nil {
 		return none
 	}
 	ctx = metadata.NewOutgoingContext(ctx, metadata.Pairs(forwardedKey, "1"))
-	return question(ctx, sentinelv1.NewClusterServiceClient(conn))
+	return query(ctx, sentinelv1.NewClusterServiceClient(conn))
 }
 
-// askOthers calls every other member at the same time, and returns what came of it by node id. A call that another node passed on asks nobody, because
+// callOtherMembers calls every other member at the same time, and returns what came of it by node id. A call that another node passed on asks nobody, because
 // that node does.
-func (f *forwarder) askOthers(
+func (f *forwarder) callOtherMembers(
 	ctx context.Context, st *raftfsm.State, within time.Duration, call func(context.Context, *raftfsm.Node, *grpc.ClientConn) error,
 ) map[string]error {
 	out := map[string]error{}
-	if forwarded(ctx) {
+	if isForwarded(ctx) {
 		return out
 	}
 	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, metadata.Pairs(forwardedKey, "1")), within)
 	defer cancel()
 	self := f.node.Status().RaftID
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for n := range st.Nodes() {
 		if n.RaftID == self {
 			continue
 		}
-		asking.Go(func() {
+		wg.Go(func() {
 			connect, cancel := context.WithTimeout(ctx, within/2) // so that the call has the time to say why there is no connection
 			defer cancel()
 			conn, err := f.node.NodeConn(connect, n.RaftID)
@@ -171,6 +171,6 @@ func (f *forwarder) askOthers(
 			out[n.NodeID] = err
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return out
 }

@@ -14,29 +14,29 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxDrainRequest limits the request ID of a drain, in bytes. It leaves room for the name of a
+// maxDrainRequestID limits the request ID of a drain, in bytes. It leaves room for the name of a
 // master in the operation IDs that are derived from the request ID.
-const maxDrainRequest = 64
+const maxDrainRequestID = 64
 
-// resolveWithin bounds the look-up of a host's name.
-const resolveWithin = time.Second
+// resolveTimeout bounds the look-up of a host's name.
+const resolveTimeout = time.Second
 
 // DrainHost moves all masters away from a host and puts its instances into maintenance. The asked node carries it out, in steps that
 // may each be repeated: a drain survives the loss of a leader, and one that was broken off can be begun again.
 func (s *adminService) DrainHost(req *sentinelv1.DrainHostRequest, stream grpc.ServerStreamingServer[sentinelv1.DrainHostResponse]) error {
-	if err := checkDrain(req); err != nil {
+	if err := validateDrainRequest(req); err != nil {
 		return err
 	}
 	ctx, stop := context.WithCancel(stream.Context())
 	defer stop()
-	st, on, err := s.hostIn(ctx, req.GetHost())
+	st, on, err := s.resolveHost(ctx, req.GetHost())
 	if err != nil {
 		return err
 	}
 	results := make(chan *sentinelv1.DrainHostResponse)
 	d := &drain.Drain{Cluster: s.drainSteps, Request: req, Host: on, ID: req.GetRequestId()}
 	if d.ID == "" {
-		d.ID = newOperation()
+		d.ID = newOperationID()
 	}
 	d.Report = func(result *sentinelv1.DrainHostResponse) {
 		if result.GetRevision() == 0 {
@@ -55,7 +55,7 @@ func (s *adminService) DrainHost(req *sentinelv1.DrainHostRequest, stream grpc.S
 		}
 	}
 	if len(names) == 0 {
-		return emptyHost(req.GetHost())
+		return noInstancesOnHost(req.GetHost())
 	}
 	failed := make(chan error, 1)
 	go func() {
@@ -76,20 +76,20 @@ func (s *adminService) DrainHost(req *sentinelv1.DrainHostRequest, stream grpc.S
 	return lost
 }
 
-func checkDrain(req *sentinelv1.DrainHostRequest) error {
-	if err := checkWords("request_id", req.GetRequestId(), maxDrainRequest); err != nil {
+func validateDrainRequest(req *sentinelv1.DrainHostRequest) error {
+	if err := checkText("request_id", req.GetRequestId(), maxDrainRequestID); err != nil {
 		return err
 	}
-	if _, err := maintenanceEnd(req.GetReason(), req.GetDurationMs()); err != nil {
+	if _, err := maintenanceExpiry(req.GetReason(), req.GetDurationMs()); err != nil {
 		return err
 	}
-	_, err := maxWait(req.GetMaxWaitMs())
+	_, err := parseMaxWait(req.GetMaxWaitMs())
 	return err
 }
 
 // UndrainHost ends the maintenance of every instance on a host, or of those that are there for one reason.
 func (s *adminService) UndrainHost(ctx context.Context, req *sentinelv1.UndrainHostRequest) (*sentinelv1.UndrainHostResponse, error) {
-	st, on, err := s.hostIn(ctx, req.GetHost())
+	st, on, err := s.resolveHost(ctx, req.GetHost())
 	if err != nil {
 		return nil, err
 	}
@@ -105,43 +105,43 @@ func (s *adminService) UndrainHost(ctx context.Context, req *sentinelv1.UndrainH
 				continue
 			}
 			out, err := s.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{
-				Instance: address(in.Addr), Reason: req.Reason, ValidateOnly: req.GetValidateOnly(),
+				Instance: addressMessage(in.Addr), Reason: req.Reason, ValidateOnly: req.GetValidateOnly(),
 			})
 			if err != nil {
 				return nil, err
 			}
 			resp.Revision = max(resp.GetRevision(), out.GetRevision())
 			if out.GetChanged() {
-				resp.Changed, resp.Instances = true, append(resp.Instances, address(in.Addr))
+				resp.Changed, resp.Instances = true, append(resp.Instances, addressMessage(in.Addr))
 			}
 		}
 	}
 	if !known {
-		return nil, emptyHost(req.GetHost())
+		return nil, noInstancesOnHost(req.GetHost())
 	}
 	return resp, nil
 }
 
-func emptyHost(name string) *apierror.Error {
+func noInstancesOnHost(name string) *apierror.Error {
 	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
 		"no monitored master has an instance on %s; nothing was changed", apierror.Echo(name))
 }
 
-// hostIn reads a fresh state and finds the names of a host there: the given one, and the addresses that it resolves to.
-func (s *adminService) hostIn(ctx context.Context, name string) (*raftfsm.State, drain.Host, error) {
+// resolveHost reads a fresh state and finds the names of a host there: the given one, and the addresses that it resolves to.
+func (s *adminService) resolveHost(ctx context.Context, name string) (*raftfsm.State, drain.Host, error) {
 	if _, err := raftfsm.NewAddr(name, 1); err != nil {
 		return nil, nil, apierror.Invalid("host: %s: expected an IP address or a host name, without a port", apierror.Echo(name))
 	}
-	ctx, cancel := bound(ctx)
+	ctx, cancel := withCallDeadline(ctx)
 	defer cancel()
-	st, err := s.reader.fresh(ctx)
+	st, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	on := drain.Host{}
 	on.Add(name)
 	if a := (raftfsm.Addr{Host: name, Port: 1}); a.IsName() {
-		ctx, cancel := context.WithTimeout(ctx, resolveWithin)
+		ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 		defer cancel()
 		found, err := s.lookupHost(ctx, name)
 		if err != nil {

@@ -24,7 +24,7 @@ type hub struct {
 	// the index that a watcher has seen.
 	state   *raftfsm.State
 	masters map[string]frame
-	news    map[uint64][]frame
+	updates map[uint64][]frame
 	// events are the frames of whole entries, by index.
 	events map[uint64]frame
 }
@@ -32,8 +32,8 @@ type hub struct {
 // hubEvents bounds the event frames that are kept, and hubNews the indexes that watchers have seen, which they choose themselves. Watchers that follow closely
 // need few. Beyond the bound all are dropped, and made again for who asks.
 const (
-	hubEvents = 512
-	hubNews   = 512
+	maxCachedEvents  = 512
+	maxCachedUpdates = 512
 )
 
 // frame is an encoded message as gRPC takes it, shared by streams and never changed.
@@ -49,49 +49,49 @@ func encode(m proto.Message) (frame, error) {
 }
 
 func newHub() *hub {
-	return &hub{masters: map[string]frame{}, news: map[uint64][]frame{}, events: map[uint64]frame{}}
+	return &hub{masters: map[string]frame{}, updates: map[uint64][]frame{}, events: map[uint64]frame{}}
 }
 
-// since returns the messages about what is new in st after an index, in the order of the last changes; of the named masters
+// masterUpdatesSince returns the messages about what is new in st after an index, in the order of the last changes; of the named masters
 // alone, if there are names. All watchers without names that have seen the same index share them.
-func (h *hub) since(st *raftfsm.State, after uint64, names []string) ([]frame, error) {
+func (h *hub) masterUpdatesSince(st *raftfsm.State, after uint64, names []string) ([]frame, error) {
 	if len(names) > 0 {
-		return h.gather(st, after, names)
+		return h.collectUpdates(st, after, names)
 	}
-	if frames, ok := h.known(st, after); ok {
+	if frames, ok := h.cachedUpdates(st, after); ok {
 		return frames, nil
 	}
-	frames, err := h.gather(st, after, nil)
+	frames, err := h.collectUpdates(st, after, nil)
 	if err == nil {
-		h.keep(st, after, frames)
+		h.cacheUpdates(st, after, frames)
 	}
 	return frames, err
 }
 
-func (h *hub) known(st *raftfsm.State, after uint64) ([]frame, bool) {
+func (h *hub) cachedUpdates(st *raftfsm.State, after uint64) ([]frame, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.enter(st) {
+	if !h.advanceTo(st) {
 		return nil, false
 	}
-	frames, ok := h.news[after]
+	frames, ok := h.updates[after]
 	return frames, ok
 }
 
-func (h *hub) keep(st *raftfsm.State, after uint64, frames []frame) {
+func (h *hub) cacheUpdates(st *raftfsm.State, after uint64, frames []frame) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.enter(st) {
+	if !h.advanceTo(st) {
 		return
 	}
-	if len(h.news) >= hubNews {
-		clear(h.news)
+	if len(h.updates) >= maxCachedUpdates {
+		clear(h.updates)
 	}
-	h.news[after] = frames
+	h.updates[after] = frames
 }
 
-// gather returns messages about changed masters and about removals. A watcher at index 0 has nothing yet, and needs no removals.
-func (h *hub) gather(st *raftfsm.State, after uint64, names []string) ([]frame, error) {
+// collectUpdates returns messages about changed masters and about removals. A watcher at index 0 has nothing yet, and needs no removals.
+func (h *hub) collectUpdates(st *raftfsm.State, after uint64, names []string) ([]frame, error) {
 	var out []frame
 	for name := range st.ChangedSince(after) {
 		if len(names) > 0 && !slices.Contains(names, name) {
@@ -102,7 +102,7 @@ func (h *hub) gather(st *raftfsm.State, after uint64, names []string) ([]frame, 
 		var err error
 		switch {
 		case ok:
-			f, err = h.master(st, m)
+			f, err = h.masterFrame(st, m)
 		case after == 0:
 			continue
 		default:
@@ -116,11 +116,11 @@ func (h *hub) gather(st *raftfsm.State, after uint64, names []string) ([]frame, 
 	return out, nil
 }
 
-// master is the message with the present value of m in st.
-func (h *hub) master(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
+// masterFrame is the message with the present value of m in st.
+func (h *hub) masterFrame(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.enter(st) {
+	if !h.advanceTo(st) {
 		return encodeMaster(st, m) // for a slow watcher, whose old state nobody else asks for
 	}
 	if f, ok := h.masters[m.Name]; ok {
@@ -133,8 +133,8 @@ func (h *hub) master(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
 	return f, err
 }
 
-// enter drops the frames of another cluster than st's, and those that a newer state replaces. It reports whether st is the newest.
-func (h *hub) enter(st *raftfsm.State) (newest bool) {
+// advanceTo drops the frames of another cluster than st's, and those that a newer state replaces. It reports whether st is the newest.
+func (h *hub) advanceTo(st *raftfsm.State) (newest bool) {
 	if id := st.Cluster().PublicID; h.cluster != id {
 		h.cluster, h.state = id, nil
 		clear(h.events)
@@ -147,7 +147,7 @@ func (h *hub) enter(st *raftfsm.State) (newest bool) {
 	}
 	h.state = st
 	clear(h.masters)
-	clear(h.news)
+	clear(h.updates)
 	return true
 }
 
@@ -169,12 +169,12 @@ func encodeRemoval(st *raftfsm.State, name string, after uint64) (frame, error) 
 	})
 }
 
-// batch is the message with events of one entry. whole means that these are all of them, so that other watchers can share it.
-func (h *hub) batch(st *raftfsm.State, events []raftfsm.Event, whole bool) (frame, error) {
+// eventFrame is the message with events of one entry. whole means that these are all of them, so that other watchers can share it.
+func (h *hub) eventFrame(st *raftfsm.State, events []raftfsm.Event, whole bool) (frame, error) {
 	index := events[0].Index
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.enter(st)
+	h.advanceTo(st)
 	if f, ok := h.events[index]; ok && whole {
 		return f, nil
 	}
@@ -189,7 +189,7 @@ func (h *hub) batch(st *raftfsm.State, events []raftfsm.Event, whole bool) (fram
 	if err != nil || !whole {
 		return f, err
 	}
-	if len(h.events) >= hubEvents {
+	if len(h.events) >= maxCachedEvents {
 		clear(h.events)
 	}
 	h.events[index] = f

@@ -27,7 +27,7 @@ type maintenanceManager struct {
 // StartMaintenance puts an instance into maintenance: the cluster leaves it alone. The same maintenance, for the same reason and
 // until the same time, is no change, whoever asked for it.
 func (s *adminService) StartMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error) {
-	until, err := maintenanceEnd(req.GetReason(), req.GetDurationMs())
+	until, err := maintenanceExpiry(req.GetReason(), req.GetDurationMs())
 	if err != nil {
 		return nil, err
 	}
@@ -36,18 +36,18 @@ func (s *adminService) StartMaintenance(ctx context.Context, req *sentinelv1.Sta
 		merge = keepExisting
 	}
 	return RetryStale(func() (*sentinelv1.StartMaintenanceResponse, error) {
-		return s.maintenance.startMaintenance(ctx, req, until, merge)
+		return s.maintenance.start(ctx, req, until, merge)
 	})
 }
 
-// startMaintenance judges whether the master can spare the instance. The state machine refuses the command if the group has changed
+// start judges whether the master can spare the instance. The state machine refuses the command if the group has changed
 // since: another replica may be in maintenance by then, and this one be the last.
 // If the instance is already in maintenance mode, merge decides the resulting reason and expiry.
-func (mm *maintenanceManager) startMaintenance(
+func (mm *maintenanceManager) start(
 	ctx context.Context, req *sentinelv1.StartMaintenanceRequest, until int64,
 	merge func(existing, requested maintenanceTerms) maintenanceTerms,
 ) (*sentinelv1.StartMaintenanceResponse, error) {
-	base, m, in, err := mm.reader.instance(ctx, req.GetInstance())
+	base, m, in, err := mm.reader.findInstance(ctx, req.GetInstance())
 	if err != nil {
 		return nil, err
 	}
@@ -69,20 +69,20 @@ func (mm *maintenanceManager) startMaintenance(
 	if !req.GetForce() {
 		order.ExpectedRevision = m.Revision
 	}
-	out, err := mm.committer.carryOut(ctx, base, change{
+	out, err := mm.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: order}},
-		name:    m.Name, validate: req.GetValidateOnly(),
+		master:  m.Name, validateOnly: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, _ *raftfsm.State) error {
 			if req.GetForce() || in.Maintenance != nil {
 				return nil
 			}
-			return mm.leavesAnother(ctx, m, in.Addr)
+			return mm.checkNotLastCandidate(ctx, m, in.Addr)
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	mm.committer.record(ctx, "maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
+	mm.committer.logChange(ctx, "maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.StartMaintenanceResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: mm.committer.masterAfter(out, m.Name),
 	}, nil
@@ -110,26 +110,26 @@ func extendExisting(existing, requested maintenanceTerms) maintenanceTerms {
 // EndMaintenance takes an instance out of maintenance mode. If the request has a reason, a
 // maintenance with a different reason is not changed.
 func (s *adminService) EndMaintenance(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
-	return RetryStale(func() (*sentinelv1.EndMaintenanceResponse, error) { return s.maintenance.endMaintenance(ctx, req) })
+	return RetryStale(func() (*sentinelv1.EndMaintenanceResponse, error) { return s.maintenance.end(ctx, req) })
 }
 
-func (mm *maintenanceManager) endMaintenance(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
-	base, m, in, err := mm.reader.instance(ctx, req.GetInstance())
+func (mm *maintenanceManager) end(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
+	base, m, in, err := mm.reader.findInstance(ctx, req.GetInstance())
 	if err != nil {
 		return nil, err
 	}
-	out := outcome{st: base, index: base.Index()}
+	out := commitResult{st: base, index: base.Index()}
 	if inMaintenanceFor(in, req.Reason) {
 		end := &raftlogv1.Maintain{Instance: in.Addr.Proto(), End: true}
-		out, err = mm.committer.carryOut(ctx, base, change{
+		out, err = mm.committer.commit(ctx, base, change{
 			command: &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: end}},
-			name:    m.Name, validate: req.GetValidateOnly(),
+			master:  m.Name, validateOnly: req.GetValidateOnly(),
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	mm.committer.record(ctx, "end of maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
+	mm.committer.logChange(ctx, "end of maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.EndMaintenanceResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: mm.committer.masterAfter(out, m.Name),
 	}, nil
@@ -141,9 +141,9 @@ func inMaintenanceFor(in raftfsm.Instance, reason *string) bool {
 	return in.Maintenance != nil && (reason == nil || in.Maintenance.Reason == *reason)
 }
 
-// maintenanceEnd checks reason and duration of a maintenance, and returns its end in Unix milliseconds; 0 for none.
-func maintenanceEnd(reason string, durationMs int64) (int64, error) {
-	if err := checkWords("reason", reason, maxReason); err != nil {
+// maintenanceExpiry checks reason and duration of a maintenance, and returns its end in Unix milliseconds; 0 for none.
+func maintenanceExpiry(reason string, durationMs int64) (int64, error) {
+	if err := checkText("reason", reason, maxReason); err != nil {
 		return 0, err
 	}
 	switch {
@@ -155,20 +155,20 @@ func maintenanceEnd(reason string, durationMs int64) (int64, error) {
 	return time.Now().UnixMilli() + durationMs, nil
 }
 
-// leavesAnother refuses to take the last replica that could be promoted. One that could not be promoted can always be taken.
-func (mm *maintenanceManager) leavesAnother(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
-	able, err := mm.promotable(ctx, m.Name)
+// checkNotLastCandidate refuses to take the last replica that could be promoted. One that could not be promoted can always be taken.
+func (mm *maintenanceManager) checkNotLastCandidate(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
+	promotable, err := mm.promotableReplicas(ctx, m.Name)
 	if err != nil {
 		return err
 	}
-	if len(able) > 1 || !slices.Contains(able, a) {
+	if len(promotable) > 1 || !slices.Contains(promotable, a) {
 		return nil
 	}
 	return drain.LastReplicaError(m, a)
 }
 
-// promotable returns the replicas of a master that could be promoted at this moment, the best first, as the leader sees them.
-func (mm *maintenanceManager) promotable(ctx context.Context, name string) ([]raftfsm.Addr, error) {
+// promotableReplicas returns the replicas of a master that could be promoted at this moment, the best first, as the leader sees them.
+func (mm *maintenanceManager) promotableReplicas(ctx context.Context, name string) ([]raftfsm.Addr, error) {
 	x, err := mm.adminClient.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
 	if err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ const ForceHint = apierror.ForceHint
 type (
 	Inspector      = preflight.Inspector
 	Inspection     = preflight.Inspection
-	Refusal        = preflight.Refusal
+	Refusal        = preflight.MissingPermission
 	ActiveSentinel = preflight.ActiveSentinel
 )
 
@@ -24,7 +24,7 @@ var (
 	ReasonOf           = apierror.ReasonOf
 	MetaOf             = apierror.MetaOf
 	MessageWithoutHint = apierror.MessageWithoutHint
-	Introduce          = preflight.Introduce
-	SentinelWords      = preflight.SentinelWords
-	SentinelsReason    = preflight.SentinelsReason
+	Introduce          = preflight.IdentifySentinels
+	SentinelWords      = preflight.DescribeSentinels
+	SentinelsReason    = preflight.SentinelsPauseReason
 )

@@ -13,20 +13,20 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// yieldLimit is how long an answer waits for a drained leader to hand over.
-const yieldLimit = 2 * time.Second
+// handoverTimeout is how long an answer waits for a drained leader to hand over.
+const handoverTimeout = 2 * time.Second
 
 // DrainNode has a member give up leadership and not take it again. Another voter that may lead must be heard.
 func (s *clusterService) DrainNode(ctx context.Context, req *sentinelv1.DrainNodeRequest) (*sentinelv1.DrainNodeResponse, error) {
-	if err := checkWords("reason", req.GetReason(), maxReason); err != nil {
+	if err := checkText("reason", req.GetReason(), maxReason); err != nil {
 		return nil, err
 	}
-	out, v, err := s.drainNode(ctx, req.GetNode(), &raftlogv1.DrainNode{Reason: req.GetReason()}, req.GetValidateOnly())
+	out, v, err := s.commitNodeDrain(ctx, req.GetNode(), &raftlogv1.DrainNode{Reason: req.GetReason()}, req.GetValidateOnly())
 	if err != nil {
 		return nil, err
 	}
 	if !req.GetValidateOnly() {
-		s.awaitYield(ctx, v.ID)
+		s.awaitHandover(ctx, v.ID)
 	}
 	resp := &sentinelv1.DrainNodeResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}
 	if leader := s.node.Status().LeaderID; leader != "" {
@@ -37,60 +37,60 @@ func (s *clusterService) DrainNode(ctx context.Context, req *sentinelv1.DrainNod
 
 // UndrainNode lets a member lead again.
 func (s *clusterService) UndrainNode(ctx context.Context, req *sentinelv1.UndrainNodeRequest) (*sentinelv1.UndrainNodeResponse, error) {
-	out, _, err := s.drainNode(ctx, req.GetNode(), &raftlogv1.DrainNode{End: true}, req.GetValidateOnly())
+	out, _, err := s.commitNodeDrain(ctx, req.GetNode(), &raftlogv1.DrainNode{End: true}, req.GetValidateOnly())
 	if err != nil {
 		return nil, err
 	}
 	return &sentinelv1.UndrainNodeResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
-func (s *clusterService) drainNode(ctx context.Context, name string, c *raftlogv1.DrainNode, validate bool) (outcome, raftfsm.Server, error) {
+func (s *clusterService) commitNodeDrain(ctx context.Context, name string, c *raftlogv1.DrainNode, validate bool) (commitResult, raftfsm.Server, error) {
 	if name == "" {
-		return outcome{}, raftfsm.Server{}, apierror.Invalid("node: a node id or Raft id is required")
+		return commitResult{}, raftfsm.Server{}, apierror.Invalid("node: a node id or Raft id is required")
 	}
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
-		return outcome{}, raftfsm.Server{}, err
+		return commitResult{}, raftfsm.Server{}, err
 	}
-	v, ok := member(base, name)
+	v, ok := findMember(base, name)
 	if !ok {
-		return outcome{}, v, noNode(name)
+		return commitResult{}, v, nodeNotFound(name)
 	}
 	c.Node = v.ID
-	out, err := s.committer.carryOut(ctx, base, change{
-		command:  &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: c}},
-		validate: validate,
+	out, err := s.committer.commit(ctx, base, change{
+		command:      &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: c}},
+		validateOnly: validate,
 		preflight: func(_ context.Context, st *raftfsm.State) error {
 			if c.GetEnd() {
 				return nil
 			}
-			return s.leavesALeader(st, v.ID)
+			return s.checkOtherLeaderExists(st, v.ID)
 		},
 	})
 	if err != nil {
 		return out, v, err
 	}
 	what := map[bool]string{false: "drain of node ", true: "end of the drain of node "}[c.GetEnd()]
-	s.committer.record(ctx, what+base.NodeName(v.ID), "", out, validate)
+	s.committer.logChange(ctx, what+base.NodeName(v.ID), "", out, validate)
 	return out, v, nil
 }
 
-// leavesALeader refuses to drain a member where no other voter that may lead is heard. It is asked on the leader.
-func (s *clusterService) leavesALeader(st *raftfsm.State, drained string) error {
+// checkOtherLeaderExists refuses to drain a member where no other voter that may lead is heard. It is asked on the leader.
+func (s *clusterService) checkOtherLeaderExists(st *raftfsm.State, drained string) error {
 	contacts := s.node.Contacts()
-	able := func(v raftfsm.Server) bool {
+	canLead := func(v raftfsm.Server) bool {
 		return v.Voter && v.ID != drained && !st.Drained(v.ID) && contacts[v.ID].Heard
 	}
-	if slices.ContainsFunc(st.Servers(), able) {
+	if slices.ContainsFunc(st.Servers(), canLead) {
 		return nil
 	}
 	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 		"no voter other than node %s is reachable and able to become the leader; nothing was changed. Start or undrain another node first", st.NodeName(drained))
 }
 
-// awaitYield waits until another node than the drained one leads, at most for yieldLimit.
-func (s *clusterService) awaitYield(ctx context.Context, drained string) {
-	ctx, cancel := context.WithTimeout(ctx, yieldLimit)
+// awaitHandover waits until another node than the drained one leads, at most for yieldLimit.
+func (s *clusterService) awaitHandover(ctx context.Context, drained string) {
+	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
 	for {
 		changed := s.node.Changed() // a new leader's first act is an entry

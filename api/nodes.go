@@ -14,8 +14,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// askMember bounds how long a member may take to report its status.
-const askMember = 500 * time.Millisecond
+// memberStatusTimeout bounds how long a member may take to report its status.
+const memberStatusTimeout = 500 * time.Millisecond
 
 // ListNodes lists the members in Raft id order, each with the status that it reports at this moment. It works without a leader.
 func (s *clusterService) ListNodes(ctx context.Context, req *sentinelv1.ListNodesRequest) (*sentinelv1.ListNodesResponse, error) {
@@ -24,29 +24,29 @@ func (s *clusterService) ListNodes(ctx context.Context, req *sentinelv1.ListNode
 		return nil, err
 	}
 	out := &sentinelv1.ListNodesResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age}
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	var contacts map[string]Contact
-	asking.Go(func() { contacts = s.contacts(ctx, req.GetConsistency()) })
-	accounts, _ := s.reporter.accounts(ctx, st, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
-	own, _ := s.reporter.status(false, nil)
-	accounts[own.GetRaftId()] = own
-	asking.Wait()
+	wg.Go(func() { contacts = s.leaderContacts(ctx, req.GetConsistency()) })
+	statuses, _ := s.reporter.memberStatuses(ctx, st, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	own, _ := s.reporter.localStatus(false, nil)
+	statuses[own.GetRaftId()] = own
+	wg.Wait()
 	v, here := s.reader.view(st), s.node.Status()
 	for _, server := range st.Servers() {
 		out.Nodes = append(out.Nodes, v.node(server, here, contacts))
 	}
-	addAccounts(out.GetNodes(), accounts)
+	addMemberStatuses(out.GetNodes(), statuses)
 	return out, nil
 }
 
-// addAccounts adds the members' own statuses. How far one is behind is counted from the highest commit index that any of them reports.
-func addAccounts(nodes []*sentinelv1.Node, accounts map[string]*sentinelv1.GetStatusResponse) {
+// addMemberStatuses adds the members' own statuses. How far one is behind is counted from the highest commit index that any of them reports.
+func addMemberStatuses(nodes []*sentinelv1.Node, statuses map[string]*sentinelv1.GetStatusResponse) {
 	var committed uint64
-	for _, a := range accounts {
+	for _, a := range statuses {
 		committed = max(committed, a.GetCommitIndex(), a.GetAppliedIndex())
 	}
 	for _, n := range nodes {
-		a := accounts[n.GetRaftId()]
+		a := statuses[n.GetRaftId()]
 		if a == nil {
 			continue
 		}

@@ -38,7 +38,7 @@ func TestNodesSayWhatEachAloneKnows(t *testing.T) {
 		b.Status.Term, b.Status.CommitIndex, b.Status.AppliedIndex = 6, 900, 900
 		b.Peers = map[string]*grpc.ClientConn{"a-1": leader.conn, "c-1": other.conn}
 	})
-	asked.server.reader.began = time.Now().Add(-time.Minute)
+	asked.server.reader.createdAt = time.Now().Add(-time.Minute)
 	resp, err := asked.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil || len(resp.GetNodes()) != 3 {
 		t.Fatalf("got %v, %v; want no error, number of nodes 3", resp, err)

@@ -20,15 +20,15 @@ func (s *adminService) WatchOperation(req *sentinelv1.WatchOperationRequest, str
 	if id == "" {
 		return apierror.Invalid("operation_id: a value is required")
 	}
-	if err := checkWords("operation_id", id, 128); err != nil {
+	if err := checkText("operation_id", id, 128); err != nil {
 		return err
 	}
 	st, r, err := s.findOperation(stream.Context(), id)
 	if err != nil {
 		return err
 	}
-	return s.watchLoop.followOperation(stream.Context(), &operationWatch{
-		master: r.master, operation: id, least: st.Index(),
+	return s.watchLoop.runOperation(stream.Context(), &operationWatch{
+		master: r.master, operation: id, minRevision: st.Index(),
 		send: func(cluster string, revision uint64, f *sentinelv1.Failover) error {
 			return stream.Send(&sentinelv1.WatchOperationResponse{ClusterId: cluster, Revision: revision, Failover: f})
 		},
@@ -36,24 +36,24 @@ func (s *adminService) WatchOperation(req *sentinelv1.WatchOperationRequest, str
 }
 
 // findOperation looks for a failover in this node's state, and then in all that was committed.
-func (s *adminService) findOperation(ctx context.Context, id string) (*raftfsm.State, failoverOf, error) {
-	ctx, cancel := bound(ctx)
+func (s *adminService) findOperation(ctx context.Context, id string) (*raftfsm.State, namedFailover, error) {
+	ctx, cancel := withCallDeadline(ctx)
 	defer cancel()
 	for _, how := range []sentinelv1.Consistency{
 		sentinelv1.Consistency_CONSISTENCY_LOCAL, sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE,
 	} {
 		st, _, err := s.reader.read(ctx, how)
 		if err != nil {
-			return nil, failoverOf{}, err
+			return nil, namedFailover{}, err
 		}
-		if found := failoversOf(st, "", id); len(found) > 0 {
+		if found := findFailovers(st, "", id); len(found) > 0 {
 			return st, found[0], nil
 		}
 	}
-	return nil, failoverOf{}, noOperation(id)
+	return nil, namedFailover{}, operationNotFound(id)
 }
 
-func noOperation(id string) error {
+func operationNotFound(id string) error {
 	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_OPERATION_NOT_FOUND,
 		"no failover or switchover with the ID %s was found; its history may have expired", apierror.Echo(id))
 }
@@ -61,33 +61,33 @@ func noOperation(id string) error {
 // operationWatch reports the progress of one failover.
 type operationWatch struct {
 	master, operation string
-	// least is the revision that this node's state must have, so that it is not behind the first answer.
-	least uint64
+	// minRevision is the revision that this node's state must have, so that it is not behind the first answer.
+	minRevision uint64
 	// last is what was sent last; nil for nothing yet.
 	last *sentinelv1.Failover
 	send func(cluster string, revision uint64, f *sentinelv1.Failover) error
 }
 
-// followOperation reports the progress of a failover until its end.
-func (l *watchLoop) followOperation(ctx context.Context, w *operationWatch) error {
-	if err := l.follow(ctx, w); !errors.Is(err, errEnded) {
+// runOperation reports the progress of a failover until its end.
+func (l *watchLoop) runOperation(ctx context.Context, w *operationWatch) error {
+	if err := l.run(ctx, w); !errors.Is(err, errOperationEnded) {
 		return err
 	}
 	return nil
 }
 
-// errEnded ends a watch that has reported the end.
-var errEnded = errors.New("the operation has ended")
+// errOperationEnded ends a watch that has reported the end.
+var errOperationEnded = errors.New("the operation has ended")
 
-func (w *operationWatch) step(st *raftfsm.State, _ time.Duration) error {
-	if st.Index() < w.least {
+func (w *operationWatch) sendUpdates(st *raftfsm.State, _ time.Duration) error {
+	if st.Index() < w.minRevision {
 		return nil // this node is behind the one that began it
 	}
 	var f *sentinelv1.Failover
-	if found := failoversOf(st, w.master, w.operation); len(found) > 0 {
+	if found := findFailovers(st, w.master, w.operation); len(found) > 0 {
 		f = view{st: st}.failover(w.master, found[0].f)
 	} else if _, watched := st.Master(w.master); watched || w.last == nil {
-		return noOperation(w.operation)
+		return operationNotFound(w.operation)
 	} else {
 		// The history was removed with its master.
 		f = proto.CloneOf(w.last)
@@ -101,17 +101,17 @@ func (w *operationWatch) step(st *raftfsm.State, _ time.Duration) error {
 		return err
 	}
 	if hasEnded(f) {
-		return errEnded
+		return errOperationEnded
 	}
 	return nil
 }
 
-// beat sends the failover again, so that a caller can tell a slow failover from a node that hangs.
-func (w *operationWatch) beat(st *raftfsm.State, _ time.Duration) error {
+// sendProgress sends the failover again, so that a caller can tell a slow failover from a node that hangs.
+func (w *operationWatch) sendProgress(st *raftfsm.State, _ time.Duration) error {
 	if w.last == nil {
 		return nil
 	}
-	return w.send(st.Cluster().PublicID, max(w.least, st.Index()), w.last)
+	return w.send(st.Cluster().PublicID, max(w.minRevision, st.Index()), w.last)
 }
 
 // sameProgress reports whether a failover has made no progress since it was sent last.

@@ -339,7 +339,7 @@ func TestReadsDoNotWaitForALeaderThatIsLongGone(t *testing.T) {
 			_, err := r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "m"})
 			return time.Since(began), err
 		}
-		alone(leaderSilence + 1)
+		alone(leaderLostAfter + 1)
 		took, err := read()
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 		if took > 0 {
@@ -351,14 +351,14 @@ func TestReadsDoNotWaitForALeaderThatIsLongGone(t *testing.T) {
 		if took := time.Since(began); took > 0 {
 			t.Errorf("explain took %v; want at most 0", took)
 		}
-		for _, contact := range []time.Duration{leaderSilence / 2, -1} { // an election, and a node that has just begun
+		for _, contact := range []time.Duration{leaderLostAfter / 2, -1} { // an election, and a node that has just begun
 			alone(contact)
 			if took, err := read(); took == 0 {
 				t.Errorf("last contact %v ago: got %v at once, want the read to wait for a leader", contact, err)
 			}
-			r.server.reader.began = time.Now()
+			r.server.reader.createdAt = time.Now()
 		}
-		alone(leaderSilence + 1)
+		alone(leaderLostAfter + 1)
 		_, err = r.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m"})
 		wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT)
 		if strings.Contains(err.Error(), "LOCAL") {
@@ -423,7 +423,7 @@ func TestAStepSaysWhatItWas(t *testing.T) {
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
 		Master: "m", Epoch: f.GetEpoch(), Step: &raftlogv1.Step{Name: raftfsm.StepFence, Instance: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}},
 	}}})
-	events, _ := r.node.State().EventsSince(endOf(before))
+	events, _ := r.node.State().EventsSince(cursorAfterEntry(before))
 	for e := range events {
 		if got := Payload(e); got != "master m 10.0.0.1 6379 fence" {
 			t.Errorf("%s: got %q; want master m 10.0.0.1 6379 fence", e.Kind, got)

@@ -14,25 +14,25 @@ import (
 
 const renamePath = "rename_command"
 
-// single are the options with one value: all but rename-command, which is a map.
-var single = slices.DeleteFunc(options.Table(), func(o *options.Option) bool { return o.Name == options.Rename })
+// scalarOptions are the options with one value: all but rename-command, which is a map.
+var scalarOptions = slices.DeleteFunc(options.Table(), func(o *options.Option) bool { return o.Name == options.Rename })
 
-// newOptions are the option values of a Monitor: the fields that are set.
-func newOptions(o *sentinelv1.MasterOptions) []*raftlogv1.OptionValue {
+// monitorOptionValues are the option values of a Monitor: the fields that are set.
+func monitorOptionValues(o *sentinelv1.MasterOptions) []*raftlogv1.OptionValue {
 	var out []*raftlogv1.OptionValue
-	for _, opt := range single {
+	for _, opt := range scalarOptions {
 		if v, set := opt.Value(o); set {
 			out = append(out, raftfsm.OptionValue(opt.Name, v))
 		}
 	}
-	return append(out, renames(nil, o.GetRenameCommand())...)
+	return append(out, renameCommandDiff(nil, o.GetRenameCommand())...)
 }
 
-// updates returns the option values of a Set: the fields that the mask names, or, without a mask, those that are set. whole means
+// updateOptionValues returns the option values of a Set: the fields that the mask names, or, without a mask, those that are set. whole means
 // that the values depend on the present options, which must not have changed when the command is applied.
-func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (out []*raftlogv1.OptionValue, whole bool, err error) {
+func updateOptionValues(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (out []*raftlogv1.OptionValue, needsRevision bool, err error) {
 	var paths []string
-	for _, opt := range single {
+	for _, opt := range scalarOptions {
 		paths = append(paths, opt.Field)
 	}
 	paths = append(paths, renamePath)
@@ -48,7 +48,7 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 			return nil, false, apierror.Invalid("update_mask: unknown path %q; valid paths are %s", path, strings.Join(paths, ", "))
 		}
 	}
-	for _, opt := range single {
+	for _, opt := range scalarOptions {
 		v, set := opt.Value(o)
 		switch named := slices.Contains(mask, opt.Field); {
 		case len(mask) > 0 && !named, len(mask) == 0 && !set:
@@ -61,17 +61,17 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 		out = append(out, raftfsm.OptionValue(opt.Name, v))
 	}
 	if slices.Contains(mask, renamePath) || (len(mask) == 0 && len(o.GetRenameCommand()) > 0) {
-		changed := renames(now.RenameCommand, o.GetRenameCommand())
-		out, whole = append(out, changed...), len(changed) > 0
+		changed := renameCommandDiff(now.RenameCommand, o.GetRenameCommand())
+		out, needsRevision = append(out, changed...), len(changed) > 0
 	}
 	if len(out) == 0 && len(mask) == 0 {
 		return nil, false, apierror.Invalid("options: nothing to set; valid fields are %s", strings.Join(paths, ", "))
 	}
-	return append(out, renamed...), whole, nil
+	return append(out, renamed...), needsRevision, nil
 }
 
-// renames turns one map of renamed commands into another.
-func renames(from, to map[string]string) []*raftlogv1.OptionValue {
+// renameCommandDiff turns one map of renamed commands into another.
+func renameCommandDiff(from, to map[string]string) []*raftlogv1.OptionValue {
 	lower := map[string]string{}
 	var out []*raftlogv1.OptionValue
 	for _, k := range slices.Sorted(maps.Keys(to)) {
@@ -89,10 +89,10 @@ func renames(from, to map[string]string) []*raftlogv1.OptionValue {
 	return out
 }
 
-// shown are the options as they may be shown: the password only as a fact.
-func shown(o raftfsm.Options) *sentinelv1.MasterOptions {
+// optionsMessage are the options as they may be shown: the password only as a fact.
+func optionsMessage(o raftfsm.Options) *sentinelv1.MasterOptions {
 	out := &sentinelv1.MasterOptions{AuthPassSet: !o.AuthPass.IsZero(), RenameCommand: maps.Clone(o.RenameCommand)}
-	for _, opt := range single {
+	for _, opt := range scalarOptions {
 		if !opt.Secret {
 			opt.Put(out, &o)
 		}

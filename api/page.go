@@ -10,24 +10,24 @@ import (
 )
 
 const (
-	pageDefault = 100
-	pageMax     = 1000
-	// pageBytes keeps an answer below the 4 MiB that gRPC clients accept by default.
-	pageBytes = 3 << 20
+	defaultPageSize = 100
+	maxPageSize     = 1000
+	// maxPageBytes keeps an answer below the 4 MiB that gRPC clients accept by default.
+	maxPageBytes = 3 << 20
 )
 
-// page collects what comes after the place that token names, until the page is full by count or by bytes. place names an
+// paginate collects what comes after the place that token names, until the page is full by count or by bytes. place names an
 // item; more gives the token of the next page, "" for none.
-func page[In any, Out proto.Message](items iter.Seq[In], size int32, token string, kind string,
-	after func(item In, place string) bool, place func(In) string, convert func(In) Out,
-) (out []Out, more string, err error) {
-	if size < 0 || size > pageMax {
-		return nil, "", apierror.Invalid("page_size: %d is not allowed; expected 1 to %d, or 0 for the default of %d", size, pageMax, pageDefault)
+func paginate[In any, Out proto.Message](items iter.Seq[In], size int32, token string, kind string,
+	after func(item In, key string) bool, key func(In) string, convert func(In) Out,
+) (out []Out, next string, err error) {
+	if size < 0 || size > maxPageSize {
+		return nil, "", apierror.Invalid("page_size: %d is not allowed; expected 1 to %d, or 0 for the default of %d", size, maxPageSize, defaultPageSize)
 	}
 	if size == 0 {
-		size = pageDefault
+		size = defaultPageSize
 	}
-	last, err := readToken(kind, token)
+	last, err := decodePageToken(kind, token)
 	if err != nil {
 		return nil, "", err
 	}
@@ -38,21 +38,21 @@ func page[In any, Out proto.Message](items iter.Seq[In], size int32, token strin
 		}
 		msg := convert(item)
 		bytes += proto.Size(msg)
-		if len(out) > 0 && (len(out) == int(size) || bytes > pageBytes) {
-			return out, writeToken(kind, more), nil
+		if len(out) > 0 && (len(out) == int(size) || bytes > maxPageBytes) {
+			return out, encodePageToken(kind, next), nil
 		}
 		out = append(out, msg)
-		more = place(item)
+		next = key(item)
 	}
 	return out, "", nil
 }
 
 // Tokens are opaque to callers; the kind keeps one list's token from being used in another.
-func writeToken(kind, place string) string {
-	return base64.RawURLEncoding.EncodeToString([]byte(kind + ":" + place))
+func encodePageToken(kind, key string) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(kind + ":" + key))
 }
 
-func readToken(kind, token string) (string, error) {
+func decodePageToken(kind, token string) (string, error) {
 	if token == "" {
 		return "", nil
 	}

@@ -22,30 +22,30 @@ func TestVerdictCountsWhatItOmits(t *testing.T) {
 	leader := &doctor.List{}
 	leader.Add(found)
 	leader.Bound()
-	other := listOf(&sentinelv1.GetStatusResponse{Verdict: verdictOf(leader, false)})
+	other := findingsFromStatus(&sentinelv1.GetStatusResponse{Verdict: verdictMessage(leader, false)})
 	other.Add(found[150:])
 	other.Bound()
-	if v := verdictOf(other, false); v.GetHeadline() != "200 problems, 60 need attention" || len(v.GetFindings()) != doctor.MostOfCode {
+	if v := verdictMessage(other, false); v.GetHeadline() != "200 problems, 60 need attention" || len(v.GetFindings()) != doctor.MostOfCode {
 		t.Errorf("got %q with %d findings", v.GetHeadline(), len(v.GetFindings()))
 	}
 }
 
 // TestFindings: a master that is down comes first, and once, however many others are wrong, and nothing ends by itself without a leader.
 func TestFindings(t *testing.T) {
-	f := problems{st: raftfsm.New()}
-	for i := range 2 * mostProblems {
+	f := problemList{st: raftfsm.New()}
+	for i := range 2 * maxProblems {
 		f.add(problem("login_rejected", fmt.Sprint("a", i), "", "a%d rejects the password", i))
 	}
 	f.add(problem("master_down", "z", "", "z is down, and here is why"), problem("master_down", "z", "", "z is down"))
 	var out sentinelv1.GetStatusResponse
-	f.report(&out)
-	if got := out.GetProblems(); len(got) != mostProblems || got[0] != "z is down, and here is why" || got[1] != "a0 rejects the password" || out.GetHealthy() {
+	f.writeTo(&out)
+	if got := out.GetProblems(); len(got) != maxProblems || got[0] != "z is down, and here is why" || got[1] != "a0 rejects the password" || out.GetHealthy() {
 		t.Errorf("got %d: %q, healthy %t", len(got), got, out.GetHealthy())
 	}
 	for _, led := range []bool{true, false} {
-		f := problems{st: raftfsm.New(), led: led}
+		f := problemList{st: raftfsm.New(), hasLeader: led}
 		f.add(&sentinelv1.Problem{Code: "failover_open", Text: "it is still in progress", Settling: true})
-		f.report(&out)
+		f.writeTo(&out)
 		if got := out.GetProblemDetails()[0].GetSettling(); got != led {
 			t.Errorf("there is a leader: %t; settling: %t", led, got)
 		}

@@ -19,8 +19,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// tryPort bounds how long another member may take to say whether it could open a port.
-const tryPort = time.Second
+// portCheckTimeout bounds how long another member may take to say whether it could open a port.
+const portCheckTimeout = time.Second
 
 // proxyChecker checks on every node how adding or removing a proxy would affect its port.
 type proxyChecker struct {
@@ -54,28 +54,28 @@ func (s *adminService) AddProxy(ctx context.Context, req *sentinelv1.AddProxyReq
 			return nil, apierror.Invalid("host %s: %v", apierror.Echo(p.Host), err)
 		}
 	}
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var warnings []string
-	out, err := s.committer.carryOut(ctx, base, change{
-		command:  &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: p.Command()}},
-		validate: req.GetValidateOnly(),
+	out, err := s.committer.commit(ctx, base, change{
+		command:      &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: p.Command()}},
+		validateOnly: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, st *raftfsm.State) (err error) {
-			warnings, err = s.proxyChecker.tryProxy(ctx, st, p)
+			warnings, err = s.proxyChecker.checkAdd(ctx, st, p)
 			return err
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "add proxy "+p.At(), p.Name, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "add proxy "+p.At(), p.Name, out, req.GetValidateOnly())
 	return &sentinelv1.AddProxyResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings}, nil
 }
 
-// checkHosts refuses a port for all nodes where two of them have the same address, and could not both open it.
-func checkHosts(st *raftfsm.State) error {
+// checkDistinctHosts refuses a port for all nodes where two of them have the same address, and could not both open it.
+func checkDistinctHosts(st *raftfsm.State) error {
 	hosts := map[string]string{}
 	for n := range st.Nodes() {
 		if other, known := hosts[n.GRPC.Host]; known && n.GRPC.Host != "" {
@@ -87,9 +87,9 @@ func checkHosts(st *raftfsm.State) error {
 	return nil
 }
 
-// tryProxy refuses a proxy whose port this node or another one that answers cannot open.
-func (pc *proxyChecker) tryProxy(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string, err error) {
-	if err := checkHosts(st); err != nil {
+// checkAdd refuses a proxy whose port this node or another one that answers cannot open.
+func (pc *proxyChecker) checkAdd(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string, err error) {
+	if err := checkDistinctHosts(st); err != nil {
 		return nil, err
 	}
 	if pc.proxies != nil {
@@ -98,7 +98,7 @@ func (pc *proxyChecker) tryProxy(ctx context.Context, st *raftfsm.State, p raftf
 		}
 	}
 	req := &sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To}, ValidateOnly: true}
-	for name, err := range pc.forwarder.askOthers(ctx, st, tryPort, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
+	for name, err := range pc.forwarder.callOtherMembers(ctx, st, portCheckTimeout, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
 		_, err := sentinelv1.NewAdminServiceClient(conn).AddProxy(ctx, req)
 		return err
 	}) {
@@ -115,7 +115,7 @@ func (pc *proxyChecker) tryProxy(ctx context.Context, st *raftfsm.State, p raftf
 
 // RemoveProxy closes the port of a proxy on every node. That there is none is no error.
 func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemoveProxyRequest) (*sentinelv1.RemoveProxyResponse, error) {
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -129,20 +129,20 @@ func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemovePr
 				"the proxy on port %d listens only on %s, so nothing was changed. To remove it, specify %s", known.Port, known.Host, text.Shell(known.At()))
 		}
 	}
-	out, err := s.committer.carryOut(ctx, base, change{
-		command: &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: p.Command()}}, validate: req.GetValidateOnly(),
+	out, err := s.committer.commit(ctx, base, change{
+		command: &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: p.Command()}}, validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "remove proxy "+p.At(), p.Name, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "remove proxy "+p.At(), p.Name, out, req.GetValidateOnly())
 	return &sentinelv1.RemoveProxyResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: s.proxyChecker.stillOpen(ctx, out.st, p),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: s.proxyChecker.removalWarnings(ctx, out.st, p),
 	}, nil
 }
 
-// stillOpen names the nodes that go on with a proxy, because their files have it.
-func (pc *proxyChecker) stillOpen(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string) {
+// removalWarnings names the nodes that go on with a proxy, because their files have it.
+func (pc *proxyChecker) removalWarnings(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string) {
 	if pc.proxies != nil {
 		for _, here := range pc.proxies.Status() {
 			if of := raftfsm.Proxy(here.Service); of.Overlaps(p) && pc.proxies.OfFile(of) {
@@ -151,7 +151,7 @@ func (pc *proxyChecker) stillOpen(ctx context.Context, st *raftfsm.State, p raft
 		}
 	}
 	var mu sync.Mutex
-	for name, err := range pc.forwarder.askOthers(ctx, st, tryPort, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
+	for name, err := range pc.forwarder.callOtherMembers(ctx, st, portCheckTimeout, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
 		theirs, err := sentinelv1.NewAdminServiceClient(conn).RemoveProxy(ctx, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port), ValidateOnly: true})
 		mu.Lock()
 		defer mu.Unlock()

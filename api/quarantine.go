@@ -15,28 +15,28 @@ import (
 
 // DiscardQuarantine ends the quarantine of an instance, so that the leader resyncs it from the master.
 func (s *adminService) DiscardQuarantine(ctx context.Context, req *sentinelv1.DiscardQuarantineRequest) (*sentinelv1.DiscardQuarantineResponse, error) {
-	base, m, in, err := s.reader.instance(ctx, req.GetInstance())
+	base, m, in, err := s.reader.findInstance(ctx, req.GetInstance())
 	if err != nil {
 		return nil, err
 	}
-	if err := mayDiscard(s.reader.view(base), m, in, req); err != nil {
+	if err := checkDiscard(s.reader.view(base), m, in, req); err != nil {
 		return nil, err
 	}
 	end := &raftlogv1.EndQuarantine{Master: m.Name, Generation: m.Generation, Instance: in.Addr.Proto(), Reason: raftfsm.EndDiscarded}
-	out, err := s.committer.carryOut(ctx, base, change{
+	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_EndQuarantine{EndQuarantine: end}},
-		name:    m.Name, validate: req.GetValidateOnly(),
+		master:  m.Name, validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "discard of quarantined "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "discard of quarantined "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.DiscardQuarantineResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, m.Name),
 	}, nil
 }
 
-func mayDiscard(v view, m *raftfsm.Master, in raftfsm.Instance, req *sentinelv1.DiscardQuarantineRequest) error {
+func checkDiscard(v view, m *raftfsm.Master, in raftfsm.Instance, req *sentinelv1.DiscardQuarantineRequest) error {
 	switch status := v.status(m); {
 	case req.GetName() != m.Name:
 		return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
@@ -65,11 +65,11 @@ func discardWarnings(m *raftfsm.Master, wanted raftfsm.Options) (warnings []stri
 	return warnings
 }
 
-func quarantine(q *raftfsm.Quarantine) *sentinelv1.Quarantine {
+func quarantineMessage(q *raftfsm.Quarantine) *sentinelv1.Quarantine {
 	if q == nil {
 		return nil
 	}
 	return &sentinelv1.Quarantine{
-		Cause: sentinelv1.QuarantineCause(q.Cause), Keys: q.Keys, MasterKeys: q.MasterKeys, DroppedMs: q.Dropped.Milliseconds(), Since: stamp(q.SinceMs),
+		Cause: sentinelv1.QuarantineCause(q.Cause), Keys: q.Keys, MasterKeys: q.MasterKeys, DroppedMs: q.Dropped.Milliseconds(), Since: timestampMessage(q.SinceMs),
 	}
 }

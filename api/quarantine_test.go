@@ -50,10 +50,10 @@ func TestDiscardQuarantine(t *testing.T) {
 		wantError(t, err, c.code, c.reason)
 	}
 
-	q := &sentinelv1.DiscardQuarantineRequest{Name: "m", Instance: address(quarantinedAddr), ExpectedGeneration: m.Generation}
+	q := &sentinelv1.DiscardQuarantineRequest{Name: "m", Instance: addressMessage(quarantinedAddr), ExpectedGeneration: m.Generation}
 	down := *m
 	down.ODown = 1
-	if err := mayDiscard(view{st: r.node.State()}, &down, *m.Record(quarantinedAddr), q); apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
+	if err := checkDiscard(view{st: r.node.State()}, &down, *m.Record(quarantinedAddr), q); apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
 		t.Errorf("master down: got %v, want MASTER_DOWN", err)
 	}
 	for _, q.ValidateOnly = range []bool{true, false} {
@@ -69,7 +69,7 @@ func TestDiscardQuarantine(t *testing.T) {
 
 func TestChangesReportTheQuarantineThatTheyEnd(t *testing.T) {
 	r, _ := quarantineHarness(t)
-	forgotten, err := r.admin.ForgetReplica(t.Context(), &sentinelv1.ForgetReplicaRequest{Address: address(quarantinedAddr), ValidateOnly: true})
+	forgotten, err := r.admin.ForgetReplica(t.Context(), &sentinelv1.ForgetReplicaRequest{Address: addressMessage(quarantinedAddr), ValidateOnly: true})
 	if q := forgotten.GetQuarantine(); err != nil || q.GetCause() != sentinelv1.QuarantineCause_QUARANTINE_CAUSE_MORE_KEYS || q.GetKeys() != 1000 || q.GetMasterKeys() != 7 {
 		t.Errorf("forget: got %v, %v; want the quarantine with its key counts", q, err)
 	}

@@ -44,11 +44,11 @@ func Readable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance
 	if !SameHistory(master, o) {
 		return errors.New("does not share the master's replication history, as seen from this node")
 	}
-	return near(in.Addr, master, o, maxLag, now)
+	return checkLag(in.Addr, master, o, maxLag, now)
 }
 
-// near returns why a replica is too far behind its master; nil where it is not.
-func near(a raftfsm.Addr, master, o Observation, maxLag int64, now time.Time) error {
+// checkLag returns why a replica is too far behind its master; nil where it is not.
+func checkLag(a raftfsm.Addr, master, o Observation, maxLag int64, now time.Time) error {
 	if maxLag < 0 {
 		return nil
 	}

@@ -16,9 +16,9 @@ type stateReader struct {
 	node  Node
 	fleet Fleet
 	errs  *errorMapper
-	// began is when the server was created. A node that has never had contact with a leader counts
+	// createdAt is when the server was created. A node that has never had contact with a leader counts
 	// its time without a leader from here.
-	began time.Time
+	createdAt time.Time
 }
 
 // read returns the state at the wanted consistency, and its age in milliseconds as answers have it.
@@ -28,13 +28,13 @@ func (r *stateReader) read(ctx context.Context, c sentinelv1.Consistency) (*raft
 		if err != nil {
 			return nil, 0, r.errs.readError(err)
 		}
-		return st, contactMs(age), nil
+		return st, contactAgeMs(age), nil
 	}
 	if _, known := sentinelv1.Consistency_name[int32(c)]; !known {
 		return nil, 0, apierror.Invalid("consistency: %d is not a valid value", c)
 	}
-	if silence, deaf := r.silence(); deaf {
-		return nil, 0, r.noContact(silence)
+	if elapsed, lost := r.timeWithoutLeader(); lost {
+		return nil, 0, r.noLeaderError(elapsed)
 	}
 	st, err := r.node.Read(ctx)
 	if err != nil {
@@ -43,11 +43,11 @@ func (r *stateReader) read(ctx context.Context, c sentinelv1.Consistency) (*raft
 	return st, 0, nil
 }
 
-// fresh reads the state that a change is tried on.
-func (r *stateReader) fresh(ctx context.Context) (*raftfsm.State, error) {
+// readForChange reads the state that a change is tried on.
+func (r *stateReader) readForChange(ctx context.Context) (*raftfsm.State, error) {
 	st, err := r.node.Read(ctx)
 	if err != nil {
-		return nil, r.errs.failure(err, "")
+		return nil, r.errs.noChangeError(err, "")
 	}
 	return st, nil
 }
@@ -55,34 +55,34 @@ func (r *stateReader) fresh(ctx context.Context) (*raftfsm.State, error) {
 // Freshest returns the state that a leader confirms, if one does within leaderSilence, and else this node's own. It never fails.
 func (r *stateReader) Freshest(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
 	if c != sentinelv1.Consistency_CONSISTENCY_LOCAL {
-		ctx, cancel := context.WithTimeout(ctx, leaderSilence)
+		ctx, cancel := context.WithTimeout(ctx, leaderLostAfter)
 		defer cancel()
 		if st, age, err := r.read(ctx, c); err == nil {
 			return st, age, false
 		}
 	}
-	return r.node.State(), contactMs(r.node.Status().LastContact), true
+	return r.node.State(), contactAgeMs(r.node.Status().LastContact), true
 }
 
-// silence is for how long this node has heard no leader. deaf means that a read does not wait for one any more: with every timing an
+// timeWithoutLeader is for how long this node has heard no leader. deaf means that a read does not wait for one any more: with every timing an
 // election takes less, and a LOCAL answer now serves the caller better.
-func (r *stateReader) silence() (d time.Duration, deaf bool) {
+func (r *stateReader) timeWithoutLeader() (d time.Duration, lost bool) {
 	d = r.node.LastContact()
 	if d < 0 {
-		d = time.Since(r.began)
+		d = time.Since(r.createdAt)
 	}
-	return d, d > leaderSilence
+	return d, d > leaderLostAfter
 }
 
-func (r *stateReader) noContact(silence time.Duration) error {
+func (r *stateReader) noLeaderError(elapsed time.Duration) error {
 	if r.node.Status().Role == roleRemoved {
-		return wasRemoved()
+		return nodeRemovedError()
 	}
 	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
-		"this node has had no contact with a leader for %v; nothing was changed. Try again, or read with LOCAL consistency", silence.Round(100*time.Millisecond))
+		"this node has had no contact with a leader for %v; nothing was changed. Try again, or read with LOCAL consistency", elapsed.Round(100*time.Millisecond))
 }
 
-func contactMs(d time.Duration) int64 {
+func contactAgeMs(d time.Duration) int64 {
 	if d < 0 {
 		return -1
 	}
@@ -94,13 +94,13 @@ func (r *stateReader) view(st *raftfsm.State) view {
 	return view{st: st, fleet: r.fleet, now: time.Now()}
 }
 
-// instance finds an instance in a fresh state, by the address that the cluster knows or by the one that clients are given.
-func (r *stateReader) instance(ctx context.Context, a *sentinelv1.Address) (*raftfsm.State, *raftfsm.Master, raftfsm.Instance, error) {
+// findInstance finds an instance in a fresh state, by the address that the cluster knows or by the one that clients are given.
+func (r *stateReader) findInstance(ctx context.Context, a *sentinelv1.Address) (*raftfsm.State, *raftfsm.Master, raftfsm.Instance, error) {
 	addr, err := parseAddress("instance", a)
 	if err != nil {
 		return nil, nil, raftfsm.Instance{}, err
 	}
-	st, err := r.fresh(ctx)
+	st, err := r.readForChange(ctx)
 	if err != nil {
 		return nil, nil, raftfsm.Instance{}, err
 	}
@@ -121,4 +121,4 @@ func (r *stateReader) instance(ctx context.Context, a *sentinelv1.Address) (*raf
 
 // observe returns this node's latest observation of an instance, or the zero value if the node does
 // not probe the instance.
-func (r *stateReader) observe(a raftfsm.Addr) Observation { return view{fleet: r.fleet}.seen(a) }
+func (r *stateReader) observe(a raftfsm.Addr) Observation { return view{fleet: r.fleet}.observe(a) }

@@ -8,9 +8,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// allowScripts refuses new paths of scripts, because access to a port must not be enough to choose the programs that a node runs. Where
+// checkScriptChanges refuses new paths of scripts, because access to a port must not be enough to choose the programs that a node runs. Where
 // this node's file allows it, the path must be that of a script on this machine.
-func (s *adminService) allowScripts(now, wanted raftfsm.Options) error {
+func (s *adminService) checkScriptChanges(now, wanted raftfsm.Options) error {
 	for _, o := range []struct{ name, was, is string }{
 		{"notification-script", now.NotificationScript, wanted.NotificationScript},
 		{"client-reconfig-script", now.ClientReconfigScript, wanted.ClientReconfigScript},

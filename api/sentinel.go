@@ -28,7 +28,7 @@ func (s *sentinelService) GetMaster(ctx context.Context, req *sentinelv1.GetMast
 	}
 	m, ok := st.Master(req.GetName())
 	if !ok {
-		return nil, noMaster(req.GetName())
+		return nil, masterNotFound(req.GetName())
 	}
 	return &sentinelv1.GetMasterResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Master: s.reader.view(st).master(m)}, nil
 }
@@ -39,7 +39,7 @@ func (s *sentinelService) ListMasters(ctx context.Context, req *sentinelv1.ListM
 	if err != nil {
 		return nil, err
 	}
-	masters, more, err := page(st.Masters(), req.GetPageSize(), req.GetPageToken(), "masters",
+	masters, more, err := paginate(st.Masters(), req.GetPageSize(), req.GetPageToken(), "masters",
 		func(m *raftfsm.Master, last string) bool { return m.Name > last },
 		func(m *raftfsm.Master) string { return m.Name }, s.reader.view(st).master)
 	if err != nil {
@@ -59,10 +59,10 @@ func (s *sentinelService) ListReplicas(ctx context.Context, req *sentinelv1.List
 	}
 	m, ok := st.Master(req.GetName())
 	if !ok {
-		return nil, noMaster(req.GetName())
+		return nil, masterNotFound(req.GetName())
 	}
 	v := s.reader.view(st)
-	replicas, more, err := page(slices.Values(m.Replicas()), req.GetPageSize(), req.GetPageToken(), "replicas",
+	replicas, more, err := paginate(slices.Values(m.Replicas()), req.GetPageSize(), req.GetPageToken(), "replicas",
 		func(in raftfsm.Instance, last string) bool {
 			a, err := raftfsm.ParseAddr(last)
 			return err == nil && in.Addr.Compare(a) > 0
@@ -84,7 +84,7 @@ func (s *sentinelService) WatchMasters(req *sentinelv1.WatchMastersRequest, stre
 			return apierror.Invalid("names: %v", err)
 		}
 	}
-	return s.watchLoop.follow(stream.Context(), &masterWatch{
+	return s.watchLoop.run(stream.Context(), &masterWatch{
 		hub: s.hub, stream: stream, names: req.GetNames(), cluster: req.GetAfterClusterId(), sent: req.GetAfterRevision(),
 	})
 }
@@ -93,9 +93,9 @@ func (s *sentinelService) WatchMasters(req *sentinelv1.WatchMastersRequest, stre
 func (s *sentinelService) WatchEvents(req *sentinelv1.WatchEventsRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchEventsResponse]) error {
 	w := &eventWatch{hub: s.hub, stream: stream, master: req.GetMaster()}
 	if after := req.GetAfter(); after != nil {
-		w.placed = true
+		w.hasCursor = true
 		w.cluster = after.GetClusterId()
 		w.after = raftfsm.Cursor{Index: after.GetIndex(), Ordinal: after.GetOrdinal()}
 	}
-	return s.watchLoop.follow(stream.Context(), w)
+	return s.watchLoop.run(stream.Context(), w)
 }

@@ -21,18 +21,18 @@ import (
 )
 
 const (
-	// callLimit bounds a unary call that brings no deadline.
-	callLimit = 5 * time.Second
-	// leaderSilence is how long a node may hear no leader before reads that need one fail at once.
-	leaderSilence = 2 * time.Second
-	// askLeader bounds how long the leader may take to report what it sees. A node then goes by what it sees itself.
-	askLeader = 500 * time.Millisecond
-	// progressEvery is how often an idle watch gets a sign of life.
-	progressEvery = 10 * time.Second
-	// healthEvery is how often the health statuses, and the contact with the leader, are checked.
-	healthEvery = 500 * time.Millisecond
-	// healthAdmin is the health service that reports whether changes can be made.
-	healthAdmin = "sentinel.v1.AdminService"
+	// defaultCallTimeout bounds a unary call that brings no deadline.
+	defaultCallTimeout = 5 * time.Second
+	// leaderLostAfter is how long a node may hear no leader before reads that need one fail at once.
+	leaderLostAfter = 2 * time.Second
+	// leaderQueryTimeout bounds how long the leader may take to report what it sees. A node then goes by what it sees itself.
+	leaderQueryTimeout = 500 * time.Millisecond
+	// progressInterval is how often an idle watch gets a sign of life.
+	progressInterval = 10 * time.Second
+	// healthInterval is how often the health statuses, and the contact with the leader, are checked.
+	healthInterval = 500 * time.Millisecond
+	// adminHealthService is the health service that reports whether changes can be made.
+	adminHealthService = "sentinel.v1.AdminService"
 )
 
 // Options of a server. Node, Failovers, Classify and Log are required.
@@ -96,19 +96,19 @@ func New(o Options) (*Server, error) {
 	if o.Access == nil {
 		o.Access = access.New(o.Log)
 	}
-	s := &Server{node: o.Node, health: health.NewServer(), conns: &connLimiter{places: o.Places, fromNode: o.FromNode}}
+	s := &Server{node: o.Node, health: health.NewServer(), conns: &connLimiter{limit: o.Places, fromNode: o.FromNode}}
 	errs := &errorMapper{classify: o.Classify, log: o.Log}
-	s.reader = &stateReader{node: o.Node, fleet: o.Fleet, errs: errs, began: time.Now()}
+	s.reader = &stateReader{node: o.Node, fleet: o.Fleet, errs: errs, createdAt: time.Now()}
 	s.auth = &authorizer{access: o.Access, protected: o.Protected, fromNode: o.FromNode}
 	commits := &committer{
 		node: o.Node, classify: o.Classify, log: o.Log, errs: errs, reader: s.reader, auth: s.auth,
 	}
 	peers := &forwarder{node: o.Node, errs: errs, reader: s.reader, auth: s.auth}
 	s.interceptor = &interceptor{
-		streams: streams{of: map[string]int{}}, forwarder: peers, auth: s.auth,
+		streams: streamCounter{byAddr: map[string]int{}}, forwarder: peers, auth: s.auth,
 	}
 	s.watchLoop = &watchLoop{
-		node: o.Node, contact: contact{turned: make(chan struct{})}, errs: errs,
+		node: o.Node, contact: leaderContact{changed: make(chan struct{})}, errs: errs,
 		closing: make(chan struct{}),
 	}
 	s.reporter = &statusReporter{
@@ -146,9 +146,9 @@ func New(o Options) (*Server, error) {
 		proxyChecker: ports, lookupHost: net.DefaultResolver.LookupHost,
 	}
 
-	o.Access.Follow(s.interceptor.dismiss, nil)
+	o.Access.Follow(s.interceptor.recheckStreams, nil)
 	s.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
-	s.health.SetServingStatus(healthAdmin, healthv1.HealthCheckResponse_NOT_SERVING)
+	s.health.SetServingStatus(adminHealthService, healthv1.HealthCheckResponse_NOT_SERVING)
 	return s, nil
 }
 
@@ -165,7 +165,7 @@ func (s *Server) GRPCOptions() []grpc.ServerOption {
 		// A watcher whose host is gone is noticed, and watchers may ask as often as every 5 s.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
-		grpc.MaxConcurrentStreams(maxCalls), grpc.MaxRecvMsgSize(maxMessage), grpc.MaxHeaderListSize(maxHeader),
+		grpc.MaxConcurrentStreams(maxCalls), grpc.MaxRecvMsgSize(maxMessageBytes), grpc.MaxHeaderListSize(maxHeaderBytes),
 	}
 }
 
@@ -184,10 +184,10 @@ func (s *Server) Register(g *grpc.Server) {
 func (s *Server) Run(ctx context.Context) error {
 	defer s.health.Shutdown()
 	defer close(s.watchLoop.closing)
-	tick := time.NewTicker(healthEvery)
+	tick := time.NewTicker(healthInterval)
 	defer tick.Stop()
 	for {
-		s.look()
+		s.updateHealth()
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -196,17 +196,17 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// look updates the health statuses: "" = local reads can be answered, AdminService = a leader is heard.
-func (s *Server) look() {
+// updateHealth updates the health statuses: "" = local reads can be answered, AdminService = a leader is heard.
+func (s *Server) updateHealth() {
 	_, age, err := s.node.Local()
 	if err == nil {
-		s.watchLoop.contact.note(age)
+		s.watchLoop.contact.update(age)
 	}
-	s.serving("", err == nil)
-	s.serving(healthAdmin, err == nil && s.node.Status().LeaderID != "")
+	s.setServing("", err == nil)
+	s.setServing(adminHealthService, err == nil && s.node.Status().LeaderID != "")
 }
 
-func (s *Server) serving(service string, yes bool) {
+func (s *Server) setServing(service string, yes bool) {
 	status := healthv1.HealthCheckResponse_NOT_SERVING
 	if yes {
 		status = healthv1.HealthCheckResponse_SERVING

@@ -17,11 +17,11 @@ func (s *adminService) GetSettings(ctx context.Context, req *sentinelv1.GetSetti
 		return nil, err
 	}
 	return &sentinelv1.GetSettingsResponse{
-		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Settings: settings(st.Settings()),
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Settings: settingsMessage(st.Settings()),
 	}, nil
 }
 
-func settings(s raftfsm.Settings) *sentinelv1.Settings {
+func settingsMessage(s raftfsm.Settings) *sentinelv1.Settings {
 	return &sentinelv1.Settings{
 		ResolveHostnames: &s.ResolveHostnames, AnnounceHostnames: &s.AnnounceHostnames, FailoverBrakePercent: new(int32(s.BrakePercent)),
 		RemoveDeadNodesAfterMs: new(int64(s.RemoveDeadAfter) * 1000),
@@ -54,19 +54,19 @@ func (s *adminService) UpdateSettings(ctx context.Context, req *sentinelv1.Updat
 	if len(configure.GetSettings()) == 0 {
 		return nil, apierror.Invalid("settings: nothing to set; valid fields are resolve_hostnames, announce_hostnames, failover_brake_percent, remove_dead_nodes_after_ms")
 	}
-	base, err := s.reader.fresh(ctx)
+	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.committer.carryOut(ctx, base, change{
-		command:  &raftlogv1.Command{Op: &raftlogv1.Command_Configure{Configure: configure}},
-		validate: req.GetValidateOnly(),
+	out, err := s.committer.commit(ctx, base, change{
+		command:      &raftlogv1.Command{Op: &raftlogv1.Command_Configure{Configure: configure}},
+		validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.committer.record(ctx, "configure", "", out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "configure", "", out, req.GetValidateOnly())
 	return &sentinelv1.UpdateSettingsResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Settings: settings(out.st.Settings()),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Settings: settingsMessage(out.st.Settings()),
 	}, nil
 }

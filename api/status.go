@@ -16,8 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxStatus bounds another node's status with all findings, in bytes.
-const maxStatus = 64 << 20
+// maxStatusBytes bounds another node's status with all findings, in bytes.
+const maxStatusBytes = 64 << 20
 
 // statusReporter builds this node's status and merges it with those of the other members.
 type statusReporter struct {
@@ -34,16 +34,16 @@ type statusReporter struct {
 // GetStatus is this node's account of itself, together with what the leader and the other members find wrong. It always answers.
 func (s *clusterService) GetStatus(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
 	out, list := s.reporter.Findings(ctx, req)
-	if !req.GetAllFindings() || !forwarded(ctx) { // a node that wants all may drop a cause, which it has examined anew
+	if !req.GetAllFindings() || !isForwarded(ctx) { // a node that wants all may drop a cause, which it has examined anew
 		list.Order()
 	}
 	if !req.GetAllFindings() {
 		list.Bound()
 	}
-	if forwarded(ctx) && s.node.State().FeatureLevel() < raftfsm.TypedReasonsLevel {
+	if isForwarded(ctx) && s.node.State().FeatureLevel() < raftfsm.TypedReasonsLevel {
 		list.UseFrozenEffects()
 	}
-	out.Verdict = verdictOf(list, out.GetHealthy())
+	out.Verdict = verdictMessage(list, out.GetHealthy())
 	return out, nil
 }
 
@@ -52,57 +52,57 @@ func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatus
 	here := r.node.Status()
 	leads := here.Role == RoleLeader
 	local := req.GetConsistency() == sentinelv1.Consistency_CONSISTENCY_LOCAL
-	out, list := r.status(leads || !forwarded(ctx) && (local || here.LeaderID == ""), req.GetNames())
-	if !forwarded(ctx) {
+	out, list := r.localStatus(leads || !isForwarded(ctx) && (local || here.LeaderID == ""), req.GetNames())
+	if !isForwarded(ctx) {
 		list.Add(doctor.JudgeLeader(here))
 	}
 	if local {
 		out.Local, list.Partial = !leads, !leads
 		return out, list
 	}
-	question := &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, Names: req.GetNames(), AllFindings: req.GetAllFindings()}
+	query := &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, Names: req.GetNames(), AllFindings: req.GetAllFindings()}
 	st, leader := r.node.State(), out
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	if !leads {
-		asking.Go(func() { leader = r.leaderStatus(ctx, question) })
+		wg.Go(func() { leader = r.leaderStatus(ctx, query) })
 	}
-	accounts, silent := r.accounts(ctx, st, question)
-	asking.Wait()
-	delete(silent, leader.GetRaftId())
+	statuses, unreachable := r.memberStatuses(ctx, st, query)
+	wg.Wait()
+	delete(unreachable, leader.GetRaftId())
 	switch {
 	case leads || leader == nil:
 	case leader.GetVerdict() == nil: // of v0.10.0 or older
-		_, list = r.status(true, req.GetNames())
+		_, list = r.localStatus(true, req.GetNames())
 		list.Partial = true
-		list.Add(listOf(leader).Findings)
+		list.Add(findingsFromStatus(leader).Findings)
 	default: // the leader's come first: it says why a master that is down is not replaced
 		own := list.Findings
-		list = listOf(leader)
+		list = findingsFromStatus(leader)
 		list.Add(own)
 	}
-	all := problems{st: st, led: isLed(out)}
+	all := problemList{st: st, hasLeader: hasRecentLeader(out)}
 	all.add(sentinelv1.ProblemsOf(leader)...)
 	all.add(out.GetProblemDetails()...)
 	for _, v := range st.Servers() {
 		if v.ID != leader.GetRaftId() {
-			all.add(sentinelv1.ProblemsOf(accounts[v.ID])...)
-			list.Add(listOf(accounts[v.ID]).Findings)
+			all.add(sentinelv1.ProblemsOf(statuses[v.ID])...)
+			list.Add(findingsFromStatus(statuses[v.ID]).Findings)
 		}
 	}
 	out.Local, out.Heard = leader == nil, leader.GetHeard()
 	out.Warnings, out.MastersWithoutReplica = leader.GetWarnings(), leader.GetMastersWithoutReplica()
-	unanswered := doctor.JudgeAnswers(doctor.Answers{State: st, Asker: here, Leader: leader != nil, Heard: out.GetHeard(), Silent: silent, Findings: list.Findings})
+	unanswered := doctor.JudgeAnswers(doctor.Answers{State: st, Asker: here, Leader: leader != nil, Heard: out.GetHeard(), Silent: unreachable, Findings: list.Findings})
 	list.Add(unanswered)
 	all.addFindings(unanswered)
-	all.report(out)
+	all.writeTo(out)
 	out.Healthy = out.GetHealthy() && leader != nil
 	return out, list
 }
 
 // leaderStatus is the leader's account of itself; nil where none leads or it does not answer soon.
-func (r *statusReporter) leaderStatus(ctx context.Context, question *sentinelv1.GetStatusRequest) *sentinelv1.GetStatusResponse {
-	return askTheLeader(ctx, r.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) *sentinelv1.GetStatusResponse {
-		out, err := leader.GetStatus(ctx, question, grpc.MaxCallRecvMsgSize(maxStatus))
+func (r *statusReporter) leaderStatus(ctx context.Context, query *sentinelv1.GetStatusRequest) *sentinelv1.GetStatusResponse {
+	return queryLeader(ctx, r.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) *sentinelv1.GetStatusResponse {
+		out, err := leader.GetStatus(ctx, query, grpc.MaxCallRecvMsgSize(maxStatusBytes))
 		if err != nil || out.GetRole() != sentinelv1.NodeRole_NODE_ROLE_LEADER {
 			return nil
 		}
@@ -110,18 +110,18 @@ func (r *statusReporter) leaderStatus(ctx context.Context, question *sentinelv1.
 	})
 }
 
-// status is what this node knows by itself. Whether failovers would succeed is judged by the leader, who hears the voters; another
+// localStatus is what this node knows by itself. Whether failovers would succeed is judged by the leader, who hears the voters; another
 // node judges only where it alone is asked.
-func (r *statusReporter) status(judges bool, names []string) (*sentinelv1.GetStatusResponse, *doctor.List) {
+func (r *statusReporter) localStatus(checkReadiness bool, names []string) (*sentinelv1.GetStatusResponse, *doctor.List) {
 	st, status := r.node.State(), r.node.Status()
 	masters, _ := MastersNamed(st, names) // a name that is not known is passed over
 	out := &sentinelv1.GetStatusResponse{
-		ClusterId: status.ClusterID, Revision: st.Index(), AgeMs: contactMs(status.LastContact), ClusterName: st.Cluster().Name,
+		ClusterId: status.ClusterID, Revision: st.Index(), AgeMs: contactAgeMs(status.LastContact), ClusterName: st.Cluster().Name,
 		NodeId: status.NodeID, RaftId: status.RaftID, Role: RoleMessage(status), LeaderRaftId: status.LeaderID,
 		Term: status.Term, CommitIndex: status.CommitIndex, AppliedIndex: status.AppliedIndex,
 		Members: uint32(len(st.Servers())), Voters: uint32(st.Voters()), Loading: status.Loading, Version: r.version,
 		FeatureLevel: st.FeatureLevel(), FsyncP50Ms: float64(status.FsyncP50) / float64(time.Millisecond),
-		Masters: uint32(len(masters)), Epoch: st.Epoch(), Heard: status.Heard, UptimeMs: time.Since(r.reader.began).Milliseconds(),
+		Masters: uint32(len(masters)), Epoch: st.Epoch(), Heard: status.Heard, UptimeMs: time.Since(r.reader.createdAt).Milliseconds(),
 		Drained: st.DrainedNodes(), Versions: runningVersions(st),
 	}
 	if r.fleet != nil {
@@ -133,29 +133,29 @@ func (r *statusReporter) status(judges bool, names []string) (*sentinelv1.GetSta
 	v, unjudged := r.reader.view(st), 0
 	found := doctor.JudgeMember(st, status)
 	for _, m := range masters {
-		count(out, v, m)
+		countMaster(out, v, m)
 		w := doctor.Watched{
-			Now: v.now, State: st, Master: m, Node: status.NodeID, Leads: status.Role == RoleLeader, Seen: v.seen,
+			Now: v.now, State: st, Master: m, Node: status.NodeID, Leads: status.Role == RoleLeader, Seen: v.observe,
 			Successor: func() raftfsm.Addr { return r.failovers.Glance(st, m).Choice.Best },
 		}
-		if judges {
+		if checkReadiness {
 			w.Ready = new(r.failovers.Ready(st, m))
 			countReadiness(out, m, *w.Ready)
 		}
 		found = append(found, doctor.JudgeMaster(w)...)
-		if !v.seen(m.Address).Judged() {
+		if !v.observe(m.Address).Judged() {
 			unjudged++
 		}
 	}
 	if r.fleet != nil {
 		found = append(found, doctor.JudgeProbes(status.NodeID, unjudged, len(masters), r.fleet.Withheld())...)
 	}
-	all := problems{st: st, led: isLed(out)}
+	all := problemList{st: st, hasLeader: hasRecentLeader(out)}
 	for i := range found {
-		found[i].Settling = found[i].Settling && all.led
+		found[i].Settling = found[i].Settling && all.hasLeader
 	}
 	all.addFindings(found)
-	all.report(out)
+	all.writeTo(out)
 	list := &doctor.List{}
 	list.Add(found)
 	if r.examiner != nil {
@@ -173,14 +173,14 @@ func countReadiness(out *sentinelv1.GetStatusResponse, m *raftfsm.Master, ready 
 		out.MastersWithoutReplica++
 	}
 	for _, b := range ready.Warnings {
-		if b.Code != failover.BlockWritesRefused && len(out.GetWarnings()) < mostProblems {
+		if b.Code != failover.BlockWritesRefused && len(out.GetWarnings()) < maxProblems {
 			out.Warnings = append(out.Warnings, fmt.Sprintf("master %s: %s", m.Name, b.Detail))
 		}
 	}
 }
 
-// count adds a master to the numbers of a status.
-func count(out *sentinelv1.GetStatusResponse, v view, m *raftfsm.Master) {
+// countMaster adds a master to the numbers of a status.
+func countMaster(out *sentinelv1.GetStatusResponse, v view, m *raftfsm.Master) {
 	switch v.status(m) {
 	case sentinelv1.MasterStatus_MASTER_STATUS_ODOWN:
 		out.MastersOdown++
@@ -225,29 +225,29 @@ func runningVersions(st *raftfsm.State) []*sentinelv1.RunningVersion {
 	return out
 }
 
-// accounts returns the other members' own statuses, and why there is none of those that do not answer soon, both by Raft id.
-func (r *statusReporter) accounts(
-	ctx context.Context, st *raftfsm.State, question *sentinelv1.GetStatusRequest,
-) (accounts map[string]*sentinelv1.GetStatusResponse, silent map[string]string) {
-	accounts, silent = map[string]*sentinelv1.GetStatusResponse{}, map[string]string{}
+// memberStatuses returns the other members' own statuses, and why there is none of those that do not answer soon, both by Raft id.
+func (r *statusReporter) memberStatuses(
+	ctx context.Context, st *raftfsm.State, query *sentinelv1.GetStatusRequest,
+) (statuses map[string]*sentinelv1.GetStatusResponse, unreachable map[string]string) {
+	statuses, unreachable = map[string]*sentinelv1.GetStatusResponse{}, map[string]string{}
 	var mu sync.Mutex
-	errs := r.forwarder.askOthers(ctx, st, askMember, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
-		account, err := sentinelv1.NewClusterServiceClient(conn).GetStatus(ctx, question, grpc.MaxCallRecvMsgSize(maxStatus))
-		if err == nil && account.GetRaftId() == n.RaftID {
+	errs := r.forwarder.callOtherMembers(ctx, st, memberStatusTimeout, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
+		member, err := sentinelv1.NewClusterServiceClient(conn).GetStatus(ctx, query, grpc.MaxCallRecvMsgSize(maxStatusBytes))
+		if err == nil && member.GetRaftId() == n.RaftID {
 			mu.Lock()
 			defer mu.Unlock()
-			accounts[n.RaftID] = account
+			statuses[n.RaftID] = member
 		}
 		return err
 	})
 	for n := range st.Nodes() {
 		switch err, asked := errs[n.NodeID]; {
-		case !asked || accounts[n.RaftID] != nil || n.RaftID == r.node.Status().RaftID:
+		case !asked || statuses[n.RaftID] != nil || n.RaftID == r.node.Status().RaftID:
 		case err != nil:
-			silent[n.RaftID] = Silence(err, askMember)
+			unreachable[n.RaftID] = Silence(err, memberStatusTimeout)
 		default:
-			silent[n.RaftID] = "a different node is running at its address"
+			unreachable[n.RaftID] = "a different node is running at its address"
 		}
 	}
-	return accounts, silent
+	return statuses, unreachable
 }

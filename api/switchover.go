@@ -15,9 +15,9 @@ import (
 
 // How long a switchover may take until its candidate is promoted.
 const (
-	shortestWait = 100 * time.Millisecond
-	usualWait    = 5 * time.Second
-	longestWait  = time.Minute
+	minSwitchoverWait     = 100 * time.Millisecond
+	defaultSwitchoverWait = 5 * time.Second
+	maxSwitchoverWait     = time.Minute
 )
 
 // SwitchoverMaster begins a switchover and reports its progress from the state of this node. So the stream goes on when the leader is
@@ -33,11 +33,11 @@ func (s *adminService) SwitchoverMaster(req *sentinelv1.SwitchoverMasterRequest,
 	}
 	begun := first.GetFailover()
 	// The node that passed the call on follows the failover by itself.
-	if begun == nil || req.GetValidateOnly() || forwarded(ctx) || hasEnded(begun) {
+	if begun == nil || req.GetValidateOnly() || isForwarded(ctx) || hasEnded(begun) {
 		return nil
 	}
-	return s.watchLoop.followOperation(ctx, &operationWatch{
-		master: req.GetName(), operation: first.GetOperationId(), least: first.GetRevision(), last: begun,
+	return s.watchLoop.runOperation(ctx, &operationWatch{
+		master: req.GetName(), operation: first.GetOperationId(), minRevision: first.GetRevision(), last: begun,
 		send: func(cluster string, revision uint64, f *sentinelv1.Failover) error {
 			return stream.Send(&sentinelv1.SwitchoverMasterResponse{
 				ClusterId: cluster, Revision: revision, Changed: first.GetChanged(), OperationId: first.GetOperationId(),
@@ -50,26 +50,26 @@ func (s *adminService) SwitchoverMaster(req *sentinelv1.SwitchoverMasterRequest,
 // Switchover begins a switchover, here or on the leader, and returns once it is committed: the first answer of
 // [adminService.SwitchoverMaster], for a caller who does not wait for more.
 func (fs *failoverStarter) Switchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
-	ctx, cancel := bound(ctx)
+	ctx, cancel := withCallDeadline(ctx)
 	defer cancel()
 	if fs.node.Status().Role != RoleLeader {
-		return fs.switchoverAtLeader(ctx, req)
+		return fs.forwardSwitchover(ctx, req)
 	}
-	order, err := fs.orderOf(ctx, raftfsm.KindPlanned, req)
+	order, err := fs.parseOrder(ctx, raftfsm.KindPlanned, req)
 	if err != nil {
 		return nil, err
 	}
-	if order.MaxWait, err = maxWait(req.GetMaxWaitMs()); err != nil {
+	if order.MaxWait, err = parseMaxWait(req.GetMaxWaitMs()); err != nil {
 		return nil, err
 	}
 	var warnings []string
-	begun, err := fs.beginOrdered(ctx, order, terms{
-		expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
-		may: func(m *raftfsm.Master) error {
+	begun, err := fs.start(ctx, order, orderConditions{
+		expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
+		check: func(m *raftfsm.Master) error {
 			if err := fs.checker.CheckSwitchover(m); err != nil {
 				return err
 			}
-			warnings = append(fs.checker.VersionWarnings(m), details(fs.worse(ctx, m, order.To))...)
+			warnings = append(fs.checker.VersionWarnings(m), blockerDetails(fs.successorWarnings(ctx, m, order.To))...)
 			return nil
 		},
 	})
@@ -82,9 +82,9 @@ func (fs *failoverStarter) Switchover(ctx context.Context, req *sentinelv1.Switc
 	}, nil
 }
 
-// switchoverAtLeader returns the leader's first answer, which is the only one that it sends to another node.
-func (fs *failoverStarter) switchoverAtLeader(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
-	conn, out, err := fs.forwarder.toLeader(ctx, true)
+// forwardSwitchover returns the leader's first answer, which is the only one that it sends to another node.
+func (fs *failoverStarter) forwardSwitchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
+	conn, out, err := fs.forwarder.connectToLeader(ctx, true)
 	if err != nil {
 		return nil, err
 	}
@@ -99,20 +99,20 @@ func (fs *failoverStarter) switchoverAtLeader(ctx context.Context, req *sentinel
 	return first, nil
 }
 
-// maxWait reads how long a switchover may take.
-func maxWait(ms int64) (time.Duration, error) {
+// parseMaxWait reads how long a switchover may take.
+func parseMaxWait(ms int64) (time.Duration, error) {
 	switch {
 	case ms == 0:
-		return usualWait, nil
-	case ms < shortestWait.Milliseconds() || ms > longestWait.Milliseconds():
-		return 0, apierror.Invalid("max_wait_ms: %d is not allowed; expected %d to %d, or 0 for the default of %d", ms, shortestWait.Milliseconds(),
-			longestWait.Milliseconds(), usualWait.Milliseconds())
+		return defaultSwitchoverWait, nil
+	case ms < minSwitchoverWait.Milliseconds() || ms > maxSwitchoverWait.Milliseconds():
+		return 0, apierror.Invalid("max_wait_ms: %d is not allowed; expected %d to %d, or 0 for the default of %d", ms, minSwitchoverWait.Milliseconds(),
+			maxSwitchoverWait.Milliseconds(), defaultSwitchoverWait.Milliseconds())
 	}
 	return time.Duration(ms) * time.Millisecond, nil
 }
 
-// worse warns of what clients would suffer with a replica as the master; zero stands for any.
-func (fs *failoverStarter) worse(ctx context.Context, m *raftfsm.Master, replica raftfsm.Addr) (out []Blocker) {
+// successorWarnings warns of what clients would suffer with a replica as the master; zero stands for any.
+func (fs *failoverStarter) successorWarnings(ctx context.Context, m *raftfsm.Master, replica raftfsm.Addr) (out []Blocker) {
 	if fs.examiner == nil {
 		return nil
 	}

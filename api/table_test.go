@@ -14,10 +14,10 @@ import (
 
 func TestEveryRefusalHasItsReason(t *testing.T) {
 	for c := raftfsm.NotFound; c <= raftfsm.Cooldown; c++ {
-		if _, ok := refusals[c]; !ok {
+		if _, ok := refusalCodes[c]; !ok {
 			t.Errorf("code %d is not in the table", c)
 		}
-		err := refused(raftfsm.Refusal{Code: c, Detail: "why"})
+		err := refusalError(raftfsm.Refusal{Code: c, Detail: "why"})
 		if r := apierror.ReasonOf(err); r == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED || r == sentinelv1.ErrorReason_ERROR_REASON_INTERNAL {
 			t.Errorf("code %d: reason %v; want not %v, not %v", c, r, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, sentinelv1.ErrorReason_ERROR_REASON_INTERNAL)
 		}

@@ -17,9 +17,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// sharedUsers returns the users of the whole cluster. A user whose rules this version cannot read is off, and not left out: without its
+// clusterUsers returns the users of the whole cluster. A user whose rules this version cannot read is off, and not left out: without its
 // line the default user would need no password.
-func sharedUsers(st *raftfsm.State) acl.Users {
+func clusterUsers(st *raftfsm.State) acl.Users {
 	var users acl.Users
 	for _, u := range st.Users() {
 		read, err := acl.Parse(u.Line)
@@ -72,14 +72,14 @@ func (um *userManager) setUser(ctx context.Context, req *sentinelv1.SetUserReque
 	if err := acl.CheckName(name); err != nil {
 		return nil, apierror.Invalid("%v", err)
 	}
-	if err := um.ofCluster(name); err != nil {
+	if err := um.checkNotFileUser(name); err != nil {
 		return nil, err
 	}
-	base, err := um.reader.fresh(ctx)
+	base, err := um.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
-	shared := sharedUsers(base)
+	shared := clusterUsers(base)
 	u, _ := shared.Get(name)
 	if !shared.Defines(name) && name != acl.DefaultUser {
 		u = acl.New(name)
@@ -88,15 +88,15 @@ func (um *userManager) setUser(ctx context.Context, req *sentinelv1.SetUserReque
 	if err != nil {
 		return nil, apierror.Invalid("%v", err)
 	}
-	out, err := um.committer.carryOut(ctx, base, change{
-		command:  &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: next.String()}}},
-		validate: req.GetValidateOnly(),
+	out, err := um.committer.commit(ctx, base, change{
+		command:      &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: next.String()}}},
+		validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	um.ShareUsers()
-	um.committer.record(ctx, "set user "+name, "", out, req.GetValidateOnly())
+	um.committer.logChange(ctx, "set user "+name, "", out, req.GetValidateOnly())
 	return &sentinelv1.SetUserResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, User: um.userMessage(next),
 	}, nil
@@ -113,22 +113,22 @@ func (s *adminService) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUse
 }
 
 func (um *userManager) removeUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
-	if err := um.ofCluster(req.GetName()); err != nil {
+	if err := um.checkNotFileUser(req.GetName()); err != nil {
 		return nil, err
 	}
-	base, err := um.reader.fresh(ctx)
+	base, err := um.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out, err := um.committer.carryOut(ctx, base, change{
-		command:  &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: req.GetName()}}},
-		validate: req.GetValidateOnly(),
+	out, err := um.committer.commit(ctx, base, change{
+		command:      &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: req.GetName()}}},
+		validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	um.ShareUsers()
-	um.committer.record(ctx, "remove user "+req.GetName(), "", out, req.GetValidateOnly())
+	um.committer.logChange(ctx, "remove user "+req.GetName(), "", out, req.GetValidateOnly())
 	return &sentinelv1.RemoveUserResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
@@ -139,12 +139,12 @@ func (um *userManager) ShareUsers() {
 	defer um.shared.Unlock()
 	if st := um.node.State(); !um.access.Known() || !slices.Equal(st.Users(), um.shared.users) {
 		um.shared.users = st.Users()
-		um.access.Share(sharedUsers(st))
+		um.access.Share(clusterUsers(st))
 	}
 }
 
-// ofCluster refuses to change a user that is defined in this node's own file.
-func (um *userManager) ofCluster(name string) error {
+// checkNotFileUser refuses to change a user that is defined in this node's own file.
+func (um *userManager) checkNotFileUser(name string) error {
 	if !um.access.OfFile(name) {
 		return nil
 	}

@@ -14,74 +14,74 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// contact wakes all watches when this node has lost its leader or hears one again, which changes no state.
-type contact struct {
-	mu     sync.Mutex
-	deaf   bool
-	turned chan struct{}
+// leaderContact wakes all watches when this node has lost its leader or hears one again, which changes no state.
+type leaderContact struct {
+	mu      sync.Mutex
+	lost    bool
+	changed chan struct{}
 }
 
-// turn is closed when contact is lost or found the next time.
-func (c *contact) turn() <-chan struct{} {
+// nextChange is closed when contact is lost or found the next time.
+func (c *leaderContact) nextChange() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.turned
+	return c.changed
 }
 
-// note takes the present age of this node's state. It is called regularly.
-func (c *contact) note(age time.Duration) {
+// update takes the present age of this node's state. It is called regularly.
+func (c *leaderContact) update(age time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if deaf := isDeaf(age); deaf != c.deaf {
-		c.deaf = deaf
-		close(c.turned)
-		c.turned = make(chan struct{})
+	if lost := isLeaderLost(age); lost != c.lost {
+		c.lost = lost
+		close(c.changed)
+		c.changed = make(chan struct{})
 	}
 }
 
-// isDeaf reports whether a state of this age means that this node hears no leader.
-func isDeaf(age time.Duration) bool { return age < 0 || age > leaderSilence }
+// isLeaderLost reports whether a state of this age means that this node hears no leader.
+func isLeaderLost(age time.Duration) bool { return age < 0 || age > leaderLostAfter }
 
 // watch is one watcher. It sends the age of the state whenever the leader is lost or found, and whenever beat is called.
 type watch interface {
-	// step sends what is new in a state.
-	step(st *raftfsm.State, age time.Duration) error
-	// beat sends a sign of life.
-	beat(st *raftfsm.State, age time.Duration) error
+	// sendUpdates sends what is new in a state.
+	sendUpdates(st *raftfsm.State, age time.Duration) error
+	// sendProgress sends a sign of life.
+	sendProgress(st *raftfsm.State, age time.Duration) error
 }
 
 // watchLoop drives watches. Each watch runs in the goroutine of its own stream.
 type watchLoop struct {
 	node    Node
-	contact contact
+	contact leaderContact
 	errs    *errorMapper
 	// closing is closed when the server stops, which ends all watches.
 	closing chan struct{}
 }
 
-// follow steps with each new state, and when the leader is lost or found, until the caller leaves, a message cannot be
+// run steps with each new state, and when the leader is lost or found, until the caller leaves, a message cannot be
 // sent, or this node cannot answer any more. It beats every progressEvery.
-func (l *watchLoop) follow(ctx context.Context, w watch) error {
-	tick := time.NewTicker(progressEvery)
+func (l *watchLoop) run(ctx context.Context, w watch) error {
+	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for due := false; ; {
-		changed, turned := l.node.Changed(), l.contact.turn()
+		changed, contactChanged := l.node.Changed(), l.contact.nextChange()
 		st, age, err := l.node.Local()
 		if err != nil {
 			return l.errs.readError(err)
 		}
-		if err := w.step(st, age); err != nil {
+		if err := w.sendUpdates(st, age); err != nil {
 			return err
 		}
 		if due {
-			if err := w.beat(st, age); err != nil {
+			if err := w.sendProgress(st, age); err != nil {
 				return err
 			}
 		}
 		due = false
 		select {
 		case <-changed:
-		case <-turned:
+		case <-contactChanged:
 		case <-tick.C:
 			due = true
 		case <-ctx.Done():
@@ -99,27 +99,27 @@ type masterWatch struct {
 	stream grpc.ServerStream
 	names  []string
 	// cluster and sent say what the watcher has; "" for a cluster means that it has nothing.
-	cluster string
-	sent    uint64
-	synced  bool
-	deaf    bool
+	cluster    string
+	sent       uint64
+	synced     bool
+	leaderLost bool
 }
 
-func (w *masterWatch) step(st *raftfsm.State, age time.Duration) error {
-	if err := w.identify(st); err != nil {
+func (w *masterWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
+	if err := w.resetIfClusterChanged(st); err != nil {
 		return err
 	}
 	// Before the values, so that a watcher knows whether they may be old when it gets them.
-	if deaf := isDeaf(age); deaf != w.deaf {
-		w.deaf = deaf
-		if err := w.beat(st, age); err != nil {
+	if lost := isLeaderLost(age); lost != w.leaderLost {
+		w.leaderLost = lost
+		if err := w.sendProgress(st, age); err != nil {
 			return err
 		}
 	}
 	if st.Index() < w.sent {
 		return nil // the watcher has seen more at another node
 	}
-	frames, err := w.hub.since(st, w.sent, w.names)
+	frames, err := w.hub.masterUpdatesSince(st, w.sent, w.names)
 	if err != nil {
 		return err
 	}
@@ -139,8 +139,8 @@ func (w *masterWatch) step(st *raftfsm.State, age time.Duration) error {
 	})
 }
 
-// identify begins anew where what the watcher has is another cluster's.
-func (w *masterWatch) identify(st *raftfsm.State) error {
+// resetIfClusterChanged begins anew where what the watcher has is another cluster's.
+func (w *masterWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	id := st.Cluster().PublicID
 	if id == w.cluster {
 		return nil
@@ -160,11 +160,11 @@ func (w *masterWatch) identify(st *raftfsm.State) error {
 	})
 }
 
-// beat holds before the watch is synced too: the watcher has all up to sent, from another node where this one lags.
-func (w *masterWatch) beat(_ *raftfsm.State, age time.Duration) error {
+// sendProgress holds before the watch is synced too: the watcher has all up to sent, from another node where this one lags.
+func (w *masterWatch) sendProgress(_ *raftfsm.State, age time.Duration) error {
 	return w.stream.SendMsg(&sentinelv1.WatchMastersResponse{
 		ClusterId: w.cluster, Revision: w.sent,
-		Update: &sentinelv1.WatchMastersResponse_Progress{Progress: &sentinelv1.WatchProgress{AgeMs: contactMs(age)}},
+		Update: &sentinelv1.WatchMastersResponse_Progress{Progress: &sentinelv1.WatchProgress{AgeMs: contactAgeMs(age)}},
 	})
 }
 
@@ -176,48 +176,48 @@ type eventWatch struct {
 	// cluster of the cursor; "" = whatever answers.
 	cluster string
 	// after is the last event sent, or passed over; placed means that there is one.
-	after  raftfsm.Cursor
-	placed bool
-	synced bool
-	deaf   bool
+	after      raftfsm.Cursor
+	hasCursor  bool
+	synced     bool
+	leaderLost bool
 }
 
-// endOf is the cursor behind every event of an entry.
-func endOf(index uint64) raftfsm.Cursor {
+// cursorAfterEntry is the cursor behind every event of an entry.
+func cursorAfterEntry(index uint64) raftfsm.Cursor {
 	return raftfsm.Cursor{Index: index, Ordinal: math.MaxUint32 - 1}
 }
 
-func (w *eventWatch) step(st *raftfsm.State, age time.Duration) error {
+func (w *eventWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
 	if err := w.sendNew(st); err != nil {
 		return err
 	}
-	if deaf := isDeaf(age); deaf != w.deaf && w.synced {
-		w.deaf = deaf
-		return w.beat(st, age)
+	if lost := isLeaderLost(age); lost != w.leaderLost && w.synced {
+		w.leaderLost = lost
+		return w.sendProgress(st, age)
 	}
 	return nil
 }
 
 func (w *eventWatch) sendNew(st *raftfsm.State) error {
-	if err := w.identify(st); err != nil {
+	if err := w.resetIfClusterChanged(st); err != nil {
 		return err
 	}
-	if !w.placed {
-		w.after, w.placed = endOf(st.Index()), true
+	if !w.hasCursor {
+		w.after, w.hasCursor = cursorAfterEntry(st.Index()), true
 	}
 	if st.Index() < w.after.Index {
 		return nil // the watcher has seen more at another node
 	}
 	events, complete := st.EventsSince(w.after)
 	if !complete {
-		if err := w.compacted(); err != nil {
+		if err := w.sendCompacted(); err != nil {
 			return err
 		}
 	}
 	var entry []raftfsm.Event
 	for e := range events {
 		if len(entry) > 0 && entry[0].Index != e.Index {
-			if err := w.send(st, entry); err != nil {
+			if err := w.sendBatch(st, entry); err != nil {
 				return err
 			}
 			entry = nil
@@ -227,11 +227,11 @@ func (w *eventWatch) sendNew(st *raftfsm.State) error {
 		}
 	}
 	if len(entry) > 0 {
-		if err := w.send(st, entry); err != nil {
+		if err := w.sendBatch(st, entry); err != nil {
 			return err
 		}
 	}
-	w.after = endOf(st.Index())
+	w.after = cursorAfterEntry(st.Index())
 	if w.synced {
 		return nil
 	}
@@ -242,7 +242,7 @@ func (w *eventWatch) sendNew(st *raftfsm.State) error {
 	})
 }
 
-func (w *eventWatch) identify(st *raftfsm.State) error {
+func (w *eventWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	id := st.Cluster().PublicID
 	was := w.cluster
 	w.cluster = id
@@ -251,7 +251,7 @@ func (w *eventWatch) identify(st *raftfsm.State) error {
 	}
 	reason := "cluster " + was + " is now cluster " + id + ": a backup was restored"
 	if !w.synced { // else the watcher knows all up to its place in this node's log, which goes on
-		w.after, w.placed = raftfsm.Cursor{}, true
+		w.after, w.hasCursor = raftfsm.Cursor{}, true
 		reason = "the cursor belongs to cluster " + was + ", but this is cluster " + id + "; resuming from the oldest retained event"
 	}
 	w.synced = false
@@ -260,7 +260,7 @@ func (w *eventWatch) identify(st *raftfsm.State) error {
 	})
 }
 
-func (w *eventWatch) compacted() error {
+func (w *eventWatch) sendCompacted() error {
 	return w.stream.SendMsg(&sentinelv1.WatchEventsResponse{
 		ClusterId: w.cluster, Revision: w.after.Index,
 		Update: &sentinelv1.WatchEventsResponse_Compacted{Compacted: &sentinelv1.EventsCompacted{
@@ -270,21 +270,21 @@ func (w *eventWatch) compacted() error {
 	})
 }
 
-func (w *eventWatch) send(st *raftfsm.State, entry []raftfsm.Event) error {
+func (w *eventWatch) sendBatch(st *raftfsm.State, entry []raftfsm.Event) error {
 	whole := w.master == "" && entry[0].Ordinal == 0
-	f, err := w.hub.batch(st, entry, whole)
+	f, err := w.hub.eventFrame(st, entry, whole)
 	if err != nil {
 		return err
 	}
 	return w.stream.SendMsg(f)
 }
 
-func (w *eventWatch) beat(st *raftfsm.State, age time.Duration) error {
+func (w *eventWatch) sendProgress(st *raftfsm.State, age time.Duration) error {
 	if !w.synced {
 		return nil
 	}
 	return w.stream.SendMsg(&sentinelv1.WatchEventsResponse{
 		ClusterId: w.cluster, Revision: st.Index(),
-		Update: &sentinelv1.WatchEventsResponse_Progress{Progress: &sentinelv1.WatchProgress{AgeMs: contactMs(age)}},
+		Update: &sentinelv1.WatchEventsResponse_Progress{Progress: &sentinelv1.WatchProgress{AgeMs: contactAgeMs(age)}},
 	})
 }

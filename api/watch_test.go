@@ -50,7 +50,7 @@ func (r *harness) watch(t *testing.T, req *sentinelv1.WatchMastersRequest) (next
 }
 
 func progressLine(p *sentinelv1.WatchProgress) string {
-	if p.GetAgeMs() < 0 || p.GetAgeMs() > leaderSilence.Milliseconds() {
+	if p.GetAgeMs() < 0 || p.GetAgeMs() > leaderLostAfter.Milliseconds() {
 		return fmt.Sprintf("no leader for %d", p.GetAgeMs())
 	}
 	return "progress"
@@ -100,8 +100,8 @@ func TestWatchMasters(t *testing.T) {
 		r.monitor(t, "later", "10.0.0.4")
 		want(t, only, "later quorum 2")
 		want(t, next, "later quorum 2", "progress")
-		if waited := time.Since(began); waited != progressEvery {
-			t.Errorf("progress after %v; want %v", waited, progressEvery)
+		if waited := time.Since(began); waited != progressInterval {
+			t.Errorf("progress after %v; want %v", waited, progressInterval)
 		}
 	})
 }
@@ -112,7 +112,7 @@ func TestSlowWatcherCoalesces(t *testing.T) {
 	r.monitor(t, "a", "10.0.0.1")
 	r.monitor(t, "b", "10.0.0.2")
 	w := masterWatch{hub: newHub(), stream: &recorder{}}
-	if err := w.step(r.node.State(), 0); err != nil {
+	if err := w.sendUpdates(r.node.State(), 0); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 100 {
@@ -122,7 +122,7 @@ func TestSlowWatcherCoalesces(t *testing.T) {
 	r.quorum(t, "a", 9)
 	sent := &recorder{}
 	w.stream = sent
-	if err := w.step(r.node.State(), 0); err != nil {
+	if err := w.sendUpdates(r.node.State(), 0); err != nil {
 		t.Fatal(err)
 	}
 	if got := strings.Join(sent.lines, ", "); got != "b 4, a 9" {
@@ -167,8 +167,8 @@ func TestWatchReportsTheLeader(t *testing.T) {
 		age(3 * time.Second)
 		want(t, masters, "no leader for 3000")
 		want(t, events, "no leader for 3000")
-		if waited := time.Since(began); waited > healthEvery {
-			t.Errorf("the loss of the leader was sent after %v, want at most %v", waited, healthEvery)
+		if waited := time.Since(began); waited > healthInterval {
+			t.Errorf("the loss of the leader was sent after %v, want at most %v", waited, healthInterval)
 		}
 		// A new watch gets this before the values, and one that has seen more at another node gets at least this.
 		want(t, r.watch(t, &sentinelv1.WatchMastersRequest{}), "no leader for 3000", "a quorum 2", "synced")
@@ -179,8 +179,8 @@ func TestWatchReportsTheLeader(t *testing.T) {
 		want(t, masters, "progress")
 		want(t, events, "progress")
 		want(t, ahead, "progress")
-		if waited := time.Since(began); waited > healthEvery {
-			t.Errorf("the return of the leader was sent after %v, want at most %v", waited, healthEvery)
+		if waited := time.Since(began); waited > healthInterval {
+			t.Errorf("the return of the leader was sent after %v, want at most %v", waited, healthInterval)
 		}
 		// A change that wakes the watches sends it as well.
 		age(-1)
@@ -335,7 +335,7 @@ func TestNewsIsShared(t *testing.T) {
 	h := newHub()
 	news := func(st *raftfsm.State, after uint64, names ...string) (frames []frame, said string) {
 		t.Helper()
-		frames, err := h.since(st, after, names)
+		frames, err := h.masterUpdatesSince(st, after, names)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -384,12 +384,12 @@ func TestNewsIsShared(t *testing.T) {
 // TestNewsIsBounded: while the state rests, watchers that resume from ever other places fill no memory.
 func TestNewsIsBounded(t *testing.T) {
 	h, st := newHub(), raftfsm.New()
-	for after := range uint64(3 * hubNews) {
-		if _, err := h.since(st, after, nil); err != nil {
+	for after := range uint64(3 * maxCachedUpdates) {
+		if _, err := h.masterUpdatesSince(st, after, nil); err != nil {
 			t.Fatal(err)
 		}
-		if len(h.news) > hubNews {
-			t.Fatalf("%d places are kept, want %d at most", len(h.news), hubNews)
+		if len(h.updates) > maxCachedUpdates {
+			t.Fatalf("%d places are kept, want %d at most", len(h.updates), maxCachedUpdates)
 		}
 	}
 }
@@ -400,15 +400,15 @@ func TestFramesAreShared(t *testing.T) {
 	st := r.node.State()
 	m, _ := st.Master("a")
 	h := newHub()
-	f, err := h.master(st, m)
-	g, _ := h.master(st, m)
+	f, err := h.masterFrame(st, m)
+	g, _ := h.masterFrame(st, m)
 	if err != nil || &f[0] != &g[0] {
 		t.Errorf("masters: got %v; want no error, %v", err, &g[0])
 	}
 	seq, _ := st.EventsSince(raftfsm.Cursor{})
 	events := slices.Collect(seq)[:1]
-	f, err = h.batch(st, events, true)
-	g, _ = h.batch(st, events, true)
+	f, err = h.eventFrame(st, events, true)
+	g, _ = h.eventFrame(st, events, true)
 	if err != nil || &f[0] != &g[0] {
 		t.Errorf("events: got %v; want no error, %v", err, &g[0])
 	}

@@ -16,11 +16,11 @@ import (
 
 const (
 	// After freeFailures failed logins from one address within span, the answer to further failed ones is delayed by penalty.
-	freeFailures = 10
-	span         = time.Minute
-	penalty      = time.Second
-	// usersLimit is how long a login or a change waits for the users of the cluster.
-	usersLimit = 2 * time.Second
+	freeFailures  = 10
+	failureWindow = time.Minute
+	failureDelay  = time.Second
+	// usersTimeout is how long a login or a change waits for the users of the cluster.
+	usersTimeout = 2 * time.Second
 	// maxSources bounds how many addresses are counted; beyond it all others count as one.
 	maxSources = 4096
 )
@@ -31,29 +31,29 @@ type Gate struct {
 	users  atomic.Pointer[acl.Users] // all of them
 	failed atomic.Int64
 
-	mu      sync.Mutex
-	own     acl.Users // of the node's file
-	shared  acl.Users // of the cluster
-	sources map[string]*source
-	follow  []*follower
-	known   chan struct{} // closed once the users of the cluster are known; nil where there are none to come
+	mu           sync.Mutex
+	fileUsers    acl.Users // of the node's file
+	clusterUsers acl.Users // of the cluster
+	sources      map[string]*failureCount
+	subscribers  []*subscriber
+	known        chan struct{} // closed once the users of the cluster are known; nil where there are none to come
 }
 
-// follower is a port that serves clients.
-type follower struct {
+// subscriber is a port that serves clients.
+type subscriber struct {
 	changed func(acl.Users)
 	refused func(port, from, name string)
 }
 
-// source is an address from which logins fail.
-type source struct {
+// failureCount is an address from which logins fail.
+type failureCount struct {
 	since time.Time
 	n     int
 }
 
 // New returns a gate with the default user alone, without a password.
 func New(log *slog.Logger) *Gate {
-	g := &Gate{log: log.With("component", "access"), sources: map[string]*source{}}
+	g := &Gate{log: log.With("component", "access"), sources: map[string]*failureCount{}}
 	g.Set(acl.Users{})
 	return g
 }
@@ -62,8 +62,8 @@ func New(log *slog.Logger) *Gate {
 func (g *Gate) Set(users acl.Users) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.own = users
-	g.join()
+	g.fileUsers = users
+	g.mergeUsers()
 }
 
 // Expect is called before the gate is used: the users of the cluster are not known until [Gate.Share] is called. Until then the default user may seem to
@@ -80,12 +80,12 @@ func (g *Gate) Known() bool {
 	}
 }
 
-// Await waits until all users are known, for [usersLimit] at most, and reports whether they are.
+// Await waits until all users are known, for [usersTimeout] at most, and reports whether they are.
 func (g *Gate) Await(ctx context.Context) bool {
 	if g.Known() {
 		return true
 	}
-	timer := time.NewTimer(usersLimit)
+	timer := time.NewTimer(usersTimeout)
 	defer timer.Stop()
 	select {
 	case <-g.known:
@@ -99,23 +99,23 @@ func (g *Gate) Await(ctx context.Context) bool {
 func (g *Gate) Share(users acl.Users) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.shared = users
-	g.join()
+	g.clusterUsers = users
+	g.mergeUsers()
 	if !g.Known() {
 		close(g.known)
 	}
 }
 
-// join merges both; the caller holds mu.
-func (g *Gate) join() {
-	all := g.own
-	for _, name := range g.shared.Names() {
-		if u, _ := g.shared.Get(name); g.shared.Defines(name) && !g.own.Defines(name) {
+// mergeUsers merges both; the caller holds mu.
+func (g *Gate) mergeUsers() {
+	all := g.fileUsers
+	for _, name := range g.clusterUsers.Names() {
+		if u, _ := g.clusterUsers.Get(name); g.clusterUsers.Defines(name) && !g.fileUsers.Defines(name) {
 			all = all.With(u)
 		}
 	}
 	g.users.Store(&all)
-	for _, f := range g.follow {
+	for _, f := range g.subscribers {
 		f.changed(all)
 	}
 }
@@ -123,14 +123,14 @@ func (g *Gate) join() {
 // Follow calls changed for each change of the users, before that change is answered, until leave is called. changed must not change users. refused, if it
 // is not nil, is called for each login that fails at a port whose name is given to [Gate.Login].
 func (g *Gate) Follow(changed func(acl.Users), refused func(port, from, name string)) (leave func()) {
-	f := &follower{changed, refused}
+	f := &subscriber{changed, refused}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.follow = append(g.follow, f)
+	g.subscribers = append(g.subscribers, f)
 	return func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.follow = slices.DeleteFunc(g.follow, func(other *follower) bool { return other == f })
+		g.subscribers = slices.DeleteFunc(g.subscribers, func(other *subscriber) bool { return other == f })
 	}
 }
 
@@ -138,7 +138,7 @@ func (g *Gate) Follow(changed func(acl.Users), refused func(port, from, name str
 func (g *Gate) OfFile(name string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.own.Defines(name)
+	return g.fileUsers.Defines(name)
 }
 
 // Users are those who may log in now.
@@ -162,21 +162,21 @@ func (g *Gate) Login(ctx context.Context, port, from, name, password string) (ac
 	}
 	g.failed.Add(1)
 	if port != "" {
-		g.tell(port, from, name)
+		g.notifyRefused(port, from, name)
 	}
-	if g.count(from, name) > freeFailures {
+	if g.countFailure(from, name) > freeFailures {
 		select {
-		case <-time.After(penalty):
+		case <-time.After(failureDelay):
 		case <-ctx.Done():
 		}
 	}
 	return acl.User{}, false
 }
 
-// tell tells the followers of a failed login.
-func (g *Gate) tell(port, from, name string) {
+// notifyRefused tells the followers of a failed login.
+func (g *Gate) notifyRefused(port, from, name string) {
 	g.mu.Lock()
-	all := slices.Clone(g.follow)
+	all := slices.Clone(g.subscribers)
 	g.mu.Unlock()
 	for _, f := range all {
 		if f.refused != nil {
@@ -185,8 +185,8 @@ func (g *Gate) tell(port, from, name string) {
 	}
 }
 
-// count counts a failed login, logs the first of a span, and returns how many there were in it.
-func (g *Gate) count(from, name string) int {
+// countFailure counts a failed login, logs the first of a span, and returns how many there were in it.
+func (g *Gate) countFailure(from, name string) int {
 	if host, _, err := net.SplitHostPort(from); err == nil {
 		from = host
 	}
@@ -196,7 +196,7 @@ func (g *Gate) count(from, name string) int {
 	s := g.sources[from]
 	if s == nil && len(g.sources) >= maxSources {
 		for at, old := range g.sources {
-			if now.Sub(old.since) >= span {
+			if now.Sub(old.since) >= failureWindow {
 				delete(g.sources, at)
 			}
 		}
@@ -205,8 +205,8 @@ func (g *Gate) count(from, name string) int {
 			s = g.sources[from]
 		}
 	}
-	if s == nil || now.Sub(s.since) >= span {
-		s = &source{since: now}
+	if s == nil || now.Sub(s.since) >= failureWindow {
+		s = &failureCount{since: now}
 		g.sources[from] = s
 		g.log.Warn("authentication failed; further failures from this client within a minute are counted but not logged", "client", from, "user", text.Cut(name, 128))
 	}

@@ -28,7 +28,7 @@ func TestGuessingIsSlow(t *testing.T) {
 		for i := range 2 * freeFailures {
 			want := time.Duration(0)
 			if i >= freeFailures {
-				want = penalty
+				want = failureDelay
 			}
 			if in, took := try("10.0.0.1:1234", "guess"); in || took != want {
 				t.Errorf("guess %d: got in %v after %v, want %v", i+1, in, took, want)
@@ -40,7 +40,7 @@ func TestGuessingIsSlow(t *testing.T) {
 		if in, took := try("10.0.0.2:1", "guess"); in || took != 0 {
 			t.Errorf("another address: got in %v after %v; want a refusal at once", in, took)
 		}
-		time.Sleep(span)
+		time.Sleep(failureWindow)
 		if _, took := try("10.0.0.1:1", "guess"); took != 0 {
 			t.Errorf("a minute later: refused after %v; want 0", took)
 		}

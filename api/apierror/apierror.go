@@ -47,14 +47,14 @@ func (e *Error) GRPCStatus() *status.Status {
 
 // ReasonOf reads the reason back from an error of this API, local or received; unspecified where there is none.
 func ReasonOf(err error) sentinelv1.ErrorReason {
-	return sentinelv1.ErrorReason(sentinelv1.ErrorReason_value[reasonPrefix+infoOf(err).GetReason()])
+	return sentinelv1.ErrorReason(sentinelv1.ErrorReason_value[reasonPrefix+errorInfo(err).GetReason()])
 }
 
 // MetaOf reads what an error of this API says beside its reason; "" where it says nothing of that.
-func MetaOf(err error, key string) string { return infoOf(err).GetMetadata()[key] }
+func MetaOf(err error, key string) string { return errorInfo(err).GetMetadata()[key] }
 
-// infoOf is nil where there is none.
-func infoOf(err error) *errdetails.ErrorInfo {
+// errorInfo is nil where there is none.
+func errorInfo(err error) *errdetails.ErrorInfo {
 	for _, d := range status.Convert(err).Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == Domain {
 			return info
@@ -63,11 +63,11 @@ func infoOf(err error) *errdetails.ErrorInfo {
 	return nil
 }
 
-// maxText bounds an error's text, in bytes: an error may travel as a header, and nobody reads more.
-const maxText = 1024
+// maxTextBytes bounds an error's text, in bytes: an error may travel as a header, and nobody reads more.
+const maxTextBytes = 1024
 
 func New(code codes.Code, reason sentinelv1.ErrorReason, format string, args ...any) *Error {
-	return &Error{Code: code, Reason: reason, Text: text.Shorten(fmt.Sprintf(format, args...), maxText)}
+	return &Error{Code: code, Reason: reason, Text: text.Shorten(fmt.Sprintf(format, args...), maxTextBytes)}
 }
 
 func Invalid(format string, args ...any) *Error {

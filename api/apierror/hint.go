@@ -22,8 +22,8 @@ func MessageWithoutHint(err error) string {
 	return strings.TrimSuffix(status.Convert(err).Message(), frozen.ForceHint) // the error may come from an older leader
 }
 
-// Refuse completes the text of an objection that is not overridden.
-func (e *Error) Refuse(hint string) *Error {
+// AsRefusal completes the text of an objection that is not overridden.
+func (e *Error) AsRefusal(hint string) *Error {
 	e.Text += ": nothing was changed"
 	if hint == ForceHint {
 		if e.Meta == nil {

@@ -22,8 +22,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// drainParallel is the number of groups that are drained at the same time.
-const drainParallel = 8
+// maxParallelGroups is the number of groups that are drained at the same time.
+const maxParallelGroups = 8
 
 // Cluster is the set of operations that a drain is built from. Its methods retry transient errors.
 type Cluster interface {
@@ -59,13 +59,13 @@ func (d *Drain) Run(ctx context.Context, names []string) error {
 	starting, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var g errgroup.Group
-	g.SetLimit(drainParallel)
+	g.SetLimit(maxParallelGroups)
 	for _, name := range names {
 		g.Go(func() error {
 			if starting.Err() != nil {
 				return nil
 			}
-			err := d.group(ctx, name)
+			err := d.drainGroup(ctx, name)
 			if err != nil {
 				stop(err)
 			}
@@ -76,16 +76,16 @@ func (d *Drain) Run(ctx context.Context, names []string) error {
 	return context.Cause(starting)
 }
 
-// group drains the instances of one master: the master moves elsewhere first, then the replicas on the host are put into maintenance
+// drainGroup drains the instances of one master: the master moves elsewhere first, then the replicas on the host are put into maintenance
 // one by one, the old master last.
-func (d *Drain) group(ctx context.Context, name string) error {
-	m, able, err := d.Cluster.Group(ctx, name)
+func (d *Drain) drainGroup(ctx context.Context, name string) error {
+	m, promotable, err := d.Cluster.Group(ctx, name)
 	if err != nil || m == nil {
 		return err
 	}
 	var moved *sentinelv1.DrainHostResponse
 	if master, _ := m.Instance(m.Address); d.Host.Has(master) {
-		if moved, able, err = d.switchOver(ctx, m, able); err != nil {
+		if moved, promotable, err = d.switchOver(ctx, m, promotable); err != nil {
 			return err
 		}
 	}
@@ -93,8 +93,8 @@ func (d *Drain) group(ctx context.Context, name string) error {
 		if !d.Host.Has(in) {
 			continue
 		}
-		result := &sentinelv1.DrainHostResponse{Master: name, Instance: address(in.Addr)}
-		if able, err = d.take(ctx, m, in.Addr, able, result); err != nil {
+		result := &sentinelv1.DrainHostResponse{Master: name, Instance: addressMessage(in.Addr)}
+		if promotable, err = d.takeOutOfService(ctx, m, in.Addr, promotable, result); err != nil {
 			return err
 		}
 		d.Report(result)
@@ -103,7 +103,7 @@ func (d *Drain) group(ctx context.Context, name string) error {
 		return nil
 	}
 	if moved.GetRefusal() == "" {
-		if _, err = d.take(ctx, m, m.Address, able, moved); err != nil {
+		if _, err = d.takeOutOfService(ctx, m, m.Address, promotable, moved); err != nil {
 			return err
 		}
 	}
@@ -112,19 +112,19 @@ func (d *Drain) group(ctx context.Context, name string) error {
 }
 
 // switchOver moves the master off the host. able are, after it, the replicas that could be promoted next: the old master is one.
-func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, able []raftfsm.Addr) (*sentinelv1.DrainHostResponse, []raftfsm.Addr, error) {
-	result := &sentinelv1.DrainHostResponse{Master: m.Name, Instance: address(m.Address)}
-	first, to, err := d.order(ctx, m, able)
-	if result.Refusal = refusalOf(err); result.Refusal != "" {
-		return result, able, nil
+func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, promotable []raftfsm.Addr) (*sentinelv1.DrainHostResponse, []raftfsm.Addr, error) {
+	result := &sentinelv1.DrainHostResponse{Master: m.Name, Instance: addressMessage(m.Address)}
+	first, to, err := d.beginBestSwitchover(ctx, m, promotable)
+	if result.Refusal = refusalMessage(err); result.Refusal != "" {
+		return result, promotable, nil
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	able = append(slices.DeleteFunc(slices.Clone(able), func(a raftfsm.Addr) bool { return a == to }), m.Address)
+	promotable = append(slices.DeleteFunc(slices.Clone(promotable), func(a raftfsm.Addr) bool { return a == to }), m.Address)
 	result.Changed, result.Switchover = first.GetChanged(), first.GetFailover()
 	if d.Request.GetValidateOnly() || first.GetFailover() == nil {
-		return result, able, nil
+		return result, promotable, nil
 	}
 	if result.Switchover, err = d.Cluster.AwaitSwitchover(ctx, m.Name, first); err != nil {
 		return nil, nil, err
@@ -132,19 +132,19 @@ func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, able []raftfs
 	if !result.GetSwitchover().GetSwitched() {
 		result.Refusal = "the switchover of " + m.Name + " ended without changing the master: " + result.GetSwitchover().GetEndReason()
 	}
-	return result, able, nil
+	return result, promotable, nil
 }
 
-// order begins the switchover to the best replica outside of the host that accepts it: one that could be promoted may yet be saving its
+// beginBestSwitchover begins the switchover to the best replica outside of the host that accepts it: one that could be promoted may yet be saving its
 // data, or be too far behind. Where none does, the error is that of the best.
-func (d *Drain) order(ctx context.Context, m *raftfsm.Master, able []raftfsm.Addr) (*sentinelv1.SwitchoverMasterResponse, raftfsm.Addr, error) {
+func (d *Drain) beginBestSwitchover(ctx context.Context, m *raftfsm.Master, promotable []raftfsm.Addr) (*sentinelv1.SwitchoverMasterResponse, raftfsm.Addr, error) {
 	var best error
-	for _, to := range able {
+	for _, to := range promotable {
 		if in, ok := m.Instance(to); !ok || d.Host.Has(in) {
 			continue
 		}
 		q := &sentinelv1.SwitchoverMasterRequest{
-			Name: m.Name, To: address(to), RequestId: OperationID(d.ID, m.Name), MaxWaitMs: d.Request.GetMaxWaitMs(), ValidateOnly: d.Request.GetValidateOnly(),
+			Name: m.Name, To: addressMessage(to), RequestId: OperationID(d.ID, m.Name), MaxWaitMs: d.Request.GetMaxWaitMs(), ValidateOnly: d.Request.GetValidateOnly(),
 		}
 		first, err := d.Cluster.BeginSwitchover(ctx, q)
 		if apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA {
@@ -161,15 +161,15 @@ func (d *Drain) order(ctx context.Context, m *raftfsm.Master, able []raftfsm.Add
 	return nil, raftfsm.Addr{}, best
 }
 
-// take puts an instance into maintenance, unless it is the last that could be promoted. It returns the replicas that still can.
-func (d *Drain) take(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, able []raftfsm.Addr, result *sentinelv1.DrainHostResponse) ([]raftfsm.Addr, error) {
-	if result.Refusal = d.drainRefusal(m, a); result.Refusal != "" {
-		return able, nil
+// takeOutOfService puts an instance into maintenance, unless it is the last that could be promoted. It returns the replicas that still can.
+func (d *Drain) takeOutOfService(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, promotable []raftfsm.Addr, result *sentinelv1.DrainHostResponse) ([]raftfsm.Addr, error) {
+	if result.Refusal = d.quarantineRefusal(m, a); result.Refusal != "" {
+		return promotable, nil
 	}
-	left := slices.DeleteFunc(slices.Clone(able), func(x raftfsm.Addr) bool { return x == a })
-	if len(left) == 0 && len(able) > 0 {
+	left := slices.DeleteFunc(slices.Clone(promotable), func(x raftfsm.Addr) bool { return x == a })
+	if len(left) == 0 && len(promotable) > 0 {
 		result.Refusal = LastReplicaError(m, a).Text
-		return able, nil
+		return promotable, nil
 	}
 	if d.Request.GetValidateOnly() && a == m.Address {
 		// It is still the master, for which no maintenance can be tried.
@@ -177,10 +177,10 @@ func (d *Drain) take(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, abl
 		return left, nil
 	}
 	out, err := d.Cluster.ExtendMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{
-		Instance: address(a), Reason: d.Request.GetReason(), DurationMs: d.Request.GetDurationMs(), ValidateOnly: d.Request.GetValidateOnly(),
+		Instance: addressMessage(a), Reason: d.Request.GetReason(), DurationMs: d.Request.GetDurationMs(), ValidateOnly: d.Request.GetValidateOnly(),
 	})
-	if result.Refusal = refusalOf(err); result.Refusal != "" {
-		return able, nil
+	if result.Refusal = refusalMessage(err); result.Refusal != "" {
+		return promotable, nil
 	}
 	if err != nil {
 		return nil, err
@@ -190,8 +190,8 @@ func (d *Drain) take(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, abl
 	return left, nil
 }
 
-// drainRefusal returns why a quarantined instance must not be stopped, or "" if it may be.
-func (d *Drain) drainRefusal(m *raftfsm.Master, a raftfsm.Addr) string {
+// quarantineRefusal returns why a quarantined instance must not be stopped, or "" if it may be.
+func (d *Drain) quarantineRefusal(m *raftfsm.Master, a raftfsm.Addr) string {
 	if o := d.Cluster.Observe(a); !m.Quarantined(a) || o.Info != nil && !doctor.UnsavedData(o.Info) {
 		return ""
 	}
@@ -205,8 +205,8 @@ func LastReplicaError(m *raftfsm.Master, a raftfsm.Addr) *apierror.Error {
 		"%s is the last healthy replica of %s, so no replica would be eligible for promotion without it; see sentinelctl explain %s", a, m.Name, text.Args(m.Name))
 }
 
-// refusalOf says why the present state forbids something; "" for any other error.
-func refusalOf(err error) string {
+// refusalMessage says why the present state forbids something; "" for any other error.
+func refusalMessage(err error) string {
 	st := status.Convert(err)
 	if slices.Contains([]codes.Code{codes.FailedPrecondition, codes.NotFound, codes.InvalidArgument, codes.AlreadyExists}, st.Code()) {
 		return st.Message()
@@ -223,7 +223,7 @@ func OperationID(request, master string) string {
 	return request + "-" + hex.EncodeToString(sum[:16])
 }
 
-func address(a raftfsm.Addr) *sentinelv1.Address {
+func addressMessage(a raftfsm.Addr) *sentinelv1.Address {
 	if a.IsZero() {
 		return nil
 	}

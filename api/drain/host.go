@@ -12,11 +12,11 @@ type Host map[string]bool
 
 // Has reports whether an instance is on the host.
 func (h Host) Has(in raftfsm.Instance) bool {
-	return h[plainHost(in.Addr.Host)] || in.IP != "" && h[plainHost(in.IP)]
+	return h[normalizeHost(in.Addr.Host)] || in.IP != "" && h[normalizeHost(in.IP)]
 }
 
-// plainHost returns a host name or address in one spelling.
-func plainHost(name string) string {
+// normalizeHost returns a host name or address in one spelling.
+func normalizeHost(name string) string {
 	if ip, err := netip.ParseAddr(name); err == nil {
 		return ip.Unmap().String()
 	}
@@ -24,4 +24,4 @@ func plainHost(name string) string {
 }
 
 // Add adds a name or an IP address of the host.
-func (h Host) Add(name string) { h[plainHost(name)] = true }
+func (h Host) Add(name string) { h[normalizeHost(name)] = true }

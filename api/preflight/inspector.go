@@ -39,11 +39,11 @@ type Inspection struct {
 	Lacks        []string
 	LacksUnknown string
 	// Refusals are of what the options that it was asked with need, beyond a failover.
-	Refusals []Refusal
+	Refusals []MissingPermission
 }
 
-// Refusal says that an instance does not let an option do what it is for.
-type Refusal struct {
+// MissingPermission says that an instance does not let an option do what it is for.
+type MissingPermission struct {
 	// Option is its name, Right what the user lacks, as an access list has it, and Text the instance's words.
 	Option, Right, Text string
 }
@@ -60,22 +60,22 @@ type ActiveSentinel struct {
 	Master string
 }
 
-// maxVisits bounds how many instances are visited at a time.
-const maxVisits = 16
+// maxParallelInspections bounds how many instances are visited at a time.
+const maxParallelInspections = 16
 
-type finding struct {
-	seen Inspection
-	err  error
+type inspectResult struct {
+	inspection Inspection
+	err        error
 }
 
-// visitAll inspects instances in parallel, and returns the findings in their order.
-func (c *Checker) visitAll(ctx context.Context, instances []raftfsm.Instance, o raftfsm.Options) []finding {
-	found := make([]finding, len(instances))
+// inspectAll inspects instances in parallel, and returns the findings in their order.
+func (c *Checker) inspectAll(ctx context.Context, instances []raftfsm.Instance, o raftfsm.Options) []inspectResult {
+	found := make([]inspectResult, len(instances))
 	var g errgroup.Group
-	g.SetLimit(maxVisits)
+	g.SetLimit(maxParallelInspections)
 	for i, in := range instances {
 		g.Go(func() error {
-			found[i].seen, found[i].err = c.Inspector.Inspect(ctx, in.Addr, o)
+			found[i].inspection, found[i].err = c.Inspector.Inspect(ctx, in.Addr, o)
 			return nil
 		})
 	}

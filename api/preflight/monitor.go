@@ -21,19 +21,19 @@ const timedPauseLevel = 2
 // CheckMonitor checks a new master with the options o. It completes the command: the master is
 // marked as unverified if it could not be confirmed, and paused if Redis Sentinels monitor it.
 func (c *Checker) CheckMonitor(ctx context.Context, st *raftfsm.State, v *Report, monitor *raftlogv1.Monitor, o raftfsm.Options) error {
-	if err := c.visitMaster(ctx, st, v, monitor.GetName(), raftfsm.AddrOf(monitor.GetAddress()), o); err != nil {
+	if err := c.checkNewMaster(ctx, st, v, monitor.GetName(), raftfsm.AddrOf(monitor.GetAddress()), o); err != nil {
 		return err
 	}
 	monitor.Unverified = v.unverified && st.FeatureLevel() >= unverifiedLevel
-	c.pauseNew(ctx, st, v, monitor, o)
+	c.pauseIfSentinelsActive(ctx, st, v, monitor, o)
 	return nil
 }
 
 // unverifiedLevel is the feature level from which a master is found by the leader where nobody has seen it yet.
 const unverifiedLevel = 9
 
-// visitMaster looks at the instance that is to be watched as a master.
-func (c *Checker) visitMaster(ctx context.Context, st *raftfsm.State, v *Report, name string, a raftfsm.Addr, o raftfsm.Options) error {
+// checkNewMaster looks at the instance that is to be watched as a master.
+func (c *Checker) checkNewMaster(ctx context.Context, st *raftfsm.State, v *Report, name string, a raftfsm.Addr, o raftfsm.Options) error {
 	if a.IsLoopback() {
 		warnLoopback(st, v, a)
 	}
@@ -42,17 +42,17 @@ func (c *Checker) visitMaster(ctx context.Context, st *raftfsm.State, v *Report,
 	}
 	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
-	aside, stop := context.WithCancel(ctx)
+	probeCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	otherwise := make(chan bool, 1)
-	go func() { otherwise <- o.TLS != "" && c.answersOtherwise(aside, a, o) }()
+	oppositeTLS := make(chan bool, 1)
+	go func() { oppositeTLS <- o.TLS != "" && c.respondsWithOppositeTLS(probeCtx, a, o) }()
 	seen, err := c.Inspector.Inspect(ctx, a, o)
 	if err == nil {
 		stop()
 	}
-	switch other := <-otherwise; {
-	case err != nil && other:
-		return v.object(apierror.Invalid("with tls %q, %s does not respond, but it responds with the opposite setting: %v", o.TLS, a, err))
+	switch oppositeWorks := <-oppositeTLS; {
+	case err != nil && oppositeWorks:
+		return v.refuseUnlessForced(apierror.Invalid("with tls %q, %s does not respond, but it responds with the opposite setting: %v", o.TLS, a, err))
 	case err != nil:
 		v.warn("%s does not respond yet: %v", a, err)
 		v.unverified = true
@@ -64,19 +64,19 @@ func (c *Checker) visitMaster(ctx context.Context, st *raftfsm.State, v *Report,
 		v.warn("%s requires a password (%s); set it with: sentinelctl set %s auth-pass=-", a, seen.AuthRejected, text.Args(name))
 		return nil
 	case seen.AuthRejected != "":
-		return v.object(rejected([]string{fmt.Sprintf("%s (%s)", a, seen.AuthRejected)}))
+		return v.refuseUnlessForced(authFailedError([]string{fmt.Sprintf("%s (%s)", a, seen.AuthRejected)}))
 	case seen.Sentinel:
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
 			"%s is a Sentinel, not a Redis server; nothing was changed. Use the address of the master that it monitors", a)
 	case seen.Info == nil:
 		return nil
 	}
-	if err := v.refusals([]raftfsm.Instance{{Addr: a}}, []finding{{seen: seen}}); err != nil {
+	if err := v.checkPermissions([]raftfsm.Instance{{Addr: a}}, []inspectResult{{inspection: seen}}); err != nil {
 		return err
 	}
-	v.unknown(a, seen)
+	v.warnUnchecked(a, seen)
 	v.sentinels = seen.Sentinels
-	if err := knownElsewhere(st, name, a, seen.Info.RunID); err != nil {
+	if err := checkNotMonitored(st, name, a, seen.Info.RunID); err != nil {
 		return err
 	}
 	if seen.Info.Role == raftfsm.RoleReplica {
@@ -88,14 +88,14 @@ func (c *Checker) visitMaster(ctx context.Context, st *raftfsm.State, v *Report,
 				return nil
 			}
 		}
-		return v.object(notMaster(a, seen.Info))
+		return v.refuseUnlessForced(notMasterError(a, seen.Info))
 	}
-	return loopbackMaster(v, a, seen.Info)
+	return checkLoopbackMaster(v, a, seen.Info)
 }
 
-// answersOtherwise reports whether an instance answers with TLS where the options say that it has none, or without it where they say
+// respondsWithOppositeTLS reports whether an instance answers with TLS where the options say that it has none, or without it where they say
 // that it has. It sends no login, which could be read on the way.
-func (c *Checker) answersOtherwise(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) bool {
+func (c *Checker) respondsWithOppositeTLS(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) bool {
 	o.AuthUser, o.AuthPass = "", raftfsm.Secret{}
 	if o.TLS == "yes" {
 		o.TLS = "no"
@@ -106,9 +106,9 @@ func (c *Checker) answersOtherwise(ctx context.Context, a raftfsm.Addr, o raftfs
 	return err == nil
 }
 
-// knownElsewhere refuses an instance that belongs to another master under another spelling of its address, because it would get orders
+// checkNotMonitored refuses an instance that belongs to another master under another spelling of its address, because it would get orders
 // for both. Its run id shows that it is the same process.
-func knownElsewhere(st *raftfsm.State, name string, a raftfsm.Addr, run string) error {
+func checkNotMonitored(st *raftfsm.State, name string, a raftfsm.Addr, run string) error {
 	m, known := st.ProcessOwner(run, name)
 	if !known {
 		return nil
@@ -129,7 +129,7 @@ func warnLoopback(st *raftfsm.State, v *Report, a raftfsm.Addr) {
 	}
 }
 
-func notMaster(a raftfsm.Addr, in *detector.Info) *apierror.Error {
+func notMasterError(a raftfsm.Addr, in *detector.Info) *apierror.Error {
 	e := apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
 		"%s is a replica of %s:%d; monitor that master instead", a, in.MasterHost, in.MasterPort)
 	if m, err := raftfsm.NewAddr(in.MasterHost, in.MasterPort); err == nil {
@@ -139,8 +139,8 @@ func notMaster(a raftfsm.Addr, in *detector.Info) *apierror.Error {
 	return e
 }
 
-// loopbackMaster objects to a master whose remote replicas could never follow its loopback address.
-func loopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
+// checkLoopbackMaster objects to a master whose remote replicas could never follow its loopback address.
+func checkLoopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 	if !a.IsLoopback() {
 		return nil
 	}
@@ -153,16 +153,16 @@ func loopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 	if len(remote) == 0 {
 		return nil
 	}
-	return v.object(apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER,
+	return v.refuseUnlessForced(apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER,
 		"%s is a loopback address, which its remote replicas (%s) could not replicate from; use the master's network address",
 		a, text.Few(remote, ", ")))
 }
 
-// pauseNew pauses a new master that Sentinels watch. A pause that the caller asked for stays, but without an end, because nothing is
+// pauseIfSentinelsActive pauses a new master that Sentinels watch. A pause that the caller asked for stays, but without an end, because nothing is
 // checked when a pause runs out.
-func (c *Checker) pauseNew(ctx context.Context, st *raftfsm.State, v *Report, m *raftlogv1.Monitor, o raftfsm.Options) {
+func (c *Checker) pauseIfSentinelsActive(ctx context.Context, st *raftfsm.State, v *Report, m *raftlogv1.Monitor, o raftfsm.Options) {
 	if len(v.sentinels) > 0 && m.GetPausedReason() == "" {
-		m.PausedReason = SentinelsReason(Introduce(ctx, c.Inspector, raftfsm.AddrOf(m.GetAddress()), o, v.sentinels))
+		m.PausedReason = SentinelsPauseReason(IdentifySentinels(ctx, c.Inspector, raftfsm.AddrOf(m.GetAddress()), o, v.sentinels))
 		v.warn("%s was added in the paused state: %s", m.GetName(), m.GetPausedReason())
 	}
 	switch {

@@ -32,10 +32,10 @@ type Report struct {
 // IncompleteHint ends the text of an objection that only a resume with incomplete overrides.
 const IncompleteHint = " (incomplete overrides)"
 
-// object refuses, or warns where the operator insists.
-func (v *Report) object(e *apierror.Error) error {
+// refuseUnlessForced refuses, or warns where the operator insists.
+func (v *Report) refuseUnlessForced(e *apierror.Error) error {
 	if !v.Force {
-		return e.Refuse(apierror.ForceHint)
+		return e.AsRefusal(apierror.ForceHint)
 	}
 	v.warn("%s", e.Text)
 	return nil
@@ -48,20 +48,20 @@ func (v *Report) warn(format string, args ...any) {
 // objection is what stands in the way of a change, and whether the operator goes on all the same.
 type objection struct {
 	*apierror.Error
-	hint string
-	over bool
+	hint       string
+	overridden bool
 }
 
-func overridable(over bool, hint string, e *apierror.Error) objection {
-	return objection{e, hint, over}
+func newObjection(overridden bool, hint string, e *apierror.Error) objection {
+	return objection{e, hint, overridden}
 }
 
-// refusal returns one error for all objections that are not overridden, with the reason of the first. The overridden ones become
+// resolveObjections returns one error for all objections that are not overridden, with the reason of the first. The overridden ones become
 // warnings and are kept in the log.
-func (v *Report) refusal() error {
+func (v *Report) resolveObjections() error {
 	var refused []objection
 	for _, o := range v.objections {
-		if o.over {
+		if o.overridden {
 			v.warn("%s", o.Text)
 			v.overridden = append(v.overridden, o.Text)
 		} else {
@@ -85,11 +85,11 @@ func (v *Report) refusal() error {
 	}
 	e := refused[0].Error
 	e.Text = strings.Join(texts, "; ")
-	return e.Refuse(all)
+	return e.AsRefusal(all)
 }
 
-// unknown warns of what a visit could not find out.
-func (v *Report) unknown(a raftfsm.Addr, seen Inspection) {
+// warnUnchecked warns of what a visit could not find out.
+func (v *Report) warnUnchecked(a raftfsm.Addr, seen Inspection) {
 	if seen.SentinelsUnknown != "" {
 		v.warn("could not check whether Redis Sentinels are monitoring %s: %s", a, seen.SentinelsUnknown)
 	}
@@ -98,28 +98,28 @@ func (v *Report) unknown(a raftfsm.Addr, seen Inspection) {
 	}
 }
 
-// refusals objects to the first option that instances do not let do what it is for.
-func (v *Report) refusals(instances []raftfsm.Instance, found []finding) error {
-	var first Refusal
-	var who []string
+// checkPermissions objects to the first option that instances do not let do what it is for.
+func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectResult) error {
+	var first MissingPermission
+	var addrs []string
 	for i, f := range found {
-		for _, r := range f.seen.Refusals {
+		for _, r := range f.inspection.Refusals {
 			if first.Option == "" {
 				first = r
 			}
 			if r.Option == first.Option && r.Right == first.Right {
-				who = append(who, fmt.Sprintf("%s (%s)", instances[i].Addr, r.Text))
+				addrs = append(addrs, fmt.Sprintf("%s (%s)", instances[i].Addr, r.Text))
 			}
 		}
 	}
-	if len(who) == 0 {
+	if len(addrs) == 0 {
 		return nil
 	}
-	return v.object(apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-		"the option %s needs an ACL permission that sentineld does not have on %s; grant %s to its user there", first.Option, text.Few(who, ", "), first.Right))
+	return v.refuseUnlessForced(apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
+		"the option %s needs an ACL permission that sentineld does not have on %s; grant %s to its user there", first.Option, text.Few(addrs, ", "), first.Right))
 }
 
-func rejected(who []string) *apierror.Error {
+func authFailedError(addrs []string) *apierror.Error {
 	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
-		"authentication failed on %s", text.Few(who, ", "))
+		"authentication failed on %s", text.Few(addrs, ", "))
 }

@@ -24,80 +24,80 @@ const overriddenLevel = 2
 func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report, r *raftlogv1.Resume) error {
 	m, _ := st.Master(r.GetName())
 	if r.GetAdopt() != nil {
-		if err := c.mayAdopt(ctx, m, raftfsm.AddrOf(r.GetAdopt())); err != nil {
+		if err := c.checkAdopt(ctx, m, raftfsm.AddrOf(r.GetAdopt())); err != nil {
 			return err
 		}
 	}
-	err := c.visitResume(ctx, v, m)
+	err := c.checkReadyToResume(ctx, v, m)
 	if st.FeatureLevel() >= overriddenLevel {
 		r.Overridden = text.Shorten(strings.Join(v.overridden, "; "), MaxReason)
 	}
 	return err
 }
 
-// visitResume checks a master that the cluster is to act on again: that no Sentinels watch it, that its instances accept the login, and
+// checkReadyToResume checks a master that the cluster is to act on again: that no Sentinels watch it, that its instances accept the login, and
 // that they know the commands of a failover. An instance that does not answer is no objection, because it may be the reason for the
 // resume. It is one that no instance at all says whether Sentinels watch.
-func (c *Checker) visitResume(ctx context.Context, v *Report, m *raftfsm.Master) error {
+func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.Master) error {
 	if !m.Resting() || c.Inspector == nil {
 		return nil
 	}
-	bound, cancel := WithTimeout(ctx)
+	inspectCtx, cancel := WithTimeout(ctx)
 	defer cancel()
-	var met meeting
-	var no, lacking []string
-	silent, answered := 0, 0
-	for i, f := range c.visitAll(bound, m.Instances, m.Options) {
+	var sentinels foundSentinels
+	var authFailed, missingCommands []string
+	unresponsive, checked := 0, 0
+	for i, f := range c.inspectAll(inspectCtx, m.Instances, m.Options) {
 		a := m.Instances[i].Addr
 		switch {
 		case f.err != nil:
-			silent++
+			unresponsive++
 			v.MasterUnresponsive = v.MasterUnresponsive || a == m.Address
 			v.warn("%s", frozen.UnresponsiveWarning(a.String(), f.err))
 			continue
-		case f.seen.AuthRejected != "":
-			no = append(no, fmt.Sprintf("%s (%s)", a, f.seen.AuthRejected))
+		case f.inspection.AuthRejected != "":
+			authFailed = append(authFailed, fmt.Sprintf("%s (%s)", a, f.inspection.AuthRejected))
 			continue
 		}
-		met.add(a, f.seen.Sentinels)
-		v.unknown(a, f.seen)
-		if f.seen.SentinelsUnknown == "" {
-			answered++
+		sentinels.add(a, f.inspection.Sentinels)
+		v.warnUnchecked(a, f.inspection)
+		if f.inspection.SentinelsUnknown == "" {
+			checked++
 		}
-		if len(f.seen.Lacks) > 0 {
-			lacking = append(lacking, fmt.Sprintf("%s (%s)", a, strings.Join(f.seen.Lacks, ", ")))
+		if len(f.inspection.Lacks) > 0 {
+			missingCommands = append(missingCommands, fmt.Sprintf("%s (%s)", a, strings.Join(f.inspection.Lacks, ", ")))
 		}
 	}
-	if len(met.sentinels) > 0 {
-		active := Introduce(ctx, c.Inspector, met.at, m.Options, met.sentinels)
-		v.objections = append(v.objections, overridable(v.Force, apierror.ForceHint,
-			stillActive(m.Name, active, "stop them first, or both they and sentineld could start a failover")))
+	if len(sentinels.list) > 0 {
+		active := IdentifySentinels(ctx, c.Inspector, sentinels.at, m.Options, sentinels.list)
+		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint,
+			sentinelsActiveError(m.Name, active, "stop them first, or both they and sentineld could start a failover")))
 	}
-	if answered == 0 && len(no) == 0 {
-		v.objections = append(v.objections, overridable(v.Force, apierror.ForceHint,
+	if checked == 0 && len(authFailed) == 0 {
+		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint,
 			apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
 				"could not check on any instance of %s whether Redis Sentinels are still monitoring it (%s); make sure that at least one instance can be queried",
 				m.Name, text.Few(v.Warnings, "; "))))
 	}
-	if len(no) > 0 {
-		e := rejected(no)
+	if len(authFailed) > 0 {
+		e := authFailedError(authFailed)
 		e.Text += "; set the password first: sentinelctl set " + text.Args(m.Name) + " auth-pass=-"
-		o := overridable(v.Incomplete, IncompleteHint, e)
-		if len(no) == len(m.Instances)-silent {
+		o := newObjection(v.Incomplete, IncompleteHint, e)
+		if len(authFailed) == len(m.Instances)-unresponsive {
 			o = objection{Error: e} // nothing could be done on any of them
 		}
 		v.objections = append(v.objections, o)
 	}
-	if len(lacking) > 0 {
-		v.objections = append(v.objections, overridable(v.Incomplete, IncompleteHint,
+	if len(missingCommands) > 0 {
+		v.objections = append(v.objections, newObjection(v.Incomplete, IncompleteHint,
 			apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-				"commands required for failover are missing or renamed on %s; configure their new names: sentinelctl set %s rename-command='COMMAND NEWNAME'", text.Few(lacking, ", "), text.Args(m.Name))))
+				"commands required for failover are missing or renamed on %s; configure their new names: sentinelctl set %s rename-command='COMMAND NEWNAME'", text.Few(missingCommands, ", "), text.Args(m.Name))))
 	}
-	return v.refusal()
+	return v.resolveObjections()
 }
 
-// mayAdopt refuses to adopt an instance that is no master: clients would be sent to it and could not write.
-func (c *Checker) mayAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
+// checkAdopt refuses to adopt an instance that is no master: clients would be sent to it and could not write.
+func (c *Checker) checkAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
 	if c.Inspector == nil {
 		return nil
 	}

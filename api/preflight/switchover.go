@@ -39,7 +39,7 @@ func (c *Checker) CheckSwitchover(m *raftfsm.Master) error {
 // VersionWarnings warns of what a master's version of Redis cannot do.
 func (c *Checker) VersionWarnings(m *raftfsm.Master) []string {
 	o := c.Observe(m.Address)
-	if o.Info == nil || o.Info.Version == "" || pausesWrites(o.Info.Version) {
+	if o.Info == nil || o.Info.Version == "" || supportsWritePause(o.Info.Version) {
 		return nil
 	}
 	return []string{fmt.Sprintf("master %s at %s runs version %s, which cannot pause writes (this requires 6.2 or later). "+
@@ -47,8 +47,8 @@ func (c *Checker) VersionWarnings(m *raftfsm.Master) []string {
 		o.Info.Version)}
 }
 
-// pausesWrites reports whether this version of Redis has CLIENT PAUSE for writes alone.
-func pausesWrites(version string) bool {
+// supportsWritePause reports whether this version of Redis has CLIENT PAUSE for writes alone.
+func supportsWritePause(version string) bool {
 	major, rest, _ := strings.Cut(version, ".")
 	minor, _, _ := strings.Cut(rest, ".")
 	a, err1 := strconv.Atoi(major)

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// hearLimit limits how long a node listens for the addresses of Redis Sentinels. Each Sentinel
+	// helloTimeout limits how long a node listens for the addresses of Redis Sentinels. Each Sentinel
 	// publishes its address every two seconds.
-	hearLimit = 2200 * time.Millisecond
-	// maxHeard limits the number of Redis Sentinels to listen for.
-	maxHeard = 64
+	helloTimeout = 2200 * time.Millisecond
+	// maxSentinels limits the number of Redis Sentinels to listen for.
+	maxSentinels = 64
 )
 
 // CheckFailover refuses a failover or switchover of a paused master that Sentinels watch, as its resume is refused: they would answer with a
@@ -33,25 +33,25 @@ func (c *Checker) CheckFailover(ctx context.Context, m *raftfsm.Master) *apierro
 	asked := slices.DeleteFunc(slices.Clone(m.Instances), func(in raftfsm.Instance) bool { return c.Observe(in.Addr).Down })
 	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
-	var met meeting
-	for i, f := range c.visitAll(ctx, asked, m.Options) {
+	var sentinels foundSentinels
+	for i, f := range c.inspectAll(ctx, asked, m.Options) {
 		if f.err == nil {
-			met.add(asked[i].Addr, f.seen.Sentinels)
+			sentinels.add(asked[i].Addr, f.inspection.Sentinels)
 		}
 	}
-	if len(met.sentinels) == 0 {
+	if len(sentinels.list) == 0 {
 		return nil
 	}
-	return stillActive(m.Name, Introduce(ctx, c.Inspector, met.at, m.Options, met.sentinels), "stop them first, or both they and sentineld could start a failover")
+	return sentinelsActiveError(m.Name, IdentifySentinels(ctx, c.Inspector, sentinels.at, m.Options, sentinels.list), "stop them first, or both they and sentineld could start a failover")
 }
 
-// SentinelsReason is why a new master is paused: Sentinels and this cluster would both fail it over.
-func SentinelsReason(list []ActiveSentinel) string {
-	return text.Shorten("Redis Sentinels are still monitoring this master: "+SentinelWords(list)+"; stop them, then resume", MaxReason)
+// SentinelsPauseReason is why a new master is paused: Sentinels and this cluster would both fail it over.
+func SentinelsPauseReason(list []ActiveSentinel) string {
+	return text.Shorten("Redis Sentinels are still monitoring this master: "+DescribeSentinels(list)+"; stop them, then resume", MaxReason)
 }
 
-// distinct returns the Sentinels of a list with one entry for each of their connections.
-func distinct(list []ActiveSentinel) []ActiveSentinel {
+// distinctSentinels returns the Sentinels of a list with one entry for each of their connections.
+func distinctSentinels(list []ActiveSentinel) []ActiveSentinel {
 	list = slices.Clone(list)
 	slices.SortFunc(list, func(a, b ActiveSentinel) int {
 		return cmp.Or(strings.Compare(a.Host, b.Host), cmp.Compare(a.Port, b.Port), strings.Compare(a.ID, b.ID))
@@ -59,10 +59,10 @@ func distinct(list []ActiveSentinel) []ActiveSentinel {
 	return slices.Compact(list)
 }
 
-// SentinelWords names Sentinels; "" for none.
-func SentinelWords(list []ActiveSentinel) string {
+// DescribeSentinels names Sentinels; "" for none.
+func DescribeSentinels(list []ActiveSentinel) string {
 	var out []string
-	for _, s := range distinct(list) {
+	for _, s := range distinctSentinels(list) {
 		switch {
 		case s.Host == "":
 			out = append(out, "one at an unknown address")
@@ -79,7 +79,7 @@ func SentinelWords(list []ActiveSentinel) string {
 
 func sentinelAddresses(list []ActiveSentinel) string {
 	var out []string
-	for _, s := range distinct(list) {
+	for _, s := range distinctSentinels(list) {
 		switch {
 		case s.Port != 0:
 			out = append(out, raftfsm.Addr{Host: s.Host, Port: s.Port}.String())
@@ -90,52 +90,52 @@ func sentinelAddresses(list []ActiveSentinel) string {
 	return strings.Join(slices.Compact(out), ",")
 }
 
-// Introduce completes the Sentinels that were seen on an instance by their addresses, as far as they publish these while it listens.
-func Introduce(ctx context.Context, i Inspector, a raftfsm.Addr, o raftfsm.Options, seen []ActiveSentinel) []ActiveSentinel {
-	seen = distinct(seen)
-	limit := hearLimit
+// IdentifySentinels completes the Sentinels that were seen on an instance by their addresses, as far as they publish these while it listens.
+func IdentifySentinels(ctx context.Context, i Inspector, a raftfsm.Addr, o raftfsm.Options, seen []ActiveSentinel) []ActiveSentinel {
+	seen = distinctSentinels(seen)
+	limit := helloTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	many := len(seen)
+	count := len(seen)
 	if slices.Contains(seen, ActiveSentinel{}) {
-		many = maxHeard // one without an address may stand for several
+		count = maxSentinels // one without an address may stand for several
 	}
-	heard := i.Hear(ctx, a, o, many)
+	heard := i.Hear(ctx, a, o, count)
 	for _, s := range seen {
-		if !slices.ContainsFunc(heard, s.is) {
+		if !slices.ContainsFunc(heard, s.matches) {
 			heard = append(heard, s)
 		}
 	}
-	return distinct(heard)
+	return distinctSentinels(heard)
 }
 
-// is reports whether a Sentinel that was seen can be one that has published its address.
-func (s ActiveSentinel) is(spoke ActiveSentinel) bool {
+// matches reports whether a Sentinel that was seen can be one that has published its address.
+func (s ActiveSentinel) matches(announced ActiveSentinel) bool {
 	if s.ID != "" {
-		return strings.HasPrefix(spoke.ID, s.ID)
+		return strings.HasPrefix(announced.ID, s.ID)
 	}
-	return s.Host == "" || s.Host == spoke.Host
+	return s.Host == "" || s.Host == announced.Host
 }
 
-// meeting is which Sentinels were found, and on which instance first.
-type meeting struct {
-	at        raftfsm.Addr
-	sentinels []ActiveSentinel
+// foundSentinels is which Sentinels were found, and on which instance first.
+type foundSentinels struct {
+	at   raftfsm.Addr
+	list []ActiveSentinel
 }
 
-func (m *meeting) add(at raftfsm.Addr, list []ActiveSentinel) {
-	if len(m.sentinels) == 0 {
+func (m *foundSentinels) add(at raftfsm.Addr, list []ActiveSentinel) {
+	if len(m.list) == 0 {
 		m.at = at
 	}
-	m.sentinels = append(m.sentinels, list...)
+	m.list = append(m.list, list...)
 }
 
-func stillActive(name string, active []ActiveSentinel, then string) *apierror.Error {
+func sentinelsActiveError(name string, active []ActiveSentinel, then string) *apierror.Error {
 	e := apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
-		"Redis Sentinels are still monitoring %s: %s; %s", name, SentinelWords(active), then)
+		"Redis Sentinels are still monitoring %s: %s; %s", name, DescribeSentinels(active), then)
 	e.Meta = map[string]string{"sentinels": sentinelAddresses(active)}
 	return e
 }

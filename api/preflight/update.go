@@ -15,115 +15,115 @@ import (
 // CheckUpdate checks that the instances of m work with wanted, the options that result from set. It
 // may set KeepFormerLogin in the command.
 func (c *Checker) CheckUpdate(ctx context.Context, v *Report, m *raftfsm.Master, wanted raftfsm.Options, set *raftlogv1.Set) error {
-	if err := c.visitNames(ctx, v, m, wanted); err != nil {
+	if err := c.checkRenamedCommands(ctx, v, m, wanted); err != nil {
 		return err
 	}
-	if err := c.visitOptions(ctx, v, m, wanted, set.GetOptions()); err != nil {
+	if err := c.checkOptionPermissions(ctx, v, m, wanted, set.GetOptions()); err != nil {
 		return err
 	}
-	return c.visitLogin(ctx, v, m, wanted, set)
+	return c.checkCredentials(ctx, v, m, wanted, set)
 }
 
-// visitLogin tries a new user or password on every instance of the group before it is committed. It may be the first login that
+// checkCredentials tries a new user or password on every instance of the group before it is committed. It may be the first login that
 // works, with which the Sentinels that watch the group can be found for the first time.
-func (c *Checker) visitLogin(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options, set *raftlogv1.Set) error {
-	if c.Inspector == nil || !sets(set.GetOptions(), "auth-user", "auth-pass", "tls") {
+func (c *Checker) checkCredentials(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options, set *raftlogv1.Set) error {
+	if c.Inspector == nil || !setsAnyOption(set.GetOptions(), "auth-user", "auth-pass", "tls") {
 		return nil
 	}
-	bound, cancel := WithTimeout(ctx)
+	inspectCtx, cancel := WithTimeout(ctx)
 	defer cancel()
 	// With and without TLS at once: a Redis without TLS never answers a handshake, which would take all of the time.
-	var before []finding
+	var before []inspectResult
 	var both sync.WaitGroup
 	if o.TLS != m.Options.TLS {
-		both.Go(func() { before = c.visitAll(bound, m.Instances, m.Options) })
+		both.Go(func() { before = c.inspectAll(inspectCtx, m.Instances, m.Options) })
 	}
-	found := c.visitAll(bound, m.Instances, o)
+	found := c.inspectAll(inspectCtx, m.Instances, o)
 	both.Wait()
-	var no, mute []string
+	var authFailed, broken []string
 	var rejecting []raftfsm.Instance
-	var met meeting
+	var sentinels foundSentinels
 	for i, f := range found {
 		a := m.Instances[i].Addr
 		switch {
 		case f.err != nil && before != nil && before[i].err == nil:
-			mute = append(mute, fmt.Sprintf("%s (%v)", a, f.err))
+			broken = append(broken, fmt.Sprintf("%s (%v)", a, f.err))
 		case f.err != nil:
 			v.warn("%s does not respond, so the credentials could not be tested on it: %v", a, f.err)
-		case f.seen.AuthRejected != "":
-			no, rejecting = append(no, fmt.Sprintf("%s (%s)", a, f.seen.AuthRejected)), append(rejecting, m.Instances[i])
+		case f.inspection.AuthRejected != "":
+			authFailed, rejecting = append(authFailed, fmt.Sprintf("%s (%s)", a, f.inspection.AuthRejected)), append(rejecting, m.Instances[i])
 		default:
-			met.add(a, f.seen.Sentinels)
+			sentinels.add(a, f.inspection.Sentinels)
 		}
 	}
-	if len(no) > 0 && o.TLS == m.Options.TLS && c.fallsBack(bound, m, set, rejecting) {
-		v.warn("the new credentials are not accepted yet by %s; until they are, the nodes keep using the last credentials that worked there", text.Few(no, ", "))
-	} else if len(no) > 0 {
-		v.objections = append(v.objections, overridable(v.Force, apierror.ForceHint, rejected(no)))
+	if len(authFailed) > 0 && o.TLS == m.Options.TLS && c.canFallBack(inspectCtx, m, set, rejecting) {
+		v.warn("the new credentials are not accepted yet by %s; until they are, the nodes keep using the last credentials that worked there", text.Few(authFailed, ", "))
+	} else if len(authFailed) > 0 {
+		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint, authFailedError(authFailed)))
 	}
-	if len(mute) > 0 {
-		v.objections = append(v.objections, overridable(v.Force, apierror.ForceHint, apierror.Invalid(
-			"these instances respond with the current setting, but not with tls %q: %s", o.TLS, text.Few(mute, ", "))))
+	if len(broken) > 0 {
+		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint, apierror.Invalid(
+			"these instances respond with the current setting, but not with tls %q: %s", o.TLS, text.Few(broken, ", "))))
 	}
-	if len(met.sentinels) > 0 && !m.Resting() {
+	if len(sentinels.list) > 0 && !m.Resting() {
 		// force does not override this, because it is meant for the password. Pausing the master first is always possible.
-		active := Introduce(ctx, c.Inspector, met.at, o, met.sentinels)
-		v.objections = append(v.objections, objection{Error: stillActive(m.Name, active,
+		active := IdentifySentinels(ctx, c.Inspector, sentinels.at, o, sentinels.list)
+		v.objections = append(v.objections, objection{Error: sentinelsActiveError(m.Name, active,
 			"pause the master first, or both they and sentineld could start a failover: sentinelctl pause "+text.Args(m.Name))})
 	}
-	return v.refusal()
+	return v.resolveObjections()
 }
 
-// sets reports whether the values name any of the options.
-func sets(values []*raftlogv1.OptionValue, options ...string) bool {
+// setsAnyOption reports whether the values name any of the options.
+func setsAnyOption(values []*raftlogv1.OptionValue, options ...string) bool {
 	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool { return slices.Contains(options, v.GetName()) })
 }
 
-// visitNames refuses new names of PING and INFO that do not work on instances where the present ones do: they would be held down.
-func (c *Checker) visitNames(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options) error {
+// checkRenamedCommands refuses new names of PING and INFO that do not work on instances where the present ones do: they would be held down.
+func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options) error {
 	now, next := m.Options.RenameCommand, o.RenameCommand
 	if c.Inspector == nil || now["ping"] == next["ping"] && now["info"] == next["info"] {
 		return nil
 	}
 	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
-	well := func(f finding) bool {
-		return f.err == nil && f.seen.AuthRejected == "" && !slices.Contains(f.seen.Lacks, "ping")
+	works := func(f inspectResult) bool {
+		return f.err == nil && f.inspection.AuthRejected == "" && !slices.Contains(f.inspection.Lacks, "ping")
 	}
-	before, after := c.visitAll(ctx, m.Instances, m.Options), c.visitAll(ctx, m.Instances, o)
-	var mute []string
+	before, after := c.inspectAll(ctx, m.Instances, m.Options), c.inspectAll(ctx, m.Instances, o)
+	var broken []string
 	for i, in := range m.Instances {
-		if well(before[i]) && !well(after[i]) {
-			mute = append(mute, in.Addr.String())
+		if works(before[i]) && !works(after[i]) {
+			broken = append(broken, in.Addr.String())
 		}
 	}
-	if len(mute) == 0 {
+	if len(broken) == 0 {
 		return nil
 	}
-	return v.object(apierror.Invalid("rename-command: the new name for PING or INFO does not work on %s, which would then be considered down", text.Few(mute, ", ")))
+	return v.refuseUnlessForced(apierror.Invalid("rename-command: the new name for PING or INFO does not work on %s, which would then be considered down", text.Few(broken, ", ")))
 }
 
-// visitOptions refuses an option that needs what the user may not do, and a user who may not do what the options need.
-func (c *Checker) visitOptions(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options, values []*raftlogv1.OptionValue) error {
-	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence || !sets(values, "fence", "keep-lost-writes", "auth-user", "auth-pass", "rename-command") {
+// checkOptionPermissions refuses an option that needs what the user may not do, and a user who may not do what the options need.
+func (c *Checker) checkOptionPermissions(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options, values []*raftlogv1.OptionValue) error {
+	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence || !setsAnyOption(values, "fence", "keep-lost-writes", "auth-user", "auth-pass", "rename-command") {
 		return nil
 	}
 	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
-	return v.refusals(m.Instances, c.visitAll(ctx, m.Instances, o))
+	return v.checkPermissions(m.Instances, c.inspectAll(ctx, m.Instances, o))
 }
 
-// loginLevel is the feature level from which nodes fall back to a former user, too.
-const loginLevel = 5
+// formerUserLevel is the feature level from which nodes fall back to a former user, too.
+const formerUserLevel = 5
 
-// fallsBack reports whether the instances that reject a new login accept one that nodes fall back to: the present one, or the one before.
+// canFallBack reports whether the instances that reject a new login accept one that nodes fall back to: the present one, or the one before.
 // A login is rejected for a while where user and password are changed one after the other, or here before they are changed on Redis.
-func (c *Checker) fallsBack(ctx context.Context, m *raftfsm.Master, set *raftlogv1.Set, rejecting []raftfsm.Instance) bool {
-	if c.State().FeatureLevel() < loginLevel {
+func (c *Checker) canFallBack(ctx context.Context, m *raftfsm.Master, set *raftlogv1.Set, rejecting []raftfsm.Instance) bool {
+	if c.State().FeatureLevel() < formerUserLevel {
 		return false
 	}
 	accepted := func(o raftfsm.Options) bool {
-		return !slices.ContainsFunc(c.visitAll(ctx, rejecting, o), func(f finding) bool { return f.err != nil || f.seen.AuthRejected != "" })
+		return !slices.ContainsFunc(c.inspectAll(ctx, rejecting, o), func(f inspectResult) bool { return f.err != nil || f.inspection.AuthRejected != "" })
 	}
 	if accepted(m.Options) {
 		return true

@@ -51,30 +51,30 @@ func TestEachCallWantsARight(t *testing.T) {
 		for service, info := range g.GetServiceInfo() {
 			for _, m := range info.Methods {
 				method := "/" + service + "/" + m.Name
-				right, known := rights[method]
-				if !known || right != free && acl.CategoriesOf(right) == nil {
+				right, known := requiredCommands[method]
+				if !known || right != noPermission && acl.CategoriesOf(right) == nil {
 					t.Errorf("%s has no right of its own, or one that nobody can be given: %q", method, right)
 					continue
 				}
 				n++
 				for login, want := range map[string]codes.Code{"": codes.Unauthenticated, "ada:wrong": codes.Unauthenticated, "app:sesame": codes.PermissionDenied, "ada:hush": codes.OK} {
-					if right == free || login == "app:sesame" && mayLookUp[method] {
+					if right == noPermission || login == "app:sesame" && mayLookUp[method] {
 						want = codes.OK
 					}
-					if _, err := r.server.auth.admit(as(login), method); status.Code(err) != want {
+					if _, err := r.server.auth.authorize(as(login), method); status.Code(err) != want {
 						t.Errorf("%s as %q: got %v, want %v", method, login, err, want)
 					}
 				}
 			}
 		}
-		if n != len(rights) {
-			t.Errorf("got %d calls and %d rights, want one for each", n, len(rights))
+		if n != len(requiredCommands) {
+			t.Errorf("got %d calls and %d rights, want one for each", n, len(requiredCommands))
 		}
-		ctx, err := r.server.auth.admit(as("ada:hush"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
+		ctx, err := r.server.auth.authorize(as("ada:hush"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
 		if got := r.server.auth.actor(ctx); err != nil || got != "ada@192.0.2.1" {
 			t.Errorf("the actor is %q, %v; want no error, ada@192.0.2.1", got, err)
 		}
-		_, err = r.server.auth.admit(as("ada:wrong"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
+		_, err = r.server.auth.authorize(as("ada:wrong"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
 		if strings.Contains(err.Error(), "wrong\"") {
 			t.Errorf("got error %v, want none with the password", err)
 		}
@@ -88,7 +88,7 @@ func TestUnreadableUser(t *testing.T) {
 	for name, line := range map[string]string{"default": "user default on >door +later", "ada": "user ada on >hush +@all", "bob": "user eve on nopass +@all"} {
 		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: line}}})
 	}
-	users := sharedUsers(r.node.State())
+	users := clusterUsers(r.node.State())
 	if got := strings.Join(users.Lines(), "\n"); users.Default().Open() || strings.Contains(got, "eve") || strings.Count(got, " off ") != 2 {
 		t.Errorf("got\n%s; want open false, no %q in it", got, "eve")
 	}

@@ -58,14 +58,14 @@ func TestBoundsOfGRPC(t *testing.T) {
 		"connections": {
 			func(_ *testing.T, r *harness) {
 				for range places {
-					r.server.conns.callerConns.add(&fakeConn{})
+					r.server.conns.clients.add(&fakeConn{})
 				}
 			}, listMasters, codes.Unavailable, "this node has reached its limit of 3 connections; nothing was changed. Try another node",
 		},
 		"one connection less": {
 			func(_ *testing.T, r *harness) {
 				for range places - 1 {
-					r.server.conns.callerConns.add(&fakeConn{})
+					r.server.conns.clients.add(&fakeConn{})
 				}
 			}, listMasters, codes.OK, "",
 		},
@@ -73,11 +73,11 @@ func TestBoundsOfGRPC(t *testing.T) {
 		"one stream less":          {watchTimes(maxStreams - 1), watchOnce, codes.OK, ""},
 		"a look-up beside streams": {watchTimes(maxStreams), listMasters, codes.OK, ""},
 		"message": {nil, func(ctx context.Context, r *harness) error {
-			_, err := r.app.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: strings.Repeat("m", maxMessage)})
+			_, err := r.app.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: strings.Repeat("m", maxMessageBytes)})
 			return err
 		}, codes.ResourceExhausted, "received message larger than max"},
 		"header": {nil, func(ctx context.Context, r *harness) error {
-			return listMasters(metadata.AppendToOutgoingContext(ctx, "x", strings.Repeat("x", maxHeader)), r)
+			return listMasters(metadata.AppendToOutgoingContext(ctx, "x", strings.Repeat("x", maxHeaderBytes)), r)
 		}, codes.Internal, "header list size to send violates the maximum size (16384 bytes) set by server"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -121,7 +121,7 @@ func watchTimes(n int) func(*testing.T, *harness) {
 // TestPlacesAreFreeAgain: a connection or stream that has ended is no longer counted.
 func TestPlacesAreFreeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c callerConns
+		var c clientConns
 		for range 3 {
 			c.add(&fakeConn{})
 		}
@@ -134,13 +134,13 @@ func TestPlacesAreFreeAgain(t *testing.T) {
 			t.Errorf("got %d connections after one has ended, want 2", n)
 		}
 	})
-	s := streams{of: map[string]int{}}
-	leave, err := s.enter("a")
+	s := streamCounter{byAddr: map[string]int{}}
+	leave, err := s.acquire("a")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if leave(); len(s.of) != 0 {
-		t.Errorf("got streams %v after their end, want none", s.of)
+	if leave(); len(s.byAddr) != 0 {
+		t.Errorf("got streams %v after their end, want none", s.byAddr)
 	}
 }
 
@@ -165,13 +165,13 @@ func TestNodesAreAlwaysLetIn(t *testing.T) {
 		for _, most := range []int{0, 1} {
 			o := Options{Log: slog.New(slog.DiscardHandler)}
 			bounded(most)(&o)
-			s := &Server{conns: &connLimiter{places: o.Places, fromNode: func(context.Context) bool { return node }}}
+			s := &Server{conns: &connLimiter{limit: o.Places, fromNode: func(context.Context) bool { return node }}}
 			conn, err := s.Listener(&queue{conns: []net.Conn{&fakeConn{}}}).Accept()
 			if err != nil {
 				t.Fatal(err)
 			}
 			_, info, err := s.Credentials(insecure.NewCredentials()).ServerHandshake(conn)
-			if _, beyond := info.(surplus); err != nil || beyond != (most == 0 && !node) {
+			if _, beyond := info.(overLimitInfo); err != nil || beyond != (most == 0 && !node) {
 				t.Errorf("node %v, %d places: got %T, %v; want the surplus mark for a client without a place alone", node, most, info, err)
 			}
 			if n := s.Connections(); (n == 1) != (most == 1 && !node) {
@@ -186,7 +186,7 @@ func TestFewWithoutAPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{Log: slog.New(slog.DiscardHandler)}
 		bounded(0)(&o)
-		s := &Server{conns: &connLimiter{places: o.Places}}
+		s := &Server{conns: &connLimiter{limit: o.Places}}
 		creds := s.Credentials(insecure.NewCredentials())
 		come := func(n int) (in []net.Conn) {
 			q := &queue{}
@@ -212,13 +212,13 @@ func TestFewWithoutAPlace(t *testing.T) {
 		if len(next) != 1 {
 			t.Fatal("nobody is let in after the first have shown whose they are")
 		}
-		if _, _, err := creds.ServerHandshake(next[0]); !errors.Is(err, errFull) {
+		if _, _, err := creds.ServerHandshake(next[0]); !errors.Is(err, errConnLimit) {
 			t.Errorf("got %v; want the third connection closed", err)
 		}
-		time.Sleep(surplusLimit)
+		time.Sleep(overLimitGrace)
 		synctest.Wait()
-		if !first[0].(*fakeConn).gone || s.conns.extra.told != 0 || len(s.conns.extra.greeting) != 0 {
-			t.Errorf("after %v: closed %v, %d told, %d greeting; want it closed and none", surplusLimit, first[0].(*fakeConn).gone, s.conns.extra.told, len(s.conns.extra.greeting))
+		if !first[0].(*fakeConn).gone || s.conns.overLimit.rejecting != 0 || len(s.conns.overLimit.handshaking) != 0 {
+			t.Errorf("after %v: closed %v, %d told, %d greeting; want it closed and none", overLimitGrace, first[0].(*fakeConn).gone, s.conns.overLimit.rejecting, len(s.conns.overLimit.handshaking))
 		}
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// failoverOf is a failover with the name of its master.
-type failoverOf struct {
+// namedFailover is a failover with the name of its master.
+type namedFailover struct {
 	master string
 	f      *raftfsm.Failover
 }
@@ -26,17 +26,17 @@ func (s *adminService) ListFailovers(ctx context.Context, req *sentinelv1.ListFa
 		return nil, err
 	}
 	if _, ok := st.Master(req.GetName()); !ok && req.GetName() != "" {
-		return nil, noMaster(req.GetName())
+		return nil, masterNotFound(req.GetName())
 	}
 	v := s.reader.view(st)
-	failovers, more, err := page(slices.Values(failoversOf(st, req.GetName(), req.GetOperationId())),
+	failovers, more, err := paginate(slices.Values(findFailovers(st, req.GetName(), req.GetOperationId())),
 		req.GetPageSize(), req.GetPageToken(), "failovers",
-		func(r failoverOf, last string) bool {
+		func(r namedFailover, last string) bool {
 			n, err := strconv.ParseUint(last, 10, 64)
 			return err == nil && r.f.Epoch < n
 		},
-		func(r failoverOf) string { return strconv.FormatUint(r.f.Epoch, 10) },
-		func(r failoverOf) *sentinelv1.Failover { return v.failover(r.master, r.f) })
+		func(r namedFailover) string { return strconv.FormatUint(r.f.Epoch, 10) },
+		func(r namedFailover) *sentinelv1.Failover { return v.failover(r.master, r.f) })
 	if err != nil {
 		return nil, err
 	}
@@ -45,13 +45,13 @@ func (s *adminService) ListFailovers(ctx context.Context, req *sentinelv1.ListFa
 	}, nil
 }
 
-// failoversOf returns the failovers of one master, or of all, newest first. Each has an epoch above all earlier ones.
-func failoversOf(st *raftfsm.State, master, operation string) []failoverOf {
+// findFailovers returns the failovers of one master, or of all, newest first. Each has an epoch above all earlier ones.
+func findFailovers(st *raftfsm.State, master, operation string) []namedFailover {
 	masters := st.Masters()
 	if master != "" {
 		masters = oneMaster(st, master)
 	}
-	var out []failoverOf
+	var out []namedFailover
 	for m := range masters {
 		all := slices.Clone(m.History)
 		if m.Failover != nil {
@@ -59,11 +59,11 @@ func failoversOf(st *raftfsm.State, master, operation string) []failoverOf {
 		}
 		for _, f := range all {
 			if operation == "" || f.OperationID == operation {
-				out = append(out, failoverOf{m.Name, f})
+				out = append(out, namedFailover{m.Name, f})
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b failoverOf) int { return cmp.Compare(b.f.Epoch, a.f.Epoch) })
+	slices.SortFunc(out, func(a, b namedFailover) int { return cmp.Compare(b.f.Epoch, a.f.Epoch) })
 	return out
 }
 
@@ -79,7 +79,7 @@ func MastersNamed(st *raftfsm.State, names []string) ([]*raftfsm.Master, error) 
 		if m, ok := st.Master(name); ok {
 			out = append(out, m)
 		} else if missing == nil {
-			missing = noMaster(name)
+			missing = masterNotFound(name)
 		}
 	}
 	slices.SortFunc(out, func(a, b *raftfsm.Master) int { return cmp.Compare(a.Name, b.Name) })
@@ -104,7 +104,7 @@ func (s *adminService) CheckQuorum(ctx context.Context, req *sentinelv1.CheckQuo
 	}
 	m, ok := st.Master(req.GetName())
 	if !ok {
-		return nil, noMaster(req.GetName())
+		return nil, masterNotFound(req.GetName())
 	}
 	ready := s.failovers.Ready(st, m)
 	check := ready.Quorum
@@ -112,7 +112,7 @@ func (s *adminService) CheckQuorum(ctx context.Context, req *sentinelv1.CheckQuo
 	return &sentinelv1.CheckQuorumResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Ok: ok, Usable: uint32(check.Usable),
 		Voters: uint32(check.Voters), Quorum: uint32(check.Quorum), QuorumReachable: check.QuorumOK,
-		MajorityReachable: check.MajorityOK, Message: text, Blockers: blockers(ready.Blockers),
+		MajorityReachable: check.MajorityOK, Message: text, Blockers: blockerMessages(ready.Blockers),
 	}, nil
 }
 
@@ -130,7 +130,7 @@ func (s *adminService) CheckFailovers(ctx context.Context, req *sentinelv1.Check
 	for _, m := range masters {
 		if r := s.failovers.Ready(st, m); len(r.Blockers)+len(r.Warnings) > 0 {
 			out.Masters = append(out.Masters, &sentinelv1.FailoverCheck{
-				Name: m.Name, Blockers: blockers(r.Blockers), Warnings: blockers(r.Warnings),
+				Name: m.Name, Blockers: blockerMessages(r.Blockers), Warnings: blockerMessages(r.Warnings),
 			})
 		}
 	}
@@ -145,7 +145,7 @@ func (s *adminService) ExplainMaster(ctx context.Context, req *sentinelv1.Explai
 	}
 	m, ok := st.Master(req.GetName())
 	if !ok {
-		return nil, noMaster(req.GetName())
+		return nil, masterNotFound(req.GetName())
 	}
 	x, err := s.failovers.Explain(ctx, st, m)
 	if err != nil {
@@ -154,31 +154,31 @@ func (s *adminService) ExplainMaster(ctx context.Context, req *sentinelv1.Explai
 	var needed []*sentinelv1.Address
 	if m.Fence != nil {
 		for _, a := range m.Fence.Replicas {
-			needed = append(needed, address(a))
+			needed = append(needed, addressMessage(a))
 		}
 	}
 	status := s.node.Status()
 	if err := s.checker.CheckFailover(ctx, m); err != nil {
 		x.Switchover = append(x.Switchover, Blocker{Code: "sentinels_active", Detail: err.Text})
 	}
-	if fault := s.reader.view(st).seen(m.Address).Fault; fault != "" {
+	if fault := s.reader.view(st).observe(m.Address).Fault; fault != "" {
 		x.Warnings = append(x.Warnings, Blocker{Code: failover.BlockMasterUnseen, Detail: fmt.Sprintf("master %s does not return a valid reply to node %s: %s", m.Address, status.NodeID, fault)})
 	}
 	if x.Planned.OK {
-		x.Warnings = append(x.Warnings, s.starter.worse(ctx, m, x.Planned.Best)...)
+		x.Warnings = append(x.Warnings, s.starter.successorWarnings(ctx, m, x.Planned.Best)...)
 	}
 	return &sentinelv1.ExplainMasterResponse{
-		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, CanFailover: len(x.Failover) == 0, Winner: address(x.Choice.Best),
-		Candidates: candidatesOf(x.Choice.Candidates), Obstacles: details(x.Failover), NodeId: status.NodeID,
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, CanFailover: len(x.Failover) == 0, Winner: addressMessage(x.Choice.Best),
+		Candidates: candidateMessages(x.Choice.Candidates), Obstacles: blockerDetails(x.Failover), NodeId: status.NodeID,
 		FromLeader: status.Role == RoleLeader, CanSwitchover: len(x.Switchover) == 0,
-		FailoverBlockers: blockers(x.Failover), SwitchoverBlockers: blockers(x.Switchover),
+		FailoverBlockers: blockerMessages(x.Failover), SwitchoverBlockers: blockerMessages(x.Switchover),
 		PredictedLossKind: sentinelv1.LossKind(x.Loss.Kind), PredictedLossBytes: lossBytes(x.Loss), MasterAgeMs: x.MasterAgeMs,
-		PlannedWinner: address(x.Planned.Best), PlannedCandidates: candidatesOf(x.Planned.Candidates), Warnings: blockers(x.Warnings),
+		PlannedWinner: addressMessage(x.Planned.Best), PlannedCandidates: candidateMessages(x.Planned.Candidates), Warnings: blockerMessages(x.Warnings),
 		WritesNeed: needed,
 	}, nil
 }
 
-func blockers(in []Blocker) []*sentinelv1.Blocker {
+func blockerMessages(in []Blocker) []*sentinelv1.Blocker {
 	var out []*sentinelv1.Blocker
 	for _, b := range in {
 		out = append(out, &sentinelv1.Blocker{Code: b.Code, Detail: b.Detail})
@@ -186,7 +186,7 @@ func blockers(in []Blocker) []*sentinelv1.Blocker {
 	return out
 }
 
-func details(in []Blocker) []string {
+func blockerDetails(in []Blocker) []string {
 	var out []string
 	for _, b := range in {
 		out = append(out, b.Detail)

@@ -23,7 +23,7 @@ func TestPlaces(t *testing.T) {
 		if got := strings.Count(log.String(), "\n"); got != 1 || !strings.Contains(log.String(), "port=grpc connections=2 limit=2 refused=1") {
 			t.Errorf("got the log %s; want one line, with the port, its connections and the bound", log.String())
 		}
-		time.Sleep(sayAgain)
+		time.Sleep(logInterval)
 		if !p.Full(4) || strings.Count(log.String(), "\n") != 2 || p.Refused() != 3 {
 			t.Errorf("a minute later: got %d refused and the log %s; want 3 and a second line", p.Refused(), log.String())
 		}

@@ -30,7 +30,7 @@ type Notice struct {
 // that clients wait for comes with the event that stands for it. Another node's verdict is published by that node. Addresses are
 // those that clients are given.
 func Notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
-	out := notices(st, self, e.Announced())
+	out := translateEvent(st, self, e.Announced())
 	if m, ok := st.Master(e.Master); ok && (m.Quarantined(e.Instance) || e.Kind == raftfsm.EventQuarantineEnd && m.InMaintenance(e.Instance)) {
 		// Clients start to read from a replica at these messages.
 		out = slices.DeleteFunc(out, func(n Notice) bool { return n.Channel == raftfsm.EventSDownEnd || n.Channel == raftfsm.EventSlave })
@@ -38,10 +38,10 @@ func Notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	return out
 }
 
-func notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
+func translateEvent(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	var out []Notice
 	add := func(channel, payload string) {
-		out = append(out, Notice{Channel: channel, Payload: payload, Master: e.Master, Warning: !publishedOnly[channel]})
+		out = append(out, Notice{Channel: channel, Payload: payload, Master: e.Master, Warning: !nonWarningChannels[channel]})
 	}
 	switch e.Kind {
 	case raftfsm.EventSDown, raftfsm.EventSDownEnd, raftfsm.EventAuth, raftfsm.EventAuthEnd:
@@ -49,7 +49,7 @@ func notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 			add(e.Kind, Payload(e))
 		}
 	case raftfsm.EventNode, raftfsm.EventNodeGone:
-		return sentinelNotices(st, self, e)
+		return nodeNotices(st, self, e)
 	case raftfsm.EventTryFailover:
 		add(e.Kind, Payload(e))
 		add("+elected-leader", Payload(e))
@@ -60,17 +60,17 @@ func notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 		add("+failover-state-wait-promotion", Payload(e))
 	case raftfsm.EventPromoted:
 		// That it reports itself a master is how a Sentinel learns that it was promoted.
-		add("-role-change", words(subject(e), "new reported role is master"))
+		add("-role-change", joinFields(instanceDetails(e), "new reported role is master"))
 		add(e.Kind, Payload(e))
-		add("+failover-state-reconf-slaves", words("master", e.Master, hostPort(e.MasterAddr)))
+		add("+failover-state-reconf-slaves", joinFields("master", e.Master, hostPort(e.MasterAddr)))
 	case raftfsm.EventReconfDone:
 		add("+slave-reconf-sent", Payload(e))
 		add("+slave-reconf-inprog", Payload(e))
 		add(e.Kind, Payload(e))
 	case raftfsm.EventFailoverAbort:
 		add(e.Kind, Payload(e))
-		if channel := abortOf(st, e); channel != "" {
-			add(channel, subject(e))
+		if channel := abortChannel(st, e); channel != "" {
+			add(channel, instanceDetails(e))
 		}
 	case raftfsm.EventFailoverTimeout:
 		add(e.Kind, Payload(e))
@@ -78,22 +78,22 @@ func notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	case raftfsm.EventSwitch:
 		// Who did not carry the switch out learns of it, in a Sentinel from the one that did.
 		if by, known := st.Node(e.Actor); known && e.Actor != self {
-			add("+config-update-from", words("sentinel", SentinelID(by.NodeID), hostPort(by.RESP), "@", e.Master, hostPort(e.From)))
+			add("+config-update-from", joinFields("sentinel", SentinelID(by.NodeID), hostPort(by.RESP), "@", e.Master, hostPort(e.From)))
 		}
 		add(e.Kind, Payload(e))
 	case raftfsm.EventMaintenance, raftfsm.EventMaintenanceEnd:
 		add(e.Kind, Payload(e))
 		// Clients that read from replicas leave one at +sdown and come back at -sdown. A maintenance is intended: no script warns of it.
 		down := map[string]string{raftfsm.EventMaintenance: raftfsm.EventSDown, raftfsm.EventMaintenanceEnd: raftfsm.EventSDownEnd}
-		out = append(out, Notice{Channel: down[e.Kind], Payload: subject(e), Master: e.Master})
+		out = append(out, Notice{Channel: down[e.Kind], Payload: instanceDetails(e), Master: e.Master})
 	case raftfsm.EventQuarantine:
 		add(e.Kind, Payload(e))
 		// As for maintenance, +sdown is only for clients that read from replicas.
-		out = append(out, Notice{Channel: raftfsm.EventSDown, Payload: subject(e), Master: e.Master})
+		out = append(out, Notice{Channel: raftfsm.EventSDown, Payload: instanceDetails(e), Master: e.Master})
 	case raftfsm.EventQuarantineEnd:
 		add(e.Kind, Payload(e))
 		if e.Role == raftfsm.RoleReplica { // +switch-master announces a promoted instance
-			out = append(out, Notice{Channel: raftfsm.EventSDownEnd, Payload: subject(e), Master: e.Master})
+			out = append(out, Notice{Channel: raftfsm.EventSDownEnd, Payload: instanceDetails(e), Master: e.Master})
 		}
 	case raftfsm.EventRoleChange:
 		if e.ReportsOwnRole() {
@@ -107,8 +107,8 @@ func notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	return out
 }
 
-// abortOf is the channel on which a Sentinel tells that a failover was given up: Valkey's for a planned one. "" where the master is not watched any more.
-func abortOf(st *raftfsm.State, e raftfsm.Event) string {
+// abortChannel is the channel on which a Sentinel tells that a failover was given up: Valkey's for a planned one. "" where the master is not watched any more.
+func abortChannel(st *raftfsm.State, e raftfsm.Event) string {
 	m, watched := st.Master(e.Master)
 	switch {
 	case !watched:
@@ -119,8 +119,8 @@ func abortOf(st *raftfsm.State, e raftfsm.Event) string {
 	return "-failover-abort-slave-timeout"
 }
 
-// sentinelNotices are the messages about another node, one for each master, as a Sentinel publishes them when it discovers another.
-func sentinelNotices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
+// nodeNotices are the messages about another node, one for each master, as a Sentinel publishes them when it discovers another.
+func nodeNotices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	if e.Node == self {
 		return nil
 	}
@@ -128,14 +128,14 @@ func sentinelNotices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	for m := range st.Masters() {
 		out = append(out, Notice{
 			Channel: e.Kind, Master: m.Name,
-			Payload: words("sentinel", SentinelID(e.Detail), hostPort(e.Instance), "@", m.Name, hostPort(st.Announced(m.Address))),
+			Payload: joinFields("sentinel", SentinelID(e.Detail), hostPort(e.Instance), "@", m.Name, hostPort(st.Announced(m.Address))),
 		})
 	}
 	return out
 }
 
-// publishedOnly are the channels below Sentinel's level for notification scripts.
-var publishedOnly = map[string]bool{
+// nonWarningChannels are the channels below Sentinel's level for notification scripts.
+var nonWarningChannels = map[string]bool{
 	"+slave": true, "-slave": true, "+sentinel": true, "-sentinel": true, "+reboot": true, "+failover-state-send-slaveof-noone": true,
 	"+failover-state-wait-promotion": true, "+slave-reconf-sent": true, "+slave-reconf-inprog": true, "+slave-reconf-done": true,
 	"+convert-to-slave": true, "+fix-slave-config": true, "+role-change": true, "-role-change": true, "+failover-step": true,
@@ -151,31 +151,31 @@ func Payload(e raftfsm.Event) string {
 	case raftfsm.EventNewEpoch:
 		return strconv.FormatUint(e.Epoch, 10)
 	case raftfsm.EventNode, raftfsm.EventNodeGone:
-		return words("sentinel", e.Detail, hostPort(e.Instance))
+		return joinFields("sentinel", e.Detail, hostPort(e.Instance))
 	case raftfsm.EventDrain, raftfsm.EventDrainEnd:
 		// The detail is the node's name, and why.
-		return words("sentinel", e.Detail)
+		return joinFields("sentinel", e.Detail)
 	case raftfsm.EventRoleChange:
 		// The detail is the role that it says it has.
-		return words(subject(e), e.Detail)
+		return joinFields(instanceDetails(e), e.Detail)
 	case raftfsm.EventSDown, raftfsm.EventSDownEnd, raftfsm.EventODownEnd, raftfsm.EventUnmonitor, raftfsm.EventReset,
 		raftfsm.EventSlave, raftfsm.EventReboot, raftfsm.EventTryFailover, raftfsm.EventSelected, raftfsm.EventPromoted,
 		raftfsm.EventReconfDone, raftfsm.EventConvert, raftfsm.EventFix, raftfsm.EventFailoverEnd, raftfsm.EventFailoverTimeout:
 		// Clients split these by position: a detail would be read as part of an address.
-		return subject(e)
+		return instanceDetails(e)
 	}
 	if e.Master == "" {
-		return words(e.Node, e.Detail)
+		return joinFields(e.Node, e.Detail)
 	}
-	return words(subject(e), e.Detail)
+	return joinFields(instanceDetails(e), e.Detail)
 }
 
-// subject is Sentinel's "%@": type, name and address, and behind "@" the master of what is no master.
-func subject(e raftfsm.Event) string {
+// instanceDetails is Sentinel's "%@": type, name and address, and behind "@" the master of what is no master.
+func instanceDetails(e raftfsm.Event) string {
 	if e.Role != raftfsm.RoleReplica {
-		return words("master", e.Master, hostPort(e.Instance))
+		return joinFields("master", e.Master, hostPort(e.Instance))
 	}
-	return words("slave", e.Instance.String(), hostPort(e.Instance), "@", e.Master, hostPort(e.MasterAddr))
+	return joinFields("slave", e.Instance.String(), hostPort(e.Instance), "@", e.Master, hostPort(e.MasterAddr))
 }
 
 func hostPort(a raftfsm.Addr) string {
@@ -185,7 +185,7 @@ func hostPort(a raftfsm.Addr) string {
 	return a.Host + " " + strconv.Itoa(int(a.Port))
 }
 
-func words(parts ...string) string {
+func joinFields(parts ...string) string {
 	out := parts[:0]
 	for _, p := range parts {
 		if p != "" {

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// drainLimit is how long a step of a drain is retried while there is no leader, or its outcome is unknown.
-	drainLimit = 30 * time.Second
-	// drainRetry is the pause before a retry.
-	drainRetry = 100 * time.Millisecond
-	// drainFollow is how long a drain waits, after the switch, for the replicas to follow and the switchover to end.
-	drainFollow = 10 * time.Second
+	// drainRetryTimeout is how long a step of a drain is retried while there is no leader, or its outcome is unknown.
+	drainRetryTimeout = 30 * time.Second
+	// drainRetryInterval is the pause before a retry.
+	drainRetryInterval = 100 * time.Millisecond
+	// drainReconfigureTimeout is how long a drain waits, after the switch, for the replicas to follow and the switchover to end.
+	drainReconfigureTimeout = 10 * time.Second
 )
 
 // drainSteps implements [drain.Cluster]. It retries each step, so that a drain survives a change of
@@ -46,13 +46,13 @@ func (d *drainSteps) BeginSwitchover(ctx context.Context, req *sentinelv1.Switch
 
 // ExtendMaintenance implements [drain.Cluster]. All attempts use the same expiry time.
 func (d *drainSteps) ExtendMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error) {
-	until, err := maintenanceEnd(req.GetReason(), req.GetDurationMs())
+	until, err := maintenanceExpiry(req.GetReason(), req.GetDurationMs())
 	if err != nil {
 		return nil, err
 	}
 	var out *sentinelv1.StartMaintenanceResponse
 	err = d.retry(ctx, func(ctx context.Context) (err error) {
-		out, err = d.maintenance.startMaintenance(ctx, req, until, extendExisting)
+		out, err = d.maintenance.start(ctx, req, until, extendExisting)
 		return err
 	})
 	return out, err
@@ -61,21 +61,21 @@ func (d *drainSteps) ExtendMaintenance(ctx context.Context, req *sentinelv1.Star
 // Group returns the master and its replicas that could be promoted; nil where it was removed meanwhile.
 func (d *drainSteps) Group(ctx context.Context, name string) (*raftfsm.Master, []raftfsm.Addr, error) {
 	var m *raftfsm.Master
-	var able []raftfsm.Addr
+	var promotable []raftfsm.Addr
 	err := d.retry(ctx, func(ctx context.Context) error {
-		st, err := d.reader.fresh(ctx)
+		st, err := d.reader.readForChange(ctx)
 		if err != nil {
 			return err
 		}
 		if m, _ = st.Master(name); m != nil {
-			able, err = d.maintenance.promotable(ctx, name)
+			promotable, err = d.maintenance.promotableReplicas(ctx, name)
 		}
 		return err
 	})
 	if apierror.ReasonOf(err) == sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND {
 		return nil, nil, nil
 	}
-	return m, able, err
+	return m, promotable, err
 }
 
 // AwaitSwitchover waits until a switchover has ended, or until drainFollow after its switch: then it only waits for instances that are down.
@@ -85,7 +85,7 @@ func (d *drainSteps) AwaitSwitchover(ctx context.Context, name string, first *se
 	for {
 		changed := d.node.Changed()
 		st := d.node.State()
-		if found := failoversOf(st, name, first.GetOperationId()); len(found) > 0 {
+		if found := findFailovers(st, name, first.GetOperationId()); len(found) > 0 {
 			last = d.reader.view(st).failover(name, found[0].f)
 		} else if st.Index() >= first.GetRevision() {
 			return last, nil // its history was removed with its master
@@ -94,7 +94,7 @@ func (d *drainSteps) AwaitSwitchover(ctx context.Context, name string, first *se
 		case hasEnded(last):
 			return last, nil
 		case last.GetSwitched() && overdue == nil:
-			timer := time.NewTimer(drainFollow)
+			timer := time.NewTimer(drainReconfigureTimeout)
 			defer timer.Stop()
 			overdue = timer.C
 		}
@@ -113,16 +113,16 @@ func (d *drainSteps) AwaitSwitchover(ctx context.Context, name string, first *se
 
 // retry tries again while there is no leader, or no answer.
 func (d *drainSteps) retry(ctx context.Context, try func(context.Context) error) error {
-	limit := time.Now().Add(drainLimit)
+	limit := time.Now().Add(drainRetryTimeout)
 	for {
-		bounded, cancel := bound(ctx)
+		bounded, cancel := withCallDeadline(ctx)
 		err := try(bounded)
 		cancel()
-		if !passing(err) || time.Now().After(limit) {
+		if !isTransient(err) || time.Now().After(limit) {
 			return err
 		}
 		select {
-		case <-time.After(drainRetry):
+		case <-time.After(drainRetryInterval):
 		case <-ctx.Done():
 			return err
 		case <-d.closing:
@@ -131,8 +131,8 @@ func (d *drainSteps) retry(ctx context.Context, try func(context.Context) error)
 	}
 }
 
-// passing reports whether an error is a temporary one, which does not concern the request itself.
-func passing(err error) bool {
+// isTransient reports whether an error is a temporary one, which does not concern the request itself.
+func isTransient(err error) bool {
 	return slices.Contains([]sentinelv1.ErrorReason{
 		sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME,
 		sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT, sentinelv1.ErrorReason_ERROR_REASON_LOADING,

@@ -18,12 +18,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// free is the right that everybody has.
-const free = ""
+// noPermission is the right that everybody has.
+const noPermission = ""
 
-// rights are what a user must be allowed for a call: the command of a Sentinel that does the same, or for what a Sentinel cannot do one
+// requiredCommands are what a user must be allowed for a call: the command of a Sentinel that does the same, or for what a Sentinel cannot do one
 // that an administrator alone is allowed. A call that is not here is refused to everybody but the nodes.
-var rights = map[string]string{
+var requiredCommands = map[string]string{
 	sentinelv1.SentinelService_GetMaster_FullMethodName:    "sentinel|get-master-addr-by-name",
 	sentinelv1.SentinelService_ListMasters_FullMethodName:  "sentinel|masters",
 	sentinelv1.SentinelService_ListReplicas_FullMethodName: "sentinel|replicas",
@@ -73,23 +73,23 @@ var rights = map[string]string{
 	sentinelv1.DiagnoseService_CompareInstances_FullMethodName: "acl|list", // it shows the users of Redis
 	sentinelv1.DiagnoseService_CollectBundle_FullMethodName:    "sentinel|debug",
 
-	healthv1.Health_Check_FullMethodName:                             free,
-	healthv1.Health_List_FullMethodName:                              free,
-	healthv1.Health_Watch_FullMethodName:                             free,
-	"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo":      free,
-	"/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": free,
+	healthv1.Health_Check_FullMethodName:                             noPermission,
+	healthv1.Health_List_FullMethodName:                              noPermission,
+	healthv1.Health_Watch_FullMethodName:                             noPermission,
+	"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo":      noPermission,
+	"/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": noPermission,
 }
 
-// heard are the channels that a user must be allowed to subscribe to for a call, in addition to its right.
-var heard = map[string]string{
+// requiredChannels are the channels that a user must be allowed to subscribe to for a call, in addition to its right.
+var requiredChannels = map[string]string{
 	sentinelv1.SentinelService_WatchMasters_FullMethodName: "+switch-master",
 	sentinelv1.SentinelService_WatchEvents_FullMethodName:  "*",
 }
 
 // May reports whether a user is allowed a call.
 func May(user acl.User, method string) bool {
-	channel, hears := heard[method]
-	return user.May(rights[method]) && (!hears || user.MayHear(channel, channel == "*", raftfsm.Glob))
+	channel, needsChannel := requiredChannels[method]
+	return user.May(requiredCommands[method]) && (!needsChannel || user.MayHear(channel, channel == "*", raftfsm.Glob))
 }
 
 // authorizer authenticates callers and checks their ACL permissions.
@@ -99,30 +99,30 @@ type authorizer struct {
 	fromNode  func(ctx context.Context) bool
 }
 
-// admit lets a call in, and notes whose it is. One without a network peer comes from this process, which has asked already.
-func (au *authorizer) admit(ctx context.Context, method string) (context.Context, error) {
+// authorize lets a call in, and notes whose it is. One without a network peer comes from this process, which has asked already.
+func (au *authorizer) authorize(ctx context.Context, method string) (context.Context, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok || au.fromNode != nil && au.fromNode(ctx) {
 		return ctx, nil
 	}
-	if err := refuseSurplus(p); err != nil {
+	if err := rejectIfOverLimit(p); err != nil {
 		return ctx, err
 	}
-	right, known := rights[method]
-	if known && right == free {
-		return ctx, au.protect(p.Addr)
+	command, known := requiredCommands[method]
+	if known && command == noPermission {
+		return ctx, au.checkProtectedMode(p.Addr)
 	}
-	if right != "info" && !au.access.Await(ctx) {
-		return ctx, usersUnknown()
+	if command != "info" && !au.access.Await(ctx) {
+		return ctx, usersNotLoadedError()
 	}
-	name, password, given := credentials(ctx)
+	name, password, given := basicCredentials(ctx)
 	user := au.access.Users().Default()
 	switch {
 	case given:
 		var in bool
 		if user, in = au.access.Login(ctx, "gRPC", p.Addr.String(), name, password); !in {
 			if !au.access.Known() {
-				return ctx, usersUnknown()
+				return ctx, usersNotLoadedError()
 			}
 			return ctx, apierror.New(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REJECTED,
 				"authentication failed for user %s: wrong password, or the user does not exist or is disabled", apierror.Echo(name))
@@ -131,35 +131,35 @@ func (au *authorizer) admit(ctx context.Context, method string) (context.Context
 		return ctx, apierror.New(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REQUIRED,
 			"authentication required: provide a password, and a user name unless you use the default user")
 	}
-	if err := au.protect(p.Addr); err != nil {
+	if err := au.checkProtectedMode(p.Addr); err != nil {
 		return ctx, err
 	}
 	if !known || !May(user, method) {
-		wanted := strings.ReplaceAll(right, "|", " ")
-		if channel, hears := heard[method]; hears {
+		wanted := strings.ReplaceAll(command, "|", " ")
+		if channel, needsChannel := requiredChannels[method]; needsChannel {
 			wanted += " and to access channel &" + channel
 		}
 		return ctx, apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED,
 			"permission denied: user %s needs the ACL permission to run %s", apierror.Echo(user.Name), wanted)
 	}
-	ctx = context.WithValue(ctx, userContext{}, user.Name)
+	ctx = context.WithValue(ctx, userContextKey{}, user.Name)
 	if user.Name != acl.DefaultUser {
 		ctx = WithActor(ctx, Actor(user.Name, p.Addr))
 	}
 	return ctx, nil
 }
 
-// usersUnknown refuses where the node has no state of its cluster yet.
-func usersUnknown() error {
+// usersNotLoadedError refuses where the node has no state of its cluster yet.
+func usersNotLoadedError() error {
 	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_LOADING,
 		"this node has not loaded the cluster's users yet; try again, or try another node")
 }
 
-type userContext struct{}
+type userContextKey struct{}
 
-// still refuses to go on with a call whose user was let in and exists no more, or has lost the right to it.
-func (au *authorizer) still(ctx context.Context, method string) error {
-	name, is := ctx.Value(userContext{}).(string)
+// reauthorize refuses to go on with a call whose user was let in and exists no more, or has lost the right to it.
+func (au *authorizer) reauthorize(ctx context.Context, method string) error {
+	name, is := ctx.Value(userContextKey{}).(string)
 	if !is {
 		return nil
 	}
@@ -169,8 +169,8 @@ func (au *authorizer) still(ctx context.Context, method string) error {
 	return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED, "user %s no longer has permission for this request", apierror.Echo(name))
 }
 
-// protect refuses callers from other machines in protected mode, which applies only while the default user needs no password.
-func (au *authorizer) protect(a net.Addr) error {
+// checkProtectedMode refuses callers from other machines in protected mode, which applies only while the default user needs no password.
+func (au *authorizer) checkProtectedMode(a net.Addr) error {
 	tcp, ok := a.(*net.TCPAddr)
 	if !au.protected || !ok || tcp.IP.IsLoopback() || !au.access.Users().Default().Open() {
 		return nil
@@ -193,8 +193,8 @@ func Actor(user string, a net.Addr) string {
 	return user + "@" + host
 }
 
-// credentials are those of a call, as HTTP's Basic scheme has them.
-func credentials(ctx context.Context) (user, password string, given bool) {
+// basicCredentials are those of a call, as HTTP's Basic scheme has them.
+func basicCredentials(ctx context.Context) (user, password string, given bool) {
 	for _, v := range metadata.ValueFromIncomingContext(ctx, "authorization") {
 		scheme, encoded, _ := strings.Cut(v, " ")
 		if !strings.EqualFold(scheme, "basic") {
@@ -215,7 +215,7 @@ func (au *authorizer) actor(ctx context.Context) string {
 	if named := metadata.ValueFromIncomingContext(ctx, actorKey); len(named) == 1 && au.fromNode != nil && au.fromNode(ctx) {
 		return named[0]
 	}
-	if named, ok := ctx.Value(actorContext{}).(string); ok {
+	if named, ok := ctx.Value(actorContextKey{}).(string); ok {
 		return named
 	}
 	p, ok := peer.FromContext(ctx)
@@ -225,9 +225,9 @@ func (au *authorizer) actor(ctx context.Context) string {
 	return Actor("", p.Addr)
 }
 
-type actorContext struct{}
+type actorContextKey struct{}
 
 // WithActor names who makes a call, for calls by [Server.Direct] on behalf of a client of another protocol.
 func WithActor(ctx context.Context, actor string) context.Context {
-	return context.WithValue(ctx, actorContext{}, actor)
+	return context.WithValue(ctx, actorContextKey{}, actor)
 }

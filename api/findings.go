@@ -13,7 +13,7 @@ func FindingMessage(f doctor.Finding) *sentinelv1.Finding {
 	valid := func(s string) string { return strings.ToValidUTF8(s, "?") } // an instance's words may be any bytes
 	out := &sentinelv1.Finding{
 		Severity: sentinelv1.Severity(f.Severity), Code: f.Code, Subject: f.Subject.String(), NodeId: f.Subject.Node, Master: f.Subject.Master,
-		Instance: address(f.Instance), What: valid(f.What), Text: valid(f.Text), Effect: f.Effect, Why: f.Why, Advice: f.Advice,
+		Instance: addressMessage(f.Instance), What: valid(f.What), Text: valid(f.Text), Effect: f.Effect, Why: f.Why, Advice: f.Advice,
 		Settling: f.Settling, Remembered: f.Remembered,
 	}
 	for _, command := range f.Commands {
@@ -22,8 +22,8 @@ func FindingMessage(f doctor.Finding) *sentinelv1.Finding {
 	return out
 }
 
-// verdictOf returns a list as gRPC has it.
-func verdictOf(l *doctor.List, healthy bool) *sentinelv1.Verdict {
+// verdictMessage returns a list as gRPC has it.
+func verdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	c := l.Count()
 	out := &sentinelv1.Verdict{
 		Headline: l.Headline(healthy), Problems: uint32(c.Problems), Warnings: uint32(c.Warnings), NeedOperator: uint32(c.NeedOperator),
@@ -38,8 +38,8 @@ func verdictOf(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	return out
 }
 
-// listOf returns the list of another node's status, which may be nil. Of a node of v0.10.0 or older it has the problems of nodes.
-func listOf(s *sentinelv1.GetStatusResponse) *doctor.List {
+// findingsFromStatus returns the list of another node's status, which may be nil. Of a node of v0.10.0 or older it has the problems of nodes.
+func findingsFromStatus(s *sentinelv1.GetStatusResponse) *doctor.List {
 	v, l := s.GetVerdict(), &doctor.List{Omitted: map[string]int{}}
 	if v == nil {
 		for _, p := range s.GetProblemDetails() {
