@@ -52,7 +52,8 @@ type adminService struct {
 	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
-// MonitorMaster adds a master that is to be watched.
+// MonitorMaster starts monitoring a master. Repeating the request with the same options changes
+// nothing.
 func (s *adminService) MonitorMaster(ctx context.Context, req *sentinelv1.MonitorMasterRequest) (*sentinelv1.MonitorMasterResponse, error) {
 	monitor, opts, err := parseMonitorRequest(req)
 	if err != nil {
@@ -90,7 +91,8 @@ func (s *adminService) MonitorMaster(ctx context.Context, req *sentinelv1.Monito
 	}, nil
 }
 
-// parseMonitorRequest checks a request, as far as that needs no state, and returns its command and options.
+// parseMonitorRequest validates the parts of a request that do not depend on the state. It returns
+// the command and the options that the new master would have.
 func parseMonitorRequest(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfsm.Options, error) {
 	none, name := raftfsm.Options{}, req.GetName()
 	if len(name) > apierror.MaxEcho {
@@ -132,7 +134,8 @@ func parseMonitorRequest(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monit
 	return m, opts, nil
 }
 
-// parseInstanceAddress parses an address, which must mean the same instance to every node.
+// parseInstanceAddress parses the address of an instance. The address must identify the same
+// instance from every node. what names the field in errors.
 func parseInstanceAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 	addr, err := parseAddress(what, a)
 	if err != nil {
@@ -144,7 +147,8 @@ func parseInstanceAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, err
 	return addr, nil
 }
 
-// checkSameOptions refuses to monitor a master that exists with other options, and names them; the state machine only knows that they differ.
+// checkSameOptions refuses to monitor an existing master again with different options. The state
+// machine would refuse too, but its error does not name the options.
 func checkSameOptions(m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.OptionValue) error {
 	wanted, err := m.Options.With(values)
 	if _, member := m.Instance(a); !member || err != nil || wanted.Equal(m.Options) {
@@ -154,7 +158,7 @@ func checkSameOptions(m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.Opt
 		"master %s already exists with different options (%s); use set to change them", m.Name, describeOptionDiff(m.Options, wanted))
 }
 
-// describeOptionDiff names the options that differ, with both values unless they are secret.
+// describeOptionDiff lists the options that differ, with both values unless the option is secret.
 func describeOptionDiff(have, want raftfsm.Options) string {
 	list := func(o raftfsm.Options) map[string]string {
 		values := map[string]string{}
@@ -178,7 +182,7 @@ func describeOptionDiff(have, want raftfsm.Options) string {
 	return strings.Join(out, "; ")
 }
 
-// UpdateMaster sets options.
+// UpdateMaster changes the options of a master.
 func (s *adminService) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateMasterRequest) (*sentinelv1.UpdateMasterResponse, error) {
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
@@ -193,7 +197,7 @@ func (s *adminService) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateM
 		return nil, err
 	}
 	wanted, err := m.Options.With(values)
-	if err == nil { // what is no option is refused by the state machine, in its words
+	if err == nil { // The state machine refuses invalid options with its own message.
 		if err := s.checkScriptChanges(m.Options, wanted); err != nil {
 			return nil, err
 		}
@@ -220,7 +224,8 @@ func (s *adminService) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateM
 	}, nil
 }
 
-// RemoveMaster stops watching a master. A name that was removed before is no error.
+// RemoveMaster stops monitoring a master. Removing a master that was already removed is not an
+// error.
 func (s *adminService) RemoveMaster(ctx context.Context, req *sentinelv1.RemoveMasterRequest) (*sentinelv1.RemoveMasterResponse, error) {
 	name := req.GetName()
 	base, err := s.reader.readForChange(ctx)
@@ -267,7 +272,9 @@ func revisionAfterUnfence(before, after *raftfsm.State, name string) uint64 {
 	return m.Revision
 }
 
-// awaitUnfenced waits until the instances of a master have the settings again that its fence had changed. It warns of those that do not come to that.
+// awaitUnfenced waits until every instance of the named master has its own min-replicas-to-write
+// value back, which fencing had overwritten. If ctx ends first, it returns a warning for each
+// instance that is still fenced.
 func awaitUnfenced(ctx context.Context, node Node, name string) (warnings []string) {
 	for {
 		changed := node.Changed()
@@ -286,7 +293,7 @@ func awaitUnfenced(ctx context.Context, node Node, name string) (warnings []stri
 	}
 }
 
-// ResetMasters forgets what was learned about the masters whose names match.
+// ResetMasters discards the discovered state of the masters whose names match a glob pattern.
 func (s *adminService) ResetMasters(ctx context.Context, req *sentinelv1.ResetMastersRequest) (*sentinelv1.ResetMastersResponse, error) {
 	pattern := req.GetPattern()
 	if pattern == "" {
@@ -324,7 +331,7 @@ func (s *adminService) ResetMasters(ctx context.Context, req *sentinelv1.ResetMa
 	return resp, nil
 }
 
-// ForgetReplica forgets a replica of a master.
+// ForgetReplica removes a replica from the records of its master.
 func (s *adminService) ForgetReplica(ctx context.Context, req *sentinelv1.ForgetReplicaRequest) (*sentinelv1.ForgetReplicaResponse, error) {
 	addr, err := parseAddress("replica", req.GetAddress())
 	if err != nil {
@@ -359,12 +366,14 @@ func (s *adminService) ForgetReplica(ctx context.Context, req *sentinelv1.Forget
 	return resp, nil
 }
 
-// PauseMaster has the cluster observe a master and not act on it. Pausing again, until another time or for another reason, replaces
-// the pause; but a pause without an end is not given one.
+// PauseMaster pauses a master: the cluster still monitors it, but does not fail it over or
+// reconfigure it. A request with a different expiry or reason replaces an existing pause, except
+// that an indefinite pause cannot be replaced by a timed one.
 func (s *adminService) PauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
 	return RetryStale(func() (*sentinelv1.PauseMasterResponse, error) { return s.pauseMaster(ctx, req) })
 }
 
+// pauseMaster makes one attempt at PauseMaster.
 func (s *adminService) pauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
 	if err := checkText("reason", req.GetReason(), maxReason); err != nil {
 		return nil, err
@@ -381,13 +390,14 @@ func (s *adminService) pauseMaster(ctx context.Context, req *sentinelv1.PauseMas
 		p.UntilMs = time.Now().UnixMilli() + req.GetDurationMs()
 	}
 	if m, ok := base.Master(p.GetName()); ok && hasSamePause(m, p) {
-		// The same pause by another operator is no change.
+		// An identical pause is not a change, even if another operator requested it.
 		return &sentinelv1.PauseMasterResponse{
 			ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: s.reader.view(base).master(m),
 		}, checkRevision(base, m.Name, req.GetExpectedRevision())
 	}
 	if m, ok := base.Master(p.GetName()); ok && m.Pause != nil && m.Pause.UntilMs == 0 && p.GetUntilMs() != 0 {
-		// Nothing is checked when a pause runs out: the reason for this one may still hold then.
+		// A timed pause expires without safety checks, and the reason for the indefinite pause may
+		// still apply then.
 		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED,
 			"master %s is paused indefinitely (%s), and a timed pause would resume it automatically without safety checks; nothing was changed. "+
 				"Resume it first, or pause it without a duration", m.Name, text.Shorten(m.Pause.Reason, maxReason))
@@ -409,7 +419,7 @@ func hasSamePause(m *raftfsm.Master, p *raftlogv1.Pause) bool {
 	return m.Pause != nil && m.Pause.Reason == p.GetReason() && m.Pause.UntilMs == p.GetUntilMs()
 }
 
-// ResumeMaster ends the pause of a master, or settles a held one.
+// ResumeMaster ends the pause or the hold of a master.
 func (s *adminService) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeMasterRequest) (*sentinelv1.ResumeMasterResponse, error) {
 	r := &raftlogv1.Resume{Name: req.GetName(), Enforce: req.GetEnforce()}
 	if req.GetAdopt() != nil {
@@ -444,7 +454,7 @@ func (s *adminService) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeM
 	}, nil
 }
 
-// quorumWarning warns of a quorum that is larger than the number of voters.
+// quorumWarning returns a warning if the master's quorum is larger than the number of voters.
 func quorumWarning(st *raftfsm.State, name string) []string {
 	m, ok := st.Master(name)
 	if !ok || m.Options.Quorum <= st.Voters() {

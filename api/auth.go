@@ -18,11 +18,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// noPermission is the right that everybody has.
+// noPermission marks an RPC that needs neither authentication nor an ACL permission.
 const noPermission = ""
 
-// requiredCommands are what a user must be allowed for a call: the command of a Sentinel that does the same, or for what a Sentinel cannot do one
-// that an administrator alone is allowed. A call that is not here is refused to everybody but the nodes.
+// requiredCommands maps each RPC to the Redis ACL command that the user must be allowed to run.
+// This is the equivalent Sentinel command or, if Redis Sentinel has no equivalent, a command that
+// only an administrator is allowed. An RPC that is not listed is refused to every caller except the
+// nodes.
 var requiredCommands = map[string]string{
 	sentinelv1.SentinelService_GetMaster_FullMethodName:    "sentinel|get-master-addr-by-name",
 	sentinelv1.SentinelService_ListMasters_FullMethodName:  "sentinel|masters",
@@ -65,12 +67,14 @@ var requiredCommands = map[string]string{
 	sentinelv1.ClusterService_TransferLeadership_FullMethodName: "shutdown",
 	sentinelv1.ClusterService_DrainNode_FullMethodName:          "shutdown",
 	sentinelv1.ClusterService_UndrainNode_FullMethodName:        "shutdown",
-	sentinelv1.ClusterService_CreateBackup_FullMethodName:       "shutdown", // it holds the passwords of all masters
-	sentinelv1.ClusterService_RestoreBackup_FullMethodName:      "shutdown",
+	// A backup contains the passwords of all masters.
+	sentinelv1.ClusterService_CreateBackup_FullMethodName:  "shutdown",
+	sentinelv1.ClusterService_RestoreBackup_FullMethodName: "shutdown",
 
-	sentinelv1.DiagnoseService_Diagnose_FullMethodName:         "info",
-	sentinelv1.DiagnoseService_ExamineNode_FullMethodName:      "info",
-	sentinelv1.DiagnoseService_CompareInstances_FullMethodName: "acl|list", // it shows the users of Redis
+	sentinelv1.DiagnoseService_Diagnose_FullMethodName:    "info",
+	sentinelv1.DiagnoseService_ExamineNode_FullMethodName: "info",
+	// The response shows Redis users.
+	sentinelv1.DiagnoseService_CompareInstances_FullMethodName: "acl|list",
 	sentinelv1.DiagnoseService_CollectBundle_FullMethodName:    "sentinel|debug",
 
 	healthv1.Health_Check_FullMethodName:                             noPermission,
@@ -80,13 +84,14 @@ var requiredCommands = map[string]string{
 	"/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": noPermission,
 }
 
-// requiredChannels are the channels that a user must be allowed to subscribe to for a call, in addition to its right.
+// requiredChannels maps an RPC to the Pub/Sub channel that the user must be allowed to access, in
+// addition to the command in requiredCommands.
 var requiredChannels = map[string]string{
 	sentinelv1.SentinelService_WatchMasters_FullMethodName: "+switch-master",
 	sentinelv1.SentinelService_WatchEvents_FullMethodName:  "*",
 }
 
-// May reports whether a user is allowed a call.
+// May reports whether the user has the ACL permissions for an RPC, given by its full method name.
 func May(user acl.User, method string) bool {
 	channel, needsChannel := requiredChannels[method]
 	return user.May(requiredCommands[method]) && (!needsChannel || user.MayHear(channel, channel == "*", raftfsm.Glob))
@@ -99,7 +104,9 @@ type authorizer struct {
 	fromNode  func(ctx context.Context) bool
 }
 
-// authorize lets a call in, and notes whose it is. One without a network peer comes from this process, which has asked already.
+// authorize authenticates the caller of an RPC and checks its permissions. The returned context
+// identifies the user. Calls from other nodes are trusted. So are calls without a network peer,
+// which come from a server in this process that has already authorized its client.
 func (au *authorizer) authorize(ctx context.Context, method string) (context.Context, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok || au.fromNode != nil && au.fromNode(ctx) {
@@ -149,7 +156,7 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 	return ctx, nil
 }
 
-// usersNotLoadedError refuses where the node has no state of its cluster yet.
+// usersNotLoadedError is returned while the node does not have its cluster's state yet.
 func usersNotLoadedError() error {
 	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_LOADING,
 		"this node has not loaded the cluster's users yet; try again, or try another node")
@@ -157,7 +164,8 @@ func usersNotLoadedError() error {
 
 type userContextKey struct{}
 
-// reauthorize refuses to go on with a call whose user was let in and exists no more, or has lost the right to it.
+// reauthorize returns an error if the user that authorize accepted has since been removed, or has
+// lost the permission for the RPC.
 func (au *authorizer) reauthorize(ctx context.Context, method string) error {
 	name, is := ctx.Value(userContextKey{}).(string)
 	if !is {
@@ -169,7 +177,8 @@ func (au *authorizer) reauthorize(ctx context.Context, method string) error {
 	return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED, "user %s no longer has permission for this request", apierror.Echo(name))
 }
 
-// checkProtectedMode refuses callers from other machines in protected mode, which applies only while the default user needs no password.
+// checkProtectedMode refuses non-loopback clients in protected mode. Protected mode applies only
+// while the default user needs no password.
 func (au *authorizer) checkProtectedMode(a net.Addr) error {
 	tcp, ok := a.(*net.TCPAddr)
 	if !au.protected || !ok || tcp.IP.IsLoopback() || !au.access.Users().Default().Open() {
@@ -181,7 +190,8 @@ func (au *authorizer) checkProtectedMode(a net.Addr) error {
 			"Set protected-mode no only if every host that can reach this port is trusted to change the cluster", tcp.IP)
 }
 
-// Actor names who made a call, as events and history show it: the user, if it is not the default one, and the address.
+// Actor formats a caller as events and the failover history show it: "user@host", or only the host
+// for the default user.
 func Actor(user string, a net.Addr) string {
 	host := a.String()
 	if tcp, ok := a.(*net.TCPAddr); ok {
@@ -193,7 +203,8 @@ func Actor(user string, a net.Addr) string {
 	return user + "@" + host
 }
 
-// basicCredentials are those of a call, as HTTP's Basic scheme has them.
+// basicCredentials returns the HTTP Basic credentials in the metadata of a call. If they cannot be
+// decoded, user and password are empty but given is true.
 func basicCredentials(ctx context.Context) (user, password string, given bool) {
 	for _, v := range metadata.ValueFromIncomingContext(ctx, "authorization") {
 		scheme, encoded, _ := strings.Cut(v, " ")
@@ -210,7 +221,8 @@ func basicCredentials(ctx context.Context) (user, password string, given bool) {
 	return "", "", false
 }
 
-// actor is who made a call. For a call that another node passed on, it is whom that node names.
+// actor returns the caller to record for a request. For a request that another node forwarded, this
+// is the original caller as reported by that node.
 func (au *authorizer) actor(ctx context.Context) string {
 	if named := metadata.ValueFromIncomingContext(ctx, actorKey); len(named) == 1 && au.fromNode != nil && au.fromNode(ctx) {
 		return named[0]
@@ -227,7 +239,8 @@ func (au *authorizer) actor(ctx context.Context) string {
 
 type actorContextKey struct{}
 
-// WithActor names who makes a call, for calls by [Server.Direct] on behalf of a client of another protocol.
+// WithActor sets the caller to record for a request that is made through [Server.Direct] on behalf
+// of a client of another protocol.
 func WithActor(ctx context.Context, actor string) context.Context {
 	return context.WithValue(ctx, actorContextKey{}, actor)
 }

@@ -25,12 +25,13 @@ import (
 )
 
 const (
-	// backupChunkSize is how much of a backup one message holds, and maxPiece how much one may.
+	// backupChunkSize is the number of backup bytes that are sent in one message. maxChunkSize is
+	// the largest chunk that is accepted.
 	backupChunkSize = 256 << 10
 	maxChunkSize    = 1 << 20
 )
 
-// CreateBackup streams the state, as a backup that can be restored.
+// CreateBackup streams a backup of the replicated state.
 func (s *clusterService) CreateBackup(req *sentinelv1.CreateBackupRequest, stream grpc.ServerStreamingServer[sentinelv1.CreateBackupResponse]) error {
 	st, age, err := s.reader.read(stream.Context(), req.GetConsistency())
 	if err != nil {
@@ -53,7 +54,7 @@ func (s *clusterService) CreateBackup(req *sentinelv1.CreateBackupRequest, strea
 	return nil
 }
 
-// chunkWriter sends what is written in messages of about [backupChunkSize].
+// chunkWriter buffers writes and sends them in chunks of about [backupChunkSize].
 type chunkWriter struct {
 	buf  []byte
 	send func([]byte) error
@@ -76,8 +77,8 @@ func (p *chunkWriter) flush() error {
 	return err
 }
 
-// RestoreBackup replaces the state by that of a backup. The leader proposes it: a command that another node passes on to the leader
-// must be smaller than a backup can be.
+// RestoreBackup replaces the state with a backup. A follower forwards the request instead of
+// proposing the command itself, because a backup can exceed the size limit of forwarded commands.
 func (s *clusterService) RestoreBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) error {
 	req, err := receiveBackup(stream)
 	if err != nil {
@@ -96,7 +97,8 @@ func (s *clusterService) RestoreBackup(stream grpc.ClientStreamingServer[sentine
 	return stream.SendAndClose(out)
 }
 
-// receiveBackup returns the first message, with the data of all messages.
+// receiveBackup reads the whole stream. It returns the first message with the data of all messages
+// concatenated.
 func receiveBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) (*sentinelv1.RestoreBackupRequest, error) {
 	var req *sentinelv1.RestoreBackupRequest
 	for {
@@ -121,7 +123,7 @@ func receiveBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupReq
 	}
 }
 
-// forwardRestore passes a backup on to the leader.
+// forwardRestore streams a restore request to the leader and returns the leader's response.
 func (s *clusterService) forwardRestore(ctx context.Context, req *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
 	conn, out, err := s.forwarder.connectToLeader(ctx, true)
 	if err != nil {
@@ -134,7 +136,7 @@ func (s *clusterService) forwardRestore(ctx context.Context, req *sentinelv1.Res
 	for part := range slices.Chunk(req.GetData(), backupChunkSize) {
 		err := stream.Send(&sentinelv1.RestoreBackupRequest{Replace: req.GetReplace(), ValidateOnly: req.GetValidateOnly(), Data: part})
 		if err != nil {
-			break // the answer says why
+			break // CloseAndRecv returns the cause.
 		}
 	}
 	resp, err := stream.CloseAndRecv()
@@ -144,7 +146,8 @@ func (s *clusterService) forwardRestore(ctx context.Context, req *sentinelv1.Res
 	return resp, nil
 }
 
-// restoreAsLeader restores a backup on the leader.
+// restoreAsLeader validates a backup and commits its restore. Unless the request asks to replace
+// the state, repeating a restore that has already been applied changes nothing.
 func (s *clusterService) restoreAsLeader(ctx context.Context, req *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
 	b, err := raftfsm.ReadBackup(bytes.NewReader(req.GetData()))
 	if errors.Is(err, raftfsm.ErrTooNew) {
@@ -161,7 +164,8 @@ func (s *clusterService) restoreAsLeader(ctx context.Context, req *sentinelv1.Re
 	if !req.GetReplace() && base.Cluster().PublicID == clusterID && hasAllMasters(base, b.State) {
 		return restoreResponse(base, base.Index(), b.State), nil
 	}
-	if req.GetReplace() || base.Cluster().PublicID == clusterID { // the same backup is restored once more
+	// Restoring the same backup again must still produce a new cluster ID.
+	if req.GetReplace() || base.Cluster().PublicID == clusterID {
 		clusterID = restoredClusterID(base.Cluster().ID, req.GetData(), rand.Text())
 	}
 	restore, err := b.Restore(clusterID, req.GetReplace())
@@ -196,10 +200,13 @@ func (s *clusterService) restoreAsLeader(ctx context.Context, req *sentinelv1.Re
 	return resp, nil
 }
 
-// inheritFenceLevel is the feature level from which masters that a backup has, too, keep what their instances are still to get back.
+// inheritFenceLevel is the feature level from which a master that is also in the backup keeps its
+// record of the instance settings that fencing has overwritten.
 const inheritFenceLevel = 9
 
-// awaitUnfencedForRestore waits until the instances that a restore forgets have the settings again that a fence had changed. Nobody would change them later.
+// awaitUnfencedForRestore waits until fencing has been undone on the instances whose original
+// settings the restore would forget. It refuses the restore if an instance is still fenced, because
+// nothing would reset that instance afterwards.
 func awaitUnfencedForRestore(ctx context.Context, node Node, now, backup *raftfsm.State) error {
 	ctx, cancel := preflight.WithTimeout(ctx)
 	defer cancel()
@@ -221,16 +228,17 @@ func restoreResponse(st *raftfsm.State, revision uint64, from *raftfsm.State) *s
 	}
 }
 
-// restoredClusterID is the public id of a cluster after a restore. It is made from the cluster and the backup, so that a caller who
-// does not know whether the restore was made can repeat it. A nonce, "" for none, makes it a different id.
+// restoredClusterID returns the public cluster ID after a restore. The ID is derived from the
+// cluster and the backup, so a caller can safely repeat a restore whose outcome is unknown. A
+// non-empty nonce produces a different ID.
 func restoredClusterID(cluster string, backup []byte, nonce string) string {
 	h := sha256.New()
-	_, _ = fmt.Fprintf(h, "%s\x00%s\x00", cluster, nonce) // a hash takes everything
+	_, _ = fmt.Fprintf(h, "%s\x00%s\x00", cluster, nonce) // Writing to a hash never fails.
 	_, _ = h.Write(backup)
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// hasAllMasters reports whether a state has every master of another one.
+// hasAllMasters reports whether st has a master for every master name in other.
 func hasAllMasters(st, other *raftfsm.State) bool {
 	for m := range other.Masters() {
 		if _, ok := st.Master(m.Name); !ok {

@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// BundleFile is a file of a bug report.
+// BundleFile is one file of a bug report.
 type BundleFile struct {
 	Name  string
 	Write func(w io.Writer) error
@@ -25,7 +25,8 @@ type bundleWriter struct {
 	reporter *statusReporter
 }
 
-// BundleFiles are the files of a bug report that the API can write: what this node would answer now, without secrets.
+// BundleFiles returns files with this node's view of the status, nodes, masters, failovers and
+// events. They contain no secrets.
 func (b *bundleWriter) BundleFiles() []BundleFile {
 	st := b.node.State()
 	return []BundleFile{
@@ -41,7 +42,7 @@ func (b *bundleWriter) BundleFiles() []BundleFile {
 	}
 }
 
-// writeList writes messages as one document, a line for each.
+// writeList writes a JSON object that has the items as an array under key, one item per line.
 func writeList(w io.Writer, st *raftfsm.State, key string, items iter.Seq[proto.Message]) error {
 	if _, err := fmt.Fprintf(w, "{\"cluster_id\":%q,\"revision\":%d,%q:[", st.Cluster().PublicID, st.Index(), key); err != nil {
 		return err
@@ -57,7 +58,7 @@ func writeList(w io.Writer, st *raftfsm.State, key string, items iter.Seq[proto.
 	return err
 }
 
-// asMessages turns what there is into messages.
+// asMessages applies convert to each item of a sequence.
 func asMessages[In any, Out proto.Message](items iter.Seq[In], convert func(In) Out) iter.Seq[proto.Message] {
 	return func(yield func(proto.Message) bool) {
 		for item := range items {

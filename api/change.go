@@ -15,23 +15,23 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// change is a change of the replicated state. The state machine first tries it on a fresh state, so that what it refuses and what
-// changes nothing never enters the log. Only then is it proposed.
+// change is a requested change of the replicated state. See [committer.commit].
 type change struct {
 	command *raftlogv1.Command
-	// master of the master that it changes; "" for several.
+	// master is the name of the affected master, or "" if the change is not about a single master.
 	master string
-	// expectedRevision is the master's revision that the caller saw; 0 = any.
+	// expectedRevision is the revision that the master must have. Zero accepts any revision.
 	expectedRevision uint64
 	validateOnly     bool
-	// preflight asks the Redis instances, where the change would take effect. It may complete the command.
+	// preflight, if set, runs additional checks, usually against the Redis instances. It is called
+	// only if the command would change the state, and it may modify the command.
 	preflight func(ctx context.Context, st *raftfsm.State) error
-	// rebase, if set, returns the revision that replaces expected after the preflight. It is for a
-	// preflight that waits for changes to the master.
+	// rebase, if set, returns the revision that replaces expectedRevision after the preflight. It
+	// is for a preflight that waits for changes to the master.
 	rebase func() uint64
 }
 
-// commitResult is what became of a change that was made, or was not needed.
+// commitResult is the result of a change that was applied, validated or found to be unnecessary.
 type commitResult struct {
 	st      *raftfsm.State
 	index   uint64
@@ -48,7 +48,11 @@ type committer struct {
 	auth     *authorizer
 }
 
-// commit makes a change. base is the state that a linearizable read returned.
+// commit applies a change. base must come from a linearizable read.
+//
+// The command is first tried on base, so a command that the state machine refuses or that changes
+// nothing never enters the log. Then the preflight runs and the command is proposed. With
+// validateOnly, nothing is proposed and the result has the state that the command would produce.
 func (cm *committer) commit(ctx context.Context, base *raftfsm.State, c change) (commitResult, error) {
 	if err := checkRevision(base, c.master, c.expectedRevision); err != nil {
 		return commitResult{}, err
@@ -73,7 +77,8 @@ func (cm *committer) commit(ctx context.Context, base *raftfsm.State, c change) 
 	if c.rebase != nil && c.expectedRevision != 0 {
 		c.expectedRevision = c.rebase()
 	}
-	// The precondition is added to a copy, because lookAgain tries the command on a later state.
+	// The precondition is added to a copy, because resolveFailedProposal tries the command on a
+	// later state.
 	res, err := cm.node.Propose(ctx, &raftlogv1.Command{
 		Header: c.command.GetHeader(), Op: c.command.GetOp(), Precondition: base.PreconditionFor(c.command, c.master, c.expectedRevision),
 	})
@@ -100,8 +105,9 @@ func RetryStale[R any](attempt func() (R, error)) (R, error) {
 	}
 }
 
-// resolveFailedProposal finds out whether a change was made whose proposal failed, as it may when the leader is lost meanwhile: it was where
-// the next leader's state is as the change wanted it. Nothing is proposed again.
+// resolveFailedProposal handles the error of a proposal. If the outcome is unknown, for example
+// because the leader was lost, it reads the state again and reports success if the command would no
+// longer change anything. It never proposes the command again.
 func (cm *committer) resolveFailedProposal(ctx context.Context, c change, failed error) (commitResult, error) {
 	if cm.classify(failed) == FailureUnknownOutcome {
 		if st, err := cm.node.Read(ctx); err == nil {
@@ -113,7 +119,8 @@ func (cm *committer) resolveFailedProposal(ctx context.Context, c change, failed
 	return commitResult{}, cm.errs.changeError(failed)
 }
 
-// checkRevision refuses a change whose master has another revision than the caller saw.
+// checkRevision returns an error unless the named master has the expected revision. It checks
+// nothing if expected is 0 or name is empty.
 func checkRevision(st *raftfsm.State, name string, expected uint64) error {
 	if expected == 0 || name == "" {
 		return nil
@@ -129,7 +136,8 @@ func checkRevision(st *raftfsm.State, name string, expected uint64) error {
 	return nil
 }
 
-// masterAfter is the master after a change; nil where it was removed meanwhile.
+// masterAfter returns the named master in the state after a change, or nil if the master has been
+// removed in the meantime.
 func (cm *committer) masterAfter(o commitResult, name string) *sentinelv1.Master {
 	m, ok := o.st.Master(name)
 	if !ok {
@@ -138,14 +146,16 @@ func (cm *committer) masterAfter(o commitResult, name string) *sentinelv1.Master
 	return cm.reader.view(o.st).master(m)
 }
 
-// logChange logs a change and who made it.
+// logChange logs a change with its actor. It logs nothing for a dry run or if nothing changed.
 func (cm *committer) logChange(ctx context.Context, action, master string, o commitResult, validate bool) {
 	if o.changed && !validate {
 		cm.log.Info("change applied", "change", action, "master", master, "actor", cm.auth.actor(ctx), "index", o.index)
 	}
 }
 
-// checkText refuses text that could break a line of a log or of a protocol, or turn one round.
+// checkText refuses a value that is longer than limit bytes, or that contains control or
+// bidirectional formatting characters. Such characters could break or reorder a line of a log or a
+// protocol.
 func checkText(field, value string, limit int) error {
 	if len(value) > limit {
 		return apierror.Invalid("%s: the value is %d bytes long; the limit is %d", field, len(value), limit)

@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// RoleMessage returns the role as gRPC messages have it.
+// RoleMessage converts the role of a node to the protobuf enum.
 func RoleMessage(s NodeStatus) sentinelv1.NodeRole { return nodeRoles[s.Role] }
 
 var nodeRoles = map[string]sentinelv1.NodeRole{
@@ -39,7 +39,8 @@ type clusterService struct {
 	reporter  *statusReporter
 }
 
-// leaderContacts are the leader's contacts with the members; nil where no leader answers, or none is to be asked.
+// leaderContacts returns the leader's contact with each member, by Raft ID. On a follower it
+// queries the leader, and returns nil if the leader does not respond or the consistency is LOCAL.
 func (s *clusterService) leaderContacts(ctx context.Context, c sentinelv1.Consistency) map[string]Contact {
 	if s.node.Status().Role == RoleLeader {
 		return s.node.Contacts()
@@ -56,7 +57,8 @@ func (s *clusterService) leaderContacts(ctx context.Context, c sentinelv1.Consis
 	})
 }
 
-// ContactsOf reads the leader's contacts from its answer; nil where the answer has none.
+// ContactsOf extracts the contacts, by Raft ID, from the leader's ListNodes response. It returns
+// nil if the response has none.
 func ContactsOf(nodes []*sentinelv1.Node, now time.Time) map[string]Contact {
 	var out map[string]Contact
 	for _, n := range nodes {
@@ -75,7 +77,7 @@ func ContactsOf(nodes []*sentinelv1.Node, now time.Time) map[string]Contact {
 	return out
 }
 
-// findMember finds a member by its node id or Raft id.
+// findMember finds a member by its node ID or Raft ID.
 func findMember(st *raftfsm.State, name string) (raftfsm.Server, bool) {
 	for _, v := range st.Servers() {
 		if v.ID == name || st.NodeName(v.ID) == name {
@@ -89,7 +91,7 @@ func nodeNotFound(name string) *apierror.Error {
 	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_NODE_NOT_FOUND, "no member named %s", apierror.Echo(name))
 }
 
-// RemoveNode takes a member out of the cluster.
+// RemoveNode removes a member from the cluster. It runs on the leader.
 func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveNodeRequest) (*sentinelv1.RemoveNodeResponse, error) {
 	if req.GetNode() == "" {
 		return nil, apierror.Invalid("node: a node id or Raft id is required")
@@ -115,7 +117,8 @@ func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveN
 		return out, nil
 	}
 	if err := s.node.RemoveNode(ctx, v.ID, may); err != nil {
-		if refused, ok := errors.AsType[*apierror.Error](err); ok { // because of another removal meanwhile
+		// A concurrent removal made the check fail.
+		if refused, ok := errors.AsType[*apierror.Error](err); ok {
 			return nil, refused
 		}
 		return nil, s.errs.changeError(err)
@@ -125,7 +128,8 @@ func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveN
 	return out, nil
 }
 
-// checkRemoveNode refuses to remove a member without which the others could not elect a leader, or fail over a master.
+// checkRemoveNode refuses to remove the only voter. Unless force is set, it also refuses if fewer
+// voters would remain than the quorum of some master.
 func checkRemoveNode(st *raftfsm.State, id string, force bool) error {
 	if st.IsVoter(id) && st.Voters() == 1 {
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
@@ -139,7 +143,8 @@ func checkRemoveNode(st *raftfsm.State, id string, force bool) error {
 	return nil
 }
 
-// TransferLeadership hands leadership to a voter. Naming the present leader changes nothing.
+// TransferLeadership transfers leadership to the named voter, or to any suitable voter if none is
+// named. Naming the current leader changes nothing.
 func (s *clusterService) TransferLeadership(ctx context.Context, req *sentinelv1.TransferLeadershipRequest) (*sentinelv1.TransferLeadershipResponse, error) {
 	st, err := s.reader.readForChange(ctx)
 	if err != nil {

@@ -14,14 +14,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// view turns one state into messages. Secrets stay behind: what is not named here does not come out.
+// view converts one state to protobuf messages. It copies each field explicitly and never copies a
+// secret.
 type view struct {
 	st *raftfsm.State
-	// fleet adds what this node sees; nil for the replicated state alone.
+	// fleet adds this node's observations. If it is nil, messages show only the replicated state.
 	fleet Fleet
 	now   time.Time
 }
 
+// addressMessage converts an address. The zero address becomes nil.
 func addressMessage(a raftfsm.Addr) *sentinelv1.Address {
 	if a.IsZero() {
 		return nil
@@ -29,7 +31,7 @@ func addressMessage(a raftfsm.Addr) *sentinelv1.Address {
 	return &sentinelv1.Address{Host: a.Host, Port: uint32(a.Port)}
 }
 
-// parseAddress reads a required address; what names it in the error.
+// parseAddress validates a required address. what names the field in errors.
 func parseAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 	if a == nil {
 		return raftfsm.Addr{}, apierror.Invalid("%s: an address is required", what)
@@ -47,6 +49,7 @@ func parseAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 	return addr, nil
 }
 
+// timestampMessage converts Unix milliseconds. Zero becomes nil.
 func timestampMessage(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {
 		return nil
@@ -54,7 +57,7 @@ func timestampMessage(ms int64) *timestamppb.Timestamp {
 	return timestamppb.New(time.UnixMilli(ms))
 }
 
-// ageMs is an age in milliseconds; -1 for never.
+// ageMs returns the milliseconds since at, or -1 if at is zero.
 func ageMs(now, at time.Time) int64 {
 	if at.IsZero() {
 		return -1
@@ -84,7 +87,8 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 	return out
 }
 
-// status is the worst that is known of the committed master: by the cluster, then by this node.
+// status returns the most severe status of the recorded master, according to the replicated votes
+// and this node's own observation.
 func (v view) status(m *raftfsm.Master) sentinelv1.MasterStatus {
 	in, _ := m.Instance(m.Address)
 	seen := v.observe(m.Address)
@@ -101,7 +105,8 @@ func (v view) status(m *raftfsm.Master) sentinelv1.MasterStatus {
 	return sentinelv1.MasterStatus_MASTER_STATUS_OK
 }
 
-// observe is what this node sees of an instance; zero where it does not probe it.
+// observe returns this node's latest observation of an instance, or the zero value if the node does
+// not probe the instance.
 func (v view) observe(a raftfsm.Addr) Observation {
 	if v.fleet == nil {
 		return Observation{}
@@ -110,7 +115,7 @@ func (v view) observe(a raftfsm.Addr) Observation {
 	return o
 }
 
-// hasAuthVote reports whether a node has voted that an instance rejects its password.
+// hasAuthVote reports whether any node has reported an authentication failure on the instance.
 func hasAuthVote(m *raftfsm.Master, a raftfsm.Addr) bool {
 	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == a && v.Cause == raftfsm.CauseAuth })
 }
@@ -135,6 +140,8 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 	return out
 }
 
+// observation returns this node's observation of an instance of m, including the replication lag of
+// a replica. It returns nil if the node does not probe the instance.
 func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observation {
 	if v.fleet == nil {
 		return nil
@@ -169,13 +176,16 @@ func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observa
 	}
 	out.LinkUp, out.LinkDownMs = o.Info.MasterLinkUp, linkDownMs(o.Info)
 	if owner, ours := v.st.Owner(follows); ours && (owner.Name != m.Name || follows != m.Address) {
-		return out // it is not behind this master: its offset grows from another's
+		// It replicates from another known instance, so its lag behind this master is unknown.
+		return out
 	}
 	master, _ := v.fleet.Observe(m.Address)
 	out.LagBytes = Lag(a, master, o, v.now)
 	return out
 }
 
+// linkDownMs returns how long a replica's link to its master has been down: 0 if the link is up,
+// and -1 if Redis reports no duration.
 func linkDownMs(in *detector.Info) int64 {
 	switch {
 	case in.MasterLinkUp:
@@ -211,7 +221,8 @@ func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover 
 	return out
 }
 
-// lossBytes are nil where nothing is known of them.
+// lossBytes returns the size of the lost writes, or nil if neither the size nor a lower bound is
+// known.
 func lossBytes(l raftfsm.Loss) *int64 {
 	if l.Kind != raftfsm.LossExact && l.Kind != raftfsm.LossLowerBound {
 		return nil
@@ -250,7 +261,7 @@ func (v view) cursor(c raftfsm.Cursor) *sentinelv1.EventCursor {
 	return &sentinelv1.EventCursor{ClusterId: v.st.Cluster().PublicID, Index: c.Index, Ordinal: c.Ordinal}
 }
 
-// node is a member. contacts are the leader's; nil where they are not known.
+// node converts a member. contacts are the leader's contacts, or nil if they are unknown.
 func (v view) node(s raftfsm.Server, status NodeStatus, contacts map[string]Contact) *sentinelv1.Node {
 	out := &sentinelv1.Node{
 		RaftId: s.ID, Voter: s.Voter, Leader: s.ID == status.LeaderID, Self: s.ID == status.RaftID,

@@ -13,11 +13,14 @@ import (
 
 func isCrashAfter(v *raftlogv1.OptionValue) bool { return v.GetName() == raftfsm.CrashAfterOption }
 
-// applyDefaultCrashAfter writes the default of crash-after-milliseconds into the entry of a new master, and returns the state to try the entry on. A master with an
-// epoch or replicas comes from another control plane and gets none. Neither does one of a cluster that does not know the option.
+// applyDefaultCrashAfter adds the default crash-after-milliseconds to the command for a new master,
+// and returns the state on which to try the command. No default is added if the cluster does not
+// support the option, or if the master has an epoch or replicas, which means that it is imported
+// from another control plane.
 func (s *adminService) applyDefaultCrashAfter(ctx context.Context, st *raftfsm.State, m *raftlogv1.Monitor, o raftfsm.Options) *raftfsm.State {
 	named := slices.ContainsFunc(m.GetOptions(), isCrashAfter)
-	if named && o.CrashAfter == 0 && st.FeatureLevel() < raftfsm.CrashAfterLevel { // 0 is what it has there
+	// At this level the option is unsupported and always 0.
+	if named && o.CrashAfter == 0 && st.FeatureLevel() < raftfsm.CrashAfterLevel {
 		m.Options = slices.DeleteFunc(m.Options, isCrashAfter)
 	}
 	after := o.CrashAfterOfNew()
@@ -32,7 +35,9 @@ func (s *adminService) applyDefaultCrashAfter(ctx context.Context, st *raftfsm.S
 	return st
 }
 
-// awaitLevel waits a moment for a feature level that no node is known to lack: a cluster takes changes a little before it has its level.
+// awaitLevel waits up to levelWait for the cluster to reach a feature level, and returns the latest
+// state. It returns immediately if a node is known not to support the level. The wait is needed
+// because a cluster accepts changes shortly before it has raised its level.
 func (s *adminService) awaitLevel(ctx context.Context, st *raftfsm.State, level uint32) *raftfsm.State {
 	ctx, cancel := context.WithTimeout(ctx, s.levelWait)
 	defer cancel()
@@ -52,7 +57,9 @@ func (s *adminService) awaitLevel(ctx context.Context, st *raftfsm.State, level 
 	}
 }
 
-// crashAfterWarning tells somebody who raises down-after above its default, and does not name crash-after-milliseconds, that a crash counts as soon as before.
+// crashAfterWarning returns a warning if an update raises down-after-milliseconds above its default
+// without setting crash-after-milliseconds. A crash is then still detected after the shorter time,
+// which the operator may not expect.
 func crashAfterWarning(m *raftfsm.Master, wanted raftfsm.Options, values []*raftlogv1.OptionValue) []string {
 	raised := !m.Options.Patient() && wanted.Patient()
 	crashIsFaster := wanted.CrashAfter != 0 && wanted.CrashAfter < wanted.DownAfter

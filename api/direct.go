@@ -15,11 +15,16 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Direct is a connection to s inside this process, for the other wires: the same interceptors and services, unary calls and answers by
-// streams. A call without a network peer is this process's own: its wire has checked who asks. With a peer and an "authorization" in the
-// incoming metadata of its context, a call is checked as one by gRPC is.
+// Direct returns an in-process connection to the services, for the servers of other protocols. It
+// runs the same interceptors as a network connection, and supports unary and server-streaming
+// calls.
+//
+// A call without a network peer in its context is trusted, so the calling server must authorize its
+// own client. A call with a peer is authorized like a gRPC call, using the "authorization" value in
+// the incoming metadata.
 func (s *Server) Direct() grpc.ClientConnInterface { return directConn{s} }
 
+// directConn implements [grpc.ClientConnInterface] by calling the handlers directly.
 type directConn struct{ s *Server }
 
 // service is a gRPC service with its implementation.
@@ -37,7 +42,7 @@ func (d directConn) services() [3]service {
 	}
 }
 
-// Invoke calls a method of the services in this goroutine.
+// Invoke runs a unary method in the caller's goroutine.
 func (d directConn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	for _, desc := range d.services() {
@@ -62,7 +67,8 @@ func (d directConn) invoke(ctx context.Context, impl any, m grpc.MethodDesc, arg
 	return nil
 }
 
-// NewStream calls a method that answers by a stream, in a goroutine that ends with ctx.
+// NewStream returns a stream for a server-streaming method. The method runs in a goroutine that
+// CloseSend starts and that exits when ctx ends.
 func (d directConn) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	for _, desc := range d.services() {
@@ -78,14 +84,14 @@ func (d directConn) NewStream(ctx context.Context, _ *grpc.StreamDesc, method st
 	return nil, status.Errorf(codes.Unimplemented, "method %s is unknown or uses client streaming", method)
 }
 
-// directStream is the caller's end of a stream.
+// directStream is the client side of an in-process stream.
 type directStream struct {
-	grpc.ClientStream // headers and trailers, which nobody has here
+	grpc.ClientStream // The embedded stream is nil. Headers and trailers are not supported.
 	ctx               context.Context
 	call              func(grpc.ServerStream) error
 	request           proto.Message
-	responses         chan any // closed at the end
-	err               error    // read after that
+	responses         chan any // Closed when the method returns.
+	err               error    // The method's result, valid once responses is closed.
 }
 
 func (s *directStream) Context() context.Context { return s.ctx }
@@ -103,7 +109,8 @@ func (s *directStream) CloseSend() error {
 	return nil
 }
 
-// RecvMsg waits for the method, which ends when ctx does.
+// RecvMsg waits for the next response. It does not check ctx, because the method returns when ctx
+// ends.
 func (s *directStream) RecvMsg(m any) error {
 	answer, more := <-s.responses
 	if !more {
@@ -117,7 +124,7 @@ func (s *directStream) RecvMsg(m any) error {
 	return nil
 }
 
-// directServerStream is the method's end of the stream.
+// directServerStream is the server side of an in-process stream.
 type directServerStream struct {
 	grpc.ServerStream
 	*directStream

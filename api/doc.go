@@ -1,3 +1,7 @@
-// Package api is what a caller may do, by whatever protocol: the gRPC services, the errors for refusals, and the hub that
-// sends changes to watchers. It decides nothing: it reads the replicated state and proposes commands.
+// Package api implements the sentinel.v1 gRPC services. The Sentinel protocol and the HTTP server
+// call the same services in-process, so all protocols share one set of operations and errors.
+//
+// The services validate requests, read the replicated state, propose commands and send changes to
+// watchers. Checks against Redis instances are in package preflight, and the steps of a host drain
+// are in package drain.
 package api

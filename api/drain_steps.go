@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	// drainRetryTimeout is how long a step of a drain is retried while there is no leader, or its outcome is unknown.
+	// drainRetryTimeout is how long one step of a drain is retried after transient errors.
 	drainRetryTimeout = 30 * time.Second
-	// drainRetryInterval is the pause before a retry.
+	// drainRetryInterval is the delay before a retry.
 	drainRetryInterval = 100 * time.Millisecond
-	// drainReconfigureTimeout is how long a drain waits, after the switch, for the replicas to follow and the switchover to end.
+	// drainReconfigureTimeout is how long a drain waits, after the master has switched, for the
+	// replicas to be reconfigured and the switchover to finish.
 	drainReconfigureTimeout = 10 * time.Second
 )
 
@@ -58,7 +59,7 @@ func (d *drainSteps) ExtendMaintenance(ctx context.Context, req *sentinelv1.Star
 	return out, err
 }
 
-// Group returns the master and its replicas that could be promoted; nil where it was removed meanwhile.
+// Group implements [drain.Cluster].
 func (d *drainSteps) Group(ctx context.Context, name string) (*raftfsm.Master, []raftfsm.Addr, error) {
 	var m *raftfsm.Master
 	var promotable []raftfsm.Addr
@@ -78,7 +79,9 @@ func (d *drainSteps) Group(ctx context.Context, name string) (*raftfsm.Master, [
 	return m, promotable, err
 }
 
-// AwaitSwitchover waits until a switchover has ended, or until drainFollow after its switch: then it only waits for instances that are down.
+// AwaitSwitchover implements [drain.Cluster]. It waits until the switchover has finished, but at
+// most drainReconfigureTimeout after the master has switched. By then the switchover is only
+// waiting for instances that are down.
 func (d *drainSteps) AwaitSwitchover(ctx context.Context, name string, first *sentinelv1.SwitchoverMasterResponse) (*sentinelv1.Failover, error) {
 	last := first.GetFailover()
 	var overdue <-chan time.Time
@@ -88,7 +91,7 @@ func (d *drainSteps) AwaitSwitchover(ctx context.Context, name string, first *se
 		if found := findFailovers(st, name, first.GetOperationId()); len(found) > 0 {
 			last = d.reader.view(st).failover(name, found[0].f)
 		} else if st.Index() >= first.GetRevision() {
-			return last, nil // its history was removed with its master
+			return last, nil // The master was removed, together with its history.
 		}
 		switch {
 		case hasEnded(last):
@@ -111,7 +114,8 @@ func (d *drainSteps) AwaitSwitchover(ctx context.Context, name string, first *se
 	}
 }
 
-// retry tries again while there is no leader, or no answer.
+// retry calls try until it returns anything but a transient error, drainRetryTimeout passes, ctx
+// ends or the server stops. It returns the last error. Each attempt has its own deadline.
 func (d *drainSteps) retry(ctx context.Context, try func(context.Context) error) error {
 	limit := time.Now().Add(drainRetryTimeout)
 	for {
@@ -131,7 +135,7 @@ func (d *drainSteps) retry(ctx context.Context, try func(context.Context) error)
 	}
 }
 
-// isTransient reports whether an error is a temporary one, which does not concern the request itself.
+// isTransient reports whether an error is temporary, so that the same request may succeed later.
 func isTransient(err error) bool {
 	return slices.Contains([]sentinelv1.ErrorReason{
 		sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME,

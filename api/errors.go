@@ -14,14 +14,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Shorten bounds a text that is stored or sent as a reason.
+// Shorten cuts a text to the maximum length of a reason.
 func Shorten(s string) string { return text.Shorten(s, maxReason) }
 
 func masterNotFound(name string) *apierror.Error {
 	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "no master named %s", apierror.Echo(name))
 }
 
-// refusalCodes maps the state machine's codes to those of gRPC.
+// refusalCodes maps the refusal codes of the state machine to gRPC codes and API reasons.
 var refusalCodes = map[raftfsm.Code]struct {
 	code   codes.Code
 	reason sentinelv1.ErrorReason
@@ -53,7 +53,7 @@ var refusalCodes = map[raftfsm.Code]struct {
 	raftfsm.ForeignCluster:  {codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT},
 }
 
-// refusalError is the error for a refusal by the state machine.
+// refusalError converts a refusal by the state machine to an API error.
 func refusalError(r raftfsm.Refusal) error {
 	mapped, ok := refusalCodes[r.Code]
 	if !ok {
@@ -68,12 +68,15 @@ type errorMapper struct {
 	log      *slog.Logger
 }
 
-// readError is the error of a read that failed: whatever happened, nothing was changed.
+// readError converts the error of a read, or of another step that cannot have changed anything. If
+// no majority was found, the message suggests LOCAL consistency.
 func (em *errorMapper) readError(err error) error {
 	return em.noChangeError(err, ", or read with LOCAL consistency")
 }
 
-// noChangeError is the error of a call that changed nothing; hint ends the advice of one that found no majority.
+// noChangeError converts the error of a request that is known to have changed nothing. If no
+// majority was found, hint is appended to the message. Unexpected errors are logged and become
+// Internal errors.
 func (em *errorMapper) noChangeError(err error, hint string) error {
 	if r, ok := errors.AsType[raftfsm.Refusal](err); ok {
 		return refusalError(r)
@@ -108,7 +111,8 @@ func nodeRemovedError() error {
 	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_REMOVED, "this node was removed from its cluster; try another node")
 }
 
-// changeError is the error of a change whose command was, or may have been, sent.
+// changeError converts the error of a change whose command may have been sent. A timeout or
+// cancellation then means that the outcome is unknown.
 func (em *errorMapper) changeError(err error) error {
 	unknown := em.classify(err) == FailureUnknownOutcome ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
@@ -123,7 +127,7 @@ func unknownOutcomeError() error {
 		"the request timed out, and the change may or may not have been applied; try again")
 }
 
-// isStatusError reports whether err is a gRPC status already, ours or another node's.
+// isStatusError reports whether err already has a gRPC status, from this node or another.
 func isStatusError(err error) bool {
 	_, ok := status.FromError(err)
 	return ok

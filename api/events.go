@@ -7,9 +7,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// EventsAfter are the events of a state after a cursor. The state keeps a bounded number: where some are gone, whole is false, and a switch ends the
-// sequence for each master that has moved since the state was, and of whose last switch nothing is left; its time is that of the newest event. was is nil
-// where it is not known.
+// EventsAfter returns the events of st after a cursor. prev is the state that the caller saw last,
+// or nil if it is unknown.
+//
+// The state retains a limited number of events. If some have been dropped, complete is false. So
+// that clients do not miss a new master, the sequence then ends with a synthetic switch event for
+// each master whose address has changed since prev and that has no retained switch event. Synthetic
+// events have the time of the newest retained event.
 func EventsAfter(prev, st *raftfsm.State, after raftfsm.Cursor) (events iter.Seq[raftfsm.Event], complete bool) {
 	kept, complete := st.EventsSince(after)
 	if complete || prev == nil {
@@ -31,7 +35,7 @@ func EventsAfter(prev, st *raftfsm.State, after raftfsm.Cursor) (events iter.Seq
 				continue
 			}
 			from, to := prev.Announced(before.Address), st.Announced(m.Address)
-			ordinal++ // each has an id of its own
+			ordinal++ // Each synthetic event needs a unique cursor.
 			if from != to && !yield(raftfsm.Event{
 				Cursor: raftfsm.Cursor{Index: st.Index(), Ordinal: ordinal}, Kind: raftfsm.EventSwitch, AtMs: at, Master: name, Epoch: m.Epoch,
 				Instance: to, MasterAddr: to, Role: raftfsm.RoleMaster, From: from, To: to,

@@ -29,7 +29,8 @@ type failoverStarter struct {
 	examiner Examiner
 }
 
-// FailoverMaster begins a forced failover. The interceptor has brought it to the leader.
+// FailoverMaster starts a manual failover. Unless the request is forced, the master must be
+// objectively down. The interceptor has already forwarded the request to the leader.
 func (s *adminService) FailoverMaster(ctx context.Context, req *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
 	order, err := s.starter.parseOrder(ctx, raftfsm.KindForced, req)
 	if err != nil {
@@ -38,7 +39,8 @@ func (s *adminService) FailoverMaster(ctx context.Context, req *sentinelv1.Failo
 	return s.starter.start(ctx, order, orderConditions{
 		expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		check: func(m *raftfsm.Master) error {
-			// Where this node alone gets no answer, clients may still write to the master, and a failover would lose that.
+			// If only this node cannot reach the master, clients may still be writing to it, and a
+			// failover would lose those writes.
 			if req.GetForce() || m.IsODown() {
 				return nil
 			}
@@ -49,7 +51,7 @@ func (s *adminService) FailoverMaster(ctx context.Context, req *sentinelv1.Failo
 	})
 }
 
-// MarkDrill marks a failover as one that a drill brought about.
+// MarkDrill records that a failover was caused by a drill.
 func (s *adminService) MarkDrill(ctx context.Context, req *sentinelv1.MarkDrillRequest) (*sentinelv1.MarkDrillResponse, error) {
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
@@ -64,14 +66,14 @@ func (s *adminService) MarkDrill(ctx context.Context, req *sentinelv1.MarkDrillR
 	return &sentinelv1.MarkDrillResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
-// orderRequest is what the requests for a failover and for a switchover have in common.
+// orderRequest has the fields that failover and switchover requests share.
 type orderRequest interface {
 	GetName() string
 	GetTo() *sentinelv1.Address
 	GetRequestId() string
 }
 
-// parseOrder turns a request into an order.
+// parseOrder validates a request and converts it to an [Order].
 func (fs *failoverStarter) parseOrder(ctx context.Context, kind raftfsm.FailoverKind, req orderRequest) (Order, error) {
 	order := Order{Master: req.GetName(), Kind: kind, OperationID: req.GetRequestId(), Actor: fs.auth.actor(ctx)}
 	if err := checkText("request_id", order.OperationID, 128); err != nil {
@@ -85,16 +87,17 @@ func (fs *failoverStarter) parseOrder(ctx context.Context, kind raftfsm.Failover
 	return order, err
 }
 
-// orderConditions are the conditions for carrying out an order.
+// orderConditions are the conditions under which an order is started.
 type orderConditions struct {
-	// expectedRevision is the master's revision that the caller saw; 0 = any.
+	// expectedRevision is the revision that the master must have. Zero accepts any revision.
 	expectedRevision uint64
 	validateOnly     bool
-	// check refuses a master that this kind of failover is not for.
+	// check returns an error if this kind of failover is not allowed for the master.
 	check func(m *raftfsm.Master) error
 }
 
-// start carries out an order up to the point where its failover is committed.
+// start validates an order and returns as soon as its failover is committed. If the operation ID
+// has been used for this master before, it returns the existing failover instead.
 func (fs *failoverStarter) start(ctx context.Context, order Order, t orderConditions) (*sentinelv1.FailoverMasterResponse, error) {
 	st, err := fs.reader.readForChange(ctx)
 	if err != nil {
@@ -111,7 +114,7 @@ func (fs *failoverStarter) start(ctx context.Context, order Order, t orderCondit
 		return nil, err
 	}
 	if order.To == m.Address {
-		// The master is where the order wants it.
+		// The requested instance is already the master.
 		return &sentinelv1.FailoverMasterResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), Epoch: m.Epoch}, nil
 	}
 	if err := t.check(m); err != nil {
@@ -130,14 +133,16 @@ func (fs *failoverStarter) start(ctx context.Context, order Order, t orderCondit
 	return fs.commit(ctx, order)
 }
 
-// newOperationID makes an operation's id.
+// newOperationID returns a random operation ID.
 func newOperationID() string {
 	var id [16]byte
-	_, _ = rand.Read(id[:]) // it never fails
+	_, _ = rand.Read(id[:]) // rand.Read never fails.
 	return hex.EncodeToString(id[:])
 }
 
-// checkOrder checks an order of any kind against the state. The state machine does so again when the failover is committed.
+// checkOrder refuses a failover or switchover if the revision is not the expected one, if another
+// failover has not switched the master yet, or if the target is not in the group. The state machine
+// checks again when the failover is committed.
 func checkOrder(st *raftfsm.State, m *raftfsm.Master, to raftfsm.Addr, expected uint64) error {
 	if err := checkRevision(st, m.Name, expected); err != nil {
 		return err
@@ -153,15 +158,15 @@ func checkOrder(st *raftfsm.State, m *raftfsm.Master, to raftfsm.Addr, expected 
 	return nil
 }
 
-// orderLogNames is the name of an order in the log.
+// orderLogNames has the name of each kind of order in log messages.
 var orderLogNames = map[raftfsm.FailoverKind]string{raftfsm.KindForced: "failover", raftfsm.KindPlanned: "switchover"}
 
-// commit commits the failover.
+// commit asks the executor to begin the failover of a validated order, and builds the response.
 func (fs *failoverStarter) commit(ctx context.Context, order Order) (*sentinelv1.FailoverMasterResponse, error) {
 	res, err := fs.failovers.Begin(ctx, order)
 	st := fs.node.State()
 	if r, ok := errors.AsType[raftfsm.Refusal](err); ok && r.Code == raftfsm.InProgress {
-		// The same request may have been committed meanwhile, by a repeat.
+		// A retry of the same request may have been committed in the meantime.
 		if done, _ := fs.findExisting(st, order); done != nil {
 			return done, nil
 		}
@@ -182,7 +187,8 @@ func (fs *failoverStarter) commit(ctx context.Context, order Order) (*sentinelv1
 	return resp, nil
 }
 
-// findExisting returns the failover that a repeated request has begun before; nil for a new request.
+// findExisting returns the failover that already has the order's operation ID, or nil if there is
+// none. It returns an error if the ID belongs to a failover of another master.
 func (fs *failoverStarter) findExisting(st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
 	if order.OperationID == "" {
 		return nil, nil
@@ -201,7 +207,7 @@ func (fs *failoverStarter) findExisting(st *raftfsm.State, order Order) (*sentin
 	}, nil
 }
 
-// dryRun returns the failover that an order would begin.
+// dryRun returns the failover that an order would start, without changing anything.
 func (fs *failoverStarter) dryRun(ctx context.Context, st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
 	predicted, err := fs.failovers.Rehearse(ctx, order)
 	if err != nil {

@@ -8,9 +8,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// FindingMessage returns a finding as gRPC has it.
+// FindingMessage converts a finding to its protobuf message.
 func FindingMessage(f doctor.Finding) *sentinelv1.Finding {
-	valid := func(s string) string { return strings.ToValidUTF8(s, "?") } // an instance's words may be any bytes
+	// Text from an instance can be any bytes, but protobuf strings must be valid UTF-8.
+	valid := func(s string) string { return strings.ToValidUTF8(s, "?") }
 	out := &sentinelv1.Finding{
 		Severity: sentinelv1.Severity(f.Severity), Code: f.Code, Subject: f.Subject.String(), NodeId: f.Subject.Node, Master: f.Subject.Master,
 		Instance: addressMessage(f.Instance), What: valid(f.What), Text: valid(f.Text), Effect: f.Effect, Why: f.Why, Advice: f.Advice,
@@ -22,7 +23,7 @@ func FindingMessage(f doctor.Finding) *sentinelv1.Finding {
 	return out
 }
 
-// verdictMessage returns a list as gRPC has it.
+// verdictMessage converts a list of findings to the Verdict message of a status.
 func verdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	c := l.Count()
 	out := &sentinelv1.Verdict{
@@ -38,7 +39,9 @@ func verdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	return out
 }
 
-// findingsFromStatus returns the list of another node's status, which may be nil. Of a node of v0.10.0 or older it has the problems of nodes.
+// findingsFromStatus extracts the findings from another node's status, which may be nil. Nodes of
+// v0.10.0 or older send no Verdict message, so their problems that concern a node are converted
+// instead.
 func findingsFromStatus(s *sentinelv1.GetStatusResponse) *doctor.List {
 	v, l := s.GetVerdict(), &doctor.List{Omitted: map[string]int{}}
 	if v == nil {

@@ -19,16 +19,18 @@ import (
 )
 
 const (
-	// forwardedKey marks a call that a node passed on to the leader.
+	// forwardedKey is the metadata key that marks a request that one node sends to another. Such a
+	// request is never forwarded again.
 	forwardedKey = "sentineld-forwarded"
-	// actorKey carries who asked, on calls that a node passed on.
+	// actorKey is the metadata key that carries the original caller of a forwarded request.
 	actorKey = "sentineld-actor"
-	// maxForwardedBytes bounds the leader's answer, in bytes. One about 10,000 masters is larger than the 4 MiB that gRPC takes by default.
+	// maxForwardedBytes limits the size of the leader's response. A response about 10,000 masters
+	// exceeds gRPC's default limit of 4 MiB.
 	maxForwardedBytes = 64 << 20
 )
 
-// leaderOnly are the methods that only the leader can answer. true: a change, whose outcome is unknown when the connection
-// to the leader breaks.
+// leaderOnly lists the unary RPCs that are forwarded to the leader. The value is true if the RPC is
+// a change, whose outcome is unknown if the connection to the leader breaks.
 var leaderOnly = map[string]bool{
 	sentinelv1.AdminService_FailoverMaster_FullMethodName:       true,
 	sentinelv1.AdminService_ExplainMaster_FullMethodName:        false,
@@ -47,7 +49,9 @@ type forwarder struct {
 	auth   *authorizer
 }
 
-// route reports whether this node answers the call itself, and whether it is a change that only the leader can make.
+// route decides where a unary RPC is handled. here is true if any node can handle it, if this node
+// is the leader, or if it is a read with LOCAL consistency. change is true for a change that only
+// the leader can make.
 func (f *forwarder) route(req any, method string) (change, here bool) {
 	change, needsLeader := leaderOnly[method]
 	if !needsLeader || f.node.Status().Role == RoleLeader {
@@ -59,7 +63,7 @@ func (f *forwarder) route(req any, method string) (change, here bool) {
 	return change, ok && read.GetConsistency() == sentinelv1.Consistency_CONSISTENCY_LOCAL
 }
 
-// forward passes a call on to the leader, once.
+// forward sends a unary request to the leader and returns the response. It does not retry.
 func (f *forwarder) forward(ctx context.Context, req any, method string, change bool) (any, error) {
 	reply, err := newReply(method)
 	if err != nil {
@@ -75,7 +79,9 @@ func (f *forwarder) forward(ctx context.Context, req any, method string, change 
 	return reply, nil
 }
 
-// connectToLeader returns the connection to the leader, and the context of a call that is marked as passed on.
+// connectToLeader returns the connection to the leader and a context that marks a request as
+// forwarded. It fails if the request has already been forwarded. A read also fails immediately if
+// the leader is lost.
 func (f *forwarder) connectToLeader(ctx context.Context, change bool) (*grpc.ClientConn, context.Context, error) {
 	if isForwarded(ctx) {
 		return nil, nil, apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
@@ -91,7 +97,8 @@ func (f *forwarder) connectToLeader(ctx context.Context, change bool) (*grpc.Cli
 	return conn, metadata.NewOutgoingContext(ctx, metadata.Pairs(forwardedKey, "1", actorKey, f.auth.actor(ctx))), nil
 }
 
-// forwardError is the error of a call that was passed on.
+// forwardError converts the error of a forwarded request. For a change, an error without an API
+// reason, such as a broken connection, means that the outcome is unknown.
 func (f *forwarder) forwardError(err error, change bool) error {
 	if change && apierror.ReasonOf(err) == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED {
 		return unknownOutcomeError()
@@ -99,7 +106,7 @@ func (f *forwarder) forwardError(err error, change bool) error {
 	return f.errs.noChangeError(err, retryAdvice(change))
 }
 
-// retryAdvice is the end of the advice in the error of a call that found no majority.
+// retryAdvice returns the hint for the error of a request that found no majority.
 func retryAdvice(change bool) string {
 	if change {
 		return ""
@@ -107,11 +114,12 @@ func retryAdvice(change bool) string {
 	return ", or read with LOCAL consistency"
 }
 
+// isForwarded reports whether the request was sent by another node on behalf of its own caller.
 func isForwarded(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0
 }
 
-// newReply makes the empty answer of a method.
+// newReply returns an empty response message for an RPC, given by its full method name.
 func newReply(method string) (proto.Message, error) {
 	name := protoreflect.FullName(strings.ReplaceAll(strings.TrimPrefix(method, "/"), "/", "."))
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
@@ -126,7 +134,8 @@ func newReply(method string) (proto.Message, error) {
 	return t.New().Interface(), nil
 }
 
-// queryLeader asks the leader a question that it alone can answer; the zero value where there is no leader.
+// queryLeader runs query against the leader, with leaderQueryTimeout. It returns the zero value if
+// no leader is reachable or the current request was itself forwarded.
 func queryLeader[T any](ctx context.Context, f *forwarder, query func(context.Context, sentinelv1.ClusterServiceClient) T) (none T) {
 	if _, lost := f.reader.timeWithoutLeader(); lost || isForwarded(ctx) {
 		return none
@@ -141,8 +150,9 @@ func queryLeader[T any](ctx context.Context, f *forwarder, query func(context.Co
 	return query(ctx, sentinelv1.NewClusterServiceClient(conn))
 }
 
-// callOtherMembers calls every other member at the same time, and returns what came of it by node id. A call that another node passed on asks nobody, because
-// that node does.
+// callOtherMembers runs call against all other members concurrently, and returns each call's error
+// by node ID. For a forwarded request it calls no member, because the forwarding node does so
+// itself.
 func (f *forwarder) callOtherMembers(
 	ctx context.Context, st *raftfsm.State, within time.Duration, call func(context.Context, *raftfsm.Node, *grpc.ClientConn) error,
 ) map[string]error {
@@ -160,7 +170,8 @@ func (f *forwarder) callOtherMembers(
 			continue
 		}
 		wg.Go(func() {
-			connect, cancel := context.WithTimeout(ctx, within/2) // so that the call has the time to say why there is no connection
+			// Half of the time is left for the call, whose error explains a failed connection.
+			connect, cancel := context.WithTimeout(ctx, within/2)
 			defer cancel()
 			conn, err := f.node.NodeConn(connect, n.RaftID)
 			if err == nil {

@@ -18,11 +18,12 @@ import (
 // master in the operation IDs that are derived from the request ID.
 const maxDrainRequestID = 64
 
-// resolveTimeout bounds the look-up of a host's name.
+// resolveTimeout limits the DNS lookup of a host name.
 const resolveTimeout = time.Second
 
-// DrainHost moves all masters away from a host and puts its instances into maintenance. The asked node carries it out, in steps that
-// may each be repeated: a drain survives the loss of a leader, and one that was broken off can be begun again.
+// DrainHost moves all masters off a host and puts its instances into maintenance mode. It streams
+// one result per instance. The node that receives the request runs the drain. Every step is
+// idempotent, so a drain survives the loss of the leader, and an interrupted drain can be repeated.
 func (s *adminService) DrainHost(req *sentinelv1.DrainHostRequest, stream grpc.ServerStreamingServer[sentinelv1.DrainHostResponse]) error {
 	if err := validateDrainRequest(req); err != nil {
 		return err
@@ -66,7 +67,7 @@ func (s *adminService) DrainHost(req *sentinelv1.DrainHostRequest, stream grpc.S
 	for result := range results {
 		if lost == nil {
 			if lost = stream.Send(result); lost != nil {
-				stop() // the caller is gone; the cluster finishes what was begun
+				stop() // The caller is gone. The cluster finishes the operations that have started.
 			}
 		}
 	}
@@ -87,7 +88,8 @@ func validateDrainRequest(req *sentinelv1.DrainHostRequest) error {
 	return err
 }
 
-// UndrainHost ends the maintenance of every instance on a host, or of those that are there for one reason.
+// UndrainHost ends the maintenance of every instance on a host. If the request has a reason, only
+// maintenances with that reason end.
 func (s *adminService) UndrainHost(ctx context.Context, req *sentinelv1.UndrainHostRequest) (*sentinelv1.UndrainHostResponse, error) {
 	st, on, err := s.resolveHost(ctx, req.GetHost())
 	if err != nil {
@@ -127,7 +129,8 @@ func noInstancesOnHost(name string) *apierror.Error {
 		"no monitored master has an instance on %s; nothing was changed", apierror.Echo(name))
 }
 
-// resolveHost reads a fresh state and finds the names of a host there: the given one, and the addresses that it resolves to.
+// resolveHost returns the current state, and the host with the given name and the IP addresses that
+// the name resolves to. A failed lookup is not an error, because instances can still match by name.
 func (s *adminService) resolveHost(ctx context.Context, name string) (*raftfsm.State, drain.Host, error) {
 	if _, err := raftfsm.NewAddr(name, 1); err != nil {
 		return nil, nil, apierror.Invalid("host: %s: expected an IP address or a host name, without a port", apierror.Echo(name))

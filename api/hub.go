@@ -13,33 +13,38 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// hub encodes the messages of watches, once for all watchers. It has no goroutine and no queue: every watcher wakes by itself
-// when the node's state changes, and the state is the buffer: its list of changes for masters, its ring for events. A slow
-// watcher holds nothing up and costs nothing but its own stream.
+// hub caches the encoded messages of watches, so that a message is encoded once for all watchers.
+//
+// It has no goroutine and no queue. Each watcher wakes up when the node's state changes and reads
+// what is new from the state: its change list for masters, and its ring buffer for events. A slow
+// watcher therefore delays no other watcher.
 type hub struct {
 	mu sync.Mutex
-	// cluster whose frames these are; indexes mean nothing in another.
+	// cluster is the ID of the cluster that the cached frames belong to. Log indexes are not
+	// comparable between clusters.
 	cluster string
-	// masters are the frames of the newest state that a watcher has asked for. news are the frames of what is new in it, by
-	// the index that a watcher has seen.
+	// state is the newest state that a watcher has used. masters caches the frame of each master in
+	// that state. updates caches the frames to send to a watcher, by the last index that the
+	// watcher has seen.
 	state   *raftfsm.State
 	masters map[string]frame
 	updates map[uint64][]frame
-	// events are the frames of whole entries, by index.
+	// events caches the frame with all events of a log entry, by index.
 	events map[uint64]frame
 }
 
-// hubEvents bounds the event frames that are kept, and hubNews the indexes that watchers have seen, which they choose themselves. Watchers that follow closely
-// need few. Beyond the bound all are dropped, and made again for who asks.
+// The caches are limited because watchers choose the indexes. Watchers that keep up need only a few
+// entries. A full cache is cleared and refilled on demand.
 const (
 	maxCachedEvents  = 512
 	maxCachedUpdates = 512
 )
 
-// frame is an encoded message as gRPC takes it, shared by streams and never changed.
+// frame is an encoded message. It is shared between streams and must not be modified.
 type frame mem.BufferSlice
 
-// encode makes a frame. Its buffer is not pooled: whoever has sent it leaves it as it is.
+// encode marshals a message into a frame. The buffer is not pooled, so gRPC does not reuse it after
+// sending.
 func encode(m proto.Message) (frame, error) {
 	b, err := proto.Marshal(m)
 	if err != nil {
@@ -52,8 +57,9 @@ func newHub() *hub {
 	return &hub{masters: map[string]frame{}, updates: map[uint64][]frame{}, events: map[uint64]frame{}}
 }
 
-// masterUpdatesSince returns the messages about what is new in st after an index, in the order of the last changes; of the named masters
-// alone, if there are names. All watchers without names that have seen the same index share them.
+// masterUpdatesSince returns a frame for each master that changed in st after the given index,
+// ordered by last change. If names is not empty, only those masters are included. Otherwise the
+// result is cached for other watchers at the same index.
 func (h *hub) masterUpdatesSince(st *raftfsm.State, after uint64, names []string) ([]frame, error) {
 	if len(names) > 0 {
 		return h.collectUpdates(st, after, names)
@@ -90,7 +96,8 @@ func (h *hub) cacheUpdates(st *raftfsm.State, after uint64, frames []frame) {
 	h.updates[after] = frames
 }
 
-// collectUpdates returns messages about changed masters and about removals. A watcher at index 0 has nothing yet, and needs no removals.
+// collectUpdates is masterUpdatesSince without the cache of results. It omits removals for a
+// watcher at index 0, which has no masters yet.
 func (h *hub) collectUpdates(st *raftfsm.State, after uint64, names []string) ([]frame, error) {
 	var out []frame
 	for name := range st.ChangedSince(after) {
@@ -116,12 +123,12 @@ func (h *hub) collectUpdates(st *raftfsm.State, after uint64, names []string) ([
 	return out, nil
 }
 
-// masterFrame is the message with the present value of m in st.
+// masterFrame returns the frame with the value of m in st, from the cache if possible.
 func (h *hub) masterFrame(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.advanceTo(st) {
-		return encodeMaster(st, m) // for a slow watcher, whose old state nobody else asks for
+		return encodeMaster(st, m) // A slow watcher's old state is not worth caching.
 	}
 	if f, ok := h.masters[m.Name]; ok {
 		return f, nil
@@ -133,7 +140,9 @@ func (h *hub) masterFrame(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
 	return f, err
 }
 
-// advanceTo drops the frames of another cluster than st's, and those that a newer state replaces. It reports whether st is the newest.
+// advanceTo makes st the cached state, unless the cached state is newer and of the same cluster. It
+// drops the frames that this invalidates, and reports whether st is now the cached state. The
+// caller must hold mu.
 func (h *hub) advanceTo(st *raftfsm.State) (newest bool) {
 	if id := st.Cluster().PublicID; h.cluster != id {
 		h.cluster, h.state = id, nil
@@ -158,6 +167,8 @@ func encodeMaster(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
 	})
 }
 
+// encodeRemoval returns the frame that announces the removal of a master. Its revision is that of
+// the removal, or after if the state has no tombstone for the master.
 func encodeRemoval(st *raftfsm.State, name string, after uint64) (frame, error) {
 	at, ok := st.Tombstone(name)
 	if !ok {
@@ -169,7 +180,8 @@ func encodeRemoval(st *raftfsm.State, name string, after uint64) (frame, error) 
 	})
 }
 
-// eventFrame is the message with events of one entry. whole means that these are all of them, so that other watchers can share it.
+// eventFrame returns the frame for events of one log entry. whole must be true only if these are
+// all events of the entry. Only such frames are cached.
 func (h *hub) eventFrame(st *raftfsm.State, events []raftfsm.Event, whole bool) (frame, error) {
 	index := events[0].Index
 	h.mu.Lock()
@@ -196,13 +208,13 @@ func (h *hub) eventFrame(st *raftfsm.State, events []raftfsm.Event, whole bool) 
 	return f, nil
 }
 
-// frameCodec is gRPC's protobuf codec, which lets frames through as they are.
+// frameCodec wraps gRPC's protobuf codec so that frames are sent without being encoded again.
 type frameCodec struct{}
 
-// Name is that of the protobuf codec.
+// Name returns the name of the protobuf codec.
 func (frameCodec) Name() string { return grpcproto.Name }
 
-// Marshal encodes a message, or takes a frame as it is.
+// Marshal encodes a message. It returns a frame unchanged.
 func (frameCodec) Marshal(v any) (mem.BufferSlice, error) {
 	if f, ok := v.(frame); ok {
 		return mem.BufferSlice(f), nil

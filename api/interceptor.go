@@ -17,12 +17,13 @@ import (
 // interceptor applies authorization, limits and forwarding to every RPC.
 type interceptor struct {
 	streams   streamCounter
-	watches   sync.Map // of *admitted
+	watches   sync.Map // watches is the set of open server streams. Its keys are *authorizedStream.
 	forwarder *forwarder
 	auth      *authorizer
 }
 
-// unary is what every unary call passes: the rights of its user, a bound on its time, the way to the leader.
+// unary authorizes a unary RPC, sets its deadline, and either handles it or forwards it to the
+// leader.
 func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	ctx, err := i.auth.authorize(ctx, info.FullMethod)
 	if err != nil {
@@ -37,7 +38,8 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	return i.forwarder.forward(ctx, req, info.FullMethod, change)
 }
 
-// stream is what every stream passes.
+// stream authorizes a streaming RPC and enforces the stream limit of its connection. A server
+// stream ends when its user loses the permission for it.
 func (i *interceptor) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	ctx, err := i.auth.authorize(ss.Context(), info.FullMethod)
 	if err != nil {
@@ -57,23 +59,25 @@ func (i *interceptor) stream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 			end(err)
 		}
 	}}
-	if !info.IsClientStream { // a client stream gets its only answer at its end
+	if !info.IsClientStream { // A client stream has only one response, at its end.
 		i.watches.Store(a, nil)
 		defer i.watches.Delete(a)
-		a.recheck() // users may have changed since it was let in
+		a.recheck() // The users may have changed since authorize.
 	}
 	err = handle(srv, a)
 	return cmp.Or(a.revocationError(), err)
 }
 
-// authorizedStream is a stream with its user. It ends once that user has no right to it any more. A user made anew by the same name is another one.
+// authorizedStream is a stream that ends when its user is removed or loses the permission for it.
+// Creating a new user with the same name does not revive the stream.
 type authorizedStream struct {
 	grpc.ServerStream
 	ctx     context.Context
-	recheck func() // ends the stream if its user has no right to it now
+	recheck func() // recheck ends the stream if its user no longer has permission.
 }
 
-// recheckStreams ends the streams whose users have no right to them any more.
+// recheckStreams ends the streams whose users no longer have permission. It is called for each
+// change of the users.
 func (i *interceptor) recheckStreams(acl.Users) {
 	i.watches.Range(func(a, _ any) bool {
 		a.(*authorizedStream).recheck()
@@ -81,7 +85,7 @@ func (i *interceptor) recheckStreams(acl.Users) {
 	})
 }
 
-// revocationError says why this node ended the stream; nil where it did not.
+// revocationError returns the error with which recheck ended the stream, or nil if it has not.
 func (a *authorizedStream) revocationError() error {
 	if refused, is := errors.AsType[*apierror.Error](context.Cause(a.ctx)); is {
 		return refused
@@ -100,7 +104,9 @@ func (a *authorizedStream) SendMsg(m any) error {
 	return a.ServerStream.SendMsg(m)
 }
 
-// withCallDeadline gives a call its deadline, a little before the caller's own, so that the caller hears what is known by then.
+// withCallDeadline sets a deadline slightly before the caller's, so that the caller receives an
+// informative error instead of its own timeout. Without a caller's deadline it uses
+// defaultCallTimeout.
 func withCallDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline, ok := ctx.Deadline()
 	if !ok {

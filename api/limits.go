@@ -17,14 +17,16 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Bounds of the gRPC port; docs/guides/security.md states them.
+// Limits of the gRPC port. They are documented in docs/guides/security.md.
 const (
-	// overLimitGrace is how long a connection beyond the bound stays open, so that its first call gets an error that says why.
+	// overLimitGrace is how long a connection over the limit stays open, so that its first call
+	// receives an error that explains the rejection.
 	overLimitGrace = 5 * time.Second
-	// maxStreams bounds the watches and other streams of one connection, and maxCalls all its calls: further ones wait for an earlier one to end.
+	// maxStreams limits the watches and other streams of one connection. maxCalls limits all its
+	// concurrent calls; further calls wait until an earlier one finishes.
 	maxStreams = 1000
 	maxCalls   = 2 * maxStreams
-	// maxMessageBytes and maxHeader bound what a call brings, in bytes. A backup comes in pieces.
+	// maxMessageBytes and maxHeaderBytes limit the size of a request. A backup is sent in chunks.
 	maxMessageBytes = 4 << 20
 	maxHeaderBytes  = 16 << 10
 )
@@ -38,8 +40,9 @@ type connLimiter struct {
 	overLimit overLimitConns
 }
 
-// Listener wraps that of a gRPC server, which then takes as many connections of callers as there are places. Of those beyond a few are let in, which
-// [Server.Credentials] tell apart: nodes stay.
+// Listener wraps the listener of the gRPC server so that it enforces the connection limit. A few
+// connections over the limit are still accepted, because they may come from nodes, which are
+// exempt. [Server.Credentials] identifies those during the handshake.
 func (s *Server) Listener(l net.Listener) net.Listener { return &limitedListener{l, s.conns} }
 
 type limitedListener struct {
@@ -47,7 +50,7 @@ type limitedListener struct {
 	limiter *connLimiter
 }
 
-// Accept implements [net.Listener]. What is closed here is closed before the next connection is accepted.
+// Accept implements [net.Listener]. It closes a rejected connection before it accepts the next one.
 func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
@@ -64,7 +67,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Credentials wraps the credentials of a gRPC server whose listener is [Server.Listener].
+// Credentials wraps the transport credentials of a gRPC server that serves [Server.Listener].
 func (s *Server) Credentials(creds transport.TransportCredentials) transport.TransportCredentials {
 	return &limitedCredentials{TransportCredentials: creds, limiter: s.conns}
 }
@@ -76,7 +79,9 @@ type limitedCredentials struct {
 
 var errConnLimit = errors.New("the port has reached its connection limit")
 
-// ServerHandshake implements [transport.TransportCredentials].
+// ServerHandshake implements [transport.TransportCredentials]. A connection from a node stops
+// counting toward the limit. A client connection over the limit is marked so that its calls are
+// refused, or fails if too many such connections are already open.
 func (d *limitedCredentials) ServerHandshake(raw net.Conn) (net.Conn, transport.AuthInfo, error) {
 	limiter := d.limiter
 	conn, info, err := d.TransportCredentials.ServerHandshake(raw)
@@ -97,16 +102,17 @@ func (d *limitedCredentials) ServerHandshake(raw net.Conn) (net.Conn, transport.
 	return conn, info, nil
 }
 
-// overLimitConns are the connections without a place.
+// overLimitConns tracks the connections that were accepted although the limit was reached.
 type overLimitConns struct {
 	mu sync.Mutex
-	// handshaking have not shown yet whether they are a node's.
+	// handshaking has the connections that are not yet known to be a node's or a client's.
 	handshaking map[net.Conn]struct{}
-	// rejecting counts those of callers who are told that there is no place.
+	// rejecting counts the client connections that are kept open only to send them an error.
 	rejecting int
 }
 
-// beginHandshake lets a connection in until met is called, unless there are most already.
+// beginHandshake tracks a connection until endHandshake is called. It returns false if limit
+// connections are already tracked.
 func (c *overLimitConns) beginHandshake(conn net.Conn, limit int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,7 +126,7 @@ func (c *overLimitConns) beginHandshake(conn net.Conn, limit int) bool {
 	return true
 }
 
-// endHandshake reports whether a connection that has shown whose it is has no place.
+// endHandshake stops tracking a connection, and reports whether it was accepted over the limit.
 func (c *overLimitConns) endHandshake(conn net.Conn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,7 +135,8 @@ func (c *overLimitConns) endHandshake(conn net.Conn) bool {
 	return overLimit
 }
 
-// keepForRejection keeps a connection open for [overLimitGrace], unless most are already.
+// keepForRejection schedules a connection to be closed after [overLimitGrace]. It returns false if
+// limit connections are already being kept.
 func (c *overLimitConns) keepForRejection(conn net.Conn, limit int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -146,13 +153,13 @@ func (c *overLimitConns) keepForRejection(conn net.Conn, limit int) bool {
 	return true
 }
 
-// overLimitInfo marks a connection beyond the bound, which it has.
+// overLimitInfo marks a connection as over the limit, and records that limit.
 type overLimitInfo struct {
 	transport.AuthInfo
 	limit int
 }
 
-// rejectIfOverLimit refuses the calls of a connection beyond the bound.
+// rejectIfOverLimit returns an error if the call arrived on a connection over the limit.
 func rejectIfOverLimit(p *peer.Peer) error {
 	over, overLimit := p.AuthInfo.(overLimitInfo)
 	if !overLimit {
@@ -162,17 +169,21 @@ func rejectIfOverLimit(p *peer.Peer) error {
 		"this node has reached its limit of %d connections; nothing was changed. Try another node", over.limit)
 }
 
-// Connections counts those of callers, as of a second ago at most.
+// Connections returns the number of client connections. It may include connections that closed
+// within the last second.
 func (s *Server) Connections() int { return s.conns.clients.count() }
 
-// clientConns counts the connections of callers. It does not wrap them, because gRPC saves the buffers of an idle connection only where
-// that is a bare socket. So it does not learn when one ends, and looks for ended ones once a second.
+// clientConns counts client connections. It does not wrap them, because gRPC releases the buffers
+// of an idle connection only if it is a plain socket. It is therefore not notified when a
+// connection closes, and polls for closed connections instead.
 type clientConns struct {
 	mu       sync.Mutex
 	open     []net.Conn
 	prunedAt time.Time
 }
 
+// count returns the number of open connections. At most once a second it drops the closed ones,
+// which it recognizes because setting a deadline on them fails.
 func (c *clientConns) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -197,7 +208,8 @@ func (c *clientConns) remove(conn net.Conn) {
 	}
 }
 
-// underlyingConn is the connection beneath TLS, which holds no buffers once it has ended.
+// underlyingConn returns the connection beneath TLS, or conn if there is no TLS. Retaining that
+// connection after it has closed does not retain the TLS buffers.
 func underlyingConn(conn net.Conn) net.Conn {
 	if secure, is := conn.(interface{ NetConn() net.Conn }); is {
 		return secure.NetConn()
@@ -205,13 +217,13 @@ func underlyingConn(conn net.Conn) net.Conn {
 	return conn
 }
 
-// streamCounter counts the streams of each connection, by the address that it comes from.
+// streamCounter counts the streams of each connection, by remote address.
 type streamCounter struct {
 	mu     sync.Mutex
 	byAddr map[string]int
 }
 
-// acquire counts one more stream until leave is called, or refuses it.
+// acquire counts a stream until leave is called. It fails if the connection already has maxStreams.
 func (s *streamCounter) acquire(from string) (leave func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -24,8 +24,8 @@ type maintenanceManager struct {
 	adminClient sentinelv1.AdminServiceClient
 }
 
-// StartMaintenance puts an instance into maintenance: the cluster leaves it alone. The same maintenance, for the same reason and
-// until the same time, is no change, whoever asked for it.
+// StartMaintenance puts a replica into maintenance mode. A request with the same reason and expiry
+// as the existing maintenance changes nothing, regardless of the caller.
 func (s *adminService) StartMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error) {
 	until, err := maintenanceExpiry(req.GetReason(), req.GetDurationMs())
 	if err != nil {
@@ -40,9 +40,12 @@ func (s *adminService) StartMaintenance(ctx context.Context, req *sentinelv1.Sta
 	})
 }
 
-// start judges whether the master can spare the instance. The state machine refuses the command if the group has changed
-// since: another replica may be in maintenance by then, and this one be the last.
-// If the instance is already in maintenance mode, merge decides the resulting reason and expiry.
+// start makes one attempt to put a replica into maintenance mode until the given time. If the
+// replica is already in maintenance mode, merge decides the resulting reason and expiry.
+//
+// Unless the request is forced, start refuses the last promotable replica, and the state machine
+// refuses the command if the group has changed since that check. Otherwise two concurrent requests
+// could take the last two replicas.
 func (mm *maintenanceManager) start(
 	ctx context.Context, req *sentinelv1.StartMaintenanceRequest, until int64,
 	merge func(existing, requested maintenanceTerms) maintenanceTerms,
@@ -113,6 +116,7 @@ func (s *adminService) EndMaintenance(ctx context.Context, req *sentinelv1.EndMa
 	return RetryStale(func() (*sentinelv1.EndMaintenanceResponse, error) { return s.maintenance.end(ctx, req) })
 }
 
+// end makes one attempt at EndMaintenance.
 func (mm *maintenanceManager) end(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
 	base, m, in, err := mm.reader.findInstance(ctx, req.GetInstance())
 	if err != nil {
@@ -141,7 +145,8 @@ func inMaintenanceFor(in raftfsm.Instance, reason *string) bool {
 	return in.Maintenance != nil && (reason == nil || in.Maintenance.Reason == *reason)
 }
 
-// maintenanceExpiry checks reason and duration of a maintenance, and returns its end in Unix milliseconds; 0 for none.
+// maintenanceExpiry validates the reason and duration of a maintenance. It returns the expiry time
+// in Unix milliseconds, or 0 for no expiry.
 func maintenanceExpiry(reason string, durationMs int64) (int64, error) {
 	if err := checkText("reason", reason, maxReason); err != nil {
 		return 0, err
@@ -155,7 +160,8 @@ func maintenanceExpiry(reason string, durationMs int64) (int64, error) {
 	return time.Now().UnixMilli() + durationMs, nil
 }
 
-// checkNotLastCandidate refuses to take the last replica that could be promoted. One that could not be promoted can always be taken.
+// checkNotLastCandidate returns an error if a is the only replica of m that is eligible for
+// promotion.
 func (mm *maintenanceManager) checkNotLastCandidate(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
 	promotable, err := mm.promotableReplicas(ctx, m.Name)
 	if err != nil {
@@ -167,7 +173,8 @@ func (mm *maintenanceManager) checkNotLastCandidate(ctx context.Context, m *raft
 	return drain.LastReplicaError(m, a)
 }
 
-// promotableReplicas returns the replicas of a master that could be promoted at this moment, the best first, as the leader sees them.
+// promotableReplicas returns the replicas of a master that the leader currently considers eligible
+// for promotion, best first.
 func (mm *maintenanceManager) promotableReplicas(ctx context.Context, name string) ([]raftfsm.Addr, error) {
 	x, err := mm.adminClient.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
 	if err != nil {

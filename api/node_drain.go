@@ -13,10 +13,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// handoverTimeout is how long an answer waits for a drained leader to hand over.
+// handoverTimeout is how long DrainNode waits for a drained leader to transfer its leadership.
 const handoverTimeout = 2 * time.Second
 
-// DrainNode has a member give up leadership and not take it again. Another voter that may lead must be heard.
+// DrainNode makes a member give up leadership and stay a follower. Another voter that can become
+// the leader must be reachable.
 func (s *clusterService) DrainNode(ctx context.Context, req *sentinelv1.DrainNodeRequest) (*sentinelv1.DrainNodeResponse, error) {
 	if err := checkText("reason", req.GetReason(), maxReason); err != nil {
 		return nil, err
@@ -35,7 +36,7 @@ func (s *clusterService) DrainNode(ctx context.Context, req *sentinelv1.DrainNod
 	return resp, nil
 }
 
-// UndrainNode lets a member lead again.
+// UndrainNode allows a member to become the leader again.
 func (s *clusterService) UndrainNode(ctx context.Context, req *sentinelv1.UndrainNodeRequest) (*sentinelv1.UndrainNodeResponse, error) {
 	out, _, err := s.commitNodeDrain(ctx, req.GetNode(), &raftlogv1.DrainNode{End: true}, req.GetValidateOnly())
 	if err != nil {
@@ -44,6 +45,8 @@ func (s *clusterService) UndrainNode(ctx context.Context, req *sentinelv1.Undrai
 	return &sentinelv1.UndrainNodeResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
+// commitNodeDrain commits c, which starts or ends a drain, for the named member. It also returns
+// that member.
 func (s *clusterService) commitNodeDrain(ctx context.Context, name string, c *raftlogv1.DrainNode, validate bool) (commitResult, raftfsm.Server, error) {
 	if name == "" {
 		return commitResult{}, raftfsm.Server{}, apierror.Invalid("node: a node id or Raft id is required")
@@ -75,7 +78,8 @@ func (s *clusterService) commitNodeDrain(ctx context.Context, name string, c *ra
 	return out, v, nil
 }
 
-// checkOtherLeaderExists refuses to drain a member where no other voter that may lead is heard. It is asked on the leader.
+// checkOtherLeaderExists refuses to drain a member unless another voter is reachable and not
+// drained. It must run on the leader, which knows which members are reachable.
 func (s *clusterService) checkOtherLeaderExists(st *raftfsm.State, drained string) error {
 	contacts := s.node.Contacts()
 	canLead := func(v raftfsm.Server) bool {
@@ -88,12 +92,12 @@ func (s *clusterService) checkOtherLeaderExists(st *raftfsm.State, drained strin
 		"no voter other than node %s is reachable and able to become the leader; nothing was changed. Start or undrain another node first", st.NodeName(drained))
 }
 
-// awaitHandover waits until another node than the drained one leads, at most for yieldLimit.
+// awaitHandover waits up to handoverTimeout until a node other than the drained one is the leader.
 func (s *clusterService) awaitHandover(ctx context.Context, drained string) {
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
 	for {
-		changed := s.node.Changed() // a new leader's first act is an entry
+		changed := s.node.Changed() // A new leader always starts by committing an entry.
 		if leader := s.node.Status().LeaderID; leader != "" && leader != drained {
 			return
 		}

@@ -14,10 +14,11 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// memberStatusTimeout bounds how long a member may take to report its status.
+// memberStatusTimeout is how long a member may take to report its status.
 const memberStatusTimeout = 500 * time.Millisecond
 
-// ListNodes lists the members in Raft id order, each with the status that it reports at this moment. It works without a leader.
+// ListNodes lists the members in Raft ID order, each with the status that it currently reports.
+// With LOCAL consistency it works without a leader.
 func (s *clusterService) ListNodes(ctx context.Context, req *sentinelv1.ListNodesRequest) (*sentinelv1.ListNodesResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
@@ -39,7 +40,8 @@ func (s *clusterService) ListNodes(ctx context.Context, req *sentinelv1.ListNode
 	return out, nil
 }
 
-// addMemberStatuses adds the members' own statuses. How far one is behind is counted from the highest commit index that any of them reports.
+// addMemberStatuses copies each member's own status into its node message. A member's lag is
+// measured from the highest commit index that any member reports.
 func addMemberStatuses(nodes []*sentinelv1.Node, statuses map[string]*sentinelv1.GetStatusResponse) {
 	var committed uint64
 	for _, a := range statuses {
@@ -56,7 +58,8 @@ func addMemberStatuses(nodes []*sentinelv1.Node, statuses map[string]*sentinelv1
 	}
 }
 
-// Silence says why a node has not answered within a time, without the text that gRPC puts around it.
+// Silence describes why a call to a node failed, without gRPC's wrapping text. within is the
+// timeout of the call.
 func Silence(err error, within time.Duration) string {
 	text := status.Convert(err).Message()
 	if _, inner, packed := strings.Cut(text, `desc = "`); packed {

@@ -1,7 +1,7 @@
 package api
 
 import (
-	"crypto/sha1" //nolint:gosec // an identity with the 40 digits that clients expect, not a secret
+	"crypto/sha1" //nolint:gosec // Clients expect a 40-digit ID. It is not used for security.
 	"encoding/hex"
 	"slices"
 	"strconv"
@@ -10,34 +10,40 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// SentinelID is the id of a node in the Sentinel protocol: 40 hex digits made from its name.
+// SentinelID returns the ID of a node in the Sentinel protocol: 40 hex digits derived from its node
+// ID.
 func SentinelID(nodeID string) string {
 	sum := sha1.Sum([]byte(nodeID)) //nolint:gosec // see the import
 	return hex.EncodeToString(sum[:])
 }
 
-// Notice is a message as a Redis Sentinel publishes it, and hands it to notification scripts.
+// Notice is a message that Redis Sentinel would publish and possibly pass to notification scripts.
 type Notice struct {
 	Channel, Payload string
-	// Master that the message is about; "" for none.
+	// Master is the name of the master that the message is about, or "".
 	Master string
-	// Warning is Sentinel's level: notification scripts run for it. Others are only published.
+	// Warning is true if the message has Sentinel's warning level, so notification scripts run for
+	// it. Other messages are only published.
 	Warning bool
 }
 
-// Notices are the messages that a Redis Sentinel in the place of the node self would publish for an event, in its order
-// (sentinel.c, sentinelEvent). Where a Sentinel passes through a state that does not exist here, such as being elected, the message
-// that clients wait for comes with the event that stands for it. Another node's verdict is published by that node. Addresses are
-// those that clients are given.
+// Notices returns the messages that a Redis Sentinel in place of the node self would publish for an
+// event, in Sentinel's order (see sentinelEvent in sentinel.c). Addresses are the announced ones.
+//
+// Sentinel passes through states that sentineld does not have, such as the election for a failover.
+// Clients may wait for their messages, so these are published with the corresponding event. An
+// SDOWN or authentication event is published only by the node that reported it.
 func Notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	out := translateEvent(st, self, e.Announced())
 	if m, ok := st.Master(e.Master); ok && (m.Quarantined(e.Instance) || e.Kind == raftfsm.EventQuarantineEnd && m.InMaintenance(e.Instance)) {
-		// Clients start to read from a replica at these messages.
+		// These messages would make clients read from a replica that is out of service.
 		out = slices.DeleteFunc(out, func(n Notice) bool { return n.Channel == raftfsm.EventSDownEnd || n.Channel == raftfsm.EventSlave })
 	}
 	return out
 }
 
+// translateEvent returns the Sentinel messages for an event whose addresses are already the
+// announced ones.
 func translateEvent(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	var out []Notice
 	add := func(channel, payload string) {
@@ -59,7 +65,7 @@ func translateEvent(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 		add("+failover-state-send-slaveof-noone", Payload(e))
 		add("+failover-state-wait-promotion", Payload(e))
 	case raftfsm.EventPromoted:
-		// That it reports itself a master is how a Sentinel learns that it was promoted.
+		// Sentinel learns of a promotion when the replica reports the master role.
 		add("-role-change", joinFields(instanceDetails(e), "new reported role is master"))
 		add(e.Kind, Payload(e))
 		add("+failover-state-reconf-slaves", joinFields("master", e.Master, hostPort(e.MasterAddr)))
@@ -76,14 +82,15 @@ func translateEvent(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 		add(e.Kind, Payload(e))
 		add(raftfsm.EventFailoverEnd, Payload(e))
 	case raftfsm.EventSwitch:
-		// Who did not carry the switch out learns of it, in a Sentinel from the one that did.
+		// A Sentinel that did not run the failover learns of it from the one that did.
 		if by, known := st.Node(e.Actor); known && e.Actor != self {
 			add("+config-update-from", joinFields("sentinel", SentinelID(by.NodeID), hostPort(by.RESP), "@", e.Master, hostPort(e.From)))
 		}
 		add(e.Kind, Payload(e))
 	case raftfsm.EventMaintenance, raftfsm.EventMaintenanceEnd:
 		add(e.Kind, Payload(e))
-		// Clients that read from replicas leave one at +sdown and come back at -sdown. A maintenance is intended: no script warns of it.
+		// Clients stop reading from a replica at +sdown and resume at -sdown. Maintenance is
+		// intentional, so these messages run no script.
 		down := map[string]string{raftfsm.EventMaintenance: raftfsm.EventSDown, raftfsm.EventMaintenanceEnd: raftfsm.EventSDownEnd}
 		out = append(out, Notice{Channel: down[e.Kind], Payload: instanceDetails(e), Master: e.Master})
 	case raftfsm.EventQuarantine:
@@ -107,7 +114,8 @@ func translateEvent(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	return out
 }
 
-// abortChannel is the channel on which a Sentinel tells that a failover was given up: Valkey's for a planned one. "" where the master is not watched any more.
+// abortChannel returns the channel on which Sentinel announces an aborted failover. A switchover
+// uses Valkey's channel. The result is "" if the master is no longer monitored.
 func abortChannel(st *raftfsm.State, e raftfsm.Event) string {
 	m, watched := st.Master(e.Master)
 	switch {
@@ -119,7 +127,8 @@ func abortChannel(st *raftfsm.State, e raftfsm.Event) string {
 	return "-failover-abort-slave-timeout"
 }
 
-// nodeNotices are the messages about another node, one for each master, as a Sentinel publishes them when it discovers another.
+// nodeNotices returns the messages about another node that has joined or left. Like Sentinel, it
+// returns one message for each master.
 func nodeNotices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	if e.Node == self {
 		return nil
@@ -134,7 +143,7 @@ func nodeNotices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	return out
 }
 
-// nonWarningChannels are the channels below Sentinel's level for notification scripts.
+// nonWarningChannels has the channels whose messages do not run notification scripts.
 var nonWarningChannels = map[string]bool{
 	"+slave": true, "-slave": true, "+sentinel": true, "-sentinel": true, "+reboot": true, "+failover-state-send-slaveof-noone": true,
 	"+failover-state-wait-promotion": true, "+slave-reconf-sent": true, "+slave-reconf-inprog": true, "+slave-reconf-done": true,
@@ -142,8 +151,9 @@ var nonWarningChannels = map[string]bool{
 	"+feature-level": true, "+founded": true,
 }
 
-// Payload is the message that a Redis Sentinel would publish on the channel e.Kind (sentinel.c, sentinelEvent): for most
-// events the instance, "@" and its master. Events of our own keep that shape and end with their detail.
+// Payload returns the message that Redis Sentinel would publish on the channel e.Kind (see
+// sentinelEvent in sentinel.c). For most events this is the instance, "@" and its master. Events
+// that only sentineld has use the same format, followed by their detail.
 func Payload(e raftfsm.Event) string {
 	switch e.Kind {
 	case raftfsm.EventSwitch:
@@ -153,15 +163,15 @@ func Payload(e raftfsm.Event) string {
 	case raftfsm.EventNode, raftfsm.EventNodeGone:
 		return joinFields("sentinel", e.Detail, hostPort(e.Instance))
 	case raftfsm.EventDrain, raftfsm.EventDrainEnd:
-		// The detail is the node's name, and why.
+		// The detail is the node's name and the reason.
 		return joinFields("sentinel", e.Detail)
 	case raftfsm.EventRoleChange:
-		// The detail is the role that it says it has.
+		// The detail names the role that the instance reports.
 		return joinFields(instanceDetails(e), e.Detail)
 	case raftfsm.EventSDown, raftfsm.EventSDownEnd, raftfsm.EventODownEnd, raftfsm.EventUnmonitor, raftfsm.EventReset,
 		raftfsm.EventSlave, raftfsm.EventReboot, raftfsm.EventTryFailover, raftfsm.EventSelected, raftfsm.EventPromoted,
 		raftfsm.EventReconfDone, raftfsm.EventConvert, raftfsm.EventFix, raftfsm.EventFailoverEnd, raftfsm.EventFailoverTimeout:
-		// Clients split these by position: a detail would be read as part of an address.
+		// Clients parse these by position, so they would read a detail as part of an address.
 		return instanceDetails(e)
 	}
 	if e.Master == "" {
@@ -170,7 +180,8 @@ func Payload(e raftfsm.Event) string {
 	return joinFields(instanceDetails(e), e.Detail)
 }
 
-// instanceDetails is Sentinel's "%@": type, name and address, and behind "@" the master of what is no master.
+// instanceDetails formats an instance like Sentinel's "%@": its type, name and address. For a
+// replica, "@" and its master follow.
 func instanceDetails(e raftfsm.Event) string {
 	if e.Role != raftfsm.RoleReplica {
 		return joinFields("master", e.Master, hostPort(e.Instance))
@@ -178,6 +189,7 @@ func instanceDetails(e raftfsm.Event) string {
 	return joinFields("slave", e.Instance.String(), hostPort(e.Instance), "@", e.Master, hostPort(e.MasterAddr))
 }
 
+// hostPort returns the host and port separated by a space, or "" for the zero address.
 func hostPort(a raftfsm.Addr) string {
 	if a.IsZero() {
 		return ""
@@ -185,6 +197,7 @@ func hostPort(a raftfsm.Addr) string {
 	return a.Host + " " + strconv.Itoa(int(a.Port))
 }
 
+// joinFields joins the non-empty parts with spaces.
 func joinFields(parts ...string) string {
 	out := parts[:0]
 	for _, p := range parts {

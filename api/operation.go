@@ -14,7 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// WatchOperation reports the progress of a failover from the state of this node.
+// WatchOperation streams the progress of a failover or switchover from this node's state, until the
+// operation finishes.
 func (s *adminService) WatchOperation(req *sentinelv1.WatchOperationRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchOperationResponse]) error {
 	id := req.GetOperationId()
 	if id == "" {
@@ -35,7 +36,8 @@ func (s *adminService) WatchOperation(req *sentinelv1.WatchOperationRequest, str
 	})
 }
 
-// findOperation looks for a failover in this node's state, and then in all that was committed.
+// findOperation finds a failover by its operation ID. It tries this node's state first, and then a
+// linearizable read.
 func (s *adminService) findOperation(ctx context.Context, id string) (*raftfsm.State, namedFailover, error) {
 	ctx, cancel := withCallDeadline(ctx)
 	defer cancel()
@@ -58,17 +60,18 @@ func operationNotFound(id string) error {
 		"no failover or switchover with the ID %s was found; its history may have expired", apierror.Echo(id))
 }
 
-// operationWatch reports the progress of one failover.
+// operationWatch is a [watch] of the progress of one failover.
 type operationWatch struct {
 	master, operation string
-	// minRevision is the revision that this node's state must have, so that it is not behind the first answer.
+	// minRevision is the revision that this node's state must reach before anything is sent, so
+	// that the stream never goes back behind its first response.
 	minRevision uint64
-	// last is what was sent last; nil for nothing yet.
+	// last is the record that was sent last, or nil if nothing has been sent.
 	last *sentinelv1.Failover
 	send func(cluster string, revision uint64, f *sentinelv1.Failover) error
 }
 
-// runOperation reports the progress of a failover until its end.
+// runOperation runs an operation watch. It returns nil once the end of the failover has been sent.
 func (l *watchLoop) runOperation(ctx context.Context, w *operationWatch) error {
 	if err := l.run(ctx, w); !errors.Is(err, errOperationEnded) {
 		return err
@@ -76,12 +79,12 @@ func (l *watchLoop) runOperation(ctx context.Context, w *operationWatch) error {
 	return nil
 }
 
-// errOperationEnded ends a watch that has reported the end.
+// errOperationEnded stops the watch loop after the final record has been sent.
 var errOperationEnded = errors.New("the operation has ended")
 
 func (w *operationWatch) sendUpdates(st *raftfsm.State, _ time.Duration) error {
 	if st.Index() < w.minRevision {
-		return nil // this node is behind the one that began it
+		return nil // This node is behind the node that started the operation.
 	}
 	var f *sentinelv1.Failover
 	if found := findFailovers(st, w.master, w.operation); len(found) > 0 {
@@ -106,7 +109,8 @@ func (w *operationWatch) sendUpdates(st *raftfsm.State, _ time.Duration) error {
 	return nil
 }
 
-// sendProgress sends the failover again, so that a caller can tell a slow failover from a node that hangs.
+// sendProgress repeats the last record, so that the caller can distinguish a slow failover from an
+// unresponsive node.
 func (w *operationWatch) sendProgress(st *raftfsm.State, _ time.Duration) error {
 	if w.last == nil {
 		return nil
@@ -114,7 +118,8 @@ func (w *operationWatch) sendProgress(st *raftfsm.State, _ time.Duration) error 
 	return w.send(st.Cluster().PublicID, max(w.minRevision, st.Index()), w.last)
 }
 
-// sameProgress reports whether a failover has made no progress since it was sent last.
+// sameProgress reports whether f has the same step count, switch state and outcome as last, which
+// may be nil.
 func sameProgress(f, last *sentinelv1.Failover) bool {
 	return last != nil && len(f.GetSteps()) == len(last.GetSteps()) && f.GetSwitched() == last.GetSwitched() &&
 		f.GetOutcome() == last.GetOutcome()

@@ -14,10 +14,12 @@ import (
 
 const renamePath = "rename_command"
 
-// scalarOptions are the options with one value: all but rename-command, which is a map.
+// scalarOptions lists the options that have a single value: all except rename-command, which is a
+// map.
 var scalarOptions = slices.DeleteFunc(options.Table(), func(o *options.Option) bool { return o.Name == options.Rename })
 
-// monitorOptionValues are the option values of a Monitor: the fields that are set.
+// monitorOptionValues converts the fields that are set in o to the option values of a Monitor
+// command.
 func monitorOptionValues(o *sentinelv1.MasterOptions) []*raftlogv1.OptionValue {
 	var out []*raftlogv1.OptionValue
 	for _, opt := range scalarOptions {
@@ -28,8 +30,10 @@ func monitorOptionValues(o *sentinelv1.MasterOptions) []*raftlogv1.OptionValue {
 	return append(out, renameCommandDiff(nil, o.GetRenameCommand())...)
 }
 
-// updateOptionValues returns the option values of a Set: the fields that the mask names, or, without a mask, those that are set. whole means
-// that the values depend on the present options, which must not have changed when the command is applied.
+// updateOptionValues returns the option values of a Set command. With a field mask it converts the
+// listed fields, and resets a listed field that is not set to its default. Without a mask it
+// converts the fields that are set. needsRevision is true if the values were computed from the
+// current options, which therefore must not change before the command is applied.
 func updateOptionValues(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (out []*raftlogv1.OptionValue, needsRevision bool, err error) {
 	var paths []string
 	for _, opt := range scalarOptions {
@@ -41,7 +45,7 @@ func updateOptionValues(now raftfsm.Options, o *sentinelv1.MasterOptions, mask [
 		if command, ok := strings.CutPrefix(path, renamePath+"."); ok {
 			name, set := o.GetRenameCommand()[command]
 			if !set {
-				name = command // removes the renaming
+				name = command // Renaming a command to itself removes the renaming.
 			}
 			renamed = append(renamed, raftfsm.OptionValue(options.Rename, command+" "+name))
 		} else if !slices.Contains(paths, path) {
@@ -70,7 +74,7 @@ func updateOptionValues(now raftfsm.Options, o *sentinelv1.MasterOptions, mask [
 	return append(out, renamed...), needsRevision, nil
 }
 
-// renameCommandDiff turns one map of renamed commands into another.
+// renameCommandDiff returns the rename-command values that change the map from into the map to.
 func renameCommandDiff(from, to map[string]string) []*raftlogv1.OptionValue {
 	lower := map[string]string{}
 	var out []*raftlogv1.OptionValue
@@ -89,7 +93,8 @@ func renameCommandDiff(from, to map[string]string) []*raftlogv1.OptionValue {
 	return out
 }
 
-// optionsMessage are the options as they may be shown: the password only as a fact.
+// optionsMessage converts options to their message. It omits secrets and shows only whether a
+// password is set.
 func optionsMessage(o raftfsm.Options) *sentinelv1.MasterOptions {
 	out := &sentinelv1.MasterOptions{AuthPassSet: !o.AuthPass.IsZero(), RenameCommand: maps.Clone(o.RenameCommand)}
 	for _, opt := range scalarOptions {

@@ -12,12 +12,14 @@ import (
 const (
 	defaultPageSize = 100
 	maxPageSize     = 1000
-	// maxPageBytes keeps an answer below the 4 MiB that gRPC clients accept by default.
+	// maxPageBytes keeps a response below the 4 MiB that gRPC clients accept by default.
 	maxPageBytes = 3 << 20
 )
 
-// paginate collects what comes after the place that token names, until the page is full by count or by bytes. place names an
-// item; more gives the token of the next page, "" for none.
+// paginate returns one page of converted items, and the token of the next page or "" if this page
+// is the last. The page starts after the item that token identifies, and ends at size items or
+// maxPageBytes. key returns the position of an item, after reports whether an item comes after a
+// position, and kind names the list.
 func paginate[In any, Out proto.Message](items iter.Seq[In], size int32, token string, kind string,
 	after func(item In, key string) bool, key func(In) string, convert func(In) Out,
 ) (out []Out, next string, err error) {
@@ -47,11 +49,14 @@ func paginate[In any, Out proto.Message](items iter.Seq[In], size int32, token s
 	return out, "", nil
 }
 
-// Tokens are opaque to callers; the kind keeps one list's token from being used in another.
+// encodePageToken returns an opaque page token. It includes kind, so that a token of one list is
+// rejected by another.
 func encodePageToken(kind, key string) string {
 	return base64.RawURLEncoding.EncodeToString([]byte(kind + ":" + key))
 }
 
+// decodePageToken returns the position in a token of the given kind of list, or "" for an empty
+// token.
 func decodePageToken(kind, token string) (string, error) {
 	if token == "" {
 		return "", nil

@@ -15,134 +15,155 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Node is this member of the cluster, as the API needs it.
+// Node is the API's interface to the local Raft node.
 type Node interface {
-	// State is the latest applied state, without any promise of freshness.
+	// State returns the latest applied state, which may be stale.
 	State() *raftfsm.State
-	// Changed is closed when the state after the present one is applied. Take the channel first, then the state.
+	// Changed returns a channel that is closed when the next state is applied. Get the channel
+	// before the state, or a change between the two calls is missed.
 	Changed() <-chan struct{}
-	// Local is State with the promise that it is no older than any answer given before, and the time since a leader was
-	// heard; negative for never.
+	// Local is like State, but guarantees that the state is not older than any response given
+	// before. It also returns the time since the last contact with a leader, which is negative if
+	// there has been none.
 	Local() (*raftfsm.State, time.Duration, error)
-	// Read is a state that includes every command committed before the call.
+	// Read returns a state that includes every command that was committed before the call.
 	Read(ctx context.Context) (*raftfsm.State, error)
-	// Propose commits a command, from any node, and returns after it is applied here. It completes the header, all but the
-	// actor.
+	// Propose commits a command and returns after this node has applied it. It works on any node.
+	// It fills in the command's header, except for the actor.
 	Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error)
 	Status() NodeStatus
-	// LastContact is the time since a leader was heard: 0 on the leader, negative for never.
+	// LastContact returns the time since the last contact with a leader. It is 0 on the leader, and
+	// negative if there has been no contact.
 	LastContact() time.Duration
-	// Contacts are those with the members, by Raft id, where this node has its own: on the leader, by what they acknowledge,
-	// and on a node that hears no leader, by whether they answered it last. Nil where it has none.
+	// Contacts returns this node's contact with each member, by Raft ID. The leader derives it from
+	// the members' acknowledgements, and a node without a leader from whether each member responded
+	// to its last request. Any other node returns nil.
 	Contacts() map[string]Contact
-	// LeaderConn leads to the API of the present leader. The connection is the Node's.
+	// LeaderConn returns a connection to the API of the current leader. The Node owns the
+	// connection.
 	LeaderConn(ctx context.Context) (*grpc.ClientConn, error)
-	// NodeConn leads to the API of another member. The connection is the Node's. It may be down, and then a call says why.
+	// NodeConn returns a connection to the API of another member. The Node owns the connection. If
+	// the connection is down, a call on it returns the cause.
 	NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, error)
-	// RemoveNode takes a member out, unless may refuses it by the state that the removal is made upon; leader only.
+	// RemoveNode removes a member, unless may returns an error for the state that the removal is
+	// based on. It works only on the leader.
 	RemoveNode(ctx context.Context, raftID string, may func(*raftfsm.State) error) error
-	// TransferLeadership hands leadership to a voter that is heard, has caught up and is not drained, "" to any such; leader only.
+	// TransferLeadership transfers leadership to a voter that is reachable, up to date and not
+	// drained. An empty raftID selects any such voter. It works only on the leader.
 	TransferLeadership(ctx context.Context, raftID string) error
 }
 
-// Proxies are the ports of this node that lead Redis clients to masters and replicas.
+// Proxies is the API's interface to this node's proxy ports, which route Redis clients to masters
+// and replicas.
 type Proxies interface {
 	Status() []proxy.Status
-	// Try says why the port of another one cannot be opened.
+	// Try returns an error if this node could not open the port of a new proxy.
 	Try(ctx context.Context, p raftfsm.Proxy) error
-	// OfFile reports whether the node's file has it.
+	// OfFile reports whether the proxy is defined in the node's configuration file.
 	OfFile(p raftfsm.Proxy) bool
 }
 
-// RoleLeader is the Role of the node that leads, roleRemoved that of one that was removed from its cluster.
+// RoleLeader is the role of the leader. roleRemoved is the role of a node that has been removed
+// from its cluster.
 const (
 	RoleLeader  = "leader"
 	roleRemoved = "removed"
 )
 
-// NodeStatus is a node's account of its part in Raft, at one moment.
+// NodeStatus is a snapshot of a node's Raft status.
 type NodeStatus = doctor.NodeStatus
 
-// Examiner has what examinations have found, which take too long to make for each answer.
+// Examiner provides the findings of checks that are too slow to run for every status request.
 type Examiner interface {
-	// Own returns the findings about this node's files.
+	// Own returns the findings about this node's own files.
 	Own() []doctor.Finding
-	// Remembered returns, on the leader, the findings of its last examinations of the nodes and of these masters.
+	// Remembered returns the findings of the leader's latest checks of the nodes and the given
+	// masters.
 	Remembered(masters []*raftfsm.Master) []doctor.Finding
-	// Successors visits a master and replicas, and returns the problems that each of them would bring in its place.
+	// Successors inspects a master and the given replicas, and returns the problems that each
+	// replica would cause if it became the master.
 	Successors(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding
 }
 
-// Contact is what a node knows of its contact with a member.
+// Contact describes whether a member is reachable.
 type Contact struct {
 	Heard bool
-	// At is when the member gave its last sign of life; zero for none that is known.
+	// At is the time of the last contact with the member, or zero if none is known.
 	At time.Time
 }
 
-// Observation is what this node last saw of an instance.
+// Observation is the result of this node's latest probes of an instance.
 type Observation = detector.Observation
 
-// LagAge is how old a reading of an instance may be for the lag of a replica: INFO is read every 10 s where nothing
-// happens, and every 15 s at least where thousands are watched.
+// LagAge is the maximum age of the INFO replies from which replication lag is computed. An idle
+// instance is sent INFO every 10 s, or at least every 15 s if thousands are monitored.
 const LagAge = 20 * time.Second
 
-// Lag is how many bytes of its master's stream the replica a lacked when both were last read; -1 for unknown.
+// Lag returns the replication lag of the replica a in bytes, according to the latest observations
+// of the replica and its master. It returns -1 if the lag is unknown.
 func Lag(a raftfsm.Addr, master, replica Observation, now time.Time) int64 {
 	return candidates.Behind(a, master, replica, now, LagAge)
 }
 
-// Fleet is what this node sees of the instances. It is nil on a node that probes nothing.
+// Fleet provides this node's observations of the instances. It is nil on a node that does not
+// probe.
 type Fleet interface {
 	Observe(a raftfsm.Addr) (Observation, bool)
-	// Probed counts the instances that are probed.
+	// Probed returns the number of instances that are probed.
 	Probed() int
-	// Withheld is why this node has no verdict, on any instance or on some; "" where it judges all.
+	// Withheld returns why this node does not vote on some or all instances, or "" if it votes on
+	// all.
 	Withheld() string
 }
 
-// Order is a failover that an operator ordered.
+// Order is a failover or switchover that an operator has requested.
 type Order = failover.Order
 
-// Failovers carries out the failover policy: the leader can begin a failover, and any node can explain one.
+// Failovers is the API's interface to the failover policy. Only the leader can begin a failover,
+// but any node can explain one.
 type Failovers interface {
-	// Begin measures the instances and commits the failover of an order. What the state machine or the policy refuses is a
-	// [raftfsm.Refusal].
+	// Begin measures the instances and commits the failover for an order. If the state machine or
+	// the policy refuses, the error is a [raftfsm.Refusal].
 	Begin(ctx context.Context, o Order) (raftfsm.Result, error)
-	// Rehearse returns the failover that Begin would commit, and refuses what Begin would. It changes nothing.
+	// Rehearse is a dry run of Begin. It returns the failover that Begin would commit, or the same
+	// refusal.
 	Rehearse(ctx context.Context, o Order) (*raftfsm.Failover, error)
-	// Explain says which replica would be promoted now, from what this node observes.
+	// Explain returns what a failover and a switchover would do now, according to this node's
+	// observations.
 	Explain(ctx context.Context, st *raftfsm.State, m *raftfsm.Master) (Explanation, error)
-	// Glance is Explain from the latest readings of this node. It asks no instance and is cheap.
+	// Glance is like Explain, but uses only this node's latest observations. It queries no instance
+	// and is cheap.
 	Glance(st *raftfsm.State, m *raftfsm.Master) Explanation
-	// Ready reports whether a failover would succeed, from the latest readings of this node. Every answer that calls a master healthy goes by it.
+	// Ready reports whether a failover would succeed, according to this node's latest observations.
+	// Every response that reports a master as healthy is based on it.
 	Ready(st *raftfsm.State, m *raftfsm.Master) Readiness
 }
 
-// Explanation is what a failover and a switchover would do now.
+// Explanation describes what a failover and a switchover would do now.
 type Explanation = failover.Explanation
 
-// Blocker is one thing that stands in the way.
+// Blocker is a condition that prevents a failover or switchover.
 type Blocker = failover.Blocker
 
-// Readiness says whether a failover of a master would succeed.
+// Readiness describes whether a failover of a master would succeed.
 type Readiness = failover.Readiness
 
-// Failure is the kind of an error of a [Node].
+// Failure classifies an error of a [Node].
 type Failure uint8
 
-// The failures.
+// The classes of errors.
 const (
-	// FailureOther: none of the following.
+	// FailureOther is any error that has no other class.
 	FailureOther Failure = iota
-	// FailureNoLeader: no leader; nothing was appended.
+	// FailureNoLeader means that there is no leader. Nothing was appended to the log.
 	FailureNoLeader
-	// FailureUnknownOutcome: the command may or may not be committed.
+	// FailureUnknownOutcome means that the command may or may not have been committed.
 	FailureUnknownOutcome
-	// FailureLoading: the node has not caught up with its cluster.
+	// FailureLoading means that the node has not caught up with its cluster.
 	FailureLoading
-	// FailureRemoved: the node was removed from its cluster.
+	// FailureRemoved means that the node has been removed from its cluster.
 	FailureRemoved
-	// FailureRefused: the present state of the cluster forbids the change; nothing was changed.
+	// FailureRefused means that the cluster's current state forbids the change. Nothing was
+	// changed.
 	FailureRefused
 )

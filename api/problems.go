@@ -8,26 +8,29 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxProblems bounds the problems, and the warnings, of a status.
+// maxProblems limits the number of problems, and the number of warnings, in a status.
 const maxProblems = 50
 
-// problemList are the findings that keep a cluster from being healthy, in three ranks: masters that are down, what else needs a person, and what ends by itself or was ordered. Each rank has
-// a bound of its own, so that a thousand paused masters hide none that is down.
+// problemList collects the problems that make a cluster unhealthy, in three ranks: outages, other
+// problems that need an operator, and problems that resolve automatically or were requested. Each
+// rank has its own limit, so a thousand paused masters cannot hide a master that is down.
 type problemList struct {
 	st        *raftfsm.State
-	hasLeader bool // there is a leader, without whom nothing ends by itself
+	hasLeader bool // Without a leader, no problem resolves automatically.
 	ranks     [3][]*sentinelv1.Problem
 }
 
-// hasRecentLeader reports whether a node hears a leader, or has heard one so lately that the next may still be elected.
+// hasRecentLeader reports whether a node has a leader, or had one so recently that an election may
+// still be in progress.
 func hasRecentLeader(s *sentinelv1.GetStatusResponse) bool {
 	return s.GetLeaderRaftId() != "" || s.GetAgeMs() >= 0 && s.GetAgeMs() < doctor.StaleContact.Milliseconds()
 }
 
-// outageCodes are the problems because of which clients cannot write, or lose what they write. They are told once for each master.
+// outageCodes lists the problems that prevent clients from writing or that lose their writes. Each
+// is reported only once per master.
 var outageCodes = []string{"master_down", "master_sdown", "failover_stuck", "held"}
 
-// addFindings adds those of the findings that are such problems.
+// addFindings adds the findings that make the cluster unhealthy.
 func (f *problemList) addFindings(found []doctor.Finding) {
 	for _, x := range found {
 		if x.Unhealthy != "" {
@@ -36,7 +39,7 @@ func (f *problemList) addFindings(found []doctor.Finding) {
 	}
 }
 
-// add adds what is not among them yet.
+// add adds problems to their ranks. It skips duplicates and problems whose rank is full.
 func (f *problemList) add(more ...*sentinelv1.Problem) {
 	for _, x := range more {
 		x.Settling = x.GetSettling() && f.hasLeader
@@ -57,7 +60,8 @@ func (f *problemList) add(more ...*sentinelv1.Problem) {
 	}
 }
 
-// writeTo puts them into a status.
+// writeTo stores the first maxProblems problems in a status, and marks the status as healthy if
+// there are none.
 func (f *problemList) writeTo(out *sentinelv1.GetStatusResponse) {
 	all := slices.Concat(f.ranks[:]...)
 	all = all[:min(len(all), maxProblems)]

@@ -19,7 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// portCheckTimeout bounds how long another member may take to say whether it could open a port.
+// portCheckTimeout is how long another member may take to check a proxy port.
 const portCheckTimeout = time.Second
 
 // proxyChecker checks on every node how adding or removing a proxy would affect its port.
@@ -45,7 +45,8 @@ func (s *adminService) ListProxies(context.Context, *sentinelv1.ListProxiesReque
 	return out, nil
 }
 
-// AddProxy opens a port on every node. Those that answer are asked before whether they can.
+// AddProxy opens a proxy port on every node. It first checks that every reachable node can open the
+// port.
 func (s *adminService) AddProxy(ctx context.Context, req *sentinelv1.AddProxyRequest) (*sentinelv1.AddProxyResponse, error) {
 	in := req.GetProxy()
 	p := raftfsm.Proxy{Name: in.GetName(), Host: in.GetHost(), Port: int(in.GetPort()), To: cmp.Or(in.GetTo(), raftfsm.ProxyMaster)}
@@ -74,7 +75,8 @@ func (s *adminService) AddProxy(ctx context.Context, req *sentinelv1.AddProxyReq
 	return &sentinelv1.AddProxyResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings}, nil
 }
 
-// checkDistinctHosts refuses a port for all nodes where two of them have the same address, and could not both open it.
+// checkDistinctHosts refuses a cluster-wide proxy if two nodes have the same host address, because
+// only one of them could open the port.
 func checkDistinctHosts(st *raftfsm.State) error {
 	hosts := map[string]string{}
 	for n := range st.Nodes() {
@@ -87,7 +89,8 @@ func checkDistinctHosts(st *raftfsm.State) error {
 	return nil
 }
 
-// checkAdd refuses a proxy whose port this node or another one that answers cannot open.
+// checkAdd refuses a proxy if this node or any reachable node cannot open its port. It returns a
+// warning for each node that could not be checked.
 func (pc *proxyChecker) checkAdd(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string, err error) {
 	if err := checkDistinctHosts(st); err != nil {
 		return nil, err
@@ -113,7 +116,7 @@ func (pc *proxyChecker) checkAdd(ctx context.Context, st *raftfsm.State, p raftf
 	return warnings, nil
 }
 
-// RemoveProxy closes the port of a proxy on every node. That there is none is no error.
+// RemoveProxy closes a proxy port on every node. It is not an error if the proxy does not exist.
 func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemoveProxyRequest) (*sentinelv1.RemoveProxyResponse, error) {
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
@@ -141,7 +144,8 @@ func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemovePr
 	}, nil
 }
 
-// removalWarnings names the nodes that go on with a proxy, because their files have it.
+// removalWarnings returns a warning for each node that keeps serving the port of p because its
+// configuration file defines it, and for each node that could not be checked.
 func (pc *proxyChecker) removalWarnings(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string) {
 	if pc.proxies != nil {
 		for _, here := range pc.proxies.Status() {

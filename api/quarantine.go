@@ -13,7 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// DiscardQuarantine ends the quarantine of an instance, so that the leader resyncs it from the master.
+// DiscardQuarantine ends the quarantine of an instance, so that the leader resyncs it from the
+// master.
 func (s *adminService) DiscardQuarantine(ctx context.Context, req *sentinelv1.DiscardQuarantineRequest) (*sentinelv1.DiscardQuarantineResponse, error) {
 	base, m, in, err := s.reader.findInstance(ctx, req.GetInstance())
 	if err != nil {
@@ -36,6 +37,8 @@ func (s *adminService) DiscardQuarantine(ctx context.Context, req *sentinelv1.Di
 	}, nil
 }
 
+// checkDiscard refuses to discard a quarantine if the request does not match the current state, or
+// if the master is down. The quarantined instance may then have the only copy of the data.
 func checkDiscard(v view, m *raftfsm.Master, in raftfsm.Instance, req *sentinelv1.DiscardQuarantineRequest) error {
 	switch status := v.status(m); {
 	case req.GetName() != m.Name:
@@ -55,7 +58,8 @@ func checkDiscard(v view, m *raftfsm.Master, in raftfsm.Instance, req *sentinelv
 	return nil
 }
 
-// discardWarnings names the quarantined copies that a change of options discards.
+// discardWarnings returns a warning for each quarantined instance whose data is discarded because
+// the new options disable quarantine.
 func discardWarnings(m *raftfsm.Master, wanted raftfsm.Options) (warnings []string) {
 	for _, in := range m.Instances {
 		if in.Quarantine != nil && !wanted.Quarantine {

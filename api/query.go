@@ -45,7 +45,9 @@ func (s *adminService) ListFailovers(ctx context.Context, req *sentinelv1.ListFa
 	}, nil
 }
 
-// findFailovers returns the failovers of one master, or of all, newest first. Each has an epoch above all earlier ones.
+// findFailovers returns the running and finished failovers of a master that have the given
+// operation ID. An empty master or operation matches all. The result is sorted by epoch, newest
+// first.
 func findFailovers(st *raftfsm.State, master, operation string) []namedFailover {
 	masters := st.Masters()
 	if master != "" {
@@ -67,8 +69,8 @@ func findFailovers(st *raftfsm.State, master, operation string) []namedFailover 
 	return out
 }
 
-// MastersNamed returns the masters of those names, in name order, or all masters for no names. Its error is about the first name
-// that no master has; the others are returned all the same.
+// MastersNamed returns the named masters in name order, or all masters if names is empty. If a name
+// is unknown, it returns the known masters and an error for the first unknown name.
 func MastersNamed(st *raftfsm.State, names []string) ([]*raftfsm.Master, error) {
 	if len(names) == 0 {
 		return slices.Collect(st.Masters()), nil
@@ -86,7 +88,7 @@ func MastersNamed(st *raftfsm.State, names []string) ([]*raftfsm.Master, error) 
 	return slices.Compact(out), missing
 }
 
-// oneMaster is the master of that name, or none.
+// oneMaster returns a sequence with the named master, or an empty sequence if there is none.
 func oneMaster(st *raftfsm.State, name string) iter.Seq[*raftfsm.Master] {
 	return func(yield func(*raftfsm.Master) bool) {
 		if m, ok := st.Master(name); ok {
@@ -95,8 +97,9 @@ func oneMaster(st *raftfsm.State, name string) iter.Seq[*raftfsm.Master] {
 	}
 }
 
-// CheckQuorum reports whether a failover would succeed, and counts the voters that could agree on it. With LOCAL, a node that does not
-// lead answers what it can know: a majority while it hears the leader, itself alone otherwise.
+// CheckQuorum reports whether a failover would succeed, and counts the voters that could agree to
+// it. With LOCAL consistency a follower can only estimate the count: a majority if it has contact
+// with the leader, and otherwise only itself.
 func (s *adminService) CheckQuorum(ctx context.Context, req *sentinelv1.CheckQuorumRequest) (*sentinelv1.CheckQuorumResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
@@ -116,7 +119,8 @@ func (s *adminService) CheckQuorum(ctx context.Context, req *sentinelv1.CheckQuo
 	}, nil
 }
 
-// CheckFailovers reports, for many masters, what stands in the way of a failover.
+// CheckFailovers returns the failover blockers and warnings of the named masters, or of all
+// masters. Masters that have neither are omitted.
 func (s *adminService) CheckFailovers(ctx context.Context, req *sentinelv1.CheckFailoversRequest) (*sentinelv1.CheckFailoversResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
@@ -126,7 +130,7 @@ func (s *adminService) CheckFailovers(ctx context.Context, req *sentinelv1.Check
 	out := &sentinelv1.CheckFailoversResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, NodeId: status.NodeID, FromLeader: status.Role == RoleLeader,
 	}
-	masters, _ := MastersNamed(st, req.GetNames()) // a name that is not known is passed over
+	masters, _ := MastersNamed(st, req.GetNames()) // Unknown names are ignored.
 	for _, m := range masters {
 		if r := s.failovers.Ready(st, m); len(r.Blockers)+len(r.Warnings) > 0 {
 			out.Masters = append(out.Masters, &sentinelv1.FailoverCheck{
@@ -137,7 +141,8 @@ func (s *adminService) CheckFailovers(ctx context.Context, req *sentinelv1.Check
 	return out, nil
 }
 
-// ExplainMaster explains what a failover would do now.
+// ExplainMaster reports what a failover and a switchover of a master would do now, and what blocks
+// them.
 func (s *adminService) ExplainMaster(ctx context.Context, req *sentinelv1.ExplainMasterRequest) (*sentinelv1.ExplainMasterResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {

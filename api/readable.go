@@ -8,8 +8,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Readable returns why an instance of a master is no replica that readers can use; nil where it is. maxLag is how many bytes it may be behind, -1 for any
-// number. A nil fleet is that of an observer.
+// Readable returns nil if the instance is a replica of m that clients can read from, and otherwise
+// an error with the reason. maxLag is the maximum replication lag in bytes, or -1 for no limit. f
+// is nil on an observer, which considers no replica readable.
 func Readable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance, maxLag int64, now time.Time) error {
 	switch {
 	case in.Addr == m.Address:
@@ -47,7 +48,8 @@ func Readable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance
 	return checkLag(in.Addr, master, o, maxLag, now)
 }
 
-// checkLag returns why a replica is too far behind its master; nil where it is not.
+// checkLag returns an error if the replication lag of the replica a is unknown or exceeds maxLag
+// bytes. A negative maxLag means no limit.
 func checkLag(a raftfsm.Addr, master, o Observation, maxLag int64, now time.Time) error {
 	if maxLag < 0 {
 		return nil
@@ -63,12 +65,14 @@ func checkLag(a raftfsm.Addr, master, o Observation, maxLag int64, now time.Time
 	return nil
 }
 
-// SameHistory reports whether an instance has the replication history of its master, by the last INFO of both.
+// SameHistory reports whether an instance and its master had the same replication ID in their
+// latest INFO replies.
 func SameHistory(master, o Observation) bool {
 	return master.Info != nil && o.Info != nil && o.Info.ReplID != "" && o.Info.ReplID == master.Info.ReplID
 }
 
-// RecentLag is how many bytes the replica a is behind its master, by readings of both that are no older than [LagAge].
+// RecentLag returns the replication lag of the replica a in bytes. The lag is unknown if the
+// observation of the replica or its master is older than [LagAge].
 func RecentLag(a raftfsm.Addr, master, o Observation, now time.Time) (bytes int64, known bool) {
 	if now.Sub(master.InfoAt) > LagAge || now.Sub(o.InfoAt) > LagAge {
 		return 0, false

@@ -21,7 +21,8 @@ type stateReader struct {
 	createdAt time.Time
 }
 
-// read returns the state at the wanted consistency, and its age in milliseconds as answers have it.
+// read returns the state at the requested consistency, and the age_ms value for the response. A
+// linearizable read fails immediately if the leader is lost.
 func (r *stateReader) read(ctx context.Context, c sentinelv1.Consistency) (*raftfsm.State, int64, error) {
 	if c == sentinelv1.Consistency_CONSISTENCY_LOCAL {
 		st, age, err := r.node.Local()
@@ -43,7 +44,8 @@ func (r *stateReader) read(ctx context.Context, c sentinelv1.Consistency) (*raft
 	return st, 0, nil
 }
 
-// readForChange reads the state that a change is tried on.
+// readForChange makes a linearizable read of the state that a change is based on. Unlike read, it
+// waits for a leader even if the leader is lost.
 func (r *stateReader) readForChange(ctx context.Context) (*raftfsm.State, error) {
 	st, err := r.node.Read(ctx)
 	if err != nil {
@@ -52,7 +54,8 @@ func (r *stateReader) readForChange(ctx context.Context) (*raftfsm.State, error)
 	return st, nil
 }
 
-// Freshest returns the state that a leader confirms, if one does within leaderSilence, and else this node's own. It never fails.
+// Freshest returns the state that a leader confirms within leaderLostAfter, or else this node's own
+// state, in which case local is true. It never fails.
 func (r *stateReader) Freshest(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
 	if c != sentinelv1.Consistency_CONSISTENCY_LOCAL {
 		ctx, cancel := context.WithTimeout(ctx, leaderLostAfter)
@@ -64,8 +67,9 @@ func (r *stateReader) Freshest(ctx context.Context, c sentinelv1.Consistency) (s
 	return r.node.State(), contactAgeMs(r.node.Status().LastContact), true
 }
 
-// timeWithoutLeader is for how long this node has heard no leader. deaf means that a read does not wait for one any more: with every timing an
-// election takes less, and a LOCAL answer now serves the caller better.
+// timeWithoutLeader returns the time since this node's last contact with a leader. lost is true
+// after leaderLostAfter, when reads stop waiting for a leader. An election takes less time with
+// every timing setting, so by then the caller is better served by a LOCAL read.
 func (r *stateReader) timeWithoutLeader() (d time.Duration, lost bool) {
 	d = r.node.LastContact()
 	if d < 0 {
@@ -74,6 +78,7 @@ func (r *stateReader) timeWithoutLeader() (d time.Duration, lost bool) {
 	return d, d > leaderLostAfter
 }
 
+// noLeaderError is the error for a read on a node that has had no leader for the elapsed time.
 func (r *stateReader) noLeaderError(elapsed time.Duration) error {
 	if r.node.Status().Role == roleRemoved {
 		return nodeRemovedError()
@@ -82,6 +87,8 @@ func (r *stateReader) noLeaderError(elapsed time.Duration) error {
 		"this node has had no contact with a leader for %v; nothing was changed. Try again, or read with LOCAL consistency", elapsed.Round(100*time.Millisecond))
 }
 
+// contactAgeMs converts the time since the last leader contact to milliseconds. It returns -1 if
+// there has been no contact.
 func contactAgeMs(d time.Duration) int64 {
 	if d < 0 {
 		return -1
@@ -89,12 +96,13 @@ func contactAgeMs(d time.Duration) int64 {
 	return d.Milliseconds()
 }
 
-// view adds this node's observations to a state.
+// view returns a view of st that includes this node's observations.
 func (r *stateReader) view(st *raftfsm.State) view {
 	return view{st: st, fleet: r.fleet, now: time.Now()}
 }
 
-// findInstance finds an instance in a fresh state, by the address that the cluster knows or by the one that clients are given.
+// findInstance reads the state for a change, and finds an instance by its recorded or its announced
+// address.
 func (r *stateReader) findInstance(ctx context.Context, a *sentinelv1.Address) (*raftfsm.State, *raftfsm.Master, raftfsm.Instance, error) {
 	addr, err := parseAddress("instance", a)
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// checkScriptChanges refuses new paths of scripts, because access to a port must not be enough to choose the programs that a node runs. Where
-// this node's file allows it, the path must be that of a script on this machine.
+// checkScriptChanges refuses changes of script paths unless this node's configuration file allows
+// them. Access to a port must not be enough to choose the programs that a node runs. If changes are
+// allowed, a new path must be a script that this node can run.
 func (s *adminService) checkScriptChanges(now, wanted raftfsm.Options) error {
 	for _, o := range []struct{ name, was, is string }{
 		{"notification-script", now.NotificationScript, wanted.NotificationScript},

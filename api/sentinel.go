@@ -77,7 +77,8 @@ func (s *sentinelService) ListReplicas(ctx context.Context, req *sentinelv1.List
 	}, nil
 }
 
-// WatchMasters follows the state.
+// WatchMasters streams the masters that have changed since the caller's revision, and then every
+// later change.
 func (s *sentinelService) WatchMasters(req *sentinelv1.WatchMastersRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchMastersResponse]) error {
 	for _, name := range req.GetNames() {
 		if err := raftfsm.CheckName(name); err != nil {
@@ -89,7 +90,8 @@ func (s *sentinelService) WatchMasters(req *sentinelv1.WatchMastersRequest, stre
 	})
 }
 
-// WatchEvents follows the events.
+// WatchEvents streams the events after the caller's cursor, or only new events if the request has
+// no cursor.
 func (s *sentinelService) WatchEvents(req *sentinelv1.WatchEventsRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchEventsResponse]) error {
 	w := &eventWatch{hub: s.hub, stream: stream, master: req.GetMaster()}
 	if after := req.GetAfter(); after != nil {

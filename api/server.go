@@ -21,55 +21,66 @@ import (
 )
 
 const (
-	// defaultCallTimeout bounds a unary call that brings no deadline.
+	// defaultCallTimeout is the timeout of a unary call that has no deadline.
 	defaultCallTimeout = 5 * time.Second
-	// leaderLostAfter is how long a node may hear no leader before reads that need one fail at once.
+	// leaderLostAfter is the time without leader contact after which the leader is considered lost.
+	// Reads that need a leader then fail immediately.
 	leaderLostAfter = 2 * time.Second
-	// leaderQueryTimeout bounds how long the leader may take to report what it sees. A node then goes by what it sees itself.
+	// leaderQueryTimeout is how long a node waits for the leader's view of the cluster before it
+	// uses its own.
 	leaderQueryTimeout = 500 * time.Millisecond
-	// progressInterval is how often an idle watch gets a sign of life.
+	// progressInterval is how often a watch is sent a progress message.
 	progressInterval = 10 * time.Second
-	// healthInterval is how often the health statuses, and the contact with the leader, are checked.
+	// healthInterval is how often the gRPC health statuses and the leader contact are updated.
 	healthInterval = 500 * time.Millisecond
-	// adminHealthService is the health service that reports whether changes can be made.
+	// adminHealthService is the gRPC health service that reports whether changes can be made.
 	adminHealthService = "sentinel.v1.AdminService"
 )
 
-// Options of a server. Node, Failovers, Classify and Log are required.
+// Options configures a [Server]. Node, Failovers, Classify and Log are required.
 type Options struct {
 	Node      Node
 	Failovers Failovers
-	// Fleet is nil on a node that probes nothing. Without an Inspector there are no preflight checks.
+	// Fleet is nil on a node that does not probe. If Inspector is nil, the preflight checks that
+	// connect to Redis are skipped.
 	Fleet     Fleet
 	Inspector preflight.Inspector
 
-	// Classify returns the kind of an error of Node.
+	// Classify classifies an error that Node returned.
 	Classify func(error) Failure
-	// Access knows the users; nil = there is only the default user, without a password. While that is so, Protected serves loopback and the
-	// nodes of the cluster alone.
+	// Access authenticates callers. If it is nil, there is only the default user, without a
+	// password. If Protected is set and the default user has no password, only loopback clients and
+	// the cluster's nodes are served.
 	Access    *access.Gate
 	Protected bool
-	// Places bound the connections of callers; nil does not.
+	// Places limits client connections. Nil means no limit.
 	Places *access.Places
-	// UsersFile is the file that has the node's own users; nil or "" = it is not known by name.
+	// UsersFile returns the path of the file that defines the node's own users, for error messages.
+	// It may be nil or return "".
 	UsersFile func() string
-	// ScriptsReconfig lets callers change the paths of scripts (deny-scripts-reconfig no). CheckScript then says why a
-	// path is not that of a script that this node may run; nil = every path is accepted.
+	// ScriptsReconfig allows callers to change script paths (deny-scripts-reconfig no). CheckScript
+	// then returns an error if this node must not run the script at a path. If CheckScript is nil,
+	// every path is accepted.
 	ScriptsReconfig bool
 	CheckScript     func(path string) error
-	// Proxies are this node's; nil where it has none.
+	// Proxies is nil if this node has no proxy support.
 	Proxies Proxies
-	// FromNode reports whether a call came over a connection that a node of the cluster opened; nil = never.
+	// FromNode reports whether a call arrived on a connection from a node of the cluster. If it is
+	// nil, no call does.
 	FromNode func(ctx context.Context) bool
-	// LevelWait is how long a new master waits for a feature level that the cluster is about to have.
+	// LevelWait is how long adding a master waits for a feature level that the cluster is about to
+	// reach.
 	LevelWait time.Duration
-	// Version of this build.
+	// Version is the version of this build.
 	Version string
 	Log     *slog.Logger
 }
 
-// Server implements the services of sentinel.v1. Make the gRPC server with [Server.GRPCOptions] and [Server.Credentials], have it serve [Server.Listener], then [Server.Register] it
-// there, and run [Server.Run] for as long as it serves.
+// Server wires the sentinel.v1 services together and connects them to gRPC.
+//
+// Create the gRPC server with [Server.GRPCOptions] and [Server.Credentials], call
+// [Server.Register], and serve [Server.Listener]. [Server.Run] must run for as long as the gRPC
+// server does.
 type Server struct {
 	sentinel *sentinelService
 	admin    *adminService
@@ -88,7 +99,7 @@ type Server struct {
 	bundle      *bundleWriter
 }
 
-// New validates the options and starts nothing.
+// New validates the options and creates a server. It starts no goroutine.
 func New(o Options) (*Server, error) {
 	if o.Node == nil || o.Failovers == nil || o.Classify == nil || o.Log == nil {
 		return nil, errors.New("api: Node, Failovers, Classify and Log are required")
@@ -152,24 +163,25 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// SetExaminer gives the server its examiner, which needs the server to be made. It is called before the server serves; without one a verdict has only
-// what the state and the probes show.
+// SetExaminer sets the examiner. It is not an option, because creating the examiner needs the
+// server. Call it before serving. Without an examiner, a status has only the findings from the
+// state and the probes.
 func (s *Server) SetExaminer(e Examiner) { s.reporter.examiner, s.starter.examiner = e, e }
 
-// GRPCOptions are what the gRPC server must be made with.
+// GRPCOptions returns the options that the gRPC server must be created with.
 func (s *Server) GRPCOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(s.interceptor.unary),
 		grpc.ChainStreamInterceptor(s.interceptor.stream),
 		grpc.ForceServerCodecV2(frameCodec{}),
-		// A watcher whose host is gone is noticed, and watchers may ask as often as every 5 s.
+		// Keepalives detect watchers whose host is gone. Clients may ping as often as every 5 s.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.MaxConcurrentStreams(maxCalls), grpc.MaxRecvMsgSize(maxMessageBytes), grpc.MaxHeaderListSize(maxHeaderBytes),
 	}
 }
 
-// Register adds the services, health and reflection to a gRPC server.
+// Register registers the three services, the health service and reflection with a gRPC server.
 func (s *Server) Register(g *grpc.Server) {
 	sentinelv1.RegisterSentinelServiceServer(g, s.sentinel)
 	sentinelv1.RegisterAdminServiceServer(g, s.admin)
@@ -179,8 +191,9 @@ func (s *Server) Register(g *grpc.Server) {
 	reflection.Register(g)
 }
 
-// Run keeps the health statuses, and wakes the watches when the leader is lost or found, until ctx ends. Then it ends every
-// watch, so that the gRPC server can stop. It is called once.
+// Run updates the health statuses, and wakes the watches when the leader is lost or found, until
+// ctx ends. Then it ends every watch, so that the gRPC server can stop. It must be called only
+// once.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.health.Shutdown()
 	defer close(s.watchLoop.closing)
@@ -196,7 +209,8 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// updateHealth updates the health statuses: "" = local reads can be answered, AdminService = a leader is heard.
+// updateHealth updates the leader contact and the gRPC health statuses. The service "" is serving
+// if local reads work. AdminService is serving if the node also has a leader.
 func (s *Server) updateHealth() {
 	_, age, err := s.node.Local()
 	if err == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// GetSettings returns the settings of the whole cluster.
+// GetSettings returns the cluster-wide settings.
 func (s *adminService) GetSettings(ctx context.Context, req *sentinelv1.GetSettingsRequest) (*sentinelv1.GetSettingsResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
@@ -28,7 +28,7 @@ func settingsMessage(s raftfsm.Settings) *sentinelv1.Settings {
 	}
 }
 
-// UpdateSettings changes the settings that the request has.
+// UpdateSettings changes the cluster-wide settings that are set in the request.
 func (s *adminService) UpdateSettings(ctx context.Context, req *sentinelv1.UpdateSettingsRequest) (*sentinelv1.UpdateSettingsResponse, error) {
 	configure, wanted := &raftlogv1.Configure{}, req.GetSettings()
 	if wanted == nil {

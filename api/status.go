@@ -16,7 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxStatusBytes bounds another node's status with all findings, in bytes.
+// maxStatusBytes limits the size of another node's status with all its findings.
 const maxStatusBytes = 64 << 20
 
 // statusReporter builds this node's status and merges it with those of the other members.
@@ -31,10 +31,13 @@ type statusReporter struct {
 	examiner Examiner
 }
 
-// GetStatus is this node's account of itself, together with what the leader and the other members find wrong. It always answers.
+// GetStatus returns this node's status, including the problems that the leader and the other
+// members report. It never fails, even without a leader.
 func (s *clusterService) GetStatus(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
 	out, list := s.reporter.Findings(ctx, req)
-	if !req.GetAllFindings() || !isForwarded(ctx) { // a node that wants all may drop a cause, which it has examined anew
+	// Order drops findings whose cause is also listed. A node that requests all findings needs
+	// them, because it may check the cause again and drop it.
+	if !req.GetAllFindings() || !isForwarded(ctx) {
 		list.Order()
 	}
 	if !req.GetAllFindings() {
@@ -47,7 +50,9 @@ func (s *clusterService) GetStatus(ctx context.Context, req *sentinelv1.GetStatu
 	return out, nil
 }
 
-// Findings returns a status without its verdict, and the findings for that in no order.
+// Findings returns the status without its Verdict field, and the unsorted findings for that field.
+// Unless the consistency is LOCAL, it queries the other members and merges their findings with this
+// node's.
 func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, *doctor.List) {
 	here := r.node.Status()
 	leads := here.Role == RoleLeader
@@ -71,11 +76,13 @@ func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatus
 	delete(unreachable, leader.GetRaftId())
 	switch {
 	case leads || leader == nil:
-	case leader.GetVerdict() == nil: // of v0.10.0 or older
+	case leader.GetVerdict() == nil: // The leader runs v0.10.0 or older.
 		_, list = r.localStatus(true, req.GetNames())
 		list.Partial = true
 		list.Add(findingsFromStatus(leader).Findings)
-	default: // the leader's come first: it says why a master that is down is not replaced
+	default:
+		// The leader's findings come first, because they explain why a master that is down is not
+		// replaced.
 		own := list.Findings
 		list = findingsFromStatus(leader)
 		list.Add(own)
@@ -99,7 +106,7 @@ func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatus
 	return out, list
 }
 
-// leaderStatus is the leader's account of itself; nil where none leads or it does not answer soon.
+// leaderStatus returns the leader's status, or nil if no leader responds in time.
 func (r *statusReporter) leaderStatus(ctx context.Context, query *sentinelv1.GetStatusRequest) *sentinelv1.GetStatusResponse {
 	return queryLeader(ctx, r.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) *sentinelv1.GetStatusResponse {
 		out, err := leader.GetStatus(ctx, query, grpc.MaxCallRecvMsgSize(maxStatusBytes))
@@ -110,11 +117,15 @@ func (r *statusReporter) leaderStatus(ctx context.Context, query *sentinelv1.Get
 	})
 }
 
-// localStatus is what this node knows by itself. Whether failovers would succeed is judged by the leader, who hears the voters; another
-// node judges only where it alone is asked.
+// localStatus returns the status and findings that this node knows without querying other nodes. If
+// names is not empty, only those masters are included.
+//
+// checkReadiness adds whether each failover would succeed. The leader normally checks this, because
+// it knows which voters are reachable. Another node checks it only if the leader's result is not
+// used.
 func (r *statusReporter) localStatus(checkReadiness bool, names []string) (*sentinelv1.GetStatusResponse, *doctor.List) {
 	st, status := r.node.State(), r.node.Status()
-	masters, _ := MastersNamed(st, names) // a name that is not known is passed over
+	masters, _ := MastersNamed(st, names) // Unknown names are ignored.
 	out := &sentinelv1.GetStatusResponse{
 		ClusterId: status.ClusterID, Revision: st.Index(), AgeMs: contactAgeMs(status.LastContact), ClusterName: st.Cluster().Name,
 		NodeId: status.NodeID, RaftId: status.RaftID, Role: RoleMessage(status), LeaderRaftId: status.LeaderID,
@@ -167,7 +178,8 @@ func (r *statusReporter) localStatus(checkReadiness bool, names []string) (*sent
 	return out, list
 }
 
-// countReadiness adds to a status what is amiss with a master and leaves the cluster healthy.
+// countReadiness adds a master's failover warnings to a status, and counts the master if it has no
+// replica. Neither makes the cluster unhealthy.
 func countReadiness(out *sentinelv1.GetStatusResponse, m *raftfsm.Master, ready Readiness) {
 	if slices.ContainsFunc(ready.Blockers, func(b Blocker) bool { return b.Code == failover.BlockNoReplica }) {
 		out.MastersWithoutReplica++
@@ -179,7 +191,7 @@ func countReadiness(out *sentinelv1.GetStatusResponse, m *raftfsm.Master, ready 
 	}
 }
 
-// countMaster adds a master to the numbers of a status.
+// countMaster adds a master to the counters of a status.
 func countMaster(out *sentinelv1.GetStatusResponse, v view, m *raftfsm.Master) {
 	switch v.status(m) {
 	case sentinelv1.MasterStatus_MASTER_STATUS_ODOWN:
@@ -206,7 +218,8 @@ func countMaster(out *sentinelv1.GetStatusResponse, v view, m *raftfsm.Master) {
 	}
 }
 
-// runningVersions are what the members have registered, by version.
+// runningVersions groups the members by their registered version, sorted by feature level and
+// version.
 func runningVersions(st *raftfsm.State) []*sentinelv1.RunningVersion {
 	var out []*sentinelv1.RunningVersion
 	for _, v := range st.Servers() {
@@ -225,7 +238,8 @@ func runningVersions(st *raftfsm.State) []*sentinelv1.RunningVersion {
 	return out
 }
 
-// memberStatuses returns the other members' own statuses, and why there is none of those that do not answer soon, both by Raft id.
+// memberStatuses queries the other members. It returns the statuses of those that responded in
+// time, and the reason for each of the others. Both maps are keyed by Raft ID.
 func (r *statusReporter) memberStatuses(
 	ctx context.Context, st *raftfsm.State, query *sentinelv1.GetStatusRequest,
 ) (statuses map[string]*sentinelv1.GetStatusResponse, unreachable map[string]string) {

@@ -13,15 +13,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// How long a switchover may take until its candidate is promoted.
+// Limits and default for the time that a switchover may take until its candidate is promoted.
 const (
 	minSwitchoverWait     = 100 * time.Millisecond
 	defaultSwitchoverWait = 5 * time.Second
 	maxSwitchoverWait     = time.Minute
 )
 
-// SwitchoverMaster begins a switchover and reports its progress from the state of this node. So the stream goes on when the leader is
-// lost and the next one continues the switchover.
+// SwitchoverMaster starts a switchover and streams its progress from this node's state. The stream
+// therefore continues if the leader is lost and the next leader takes over the switchover.
 func (s *adminService) SwitchoverMaster(req *sentinelv1.SwitchoverMasterRequest, stream grpc.ServerStreamingServer[sentinelv1.SwitchoverMasterResponse]) error {
 	ctx := stream.Context()
 	first, err := s.starter.Switchover(ctx, req)
@@ -32,7 +32,7 @@ func (s *adminService) SwitchoverMaster(req *sentinelv1.SwitchoverMasterRequest,
 		return err
 	}
 	begun := first.GetFailover()
-	// The node that passed the call on follows the failover by itself.
+	// A node that forwarded the request watches the progress in its own state.
 	if begun == nil || req.GetValidateOnly() || isForwarded(ctx) || hasEnded(begun) {
 		return nil
 	}
@@ -47,8 +47,8 @@ func (s *adminService) SwitchoverMaster(req *sentinelv1.SwitchoverMasterRequest,
 	})
 }
 
-// Switchover begins a switchover, here or on the leader, and returns once it is committed: the first answer of
-// [adminService.SwitchoverMaster], for a caller who does not wait for more.
+// Switchover starts a switchover and returns as soon as it is committed. A follower forwards the
+// request to the leader.
 func (fs *failoverStarter) Switchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
 	ctx, cancel := withCallDeadline(ctx)
 	defer cancel()
@@ -82,7 +82,8 @@ func (fs *failoverStarter) Switchover(ctx context.Context, req *sentinelv1.Switc
 	}, nil
 }
 
-// forwardSwitchover returns the leader's first answer, which is the only one that it sends to another node.
+// forwardSwitchover sends a switchover request to the leader and returns its first response. The
+// leader sends no further responses to a forwarded request.
 func (fs *failoverStarter) forwardSwitchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
 	conn, out, err := fs.forwarder.connectToLeader(ctx, true)
 	if err != nil {
@@ -99,7 +100,7 @@ func (fs *failoverStarter) forwardSwitchover(ctx context.Context, req *sentinelv
 	return first, nil
 }
 
-// parseMaxWait reads how long a switchover may take.
+// parseMaxWait validates max_wait_ms of a switchover. Zero selects the default.
 func parseMaxWait(ms int64) (time.Duration, error) {
 	switch {
 	case ms == 0:
@@ -111,13 +112,14 @@ func parseMaxWait(ms int64) (time.Duration, error) {
 	return time.Duration(ms) * time.Millisecond, nil
 }
 
-// successorWarnings warns of what clients would suffer with a replica as the master; zero stands for any.
+// successorWarnings returns the problems that clients would have if replica became the master. If
+// replica is zero, it checks every replica of m.
 func (fs *failoverStarter) successorWarnings(ctx context.Context, m *raftfsm.Master, replica raftfsm.Addr) (out []Blocker) {
 	if fs.examiner == nil {
 		return nil
 	}
 	replicas := []raftfsm.Addr{replica}
-	if replica.IsZero() { // the choice is made later, by the offsets of that moment
+	if replica.IsZero() { // The candidate is selected later, by the offsets at that time.
 		replicas = nil
 		for _, in := range m.Replicas() {
 			replicas = append(replicas, in.Addr)

@@ -17,8 +17,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// clusterUsers returns the users of the whole cluster. A user whose rules this version cannot read is off, and not left out: without its
-// line the default user would need no password.
+// clusterUsers returns the users in the replicated state. A user whose rules this version cannot
+// parse is disabled instead of omitted, because an omitted default user would need no password.
 func clusterUsers(st *raftfsm.State) acl.Users {
 	var users acl.Users
 	for _, u := range st.Users() {
@@ -46,7 +46,7 @@ type userManager struct {
 	}
 }
 
-// ListUsers lists who may log in on this node.
+// ListUsers lists the users of this node, from its own files and from the cluster.
 func (s *adminService) ListUsers(context.Context, *sentinelv1.ListUsersRequest) (*sentinelv1.ListUsersResponse, error) {
 	st := s.node.State()
 	out := &sentinelv1.ListUsersResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index()}
@@ -62,11 +62,12 @@ func (um *userManager) userMessage(u acl.User) *sentinelv1.User {
 	return &sentinelv1.User{Name: u.Name, Rules: strings.TrimPrefix(u.String(), "user "+u.Name+" "), FromFile: um.access.OfFile(u.Name)}
 }
 
-// SetUser adds a user, or changes one.
+// SetUser creates a cluster user, or applies ACL rules to an existing one.
 func (s *adminService) SetUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
 	return RetryStale(func() (*sentinelv1.SetUserResponse, error) { return s.users.setUser(ctx, req) })
 }
 
+// setUser makes one attempt at SetUser.
 func (um *userManager) setUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
 	name := req.GetName()
 	if err := acl.CheckName(name); err != nil {
@@ -102,7 +103,7 @@ func (um *userManager) setUser(ctx context.Context, req *sentinelv1.SetUserReque
 	}, nil
 }
 
-// RemoveUser removes a user. An unknown name is no error.
+// RemoveUser removes a cluster user. An unknown name is not an error.
 func (s *adminService) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
 	if req.GetName() == acl.DefaultUser {
 		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
@@ -112,6 +113,7 @@ func (s *adminService) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUse
 	return RetryStale(func() (*sentinelv1.RemoveUserResponse, error) { return s.users.removeUser(ctx, req) })
 }
 
+// removeUser makes one attempt at RemoveUser.
 func (um *userManager) removeUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
 	if err := um.checkNotFileUser(req.GetName()); err != nil {
 		return nil, err
@@ -132,8 +134,9 @@ func (um *userManager) removeUser(ctx context.Context, req *sentinelv1.RemoveUse
 	return &sentinelv1.RemoveUserResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
-// ShareUsers lets the users of the node's present state log in. It is called after each change of the state, and before a change of users is answered.
-// It reads the state under its lock, so that a caller who comes late does not bring back a user that was removed meanwhile.
+// ShareUsers passes the users in the node's current state to the gate. It is called after every
+// state change, and before a change of users is acknowledged. It reads the state while holding the
+// lock, so a delayed call cannot bring back a user that has been removed.
 func (um *userManager) ShareUsers() {
 	um.shared.Lock()
 	defer um.shared.Unlock()
@@ -143,7 +146,7 @@ func (um *userManager) ShareUsers() {
 	}
 }
 
-// checkNotFileUser refuses to change a user that is defined in this node's own file.
+// checkNotFileUser refuses to change a user that is defined in this node's own files.
 func (um *userManager) checkNotFileUser(name string) error {
 	if !um.access.OfFile(name) {
 		return nil

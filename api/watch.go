@@ -14,21 +14,22 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// leaderContact wakes all watches when this node has lost its leader or hears one again, which changes no state.
+// leaderContact wakes all watches when this node loses its leader or has one again. Neither event
+// changes the replicated state, so the watches would not wake up otherwise.
 type leaderContact struct {
 	mu      sync.Mutex
 	lost    bool
 	changed chan struct{}
 }
 
-// nextChange is closed when contact is lost or found the next time.
+// nextChange returns a channel that is closed the next time the leader is lost or found.
 func (c *leaderContact) nextChange() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.changed
 }
 
-// update takes the present age of this node's state. It is called regularly.
+// update records the current time since the last leader contact. It must be called periodically.
 func (c *leaderContact) update(age time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -39,14 +40,16 @@ func (c *leaderContact) update(age time.Duration) {
 	}
 }
 
-// isLeaderLost reports whether a state of this age means that this node hears no leader.
+// isLeaderLost reports whether the leader is considered lost, given the time since the last
+// contact. A negative age means that there has been no contact.
 func isLeaderLost(age time.Duration) bool { return age < 0 || age > leaderLostAfter }
 
-// watch is one watcher. It sends the age of the state whenever the leader is lost or found, and whenever beat is called.
+// watch is the state of one streaming RPC that [watchLoop] drives. In both methods, age is the time
+// since the last leader contact.
 type watch interface {
-	// sendUpdates sends what is new in a state.
+	// sendUpdates sends everything in st that the client has not been sent yet.
 	sendUpdates(st *raftfsm.State, age time.Duration) error
-	// sendProgress sends a sign of life.
+	// sendProgress sends a message that shows that the stream is alive.
 	sendProgress(st *raftfsm.State, age time.Duration) error
 }
 
@@ -59,8 +62,9 @@ type watchLoop struct {
 	closing chan struct{}
 }
 
-// run steps with each new state, and when the leader is lost or found, until the caller leaves, a message cannot be
-// sent, or this node cannot answer any more. It beats every progressEvery.
+// run calls sendUpdates immediately, for each new state, and when the leader is lost or found. It
+// calls sendProgress every progressInterval. It returns an error when ctx ends, a send fails, the
+// node cannot serve local reads, or the server stops.
 func (l *watchLoop) run(ctx context.Context, w watch) error {
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
@@ -93,12 +97,14 @@ func (l *watchLoop) run(ctx context.Context, w watch) error {
 	}
 }
 
-// masterWatch is one watch. It holds no value: what changed since sent is read from the state each time.
+// masterWatch is a [watch] of masters. It buffers nothing, but reads the changes since sent from
+// each state.
 type masterWatch struct {
 	hub    *hub
 	stream grpc.ServerStream
 	names  []string
-	// cluster and sent say what the watcher has; "" for a cluster means that it has nothing.
+	// cluster and sent are the cluster ID and the revision that the client has. cluster is "" if
+	// the client has not named one yet.
 	cluster    string
 	sent       uint64
 	synced     bool
@@ -109,7 +115,7 @@ func (w *masterWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
 	if err := w.resetIfClusterChanged(st); err != nil {
 		return err
 	}
-	// Before the values, so that a watcher knows whether they may be old when it gets them.
+	// This is sent before the masters, so that the client knows whether they may be stale.
 	if lost := isLeaderLost(age); lost != w.leaderLost {
 		w.leaderLost = lost
 		if err := w.sendProgress(st, age); err != nil {
@@ -117,7 +123,7 @@ func (w *masterWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
 		}
 	}
 	if st.Index() < w.sent {
-		return nil // the watcher has seen more at another node
+		return nil // The client has seen a newer state on another node.
 	}
 	frames, err := w.hub.masterUpdatesSince(st, w.sent, w.names)
 	if err != nil {
@@ -139,7 +145,8 @@ func (w *masterWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
 	})
 }
 
-// resetIfClusterChanged begins anew where what the watcher has is another cluster's.
+// resetIfClusterChanged restarts the watch from revision 0 and sends a reset message if the
+// client's data belongs to another cluster.
 func (w *masterWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	id := st.Cluster().PublicID
 	if id == w.cluster {
@@ -160,7 +167,8 @@ func (w *masterWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	})
 }
 
-// sendProgress holds before the watch is synced too: the watcher has all up to sent, from another node where this one lags.
+// sendProgress reports the revision that the client has. This is valid even before the watch is
+// synced: if this node lags, the client received that revision from another node.
 func (w *masterWatch) sendProgress(_ *raftfsm.State, age time.Duration) error {
 	return w.stream.SendMsg(&sentinelv1.WatchMastersResponse{
 		ClusterId: w.cluster, Revision: w.sent,
@@ -168,21 +176,22 @@ func (w *masterWatch) sendProgress(_ *raftfsm.State, age time.Duration) error {
 	})
 }
 
-// eventWatch is one watch of events.
+// eventWatch is a [watch] of events.
 type eventWatch struct {
 	hub    *hub
 	stream grpc.ServerStream
 	master string
-	// cluster of the cursor; "" = whatever answers.
+	// cluster is the cluster ID of the cursor. An empty ID accepts any cluster.
 	cluster string
-	// after is the last event sent, or passed over; placed means that there is one.
+	// after is the cursor of the last event that was sent or skipped. It is valid if hasCursor is
+	// set.
 	after      raftfsm.Cursor
 	hasCursor  bool
 	synced     bool
 	leaderLost bool
 }
 
-// cursorAfterEntry is the cursor behind every event of an entry.
+// cursorAfterEntry returns a cursor that comes after every event of the log entry at index.
 func cursorAfterEntry(index uint64) raftfsm.Cursor {
 	return raftfsm.Cursor{Index: index, Ordinal: math.MaxUint32 - 1}
 }
@@ -198,6 +207,8 @@ func (w *eventWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
 	return nil
 }
 
+// sendNew sends the events after the cursor, in one batch per log entry, and advances the cursor.
+// The first time it catches up, it also sends a synced message.
 func (w *eventWatch) sendNew(st *raftfsm.State) error {
 	if err := w.resetIfClusterChanged(st); err != nil {
 		return err
@@ -206,7 +217,7 @@ func (w *eventWatch) sendNew(st *raftfsm.State) error {
 		w.after, w.hasCursor = cursorAfterEntry(st.Index()), true
 	}
 	if st.Index() < w.after.Index {
-		return nil // the watcher has seen more at another node
+		return nil // The client has seen a newer state on another node.
 	}
 	events, complete := st.EventsSince(w.after)
 	if !complete {
@@ -242,6 +253,8 @@ func (w *eventWatch) sendNew(st *raftfsm.State) error {
 	})
 }
 
+// resetIfClusterChanged sends a reset message if the cursor belongs to another cluster. A watch
+// that has not synced yet restarts at the oldest retained event.
 func (w *eventWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	id := st.Cluster().PublicID
 	was := w.cluster
@@ -250,7 +263,8 @@ func (w *eventWatch) resetIfClusterChanged(st *raftfsm.State) error {
 		return nil
 	}
 	reason := "cluster " + was + " is now cluster " + id + ": a backup was restored"
-	if !w.synced { // else the watcher knows all up to its place in this node's log, which goes on
+	// A synced watch keeps its cursor, because this node's log continues after a restore.
+	if !w.synced {
 		w.after, w.hasCursor = raftfsm.Cursor{}, true
 		reason = "the cursor belongs to cluster " + was + ", but this is cluster " + id + "; resuming from the oldest retained event"
 	}
@@ -260,6 +274,7 @@ func (w *eventWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	})
 }
 
+// sendCompacted tells the client that events after its cursor are no longer retained.
 func (w *eventWatch) sendCompacted() error {
 	return w.stream.SendMsg(&sentinelv1.WatchEventsResponse{
 		ClusterId: w.cluster, Revision: w.after.Index,

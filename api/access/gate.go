@@ -1,4 +1,5 @@
-// Package access checks logins, with the same users on every port of a node.
+// Package access authenticates clients and limits their connections. All ports of a node share the
+// same users.
 package access
 
 import (
@@ -15,50 +16,55 @@ import (
 )
 
 const (
-	// After freeFailures failed logins from one address within span, the answer to further failed ones is delayed by penalty.
+	// After freeFailures failed logins from one address within failureWindow, the response to each
+	// further failed login is delayed by failureDelay.
 	freeFailures  = 10
 	failureWindow = time.Minute
 	failureDelay  = time.Second
-	// usersTimeout is how long a login or a change waits for the users of the cluster.
+	// usersTimeout is how long a login or a request waits for the cluster's users to be loaded.
 	usersTimeout = 2 * time.Second
-	// maxSources bounds how many addresses are counted; beyond it all others count as one.
+	// maxSources limits the number of client addresses whose failures are counted separately.
+	// Addresses beyond the limit share one counter.
 	maxSources = 4096
 )
 
-// Gate holds the users that may log in on a node.
+// Gate authenticates clients against the users of the node's own files and the users of the
+// cluster. It is safe for concurrent use.
 type Gate struct {
 	log    *slog.Logger
-	users  atomic.Pointer[acl.Users] // all of them
+	users  atomic.Pointer[acl.Users] // fileUsers and clusterUsers, merged.
 	failed atomic.Int64
 
 	mu           sync.Mutex
-	fileUsers    acl.Users // of the node's file
-	clusterUsers acl.Users // of the cluster
+	fileUsers    acl.Users
+	clusterUsers acl.Users
 	sources      map[string]*failureCount
 	subscribers  []*subscriber
-	known        chan struct{} // closed once the users of the cluster are known; nil where there are none to come
+	// known is closed when the cluster's users have been loaded. It is nil if none are expected.
+	known chan struct{}
 }
 
-// subscriber is a port that serves clients.
+// subscriber holds the callbacks that were passed to [Gate.Follow].
 type subscriber struct {
 	changed func(acl.Users)
 	refused func(port, from, name string)
 }
 
-// failureCount is an address from which logins fail.
+// failureCount counts the failed logins from one address in the current failureWindow.
 type failureCount struct {
 	since time.Time
 	n     int
 }
 
-// New returns a gate with the default user alone, without a password.
+// New returns a gate that has only the default user, without a password.
 func New(log *slog.Logger) *Gate {
 	g := &Gate{log: log.With("component", "access"), sources: map[string]*failureCount{}}
 	g.Set(acl.Users{})
 	return g
 }
 
-// Set replaces the users of the node's file, for open connections too.
+// Set replaces the users that are defined in the node's own files. The change also applies to open
+// connections.
 func (g *Gate) Set(users acl.Users) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -66,11 +72,12 @@ func (g *Gate) Set(users acl.Users) {
 	g.mergeUsers()
 }
 
-// Expect is called before the gate is used: the users of the cluster are not known until [Gate.Share] is called. Until then the default user may seem to
-// need no password.
+// Expect marks the cluster's users as unknown until [Gate.Share] is called. While they are unknown,
+// the default user may wrongly appear to need no password. Expect must be called before the gate is
+// used.
 func (g *Gate) Expect() { g.known = make(chan struct{}) }
 
-// Known reports whether all users are known.
+// Known reports whether the cluster's users have been loaded, or none are expected.
 func (g *Gate) Known() bool {
 	select {
 	case <-g.known:
@@ -80,7 +87,7 @@ func (g *Gate) Known() bool {
 	}
 }
 
-// Await waits until all users are known, for [usersTimeout] at most, and reports whether they are.
+// Await waits up to [usersTimeout] for the cluster's users, and reports whether they are known.
 func (g *Gate) Await(ctx context.Context) bool {
 	if g.Known() {
 		return true
@@ -95,7 +102,8 @@ func (g *Gate) Await(ctx context.Context) bool {
 	return g.Known()
 }
 
-// Share replaces the users of the whole cluster. A user of the node's file takes precedence over one of the same name.
+// Share replaces the cluster's users. A user in the node's own files takes precedence over a
+// cluster user with the same name.
 func (g *Gate) Share(users acl.Users) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -106,7 +114,7 @@ func (g *Gate) Share(users acl.Users) {
 	}
 }
 
-// mergeUsers merges both; the caller holds mu.
+// mergeUsers recomputes the effective users and notifies the subscribers. The caller must hold mu.
 func (g *Gate) mergeUsers() {
 	all := g.fileUsers
 	for _, name := range g.clusterUsers.Names() {
@@ -120,8 +128,9 @@ func (g *Gate) mergeUsers() {
 	}
 }
 
-// Follow calls changed for each change of the users, before that change is answered, until leave is called. changed must not change users. refused, if it
-// is not nil, is called for each login that fails at a port whose name is given to [Gate.Login].
+// Follow registers callbacks until leave is called. changed is called synchronously for each change
+// of the users, so it runs before the change is acknowledged. It must not change the users. If
+// refused is not nil, it is called for each failed [Gate.Login] that names a port.
 func (g *Gate) Follow(changed func(acl.Users), refused func(port, from, name string)) (leave func()) {
 	f := &subscriber{changed, refused}
 	g.mu.Lock()
@@ -134,26 +143,28 @@ func (g *Gate) Follow(changed func(acl.Users), refused func(port, from, name str
 	}
 }
 
-// OfFile reports whether a user is defined in the node's file.
+// OfFile reports whether the user is defined in the node's own files.
 func (g *Gate) OfFile(name string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.fileUsers.Defines(name)
 }
 
-// Users are those who may log in now.
+// Users returns the users that can currently log in.
 func (g *Gate) Users() acl.Users { return *g.users.Load() }
 
-// Failed returns how many logins were refused since the start.
+// Failed returns the number of failed logins since the node started.
 func (g *Gate) Failed() int64 { return g.failed.Load() }
 
-// Login returns the user with this name and password. A refusal is delayed where many logins fail from one address. port names the port in ACL LOG;
-// "" is the Sentinel port, which keeps that log.
+// Login returns the user with this name and password, and reports whether the credentials are
+// valid. If many logins from the client address from have failed, the refusal is delayed. port is
+// the name of the port in ACL LOG. The Sentinel port passes "", because it maintains that log
+// itself.
 func (g *Gate) Login(ctx context.Context, port, from, name, password string) (acl.User, bool) {
 	u, in := g.Users().Login(name, password)
 	if !in && !g.Known() {
 		if !g.Await(ctx) {
-			return acl.User{}, false // nobody can say whether it is right
+			return acl.User{}, false // The credentials cannot be verified yet.
 		}
 		u, in = g.Users().Login(name, password)
 	}
@@ -173,7 +184,7 @@ func (g *Gate) Login(ctx context.Context, port, from, name, password string) (ac
 	return acl.User{}, false
 }
 
-// notifyRefused tells the followers of a failed login.
+// notifyRefused reports a failed login to the subscribers.
 func (g *Gate) notifyRefused(port, from, name string) {
 	g.mu.Lock()
 	all := slices.Clone(g.subscribers)
@@ -185,7 +196,8 @@ func (g *Gate) notifyRefused(port, from, name string) {
 	}
 }
 
-// countFailure counts a failed login, logs the first of a span, and returns how many there were in it.
+// countFailure counts a failed login and returns the number of failures from that client host in
+// the current window. It logs only the first failure of a window.
 func (g *Gate) countFailure(from, name string) int {
 	if host, _, err := net.SplitHostPort(from); err == nil {
 		from = host

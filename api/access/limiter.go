@@ -7,29 +7,30 @@ import (
 	"time"
 )
 
-// logInterval is how often the log says that a port turns connections away.
+// logInterval is the minimum time between two log messages about rejected connections.
 const logInterval = time.Minute
 
-// Places are the connections of clients that a port may have. Without any it may have as many as come.
+// Places limits the number of client connections of one port. A nil value means no limit.
 type Places struct {
 	port     string
 	limit    func() int
 	spare    int
 	log      *slog.Logger
 	refused  atomic.Int64
-	loggedAt atomic.Int64 // when the log said last that some were turned away, in Unix milliseconds
+	loggedAt atomic.Int64 // loggedAt is when a rejection was last logged, in Unix milliseconds.
 }
 
-// NewPlaces returns those of a port. most is how many there are at the moment. spare connections beyond may stay for a moment, to be told why they are turned
-// away; others are closed without a word.
+// NewPlaces returns a connection limiter for a port. limit returns the current limit, which may
+// change over time. Up to spare connections over the limit may stay open briefly, so that they can
+// be sent an error. Any others are closed without a response.
 func NewPlaces(port string, limit func() int, spare int, log *slog.Logger) *Places {
 	return &Places{port: port, limit: limit, spare: spare, log: log}
 }
 
-// Port is the name of the port.
+// Port returns the name of the port.
 func (p *Places) Port() string { return p.port }
 
-// Most is how many connections the port may have now.
+// Most returns the current connection limit.
 func (p *Places) Most() int {
 	if p == nil {
 		return math.MaxInt32
@@ -37,7 +38,7 @@ func (p *Places) Most() int {
 	return p.limit()
 }
 
-// Spare is how many connections beyond the bound may stay for a moment.
+// Spare returns how many connections over the limit may stay open briefly.
 func (p *Places) Spare() int {
 	if p == nil {
 		return math.MaxInt32
@@ -45,10 +46,11 @@ func (p *Places) Spare() int {
 	return p.spare
 }
 
-// Refused counts the connections that were turned away since the start.
+// Refused returns the number of connections that were rejected since the node started.
 func (p *Places) Refused() int64 { return p.refused.Load() }
 
-// Full reports whether a port that has so many connections turns the next one away. It counts those, and logs once a minute that there are any.
+// Full reports whether the port must reject a new connection, given the number of open connections.
+// It counts each rejection, and logs rejections at most once a minute.
 func (p *Places) Full(open int) bool {
 	limit := p.Most()
 	if open < limit {

@@ -16,23 +16,23 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Domain of every ErrorInfo.
+// Domain is the domain of the ErrorInfo detail of every API error.
 const Domain = "sentineld"
 
 const reasonPrefix = "ERROR_REASON_"
 
-// Error is a refusal or failure, the same for every protocol.
+// Error is a refused or failed request. All protocols use the same errors.
 type Error struct {
 	Code   codes.Code
 	Reason sentinelv1.ErrorReason
 	Text   string
-	// Meta travels in the ErrorInfo.
+	// Meta is sent as the metadata of the ErrorInfo detail.
 	Meta map[string]string
 }
 
 func (e *Error) Error() string { return e.Text }
 
-// GRPCStatus is what gRPC sends.
+// GRPCStatus returns the gRPC status of the error, with the reason in an ErrorInfo detail.
 func (e *Error) GRPCStatus() *status.Status {
 	st := status.New(e.Code, e.Text)
 	info := &errdetails.ErrorInfo{
@@ -45,15 +45,16 @@ func (e *Error) GRPCStatus() *status.Status {
 	return detailed
 }
 
-// ReasonOf reads the reason back from an error of this API, local or received; unspecified where there is none.
+// ReasonOf returns the reason of an API error, whether it was created locally or received over
+// gRPC. For any other error it returns the unspecified reason.
 func ReasonOf(err error) sentinelv1.ErrorReason {
 	return sentinelv1.ErrorReason(sentinelv1.ErrorReason_value[reasonPrefix+errorInfo(err).GetReason()])
 }
 
-// MetaOf reads what an error of this API says beside its reason; "" where it says nothing of that.
+// MetaOf returns one metadata value of an API error, or "" if the error does not have the key.
 func MetaOf(err error, key string) string { return errorInfo(err).GetMetadata()[key] }
 
-// errorInfo is nil where there is none.
+// errorInfo returns the ErrorInfo detail of an API error, or nil if err has none.
 func errorInfo(err error) *errdetails.ErrorInfo {
 	for _, d := range status.Convert(err).Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == Domain {
@@ -63,19 +64,21 @@ func errorInfo(err error) *errdetails.ErrorInfo {
 	return nil
 }
 
-// maxTextBytes bounds an error's text, in bytes: an error may travel as a header, and nobody reads more.
+// maxTextBytes limits the message of an error, because gRPC may send the message in a header.
 const maxTextBytes = 1024
 
+// New returns an error with a formatted message, which is shortened if it is too long.
 func New(code codes.Code, reason sentinelv1.ErrorReason, format string, args ...any) *Error {
 	return &Error{Code: code, Reason: reason, Text: text.Shorten(fmt.Sprintf(format, args...), maxTextBytes)}
 }
 
+// Invalid returns an InvalidArgument error with a formatted message.
 func Invalid(format string, args ...any) *Error {
 	return New(codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, format, args...)
 }
 
-// MaxEcho bounds what an error repeats of a caller's words, in bytes.
+// MaxEcho limits how many bytes of a caller's input an error message repeats.
 const MaxEcho = 128
 
-// echo is a caller's word as an error repeats it.
+// Echo shortens and quotes a caller's input for use in an error message.
 func Echo(word string) string { return strconv.Quote(text.Shorten(word, MaxEcho)) }

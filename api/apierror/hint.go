@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 )
 
-// ForceHint ends the text of a refusal that force overrides.
+// ForceHint ends the message of a refusal that the force option overrides.
 const ForceHint = frozen.ForceHint
 
 // WithoutHintKey is the metadata key of the message of a refusal without its [ForceHint].
@@ -19,10 +19,12 @@ func MessageWithoutHint(err error) string {
 	if message := MetaOf(err, WithoutHintKey); message != "" {
 		return message
 	}
-	return strings.TrimSuffix(status.Convert(err).Message(), frozen.ForceHint) // the error may come from an older leader
+	// The error may come from an older leader.
+	return strings.TrimSuffix(status.Convert(err).Message(), frozen.ForceHint)
 }
 
-// AsRefusal completes the text of an objection that is not overridden.
+// AsRefusal appends "nothing was changed" and then hint to the message, and returns e. If hint is
+// [ForceHint], the message without the hint is also stored in the metadata.
 func (e *Error) AsRefusal(hint string) *Error {
 	e.Text += ": nothing was changed"
 	if hint == ForceHint {

@@ -76,8 +76,9 @@ func (d *Drain) Run(ctx context.Context, names []string) error {
 	return context.Cause(starting)
 }
 
-// drainGroup drains the instances of one master: the master moves elsewhere first, then the replicas on the host are put into maintenance
-// one by one, the old master last.
+// drainGroup drains the instances of one group. If the master is on the host, it is switched over
+// first. Then the replicas on the host are put into maintenance mode one by one, the former master
+// last.
 func (d *Drain) drainGroup(ctx context.Context, name string) error {
 	m, promotable, err := d.Cluster.Group(ctx, name)
 	if err != nil || m == nil {
@@ -111,7 +112,9 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 	return nil
 }
 
-// switchOver moves the master off the host. able are, after it, the replicas that could be promoted next: the old master is one.
+// switchOver moves the master off the host and waits for the switchover. It returns the result for
+// the former master and the replicas that are promotable afterwards, which include the former
+// master. A refusal is reported in the result, not as an error.
 func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, promotable []raftfsm.Addr) (*sentinelv1.DrainHostResponse, []raftfsm.Addr, error) {
 	result := &sentinelv1.DrainHostResponse{Master: m.Name, Instance: addressMessage(m.Address)}
 	first, to, err := d.beginBestSwitchover(ctx, m, promotable)
@@ -135,8 +138,10 @@ func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, promotable []
 	return result, promotable, nil
 }
 
-// beginBestSwitchover begins the switchover to the best replica outside of the host that accepts it: one that could be promoted may yet be saving its
-// data, or be too far behind. Where none does, the error is that of the best.
+// beginBestSwitchover starts a switchover to the best replica on another host, and returns that
+// replica. A promotable replica can still be rejected, for example because it is saving its data or
+// lags too much, so the replicas are tried in order. If all are rejected, the error is that of the
+// best replica.
 func (d *Drain) beginBestSwitchover(ctx context.Context, m *raftfsm.Master, promotable []raftfsm.Addr) (*sentinelv1.SwitchoverMasterResponse, raftfsm.Addr, error) {
 	var best error
 	for _, to := range promotable {
@@ -161,7 +166,9 @@ func (d *Drain) beginBestSwitchover(ctx context.Context, m *raftfsm.Master, prom
 	return nil, raftfsm.Addr{}, best
 }
 
-// takeOutOfService puts an instance into maintenance, unless it is the last that could be promoted. It returns the replicas that still can.
+// takeOutOfService puts an instance into maintenance mode, unless it is the last promotable replica
+// or is quarantined with data that may be unsaved. It records the outcome in result and returns the
+// replicas that remain promotable.
 func (d *Drain) takeOutOfService(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, promotable []raftfsm.Addr, result *sentinelv1.DrainHostResponse) ([]raftfsm.Addr, error) {
 	if result.Refusal = d.quarantineRefusal(m, a); result.Refusal != "" {
 		return promotable, nil
@@ -172,7 +179,7 @@ func (d *Drain) takeOutOfService(ctx context.Context, m *raftfsm.Master, a raftf
 		return promotable, nil
 	}
 	if d.Request.GetValidateOnly() && a == m.Address {
-		// It is still the master, for which no maintenance can be tried.
+		// In a dry run the instance is still the master, so maintenance cannot be validated.
 		result.Changed, result.InMaintenance = true, true
 		return left, nil
 	}
@@ -205,7 +212,8 @@ func LastReplicaError(m *raftfsm.Master, a raftfsm.Addr) *apierror.Error {
 		"%s is the last healthy replica of %s, so no replica would be eligible for promotion without it; see sentinelctl explain %s", a, m.Name, text.Args(m.Name))
 }
 
-// refusalMessage says why the present state forbids something; "" for any other error.
+// refusalMessage returns the message of err if the request was refused as invalid or as not allowed
+// in the current state. For any other error it returns "".
 func refusalMessage(err error) string {
 	st := status.Convert(err)
 	if slices.Contains([]codes.Code{codes.FailedPrecondition, codes.NotFound, codes.InvalidArgument, codes.AlreadyExists}, st.Code()) {
@@ -214,7 +222,9 @@ func refusalMessage(err error) string {
 	return ""
 }
 
-// OperationID is the id of the switchover of a master in a drain.
+// OperationID returns the operation ID of the switchover of a master in a drain. The ID is
+// deterministic, so a repeated drain finds the switchovers that it has already started. It is at
+// most 128 bytes long if request is at most 95.
 func OperationID(request, master string) string {
 	if id := request + "-" + master; len(id) <= 128 {
 		return id

@@ -7,7 +7,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Host is a machine: every name and address that it is known by.
+// Host is the set of names and IP addresses of one machine.
 type Host map[string]bool
 
 // Has reports whether an instance is on the host.
@@ -15,7 +15,7 @@ func (h Host) Has(in raftfsm.Instance) bool {
 	return h[normalizeHost(in.Addr.Host)] || in.IP != "" && h[normalizeHost(in.IP)]
 }
 
-// normalizeHost returns a host name or address in one spelling.
+// normalizeHost returns the canonical spelling of a host name or IP address.
 func normalizeHost(name string) string {
 	if ip, err := netip.ParseAddr(name); err == nil {
 		return ip.Unmap().String()

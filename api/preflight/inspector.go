@@ -10,57 +10,62 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Inspector visits an instance with the user, password, renamed commands and TLS of the options, and with no other
-// password. An error means that it could not be reached or understood.
+// Inspector connects to an instance with the user, password, renamed commands and TLS setting of
+// the given options. It never falls back to another password. An error means that the instance was
+// unreachable or its reply was invalid.
 type Inspector interface {
 	Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (Inspection, error)
 
-	// Hear listens to what Sentinels say of themselves on the instance, until it has heard so many or the context ends. They
-	// speak every two seconds.
+	// Hear listens to the hello messages that Redis Sentinels publish on the instance every two
+	// seconds. It returns when it has found many Sentinels or ctx ends.
 	Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) []ActiveSentinel
 }
 
-// Inspection is what one visit to an instance showed.
+// Inspection is the result of inspecting one instance.
 type Inspection struct {
-	// Info is nil where the instance rejected us.
+	// Info is nil if the instance rejected the connection.
 	Info *detector.Info
-	// AuthRejected is its error reply to our password, or to the lack of one; empty where it accepted us.
+	// AuthRejected is the instance's error reply to a wrong or missing password. It is empty if
+	// authentication succeeded.
 	AuthRejected string
-	// Handshake says why TLS fails, where that is why it rejects us. AuthRejected is set then, too.
+	// Handshake is the error of a failed TLS handshake. If it is set, AuthRejected is set too.
 	Handshake string
-	// Sentinel: it answers as a Sentinel, which holds no data.
+	// Sentinel is true if the instance is a Sentinel, which stores no data.
 	Sentinel bool
-	// Sentinels are the Redis Sentinels that watch it at this moment, one for each connection; SentinelsUnknown says why that is not
-	// known.
+	// Sentinels has one entry for each connection of a Redis Sentinel to the instance. If the
+	// connections could not be listed, SentinelsUnknown is the reason.
 	Sentinels        []ActiveSentinel
 	SentinelsUnknown string
-	// Lacks are the commands that a failover needs and that it does not know under the names that it was asked with;
-	// LacksUnknown says why that is not known.
+	// Lacks lists the commands that a failover needs and that the instance does not know under
+	// their configured names. If this could not be checked, LacksUnknown is the reason.
 	Lacks        []string
 	LacksUnknown string
-	// Refusals are of what the options that it was asked with need, beyond a failover.
+	// Refusals lists the missing ACL permissions that the options need in addition to those for a
+	// failover.
 	Refusals []MissingPermission
 }
 
-// MissingPermission says that an instance does not let an option do what it is for.
+// MissingPermission is an ACL permission that an option needs and that an instance does not grant.
 type MissingPermission struct {
-	// Option is its name, Right what the user lacks, as an access list has it, and Text the instance's words.
+	// Option is the name of the option, Right is the permission in ACL syntax, and Text describes
+	// the instance's refusal.
 	Option, Right, Text string
 }
 
-// ActiveSentinel is a Redis Sentinel that watches an instance, as its connections or its own messages show it. Empty fields are not known.
+// ActiveSentinel is a Redis Sentinel that monitors an instance, as identified by its connections or
+// its hello messages. Empty fields are unknown.
 type ActiveSentinel struct {
-	// Host is the address that it connects from, or that it announces.
+	// Host is the address that the Sentinel connects from or announces.
 	Host string
-	// Port is where it serves; 0 where only its connections show it.
+	// Port is the Sentinel's listening port. It is 0 if only its connections have been seen.
 	Port uint16
-	// ID is its id, or the beginning of it.
+	// ID is the Sentinel's ID, or a prefix of it.
 	ID string
-	// Master is its name for the master, as it has published it.
+	// Master is the name under which the Sentinel monitors the master.
 	Master string
 }
 
-// maxParallelInspections bounds how many instances are visited at a time.
+// maxParallelInspections limits the number of instances that are inspected concurrently.
 const maxParallelInspections = 16
 
 type inspectResult struct {
@@ -68,7 +73,8 @@ type inspectResult struct {
 	err        error
 }
 
-// inspectAll inspects instances in parallel, and returns the findings in their order.
+// inspectAll inspects instances concurrently, and returns one result per instance in the same
+// order.
 func (c *Checker) inspectAll(ctx context.Context, instances []raftfsm.Instance, o raftfsm.Options) []inspectResult {
 	found := make([]inspectResult, len(instances))
 	var g errgroup.Group
@@ -83,7 +89,8 @@ func (c *Checker) inspectAll(ctx context.Context, instances []raftfsm.Instance, 
 	return found
 }
 
-// WithTimeout leaves at least half of the call's time to the change itself.
+// WithTimeout limits a check to InspectTimeout or half of the time until the deadline of ctx,
+// whichever is shorter. The rest of the time is left for the change itself.
 func WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	limit := InspectTimeout
 	if deadline, ok := ctx.Deadline(); ok {

@@ -29,10 +29,13 @@ func (c *Checker) CheckMonitor(ctx context.Context, st *raftfsm.State, v *Report
 	return nil
 }
 
-// unverifiedLevel is the feature level from which a master is found by the leader where nobody has seen it yet.
+// unverifiedLevel is the feature level from which a master can be added unverified. The leader then
+// locates the actual master later, starting from the given address.
 const unverifiedLevel = 9
 
-// checkNewMaster looks at the instance that is to be watched as a master.
+// checkNewMaster checks that the instance at a is a master that can be monitored with the options
+// o. An instance that is unreachable, or that needs a password when none was given, causes only a
+// warning. The Redis Sentinels that monitor the instance are recorded in v.
 func (c *Checker) checkNewMaster(ctx context.Context, st *raftfsm.State, v *Report, name string, a raftfsm.Addr, o raftfsm.Options) error {
 	if a.IsLoopback() {
 		warnLoopback(st, v, a)
@@ -93,8 +96,8 @@ func (c *Checker) checkNewMaster(ctx context.Context, st *raftfsm.State, v *Repo
 	return checkLoopbackMaster(v, a, seen.Info)
 }
 
-// respondsWithOppositeTLS reports whether an instance answers with TLS where the options say that it has none, or without it where they say
-// that it has. It sends no login, which could be read on the way.
+// respondsWithOppositeTLS reports whether an instance responds if the TLS option is inverted. It
+// sends no credentials, because the connection may be unencrypted.
 func (c *Checker) respondsWithOppositeTLS(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) bool {
 	o.AuthUser, o.AuthPass = "", raftfsm.Secret{}
 	if o.TLS == "yes" {
@@ -106,8 +109,8 @@ func (c *Checker) respondsWithOppositeTLS(ctx context.Context, a raftfsm.Addr, o
 	return err == nil
 }
 
-// checkNotMonitored refuses an instance that belongs to another master under another spelling of its address, because it would get orders
-// for both. Its run id shows that it is the same process.
+// checkNotMonitored refuses an instance that already belongs to another master under a different
+// address, because the two groups would both reconfigure it. The run ID identifies the process.
 func checkNotMonitored(st *raftfsm.State, name string, a raftfsm.Addr, run string) error {
 	m, known := st.ProcessOwner(run, name)
 	if !known {
@@ -119,7 +122,8 @@ func checkNotMonitored(st *raftfsm.State, name string, a raftfsm.Addr, run strin
 		a, m.Instances[at].Addr, text.Shorten(run, apierror.MaxEcho), m.Name, name)
 }
 
-// warnLoopback warns that nodes on other machines would each watch an instance of their own.
+// warnLoopback adds a warning for the loopback address a if any node has a non-loopback address.
+// Each such node would monitor an instance on its own machine.
 func warnLoopback(st *raftfsm.State, v *Report, a raftfsm.Addr) {
 	for n := range st.Nodes() {
 		if !n.Raft.IsZero() && !n.Raft.IsLoopback() {
@@ -129,6 +133,8 @@ func warnLoopback(st *raftfsm.State, v *Report, a raftfsm.Addr) {
 	}
 }
 
+// notMasterError is the error for monitoring a replica. Its metadata has the address of the
+// replica's master, if that address is valid.
 func notMasterError(a raftfsm.Addr, in *detector.Info) *apierror.Error {
 	e := apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
 		"%s is a replica of %s:%d; monitor that master instead", a, in.MasterHost, in.MasterPort)
@@ -139,7 +145,8 @@ func notMasterError(a raftfsm.Addr, in *detector.Info) *apierror.Error {
 	return e
 }
 
-// checkLoopbackMaster objects to a master whose remote replicas could never follow its loopback address.
+// checkLoopbackMaster objects to a loopback address for a master that has remote replicas, because
+// they could not replicate from that address.
 func checkLoopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 	if !a.IsLoopback() {
 		return nil
@@ -158,8 +165,9 @@ func checkLoopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 		a, text.Few(remote, ", ")))
 }
 
-// pauseIfSentinelsActive pauses a new master that Sentinels watch. A pause that the caller asked for stays, but without an end, because nothing is
-// checked when a pause runs out.
+// pauseIfSentinelsActive modifies the command so that a new master starts paused if Redis Sentinels
+// monitor it. A pause that the caller requested is kept but made indefinite, because a timed pause
+// expires without safety checks. The expiry is also removed below timedPauseLevel.
 func (c *Checker) pauseIfSentinelsActive(ctx context.Context, st *raftfsm.State, v *Report, m *raftlogv1.Monitor, o raftfsm.Options) {
 	if len(v.sentinels) > 0 && m.GetPausedReason() == "" {
 		m.PausedReason = SentinelsPauseReason(IdentifySentinels(ctx, c.Inspector, raftfsm.AddrOf(m.GetAddress()), o, v.sentinels))

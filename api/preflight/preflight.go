@@ -1,5 +1,5 @@
-// Package preflight checks a requested change against the Redis instances before it is proposed.
-// It also protects the takeover of a master from Redis Sentinel: the cluster does not act on a master
+// Package preflight checks a requested change against the Redis instances before it is proposed. It
+// also protects the takeover of a master from Redis Sentinel: the cluster does not act on a master
 // that Sentinels still monitor, because two independent failovers can cause a split-brain.
 package preflight
 

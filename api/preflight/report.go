@@ -13,26 +13,31 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Report collects what a preflight finds. An objection that the operator overrides becomes a warning.
+// Report collects the results of the checks for one request. An objection is a failed check. If the
+// operator overrides an objection, it becomes a warning.
 type Report struct {
-	// force and incomplete are what the operator insists on. For a resume, each overrides different objections.
+	// Force and Incomplete are the overrides that the operator requested. For a resume, each
+	// overrides different objections.
 	Force, Incomplete bool
 	Warnings          []string
 	// MasterUnresponsive is set if the master did not respond to the checks of a resume.
 	MasterUnresponsive bool
-	// unverified: the master is still to be found, from the visited instance on.
+	// unverified is set if the new master could not be confirmed and must be located later.
 	unverified bool
-	// sentinels are the Redis Sentinels that watch the visited instance.
+	// sentinels are the Redis Sentinels that monitor a new master.
 	sentinels []ActiveSentinel
-	// objections of all instances together, and the texts of those that the operator overrode.
+	// objections are collected so that one error can report them all. overridden has the messages
+	// of the objections that the operator overrode.
 	objections []objection
 	overridden []string
 }
 
-// IncompleteHint ends the text of an objection that only a resume with incomplete overrides.
+// IncompleteHint ends the message of an objection that only the incomplete option of a resume
+// overrides.
 const IncompleteHint = " (incomplete overrides)"
 
-// refuseUnlessForced refuses, or warns where the operator insists.
+// refuseUnlessForced returns e as a refusal. If Force is set, it adds a warning instead and returns
+// nil.
 func (v *Report) refuseUnlessForced(e *apierror.Error) error {
 	if !v.Force {
 		return e.AsRefusal(apierror.ForceHint)
@@ -45,7 +50,8 @@ func (v *Report) warn(format string, args ...any) {
 	v.Warnings = append(v.Warnings, fmt.Sprintf(format, args...))
 }
 
-// objection is what stands in the way of a change, and whether the operator goes on all the same.
+// objection is a failed check. hint tells the operator how to override it, and is empty if it
+// cannot be overridden.
 type objection struct {
 	*apierror.Error
 	hint       string
@@ -56,8 +62,9 @@ func newObjection(overridden bool, hint string, e *apierror.Error) objection {
 	return objection{e, hint, overridden}
 }
 
-// resolveObjections returns one error for all objections that are not overridden, with the reason of the first. The overridden ones become
-// warnings and are kept in the log.
+// resolveObjections returns one error that combines all objections that are not overridden, with
+// the reason of the first, or nil if there are none. Overridden objections become warnings and are
+// added to overridden.
 func (v *Report) resolveObjections() error {
 	var refused []objection
 	for _, o := range v.objections {
@@ -71,7 +78,7 @@ func (v *Report) resolveObjections() error {
 	if len(refused) == 0 {
 		return nil
 	}
-	// A hint that is the same for all stands at the end; otherwise each has its own.
+	// If all objections have the same hint, it appears once at the end.
 	all := refused[0].hint
 	if slices.ContainsFunc(refused, func(o objection) bool { return o.hint != all }) {
 		all = ""
@@ -88,7 +95,7 @@ func (v *Report) resolveObjections() error {
 	return e.AsRefusal(all)
 }
 
-// warnUnchecked warns of what a visit could not find out.
+// warnUnchecked adds a warning for each check that could not be made on an instance.
 func (v *Report) warnUnchecked(a raftfsm.Addr, seen Inspection) {
 	if seen.SentinelsUnknown != "" {
 		v.warn("could not check whether Redis Sentinels are monitoring %s: %s", a, seen.SentinelsUnknown)
@@ -98,7 +105,8 @@ func (v *Report) warnUnchecked(a raftfsm.Addr, seen Inspection) {
 	}
 }
 
-// checkPermissions objects to the first option that instances do not let do what it is for.
+// checkPermissions objects if an instance does not grant an ACL permission that an option needs. It
+// reports the first missing permission, with all instances that are missing it.
 func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectResult) error {
 	var first MissingPermission
 	var addrs []string

@@ -35,9 +35,11 @@ func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report,
 	return err
 }
 
-// checkReadyToResume checks a master that the cluster is to act on again: that no Sentinels watch it, that its instances accept the login, and
-// that they know the commands of a failover. An instance that does not answer is no objection, because it may be the reason for the
-// resume. It is one that no instance at all says whether Sentinels watch.
+// checkReadyToResume checks that no Redis Sentinels monitor a paused or held master, that its
+// instances accept the credentials, and that they have the commands that a failover needs.
+//
+// An unresponsive instance causes only a warning, because it may be the reason for the resume.
+// However, it is an objection if no instance at all could be checked for Sentinels.
 func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.Master) error {
 	if !m.Resting() || c.Inspector == nil {
 		return nil
@@ -84,7 +86,7 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 		e.Text += "; set the password first: sentinelctl set " + text.Args(m.Name) + " auth-pass=-"
 		o := newObjection(v.Incomplete, IncompleteHint, e)
 		if len(authFailed) == len(m.Instances)-unresponsive {
-			o = objection{Error: e} // nothing could be done on any of them
+			o = objection{Error: e} // No instance could be managed, so this cannot be overridden.
 		}
 		v.objections = append(v.objections, o)
 	}
@@ -96,7 +98,8 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 	return v.resolveObjections()
 }
 
-// checkAdopt refuses to adopt an instance that is no master: clients would be sent to it and could not write.
+// checkAdopt refuses to adopt an instance that is unreachable, rejects the credentials or is a
+// replica. Clients would be sent to it and could not write.
 func (c *Checker) checkAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
 	if c.Inspector == nil {
 		return nil

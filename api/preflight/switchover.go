@@ -12,7 +12,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// CheckSwitchover refuses a switchover that would lose writes. A paused master may be switched over, because a person ordered it.
+// CheckSwitchover refuses a switchover that could lose writes, because the master is held, is down
+// or rejects authentication. A paused master can be switched over, because an operator requests the
+// switchover explicitly.
 func (c *Checker) CheckSwitchover(m *raftfsm.Master) error {
 	if m.Hold != nil {
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED,
@@ -36,7 +38,8 @@ func (c *Checker) CheckSwitchover(m *raftfsm.Master) error {
 		"master %s at %s %s, so a switchover without data loss is not possible", m.Name, m.Address, down)
 }
 
-// VersionWarnings warns of what a master's version of Redis cannot do.
+// VersionWarnings returns a warning if the master's Redis version cannot pause writes during a
+// switchover.
 func (c *Checker) VersionWarnings(m *raftfsm.Master) []string {
 	o := c.Observe(m.Address)
 	if o.Info == nil || o.Info.Version == "" || supportsWritePause(o.Info.Version) {
@@ -47,7 +50,8 @@ func (c *Checker) VersionWarnings(m *raftfsm.Master) []string {
 		o.Info.Version)}
 }
 
-// supportsWritePause reports whether this version of Redis has CLIENT PAUSE for writes alone.
+// supportsWritePause reports whether a Redis version has CLIENT PAUSE WRITE, which was added in
+// 6.2. It returns true for a version that it cannot parse.
 func supportsWritePause(version string) bool {
 	major, rest, _ := strings.Cut(version, ".")
 	minor, _, _ := strings.Cut(rest, ".")

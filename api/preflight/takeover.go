@@ -24,8 +24,9 @@ const (
 	maxSentinels = 64
 )
 
-// CheckFailover refuses a failover or switchover of a paused master that Sentinels watch, as its resume is refused: they would answer with a
-// failover of their own. An instance that does not answer this node is not asked, because the order may be urgent then.
+// CheckFailover refuses a failover or switchover of a paused master that Redis Sentinels monitor,
+// because they would react with a failover of their own. Instances that this node considers down
+// are skipped, because the request may be urgent.
 func (c *Checker) CheckFailover(ctx context.Context, m *raftfsm.Master) *apierror.Error {
 	if m.Pause == nil || c.Inspector == nil {
 		return nil
@@ -45,12 +46,13 @@ func (c *Checker) CheckFailover(ctx context.Context, m *raftfsm.Master) *apierro
 	return sentinelsActiveError(m.Name, IdentifySentinels(ctx, c.Inspector, sentinels.at, m.Options, sentinels.list), "stop them first, or both they and sentineld could start a failover")
 }
 
-// SentinelsPauseReason is why a new master is paused: Sentinels and this cluster would both fail it over.
+// SentinelsPauseReason returns the reason for pausing a new master that these Sentinels monitor.
 func SentinelsPauseReason(list []ActiveSentinel) string {
 	return text.Shorten("Redis Sentinels are still monitoring this master: "+DescribeSentinels(list)+"; stop them, then resume", MaxReason)
 }
 
-// distinctSentinels returns the Sentinels of a list with one entry for each of their connections.
+// distinctSentinels returns a sorted copy of list without duplicates. A Sentinel can be listed once
+// for each of its connections.
 func distinctSentinels(list []ActiveSentinel) []ActiveSentinel {
 	list = slices.Clone(list)
 	slices.SortFunc(list, func(a, b ActiveSentinel) int {
@@ -59,7 +61,7 @@ func distinctSentinels(list []ActiveSentinel) []ActiveSentinel {
 	return slices.Compact(list)
 }
 
-// DescribeSentinels names Sentinels; "" for none.
+// DescribeSentinels lists Sentinels for a message. It returns "" for an empty list.
 func DescribeSentinels(list []ActiveSentinel) string {
 	var out []string
 	for _, s := range distinctSentinels(list) {
@@ -77,6 +79,8 @@ func DescribeSentinels(list []ActiveSentinel) string {
 	return strings.Join(out, ", ")
 }
 
+// sentinelAddresses returns the known addresses of the Sentinels, separated by commas, for the
+// metadata of an error.
 func sentinelAddresses(list []ActiveSentinel) string {
 	var out []string
 	for _, s := range distinctSentinels(list) {
@@ -90,7 +94,10 @@ func sentinelAddresses(list []ActiveSentinel) string {
 	return strings.Join(slices.Compact(out), ",")
 }
 
-// IdentifySentinels completes the Sentinels that were seen on an instance by their addresses, as far as they publish these while it listens.
+// IdentifySentinels listens for hello messages on the instance a to learn the addresses of the
+// Sentinels that were seen connected to it. It returns the Sentinels that announced themselves,
+// plus those in seen that match none of them. It waits at most helloTimeout or half of the time
+// until the deadline of ctx.
 func IdentifySentinels(ctx context.Context, i Inspector, a raftfsm.Addr, o raftfsm.Options, seen []ActiveSentinel) []ActiveSentinel {
 	seen = distinctSentinels(seen)
 	limit := helloTimeout
@@ -101,7 +108,7 @@ func IdentifySentinels(ctx context.Context, i Inspector, a raftfsm.Addr, o raftf
 	defer cancel()
 	count := len(seen)
 	if slices.Contains(seen, ActiveSentinel{}) {
-		count = maxSentinels // one without an address may stand for several
+		count = maxSentinels // An entry without an address may represent several Sentinels.
 	}
 	heard := i.Hear(ctx, a, o, count)
 	for _, s := range seen {
@@ -112,7 +119,8 @@ func IdentifySentinels(ctx context.Context, i Inspector, a raftfsm.Addr, o raftf
 	return distinctSentinels(heard)
 }
 
-// matches reports whether a Sentinel that was seen can be one that has published its address.
+// matches reports whether s, which was seen by its connection, could be the Sentinel that sent a
+// hello message.
 func (s ActiveSentinel) matches(announced ActiveSentinel) bool {
 	if s.ID != "" {
 		return strings.HasPrefix(announced.ID, s.ID)
@@ -120,7 +128,8 @@ func (s ActiveSentinel) matches(announced ActiveSentinel) bool {
 	return s.Host == "" || s.Host == announced.Host
 }
 
-// foundSentinels is which Sentinels were found, and on which instance first.
+// foundSentinels collects the Sentinels of a group. at is the first instance on which any were
+// found.
 type foundSentinels struct {
 	at   raftfsm.Addr
 	list []ActiveSentinel
@@ -133,6 +142,8 @@ func (m *foundSentinels) add(at raftfsm.Addr, list []ActiveSentinel) {
 	m.list = append(m.list, list...)
 }
 
+// sentinelsActiveError is the error for a master that Redis Sentinels still monitor. then is the
+// advice that ends the message.
 func sentinelsActiveError(name string, active []ActiveSentinel, then string) *apierror.Error {
 	e := apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
 		"Redis Sentinels are still monitoring %s: %s; %s", name, DescribeSentinels(active), then)

@@ -24,15 +24,17 @@ func (c *Checker) CheckUpdate(ctx context.Context, v *Report, m *raftfsm.Master,
 	return c.checkCredentials(ctx, v, m, wanted, set)
 }
 
-// checkCredentials tries a new user or password on every instance of the group before it is committed. It may be the first login that
-// works, with which the Sentinels that watch the group can be found for the first time.
+// checkCredentials tests a new user, password or TLS setting on every instance of the group. The
+// new credentials may be the first that work, so this can also be the first chance to find Redis
+// Sentinels that monitor the group.
 func (c *Checker) checkCredentials(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options, set *raftlogv1.Set) error {
 	if c.Inspector == nil || !setsAnyOption(set.GetOptions(), "auth-user", "auth-pass", "tls") {
 		return nil
 	}
 	inspectCtx, cancel := WithTimeout(ctx)
 	defer cancel()
-	// With and without TLS at once: a Redis without TLS never answers a handshake, which would take all of the time.
+	// Both TLS settings are tried concurrently, because a Redis without TLS never responds to a
+	// handshake, which would use up all the time.
 	var before []inspectResult
 	var both sync.WaitGroup
 	if o.TLS != m.Options.TLS {
@@ -66,7 +68,8 @@ func (c *Checker) checkCredentials(ctx context.Context, v *Report, m *raftfsm.Ma
 			"these instances respond with the current setting, but not with tls %q: %s", o.TLS, text.Few(broken, ", "))))
 	}
 	if len(sentinels.list) > 0 && !m.Resting() {
-		// force does not override this, because it is meant for the password. Pausing the master first is always possible.
+		// Force is meant for the credentials and does not override this objection. The operator can
+		// always pause the master first.
 		active := IdentifySentinels(ctx, c.Inspector, sentinels.at, o, sentinels.list)
 		v.objections = append(v.objections, objection{Error: sentinelsActiveError(m.Name, active,
 			"pause the master first, or both they and sentineld could start a failover: sentinelctl pause "+text.Args(m.Name))})
@@ -74,12 +77,13 @@ func (c *Checker) checkCredentials(ctx context.Context, v *Report, m *raftfsm.Ma
 	return v.resolveObjections()
 }
 
-// setsAnyOption reports whether the values name any of the options.
+// setsAnyOption reports whether values contains any of the named options.
 func setsAnyOption(values []*raftlogv1.OptionValue, options ...string) bool {
 	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool { return slices.Contains(options, v.GetName()) })
 }
 
-// checkRenamedCommands refuses new names of PING and INFO that do not work on instances where the present ones do: they would be held down.
+// checkRenamedCommands objects to new names for PING and INFO that fail on an instance on which the
+// current names work. That instance would be considered down.
 func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options) error {
 	now, next := m.Options.RenameCommand, o.RenameCommand
 	if c.Inspector == nil || now["ping"] == next["ping"] && now["info"] == next["info"] {
@@ -103,7 +107,9 @@ func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfs
 	return v.refuseUnlessForced(apierror.Invalid("rename-command: the new name for PING or INFO does not work on %s, which would then be considered down", text.Few(broken, ", ")))
 }
 
-// checkOptionPermissions refuses an option that needs what the user may not do, and a user who may not do what the options need.
+// checkOptionPermissions objects if fence or keep-lost-writes is enabled and the Redis user does
+// not have the ACL permissions for it. It checks only if the update sets one of these options, the
+// credentials or command names.
 func (c *Checker) checkOptionPermissions(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options, values []*raftlogv1.OptionValue) error {
 	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence || !setsAnyOption(values, "fence", "keep-lost-writes", "auth-user", "auth-pass", "rename-command") {
 		return nil
@@ -113,11 +119,15 @@ func (c *Checker) checkOptionPermissions(ctx context.Context, v *Report, m *raft
 	return v.checkPermissions(m.Instances, c.inspectAll(ctx, m.Instances, o))
 }
 
-// formerUserLevel is the feature level from which nodes fall back to a former user, too.
+// formerUserLevel is the feature level from which nodes fall back to the former user as well as the
+// former password.
 const formerUserLevel = 5
 
-// canFallBack reports whether the instances that reject a new login accept one that nodes fall back to: the present one, or the one before.
-// A login is rejected for a while where user and password are changed one after the other, or here before they are changed on Redis.
+// canFallBack reports whether all instances that reject the new credentials accept the current
+// ones, or all accept the former ones. In the second case it sets KeepFormerLogin in the command.
+//
+// New credentials are rejected temporarily if user and password are changed in separate steps, or
+// are changed in sentineld before they are changed in Redis.
 func (c *Checker) canFallBack(ctx context.Context, m *raftfsm.Master, set *raftlogv1.Set, rejecting []raftfsm.Instance) bool {
 	if c.State().FeatureLevel() < formerUserLevel {
 		return false
