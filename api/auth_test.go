@@ -21,7 +21,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestEachCallWantsARight: every call that is served, as nobody, as a user who may only look masters up, and as an administrator.
+// TestEachCallWantsARight calls every RPC without credentials, as a user that may only look up
+// masters, and as an administrator.
 func TestEachCallWantsARight(t *testing.T) {
 	// The gate delays each failed login after the tenth by a second, so the test runs in virtual time.
 	synctest.Test(t, func(t *testing.T) {
@@ -32,7 +33,7 @@ func TestEachCallWantsARight(t *testing.T) {
 		r := newHarness(t, func(o *Options) {
 			o.Access = access.New(o.Log)
 			o.Access.Set(users)
-			o.Protected = true // which counts no more
+			o.Protected = true // This no longer has any effect.
 		})
 		as := func(login string) context.Context {
 			ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1}})
@@ -81,7 +82,8 @@ func TestEachCallWantsARight(t *testing.T) {
 	})
 }
 
-// TestUnreadableUser: a user of the cluster whose rules only a later version knows may not log in here; the default user least of all.
+// TestUnreadableUser checks that a cluster user cannot log in if only a later version can parse its
+// rules. This matters most for the default user.
 func TestUnreadableUser(t *testing.T) {
 	r := newHarness(t)
 	r.node.SetFeatureLevel(t, raftfsm.Level)
@@ -94,10 +96,11 @@ func TestUnreadableUser(t *testing.T) {
 	}
 }
 
-// TestWatchOfAFormerUser: a watch ends when its user is removed or loses the right to it, even if nothing else happens, and even if a user of
-// that name with the same rights is added at once.
+// TestWatchOfAFormerUser checks that a watch ends when its user is removed or loses permission,
+// even on an idle cluster, and even if an identical user is added immediately.
 func TestWatchOfAFormerUser(t *testing.T) {
-	for name, after := range map[string][][]string{ // rules of one change after the other; none removes the user
+	// The rules of consecutive changes. No rules removes the user.
+	for name, after := range map[string][][]string{
 		"removed":              {nil},
 		"removed and made":     {nil, {"on", ">hush", "+subscribe", "&+switch-*"}},
 		"without the right":    {{"-subscribe"}},
@@ -127,7 +130,7 @@ func TestWatchOfAFormerUser(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			set([]string{"+ping"}) // takes nothing from it
+			set([]string{"+ping"}) // This removes no permission.
 			for _, rules := range after {
 				set(rules)
 			}
@@ -141,7 +144,8 @@ func TestWatchOfAFormerUser(t *testing.T) {
 	}
 }
 
-// TestChannelsCountInAWatch: who may subscribe hears by gRPC no more than by the Sentinel protocol.
+// TestChannelsCountInAWatch checks that a user receives no more events over gRPC than over the
+// Sentinel protocol.
 func TestChannelsCountInAWatch(t *testing.T) {
 	for _, tt := range []struct {
 		channels        string

@@ -21,14 +21,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// level4 raises the feature level to where backups can be restored.
+// level4 raises the feature level to the one that supports restoring backups.
 func (r *harness) level4(t *testing.T) *harness {
 	t.Helper()
 	r.node.SetFeatureLevel(t, 4)
 	return r
 }
 
-// backup fetches a backup and gives how many messages it took.
+// backup fetches a backup, and also returns the number of messages that it took.
 func (r *harness) backup(t *testing.T, c sentinelv1.Consistency) (data []byte, pieces int, err error) {
 	t.Helper()
 	stream, err := r.cluster.CreateBackup(t.Context(), &sentinelv1.CreateBackupRequest{Consistency: c})
@@ -51,7 +51,7 @@ func (r *harness) backup(t *testing.T, c sentinelv1.Consistency) (data []byte, p
 	}
 }
 
-// restore sends a backup in pieces. The first message alone says how.
+// restore sends a backup in chunks. Only the first message has the options.
 func (r *harness) restore(ctx context.Context, t *testing.T, data []byte, how *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
 	t.Helper()
 	stream, err := r.cluster.RestoreBackup(ctx)
@@ -90,7 +90,7 @@ func TestBackup(t *testing.T) {
 	if b.Node != "a" || b.Version != "1.2.3" || b.Local || b.AgeMs != 0 || time.Since(time.UnixMilli(b.TakenAtMs)) > time.Minute {
 		t.Errorf("got %+v; want node a, version 1.2.3, local false, age ms 0", b)
 	}
-	// Without a leader it is the node's own, and says so.
+	// Without a leader, the backup is of the node's local state and is marked as such.
 	r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = errNoLeader })
 	_, _, err = r.backup(t, 0)
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
@@ -129,7 +129,7 @@ func TestRestore(t *testing.T) {
 	if err != nil || resp.GetClusterId() != done.GetClusterId() || !strings.HasPrefix(resp.GetMaster().GetPause().GetReason(), "restored from a backup of ") {
 		t.Errorf("got %v, %v; want no error, cluster id %v, %q at the beginning", resp, err, done.GetClusterId(), "restored from a backup of ")
 	}
-	// A caller who does not know whether it was done can repeat it.
+	// A caller can repeat a restore whose outcome is unknown.
 	proposed := r.node.proposed()
 	again, err := r.restore(t.Context(), t, data, same())
 	if err != nil || again.GetChanged() || again.GetClusterId() != done.GetClusterId() || r.node.proposed() != proposed {
@@ -144,7 +144,7 @@ func TestRestore(t *testing.T) {
 		replaced.GetClusterId() == done.GetClusterId() {
 		t.Errorf("got %v, %v; want no error, changed true, epoch more than %v, cluster id not %v", replaced, err, done.GetEpoch(), done.GetClusterId())
 	}
-	// A cluster whose masters were removed since can be restored once more.
+	// The same backup can be restored again after the masters have been removed.
 	r.remove(t, "a")
 	r.remove(t, "b")
 	if once, err := r.restore(t.Context(), t, data, same()); err != nil || !once.GetChanged() {
@@ -177,12 +177,13 @@ func TestRestoreRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = stream.Send(&sentinelv1.RestoreBackupRequest{Data: make([]byte, maxChunkSize+1)}) // the answer says why
+	// The response has the cause.
+	_ = stream.Send(&sentinelv1.RestoreBackupRequest{Data: make([]byte, maxChunkSize+1)})
 	_, err = stream.CloseAndRecv()
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 }
 
-// TestRestoreAtAFollower: a follower passes the backup on to the leader.
+// TestRestoreAtAFollower checks that a follower forwards the backup to the leader.
 func TestRestoreAtAFollower(t *testing.T) {
 	from := newHarness(t).level4(t)
 	from.monitor(t, "a", "10.0.0.1")
@@ -204,13 +205,14 @@ func TestRestoreAtAFollower(t *testing.T) {
 	leader.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })
 	_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{Replace: true})
 	wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
-	// A call that was passed on is not passed on again.
+	// A forwarded request is not forwarded again.
 	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", follower.conn })
 	_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 }
 
-// TestWatchesHearOfARestore: watchers of masters start anew with the whole state; watchers of events get no event twice.
+// TestWatchesHearOfARestore checks that watches of masters restart with the whole state, and that
+// watches of events receive no event twice.
 func TestWatchesHearOfARestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t).level4(t)
@@ -234,7 +236,7 @@ func TestWatchesHearOfARestore(t *testing.T) {
 		r.monitor(t, "d", "10.0.0.4")
 		want(t, masters, "d quorum 2")
 		want(t, events, "+monitor d")
-		// A watcher that was away learns of it by its cursor.
+		// A watcher that was disconnected detects the restore by its cursor.
 		want(t, r.watch(t, &sentinelv1.WatchMastersRequest{AfterClusterId: "c1", AfterRevision: seen}), "reset", "a quorum 2", "b quorum 2", "d quorum 2", "synced")
 		want(t, r.events(t, &sentinelv1.WatchEventsRequest{Master: "d", After: &sentinelv1.EventCursor{ClusterId: "c1", Index: seen}}), "reset", "+monitor d", "synced")
 		want(t, r.events(t, &sentinelv1.WatchEventsRequest{Master: "d", After: &sentinelv1.EventCursor{ClusterId: done.GetClusterId(), Index: done.GetRevision()}}),
@@ -242,13 +244,13 @@ func TestWatchesHearOfARestore(t *testing.T) {
 	})
 }
 
-// A restore waits for instances that still have the settings of a fence, where the state would forget that.
+// A restore waits for fenced instances if it would forget their original settings.
 func TestARestoreLeavesNoFenceBehind(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		level    uint32
 		inBackup bool
-		back     bool // they get their own again meanwhile
+		back     bool // The instances are unfenced during the wait.
 		refused  bool
 	}{
 		{"the backup does not have the master", 9, false, false, true},

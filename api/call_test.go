@@ -75,7 +75,8 @@ func TestFailoverMaster(t *testing.T) {
 	}
 }
 
-// TestDownMasterNeedsNoForce: only a master that is not objectively down needs force.
+// TestDownMasterNeedsNoForce checks that force is needed only if the master is not objectively
+// down.
 func TestDownMasterNeedsNoForce(t *testing.T) {
 	fleet := fakeFleet{}
 	r := newHarness(t, func(o *Options) { o.Fleet = fleet })
@@ -85,7 +86,8 @@ func TestDownMasterNeedsNoForce(t *testing.T) {
 		_, err := r.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m"})
 		return err
 	}
-	for _, cause := range []raftfsm.Cause{raftfsm.CauseAuth, raftfsm.CauseTimeout} { // what this node alone sees
+	// Only this node observes this.
+	for _, cause := range []raftfsm.Cause{raftfsm.CauseAuth, raftfsm.CauseTimeout} {
 		fleet["10.0.0.1:6379"] = detector.Observation{Down: true, Cause: cause}
 		wantError(t, call(), codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY)
 	}
@@ -97,7 +99,8 @@ func TestDownMasterNeedsNoForce(t *testing.T) {
 	}
 }
 
-// TestExplain: a failover is possible where there are no blockers, and not merely where a replica would win.
+// TestExplain checks that a failover is reported as possible only if there are no blockers, and not
+// merely if a replica would be selected.
 func TestExplain(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
@@ -126,7 +129,7 @@ func TestExplain(t *testing.T) {
 	}
 }
 
-// TestLossInJSON: a loss that is not known is null, and not 0.
+// TestLossInJSON checks that an unknown loss is null instead of 0.
 func TestLossInJSON(t *testing.T) {
 	for _, c := range []struct {
 		loss raftfsm.Loss
@@ -155,7 +158,7 @@ func TestLossInJSON(t *testing.T) {
 	}
 }
 
-// TestForwarding: a follower passes calls for the leader on, once.
+// TestForwarding checks that a follower forwards leader-only requests, and only once.
 func TestForwarding(t *testing.T) {
 	leader := newHarness(t)
 	leader.monitor(t, "m", "10.0.0.1")
@@ -178,11 +181,12 @@ func TestForwarding(t *testing.T) {
 	if _, err := follower.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"}); err != nil || leader.node.removed[0] != "c-1" {
 		t.Errorf("removed %v, %v; want no error, removed c-1", leader.node.removed, err)
 	}
-	// LOCAL is answered here.
+	// A LOCAL read is not forwarded.
 	explain.Consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
 	_, err = follower.admin.ExplainMaster(t.Context(), explain)
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND)
-	// The node that the follower took for the leader does not lead any more, and does not pass the call on again.
+	// The node that the follower considers the leader is no longer the leader, and does not forward
+	// the request again.
 	explain.Consistency = 0
 	leader.node.Set(func(b *fakenode.Behavior) {
 		b.Status.Role = "follower"
@@ -190,7 +194,7 @@ func TestForwarding(t *testing.T) {
 	})
 	_, err = follower.admin.ExplainMaster(t.Context(), explain)
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
-	// A connection that breaks leaves a change's outcome unknown.
+	// If the connection breaks, the outcome of a change is unknown.
 	_ = leader.conn.Close()
 	_, err = follower.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m", RequestId: "op"})
 	wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
@@ -224,7 +228,8 @@ func TestProtectedMode(t *testing.T) {
 	}
 }
 
-// TestActor: a client cannot choose the name of the actor; a node names whose call it passes on.
+// TestActor checks that a client cannot choose its actor name, and that a node can name the caller
+// of a forwarded request.
 func TestActor(t *testing.T) {
 	node := false
 	r := newHarness(t, func(o *Options) { o.FromNode = func(context.Context) bool { return node } })
@@ -261,7 +266,7 @@ func TestPaging(t *testing.T) {
 			break
 		}
 		if pages == 1 {
-			// What is removed meanwhile does not shift the next page.
+			// A removal between two pages does not shift the second page.
 			r.remove(t, "m03")
 			r.monitor(t, "m03", "10.0.1.3")
 		}
@@ -276,7 +281,7 @@ func TestPaging(t *testing.T) {
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 }
 
-// TestPageFitsAMessage: a page of long histories ends before gRPC's 4 MiB.
+// TestPageFitsAMessage checks that a page of long histories stays below gRPC's 4 MiB limit.
 func TestPageFitsAMessage(t *testing.T) {
 	long := &sentinelv1.Failover{Reason: strings.Repeat("x", 1<<20)}
 	items := func(yield func(int) bool) {
@@ -345,7 +350,8 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_NODE_NOT_FOUND)
 }
 
-// TestObservations: what this node sees goes out with its age, and never into a watch.
+// TestObservations checks that this node's observations are returned with their age, and never
+// appear in a watch.
 func TestObservations(t *testing.T) {
 	fleet := fakeFleet{
 		"10.0.0.1:6379": {Connected: true, Info: &detector.Info{Role: raftfsm.RoleMaster, ReplID: "r", Offset: 100}},
@@ -373,7 +379,8 @@ func TestObservations(t *testing.T) {
 	}
 }
 
-// TestGetMaster: an answer has the present state of the named master, and its age.
+// TestGetMaster checks that the response has the current state of the named master and the age of
+// that state.
 func TestGetMaster(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")

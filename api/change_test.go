@@ -21,7 +21,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// TestBadArgumentsNameWhatAndWhere: a clear error, and nothing enters the log.
+// TestBadArgumentsNameWhatAndWhere checks that an invalid argument causes a clear error and adds
+// nothing to the log.
 func TestBadArgumentsNameWhatAndWhere(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "known", "10.0.0.9")
@@ -110,7 +111,8 @@ func TestBadArgumentsNameWhatAndWhere(t *testing.T) {
 	}
 }
 
-// TestRepeatedChangesChangeNothing: each change is made twice; the second one returns changed = false and is not in the log.
+// TestRepeatedChangesChangeNothing makes each change twice. The second request must return changed
+// = false and add nothing to the log.
 func TestRepeatedChangesChangeNothing(t *testing.T) {
 	type change interface{ GetChanged() bool }
 	r := newHarness(t)
@@ -313,7 +315,8 @@ func TestPasswordIsTriedOnEveryInstance(t *testing.T) {
 	}
 }
 
-// plainInspector reaches instances without TLS: Redis takes a handshake for a command and waits for the end of the line.
+// plainInspector simulates instances without TLS. Redis reads a TLS handshake as a command and
+// waits for the end of the line.
 type plainInspector struct{ fakeInspector }
 
 func (p plainInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
@@ -329,7 +332,8 @@ func (p plainInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.O
 	return p.fakeInspector.Inspect(ctx, a, o)
 }
 
-// TestOptionThatSilencesAHealthyMaster is refused, unless it is forced.
+// TestOptionThatSilencesAHealthyMaster checks that an option that would make a healthy master
+// unreachable is refused unless it is forced.
 func TestOptionThatSilencesAHealthyMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inspector := plainInspector{fakeInspector{"10.0.0.1:6379": {Info: &detector.Info{Role: raftfsm.RoleMaster}}}}
@@ -356,7 +360,7 @@ func TestOptionThatSilencesAHealthyMaster(t *testing.T) {
 	})
 }
 
-// loginInspector accepts one login at every instance.
+// loginInspector accepts the same single set of credentials on every instance.
 type loginInspector struct {
 	fakeInspector
 	user, pass string
@@ -369,8 +373,8 @@ func (l *loginInspector) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.Op
 	return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, nil
 }
 
-// TestLoginInTwoSteps: user and password are changed one after the other, with a typing error between them, and only then on the instances. All the
-// while the nodes fall back to the login that works.
+// TestLoginInTwoSteps changes the user and then the password, with a typo in between, and only then
+// changes them on the instances. The nodes must fall back to working credentials throughout.
 func TestLoginInTwoSteps(t *testing.T) {
 	inspector := &loginInspector{user: "a", pass: "one"}
 	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
@@ -417,7 +421,8 @@ func (s *slowInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.O
 	}
 }
 
-// TestPasswordRotationWithSlowInstances: the time to verify the previous password does not grow with the number of instances.
+// TestPasswordRotationWithSlowInstances checks that the time to verify the previous password does
+// not grow with the number of instances.
 func TestPasswordRotationWithSlowInstances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, func(o *Options) { o.Inspector = &slowInspector{takes: preflight.InspectTimeout / 3} })
@@ -432,7 +437,7 @@ func TestPasswordRotationWithSlowInstances(t *testing.T) {
 	})
 }
 
-// TestSecretsNeverComeOut looks for the password in everything that is answered, watched or logged.
+// TestSecretsNeverComeOut searches all responses, watch messages and log lines for the password.
 func TestSecretsNeverComeOut(t *testing.T) {
 	const secret = "s3cr3t-w0rd"
 	var log bytes.Buffer
@@ -484,8 +489,8 @@ func TestSecretsNeverComeOut(t *testing.T) {
 	}
 }
 
-// TestNoQuorum: within the bound, a read or change that cannot reach a majority says that nothing was changed, and one whose
-// command was sent says that it does not know.
+// TestNoQuorum checks the errors without a majority, which must arrive before the deadline. They
+// report that nothing was changed or, if the command was sent, that the outcome is unknown.
 func TestNoQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -519,7 +524,8 @@ func TestNoQuorum(t *testing.T) {
 	})
 }
 
-// TestLostAnswer: where the outcome of a proposal is not known, the change is looked up in the state, and not made again.
+// TestLostAnswer checks that a proposal with an unknown outcome is looked up in the state instead
+// of being repeated.
 func TestLostAnswer(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")

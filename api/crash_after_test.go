@@ -14,7 +14,8 @@ func (r *harness) raiseTo(t *testing.T, level uint32) {
 	r.node.SetFeatureLevel(t, level)
 }
 
-// TestCrashAfterOfANewMaster: what it gets, and that the same request changes nothing later, also once the feature level has risen.
+// TestCrashAfterOfANewMaster checks the default of a new master, and that repeating the request
+// changes nothing, even after the feature level has risen.
 func TestCrashAfterOfANewMaster(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -52,7 +53,8 @@ func TestCrashAfterOfANewMaster(t *testing.T) {
 	}
 }
 
-// TestCrashAfterInANewCluster: the first master comes before the feature level.
+// TestCrashAfterInANewCluster adds the first master before the cluster has raised its feature
+// level.
 func TestCrashAfterInANewCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, func(o *Options) { o.LevelWait = time.Second })

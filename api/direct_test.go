@@ -17,7 +17,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestDirectStream: a watch inside the process has the messages of one by gRPC, the rights of its user, and ends with its context and with its right.
+// TestDirectStream checks that an in-process watch has the same messages and permission checks as a
+// gRPC watch, and that it ends with its context or its user's permission.
 func TestDirectStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		users, err := acl.Parse("user default on >door\nuser app on >sesame +subscribe &+switch-master")

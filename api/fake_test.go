@@ -110,11 +110,12 @@ func (n *testNode) TransferLeadership(_ context.Context, id string) error {
 type fakePolicy struct {
 	n     *testNode
 	begun int
-	// rejected are the candidates that Explain returns. One of them is not promoted where an order names it.
+	// rejected are the candidates that Explain returns. An order that names one of them is refused.
 	rejected []raftfsm.Candidate
 	// loss is the predicted loss.
 	loss raftfsm.Loss
-	// blockers and warnings of a failover, in addition to a pause and to the lack of a replica.
+	// blockers and warnings are reported for a failover, in addition to the blockers for a pause
+	// and for having no replica.
 	blockers, warnings []Blocker
 }
 
@@ -205,7 +206,8 @@ func (f fakeInspector) Inspect(_ context.Context, a raftfsm.Addr, _ raftfsm.Opti
 	return seen, nil
 }
 
-// Hear knows what two of the Sentinels of watched say of themselves, and one that nobody saw.
+// Hear returns the hello messages of two of the Sentinels in watched, and of one Sentinel whose
+// connection was not seen.
 func (f fakeInspector) Hear(_ context.Context, a raftfsm.Addr, _ raftfsm.Options, _ int) []preflight.ActiveSentinel {
 	if a.Host != "10.0.0.2" {
 		return nil
@@ -224,12 +226,12 @@ func (f fakeFleet) Probed() int { return len(f) }
 
 func (fakeFleet) Withheld() string { return "" }
 
-// braked sees nothing and doubts itself.
+// braked is a fleet without observations whose failover brake is engaged.
 type braked struct{ fakeFleet }
 
 func (braked) Withheld() string { return "12 of 12 masters and all other instances are unresponsive" }
 
-// harness is a server on a pipe, with clients.
+// harness is a server on an in-memory connection, with clients.
 type harness struct {
 	node    *testNode
 	policy  *fakePolicy
@@ -238,7 +240,7 @@ type harness struct {
 	admin   sentinelv1.AdminServiceClient
 	app     sentinelv1.SentinelServiceClient
 	cluster sentinelv1.ClusterServiceClient
-	// stop ends what Run does.
+	// stop cancels Run.
 	stop context.CancelFunc
 }
 
@@ -294,25 +296,25 @@ func (r *harness) monitor(t *testing.T, name, host string) *sentinelv1.MonitorMa
 	return resp
 }
 
-// replica makes an instance known as a replica of m.
+// replica records an instance as a replica of m.
 func (r *harness) replica(t *testing.T, host string) {
 	t.Helper()
 	r.node.ReportInstance(t, "m", raftfsm.Addr{Host: host, Port: 6379}, raftfsm.RoleReplica, host)
 }
 
-// reached makes the master of m known by what it says of itself.
+// reached reports the role and run ID of the master of m, as a successful probe would.
 func (r *harness) reached(t *testing.T, run string) {
 	t.Helper()
 	r.node.ReportInstance(t, "m", r.node.Master(t, "m").Address, raftfsm.RoleMaster, run)
 }
 
-// report makes a node hold the master of m down.
+// report makes a node vote that the master of m is down.
 func (r *harness) report(t *testing.T, node string, cause raftfsm.Cause) {
 	t.Helper()
 	r.node.ReportDown(t, node, "m", r.node.Master(t, "m").Address, cause)
 }
 
-// wantError checks code and reason of an error.
+// wantError checks the code and the reason of an error.
 func wantError(t *testing.T, err error, code codes.Code, reason sentinelv1.ErrorReason) {
 	t.Helper()
 	if status.Code(err) != code || apierror.ReasonOf(err) != reason {

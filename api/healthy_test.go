@@ -12,7 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// TestHealthyMeansThatAFailoverWouldSucceed: every answer that calls a master healthy goes by the leader's judgement, whichever node is asked.
+// TestHealthyMeansThatAFailoverWouldSucceed checks that every node reports a master as healthy
+// according to the leader's readiness check.
 func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 	stands := Blocker{Code: "replication", Detail: "10.0.0.2:6379 is not replicating"}
 	for name, c := range map[string]struct {
@@ -76,7 +77,8 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 	}
 }
 
-// TestAMasterThatRefusesWritesIsNotHealthy: it is a problem, though a failover would succeed.
+// TestAMasterThatRefusesWritesIsNotHealthy checks that rejected writes are a problem, even if a
+// failover would succeed.
 func TestAMasterThatRefusesWritesIsNotHealthy(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
@@ -93,7 +95,8 @@ func TestAMasterThatRefusesWritesIsNotHealthy(t *testing.T) {
 	}
 }
 
-// TestAPausedMasterIsNotHealthy: it is not replaced when it dies.
+// TestAPausedMasterIsNotHealthy checks that a pause is a problem, because a paused master is not
+// failed over.
 func TestAPausedMasterIsNotHealthy(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
@@ -114,7 +117,8 @@ func TestAPausedMasterIsNotHealthy(t *testing.T) {
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND)
 }
 
-// TestANodeThatDoesNotProbeIsAProblem: a node that has neither an answer from a master nor a verdict on it reports so, also through other nodes.
+// TestANodeThatDoesNotProbeIsAProblem checks that a node reports a master for which it has no probe
+// result, and that other nodes pass the report on.
 func TestANodeThatDoesNotProbeIsAProblem(t *testing.T) {
 	asked, blind := newHarness(t), newHarness(t, func(o *Options) { o.Fleet = fakeFleet{} })
 	for _, r := range []*harness{asked, blind} {

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// TestLargeAnswerOfTheLeader: a follower passes on as much as sentinelctl top gets about 10,000 paused masters.
+// TestLargeAnswerOfTheLeader checks that a follower can forward a response as large as the one that
+// sentinelctl top receives for 10,000 paused masters.
 func TestLargeAnswerOfTheLeader(t *testing.T) {
 	leader, follower := newHarness(t), newHarness(t)
 	leader.monitor(t, "m", "10.0.0.1")

@@ -19,7 +19,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// fakeConn is a connection that has ended once gone is set.
+// fakeConn is a connection that is closed once gone is set.
 type fakeConn struct {
 	net.Conn
 	gone bool
@@ -39,14 +39,15 @@ func (v *fakeConn) SetWriteDeadline(time.Time) error {
 	return nil
 }
 
-// bounded has the port take so many connections of callers.
+// bounded sets the limit of client connections.
 func bounded(most int) func(*Options) {
 	return func(o *Options) {
 		o.Places = access.NewPlaces("grpc", func() int { return most }, 2, o.Log)
 	}
 }
 
-// TestBoundsOfGRPC: a call beyond a bound is refused with a reason, and one within it is not.
+// TestBoundsOfGRPC checks that a call over a limit is refused with a reason, and that a call within
+// the limit succeeds.
 func TestBoundsOfGRPC(t *testing.T) {
 	const places = 3
 	for name, c := range map[string]struct {
@@ -98,7 +99,7 @@ func listMasters(ctx context.Context, r *harness) error {
 	return err
 }
 
-// watchOnce begins a watch, which lasts as long as ctx.
+// watchOnce starts a watch that lasts until ctx ends.
 func watchOnce(ctx context.Context, r *harness) error {
 	w, err := r.app.WatchMasters(ctx, &sentinelv1.WatchMastersRequest{})
 	if err == nil {
@@ -118,7 +119,7 @@ func watchTimes(n int) func(*testing.T, *harness) {
 	}
 }
 
-// TestPlacesAreFreeAgain: a connection or stream that has ended is no longer counted.
+// TestPlacesAreFreeAgain checks that a closed connection or stream is no longer counted.
 func TestPlacesAreFreeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c clientConns
@@ -144,7 +145,7 @@ func TestPlacesAreFreeAgain(t *testing.T) {
 	}
 }
 
-// queue gives its connections one by one, and is then closed.
+// queue is a listener that returns its connections in order, and then reports that it is closed.
 type queue struct {
 	net.Listener
 	conns []net.Conn
@@ -159,7 +160,8 @@ func (q *queue) Accept() (net.Conn, error) {
 	return next, nil
 }
 
-// TestNodesAreAlwaysLetIn: clients that fill the port keep no node out, and a node takes no client's place.
+// TestNodesAreAlwaysLetIn checks that nodes can connect to a full port and do not count toward its
+// limit.
 func TestNodesAreAlwaysLetIn(t *testing.T) {
 	for _, node := range []bool{false, true} {
 		for _, most := range []int{0, 1} {
@@ -181,7 +183,8 @@ func TestNodesAreAlwaysLetIn(t *testing.T) {
 	}
 }
 
-// TestFewWithoutAPlace: of the connections beyond the bound two stay open until they have shown whose they are, and two to be told. Others are closed at once.
+// TestFewWithoutAPlace checks the connections over the limit: two stay open for their handshake,
+// two stay open to receive an error, and the others are closed immediately.
 func TestFewWithoutAPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{Log: slog.New(slog.DiscardHandler)}

@@ -20,11 +20,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// willing promotes every replica that is neither sick nor in maintenance, and carries switchovers out at once.
+// willing is a failover policy that accepts every replica that is neither sick nor in maintenance
+// mode, and completes switchovers immediately.
 type willing struct {
 	n    *testNode
 	sick map[string]bool
-	// orders counts what was begun, refuse is what the next ones are answered with, while there are any.
+	// orders counts the started orders. refuse has the errors to return for the next orders.
 	orders atomic.Int32
 	refuse chan error
 	// rollBack ends every switchover without a switch.
@@ -97,7 +98,7 @@ func (p *willing) Begin(_ context.Context, o Order) (raftfsm.Result, error) {
 	return res, err
 }
 
-// drainHarness watches masters whose instances are given as hosts, the master first.
+// drainHarness monitors groups whose instances are given as hosts, the master first.
 func drainHarness(t *testing.T, groups map[string][]string, alter ...func(*Options)) (*harness, *willing) {
 	t.Helper()
 	policy := &willing{sick: map[string]bool{}, refuse: make(chan error, 10)}
@@ -128,7 +129,7 @@ func drainHarness(t *testing.T, groups map[string][]string, alter ...func(*Optio
 	return r, policy
 }
 
-// portOf is the port of the instances of a master: 6379 for m.
+// portOf returns the port of the instances of a master, which is 6379 for m.
 func portOf(name string) uint32 { return 6379 + uint32(name[0]) - 'm' }
 
 func (r *harness) maintained(name, host string) *raftfsm.Pause {
@@ -206,8 +207,9 @@ func TestStartMaintenance(t *testing.T) {
 	}
 }
 
-// TestTheLastReplicaIsNotTakenTwice: two replicas are put into maintenance at the same time, and each is judged while there are still two.
-// The second is judged anew. So are two hosts that are drained at the same time.
+// TestTheLastReplicaIsNotTakenTwice puts two replicas into maintenance mode concurrently, so that
+// both checks see two replicas. The second request must be checked again. The same applies to two
+// concurrent host drains.
 func TestTheLastReplicaIsNotTakenTwice(t *testing.T) {
 	group := map[string][]string{"m": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}}
 	other := &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: &raftlogv1.Address{Host: "10.0.0.3", Port: 6379}, Reason: "another's"}}}
@@ -229,7 +231,7 @@ func TestTheLastReplicaIsNotTakenTwice(t *testing.T) {
 	t.Run("hosts", func(t *testing.T) {
 		r, p := drainHarness(t, group)
 		p.explained = func(n int32) {
-			if n == 2 { // the first one is that of the drain itself
+			if n == 2 { // The drain itself requests the first explanation.
 				r.node.MustCommit(t, other)
 			}
 		}
@@ -312,7 +314,7 @@ func TestDrainHost(t *testing.T) {
 		t.Errorf("dry run:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(dry, "\n"))
 	}
 	q.ValidateOnly = false
-	policy.refuse <- errNoLeader // one that is lost in the midst of it is waited for
+	policy.refuse <- errNoLeader // The drain waits if the leader is lost while it runs.
 	policy.refuse <- errUnknown
 	if got, err = r.drained(t, q); err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v\n%s\nwant\n%s", err, strings.Join(got, "\n"), strings.Join(want, "\n"))

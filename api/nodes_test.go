@@ -23,8 +23,8 @@ func (r *harness) at(t *testing.T, id string, port uint32) {
 	}}})
 }
 
-// TestNodesSayWhatEachAloneKnows: the asked node asks every member, leader or not; what does not answer, or is another node,
-// says nothing.
+// TestNodesSayWhatEachAloneKnows checks that any node queries every member for its status, and
+// omits the status of a member that is unreachable or responds with another identity.
 func TestNodesSayWhatEachAloneKnows(t *testing.T) {
 	leader := newHarness(t, func(o *Options) { o.Fleet = fakeFleet{"10.0.0.1:6379": {}, "10.0.0.2:6379": {}} })
 	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Term, b.Status.CommitIndex, b.Status.AppliedIndex = 7, 1000, 998 })
@@ -101,7 +101,7 @@ func TestDrainNode(t *testing.T) {
 	}
 	_, err = r.cluster.TransferLeadership(t.Context(), &sentinelv1.TransferLeadershipRequest{Node: "b"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
-	// c is the last one that could take over, and then none is.
+	// Only c could become the leader, and c is unreachable.
 	hears("a-1", "b-1")
 	_, err = r.drain(t, "a", "")
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
@@ -109,7 +109,7 @@ func TestDrainNode(t *testing.T) {
 		t.Errorf("got %v; want %q in it", err, want)
 	}
 	hears("a-1", "b-1", "c-1")
-	// The answer waits until another leads.
+	// The response waits until another node is the leader.
 	go func() {
 		for !r.node.State().Drained("a-1") {
 			<-r.node.Changed()
@@ -135,7 +135,8 @@ func TestDrainNode(t *testing.T) {
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_NODE_NOT_FOUND)
 }
 
-// TestRemoveNodeKeepsQuorumsReachable: the masters are named, and force goes past them; what Raft needs is needed all the same.
+// TestRemoveNodeKeepsQuorumsReachable checks that a refused removal names the affected masters, and
+// that force overrides their quorums but not Raft's requirements.
 func TestRemoveNodeKeepsQuorumsReachable(t *testing.T) {
 	r := newHarness(t)
 	for name, quorum := range map[string]int32{"m": 2, "wide": 3, "wider": 3, "x": 3, "y": 3, "impossible": 4} {
@@ -162,7 +163,7 @@ func TestRemoveNodeKeepsQuorumsReachable(t *testing.T) {
 	}
 }
 
-// Of two removals at once the second is judged by what the first has left.
+// The second of two concurrent removals is checked against the result of the first.
 func TestRemoveNodeBesideAnother(t *testing.T) {
 	r := newHarness(t)
 	r.monitorAt(t, "m", 2)
@@ -193,7 +194,7 @@ func TestTransferLeadership(t *testing.T) {
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 }
 
-// monitorAt monitors a master of the name, at an address of its own.
+// monitorAt monitors a master with the given name at its own address.
 func (r *harness) monitorAt(t *testing.T, name string, quorum int32) {
 	t.Helper()
 	_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{

@@ -29,7 +29,8 @@ func (r *harness) tryMonitor(ctx context.Context, name, host string, force bool)
 	})
 }
 
-// TestOneInstanceInOneGroup: an instance of another master is recognized by its run id, whatever the spelling of its address.
+// TestOneInstanceInOneGroup checks that an instance of another master is recognized by its run ID,
+// regardless of how its address is spelled.
 func TestOneInstanceInOneGroup(t *testing.T) {
 	master := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster, RunID: "run1"}}
 	replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica, RunID: "10.0.0.2", MasterHost: "10.0.0.1", MasterPort: 6379}}
@@ -56,7 +57,8 @@ func TestOneInstanceInOneGroup(t *testing.T) {
 	}
 }
 
-// TestHostsThatNameNoMachine are refused before anything else is asked.
+// TestHostsThatNameNoMachine checks that addresses that identify no single machine are refused
+// before any other check.
 func TestHostsThatNameNoMachine(t *testing.T) {
 	r := newHarness(t)
 	for _, host := range []string{"0.0.0.0", "::", "::ffff:0.0.0.0", "300.1.1.1", "127.1", "127.1.", "10.0.0.1.5", "1234"} {
@@ -82,7 +84,8 @@ func TestASentinelIsNoMaster(t *testing.T) {
 	}
 }
 
-// TestForcedLogin: a warning never says that nothing was changed, a refusal always does.
+// TestForcedLogin checks that a refusal says that nothing was changed, and that a warning never
+// does.
 func TestForcedLogin(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Inspector = fakeInspector{"10.0.0.1:6379": {AuthRejected: "WRONGPASS"}} })
 	r.monitor(t, "m", "10.0.0.1")
@@ -101,7 +104,8 @@ func TestForcedLogin(t *testing.T) {
 	}
 }
 
-// TestStatusOfAMaster: a problem that only this node sees, or only one node reports, makes the status unhealthy.
+// TestStatusOfAMaster checks that a problem makes the status unhealthy even if only one node
+// observes or reports it.
 func TestStatusOfAMaster(t *testing.T) {
 	const at = "10.0.0.1:6379"
 	up := detector.Observation{Connected: true, LastReply: time.Now(), Info: &detector.Info{Role: raftfsm.RoleMaster}}
@@ -158,11 +162,11 @@ func TestConflictsAreProblems(t *testing.T) {
 	r.monitor(t, "m", "10.0.0.1")
 	r.reached(t, "run1")
 	r.monitor(t, "other", "10.0.0.5")
-	r.replica(t, "10.0.0.5") // m's master lists an instance of the other master
+	r.replica(t, "10.0.0.5") // The master of m lists an instance of the other master.
 	m, _ := r.node.State().Master("m")
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: "m", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{Address: &raftlogv1.Address{Host: "redis-0", Port: 6379}, RunId: "run1"}},
-	}}}) // and itself by its name
+	}}}) // It also lists itself by its host name.
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if want := "10.0.0.5:6379 is listed as a replica of m, but belongs to master other"; err != nil || !slices.Contains(st.GetProblems(), want) || strings.Contains(strings.Join(st.GetProblems(), ""), "redis-0") {
 		t.Errorf("got %q, %v; want no error, no %q in it", st.GetProblems(), err, "redis-0")
@@ -172,12 +176,12 @@ func TestConflictsAreProblems(t *testing.T) {
 	}
 }
 
-// TestWhatForbidsToGoOn: an upgrade asks before each node whether the next one may be stopped.
+// TestWhatForbidsToGoOn checks the status that an upgrade requests before it stops the next node.
 func TestWhatForbidsToGoOn(t *testing.T) {
 	all := []string{"a-1", "b-1", "c-1"}
 	for name, c := range map[string]struct {
-		status, third func(*NodeStatus) // of the leader, and of node c
-		deaf          bool              // it is node c that does not answer
+		status, third func(*NodeStatus) // The statuses of the leader and of node c.
+		deaf          bool              // Node c is the unresponsive one.
 		begin         raftlogv1.FailoverKind
 		says          string
 	}{
@@ -243,7 +247,8 @@ func TestWhatForbidsToGoOn(t *testing.T) {
 	}
 }
 
-// TestStatusListsVersions: the versions that the members have registered, the lowest feature level first.
+// TestStatusListsVersions checks that the status lists the members' registered versions, lowest
+// feature level first.
 func TestStatusListsVersions(t *testing.T) {
 	r := newHarness(t)
 	register := func(id, version string, level uint32) {
@@ -265,7 +270,7 @@ func TestStatusListsVersions(t *testing.T) {
 	register("a", "0.4.0", 4)
 	register("b", "0.1.0", 1)
 	register("c", "0.4.0", 4)
-	r.node.SetVoters("a-1", "b-1", "c-1", "d-1") // which has not registered
+	r.node.SetVoters("a-1", "b-1", "c-1", "d-1") // This member has not registered.
 	if got, want := versions(), "0.1.0 1 [b]; 0.4.0 4 [a c]"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -275,7 +280,8 @@ func TestStatusListsVersions(t *testing.T) {
 	}
 }
 
-// TestEveryNodeAnswersTheSame: a follower reports what only the leader knows, or that the leader does not answer.
+// TestEveryNodeAnswersTheSame checks that a follower reports the problems that only the leader
+// knows, or that the leader is unresponsive.
 func TestEveryNodeAnswersTheSame(t *testing.T) {
 	leader, follower := newHarness(t), newHarness(t)
 	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Heard = []string{"a-1", "b-1"} })
@@ -324,7 +330,8 @@ func TestEveryNodeAnswersTheSame(t *testing.T) {
 	}
 }
 
-// TestReadsDoNotWaitForALeaderThatIsLongGone: they fail at once, changes still look for one.
+// TestReadsDoNotWaitForALeaderThatIsLongGone checks that reads fail immediately once the leader is
+// lost, while changes still wait for a leader.
 func TestReadsDoNotWaitForALeaderThatIsLongGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -351,7 +358,8 @@ func TestReadsDoNotWaitForALeaderThatIsLongGone(t *testing.T) {
 		if took := time.Since(began); took > 0 {
 			t.Errorf("explain took %v; want at most 0", took)
 		}
-		for _, contact := range []time.Duration{leaderLostAfter / 2, -1} { // an election, and a node that has just begun
+		// An election, and a node that has just started.
+		for _, contact := range []time.Duration{leaderLostAfter / 2, -1} {
 			alone(contact)
 			if took, err := read(); took == 0 {
 				t.Errorf("last contact %v ago: got %v at once, want the read to wait for a leader", contact, err)
@@ -410,7 +418,7 @@ func TestTheMasterCannotBeForgotten(t *testing.T) {
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA)
 }
 
-// TestAStepSaysWhatItWas: the event of a step that has no event of its own.
+// TestAStepSaysWhatItWas checks the generic event for a failover step that has no specific event.
 func TestAStepSaysWhatItWas(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
@@ -431,12 +439,13 @@ func TestAStepSaysWhatItWas(t *testing.T) {
 	}
 }
 
-// TestLagIsBehindTheMasterAlone: the offset of a replica that follows another instance says nothing about its lag.
+// TestLagIsBehindTheMasterAlone checks that no lag is computed for a replica that replicates from
+// another instance.
 func TestLagIsBehindTheMasterAlone(t *testing.T) {
 	follows := func(host string) detector.Observation {
 		return detector.Observation{Info: &detector.Info{Role: raftfsm.RoleReplica, ReplID: "r", Offset: 90, MasterHost: host, MasterPort: 6379}}
 	}
-	ahead := follows("10.0.0.1") // of what was read of the master
+	ahead := follows("10.0.0.1") // Its offset is newer than that of the master.
 	ahead.Info.Offset = 110
 	r := newHarness(t, func(o *Options) {
 		o.Fleet = fakeFleet{
@@ -462,7 +471,8 @@ func TestLagIsBehindTheMasterAlone(t *testing.T) {
 	}
 }
 
-// TestMemberThatRaftDoesNotReach: it was admitted over gRPC and gets no entry, so the status names the other port.
+// TestMemberThatRaftDoesNotReach checks that the status names the Raft port of a member that joined
+// over gRPC but receives no log entries.
 func TestMemberThatRaftDoesNotReach(t *testing.T) {
 	r := newHarness(t)
 	r.node.SetVoters("a-1", "new-1")

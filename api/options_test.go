@@ -12,7 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Lost writes are not promised where they cannot be read: neither at first, nor by another user later.
+// keep-lost-writes is refused if the Redis user cannot read lost writes, both when the option is
+// set and when the user is changed later.
 func TestKeepLostWritesNeedsPsync(t *testing.T) {
 	master, replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica}}
 	denied := replica

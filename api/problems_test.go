@@ -13,7 +13,8 @@ func problem(code, master, node, format string, args ...any) *sentinelv1.Problem
 	return &sentinelv1.Problem{Code: code, Master: master, Node: node, Text: fmt.Sprintf(format, args...)}
 }
 
-// TestVerdictCountsWhatItOmits: another node counts as many problems as the leader, though it gets fifty of them and finds some itself.
+// TestVerdictCountsWhatItOmits checks that a follower counts as many problems as the leader,
+// although it receives only fifty of them and finds some itself.
 func TestVerdictCountsWhatItOmits(t *testing.T) {
 	var found []doctor.Finding
 	for i := range 200 {
@@ -30,7 +31,8 @@ func TestVerdictCountsWhatItOmits(t *testing.T) {
 	}
 }
 
-// TestFindings: a master that is down comes first, and once, however many others are wrong, and nothing ends by itself without a leader.
+// TestFindings checks that a master that is down is listed first and only once, regardless of other
+// problems, and that no problem is marked as settling without a leader.
 func TestFindings(t *testing.T) {
 	f := problemList{st: raftfsm.New()}
 	for i := range 2 * maxProblems {

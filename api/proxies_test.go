@@ -16,7 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// oneOfFile is a node whose file has a proxy, and whose port 5000 is taken.
+// oneOfFile simulates a node that has one proxy in its configuration file, and whose port 5000 is
+// in use.
 type oneOfFile struct{}
 
 func (oneOfFile) Status() []proxy.Status {

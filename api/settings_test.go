@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// raise brings the cluster to the level of this release.
+// raise raises the cluster to the feature level of this release.
 func (r *harness) raise(t *testing.T) {
 	t.Helper()
 	r.node.SetFeatureLevel(t, raftfsm.Level)
@@ -59,7 +59,7 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-// TestBrake: the setting is a share in percent.
+// TestBrake checks that the failover brake is set as a percentage.
 func TestBrake(t *testing.T) {
 	r := newHarness(t)
 	r.raise(t)
@@ -83,7 +83,8 @@ func TestBrake(t *testing.T) {
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 }
 
-// TestImport: a master can be added with the replicas, the epoch and the pause that it had elsewhere.
+// TestImport checks that a master can be added with the replicas, epoch and pause that it had
+// elsewhere.
 func TestImport(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Inspector = fakeInspector{"10.0.0.1:6379": watched()} })
 	quorum := int32(2)

@@ -18,7 +18,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// movable is a harness with a master and two replicas, at this build's feature level.
+// movable returns a harness with a master and two replicas, at this build's feature level.
 func movable(t *testing.T, alter ...func(*Options)) *harness {
 	t.Helper()
 	r := newHarness(t, alter...)
@@ -47,13 +47,14 @@ func (n *testNode) ended(t *testing.T, outcome raftfsm.FailoverOutcome) {
 	n.EndFailover(t, "m", &raftlogv1.EndFailover{Outcome: outcome, Reason: "test"})
 }
 
-// progressOf is a failover as one line.
+// progressOf formats a failover as one line.
 func progressOf(f *sentinelv1.Failover) string {
 	return fmt.Sprintf("%s>%s steps %d switched %t %s", f.GetFrom().GetHost(), f.GetTo().GetHost(), len(f.GetSteps()), f.GetSwitched(),
 		strings.ToLower(strings.TrimPrefix(f.GetOutcome().String(), "FAILOVER_OUTCOME_")))
 }
 
-// messages returns a function that reads the next message of a stream as one line; its end as "end", an error as its reason.
+// messages returns a function that reads the next message of a stream as one line. It returns "end"
+// at the end of the stream, and the reason for an error.
 func messages[T interface{ GetFailover() *sentinelv1.Failover }](recv func() (T, error)) func() string {
 	return func() string {
 		m, err := recv()
@@ -67,7 +68,8 @@ func messages[T interface{ GetFailover() *sentinelv1.Failover }](recv func() (T,
 	}
 }
 
-// switchover begins a switchover. It returns the first answer, and a function that reads the messages after it.
+// switchover starts a switchover. It returns the first response, and a function that reads the
+// later messages.
 func (r *harness) switchover(t *testing.T, alter ...func(*sentinelv1.SwitchoverMasterRequest)) (*sentinelv1.SwitchoverMasterResponse, func() string, error) {
 	t.Helper()
 	req := &sentinelv1.SwitchoverMasterRequest{Name: "m", RequestId: "op-1"}
@@ -82,7 +84,7 @@ func (r *harness) switchover(t *testing.T, alter ...func(*sentinelv1.SwitchoverM
 	return first, messages(stream.Recv), err
 }
 
-// operation follows an operation.
+// operation watches an operation.
 func (r *harness) operation(t *testing.T, id string) func() string {
 	t.Helper()
 	stream, err := r.admin.WatchOperation(t.Context(), &sentinelv1.WatchOperationRequest{OperationId: id})
@@ -92,7 +94,8 @@ func (r *harness) operation(t *testing.T, id string) func() string {
 	return messages(stream.Recv)
 }
 
-// TestSwitchoverReportsItsSteps: the failover at once, each step, the switch, the end. A repeated request gets the same and begins nothing.
+// TestSwitchoverReportsItsSteps checks that the stream has the new failover, each step, the switch
+// and the end. A repeated request receives the same failover and starts nothing.
 func TestSwitchoverReportsItsSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := movable(t)
@@ -140,7 +143,8 @@ func TestSwitchoverReportsItsSteps(t *testing.T) {
 	})
 }
 
-// TestSwitchoverRefused: a switchover that would lose writes is refused with the reason, and nothing is begun.
+// TestSwitchoverRefused checks that a switchover that would lose writes is refused with the reason,
+// and that nothing is started.
 func TestSwitchoverRefused(t *testing.T) {
 	const (
 		invalidArgument = sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT
@@ -249,7 +253,8 @@ func (r *harness) maintain(t *testing.T, host string) {
 	}}})
 }
 
-// TestSwitchoverAtAnOldLevel: it is refused while a node could not read the failover.
+// TestSwitchoverAtAnOldLevel checks that a switchover is refused while some node could not read its
+// log entry.
 func TestSwitchoverAtAnOldLevel(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
@@ -258,7 +263,7 @@ func TestSwitchoverAtAnOldLevel(t *testing.T) {
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL)
 }
 
-// TestSwitchoverThatNeedsNothing: to the master, and one that is only asked about.
+// TestSwitchoverThatNeedsNothing checks a switchover to the current master, and a dry run.
 func TestSwitchoverThatNeedsNothing(t *testing.T) {
 	fleet := fakeFleet{"10.0.0.1:6379": {Info: &detector.Info{Version: "6.0.16"}}}
 	r := movable(t, func(o *Options) { o.Fleet = fleet })
@@ -276,14 +281,14 @@ func TestSwitchoverThatNeedsNothing(t *testing.T) {
 	if len(dry.GetWarnings()) != 1 || !strings.Contains(dry.GetWarnings()[0], "6.0.16") {
 		t.Errorf("warnings %q; want number of warnings 1, %q in it", dry.GetWarnings(), "6.0.16")
 	}
-	// A paused master may be switched over by hand.
+	// A paused master can be switched over manually.
 	if first, _, err = r.switchover(t); err != nil || !first.GetChanged() || len(first.GetWarnings()) != 1 {
 		t.Errorf("paused: got %v, %v; want no error, changed true, number of warnings 1", first, err)
 	}
 }
 
-// TestSwitchoverThroughAFollower: the leader begins it, and the asked node reports it from its own state, though it lags and the
-// leader is lost.
+// TestSwitchoverThroughAFollower checks that the leader starts the switchover and the follower
+// reports it from its own state, even if the follower lags and the leader is lost.
 func TestSwitchoverThroughAFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader, follower := movable(t), newHarness(t)
@@ -300,7 +305,7 @@ func TestSwitchoverThroughAFollower(t *testing.T) {
 		if err != nil || !first.GetChanged() || progressOf(first.GetFailover()) != "10.0.0.1>10.0.0.2 steps 0 switched false unspecified" {
 			t.Fatalf("got %v, %v; want no error, changed true", first, err)
 		}
-		follower.node.Publish(behind) // woken, and still behind
+		follower.node.Publish(behind) // The watch wakes up, but is still behind.
 		synctest.Wait()
 		leader.node.took(t, "pause")
 		applies()
@@ -318,7 +323,8 @@ func TestSwitchoverThroughAFollower(t *testing.T) {
 	})
 }
 
-// TestWatchOperationThatIsUnknown: it is looked for in all that was committed. One whose master is removed ends, too.
+// TestWatchOperationThatIsUnknown checks that an unknown operation is looked up with a linearizable
+// read, and that a watch ends when its master is removed.
 func TestWatchOperationThatIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := movable(t)
@@ -336,7 +342,8 @@ func TestWatchOperationThatIsUnknown(t *testing.T) {
 		if _, _, err := r.switchover(t); err != nil {
 			t.Fatal(err)
 		}
-		r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = errNoLeader }) // what is applied here is told without a leader
+		// A locally applied operation is found without a leader.
+		r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = errNoLeader })
 		next := r.operation(t, "op-1")
 		if got := next(); got != "10.0.0.1>10.0.0.2 steps 0 switched false unspecified" {
 			t.Errorf("got %v; want 10.0.0.1>10.0.0.2 steps 0 switched false unspecified", got)
@@ -348,7 +355,8 @@ func TestWatchOperationThatIsUnknown(t *testing.T) {
 	})
 }
 
-// TestOperationOfANodeThatStops: a watch gets a message every 10 s, and ends with the advice to ask another node.
+// TestOperationOfANodeThatStops checks that a watch receives a message every 10 s, and that it ends
+// with the advice to use another node.
 func TestOperationOfANodeThatStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := movable(t)
@@ -370,7 +378,8 @@ func TestOperationOfANodeThatStops(t *testing.T) {
 	})
 }
 
-// TestSwitchoverForOtherProtocols: they get the first answer alone, also through a node that does not lead.
+// TestSwitchoverForOtherProtocols checks that Server.Switchover returns only the first response,
+// also on a follower.
 func TestSwitchoverForOtherProtocols(t *testing.T) {
 	leader, follower := movable(t), newHarness(t)
 	follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", leader.conn })

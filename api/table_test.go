@@ -24,7 +24,8 @@ func TestEveryRefusalHasItsReason(t *testing.T) {
 	}
 }
 
-// TestEnumsAreAlike: values are converted by number between the log's enums and the API's.
+// TestEnumsAreAlike checks that the enums of the log and the API match, because values are
+// converted by number.
 func TestEnumsAreAlike(t *testing.T) {
 	for _, pair := range []struct {
 		log, api       protoreflect.EnumDescriptor

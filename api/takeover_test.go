@@ -21,22 +21,23 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// watched is the inspection of an instance that three Sentinels watch, two of them from one host.
+// watched is the inspection of an instance that three Sentinels monitor, two of them from the same
+// host.
 func watched() preflight.Inspection {
 	return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster, RunID: "run1"}, Sentinels: []preflight.ActiveSentinel{
 		{Host: "10.0.0.9", ID: "bb"}, {Host: "10.0.0.8", ID: "aa"}, {Host: "10.0.0.9", ID: "bb"}, {Host: "10.0.0.9", ID: "cc"}, {Host: "10.0.0.8", ID: "aa"},
 	}}
 }
 
-// TestSentinelsActive: a new master that Sentinels still watch is paused, for a reason that names them, unless the caller gives a
-// reason of its own.
+// TestSentinelsActive checks that a new master that Sentinels monitor is paused. The reason names
+// the Sentinels, unless the caller provides a reason.
 func TestSentinelsActive(t *testing.T) {
 	const who = "10.0.0.8 (aa), 10.0.0.9 (bb), 10.0.0.9 (cc)"
 	for _, c := range []struct {
 		name   string
 		seen   preflight.Inspection
 		given  string
-		reason string // of the pause; "" for none
+		reason string // The reason of the pause, or "" for no pause.
 		warns  string
 	}{
 		{"nobody", preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, "", "", ""},
@@ -74,7 +75,7 @@ func TestSentinelsActive(t *testing.T) {
 				}
 				req.ValidateOnly = false
 			}
-			// The reason of a pause is no option: a repeated request is the same master.
+			// The pause reason is not an option, so a repeated request describes the same master.
 			if resp, err := r.admin.MonitorMaster(t.Context(), req); err != nil || resp.GetChanged() {
 				t.Errorf("again: got %v, %v; want no error, changed false", resp, err)
 			}
@@ -82,7 +83,8 @@ func TestSentinelsActive(t *testing.T) {
 	}
 }
 
-// TestImportedWords: the arguments of an import are checked before any instance is visited.
+// TestImportedWords checks that the arguments of an import are validated before any instance is
+// inspected.
 func TestImportedWords(t *testing.T) {
 	r := newHarness(t)
 	for _, c := range []struct {
@@ -113,8 +115,9 @@ func metaOf(err error) map[string]string {
 	return nil
 }
 
-// TestResumeIsVisited: a resume is refused for what would stand in the way of a failover. Force overrides Sentinels and nothing else,
-// incomplete everything else, and what was overridden is in the answer and in the event.
+// TestResumeIsVisited checks that a resume is refused if something would prevent a failover. Force
+// overrides only the Sentinel check, and incomplete overrides the others. Overridden objections
+// appear in the response and the event.
 func TestResumeIsVisited(t *testing.T) {
 	up := func(change func(*preflight.Inspection)) preflight.Inspection {
 		i := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}
@@ -127,8 +130,8 @@ func TestResumeIsVisited(t *testing.T) {
 	for _, c := range []struct {
 		name              string
 		master, replica   preflight.Inspection
-		reason            sentinelv1.ErrorReason // unspecified: not refused
-		force, incomplete bool                   // what it takes
+		reason            sentinelv1.ErrorReason // Unspecified if the resume is not refused.
+		force, incomplete bool                   // The override that is needed.
 		never             bool
 		says              []string // in every refusal and warning
 		end               string   // of the refusal
@@ -211,7 +214,8 @@ func TestResumeIsVisited(t *testing.T) {
 	}
 }
 
-// wantOverridden looks for words in the warnings of a resume, and, where they were objections, in its event.
+// wantOverridden checks that the warnings of a resume contain words, and that its event does too if
+// they come from objections.
 func (r *harness) wantOverridden(t *testing.T, warnings, says []string, recorded bool) {
 	t.Helper()
 	warned, detail := strings.Join(warnings, "; "), ""
@@ -231,7 +235,8 @@ func (r *harness) wantOverridden(t *testing.T, warnings, says []string, recorded
 	}
 }
 
-// TestResumeOfADownMaster: its failover may be the reason for the resume.
+// TestResumeOfADownMaster checks that a master that is down can be resumed, because its failover
+// may be the reason for the resume.
 func TestResumeOfADownMaster(t *testing.T) {
 	r := newHarness(t, func(o *Options) {
 		o.Inspector = fakeInspector{"10.0.0.2:6379": {Info: &detector.Info{Role: raftfsm.RoleReplica}}}
@@ -247,7 +252,8 @@ func TestResumeOfADownMaster(t *testing.T) {
 	}
 }
 
-// TestScripts: no protocol changes the path of a script unless the node's own file allows it, and then only to one that can run.
+// TestScripts checks that a script path can be changed only if the node's configuration file allows
+// it, and only to a script that can run.
 func TestScripts(t *testing.T) {
 	const script = "/opt/notify"
 	withScript := func(path string) *sentinelv1.MasterOptions {
@@ -299,7 +305,7 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// TestNoTimeForAPauseWithoutEnd: a master that was paused until it is resumed is never resumed by a time.
+// TestNoTimeForAPauseWithoutEnd checks that an indefinite pause cannot be replaced by a timed one.
 func TestNoTimeForAPauseWithoutEnd(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
@@ -332,7 +338,8 @@ func TestNoTimeForAPauseWithoutEnd(t *testing.T) {
 	}
 }
 
-// TestResumeBlind: where no instance answers, it is not known whether Sentinels are active, and only force resumes.
+// TestResumeBlind checks that a resume needs force if no instance responds, because Sentinels could
+// still be active.
 func TestResumeBlind(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Inspector = fakeInspector{} })
 	r.monitor(t, "m", "10.0.0.1")
@@ -349,7 +356,7 @@ func TestResumeBlind(t *testing.T) {
 	}
 }
 
-// locked is an inspector of instances that want a password, and that Sentinels watch.
+// locked is an inspector for instances that require a password and that Sentinels monitor.
 type locked struct{ fakeInspector }
 
 func (locked) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
@@ -359,7 +366,8 @@ func (locked) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.Options) (pre
 	return watched(), nil
 }
 
-// TestPasswordShowsSentinels: the first password that works shows the Sentinels that could not be seen before.
+// TestPasswordShowsSentinels checks that the first working password reveals Sentinels that could
+// not be seen before.
 func TestPasswordShowsSentinels(t *testing.T) {
 	for _, c := range []struct{ paused, force, refused bool }{
 		{false, false, true}, {false, true, true}, {true, false, false},
@@ -389,7 +397,8 @@ func TestPasswordShowsSentinels(t *testing.T) {
 	}
 }
 
-// TestOrdersWhileSentinelsAreActive: while Sentinels watch a paused master, every failover and switchover is refused, forced or not.
+// TestOrdersWhileSentinelsAreActive checks that every failover and switchover of a paused master is
+// refused while Sentinels monitor it, even with force.
 func TestOrdersWhileSentinelsAreActive(t *testing.T) {
 	seen := fakeInspector{"10.0.0.1:6379": watched(), "10.0.0.2:6379": {Info: &detector.Info{Role: raftfsm.RoleReplica}}}
 	fleet := fakeFleet{}
@@ -426,14 +435,15 @@ func TestOrdersWhileSentinelsAreActive(t *testing.T) {
 	if got, err := hosts.drained(t, &sentinelv1.DrainHostRequest{Host: "10.0.0.1"}); err != nil || len(got) != 1 || got[0] != "m 10.0.0.1: Redis..." || policy.orders.Load() != 0 {
 		t.Errorf("drain of the host: got %q, %d orders, %v; want no error, length 1, m 10.0.0.1: Redis..., 0", got, policy.orders.Load(), err)
 	}
-	// One that gives no answer is not waited for.
+	// The check does not wait for an unresponsive instance.
 	fleet["10.0.0.1:6379"] = detector.Observation{Down: true}
 	if _, err := r.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m", Force: true}); err != nil {
 		t.Errorf("the one that they are active on is down: got %v; want no error", err)
 	}
 }
 
-// TestOnlyAMasterIsAdopted: clients would be sent to what is named, and could not write to a replica.
+// TestOnlyAMasterIsAdopted checks that a replica cannot be adopted, because clients could not write
+// to it.
 func TestOnlyAMasterIsAdopted(t *testing.T) {
 	replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica, MasterHost: "10.0.0.1", MasterPort: 6379}}
 	master := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}
@@ -441,7 +451,7 @@ func TestOnlyAMasterIsAdopted(t *testing.T) {
 		name   string
 		adopt  string
 		seen   fakeInspector
-		reason string // "" = it is adopted
+		reason string // Empty if the instance is adopted.
 	}{
 		{"a master", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": master}, ""},
 		{"the committed one", "10.0.0.1", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": master}, ""},

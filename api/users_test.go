@@ -12,7 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// interrupted is a node at which something else happens, once, after a caller has proposed and has read the state.
+// interrupted is a node that runs a callback once, after a caller has proposed a command and read
+// the state.
 type interrupted struct {
 	Node
 	proposed  bool
@@ -33,7 +34,8 @@ func (n *interrupted) State() *raftfsm.State {
 	return st
 }
 
-// A user is removed while the change that made it is not answered yet. That change does not bring it back.
+// A user is removed before the request that created it has returned. That request must not bring
+// the user back.
 func TestTwoChangesOfUsersAtOnce(t *testing.T) {
 	n := &interrupted{}
 	r := newHarness(t, func(o *Options) { n.Node, o.Node, o.Access = o.Node, n, access.New(o.Log) })

@@ -19,7 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// watch follows the masters until the test ends. next reads a message as one line.
+// watch watches the masters until the test ends. next reads a message as one line.
 func (r *harness) watch(t *testing.T, req *sentinelv1.WatchMastersRequest) (next func() string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -106,7 +106,8 @@ func TestWatchMasters(t *testing.T) {
 	})
 }
 
-// TestSlowWatcherCoalesces: a slow watcher gets each master once, at its latest value, in the order of the last changes.
+// TestSlowWatcherCoalesces checks that a slow watcher receives each master once, with its latest
+// value, in the order of the last changes.
 func TestSlowWatcherCoalesces(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "a", "10.0.0.1")
@@ -142,7 +143,7 @@ func TestWatchResumes(t *testing.T) {
 			"removed b", "c quorum 2", "synced")
 		want(t, r.watch(t, &sentinelv1.WatchMastersRequest{AfterClusterId: "other", AfterRevision: seen}),
 			"reset", "a quorum 2", "c quorum 2", "synced")
-		// A watcher that has seen more elsewhere waits until this node has it too.
+		// A watcher that has seen a newer revision elsewhere waits until this node has caught up.
 		ahead := r.watch(t, &sentinelv1.WatchMastersRequest{AfterClusterId: "c1", AfterRevision: r.node.State().Index() + 2})
 		synctest.Wait()
 		r.quorum(t, "a", 1)
@@ -153,7 +154,8 @@ func TestWatchResumes(t *testing.T) {
 	})
 }
 
-// TestWatchReportsTheLeader: its loss and its return are sent at once, without any change of the state.
+// TestWatchReportsTheLeader checks that the loss and the return of the leader are reported
+// immediately, without a state change.
 func TestWatchReportsTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -170,7 +172,7 @@ func TestWatchReportsTheLeader(t *testing.T) {
 		if waited := time.Since(began); waited > healthInterval {
 			t.Errorf("the loss of the leader was sent after %v, want at most %v", waited, healthInterval)
 		}
-		// A new watch gets this before the values, and one that has seen more at another node gets at least this.
+		// A new watch receives this before the values. So does a watch that is ahead of this node.
 		want(t, r.watch(t, &sentinelv1.WatchMastersRequest{}), "no leader for 3000", "a quorum 2", "synced")
 		ahead := r.watch(t, &sentinelv1.WatchMastersRequest{AfterClusterId: "c1", AfterRevision: r.node.State().Index() + 1})
 		want(t, ahead, "no leader for 3000")
@@ -190,7 +192,7 @@ func TestWatchReportsTheLeader(t *testing.T) {
 	})
 }
 
-// TestProgressIsOfNow: the age that an idle watch gets is that at the moment of the message.
+// TestProgressIsOfNow checks that a progress message has the age at the time when it is sent.
 func TestProgressIsOfNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -229,7 +231,7 @@ func TestWatchEndsWithTheNode(t *testing.T) {
 	})
 }
 
-// events follows the events; next reads a message as one line.
+// events watches the events. next reads a message as one line.
 func (r *harness) events(t *testing.T, req *sentinelv1.WatchEventsRequest) (next func() string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -288,7 +290,8 @@ func TestWatchEvents(t *testing.T) {
 	})
 }
 
-// TestWatchEventsCompacted: a watch whose cursor fell out of the ring gets compacted, and goes on with the oldest event kept.
+// TestWatchEventsCompacted checks that a watch whose cursor is no longer retained receives
+// compacted, and continues with the oldest retained event.
 func TestWatchEventsCompacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -309,7 +312,8 @@ func TestWatchEventsCompacted(t *testing.T) {
 	})
 }
 
-// TestResumeInsideAnEntry: a watch gets the rest of an entry's events, and other watches get all of them.
+// TestResumeInsideAnEntry checks that a watch that resumes inside an entry receives the remaining
+// events, while other watches receive all of them.
 func TestResumeInsideAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -323,7 +327,8 @@ func TestResumeInsideAnEntry(t *testing.T) {
 	})
 }
 
-// TestNewsIsShared: watches at the same index share messages, and none gets those of another index or state.
+// TestNewsIsShared checks that watches at the same index share messages, and never receive those of
+// another index or state.
 func TestNewsIsShared(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "a", "10.0.0.1")
@@ -380,8 +385,8 @@ func TestNewsIsShared(t *testing.T) {
 	}
 }
 
-// TestFramesAreShared: an entry is encoded once for all who follow.
-// TestNewsIsBounded: while the state rests, watchers that resume from ever other places fill no memory.
+// TestNewsIsBounded checks that the cache does not grow without limit if watchers resume from many
+// different indexes of the same state.
 func TestNewsIsBounded(t *testing.T) {
 	h, st := newHub(), raftfsm.New()
 	for after := range uint64(3 * maxCachedUpdates) {
@@ -394,6 +399,7 @@ func TestNewsIsBounded(t *testing.T) {
 	}
 }
 
+// TestFramesAreShared checks that an entry is encoded once for all watchers.
 func TestFramesAreShared(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "a", "10.0.0.1")

@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
-// TestGuessingIsSlow: after ten failures in a minute those of that address are answered a second late, and nobody else.
+// TestGuessingIsSlow checks that after ten failed logins in a minute, further failures from that
+// address are delayed by a second, and that no other client is delayed.
 func TestGuessingIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestPlaces: what is beyond the bound of the moment is counted, and logged once a minute.
+// TestPlaces checks that connections over the current limit are counted, and logged once a minute.
 func TestPlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
