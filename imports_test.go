@@ -16,6 +16,17 @@ const module = "github.com/raftsentinel/raftsentinel/"
 
 // allowed is the table of layers: what each package may import of ours, beside internal/text. DESIGN.md draws them.
 var allowed = map[string][]string{
+	"cmd/sentineld/logging":     {"internal/conf"},
+	"cmd/sentineld/ports":       {"api/access", "cmd/sentineld/setup", "internal/certs", "internal/conf", "proxy", "raftfsm"},
+	"cmd/sentineld/setup":       {"api/notify", "internal/certs", "internal/conf", "proxy", "raftfsm"},
+	"cmd/sentineld/standalone":  {"api/access", "api/client", "api/web", "cmd/sentineld/logging", "cmd/sentineld/ports", "cmd/sentineld/setup", "internal/certs", "internal/conf", "internal/version", "proxy", "proxy/source"},
+	"cmd/sentineld/systemd":     {"internal/text"},
+	"internal/diskusage":        {"doctor"},
+	"internal/inspect":          {"api", "api/diagnosis", "detector", "doctor", "failover/executor", "failover/lineage", "internal/redisconn", "raftfsm"},
+	"internal/lostwrites/store": {"internal/atomicfile", "internal/diskusage", "internal/lostwrites"},
+	"internal/seeding":          {"api", "internal/conf", "internal/inspect", "internal/text", "proto/raftlog/v1", "raftfsm", "raftfsm/node"},
+	"proxy/source":              {"api", "api/client", "internal/conf", "proto/sentinel/v1", "proxy", "raftfsm"},
+
 	"proto/sentinel/v1":   {},
 	"proto/raftlog/v1":    {},
 	"proto/peer/v1":       {"proto/raftlog/v1"},
@@ -71,13 +82,15 @@ var allowed = map[string][]string{
 	"internal/terminal":   {},
 	"internal/version":    {},
 	"cmd/sentineld/daemon": {
-		"internal/atomicfile", "internal/lostwrites", "internal/text",
-		"proto/sentinel/v1", "proto/raftlog/v1", "proto/peer/v1", "raftfsm", "raftfsm/node", "detector", "internal/redisconn",
-		"detector/probe", "failover", "failover/executor", "failover/observed", "failover/lineage", "doctor", "api", "api/access", "api/diagnosis", "api/resp", "api/web", "api/notify", "internal/certs", "internal/conf",
-		"internal/version", "proxy", "api/client",
+		"api", "api/access", "api/diagnosis", "api/notify", "api/resp", "api/web", "cmd/sentineld/logging",
+		"cmd/sentineld/ports", "cmd/sentineld/setup", "cmd/sentineld/systemd", "detector", "detector/probe",
+		"doctor", "failover/executor", "internal/certs", "internal/conf", "internal/diskusage", "internal/inspect",
+		"internal/lostwrites/store", "internal/redisconn", "internal/seeding", "internal/text", "internal/version",
+		"proto/peer/v1", "proto/raftlog/v1", "proto/sentinel/v1", "proxy", "proxy/source", "raftfsm",
+		"raftfsm/node",
 	},
-	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
 	"cmd/sentinelctl": {"internal/ctl"},
+	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "cmd/sentineld/setup", "cmd/sentineld/standalone", "cmd/sentineld/systemd", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
 
 	"internal/ctl/exit": {"api/client"},
 	"internal/ctl/console": {

@@ -25,6 +25,8 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/systemd"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/internal/conf/files"
 	"github.com/raftsentinel/raftsentinel/internal/version"
@@ -78,7 +80,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		return exitUsage
 	}
 	if check {
-		if err := daemon.CheckFiles(config); err != nil {
+		if err := setup.CheckFiles(config); err != nil {
 			fmt.Fprintln(stderr, "sentineld:", err)
 			return exitUsage
 		}
@@ -126,7 +128,7 @@ func parse(args []string) (*conf.Config, []conf.Warning, error) {
 		return nil, nil, err
 	}
 	return conf.Parse(conf.Input{
-		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open, Script: daemon.Runnable, Certificates: daemon.Certificates,
+		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open, Script: setup.CheckExecutable, Certificates: setup.CheckCertificates,
 	})
 }
 
@@ -158,14 +160,14 @@ func serve(ctx context.Context, o daemon.Options) int {
 		debug.SetGCPercent(heapGrowth)
 	}
 	var err error
-	if o.Supervisor, err = supervisor(); err != nil {
+	if o.Supervisor, err = systemd.FromEnvironment(); err != nil {
 		fmt.Fprintln(o.Stderr, "sentineld: service manager watchdog:", err)
 		return exitFailed
 	}
 	d, err := daemon.New(o)
 	if err != nil {
 		fmt.Fprintln(o.Stderr, "sentineld:", err)
-		if errors.Is(err, daemon.ErrConfig) {
+		if errors.Is(err, setup.ErrConfig) {
 			return exitUsage
 		}
 		return exitFailed

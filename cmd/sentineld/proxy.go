@@ -11,7 +11,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/standalone"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/internal/conf/files"
 )
@@ -21,7 +22,7 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
-	o := daemon.AloneOptions{Stderr: stderr}
+	o := standalone.Options{Stderr: stderr}
 	args, user := take(args, "--login")
 	args, file := take(args, "--password-file")
 	o.User = strings.Join(user, " ")
@@ -46,7 +47,7 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 		if err != nil {
 			return nil, nil, err
 		}
-		return conf.ParseProxy(conf.Input{Args: args, Env: os.Environ(), WorkDir: dir, Open: files.Open, Certificates: daemon.Certificates})
+		return conf.ParseProxy(conf.Input{Args: args, Env: os.Environ(), WorkDir: dir, Open: files.Open, Certificates: setup.CheckCertificates})
 	}
 	var warnings []conf.Warning
 	var err error
@@ -58,9 +59,9 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 		fmt.Fprintln(stderr, err)
 		return exitUsage
 	}
-	if err := daemon.ServeProxy(ctx, o); err != nil {
+	if err := standalone.Run(ctx, o); err != nil {
 		fmt.Fprintln(stderr, "sentineld: proxy:", err)
-		if errors.Is(err, daemon.ErrConfig) {
+		if errors.Is(err, setup.ErrConfig) {
 			return exitUsage
 		}
 		return exitFailed

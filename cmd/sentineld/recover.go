@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
@@ -39,7 +40,7 @@ func recoverCluster(ctx context.Context, args []string, stdin io.Reader, stdout,
 	}
 	fmt.Fprintln(stderr, "sentineld: recover:", err)
 	switch {
-	case errors.Is(err, daemon.ErrConfig), errors.Is(err, errUnasked):
+	case errors.Is(err, setup.ErrConfig), errors.Is(err, errUnasked):
 		return exitUsage
 	case daemon.RecoveryRefused(err):
 		return exitRefused

@@ -5,11 +5,14 @@ import (
 	"errors"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/notify"
+	"github.com/raftsentinel/raftsentinel/api/resp"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
+
 
 // member adapts the node to the interfaces of the packages that use it.
 type member struct{ *node.Node }
@@ -78,4 +81,16 @@ func (c control) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, na
 		return nil, err
 	}
 	return conn, nil
+}
+
+// jobs are the scripts as the Sentinel protocol shows them.
+type jobs struct{ *notify.Scripts }
+
+// Pending implements resp.Scripts.
+func (j jobs) Pending() []resp.Script {
+	var out []resp.Script
+	for _, job := range j.Scripts.Pending() {
+		out = append(out, resp.Script(job))
+	}
+	return out
 }

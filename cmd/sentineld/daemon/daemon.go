@@ -9,14 +9,9 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"os/signal"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
-
-	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/api/access"
@@ -24,25 +19,25 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/notify"
 	"github.com/raftsentinel/raftsentinel/api/resp"
 	"github.com/raftsentinel/raftsentinel/api/web"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/logging"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/ports"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/systemd"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/probe"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/inspect"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites/store"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
+	"github.com/raftsentinel/raftsentinel/internal/seeding"
 	"github.com/raftsentinel/raftsentinel/internal/version"
-	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
-	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/proxy"
+	"github.com/raftsentinel/raftsentinel/proxy/source"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
-
-// ErrConfig: the configuration is valid and cannot be carried out; the exit code is 2.
-var ErrConfig = errors.New("configuration")
-
-// grpcGrace is how long calls under way may take once the node stops.
-const grpcGrace = 500 * time.Millisecond
 
 // Options of a daemon.
 type Options struct {
@@ -65,7 +60,7 @@ type Options struct {
 	// ConfigFile is where Config was read from; "" for none.
 	ConfigFile string
 	// Supervisor is the service manager; the zero value is none.
-	Supervisor Supervisor
+	Supervisor systemd.Supervisor
 }
 
 // Daemon is one node with everything around it.
@@ -78,7 +73,7 @@ type Daemon struct {
 	host       string        // what is announced
 	readings   atomic.Uint64 // numbers the readings of the file by SIGHUP and ACL LOAD
 	usersRead  uint64        // the reading whose users are in effect; changing guards it
-	output     *logSink
+	output     *logging.Sink
 	began      time.Time
 	level      slog.LevelVar
 	log        *slog.Logger
@@ -90,17 +85,17 @@ type Daemon struct {
 	api        *api.Server
 	diagnosis  *diagnosis.Service
 	sentinel   sentinelPort
-	seeds      *seeder
+	seeds      *seeding.Seeder
 	scripts    *notify.Scripts
 	webhooks   *notify.Webhooks
 	web        *web.Server
-	masters    *masters
+	masters    *source.Local
 	proxy      *proxy.Proxy
 	shared     []raftfsm.Proxy // those of the whole cluster; changing guards it
 	crashes    crashes
-	fds        descriptors
-	places     places
-	supervised supervised
+	fds        ports.Budget
+	places     ports.Limiters
+	supervised *systemd.Notifier
 	halt       chan struct{} // closed when a client asked for the node's end
 	haltOnce   sync.Once
 
@@ -126,40 +121,40 @@ func New(o Options) (_ *Daemon, err error) {
 			}
 		}
 	}()
-	if d.output, err = openLog(o.Stderr, o.Config.LogFile); err != nil {
+	if d.output, err = logging.Open(o.Stderr, o.Config.LogFile); err != nil {
 		return nil, err
 	}
 	opened = append(opened, d.output)
-	d.level.Set(levelOf(o.Config.LogLevel))
-	d.log = newLogger(d.output, o.Config, &d.level)
+	d.level.Set(logging.Level(o.Config.LogLevel))
+	d.log = logging.NewLogger(d.output, o.Config, &d.level)
 	d.crashes.exit, d.crashes.log = o.Exit, d.log
-	d.supervised.Supervisor, d.supervised.log = o.Supervisor, d.log
+	d.supervised = systemd.NewNotifier(o.Supervisor, d.log)
 
 	ctx := context.Background() // New has no caller to wait for: binding is immediate, finding a route bounded
-	secret, err := clusterSecret(o.Config)
+	secret, err := setup.ClusterSecret(o.Config)
 	if err != nil {
 		return nil, err
 	}
-	host, err := announcedHost(ctx, o.Config, ownAddress)
+	host, err := ports.AnnouncedHost(ctx, o.Config)
 	if err != nil {
 		return nil, err
 	}
 	d.host = host
-	if d.certs, err = certs.New(certFiles(o.Config.TLS)); err != nil {
-		return nil, fault(o.Config, "tls-cert-file", err)
+	if d.certs, err = certs.New(setup.CertFiles(o.Config.TLS)); err != nil {
+		return nil, setup.ConfigError(o.Config, "tls-cert-file", err)
 	}
 	bind := func(directive string, port int) net.Listener {
 		if err != nil {
 			return nil
 		}
 		var l net.Listener
-		if l, err = listen(ctx, o.Listen, o.Config, directive, port); err == nil {
-			l = &patient{Listener: l, port: directive, log: d.log}
+		if l, err = ports.Listen(ctx, o.Listen, o.Config, directive, port); err == nil {
+			l = ports.WithRetry(l, directive, d.log)
 			opened = append(opened, l)
 		}
 		return l
 	}
-	sentinelListener, err := d.listenSentinel(ctx, o.Config)
+	sentinelListener, err := ports.ListenSentinel(ctx, o.Listen, o.Config, d.certs, d.log)
 	if sentinelListener != nil {
 		opened = append(opened, sentinelListener)
 	}
@@ -172,15 +167,15 @@ func New(o Options) (_ *Daemon, err error) {
 		return nil, err
 	}
 	if mode := o.Config.TLS.Cluster; mode != conf.ClusterNo {
-		d.grpcListener = secured(d.grpcListener, d.certs.Server("h2"), mode == conf.ClusterOptional)
-		raftListener = secured(raftListener, d.certs.ServerOfNodes(), mode == conf.ClusterOptional)
+		d.grpcListener = ports.WithTLS(d.grpcListener, d.certs.Server("h2"), mode == conf.ClusterOptional)
+		raftListener = ports.WithTLS(raftListener, d.certs.ServerOfNodes(), mode == conf.ClusterOptional)
 	}
 	if d.httpListener != nil && o.Config.TLS.HTTP {
-		d.httpListener = onlyTLS(d.httpListener, d.certs.ServerOfAll("http/1.1"), httpWantsTLS)
+		d.httpListener = ports.HTTPS(d.httpListener, d.certs)
 	}
 	o.Dialer.TLS, o.Dialer.TLSDefault = d.certs.Client, o.Config.TLS.Replication
 	if err := makeDir(o.Config.Dir); err != nil {
-		return nil, fault(o.Config, "dir", err)
+		return nil, setup.ConfigError(o.Config, "dir", err)
 	}
 	options := nodeOptions(o.Config, d.log, host, secret, raftListener)
 	options.DialContext = d.reachNodes(o.DialContext)
@@ -204,19 +199,6 @@ func New(o Options) (_ *Daemon, err error) {
 		d.sentinel.now, err = d.front(sentinelListener)
 	}
 	return d, err
-}
-
-// fault is an error of the configuration that is found only when it is carried out, with the line of the directive.
-func fault(c *conf.Config, directive string, err error) error {
-	return fmt.Errorf("%w: %w", ErrConfig, placed(c, directive, err))
-}
-
-// placed is an error with the line of the directive that it comes from.
-func placed(c *conf.Config, directive string, err error) error {
-	if p := c.Place(directive); p.File != "" {
-		return fmt.Errorf("%s: %s: %w", p, directive, err)
-	}
-	return fmt.Errorf("%s: %w", directive, err)
 }
 
 // makeDir makes the data directory, and no parent of it, so that a misspelt path makes no new tree.
@@ -272,11 +254,11 @@ func sentinelAddr(c *conf.Config, host string) raftfsm.Addr {
 // wire makes the parts and connects them by the interfaces that each declares.
 func (d *Daemon) wire(o Options) error {
 	self := member{d.node}
-	d.fds = descriptors{
-		limit: limitOfDescriptors(), probed: func() int { return d.fleet.Probed() }, sentinel: d.sentinel.connections,
-		grpc: func() int { return d.api.Connections() }, proxies: func() int { return 2 * d.proxy.Open() },
+	d.fds = ports.Budget{
+		Limit: ports.DescriptorLimit(), Probed: func() int { return d.fleet.Probed() }, Sentinel: d.sentinel.connections,
+		GRPC: func() int { return d.api.Connections() }, Proxies: func() int { return 2 * d.proxy.Open() },
 	}
-	d.places = d.fds.places(d.log)
+	d.places = d.fds.Limiters(d.log)
 	var err error
 	d.fleet, err = probe.New(probe.Options{
 		Cluster: self, Dialer: o.Dialer, Observer: d.config.NodeRole == conf.RoleObserver, Log: d.log,
@@ -284,10 +266,10 @@ func (d *Daemon) wire(o Options) error {
 	if err != nil {
 		return err
 	}
-	visits := inspector{&o.Dialer}
+	visits := inspect.New(&o.Dialer)
 	d.executor, err = executor.New(executor.Options{
-		Cluster: self, Fleet: d.fleet, Dial: control{&o.Dialer}.dial, LookupHost: o.LookupHost, Find: visits.find,
-		Keep:    lostWritesIn(d.config.Dir).keep,
+		Cluster: self, Fleet: d.fleet, Dial: control{&o.Dialer}.dial, LookupHost: o.LookupHost, Find: visits.Find,
+		Keep:    store.New(d.config.Dir).Save,
 		OnPoint: d.crashes.passed, Log: d.log,
 	})
 	if err != nil {
@@ -298,7 +280,7 @@ func (d *Daemon) wire(o Options) error {
 	d.access.Set(d.config.Users)
 	d.api, err = api.New(api.Options{
 		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: visits, Classify: classify,
-		Access: d.access, Protected: d.config.ProtectedMode, Places: d.places.grpc, UsersFile: d.usersFile, Proxies: proxies{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
+		Access: d.access, Protected: d.config.ProtectedMode, Places: d.places.GRPC, UsersFile: d.usersFile, Proxies: proxies{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
 		FromNode: node.FromNode, LevelWait: time.Second / 2, Version: version.String(), Log: d.log,
 	})
 	if err != nil {
@@ -308,7 +290,7 @@ func (d *Daemon) wire(o Options) error {
 		API: d.api, Node: self, Fleet: d.observations(), Inspector: visits, Process: process{d}, Version: version.String(), Log: d.log,
 		Borrow: d.fleet.Lend,
 	})
-	d.seeds = &seeder{node: self, inspector: visits, log: d.log}
+	d.seeds = seeding.New(self, visits, d.log)
 	d.scripts, err = notify.NewScripts(notify.ScriptOptions{
 		Node: self, Dir: d.config.Dir, Permit: d.permitScript, Publish: d.sentinel.publish, Log: d.log,
 	})
@@ -342,7 +324,7 @@ func (d *Daemon) serveOn(l net.Listener) (*resp.Server, error) {
 	o := resp.Options{
 		Listener: l, Node: member{d.node}, API: d.api.Direct(), Switchover: d.api.Switchover, Fleet: d.observations(), Classify: classify,
 		LookupHost: d.options.LookupHost, Local: local{d}, Scripts: jobs{d.scripts}, Certified: d.certified,
-		Access: d.access, Protected: d.config.ProtectedMode, Places: d.places.sentinel, Shutdown: d.shutdown, ConfigFile: d.options.ConfigFile,
+		Access: d.access, Protected: d.config.ProtectedMode, Places: d.places.Sentinel, Shutdown: d.shutdown, ConfigFile: d.options.ConfigFile,
 		HeardWithin: timing(d.config).HeardWithin(),
 		Periods:     resp.Periods{Info: probe.InfoEvery, Ping: detector.LongestProbePeriod, Election: timing(d.config).Election},
 		Version:     version.String(), Log: d.log,
@@ -355,9 +337,6 @@ func (d *Daemon) serveOn(l net.Listener) (*resp.Server, error) {
 	}
 	return resp.New(o)
 }
-
-// shutdown does what SIGTERM does; once is enough.
-func (d *Daemon) shutdown() { d.haltOnce.Do(func() { close(d.halt) }) }
 
 // Addr returns where the node listens for clients of either protocol; nil for what is off.
 func (d *Daemon) Addr() (resp, grpc net.Addr) {
@@ -377,128 +356,3 @@ func (d *Daemon) State() *raftfsm.State { return d.node.State() }
 
 // Status is this node's status at one moment.
 func (d *Daemon) Status() api.NodeStatus { return member{d.node}.Status() }
-
-// Run serves until ctx ends or a part fails, and returns after the last goroutine has ended. Calls are served until the
-// node has handed leadership over, so that a client gets an answer and not a broken connection.
-func (d *Daemon) Run(ctx context.Context) error {
-	d.log.Info("starting", "version", version.String(), "node", d.config.NodeID, "raft_id", d.node.RaftID(), "grpc", d.grpcListener.Addr(), "dir", d.config.Dir)
-	d.log.Info("file descriptor limit is shared between the node and its clients", "limit", d.fds.limit, "for_clients", d.fds.limit*3/4)
-	d.seeds.fresh = d.node.Status().ClusterID == ""
-
-	hup := make(chan os.Signal, 1)
-	signal.Notify(hup, syscall.SIGHUP) // before this node reports that it is up: without a handler the signal would end the process
-	defer signal.Stop(hup)
-	duties, stopDuties := context.WithCancelCause(ctx)
-	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopServing()
-	var (
-		errs  []error
-		mu    sync.Mutex
-		inner sync.WaitGroup // what needs the log
-		outer sync.WaitGroup // what serves callers
-	)
-	start := func(group *sync.WaitGroup, ctx context.Context, name string, run func(context.Context) error) {
-		group.Go(func() {
-			err := run(ctx)
-			if err != nil && !errors.Is(err, context.Canceled) {
-				mu.Lock()
-				errs = append(errs, fmt.Errorf("%s: %w", name, err))
-				mu.Unlock()
-				stopDuties(err)
-			}
-		})
-	}
-	start(&outer, serving, "api", d.api.Run)
-	start(&outer, serving, "grpc", d.serveGRPC)
-	start(&outer, serving, "resp", d.sentinel.run)
-	if d.httpListener != nil {
-		start(&outer, serving, "http", func(ctx context.Context) error { return d.web.Run(ctx, d.httpListener) })
-	}
-	start(&outer, serving, "masters", d.masters.run)
-	start(&outer, duties, "proxy", d.proxy.Run) // it lets go of its clients while the node stops
-	start(&outer, serving, "watchdog", d.lives)
-	start(&inner, duties, "node", d.node.Run)
-	start(&inner, duties, "fleet", d.fleet.Run)
-	start(&inner, duties, "executor", func(ctx context.Context) error { return d.node.Lead(ctx, d.executor.Duties) })
-	start(&inner, duties, "files", d.diagnosis.Run)
-	start(&inner, duties, "examinations", func(ctx context.Context) error { return d.node.Lead(ctx, d.diagnosis.Duties) })
-	start(&inner, duties, "seeds", func(ctx context.Context) error {
-		d.seeds.run(ctx, d.config.Seeds, d.config.Settings)
-		return nil
-	})
-	start(&inner, duties, "reload", func(ctx context.Context) error { return d.reloads(ctx, hup) })
-	start(&inner, duties, "status", d.describes)
-	start(&inner, duties, "certificates", d.renews)
-	start(&inner, duties, "users", d.sharesUsers)
-	start(&inner, duties, "proxies", d.sharesProxies)
-	start(&inner, duties, "scripts", d.scripts.Run)
-	start(&inner, duties, "webhooks", func(ctx context.Context) error { return d.node.Lead(ctx, d.webhooks.Duties) })
-	select {
-	case <-duties.Done():
-	case <-d.halt:
-		stopDuties(nil)
-	}
-	d.log.Info("stopping")
-	d.supervised.stop()
-	inner.Wait()
-	stopServing()
-	outer.Wait()
-	stopDuties(nil)
-	d.log.Info("stopped")
-	return errors.Join(append(errs, d.output.Close())...)
-}
-
-func (d *Daemon) serveGRPC(ctx context.Context) error {
-	// Not made before: it starts the goroutines that its calls run in.
-	server := grpc.NewServer(append(d.api.GRPCOptions(), grpc.Creds(d.api.Credentials(d.node.Credentials())))...)
-	d.api.Register(server)
-	sentinelv1.RegisterDiagnoseServiceServer(server, d.diagnosis)
-	peerv1.RegisterPeerServiceServer(server, d.node.PeerServer())
-	stopped := make(chan struct{})
-	stop := context.AfterFunc(ctx, func() {
-		defer close(stopped)
-		force := time.AfterFunc(grpcGrace, server.Stop)
-		server.GracefulStop()
-		force.Stop()
-	})
-	err := server.Serve(d.api.Listener(d.grpcListener))
-	if !stop() {
-		<-stopped
-	}
-	if errors.Is(err, grpc.ErrServerStopped) {
-		return nil
-	}
-	return err
-}
-
-// clusterSecret reads the secret by which nodes know each other.
-func clusterSecret(c *conf.Config) (raftfsm.Secret, error) {
-	secret, err := readSecret(c.ClusterSecretFile)
-	if err != nil {
-		return secret, fault(c, "cluster-secret-file", err)
-	}
-	return secret, nil
-}
-
-// readSecret reads a secret; "" is the path of none. A file that others may read is refused: whoever knows the secret is a node.
-func readSecret(path string) (raftfsm.Secret, error) {
-	if path == "" {
-		return raftfsm.Secret{}, nil
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return raftfsm.Secret{}, err
-	}
-	if info.Mode().Perm()&0o007 != 0 {
-		return raftfsm.Secret{}, fmt.Errorf("%s: the file is accessible to all users (mode %04o); run chmod 600 on it", path, info.Mode().Perm())
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return raftfsm.Secret{}, err
-	}
-	secret := strings.TrimSpace(string(text))
-	if len(secret) < 16 {
-		return raftfsm.Secret{}, fmt.Errorf("%s: the secret must have at least 16 characters", path)
-	}
-	return raftfsm.NewSecret(secret), nil
-}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -54,7 +55,7 @@ func TestNewRollsBack(t *testing.T) {
 				c.spoil(w, bad)
 				before := len(w.net.Listening("127.0.1.1"))
 				_, err := New(w.options(bad))
-				if err == nil || !strings.Contains(err.Error(), c.want) || errors.Is(err, ErrConfig) != c.fault {
+				if err == nil || !strings.Contains(err.Error(), c.want) || errors.Is(err, setup.ErrConfig) != c.fault {
 					t.Fatalf("New: %v, want %q", err, c.want)
 				}
 				if open := w.net.Listening("127.0.1.1"); len(open) != before {
@@ -139,38 +140,6 @@ func watch(ctx context.Context, t *testing.T, w *harness, r *runner) *grpc.Clien
 	return cc
 }
 
-func TestReadSecret(t *testing.T) {
-	for _, c := range []struct {
-		name, text string
-		mode       os.FileMode
-		want       string // of the error; "" for none
-	}{
-		{"good", "0123456789abcdef\n", 0o600, ""},
-		{"for a group", "0123456789abcdef", 0o640, ""},
-		{"for everybody", "0123456789abcdef", 0o644, "the file is accessible to all users (mode 0644)"},
-		{"written by everybody", "0123456789abcdef", 0o602, "mode 0602"},
-		{"short", "0123456789abcde\n", 0o600, "at least 16 characters"},
-		{"spaces", "    \n\n              ", 0o600, "at least 16 characters"},
-	} {
-		path := filepath.Join(t.TempDir(), "secret")
-		if err := os.WriteFile(path, []byte(c.text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Chmod(path, c.mode); err != nil {
-			t.Fatal(err)
-		}
-		got, err := readSecret(path)
-		switch {
-		case c.want == "" && (err != nil || got.Reveal() != strings.TrimSpace(c.text)):
-			t.Errorf("%s: got %v; want the secret and no error", c.name, err)
-		case c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)):
-			t.Errorf("%s: %v, want %q", c.name, err, c.want)
-		case err != nil && strings.Contains(err.Error(), "0123456789"):
-			t.Errorf("%s: the error contains the secret: %v", c.name, err)
-		}
-	}
-}
-
 // TestNewMakesItsDir: a missing directory is made, for this user alone; those above it are not.
 func TestNewMakesItsDir(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
@@ -181,26 +150,4 @@ func TestNewMakesItsDir(t *testing.T) {
 			t.Errorf("got %v, %v; want no error, perm %v", info, err, 0o700)
 		}
 	})
-}
-
-func TestAnnouncedHost(t *testing.T) {
-	for _, c := range []struct {
-		name string
-		conf conf.Config
-		own  string
-		want string // "" for a fault
-	}{
-		{"given", conf.Config{AnnounceIP: "h", Bind: []conf.Bind{{Host: "*"}}}, "10.0.0.1", "h"},
-		{"loopback", conf.Config{Bind: []conf.Bind{{Host: "127.0.0.1"}, {Host: "::1"}}}, "10.0.0.1", "127.0.0.1"},
-		{"alone on all addresses", conf.Config{Bind: []conf.Bind{{Host: "*"}}}, "10.0.0.1", "10.0.0.1"},
-		{"all nodes on this machine", conf.Config{Bind: []conf.Bind{{Host: "::"}}, Peers: []string{"localhost:1", "127.0.0.1:2"}}, "10.0.0.1", "10.0.0.1"},
-		{"alone on one address", conf.Config{Bind: []conf.Bind{{Host: "127.0.0.1"}, {Host: "10.0.0.7"}}}, "10.0.0.1", "10.0.0.7"},
-		{"peers without a route", conf.Config{Bind: []conf.Bind{{Host: "*"}}, Peers: []string{"192.0.2.1:99999"}}, "10.0.0.1", ""},
-		{"a machine with loopback alone", conf.Config{Bind: []conf.Bind{{Host: "*"}}}, "", ""},
-	} {
-		got, err := announcedHost(t.Context(), &c.conf, func(context.Context) string { return c.own })
-		if got != c.want || (err != nil) != (c.want == "") {
-			t.Errorf("%s: %q, %v, want %q", c.name, got, err, c.want)
-		}
-	}
 }

@@ -2,20 +2,15 @@ package daemon
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"net"
-	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
-	"github.com/raftsentinel/raftsentinel/proxy"
+	"github.com/raftsentinel/raftsentinel/proxy/source"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -34,38 +29,21 @@ func TestFollowedAfterAReload(t *testing.T) {
 		serving := func(name string) *conf.Config {
 			return &conf.Config{Proxy: conf.Proxying{Services: []raftfsm.Proxy{{Name: name, Port: 6400, To: raftfsm.ProxyMaster}}}}
 		}
-		f := newFollowed(cluster, serving("m"), slog.New(slog.DiscardHandler))
+		f := source.NewRemote(cluster, serving("m"), slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			f.run(ctx)
+			f.Run(ctx)
 		}()
 		w.until("the master is known", func() bool { return f.Group("m").Master.Addr == "10.9.0.1:6379" })
-		f.use(serving("other"))
+		f.SetConfig(serving("other"))
 		w.until("it is forgotten", func() bool { return f.Group("m").Master.Addr == "" })
-		f.use(serving("m"))
+		f.SetConfig(serving("m"))
 		w.until("it is known again", func() bool { return f.Group("m").Master.Addr == "10.9.0.1:6379" })
 		cancel()
 		<-done
 		_ = cluster.Close()
 		r.end()
-	})
-}
-
-// TestFollowedSaysLittle: reasons that take turns do not fill the log.
-func TestFollowedSaysLittle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var log strings.Builder
-		f := &followed{log: slog.New(slog.NewTextHandler(&log, nil)), groups: map[string]proxy.Group{}}
-		for i := range 120 {
-			f.say(nil)
-			f.say(errors.New("no replica is known"))
-			f.say(fmt.Errorf("broken at port %d", i))
-			time.Sleep(time.Second)
-		}
-		if n := strings.Count(log.String(), "\n"); n != 2 {
-			t.Errorf("got %d lines in two minutes, want 2", n)
-		}
 	})
 }

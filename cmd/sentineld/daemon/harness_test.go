@@ -22,6 +22,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
+// The channel of Redis Sentinel, and the client name of a node that subscribes to it.
+const (
+	helloChannel = "__sentinel__:hello"
+	listenerName = "sentineld-listen"
+)
+
 func TestMain(m *testing.M) {
 	// The runtime's goroutine for signals must not start in a synctest bubble.
 	hup := make(chan os.Signal, 1)

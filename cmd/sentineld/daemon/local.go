@@ -3,12 +3,8 @@ package daemon
 import (
 	"cmp"
 	"context"
-	"log/slog"
-	"sync/atomic"
 
-	"github.com/raftsentinel/raftsentinel/api/notify"
-	"github.com/raftsentinel/raftsentinel/api/resp"
-	"github.com/raftsentinel/raftsentinel/failover/executor"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/logging"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
@@ -24,7 +20,7 @@ func (l local) SetLogLevel(word string) error {
 	defer l.d.changing.Unlock()
 	after := *l.d.live.Load()
 	after.LogLevel = word
-	l.d.level.Set(levelOf(word))
+	l.d.level.Set(logging.Level(word))
 	l.d.live.Store(&after)
 	return nil
 }
@@ -67,42 +63,4 @@ func (l local) swapAnnounce(before, after *conf.Config, host string) bool {
 	l.d.node.AnnounceRESP(sentinelAddr(after, host))
 	l.d.host = host
 	return true
-}
-
-// jobs are the scripts as the Sentinel protocol shows them.
-type jobs struct{ *notify.Scripts }
-
-// Pending implements resp.Scripts.
-func (j jobs) Pending() []resp.Script {
-	var out []resp.Script
-	for _, job := range j.Scripts.Pending() {
-		out = append(out, resp.Script(job))
-	}
-	return out
-}
-
-// exitSimulated is Redis Sentinel's status after a simulated failure.
-const exitSimulated = 99
-
-// crashes ends the process at two points of a failover, if SENTINEL SIMULATE-FAILURE asked for it.
-type crashes struct {
-	exit                          func(code int)
-	log                           *slog.Logger
-	afterElection, afterPromotion atomic.Bool
-}
-
-func (c *crashes) arm(afterElection, afterPromotion bool) {
-	c.afterElection.Store(afterElection)
-	c.afterPromotion.Store(afterPromotion)
-	c.log.Warn("failure simulation changed", "crash_after_election", afterElection, "crash_after_promotion", afterPromotion)
-}
-
-// passed is called at each point of a failover. The commit of the failover stands for a won election.
-func (c *crashes) passed(p executor.Point) {
-	due := p == executor.AfterBegin && c.afterElection.Load() || p == executor.AfterPromote && c.afterPromotion.Load()
-	if !due {
-		return
-	}
-	c.log.Error("failure simulation: exiting", "point", string(p))
-	c.exit(exitSimulated)
 }

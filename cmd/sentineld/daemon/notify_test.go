@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -55,27 +56,6 @@ func TestNodeRunsScripts(t *testing.T) {
 	})
 }
 
-func TestPermissionsOfTheFile(t *testing.T) {
-	c, _, err := conf.Parse(conf.Input{
-		Args: []string{"test.conf", "--dev"}, HostName: "test", WorkDir: "/", Open: func(name string) ([]conf.File, error) {
-			return []conf.File{{Path: name, Text: "sentinel monitor m 10.0.0.1 6379 1\nsentinel client-reconfig-script m /reconfig\n" +
-				"sentinel monitor n 10.0.0.2 6379 1\nsentinel notification-script n /notify"}}, nil
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := permissions(c, "")
-	for _, try := range []struct {
-		master, path string
-		may          bool
-	}{{"m", "/reconfig", true}, {"m", "/notify", false}, {"n", "/notify", true}, {"n", "/reconfig", false}, {"o", "/notify", false}} {
-		if _, err := p.Permit(try.master, try.path); (err == nil) != try.may {
-			t.Errorf("%s for %s: got %v; want permitted: %v", try.path, try.master, err, try.may)
-		}
-	}
-}
-
 // TestNodeDeliversWebhooks: the leader delivers events, and keeps its progress in the log. It runs in real time, because HTTP does.
 func TestNodeDeliversWebhooks(t *testing.T) {
 	type delivery struct {
@@ -107,7 +87,7 @@ func TestNodeDeliversWebhooks(t *testing.T) {
 	}
 	without := *c
 	without.WebhookSecretFile += ".none"
-	if err := d.setWebhooks(&without); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "webhook-secret-file") {
+	if err := d.setWebhooks(&without); !errors.Is(err, setup.ErrConfig) || !strings.Contains(err.Error(), "webhook-secret-file") {
 		t.Errorf("without the secret's file: got %v, want an error that names webhook-secret-file", err)
 	}
 	broken := *c
@@ -116,7 +96,7 @@ func TestNodeDeliversWebhooks(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{broken.WebhookTemplates[0] + ":1", "no such file"} {
-		if err := d.setWebhooks(&broken); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "webhook-template: ") || !strings.Contains(err.Error(), want) {
+		if err := d.setWebhooks(&broken); !errors.Is(err, setup.ErrConfig) || !strings.Contains(err.Error(), "webhook-template: ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error of webhook-template with %q", err, want)
 		}
 		_ = os.Remove(broken.WebhookTemplates[0])

@@ -17,6 +17,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/diskusage"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites/store"
 	"github.com/raftsentinel/raftsentinel/internal/version"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -29,7 +31,7 @@ func (h process) Config() doctor.Config {
 	live := h.d.live.Load()
 	out := doctor.Config{
 		File: h.d.options.ConfigFile, ClusterName: live.ClusterName, RaftTiming: live.RaftTiming,
-		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeds.waiting(), CertificateEnds: h.d.certs.Ends(),
+		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeds.Pending(), CertificateEnds: h.d.certs.Ends(),
 	}
 	st, _, loading := h.d.node.Local()
 	for _, s := range h.d.proxy.Status() {
@@ -72,7 +74,7 @@ func (h process) Files() doctor.Files {
 		}
 	}
 	if dir := h.d.config.Dir; dir != "" {
-		out.Disk, out.LostWrites = diskOf(dir), lostWritesIn(dir).waiting()
+		out.Disk, out.LostWrites = diskusage.Of(dir), store.New(dir).Pending()
 	}
 	return out
 }
@@ -97,7 +99,7 @@ func (h process) BundleFiles() []api.BundleFile {
 		{Name: "config.conf", Write: h.writeConfig},
 		{Name: "raft.json", Write: h.writeRaft},
 		{Name: "metrics.txt", Write: h.d.web.WriteMetrics},
-		{Name: "log.txt", Write: h.d.output.writeTail},
+		{Name: "log.txt", Write: h.d.output.WriteTail},
 		// 2: each goroutine by itself, with how long it has been waiting. Arguments are numbers there, no texts.
 		{Name: "goroutines.txt", Write: func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 2) }},
 		{Name: "heap.pprof", Write: pprof.WriteHeapProfile},

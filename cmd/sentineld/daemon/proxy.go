@@ -8,9 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/proxy"
+	"github.com/raftsentinel/raftsentinel/proxy/source"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -22,9 +23,9 @@ const lookUpLimit = time.Second
 
 // newProxy makes what serves the proxies of the file and of the cluster.
 func (d *Daemon) newProxy() (err error) {
-	d.masters = &masters{node: d.node, fleet: d.observations(), fleetChanged: d.fleet.Changed, live: d.live.Load, changed: make(chan struct{})}
+	d.masters = source.NewLocal(d.node, d.observations(), d.fleet.Changed, d.live.Load)
 	d.proxy, err = proxy.New(proxy.Options{
-		Source: d.masters, Listen: d.openProxy, Dial: reach(d.dialInstance, d.certs), Limit: d.fds.forProxies, Log: d.log,
+		Source: d.masters, Listen: d.openProxy, Dial: setup.ProxyDialer(d.dialInstance, d.certs), Limit: d.fds.ProxyClients, Log: d.log,
 	}, d.proxySettings(d.config))
 	return err
 }
@@ -101,41 +102,11 @@ func (p proxies) Try(ctx context.Context, wanted raftfsm.Proxy) error {
 	return l.Close()
 }
 
-// aloneReserve are the descriptors of a proxy without a node that its clients do not get: it asks a node, and answers for health.
-const aloneReserve = 100
-
-// aloneClients is how many clients such a proxy may have, which take two descriptors each.
-func aloneClients() int { return max(1, (limitOfDescriptors()-aloneReserve)/2) }
-
 // proxySettings are those of the file, with the proxies of the whole cluster.
 func (d *Daemon) proxySettings(c *conf.Config) proxy.Settings {
-	s := proxySettings(c, d.certs)
+	s := setup.ProxySettings(c, d.certs)
 	for _, p := range d.shared {
 		s.Services = append(s.Services, proxy.Service(p))
 	}
 	return s
-}
-
-func proxySettings(c *conf.Config, own *certs.Store) proxy.Settings {
-	s := proxy.Settings{
-		Wait: time.Duration(c.Proxy.Wait) * time.Second, Grace: time.Duration(c.Proxy.Grace) * time.Second, Allow: c.Proxy.Allow,
-	}
-	if c.TLS.Proxy {
-		s.TLS = own.Server()
-	}
-	for _, v := range c.Proxy.Services {
-		s.Services = append(s.Services, proxy.Service(v))
-	}
-	return s
-}
-
-// reach dials an instance for a client.
-func reach(dial certs.DialFunc, own *certs.Store) func(ctx context.Context, addr string, secure bool) (net.Conn, error) {
-	overTLS := certs.Dialer(dial, own.Client, func() bool { return false })
-	return func(ctx context.Context, addr string, secure bool) (net.Conn, error) {
-		if secure {
-			return overTLS(ctx, "tcp", addr)
-		}
-		return dial(ctx, "tcp", addr)
-	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/ports"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
@@ -23,11 +25,11 @@ func RecoveryRefused(err error) bool {
 func OpenRecovery(ctx context.Context, c *conf.Config) (*Recovery, error) {
 	switch {
 	case c.Dir == "":
-		return nil, fmt.Errorf("%w: a node without a data directory has nothing to recover", ErrConfig)
+		return nil, fmt.Errorf("%w: a node without a data directory has nothing to recover", setup.ErrConfig)
 	case c.NodeRole == conf.RoleObserver:
-		return nil, fault(c, "node-role", errors.New("an observer cannot lead a cluster; run the recovery on a voter, or make this node a voter first"))
+		return nil, setup.ConfigError(c, "node-role", errors.New("an observer cannot lead a cluster; run the recovery on a voter, or make this node a voter first"))
 	}
-	host, err := announcedHost(ctx, c, ownAddress)
+	host, err := ports.AnnouncedHost(ctx, c)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/logging"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/ports"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
@@ -21,7 +24,7 @@ func (d *Daemon) reloads(ctx context.Context, hup <-chan os.Signal) error {
 		case <-ctx.Done():
 			return nil
 		case <-hup:
-			d.supervised.reload(func() bool { return d.reload(ctx) })
+			d.supervised.Reload(func() bool { return d.reload(ctx) })
 		}
 	}
 }
@@ -84,12 +87,12 @@ func (d *Daemon) rotate() {
 	if path == "" {
 		return
 	}
-	f, err := openLogFile(path)
+	f, err := logging.OpenFile(path)
 	if err != nil {
 		d.log.Error("failed to reopen the log file", "error", err)
 		return
 	}
-	d.output.use(f)
+	d.output.SetFile(f)
 }
 
 // adopt carries out the differences between the present and the next configuration: first everything that can fail, then the rest.
@@ -111,7 +114,7 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (
 	port, moves := front{}, after.Port != before.Port || after.TLS.Port != before.TLS.Port
 	for directive, n := range map[string]int{"port": after.Port, "tls-port": after.TLS.Port} {
 		if moves && n != 0 && (n == before.Port || n == before.TLS.Port) {
-			return placed(next, directive, fmt.Errorf("this node already listens on port %d and releases it only on restart; restart the node, or choose a different port", n))
+			return setup.DirectiveError(next, directive, fmt.Errorf("this node already listens on port %d and releases it only on restart; restart the node, or choose a different port", n))
 		}
 	}
 	if moves && (after.Port != 0 || after.TLS.Port != 0) {
@@ -122,21 +125,21 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (
 	}
 	var file *os.File
 	if after.LogFile != before.LogFile && after.LogFile != "" {
-		if file, err = openLogFile(after.LogFile); err != nil {
+		if file, err = logging.OpenFile(after.LogFile); err != nil {
 			return err
 		}
 		opened = append(opened, file)
 	}
-	secret, err := readSecret(after.ClusterSecretFile)
+	secret, err := setup.ReadSecret(after.ClusterSecretFile)
 	if err != nil {
-		return placed(next, "cluster-secret-file", err)
+		return setup.DirectiveError(next, "cluster-secret-file", err)
 	}
 	setWebhooks, err := d.readWebhooks(next)
 	if err != nil {
 		return err
 	}
-	if err = d.certs.Use(certFiles(after.TLS)); err != nil { // the last that may fail: it takes effect at once
-		return placed(next, "tls-cert-file", err)
+	if err = d.certs.Use(setup.CertFiles(after.TLS)); err != nil { // the last that may fail: it takes effect at once
+		return setup.DirectiveError(next, "tls-cert-file", err)
 	}
 	if err = setWebhooks(); err != nil {
 		return err
@@ -148,10 +151,10 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (
 		}
 	}
 	if after.LogFile != before.LogFile {
-		d.output.use(file)
+		d.output.SetFile(file)
 	}
 	d.changing.Lock()
-	d.level.Set(levelOf(after.LogLevel))
+	d.level.Set(logging.Level(after.LogLevel))
 	d.setLive(&after, reading)
 	d.proxy.Set(d.proxySettings(&after))
 	d.node.AnnounceRESP(sentinelAddr(&after, host))
@@ -167,7 +170,7 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (
 // hostOf is the announced host under the next configuration. What was found at the start stays unless announce-ip changes.
 func (d *Daemon) hostOf(ctx context.Context, before, after *conf.Config) (string, error) {
 	if after.AnnounceIP != before.AnnounceIP {
-		return announcedHost(ctx, after, ownAddress)
+		return ports.AnnouncedHost(ctx, after)
 	}
 	d.changing.Lock()
 	defer d.changing.Unlock()
@@ -193,7 +196,7 @@ func reloadable(before, next *conf.Config) conf.Config {
 func (d *Daemon) openPort(ctx context.Context, c *conf.Config, bind []conf.Bind) (front, error) {
 	here := *c
 	here.Bind = bind
-	l, err := d.listenSentinel(ctx, &here)
+	l, err := ports.ListenSentinel(ctx, d.options.Listen, &here, d.certs, d.log)
 	if err != nil {
 		return front{}, err
 	}
@@ -230,7 +233,7 @@ func needReload(a, b *conf.Config) []string {
 		{"logfile", a.LogFile, b.LogFile},
 		{"port", a.Port, b.Port},
 		{"tls-port", a.TLS.Port, b.TLS.Port},
-		{"certificates", certFiles(a.TLS), certFiles(b.TLS)},
+		{"certificates", setup.CertFiles(a.TLS), setup.CertFiles(b.TLS)},
 		{"tls-auth-clients-user", a.TLS.ClientUser, b.TLS.ClientUser},
 		{"announce-ip", a.AnnounceIP, b.AnnounceIP},
 		{"announce-port", a.AnnouncePort, b.AnnouncePort},

@@ -17,6 +17,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/logging"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
@@ -183,8 +184,8 @@ func TestReloadTakesOverThePort(t *testing.T) {
 			!strings.Contains(log, "nothing was changed") {
 			t.Errorf("in use: got %s; want %q in it, %q in it", log, "test.conf:6: port 26379 is in use", "nothing was changed")
 		}
-		if a, _ := r.Addr(); a != nil || r.live.Load().LogLevel != "notice" || r.level.Level() != levelOf("notice") {
-			t.Errorf("it serves at %v, log level %s; want no value, log level notice, %v", a, r.level.Level(), levelOf("notice"))
+		if a, _ := r.Addr(); a != nil || r.live.Load().LogLevel != "notice" || r.level.Level() != logging.Level("notice") {
+			t.Errorf("it serves at %v, log level %s; want no value, log level notice, %v", a, r.level.Level(), logging.Level("notice"))
 		}
 		if err := old.Close(); err != nil {
 			t.Fatal(err)
@@ -193,8 +194,8 @@ func TestReloadTakesOverThePort(t *testing.T) {
 			t.Errorf("free: got %s; want no %q in it, no %q in it", log, "level=ERROR", "restart")
 		}
 		r.must("PING")
-		if r.level.Level() != levelOf("debug") {
-			t.Errorf("log level %s; want %v", r.level.Level(), levelOf("debug"))
+		if r.level.Level() != logging.Level("debug") {
+			t.Errorf("log level %s; want %v", r.level.Level(), logging.Level("debug"))
 		}
 		at := func(host string, port uint16) func() bool {
 			return func() bool { return r.announced() == raftfsm.Addr{Host: host, Port: port} }
@@ -370,24 +371,6 @@ func TestReloadOfTheRest(t *testing.T) {
 		}
 		r.end()
 	})
-}
-
-func TestRunnable(t *testing.T) {
-	dir := t.TempDir()
-	write := func(name string, mode os.FileMode) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte("#!/bin/sh\n"), mode); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	for path, want := range map[string]string{
-		write("good", 0o700): "", write("plain", 0o600): "is not executable (mode 0600)", dir: "is not a regular file", filepath.Join(dir, "x"): "no such file",
-	} {
-		if err := Runnable(path); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", path, err, want)
-		}
-	}
 }
 
 // TestReloadRotatesTheClusterSecret: reloads change the secret on one node after the other. No connection breaks, and new ones are opened with

@@ -3,13 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"strings"
-	"sync"
 	"time"
-	"unicode"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/api/web"
@@ -24,130 +18,7 @@ const (
 	statusAnyway = 5 * time.Second
 	// signsPerInterval is how often the node checks its parts in each interval of the watchdog. It is ended only if every check fails.
 	signsPerInterval = 10
-	// statusLimit bounds a status, in bytes.
-	statusLimit = 300
 )
-
-// Supervisor is the service manager that has started the process.
-type Supervisor struct {
-	// Notify sends it assignments as sd_notify(3) has them; nil where there is none.
-	Notify func(assignments string) error
-	// Watchdog is the interval in which it wants a sign of life; 0 where it wants none.
-	Watchdog time.Duration
-}
-
-// supervised is what was sent to the service manager.
-type supervised struct {
-	Supervisor
-	log *slog.Logger
-
-	mu       sync.Mutex
-	ready    bool
-	stopping bool
-	failed   bool   // the last message did not arrive
-	refused  bool   // the last reload was refused
-	line     string // the node's status
-	status   string // sent last
-}
-
-// send sends assignments, and the status where that is another than before. The caller holds mu.
-func (s *supervised) send(assignments ...string) {
-	status := s.line
-	if s.refused {
-		status = "the last reload failed (see the log); " + status
-	}
-	if status = oneLine(status); status != s.status {
-		s.status = status
-		assignments = append(assignments, "STATUS="+status)
-	}
-	if s.Notify == nil || len(assignments) == 0 {
-		return
-	}
-	err := s.Notify(strings.Join(assignments, "\n"))
-	if err != nil && !s.failed {
-		s.log.Warn("failed to send status to the service manager", "error", err)
-	}
-	if s.failed = err != nil; s.failed {
-		s.status = "" // it is sent again
-	}
-}
-
-// describe sends the node's status.
-func (s *supervised) describe(line string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.stopping {
-		s.line = line
-		s.send()
-	}
-}
-
-// oneLine is text without line breaks, which would end the assignment, and of a bounded length.
-func oneLine(s string) string {
-	return text.Shorten(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, s), statusLimit)
-}
-
-// begun reports that the node is up.
-func (s *supervised) begun() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.ready && !s.stopping {
-		s.ready = true
-		s.send("READY=1")
-	}
-}
-
-// reload reports that the node reads its configuration, has it do so, and reports the end. READY=1 is sent for a refused configuration
-// too, because the node runs on. Before the node is up nothing is sent, because READY=1 would say that it is.
-func (s *supervised) reload(read func() (done bool)) {
-	s.mu.Lock()
-	ready := s.ready && !s.stopping
-	if ready {
-		s.send("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", monotonicMicroseconds()))
-	}
-	s.mu.Unlock()
-	done := read()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.stopping {
-		return
-	}
-	s.refused = !done
-	if ready {
-		s.send("READY=1")
-	}
-}
-
-// monotonicMicroseconds is the clock by which a service manager distinguishes a reload from the one before.
-func monotonicMicroseconds() int64 {
-	var now unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) != nil {
-		return 0
-	}
-	return now.Nano() / int64(time.Microsecond)
-}
-
-// stop reports that the node ends. Nothing is sent after it.
-func (s *supervised) stop() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.stopping {
-		s.stopping, s.refused, s.line = true, false, "stopping"
-		s.send("STOPPING=1")
-	}
-}
-
-// sign gives the watchdog a sign of life.
-func (s *supervised) sign() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.send("WATCHDOG=1")
-}
 
 // describes keeps the status that the service manager shows current until ctx ends, and reports when the node is up: when its ports are
 // open and its last state is loaded, or when a person has to make room on its disk first. That needs no leader and no other node: see
@@ -165,18 +36,18 @@ func (d *Daemon) describes(ctx context.Context) error {
 		// The problems are counted anew only where the state may have changed.
 		key := d.statusKey()
 		if key != before || time.Since(sent) >= statusAnyway {
-			d.supervised.describe(d.statusLine(ctx))
+			d.supervised.SetStatus(d.statusLine(ctx))
 			sent, before = time.Now(), key
 		}
 		if d.Status().Waiting != "" {
-			d.supervised.begun()
+			d.supervised.Ready()
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-recalled:
 			recalled = nil
-			d.supervised.begun()
+			d.supervised.Ready()
 		case <-tick.C:
 		}
 	}
@@ -235,7 +106,7 @@ func (d *Daemon) lives(ctx context.Context) error {
 	for {
 		err := d.web.Alive()
 		if err == nil {
-			d.supervised.sign()
+			d.supervised.KeepAlive()
 		}
 		if well != (err == nil) {
 			well = err == nil

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/web"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/systemd"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -76,7 +77,7 @@ func (m *manager) ready() bool {
 }
 
 func (m *manager) supervises(watchdog time.Duration) func(*Options) {
-	return func(o *Options) { o.Supervisor = Supervisor{Notify: m.notify, Watchdog: watchdog} }
+	return func(o *Options) { o.Supervisor = systemd.Supervisor{Notify: m.notify, Watchdog: watchdog} }
 }
 
 // TestServiceManagerGetsTheStatus: a node is up before it has a leader or a cluster. It reports what it waits for, then what it does, each status
@@ -183,7 +184,7 @@ func TestReloadIsReported(t *testing.T) {
 		good := w.config(1, 1)
 		file := fileOfTest{config: good}
 		r := w.run(good, m.supervises(0), func(o *Options) { o.Reload = file.read })
-		reload := func() { r.supervised.reload(func() bool { return r.reload(context.Background()) }) }
+		reload := func() { r.supervised.Reload(func() bool { return r.reload(context.Background()) }) }
 		reload() // not reported, because the node is not up yet
 		w.until("it is at work", func() bool { return strings.HasPrefix(m.status(), "leader; ") })
 		if got := m.all(); slices.ContainsFunc(got, func(a string) bool { return strings.HasPrefix(a, "RELOADING") }) {
@@ -295,17 +296,4 @@ func TestServiceManagerIsDeaf(t *testing.T) {
 			t.Errorf("said %d times; want 1", n)
 		}
 	})
-}
-
-func TestOneLine(t *testing.T) {
-	for _, c := range []struct{ text, want string }{
-		{"master m is down", "master m is down"},
-		{"a\nREADY=1\x00", "a READY=1 "},
-		{strings.Repeat("é", 200), strings.Repeat("é", 150) + "..."},
-		{"x" + strings.Repeat("é", 200), "x" + strings.Repeat("é", 149) + "..."},
-	} {
-		if got := oneLine(c.text); got != c.want {
-			t.Errorf("%q: got %q; want %v", c.text, got, c.want)
-		}
-	}
 }

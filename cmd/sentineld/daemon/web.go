@@ -22,7 +22,7 @@ func (d *Daemon) webOptions(self member) web.Options {
 	o := web.Options{
 		Node: self, API: d.api.Direct(), Clients: d.sentinel.counts, Scripts: d.scriptCounts, Proxies: d.proxy.Status,
 		Access: d.access, Protected: d.config.ProtectedMode, MetricsLogin: d.config.MetricsLogin,
-		Places: d.places.http, AllPlaces: []*access.Places{d.places.grpc, d.places.http, d.places.sentinel}, CertificateEnds: d.certs.Ends, Version: version.String(), Log: d.log,
+		Places: d.places.HTTP, AllPlaces: []*access.Places{d.places.GRPC, d.places.HTTP, d.places.Sentinel}, CertificateEnds: d.certs.Ends, Version: version.String(), Log: d.log,
 		Live: []web.Check{
 			goesOn("apply", "Raft log entries are not being applied", d.node.ApplyStuck),
 			goesOn("raft", "the Raft main loop is stuck", d.node.RaftStuck),

@@ -1,0 +1,117 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/internal/version"
+	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// grpcGrace is how long calls under way may take once the node stops.
+const grpcGrace = 500 * time.Millisecond
+
+// Run serves until ctx ends or a part fails, and returns after the last goroutine has ended. Calls are served until the
+// node has handed leadership over, so that a client gets an answer and not a broken connection.
+func (d *Daemon) Run(ctx context.Context) error {
+	d.log.Info("starting", "version", version.String(), "node", d.config.NodeID, "raft_id", d.node.RaftID(), "grpc", d.grpcListener.Addr(), "dir", d.config.Dir)
+	d.log.Info("file descriptor limit is shared between the node and its clients", "limit", d.fds.Limit, "for_clients", d.fds.Limit*3/4)
+	fresh := d.node.Status().ClusterID == ""
+
+	hup := make(chan os.Signal, 1)
+	signal.Notify(hup, syscall.SIGHUP) // before this node reports that it is up: without a handler the signal would end the process
+	defer signal.Stop(hup)
+	duties, stopDuties := context.WithCancelCause(ctx)
+	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopServing()
+	var (
+		errs  []error
+		mu    sync.Mutex
+		inner sync.WaitGroup // what needs the log
+		outer sync.WaitGroup // what serves callers
+	)
+	start := func(group *sync.WaitGroup, ctx context.Context, name string, run func(context.Context) error) {
+		group.Go(func() {
+			err := run(ctx)
+			if err != nil && !errors.Is(err, context.Canceled) {
+				mu.Lock()
+				errs = append(errs, fmt.Errorf("%s: %w", name, err))
+				mu.Unlock()
+				stopDuties(err)
+			}
+		})
+	}
+	start(&outer, serving, "api", d.api.Run)
+	start(&outer, serving, "grpc", d.serveGRPC)
+	start(&outer, serving, "resp", d.sentinel.run)
+	if d.httpListener != nil {
+		start(&outer, serving, "http", func(ctx context.Context) error { return d.web.Run(ctx, d.httpListener) })
+	}
+	start(&outer, serving, "masters", d.masters.Run)
+	start(&outer, duties, "proxy", d.proxy.Run) // it lets go of its clients while the node stops
+	start(&outer, serving, "watchdog", d.lives)
+	start(&inner, duties, "node", d.node.Run)
+	start(&inner, duties, "fleet", d.fleet.Run)
+	start(&inner, duties, "executor", func(ctx context.Context) error { return d.node.Lead(ctx, d.executor.Duties) })
+	start(&inner, duties, "files", d.diagnosis.Run)
+	start(&inner, duties, "examinations", func(ctx context.Context) error { return d.node.Lead(ctx, d.diagnosis.Duties) })
+	start(&inner, duties, "seeds", func(ctx context.Context) error {
+		d.seeds.Run(ctx, d.config.Seeds, d.config.Settings, fresh)
+		return nil
+	})
+	start(&inner, duties, "reload", func(ctx context.Context) error { return d.reloads(ctx, hup) })
+	start(&inner, duties, "status", d.describes)
+	start(&inner, duties, "certificates", d.renews)
+	start(&inner, duties, "users", d.sharesUsers)
+	start(&inner, duties, "proxies", d.sharesProxies)
+	start(&inner, duties, "scripts", d.scripts.Run)
+	start(&inner, duties, "webhooks", func(ctx context.Context) error { return d.node.Lead(ctx, d.webhooks.Duties) })
+	select {
+	case <-duties.Done():
+	case <-d.halt:
+		stopDuties(nil)
+	}
+	d.log.Info("stopping")
+	d.supervised.Stopping()
+	inner.Wait()
+	stopServing()
+	outer.Wait()
+	stopDuties(nil)
+	d.log.Info("stopped")
+	return errors.Join(append(errs, d.output.Close())...)
+}
+
+func (d *Daemon) serveGRPC(ctx context.Context) error {
+	// Not made before: it starts the goroutines that its calls run in.
+	server := grpc.NewServer(append(d.api.GRPCOptions(), grpc.Creds(d.api.Credentials(d.node.Credentials())))...)
+	d.api.Register(server)
+	sentinelv1.RegisterDiagnoseServiceServer(server, d.diagnosis)
+	peerv1.RegisterPeerServiceServer(server, d.node.PeerServer())
+	stopped := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		defer close(stopped)
+		force := time.AfterFunc(grpcGrace, server.Stop)
+		server.GracefulStop()
+		force.Stop()
+	})
+	err := server.Serve(d.api.Listener(d.grpcListener))
+	if !stop() {
+		<-stopped
+	}
+	if errors.Is(err, grpc.ErrServerStopped) {
+		return nil
+	}
+	return err
+}
+
+// shutdown does what SIGTERM does; once is enough.
+func (d *Daemon) shutdown() { d.haltOnce.Do(func() { close(d.halt) }) }

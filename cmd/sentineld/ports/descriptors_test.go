@@ -1,0 +1,47 @@
+package ports
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestDescriptors: whatever clients take, a quarter of the limit is left beside the instances, and every port has a share.
+func TestDescriptors(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit, probed, sentinel, grpc, proxied int
+		most                                   [4]int // of the Sentinel port, gRPC, HTTP and the proxies
+	}{
+		"the unit's, at rest":      {65536, 0, 0, 0, 0, [4]int{16000, 16000, 2048, 16384}},
+		"the unit's, 20,000":       {65536, 20000, 0, 0, 0, [4]int{16000, 16000, 2048, 14576}},
+		"few":                      {400, 2, 0, 0, 0, [4]int{298, 298, 12, 100}},
+		"few, others have some":    {400, 2, 200, 50, 10, [4]int{228, 78, 12, 24}},
+		"few, others have all":     {400, 2, 298, 0, 0, [4]int{298, 6, 12, 3}},
+		"more instances than that": {20000, 18000, 0, 0, 0, [4]int{312, 312, 625, 156}},
+		"hardly any":               {10, 0, 0, 0, 0, [4]int{7, 7, 1, 2}},
+	} {
+		is := func(n int) func() int { return func() int { return n } }
+		d := &Budget{Limit: c.limit, Probed: is(c.probed), Sentinel: is(c.sentinel), GRPC: is(c.grpc), Proxies: is(2 * c.proxied)}
+		p := d.Limiters(slog.New(slog.DiscardHandler))
+		if got := [4]int{p.Sentinel.Most(), p.GRPC.Most(), p.HTTP.Most(), d.ProxyClients()}; got != c.most {
+			t.Errorf("%s: got %v, want %v", name, got, c.most)
+		}
+	}
+}
+
+// TestDescriptorsFollowTheState: clients get fewer as soon as more is probed.
+func TestDescriptorsFollowTheState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		none, probed := func() int { return 0 }, 0
+		d := &Budget{Limit: 1000, Probed: func() int { return probed }, Sentinel: none, GRPC: none, Proxies: none}
+		if got := d.room(none); got != 750 {
+			t.Errorf("at rest: got %d, want 750", got)
+		}
+		probed = 300
+		time.Sleep(time.Second)
+		if got := d.room(none); got != 450 {
+			t.Errorf("with 300 instances: got %d, want 450", got)
+		}
+	})
+}

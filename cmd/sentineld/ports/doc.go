@@ -1,0 +1,2 @@
+// Package ports opens the ports of sentineld and limits their connections.
+package ports

@@ -1,0 +1,79 @@
+package ports
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"sync"
+)
+
+// fanIn is one listener over several. Its accepting goroutines start with the first Accept and end with Close.
+type fanIn struct {
+	all    []net.Listener
+	start  sync.Once
+	stop   sync.Once
+	conns  chan accepted
+	closed chan struct{}
+	err    error
+}
+
+func newFanIn(all []net.Listener) *fanIn {
+	return &fanIn{all: all, conns: make(chan accepted), closed: make(chan struct{})}
+}
+
+func (f *fanIn) Accept() (net.Conn, error) {
+	f.start.Do(func() {
+		for _, l := range f.all {
+			go f.accept(l)
+		}
+	})
+	select {
+	case a := <-f.conns:
+		return a.conn, a.err
+	case <-f.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// accepted is a connection, or the error of Accept, after which the caller waits a little.
+type accepted struct {
+	conn net.Conn
+	err  error
+}
+
+func (f *fanIn) accept(l net.Listener) {
+	for {
+		c, err := l.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		select {
+		case f.conns <- accepted{c, err}:
+		case <-f.closed:
+			if c != nil {
+				_ = c.Close()
+			}
+			return
+		}
+	}
+}
+
+// Close closes all listeners.
+func (f *fanIn) Close() error {
+	f.stop.Do(func() {
+		close(f.closed)
+		f.err = closeAll(f.all)
+	})
+	return f.err
+}
+
+// Addr is the address of the first listener.
+func (f *fanIn) Addr() net.Addr { return f.all[0].Addr() }
+
+func closeAll(all []net.Listener) error {
+	errs := make([]error, 0, len(all))
+	for _, l := range all {
+		errs = append(errs, l.Close())
+	}
+	return errors.Join(slices.Clip(errs)...)
+}

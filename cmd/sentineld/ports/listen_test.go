@@ -1,0 +1,97 @@
+package ports
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+)
+
+// full is a listener of a process without free descriptors.
+type full struct{ net.Listener }
+
+func (full) Accept() (net.Conn, error) { return nil, syscall.EMFILE }
+func (full) Close() error              { return nil }
+
+// exhausted has no descriptor for the first connections.
+type exhausted struct {
+	net.Listener
+	times int
+}
+
+func (l *exhausted) Accept() (net.Conn, error) {
+	if l.times > 0 {
+		l.times--
+		return nil, syscall.ENOBUFS
+	}
+	return nil, net.ErrClosed
+}
+
+// TestAcceptAgain: want of what a connection takes ends no port, and fills no log.
+func TestAcceptAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		began := time.Now()
+		l := &patient{Listener: &exhausted{times: 2400}, port: "grpc-port", log: slog.New(slog.NewTextHandler(&log, nil))}
+		if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) || time.Since(began) != 2*time.Minute {
+			t.Errorf("got %v after %v; want to hear after two minutes that it is closed", err, time.Since(began))
+		}
+		if n := strings.Count(log.String(), "\n"); n != 2 {
+			t.Errorf("got %d lines in two minutes, want 2", n)
+		}
+	})
+}
+
+// TestListenersReturnErrors: Accept returns the error, so that its caller can wait; nothing spins, before a close or after it.
+func TestListenersReturnErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fanIn{all: []net.Listener{full{}, full{}}, conns: make(chan accepted), closed: make(chan struct{})}
+		for range 5 {
+			if c, err := f.Accept(); c != nil || !errors.Is(err, syscall.EMFILE) {
+				t.Errorf("got %v, %v; want no connection", c, err)
+			}
+		}
+		if err := f.Close(); err != nil {
+			t.Error(err)
+		}
+		synctest.Wait() // and the bubble ends only once the accepting goroutines have
+	})
+}
+
+// TestOptionalAddresses: one that is missing is passed over; one whose port another process has is not, or its clients would reach that process.
+func TestOptionalAddresses(t *testing.T) {
+	for _, c := range []struct {
+		bind []conf.Bind
+		err  error
+		want error
+	}{
+		{[]conf.Bind{{Host: "127.0.0.1"}, {Host: "10.0.0.4", Optional: true}}, syscall.EADDRNOTAVAIL, nil},
+		{[]conf.Bind{{Host: "127.0.0.1"}, {Host: "::1", Optional: true}}, syscall.EAFNOSUPPORT, nil},
+		{[]conf.Bind{{Host: "127.0.0.1"}, {Host: "a.example", Optional: true}}, &net.DNSError{}, nil},
+		{[]conf.Bind{{Host: "127.0.0.1"}, {Host: "10.0.0.4", Optional: true}}, syscall.EADDRINUSE, syscall.EADDRINUSE},
+		{[]conf.Bind{{Host: "*"}, {Host: "::1", Optional: true}}, syscall.EADDRINUSE, nil}, // the first one has it
+		{[]conf.Bind{{Host: "127.0.0.1"}, {Host: "10.0.0.4"}}, syscall.EADDRNOTAVAIL, syscall.EADDRNOTAVAIL},
+	} {
+		calls := 0
+		open := func(_ context.Context, network, address string) (net.Listener, error) {
+			if calls++; calls > 1 {
+				return nil, &net.OpError{Op: "listen", Err: c.err}
+			}
+			return net.Listen(network, address)
+		}
+		l, err := Listen(t.Context(), open, &conf.Config{Bind: c.bind}, "port", 0)
+		if !errors.Is(err, c.want) {
+			t.Errorf("%v, the second fails with %v: got %v, want %v", c.bind, c.err, err, c.want)
+		}
+		if err == nil {
+			_ = l.Close()
+		}
+	}
+}

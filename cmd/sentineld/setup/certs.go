@@ -1,0 +1,42 @@
+package setup
+
+import (
+	"crypto/tls"
+
+	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+)
+
+// CertFiles are the certificates of a configuration.
+func CertFiles(t conf.TLS) certs.Files {
+	f := certs.Files{
+		Server: certs.Pair{Cert: t.Cert, Key: t.Key, Password: t.KeyPass},
+		Client: certs.Pair{Cert: t.ClientCert, Key: t.ClientKey, Password: t.ClientKeyPass},
+		CAFile: t.CAFile, CADir: t.CADir, Names: t.Names,
+		ClientAuth: map[string]tls.ClientAuthType{
+			conf.AuthYes: tls.RequireAndVerifyClientCert, conf.AuthNo: tls.NoClientCert, conf.AuthOptional: tls.VerifyClientCertIfGiven,
+		}[t.Clients],
+	}
+	versions := map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}
+	for _, v := range t.Versions {
+		n := versions[v]
+		if f.Least == 0 || n < f.Least {
+			f.Least = n
+		}
+		f.Most = max(f.Most, n)
+	}
+	for _, c := range tls.CipherSuites() {
+		for _, name := range t.Ciphers {
+			if c.Name == name {
+				f.Ciphers = append(f.Ciphers, c.ID)
+			}
+		}
+	}
+	return f
+}
+
+// CheckCertificates returns why the certificates of a configuration cannot be used; nil where they can.
+func CheckCertificates(t conf.TLS) error {
+	_, err := certs.New(CertFiles(t))
+	return err
+}

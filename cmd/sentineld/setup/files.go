@@ -1,0 +1,74 @@
+package setup
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/api/notify"
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// CheckFiles returns why the files cannot be used that a configuration names beside its certificates; nil where they can.
+func CheckFiles(c *conf.Config) error {
+	if _, err := ClusterSecret(c); err != nil {
+		return err
+	}
+	_, _, err := WebhookFiles(c)
+	return err
+}
+
+// ClusterSecret reads the secret by which nodes know each other.
+func ClusterSecret(c *conf.Config) (raftfsm.Secret, error) {
+	secret, err := ReadSecret(c.ClusterSecretFile)
+	if err != nil {
+		return secret, ConfigError(c, "cluster-secret-file", err)
+	}
+	return secret, nil
+}
+
+// ReadSecret reads a secret; "" is the path of none. A file that others may read is refused: whoever knows the secret is a node.
+func ReadSecret(path string) (raftfsm.Secret, error) {
+	if path == "" {
+		return raftfsm.Secret{}, nil
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return raftfsm.Secret{}, err
+	}
+	if info.Mode().Perm()&0o007 != 0 {
+		return raftfsm.Secret{}, fmt.Errorf("%s: the file is accessible to all users (mode %04o); run chmod 600 on it", path, info.Mode().Perm())
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return raftfsm.Secret{}, err
+	}
+	secret := strings.TrimSpace(string(text))
+	if len(secret) < 16 {
+		return raftfsm.Secret{}, fmt.Errorf("%s: the secret must have at least 16 characters", path)
+	}
+	return raftfsm.NewSecret(secret), nil
+}
+
+// WebhookFiles reads the files that the webhooks of a configuration need.
+func WebhookFiles(c *conf.Config) (raftfsm.Secret, []*notify.Template, error) {
+	secret, err := ReadSecret(c.WebhookSecretFile)
+	if err != nil {
+		return secret, nil, ConfigError(c, "webhook-secret-file", err)
+	}
+	templates := make([]*notify.Template, len(c.WebhookTemplates))
+	for i, path := range c.WebhookTemplates {
+		if path == "" {
+			continue
+		}
+		text, err := os.ReadFile(c.Path(path))
+		if err == nil {
+			templates[i], err = notify.ParseTemplate(path, string(text))
+		}
+		if err != nil {
+			return secret, nil, ConfigError(c, "webhook-template", err)
+		}
+	}
+	return secret, templates, nil
+}

@@ -1,0 +1,35 @@
+package setup
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/proxy"
+)
+
+func ProxySettings(c *conf.Config, own *certs.Store) proxy.Settings {
+	s := proxy.Settings{
+		Wait: time.Duration(c.Proxy.Wait) * time.Second, Grace: time.Duration(c.Proxy.Grace) * time.Second, Allow: c.Proxy.Allow,
+	}
+	if c.TLS.Proxy {
+		s.TLS = own.Server()
+	}
+	for _, v := range c.Proxy.Services {
+		s.Services = append(s.Services, proxy.Service(v))
+	}
+	return s
+}
+
+// ProxyDialer dials an instance for a client.
+func ProxyDialer(dial certs.DialFunc, own *certs.Store) func(ctx context.Context, addr string, secure bool) (net.Conn, error) {
+	overTLS := certs.Dialer(dial, own.Client, func() bool { return false })
+	return func(ctx context.Context, addr string, secure bool) (net.Conn, error) {
+		if secure {
+			return overTLS(ctx, "tcp", addr)
+		}
+		return dial(ctx, "tcp", addr)
+	}
+}

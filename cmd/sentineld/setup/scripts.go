@@ -1,0 +1,36 @@
+package setup
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/raftsentinel/raftsentinel/api/notify"
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+)
+
+// CheckExecutable returns why a path is not that of an executable file; nil where it is.
+func CheckExecutable(path string) error {
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return err
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%s is not a regular file", path)
+	case info.Mode().Perm()&0o111 == 0:
+		return fmt.Errorf("%s is not executable (mode %04o); run chmod +x on it", path, info.Mode().Perm())
+	}
+	return nil
+}
+
+// ScriptPermissions are the scripts that a node's configuration allows.
+func ScriptPermissions(c *conf.Config, scriptsDir string) notify.Permissions {
+	named := map[string][]string{}
+	for _, s := range c.Seeds {
+		for _, path := range []string{s.Options.NotificationScript, s.Options.ClientReconfigScript} {
+			if path != "" {
+				named[s.Name] = append(named[s.Name], c.Path(path))
+			}
+		}
+	}
+	return notify.Permissions{Any: c.ScriptsReconfig, Named: named, Dir: scriptsDir}
+}

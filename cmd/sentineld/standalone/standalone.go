@@ -1,0 +1,149 @@
+// Package standalone runs a proxy without a node.
+package standalone
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/api/access"
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/api/web"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/logging"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/ports"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
+	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/version"
+	"github.com/raftsentinel/raftsentinel/proxy"
+	"github.com/raftsentinel/raftsentinel/proxy/source"
+)
+
+// Options are those of a proxy that runs without a node.
+type Options struct {
+	// Config is of [conf.ParseProxy]; Reload reads it anew, at a SIGHUP.
+	Config *conf.Config
+	Reload func() (*conf.Config, []conf.Warning, error)
+	Stderr io.Writer
+	// User and Password log in at the nodes; "" for the default user without one.
+	User, Password string
+}
+
+// alone is a proxy that asks a cluster who the masters are.
+type alone struct {
+	o       Options
+	log     *slog.Logger
+	certs   *certs.Store
+	masters *source.Remote
+	proxy   *proxy.Proxy
+}
+
+// Run runs a proxy without a node until ctx ends. Nothing is kept on disk.
+func Run(ctx context.Context, o Options) error {
+	c := o.Config
+	output, err := logging.Open(o.Stderr, c.LogFile)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = output.Close() }()
+	var level slog.LevelVar
+	level.Set(logging.Level(c.LogLevel))
+	a := &alone{o: o, log: logging.NewLogger(output, c, &level)}
+	if a.certs, err = certs.New(setup.CertFiles(c.TLS)); err != nil {
+		return setup.ConfigError(c, "tls-cert-file", err)
+	}
+	cluster, err := client.Dial(c.Peers, a.dialOptions()...)
+	if err != nil {
+		return errors.Join(setup.ErrConfig, err)
+	}
+	defer func() { _ = cluster.Close() }()
+	a.masters = source.NewRemote(cluster, c, a.log)
+	listenTCP := new(net.ListenConfig).Listen
+	listenProxy := func(ctx context.Context, s proxy.Service) (net.Listener, error) {
+		return ports.ListenProxy(ctx, listenTCP, c, s)
+	}
+	a.proxy, err = proxy.New(proxy.Options{
+		Source: a.masters, Listen: listenProxy, Dial: setup.ProxyDialer(new(net.Dialer).DialContext, a.certs), Limit: aloneClients, Log: a.log,
+	}, setup.ProxySettings(c, a.certs))
+	if err != nil {
+		return err
+	}
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if c.HTTPPort != 0 {
+		l, err := ports.Listen(ctx, listenTCP, c, "http-port", c.HTTPPort)
+		if err != nil {
+			return err
+		}
+		if c.TLS.HTTP {
+			l = ports.HTTPS(l, a.certs)
+		}
+		gate := access.New(a.log)
+		gate.Set(c.Users)
+		s := web.NewAlone(web.AloneOptions{
+			Proxies: a.proxy.Status, Ready: a.masters.Ready, Access: gate, Protected: c.ProtectedMode, Version: version.String(), Log: a.log,
+			Places: access.NewPlaces("http", func() int { return aloneReserve / 2 }, 1, a.log),
+		})
+		serving.Go(func() { cancel(s.Run(ctx, l)) })
+	}
+	a.log.Info("starting standalone proxy", "version", version.String(), "endpoints", cluster.Endpoints())
+	serving.Go(func() { a.masters.Run(ctx) })
+	serving.Go(func() { a.reloads(ctx) })
+	err = a.proxy.Run(ctx)
+	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
+		err = errors.Join(err, cause)
+	}
+	a.log.Info("stopped")
+	return err
+}
+
+func (a *alone) dialOptions() (opts []grpc.DialOption) {
+	if a.o.User != "" || a.o.Password != "" {
+		opts = append(opts, client.WithLogin(a.o.User, a.o.Password))
+	}
+	if a.o.Config.TLS.Cluster == conf.ClusterYes {
+		opts = append(opts, client.WithTLS(a.certs.Client("")))
+	}
+	return opts
+}
+
+// reloads takes over the lines of proxies and renews certificates at each SIGHUP.
+func (a *alone) reloads(ctx context.Context) {
+	hup := make(chan os.Signal, 1)
+	signal.Notify(hup, syscall.SIGHUP)
+	defer signal.Stop(hup)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-hup:
+		}
+		next, _, err := a.o.Reload()
+		if err == nil {
+			err = a.certs.Use(setup.CertFiles(next.TLS))
+		}
+		if err != nil {
+			a.log.Error("configuration reload failed; nothing was changed", "error", err)
+			continue
+		}
+		a.masters.SetConfig(next)
+		a.proxy.Set(setup.ProxySettings(next, a.certs))
+		a.log.Info("configuration reloaded; proxy directives and certificates were applied, other changes require a restart")
+	}
+}
+
+// aloneReserve are the descriptors of a proxy without a node that its clients do not get: it asks a node, and answers for health.
+const aloneReserve = 100
+
+// aloneClients is how many clients such a proxy may have, which take two descriptors each.
+func aloneClients() int { return max(1, (ports.DescriptorLimit()-aloneReserve)/2) }

@@ -1,0 +1,29 @@
+package systemd
+
+import (
+	"errors"
+	"os"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+)
+
+// FromEnvironment is the service manager that started this process; none where the environment names none.
+func FromEnvironment() (Supervisor, error) {
+	if os.Getenv("NOTIFY_SOCKET") == "" {
+		return Supervisor{}, nil
+	}
+	interval, err := daemon.SdWatchdogEnabled(true)
+	if err != nil {
+		return Supervisor{}, err
+	}
+	return Supervisor{Watchdog: interval, Notify: notify}, nil
+}
+
+// notify sends assignments to the service manager.
+func notify(assignments string) error {
+	sent, err := daemon.SdNotify(false, assignments)
+	if err == nil && !sent {
+		err = errors.New("NOTIFY_SOCKET is no longer set")
+	}
+	return err
+}

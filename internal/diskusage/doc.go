@@ -1,0 +1,2 @@
+// Package diskusage reports the size and free space of a file system.
+package diskusage

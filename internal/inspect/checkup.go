@@ -1,0 +1,165 @@
+package inspect
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/diagnosis"
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+const (
+	// checkUpLimit is how long an instance may take to answer all questions of a visit. To hear Sentinels takes as long again.
+	checkUpLimit = 2 * time.Second
+	// mostClients is how many clients an instance may have for a visit to list them: Redis serves nobody while it makes the list.
+	mostClients = 1000
+)
+
+// CheckUp implements [diagnosis.Inspector].
+func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v diagnosis.Visit) doctor.Instance {
+	c := checkUp{visit: v, acts: !m.Resting(), out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Seen.Symptoms}}
+	target := redisconn.TargetOf(m, a)
+	asking, cancel := context.WithTimeout(ctx, checkUpLimit)
+	defer cancel()
+	conn, err := i.dialer.Dial(asking, target, "") // without a name: whether this user may set one is among the questions
+	if err == nil {
+		conn.Spare(v.Refused)
+		err = c.ask(asking, conn)
+		_ = conn.Close() // there is no further question
+		if err != nil && !c.atMaxClients(err) {
+			seen, _ := i.orSentinel(asking, target, err)
+			c.out.Sentinel = seen.Sentinel
+		}
+	}
+	switch {
+	case err == nil, c.out.Sentinel:
+	case c.atMaxClients(err):
+		c.askFull(ctx)
+	default:
+		c.failed(err)
+	}
+	if len(c.sentinels) > 0 && v.Scope == diagnosis.Everything {
+		c.sentinels = api.Introduce(ctx, i, a, m.Options, c.sentinels)
+	}
+	for _, s := range c.sentinels {
+		c.out.Sentinels = append(c.out.Sentinels, doctor.Sentinel{
+			Words: api.SentinelWords([]api.ActiveSentinel{s}), Master: s.Master, Addr: raftfsm.Addr{Host: s.Host, Port: s.Port},
+		})
+	}
+	return c.out
+}
+
+// checkUp is one visit. acts: this cluster acts on the group, so that Sentinels must not.
+type checkUp struct {
+	visit     diagnosis.Visit
+	acts      bool
+	out       doctor.Instance
+	sentinels []api.ActiveSentinel
+}
+
+// failed notes why the instance could not be asked.
+func (c *checkUp) failed(err error) {
+	invalid, bad := errors.AsType[x509.CertificateInvalidError](err)
+	c.out.Expired = bad && invalid.Reason == x509.Expired
+	if rejected, ok := authRejected(err); ok && !c.out.Expired {
+		c.out.Rejected, c.out.TLSFailed = rejected, redisconn.Handshake(err) != ""
+	} else {
+		c.out.Silent = redisconn.Words(err)
+	}
+}
+
+// ask asks what the visit is for.
+func (c *checkUp) ask(ctx context.Context, conn *redisconn.Conn) error {
+	if c.visit.Scope == diagnosis.SentinelsOnly {
+		c.askSentinels(ctx, conn)
+		return nil
+	}
+	out := &c.out
+	out.CertificateEnds = conn.CertificateEnds()
+	info, err := conn.Info(ctx)
+	if reply, refused := errors.AsType[redisconn.ReplyError](err); refused && strings.HasPrefix(reply.Text, "NOPERM") {
+		c.askRights(ctx, conn) // not a rejected login: the list of denied commands shows it
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	out.Role, out.Version, out.Valkey, out.Offset, out.Keys = info.Role, info.Version, info.Valkey, info.Offset, info.Keys
+	out.NoConfigFile, out.Loading, out.AwaitsFailover = info.NoConfigFile, info.Loading, info.AwaitsFailover()
+	out.Clients, out.LimitsWrites, out.GoodReplicas = info.Clients, info.LimitsWrites, info.GoodReplicas
+	out.Copying = info.SyncInProgress || info.Loading || slices.ContainsFunc(info.Replicas, func(r detector.ReplicaLine) bool { return r.State != "online" })
+	if info.Role == raftfsm.RoleReplica {
+		out.Priority, out.LinkDown = info.Priority, !info.MasterLinkUp
+	}
+	settings, unknown, err := conn.Settings(ctx)
+	out.Settings, out.SettingsUnknown = settings, words(unknown)
+	if err != nil || c.visit.Scope == diagnosis.SettingsOnly {
+		return err
+	}
+	if out.Requirepass, out.Masterauth, out.Masteruser, err = conn.Logins(ctx); err != nil {
+		return err
+	}
+	if out.Figures, err = conn.Figures(ctx, doctor.Figures...); err != nil {
+		return err
+	}
+	if c.visit.Scope == diagnosis.Comparison {
+		out.Setup, err = conn.Setup(ctx, doctor.Compared()...)
+		return err
+	}
+	c.askClients(ctx, conn)
+	c.askSentinels(ctx, conn)
+	c.askSlow(ctx, conn)
+	c.askRights(ctx, conn) // the last: it leaves the connection useless
+	return nil
+}
+
+func (c *checkUp) askRights(ctx context.Context, conn *redisconn.Conn) {
+	r, err := conn.Rights(ctx)
+	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing, r.Switchover, r.Options, words(err)
+	c.out.OutOfMemory = r.OutOfMemory
+}
+
+// askSentinels looks whether anybody listens where Sentinels do, and only then who.
+func (c *checkUp) askSentinels(ctx context.Context, conn *redisconn.Conn) {
+	if !c.acts || c.out.Paused() { // the question may need PUBLISH, which waits for a pause to end
+		return
+	}
+	if listening, _ := conn.Subscribers(ctx, helloChannel); listening > 0 {
+		c.sentinels, _ = activeSentinels(&redisconn.Survey{Listening: listening, Clients: fewClients(ctx, conn, isSentinel)})
+	}
+}
+
+// askSlow reads the slow commands. A finding does without them if SLOWLOG is denied.
+func (c *checkUp) askSlow(ctx context.Context, conn *redisconn.Conn) {
+	if !c.visit.Slowlog {
+		return
+	}
+	slow, _ := conn.Slowlog(ctx)
+	for _, s := range slow {
+		if s.Key != "" {
+			s.Key = strconv.Quote(s.Key)
+		}
+		if time.Since(s.At) < doctor.RepeatWithin {
+			c.out.Slow = append(c.out.Slow, doctor.Call{Command: s.Command, Key: s.Key, Client: s.Client, Took: s.Took})
+		}
+	}
+}
+
+// fewClients lists the wanted clients of an instance that has few, and lets the user list them.
+func fewClients(ctx context.Context, conn *redisconn.Conn, keep func(redisconn.Client) bool) []redisconn.Client {
+	figures, _ := conn.Figures(ctx, "connected_clients")
+	if n, known := figures["connected_clients"]; !known || n > mostClients {
+		return nil
+	}
+	list, _ := conn.Clients(ctx, keep)
+	return list
+}

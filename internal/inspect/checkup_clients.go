@@ -1,0 +1,146 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/api/diagnosis"
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// askClients runs CLIENT LIST if a finding may have to name clients. Redis serves nobody while it
+// makes the list, so an instance with many clients is listed only if its clients already suffer.
+func (c *checkUp) askClients(ctx context.Context, conn *redisconn.Conn) {
+	out, symptoms := &c.out, c.visit.Seen.Symptoms
+	master, few := out.Role == raftfsm.RoleMaster, out.Clients.Connected <= mostClients
+	var (
+		paused = master && (out.Clients.Paused ||
+			out.Clients.Waiting() > 0 && (few || symptoms.Of(detector.ClientsWaiting).Confirmed()))
+		written = !master && few && (out.Settings["replica-read-only"] == "no" || symptoms.Of(detector.ReadOnly).Confirmed())
+		crowded = symptoms.Of(detector.RejectedConnections).Confirmed()
+	)
+	if !paused && !written && !crowded {
+		return
+	}
+	list, err := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })
+	if _, denied := errors.AsType[redisconn.ReplyError](err); denied && paused && !out.Paused() &&
+		symptoms.Of(detector.ClientsWaiting).Confirmed() {
+		c.testPause(ctx, conn)
+	}
+	if crowded {
+		out.Holders = holders(list)
+	}
+	for _, client := range list {
+		out.Drill = out.Drill || client.Name == doctor.DrillClientName
+		call := doctor.Call{Command: strings.ToUpper(client.Command), Client: label(client)}
+		switch {
+		case !mayWrite(client):
+		case paused && client.Blocked:
+			call.Took = client.Idle
+			out.Blocked = append(out.Blocked, call)
+		case written:
+			out.Writers = append(out.Writers, call)
+		}
+	}
+}
+
+// pauseTestLimit is how long a PUBLISH must wait to show that writes are paused.
+const pauseTestLimit = 500 * time.Millisecond
+
+// testPause finds a write pause without CLIENT LIST. A pause also blocks PUBLISH, which changes no
+// data and which the ACL user of a Redis Sentinel may run. If it blocks, the connection is spent.
+func (c *checkUp) testPause(ctx context.Context, conn *redisconn.Conn) {
+	test, cancel := context.WithTimeout(ctx, pauseTestLimit)
+	defer cancel()
+	if _, err := conn.Do(test, "PUBLISH", helloChannel, "sentineld"); errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
+		c.out.Blocked = []doctor.Call{{Command: "PUBLISH", Client: "sentineld's own test"}}
+	}
+}
+
+// atMaxClients reports whether a visit failed with err because the instance has no free connection
+// slot. With TLS, Redis closes the connection without an error reply, so the probe must tell.
+func (c *checkUp) atMaxClients(err error) bool {
+	o := c.visit.Seen
+	if redisconn.AtMaxClients(err) {
+		return true
+	}
+	if redisconn.CauseOf(err) != raftfsm.CauseReset || !o.Connected || o.Down || o.Info == nil {
+		return false
+	}
+	clients := o.Info.Clients
+	return o.Symptoms.Of(detector.RejectedConnections).Open() ||
+		clients.Max > 0 && clients.Connected+int64(len(o.Info.Replicas)) >= clients.Max
+}
+
+// mostHolders limits the clients that are listed over a probe's connection, so that the reply stays
+// far below the limits on its size and its time.
+const mostHolders = 20_000
+
+// askFull reads what it can of an instance at maxclients, over the probe's connection.
+func (c *checkUp) askFull(ctx context.Context) {
+	c.out.AtMaxClients = true
+	if info := c.visit.Seen.Info; info != nil {
+		c.out.Clients = info.Clients
+	}
+	if c.visit.Borrow == nil || c.visit.Scope != diagnosis.Everything || c.out.Clients.Connected > mostHolders {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkUpLimit)
+	defer cancel()
+	conn, giveBack, err := c.visit.Borrow(ctx, c.out.Addr)
+	if err != nil {
+		return
+	}
+	defer giveBack()
+	conn.Spare(c.visit.Refused)
+	defer conn.Spare(nil)
+	// If the exchange were cancelled, the probe would lose its connection and could not get another.
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), checkUpLimit)
+	defer cancel()
+	list, _ := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })
+	c.out.Holders = holders(list)
+}
+
+// holders counts the connections of each application host, and returns the largest counts first.
+// A host's clients are named only if they all use the same name.
+func holders(list []redisconn.Client) []doctor.Holder {
+	byHost := map[string]doctor.Holder{}
+	for _, client := range list {
+		if isOurs(client) {
+			continue
+		}
+		h, known := byHost[client.Host]
+		if !known {
+			h.Client = label(client)
+		} else if h.Client != label(client) {
+			h.Client = client.Host
+		}
+		h.Connections++
+		byHost[client.Host] = h
+	}
+	return slices.SortedFunc(maps.Values(byHost), func(a, b doctor.Holder) int {
+		return cmp.Or(cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Client, b.Client))
+	})
+}
+
+// label identifies a client by its host and, if it has one, its name.
+func label(c redisconn.Client) string { return strings.TrimSpace(c.Host + " " + c.Name) }
+
+// isOurs reports whether a connection belongs to sentineld, sentinelctl or Redis Sentinel.
+func isOurs(c redisconn.Client) bool { return strings.HasPrefix(c.Name, "sentinel") }
+
+// mayWrite reports whether a client is an application whose last command was a write, a transaction
+// or a script. None of these commands blocks unless writes are paused.
+func mayWrite(c redisconn.Client) bool {
+	return !c.Replicates && !isOurs(c) &&
+		(redisconn.IsWrite(c.Command) || slices.Contains([]string{"exec", "eval", "evalsha", "fcall"}, c.Command))
+}

@@ -1,0 +1,2 @@
+// Package inspect examines Redis instances over short-lived connections.
+package inspect

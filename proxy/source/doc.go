@@ -1,0 +1,2 @@
+// Package source tells a proxy which instances to route to.
+package source

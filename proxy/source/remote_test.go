@@ -1,0 +1,30 @@
+package source
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/proxy"
+)
+
+// TestFollowedSaysLittle: reasons that take turns do not fill the log.
+func TestFollowedSaysLittle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		f := &Remote{log: slog.New(slog.NewTextHandler(&log, nil)), groups: map[string]proxy.Group{}}
+		for i := range 120 {
+			f.say(nil)
+			f.say(errors.New("no replica is known"))
+			f.say(fmt.Errorf("broken at port %d", i))
+			time.Sleep(time.Second)
+		}
+		if n := strings.Count(log.String(), "\n"); n != 2 {
+			t.Errorf("got %d lines in two minutes, want 2", n)
+		}
+	})
+}
