@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/raftsentinel/raftsentinel/api"
@@ -137,16 +138,15 @@ func (s *Service) unresolved(ctx context.Context, peers []string, masters []*raf
 
 // atMost calls do for every item, with at most limit calls at a time, and waits for all of them.
 func atMost[T any](limit int, items []T, do func(T)) {
-	running := make(chan struct{}, limit)
-	var wg sync.WaitGroup
+	var g errgroup.Group
+	g.SetLimit(limit)
 	for _, item := range items {
-		running <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-running }()
+		g.Go(func() error {
 			do(item)
+			return nil
 		})
 	}
-	wg.Wait()
+	_ = g.Wait() // do returns no error
 }
 
 // unreached lists the instances that do not answer this node's probes, or reject them.
