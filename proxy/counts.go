@@ -8,7 +8,7 @@ import (
 
 // counters are of one service.
 type counters struct {
-	open, held                            atomic.Int64
+	open, waiting                         atomic.Int64
 	accepted, refused, unserved, switched atomic.Int64
 	sent, received                        atomic.Int64
 }
@@ -37,12 +37,12 @@ func (p *Proxy) Status() []Status {
 	for _, s := range p.services {
 		c := &s.count
 		st := Status{
-			Service: s.Service, Leads: s.registry.leads(), Open: c.open.Load(), Held: c.held.Load(), Accepted: c.accepted.Load(), Refused: c.refused.Load(),
+			Service: s.Service, Leads: s.registry.hasTarget(), Open: c.open.Load(), Held: c.waiting.Load(), Accepted: c.accepted.Load(), Refused: c.refused.Load(),
 			Unserved: c.unserved.Load(), Switched: c.switched.Load(), Sent: c.sent.Load(), Received: c.received.Load(),
 		}
 		s.mu.Lock()
-		if s.fault != nil {
-			st.Fault = s.fault.Error()
+		if s.listenErr != nil {
+			st.Fault = s.listenErr.Error()
 		}
 		s.mu.Unlock()
 		out = append(out, st)

@@ -2,8 +2,8 @@ package proxy
 
 import "golang.org/x/sys/unix"
 
-// isClosed reports whether the peer of a socket has ended what it sends, whatever is still to be read.
-func isClosed(fd uintptr) bool {
+// peerClosed reports whether the peer of a socket has ended what it sends, whatever is still to be read.
+func peerClosed(fd uintptr) bool {
 	p := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}} //nolint:gosec // descriptors are small
 	n, err := unix.Poll(p, 0)
 	return err == nil && n > 0 && p[0].Revents != 0

@@ -12,35 +12,35 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/socket"
 )
 
-// farewell is how long a client may take to close its side once the server has closed. Until then what it has not read yet can reach it.
-const farewell = time.Second
+// lingerTimeout is how long a client may take to close its side once the server has closed. Until then what it has not read yet can reach it.
+const lingerTimeout = time.Second
 
 type buffer [16 << 10]byte
 
 // buffers are for connections on which something has just arrived: thousands are connected and silent.
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
-// pass copies in both directions until both sides have closed, or one breaks. A side that has only ended what it sends still gets answers.
-func pass(client, server net.Conn, sent, received *atomic.Int64) {
+// relay copies in both directions until both sides have closed, or one breaks. A side that has only ended what it sends still gets answers.
+func relay(client, server net.Conn, sent, received *atomic.Int64) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		if forward(client, server, received) != nil {
-			breakOff(client, server)
+			closeBoth(client, server)
 			return
 		}
 		// A server of Redis never ends one direction alone.
-		_ = client.SetReadDeadline(time.Now().Add(farewell))
+		_ = client.SetReadDeadline(time.Now().Add(lingerTimeout))
 	}()
 	if forward(server, client, sent) != nil {
-		breakOff(client, server)
+		closeBoth(client, server)
 	}
 	<-done
 }
 
-func breakOff(client, server net.Conn) {
-	_ = raw(client).Close()
-	_ = raw(server).Close()
+func closeBoth(client, server net.Conn) {
+	_ = underlyingConn(client).Close()
+	_ = underlyingConn(server).Close()
 }
 
 // forward copies until from has ended, and then ends that direction of to.
@@ -91,23 +91,23 @@ func writerTo(to net.Conn) func([]byte) (int, error) {
 
 // reader reads a connection into a buffer that it has only while it needs it.
 type reader struct {
-	data []byte // what was read last
-	from net.Conn
-	raw  syscall.RawConn
-	try  func(fd uintptr) bool
-	buf  *buffer
-	err  error
-	own  []byte // where TLS is spoken, which does not tell when something is there
+	data        []byte // what was read last
+	from        net.Conn
+	raw         syscall.RawConn
+	receiveFunc func(fd uintptr) bool
+	buf         *buffer
+	err         error
+	ownBuf      []byte // where TLS is spoken, which does not tell when something is there
 }
 
 func newReader(from net.Conn) (*reader, error) {
 	r := &reader{from: from}
 	tcp, ok := from.(*net.TCPConn)
 	if !ok {
-		r.own = make([]byte, 4<<10)
+		r.ownBuf = make([]byte, 4<<10)
 		return r, nil
 	}
-	r.try = r.receive
+	r.receiveFunc = r.receive
 	var err error
 	r.raw, err = tcp.SyscallConn()
 	return r, err
@@ -115,15 +115,15 @@ func newReader(from net.Conn) (*reader, error) {
 
 // read waits for data, at least one byte.
 func (r *reader) read() error {
-	if r.own != nil {
-		n, err := r.from.Read(r.own)
-		r.data = r.own[:n]
+	if r.ownBuf != nil {
+		n, err := r.from.Read(r.ownBuf)
+		r.data = r.ownBuf[:n]
 		if n > 0 {
 			return nil // the next call meets the error again
 		}
 		return err
 	}
-	if err := r.raw.Read(r.try); err != nil {
+	if err := r.raw.Read(r.receiveFunc); err != nil {
 		return err
 	}
 	return r.err

@@ -24,7 +24,7 @@ type Options struct {
 
 // Proxy serves any number of ports.
 type Proxy struct {
-	o        Options
+	options  Options
 	settings atomic.Pointer[Settings]
 	changed  chan struct{} // holds one sign that settings are new
 	open     atomic.Int64  // clients, of all services
@@ -44,7 +44,7 @@ func New(o Options, s Settings) (*Proxy, error) {
 		}
 	}
 	o.Log = o.Log.With("component", "proxy")
-	p := &Proxy{o: o, changed: make(chan struct{}, 1), services: map[Service]*service{}}
+	p := &Proxy{options: o, changed: make(chan struct{}, 1), services: map[Service]*service{}}
 	p.Set(s)
 	return p, nil
 }
@@ -75,7 +75,7 @@ func (p *Proxy) Reopen(which Service) {
 		_ = s.listener.Close()
 	}
 	s.mu.Unlock()
-	s.registry.cutAll()
+	s.registry.closeAll()
 }
 
 // Run serves until ctx ends and the last connection has ended, within its grace.
@@ -83,18 +83,18 @@ func (p *Proxy) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	for {
-		p.adopt(ctx, &running, p.settings.Load().Services)
+		p.reconcile(ctx, &running, p.settings.Load().Services)
 		select {
 		case <-ctx.Done():
-			p.adopt(ctx, &running, nil)
+			p.reconcile(ctx, &running, nil)
 			return nil
 		case <-p.changed:
 		}
 	}
 }
 
-// adopt ends the services that are not wanted any more and begins those that are new.
-func (p *Proxy) adopt(ctx context.Context, running *sync.WaitGroup, wanted []Service) {
+// reconcile ends the services that are not wanted any more and begins those that are new.
+func (p *Proxy) reconcile(ctx context.Context, running *sync.WaitGroup, wanted []Service) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for spec, s := range p.services {

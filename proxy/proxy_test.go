@@ -111,7 +111,7 @@ func TestRestart(t *testing.T) {
 		defer later.Stop()
 		began := time.Now()
 		s.wants(s.client().ask(), one)
-		if took := time.Since(began); took > time.Second+lastRetry {
+		if took := time.Since(began); took > time.Second+maxRetryDelay {
 			t.Errorf("it took %v; want at most a try more than a second", took)
 		}
 	})
@@ -348,7 +348,7 @@ func TestPortTaken(t *testing.T) {
 			t.Errorf("got %+v; want a fault at the second port", got)
 		}
 		_ = taken.Close()
-		time.Sleep(listenAgain)
+		time.Sleep(listenRetryDelay)
 		synctest.Wait()
 		if got := s.Status(); got[1].Fault != "" {
 			t.Errorf("got %+v; want both ports open", got)

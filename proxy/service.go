@@ -12,48 +12,48 @@ import (
 )
 
 const (
-	// listenAgain is the pause before a port is tried again that could not be opened.
-	listenAgain = 2 * time.Second
-	// acceptAgain is the pause after a client could not be accepted, for want of descriptors say.
-	acceptAgain = 10 * time.Millisecond
-	// dialLimit bounds one try to reach an instance; firstRetry and lastRetry are between two tries of one client at the same instance.
-	dialLimit  = 2 * time.Second
-	firstRetry = 50 * time.Millisecond
-	lastRetry  = time.Second
-	// handshakeLimit bounds a client's TLS handshake.
-	handshakeLimit = 3 * time.Second
-	// sayAgain is how often the log says that clients are refused.
-	sayAgain = time.Minute
+	// listenRetryDelay is the pause before a port is tried again that could not be opened.
+	listenRetryDelay = 2 * time.Second
+	// acceptRetryDelay is the pause after a client could not be accepted, for want of descriptors say.
+	acceptRetryDelay = 10 * time.Millisecond
+	// dialTimeout bounds one try to reach an instance; firstRetry and lastRetry are between two tries of one client at the same instance.
+	dialTimeout     = 2 * time.Second
+	firstRetryDelay = 50 * time.Millisecond
+	maxRetryDelay   = time.Second
+	// handshakeTimeout bounds a client's TLS handshake.
+	handshakeTimeout = 3 * time.Second
+	// warnInterval is how often the log says that clients are refused.
+	warnInterval = time.Minute
 )
 
 var errNotOpen = errors.New("the port is not open yet")
 
-// full is what Redis says for the same reason.
-const full = "-ERR max number of clients reached\r\n"
+// maxClientsReply is what Redis says for the same reason.
+const maxClientsReply = "-ERR max number of clients reached\r\n"
 
 // service is one port that is served.
 type service struct {
 	Service
-	p        *Proxy
+	proxy    *Proxy
 	log      *slog.Logger
 	registry *registry
 	count    counters
 	clients  sync.WaitGroup
 	// serving ends when no new client is to be served.
-	serving context.Context
-	end     context.CancelFunc
-	said    atomic.Int64 // when the log said last that a client was refused, in Unix milliseconds
+	serving      context.Context
+	stopServing  context.CancelFunc
+	lastWarnedMs atomic.Int64 // when the log said last that a client was refused, in Unix milliseconds
 
-	mu       sync.Mutex
-	listener net.Listener
-	fault    error
+	mu        sync.Mutex
+	listener  net.Listener
+	listenErr error
 }
 
 func newService(p *Proxy, spec Service) *service {
-	s := &service{Service: spec, p: p, log: p.o.Log.With("master", spec.Name, "port", spec.At(), "to", spec.To)}
-	s.registry = newRegistry(spec.To, func() Group { return p.o.Source.Group(spec.Name) })
-	s.serving, s.end = context.WithCancel(context.Background())
-	s.fault = errNotOpen
+	s := &service{Service: spec, proxy: p, log: p.options.Log.With("master", spec.Name, "port", spec.At(), "to", spec.To)}
+	s.registry = newRegistry(spec.To, func() Group { return p.options.Source.Group(spec.Name) })
+	s.serving, s.stopServing = context.WithCancel(context.Background())
+	s.listenErr = errNotOpen
 	return s
 }
 
@@ -61,7 +61,7 @@ func newService(p *Proxy, spec Service) *service {
 func (s *service) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.end()
+	s.stopServing()
 	if s.listener != nil {
 		_ = s.listener.Close()
 	}
@@ -71,26 +71,26 @@ func (s *service) stop() {
 func (s *service) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	var following sync.WaitGroup
-	following.Go(func() { s.follow(ctx) })
+	following.Go(func() { s.watchSource(ctx) })
 	for s.serving.Err() == nil {
 		if l := s.listen(); l != nil {
 			s.accept(l)
 		}
 	}
-	grace := time.AfterFunc(s.p.settings.Load().Grace, s.registry.cutAll)
+	grace := time.AfterFunc(s.proxy.settings.Load().Grace, s.registry.closeAll)
 	s.clients.Wait()
 	grace.Stop()
 	cancel()
 	following.Wait()
 }
 
-// follow cuts connections as soon as their instance is not what it was.
-func (s *service) follow(ctx context.Context) {
+// watchSource cuts connections as soon as their instance is not what it was.
+func (s *service) watchSource(ctx context.Context) {
 	for {
-		changed := s.p.o.Source.Changed()
-		if n := s.registry.review(); n > 0 {
+		changed := s.proxy.options.Source.Changed()
+		if n := s.registry.closeObsolete(); n > 0 {
 			s.count.switched.Add(int64(n))
-			s.log.Info("closed connections to an instance that is no longer a valid target", "connections", n, "master", s.p.o.Source.Group(s.Name).Master.Addr)
+			s.log.Info("closed connections to an instance that is no longer a valid target", "connections", n, "master", s.proxy.options.Source.Group(s.Name).Master.Addr)
 		}
 		select {
 		case <-ctx.Done():
@@ -102,10 +102,10 @@ func (s *service) follow(ctx context.Context) {
 
 // listen opens the port; nil after a pause where that fails. What else the process does must not depend on it.
 func (s *service) listen() net.Listener {
-	l, err := s.p.o.Listen(s.serving, s.Service)
+	l, err := s.proxy.options.Listen(s.serving, s.Service)
 	s.mu.Lock()
-	before := s.fault
-	s.fault = err
+	before := s.listenErr
+	s.listenErr = err
 	if err == nil && s.serving.Err() != nil {
 		_ = l.Close()
 		l = nil
@@ -116,12 +116,12 @@ func (s *service) listen() net.Listener {
 	case s.serving.Err() != nil:
 		return nil
 	case err == nil:
-		s.log.Info("proxy is listening", "clients_at_most", s.p.o.Limit())
+		s.log.Info("proxy is listening", "clients_at_most", s.proxy.options.Limit())
 		return l
 	case before == nil || before.Error() != err.Error():
 		s.log.Error("proxy failed to listen; retrying", "error", err)
 	}
-	wait(s.serving, listenAgain, nil)
+	wait(s.serving, listenRetryDelay, nil)
 	return nil
 }
 
@@ -147,49 +147,49 @@ func (s *service) accept(l net.Listener) {
 		case errors.Is(err, net.ErrClosed):
 			return // it is opened again
 		default:
-			s.refused("failed to accept a client connection", err)
-			wait(s.serving, acceptAgain, nil)
+			s.refuse("failed to accept a client connection", err)
+			wait(s.serving, acceptRetryDelay, nil)
 		}
 	}
 }
 
-// refused counts a client that is turned away.
-func (s *service) refused(why string, err error) {
+// refuse counts a client that is turned away.
+func (s *service) refuse(why string, err error) {
 	s.count.refused.Add(1)
-	s.tell(why, err)
+	s.warnNotServing(why, err)
 }
 
-// tell says from time to time why clients are not served.
-func (s *service) tell(why string, err error) {
+// warnNotServing says from time to time why clients are not served.
+func (s *service) warnNotServing(why string, err error) {
 	now := time.Now().UnixMilli()
-	if last := s.said.Load(); now-last >= sayAgain.Milliseconds() && s.said.CompareAndSwap(last, now) {
+	if last := s.lastWarnedMs.Load(); now-last >= warnInterval.Milliseconds() && s.lastWarnedMs.CompareAndSwap(last, now) {
 		s.log.Warn("proxy is not serving some clients", "reason", why, "error", err, "refused", s.count.refused.Load(), "unserved", s.count.unserved.Load())
 	}
 }
 
 // serve is the life of one client.
 func (s *service) serve(client net.Conn) {
-	defer func() { _ = raw(client).Close() }()
-	settings := s.p.settings.Load()
+	defer func() { _ = underlyingConn(client).Close() }()
+	settings := s.proxy.settings.Load()
 	s.count.accepted.Add(1)
 	if !settings.allows(client.RemoteAddr()) {
-		s.refused("the client's address is not in proxy-allow", nil)
+		s.refuse("the client's address is not in proxy-allow", nil)
 		return
 	}
-	defer s.p.open.Add(-1)
-	if s.p.open.Add(1) > int64(s.p.o.Limit()) {
-		s.refused("too many clients are connected", nil)
+	defer s.proxy.open.Add(-1)
+	if s.proxy.open.Add(1) > int64(s.proxy.options.Limit()) {
+		s.refuse("too many clients are connected", nil)
 		if settings.TLS == nil {
-			_, _ = client.Write([]byte(full))
+			_, _ = client.Write([]byte(maxClientsReply))
 		}
 		return
 	}
 	s.count.open.Add(1)
 	defer s.count.open.Add(-1)
 	if settings.TLS != nil {
-		secure, err := s.secure(client, settings.TLS)
+		secure, err := s.handshake(client, settings.TLS)
 		if err != nil {
-			s.refused("TLS handshake failed", err)
+			s.refuse("TLS handshake failed", err)
 			return
 		}
 		client = secure
@@ -201,13 +201,13 @@ func (s *service) serve(client net.Conn) {
 	if l == nil {
 		return
 	}
-	defer s.registry.drop(l)
-	pass(l.client, l.server, &s.count.sent, &s.count.received)
-	_ = raw(l.server).Close()
+	defer s.registry.release(l)
+	relay(l.client, l.server, &s.count.sent, &s.count.received)
+	_ = underlyingConn(l.server).Close()
 }
 
-func (s *service) secure(client net.Conn, config *tls.Config) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(s.serving, handshakeLimit)
+func (s *service) handshake(client net.Conn, config *tls.Config) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(s.serving, handshakeTimeout)
 	defer cancel()
 	over := tls.Server(client, config)
 	return over, over.HandshakeContext(ctx)
@@ -215,29 +215,29 @@ func (s *service) secure(client net.Conn, config *tls.Config) (net.Conn, error) 
 
 // connect hands a client to an instance; nil where none came in time.
 func (s *service) connect(client net.Conn, settings *Settings) *link {
-	s.count.held.Add(1)
-	defer s.count.held.Add(-1)
+	s.count.waiting.Add(1)
+	defer s.count.waiting.Add(-1)
 	ctx, cancel := context.WithTimeout(s.serving, settings.Wait)
 	defer cancel()
 	began := time.Now()
 	var failed map[string]time.Time
 	why := errors.New("no instance is available")
-	for retry := firstRetry; ctx.Err() == nil; {
-		l, dialling, news := s.registry.open(ctx, failed)
+	for retry := firstRetryDelay; ctx.Err() == nil; {
+		l, dialling, news := s.registry.reserve(ctx, failed)
 		if l == nil {
-			stop := watchClient(client, cancel)
-			wait(ctx, nextTry(failed, settings.Wait), news)
+			stop := watchDisconnect(client, cancel)
+			wait(ctx, nextRetryDelay(failed, settings.Wait), news)
 			stop()
 			continue
 		}
-		server, err := s.dial(dialling, l.at, settings.TLS != nil)
-		late := time.Since(began) >= patience && hasLeft(client)
-		if err == nil && !late && s.registry.hand(l, client, server) {
+		server, err := s.dial(dialling, l.target, settings.TLS != nil)
+		late := time.Since(began) >= halfCloseWindow && hasDisconnected(client)
+		if err == nil && !late && s.registry.attach(l, client, server) {
 			return l
 		}
-		s.registry.drop(l)
+		s.registry.release(l)
 		if err == nil {
-			_ = raw(server).Close()
+			_ = underlyingConn(server).Close()
 		}
 		switch {
 		case late:
@@ -246,21 +246,21 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 			if failed == nil {
 				failed = map[string]time.Time{}
 			}
-			failed[l.at.Addr], why = time.Now().Add(retry), err
-			retry = min(2*retry, lastRetry)
+			failed[l.target.Addr], why = time.Now().Add(retry), err
+			retry = min(2*retry, maxRetryDelay)
 		}
 	}
 	if s.serving.Err() == nil {
 		s.count.unserved.Add(1)
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			s.tell("no instance could be reached within proxy-wait", why)
+			s.warnNotServing("no instance could be reached within proxy-wait", why)
 		}
 	}
 	return nil
 }
 
-// nextTry is how long to wait until an address that has failed may be tried again, and longest where there is none.
-func nextTry(failed map[string]time.Time, longest time.Duration) time.Duration {
+// nextRetryDelay is how long to wait until an address that has failed may be tried again, and longest where there is none.
+func nextRetryDelay(failed map[string]time.Time, longest time.Duration) time.Duration {
 	for _, at := range failed {
 		if d := time.Until(at); d > 0 {
 			longest = min(longest, d)
@@ -269,8 +269,8 @@ func nextTry(failed map[string]time.Time, longest time.Duration) time.Duration {
 	return longest
 }
 
-func (s *service) dial(ctx context.Context, at place, secure bool) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialLimit)
+func (s *service) dial(ctx context.Context, at target, secure bool) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	return s.p.o.Dial(ctx, at.Addr, secure && at.TLS)
+	return s.proxy.options.Dial(ctx, at.Addr, secure && at.TLS)
 }

@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// bundleLimit bounds how long another node may take to send its files.
-	bundleLimit = 30 * time.Second
-	// bundlePart is how much of a file one message has at most, in bytes.
-	bundlePart = 256 << 10
+	// bundleTimeout bounds how long another node may take to send its files.
+	bundleTimeout = 30 * time.Second
+	// bundleChunkSize is how much of a file one message has at most, in bytes.
+	bundleChunkSize = 256 << 10
 )
 
 var (
-	errBundleSilent = fmt.Errorf("no response within %v", examineLimit)
-	errBundleLate   = fmt.Errorf("the transfer did not finish within %v", bundleLimit)
+	errBundleNoResponse = fmt.Errorf("no response within %v", examineTimeout)
+	errBundleTimeout    = fmt.Errorf("the transfer did not finish within %v", bundleTimeout)
 )
 
 // bundleStream carries the files of a bug report to the caller.
@@ -34,7 +34,7 @@ type bundleStream = grpc.ServerStreamingServer[sentinelv1.CollectBundleResponse]
 // CollectBundle sends the files of a bug report: this node's own, then those of each other node. A file or a node that fails is
 // reported in the stream, which goes on.
 func (s *Service) CollectBundle(req *sentinelv1.CollectBundleRequest, stream bundleStream) error {
-	if err := s.ownBundle(stream); err != nil || req.GetOwnOnly() {
+	if err := s.sendOwnBundle(stream); err != nil || req.GetOwnOnly() {
 		return err
 	}
 	st, self := s.node.State(), s.node.Status().RaftID
@@ -56,17 +56,17 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	}
 	conn, err := s.node.NodeConn(to.Context(), id)
 	if err != nil {
-		return missing(api.Silence(err, examineLimit))
+		return missing(api.Silence(err, examineTimeout))
 	}
-	ctx, cancel := context.WithTimeoutCause(to.Context(), bundleLimit, errBundleLate)
+	ctx, cancel := context.WithTimeoutCause(to.Context(), bundleTimeout, errBundleTimeout)
 	defer cancel()
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
-	first := time.AfterFunc(examineLimit, func() { giveUp(errBundleSilent) })
+	first := time.AfterFunc(examineTimeout, func() { giveUp(errBundleNoResponse) })
 	defer first.Stop()
 	from, err := sentinelv1.NewDiagnoseServiceClient(conn).CollectBundle(ctx, &sentinelv1.CollectBundleRequest{OwnOnly: true})
 	if err != nil {
-		return missing(api.Silence(err, examineLimit))
+		return missing(api.Silence(err, examineTimeout))
 	}
 	for {
 		part, err := from.Recv()
@@ -79,7 +79,7 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 		case ctx.Err() != nil:
 			return missing(context.Cause(ctx).Error())
 		case err != nil:
-			return missing(api.Silence(err, examineLimit))
+			return missing(api.Silence(err, examineTimeout))
 		}
 		if err := to.Send(part); err != nil {
 			return err
@@ -87,10 +87,10 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	}
 }
 
-// ownBundle sends this node's files: those of the API, its examination, then those of the process.
-func (s *Service) ownBundle(to bundleStream) error {
+// sendOwnBundle sends this node's files: those of the API, its examination, then those of the process.
+func (s *Service) sendOwnBundle(to bundleStream) error {
 	files := append(s.api.BundleFiles(), api.BundleFile{Name: "examination.json", Write: func(w io.Writer) error {
-		_, err := w.Write(append(sentinelv1.JSON(s.examine(to.Context(), nil)), '\n'))
+		_, err := w.Write(append(sentinelv1.JSON(s.examineSelf(to.Context(), nil)), '\n'))
 		return err
 	}})
 	if s.process != nil {
@@ -103,7 +103,7 @@ func (s *Service) ownBundle(to bundleStream) error {
 		if err := f.Write(&text); err != nil {
 			last.Error = api.Shorten(err.Error())
 		}
-		for part := range slices.Chunk(text.Bytes(), bundlePart) {
+		for part := range slices.Chunk(text.Bytes(), bundleChunkSize) {
 			if err := to.Send(&sentinelv1.CollectBundleResponse{NodeId: id, Name: f.Name, Data: part}); err != nil {
 				return err
 			}

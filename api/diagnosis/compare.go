@@ -13,7 +13,7 @@ import (
 
 // CompareInstances visits the instances of a master, and says how they differ.
 func (s *Service) CompareInstances(ctx context.Context, req *sentinelv1.CompareInstancesRequest) (*sentinelv1.CompareInstancesResponse, error) {
-	confirm, confirmed := context.WithTimeout(ctx, stateLimit)
+	confirm, confirmed := context.WithTimeout(ctx, stateTimeout)
 	st, age, local := s.api.Freshest(confirm, req.GetConsistency())
 	confirmed()
 	masters, err := api.MastersNamed(st, []string{req.GetName()})
@@ -21,7 +21,7 @@ func (s *Service) CompareInstances(ctx context.Context, req *sentinelv1.CompareI
 		return nil, err
 	}
 	m := masters[0]
-	g := visit(ctx, m, func(a raftfsm.Addr) doctor.Instance { return s.inspector.CheckUp(ctx, m, a, Visit{Scope: Comparison}) })
+	g := checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance { return s.inspector.CheckUp(ctx, m, a, Visit{Scope: Comparison}) })
 	c := doctor.Compare(g, cmp.Or(req.GetRedisCli(), "redis-cli"))
 	out := &sentinelv1.CompareInstancesResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Local: local, Master: m.Address.String()}
 	valid := func(text string) string { return strings.ToValidUTF8(text, "?") } // an instance may answer any bytes

@@ -20,24 +20,24 @@ import (
 )
 
 const (
-	// diagnoseLimit bounds a diagnosis that brings no deadline; stateLimit is how long it waits for a leader to confirm the state.
-	diagnoseLimit = 5 * time.Second
-	stateLimit    = time.Second
-	// examineLimit is how long another node may take to examine itself, which takes it little more than reachLimit.
-	examineLimit = 3 * time.Second
-	// findingsAtOnce bounds the findings of one message: less than a tenth of what gRPC clients accept.
-	findingsAtOnce = 500
+	// diagnoseTimeout bounds a diagnosis that brings no deadline; stateLimit is how long it waits for a leader to confirm the state.
+	diagnoseTimeout = 5 * time.Second
+	stateTimeout    = time.Second
+	// examineTimeout is how long another node may take to examine itself, which takes it little more than reachLimit.
+	examineTimeout = 3 * time.Second
+	// findingsPerMessage bounds the findings of one message: less than a tenth of what gRPC clients accept.
+	findingsPerMessage = 500
 )
 
 // Diagnose gathers facts, has them judged, and sends the findings. A failure on the way does not end it, but becomes a finding.
 func (s *Service) Diagnose(req *sentinelv1.DiagnoseRequest, stream grpc.ServerStreamingServer[sentinelv1.DiagnoseResponse]) error {
-	limit := diagnoseLimit
+	limit := diagnoseTimeout
 	if deadline, ok := stream.Context().Deadline(); ok {
 		limit = time.Until(deadline)
 	}
 	ctx, cancel := context.WithTimeout(stream.Context(), limit*9/10) // the rest is to send what was found
 	defer cancel()
-	confirm, confirmed := context.WithTimeout(ctx, stateLimit)
+	confirm, confirmed := context.WithTimeout(ctx, stateTimeout)
 	st, age, local := s.api.Freshest(confirm, req.GetConsistency())
 	confirmed()
 	masters, err := api.MastersNamed(st, req.GetNames())
@@ -54,7 +54,7 @@ func (s *Service) Diagnose(req *sentinelv1.DiagnoseRequest, stream grpc.ServerSt
 	if !req.GetIncludePassed() {
 		findings = slices.DeleteFunc(findings, func(f doctor.Finding) bool { return f.Severity == doctor.OK })
 	}
-	for part := range slices.Chunk(findings, findingsAtOnce) {
+	for part := range slices.Chunk(findings, findingsPerMessage) {
 		var out []*sentinelv1.Finding
 		for _, f := range part {
 			out = append(out, api.FindingMessage(f))
@@ -69,20 +69,20 @@ func (s *Service) Diagnose(req *sentinelv1.DiagnoseRequest, stream grpc.ServerSt
 // diagnose asks every node and visits every instance, in parallel. It returns the list of a status in the order of the subjects, with what was found
 // now in the place of what the leader remembers.
 func (s *Service) diagnose(ctx context.Context, st *raftfsm.State, names []string, masters []*raftfsm.Master) ([]doctor.Finding, *sentinelv1.DiagnosisSummary) {
-	facts := s.facts(st)
+	facts := s.baseFacts(st)
 	var wg sync.WaitGroup
-	wg.Go(func() { facts.Nodes = s.nodes(ctx, st, names) })
-	wg.Go(func() { facts.Groups = s.groups(ctx, masters) })
+	wg.Go(func() { facts.Nodes = s.examineAllNodes(ctx, st, names) })
+	wg.Go(func() { facts.Groups = s.checkGroups(ctx, masters) })
 	status, known := s.api.Findings(ctx, &sentinelv1.GetStatusRequest{Names: names, AllFindings: true})
 	wg.Wait()
-	s.memory.outdate(masters)
+	s.cache.invalidate(masters)
 	facts.Known = known.Findings
 	list := doctor.Diagnose(facts)
-	return list.Findings, summaryOf(facts, list, status.GetHealthy())
+	return list.Findings, summarize(facts, list, status.GetHealthy())
 }
 
-// facts returns those that need no examination.
-func (s *Service) facts(st *raftfsm.State) doctor.Facts {
+// baseFacts returns those that need no examination.
+func (s *Service) baseFacts(st *raftfsm.State) doctor.Facts {
 	self := s.node.Status()
 	out := doctor.Facts{Now: time.Now(), Asked: self.NodeID, Level: st.FeatureLevel(), Voters: st.Voters()}
 	if self.LeaderID != "" {
@@ -91,8 +91,8 @@ func (s *Service) facts(st *raftfsm.State) doctor.Facts {
 	return out
 }
 
-// nodes has every member examine itself, in parallel.
-func (s *Service) nodes(ctx context.Context, st *raftfsm.State, names []string) []doctor.Node {
+// examineAllNodes has every member examine itself, in parallel.
+func (s *Service) examineAllNodes(ctx context.Context, st *raftfsm.State, names []string) []doctor.Node {
 	self, members := s.node.Status(), st.Servers()
 	if !slices.ContainsFunc(members, func(v raftfsm.Server) bool { return v.ID == self.RaftID }) {
 		members = append(slices.Clone(members), raftfsm.Server{ID: self.RaftID}) // it has no cluster, or was removed from it
@@ -100,17 +100,17 @@ func (s *Service) nodes(ctx context.Context, st *raftfsm.State, names []string) 
 	out := make([]doctor.Node, len(members))
 	var wg sync.WaitGroup
 	for i, v := range members {
-		wg.Go(func() { out[i] = s.nodeFacts(ctx, st, v.ID, names) })
+		wg.Go(func() { out[i] = s.examineMember(ctx, st, v.ID, names) })
 	}
 	wg.Wait()
 	return out
 }
 
-// nodeFacts is the examination of a member by itself.
-func (s *Service) nodeFacts(ctx context.Context, st *raftfsm.State, id string, names []string) doctor.Node {
+// examineMember is the examination of a member by itself.
+func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id string, names []string) doctor.Node {
 	self := s.node.Status()
 	if id == self.RaftID {
-		return nodeOf(st, s.examine(ctx, names), doctor.Clock{})
+		return nodeFromResponse(st, s.examineSelf(ctx, names), doctor.Clock{})
 	}
 	out := doctor.Node{ID: st.NodeName(id), RaftID: id}
 	known, registered := st.Node(id)
@@ -119,11 +119,11 @@ func (s *Service) nodeFacts(ctx context.Context, st *raftfsm.State, id string, n
 		return out
 	}
 	out.Version, out.MaxLevel = known.Version, known.MaxLevel
-	ctx, cancel := context.WithTimeout(ctx, examineLimit)
+	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	conn, err := s.node.NodeConn(ctx, id)
 	if err != nil {
-		out.Silent = api.Silence(err, examineLimit)
+		out.Silent = api.Silence(err, examineTimeout)
 		return out
 	}
 	sent := time.Now()
@@ -132,18 +132,18 @@ func (s *Service) nodeFacts(ctx context.Context, st *raftfsm.State, id string, n
 	case status.Code(err) == codes.Unimplemented:
 		out.Unable = "its version, " + known.Version + ", does not support them"
 	case err != nil:
-		out.Silent = api.Silence(err, examineLimit)
+		out.Silent = api.Silence(err, examineTimeout)
 	case seen.GetRaftId() != id:
 		out.Silent = fmt.Sprintf("a different node, %s, is running at its address", seen.GetNodeId())
 	default:
-		return nodeOf(st, seen, clockOf(sent, time.Now(), seen.GetAskedAt().AsTime(), seen.GetAnsweredAt().AsTime()))
+		return nodeFromResponse(st, seen, clockOffset(sent, time.Now(), seen.GetAskedAt().AsTime(), seen.GetAnsweredAt().AsTime()))
 	}
 	return out
 }
 
-// clockOf compares another node's clock with ours by a request and its response, as NTP does (RFC 5905, section 8). Equal
+// clockOffset compares another node's clock with ours by a request and its response, as NTP does (RFC 5905, section 8). Equal
 // delays in both directions cancel out; half of the round trip is the uncertainty.
-func clockOf(sent, received, theirReceived, theirSent time.Time) doctor.Clock {
+func clockOffset(sent, received, theirReceived, theirSent time.Time) doctor.Clock {
 	roundTrip := received.Sub(sent) - theirSent.Sub(theirReceived)
 	return doctor.Clock{
 		Ahead:  (theirReceived.Sub(sent) + theirSent.Sub(received)) / 2,
@@ -151,7 +151,7 @@ func clockOf(sent, received, theirReceived, theirSent time.Time) doctor.Clock {
 	}
 }
 
-func nodeOf(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, clock doctor.Clock) doctor.Node {
+func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, clock doctor.Clock) doctor.Node {
 	c, d := r.GetConfig(), r.GetDisk()
 	out := doctor.Node{
 		ID: r.GetNodeId(), RaftID: r.GetRaftId(), Version: r.GetVersion(), MaxLevel: r.GetMaxLevel(),
@@ -181,7 +181,7 @@ func nodeOf(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, clock doctor.C
 	for _, p := range r.GetPorts() {
 		out.Ports = append(out.Ports, doctor.Port{
 			Of: st.NodeName(p.GetRaftId()), Kind: strings.ToLower(strings.TrimPrefix(p.GetKind().String(), "PORT_KIND_")),
-			Addr: addrOf(p.GetAddress()), Closed: p.GetError(),
+			Addr: addrFromMessage(p.GetAddress()), Closed: p.GetError(),
 		})
 	}
 	for _, n := range r.GetUnresolved() {
@@ -189,24 +189,24 @@ func nodeOf(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, clock doctor.C
 	}
 	for _, u := range r.GetUnreached() {
 		out.Unreached = append(out.Unreached, doctor.Unreached{
-			Master: u.GetMaster(), Addr: addrOf(u.GetAddress()), Reason: u.GetReason(), Rejected: u.GetRejected(),
+			Master: u.GetMaster(), Addr: addrFromMessage(u.GetAddress()), Reason: u.GetReason(), Rejected: u.GetRejected(),
 		})
 	}
 	return out
 }
 
-func address(a raftfsm.Addr) *sentinelv1.Address {
+func addressMessage(a raftfsm.Addr) *sentinelv1.Address {
 	if a.IsZero() {
 		return nil
 	}
 	return &sentinelv1.Address{Host: a.Host, Port: uint32(a.Port)}
 }
 
-func addrOf(a *sentinelv1.Address) raftfsm.Addr {
+func addrFromMessage(a *sentinelv1.Address) raftfsm.Addr {
 	return raftfsm.Addr{Host: a.GetHost(), Port: uint16(a.GetPort())}
 }
 
-func summaryOf(f doctor.Facts, list *doctor.List, healthy bool) *sentinelv1.DiagnosisSummary {
+func summarize(f doctor.Facts, list *doctor.List, healthy bool) *sentinelv1.DiagnosisSummary {
 	c := list.Count()
 	out := &sentinelv1.DiagnosisSummary{
 		Nodes: uint32(len(f.Nodes)), Problems: uint32(c.Problems), Warnings: uint32(c.Warnings), Passed: uint32(c.Passed), Headline: list.Headline(healthy),

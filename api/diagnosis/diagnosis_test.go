@@ -160,7 +160,7 @@ func TestClockOf(t *testing.T) {
 		"all of the delay on the way there": {40, 40, 40, 20, 20},
 		"a clock that runs faster":          {0, 50, 40, 5, 0},
 	} {
-		got := clockOf(sent, at(c.received), at(c.theirReceived), at(c.theirSent))
+		got := clockOffset(sent, at(c.received), at(c.theirReceived), at(c.theirSent))
 		want := doctor.Clock{Ahead: time.Duration(c.ahead) * time.Millisecond, Within: time.Duration(c.within) * time.Millisecond}
 		if got != want {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
@@ -178,7 +178,7 @@ func TestSilence(t *testing.T) {
 		{status.Error(codes.DeadlineExceeded, "context deadline exceeded"), "no response within 3s"},
 		{errors.New("its address is not known"), "its address is not known"},
 	} {
-		if got := api.Silence(c.err, examineLimit); got != c.want {
+		if got := api.Silence(c.err, examineTimeout); got != c.want {
 			t.Errorf("%v: got %q, want %q", c.err, got, c.want)
 		}
 	}
@@ -229,7 +229,7 @@ func TestCollectBundle(t *testing.T) {
 		for _, n := range c.nodes {
 			for name, want := range map[string]string{
 				"status.json": `"node_id":"` + n + `"`, "nodes.json": `"raft_id":"c-1"`, "masters.json": `"name":"m"`, "events.json": `"kind":"+monitor"`,
-				"history.json": `"failovers":[`, "examination.json": `"node_id":"` + n + `"`, "long.txt": strings.Repeat("x", 2*bundlePart+1), "torn.txt": "half",
+				"history.json": `"failovers":[`, "examination.json": `"node_id":"` + n + `"`, "long.txt": strings.Repeat("x", 2*bundleChunkSize+1), "torn.txt": "half",
 				"empty.txt": "",
 			} {
 				text, found := files[n+"/"+name]

@@ -13,12 +13,12 @@ import (
 
 const (
 	// A group is visited so often, for Sentinels alone unless something is amiss with it, and examined in full at least so often.
-	visitEvery   = 10 * time.Second
-	examineEvery = 3 * time.Minute
+	checkInterval     = 10 * time.Second
+	fullCheckInterval = 3 * time.Minute
 	// The nodes are examined so often; as often as a group is visited while they have a problem.
-	nodesEvery = time.Minute
-	// visitsPerSecond bounds the instances that the leader visits. With more than 500, each is visited less often.
-	visitsPerSecond = 50
+	nodeCheckInterval = time.Minute
+	// maxChecksPerSecond bounds the instances that the leader visits. With more than 500, each is visited less often.
+	maxChecksPerSecond = 50
 	// sentinelsLevel is the feature level from which it can be recorded that Sentinels are active.
 	sentinelsLevel = 5
 )
@@ -42,7 +42,7 @@ func (s *Service) Run(ctx context.Context) error {
 	look := func(now time.Time) {
 		files, status := s.process.Files(), s.node.Status()
 		files.Disk.FsyncP50 = status.FsyncP50
-		s.memory.change(func() { s.memory.own = doctor.JudgeFiles(status.NodeID, files, now) })
+		s.cache.update(func() { s.cache.own = doctor.JudgeFiles(status.NodeID, files, now) })
 	}
 	look(time.Now())
 	everySecond(ctx, look)
@@ -52,55 +52,55 @@ func (s *Service) Run(ctx context.Context) error {
 // Duties examines nodes and instances a little at a time, for as long as a leadership lasts.
 func (s *Service) Duties(ctx context.Context, _ uint64) error {
 	var work sync.WaitGroup
-	work.Go(func() { s.examineNodes(ctx) })
+	work.Go(func() { s.monitorNodes(ctx) })
 	everySecond(ctx, func(now time.Time) {
 		st := s.node.State()
-		for _, t := range s.memory.due(st, now, s.symptomsChanged) {
+		for _, t := range s.cache.startDueChecks(st, now, s.symptomsChanged) {
 			work.Go(func() {
 				next := s.examineGroup(ctx, st, t)
-				s.memory.change(func() { t.group.busy, t.group.last = false, next })
+				s.cache.update(func() { t.state.busy, t.state.last = false, next })
 			})
 		}
 	})
 	work.Wait()
-	s.memory.change(func() { s.memory.nodes, s.memory.groups = nil, nil })
+	s.cache.update(func() { s.cache.nodes, s.cache.groups = nil, nil })
 	return nil
 }
 
-// examineNodes examines the nodes again and again, and soon where a member has changed, has come or has gone.
-func (s *Service) examineNodes(ctx context.Context) {
+// monitorNodes examines the nodes again and again, and soon where a member has changed, has come or has gone.
+func (s *Service) monitorNodes(ctx context.Context) {
 	var next time.Time
 	var members []*raftfsm.Node
 	var heard int
 	everySecond(ctx, func(now time.Time) {
 		st, outdated := s.node.State(), false
-		s.memory.change(func() { outdated, s.memory.nodesOutdated = s.memory.nodesOutdated, false })
+		s.cache.update(func() { outdated, s.cache.nodesOutdated = s.cache.nodesOutdated, false })
 		nowMembers, nowHeard := slices.Collect(st.Nodes()), len(s.node.Status().Heard)+st.Voters()
 		if now.Before(next) && !outdated && heard == nowHeard && slices.Equal(members, nowMembers) {
 			return
 		}
-		facts := s.facts(st)
-		facts.Nodes = s.nodes(ctx, st, nil)
+		facts := s.baseFacts(st)
+		facts.Nodes = s.examineAllNodes(ctx, st, nil)
 		found := doctor.JudgeNodes(facts)
-		members, heard, next = nowMembers, nowHeard, now.Add(nodesEvery)
+		members, heard, next = nowMembers, nowHeard, now.Add(nodeCheckInterval)
 		if doctor.Urgent(found) {
-			next = now.Add(visitEvery)
+			next = now.Add(checkInterval)
 		}
-		s.memory.change(func() { s.memory.nodes = doctor.Lasting(found) })
+		s.cache.update(func() { s.cache.nodes = doctor.Lasting(found) })
 	})
 }
 
 // symptomsChanged reports whether the probes have seen new symptoms in a group since a given time.
 func (s *Service) symptomsChanged(m *raftfsm.Master, since time.Time) bool {
 	return slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool {
-		return s.seen(in.Addr).Symptoms.ChangedSince(since)
+		return s.observation(in.Addr).Symptoms.ChangedSince(since)
 	})
 }
 
-// turn is a visit of a group.
-type turn struct {
+// groupCheck is a visit of a group.
+type groupCheck struct {
 	master *raftfsm.Master
-	group  *group
+	state  *groupState
 	last   examination
 	// changed is set if the last examination may be wrong by now.
 	changed bool
@@ -108,48 +108,48 @@ type turn struct {
 	symptoms bool
 }
 
-// due returns the visits to begin in this second, by [turn.rank] and then by waiting time. A group
+// startDueChecks returns the visits to begin in this second, by [turn.rank] and then by waiting time. A group
 // whose master is being replaced is skipped. Groups that were removed are forgotten.
-func (mem *memory) due(st *raftfsm.State, now time.Time, symptomsChanged func(*raftfsm.Master, time.Time) bool) []turn {
+func (mem *findingCache) startDueChecks(st *raftfsm.State, now time.Time, symptomsChanged func(*raftfsm.Master, time.Time) bool) []groupCheck {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
-	var all []turn
-	groups := make(map[string]*group, len(mem.groups))
+	var all []groupCheck
+	groups := make(map[string]*groupState, len(mem.groups))
 	for m := range st.Masters() {
 		g := mem.groups[m.Name]
 		if g == nil {
-			g = &group{}
+			g = &groupState{}
 		}
 		groups[m.Name] = g
-		changed := g.outdated || !g.last.holds(m) || g.last.master.Revision != m.Revision
-		replacing := m.Failover != nil && !m.Failover.Switched || m.IsODown() && now.Sub(time.UnixMilli(m.ODownAtMs)).Abs() < visitEvery
-		symptoms := symptomsChanged(m, g.visited)
-		if !g.busy && !replacing && (changed || symptoms || now.Sub(g.visited) >= visitEvery) {
+		changed := g.outdated || !g.last.appliesTo(m) || g.last.master.Revision != m.Revision
+		replacing := m.Failover != nil && !m.Failover.Switched || m.IsODown() && now.Sub(time.UnixMilli(m.ODownAtMs)).Abs() < checkInterval
+		symptoms := symptomsChanged(m, g.checkedAt)
+		if !g.busy && !replacing && (changed || symptoms || now.Sub(g.checkedAt) >= checkInterval) {
 			// A lasting incident goes first only every other second, so that it cannot starve the rest.
 			symptoms = symptoms || now.Unix()%2 == 0 && doctor.HurtsClients(g.last.findings)
-			all = append(all, turn{master: m, group: g, changed: changed, symptoms: symptoms})
+			all = append(all, groupCheck{master: m, state: g, changed: changed, symptoms: symptoms})
 		}
 	}
 	mem.groups = groups
-	slices.SortFunc(all, func(a, b turn) int {
-		return cmp.Or(cmp.Compare(a.rank(), b.rank()), a.group.visited.Compare(b.group.visited))
+	slices.SortFunc(all, func(a, b groupCheck) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), a.state.checkedAt.Compare(b.state.checkedAt))
 	})
 	n := 0
-	for visits := 0; n < len(all) && visits < visitsPerSecond; n++ {
+	for visits := 0; n < len(all) && visits < maxChecksPerSecond; n++ {
 		t := &all[n]
-		if t.last = t.group.last; t.group.outdated {
+		if t.last = t.state.last; t.state.outdated {
 			t.last.refused = nil
 		}
-		t.group.busy, t.group.outdated, t.group.visited = true, false, now
+		t.state.busy, t.state.outdated, t.state.checkedAt = true, false, now
 		visits += len(t.master.Instances)
 	}
 	return all[:n]
 }
 
 // rank is lower for the visit that comes first.
-func (t turn) rank() int {
-	switch last := t.group.last; {
-	case last.master != nil && !last.holds(t.master):
+func (t groupCheck) rank() int {
+	switch last := t.state.last; {
+	case last.master != nil && !last.appliesTo(t.master):
 		return 0
 	case t.symptoms:
 		return 1

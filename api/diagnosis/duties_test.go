@@ -84,11 +84,11 @@ func TestLeaderFindsByItself(t *testing.T) {
 		}
 		denies := doctor.Instance{Denied: []string{"config rewrite"}}
 		c.find(denies)
-		if pass(examineEvery); !h.has(t, "command_denied") || c.full != 4 {
+		if pass(fullCheckInterval); !h.has(t, "command_denied") || c.full != 4 {
 			t.Errorf("after %d examinations of instances: want 4, and command_denied", c.full)
 		}
 		c.find(doctor.Instance{})
-		if pass(visitEvery); h.has(t, "command_denied") {
+		if pass(checkInterval); h.has(t, "command_denied") {
 			t.Error("a problem that was mended stays")
 		}
 		c.find(denies)
@@ -118,11 +118,11 @@ func TestVisitsAreBounded(t *testing.T) {
 		for i := range 998 {
 			h.node.MustCommit(t, monitor(fmt.Sprint("master-", i), fmt.Sprint("10.2.", i/250, ".", i%250+1)))
 		}
-		if pass(21 * time.Second); c.visits > 21*(visitsPerSecond+1) || h.has(t, "not_examined") {
-			t.Errorf("got %d visits in 21 s; want %d a second, and all 1000 instances among them", c.visits, visitsPerSecond)
+		if pass(21 * time.Second); c.visits > 21*(maxChecksPerSecond+1) || h.has(t, "not_examined") {
+			t.Errorf("got %d visits in 21 s; want %d a second, and all 1000 instances among them", c.visits, maxChecksPerSecond)
 		}
 		h.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
-		if pass(time.Second); len(h.service.memory.groups) != 998 {
+		if pass(time.Second); len(h.service.cache.groups) != 998 {
 			t.Error("a master that was removed is remembered")
 		}
 	})
@@ -144,7 +144,7 @@ func TestSymptomsComeFirst(t *testing.T) {
 		pass(time.Second)
 		m, _ := h.node.State().Master("master-9998")
 		found := h.service.Remembered([]*raftfsm.Master{m})
-		if !slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Code == "max_clients" }) || c.visits-visits > visitsPerSecond+1 {
+		if !slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Code == "max_clients" }) || c.visits-visits > maxChecksPerSecond+1 {
 			t.Errorf("got %+v after %d visits; want max_clients, within the rate limit", found, c.visits-visits)
 		}
 	})
@@ -178,7 +178,7 @@ func TestSentinelsAreRecordedOnce(t *testing.T) {
 				in.Sentinels = []doctor.Sentinel{{Words: step.who}}
 			}
 			c.find(in)
-			pass(visitEvery)
+			pass(checkInterval)
 			got := h.node.Log()[before:]
 			if len(got) != step.events || step.who != "" && got[step.events-1].GetCorrect().GetDetail() != step.who || h.has(t, "sentinels_active") != (step.who != "") {
 				t.Errorf("after %q: got %v; want %d events, and a finding while there are Sentinels", step.who, got, step.events)

@@ -19,24 +19,24 @@ import (
 )
 
 const (
-	// reachLimit bounds the attempt to reach one port, and the look-up of one name. resolveLimit bounds all look-ups, of which
+	// reachTimeout bounds the attempt to reach one port, and the look-up of one name. resolveLimit bounds all look-ups, of which
 	// lookUps run at a time.
-	reachLimit   = time.Second
-	lookUps      = 64
-	resolveLimit = 2 * time.Second
-	// maxUnreached bounds how many unreached instances a node lists: a third of what gRPC clients accept.
-	maxUnreached = 10_000
+	reachTimeout         = time.Second
+	maxConcurrentLookups = 64
+	resolveTimeout       = 2 * time.Second
+	// maxUnreachable bounds how many unreached instances a node lists: a third of what gRPC clients accept.
+	maxUnreachable = 10_000
 )
 
 // ExamineNode reports what this node finds out about itself, the other nodes' ports and the instances. The leader is asked only where somebody
 // wants everything examined anew.
 func (s *Service) ExamineNode(ctx context.Context, req *sentinelv1.ExamineNodeRequest) (*sentinelv1.ExamineNodeResponse, error) {
 	masters, _ := api.MastersNamed(s.node.State(), req.GetNames())
-	s.memory.outdate(masters)
-	return s.examine(ctx, req.GetNames()), nil
+	s.cache.invalidate(masters)
+	return s.examineSelf(ctx, req.GetNames()), nil
 }
 
-func (s *Service) examine(ctx context.Context, names []string) *sentinelv1.ExamineNodeResponse {
+func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.ExamineNodeResponse {
 	askedAt := timestamppb.Now()
 	st, status := s.node.State(), s.node.Status()
 	out := &sentinelv1.ExamineNodeResponse{
@@ -49,11 +49,11 @@ func (s *Service) examine(ctx context.Context, names []string) *sentinelv1.Exami
 	masters, _ := api.MastersNamed(st, names) // one that this node does not know yet has nothing to examine
 	var wg sync.WaitGroup
 	out.Config, out.Disk = configMessage(s.process.Config()), diskMessage(s.process.Files().Disk, status.FsyncP50)
-	wg.Go(func() { out.Ports = s.ports(ctx, st, status.RaftID) })
-	wg.Go(func() { out.Unresolved = s.unresolved(ctx, out.GetConfig().GetClusterPeers(), masters) })
+	wg.Go(func() { out.Ports = s.checkPorts(ctx, st, status.RaftID) })
+	wg.Go(func() { out.Unresolved = s.unresolvedHosts(ctx, out.GetConfig().GetClusterPeers(), masters) })
 	if s.fleet != nil {
 		out.Braked = s.fleet.Withheld()
-		out.Unreached, out.MoreUnreached = s.unreached(masters)
+		out.Unreached, out.MoreUnreached = s.unreachableInstances(masters)
 		for _, m := range masters {
 			if o, _ := s.fleet.Observe(m.Address); !o.Judged() {
 				out.MastersUnjudged++
@@ -65,11 +65,11 @@ func (s *Service) examine(ctx context.Context, names []string) *sentinelv1.Exami
 	return out
 }
 
-// ports tries to reach the ports of every other member, in parallel.
-func (s *Service) ports(ctx context.Context, st *raftfsm.State, self string) []*sentinelv1.PortExamination {
+// checkPorts tries to reach the ports of every other member, in parallel.
+func (s *Service) checkPorts(ctx context.Context, st *raftfsm.State, self string) []*sentinelv1.PortExamination {
 	var out []*sentinelv1.PortExamination
 	var wg sync.WaitGroup
-	ctx, cancel := context.WithTimeout(ctx, reachLimit)
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	for n := range st.Nodes() {
 		if n.RaftID == self {
@@ -87,7 +87,7 @@ func (s *Service) ports(ctx context.Context, st *raftfsm.State, self string) []*
 			if p.at.IsZero() {
 				continue
 			}
-			one := &sentinelv1.PortExamination{RaftId: n.RaftID, Kind: p.kind, Address: address(p.at)}
+			one := &sentinelv1.PortExamination{RaftId: n.RaftID, Kind: p.kind, Address: addressMessage(p.at)}
 			out = append(out, one)
 			wg.Go(func() {
 				if err := s.process.Reach(ctx, p.at); err != nil {
@@ -100,8 +100,8 @@ func (s *Service) ports(ctx context.Context, st *raftfsm.State, self string) []*
 	return out
 }
 
-// unresolved looks up the host names of cluster-peers and of instances, each once.
-func (s *Service) unresolved(ctx context.Context, peers []string, masters []*raftfsm.Master) []*sentinelv1.NameExamination {
+// unresolvedHosts looks up the host names of cluster-peers and of instances, each once.
+func (s *Service) unresolvedHosts(ctx context.Context, peers []string, masters []*raftfsm.Master) []*sentinelv1.NameExamination {
 	var all []*sentinelv1.NameExamination
 	known := map[string]bool{}
 	add := func(host, master string) {
@@ -121,13 +121,13 @@ func (s *Service) unresolved(ctx context.Context, peers []string, masters []*raf
 			add(in.Addr.Host, m.Name)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, resolveLimit)
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	atMost(lookUps, all, func(n *sentinelv1.NameExamination) {
+	forEachParallel(maxConcurrentLookups, all, func(n *sentinelv1.NameExamination) {
 		if ctx.Err() != nil {
 			return // the names that took so long are reported
 		}
-		one, cancel := context.WithTimeout(ctx, reachLimit)
+		one, cancel := context.WithTimeout(ctx, reachTimeout)
 		defer cancel()
 		if _, err := net.DefaultResolver.LookupHost(one, n.GetHost()); err != nil {
 			n.Error = err.Error()
@@ -136,8 +136,8 @@ func (s *Service) unresolved(ctx context.Context, peers []string, masters []*raf
 	return slices.DeleteFunc(all, func(n *sentinelv1.NameExamination) bool { return n.GetError() == "" })
 }
 
-// atMost calls do for every item, with at most limit calls at a time, and waits for all of them.
-func atMost[T any](limit int, items []T, do func(T)) {
+// forEachParallel calls do for every item, with at most limit calls at a time, and waits for all of them.
+func forEachParallel[T any](limit int, items []T, do func(T)) {
 	var g errgroup.Group
 	g.SetLimit(limit)
 	for _, item := range items {
@@ -149,8 +149,8 @@ func atMost[T any](limit int, items []T, do func(T)) {
 	_ = g.Wait() // do returns no error
 }
 
-// unreached lists the instances that do not answer this node's probes, or reject them.
-func (s *Service) unreached(masters []*raftfsm.Master) (out []*sentinelv1.InstanceExamination, more bool) {
+// unreachableInstances lists the instances that do not answer this node's probes, or reject them.
+func (s *Service) unreachableInstances(masters []*raftfsm.Master) (out []*sentinelv1.InstanceExamination, more bool) {
 	for _, m := range masters {
 		for _, in := range m.Instances {
 			o, probed := s.fleet.Observe(in.Addr)
@@ -170,11 +170,11 @@ func (s *Service) unreached(masters []*raftfsm.Master) (out []*sentinelv1.Instan
 			if reason == "" {
 				continue
 			}
-			if len(out) == maxUnreached {
+			if len(out) == maxUnreachable {
 				return out, true
 			}
 			out = append(out, &sentinelv1.InstanceExamination{
-				Master: m.Name, Address: address(in.Addr), Reason: reason, Rejected: o.AuthRejected,
+				Master: m.Name, Address: addressMessage(in.Addr), Reason: reason, Rejected: o.AuthRejected,
 			})
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// seen is what this node's probes last saw of an instance.
-func (s *Service) seen(a raftfsm.Addr) (o api.Observation) {
+// observation is what this node's probes last saw of an instance.
+func (s *Service) observation(a raftfsm.Addr) (o api.Observation) {
 	if s.fleet != nil {
 		o, _ = s.fleet.Observe(a)
 	}
@@ -22,19 +22,19 @@ func (s *Service) seen(a raftfsm.Addr) (o api.Observation) {
 }
 
 // examineGroup makes a visit, and returns the examination that holds after it.
-func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) examination {
-	m, facts := t.master, s.facts(st)
+func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCheck) examination {
+	m, facts := t.master, s.baseFacts(st)
 	refused := map[raftfsm.Addr]redisconn.Refused{}
-	full := t.changed || t.symptoms || t.last.again || facts.Now.Sub(t.last.at) >= examineEvery || doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
+	full := t.changed || t.symptoms || t.last.incomplete || facts.Now.Sub(t.last.at) >= fullCheckInterval || doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
 	for _, in := range m.Instances {
-		refused[in.Addr] = t.last.refusedAt(m, in.Addr)
-		o := s.seen(in.Addr)
+		refused[in.Addr] = t.last.refusedCommands(m, in.Addr)
+		o := s.observation(in.Addr)
 		unlinked := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && in.Quarantine == nil
 		full = full || unlinked || o.Symptoms.Unsettled()
 	}
 	look := func(scope Scope) doctor.Group {
-		return visit(ctx, m, func(a raftfsm.Addr) doctor.Instance {
-			o := s.seen(a)
+		return checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
+			o := s.observation(a)
 			switch {
 			case o.AuthRejected && o.Handshake == "": // the probes try the login often enough
 				return doctor.Instance{Addr: a, Unvisited: true}
@@ -58,19 +58,19 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) e
 		return t.last
 	}
 	g := look(Everything)
-	limits := s.complete(&g, t.last)
-	holders := keepHolders(&g, t.last)
-	if t.last.holds(m) {
+	limits := s.fillUnresponsive(&g, t.last)
+	holders := carryOverHolders(&g, t.last)
+	if t.last.appliesTo(m) {
 		g.Copies = t.last.copies
 	}
 	g.Copies = g.Copies.Next(g, facts.Now)
 	facts.Groups = []doctor.Group{g}
 	_, who := g.Sentinels()
 	return examination{
-		at: facts.Now, master: m, findings: doctor.Lasting(doctor.JudgeGroups(facts)), copies: g.Copies, refused: refused, limits: limits,
-		holders:   holders,
-		again:     slices.ContainsFunc(g.Instances, func(in doctor.Instance) bool { return in.Unvisited }),
-		sentinels: who != "" && (t.last.sentinels || s.recordSentinels(ctx, st, m, who)),
+		at: facts.Now, master: m, findings: doctor.Lasting(doctor.JudgeGroups(facts)), copies: g.Copies, refused: refused, memoryLimits: limits,
+		holders:           holders,
+		incomplete:        slices.ContainsFunc(g.Instances, func(in doctor.Instance) bool { return in.Unvisited }),
+		sentinelsRecorded: who != "" && (t.last.sentinelsRecorded || s.recordSentinels(ctx, st, m, who)),
 	}
 }
 
@@ -81,12 +81,12 @@ func mayBorrow(st *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 	return a == m.Address && m.Options.Quorum > 1 && st.DownVotes(m, a) == 0
 }
 
-// keepHolders returns the clients of a master at maxclients. They are listed once per incident, so it
+// carryOverHolders returns the clients of a master at maxclients. They are listed once per incident, so it
 // takes them from the last examination if this visit has not listed them.
-func keepHolders(g *doctor.Group, last examination) []doctor.Holder {
+func carryOverHolders(g *doctor.Group, last examination) []doctor.Holder {
 	for i := range g.Instances {
 		if in := &g.Instances[i]; in.Addr == g.Master.Address && in.AtMaxClients {
-			if in.Holders == nil && last.holds(g.Master) {
+			if in.Holders == nil && last.appliesTo(g.Master) {
 				in.Holders = last.holders
 			}
 			return in.Holders
@@ -95,19 +95,19 @@ func keepHolders(g *doctor.Group, last examination) []doctor.Holder {
 	return nil
 }
 
-// complete gives an instance that does not answer the limit of memory that it had, as a former master that was stopped, and returns the limits of all.
+// fillUnresponsive gives an instance that does not answer the limit of memory that it had, as a former master that was stopped, and returns the limits of all.
 // A master of whose silence the probes know counts as unvisited: they also know when it ends.
-func (s *Service) complete(g *doctor.Group, last examination) map[raftfsm.Addr]limit {
-	limits := map[raftfsm.Addr]limit{}
+func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfsm.Addr]memoryLimit {
+	limits := map[raftfsm.Addr]memoryLimit{}
 	for i := range g.Instances {
 		in := &g.Instances[i]
-		if l, known := last.limits[in.Addr]; known && in.Settings == nil {
+		if l, known := last.memoryLimits[in.Addr]; known && in.Settings == nil {
 			in.Settings = map[string]string{"maxmemory": l.bytes, "maxmemory-policy": l.policy}
 		}
 		if bytes, known := in.Settings["maxmemory"]; known {
-			limits[in.Addr] = limit{strings.Clone(bytes), strings.Clone(in.Settings["maxmemory-policy"])}
+			limits[in.Addr] = memoryLimit{strings.Clone(bytes), strings.Clone(in.Settings["maxmemory-policy"])}
 		}
-		if o := s.seen(in.Addr); in.Addr == g.Master.Address && in.Silent != "" && !in.Expired && (o.Down || !o.Connected || !o.LastPingSent.IsZero()) {
+		if o := s.observation(in.Addr); in.Addr == g.Master.Address && in.Silent != "" && !in.Expired && (o.Down || !o.Connected || !o.LastPingSent.IsZero()) {
 			in.Unvisited = true
 		}
 	}
@@ -120,7 +120,7 @@ func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raf
 	if st.FeatureLevel() < sentinelsLevel {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, examineLimit)
+	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	res, err := s.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{
 		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels, Detail: strings.ToValidUTF8(api.Shorten(who), "?"),

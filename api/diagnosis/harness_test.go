@@ -118,7 +118,7 @@ func (fakeProcess) BundleFiles() []api.BundleFile {
 		}
 	}
 	return []api.BundleFile{
-		{Name: "long.txt", Write: write(strings.Repeat("x", 2*bundlePart+1))},
+		{Name: "long.txt", Write: write(strings.Repeat("x", 2*bundleChunkSize+1))},
 		{Name: "torn.txt", Write: func(w io.Writer) error { return errors.Join(write("half")(w), errors.New("disk gone")) }},
 		{Name: "empty.txt", Write: write("")},
 	}
@@ -197,8 +197,8 @@ func (h harness) diagnose(ctx context.Context, t *testing.T, req *sentinelv1.Dia
 		if err != nil {
 			return nil, messages, err
 		}
-		if n := len(part.GetFindings()); n > findingsAtOnce {
-			t.Errorf("a message has %d findings, want at most %d", n, findingsAtOnce)
+		if n := len(part.GetFindings()); n > findingsPerMessage {
+			t.Errorf("a message has %d findings, want at most %d", n, findingsPerMessage)
 		}
 		proto.Merge(d, part)
 	}

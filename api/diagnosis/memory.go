@@ -11,50 +11,50 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// memory has the findings of the last examinations. All but own belongs to one leadership.
-type memory struct {
+// findingCache has the findings of the last examinations. All but own belongs to one leadership.
+type findingCache struct {
 	mu         sync.Mutex
 	own, nodes []doctor.Finding
 	// nodesOutdated: somebody has had the nodes examined anew since.
 	nodesOutdated bool
-	groups        map[string]*group
+	groups        map[string]*groupState
 }
 
-// group is what the leader keeps of the visits of a group.
-type group struct {
+// groupState is what the leader keeps of the visits of a group.
+type groupState struct {
 	// busy: a visit is under way. outdated: somebody has had it examined anew since, and may have found something else.
 	busy, outdated bool
-	// visited is when the last visit began, of whatever scope.
-	visited time.Time
-	last    examination
+	// checkedAt is when the last visit began, of whatever scope.
+	checkedAt time.Time
+	last      examination
 }
 
 // examination is the outcome of a visit that has asked everything. It is not changed.
 type examination struct {
 	at time.Time
 	// master is as the state had it; nil before the first examination.
-	master    *raftfsm.Master
-	findings  []doctor.Finding
-	copies    doctor.Copies
-	sentinels bool
-	refused   map[raftfsm.Addr]redisconn.Refused
-	limits    map[raftfsm.Addr]limit
+	master            *raftfsm.Master
+	findings          []doctor.Finding
+	copies            doctor.Copies
+	sentinelsRecorded bool
+	refused           map[raftfsm.Addr]redisconn.Refused
+	memoryLimits      map[raftfsm.Addr]memoryLimit
 	// holders are the clients of a master at maxclients.
 	holders []doctor.Holder
-	// again: an instance was left out.
-	again bool
+	// incomplete: an instance was left out.
+	incomplete bool
 }
 
-// limit is an instance's maxmemory and its policy.
-type limit struct{ bytes, policy string }
+// memoryLimit is an instance's maxmemory and its policy.
+type memoryLimit struct{ bytes, policy string }
 
-// holds reports whether an examination is of the group with its present master.
-func (e examination) holds(m *raftfsm.Master) bool {
+// appliesTo reports whether an examination is of the group with its present master.
+func (e examination) appliesTo(m *raftfsm.Master) bool {
 	return e.master != nil && e.master.Address == m.Address
 }
 
-// refusedAt returns a copy of what an instance has refused, or nothing where the login or the process is another one now.
-func (e examination) refusedAt(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
+// refusedCommands returns a copy of what an instance has refused, or nothing where the login or the process is another one now.
+func (e examination) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
 	out := redisconn.Refused{}
 	if e.master == nil {
 		return out
@@ -67,18 +67,18 @@ func (e examination) refusedAt(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refu
 	return out
 }
 
-// refused returns what an instance is not to be asked again.
-func (mem *memory) refused(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
+// refusedCommands returns what an instance is not to be asked again.
+func (mem *findingCache) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
 	if g := mem.groups[m.Name]; g != nil {
-		return g.last.refusedAt(m, a)
+		return g.last.refusedCommands(m, a)
 	}
 	return nil
 }
 
-// outdate has the nodes and these masters examined soon, and asked everything anew.
-func (mem *memory) outdate(masters []*raftfsm.Master) {
+// invalidate has the nodes and these masters examined soon, and asked everything anew.
+func (mem *findingCache) invalidate(masters []*raftfsm.Master) {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
 	mem.nodesOutdated = true
@@ -89,8 +89,8 @@ func (mem *memory) outdate(masters []*raftfsm.Master) {
 	}
 }
 
-// change changes the memory.
-func (mem *memory) change(do func()) {
+// update changes the memory.
+func (mem *findingCache) update(do func()) {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
 	do()
@@ -98,24 +98,24 @@ func (mem *memory) change(do func()) {
 
 // Own implements [api.Examiner].
 func (s *Service) Own() []doctor.Finding {
-	s.memory.mu.Lock()
-	defer s.memory.mu.Unlock()
-	return s.memory.own
+	s.cache.mu.Lock()
+	defer s.cache.mu.Unlock()
+	return s.cache.own
 }
 
 // Remembered implements [api.Examiner].
 func (s *Service) Remembered(masters []*raftfsm.Master) []doctor.Finding {
-	s.memory.mu.Lock()
-	defer s.memory.mu.Unlock()
-	out, missing := slices.Clone(s.memory.nodes), 0
+	s.cache.mu.Lock()
+	defer s.cache.mu.Unlock()
+	out, missing := slices.Clone(s.cache.nodes), 0
 	for _, m := range masters {
 		var last examination
-		if g := s.memory.groups[m.Name]; g != nil {
+		if g := s.cache.groups[m.Name]; g != nil {
 			last = g.last
 		}
-		if last.holds(m) {
+		if last.appliesTo(m) {
 			for _, f := range last.findings {
-				if !doctor.Outdated(f, m, s.seen) {
+				if !doctor.Outdated(f, m, s.observation) {
 					out = append(out, f)
 				}
 			}

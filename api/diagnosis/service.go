@@ -97,7 +97,7 @@ type Service struct {
 	process   Process
 	version   string
 	log       *slog.Logger
-	memory    memory
+	cache     findingCache
 }
 
 // New makes a service and has the API's verdicts include what it finds. It starts nothing: see [Service.Run] and [Service.Duties].

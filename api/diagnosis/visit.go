@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// checkUps are the groups that a diagnosis visits at a time, and the instances of each.
-	checkUps = 32
-	// successorLimit bounds the visits that a switchover and an explanation wait for.
-	successorLimit = 200 * time.Millisecond
+	// maxConcurrentChecks are the groups that a diagnosis visits at a time, and the instances of each.
+	maxConcurrentChecks = 32
+	// successorTimeout bounds the visits that a switchover and an explanation wait for.
+	successorTimeout = 200 * time.Millisecond
 )
 
-// visit has look visit each instance of a group, in parallel. One for which ctx has left no time is unvisited.
-func visit(ctx context.Context, m *raftfsm.Master, look func(raftfsm.Addr) doctor.Instance) doctor.Group {
+// checkInstances has look visit each instance of a group, in parallel. One for which ctx has left no time is unvisited.
+func checkInstances(ctx context.Context, m *raftfsm.Master, look func(raftfsm.Addr) doctor.Instance) doctor.Group {
 	g := doctor.Group{Master: m, Instances: make([]doctor.Instance, len(m.Instances))}
 	all := make([]*doctor.Instance, len(m.Instances))
 	for i, in := range m.Instances {
 		g.Instances[i], all[i] = doctor.Instance{Addr: in.Addr, Unvisited: true}, &g.Instances[i]
 	}
-	atMost(checkUps, all, func(in *doctor.Instance) {
+	forEachParallel(maxConcurrentChecks, all, func(in *doctor.Instance) {
 		if ctx.Err() != nil {
 			return
 		}
@@ -34,18 +34,18 @@ func visit(ctx context.Context, m *raftfsm.Master, look func(raftfsm.Addr) docto
 	return g
 }
 
-// groups visits every instance of the masters' groups, and asks everything anew.
-func (s *Service) groups(ctx context.Context, masters []*raftfsm.Master) []doctor.Group {
+// checkGroups visits every instance of the masters' groups, and asks everything anew.
+func (s *Service) checkGroups(ctx context.Context, masters []*raftfsm.Master) []doctor.Group {
 	out := make([]doctor.Group, len(masters))
 	all := make([]*doctor.Group, len(masters))
 	for i, m := range masters {
 		out[i].Master, all[i] = m, &out[i]
 	}
-	atMost(checkUps, all, func(g *doctor.Group) {
+	forEachParallel(maxConcurrentChecks, all, func(g *doctor.Group) {
 		m := g.Master
 		slowlog := doctor.Repeated(m, time.Now()) != nil
-		*g = visit(ctx, m, func(a raftfsm.Addr) doctor.Instance {
-			return s.inspector.CheckUp(ctx, m, a, Visit{Slowlog: slowlog, Seen: s.seen(a)})
+		*g = checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
+			return s.inspector.CheckUp(ctx, m, a, Visit{Slowlog: slowlog, Seen: s.observation(a)})
 		})
 	})
 	return out
@@ -53,12 +53,12 @@ func (s *Service) groups(ctx context.Context, masters []*raftfsm.Master) []docto
 
 // Successors implements [api.Examiner].
 func (s *Service) Successors(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding {
-	ctx, cancel := context.WithTimeout(ctx, successorLimit)
+	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
 	defer cancel()
-	return doctor.JudgeSuccessors(visit(ctx, m, func(a raftfsm.Addr) doctor.Instance {
-		if a != m.Address && !slices.Contains(replicas, a) || s.seen(a).Down {
+	return doctor.JudgeSuccessors(checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
+		if a != m.Address && !slices.Contains(replicas, a) || s.observation(a).Down {
 			return doctor.Instance{Addr: a, Unvisited: true}
 		}
-		return s.inspector.CheckUp(ctx, m, a, Visit{Scope: SettingsOnly, Refused: s.memory.refused(m, a)})
+		return s.inspector.CheckUp(ctx, m, a, Visit{Scope: SettingsOnly, Refused: s.cache.refusedCommands(m, a)})
 	}))
 }

@@ -13,16 +13,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// healthDeadline bounds the question to the node.
-const healthDeadline = 3 * time.Second
+// healthTimeout bounds the question to the node.
+const healthTimeout = 3 * time.Second
 
-// askHealth asks the node of this configuration for its /livez, or for /readyz, and prints the answer: for a container, whose image has no other program that could.
-func askHealth(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+// runHealthCheck asks the node of this configuration for its /livez, or for /readyz, and prints the answer: for a container, whose image has no other program that could.
+func runHealthCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	path := "livez"
 	if len(args) > 0 && (args[0] == path || args[0] == "readyz") {
 		path, args = args[0], args[1:]
 	}
-	config, ok := configure(args, stderr)
+	config, ok := loadConfig(args, stderr)
 	if !ok {
 		return exitUsage
 	}
@@ -30,7 +30,7 @@ func askHealth(ctx context.Context, args []string, stdout, stderr io.Writer) int
 		fmt.Fprintln(stderr, "sentineld: health: the HTTP port is disabled (http-port 0); set http-port to use this check")
 		return exitUsage
 	}
-	ctx, cancel := context.WithTimeout(ctx, healthDeadline)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	url := healthURL(config, path)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)

@@ -65,7 +65,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	case recovers:
 		return recoverCluster(ctx, args[1:], stdin, stdout, stderr)
 	case len(args) > 0 && args[0] == "health":
-		return askHealth(ctx, args[1:], stdout, stderr)
+		return runHealthCheck(ctx, args[1:], stdout, stderr)
 	}
 	check := len(args) > 0 && args[0] == "--check-config"
 	if check {
@@ -75,7 +75,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 			return exitUsage
 		}
 	}
-	config, ok := configure(args, stderr)
+	config, ok := loadConfig(args, stderr)
 	if !ok {
 		return exitUsage
 	}
@@ -87,15 +87,15 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		fmt.Fprintln(stdout, "configuration is valid")
 		return exitDone
 	}
-	return serve(ctx, daemon.Options{
+	return serveNode(ctx, daemon.Options{
 		Config: config, Stderr: stderr, Exit: os.Exit, ConfigFile: configFile(args),
-		Reload: func() (*conf.Config, []conf.Warning, error) { return parse(args) },
+		Reload: func() (*conf.Config, []conf.Warning, error) { return parseConfig(args) },
 	})
 }
 
-// configure reads the configuration, and prints every warning and fault.
-func configure(args []string, stderr io.Writer) (*conf.Config, bool) {
-	config, warnings, err := parse(args)
+// loadConfig reads the configuration, and prints every warning and fault.
+func loadConfig(args []string, stderr io.Writer) (*conf.Config, bool) {
+	config, warnings, err := parseConfig(args)
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "warning:", w)
 	}
@@ -117,8 +117,8 @@ func configure(args []string, stderr io.Writer) (*conf.Config, bool) {
 	return config, true
 }
 
-// parse reads the configuration as it is at this moment.
-func parse(args []string) (*conf.Config, []conf.Warning, error) {
+// parseConfig reads the configuration as it is at this moment.
+func parseConfig(args []string) (*conf.Config, []conf.Warning, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return nil, nil, err
@@ -144,11 +144,11 @@ func configFile(args []string) string {
 	return path
 }
 
-// heapGrowth is by how much the heap may grow before garbage is collected, in percent of the live heap; GOGC overrides it. Nearly all of it lives
+// gcPercent is by how much the heap may grow before garbage is collected, in percent of the live heap; GOGC overrides it. Nearly all of it lives
 // long: half of Go's own default saves a quarter of the memory and costs little.
-const heapGrowth = 50
+const gcPercent = 50
 
-func serve(ctx context.Context, o daemon.Options) int {
+func serveNode(ctx context.Context, o daemon.Options) int {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	// A second signal ends the process at once.
@@ -157,7 +157,7 @@ func serve(ctx context.Context, o daemon.Options) int {
 	// A crash must not look like exit code 2, with which Go ends: no service manager starts a wrong configuration again.
 	debug.SetTraceback("crash")
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(heapGrowth)
+		debug.SetGCPercent(gcPercent)
 	}
 	var err error
 	if o.Supervisor, err = systemd.FromEnvironment(); err != nil {
@@ -173,7 +173,7 @@ func serve(ctx context.Context, o daemon.Options) int {
 		return exitFailed
 	}
 	if o.Config.Dev {
-		fmt.Fprint(o.Stderr, nextSteps(os.Args[0], o.Config))
+		fmt.Fprint(o.Stderr, devInstructions(os.Args[0], o.Config))
 	}
 	if err := d.Run(ctx); err != nil {
 		fmt.Fprintln(o.Stderr, "sentineld:", err)
@@ -182,8 +182,8 @@ func serve(ctx context.Context, o daemon.Options) int {
 	return exitDone
 }
 
-// nextSteps is what to do with a node of --dev. sentinelctl is called as this program was, such as bin/sentinelctl.
-func nextSteps(program string, c *conf.Config) string {
+// devInstructions is what to do with a node of --dev. sentinelctl is called as this program was, such as bin/sentinelctl.
+func devInstructions(program string, c *conf.Config) string {
 	folder, _ := filepath.Split(program)
 	ctl, scheme := folder+"sentinelctl", "http"
 	if c.GRPCPort != client.DefaultPort {

@@ -28,7 +28,7 @@ func TestConfigure(t *testing.T) {
 		{"--dev", "", true},
 	} {
 		var out bytes.Buffer
-		_, ok := configure(strings.Fields(c.args), &out)
+		_, ok := loadConfig(strings.Fields(c.args), &out)
 		if ok != c.ok || !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 || c.args == "--port x" && strings.Contains(out.String(), "must be the first argument") {
 			t.Errorf("%s: got %v, %q; want %v, %q", c.args, ok, &out, c.ok, c.says)
 		}
@@ -42,11 +42,11 @@ func TestNextSteps(t *testing.T) {
 		"sentineld --dev --grpc-port 7 --http-port 0": ": sentinelctl --endpoints 127.0.0.1:7 monitor mymaster 127.0.0.1 6379 1\n",
 	} {
 		args := strings.Fields(line)
-		c, _, err := parse(args[1:])
+		c, _, err := parseConfig(args[1:])
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := nextSteps(args[0], c); !strings.HasSuffix(got, want) {
+		if got := devInstructions(args[0], c); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: got %q; want %q at the end", line, got, want)
 		}
 	}

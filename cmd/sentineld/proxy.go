@@ -23,8 +23,8 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	o := standalone.Options{Stderr: stderr}
-	args, user := take(args, "--login")
-	args, file := take(args, "--password-file")
+	args, user := cutFlag(args, "--login")
+	args, file := cutFlag(args, "--password-file")
 	o.User = strings.Join(user, " ")
 	if len(file) > 0 {
 		text, err := os.ReadFile(file[0])
@@ -35,7 +35,7 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 		o.Password = strings.TrimRight(string(text), "\r\n")
 	}
 	// The nodes stand in a file as they do in that of a node.
-	args, nodes := take(args, "--endpoints")
+	args, nodes := cutFlag(args, "--endpoints")
 	if len(nodes) > 0 {
 		args = append(args, "--cluster-peers")
 		for _, some := range nodes {
@@ -69,8 +69,8 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 	return exitDone
 }
 
-// take removes a flag and its words from arguments.
-func take(args []string, flag string) (rest, words []string) {
+// cutFlag removes a flag and its words from arguments.
+func cutFlag(args []string, flag string) (rest, words []string) {
 	i := slices.Index(args, flag)
 	if i < 0 {
 		return args, nil

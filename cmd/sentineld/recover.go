@@ -15,32 +15,32 @@ import (
 )
 
 const (
-	forceNewCluster = "--force-new-cluster"
-	yesFlag         = "--yes"
+	forceNewClusterFlag = "--force-new-cluster"
+	yesFlag             = "--yes"
 )
 
 // recoverCluster makes the one survivor of a cluster the first node of a new one.
 func recoverCluster(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	forced, yes := slices.Contains(args, forceNewCluster), slices.Contains(args, yesFlag)
+	forced, yes := slices.Contains(args, forceNewClusterFlag), slices.Contains(args, yesFlag)
 	if !forced {
 		fmt.Fprintln(stderr, recoverUsage)
 		return exitUsage
 	}
-	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == forceNewCluster || a == yesFlag })
-	config, ok := configure(args, stderr)
+	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == forceNewClusterFlag || a == yesFlag })
+	config, ok := loadConfig(args, stderr)
 	if !ok {
 		return exitUsage
 	}
 	r, err := daemon.OpenRecovery(ctx, config)
 	if err == nil {
-		err = errors.Join(carryOut(r, yes, stdin, stdout, stderr), r.Close())
+		err = errors.Join(confirmAndRecover(r, yes, stdin, stdout, stderr), r.Close())
 	}
 	if err == nil {
 		return exitDone
 	}
 	fmt.Fprintln(stderr, "sentineld: recover:", err)
 	switch {
-	case errors.Is(err, setup.ErrConfig), errors.Is(err, errUnasked):
+	case errors.Is(err, setup.ErrConfig), errors.Is(err, errNoTerminal):
 		return exitUsage
 	case daemon.RecoveryRefused(err):
 		return exitRefused
@@ -49,11 +49,11 @@ func recoverCluster(ctx context.Context, args []string, stdin io.Reader, stdout,
 }
 
 var (
-	errUnasked  = errors.New("cannot ask for confirmation without a terminal; pass --yes to confirm")
-	errDeclined = errors.New("not confirmed; nothing was changed")
+	errNoTerminal = errors.New("cannot ask for confirmation without a terminal; pass --yes to confirm")
+	errDeclined   = errors.New("not confirmed; nothing was changed")
 )
 
-func carryOut(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, stderr io.Writer) error {
+func confirmAndRecover(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, stderr io.Writer) error {
 	before := r.State()
 	if r.Alone() {
 		if _, err := r.Run(); err != nil {
@@ -69,7 +69,7 @@ func carryOut(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, stderr io.W
 	case yes:
 		fmt.Fprintf(stderr, "This will %s.\n", what)
 	case !terminal.Is(stdin):
-		return fmt.Errorf("this would %s; %w", what, errUnasked)
+		return fmt.Errorf("this would %s; %w", what, errNoTerminal)
 	default:
 		wanted, err := terminal.Confirm(stdin, stderr, what)
 		if err == nil && !wanted {

@@ -18,34 +18,34 @@ import (
 )
 
 const (
-	// checkUpLimit is how long an instance may take to answer all questions of a visit. To hear Sentinels takes as long again.
-	checkUpLimit = 2 * time.Second
-	// mostClients is how many clients an instance may have for a visit to list them: Redis serves nobody while it makes the list.
-	mostClients = 1000
+	// checkUpTimeout is how long an instance may take to answer all questions of a visit. To hear Sentinels takes as long again.
+	checkUpTimeout = 2 * time.Second
+	// maxListedClients is how many clients an instance may have for a visit to list them: Redis serves nobody while it makes the list.
+	maxListedClients = 1000
 )
 
 // CheckUp implements [diagnosis.Inspector].
 func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v diagnosis.Visit) doctor.Instance {
-	c := checkUp{visit: v, acts: !m.Resting(), out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Seen.Symptoms}}
+	c := checkUp{visit: v, managed: !m.Resting(), out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Seen.Symptoms}}
 	target := redisconn.TargetOf(m, a)
-	asking, cancel := context.WithTimeout(ctx, checkUpLimit)
+	asking, cancel := context.WithTimeout(ctx, checkUpTimeout)
 	defer cancel()
 	conn, err := i.dialer.Dial(asking, target, "") // without a name: whether this user may set one is among the questions
 	if err == nil {
 		conn.Spare(v.Refused)
-		err = c.ask(asking, conn)
+		err = c.collect(asking, conn)
 		_ = conn.Close() // there is no further question
-		if err != nil && !c.atMaxClients(err) {
-			seen, _ := i.orSentinel(asking, target, err)
+		if err != nil && !c.isAtMaxClients(err) {
+			seen, _ := i.explainFailure(asking, target, err)
 			c.out.Sentinel = seen.Sentinel
 		}
 	}
 	switch {
 	case err == nil, c.out.Sentinel:
-	case c.atMaxClients(err):
-		c.askFull(ctx)
+	case c.isAtMaxClients(err):
+		c.collectAtMaxClients(ctx)
 	default:
-		c.failed(err)
+		c.recordFailure(err)
 	}
 	if len(c.sentinels) > 0 && v.Scope == diagnosis.Everything {
 		c.sentinels = api.Introduce(ctx, i, a, m.Options, c.sentinels)
@@ -61,33 +61,33 @@ func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Add
 // checkUp is one visit. acts: this cluster acts on the group, so that Sentinels must not.
 type checkUp struct {
 	visit     diagnosis.Visit
-	acts      bool
+	managed   bool
 	out       doctor.Instance
 	sentinels []api.ActiveSentinel
 }
 
-// failed notes why the instance could not be asked.
-func (c *checkUp) failed(err error) {
+// recordFailure notes why the instance could not be asked.
+func (c *checkUp) recordFailure(err error) {
 	invalid, bad := errors.AsType[x509.CertificateInvalidError](err)
 	c.out.Expired = bad && invalid.Reason == x509.Expired
-	if rejected, ok := authRejected(err); ok && !c.out.Expired {
+	if rejected, ok := authRejection(err); ok && !c.out.Expired {
 		c.out.Rejected, c.out.TLSFailed = rejected, redisconn.Handshake(err) != ""
 	} else {
 		c.out.Silent = redisconn.Words(err)
 	}
 }
 
-// ask asks what the visit is for.
-func (c *checkUp) ask(ctx context.Context, conn *redisconn.Conn) error {
+// collect asks what the visit is for.
+func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if c.visit.Scope == diagnosis.SentinelsOnly {
-		c.askSentinels(ctx, conn)
+		c.detectSentinels(ctx, conn)
 		return nil
 	}
 	out := &c.out
 	out.CertificateEnds = conn.CertificateEnds()
 	info, err := conn.Info(ctx)
 	if reply, refused := errors.AsType[redisconn.ReplyError](err); refused && strings.HasPrefix(reply.Text, "NOPERM") {
-		c.askRights(ctx, conn) // not a rejected login: the list of denied commands shows it
+		c.checkPermissions(ctx, conn) // not a rejected login: the list of denied commands shows it
 		return nil
 	}
 	if err != nil {
@@ -101,7 +101,7 @@ func (c *checkUp) ask(ctx context.Context, conn *redisconn.Conn) error {
 		out.Priority, out.LinkDown = info.Priority, !info.MasterLinkUp
 	}
 	settings, unknown, err := conn.Settings(ctx)
-	out.Settings, out.SettingsUnknown = settings, words(unknown)
+	out.Settings, out.SettingsUnknown = settings, errorText(unknown)
 	if err != nil || c.visit.Scope == diagnosis.SettingsOnly {
 		return err
 	}
@@ -115,31 +115,31 @@ func (c *checkUp) ask(ctx context.Context, conn *redisconn.Conn) error {
 		out.Setup, err = conn.Setup(ctx, doctor.Compared()...)
 		return err
 	}
-	c.askClients(ctx, conn)
-	c.askSentinels(ctx, conn)
-	c.askSlow(ctx, conn)
-	c.askRights(ctx, conn) // the last: it leaves the connection useless
+	c.listClients(ctx, conn)
+	c.detectSentinels(ctx, conn)
+	c.readSlowlog(ctx, conn)
+	c.checkPermissions(ctx, conn) // the last: it leaves the connection useless
 	return nil
 }
 
-func (c *checkUp) askRights(ctx context.Context, conn *redisconn.Conn) {
+func (c *checkUp) checkPermissions(ctx context.Context, conn *redisconn.Conn) {
 	r, err := conn.Rights(ctx)
-	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing, r.Switchover, r.Options, words(err)
+	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing, r.Switchover, r.Options, errorText(err)
 	c.out.OutOfMemory = r.OutOfMemory
 }
 
-// askSentinels looks whether anybody listens where Sentinels do, and only then who.
-func (c *checkUp) askSentinels(ctx context.Context, conn *redisconn.Conn) {
-	if !c.acts || c.out.Paused() { // the question may need PUBLISH, which waits for a pause to end
+// detectSentinels looks whether anybody listens where Sentinels do, and only then who.
+func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) {
+	if !c.managed || c.out.Paused() { // the question may need PUBLISH, which waits for a pause to end
 		return
 	}
 	if listening, _ := conn.Subscribers(ctx, helloChannel); listening > 0 {
-		c.sentinels, _ = activeSentinels(&redisconn.Survey{Listening: listening, Clients: fewClients(ctx, conn, isSentinel)})
+		c.sentinels, _ = activeSentinels(&redisconn.Survey{Listening: listening, Clients: listClientsIfFew(ctx, conn, mayBeSentinel)})
 	}
 }
 
-// askSlow reads the slow commands. A finding does without them if SLOWLOG is denied.
-func (c *checkUp) askSlow(ctx context.Context, conn *redisconn.Conn) {
+// readSlowlog reads the slow commands. A finding does without them if SLOWLOG is denied.
+func (c *checkUp) readSlowlog(ctx context.Context, conn *redisconn.Conn) {
 	if !c.visit.Slowlog {
 		return
 	}
@@ -154,10 +154,10 @@ func (c *checkUp) askSlow(ctx context.Context, conn *redisconn.Conn) {
 	}
 }
 
-// fewClients lists the wanted clients of an instance that has few, and lets the user list them.
-func fewClients(ctx context.Context, conn *redisconn.Conn, keep func(redisconn.Client) bool) []redisconn.Client {
+// listClientsIfFew lists the wanted clients of an instance that has few, and lets the user list them.
+func listClientsIfFew(ctx context.Context, conn *redisconn.Conn, keep func(redisconn.Client) bool) []redisconn.Client {
 	figures, _ := conn.Figures(ctx, "connected_clients")
-	if n, known := figures["connected_clients"]; !known || n > mostClients {
+	if n, known := figures["connected_clients"]; !known || n > maxListedClients {
 		return nil
 	}
 	list, _ := conn.Clients(ctx, keep)

@@ -17,11 +17,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// askClients runs CLIENT LIST if a finding may have to name clients. Redis serves nobody while it
+// listClients runs CLIENT LIST if a finding may have to name clients. Redis serves nobody while it
 // makes the list, so an instance with many clients is listed only if its clients already suffer.
-func (c *checkUp) askClients(ctx context.Context, conn *redisconn.Conn) {
+func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
 	out, symptoms := &c.out, c.visit.Seen.Symptoms
-	master, few := out.Role == raftfsm.RoleMaster, out.Clients.Connected <= mostClients
+	master, few := out.Role == raftfsm.RoleMaster, out.Clients.Connected <= maxListedClients
 	var (
 		paused = master && (out.Clients.Paused ||
 			out.Clients.Waiting() > 0 && (few || symptoms.Of(detector.ClientsWaiting).Confirmed()))
@@ -34,14 +34,14 @@ func (c *checkUp) askClients(ctx context.Context, conn *redisconn.Conn) {
 	list, err := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })
 	if _, denied := errors.AsType[redisconn.ReplyError](err); denied && paused && !out.Paused() &&
 		symptoms.Of(detector.ClientsWaiting).Confirmed() {
-		c.testPause(ctx, conn)
+		c.detectWritePause(ctx, conn)
 	}
 	if crowded {
-		out.Holders = holders(list)
+		out.Holders = connectionsByHost(list)
 	}
 	for _, client := range list {
 		out.Drill = out.Drill || client.Name == doctor.DrillClientName
-		call := doctor.Call{Command: strings.ToUpper(client.Command), Client: label(client)}
+		call := doctor.Call{Command: strings.ToUpper(client.Command), Client: clientLabel(client)}
 		switch {
 		case !mayWrite(client):
 		case paused && client.Blocked:
@@ -53,22 +53,22 @@ func (c *checkUp) askClients(ctx context.Context, conn *redisconn.Conn) {
 	}
 }
 
-// pauseTestLimit is how long a PUBLISH must wait to show that writes are paused.
-const pauseTestLimit = 500 * time.Millisecond
+// pauseTestTimeout is how long a PUBLISH must wait to show that writes are paused.
+const pauseTestTimeout = 500 * time.Millisecond
 
-// testPause finds a write pause without CLIENT LIST. A pause also blocks PUBLISH, which changes no
+// detectWritePause finds a write pause without CLIENT LIST. A pause also blocks PUBLISH, which changes no
 // data and which the ACL user of a Redis Sentinel may run. If it blocks, the connection is spent.
-func (c *checkUp) testPause(ctx context.Context, conn *redisconn.Conn) {
-	test, cancel := context.WithTimeout(ctx, pauseTestLimit)
+func (c *checkUp) detectWritePause(ctx context.Context, conn *redisconn.Conn) {
+	test, cancel := context.WithTimeout(ctx, pauseTestTimeout)
 	defer cancel()
 	if _, err := conn.Do(test, "PUBLISH", helloChannel, "sentineld"); errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
 		c.out.Blocked = []doctor.Call{{Command: "PUBLISH", Client: "sentineld's own test"}}
 	}
 }
 
-// atMaxClients reports whether a visit failed with err because the instance has no free connection
+// isAtMaxClients reports whether a visit failed with err because the instance has no free connection
 // slot. With TLS, Redis closes the connection without an error reply, so the probe must tell.
-func (c *checkUp) atMaxClients(err error) bool {
+func (c *checkUp) isAtMaxClients(err error) bool {
 	o := c.visit.Seen
 	if redisconn.AtMaxClients(err) {
 		return true
@@ -81,20 +81,20 @@ func (c *checkUp) atMaxClients(err error) bool {
 		clients.Max > 0 && clients.Connected+int64(len(o.Info.Replicas)) >= clients.Max
 }
 
-// mostHolders limits the clients that are listed over a probe's connection, so that the reply stays
+// maxClientsOverProbe limits the clients that are listed over a probe's connection, so that the reply stays
 // far below the limits on its size and its time.
-const mostHolders = 20_000
+const maxClientsOverProbe = 20_000
 
-// askFull reads what it can of an instance at maxclients, over the probe's connection.
-func (c *checkUp) askFull(ctx context.Context) {
+// collectAtMaxClients reads what it can of an instance at maxclients, over the probe's connection.
+func (c *checkUp) collectAtMaxClients(ctx context.Context) {
 	c.out.AtMaxClients = true
 	if info := c.visit.Seen.Info; info != nil {
 		c.out.Clients = info.Clients
 	}
-	if c.visit.Borrow == nil || c.visit.Scope != diagnosis.Everything || c.out.Clients.Connected > mostHolders {
+	if c.visit.Borrow == nil || c.visit.Scope != diagnosis.Everything || c.out.Clients.Connected > maxClientsOverProbe {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkUpLimit)
+	ctx, cancel := context.WithTimeout(ctx, checkUpTimeout)
 	defer cancel()
 	conn, giveBack, err := c.visit.Borrow(ctx, c.out.Addr)
 	if err != nil {
@@ -104,24 +104,24 @@ func (c *checkUp) askFull(ctx context.Context) {
 	conn.Spare(c.visit.Refused)
 	defer conn.Spare(nil)
 	// If the exchange were cancelled, the probe would lose its connection and could not get another.
-	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), checkUpLimit)
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), checkUpTimeout)
 	defer cancel()
 	list, _ := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })
-	c.out.Holders = holders(list)
+	c.out.Holders = connectionsByHost(list)
 }
 
-// holders counts the connections of each application host, and returns the largest counts first.
+// connectionsByHost counts the connections of each application host, and returns the largest counts first.
 // A host's clients are named only if they all use the same name.
-func holders(list []redisconn.Client) []doctor.Holder {
+func connectionsByHost(list []redisconn.Client) []doctor.Holder {
 	byHost := map[string]doctor.Holder{}
 	for _, client := range list {
-		if isOurs(client) {
+		if isMonitoringClient(client) {
 			continue
 		}
 		h, known := byHost[client.Host]
 		if !known {
-			h.Client = label(client)
-		} else if h.Client != label(client) {
+			h.Client = clientLabel(client)
+		} else if h.Client != clientLabel(client) {
 			h.Client = client.Host
 		}
 		h.Connections++
@@ -132,15 +132,15 @@ func holders(list []redisconn.Client) []doctor.Holder {
 	})
 }
 
-// label identifies a client by its host and, if it has one, its name.
-func label(c redisconn.Client) string { return strings.TrimSpace(c.Host + " " + c.Name) }
+// clientLabel identifies a client by its host and, if it has one, its name.
+func clientLabel(c redisconn.Client) string { return strings.TrimSpace(c.Host + " " + c.Name) }
 
-// isOurs reports whether a connection belongs to sentineld, sentinelctl or Redis Sentinel.
-func isOurs(c redisconn.Client) bool { return strings.HasPrefix(c.Name, "sentinel") }
+// isMonitoringClient reports whether a connection belongs to sentineld, sentinelctl or Redis Sentinel.
+func isMonitoringClient(c redisconn.Client) bool { return strings.HasPrefix(c.Name, "sentinel") }
 
 // mayWrite reports whether a client is an application whose last command was a write, a transaction
 // or a script. None of these commands blocks unless writes are paused.
 func mayWrite(c redisconn.Client) bool {
-	return !c.Replicates && !isOurs(c) &&
+	return !c.Replicates && !isMonitoringClient(c) &&
 		(redisconn.IsWrite(c.Command) || slices.Contains([]string{"exec", "eval", "evalsha", "fcall"}, c.Command))
 }

@@ -14,7 +14,7 @@ import (
 // findTimeout bounds how long the search for a master takes, findHops how many instances it asks.
 const (
 	findTimeout = 3 * time.Second
-	findHops    = 4
+	maxFindHops = 4
 )
 
 // Find looks for the master of a group of which a configuration file gives an address, and for Sentinels that watch it. Where it is gone, a replica that followed
@@ -27,7 +27,7 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 			if len(m.VotesAgainst(in.Addr)) > 0 {
 				continue
 			}
-			visit, cancel := context.WithTimeout(ctx, findTimeout/findHops)
+			visit, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
 			its, err := i.Inspect(visit, in.Addr, m.Options)
 			cancel()
 			if err == nil && its.Info != nil && (lineage.Names(m, its.Info) || len(its.Sentinels) > 0) {
@@ -45,8 +45,8 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 // Locate finds the master that an instance follows, or is itself, and returns what was seen there, or what is waited for.
 func Locate(ctx context.Context, i api.Inspector, at raftfsm.Addr, o raftfsm.Options) (_ raftfsm.Addr, seen api.Inspection, waits string) {
 	way := at.String() + " " // the instances on the way to the master
-	for range findHops {
-		visit, cancel := context.WithTimeout(ctx, findTimeout/findHops)
+	for range maxFindHops {
+		visit, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
 		var err error
 		seen, err = i.Inspect(visit, at, o)
 		cancel()

@@ -22,33 +22,33 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 	o.FormerAuthUser, o.FormerAuthPass = "", raftfsm.Secret{}
 	target := redisconn.TargetOf(&raftfsm.Master{Options: o}, a)
 	conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect")
-	if rejected, ok := authRejected(err); ok {
+	if rejected, ok := authRejection(err); ok {
 		return api.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
 	}
 	if err != nil {
-		return i.orSentinel(ctx, target, err)
+		return i.explainFailure(ctx, target, err)
 	}
 	defer func() { _ = conn.Close() }()
-	survey, err := conn.Survey(ctx, helloChannel, isSentinel)
-	if rejected, ok := authRejected(err); ok {
+	survey, err := conn.Survey(ctx, helloChannel, mayBeSentinel)
+	if rejected, ok := authRejection(err); ok {
 		return api.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
 	}
 	if err != nil {
-		return i.orSentinel(ctx, target, err)
+		return i.explainFailure(ctx, target, err)
 	}
-	seen := api.Inspection{Info: survey.Info, Lacks: survey.Lacks, LacksUnknown: words(survey.LacksUnknown)}
+	seen := api.Inspection{Info: survey.Info, Lacks: survey.Lacks, LacksUnknown: errorText(survey.LacksUnknown)}
 	seen.Sentinels, err = activeSentinels(survey)
-	seen.SentinelsUnknown = words(err)
+	seen.SentinelsUnknown = errorText(err)
 	if survey.LacksUnknown != nil { // the user has no right to COMMAND
 		r, err := conn.Rights(ctx)
-		seen.Lacks, seen.LacksUnknown = r.Missing, words(err)
+		seen.Lacks, seen.LacksUnknown = r.Missing, errorText(err)
 	}
-	seen.Refusals = i.refusals(ctx, target, o)
+	seen.Refusals = i.checkOptionPermissions(ctx, target, o)
 	return seen, nil
 }
 
-// refusals asks for what options need beyond a failover, each over a connection that the question ends. What cannot be found out is no refusal.
-func (i Inspector) refusals(ctx context.Context, target redisconn.Target, o raftfsm.Options) (out []api.Refusal) {
+// checkOptionPermissions asks for what options need beyond a failover, each over a connection that the question ends. What cannot be found out is no refusal.
+func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.Target, o raftfsm.Options) (out []api.Refusal) {
 	ask := func(question func(*redisconn.Conn)) {
 		if conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect"); err == nil {
 			question(conn)
@@ -73,16 +73,16 @@ func (i Inspector) refusals(ctx context.Context, target redisconn.Target, o raft
 	return out
 }
 
-// words is the text of an error; "" for none.
-func words(err error) string {
+// errorText is the text of an error; "" for none.
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
 	return err.Error()
 }
 
-// orSentinel finds out whether an instance failed with err because it is a Sentinel. Its error has err's words.
-func (i Inspector) orSentinel(ctx context.Context, target redisconn.Target, err error) (api.Inspection, error) {
+// explainFailure finds out whether an instance failed with err because it is a Sentinel. Its error has err's words.
+func (i Inspector) explainFailure(ctx context.Context, target redisconn.Target, err error) (api.Inspection, error) {
 	conn, again := i.dialer.Dial(ctx, target, "")
 	if again != nil {
 		return api.Inspection{}, errors.New(redisconn.Words(err))
@@ -95,7 +95,7 @@ func (i Inspector) orSentinel(ctx context.Context, target redisconn.Target, err 
 	return api.Inspection{}, errors.New(redisconn.Words(err))
 }
 
-func authRejected(err error) (string, bool) {
+func authRejection(err error) (string, bool) {
 	if class, refused := redisconn.Refusal(err); !refused || class != detector.ReplyAuth {
 		return "", false
 	}

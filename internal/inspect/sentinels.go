@@ -15,8 +15,8 @@ import (
 // helloChannel is where Sentinels find each other.
 const helloChannel = "__sentinel__:hello"
 
-// isSentinel reports whether a connection may be that of a Sentinel, or of a node like this one that listens to Sentinels.
-func isSentinel(c redisconn.Client) bool {
+// mayBeSentinel reports whether a connection may be that of a Sentinel, or of a node like this one that listens to Sentinels.
+func mayBeSentinel(c redisconn.Client) bool {
 	return strings.HasPrefix(c.Name, "sentinel-") || c.Subscribed && (c.Name == "" || c.Name == listenerName)
 }
 
@@ -61,7 +61,7 @@ func (i Inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, 
 	defer func() { _ = conn.Close() }()
 	// Listening ends with the context, or at once where the user has no right to the channel.
 	_ = conn.Listen(ctx, helloChannel, func(message string) bool {
-		if s, ok := helloOf(message); ok && !slices.Contains(heard, s) {
+		if s, ok := parseHello(message); ok && !slices.Contains(heard, s) {
 			heard = append(heard, s)
 		}
 		return len(heard) < many
@@ -69,8 +69,8 @@ func (i Inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, 
 	return heard
 }
 
-// helloOf reads the hello message of a Sentinel: ip,port,id,... Others may write to the channel too.
-func helloOf(message string) (api.ActiveSentinel, bool) {
+// parseHello reads the hello message of a Sentinel: ip,port,id,... Others may write to the channel too.
+func parseHello(message string) (api.ActiveSentinel, bool) {
 	words := strings.Split(message, ",")
 	if len(words) != 8 {
 		return api.ActiveSentinel{}, false

@@ -22,16 +22,16 @@ import (
 )
 
 const (
-	// seedRetry is the pause before a seed is tried again. It grows to seedRetryLast while the instance does not answer.
-	seedRetry, seedRetryLast = 500 * time.Millisecond, 3 * time.Second
-	// seedTimeout bounds an exchange with the leader.
-	seedTimeout = 3 * time.Second
-	// seedVisits is how many seeds are tried at a time.
-	seedVisits = 64
+	// firstRetryDelay is the pause before a seed is tried again. It grows to seedRetryLast while the instance does not answer.
+	firstRetryDelay, maxRetryDelay = 500 * time.Millisecond, 3 * time.Second
+	// leaderTimeout bounds an exchange with the leader.
+	leaderTimeout = 3 * time.Second
+	// maxConcurrentAttempts is how many seeds are tried at a time.
+	maxConcurrentAttempts = 64
 )
 
-// errFaster: another node has proposed the master, which is now compared with the file.
-var errFaster = errors.New("another node added the master first")
+// errAddedByOtherNode: another node has proposed the master, which is now compared with the file.
+var errAddedByOtherNode = errors.New("another node added the master first")
 
 // Node is the local member of the cluster.
 type Node interface {
@@ -50,8 +50,8 @@ type Seeder struct {
 	log   *slog.Logger
 
 	mu sync.Mutex
-	// waits says for each seed that is not watched yet, by name, what it waits for.
-	waits map[string]string
+	// pending says for each seed that is not watched yet, by name, what it waits for.
+	pending map[string]string
 }
 
 // New returns a Seeder that proposes through n.
@@ -64,19 +64,19 @@ func (s *Seeder) Run(ctx context.Context, seeds []conf.Seed, settings map[string
 	s.fresh = fresh
 	var all sync.WaitGroup
 	all.Go(func() {
-		for !s.configure(ctx, settings) && rest(ctx, seedRetry) {
+		for !s.seedSettings(ctx, settings) && sleep(ctx, firstRetryDelay) {
 		}
-		s.overruled(seeds)
+		s.logOverriddenOptions(seeds)
 	})
-	turn := make(chan struct{}, seedVisits)
+	turn := make(chan struct{}, maxConcurrentAttempts)
 	for _, i := range rand.Perm(len(seeds)) { // nodes with the same file begin at different masters
-		all.Go(func() { s.tend(ctx, seeds[i], turn) })
+		all.Go(func() { s.seedMaster(ctx, seeds[i], turn) })
 	}
 	all.Wait()
 }
 
-// rest waits, and reports whether the context is still alive.
-func rest(ctx context.Context, pause time.Duration) bool {
+// sleep waits, and reports whether the context is still alive.
+func sleep(ctx context.Context, pause time.Duration) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -85,10 +85,10 @@ func rest(ctx context.Context, pause time.Duration) bool {
 	}
 }
 
-// configure proposes the settings of the file that have no value yet, and warns of those that have another one: the value of the first
+// seedSettings proposes the settings of the file that have no value yet, and warns of those that have another one: the value of the first
 // node to propose stays, whatever the other nodes' files say.
-func (s *Seeder) configure(ctx context.Context, settings map[string]string) (done bool) {
-	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
+func (s *Seeder) seedSettings(ctx context.Context, settings map[string]string) (done bool) {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	state, err := s.node.Read(ctx)
 	if err != nil {
@@ -115,8 +115,8 @@ func (s *Seeder) configure(ctx context.Context, settings map[string]string) (don
 	return false
 }
 
-// overruled logs, in one line, the options of the file for which the cluster has other values, and the command that applies those of the file.
-func (s *Seeder) overruled(seeds []conf.Seed) {
+// logOverriddenOptions logs, in one line, the options of the file for which the cluster has other values, and the command that applies those of the file.
+func (s *Seeder) logOverriddenOptions(seeds []conf.Seed) {
 	state := s.node.State()
 	var masters int
 	var first []any
@@ -151,46 +151,46 @@ func optionTexts(o raftfsm.Options) map[string]string {
 // seedActor is the actor of changes from a configuration file.
 const seedActor = "configuration file"
 
-// tend tries a seed until nothing is left to do, and logs once what it waits for.
-func (s *Seeder) tend(ctx context.Context, seed conf.Seed, turn chan struct{}) {
+// seedMaster tries a seed until nothing is left to do, and logs once what it waits for.
+func (s *Seeder) seedMaster(ctx context.Context, seed conf.Seed, turn chan struct{}) {
 	said := map[string]bool{}
-	pause := seedRetry
+	pause := firstRetryDelay
 	for {
 		turn <- struct{}{}
-		waits, err := s.attempt(ctx, seed)
+		waits, err := s.trySeed(ctx, seed)
 		<-turn
 		switch {
 		case err != nil: // no leader yet, say
-			pause = seedRetry
+			pause = firstRetryDelay
 		case waits == "":
-			s.wait(seed.Name, "")
+			s.setPending(seed.Name, "")
 			if len(said) > 0 {
 				s.log.Info("master from the configuration file is now monitored", "master", seed.Name, "place", seed.Place)
 			}
 			return
 		default:
-			s.wait(seed.Name, fmt.Sprintf("%s: master %s from the configuration file is not monitored yet: %s", seed.Place, seed.Name, waits))
+			s.setPending(seed.Name, fmt.Sprintf("%s: master %s from the configuration file is not monitored yet: %s", seed.Place, seed.Name, waits))
 			if !said[waits] {
 				said[waits] = true
 				s.log.Warn("master from the configuration file is not monitored yet", "master", seed.Name, "place", seed.Place, "reason", waits)
 			}
 		}
-		if !rest(ctx, pause) {
+		if !sleep(ctx, pause) {
 			return
 		}
-		pause = min(pause*3/2, seedRetryLast)
+		pause = min(pause*3/2, maxRetryDelay)
 	}
 }
 
-// wait records what a seed waits for; "" for nothing.
-func (s *Seeder) wait(name, why string) {
+// setPending records what a seed waits for; "" for nothing.
+func (s *Seeder) setPending(name, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.waits == nil {
-		s.waits = map[string]string{}
+	if s.pending == nil {
+		s.pending = map[string]string{}
 	}
-	if s.waits[name] = why; why == "" {
-		delete(s.waits, name)
+	if s.pending[name] = why; why == "" {
+		delete(s.pending, name)
 	}
 }
 
@@ -199,23 +199,23 @@ func (s *Seeder) Pending() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []string
-	for _, name := range slices.Sorted(maps.Keys(s.waits)) {
-		out = append(out, s.waits[name])
+	for _, name := range slices.Sorted(maps.Keys(s.pending)) {
+		out = append(out, s.pending[name])
 	}
 	return out
 }
 
-// attempt tries a seed once, and returns what it waits for; "" where nothing is left to do. Nobody has looked at its instance by then: the leader does
+// trySeed tries a seed once, and returns what it waits for; "" where nothing is left to do. Nobody has looked at its instance by then: the leader does
 // that once the name is known.
-func (s *Seeder) attempt(ctx context.Context, seed conf.Seed) (waits string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 4*seedTimeout)
+func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (waits string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 4*leaderTimeout)
 	defer cancel()
 	state, err := s.node.Read(ctx)
 	if err != nil {
 		return "", err
 	}
 	if m, known := state.Master(seed.Name); known {
-		return "", s.compare(ctx, m, seed)
+		return "", s.pauseIfConflicting(ctx, m, seed)
 	}
 	if at, removed := state.Tombstone(seed.Name); removed {
 		s.log.Info("ignoring a master in the configuration file because it was removed manually", "master", seed.Name, "place", seed.Place, "removed_at", at)
@@ -247,14 +247,14 @@ func (s *Seeder) attempt(ctx context.Context, seed conf.Seed) (waits string, err
 		return err.Error(), nil
 	}
 	if !res.Changed {
-		return "", errFaster
+		return "", errAddedByOtherNode
 	}
 	return "", nil
 }
 
-// compare checks a seed whose name exists. The address of any instance of that master is no difference, and neither is one that cannot be
+// pauseIfConflicting checks a seed whose name exists. The address of any instance of that master is no difference, and neither is one that cannot be
 // asked, because the master is watched.
-func (s *Seeder) compare(ctx context.Context, m *raftfsm.Master, seed conf.Seed) error {
+func (s *Seeder) pauseIfConflicting(ctx context.Context, m *raftfsm.Master, seed conf.Seed) error {
 	if _, member := m.Instance(seed.Address); member || !s.fresh || m.Resting() || m.Epoch > 0 {
 		return nil
 	}

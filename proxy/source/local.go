@@ -11,8 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// lookAgain is how often the sources check for changes that nothing announces.
-const lookAgain = time.Second
+// pollInterval is how often the sources check for changes that nothing announces.
+const pollInterval = time.Second
 
 // Node is the local member of the cluster.
 type Node interface {
@@ -25,7 +25,7 @@ type Local struct {
 	node         Node
 	fleet        api.Fleet // nil on an observer
 	fleetChanged func() <-chan struct{}
-	live         func() *conf.Config
+	config       func() *conf.Config
 
 	mu      sync.Mutex
 	changed chan struct{}
@@ -33,7 +33,7 @@ type Local struct {
 
 // NewLocal returns a source for the proxies of a node.
 func NewLocal(node Node, fleet api.Fleet, fleetChanged func() <-chan struct{}, live func() *conf.Config) *Local {
-	return &Local{node: node, fleet: fleet, fleetChanged: fleetChanged, live: live, changed: make(chan struct{})}
+	return &Local{node: node, fleet: fleet, fleetChanged: fleetChanged, config: live, changed: make(chan struct{})}
 }
 
 // Group implements [proxy.Source].
@@ -46,11 +46,11 @@ func (s *Local) Group(name string) proxy.Group {
 	if !ok {
 		return proxy.Group{}
 	}
-	config := s.live()
-	secure := secureBy(m.Options.TLS, config)
+	config := s.config()
+	secure := usesTLS(m.Options.TLS, config)
 	g := proxy.Group{
-		Master: proxy.Backend{Addr: m.Address.String(), TLS: secure}, Away: s.away(m, age),
-		Leaving: m.Failover != nil && !m.Failover.Switched && !isAlone(age), // a node that hears no leader would never learn how it ended
+		Master: proxy.Backend{Addr: m.Address.String(), TLS: secure}, Away: s.masterUnavailable(m, age),
+		Leaving: m.Failover != nil && !m.Failover.Switched && !isPartitioned(age), // a node that hears no leader would never learn how it ended
 	}
 	maxLag := config.Proxy.MaxLag
 	if maxLag == 0 {
@@ -69,12 +69,12 @@ func (s *Local) Group(name string) proxy.Group {
 	return g
 }
 
-// isAlone reports whether a node counts as cut off that has heard no leader for so long; -1 is never.
-func isAlone(age time.Duration) bool { return age < 0 || age > lookAgain }
+// isPartitioned reports whether a node counts as cut off that has heard no leader for so long; -1 is never.
+func isPartitioned(age time.Duration) bool { return age < 0 || age > pollInterval }
 
-// away reports whether the committed master is not there, as this node sees it. A node that hears no leader serves it for as long as it says that it is one:
+// masterUnavailable reports whether the committed master is not there, as this node sees it. A node that hears no leader serves it for as long as it says that it is one:
 // the others may have replaced it. age is the time since a leader was heard, -1 for never.
-func (s *Local) away(m *raftfsm.Master, age time.Duration) bool {
+func (s *Local) masterUnavailable(m *raftfsm.Master, age time.Duration) bool {
 	if s.fleet == nil {
 		return false
 	}
@@ -82,7 +82,7 @@ func (s *Local) away(m *raftfsm.Master, age time.Duration) bool {
 	if !probed {
 		return false
 	}
-	since := isAlone(age) && (age < 0 || time.Since(o.InfoAt) < age)
+	since := isPartitioned(age) && (age < 0 || time.Since(o.InfoAt) < age)
 	resigned := since && o.Info != nil && o.Info.Role == raftfsm.RoleReplica
 	return resigned || o.Down && raftfsm.Counts(o.Cause)
 }
@@ -96,7 +96,7 @@ func (s *Local) Changed() <-chan struct{} {
 
 // Run tells the proxies of each change until ctx ends.
 func (s *Local) Run(ctx context.Context) error {
-	tick := time.NewTicker(lookAgain)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		state, seen := s.node.Changed(), s.fleetChanged()

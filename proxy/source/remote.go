@@ -20,28 +20,28 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// sayAgain is the shortest time between two log lines about routing errors.
-const sayAgain = time.Minute
+// errorLogInterval is the shortest time between two log lines about routing errors.
+const errorLogInterval = time.Minute
 
 // Remote are the masters and replicas as a cluster says, over gRPC. What it said last holds while no node can be reached.
 type Remote struct {
 	cluster *client.Client
 	log     *slog.Logger
 
-	mu      sync.Mutex
-	config  *conf.Config
-	again   context.CancelFunc // begins the watch anew
-	groups  map[string]proxy.Group
-	synced  bool
-	refused error  // why no node says who the masters are
-	said    string // what say said last, and when
-	saidAt  time.Time
-	stale   bool // no leader vouches for what is known
-	changed chan struct{}
+	mu           sync.Mutex
+	config       *conf.Config
+	restartWatch context.CancelFunc // begins the watch anew
+	groups       map[string]proxy.Group
+	synced       bool
+	watchErr     error  // why no node says who the masters are
+	lastLogged   string // what say said last, and when
+	lastLoggedAt time.Time
+	stale        bool // no leader vouches for what is known
+	changed      chan struct{}
 }
 
 func NewRemote(cluster *client.Client, c *conf.Config, log *slog.Logger) *Remote {
-	return &Remote{cluster: cluster, log: log, config: c, again: func() {}, groups: map[string]proxy.Group{}, changed: make(chan struct{})}
+	return &Remote{cluster: cluster, log: log, config: c, restartWatch: func() {}, groups: map[string]proxy.Group{}, changed: make(chan struct{})}
 }
 
 // Group implements [proxy.Source].
@@ -60,7 +60,7 @@ func (f *Remote) Changed() <-chan struct{} {
 	return f.changed
 }
 
-func (f *Remote) change(name string, edit func(*proxy.Group)) {
+func (f *Remote) updateGroup(name string, edit func(*proxy.Group)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	g := f.groups[name]
@@ -74,8 +74,8 @@ func (f *Remote) change(name string, edit func(*proxy.Group)) {
 func (f *Remote) Ready() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.synced && f.refused != nil {
-		return f.refused
+	if !f.synced && f.watchErr != nil {
+		return f.watchErr
 	}
 	if !f.synced {
 		return errors.New("no node has reported the master addresses yet; check the endpoints and that the nodes are running")
@@ -88,22 +88,22 @@ func (f *Remote) Ready() error {
 	return nil
 }
 
-// say logs why clients wait in vain, once for each reason and once a minute at most.
-func (f *Remote) say(err error) {
+// logRoutingError logs why clients wait in vain, once for each reason and once a minute at most.
+func (f *Remote) logRoutingError(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err == nil {
-		f.said = ""
+		f.lastLogged = ""
 		return
 	}
-	if now := time.Now(); err.Error() != f.said && (f.saidAt.IsZero() || now.Sub(f.saidAt) >= sayAgain) {
-		f.said, f.saidAt = err.Error(), now
+	if now := time.Now(); err.Error() != f.lastLogged && (f.lastLoggedAt.IsZero() || now.Sub(f.lastLoggedAt) >= errorLogInterval) {
+		f.lastLogged, f.lastLoggedAt = err.Error(), now
 		f.log.Error("proxy cannot route clients", "error", err)
 	}
 }
 
-// sync notes that a new watch has named every master that it follows. What was known of others is void: nobody would say that it has changed.
-func (f *Remote) sync(named map[string]bool) {
+// markSynced notes that a new watch has named every master that it follows. What was known of others is void: nobody would say that it has changed.
+func (f *Remote) markSynced(named map[string]bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.synced = true
@@ -117,7 +117,7 @@ func (f *Remote) SetConfig(c *conf.Config) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.config = c
-	f.again()
+	f.restartWatch()
 }
 
 // Run follows until ctx ends.
@@ -126,22 +126,22 @@ func (f *Remote) Run(ctx context.Context) {
 		watch, again := context.WithCancel(ctx)
 		f.mu.Lock()
 		c := f.config
-		f.again = again
+		f.restartWatch = again
 		f.mu.Unlock()
 		var replicas sync.WaitGroup
-		replicas.Go(func() { f.watchReplicas(watch, c) })
+		replicas.Go(func() { f.pollReplicas(watch, c) })
 		err := f.watchMasters(watch, c)
 		if status.Code(err) == grpccodes.Unauthenticated {
 			err = fmt.Errorf("%s; use --password-file FILE and --login USER", status.Convert(err).Message())
 		}
 		if watch.Err() == nil {
 			f.mu.Lock()
-			f.refused = fmt.Errorf("cannot get the master addresses from the nodes: %w", err)
+			f.watchErr = fmt.Errorf("cannot get the master addresses from the nodes: %w", err)
 			f.mu.Unlock()
-			f.say(f.Ready())
+			f.logRoutingError(f.Ready())
 			select {
 			case <-watch.Done():
-			case <-time.After(lookAgain):
+			case <-time.After(pollInterval):
 			}
 		}
 		again()
@@ -168,24 +168,24 @@ func (f *Remote) watchMasters(ctx context.Context, c *conf.Config) error {
 		}
 		switch {
 		case u.Synced && named != nil:
-			f.sync(named)
+			f.markSynced(named)
 			named = nil
 		case u.Removed:
-			f.change(u.Master.Name, func(g *proxy.Group) { *g = proxy.Group{} })
+			f.updateGroup(u.Master.Name, func(g *proxy.Group) { *g = proxy.Group{} })
 		case u.Master.Addr != "":
 			if named != nil {
 				named[u.Master.Name] = true
 			}
-			f.change(u.Master.Name, func(g *proxy.Group) {
-				g.Master, g.Leaving = proxy.Backend{Addr: u.Master.Addr, TLS: secureBy(u.Master.TLS, c)}, u.Master.Leaving
+			f.updateGroup(u.Master.Name, func(g *proxy.Group) {
+				g.Master, g.Leaving = proxy.Backend{Addr: u.Master.Addr, TLS: usesTLS(u.Master.TLS, c)}, u.Master.Leaving
 			})
 		}
 	}
 	return ctx.Err()
 }
 
-// askWhy finds out why no node can be reached, as long as none has answered. A watch only tries again.
-func (f *Remote) askWhy(ctx context.Context, c *conf.Config) {
+// diagnoseUnreachable finds out why no node can be reached, as long as none has answered. A watch only tries again.
+func (f *Remote) diagnoseUnreachable(ctx context.Context, c *conf.Config) {
 	f.mu.Lock()
 	synced := f.synced
 	f.mu.Unlock()
@@ -197,31 +197,31 @@ func (f *Remote) askWhy(ctx context.Context, c *conf.Config) {
 	_, err := sentinelv1.NewSentinelServiceClient(f.cluster).WatchMasters(ctx, &sentinelv1.WatchMastersRequest{Names: []string{c.Proxy.Services[0].Name}})
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
 		f.mu.Lock()
-		f.refused = none
+		f.watchErr = none
 		f.mu.Unlock()
 	}
 }
 
-// watchReplicas asks for the replicas of those masters whose readers they serve.
-func (f *Remote) watchReplicas(ctx context.Context, c *conf.Config) {
-	tick := time.NewTicker(lookAgain)
+// pollReplicas asks for the replicas of those masters whose readers they serve.
+func (f *Remote) pollReplicas(ctx context.Context, c *conf.Config) {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for asked := 1; ; asked++ {
-		f.askWhy(ctx, c)
+		f.diagnoseUnreachable(ctx, c)
 		why := f.Ready()
 		for _, s := range c.Proxy.Services {
 			if s.To == raftfsm.ProxyMaster {
 				continue
 			}
-			found, silent, err := f.replicas(ctx, c, s.Name)
+			found, silent, err := f.listReplicas(ctx, c, s.Name)
 			if err == nil { // else those of before are the best that is known
-				f.change(s.Name, func(g *proxy.Group) { g.Replicas, g.Silent = found, silent })
+				f.updateGroup(s.Name, func(g *proxy.Group) { g.Replicas, g.Silent = found, silent })
 			} else if why == nil && len(f.Group(s.Name).Replicas) == 0 {
 				why = fmt.Errorf("replicas of %s: %w", s.Name, err)
 			}
 		}
 		if asked > 2 { // the first answers take a moment
-			f.say(why)
+			f.logRoutingError(why)
 		}
 		select {
 		case <-ctx.Done():
@@ -231,9 +231,9 @@ func (f *Remote) watchReplicas(ctx context.Context, c *conf.Config) {
 	}
 }
 
-// replicas are those that are fit to read from, and the addresses of those that give no answer.
-func (f *Remote) replicas(ctx context.Context, c *conf.Config, name string) (found []proxy.Backend, silent []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*lookAgain)
+// listReplicas are those that are fit to read from, and the addresses of those that give no answer.
+func (f *Remote) listReplicas(ctx context.Context, c *conf.Config, name string) (found []proxy.Backend, silent []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*pollInterval)
 	defer cancel()
 	r, err := sentinelv1.NewSentinelServiceClient(f.cluster).ListReplicas(ctx,
 		&sentinelv1.ListReplicasRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
@@ -255,7 +255,7 @@ func (f *Remote) replicas(ctx context.Context, c *conf.Config, name string) (fou
 	return found, silent, nil
 }
 
-// secureBy reports whether instances are dialled by TLS.
-func secureBy(option string, c *conf.Config) bool {
+// usesTLS reports whether instances are dialled by TLS.
+func usesTLS(option string, c *conf.Config) bool {
 	return option == "yes" || option == "" && c.TLS.Replication
 }

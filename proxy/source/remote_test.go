@@ -18,9 +18,9 @@ func TestFollowedSaysLittle(t *testing.T) {
 		var log strings.Builder
 		f := &Remote{log: slog.New(slog.NewTextHandler(&log, nil)), groups: map[string]proxy.Group{}}
 		for i := range 120 {
-			f.say(nil)
-			f.say(errors.New("no replica is known"))
-			f.say(fmt.Errorf("broken at port %d", i))
+			f.logRoutingError(nil)
+			f.logRoutingError(errors.New("no replica is known"))
+			f.logRoutingError(fmt.Errorf("broken at port %d", i))
 			time.Sleep(time.Second)
 		}
 		if n := strings.Count(log.String(), "\n"); n != 2 {

@@ -13,15 +13,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
-
-// member adapts the node to the interfaces of the packages that use it.
-type member struct{ *node.Node }
+// nodeAdapter adapts the node to the interfaces of the packages that use it.
+type nodeAdapter struct{ *node.Node }
 
 // Self is this node's Raft server id.
-func (m member) Self() string { return m.RaftID() }
+func (m nodeAdapter) Self() string { return m.RaftID() }
 
 // Renewed are the nodes that have confirmed their reports in this leadership.
-func (m member) Renewed() map[string]bool {
+func (m nodeAdapter) Renewed() map[string]bool {
 	renewals := m.Renewals()
 	out := make(map[string]bool, len(renewals))
 	for id := range renewals {
@@ -31,7 +30,7 @@ func (m member) Renewed() map[string]bool {
 }
 
 // Status is the node's status as the API has it.
-func (m member) Status() api.NodeStatus {
+func (m nodeAdapter) Status() api.NodeStatus {
 	st := m.Node.Status()
 	return api.NodeStatus{
 		Role: st.Role, RaftID: st.RaftID, NodeID: st.NodeID, LeaderID: st.LeaderID, Term: st.Term, CommitIndex: st.CommitIndex,
@@ -42,7 +41,7 @@ func (m member) Status() api.NodeStatus {
 }
 
 // Contacts are the node's contacts with the members.
-func (m member) Contacts() map[string]api.Contact {
+func (m nodeAdapter) Contacts() map[string]api.Contact {
 	contacts := m.Node.Contacts()
 	if contacts == nil {
 		return nil
@@ -54,8 +53,8 @@ func (m member) Contacts() map[string]api.Contact {
 	return out
 }
 
-// classify returns the kind of one of the node's errors.
-func classify(err error) api.Failure {
+// classifyNodeError returns the kind of one of the node's errors.
+func classifyNodeError(err error) api.Failure {
 	switch {
 	case errors.Is(err, node.ErrNoLeader), errors.Is(err, node.ErrNotLeader):
 		return api.FailureNoLeader
@@ -72,10 +71,10 @@ func classify(err error) api.Failure {
 	return api.FailureOther
 }
 
-// control opens the executor's connections.
-type control struct{ dialer *redisconn.Dialer }
+// executorDialer opens the executor's connections.
+type executorDialer struct{ dialer *redisconn.Dialer }
 
-func (c control) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (executor.Conn, error) {
+func (c executorDialer) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (executor.Conn, error) {
 	conn, err := c.dialer.Dial(ctx, redisconn.TargetOf(m, a), name)
 	if err != nil {
 		return nil, err
@@ -83,11 +82,11 @@ func (c control) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, na
 	return conn, nil
 }
 
-// jobs are the scripts as the Sentinel protocol shows them.
-type jobs struct{ *notify.Scripts }
+// scriptsAdapter are the scripts as the Sentinel protocol shows them.
+type scriptsAdapter struct{ *notify.Scripts }
 
 // Pending implements resp.Scripts.
-func (j jobs) Pending() []resp.Script {
+func (j scriptsAdapter) Pending() []resp.Script {
 	var out []resp.Script
 	for _, job := range j.Scripts.Pending() {
 		out = append(out, resp.Script(job))

@@ -11,8 +11,8 @@ import (
 func TestSilentClients(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.run(w.config(1, 1, "requirepass door"))
-		defer r.end()
-		w.until("it leads", func() bool { return r.Status().Role == "leader" })
+		defer r.stopAndCheck()
+		w.waitUntil("it leads", func() bool { return r.Status().Role == "leader" })
 		for port, want := range map[string]struct {
 			within time.Duration
 			reply  string

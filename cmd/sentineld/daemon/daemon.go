@@ -66,38 +66,38 @@ type Options struct {
 // Daemon is one node with everything around it.
 type Daemon struct {
 	// config is what the node was started with; live is what is in effect now, after reloads.
-	config     *conf.Config
-	live       atomic.Pointer[conf.Config]
-	options    Options
-	changing   sync.Mutex    // guards host, and is held where live is changed
-	host       string        // what is announced
-	readings   atomic.Uint64 // numbers the readings of the file by SIGHUP and ACL LOAD
-	usersRead  uint64        // the reading whose users are in effect; changing guards it
-	output     *logging.Sink
-	began      time.Time
-	level      slog.LevelVar
-	log        *slog.Logger
-	node       *node.Node
-	access     *access.Gate
-	certs      *certs.Store
-	fleet      *probe.Fleet
-	executor   *executor.Executor
-	api        *api.Server
-	diagnosis  *diagnosis.Service
-	sentinel   sentinelPort
-	seeds      *seeding.Seeder
-	scripts    *notify.Scripts
-	webhooks   *notify.Webhooks
-	web        *web.Server
-	masters    *source.Local
-	proxy      *proxy.Proxy
-	shared     []raftfsm.Proxy // those of the whole cluster; changing guards it
-	crashes    crashes
-	fds        ports.Budget
-	places     ports.Limiters
-	supervised *systemd.Notifier
-	halt       chan struct{} // closed when a client asked for the node's end
-	haltOnce   sync.Once
+	config         *conf.Config
+	live           atomic.Pointer[conf.Config]
+	options        Options
+	configMu       sync.Mutex    // guards host, and is held where live is changed
+	announcedHost  string        // what is announced
+	configReads    atomic.Uint64 // numbers the readings of the file by SIGHUP and ACL LOAD
+	usersReadSeq   uint64        // the reading whose users are in effect; changing guards it
+	logSink        *logging.Sink
+	startedAt      time.Time
+	logLevel       slog.LevelVar
+	log            *slog.Logger
+	node           *node.Node
+	access         *access.Gate
+	certs          *certs.Store
+	fleet          *probe.Fleet
+	executor       *executor.Executor
+	api            *api.Server
+	diagnosis      *diagnosis.Service
+	sentinel       sentinelPort
+	seeder         *seeding.Seeder
+	scripts        *notify.Scripts
+	webhooks       *notify.Webhooks
+	web            *web.Server
+	proxySource    *source.Local
+	proxy          *proxy.Proxy
+	clusterProxies []raftfsm.Proxy // those of the whole cluster; changing guards it
+	simulator      failureSimulator
+	fds            ports.Budget
+	limiters       ports.Limiters
+	notifier       *systemd.Notifier
+	halt           chan struct{} // closed when a client asked for the node's end
+	haltOnce       sync.Once
 
 	grpcListener net.Listener
 	httpListener net.Listener // nil where http-port is 0
@@ -111,7 +111,7 @@ func New(o Options) (_ *Daemon, err error) {
 	if o.LookupHost == nil {
 		o.LookupHost = net.DefaultResolver.LookupHost
 	}
-	d := &Daemon{config: o.Config, options: o, began: time.Now(), halt: make(chan struct{})}
+	d := &Daemon{config: o.Config, options: o, startedAt: time.Now(), halt: make(chan struct{})}
 	d.live.Store(o.Config)
 	var opened []io.Closer
 	defer func() {
@@ -121,14 +121,14 @@ func New(o Options) (_ *Daemon, err error) {
 			}
 		}
 	}()
-	if d.output, err = logging.Open(o.Stderr, o.Config.LogFile); err != nil {
+	if d.logSink, err = logging.Open(o.Stderr, o.Config.LogFile); err != nil {
 		return nil, err
 	}
-	opened = append(opened, d.output)
-	d.level.Set(logging.Level(o.Config.LogLevel))
-	d.log = logging.NewLogger(d.output, o.Config, &d.level)
-	d.crashes.exit, d.crashes.log = o.Exit, d.log
-	d.supervised = systemd.NewNotifier(o.Supervisor, d.log)
+	opened = append(opened, d.logSink)
+	d.logLevel.Set(logging.Level(o.Config.LogLevel))
+	d.log = logging.NewLogger(d.logSink, o.Config, &d.logLevel)
+	d.simulator.exit, d.simulator.log = o.Exit, d.log
+	d.notifier = systemd.NewNotifier(o.Supervisor, d.log)
 
 	ctx := context.Background() // New has no caller to wait for: binding is immediate, finding a route bounded
 	secret, err := setup.ClusterSecret(o.Config)
@@ -139,7 +139,7 @@ func New(o Options) (_ *Daemon, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d.host = host
+	d.announcedHost = host
 	if d.certs, err = certs.New(setup.CertFiles(o.Config.TLS)); err != nil {
 		return nil, setup.ConfigError(o.Config, "tls-cert-file", err)
 	}
@@ -178,12 +178,12 @@ func New(o Options) (_ *Daemon, err error) {
 		return nil, setup.ConfigError(o.Config, "dir", err)
 	}
 	options := nodeOptions(o.Config, d.log, host, secret, raftListener)
-	options.DialContext = d.reachNodes(o.DialContext)
+	options.DialContext = d.nodeDialer(o.DialContext)
 	options.WrapStores = o.WrapStores
 	options.ConfirmsVote = func(v raftfsm.Vote) bool { return d.fleet.StandsBy(v) }
 	if o.Config.NodeRole != conf.RoleObserver {
 		options.Probes = func(st *raftfsm.State) node.Probes {
-			return node.Probes{Unjudged: d.fleet.Unjudged(st), All: d.fleet.Braked() != "" || d.fleet.Stuck() > stuckLimit}
+			return node.Probes{Unjudged: d.fleet.Unjudged(st), All: d.fleet.Braked() != "" || d.fleet.Stuck() > stuckTimeout}
 		}
 	}
 	d.node, err = node.New(options)
@@ -194,9 +194,9 @@ func New(o Options) (_ *Daemon, err error) {
 	if err := d.wire(o); err != nil {
 		return nil, err
 	}
-	d.sentinel.moves = make(chan move)
+	d.sentinel.changes = make(chan endpointChange)
 	if sentinelListener != nil {
-		d.sentinel.now, err = d.front(sentinelListener)
+		d.sentinel.current, err = d.newSentinelEndpoint(sentinelListener)
 	}
 	return d, err
 }
@@ -216,7 +216,7 @@ func makeDir(path string) error {
 	return err
 }
 
-func timing(c *conf.Config) node.Timing {
+func raftTiming(c *conf.Config) node.Timing {
 	switch {
 	case c.Dev:
 		return node.TimingDev
@@ -233,7 +233,7 @@ func nodeOptions(c *conf.Config, log *slog.Logger, host string, secret raftfsm.S
 	o := node.Options{
 		NodeID: c.NodeID, ClusterName: c.ClusterName, Dir: c.Dir, Peers: c.Peers, BootstrapExpect: c.BootstrapExpect,
 		Observer: c.NodeRole == conf.RoleObserver,
-		Secret:   secret, Timing: timing(c), RaftListener: raft, Raft: at(c.RaftPort), GRPC: at(c.GRPCPort), RESP: sentinelAddr(c, host),
+		Secret:   secret, Timing: raftTiming(c), RaftListener: raft, Raft: at(c.RaftPort), GRPC: at(c.GRPCPort), RESP: sentinelAddr(c, host),
 		Version: version.String(), Log: log,
 	}
 	if c.HTTPPort != 0 {
@@ -253,12 +253,12 @@ func sentinelAddr(c *conf.Config, host string) raftfsm.Addr {
 
 // wire makes the parts and connects them by the interfaces that each declares.
 func (d *Daemon) wire(o Options) error {
-	self := member{d.node}
+	self := nodeAdapter{d.node}
 	d.fds = ports.Budget{
 		Limit: ports.DescriptorLimit(), Probed: func() int { return d.fleet.Probed() }, Sentinel: d.sentinel.connections,
 		GRPC: func() int { return d.api.Connections() }, Proxies: func() int { return 2 * d.proxy.Open() },
 	}
-	d.places = d.fds.Limiters(d.log)
+	d.limiters = d.fds.Limiters(d.log)
 	var err error
 	d.fleet, err = probe.New(probe.Options{
 		Cluster: self, Dialer: o.Dialer, Observer: d.config.NodeRole == conf.RoleObserver, Log: d.log,
@@ -268,9 +268,9 @@ func (d *Daemon) wire(o Options) error {
 	}
 	visits := inspect.New(&o.Dialer)
 	d.executor, err = executor.New(executor.Options{
-		Cluster: self, Fleet: d.fleet, Dial: control{&o.Dialer}.dial, LookupHost: o.LookupHost, Find: visits.Find,
+		Cluster: self, Fleet: d.fleet, Dial: executorDialer{&o.Dialer}.dial, LookupHost: o.LookupHost, Find: visits.Find,
 		Keep:    store.New(d.config.Dir).Save,
-		OnPoint: d.crashes.passed, Log: d.log,
+		OnPoint: d.simulator.onPoint, Log: d.log,
 	})
 	if err != nil {
 		return err
@@ -279,25 +279,25 @@ func (d *Daemon) wire(o Options) error {
 	d.access.Expect()
 	d.access.Set(d.config.Users)
 	d.api, err = api.New(api.Options{
-		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: visits, Classify: classify,
-		Access: d.access, Protected: d.config.ProtectedMode, Places: d.places.GRPC, UsersFile: d.usersFile, Proxies: proxies{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
+		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: visits, Classify: classifyNodeError,
+		Access: d.access, Protected: d.config.ProtectedMode, Places: d.limiters.GRPC, UsersFile: d.usersFile, Proxies: proxiesAdapter{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
 		FromNode: node.FromNode, LevelWait: time.Second / 2, Version: version.String(), Log: d.log,
 	})
 	if err != nil {
 		return err
 	}
 	d.diagnosis = diagnosis.New(diagnosis.Options{
-		API: d.api, Node: self, Fleet: d.observations(), Inspector: visits, Process: process{d}, Version: version.String(), Log: d.log,
+		API: d.api, Node: self, Fleet: d.observations(), Inspector: visits, Process: processInfo{d}, Version: version.String(), Log: d.log,
 		Borrow: d.fleet.Lend,
 	})
-	d.seeds = seeding.New(self, visits, d.log)
+	d.seeder = seeding.New(self, visits, d.log)
 	d.scripts, err = notify.NewScripts(notify.ScriptOptions{
 		Node: self, Dir: d.config.Dir, Permit: d.permitScript, Publish: d.sentinel.publish, Log: d.log,
 	})
 	if err != nil {
 		return err
 	}
-	d.webhooks, err = notify.NewWebhooks(notify.WebhookOptions{Node: self, Deliver: delivery{self}.deliver, Log: d.log})
+	d.webhooks, err = notify.NewWebhooks(notify.WebhookOptions{Node: self, Deliver: webhookCursor{self}.commit, Log: d.log})
 	if err != nil {
 		return err
 	}
@@ -319,21 +319,21 @@ func (d *Daemon) observations() api.Fleet {
 	return d.fleet
 }
 
-// serveOn makes a server of the Sentinel protocol.
-func (d *Daemon) serveOn(l net.Listener) (*resp.Server, error) {
+// newSentinelServer makes a server of the Sentinel protocol.
+func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 	o := resp.Options{
-		Listener: l, Node: member{d.node}, API: d.api.Direct(), Switchover: d.api.Switchover, Fleet: d.observations(), Classify: classify,
-		LookupHost: d.options.LookupHost, Local: local{d}, Scripts: jobs{d.scripts}, Certified: d.certified,
-		Access: d.access, Protected: d.config.ProtectedMode, Places: d.places.Sentinel, Shutdown: d.shutdown, ConfigFile: d.options.ConfigFile,
-		HeardWithin: timing(d.config).HeardWithin(),
-		Periods:     resp.Periods{Info: probe.InfoEvery, Ping: detector.LongestProbePeriod, Election: timing(d.config).Election},
+		Listener: l, Node: nodeAdapter{d.node}, API: d.api.Direct(), Switchover: d.api.Switchover, Fleet: d.observations(), Classify: classifyNodeError,
+		LookupHost: d.options.LookupHost, Local: localSettings{d}, Scripts: scriptsAdapter{d.scripts}, Certified: d.certificateUsers,
+		Access: d.access, Protected: d.config.ProtectedMode, Places: d.limiters.Sentinel, Shutdown: d.shutdown, ConfigFile: d.options.ConfigFile,
+		HeardWithin: raftTiming(d.config).HeardWithin(),
+		Periods:     resp.Periods{Info: probe.InfoEvery, Ping: detector.LongestProbePeriod, Election: raftTiming(d.config).Election},
 		Version:     version.String(), Log: d.log,
 	}
 	if d.options.Reload != nil {
-		o.HasUsersFile, o.ReadUsers = func() bool { return d.live.Load().ACLFile != "" }, d.readUsers
+		o.HasUsersFile, o.ReadUsers = func() bool { return d.live.Load().ACLFile != "" }, d.reloadUsers
 	}
-	if d.crashes.exit != nil {
-		o.Simulate = d.crashes.arm
+	if d.simulator.exit != nil {
+		o.Simulate = d.simulator.arm
 	}
 	return resp.New(o)
 }
@@ -355,4 +355,4 @@ func (d *Daemon) HTTPAddr() net.Addr {
 func (d *Daemon) State() *raftfsm.State { return d.node.State() }
 
 // Status is this node's status at one moment.
-func (d *Daemon) Status() api.NodeStatus { return member{d.node}.Status() }
+func (d *Daemon) Status() api.NodeStatus { return nodeAdapter{d.node}.Status() }

@@ -36,9 +36,9 @@ func TestNewRollsBack(t *testing.T) {
 			c.Bind = []conf.Bind{{Host: "*"}}
 			c.Peers = []string{"192.0.2.1:99999"}
 		}, "announce-ip", false},
-		{"Sentinel port", func(w *harness, c *conf.Config) { w.take(c.Port) }, "port 26379 is in use", false},
-		{"gRPC port", func(w *harness, c *conf.Config) { w.take(c.GRPCPort) }, "grpc-port 26479 is in use", false},
-		{"Raft port", func(w *harness, c *conf.Config) { w.take(c.RaftPort) }, "raft-port 26579 is in use", false},
+		{"Sentinel port", func(w *harness, c *conf.Config) { w.occupyPort(c.Port) }, "port 26379 is in use", false},
+		{"gRPC port", func(w *harness, c *conf.Config) { w.occupyPort(c.GRPCPort) }, "grpc-port 26479 is in use", false},
+		{"Raft port", func(w *harness, c *conf.Config) { w.occupyPort(c.RaftPort) }, "raft-port 26579 is in use", false},
 		{"dir", func(w *harness, c *conf.Config) { c.Dir = filepath.Join(w.dir, "none", "n1") }, "dir: mkdir", true},
 		{"node", func(_ *harness, c *conf.Config) { c.NodeID = "" }, "node-id", false},
 		{"locked dir", func(w *harness, c *conf.Config) {
@@ -64,14 +64,14 @@ func TestNewRollsBack(t *testing.T) {
 				if before > 0 || c.name == "locked dir" {
 					return
 				}
-				w.run(good).end()
+				w.run(good).stopAndCheck()
 			})
 		})
 	}
 }
 
-// take occupies a port of the node under test.
-func (w *harness) take(port int) {
+// occupyPort occupies a port of the node under test.
+func (w *harness) occupyPort(port int) {
 	w.t.Helper()
 	if _, err := w.net.Listen(context.Background(), "tcp", net.JoinHostPort("127.0.1.1", strconv.Itoa(port))); err != nil {
 		w.t.Fatal(err)
@@ -96,8 +96,8 @@ func TestRunEnds(t *testing.T) {
 				defer cc.Close()
 			}
 			time.Sleep(after)
-			alone.end()
-			waits.end()
+			alone.stopAndCheck()
+			waits.stopAndCheck()
 		})
 	}
 }
@@ -109,12 +109,12 @@ func TestRunOfThreeEnds(t *testing.T) {
 		for i := range 3 {
 			nodes = append(nodes, w.run(w.config(i+1, 3)))
 		}
-		w.until("a cluster", func() bool { return nodes[0].State().Voters() == 3 && nodes[0].Status().LeaderID != "" })
+		w.waitUntil("a cluster", func() bool { return nodes[0].State().Voters() == 3 && nodes[0].Status().LeaderID != "" })
 		for _, n := range nodes {
 			n.stop()
 		}
 		for _, n := range nodes {
-			n.end()
+			n.stopAndCheck()
 		}
 	})
 }
@@ -145,7 +145,7 @@ func TestNewMakesItsDir(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		c := w.config(1, 1)
 		c.Dir = filepath.Join(w.dir, "fresh")
-		w.run(c).end()
+		w.run(c).stopAndCheck()
 		if info, err := os.Stat(c.Dir); err != nil || info.Mode().Perm() != 0o700 {
 			t.Errorf("got %v, %v; want no error, perm %v", info, err, 0o700)
 		}

@@ -18,8 +18,8 @@ import (
 func TestFollowedAfterAReload(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.run(w.config(1, 1))
-		w.until("it leads", func() bool { return r.Status().Role == "leader" })
-		r.must("SENTINEL", "MONITOR", "m", "10.9.0.1", "6379", "1")
+		w.waitUntil("it leads", func() bool { return r.Status().Role == "leader" })
+		r.mustCommand("SENTINEL", "MONITOR", "m", "10.9.0.1", "6379", "1")
 		cluster, err := client.Dial([]string{"127.0.1.1:26479"}, grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) {
 			return w.net.From("127.0.2.1")(ctx, "tcp", to)
 		}))
@@ -36,14 +36,14 @@ func TestFollowedAfterAReload(t *testing.T) {
 			defer close(done)
 			f.Run(ctx)
 		}()
-		w.until("the master is known", func() bool { return f.Group("m").Master.Addr == "10.9.0.1:6379" })
+		w.waitUntil("the master is known", func() bool { return f.Group("m").Master.Addr == "10.9.0.1:6379" })
 		f.SetConfig(serving("other"))
-		w.until("it is forgotten", func() bool { return f.Group("m").Master.Addr == "" })
+		w.waitUntil("it is forgotten", func() bool { return f.Group("m").Master.Addr == "" })
 		f.SetConfig(serving("m"))
-		w.until("it is known again", func() bool { return f.Group("m").Master.Addr == "10.9.0.1:6379" })
+		w.waitUntil("it is known again", func() bool { return f.Group("m").Master.Addr == "10.9.0.1:6379" })
 		cancel()
 		<-done
 		_ = cluster.Close()
-		r.end()
+		r.stopAndCheck()
 	})
 }

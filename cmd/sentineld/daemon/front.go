@@ -11,32 +11,32 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/web"
 )
 
-// front is a server of the Sentinel protocol on its listener; the zero value serves nothing.
-type front struct {
+// sentinelEndpoint is a server of the Sentinel protocol on its listener; the zero value serves nothing.
+type sentinelEndpoint struct {
 	listener net.Listener
 	server   *resp.Server
 }
 
-// front makes a server on a listener, which is closed where that fails.
-func (d *Daemon) front(l net.Listener) (front, error) {
-	s, err := d.serveOn(l)
+// newSentinelEndpoint makes a server on a listener, which is closed where that fails.
+func (d *Daemon) newSentinelEndpoint(l net.Listener) (sentinelEndpoint, error) {
+	s, err := d.newSentinelServer(l)
 	if err != nil {
-		return front{}, errors.Join(err, l.Close())
+		return sentinelEndpoint{}, errors.Join(err, l.Close())
 	}
-	return front{l, s}, nil
+	return sentinelEndpoint{l, s}, nil
 }
 
 // sentinelPort serves the Sentinel protocol on a port that a reload may open, move and close.
 type sentinelPort struct {
-	moves chan move
+	changes chan endpointChange
 
-	mu  sync.Mutex
-	now front
+	mu      sync.Mutex
+	current sentinelEndpoint
 }
 
-// move carries the next front; done is closed once it serves.
-type move struct {
-	front
+// endpointChange carries the next front; done is closed once it serves.
+type endpointChange struct {
+	sentinelEndpoint
 	done chan struct{}
 }
 
@@ -44,16 +44,16 @@ type move struct {
 func (p *sentinelPort) addr() net.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.now.listener == nil {
+	if p.current.listener == nil {
 		return nil
 	}
-	return p.now.listener.Addr()
+	return p.current.listener.Addr()
 }
 
-// counts are the clients of the present port; false while it is off.
-func (p *sentinelPort) counts() (web.Clients, bool) {
+// clientCounts are the clients of the present port; false while it is off.
+func (p *sentinelPort) clientCounts() (web.Clients, bool) {
 	p.mu.Lock()
-	server := p.now.server
+	server := p.current.server
 	p.mu.Unlock()
 	if server == nil {
 		return web.Clients{}, false
@@ -64,7 +64,7 @@ func (p *sentinelPort) counts() (web.Clients, bool) {
 // connections counts those of the present port.
 func (p *sentinelPort) connections() int {
 	p.mu.Lock()
-	server := p.now.server
+	server := p.current.server
 	p.mu.Unlock()
 	if server == nil {
 		return 0
@@ -75,18 +75,18 @@ func (p *sentinelPort) connections() int {
 // publish sends subscribers a message about something that only this node knows.
 func (p *sentinelPort) publish(n api.Notice) {
 	p.mu.Lock()
-	server := p.now.server
+	server := p.current.server
 	p.mu.Unlock()
 	if server != nil {
 		server.Publish(n.Channel, n.Payload)
 	}
 }
 
-// move replaces the present front, whose clients are disconnected; the zero front serves nothing.
-func (p *sentinelPort) move(ctx context.Context, next front) error {
-	m := move{next, make(chan struct{})}
+// replace replaces the present front, whose clients are disconnected; the zero front serves nothing.
+func (p *sentinelPort) replace(ctx context.Context, next sentinelEndpoint) error {
+	m := endpointChange{next, make(chan struct{})}
 	select {
-	case p.moves <- m:
+	case p.changes <- m:
 		<-m.done
 		return nil
 	case <-ctx.Done():
@@ -98,50 +98,50 @@ func (p *sentinelPort) move(ctx context.Context, next front) error {
 func (p *sentinelPort) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	now := p.now.begin(ctx)
+	now := p.current.start(ctx)
 	for {
 		select {
 		case <-ctx.Done():
-			return now.end()
-		case err := <-now.ended:
+			return now.stopAndWait()
+		case err := <-now.done:
 			return err
-		case next := <-p.moves:
+		case next := <-p.changes:
 			// The new port answers before the old one is closed.
 			before := now
-			now = next.begin(ctx)
+			now = next.start(ctx)
 			p.mu.Lock()
-			p.now = next.front
+			p.current = next.sentinelEndpoint
 			p.mu.Unlock()
-			err := before.end()
+			err := before.stopAndWait()
 			close(next.done)
 			if err != nil {
-				return errors.Join(err, now.end())
+				return errors.Join(err, now.stopAndWait())
 			}
 		}
 	}
 }
 
-// serving is a front that runs. A front that serves nothing never ends by itself.
-type serving struct {
-	stop  context.CancelFunc
-	ended chan error
+// runningEndpoint is a front that runs. A front that serves nothing never ends by itself.
+type runningEndpoint struct {
+	cancel context.CancelFunc
+	done   chan error
 }
 
-func (f front) begin(ctx context.Context) serving {
+func (f sentinelEndpoint) start(ctx context.Context) runningEndpoint {
 	if f.server == nil {
-		return serving{}
+		return runningEndpoint{}
 	}
 	ctx, stop := context.WithCancel(ctx)
-	s := serving{stop, make(chan error, 1)}
-	go func() { s.ended <- f.server.Run(ctx) }()
+	s := runningEndpoint{stop, make(chan error, 1)}
+	go func() { s.done <- f.server.Run(ctx) }()
 	return s
 }
 
-// end stops it and waits for its last goroutine.
-func (s serving) end() error {
-	if s.stop == nil {
+// stopAndWait stops it and waits for its last goroutine.
+func (s runningEndpoint) stopAndWait() error {
+	if s.cancel == nil {
 		return nil
 	}
-	s.stop()
-	return <-s.ended
+	s.cancel()
+	return <-s.done
 }

@@ -172,8 +172,8 @@ func (w *harness) run(c *conf.Config, alter ...func(*Options)) *runner {
 	return r
 }
 
-// end stops a node, and checks that it ends in time and closes its ports.
-func (r *runner) end() {
+// stopAndCheck stops a node, and checks that it ends in time and closes its ports.
+func (r *runner) stopAndCheck() {
 	r.w.t.Helper()
 	began := time.Now()
 	r.stop()
@@ -188,8 +188,8 @@ func (r *runner) end() {
 	}
 }
 
-// ask sends one command to the Sentinel port.
-func (r *runner) ask(args ...string) (any, error) {
+// command sends one command to the Sentinel port.
+func (r *runner) command(args ...string) (any, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	c, err := r.connect(ctx)
@@ -209,14 +209,14 @@ func (r *runner) connect(ctx context.Context) (*redisconn.Conn, error) {
 	return d.Dial(ctx, redisconn.Target{Addr: at}, "")
 }
 
-func (r *runner) must(args ...string) {
+func (r *runner) mustCommand(args ...string) {
 	r.w.t.Helper()
-	if _, err := r.ask(args...); err != nil {
+	if _, err := r.command(args...); err != nil {
 		r.w.t.Fatalf("%v: %v", args, err)
 	}
 }
 
-func (w *harness) until(what string, cond func() bool) {
+func (w *harness) waitUntil(what string, cond func() bool) {
 	w.t.Helper()
 	wait.True(w.t, what, func() bool { synctest.Wait(); return cond() })
 }
@@ -225,17 +225,17 @@ func (w *harness) until(what string, cond func() bool) {
 func (r *runner) master() *raftfsm.Master {
 	r.w.t.Helper()
 	var m *raftfsm.Master
-	r.w.until("the master is known", func() (ok bool) {
+	r.w.waitUntil("the master is known", func() (ok bool) {
 		m, ok = r.State().Master("m")
 		return ok
 	})
 	return m
 }
 
-// found waits until the master m of a configuration file was found.
-func (r *runner) found() *raftfsm.Master {
+// verifiedMaster waits until the master m of a configuration file was found.
+func (r *runner) verifiedMaster() *raftfsm.Master {
 	r.w.t.Helper()
-	r.w.until("the master is found", func() bool { return !r.master().Unverified })
+	r.w.waitUntil("the master is found", func() bool { return !r.master().Unverified })
 	return r.master()
 }
 

@@ -16,7 +16,7 @@ func TestAMasterThatTooFewProbeIsNotHealthy(t *testing.T) {
 		master, replica := raftfsm.Addr{Host: "10.0.0.1", Port: 6379}, raftfsm.Addr{Host: "10.0.0.2", Port: 6379}
 		w.redis.Add(master.String())
 		w.redis.Add(replica.String()).Replicate(master)
-		nodes := w.trio()
+		nodes := w.runThreeNodes()
 		leader := slices.IndexFunc(nodes, func(n *runner) bool { return n.Status().Role == "leader" })
 		far := func(change func(string, raftfsm.Addr)) {
 			for i, n := range nodes {
@@ -26,23 +26,23 @@ func TestAMasterThatTooFewProbeIsNotHealthy(t *testing.T) {
 			}
 		}
 		far(w.redis.Drop)
-		nodes[leader].must("SENTINEL", "MONITOR", "m", master.Host, fmt.Sprint(master.Port), "2")
+		nodes[leader].mustCommand("SENTINEL", "MONITOR", "m", master.Host, fmt.Sprint(master.Port), "2")
 		time.Sleep(12 * time.Second)
 		if votes := nodes[leader].master().Votes; len(votes) > 0 {
 			t.Fatalf("there are verdicts already: %v", votes)
 		}
 		for _, n := range nodes {
-			if _, err := n.ask("SENTINEL", "CKQUORUM", "m"); err == nil || !strings.Contains(err.Error(), "NOQUORUM 1 usable Sentinels. ") {
+			if _, err := n.command("SENTINEL", "CKQUORUM", "m"); err == nil || !strings.Contains(err.Error(), "NOQUORUM 1 usable Sentinels. ") {
 				t.Errorf("got %v; want an error, %q in it", err, "NOQUORUM 1 usable Sentinels. ")
 			}
 		}
 		far(w.redis.Heal)
-		w.until("all is well", func() bool {
-			got, err := nodes[0].ask("SENTINEL", "CKQUORUM", "m")
+		w.waitUntil("all is well", func() bool {
+			got, err := nodes[0].command("SENTINEL", "CKQUORUM", "m")
 			return err == nil && strings.HasPrefix(fmt.Sprint(got), "OK 3 usable Sentinels. ")
 		})
 		for _, n := range nodes {
-			n.end()
+			n.stopAndCheck()
 		}
 	})
 }

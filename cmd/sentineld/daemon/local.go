@@ -8,25 +8,25 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// local is what the Sentinel protocol changes on this node alone, until it restarts or its configuration is read again.
-type local struct{ d *Daemon }
+// localSettings is what the Sentinel protocol changes on this node alone, until it restarts or its configuration is read again.
+type localSettings struct{ d *Daemon }
 
 // LogLevel implements resp.Local.
-func (l local) LogLevel() string { return l.d.live.Load().LogLevel }
+func (l localSettings) LogLevel() string { return l.d.live.Load().LogLevel }
 
 // SetLogLevel implements resp.Local.
-func (l local) SetLogLevel(word string) error {
-	l.d.changing.Lock()
-	defer l.d.changing.Unlock()
+func (l localSettings) SetLogLevel(word string) error {
+	l.d.configMu.Lock()
+	defer l.d.configMu.Unlock()
 	after := *l.d.live.Load()
 	after.LogLevel = word
-	l.d.level.Set(logging.Level(word))
+	l.d.logLevel.Set(logging.Level(word))
 	l.d.live.Store(&after)
 	return nil
 }
 
 // Announce implements resp.Local. Port 0 is the port that is listened on.
-func (l local) Announce() (ip string, port int) {
+func (l localSettings) Announce() (ip string, port int) {
 	c := l.d.live.Load()
 	if c.AnnouncePort == c.Port {
 		return c.AnnounceIP, 0
@@ -35,7 +35,7 @@ func (l local) Announce() (ip string, port int) {
 }
 
 // SetAnnounce implements resp.Local. The addresses of Raft and of the API stay as they are.
-func (l local) SetAnnounce(ctx context.Context, ip *string, port *int) error {
+func (l localSettings) SetAnnounce(ctx context.Context, ip *string, port *int) error {
 	for {
 		before := l.d.live.Load()
 		after := *before
@@ -45,7 +45,7 @@ func (l local) SetAnnounce(ctx context.Context, ip *string, port *int) error {
 		if port != nil {
 			after.AnnouncePort = cmp.Or(*port, after.Port)
 		}
-		host, err := l.d.hostOf(ctx, before, &after) // it can be slow, so the lock is not held
+		host, err := l.d.nextAnnouncedHost(ctx, before, &after) // it can be slow, so the lock is not held
 		if err != nil || l.swapAnnounce(before, &after, host) {
 			return err
 		}
@@ -54,13 +54,13 @@ func (l local) SetAnnounce(ctx context.Context, ip *string, port *int) error {
 
 // swapAnnounce replaces the configuration before with after, and announces host. It returns false
 // and changes nothing if another change has replaced before in the meantime.
-func (l local) swapAnnounce(before, after *conf.Config, host string) bool {
-	l.d.changing.Lock()
-	defer l.d.changing.Unlock()
+func (l localSettings) swapAnnounce(before, after *conf.Config, host string) bool {
+	l.d.configMu.Lock()
+	defer l.d.configMu.Unlock()
 	if !l.d.live.CompareAndSwap(before, after) {
 		return false
 	}
 	l.d.node.AnnounceRESP(sentinelAddr(after, host))
-	l.d.host = host
+	l.d.announcedHost = host
 	return true
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// trio runs three nodes until they are voters of one cluster with a leader.
-func (w *harness) trio(more ...string) []*runner {
+// runThreeNodes runs three nodes until they are voters of one cluster with a leader.
+func (w *harness) runThreeNodes(more ...string) []*runner {
 	w.t.Helper()
 	var nodes []*runner
 	for i := range 3 {
 		nodes = append(nodes, w.run(w.config(i+1, 3, more...)))
 	}
-	w.until("a cluster", func() bool {
+	w.waitUntil("a cluster", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *runner) bool {
 			return n.State().Voters() != 3 || n.Status().LeaderID == "" || n.State().FeatureLevel() < raftfsm.Level
 		})
@@ -30,24 +30,24 @@ func TestObserver(t *testing.T) {
 		master, replica := raftfsm.Addr{Host: "10.0.0.1", Port: 6379}, raftfsm.Addr{Host: "10.0.0.2", Port: 6379}
 		first := w.redis.Add(master.String())
 		w.redis.Add(replica.String()).Replicate(master)
-		nodes := w.trio()
+		nodes := w.runThreeNodes()
 		observer := w.run(w.config(4, 3, "node-role observer"))
 		for _, n := range append(nodes, observer) {
-			defer n.end()
+			defer n.stopAndCheck()
 		}
-		w.until("the observer is a member", func() bool { return observer.Status().Role == "observer" })
-		observer.must("SENTINEL", "MONITOR", "m", master.Host, fmt.Sprint(master.Port), "2")
-		observer.must("SENTINEL", "SET", "m", "down-after-milliseconds", "1000")
-		w.until("the replica is in sync", func() bool {
+		w.waitUntil("the observer is a member", func() bool { return observer.Status().Role == "observer" })
+		observer.mustCommand("SENTINEL", "MONITOR", "m", master.Host, fmt.Sprint(master.Port), "2")
+		observer.mustCommand("SENTINEL", "SET", "m", "down-after-milliseconds", "1000")
+		w.waitUntil("the replica is in sync", func() bool {
 			in, known := observer.master().Instance(replica)
 			return known && in.SyncedReplID != ""
 		})
 		first.Crash()
 		lookup := func() string {
-			got, err := observer.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m")
+			got, err := observer.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m")
 			return fmt.Sprint(got, err)
 		}
-		w.until("the observer returns the new master", func() bool { return strings.Contains(lookup(), replica.Host) })
+		w.waitUntil("the observer returns the new master", func() bool { return strings.Contains(lookup(), replica.Host) })
 		if n := observer.fleet.Probed(); n != 0 {
 			t.Errorf("it probes %d instances; want 0", n)
 		}
@@ -72,22 +72,22 @@ func TestObserver(t *testing.T) {
 func TestAllRaftPortsChange(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		w.redis.Add("10.0.0.1:6379")
-		nodes := w.trio()
-		nodes[0].must("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
-		w.until("all know it", func() bool {
+		nodes := w.runThreeNodes()
+		nodes[0].mustCommand("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
+		w.waitUntil("all know it", func() bool {
 			return !slices.ContainsFunc(nodes, func(n *runner) bool { return n.State().MasterCount() == 0 })
 		})
 		for _, n := range nodes {
 			n.stop()
 		}
 		for _, n := range nodes {
-			n.end()
+			n.stopAndCheck()
 		}
 		for i := range nodes {
 			nodes[i] = w.run(w.config(i+1, 3, "raft-port 27999"))
-			defer nodes[i].end()
+			defer nodes[i].stopAndCheck()
 		}
-		w.until("a leader, and all at their new ports", func() bool {
+		w.waitUntil("a leader, and all at their new ports", func() bool {
 			return !slices.ContainsFunc(nodes, func(n *runner) bool {
 				moved := 0
 				for _, v := range n.State().Servers() {

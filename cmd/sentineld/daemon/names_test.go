@@ -34,7 +34,7 @@ func TestANameIsAnnouncedAsItsAddress(t *testing.T) {
 		ctx, stop := context.WithCancel(context.Background())
 		r := &runner{d, w, stop, make(chan error, 1)}
 		go func() { r.done <- d.Run(ctx) }()
-		w.until("the address is committed", func() bool { return d.State().Announced(name).Host == "10.9.0.1" })
+		w.waitUntil("the address is committed", func() bool { return d.State().Announced(name).Host == "10.9.0.1" })
 		if m := r.master(); m.Address != name || d.State().FeatureLevel() != raftfsm.Level {
 			t.Errorf("known as %s at level %d; want %v, %v", m.Address, d.State().FeatureLevel(), name, raftfsm.Level)
 		}
@@ -48,6 +48,6 @@ func TestANameIsAnnouncedAsItsAddress(t *testing.T) {
 		if _, err := d.dialInstance(t.Context(), "tcp", name.String()); err == nil || !strings.Contains(err.Error(), "10.9.0.1:6379") {
 			t.Errorf("a proxy's connection to %s while the name server is silent: got %v, want one to 10.9.0.1:6379", name, err)
 		}
-		r.end()
+		r.stopAndCheck()
 	})
 }

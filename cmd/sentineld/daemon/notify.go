@@ -18,15 +18,15 @@ func (d *Daemon) permitScript(master, path string) (file string, err error) {
 
 // setWebhooks has events delivered as the configuration says, signed with the present secret of its file.
 func (d *Daemon) setWebhooks(c *conf.Config) error {
-	set, err := d.readWebhooks(c)
+	set, err := d.prepareWebhooks(c)
 	if err != nil {
 		return err
 	}
 	return set()
 }
 
-// readWebhooks reads what setWebhooks needs, and returns what puts it into effect.
-func (d *Daemon) readWebhooks(c *conf.Config) (set func() error, err error) {
+// prepareWebhooks reads what setWebhooks needs, and returns what puts it into effect.
+func (d *Daemon) prepareWebhooks(c *conf.Config) (set func() error, err error) {
 	secret, templates, err := setup.WebhookFiles(c)
 	if err != nil {
 		return nil, err
@@ -39,10 +39,10 @@ func (d *Daemon) readWebhooks(c *conf.Config) (set func() error, err error) {
 	}, nil
 }
 
-// delivery replicates how far the events were delivered to webhooks.
-type delivery struct{ node member }
+// webhookCursor replicates how far the events were delivered to webhooks.
+type webhookCursor struct{ node nodeAdapter }
 
-func (d delivery) deliver(ctx context.Context, c raftfsm.Cursor) error {
+func (d webhookCursor) commit(ctx context.Context, c raftfsm.Cursor) error {
 	res, err := d.node.Propose(ctx, &raftlogv1.Command{
 		Op: &raftlogv1.Command_Delivered{Delivered: &raftlogv1.Delivered{Index: c.Index, Ordinal: c.Ordinal}},
 	})

@@ -40,19 +40,22 @@ func TestNodeRunsScripts(t *testing.T) {
 		}
 		want := []string{"+monitor master m 10.0.0.1 6379 quorum 1"}
 		r := w.run(c)
-		w.until(want[0], func() bool { return slices.Equal(lines(), want) })
-		r.end()
+		w.waitUntil(want[0], func() bool { return slices.Equal(lines(), want) })
+		r.stopAndCheck()
 
 		r = w.run(c)
 		r.master()
-		w.until("an answer", func() bool { _, err := r.ask("SENTINEL", "SET", "m", "failover-timeout", "5000"); return err == nil })
+		w.waitUntil("an answer", func() bool {
+			_, err := r.command("SENTINEL", "SET", "m", "failover-timeout", "5000")
+			return err == nil
+		})
 		want = append(want, "+set master m 10.0.0.1 6379 failover-timeout 5000")
-		w.until(want[1], func() bool { return len(lines()) >= 2 })
+		w.waitUntil(want[1], func() bool { return len(lines()) >= 2 })
 		time.Sleep(time.Minute)
 		if got := lines(); !slices.Equal(got, want) {
 			t.Errorf("the script was run for\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
-		r.end()
+		r.stopAndCheck()
 	})
 }
 

@@ -23,15 +23,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// process is this process, its files and its machine, for the doctor and for bug reports.
-type process struct{ d *Daemon }
+// processInfo is this process, its files and its machine, for the doctor and for bug reports.
+type processInfo struct{ d *Daemon }
 
 // Config implements [diagnosis.Process].
-func (h process) Config() doctor.Config {
+func (h processInfo) Config() doctor.Config {
 	live := h.d.live.Load()
 	out := doctor.Config{
 		File: h.d.options.ConfigFile, ClusterName: live.ClusterName, RaftTiming: live.RaftTiming,
-		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeds.Pending(), CertificateEnds: h.d.certs.Ends(),
+		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeder.Pending(), CertificateEnds: h.d.certs.Ends(),
 	}
 	st, _, loading := h.d.node.Local()
 	for _, s := range h.d.proxy.Status() {
@@ -59,13 +59,13 @@ func (h process) Config() doctor.Config {
 		out.Faults = append(out.Faults, err.Error())
 	}
 	if err == nil {
-		out.ReloadPending, out.RestartPending = needReload(live, next), needRestart(live, next)
+		out.ReloadPending, out.RestartPending = reloadableChanges(live, next), restartOnlyChanges(live, next)
 	}
 	return out
 }
 
 // Files implements [diagnosis.Process].
-func (h process) Files() doctor.Files {
+func (h processInfo) Files() doctor.Files {
 	out := doctor.Files{CertificateEnds: h.d.certs.Ends()}
 	tls := h.d.live.Load().TLS
 	for _, file := range []string{tls.Cert, tls.ClientCert, tls.CAFile} {
@@ -80,7 +80,7 @@ func (h process) Files() doctor.Files {
 }
 
 // Reach implements [diagnosis.Process].
-func (h process) Reach(ctx context.Context, a raftfsm.Addr) error {
+func (h processInfo) Reach(ctx context.Context, a raftfsm.Addr) error {
 	dial := h.d.options.DialContext
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
@@ -93,27 +93,27 @@ func (h process) Reach(ctx context.Context, a raftfsm.Addr) error {
 }
 
 // BundleFiles implements [diagnosis.Process].
-func (h process) BundleFiles() []api.BundleFile {
+func (h processInfo) BundleFiles() []api.BundleFile {
 	return []api.BundleFile{
 		{Name: "version.json", Write: h.writeVersion},
 		{Name: "config.conf", Write: h.writeConfig},
 		{Name: "raft.json", Write: h.writeRaft},
 		{Name: "metrics.txt", Write: h.d.web.WriteMetrics},
-		{Name: "log.txt", Write: h.d.output.WriteTail},
+		{Name: "log.txt", Write: h.d.logSink.WriteTail},
 		// 2: each goroutine by itself, with how long it has been waiting. Arguments are numbers there, no texts.
 		{Name: "goroutines.txt", Write: func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 2) }},
 		{Name: "heap.pprof", Write: pprof.WriteHeapProfile},
 	}
 }
 
-func (h process) writeVersion(w io.Writer) error {
+func (h processInfo) writeVersion(w io.Writer) error {
 	host, err := os.Hostname()
 	if err != nil {
 		host = err.Error()
 	}
 	about := map[string]any{
 		"version": version.String(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH, "cpus": runtime.NumCPU(),
-		"pid": os.Getpid(), "host": host, "feature_level": raftfsm.Level, "started_at": h.d.began.UTC().Format(time.RFC3339Nano),
+		"pid": os.Getpid(), "host": host, "feature_level": raftfsm.Level, "started_at": h.d.startedAt.UTC().Format(time.RFC3339Nano),
 		"now": time.Now().UTC().Format(time.RFC3339Nano),
 	}
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -127,11 +127,11 @@ func (h process) writeVersion(w io.Writer) error {
 		}
 		about["modules"], about["build"] = modules, settings
 	}
-	return writeIndented(w, about)
+	return writeJSON(w, about)
 }
 
 // writeConfig writes the configuration in effect, and where it was read.
-func (h process) writeConfig(w io.Writer) error {
+func (h processInfo) writeConfig(w io.Writer) error {
 	from := "# no file"
 	if h.d.options.ConfigFile != "" {
 		from = "# " + h.d.options.ConfigFile
@@ -141,9 +141,9 @@ func (h process) writeConfig(w io.Writer) error {
 	return err
 }
 
-func (h process) writeRaft(w io.Writer) error { return writeIndented(w, h.d.node.RaftStats()) }
+func (h processInfo) writeRaft(w io.Writer) error { return writeJSON(w, h.d.node.RaftStats()) }
 
-func writeIndented(w io.Writer, v any) error {
+func writeJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)

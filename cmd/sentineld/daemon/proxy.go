@@ -15,17 +15,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// lookAgain is how often the proxies look whether the node has lost its leader, which changes no state.
-const lookAgain = time.Second
+// portCheckInterval is how often the proxies look whether the node has lost its leader, which changes no state.
+const portCheckInterval = time.Second
 
-// lookUpLimit is how long a client waits for a name server before its connection goes to the address that is known.
-const lookUpLimit = time.Second
+// lookupTimeout is how long a client waits for a name server before its connection goes to the address that is known.
+const lookupTimeout = time.Second
 
 // newProxy makes what serves the proxies of the file and of the cluster.
 func (d *Daemon) newProxy() (err error) {
-	d.masters = source.NewLocal(d.node, d.observations(), d.fleet.Changed, d.live.Load)
+	d.proxySource = source.NewLocal(d.node, d.observations(), d.fleet.Changed, d.live.Load)
 	d.proxy, err = proxy.New(proxy.Options{
-		Source: d.masters, Listen: d.openProxy, Dial: setup.ProxyDialer(d.dialInstance, d.certs), Limit: d.fds.ProxyClients, Log: d.log,
+		Source: d.proxySource, Listen: d.listenProxy, Dial: setup.ProxyDialer(d.dialInstance, d.certs), Limit: d.fds.ProxyClients, Log: d.log,
 	}, d.proxySettings(d.config))
 	return err
 }
@@ -33,7 +33,7 @@ func (d *Daemon) newProxy() (err error) {
 // dialInstance dials an instance by its host name or, while that does not resolve, at the IP address that is committed for it.
 func (d *Daemon) dialInstance(ctx context.Context, network, address string) (net.Conn, error) {
 	if at, err := raftfsm.ParseAddr(address); err == nil && at.IsName() {
-		limit, cancel := context.WithTimeout(ctx, lookUpLimit)
+		limit, cancel := context.WithTimeout(ctx, lookupTimeout)
 		if _, err := d.options.LookupHost(limit, at.Host); err != nil {
 			address = d.node.State().Located(at).String()
 		}
@@ -46,43 +46,43 @@ func (d *Daemon) dialInstance(ctx context.Context, network, address string) (net
 	return dial(ctx, network, address)
 }
 
-// sharesProxies keeps the proxies of the whole cluster up to date on this node, and gives up ports that have become another's.
-func (d *Daemon) sharesProxies(ctx context.Context) error {
-	tick := time.NewTicker(lookAgain)
+// syncClusterProxies keeps the proxies of the whole cluster up to date on this node, and gives up ports that have become another's.
+func (d *Daemon) syncClusterProxies(ctx context.Context) error {
+	tick := time.NewTicker(portCheckInterval)
 	defer tick.Stop()
 	for {
 		changed := d.node.Changed()
 		if st, _, err := d.node.Local(); err == nil { // an error: it has no state yet, an old one, or was removed
-			d.changing.Lock()
-			if !slices.Equal(st.Proxies(), d.shared) {
-				d.shared = st.Proxies()
+			d.configMu.Lock()
+			if !slices.Equal(st.Proxies(), d.clusterProxies) {
+				d.clusterProxies = st.Proxies()
 				d.proxy.Set(d.proxySettings(d.live.Load()))
 			}
-			d.changing.Unlock()
+			d.configMu.Unlock()
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
 		case <-tick.C:
-			d.releasePorts()
+			d.releaseConflictingPorts()
 		}
 	}
 }
 
-// proxies are those of this node, for the API.
-type proxies struct{ d *Daemon }
+// proxiesAdapter are those of this node, for the API.
+type proxiesAdapter struct{ d *Daemon }
 
 // Status implements [api.Proxies].
-func (p proxies) Status() []proxy.Status { return p.d.proxy.Status() }
+func (p proxiesAdapter) Status() []proxy.Status { return p.d.proxy.Status() }
 
 // OfFile implements [api.Proxies].
-func (p proxies) OfFile(of raftfsm.Proxy) bool {
+func (p proxiesAdapter) OfFile(of raftfsm.Proxy) bool {
 	return slices.Contains(p.d.live.Load().Proxy.Services, of)
 }
 
 // Try implements [api.Proxies].
-func (p proxies) Try(ctx context.Context, wanted raftfsm.Proxy) error {
+func (p proxiesAdapter) Try(ctx context.Context, wanted raftfsm.Proxy) error {
 	s := proxy.Service(wanted)
 	for _, here := range p.d.proxy.Status() {
 		switch {
@@ -95,7 +95,7 @@ func (p proxies) Try(ctx context.Context, wanted raftfsm.Proxy) error {
 			return nil // a line of the file says the same
 		}
 	}
-	l, err := p.d.openProxy(ctx, s)
+	l, err := p.d.listenProxy(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (p proxies) Try(ctx context.Context, wanted raftfsm.Proxy) error {
 // proxySettings are those of the file, with the proxies of the whole cluster.
 func (d *Daemon) proxySettings(c *conf.Config) proxy.Settings {
 	s := setup.ProxySettings(c, d.certs)
-	for _, p := range d.shared {
+	for _, p := range d.clusterProxies {
 		s.Services = append(s.Services, proxy.Service(p))
 	}
 	return s

@@ -11,9 +11,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// openProxy opens the port of a proxy, unless that is another's: a Redis that is being restarted must find its port free.
-func (d *Daemon) openProxy(ctx context.Context, s proxy.Service) (net.Listener, error) {
-	st, err := d.known(ctx)
+// listenProxy opens the port of a proxy, unless that is another's: a Redis that is being restarted must find its port free.
+func (d *Daemon) listenProxy(ctx context.Context, s proxy.Service) (net.Listener, error) {
+	st, err := d.waitForState(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("this node cannot check yet whether port %s is reserved: %w", s.At(), err)
 	}
@@ -23,8 +23,8 @@ func (d *Daemon) openProxy(ctx context.Context, s proxy.Service) (net.Listener, 
 	return ports.ListenProxy(ctx, d.options.Listen, d.config, s)
 }
 
-// known waits for the state of a node that has just started.
-func (d *Daemon) known(ctx context.Context) (*raftfsm.State, error) {
+// waitForState waits for the state of a node that has just started.
+func (d *Daemon) waitForState(ctx context.Context) (*raftfsm.State, error) {
 	for {
 		changed := d.node.Changed()
 		st, _, err := d.node.Local()
@@ -35,13 +35,13 @@ func (d *Daemon) known(ctx context.Context) (*raftfsm.State, error) {
 		case <-ctx.Done():
 			return nil, err
 		case <-changed:
-		case <-time.After(stateRetry): // that it is known is no change of the state
+		case <-time.After(statePollInterval): // that it is known is no change of the state
 		}
 	}
 }
 
-// releasePorts closes the ports of proxies that the cluster knows as another's by now.
-func (d *Daemon) releasePorts() {
+// releaseConflictingPorts closes the ports of proxies that the cluster knows as another's by now.
+func (d *Daemon) releaseConflictingPorts() {
 	st, _, err := d.node.Local()
 	if err != nil {
 		return

@@ -17,14 +17,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// reloads carries out a reload at each SIGHUP.
-func (d *Daemon) reloads(ctx context.Context, hup <-chan os.Signal) error {
+// reloadOnSignal carries out a reload at each SIGHUP.
+func (d *Daemon) reloadOnSignal(ctx context.Context, hup <-chan os.Signal) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-hup:
-			d.supervised.Reload(func() bool { return d.reload(ctx) })
+			d.notifier.Reload(func() bool { return d.reload(ctx) })
 		}
 	}
 }
@@ -32,11 +32,11 @@ func (d *Daemon) reloads(ctx context.Context, hup <-chan os.Signal) error {
 // reload opens the log file anew, for rotation, and adopts the present configuration, as far as that can be changed while the node runs. A
 // configuration with a fault, or one that cannot be carried out, changes nothing else: then done is false.
 func (d *Daemon) reload(ctx context.Context) (done bool) {
-	d.rotate()
+	d.reopenLogFile()
 	if d.options.Reload == nil {
 		return true
 	}
-	reading := d.readings.Add(1)
+	reading := d.configReads.Add(1)
 	next, warnings, err := d.options.Reload()
 	for _, w := range warnings {
 		d.log.Warn("configuration", "warning", w.String())
@@ -48,7 +48,7 @@ func (d *Daemon) reload(ctx context.Context) (done bool) {
 		return false
 	}
 	if err == nil {
-		err = d.adopt(ctx, next, reading)
+		err = d.applyConfig(ctx, next, reading)
 	}
 	if err != nil {
 		d.log.Error("configuration reload failed; nothing was changed", "error", err)
@@ -56,15 +56,15 @@ func (d *Daemon) reload(ctx context.Context) (done bool) {
 	return err == nil
 }
 
-// readUsers reads the users of the ACL file anew, and nothing else of the configuration.
-func (d *Daemon) readUsers() error {
-	reading := d.readings.Add(1)
+// reloadUsers reads the users of the ACL file anew, and nothing else of the configuration.
+func (d *Daemon) reloadUsers() error {
+	reading := d.configReads.Add(1)
 	next, _, err := d.options.Reload()
 	if err != nil {
 		return err
 	}
-	d.changing.Lock()
-	defer d.changing.Unlock()
+	d.configMu.Lock()
+	defer d.configMu.Unlock()
 	after := *d.live.Load()
 	after.Users = next.Users
 	d.setLive(&after, reading)
@@ -73,16 +73,16 @@ func (d *Daemon) readUsers() error {
 
 // setLive puts into effect what a reading of the file gave. The users stay where they are of a reading that began later. The caller holds changing.
 func (d *Daemon) setLive(c *conf.Config, reading uint64) {
-	if reading < d.usersRead {
+	if reading < d.usersReadSeq {
 		c.Users = d.live.Load().Users
 	}
-	d.usersRead = max(d.usersRead, reading)
+	d.usersReadSeq = max(d.usersReadSeq, reading)
 	d.live.Store(c)
 	d.access.Set(c.Users)
 }
 
-// rotate opens the present log file anew.
-func (d *Daemon) rotate() {
+// reopenLogFile opens the present log file anew.
+func (d *Daemon) reopenLogFile() {
 	path := d.live.Load().LogFile
 	if path == "" {
 		return
@@ -92,13 +92,13 @@ func (d *Daemon) rotate() {
 		d.log.Error("failed to reopen the log file", "error", err)
 		return
 	}
-	d.output.SetFile(f)
+	d.logSink.SetFile(f)
 }
 
-// adopt carries out the differences between the present and the next configuration: first everything that can fail, then the rest.
-func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (err error) {
+// applyConfig carries out the differences between the present and the next configuration: first everything that can fail, then the rest.
+func (d *Daemon) applyConfig(ctx context.Context, next *conf.Config, reading uint64) (err error) {
 	before := d.live.Load()
-	after := reloadable(before, next)
+	after := mergeReloadable(before, next)
 	var opened []io.Closer
 	defer func() {
 		if err != nil {
@@ -107,18 +107,18 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (
 			}
 		}
 	}()
-	host, err := d.hostOf(ctx, before, &after)
+	host, err := d.nextAnnouncedHost(ctx, before, &after)
 	if err != nil {
 		return err
 	}
-	port, moves := front{}, after.Port != before.Port || after.TLS.Port != before.TLS.Port
+	port, moves := sentinelEndpoint{}, after.Port != before.Port || after.TLS.Port != before.TLS.Port
 	for directive, n := range map[string]int{"port": after.Port, "tls-port": after.TLS.Port} {
 		if moves && n != 0 && (n == before.Port || n == before.TLS.Port) {
 			return setup.DirectiveError(next, directive, fmt.Errorf("this node already listens on port %d and releases it only on restart; restart the node, or choose a different port", n))
 		}
 	}
 	if moves && (after.Port != 0 || after.TLS.Port != 0) {
-		if port, err = d.openPort(ctx, next, before.Bind); err != nil {
+		if port, err = d.openSentinelEndpoint(ctx, next, before.Bind); err != nil {
 			return err
 		}
 		opened = append(opened, port.listener)
@@ -134,7 +134,7 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (
 	if err != nil {
 		return setup.DirectiveError(next, "cluster-secret-file", err)
 	}
-	setWebhooks, err := d.readWebhooks(next)
+	setWebhooks, err := d.prepareWebhooks(next)
 	if err != nil {
 		return err
 	}
@@ -146,39 +146,39 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (
 	}
 
 	if moves {
-		if err = d.sentinel.move(ctx, port); err != nil {
+		if err = d.sentinel.replace(ctx, port); err != nil {
 			return err // the node stops
 		}
 	}
 	if after.LogFile != before.LogFile {
-		d.output.SetFile(file)
+		d.logSink.SetFile(file)
 	}
-	d.changing.Lock()
-	d.level.Set(logging.Level(after.LogLevel))
+	d.configMu.Lock()
+	d.logLevel.Set(logging.Level(after.LogLevel))
 	d.setLive(&after, reading)
 	d.proxy.Set(d.proxySettings(&after))
 	d.node.AnnounceRESP(sentinelAddr(&after, host))
-	d.host = host
-	d.changing.Unlock()
+	d.announcedHost = host
+	d.configMu.Unlock()
 	if d.node.Rekey(secret) {
 		d.log.Info("cluster secret changed; new connections between nodes use it, and existing connections stay open")
 	}
-	d.logRest(before, next)
+	d.logReloadResult(before, next)
 	return nil
 }
 
-// hostOf is the announced host under the next configuration. What was found at the start stays unless announce-ip changes.
-func (d *Daemon) hostOf(ctx context.Context, before, after *conf.Config) (string, error) {
+// nextAnnouncedHost is the announced host under the next configuration. What was found at the start stays unless announce-ip changes.
+func (d *Daemon) nextAnnouncedHost(ctx context.Context, before, after *conf.Config) (string, error) {
 	if after.AnnounceIP != before.AnnounceIP {
 		return ports.AnnouncedHost(ctx, after)
 	}
-	d.changing.Lock()
-	defer d.changing.Unlock()
-	return d.host, nil
+	d.configMu.Lock()
+	defer d.configMu.Unlock()
+	return d.announcedHost, nil
 }
 
-// reloadable is the configuration in effect after a reload: the next one where a directive can be changed, else the previous one.
-func reloadable(before, next *conf.Config) conf.Config {
+// mergeReloadable is the configuration in effect after a reload: the next one where a directive can be changed, else the previous one.
+func mergeReloadable(before, next *conf.Config) conf.Config {
 	after := *before
 	after.LogFile, after.LogLevel = next.LogFile, next.LogLevel
 	after.Port, after.AnnounceIP, after.AnnouncePort = next.Port, next.AnnounceIP, next.AnnouncePort
@@ -192,23 +192,23 @@ func reloadable(before, next *conf.Config) conf.Config {
 	return after
 }
 
-// openPort begins to listen where the Sentinel protocol is to be served.
-func (d *Daemon) openPort(ctx context.Context, c *conf.Config, bind []conf.Bind) (front, error) {
+// openSentinelEndpoint begins to listen where the Sentinel protocol is to be served.
+func (d *Daemon) openSentinelEndpoint(ctx context.Context, c *conf.Config, bind []conf.Bind) (sentinelEndpoint, error) {
 	here := *c
 	here.Bind = bind
 	l, err := ports.ListenSentinel(ctx, d.options.Listen, &here, d.certs, d.log)
 	if err != nil {
-		return front{}, err
+		return sentinelEndpoint{}, err
 	}
-	return d.front(l)
+	return d.newSentinelEndpoint(l)
 }
 
-// logRest logs the directives that a reload does not put into effect.
-func (d *Daemon) logRest(before, next *conf.Config) {
+// logReloadResult logs the directives that a reload does not put into effect.
+func (d *Daemon) logReloadResult(before, next *conf.Config) {
 	if next.AnnounceIP != before.AnnounceIP {
 		d.log.Warn("announce-ip now applies to the sentinel protocol; raft and grpc require a restart")
 	}
-	if waits := needRestart(before, next); len(waits) > 0 {
+	if waits := restartOnlyChanges(before, next); len(waits) > 0 {
 		d.log.Warn("changes to these directives require a restart", "directives", strings.Join(waits, ", "))
 	}
 	same := slices.EqualFunc(before.Seeds, next.Seeds, func(a, b conf.Seed) bool {
@@ -220,15 +220,15 @@ func (d *Daemon) logRest(before, next *conf.Config) {
 	d.log.Info("configuration reloaded", "port", next.Port)
 }
 
-// directive is a directive and its values in two configurations.
-type directive struct {
+// directiveValues is a directive and its values in two configurations.
+type directiveValues struct {
 	name string
 	a, b any
 }
 
-// needReload names the directives that differ and that a reload changes.
-func needReload(a, b *conf.Config) []string {
-	return differing([]directive{
+// reloadableChanges names the directives that differ and that a reload changes.
+func reloadableChanges(a, b *conf.Config) []string {
+	return changedDirectives([]directiveValues{
 		{"loglevel", a.LogLevel, b.LogLevel},
 		{"logfile", a.LogFile, b.LogFile},
 		{"port", a.Port, b.Port},
@@ -249,9 +249,9 @@ func needReload(a, b *conf.Config) []string {
 	})
 }
 
-// needRestart names the directives that differ and cannot be changed while the node runs.
-func needRestart(a, b *conf.Config) []string {
-	return differing([]directive{
+// restartOnlyChanges names the directives that differ and cannot be changed while the node runs.
+func restartOnlyChanges(a, b *conf.Config) []string {
+	return changedDirectives([]directiveValues{
 		{"cluster-name", a.ClusterName, b.ClusterName},
 		{"node-id", a.NodeID, b.NodeID},
 		{"bind", a.Bind, b.Bind},
@@ -274,7 +274,7 @@ func needRestart(a, b *conf.Config) []string {
 	})
 }
 
-func differing(all []directive) []string {
+func changedDirectives(all []directiveValues) []string {
 	var out []string
 	for _, d := range all {
 		if !reflect.DeepEqual(d.a, d.b) {

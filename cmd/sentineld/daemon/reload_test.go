@@ -73,31 +73,31 @@ func checkField(t *testing.T, name string, index []int, value any) {
 	default:
 		t.Fatalf("%s is a %s", name, v.Kind())
 	}
-	waits, live := len(needRestart(&a, &b)) == 1, slices.Contains(liveFields, name)
-	if pending := len(needReload(&a, &b)) == 1; pending != live {
+	waits, live := len(restartOnlyChanges(&a, &b)) == 1, slices.Contains(liveFields, name)
+	if pending := len(reloadableChanges(&a, &b)) == 1; pending != live {
 		t.Errorf("%s: waits for a reload: got %t, want %t", name, pending, live)
 	}
-	after := reloadable(&a, &b)
+	after := mergeReloadable(&a, &b)
 	changes := reflect.DeepEqual(reflect.ValueOf(after).FieldByIndex(index).Interface(), reflect.ValueOf(b).FieldByIndex(index).Interface())
 	if waits == live || changes != live {
 		t.Errorf("%s: got needs a restart %t, changed by a reload %t; want %t, %t", name, waits, changes, !live, live)
 	}
 }
 
-// record is a log that a test can read while it is written.
-type record struct {
+// logBuffer is a log that a test can read while it is written.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (r *record) Write(p []byte) (int, error) {
+func (r *logBuffer) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.text.Write(p)
 }
 
 // take returns what was written since the last take.
-func (r *record) take() string {
+func (r *logBuffer) take() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.text.String()
@@ -105,8 +105,8 @@ func (r *record) take() string {
 	return s
 }
 
-// fileOfTest stands for a node's configuration file. The node reads it at any time, to examine itself.
-type fileOfTest struct {
+// fakeConfigFile stands for a node's configuration file. The node reads it at any time, to examine itself.
+type fakeConfigFile struct {
 	mu       sync.Mutex
 	config   *conf.Config
 	warnings []conf.Warning
@@ -115,13 +115,13 @@ type fileOfTest struct {
 	after func()
 }
 
-func (f *fileOfTest) set(c *conf.Config, err error, warnings ...conf.Warning) {
+func (f *fakeConfigFile) set(c *conf.Config, err error, warnings ...conf.Warning) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.config, f.warnings, f.err = c, warnings, err
 }
 
-func (f *fileOfTest) read() (*conf.Config, []conf.Warning, error) {
+func (f *fakeConfigFile) read() (*conf.Config, []conf.Warning, error) {
 	f.mu.Lock()
 	c, warnings, err, after := f.config, f.warnings, f.err, f.after
 	f.after = nil
@@ -136,18 +136,18 @@ func (f *fileOfTest) read() (*conf.Config, []conf.Warning, error) {
 type reloaded struct {
 	*runner
 	t    *testing.T
-	log  *record
-	file fileOfTest
+	log  *logBuffer
+	file fakeConfigFile
 }
 
 func (w *harness) reloadable(lines ...string) *reloaded {
 	c := w.config(1, 1, lines...)
-	r := &reloaded{t: w.t, log: &record{}, file: fileOfTest{config: c}}
+	r := &reloaded{t: w.t, log: &logBuffer{}, file: fakeConfigFile{config: c}}
 	r.runner = w.run(c, func(o *Options) {
 		o.Stderr = r.log
 		o.Reload = r.file.read
 	})
-	w.until("the node has registered", func() bool {
+	w.waitUntil("the node has registered", func() bool {
 		_, ok := r.State().Node(r.node.RaftID())
 		return ok
 	})
@@ -184,8 +184,8 @@ func TestReloadTakesOverThePort(t *testing.T) {
 			!strings.Contains(log, "nothing was changed") {
 			t.Errorf("in use: got %s; want %q in it, %q in it", log, "test.conf:6: port 26379 is in use", "nothing was changed")
 		}
-		if a, _ := r.Addr(); a != nil || r.live.Load().LogLevel != "notice" || r.level.Level() != logging.Level("notice") {
-			t.Errorf("it serves at %v, log level %s; want no value, log level notice, %v", a, r.level.Level(), logging.Level("notice"))
+		if a, _ := r.Addr(); a != nil || r.live.Load().LogLevel != "notice" || r.logLevel.Level() != logging.Level("notice") {
+			t.Errorf("it serves at %v, log level %s; want no value, log level notice, %v", a, r.logLevel.Level(), logging.Level("notice"))
 		}
 		if err := old.Close(); err != nil {
 			t.Fatal(err)
@@ -193,14 +193,14 @@ func TestReloadTakesOverThePort(t *testing.T) {
 		if log := r.with("port 26379", "loglevel debug"); strings.Contains(log, "level=ERROR") || strings.Contains(log, "restart") {
 			t.Errorf("free: got %s; want no %q in it, no %q in it", log, "level=ERROR", "restart")
 		}
-		r.must("PING")
-		if r.level.Level() != logging.Level("debug") {
-			t.Errorf("log level %s; want %v", r.level.Level(), logging.Level("debug"))
+		r.mustCommand("PING")
+		if r.logLevel.Level() != logging.Level("debug") {
+			t.Errorf("log level %s; want %v", r.logLevel.Level(), logging.Level("debug"))
 		}
 		at := func(host string, port uint16) func() bool {
 			return func() bool { return r.announced() == raftfsm.Addr{Host: host, Port: port} }
 		}
-		w.until("the port is announced", at("127.0.1.1", 26379))
+		w.waitUntil("the port is announced", at("127.0.1.1", 26379))
 
 		client, err := r.connect(context.Background())
 		if err != nil {
@@ -210,8 +210,8 @@ func TestReloadTakesOverThePort(t *testing.T) {
 		if !strings.Contains(log, "announce-ip now applies to the sentinel protocol") || !strings.Contains(log, `directives=http-port`) {
 			t.Errorf("moved: got %s; want %q in it, %q in it", log, "announce-ip now applies to the sentinel protocol", `directives=http-port`)
 		}
-		r.must("PING")
-		w.until("the new announce-ip is announced", at("redis.example", 7))
+		r.mustCommand("PING")
+		w.waitUntil("the new announce-ip is announced", at("redis.example", 7))
 		if _, err := client.Do(context.Background(), "PING"); err == nil {
 			t.Error("a client of the port that was left is still served")
 		}
@@ -219,11 +219,11 @@ func TestReloadTakesOverThePort(t *testing.T) {
 			t.Errorf("got open ports %v, want those of the new configuration alone", open)
 		}
 		r.with("port 0")
-		w.until("no port is announced", func() bool { return r.announced().IsZero() })
+		w.waitUntil("no port is announced", func() bool { return r.announced().IsZero() })
 		if a, _ := r.Addr(); a != nil || slices.Contains(w.net.Listening("127.0.1.1"), 26400) {
 			t.Errorf("it serves at %v; want no connection", a)
 		}
-		r.end()
+		r.stopAndCheck()
 	})
 }
 
@@ -232,8 +232,8 @@ func TestReloadLeavesNothing(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.reloadable("port 26379")
 		for _, port := range []string{"26400", "0"} {
-			r.must("PING")
-			former := weak.Make(r.sentinel.now.server)
+			r.mustCommand("PING")
+			former := weak.Make(r.sentinel.current.server)
 			r.with("port " + port)
 			time.Sleep(time.Minute) // the time limits of its last calls
 			runtime.GC()
@@ -241,7 +241,7 @@ func TestReloadLeavesNothing(t *testing.T) {
 				t.Errorf("port %s: the former server is kept", port)
 			}
 		}
-		r.end()
+		r.stopAndCheck()
 	})
 }
 
@@ -272,8 +272,8 @@ func TestReloadRefuses(t *testing.T) {
 				t.Errorf("got %s: it serves at %v; open are %v; want 127.0.1.1:26379, length %v", what, a, w.net.Listening("127.0.1.1"), open)
 			}
 		}
-		r.must("PING")
-		r.end()
+		r.mustCommand("PING")
+		r.stopAndCheck()
 	})
 }
 
@@ -308,7 +308,7 @@ func TestRefusedReloadKeepsTheCertificate(t *testing.T) {
 		if log := r.with(next, "port 0", "tls-port 26379"); !strings.Contains(log, "this node already listens on port 26379") {
 			t.Errorf("its port is to take TLS: got %s; want that it is this node that has the port", log)
 		}
-		r.end()
+		r.stopAndCheck()
 	})
 }
 
@@ -316,7 +316,7 @@ func TestRefusedReloadKeepsTheCertificate(t *testing.T) {
 func TestSlowReadingOfUsers(t *testing.T) {
 	for name, slow := range map[string]func(*reloaded) bool{
 		"SIGHUP":   func(r *reloaded) bool { return r.reload(context.Background()) },
-		"ACL LOAD": func(r *reloaded) bool { return r.readUsers() == nil },
+		"ACL LOAD": func(r *reloaded) bool { return r.reloadUsers() == nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *harness) {
@@ -325,7 +325,7 @@ func TestSlowReadingOfUsers(t *testing.T) {
 				r.file.mu.Lock()
 				r.file.after = func() {
 					r.file.set(w.config(1, 1), nil)
-					if err := r.readUsers(); err != nil {
+					if err := r.reloadUsers(); err != nil {
 						t.Error(err)
 					}
 				}
@@ -333,7 +333,7 @@ func TestSlowReadingOfUsers(t *testing.T) {
 				if done, back := slow(r), r.access.Users().Defines("ada"); !done || back {
 					t.Errorf("done: %v, ada may log in: %v; want true, false", done, back)
 				}
-				r.end()
+				r.stopAndCheck()
 			})
 		})
 	}
@@ -369,7 +369,7 @@ func TestReloadOfTheRest(t *testing.T) {
 		if log := r.with(); !strings.Contains(log, "configuration reloaded") {
 			t.Errorf("back on stderr: got %q; want %q in it", log, "configuration reloaded")
 		}
-		r.end()
+		r.stopAndCheck()
 	})
 }
 
@@ -386,7 +386,7 @@ func TestReloadRotatesTheClusterSecret(t *testing.T) {
 			return "cluster-secret-file " + path
 		}
 		var nodes []*runner
-		logs := make([]record, 3)
+		logs := make([]logBuffer, 3)
 		for i := range 3 {
 			c := w.config(i+1, 3, write(fmt.Sprint("secret", i), former))
 			nodes = append(nodes, w.run(c, func(o *Options) {
@@ -394,7 +394,7 @@ func TestReloadRotatesTheClusterSecret(t *testing.T) {
 				o.Reload = func() (*conf.Config, []conf.Warning, error) { return c, nil, nil }
 			}))
 		}
-		w.until("a cluster", func() bool { return nodes[0].State().Voters() == 3 })
+		w.waitUntil("a cluster", func() bool { return nodes[0].State().Voters() == 3 })
 		term := nodes[0].Status().Term
 		for i, n := range nodes {
 			write(fmt.Sprint("secret", i), "short")
@@ -415,15 +415,15 @@ func TestReloadRotatesTheClusterSecret(t *testing.T) {
 				t.Errorf("got status %+v, want the same leader and term", s)
 			}
 		}
-		nodes[2].end()
+		nodes[2].stopAndCheck()
 		late := w.run(w.config(3, 3, write("secret2", former)))
 		time.Sleep(10 * time.Second)
 		if s := late.Status(); s.LeaderID != "" {
 			t.Errorf("the former secret opens the cluster: got %+v; want leader id empty", s)
 		}
-		late.end()
+		late.stopAndCheck()
 		back := w.run(w.config(3, 3, write("secret2", next)))
-		w.until("back by the new secret", func() bool { return back.Status().LeaderID != "" })
+		w.waitUntil("back by the new secret", func() bool { return back.Status().LeaderID != "" })
 		for i := range logs {
 			if log := logs[i].take(); strings.Contains(log, former) || strings.Contains(log, next) {
 				t.Errorf("the log of node %d contains a secret", i+1)
@@ -433,7 +433,7 @@ func TestReloadRotatesTheClusterSecret(t *testing.T) {
 			n.stop()
 		}
 		for _, n := range []*runner{nodes[0], nodes[1], back} {
-			n.end()
+			n.stopAndCheck()
 		}
 	})
 }

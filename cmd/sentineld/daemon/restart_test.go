@@ -24,24 +24,24 @@ func TestRestartsMoveNoMaster(t *testing.T) {
 				return !ok || len(m.Replicas()) != 1 || r.State().Voters() != 3 || r.Status().LeaderID == "" || r.Status().Loading
 			})
 		}
-		w.until("a cluster with a master", well)
+		w.waitUntil("a cluster with a master", well)
 		leads := func() int {
-			return slices.IndexFunc(nodes, func(r *runner) bool { return member{r.node}.Leading() })
+			return slices.IndexFunc(nodes, func(r *runner) bool { return nodeAdapter{r.node}.Leading() })
 		}
 		for _, i := range []int{leads(), (leads() + 1) % 3, (leads() + 2) % 3} {
 			led := i == leads()
 			stopping := time.Now()
 			nodes[i].stop()
 			if led {
-				w.until("another leader", func() bool { l := leads(); return l >= 0 && l != i })
+				w.waitUntil("another leader", func() bool { l := leads(); return l >= 0 && l != i })
 				if took := time.Since(stopping); took > 100*time.Millisecond {
 					t.Errorf("leadership was handed over after %v, want less than an election takes", took)
 				}
 			}
-			nodes[i].end()
+			nodes[i].stopAndCheck()
 			time.Sleep(10 * time.Second) // longer than down-after, and than reports live that nobody renews
 			nodes[i] = w.run(w.config(i+1, 3, seed...))
-			w.until(fmt.Sprint("node ", i+1, " is back"), well)
+			w.waitUntil(fmt.Sprint("node ", i+1, " is back"), well)
 		}
 		for _, r := range nodes {
 			m := r.master()
@@ -58,7 +58,7 @@ func TestRestartsMoveNoMaster(t *testing.T) {
 			r.stop()
 		}
 		for _, r := range nodes {
-			r.end()
+			r.stopAndCheck()
 		}
 	})
 }
@@ -67,13 +67,13 @@ func TestRestartsMoveNoMaster(t *testing.T) {
 func TestRestartedFollowerProbesAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		w.redis.Add(first.String())
-		nodes := w.trio(seedLine)
-		w.until("all know the master", func() bool {
+		nodes := w.runThreeNodes(seedLine)
+		w.waitUntil("all know the master", func() bool {
 			return !slices.ContainsFunc(nodes, func(r *runner) bool { _, known := r.State().Master("m"); return !known })
 		})
 		time.Sleep(time.Minute)
-		i := slices.IndexFunc(nodes, func(r *runner) bool { return !member{r.node}.Leading() })
-		nodes[i].end()
+		i := slices.IndexFunc(nodes, func(r *runner) bool { return !nodeAdapter{r.node}.Leading() })
+		nodes[i].stopAndCheck()
 		quiet := nodes[(i+1)%3].State().Index()
 		nodes[i] = w.run(nodes[i].config)
 		time.Sleep(2 * time.Second)
@@ -84,7 +84,7 @@ func TestRestartedFollowerProbesAtOnce(t *testing.T) {
 			t.Errorf("the cluster was not quiet: %d entries came", now-quiet)
 		}
 		for _, n := range nodes {
-			n.end()
+			n.stopAndCheck()
 		}
 	})
 }

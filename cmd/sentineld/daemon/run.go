@@ -17,8 +17,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// grpcGrace is how long calls under way may take once the node stops.
-const grpcGrace = 500 * time.Millisecond
+// grpcStopTimeout is how long calls under way may take once the node stops.
+const grpcStopTimeout = 500 * time.Millisecond
 
 // Run serves until ctx ends or a part fails, and returns after the last goroutine has ended. Calls are served until the
 // node has handed leadership over, so that a client gets an answer and not a broken connection.
@@ -56,23 +56,23 @@ func (d *Daemon) Run(ctx context.Context) error {
 	if d.httpListener != nil {
 		start(&outer, serving, "http", func(ctx context.Context) error { return d.web.Run(ctx, d.httpListener) })
 	}
-	start(&outer, serving, "masters", d.masters.Run)
+	start(&outer, serving, "masters", d.proxySource.Run)
 	start(&outer, duties, "proxy", d.proxy.Run) // it lets go of its clients while the node stops
-	start(&outer, serving, "watchdog", d.lives)
+	start(&outer, serving, "watchdog", d.runWatchdog)
 	start(&inner, duties, "node", d.node.Run)
 	start(&inner, duties, "fleet", d.fleet.Run)
 	start(&inner, duties, "executor", func(ctx context.Context) error { return d.node.Lead(ctx, d.executor.Duties) })
 	start(&inner, duties, "files", d.diagnosis.Run)
 	start(&inner, duties, "examinations", func(ctx context.Context) error { return d.node.Lead(ctx, d.diagnosis.Duties) })
 	start(&inner, duties, "seeds", func(ctx context.Context) error {
-		d.seeds.Run(ctx, d.config.Seeds, d.config.Settings, fresh)
+		d.seeder.Run(ctx, d.config.Seeds, d.config.Settings, fresh)
 		return nil
 	})
-	start(&inner, duties, "reload", func(ctx context.Context) error { return d.reloads(ctx, hup) })
-	start(&inner, duties, "status", d.describes)
-	start(&inner, duties, "certificates", d.renews)
-	start(&inner, duties, "users", d.sharesUsers)
-	start(&inner, duties, "proxies", d.sharesProxies)
+	start(&inner, duties, "reload", func(ctx context.Context) error { return d.reloadOnSignal(ctx, hup) })
+	start(&inner, duties, "status", d.reportStatus)
+	start(&inner, duties, "certificates", d.watchCertificates)
+	start(&inner, duties, "users", d.syncClusterUsers)
+	start(&inner, duties, "proxies", d.syncClusterProxies)
 	start(&inner, duties, "scripts", d.scripts.Run)
 	start(&inner, duties, "webhooks", func(ctx context.Context) error { return d.node.Lead(ctx, d.webhooks.Duties) })
 	select {
@@ -81,13 +81,13 @@ func (d *Daemon) Run(ctx context.Context) error {
 		stopDuties(nil)
 	}
 	d.log.Info("stopping")
-	d.supervised.Stopping()
+	d.notifier.Stopping()
 	inner.Wait()
 	stopServing()
 	outer.Wait()
 	stopDuties(nil)
 	d.log.Info("stopped")
-	return errors.Join(append(errs, d.output.Close())...)
+	return errors.Join(append(errs, d.logSink.Close())...)
 }
 
 func (d *Daemon) serveGRPC(ctx context.Context) error {
@@ -99,7 +99,7 @@ func (d *Daemon) serveGRPC(ctx context.Context) error {
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(stopped)
-		force := time.AfterFunc(grpcGrace, server.Stop)
+		force := time.AfterFunc(grpcStopTimeout, server.Stop)
 		server.GracefulStop()
 		force.Stop()
 	})

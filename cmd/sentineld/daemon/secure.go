@@ -12,8 +12,8 @@ import (
 // nodeKeepAlive finds a node that has gone without closing its connections.
 var nodeKeepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}
 
-// reachNodes dials other nodes.
-func (d *Daemon) reachNodes(dial certs.DialFunc) certs.DialFunc {
+// nodeDialer dials other nodes.
+func (d *Daemon) nodeDialer(dial certs.DialFunc) certs.DialFunc {
 	mode := d.config.TLS.Cluster
 	if mode == conf.ClusterNo {
 		return dial
@@ -24,15 +24,15 @@ func (d *Daemon) reachNodes(dial certs.DialFunc) certs.DialFunc {
 	return certs.Dialer(dial, d.certs.Client, func() bool { return mode == conf.ClusterOptional })
 }
 
-// renewEvery is how often the files of the certificates are checked.
-const renewEvery = 10 * time.Second
+// certCheckInterval is how often the files of the certificates are checked.
+const certCheckInterval = 10 * time.Second
 
-// renews reads certificates anew when their files have changed.
-func (d *Daemon) renews(ctx context.Context) error {
+// watchCertificates reads certificates anew when their files have changed.
+func (d *Daemon) watchCertificates(ctx context.Context) error {
 	if end := d.certs.Ends(); !end.IsZero() && time.Now().After(end) {
 		d.log.Error("certificate has expired; clients and other nodes cannot connect over TLS until the files are replaced", "end", end)
 	}
-	tick := time.NewTicker(renewEvery)
+	tick := time.NewTicker(certCheckInterval)
 	defer tick.Stop()
 	said := ""
 	for {

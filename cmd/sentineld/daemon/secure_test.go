@@ -11,13 +11,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// presents is the connection of a client with a certificate, or with none.
-type presents struct {
+// certConn is the connection of a client with a certificate, or with none.
+type certConn struct {
 	net.Conn
 	certificate *x509.Certificate
 }
 
-func (p presents) Certificate() *x509.Certificate { return p.certificate }
+func (p certConn) Certificate() *x509.Certificate { return p.certificate }
 
 // TestUsersOfCertificates: whom a certificate names, by tls-auth-clients-user.
 func TestUsersOfCertificates(t *testing.T) {
@@ -30,15 +30,15 @@ func TestUsersOfCertificates(t *testing.T) {
 		conn  net.Conn
 		want  []string
 	}{
-		{conf.UserCN, presents{certificate: one}, []string{"app"}},
-		{conf.UserURI, presents{certificate: one}, []string{"spiffe://prod/a", "spiffe://prod/b"}},
-		{conf.UserOff, presents{certificate: one}, nil},
-		{conf.UserCN, presents{}, nil},
+		{conf.UserCN, certConn{certificate: one}, []string{"app"}},
+		{conf.UserURI, certConn{certificate: one}, []string{"spiffe://prod/a", "spiffe://prod/b"}},
+		{conf.UserOff, certConn{certificate: one}, nil},
+		{conf.UserCN, certConn{}, nil},
 		{conf.UserCN, &net.TCPConn{}, nil},
 	} {
 		var d Daemon
 		d.live.Store(&conf.Config{TLS: conf.TLS{ClientUser: c.field}})
-		if got := d.certified(c.conn); !slices.Equal(got, c.want) {
+		if got := d.certificateUsers(c.conn); !slices.Equal(got, c.want) {
 			t.Errorf("%s, %+v: got %q; want %q", c.field, c.conn, got, c.want)
 		}
 	}

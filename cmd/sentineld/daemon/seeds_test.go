@@ -41,15 +41,15 @@ func TestCrashAfterOfNewMasters(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *harness) {
 				w.redis.Add(first.String())
-				nodes := w.trio(c.file...)
+				nodes := w.runThreeNodes(c.file...)
 				for _, n := range nodes {
-					defer n.end()
+					defer n.stopAndCheck()
 				}
 				n := nodes[0]
 				for _, command := range c.commands {
-					n.must(strings.Fields(command)...)
+					n.mustCommand(strings.Fields(command)...)
 				}
-				if got := n.found().Options.CrashAfter; got != c.want {
+				if got := n.verifiedMaster().Options.CrashAfter; got != c.want {
 					t.Errorf("got %v, want %v", got, c.want)
 				}
 			})
@@ -66,16 +66,16 @@ func TestSeedIsProposedOnce(t *testing.T) {
 		for i := range 3 {
 			nodes = append(nodes, w.run(w.config(i+1, 3, seedLine, "sentinel down-after-milliseconds m 4321")))
 		}
-		m := nodes[2].found()
+		m := nodes[2].verifiedMaster()
 		if m.Address != first || m.Pause != nil || m.Options.Quorum != 2 || m.Options.DownAfter != 4321*time.Millisecond {
 			t.Errorf("seeded as %+v; want address %v, no pause, quorum 2, down after %v", m, first, 4321*time.Millisecond)
 		}
-		log := &record{}
+		log := &logBuffer{}
 		restart := func() {
 			t.Helper()
 			log.take()
 			for i, n := range nodes {
-				n.end()
+				n.stopAndCheck()
 				nodes[i] = w.run(n.config, func(o *Options) { o.Stderr = log })
 			}
 			time.Sleep(30 * time.Second)
@@ -84,7 +84,7 @@ func TestSeedIsProposedOnce(t *testing.T) {
 		if n := nodes[0].count(raftfsm.EventMonitor); n != 1 {
 			t.Errorf("monitored %d times; want 1", n)
 		}
-		nodes[1].must("SENTINEL", "SET", "m", "down-after-milliseconds", "5000")
+		nodes[1].mustCommand("SENTINEL", "SET", "m", "down-after-milliseconds", "5000")
 		restart()
 		if m := nodes[0].master(); m.Options.DownAfter != 5*time.Second {
 			t.Errorf("got down-after %s from the file, want the cluster's 5s", m.Options.DownAfter)
@@ -92,13 +92,13 @@ func TestSeedIsProposedOnce(t *testing.T) {
 		if text := log.take(); strings.Count(text, "option=down-after-milliseconds") != 3 || strings.Count(text, `to_apply="sentinelctl apply `) != 3 {
 			t.Errorf("want one line from each of 3 nodes with the option that differs and how to apply it, got\n%s", text)
 		}
-		nodes[1].must("SENTINEL", "REMOVE", "m")
+		nodes[1].mustCommand("SENTINEL", "REMOVE", "m")
 		restart()
 		for _, n := range nodes {
 			if _, known := n.State().Master("m"); known {
 				t.Error("a removed master was added again from the file")
 			}
-			n.end()
+			n.stopAndCheck()
 		}
 	})
 }
@@ -180,8 +180,8 @@ func TestSeedIsVisited(t *testing.T) {
 			simulate(t, func(t *testing.T, w *harness) {
 				c.redis(w)
 				n := w.run(w.config(1, 1, strings.Replace(seedLine, "6379 2", "6379 1", 1)))
-				defer n.end()
-				m := n.found()
+				defer n.stopAndCheck()
+				m := n.verifiedMaster()
 				reason := ""
 				if m.Pause != nil {
 					reason = m.Pause.Reason
@@ -251,19 +251,19 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 					lines = append(lines, "sentinel auth-pass m given")
 				}
 				n := w.run(w.config(1, 1, lines...), func(o *Options) { o.Dialer.DialContext = w.named(o.Dialer.DialContext) })
-				defer n.end()
+				defer n.stopAndCheck()
 				began := time.Now()
 				if m := n.master(); m.Address != first || m.Pause != nil || time.Since(began) > 2*time.Second {
 					t.Errorf("after %v: master %s, pause %+v; want %s within 2s, no pause", time.Since(began), m.Address, m.Pause, first)
 				}
 				time.Sleep(time.Minute)
-				if got, err := n.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m"); err != nil || fmt.Sprint(got) != "[10.9.0.1 6379]" {
+				if got, err := n.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m"); err != nil || fmt.Sprint(got) != "[10.9.0.1 6379]" {
 					t.Errorf("clients are given %v, %v; want the address of the file", got, err)
 				}
-				if got, err := n.ask("SENTINEL", "MASTER", "m"); err != nil || !strings.Contains(fmt.Sprint(got), " flags "+c.flags+" ") {
+				if got, err := n.command("SENTINEL", "MASTER", "m"); err != nil || !strings.Contains(fmt.Sprint(got), " flags "+c.flags+" ") {
 					t.Errorf("got %v, %v; want flags %s", got, err, c.flags)
 				}
-				if _, err := n.ask("SENTINEL", "CKQUORUM", "m"); err == nil || !strings.Contains(err.Error(), c.waits) {
+				if _, err := n.command("SENTINEL", "CKQUORUM", "m"); err == nil || !strings.Contains(err.Error(), c.waits) {
 					t.Errorf("got %v; want an error with %q", err, c.waits)
 				}
 				before := n.State().Index()
@@ -271,7 +271,7 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 				if grown := n.State().Index() - before; grown > 0 {
 					t.Errorf("got %d log entries in a minute of waiting, want none", grown)
 				}
-				n.must("SENTINEL", "SET", "m", "parallel-syncs", "3")
+				n.mustCommand("SENTINEL", "SET", "m", "parallel-syncs", "3")
 				for _, x := range w.redis.Log() {
 					if x.Args[0] == "REPLICAOF" || x.Args[0] == "CONFIG" && x.Args[1] != "GET" {
 						t.Errorf("%s got %v while its master is not known", x.Instance, x.Args)
@@ -279,7 +279,7 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 				}
 				c.after(w)
 				began = time.Now()
-				if m := n.found(); m.Address != c.at || m.Pause != nil || m.Options.ParallelSyncs != 3 || time.Since(began) > 6*time.Second {
+				if m := n.verifiedMaster(); m.Address != c.at || m.Pause != nil || m.Options.ParallelSyncs != 3 || time.Since(began) > 6*time.Second {
 					t.Errorf("after %v: master %s, pause %+v, parallel-syncs %d; want %v within 6s, no pause, 3", time.Since(began), m.Address, m.Pause, m.Options.ParallelSyncs, c.at)
 				}
 			})
@@ -303,12 +303,12 @@ func TestAFreshInstallGetsAMaster(t *testing.T) {
 				a.Restart(true)
 				b.Restart(true)
 				n := w.run(w.config(1, 1, "sentinel monitor m 10.9.0.1 6379 1"))
-				defer n.end()
-				m := n.found()
+				defer n.stopAndCheck()
+				m := n.verifiedMaster()
 				if got := a.State(); m.Address != first || !got.Master {
 					t.Errorf("the master is %s, and the first instance is one: %v; want %s, true", m.Address, got.Master, first)
 				}
-				w.until("the other one is its replica", func() bool {
+				w.waitUntil("the other one is its replica", func() bool {
 					in, known := n.master().Instance(second)
 					return known && in.SyncedReplID != ""
 				})
@@ -320,22 +320,22 @@ func TestAFreshInstallGetsAMaster(t *testing.T) {
 // TestSeedThatStartsLaterIsFailedOver: three nodes whose Redis starts after them add it once, and fail it over when it dies.
 func TestSeedThatStartsLaterIsFailedOver(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
-		nodes := w.trio(seedLine, "sentinel down-after-milliseconds m 1000")
+		nodes := w.runThreeNodes(seedLine, "sentinel down-after-milliseconds m 1000")
 		time.Sleep(5 * time.Second)
 		a, b := w.redis.Add(first.String()), w.redis.Add(second.String())
 		b.Replicate(first)
-		nodes[1].found()
-		w.until("the replica is in sync", func() bool {
+		nodes[1].verifiedMaster()
+		w.waitUntil("the replica is in sync", func() bool {
 			in, known := nodes[1].master().Instance(second)
 			return known && in.SyncedReplID != ""
 		})
 		a.Crash()
-		w.until("it is failed over", func() bool { return nodes[2].master().Address == second })
+		w.waitUntil("it is failed over", func() bool { return nodes[2].master().Address == second })
 		if n := nodes[0].count(raftfsm.EventMonitor); n != 1 {
 			t.Errorf("monitored %d times; want 1", n)
 		}
 		for _, n := range nodes {
-			n.end()
+			n.stopAndCheck()
 		}
 	})
 }
@@ -346,14 +346,14 @@ func TestSeedWithAPasswordThatIsNoUTF8(t *testing.T) {
 		w.redis.Add(first.String()).SetAuth("", "p\xe9ss")
 		w.redis.Add(second.String())
 		n := w.run(w.config(1, 1, "sentinel monitor m 10.9.0.1 6379 1", "sentinel auth-pass m p\xe9ss", "sentinel monitor n 10.9.0.2 6379 1"))
-		w.until("both are watched", func() bool { return n.State().MasterCount() == 2 })
-		w.until("it takes the password", func() bool { o, _ := n.fleet.Observe(first); return !o.LastAnyReply.IsZero() && !o.AuthRejected })
-		n.end()
+		w.waitUntil("both are watched", func() bool { return n.State().MasterCount() == 2 })
+		w.waitUntil("it takes the password", func() bool { o, _ := n.fleet.Observe(first); return !o.LastAnyReply.IsZero() && !o.AuthRejected })
+		n.stopAndCheck()
 		n = w.run(n.config)
 		if m := n.master(); m.Options.AuthPass.Reveal() != "p\xe9ss" {
 			t.Error("the password has changed after a restart")
 		}
-		n.end()
+		n.stopAndCheck()
 	})
 }
 
@@ -366,13 +366,13 @@ func TestSettingsAreSeeded(t *testing.T) {
 			v, ok := n.State().Setting(name)
 			return fmt.Sprint(v, ok)
 		}
-		w.until("the settings are given", func() bool { return given("resolve-hostnames") == "yestrue" })
+		w.waitUntil("the settings are given", func() bool { return given("resolve-hostnames") == "yestrue" })
 		if got := given("announce-hostnames"); got != "notrue" {
 			t.Errorf("announce-hostnames: got %s; want no, then true", got)
 		}
 		configured := n.count(raftfsm.EventConfigure)
-		n.end()
-		log := &record{}
+		n.stopAndCheck()
+		log := &logBuffer{}
 		n = w.run(w.config(1, 1, "sentinel resolve-hostnames no"), func(o *Options) { o.Stderr = log })
 		time.Sleep(30 * time.Second)
 		if got := strings.Count(log.take(), "setting=resolve-hostnames file=no cluster=yes"); got != 1 {
@@ -381,7 +381,7 @@ func TestSettingsAreSeeded(t *testing.T) {
 		if given("resolve-hostnames") != "yestrue" || n.count(raftfsm.EventConfigure) != configured {
 			t.Errorf("got resolve-hostnames %s from the file, %d events; want the cluster's value", given("resolve-hostnames"), n.count(raftfsm.EventConfigure))
 		}
-		n.end()
+		n.stopAndCheck()
 	})
 }
 
@@ -392,12 +392,12 @@ func TestSeedsDisagree(t *testing.T) {
 		w.redis.Add(second.String())
 		other := strings.Replace(seedLine, first.Host, second.Host, 1)
 		nodes := []*runner{w.run(w.config(1, 2, seedLine)), w.run(w.config(2, 2, other))}
-		w.until("it is paused", func() bool { return nodes[0].master().Pause != nil })
+		w.waitUntil("it is paused", func() bool { return nodes[0].master().Pause != nil })
 		if m := nodes[0].master(); !strings.Contains(m.Pause.Reason, "disagree") {
 			t.Errorf("paused because %q; want %q in it", m.Pause.Reason, "disagree")
 		}
 		for _, n := range nodes {
-			n.end()
+			n.stopAndCheck()
 		}
 	})
 }

@@ -12,22 +12,22 @@ import (
 )
 
 const (
-	// statusEvery bounds how often the service manager gets the node's status; statusAnyway is how often it is looked at where the state
+	// statusCheckInterval bounds how often the service manager gets the node's status; statusAnyway is how often it is looked at where the state
 	// has not changed.
-	statusEvery  = time.Second
-	statusAnyway = 5 * time.Second
-	// signsPerInterval is how often the node checks its parts in each interval of the watchdog. It is ended only if every check fails.
-	signsPerInterval = 10
+	statusCheckInterval   = time.Second
+	statusRefreshInterval = 5 * time.Second
+	// checksPerWatchdogInterval is how often the node checks its parts in each interval of the watchdog. It is ended only if every check fails.
+	checksPerWatchdogInterval = 10
 )
 
-// describes keeps the status that the service manager shows current until ctx ends, and reports when the node is up: when its ports are
+// reportStatus keeps the status that the service manager shows current until ctx ends, and reports when the node is up: when its ports are
 // open and its last state is loaded, or when a person has to make room on its disk first. That needs no leader and no other node: see
 // docs/guides/systemd.md.
-func (d *Daemon) describes(ctx context.Context) error {
-	if d.supervised.Notify == nil {
+func (d *Daemon) reportStatus(ctx context.Context) error {
+	if d.notifier.Notify == nil {
 		return nil
 	}
-	tick := time.NewTicker(statusEvery)
+	tick := time.NewTicker(statusCheckInterval)
 	defer tick.Stop()
 	recalled := d.node.Loaded()
 	var sent time.Time
@@ -35,19 +35,19 @@ func (d *Daemon) describes(ctx context.Context) error {
 	for {
 		// The problems are counted anew only where the state may have changed.
 		key := d.statusKey()
-		if key != before || time.Since(sent) >= statusAnyway {
-			d.supervised.SetStatus(d.statusLine(ctx))
+		if key != before || time.Since(sent) >= statusRefreshInterval {
+			d.notifier.SetStatus(d.statusLine(ctx))
 			sent, before = time.Now(), key
 		}
 		if d.Status().Waiting != "" {
-			d.supervised.Ready()
+			d.notifier.Ready()
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-recalled:
 			recalled = nil
-			d.supervised.Ready()
+			d.notifier.Ready()
 		case <-tick.C:
 		}
 	}
@@ -95,22 +95,22 @@ func (d *Daemon) statusLine(ctx context.Context) string {
 	return line
 }
 
-// lives sends the watchdog signs of life until ctx ends. The checks are those of /livez.
-func (d *Daemon) lives(ctx context.Context) error {
-	if d.supervised.Notify == nil || d.supervised.Watchdog <= 0 {
+// runWatchdog sends the watchdog signs of life until ctx ends. The checks are those of /livez.
+func (d *Daemon) runWatchdog(ctx context.Context) error {
+	if d.notifier.Notify == nil || d.notifier.Watchdog <= 0 {
 		return nil
 	}
-	tick := time.NewTicker(max(d.supervised.Watchdog/signsPerInterval, time.Millisecond))
+	tick := time.NewTicker(max(d.notifier.Watchdog/checksPerWatchdogInterval, time.Millisecond))
 	defer tick.Stop()
 	well := true
 	for {
 		err := d.web.Alive()
 		if err == nil {
-			d.supervised.KeepAlive()
+			d.notifier.KeepAlive()
 		}
 		if well != (err == nil) {
 			well = err == nil
-			d.logLife(err)
+			d.logLiveness(err)
 		}
 		select {
 		case <-ctx.Done():
@@ -120,11 +120,11 @@ func (d *Daemon) lives(ctx context.Context) error {
 	}
 }
 
-func (d *Daemon) logLife(err error) {
+func (d *Daemon) logLiveness(err error) {
 	if err == nil {
 		d.log.Info("all components are responding again")
 		return
 	}
 	d.log.Error("a component is unresponsive; the service manager will kill this process unless it recovers", "error", err,
-		"watchdog_ms", d.supervised.Watchdog.Milliseconds())
+		"watchdog_ms", d.notifier.Watchdog.Milliseconds())
 }

@@ -18,15 +18,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// manager is a service manager that keeps what it is sent.
-type manager struct {
+// fakeServiceManager is a service manager that keeps what it is sent.
+type fakeServiceManager struct {
 	mu    sync.Mutex
 	sent  []string // without signs of life
 	signs []time.Time
 	fail  error
 }
 
-func (m *manager) notify(assignments string) error {
+func (m *fakeServiceManager) notify(assignments string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
@@ -41,7 +41,7 @@ func (m *manager) notify(assignments string) error {
 }
 
 // all returns what was sent, with the changing parts replaced.
-func (m *manager) all() []string {
+func (m *fakeServiceManager) all() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := slices.Clone(m.sent)
@@ -52,7 +52,7 @@ func (m *manager) all() []string {
 }
 
 // status is the latest status that was sent.
-func (m *manager) status() string {
+func (m *fakeServiceManager) status() string {
 	for _, a := range slices.Backward(m.all()) {
 		if _, status, ok := strings.Cut(a, "STATUS="); ok {
 			return status
@@ -62,7 +62,7 @@ func (m *manager) status() string {
 }
 
 // since is for how long there has been no sign of life.
-func (m *manager) since() time.Duration {
+func (m *fakeServiceManager) since() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.signs) == 0 {
@@ -72,11 +72,11 @@ func (m *manager) since() time.Duration {
 }
 
 // ready reports whether the node has reported that it is up.
-func (m *manager) ready() bool {
+func (m *fakeServiceManager) ready() bool {
 	return slices.ContainsFunc(m.all(), func(a string) bool { return strings.HasPrefix(a, "READY=1") })
 }
 
-func (m *manager) supervises(watchdog time.Duration) func(*Options) {
+func (m *fakeServiceManager) supervises(watchdog time.Duration) func(*Options) {
 	return func(o *Options) { o.Supervisor = systemd.Supervisor{Notify: m.notify, Watchdog: watchdog} }
 }
 
@@ -84,36 +84,36 @@ func (m *manager) supervises(watchdog time.Duration) func(*Options) {
 // once, and at last that it stops.
 func TestServiceManagerGetsTheStatus(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
-		var m manager
+		var m fakeServiceManager
 		w.redis.Add(first.String())
 		a := w.run(w.config(1, 3, "sentinel monitor m 10.9.0.1 6379 2", "sentinel down-after-milliseconds m 1000"), m.supervises(0))
-		w.until("it is up", m.ready)
+		w.waitUntil("it is up", m.ready)
 		if s := a.Status(); s.LeaderID != "" || s.Waiting == "" {
 			t.Errorf("got status %+v, want the node up before it has a cluster", s)
 		}
 		waits := func(what string) {
 			t.Helper()
-			w.until(what, func() bool { return strings.HasPrefix(m.status(), what) })
+			w.waitUntil(what, func() bool { return strings.HasPrefix(m.status(), what) })
 		}
 		waits("waiting for a cluster: ")
 		b, c := w.run(w.config(2, 3)), w.run(w.config(3, 3))
-		w.until("its place", func() bool {
+		w.waitUntil("its place", func() bool {
 			return strings.HasPrefix(m.status(), "leader; 3 nodes, 1 master") || regexp.MustCompile(`^follower of n[23]; 3 nodes, 1 master`).MatchString(m.status())
 		})
-		w.until("no problem", func() bool { return !strings.Contains(m.status(), "problem") })
+		w.waitUntil("no problem", func() bool { return !strings.Contains(m.status(), "problem") })
 		quiet := len(m.all())
 		time.Sleep(tier.Pick(2*time.Minute, 10*time.Minute))
 		if got := m.all(); len(got) != quiet {
 			t.Errorf("sent at rest: got %q, want nothing", got[quiet:])
 		}
 		w.redis.Instance(first).Crash()
-		w.until("a problem", func() bool {
+		w.waitUntil("a problem", func() bool {
 			return strings.Contains(m.status(), "; problems: 1, first: master m at 10.9.0.1:6379 is down")
 		})
-		b.end()
-		c.end()
+		b.stopAndCheck()
+		c.stopAndCheck()
 		waits("waiting for a leader, serving the last known state; 3 nodes, 1 master")
-		a.end()
+		a.stopAndCheck()
 		got := m.all()
 		if last := got[len(got)-1]; last != "STOPPING=1\nSTATUS=stopping" {
 			t.Errorf("sent last: got %q, want STOPPING=1", last)
@@ -130,14 +130,14 @@ func TestServiceManagerGetsTheStatus(t *testing.T) {
 // TestUpWithAFullDisk: a node without state whose disk is full is up, with that status, so that a service manager does not end it. With room it goes on.
 func TestUpWithAFullDisk(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
-		var m manager
+		var m fakeServiceManager
 		c := w.config(1, 1)
 		full := filepath.Join(c.Dir, "identity.tmp") // what is written there finds no room
 		if err := os.Symlink("/dev/full", full); err != nil {
 			t.Fatal(err)
 		}
 		a := w.run(c, m.supervises(30*time.Second))
-		w.until("it is up", m.ready)
+		w.waitUntil("it is up", m.ready)
 		time.Sleep(10 * time.Minute)
 		if got, want := m.status(), "waiting for a cluster: the disk of data directory "+c.Dir+" is full: free disk space, and this node resumes automatically"; got != want {
 			t.Errorf("its status is %q, want %q", got, want)
@@ -148,8 +148,8 @@ func TestUpWithAFullDisk(t *testing.T) {
 		if err := os.Remove(full); err != nil {
 			t.Fatal(err)
 		}
-		w.until("it leads", func() bool { return strings.HasPrefix(m.status(), "leader; ") })
-		a.end()
+		w.waitUntil("it leads", func() bool { return strings.HasPrefix(m.status(), "leader; ") })
+		a.stopAndCheck()
 	})
 }
 
@@ -160,33 +160,33 @@ func TestReadyAloneAfterARestart(t *testing.T) {
 		for i := range 3 {
 			nodes = append(nodes, w.run(w.config(i+1, 3)))
 		}
-		w.until("a cluster", func() bool { return nodes[0].State().Voters() == 3 })
+		w.waitUntil("a cluster", func() bool { return nodes[0].State().Voters() == 3 })
 		for _, n := range nodes {
-			n.end()
+			n.stopAndCheck()
 		}
-		var m manager
+		var m fakeServiceManager
 		a := w.run(w.config(1, 3), m.supervises(0))
-		w.until("it is up", m.ready)
+		w.waitUntil("it is up", m.ready)
 		if _, _, err := a.node.Local(); err != nil || a.Status().LeaderID != "" {
 			t.Errorf("the node is up and answers no look-up: got %v; want no error, leader id empty", err)
 		}
-		w.until("its word", func() bool {
+		w.waitUntil("its word", func() bool {
 			return strings.HasPrefix(m.status(), "waiting for a leader, serving the last known state; 3 nodes, 0 masters")
 		})
-		a.end()
+		a.stopAndCheck()
 	})
 }
 
 // TestReloadIsReported: begin and end of a reload are reported, whatever its result. A refused one stays in the status until the next.
 func TestReloadIsReported(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
-		var m manager
+		var m fakeServiceManager
 		good := w.config(1, 1)
-		file := fileOfTest{config: good}
+		file := fakeConfigFile{config: good}
 		r := w.run(good, m.supervises(0), func(o *Options) { o.Reload = file.read })
-		reload := func() { r.supervised.Reload(func() bool { return r.reload(context.Background()) }) }
+		reload := func() { r.notifier.Reload(func() bool { return r.reload(context.Background()) }) }
 		reload() // not reported, because the node is not up yet
-		w.until("it is at work", func() bool { return strings.HasPrefix(m.status(), "leader; ") })
+		w.waitUntil("it is at work", func() bool { return strings.HasPrefix(m.status(), "leader; ") })
 		if got := m.all(); slices.ContainsFunc(got, func(a string) bool { return strings.HasPrefix(a, "RELOADING") }) {
 			t.Errorf("got %q, want no reload before the node is up", got)
 		}
@@ -208,7 +208,7 @@ func TestReloadIsReported(t *testing.T) {
 				t.Errorf("%v: got status %q; want %q at the beginning", c.err, got, c.want)
 			}
 		}
-		r.end()
+		r.stopAndCheck()
 		before := len(m.all())
 		reload()
 		if got := m.all(); len(got) != before {
@@ -222,7 +222,7 @@ func TestReloadIsReported(t *testing.T) {
 func TestWatchdog(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		const interval = 30 * time.Second
-		var m manager
+		var m fakeServiceManager
 		o := w.options(w.config(1, 1))
 		m.supervises(interval)(&o)
 		d, err := New(o)
@@ -231,8 +231,8 @@ func TestWatchdog(t *testing.T) {
 		}
 		var since atomic.Int64 // a part's being stuck
 		var hang atomic.Pointer[chan struct{}]
-		options := d.webOptions(member{d.node})
-		options.Live = append(options.Live, goesOn("part", "it does nothing", func() time.Duration { return time.Duration(since.Load()) }),
+		options := d.webOptions(nodeAdapter{d.node})
+		options.Live = append(options.Live, progressCheck("part", "it does nothing", func() time.Duration { return time.Duration(since.Load()) }),
 			web.Check{Name: "other", Ask: func() error {
 				if h := hang.Load(); h != nil {
 					<-*h
@@ -256,11 +256,11 @@ func TestWatchdog(t *testing.T) {
 		if got := longest(10 * time.Minute); got > interval/3 {
 			t.Errorf("at rest: silent for %v; want at most %v", got, interval/3)
 		}
-		since.Store(int64(stuckLimit))
+		since.Store(int64(stuckTimeout))
 		if got := longest(10 * time.Minute); got > interval/3 {
 			t.Errorf("busy: silent for %v; want at most %v", got, interval/3)
 		}
-		since.Store(int64(stuckLimit + time.Second))
+		since.Store(int64(stuckTimeout + time.Second))
 		if got := longest(10 * time.Minute); got < 9*time.Minute {
 			t.Errorf("stuck: silent for %v only; want at least %v", got, 9*time.Minute)
 		}
@@ -280,18 +280,18 @@ func TestWatchdog(t *testing.T) {
 		if got := longest(time.Minute); got > interval/3 {
 			t.Errorf("hanging no more: silent for %v; want at most %v", got, interval/3)
 		}
-		r.end()
+		r.stopAndCheck()
 	})
 }
 
 // TestServiceManagerIsDeaf: a service manager that takes no messages is logged once, and the node runs on.
 func TestServiceManagerIsDeaf(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
-		m := manager{fail: errors.New("no such socket")}
-		var log record
+		m := fakeServiceManager{fail: errors.New("no such socket")}
+		var log logBuffer
 		r := w.run(w.config(1, 1), m.supervises(time.Second), func(o *Options) { o.Stderr = &log })
 		time.Sleep(time.Minute)
-		r.end()
+		r.stopAndCheck()
 		if n := strings.Count(log.take(), "failed to send status to the service manager"); n != 1 {
 			t.Errorf("said %d times; want 1", n)
 		}

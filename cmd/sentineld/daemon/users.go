@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
-// certified are the users that a client's certificate may name.
-func (d *Daemon) certified(c net.Conn) []string {
+// certificateUsers are the users that a client's certificate may name.
+func (d *Daemon) certificateUsers(c net.Conn) []string {
 	by, ok := c.(interface{ Certificate() *x509.Certificate })
 	field := d.live.Load().TLS.ClientUser
 	if !ok || field == conf.UserOff || by.Certificate() == nil {
@@ -32,8 +32,8 @@ func (d *Daemon) certified(c net.Conn) []string {
 // usersFile is the file that has this node's own users.
 func (d *Daemon) usersFile() string { return cmp.Or(d.live.Load().ACLFile, d.options.ConfigFile) }
 
-// sharesUsers keeps the users of the whole cluster up to date on this node.
-func (d *Daemon) sharesUsers(ctx context.Context) error {
+// syncClusterUsers keeps the users of the whole cluster up to date on this node.
+func (d *Daemon) syncClusterUsers(ctx context.Context) error {
 	for {
 		changed := d.node.Changed()
 		// A node that was removed keeps the users of its last state. Another error means that it has no state yet, or an old one.
@@ -42,7 +42,7 @@ func (d *Daemon) sharesUsers(ctx context.Context) error {
 		}
 		var again <-chan time.Time
 		if !d.access.Known() {
-			again = time.After(stateRetry) // that the node was removed changes no state
+			again = time.After(statePollInterval) // that the node was removed changes no state
 		}
 		select {
 		case <-ctx.Done():
@@ -53,5 +53,5 @@ func (d *Daemon) sharesUsers(ctx context.Context) error {
 	}
 }
 
-// stateRetry is how often a node that has just started looks whether it knows its state.
-const stateRetry = 50 * time.Millisecond
+// statePollInterval is how often a node that has just started looks whether it knows its state.
+const statePollInterval = 50 * time.Millisecond

@@ -14,32 +14,32 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// stuckLimit is how long a loop may take for one piece of work, all of which are short.
-const stuckLimit = 5 * time.Second
+// stuckTimeout is how long a loop may take for one piece of work, all of which are short.
+const stuckTimeout = 5 * time.Second
 
 // webOptions are the options of the HTTP port.
-func (d *Daemon) webOptions(self member) web.Options {
+func (d *Daemon) webOptions(self nodeAdapter) web.Options {
 	o := web.Options{
-		Node: self, API: d.api.Direct(), Clients: d.sentinel.counts, Scripts: d.scriptCounts, Proxies: d.proxy.Status,
+		Node: self, API: d.api.Direct(), Clients: d.sentinel.clientCounts, Scripts: d.scriptCounts, Proxies: d.proxy.Status,
 		Access: d.access, Protected: d.config.ProtectedMode, MetricsLogin: d.config.MetricsLogin,
-		Places: d.places.HTTP, AllPlaces: []*access.Places{d.places.GRPC, d.places.HTTP, d.places.Sentinel}, CertificateEnds: d.certs.Ends, Version: version.String(), Log: d.log,
+		Places: d.limiters.HTTP, AllPlaces: []*access.Places{d.limiters.GRPC, d.limiters.HTTP, d.limiters.Sentinel}, CertificateEnds: d.certs.Ends, Version: version.String(), Log: d.log,
 		Live: []web.Check{
-			goesOn("apply", "Raft log entries are not being applied", d.node.ApplyStuck),
-			goesOn("raft", "the Raft main loop is stuck", d.node.RaftStuck),
-			goesOn("failover", "the leader's failover loop is stuck", d.executor.Stuck),
+			progressCheck("apply", "Raft log entries are not being applied", d.node.ApplyStuck),
+			progressCheck("raft", "the Raft main loop is stuck", d.node.RaftStuck),
+			progressCheck("failover", "the leader's failover loop is stuck", d.executor.Stuck),
 		},
 	}
 	if d.config.NodeRole != conf.RoleObserver {
-		o.Fleet, o.Untried, o.Outlook = d.fleet, d.fleet.Untried, outlook(d.executor)
-		o.Live = append(o.Live, goesOn("probes", "probing or reporting of instances is stuck", d.fleet.Stuck))
+		o.Fleet, o.Untried, o.Outlook = d.fleet, d.fleet.Untried, outlookFunc(d.executor)
+		o.Live = append(o.Live, progressCheck("probes", "probing or reporting of instances is stuck", d.fleet.Stuck))
 	}
 	return o
 }
 
-// goesOn is a check that a loop makes progress. One that has nothing to do, or has not begun yet, is not stuck.
-func goesOn(name, what string, stuck func() time.Duration) web.Check {
+// progressCheck is a check that a loop makes progress. One that has nothing to do, or has not begun yet, is not stuck.
+func progressCheck(name, what string, stuck func() time.Duration) web.Check {
 	return web.Check{Name: name, Ask: func() error {
-		if since := stuck(); since > stuckLimit {
+		if since := stuck(); since > stuckTimeout {
 			return fmt.Errorf("%s: no progress for %v", what, since.Round(time.Second))
 		}
 		return nil
@@ -52,12 +52,12 @@ func (d *Daemon) scriptCounts() web.Scripts {
 	return web.Scripts{Running: running, Waiting: queued - running, Runs: runs, Failures: failures}
 }
 
-// outlook is what the policy says about a failover and a switchover of a master, from the latest readings of this node. The predicted loss is
+// outlookFunc is what the policy says about a failover and a switchover of a master, from the latest readings of this node. The predicted loss is
 // a lower bound, or not known.
-func outlook(policy *executor.Executor) func(*raftfsm.State, *raftfsm.Master) web.Outlook {
+func outlookFunc(policy *executor.Executor) func(*raftfsm.State, *raftfsm.Master) web.Outlook {
 	return func(st *raftfsm.State, m *raftfsm.Master) web.Outlook {
 		e := policy.Glance(st, m)
-		out := web.Outlook{LossBytes: -1, FailoverBlockers: codes(e.Failover), SwitchoverBlockers: codes(e.Switchover)}
+		out := web.Outlook{LossBytes: -1, FailoverBlockers: blockerCodes(e.Failover), SwitchoverBlockers: blockerCodes(e.Switchover)}
 		if e.Loss.Kind == raftfsm.LossLowerBound {
 			out.LossBytes = e.Loss.Bytes
 		}
@@ -65,8 +65,8 @@ func outlook(policy *executor.Executor) func(*raftfsm.State, *raftfsm.Master) we
 	}
 }
 
-// codes returns the codes of the blockers, each once.
-func codes(blockers []api.Blocker) []string {
+// blockerCodes returns the codes of the blockers, each once.
+func blockerCodes(blockers []api.Blocker) []string {
 	var out []string
 	for _, b := range blockers {
 		if !slices.Contains(out, b.Code) {

@@ -64,13 +64,13 @@ func TestHTTP(t *testing.T) {
 		if code, body := a.mustGet("/readyz"); code != 503 || !strings.Contains(body, "[-] leader: ") {
 			t.Errorf("readyz before there is a cluster: got %d %s; want 503, %q in it", code, body, "[-] leader: ")
 		}
-		w.until("ready", func() bool { return status("/readyz") == 200 && a.State().Voters() == 3 })
-		w.until("announced", func() bool {
+		w.waitUntil("ready", func() bool { return status("/readyz") == 200 && a.State().Voters() == 3 })
+		w.waitUntil("announced", func() bool {
 			n, ok := a.State().Node(nodes[2].Status().RaftID)
 			return ok && n.HTTP == raftfsm.Addr{Host: "127.0.1.3", Port: 26679}
 		})
 		const isMaster, isReplica = "/v1/masters/m/is-master?addr=", "/v1/masters/m/is-replica?max-lag-bytes=1000000&addr="
-		w.until("the replica is seen", func() bool { return status(isReplica+second.String()) == 200 })
+		w.waitUntil("the replica is seen", func() bool { return status(isReplica+second.String()) == 200 })
 		if one, two := status(isMaster+first.String()), status(isMaster+second.String()); one != 200 || two != 503 {
 			t.Errorf("is-master: got %d %d; want 200, 503", one, two)
 		}
@@ -87,7 +87,7 @@ func TestHTTP(t *testing.T) {
 			_, body := a.mustGet("/metrics")
 			return !slices.ContainsFunc(samples, func(x string) bool { return !strings.Contains(body, "\nsentineld_master_"+x+"\n") })
 		}
-		w.until("a failover is possible", func() bool {
+		w.waitUntil("a failover is possible", func() bool {
 			return has(`failover_ready{master="m"} 1`, `predicted_loss_bytes{master="m"} 0`)
 		})
 		if code, body, err := a.get("10.9.9.9", "/metrics"); err != nil || code != 403 || strings.Contains(body, "sentineld_") {
@@ -99,17 +99,17 @@ func TestHTTP(t *testing.T) {
 		}
 
 		w.redis.Instance(first).Crash()
-		w.until("the switch", func() bool { return status(isMaster+second.String()) == 200 })
-		w.until("the next one is blocked", func() bool {
+		w.waitUntil("the switch", func() bool { return status(isMaster+second.String()) == 200 })
+		w.waitUntil("the next one is blocked", func() bool {
 			return has(`failover_ready{master="m"} 0`, `failover_blocked{master="m",reason="no_good_replica"} 1`)
 		})
 		if code := status(isMaster + first.String()); code != 503 {
 			t.Errorf("the old master is one: got %d; want 503", code)
 		}
 
-		nodes[1].end()
-		nodes[2].end()
-		w.until("no leader", func() bool { return status("/readyz") == 503 })
+		nodes[1].stopAndCheck()
+		nodes[2].stopAndCheck()
+		w.waitUntil("no leader", func() bool { return status("/readyz") == 503 })
 		if live, is := status("/livez"), status(isMaster+second.String()); live != 200 || is != 200 {
 			t.Errorf("without a leader: livez %d, is-master %d; want 200, 200", live, is)
 		}
@@ -117,7 +117,7 @@ func TestHTTP(t *testing.T) {
 			`switchover_ready{master="m"} 0`, `switchover_blocked{master="m",reason="no_leader"} 1`) {
 			t.Error("want failover and switchover blocked by no_leader alone")
 		}
-		a.end()
+		a.stopAndCheck()
 	})
 }
 
@@ -125,12 +125,12 @@ func TestHTTP(t *testing.T) {
 func TestHTTPOff(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.run(w.config(1, 1, "http-port 0"))
-		w.until("registered", func() bool { _, ok := r.State().Node(r.Status().RaftID); return ok })
+		w.waitUntil("registered", func() bool { _, ok := r.State().Node(r.Status().RaftID); return ok })
 		n, _ := r.State().Node(r.Status().RaftID)
 		if open := w.net.Listening("127.0.1.1"); !n.HTTP.IsZero() || r.HTTPAddr() != nil || slices.Contains(open, 26679) {
 			t.Errorf("HTTP at %v, announced %v, open %v; want none of them", r.HTTPAddr(), n.HTTP, open)
 		}
-		r.end()
+		r.stopAndCheck()
 	})
 }
 
@@ -142,8 +142,8 @@ func TestFleetBeats(t *testing.T) {
 		if err := r.web.Alive(); err != nil {
 			t.Error(err)
 		}
-		r.end()
-		time.Sleep(stuckLimit + time.Second)
+		r.stopAndCheck()
+		time.Sleep(stuckTimeout + time.Second)
 		if err := r.web.Alive(); err == nil || !strings.HasPrefix(err.Error(), "probes: ") {
 			t.Error("a fleet that has ended counts as alive")
 		}

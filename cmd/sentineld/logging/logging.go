@@ -57,14 +57,14 @@ func (l *Sink) SetFile(f *os.File) {
 func (l *Sink) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.keep(p)
+	l.appendTail(p)
 	if l.file == nil {
 		return l.stderr.Write(p)
 	}
 	return l.file.Write(p)
 }
 
-func (l *Sink) keep(p []byte) {
+func (l *Sink) appendTail(p []byte) {
 	p = p[max(0, len(p)-tailSize):]
 	if len(l.tail)+len(p) > 2*tailSize {
 		l.tail = append(l.tail[:0], l.tail[len(l.tail)-tailSize:]...)

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// routeLimit is how long a start waits for a route to a peer and for a name server, and routeRetry how often it looks for them. A
+	// routeTimeout is how long a start waits for a route to a peer and for a name server, and routeRetry how often it looks for them. A
 	// failed start takes so long that a service manager which limits the rate of starts never gives up.
-	routeLimit = 3 * time.Second
-	routeRetry = 250 * time.Millisecond
+	routeTimeout    = 3 * time.Second
+	routeRetryDelay = 250 * time.Millisecond
 )
 
 // AnnouncedHost returns the host that the node announces to other nodes and to clients.
 func AnnouncedHost(ctx context.Context, c *conf.Config) (string, error) {
-	return announcedHost(ctx, c, ownAddress)
+	return announcedHost(ctx, c, defaultLocalIP)
 }
 
 // announcedHost is the host that nodes and clients are given: the configured one, else the local address from which the first peer
@@ -33,13 +33,13 @@ func announcedHost(ctx context.Context, c *conf.Config, own func(context.Context
 	if !c.BindsBeyondLoopback() {
 		return c.Bind[0].Host, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, routeLimit)
+	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
 	remote := slices.DeleteFunc(slices.Clone(c.Peers), func(peer string) bool {
 		a, err := raftfsm.ParseAddr(peer)
 		return err == nil && a.IsLoopback()
 	})
-	if ip := towards(ctx, remote); ip != "" && listensAt(c, ip) {
+	if ip := localIPForPeers(ctx, remote); ip != "" && listensAt(c, ip) {
 		return ip, nil
 	}
 	for _, b := range c.Bind {
@@ -55,9 +55,9 @@ func announcedHost(ctx context.Context, c *conf.Config, own func(context.Context
 	for len(remote) > 0 && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case <-time.After(routeRetry):
+		case <-time.After(routeRetryDelay):
 		}
-		if ip := towards(ctx, remote); ip != "" {
+		if ip := localIPForPeers(ctx, remote); ip != "" {
 			return ip, nil
 		}
 	}
@@ -72,8 +72,8 @@ func listensAt(c *conf.Config, ip string) bool {
 	})
 }
 
-// towards is the local address from which the first of the peers is reached; "" where none is.
-func towards(ctx context.Context, peers []string) string {
+// localIPForPeers is the local address from which the first of the peers is reached; "" where none is.
+func localIPForPeers(ctx context.Context, peers []string) string {
 	for _, peer := range peers {
 		if ip := localIP(ctx, peer); ip != "" {
 			return ip
@@ -96,9 +96,9 @@ func localIP(ctx context.Context, to string) string {
 	return ""
 }
 
-// ownAddress is the machine's address on its default route, else the first of its addresses that others can reach; "" for
+// defaultLocalIP is the machine's address on its default route, else the first of its addresses that others can reach; "" for
 // none.
-func ownAddress(ctx context.Context) string {
+func defaultLocalIP(ctx context.Context) string {
 	for _, documentation := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} { // RFC 5737, RFC 3849
 		if ip := localIP(ctx, documentation); ip != "" {
 			return ip

@@ -12,8 +12,8 @@ import (
 
 const (
 	// maxClients bounds the connections to the Sentinel port, and to the gRPC port, maxHTTP those to the HTTP port, however many descriptors there are.
-	maxClients = 16000
-	maxHTTP    = 4000
+	maxClients     = 16000
+	maxHTTPClients = 4000
 )
 
 // Budget are shared by the node's own work and its clients. Three quarters of the limit, less one for each instance that is probed, are for clients of all
@@ -22,9 +22,9 @@ const (
 type Budget struct {
 	Limit int
 	// probed counts the instances. It is asked once a second.
-	Probed    func() int
-	instances atomic.Int64
-	looked    atomic.Int64 // in Unix seconds
+	Probed             func() int
+	instances          atomic.Int64
+	instancesCountedAt atomic.Int64 // in Unix seconds
 	// sentinel, grpc and proxies count the descriptors that the clients of each have.
 	Sentinel, GRPC, Proxies func() int
 }
@@ -38,9 +38,9 @@ func DescriptorLimit() int {
 	return int(min(limit.Cur, 1<<22))
 }
 
-// room is how many descriptors the clients of a port may have now, of which own are counted by taken.
-func (d *Budget) room(taken func() int) int {
-	if now := time.Now().Unix(); d.looked.Swap(now) != now {
+// available is how many descriptors the clients of a port may have now, of which own are counted by taken.
+func (d *Budget) available(taken func() int) int {
+	if now := time.Now().Unix(); d.instancesCountedAt.Swap(now) != now {
 		d.instances.Store(int64(d.Probed()))
 	}
 	others := d.Sentinel() + d.GRPC() + d.Proxies() - taken()
@@ -48,10 +48,10 @@ func (d *Budget) room(taken func() int) int {
 }
 
 // ProxyClients is how many clients the proxies may have now: they take two descriptors each, and have half of all at most.
-func (d *Budget) ProxyClients() int { return max(1, min(d.Limit/2, d.room(d.Proxies))/2) }
+func (d *Budget) ProxyClients() int { return max(1, min(d.Limit/2, d.available(d.Proxies))/2) }
 
-// forHTTP is how many connections the HTTP port may have. Clients of other ports take none of them: whoever gets no answer there may restart the node.
-func (d *Budget) forHTTP() int { return max(1, min(d.Limit/32, maxHTTP)) }
+// httpClients is how many connections the HTTP port may have. Clients of other ports take none of them: whoever gets no answer there may restart the node.
+func (d *Budget) httpClients() int { return max(1, min(d.Limit/32, maxHTTPClients)) }
 
 // places are those of the clients of each port.
 type Limiters struct{ Sentinel, GRPC, HTTP *access.Places }
@@ -59,8 +59,8 @@ type Limiters struct{ Sentinel, GRPC, HTTP *access.Places }
 func (d *Budget) Limiters(log *slog.Logger) Limiters {
 	spare := max(1, d.Limit/64)
 	return Limiters{
-		Sentinel: access.NewPlaces("sentinel", func() int { return min(maxClients, d.room(d.Sentinel)) }, spare, log),
-		GRPC:     access.NewPlaces("grpc", func() int { return min(maxClients, d.room(d.GRPC)) }, spare, log),
-		HTTP:     access.NewPlaces("http", d.forHTTP, spare, log),
+		Sentinel: access.NewPlaces("sentinel", func() int { return min(maxClients, d.available(d.Sentinel)) }, spare, log),
+		GRPC:     access.NewPlaces("grpc", func() int { return min(maxClients, d.available(d.GRPC)) }, spare, log),
+		HTTP:     access.NewPlaces("http", d.httpClients, spare, log),
 	}
 }

@@ -35,12 +35,12 @@ func TestDescriptorsFollowTheState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		none, probed := func() int { return 0 }, 0
 		d := &Budget{Limit: 1000, Probed: func() int { return probed }, Sentinel: none, GRPC: none, Proxies: none}
-		if got := d.room(none); got != 750 {
+		if got := d.available(none); got != 750 {
 			t.Errorf("at rest: got %d, want 750", got)
 		}
 		probed = 300
 		time.Sleep(time.Second)
-		if got := d.room(none); got != 450 {
+		if got := d.available(none); got != 450 {
 			t.Errorf("with 300 instances: got %d, want 450", got)
 		}
 	})

@@ -9,21 +9,21 @@ import (
 
 // fanIn is one listener over several. Its accepting goroutines start with the first Accept and end with Close.
 type fanIn struct {
-	all    []net.Listener
-	start  sync.Once
-	stop   sync.Once
-	conns  chan accepted
-	closed chan struct{}
-	err    error
+	listeners []net.Listener
+	start     sync.Once
+	stop      sync.Once
+	conns     chan acceptResult
+	closed    chan struct{}
+	err       error
 }
 
 func newFanIn(all []net.Listener) *fanIn {
-	return &fanIn{all: all, conns: make(chan accepted), closed: make(chan struct{})}
+	return &fanIn{listeners: all, conns: make(chan acceptResult), closed: make(chan struct{})}
 }
 
 func (f *fanIn) Accept() (net.Conn, error) {
 	f.start.Do(func() {
-		for _, l := range f.all {
+		for _, l := range f.listeners {
 			go f.accept(l)
 		}
 	})
@@ -35,8 +35,8 @@ func (f *fanIn) Accept() (net.Conn, error) {
 	}
 }
 
-// accepted is a connection, or the error of Accept, after which the caller waits a little.
-type accepted struct {
+// acceptResult is a connection, or the error of Accept, after which the caller waits a little.
+type acceptResult struct {
 	conn net.Conn
 	err  error
 }
@@ -48,7 +48,7 @@ func (f *fanIn) accept(l net.Listener) {
 			return
 		}
 		select {
-		case f.conns <- accepted{c, err}:
+		case f.conns <- acceptResult{c, err}:
 		case <-f.closed:
 			if c != nil {
 				_ = c.Close()
@@ -62,13 +62,13 @@ func (f *fanIn) accept(l net.Listener) {
 func (f *fanIn) Close() error {
 	f.stop.Do(func() {
 		close(f.closed)
-		f.err = closeAll(f.all)
+		f.err = closeAll(f.listeners)
 	})
 	return f.err
 }
 
 // Addr is the address of the first listener.
-func (f *fanIn) Addr() net.Addr { return f.all[0].Addr() }
+func (f *fanIn) Addr() net.Addr { return f.listeners[0].Addr() }
 
 func closeAll(all []net.Listener) error {
 	errs := make([]error, 0, len(all))

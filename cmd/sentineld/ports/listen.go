@@ -33,7 +33,7 @@ func Listen(ctx context.Context, open ListenFunc, c *conf.Config, directive stri
 			if port == 0 {
 				port = l.Addr().(*net.TCPAddr).Port
 			}
-		case b.Optional && (isMissing(err) || slices.ContainsFunc(all, isEverywhere)):
+		case b.Optional && (isAddressUnavailable(err) || slices.ContainsFunc(all, isWildcard)):
 		default:
 			return nil, errors.Join(bindError(c, directive, b.Host, port, err), closeAll(all))
 		}
@@ -47,14 +47,14 @@ func Listen(ctx context.Context, open ListenFunc, c *conf.Config, directive stri
 	return newFanIn(all), nil
 }
 
-// isMissing reports whether an address could not be listened on because the machine does not have it.
-func isMissing(err error) bool {
+// isAddressUnavailable reports whether an address could not be listened on because the machine does not have it.
+func isAddressUnavailable(err error) bool {
 	_, unresolved := errors.AsType[*net.DNSError](err)
 	_, unsuited := errors.AsType[*net.AddrError](err)
 	return unresolved || unsuited || errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT)
 }
 
-func isEverywhere(l net.Listener) bool {
+func isWildcard(l net.Listener) bool {
 	at, ok := l.Addr().(*net.TCPAddr)
 	return ok && at.IP.IsUnspecified()
 }
@@ -96,7 +96,7 @@ func ListenSentinel(ctx context.Context, open ListenFunc, c *conf.Config, own *c
 		}
 		l = WithRetry(l, port.directive, log)
 		if port.directive == "tls-port" {
-			l = onlyTLS(l, own.Server(), respWantsTLS)
+			l = requireTLS(l, own.Server(), respTLSRequired)
 		}
 		all = append(all, l)
 	}

@@ -14,19 +14,19 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// full is a listener of a process without free descriptors.
-type full struct{ net.Listener }
+// failingListener is a listener of a process without free descriptors.
+type failingListener struct{ net.Listener }
 
-func (full) Accept() (net.Conn, error) { return nil, syscall.EMFILE }
-func (full) Close() error              { return nil }
+func (failingListener) Accept() (net.Conn, error) { return nil, syscall.EMFILE }
+func (failingListener) Close() error              { return nil }
 
-// exhausted has no descriptor for the first connections.
-type exhausted struct {
+// recoveringListener has no descriptor for the first connections.
+type recoveringListener struct {
 	net.Listener
 	times int
 }
 
-func (l *exhausted) Accept() (net.Conn, error) {
+func (l *recoveringListener) Accept() (net.Conn, error) {
 	if l.times > 0 {
 		l.times--
 		return nil, syscall.ENOBUFS
@@ -39,7 +39,7 @@ func TestAcceptAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		began := time.Now()
-		l := &patient{Listener: &exhausted{times: 2400}, port: "grpc-port", log: slog.New(slog.NewTextHandler(&log, nil))}
+		l := &retryListener{Listener: &recoveringListener{times: 2400}, directive: "grpc-port", log: slog.New(slog.NewTextHandler(&log, nil))}
 		if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) || time.Since(began) != 2*time.Minute {
 			t.Errorf("got %v after %v; want to hear after two minutes that it is closed", err, time.Since(began))
 		}
@@ -52,7 +52,7 @@ func TestAcceptAgain(t *testing.T) {
 // TestListenersReturnErrors: Accept returns the error, so that its caller can wait; nothing spins, before a close or after it.
 func TestListenersReturnErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fanIn{all: []net.Listener{full{}, full{}}, conns: make(chan accepted), closed: make(chan struct{})}
+		f := &fanIn{listeners: []net.Listener{failingListener{}, failingListener{}}, conns: make(chan acceptResult), closed: make(chan struct{})}
 		for range 5 {
 			if c, err := f.Accept(); c != nil || !errors.Is(err, syscall.EMFILE) {
 				t.Errorf("got %v, %v; want no connection", c, err)

@@ -43,7 +43,7 @@ func CheckProxyPort(st *raftfsm.State, seeds []conf.Seed, s proxy.Service) error
 	}
 	own, _ := net.InterfaceAddrs()
 	taken := func(at raftfsm.Addr, ip, master string) error {
-		if int(at.Port) != s.Port || !mayBeHere(ip, own) {
+		if int(at.Port) != s.Port || !mayBeLocal(ip, own) {
 			return nil
 		}
 		return fmt.Errorf("port %s belongs to Redis instance %s of %s; choose a different port for the proxy", s.At(), at, master)
@@ -67,8 +67,8 @@ func CheckProxyPort(st *raftfsm.State, seeds []conf.Seed, s proxy.Service) error
 	return nil
 }
 
-// mayBeHere reports whether a host is this machine, whose addresses are given. A name may be, as long as no IP address is known for it.
-func mayBeHere(host string, own []net.Addr) bool {
+// mayBeLocal reports whether a host is this machine, whose addresses are given. A name may be, as long as no IP address is known for it.
+func mayBeLocal(host string, own []net.Addr) bool {
 	ip := net.ParseIP(host)
 	return ip == nil || ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
 		network, ok := a.(*net.IPNet)

@@ -14,16 +14,16 @@ func WithTLS(l net.Listener, config *tls.Config, plain bool) net.Listener {
 
 // What a client without TLS is told at a port that wants it.
 const (
-	respWantsTLS = "-ERR this port requires TLS\r\n"
-	httpWantsTLS = "HTTP/1.0 400 Bad Request\r\n\r\nthis port requires TLS: use https://\n"
+	respTLSRequired = "-ERR this port requires TLS\r\n"
+	httpTLSRequired = "HTTP/1.0 400 Bad Request\r\n\r\nthis port requires TLS: use https://\n"
 )
 
 // HTTPS returns a listener that serves TLS, and responds to plain HTTP requests with an error.
 func HTTPS(l net.Listener, own *certs.Store) net.Listener {
-	return onlyTLS(l, own.ServerOfAll("http/1.1"), httpWantsTLS)
+	return requireTLS(l, own.ServerOfAll("http/1.1"), httpTLSRequired)
 }
 
-// onlyTLS serves a listener with TLS, and sends the refusal to clients without it.
-func onlyTLS(l net.Listener, config *tls.Config, refusal string) net.Listener {
+// requireTLS serves a listener with TLS, and sends the refusal to clients without it.
+func requireTLS(l net.Listener, config *tls.Config, refusal string) net.Listener {
 	return &certs.Listener{Listener: l, Config: config, Plain: func() bool { return false }, Refusal: refusal}
 }

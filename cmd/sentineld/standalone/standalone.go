@@ -37,12 +37,12 @@ type Options struct {
 	User, Password string
 }
 
-// alone is a proxy that asks a cluster who the masters are.
-type alone struct {
-	o       Options
+// server is a proxy that asks a cluster who the masters are.
+type server struct {
+	options Options
 	log     *slog.Logger
 	certs   *certs.Store
-	masters *source.Remote
+	source  *source.Remote
 	proxy   *proxy.Proxy
 }
 
@@ -56,7 +56,7 @@ func Run(ctx context.Context, o Options) error {
 	defer func() { _ = output.Close() }()
 	var level slog.LevelVar
 	level.Set(logging.Level(c.LogLevel))
-	a := &alone{o: o, log: logging.NewLogger(output, c, &level)}
+	a := &server{options: o, log: logging.NewLogger(output, c, &level)}
 	if a.certs, err = certs.New(setup.CertFiles(c.TLS)); err != nil {
 		return setup.ConfigError(c, "tls-cert-file", err)
 	}
@@ -65,13 +65,13 @@ func Run(ctx context.Context, o Options) error {
 		return errors.Join(setup.ErrConfig, err)
 	}
 	defer func() { _ = cluster.Close() }()
-	a.masters = source.NewRemote(cluster, c, a.log)
+	a.source = source.NewRemote(cluster, c, a.log)
 	listenTCP := new(net.ListenConfig).Listen
 	listenProxy := func(ctx context.Context, s proxy.Service) (net.Listener, error) {
 		return ports.ListenProxy(ctx, listenTCP, c, s)
 	}
 	a.proxy, err = proxy.New(proxy.Options{
-		Source: a.masters, Listen: listenProxy, Dial: setup.ProxyDialer(new(net.Dialer).DialContext, a.certs), Limit: aloneClients, Log: a.log,
+		Source: a.source, Listen: listenProxy, Dial: setup.ProxyDialer(new(net.Dialer).DialContext, a.certs), Limit: maxClients, Log: a.log,
 	}, setup.ProxySettings(c, a.certs))
 	if err != nil {
 		return err
@@ -91,14 +91,14 @@ func Run(ctx context.Context, o Options) error {
 		gate := access.New(a.log)
 		gate.Set(c.Users)
 		s := web.NewAlone(web.AloneOptions{
-			Proxies: a.proxy.Status, Ready: a.masters.Ready, Access: gate, Protected: c.ProtectedMode, Version: version.String(), Log: a.log,
-			Places: access.NewPlaces("http", func() int { return aloneReserve / 2 }, 1, a.log),
+			Proxies: a.proxy.Status, Ready: a.source.Ready, Access: gate, Protected: c.ProtectedMode, Version: version.String(), Log: a.log,
+			Places: access.NewPlaces("http", func() int { return reservedDescriptors / 2 }, 1, a.log),
 		})
 		serving.Go(func() { cancel(s.Run(ctx, l)) })
 	}
 	a.log.Info("starting standalone proxy", "version", version.String(), "endpoints", cluster.Endpoints())
-	serving.Go(func() { a.masters.Run(ctx) })
-	serving.Go(func() { a.reloads(ctx) })
+	serving.Go(func() { a.source.Run(ctx) })
+	serving.Go(func() { a.reloadOnSignal(ctx) })
 	err = a.proxy.Run(ctx)
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
 		err = errors.Join(err, cause)
@@ -107,18 +107,18 @@ func Run(ctx context.Context, o Options) error {
 	return err
 }
 
-func (a *alone) dialOptions() (opts []grpc.DialOption) {
-	if a.o.User != "" || a.o.Password != "" {
-		opts = append(opts, client.WithLogin(a.o.User, a.o.Password))
+func (a *server) dialOptions() (opts []grpc.DialOption) {
+	if a.options.User != "" || a.options.Password != "" {
+		opts = append(opts, client.WithLogin(a.options.User, a.options.Password))
 	}
-	if a.o.Config.TLS.Cluster == conf.ClusterYes {
+	if a.options.Config.TLS.Cluster == conf.ClusterYes {
 		opts = append(opts, client.WithTLS(a.certs.Client("")))
 	}
 	return opts
 }
 
-// reloads takes over the lines of proxies and renews certificates at each SIGHUP.
-func (a *alone) reloads(ctx context.Context) {
+// reloadOnSignal takes over the lines of proxies and renews certificates at each SIGHUP.
+func (a *server) reloadOnSignal(ctx context.Context) {
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
 	defer signal.Stop(hup)
@@ -128,7 +128,7 @@ func (a *alone) reloads(ctx context.Context) {
 			return
 		case <-hup:
 		}
-		next, _, err := a.o.Reload()
+		next, _, err := a.options.Reload()
 		if err == nil {
 			err = a.certs.Use(setup.CertFiles(next.TLS))
 		}
@@ -136,14 +136,14 @@ func (a *alone) reloads(ctx context.Context) {
 			a.log.Error("configuration reload failed; nothing was changed", "error", err)
 			continue
 		}
-		a.masters.SetConfig(next)
+		a.source.SetConfig(next)
 		a.proxy.Set(setup.ProxySettings(next, a.certs))
 		a.log.Info("configuration reloaded; proxy directives and certificates were applied, other changes require a restart")
 	}
 }
 
-// aloneReserve are the descriptors of a proxy without a node that its clients do not get: it asks a node, and answers for health.
-const aloneReserve = 100
+// reservedDescriptors are the descriptors of a proxy without a node that its clients do not get: it asks a node, and answers for health.
+const reservedDescriptors = 100
 
-// aloneClients is how many clients such a proxy may have, which take two descriptors each.
-func aloneClients() int { return max(1, (ports.DescriptorLimit()-aloneReserve)/2) }
+// maxClients is how many clients such a proxy may have, which take two descriptors each.
+func maxClients() int { return max(1, (ports.DescriptorLimit()-reservedDescriptors)/2) }

@@ -14,8 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// statusLimit bounds a status, in bytes.
-const statusLimit = 300
+// maxStatusBytes bounds a status, in bytes.
+const maxStatusBytes = 300
 
 // Supervisor is the service manager that has started the process.
 type Supervisor struct {
@@ -30,13 +30,13 @@ type Notifier struct {
 	Supervisor
 	log *slog.Logger
 
-	mu       sync.Mutex
-	ready    bool
-	stopping bool
-	failed   bool   // the last message did not arrive
-	refused  bool   // the last reload was refused
-	line     string // the node's status
-	status   string // sent last
+	mu           sync.Mutex
+	ready        bool
+	stopping     bool
+	sendFailed   bool   // the last message did not arrive
+	reloadFailed bool   // the last reload was refused
+	line         string // the node's status
+	sentStatus   string // sent last
 }
 
 // NewNotifier returns a Notifier that reports to s.
@@ -45,22 +45,22 @@ func NewNotifier(s Supervisor, log *slog.Logger) *Notifier { return &Notifier{Su
 // send sends assignments, and the status where that is another than before. The caller holds mu.
 func (s *Notifier) send(assignments ...string) {
 	status := s.line
-	if s.refused {
+	if s.reloadFailed {
 		status = "the last reload failed (see the log); " + status
 	}
-	if status = oneLine(status); status != s.status {
-		s.status = status
+	if status = oneLine(status); status != s.sentStatus {
+		s.sentStatus = status
 		assignments = append(assignments, "STATUS="+status)
 	}
 	if s.Notify == nil || len(assignments) == 0 {
 		return
 	}
 	err := s.Notify(strings.Join(assignments, "\n"))
-	if err != nil && !s.failed {
+	if err != nil && !s.sendFailed {
 		s.log.Warn("failed to send status to the service manager", "error", err)
 	}
-	if s.failed = err != nil; s.failed {
-		s.status = "" // it is sent again
+	if s.sendFailed = err != nil; s.sendFailed {
+		s.sentStatus = "" // it is sent again
 	}
 }
 
@@ -81,7 +81,7 @@ func oneLine(s string) string {
 			return ' '
 		}
 		return r
-	}, s), statusLimit)
+	}, s), maxStatusBytes)
 }
 
 // Ready reports that the node is up.
@@ -109,7 +109,7 @@ func (s *Notifier) Reload(read func() (done bool)) {
 	if s.stopping {
 		return
 	}
-	s.refused = !done
+	s.reloadFailed = !done
 	if ready {
 		s.send("READY=1")
 	}
@@ -129,7 +129,7 @@ func (s *Notifier) Stopping() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.stopping {
-		s.stopping, s.refused, s.line = true, false, "stopping"
+		s.stopping, s.reloadFailed, s.line = true, false, "stopping"
 		s.send("STOPPING=1")
 	}
 }

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// maxLostFiles and maxLostBytes bound what is kept of writes that failovers lost. The newest file stays, however large.
-	maxLostFiles = 100
-	maxLostBytes = 1 << 30
-	// lostReserve is what a file must leave free on the disk, in bytes: the log of the cluster is on it, too. One takes 64 MiB at most.
-	lostReserve = 128 << 20
+	// maxFiles and maxLostBytes bound what is kept of writes that failovers lost. The newest file stays, however large.
+	maxFiles = 100
+	maxBytes = 1 << 30
+	// reservedBytes is what a file must leave free on the disk, in bytes: the log of the cluster is on it, too. One takes 64 MiB at most.
+	reservedBytes = 128 << 20
 )
 
 // Store are the files of writes that failovers lost, in a directory of their own.
@@ -43,8 +43,8 @@ func (l Store) Save(name string, write func(io.Writer) error) (path string, err 
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return "", err
 	}
-	if disk := diskusage.Of(l.dir); disk.Unknown == "" && disk.Free < lostReserve {
-		return "", fmt.Errorf("%s has only %d MiB free, and %d MiB are reserved for the Raft log; free up disk space", l.dir, disk.Free>>20, lostReserve>>20)
+	if disk := diskusage.Of(l.dir); disk.Unknown == "" && disk.Free < reservedBytes {
+		return "", fmt.Errorf("%s has only %d MiB free, and %d MiB are reserved for the Raft log; free up disk space", l.dir, disk.Free>>20, reservedBytes>>20)
 	}
 	path = filepath.Join(l.dir, name)
 	tmp := path + ".tmp"
@@ -79,7 +79,7 @@ func (l Store) prune() error {
 	var sum int64
 	for i, f := range files {
 		sum += f.Size()
-		if i == 0 || i < maxLostFiles && sum <= maxLostBytes {
+		if i == 0 || i < maxFiles && sum <= maxBytes {
 			continue
 		}
 		if err := os.Remove(filepath.Join(l.dir, f.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {

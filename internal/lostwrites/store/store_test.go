@@ -51,9 +51,9 @@ func TestLostWritesAreBounded(t *testing.T) {
 		left  int
 	}{
 		{"few", 5, 10, 6},
-		{"too many", maxLostFiles + 5, 10, maxLostFiles},
-		{"too much", 5, maxLostBytes / 2, 2},
-		{"one that is too much by itself", 1, maxLostBytes + 1, 1},
+		{"too many", maxFiles + 5, 10, maxFiles},
+		{"too much", 5, maxBytes / 2, 2},
+		{"one that is too much by itself", 1, maxBytes + 1, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := New(t.TempDir())
