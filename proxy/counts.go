@@ -6,30 +6,33 @@ import (
 	"sync/atomic"
 )
 
-// counters are of one service.
+// counters holds the statistics of one service; see [Status].
 type counters struct {
 	open, waiting                         atomic.Int64
 	accepted, refused, unserved, switched atomic.Int64
 	sent, received                        atomic.Int64
 }
 
-// Status is what a service does. Open and Held are of now, the others count since it began.
+// Status describes one service. Open and Held are current values. The other counters are totals
+// since the service started.
 type Status struct {
 	Service
-	// Fault is why its port is not open; "" where it is.
+	// Fault is the reason why the port is not open, or "" if it is open.
 	Fault string
-	// Leads: there is an instance for new clients at present.
+	// Leads is set if an instance is currently available for new clients.
 	Leads bool
-	// Open are the clients, Held those among them that wait for an instance.
+	// Open counts the connected clients, and Held those of them that are waiting for an instance.
 	Open, Held int64
-	// Refused were not served because of a bound, their network or their handshake; Unserved found no instance in time; Switched were closed because
-	// their instance was not the master, or the replica, any more.
+	// Accepted counts all accepted connections. Refused counts failed accepts, and clients that
+	// were rejected by the limit, the allowlist or the TLS handshake. Unserved counts clients that
+	// timed out or left while waiting for an instance. Switched counts connections that were closed
+	// because their instance was no longer a valid target.
 	Accepted, Refused, Unserved, Switched int64
-	// Sent are bytes of clients, Received bytes for them.
+	// Sent counts the bytes from clients to instances, and Received the bytes back to clients.
 	Sent, Received int64
 }
 
-// Status are the services in the order of their names and ports.
+// Status returns the status of every service, sorted by master name and listen address.
 func (p *Proxy) Status() []Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()

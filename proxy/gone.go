@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// halfCloseWindow is after what time a client that has ended what it sends is taken for gone, where its instance was not there at once: it has given up, and
-// what it has sent must not be carried out later.
+// halfCloseWindow is how long connecting may take for a half-closed client to still be served.
+// After that, the client is assumed to have given up, and its commands must not be executed late.
 const halfCloseWindow = 200 * time.Millisecond
 
-// watchDisconnect calls gone when a client closes its connection, or ends what it sends, before stop is called. Nothing is read from the connection. Only of
-// TCP can it be told.
+// watchDisconnect calls gone if the client closes or half-closes its connection before stop is
+// called. It reads no data, and works only for TCP connections.
 func watchDisconnect(client net.Conn, gone func()) (stop func()) {
 	tcp, ok := underlyingConn(client).(*net.TCPConn)
 	if !ok {
@@ -30,7 +30,7 @@ func watchDisconnect(client net.Conn, gone func()) (stop func()) {
 	}
 }
 
-// hasDisconnected reports whether a client has closed its connection, or ended what it sends.
+// hasDisconnected reports whether a TCP client has closed or half-closed its connection.
 func hasDisconnected(client net.Conn) bool {
 	tcp, ok := underlyingConn(client).(*net.TCPConn)
 	if !ok {

@@ -2,7 +2,7 @@ package proxy
 
 import "golang.org/x/sys/unix"
 
-// peerClosed reports whether the peer of a socket has ended what it sends, whatever is still to be read.
+// peerClosed reports whether the peer of a socket has stopped sending, even if unread data remains.
 func peerClosed(fd uintptr) bool {
 	p := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}} //nolint:gosec // descriptors are small
 	n, err := unix.Poll(p, 0)

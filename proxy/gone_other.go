@@ -4,7 +4,7 @@ package proxy
 
 import "golang.org/x/sys/unix"
 
-// peerClosed reports whether the peer of a socket has ended what it sends, and nothing is left to be read.
+// peerClosed reports whether the peer of a socket has stopped sending and no unread data remains.
 func peerClosed(fd uintptr) bool {
 	n, _, err := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK)
 	return err == nil && n == 0

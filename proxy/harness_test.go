@@ -26,12 +26,12 @@ const (
 	graceFor = 2 * time.Second
 )
 
-// truth is a source whose answers a test sets.
+// truth is a Source that the test controls.
 type truth struct {
 	mu      sync.Mutex
 	now     Group
 	changed chan struct{}
-	// asked, not nil, is called before each answer and may change it.
+	// asked, if not nil, is called before each query and may change its result.
 	asked func()
 }
 
@@ -77,7 +77,7 @@ type stage struct {
 	lines map[string]int // by instance: what clients have said there
 }
 
-// play runs a test with a proxy that serves one port to a role.
+// play runs a test with a proxy that has one service for the given role.
 func play(t *testing.T, to Role, test func(s *stage)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -110,7 +110,8 @@ func play(t *testing.T, to Role, test func(s *stage)) {
 	})
 }
 
-// instance answers each line with its address, until the test ends or the function is called.
+// instance replies to each line with its own address, until the test ends or the returned function
+// is called.
 func (s *stage) instance(addr string) (stop func()) {
 	s.t.Helper()
 	l, err := s.net.Listen(s.t.Context(), "tcp", addr)
@@ -167,7 +168,7 @@ func (s *stage) client() *client {
 	return &client{s.t, c, bufio.NewReader(c)}
 }
 
-// ask says a line and gives the answer, "" where the connection is closed.
+// ask sends a line and returns the reply, or "" if the connection is closed.
 func (c *client) ask() string {
 	c.t.Helper()
 	if _, err := c.Write([]byte("who\n")); err != nil {

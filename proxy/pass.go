@@ -12,15 +12,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/socket"
 )
 
-// lingerTimeout is how long a client may take to close its side once the server has closed. Until then what it has not read yet can reach it.
+// lingerTimeout is how long a client may take to close its side after the server has closed. During
+// that time, the client can still receive the remaining replies.
 const lingerTimeout = time.Second
 
 type buffer [16 << 10]byte
 
-// buffers are for connections on which something has just arrived: thousands are connected and silent.
+// buffers is shared by all connections, because thousands of them may be idle. A connection takes a
+// buffer only when data has arrived.
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
-// relay copies in both directions until both sides have closed, or one breaks. A side that has only ended what it sends still gets answers.
+// relay copies in both directions until both sides have closed or one side fails. A client that
+// half-closes its connection still gets its replies.
 func relay(client, server net.Conn, sent, received *atomic.Int64) {
 	done := make(chan struct{})
 	go func() {
@@ -29,7 +32,7 @@ func relay(client, server net.Conn, sent, received *atomic.Int64) {
 			closeBoth(client, server)
 			return
 		}
-		// A server of Redis never ends one direction alone.
+		// Redis never half-closes, so the server is gone.
 		_ = client.SetReadDeadline(time.Now().Add(lingerTimeout))
 	}()
 	if forward(server, client, sent) != nil {
@@ -38,12 +41,13 @@ func relay(client, server net.Conn, sent, received *atomic.Int64) {
 	<-done
 }
 
+// closeBoth closes both connections immediately, without a TLS shutdown.
 func closeBoth(client, server net.Conn) {
 	_ = underlyingConn(client).Close()
 	_ = underlyingConn(server).Close()
 }
 
-// forward copies until from has ended, and then ends that direction of to.
+// forward copies one direction and adds the bytes to count. At EOF, it half-closes the destination.
 func forward(to, from net.Conn, count *atomic.Int64) error {
 	write := writerTo(to)
 	r, err := newReader(from)
@@ -60,7 +64,9 @@ func forward(to, from net.Conn, count *atomic.Int64) error {
 	return err
 }
 
-// writerTo returns the Write of a connection. A socket gets what it takes at once by [socket.Write]. Only the rest, and an error, go the usual way.
+// writerTo returns a write function for a connection. For TCP, the function first tries the
+// cheaper, non-blocking [socket.Write], and falls back to the connection's Write for any remainder
+// or error.
 func writerTo(to net.Conn) func([]byte) (int, error) {
 	tcp, ok := to.(*net.TCPConn)
 	if !ok {
@@ -80,7 +86,7 @@ func writerTo(to net.Conn) func([]byte) (int, error) {
 		rest = b
 		err := raw.Control(send)
 		sent := len(b) - len(rest)
-		rest = nil // a silent connection holds no buffer
+		rest = nil // do not keep the buffer alive while idle
 		if err != nil || sent == len(b) {
 			return sent, err
 		}
@@ -89,15 +95,18 @@ func writerTo(to net.Conn) func([]byte) (int, error) {
 	}
 }
 
-// reader reads a connection into a buffer that it has only while it needs it.
+// reader reads from a connection. For TCP, it holds a pooled buffer only from the arrival of data
+// until release is called.
 type reader struct {
-	data        []byte // what was read last
+	data        []byte // the result of the last read
 	from        net.Conn
 	raw         syscall.RawConn
 	receiveFunc func(fd uintptr) bool
 	buf         *buffer
 	err         error
-	ownBuf      []byte // where TLS is spoken, which does not tell when something is there
+	// ownBuf is a permanent buffer for connections such as TLS, which cannot signal that data is
+	// ready.
+	ownBuf []byte
 }
 
 func newReader(from net.Conn) (*reader, error) {
@@ -113,13 +122,13 @@ func newReader(from net.Conn) (*reader, error) {
 	return r, err
 }
 
-// read waits for data, at least one byte.
+// read waits for at least one byte and stores the bytes in r.data.
 func (r *reader) read() error {
 	if r.ownBuf != nil {
 		n, err := r.from.Read(r.ownBuf)
 		r.data = r.ownBuf[:n]
 		if n > 0 {
-			return nil // the next call meets the error again
+			return nil // the next call returns the error again
 		}
 		return err
 	}
@@ -129,7 +138,8 @@ func (r *reader) read() error {
 	return r.err
 }
 
-// receive takes what is there. While it returns false the runtime waits for more, and no buffer is held.
+// receive tries a non-blocking read into a pooled buffer. If no data is ready, it releases the
+// buffer and returns false, which makes the runtime wait for the socket and call it again.
 func (r *reader) receive(fd uintptr) bool {
 	r.buf = buffers.Get().(*buffer)
 	for {
@@ -151,6 +161,7 @@ func (r *reader) receive(fd uintptr) bool {
 	}
 }
 
+// release returns the pooled buffer, if the reader holds one.
 func (r *reader) release() {
 	if r.buf != nil {
 		buffers.Put(r.buf)
@@ -158,7 +169,7 @@ func (r *reader) release() {
 	}
 }
 
-// closeWrite ends what is sent on a connection, or all of it where that is not possible.
+// closeWrite half-closes a connection, or closes it fully if it does not support half-closing.
 func closeWrite(c net.Conn) error {
 	if half, ok := c.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()

@@ -10,14 +10,15 @@ import (
 	"sync/atomic"
 )
 
-// Options of a proxy. All but Dial are required.
+// Options configures a Proxy. All fields except Dial are required.
 type Options struct {
 	Source Source
 	// Listen opens the port of a service.
 	Listen func(ctx context.Context, s Service) (net.Listener, error)
-	// Dial reaches an instance; nil is the system's TCP. Where the proxy speaks TLS to its clients and the instance speaks it too, secure is set.
+	// Dial connects to an instance, and defaults to plain TCP. secure is true if the proxy
+	// terminates TLS for its clients and the instance also uses TLS.
 	Dial func(ctx context.Context, addr string, secure bool) (net.Conn, error)
-	// Limit is how many clients may be served at the moment.
+	// Limit returns the current maximum number of clients, for all services together.
 	Limit func() int
 	Log   *slog.Logger
 }
@@ -26,14 +27,14 @@ type Options struct {
 type Proxy struct {
 	options  Options
 	settings atomic.Pointer[Settings]
-	changed  chan struct{} // holds one sign that settings are new
-	open     atomic.Int64  // clients, of all services
+	changed  chan struct{} // signals new settings to Run; capacity 1
+	open     atomic.Int64  // the number of clients of all services
 
 	mu       sync.Mutex
 	services map[Service]*service
 }
 
-// New validates the options and starts nothing.
+// New validates the options and returns a Proxy. No port opens before [Proxy.Run].
 func New(o Options, s Settings) (*Proxy, error) {
 	if o.Source == nil || o.Listen == nil || o.Limit == nil || o.Log == nil {
 		return nil, errors.New("proxy: Source, Listen, Limit and Log are required")
@@ -49,7 +50,8 @@ func New(o Options, s Settings) (*Proxy, error) {
 	return p, nil
 }
 
-// Set changes the settings. Services that are not among them end, with their grace; the others go on.
+// Set replaces the settings, which Run applies asynchronously. New services start, removed services
+// stop after their grace period, and the others keep their connections.
 func (p *Proxy) Set(s Settings) {
 	s.Services = slices.Clone(s.Services)
 	p.settings.Store(&s)
@@ -59,10 +61,10 @@ func (p *Proxy) Set(s Settings) {
 	}
 }
 
-// Open counts the clients of all services.
+// Open returns the number of connected clients of all services.
 func (p *Proxy) Open() int { return int(p.open.Load()) }
 
-// Reopen closes the port of a service and its connections, and has Listen open it anew.
+// Reopen closes the port and the connections of a service. The service then calls Listen again.
 func (p *Proxy) Reopen(which Service) {
 	p.mu.Lock()
 	s := p.services[which]
@@ -78,7 +80,8 @@ func (p *Proxy) Reopen(which Service) {
 	s.registry.closeAll()
 }
 
-// Run serves until ctx ends and the last connection has ended, within its grace.
+// Run serves until ctx is done. It then closes the ports, and returns when all connections have
+// closed, at the latest after the grace period.
 func (p *Proxy) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -93,7 +96,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 	}
 }
 
-// reconcile ends the services that are not wanted any more and begins those that are new.
+// reconcile stops the services that are not in wanted, and starts those that are not running yet.
 func (p *Proxy) reconcile(ctx context.Context, running *sync.WaitGroup, wanted []Service) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

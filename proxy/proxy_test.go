@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// TestSwitch: a switch closes the connections to the former master in the same moment, and new ones go to the new master.
+// A change of master immediately closes the connections to the old master, and new connections go
+// to the new one.
 func TestSwitch(t *testing.T) {
 	play(t, Master, func(s *stage) {
 		s.instance(one)
@@ -45,7 +46,7 @@ func TestSwitch(t *testing.T) {
 	})
 }
 
-// TestHold: a client waits for a master, and no longer than it is told to.
+// A client waits for a master, but no longer than Settings.Wait.
 func TestHold(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -79,7 +80,7 @@ func TestHold(t *testing.T) {
 	}
 }
 
-// TestHeldClientsWaitForNews: they ask who the master is when something has changed, and not all the time.
+// Waiting clients query the source only after a change, instead of polling it.
 func TestHeldClientsWaitForNews(t *testing.T) {
 	play(t, Master, func(s *stage) {
 		s.instance(one)
@@ -103,7 +104,7 @@ func TestHeldClientsWaitForNews(t *testing.T) {
 	})
 }
 
-// TestRestart: a master that comes back without a word of the source is found, too.
+// A master that comes back is found even if the source signals no change.
 func TestRestart(t *testing.T) {
 	play(t, Master, func(s *stage) {
 		s.source.set(group(one))
@@ -117,7 +118,8 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-// TestLies: whatever the source says between two questions, a client is handed to no instance that is not the master by the last answer.
+// However the source changes between two queries, a client is connected only to the master of the
+// latest query.
 func TestLies(t *testing.T) {
 	play(t, Master, func(s *stage) {
 		for _, a := range []string{one, two, three} {
@@ -125,7 +127,7 @@ func TestLies(t *testing.T) {
 		}
 		asked := 0
 		s.source.asked = func() {
-			// The master is another one at each question but the last ones.
+			// The master changes on every query except the last few.
 			if asked++; asked < 40 {
 				s.source.mu.Lock()
 				s.source.now = group([]string{one, two}[asked%2])
@@ -143,7 +145,8 @@ func TestLies(t *testing.T) {
 	})
 }
 
-// TestManySwitches: after each of many switches, among clients that come and go, nobody is connected to another instance than the master.
+// After each of many changes of master, with clients coming and going, all clients are connected to
+// the current master.
 func TestManySwitches(t *testing.T) {
 	play(t, Master, func(s *stage) {
 		all := []string{one, two, three}
@@ -197,7 +200,8 @@ func TestManySwitches(t *testing.T) {
 	})
 }
 
-// TestReplicas: readers go to the replica with the fewest connections, and to the master where they may and there is none.
+// Readers go to the replica with the fewest connections. Without a replica, they go to the master
+// if the role allows it.
 func TestReplicas(t *testing.T) {
 	play(t, ReplicasOrMaster, func(s *stage) {
 		s.instance(one)
@@ -247,7 +251,7 @@ func TestReplicas(t *testing.T) {
 	})
 }
 
-// TestReaderOfAReplicaThatHangs: it is led to another instance, and stays where there is none.
+// The client of an unresponsive replica is disconnected only if another instance is available.
 func TestReaderOfAReplicaThatHangs(t *testing.T) {
 	for _, c := range []struct {
 		to    Role
@@ -279,7 +283,8 @@ func TestReaderOfAReplicaThatHangs(t *testing.T) {
 	}
 }
 
-// TestGrace: a service that is taken away, and a proxy that stops, take no new clients and give those that are connected time to end.
+// A removed service and a stopping proxy accept no new clients, and give connected clients a grace
+// period.
 func TestGrace(t *testing.T) {
 	play(t, Master, func(s *stage) {
 		s.instance(one)
@@ -303,7 +308,7 @@ func TestGrace(t *testing.T) {
 	})
 }
 
-// TestBounds: who is not allowed, or one too many, is turned away and costs nobody else anything.
+// A client outside the allowlist or over the limit is rejected, without affecting other clients.
 func TestBounds(t *testing.T) {
 	play(t, Master, func(s *stage) {
 		s.instance(one)
@@ -330,7 +335,7 @@ func TestBounds(t *testing.T) {
 	})
 }
 
-// TestPortTaken: a port that is taken is tried again, and the other services do not wait for it.
+// A port that is in use is retried, and the other services do not wait for it.
 func TestPortTaken(t *testing.T) {
 	play(t, Master, func(s *stage) {
 		s.instance(one)
@@ -356,7 +361,7 @@ func TestPortTaken(t *testing.T) {
 	})
 }
 
-// TestNew: what is required is asked for.
+// New checks the required options.
 func TestNew(t *testing.T) {
 	if _, err := New(Options{}, Settings{}); err == nil {
 		t.Error("got no error without options; want one")

@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// target is an instance and what it is for those who are connected to it. A connection ends when it is that no more.
+// target is an instance together with the role that it was chosen for.
 type target struct {
 	Backend
 	isMaster bool
 }
 
-// acceptsNew reports whether a new connection may go there.
+// acceptsNew reports whether the target still has its role in g, so that it may get a new
+// connection.
 func (a target) acceptsNew(g Group) bool {
 	if a.isMaster {
 		return a.Backend == g.Master && !g.Leaving
@@ -22,8 +23,9 @@ func (a target) acceptsNew(g Group) bool {
 	return slices.Contains(g.Replicas, a.Backend)
 }
 
-// isObsolete reports whether a connection that stands must end: another one is the master or about to be it, or a replica has become it. What is not known ends
-// nothing.
+// isObsolete reports whether established connections to the target must be closed. That is the case
+// for a master that has been or is being replaced, and for a replica that has been promoted. If the
+// master is unknown, no target is obsolete.
 func (a target) isObsolete(g Group) bool {
 	if a.isMaster {
 		return g.Master.Addr != "" && (g.Master.Addr != a.Addr || g.Leaving)
@@ -31,15 +33,15 @@ func (a target) isObsolete(g Group) bool {
 	return g.Master.Addr == a.Addr
 }
 
-// link is a client's connection to an instance, from before it is dialled.
+// link is the connection of one client to an instance. It is registered before the dial starts.
 type link struct {
 	target target
-	// cancel ends the dialling.
+	// cancel aborts the dial.
 	cancel         context.CancelFunc
-	client, server net.Conn // nil until the client is handed over
+	client, server net.Conn // nil until attach
 }
 
-// close closes both sides at once, whatever is under way.
+// close aborts the dial and closes both connections, even if data is in flight.
 func (l *link) close() {
 	l.cancel()
 	if l.client != nil {
@@ -48,7 +50,8 @@ func (l *link) close() {
 	}
 }
 
-// underlyingConn is the connection beneath TLS, which says no farewell to a peer that does not read.
+// underlyingConn returns the connection beneath TLS, or c itself. Closing that connection skips the
+// TLS close_notify, which could block on a peer that does not read.
 func underlyingConn(c net.Conn) net.Conn {
 	if over, ok := c.(interface{ NetConn() net.Conn }); ok {
 		return over.NetConn()
@@ -56,23 +59,27 @@ func underlyingConn(c net.Conn) net.Conn {
 	return c
 }
 
-// registry has the links of a service by their places. Every question to the source that decides on a link is asked under its lock, and review asks
-// after each change. So a link is either refused, or found by the review that follows the change.
+// registry tracks the links of a service by target.
+//
+// Every decision about a link queries the source while holding mu, and closeObsolete runs after
+// every change of the source. So a link that races with a change is either refused, or found by the
+// closeObsolete that follows.
 type registry struct {
 	group func() Group
 	role  Role
 
 	mu      sync.Mutex
 	links   map[target]map[*link]struct{}
-	last    Group         // the last answer
-	changed chan struct{} // closed when an answer differs from the one before
+	last    Group         // the group at the last change
+	changed chan struct{} // closed and replaced when the group changes
 }
 
 func newRegistry(to Role, ask func() Group) *registry {
 	return &registry{group: ask, role: to, links: map[target]map[*link]struct{}{}, changed: make(chan struct{})}
 }
 
-// refresh asks the source, and wakes those who wait where the answer is another one than before. The caller holds the lock.
+// refresh returns the current group from the source, and wakes the waiting clients if the group has
+// changed. The caller must hold mu.
 func (r *registry) refresh() Group {
 	g := r.group()
 	if l := r.last; g.Master != l.Master || g.Away != l.Away || g.Leaving != l.Leaving || !slices.Equal(g.Replicas, l.Replicas) {
@@ -83,8 +90,11 @@ func (r *registry) refresh() Group {
 	return g
 }
 
-// reserve makes a link to where a new client belongs, passing over the addresses that failed it until their times. Where there is nobody, it is nil, and news is
-// closed when that may have changed. The context is for dialling, and ends with the link.
+// reserve chooses a target for a new client and registers a link to it. It skips the addresses in
+// failed until their retry times. The returned context is for the dial, and is canceled when the
+// link is closed or released.
+//
+// If no target is available, the link is nil, and the channel is closed when that may have changed.
 func (r *registry) reserve(ctx context.Context, failed map[string]time.Time) (l *link, dialling context.Context, news <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,7 +111,9 @@ func (r *registry) reserve(ctx context.Context, failed map[string]time.Time) (l 
 	return l, ctx, nil
 }
 
-// choose is the master, or the replica with the fewest links.
+// choose picks a target for the registry's role: the master, or the replica with the fewest links.
+// It considers only the backends for which may returns true, and returns false if there is none.
+// The caller must hold mu.
 func (r *registry) choose(g Group, may func(Backend) bool) (target, bool) {
 	if r.role != Master {
 		var best target
@@ -119,7 +131,7 @@ func (r *registry) choose(g Group, may func(Backend) bool) (target, bool) {
 
 func anyBackend(Backend) bool { return true }
 
-// hasTarget reports whether there is an instance for new clients.
+// hasTarget reports whether an instance is available for new clients.
 func (r *registry) hasTarget() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,7 +139,8 @@ func (r *registry) hasTarget() bool {
 	return ok
 }
 
-// attach gives the client over to the server that was dialled for it. It is false where the server is not what it was chosen for any more.
+// attach stores the two connections in a reserved link. It returns false if the link was closed or
+// its target lost its role during the dial.
 func (r *registry) attach(l *link, client, server net.Conn) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -138,7 +151,7 @@ func (r *registry) attach(l *link, client, server net.Conn) bool {
 	return true
 }
 
-// release forgets a link.
+// release unregisters a link and cancels its dial. It does not close the connections.
 func (r *registry) release(l *link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -149,7 +162,8 @@ func (r *registry) release(l *link) {
 	}
 }
 
-// closeObsolete cuts the links whose instance is not what it was for them any more, and counts the clients among them.
+// closeObsolete closes the links to obsolete targets. If another instance is available, it also
+// closes the links to unresponsive replicas. It returns the number of disconnected clients.
 func (r *registry) closeObsolete() int {
 	r.mu.Lock()
 	g := r.refresh()
@@ -161,7 +175,7 @@ func (r *registry) closeObsolete() int {
 	return closeLinks(ended)
 }
 
-// closeAll ends all links.
+// closeAll closes all links.
 func (r *registry) closeAll() {
 	r.mu.Lock()
 	all := r.removeLinks(func(target) bool { return true })
@@ -169,7 +183,8 @@ func (r *registry) closeAll() {
 	closeLinks(all)
 }
 
-// removeLinks removes the links of some places. The caller holds the lock, and cuts them without it: that takes a while where they are many.
+// removeLinks unregisters and returns the links of the selected targets. The caller must hold mu,
+// and should close the links after unlocking, because closing many takes a while.
 func (r *registry) removeLinks(which func(target) bool) []map[*link]struct{} {
 	var out []map[*link]struct{}
 	for at, links := range r.links {
@@ -181,6 +196,7 @@ func (r *registry) removeLinks(which func(target) bool) []map[*link]struct{} {
 	return out
 }
 
+// closeLinks closes the links and returns how many of them had a client attached.
 func closeLinks(ended []map[*link]struct{}) (clients int) {
 	for _, links := range ended {
 		for l := range links {

@@ -12,26 +12,27 @@ import (
 )
 
 const (
-	// listenRetryDelay is the pause before a port is tried again that could not be opened.
+	// listenRetryDelay is the delay after a port could not be opened.
 	listenRetryDelay = 2 * time.Second
-	// acceptRetryDelay is the pause after a client could not be accepted, for want of descriptors say.
+	// acceptRetryDelay is the delay after a failed Accept, for example for lack of descriptors.
 	acceptRetryDelay = 10 * time.Millisecond
-	// dialTimeout bounds one try to reach an instance; firstRetry and lastRetry are between two tries of one client at the same instance.
+	// dialTimeout limits one attempt to connect to an instance. After a failure, a client avoids
+	// that instance for a delay that doubles from firstRetryDelay to maxRetryDelay.
 	dialTimeout     = 2 * time.Second
 	firstRetryDelay = 50 * time.Millisecond
 	maxRetryDelay   = time.Second
-	// handshakeTimeout bounds a client's TLS handshake.
+	// handshakeTimeout limits a client's TLS handshake.
 	handshakeTimeout = 3 * time.Second
-	// warnInterval is how often the log says that clients are refused.
+	// warnInterval is the minimum time between two warnings about unserved clients.
 	warnInterval = time.Minute
 )
 
 var errNotOpen = errors.New("the port is not open yet")
 
-// maxClientsReply is what Redis says for the same reason.
+// maxClientsReply is the error that Redis sends when it is at maxclients.
 const maxClientsReply = "-ERR max number of clients reached\r\n"
 
-// service is one port that is served.
+// service serves one port.
 type service struct {
 	Service
 	proxy    *Proxy
@@ -39,10 +40,10 @@ type service struct {
 	registry *registry
 	count    counters
 	clients  sync.WaitGroup
-	// serving ends when no new client is to be served.
+	// serving is canceled when the service stops taking new clients.
 	serving      context.Context
 	stopServing  context.CancelFunc
-	lastWarnedMs atomic.Int64 // when the log said last that a client was refused, in Unix milliseconds
+	lastWarnedMs atomic.Int64 // Unix time in milliseconds
 
 	mu        sync.Mutex
 	listener  net.Listener
@@ -57,7 +58,8 @@ func newService(p *Proxy, spec Service) *service {
 	return s
 }
 
-// stop closes the port, so that it can be opened again at once, and lets go of those who still wait for an instance.
+// stop closes the port, so that it can be reopened immediately, and drops the clients that are
+// still waiting for an instance.
 func (s *service) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,7 +69,8 @@ func (s *service) stop() {
 	}
 }
 
-// run serves until stop, and then for the grace of those who are connected.
+// run accepts clients until stop is called, and reopens the port if necessary. It then waits for
+// the remaining clients, and disconnects them when the grace period expires.
 func (s *service) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	var following sync.WaitGroup
@@ -84,7 +87,7 @@ func (s *service) run(ctx context.Context) {
 	following.Wait()
 }
 
-// watchSource cuts connections as soon as their instance is not what it was.
+// watchSource closes the obsolete connections after every change of the source, until ctx is done.
 func (s *service) watchSource(ctx context.Context) {
 	for {
 		changed := s.proxy.options.Source.Changed()
@@ -100,7 +103,9 @@ func (s *service) watchSource(ctx context.Context) {
 	}
 }
 
-// listen opens the port; nil after a pause where that fails. What else the process does must not depend on it.
+// listen tries once to open the port. If that fails, it records the error, waits for
+// listenRetryDelay and returns nil, so that a busy port never stops the process. It also returns
+// nil if the service has stopped.
 func (s *service) listen() net.Listener {
 	l, err := s.proxy.options.Listen(s.serving, s.Service)
 	s.mu.Lock()
@@ -125,7 +130,7 @@ func (s *service) listen() net.Listener {
 	return nil
 }
 
-// wait returns after a time, when changed is closed or when ctx ends.
+// wait returns after d, when changed is closed, or when ctx is done.
 func wait(ctx context.Context, d time.Duration, changed <-chan struct{}) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -136,6 +141,7 @@ func wait(ctx context.Context, d time.Duration, changed <-chan struct{}) {
 	}
 }
 
+// accept serves each client of l in its own goroutine, until l is closed or the service stops.
 func (s *service) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
@@ -145,7 +151,7 @@ func (s *service) accept(l net.Listener) {
 		case s.serving.Err() != nil:
 			return
 		case errors.Is(err, net.ErrClosed):
-			return // it is opened again
+			return // run opens the port again
 		default:
 			s.refuse("failed to accept a client connection", err)
 			wait(s.serving, acceptRetryDelay, nil)
@@ -153,13 +159,13 @@ func (s *service) accept(l net.Listener) {
 	}
 }
 
-// refuse counts a client that is turned away.
+// refuse counts a rejected client and logs the reason, subject to warnInterval.
 func (s *service) refuse(why string, err error) {
 	s.count.refused.Add(1)
 	s.warnNotServing(why, err)
 }
 
-// warnNotServing says from time to time why clients are not served.
+// warnNotServing logs why clients are not served, at most once per warnInterval.
 func (s *service) warnNotServing(why string, err error) {
 	now := time.Now().UnixMilli()
 	if last := s.lastWarnedMs.Load(); now-last >= warnInterval.Milliseconds() && s.lastWarnedMs.CompareAndSwap(last, now) {
@@ -167,7 +173,8 @@ func (s *service) warnNotServing(why string, err error) {
 	}
 }
 
-// serve is the life of one client.
+// serve handles one client until it disconnects. It applies the allowlist and the client limit,
+// terminates TLS if configured, connects to an instance and relays the traffic.
 func (s *service) serve(client net.Conn) {
 	defer func() { _ = underlyingConn(client).Close() }()
 	settings := s.proxy.settings.Load()
@@ -194,7 +201,8 @@ func (s *service) serve(client net.Conn) {
 		}
 		client = secure
 	}
-	// Dialling takes a larger stack than copying does, and this goroutine would keep it for as long as the client is connected.
+	// Dial in a separate goroutine. Dialing needs a larger stack than copying, and this goroutine
+	// would keep that stack for as long as the client is connected.
 	found := make(chan *link)
 	go func() { found <- s.connect(client, settings) }()
 	l := <-found
@@ -206,6 +214,7 @@ func (s *service) serve(client net.Conn) {
 	_ = underlyingConn(l.server).Close()
 }
 
+// handshake performs the TLS handshake with a client.
 func (s *service) handshake(client net.Conn, config *tls.Config) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.serving, handshakeTimeout)
 	defer cancel()
@@ -213,7 +222,8 @@ func (s *service) handshake(client net.Conn, config *tls.Config) (net.Conn, erro
 	return over, over.HandshakeContext(ctx)
 }
 
-// connect hands a client to an instance; nil where none came in time.
+// connect connects a client to an instance, retrying for up to settings.Wait. It returns nil if
+// that time expires, the client disconnects or the service stops.
 func (s *service) connect(client net.Conn, settings *Settings) *link {
 	s.count.waiting.Add(1)
 	defer s.count.waiting.Add(-1)
@@ -259,7 +269,8 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 	return nil
 }
 
-// nextRetryDelay is how long to wait until an address that has failed may be tried again, and longest where there is none.
+// nextRetryDelay returns the time until the next failed address may be retried, but at most
+// longest. failed maps each address to the time from which it may be retried.
 func nextRetryDelay(failed map[string]time.Time, longest time.Duration) time.Duration {
 	for _, at := range failed {
 		if d := time.Until(at); d > 0 {

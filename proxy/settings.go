@@ -8,30 +8,30 @@ import (
 	"time"
 )
 
-// Role is whom a service leads to.
+// Role selects the instances that a service routes to.
 type Role = string
 
-// The roles, as the directive spells them.
+// The roles, spelled as in the proxy directive.
 const (
-	// Master is the present master.
+	// Master routes to the current master.
 	Master Role = "master"
-	// Replicas are the healthy ones; a client waits while there is none.
+	// Replicas routes to the healthy replicas. Clients wait while there is none.
 	Replicas Role = "replicas"
-	// ReplicasOrMaster is the master where there is no healthy replica.
+	// ReplicasOrMaster routes to the healthy replicas, or to the master if there is none.
 	ReplicasOrMaster Role = "replicas master"
 )
 
 // Service is one port of the proxy.
 type Service struct {
-	// Name is the master's.
+	// Name is the master name.
 	Name string
-	// Host is the address to listen on; "" for those that the node listens on.
+	// Host is the address to listen on. If it is empty, the bind addresses are used.
 	Host string
 	Port int
 	To   Role
 }
 
-// At is HOST:PORT, or the port alone.
+// At returns the listen address as HOST:PORT, or only the port if Host is empty.
 func (s Service) At() string {
 	if s.Host == "" {
 		return strconv.Itoa(s.Port)
@@ -39,20 +39,20 @@ func (s Service) At() string {
 	return net.JoinHostPort(s.Host, strconv.Itoa(s.Port))
 }
 
-// Settings may be changed while the proxy runs. They hold for new connections.
+// Settings can be changed while the proxy runs. Wait, Allow and TLS apply to new connections.
 type Settings struct {
 	Services []Service
-	// Wait is how long a client is held while there is nobody to hand it to.
+	// Wait is how long a client waits for an instance to become available.
 	Wait time.Duration
-	// Grace is how long connections may go on once their service has ended.
+	// Grace is how long connections may stay open after their service has stopped.
 	Grace time.Duration
-	// Allow are the networks whose clients are served; none is all.
+	// Allow lists the networks that clients may connect from. If it is empty, all are allowed.
 	Allow []netip.Prefix
-	// TLS, not nil, is spoken with clients.
+	// TLS, if not nil, makes the proxy terminate TLS for its clients.
 	TLS *tls.Config
 }
 
-// allows reports whether a client is served.
+// allows reports whether the allowlist admits a client address.
 func (s *Settings) allows(client net.Addr) bool {
 	if len(s.Allow) == 0 {
 		return true

@@ -19,7 +19,7 @@ import (
 	polling "github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// onSocket is a proxy on a real socket, before an instance that serve is.
+// onSocket runs a proxy on a real socket, in front of an instance that serve implements.
 func onSocket(t *testing.T, config *tls.Config, serve func(net.Conn)) (addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -68,7 +68,8 @@ func proxyOnSocket(t *testing.T, config *tls.Config, source Source, wait time.Du
 	return p, front.Addr().String()
 }
 
-// TestClientHasLeft: what a client sent that has closed while it was held reaches no master, and its slot is free at once.
+// If a client disconnects while it waits, its commands reach no master, and its slot is freed
+// immediately.
 func TestClientHasLeft(t *testing.T) {
 	source := &truth{changed: make(chan struct{})}
 	p, addr := proxyOnSocket(t, nil, source, time.Minute)
@@ -123,7 +124,7 @@ func dial(t *testing.T, addr string) *net.TCPConn {
 	return c.(*net.TCPConn)
 }
 
-// TestHalfClosed: a client that has ended what it sends gets all answers, and the end of the connection after them.
+// A client that half-closes its connection gets all replies, followed by EOF.
 func TestHalfClosed(t *testing.T) {
 	answer := bytes.Repeat([]byte("0123456789abcdef"), 1<<16)
 	addr := onSocket(t, nil, func(c net.Conn) {
@@ -143,7 +144,8 @@ func TestHalfClosed(t *testing.T) {
 	}
 }
 
-// TestWriteToAFullSocket: what a socket does not take at once follows in order, and a closed one is an error.
+// Bytes that a socket does not take immediately follow in order, and writing to a closed socket
+// fails.
 func TestWriteToAFullSocket(t *testing.T) {
 	want := make([]byte, 4<<20)
 	_, _ = rand.Read(want)
@@ -168,7 +170,8 @@ func TestWriteToAFullSocket(t *testing.T) {
 	}
 }
 
-// TestLastWords: what a server says before it closes reaches a client that is speaking at that moment, as Redis's refusal at maxclients must.
+// A server's last reply before it closes reaches a client that is still sending. Redis's error at
+// maxclients depends on this.
 func TestLastWords(t *testing.T) {
 	const refusal = "-ERR max number of clients reached\r\n"
 	addr := onSocket(t, nil, func(c net.Conn) { _, _ = c.Write([]byte(refusal)) })
@@ -182,7 +185,7 @@ func TestLastWords(t *testing.T) {
 	}
 }
 
-// TestStuckClient: a client that reads nothing holds up nobody but itself.
+// A client that reads nothing does not block other clients.
 func TestStuckClient(t *testing.T) {
 	addr := onSocket(t, nil, func(c net.Conn) {
 		question := make([]byte, 1)
@@ -204,7 +207,7 @@ func TestStuckClient(t *testing.T) {
 	}
 }
 
-// TestTLS: the proxy speaks TLS itself, and who does not is turned away.
+// With TLS termination, the proxy serves TLS clients and rejects plaintext clients.
 func TestTLS(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -1,31 +1,36 @@
 package proxy
 
-// Source says who serves a name. Its answers are of the moment of the call, and it waits for nothing.
+// Source supplies the instances of each group. Its methods return the current state and must not
+// block.
 type Source interface {
 	Group(name string) Group
-	// Changed is closed when any answer may be another one. Take the channel first, then ask.
+	// Changed returns a channel that is closed when any group may have changed. To miss no change,
+	// get the channel before calling Group.
 	Changed() <-chan struct{}
 }
 
-// Group is who serves a name.
+// Group describes the instances that serve one master name.
 type Group struct {
-	// Master is zero where none is known.
+	// Master is the zero value if no master is known.
 	Master Backend
-	// Away: the master is not there at present. New connections wait for it or for the next one; those that stand go on.
+	// Away is set while the master is unavailable. New connections wait for it or for its
+	// successor. Established connections stay open.
 	Away bool
-	// Leaving: another one is about to be the master. New connections wait for that, and those that stand end: the master may refuse writes from now on,
-	// or lose them.
+	// Leaving is set if the master is about to be replaced. New connections wait for the successor.
+	// Established connections are closed, because the master may now reject or lose writes.
 	Leaving bool
-	// Replicas are those that are fit to read from.
+	// Replicas are the replicas that can serve reads.
 	Replicas []Backend
-	// Silent are the addresses of replicas that give no answer. Who reads there is led to another instance, where there is one.
+	// Silent holds the addresses of unresponsive replicas. Their connections are closed if another
+	// instance can take the clients.
 	Silent []string
 }
 
-// Backend is an instance that connections are handed to.
+// Backend is an instance that connections are forwarded to.
 type Backend struct {
 	// Addr is HOST:PORT.
 	Addr string
-	// TLS: it speaks nothing else. It counts where the proxy itself speaks TLS to its clients: otherwise their bytes are passed as they are.
+	// TLS is set if the instance requires TLS. It matters only if the proxy terminates TLS for its
+	// clients. Otherwise, their bytes are forwarded unchanged.
 	TLS bool
 }

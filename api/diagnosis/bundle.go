@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// bundleTimeout bounds how long another node may take to send its files.
+	// bundleTimeout is how long another node may take to send its files.
 	bundleTimeout = 30 * time.Second
-	// bundleChunkSize is how much of a file one message has at most, in bytes.
+	// bundleChunkSize is the maximum number of file bytes in one message.
 	bundleChunkSize = 256 << 10
 )
 
@@ -31,8 +31,8 @@ var (
 // bundleStream carries the files of a bug report to the caller.
 type bundleStream = grpc.ServerStreamingServer[sentinelv1.CollectBundleResponse]
 
-// CollectBundle sends the files of a bug report: this node's own, then those of each other node. A file or a node that fails is
-// reported in the stream, which goes on.
+// CollectBundle streams the files of a bug report: first this node's, then those of each other
+// node. If a file or a node fails, the error is reported in the stream, and the stream continues.
 func (s *Service) CollectBundle(req *sentinelv1.CollectBundleRequest, stream bundleStream) error {
 	if err := s.sendOwnBundle(stream); err != nil || req.GetOwnOnly() {
 		return err
@@ -49,7 +49,8 @@ func (s *Service) CollectBundle(req *sentinelv1.CollectBundleRequest, stream bun
 	return nil
 }
 
-// relayBundle passes on the files of another node. An error is that of the caller's stream.
+// relayBundle forwards the files of another node to the caller. A failure of that node is reported
+// in the stream, so a returned error always concerns the caller's stream.
 func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) error {
 	missing := func(why string) error {
 		return to.Send(&sentinelv1.CollectBundleResponse{NodeId: st.NodeName(id), Error: why})
@@ -87,7 +88,8 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	}
 }
 
-// sendOwnBundle sends this node's files: those of the API, its examination, then those of the process.
+// sendOwnBundle streams this node's files: those of the API, its examination, and those of the
+// process.
 func (s *Service) sendOwnBundle(to bundleStream) error {
 	files := append(s.api.BundleFiles(), api.BundleFile{Name: "examination.json", Write: func(w io.Writer) error {
 		_, err := w.Write(append(sentinelv1.JSON(s.examineSelf(to.Context(), nil)), '\n'))

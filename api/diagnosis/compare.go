@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// CompareInstances visits the instances of a master, and says how they differ.
+// CompareInstances reads the configuration of each instance of a group and reports the differences.
 func (s *Service) CompareInstances(ctx context.Context, req *sentinelv1.CompareInstancesRequest) (*sentinelv1.CompareInstancesResponse, error) {
 	confirm, confirmed := context.WithTimeout(ctx, stateTimeout)
 	st, age, local := s.api.Freshest(confirm, req.GetConsistency())
@@ -24,7 +24,8 @@ func (s *Service) CompareInstances(ctx context.Context, req *sentinelv1.CompareI
 	g := checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance { return s.inspector.CheckUp(ctx, m, a, Visit{Scope: Comparison}) })
 	c := doctor.Compare(g, cmp.Or(req.GetRedisCli(), "redis-cli"))
 	out := &sentinelv1.CompareInstancesResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Local: local, Master: m.Address.String()}
-	valid := func(text string) string { return strings.ToValidUTF8(text, "?") } // an instance may answer any bytes
+	// An instance can return arbitrary bytes, but protobuf strings must be UTF-8.
+	valid := func(text string) string { return strings.ToValidUTF8(text, "?") }
 	for _, d := range c.Differences {
 		out.Differences = append(out.Differences, &sentinelv1.InstanceDifference{Instance: d.Instance.String(), Name: valid(d.Name), Has: valid(d.Has), Wants: valid(d.Wants)})
 	}

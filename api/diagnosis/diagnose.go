@@ -20,22 +20,26 @@ import (
 )
 
 const (
-	// diagnoseTimeout bounds a diagnosis that brings no deadline; stateLimit is how long it waits for a leader to confirm the state.
+	// diagnoseTimeout limits a diagnosis whose request has no deadline. stateTimeout is how long a
+	// request waits for a leader to confirm the state.
 	diagnoseTimeout = 5 * time.Second
 	stateTimeout    = time.Second
-	// examineTimeout is how long another node may take to examine itself, which takes it little more than reachLimit.
+	// examineTimeout is how long another node may take to examine itself. That usually takes little
+	// more than reachTimeout.
 	examineTimeout = 3 * time.Second
-	// findingsPerMessage bounds the findings of one message: less than a tenth of what gRPC clients accept.
+	// findingsPerMessage keeps a message below a tenth of the size that gRPC clients accept.
 	findingsPerMessage = 500
 )
 
-// Diagnose gathers facts, has them judged, and sends the findings. A failure on the way does not end it, but becomes a finding.
+// Diagnose collects facts, passes them to package doctor, and streams the findings. A node or an
+// instance that fails becomes a finding instead of an error.
 func (s *Service) Diagnose(req *sentinelv1.DiagnoseRequest, stream grpc.ServerStreamingServer[sentinelv1.DiagnoseResponse]) error {
 	limit := diagnoseTimeout
 	if deadline, ok := stream.Context().Deadline(); ok {
 		limit = time.Until(deadline)
 	}
-	ctx, cancel := context.WithTimeout(stream.Context(), limit*9/10) // the rest is to send what was found
+	// Leave a tenth of the time for sending the findings.
+	ctx, cancel := context.WithTimeout(stream.Context(), limit*9/10)
 	defer cancel()
 	confirm, confirmed := context.WithTimeout(ctx, stateTimeout)
 	st, age, local := s.api.Freshest(confirm, req.GetConsistency())
@@ -66,8 +70,9 @@ func (s *Service) Diagnose(req *sentinelv1.DiagnoseRequest, stream grpc.ServerSt
 	return stream.Send(head(nil, summary))
 }
 
-// diagnose asks every node and visits every instance, in parallel. It returns the list of a status in the order of the subjects, with what was found
-// now in the place of what the leader remembers.
+// diagnose examines all nodes and checks the instances of masters, in parallel. It returns the
+// findings of a status request, ordered by subject, with fresh findings in place of those that the
+// leader has cached.
 func (s *Service) diagnose(ctx context.Context, st *raftfsm.State, names []string, masters []*raftfsm.Master) ([]doctor.Finding, *sentinelv1.DiagnosisSummary) {
 	facts := s.baseFacts(st)
 	var wg sync.WaitGroup
@@ -81,7 +86,7 @@ func (s *Service) diagnose(ctx context.Context, st *raftfsm.State, names []strin
 	return list.Findings, summarize(facts, list, status.GetHealthy())
 }
 
-// baseFacts returns those that need no examination.
+// baseFacts returns the facts that need no examination.
 func (s *Service) baseFacts(st *raftfsm.State) doctor.Facts {
 	self := s.node.Status()
 	out := doctor.Facts{Now: time.Now(), Asked: self.NodeID, Level: st.FeatureLevel(), Voters: st.Voters()}
@@ -91,11 +96,12 @@ func (s *Service) baseFacts(st *raftfsm.State) doctor.Facts {
 	return out
 }
 
-// examineAllNodes has every member examine itself, in parallel.
+// examineAllNodes asks every member, and this node, to examine itself, in parallel.
 func (s *Service) examineAllNodes(ctx context.Context, st *raftfsm.State, names []string) []doctor.Node {
 	self, members := s.node.Status(), st.Servers()
 	if !slices.ContainsFunc(members, func(v raftfsm.Server) bool { return v.ID == self.RaftID }) {
-		members = append(slices.Clone(members), raftfsm.Server{ID: self.RaftID}) // it has no cluster, or was removed from it
+		// This node has no cluster, or was removed from it.
+		members = append(slices.Clone(members), raftfsm.Server{ID: self.RaftID})
 	}
 	out := make([]doctor.Node, len(members))
 	var wg sync.WaitGroup
@@ -106,7 +112,8 @@ func (s *Service) examineAllNodes(ctx context.Context, st *raftfsm.State, names 
 	return out
 }
 
-// examineMember is the examination of a member by itself.
+// examineMember returns the self-examination of one member. If the member cannot be asked, the
+// result holds the reason.
 func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id string, names []string) doctor.Node {
 	self := s.node.Status()
 	if id == self.RaftID {
@@ -141,8 +148,9 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 	return out
 }
 
-// clockOffset compares another node's clock with ours by a request and its response, as NTP does (RFC 5905, section 8). Equal
-// delays in both directions cancel out; half of the round trip is the uncertainty.
+// clockOffset estimates the offset of another node's clock from a request and its response, as NTP
+// does (RFC 5905, section 8). Equal delays in both directions cancel out. The uncertainty is half
+// of the round trip.
 func clockOffset(sent, received, theirReceived, theirSent time.Time) doctor.Clock {
 	roundTrip := received.Sub(sent) - theirSent.Sub(theirReceived)
 	return doctor.Clock{
@@ -151,6 +159,7 @@ func clockOffset(sent, received, theirReceived, theirSent time.Time) doctor.Cloc
 	}
 }
 
+// nodeFromResponse converts a node's self-examination to the facts that package doctor takes.
 func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, clock doctor.Clock) doctor.Node {
 	c, d := r.GetConfig(), r.GetDisk()
 	out := doctor.Node{
@@ -206,6 +215,7 @@ func addrFromMessage(a *sentinelv1.Address) raftfsm.Addr {
 	return raftfsm.Addr{Host: a.GetHost(), Port: uint16(a.GetPort())}
 }
 
+// summarize counts the findings, and the nodes and instances that a diagnosis covered.
 func summarize(f doctor.Facts, list *doctor.List, healthy bool) *sentinelv1.DiagnosisSummary {
 	c := list.Count()
 	out := &sentinelv1.DiagnosisSummary{

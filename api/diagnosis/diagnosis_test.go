@@ -66,7 +66,7 @@ func TestDiagnose(t *testing.T) {
 	}
 }
 
-// TestDiagnoseNodeAtAFormerAddress: another node that answers at the address of one that is gone does not speak for it.
+// A different node at a former member's address is not mistaken for that member.
 func TestDiagnoseNodeAtAFormerAddress(t *testing.T) {
 	h := newHarness(t, nil)
 	h.node.Set(func(b *fakenode.Behavior) { b.Peers["c-1"] = b.Peers["b-1"] })
@@ -92,7 +92,7 @@ func TestDiagnoseNamedMasters(t *testing.T) {
 	}
 }
 
-// TestDiagnoseInParts: many findings come in messages that a client accepts, and none is lost.
+// Many findings are split into messages that a client accepts, and none is lost.
 func TestDiagnoseInParts(t *testing.T) {
 	h := newHarness(t, nil)
 	const many = 700
@@ -108,7 +108,7 @@ func TestDiagnoseInParts(t *testing.T) {
 	}
 }
 
-// TestDiagnoseWithoutLeader: the asked node goes by its own state, and says so.
+// Without a leader, the node uses its local state and reports that it did.
 func TestDiagnoseWithoutLeader(t *testing.T) {
 	h := newHarness(t, nil)
 	h.node.Set(func(b *fakenode.Behavior) {
@@ -131,7 +131,7 @@ func (hangingInspector) CheckUp(ctx context.Context, _ *raftfsm.Master, a raftfs
 	return doctor.Instance{Addr: a, Silent: ctx.Err().Error()}
 }
 
-// TestDiagnoseDeadline: the answer comes before the caller's deadline and names what there was no time for.
+// The response arrives before the caller's deadline and lists the checks that ran out of time.
 func TestDiagnoseDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t, hangingInspector{})
@@ -208,7 +208,7 @@ func (h harness) collectBundle(t *testing.T, ownOnly bool) (files map[string][]b
 	}
 }
 
-// TestCollectBundle: every node that answers gives its files, whole and without passwords; the others are named.
+// Every responding node sends its complete files, without passwords. The other nodes are named.
 func TestCollectBundle(t *testing.T) {
 	h := newHarness(t, nil)
 	if m, _ := h.node.State().Master("m"); m.Options.AuthPass.Reveal() != password {

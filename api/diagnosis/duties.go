@@ -12,18 +12,21 @@ import (
 )
 
 const (
-	// A group is visited so often, for Sentinels alone unless something is amiss with it, and examined in full at least so often.
+	// checkInterval is how often a group is checked. Unless something is wrong, that check looks
+	// only for Sentinels. fullCheckInterval is how often a group is examined in full regardless.
 	checkInterval     = 10 * time.Second
 	fullCheckInterval = 3 * time.Minute
-	// The nodes are examined so often; as often as a group is visited while they have a problem.
+	// nodeCheckInterval is how often the nodes are examined. While they have an urgent finding,
+	// checkInterval applies instead.
 	nodeCheckInterval = time.Minute
-	// maxChecksPerSecond bounds the instances that the leader visits. With more than 500, each is visited less often.
+	// maxChecksPerSecond limits how many instances the leader checks per second. With more than 500
+	// instances, each is checked less often than checkInterval.
 	maxChecksPerSecond = 50
-	// sentinelsLevel is the feature level from which it can be recorded that Sentinels are active.
+	// sentinelsLevel is the first feature level that can record active Sentinels.
 	sentinelsLevel = 5
 )
 
-// everySecond calls do once a second until ctx ends.
+// everySecond calls do once a second until ctx is done.
 func everySecond(ctx context.Context, do func(now time.Time)) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -37,7 +40,8 @@ func everySecond(ctx context.Context, do func(now time.Time)) {
 	}
 }
 
-// Run keeps the findings about this node's files until ctx ends, so that no status waits for a disk.
+// Run refreshes the findings about this node's files every second until ctx is done, so that a
+// status request never waits for the disk.
 func (s *Service) Run(ctx context.Context) error {
 	look := func(now time.Time) {
 		files, status := s.process.Files(), s.node.Status()
@@ -49,7 +53,8 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-// Duties examines nodes and instances a little at a time, for as long as a leadership lasts.
+// Duties examines the nodes and instances at a limited rate and caches the findings, until ctx is
+// done. It runs on the leader, and drops those findings when the leadership ends.
 func (s *Service) Duties(ctx context.Context, _ uint64) error {
 	var work sync.WaitGroup
 	work.Go(func() { s.monitorNodes(ctx) })
@@ -67,7 +72,8 @@ func (s *Service) Duties(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-// monitorNodes examines the nodes again and again, and soon where a member has changed, has come or has gone.
+// monitorNodes examines the nodes periodically until ctx is done. It examines them early if the
+// cache was invalidated, or if the members or their reachability have changed.
 func (s *Service) monitorNodes(ctx context.Context) {
 	var next time.Time
 	var members []*raftfsm.Node
@@ -97,7 +103,7 @@ func (s *Service) symptomsChanged(m *raftfsm.Master, since time.Time) bool {
 	})
 }
 
-// groupCheck is a visit of a group.
+// groupCheck is one scheduled check of a group.
 type groupCheck struct {
 	master *raftfsm.Master
 	state  *groupState
@@ -108,8 +114,9 @@ type groupCheck struct {
 	symptoms bool
 }
 
-// startDueChecks returns the visits to begin in this second, by [turn.rank] and then by waiting time. A group
-// whose master is being replaced is skipped. Groups that were removed are forgotten.
+// startDueChecks returns the checks to run in this second and marks their groups as busy. They are
+// ordered by [groupCheck.rank], then by waiting time, and limited by maxChecksPerSecond. It skips
+// groups whose master is being replaced, and forgets groups that were removed.
 func (mem *findingCache) startDueChecks(st *raftfsm.State, now time.Time, symptomsChanged func(*raftfsm.Master, time.Time) bool) []groupCheck {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
@@ -146,7 +153,8 @@ func (mem *findingCache) startDueChecks(st *raftfsm.State, now time.Time, sympto
 	return all[:n]
 }
 
-// rank is lower for the visit that comes first.
+// rank returns the priority of the check; lower runs first. Groups with a new master come first,
+// then groups with symptoms, then groups that changed in another way.
 func (t groupCheck) rank() int {
 	switch last := t.state.last; {
 	case last.master != nil && !last.appliesTo(t.master):

@@ -18,7 +18,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// countingInspector finds the same at every instance, and refuses one question.
+// countingInspector returns the same result for every instance, and refuses one command.
 type countingInspector struct {
 	mu                     sync.Mutex
 	finds                  doctor.Instance
@@ -47,7 +47,7 @@ func (c *countingInspector) find(in doctor.Instance) {
 	c.finds = in
 }
 
-// leading plays a test in virtual time, on a leader that examines.
+// leading runs a test in virtual time, on a leader that runs its background examinations.
 func leading(t *testing.T, play func(t *testing.T, h harness, c *countingInspector)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -128,7 +128,8 @@ func TestVisitsAreBounded(t *testing.T) {
 	})
 }
 
-// Even if a round of visits takes minutes, a group with new symptoms is examined in the next second.
+// Even if a round of checks takes minutes, a group with new symptoms is examined in the next
+// second.
 func TestSymptomsComeFirst(t *testing.T) {
 	leading(t, func(t *testing.T, h harness, c *countingInspector) {
 		for i := range 10_000 {
@@ -165,7 +166,7 @@ func TestBorrowingCannotCompleteAQuorum(t *testing.T) {
 	}
 }
 
-// Sentinels that come back to a group are recorded once, until they were gone.
+// Sentinels that return to a group are recorded once, and again only after they were gone.
 func TestSentinelsAreRecordedOnce(t *testing.T) {
 	leading(t, func(t *testing.T, h harness, c *countingInspector) {
 		before := len(h.node.Log())

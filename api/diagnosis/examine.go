@@ -19,23 +19,27 @@ import (
 )
 
 const (
-	// reachTimeout bounds the attempt to reach one port, and the look-up of one name. resolveLimit bounds all look-ups, of which
-	// lookUps run at a time.
+	// reachTimeout limits one attempt to reach a port or to resolve a name. resolveTimeout limits
+	// all lookups together.
 	reachTimeout         = time.Second
 	maxConcurrentLookups = 64
 	resolveTimeout       = 2 * time.Second
-	// maxUnreachable bounds how many unreached instances a node lists: a third of what gRPC clients accept.
+	// maxUnreachable limits how many unreachable instances a node lists. That many fill a third of
+	// the message size that gRPC clients accept.
 	maxUnreachable = 10_000
 )
 
-// ExamineNode reports what this node finds out about itself, the other nodes' ports and the instances. The leader is asked only where somebody
-// wants everything examined anew.
+// ExamineNode returns this node's examination of itself, of the other nodes' ports and of the
+// instances. A diagnosis calls it on every node, so it also invalidates the cached findings, which
+// makes the leader examine again.
 func (s *Service) ExamineNode(ctx context.Context, req *sentinelv1.ExamineNodeRequest) (*sentinelv1.ExamineNodeResponse, error) {
 	masters, _ := api.MastersNamed(s.node.State(), req.GetNames())
 	s.cache.invalidate(masters)
 	return s.examineSelf(ctx, req.GetNames()), nil
 }
 
+// examineSelf reports this node's configuration and disk, and the ports, host names and instances
+// that it cannot reach. names restricts the masters; if it is empty, all are included.
 func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.ExamineNodeResponse {
 	askedAt := timestamppb.Now()
 	st, status := s.node.State(), s.node.Status()
@@ -46,7 +50,8 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	if status.LeaderID != "" {
 		out.LeaderNodeId = st.NodeName(status.LeaderID)
 	}
-	masters, _ := api.MastersNamed(st, names) // one that this node does not know yet has nothing to examine
+	// The error is ignored: this node may not know a new master yet.
+	masters, _ := api.MastersNamed(st, names)
 	var wg sync.WaitGroup
 	out.Config, out.Disk = configMessage(s.process.Config()), diskMessage(s.process.Files().Disk, status.FsyncP50)
 	wg.Go(func() { out.Ports = s.checkPorts(ctx, st, status.RaftID) })
@@ -65,7 +70,7 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	return out
 }
 
-// checkPorts tries to reach the ports of every other member, in parallel.
+// checkPorts tries to connect to each port of every other member, in parallel.
 func (s *Service) checkPorts(ctx context.Context, st *raftfsm.State, self string) []*sentinelv1.PortExamination {
 	var out []*sentinelv1.PortExamination
 	var wg sync.WaitGroup
@@ -100,7 +105,8 @@ func (s *Service) checkPorts(ctx context.Context, st *raftfsm.State, self string
 	return out
 }
 
-// unresolvedHosts looks up the host names of cluster-peers and of instances, each once.
+// unresolvedHosts looks up each host name in peers and of the masters' instances once, and returns
+// the names that failed to resolve.
 func (s *Service) unresolvedHosts(ctx context.Context, peers []string, masters []*raftfsm.Master) []*sentinelv1.NameExamination {
 	var all []*sentinelv1.NameExamination
 	known := map[string]bool{}
@@ -125,7 +131,7 @@ func (s *Service) unresolvedHosts(ctx context.Context, peers []string, masters [
 	defer cancel()
 	forEachParallel(maxConcurrentLookups, all, func(n *sentinelv1.NameExamination) {
 		if ctx.Err() != nil {
-			return // the names that took so long are reported
+			return // skip the rest; the slow names are reported
 		}
 		one, cancel := context.WithTimeout(ctx, reachTimeout)
 		defer cancel()
@@ -136,7 +142,8 @@ func (s *Service) unresolvedHosts(ctx context.Context, peers []string, masters [
 	return slices.DeleteFunc(all, func(n *sentinelv1.NameExamination) bool { return n.GetError() == "" })
 }
 
-// forEachParallel calls do for every item, with at most limit calls at a time, and waits for all of them.
+// forEachParallel calls do for every item, with at most limit calls at a time, and waits for all of
+// them.
 func forEachParallel[T any](limit int, items []T, do func(T)) {
 	var g errgroup.Group
 	g.SetLimit(limit)
@@ -149,18 +156,20 @@ func forEachParallel[T any](limit int, items []T, do func(T)) {
 	_ = g.Wait() // do returns no error
 }
 
-// unreachableInstances lists the instances that do not answer this node's probes, or reject them.
+// unreachableInstances lists the instances that do not respond to this node's probes or reject its
+// credentials. more is true if the list was cut off at maxUnreachable.
 func (s *Service) unreachableInstances(masters []*raftfsm.Master) (out []*sentinelv1.InstanceExamination, more bool) {
 	for _, m := range masters {
 		for _, in := range m.Instances {
 			o, probed := s.fleet.Observe(in.Addr)
 			reason := ""
 			switch {
-			case !probed: // it is new, and will be soon
+			case !probed: // the instance is new and will be probed soon
 			case o.AuthRejected:
 				reason = "it " + o.Rejects()
 			case o.Down && o.CurrentCause() != raftfsm.CauseReboot &&
-				(o.CurrentCause() != raftfsm.CauseError || o.LastReplyClass == detector.ReplyProtected): // with any other cause it does answer
+				// with the excluded causes, the instance does respond
+				(o.CurrentCause() != raftfsm.CauseError || o.LastReplyClass == detector.ReplyProtected):
 				reason = o.Why()
 			case o.LastAnyReply.IsZero():
 				reason = "it has never responded"

@@ -13,7 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// observation is what this node's probes last saw of an instance.
+// observation returns this node's latest probe result for an instance, or the zero value if there
+// is none.
 func (s *Service) observation(a raftfsm.Addr) (o api.Observation) {
 	if s.fleet != nil {
 		o, _ = s.fleet.Observe(a)
@@ -21,7 +22,9 @@ func (s *Service) observation(a raftfsm.Addr) (o api.Observation) {
 	return o
 }
 
-// examineGroup makes a visit, and returns the examination that holds after it.
+// examineGroup checks the instances of a group and returns the examination to cache. If nothing
+// calls for a full examination, it runs a cheap check for Sentinels first, and keeps the previous
+// examination if that check finds nothing wrong.
 func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCheck) examination {
 	m, facts := t.master, s.baseFacts(st)
 	refused := map[raftfsm.Addr]redisconn.Refused{}
@@ -36,7 +39,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 		return checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
 			o := s.observation(a)
 			switch {
-			case o.AuthRejected && o.Handshake == "": // the probes try the login often enough
+			case o.AuthRejected && o.Handshake == "": // the probes already retry the credentials
 				return doctor.Instance{Addr: a, Unvisited: true}
 			case o.Down && !o.AuthRejected && o.CurrentCause() != raftfsm.CauseError:
 				return doctor.Instance{Addr: a, Silent: o.Why()}
@@ -74,15 +77,16 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	}
 }
 
-// mayBorrow reports whether a visit may risk the probe's connection to an instance at maxclients. If
-// the instance stalls, the connection is lost, and this node votes that the instance is down. That
-// vote must not complete a quorum. A replica's connection is needed to promote it.
+// mayBorrow reports whether a check may risk the probe's connection to an instance at maxclients.
+// If the instance stalls, the connection is lost, and this node votes that the instance is down.
+// That vote must not complete a quorum. A replica's connection is never borrowed, because it is
+// needed to promote the replica.
 func mayBorrow(st *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 	return a == m.Address && m.Options.Quorum > 1 && st.DownVotes(m, a) == 0
 }
 
-// carryOverHolders returns the clients of a master at maxclients. They are listed once per incident, so it
-// takes them from the last examination if this visit has not listed them.
+// carryOverHolders returns the clients of a master at maxclients. They are listed once per
+// incident, so if this check has not listed them, it copies them into g from the last examination.
 func carryOverHolders(g *doctor.Group, last examination) []doctor.Holder {
 	for i := range g.Instances {
 		if in := &g.Instances[i]; in.Addr == g.Master.Address && in.AtMaxClients {
@@ -95,8 +99,12 @@ func carryOverHolders(g *doctor.Group, last examination) []doctor.Holder {
 	return nil
 }
 
-// fillUnresponsive gives an instance that does not answer the limit of memory that it had, as a former master that was stopped, and returns the limits of all.
-// A master of whose silence the probes know counts as unvisited: they also know when it ends.
+// fillUnresponsive adjusts the results of instances that did not respond, and returns the memory
+// limits of all instances for the next examination.
+//
+// An instance without settings, such as a stopped former master, gets its last known memory limit.
+// An unresponsive master is marked as unvisited if the probes have noticed it too, because they
+// also notice when it recovers.
 func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfsm.Addr]memoryLimit {
 	limits := map[raftfsm.Addr]memoryLimit{}
 	for i := range g.Instances {
@@ -114,7 +122,8 @@ func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfs
 	return limits
 }
 
-// recordSentinels has an event say that Sentinels are active on a group, and reports whether that is done.
+// recordSentinels logs that Sentinels are active on a group and commits an event about it. It
+// returns false if the proposal failed and should be retried.
 func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, who string) bool {
 	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name, "sentinels", who)
 	if st.FeatureLevel() < sentinelsLevel {

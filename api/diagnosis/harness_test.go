@@ -59,7 +59,7 @@ func monitor(name, master string, replicas ...string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: m}}
 }
 
-// fakePolicy has nothing against a failover but the want of a replica.
+// fakePolicy blocks a failover only if there is no replica.
 type fakePolicy struct{ api.Failovers }
 
 func (fakePolicy) Ready(_ *raftfsm.State, m *raftfsm.Master) api.Readiness {
@@ -131,7 +131,8 @@ type harness struct {
 	conn    *grpc.ClientConn
 }
 
-// newHarness serves node a, which leads. It reaches b and does not reach c. Its master m is well; b holds a replica of m down.
+// newHarness serves node a, the leader, which can reach b but not c. Master m is healthy, and b
+// considers one of its replicas down.
 func newHarness(t *testing.T, inspector Inspector) harness {
 	t.Helper()
 	a, b := newTestNode(t, "a", api.RoleLeader), newTestNode(t, "b", "follower")
@@ -181,7 +182,7 @@ func serve(t *testing.T, n *fakenode.Node[api.Contact], fleet api.Fleet, inspect
 	return harness{node: n, service: service, conn: conn}
 }
 
-// diagnose returns the whole diagnosis in one message, and in how many it came.
+// diagnose returns the diagnosis merged into one message, and the number of messages received.
 func (h harness) diagnose(ctx context.Context, t *testing.T, req *sentinelv1.DiagnoseRequest) (d *sentinelv1.DiagnoseResponse, messages int, err error) {
 	t.Helper()
 	stream, err := sentinelv1.NewDiagnoseServiceClient(h.conn).Diagnose(ctx, req)

@@ -11,28 +11,31 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// findingCache has the findings of the last examinations. All but own belongs to one leadership.
+// findingCache holds the findings of the latest examinations. own is about this node's files and is
+// kept on every node. The other fields are valid only during one leadership.
 type findingCache struct {
 	mu         sync.Mutex
 	own, nodes []doctor.Finding
-	// nodesOutdated: somebody has had the nodes examined anew since.
+	// nodesOutdated is set when a diagnosis has examined the nodes since the leader last did.
 	nodesOutdated bool
 	groups        map[string]*groupState
 }
 
-// groupState is what the leader keeps of the visits of a group.
+// groupState is the leader's record of the checks of one group.
 type groupState struct {
-	// busy: a visit is under way. outdated: somebody has had it examined anew since, and may have found something else.
+	// busy is set while a check runs. outdated is set when a diagnosis has examined the group since
+	// the last check, and may have found something different.
 	busy, outdated bool
-	// checkedAt is when the last visit began, of whatever scope.
+	// checkedAt is when the last check of any scope started.
 	checkedAt time.Time
 	last      examination
 }
 
-// examination is the outcome of a visit that has asked everything. It is not changed.
+// examination is the result of a full check of a group. It is never modified in place.
 type examination struct {
 	at time.Time
-	// master is as the state had it; nil before the first examination.
+	// master is the replicated state of the group at that time, or nil before the first
+	// examination.
 	master            *raftfsm.Master
 	findings          []doctor.Finding
 	copies            doctor.Copies
@@ -41,19 +44,20 @@ type examination struct {
 	memoryLimits      map[raftfsm.Addr]memoryLimit
 	// holders are the clients of a master at maxclients.
 	holders []doctor.Holder
-	// incomplete: an instance was left out.
+	// incomplete is set if an instance was skipped.
 	incomplete bool
 }
 
-// memoryLimit is an instance's maxmemory and its policy.
+// memoryLimit is an instance's maxmemory and maxmemory-policy.
 type memoryLimit struct{ bytes, policy string }
 
-// appliesTo reports whether an examination is of the group with its present master.
+// appliesTo reports whether the examination was made while the group had its current master.
 func (e examination) appliesTo(m *raftfsm.Master) bool {
 	return e.master != nil && e.master.Address == m.Address
 }
 
-// refusedCommands returns a copy of what an instance has refused, or nothing where the login or the process is another one now.
+// refusedCommands returns a copy of the commands that an instance has refused. The result is empty
+// if the instance has restarted, or if the credentials or renamed commands have changed.
 func (e examination) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
 	out := redisconn.Refused{}
 	if e.master == nil {
@@ -67,7 +71,8 @@ func (e examination) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) rediscon
 	return out
 }
 
-// refusedCommands returns what an instance is not to be asked again.
+// refusedCommands returns the commands that should not be sent to an instance again, or nil if the
+// group is not cached.
 func (mem *findingCache) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
@@ -77,7 +82,8 @@ func (mem *findingCache) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) redi
 	return nil
 }
 
-// invalidate has the nodes and these masters examined soon, and asked everything anew.
+// invalidate schedules a prompt examination of the nodes and of the given masters. That examination
+// also retries the commands that were refused.
 func (mem *findingCache) invalidate(masters []*raftfsm.Master) {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
@@ -89,7 +95,7 @@ func (mem *findingCache) invalidate(masters []*raftfsm.Master) {
 	}
 }
 
-// update changes the memory.
+// update calls do with the cache locked.
 func (mem *findingCache) update(do func()) {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
@@ -123,7 +129,7 @@ func (s *Service) Remembered(masters []*raftfsm.Master) []doctor.Finding {
 		}
 		missing++
 		for _, f := range last.findings {
-			if f.Instance.IsZero() { // it does not depend on the roles
+			if f.Instance.IsZero() { // this finding does not depend on the roles
 				out = append(out, f)
 			}
 		}

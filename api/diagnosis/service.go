@@ -1,5 +1,5 @@
-// Package diagnosis serves DiagnoseService: it examines the nodes and the Redis instances of a cluster, has package doctor judge
-// what was found, and collects the files of a bug report.
+// Package diagnosis implements DiagnoseService. It examines the nodes and the Redis instances of a
+// cluster, passes the facts to package doctor, and collects the files of a bug report.
 package diagnosis
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Node is this member of the cluster; see [api.Node].
+// Node is the local member of the cluster.
 type Node interface {
 	State() *raftfsm.State
 	Status() api.NodeStatus
@@ -24,20 +24,23 @@ type Node interface {
 	NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, error)
 }
 
-// Inspector visits an instance with the user, password, renamed commands and TLS of the options.
+// Inspector connects to an instance with the credentials, renamed commands and TLS setting of its
+// group.
 type Inspector interface {
-	// CheckUp looks whether the instance could be watched, promoted and followed, what its settings are, and which Sentinels watch it.
+	// CheckUp determines whether the instance can be monitored, promoted and replicated from. It
+	// also reads the instance's settings and finds the Sentinels that monitor it.
 	CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v Visit) doctor.Instance
 }
 
-// Visit says what an instance is asked.
+// Visit holds the options for one check of an instance.
 type Visit struct {
 	Scope Scope
-	// Slowlog: SLOWLOG is read, too.
+	// Slowlog makes the check read SLOWLOG as well.
 	Slowlog bool
-	// Refused is not asked again, and takes what is refused now; nil asks everything.
+	// Refused holds the commands that are not sent again, and receives those that are refused now.
+	// If it is nil, all commands are sent.
 	Refused redisconn.Refused
-	// Seen is what this node's probes last saw of the instance.
+	// Seen is this node's latest probe result for the instance.
 	Seen api.Observation
 	// Borrow, if not nil, may be used when the instance accepts no new connection.
 	Borrow Borrow
@@ -46,46 +49,48 @@ type Visit struct {
 // Borrow returns the connection over which an instance is probed. The caller must call giveBack.
 type Borrow func(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error)
 
-// Scope is how much a visit asks.
+// Scope selects what a check reads from an instance.
 type Scope uint8
 
-// The scopes.
+// The scopes of a check.
 const (
 	Everything Scope = iota
 	SentinelsOnly
 	SettingsOnly
-	// Comparison asks for what [doctor.Compare] needs.
+	// Comparison reads the data that [doctor.Compare] needs.
 	Comparison
 )
 
 // Process is this node's process and the machine that it runs on.
 type Process interface {
-	// Config is the configuration in effect, and how its file differs from it now.
+	// Config returns the configuration in effect, and how the file currently differs from it.
 	Config() doctor.Config
-	// Files are its disk, without the time of fsync, which the node measures; its certificates and the writes that it keeps.
+	// Files describes the node's disk, certificates and saved lost writes. It does not set the
+	// fsync latency, which the Raft node measures.
 	Files() doctor.Files
 	// Reach opens a connection to a port and closes it.
 	Reach(ctx context.Context, a raftfsm.Addr) error
-	// BundleFiles are the files of a bug report about the process. None contains a password.
+	// BundleFiles returns the bug report files about the process. None contains a password.
 	BundleFiles() []api.BundleFile
 }
 
-// Options of a service. All but Fleet and Borrow are required.
+// Options configures a Service. All fields except Fleet and Borrow are required.
 type Options struct {
-	// API answers what a diagnosis needs of the other services.
+	// API provides the state and the findings of the other services.
 	API  *api.Server
 	Node Node
-	// Fleet is nil on a node that probes nothing.
+	// Fleet is nil on an observer, which probes no instances.
 	Fleet     api.Fleet
 	Borrow    Borrow
 	Inspector Inspector
 	Process   Process
-	// Version of this build.
+	// Version is the version of this build.
 	Version string
 	Log     *slog.Logger
 }
 
-// Service implements DiagnoseService. Rights and limits of its calls are those of the interceptors of [api.Server].
+// Service implements DiagnoseService. The interceptors of package api enforce the permissions and
+// limits of its calls.
 type Service struct {
 	sentinelv1.UnimplementedDiagnoseServiceServer
 
@@ -100,7 +105,8 @@ type Service struct {
 	cache     findingCache
 }
 
-// New makes a service and has the API's verdicts include what it finds. It starts nothing: see [Service.Run] and [Service.Duties].
+// New returns a Service and registers it with the API, so that status responses include its
+// findings. It starts nothing; see [Service.Run] and [Service.Duties].
 func New(o Options) *Service {
 	s := &Service{
 		api: o.API, node: o.Node, fleet: o.Fleet, borrow: o.Borrow, inspector: o.Inspector,

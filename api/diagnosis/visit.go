@@ -10,13 +10,15 @@ import (
 )
 
 const (
-	// maxConcurrentChecks are the groups that a diagnosis visits at a time, and the instances of each.
+	// maxConcurrentChecks limits the groups that a diagnosis checks at a time, and also the
+	// instances within each group.
 	maxConcurrentChecks = 32
-	// successorTimeout bounds the visits that a switchover and an explanation wait for.
+	// successorTimeout limits the checks that a switchover or an explanation waits for.
 	successorTimeout = 200 * time.Millisecond
 )
 
-// checkInstances has look visit each instance of a group, in parallel. One for which ctx has left no time is unvisited.
+// checkInstances calls check for each instance of a group, in parallel. An instance whose check has
+// not finished before ctx is done is marked as unvisited.
 func checkInstances(ctx context.Context, m *raftfsm.Master, look func(raftfsm.Addr) doctor.Instance) doctor.Group {
 	g := doctor.Group{Master: m, Instances: make([]doctor.Instance, len(m.Instances))}
 	all := make([]*doctor.Instance, len(m.Instances))
@@ -34,7 +36,8 @@ func checkInstances(ctx context.Context, m *raftfsm.Master, look func(raftfsm.Ad
 	return g
 }
 
-// checkGroups visits every instance of the masters' groups, and asks everything anew.
+// checkGroups runs a full check of every instance of the masters, including the commands that were
+// refused earlier.
 func (s *Service) checkGroups(ctx context.Context, masters []*raftfsm.Master) []doctor.Group {
 	out := make([]doctor.Group, len(masters))
 	all := make([]*doctor.Group, len(masters))

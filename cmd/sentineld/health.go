@@ -13,10 +13,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// healthTimeout bounds the question to the node.
+// healthTimeout limits the HTTP request of a health check.
 const healthTimeout = 3 * time.Second
 
-// runHealthCheck asks the node of this configuration for its /livez, or for /readyz, and prints the answer: for a container, whose image has no other program that could.
+// runHealthCheck requests /livez or /readyz from the configured node, prints the response and
+// returns the exit code. It exists for containers, whose image has no other HTTP client.
 func runHealthCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	path := "livez"
 	if len(args) > 0 && (args[0] == path || args[0] == "readyz") {
@@ -38,7 +39,7 @@ func runHealthCheck(ctx context.Context, args []string, stdout, stderr io.Writer
 		fmt.Fprintln(stderr, "sentineld: health:", err)
 		return exitUsage
 	}
-	// It is this very host that is asked: the certificate may be for another name.
+	// The request goes to this host, whose certificate may be issued for another name.
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} //nolint:gosec // see above
 	answer, err := client.Do(request)
 	if err != nil {
@@ -53,7 +54,8 @@ func runHealthCheck(ctx context.Context, args []string, stdout, stderr io.Writer
 	return exitDone
 }
 
-// healthURL is where the node serves a path on this host.
+// healthURL returns the URL of path on the local node. It replaces a wildcard bind address with
+// loopback.
 func healthURL(c *conf.Config, path string) string {
 	scheme, host := "http", c.Bind[0].Host
 	if c.TLS.HTTP {

@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// TestHealth: the exit status is that of the path that is asked for, and the port that of the configuration.
+// The health check uses the configured port, and its exit code reflects the requested path.
 func TestHealth(t *testing.T) {
 	node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/livez" {
@@ -40,7 +40,7 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// TestHealthURL: a wildcard is asked at loopback, and http-tls by TLS.
+// A wildcard address is replaced with loopback, and http-tls selects HTTPS.
 func TestHealthURL(t *testing.T) {
 	for _, c := range []struct {
 		bind, want string

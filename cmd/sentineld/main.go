@@ -7,7 +7,8 @@
 //	sentineld health [livez | readyz] [CONFIG-FILE] [--directive value ...]
 //	sentineld recover --force-new-cluster [CONFIG-FILE] [--directive value ...] [--yes]
 //
-// Exit codes: 0 done, 1 failed, 2 wrong usage or configuration, 4 refused and nothing changed, 130 interrupted before it ran.
+// Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 4 refused with nothing
+// changed, 130 interrupted before it ran.
 package main
 
 import (
@@ -36,12 +37,13 @@ const (
 	exitDone   = 0
 	exitFailed = 1
 	exitUsage  = 2
-	// exitRefused: nothing changed, because the present state forbids it.
+	// exitRefused means that the current state forbids the action, and that nothing was changed.
 	exitRefused = 4
 )
 
 func main() { os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }
 
+// run executes the subcommand that args select, by default a node, and returns the exit code.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	recovers := len(args) > 0 && args[0] == "recover"
 	proxies := len(args) > 0 && args[0] == "proxy"
@@ -93,7 +95,8 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	})
 }
 
-// loadConfig reads the configuration, and prints every warning and fault.
+// loadConfig reads the configuration and prints all warnings and errors. It returns false if the
+// configuration is invalid.
 func loadConfig(args []string, stderr io.Writer) (*conf.Config, bool) {
 	config, warnings, err := parseConfig(args)
 	for _, w := range warnings {
@@ -117,7 +120,7 @@ func loadConfig(args []string, stderr io.Writer) (*conf.Config, bool) {
 	return config, true
 }
 
-// parseConfig reads the configuration as it is at this moment.
+// parseConfig reads the configuration from the file, the environment and the flags in args.
 func parseConfig(args []string) (*conf.Config, []conf.Warning, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -132,7 +135,8 @@ func parseConfig(args []string) (*conf.Config, []conf.Warning, error) {
 	})
 }
 
-// configFile is the file among the arguments; "" for none.
+// configFile returns the absolute path of the configuration file, which must be the first argument,
+// or "" if there is none.
 func configFile(args []string) string {
 	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
 		return ""
@@ -144,17 +148,20 @@ func configFile(args []string) string {
 	return path
 }
 
-// gcPercent is by how much the heap may grow before garbage is collected, in percent of the live heap; GOGC overrides it. Nearly all of it lives
-// long: half of Go's own default saves a quarter of the memory and costs little.
+// gcPercent is the default for GOGC. Nearly all of the heap is long-lived, so half of Go's default
+// saves a quarter of the memory at little cost.
 const gcPercent = 50
 
+// serveNode runs a node until it is stopped or fails, and returns the exit code.
 func serveNode(ctx context.Context, o daemon.Options) int {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	// A second signal ends the process at once.
+	// Restore the default handlers after the first signal, so that a second one terminates the
+	// process.
 	context.AfterFunc(ctx, stop)
 
-	// A crash must not look like exit code 2, with which Go ends: no service manager starts a wrong configuration again.
+	// By default, a Go panic exits with code 2. That code means a configuration error here, after
+	// which the service manager does not restart the process.
 	debug.SetTraceback("crash")
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
@@ -182,7 +189,8 @@ func serveNode(ctx context.Context, o daemon.Options) int {
 	return exitDone
 }
 
-// devInstructions is what to do with a node of --dev. sentinelctl is called as this program was, such as bin/sentinelctl.
+// devInstructions returns the hint that --dev prints. It assumes that sentinelctl is in the same
+// directory as this program, such as bin/sentinelctl.
 func devInstructions(program string, c *conf.Config) string {
 	folder, _ := filepath.Split(program)
 	ctl, scheme := folder+"sentinelctl", "http"

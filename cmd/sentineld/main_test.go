@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestConfigure: what Redis users type by habit is answered with what to type, and where the state goes is no surprise.
+// Arguments that Redis users type by habit get a hint, and an implicit data directory gets a
+// warning.
 func TestConfigure(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("a.conf", []byte("port 26379\n"), 0o600); err != nil {
@@ -35,7 +36,7 @@ func TestConfigure(t *testing.T) {
 	}
 }
 
-// TestNextSteps: the command works as it is printed, and a node without HTTP names no dashboard.
+// The printed command works as it is, and a node without HTTP mentions no dashboard.
 func TestNextSteps(t *testing.T) {
 	for line, want := range map[string]string{
 		"bin/sentineld --dev":                         ": bin/sentinelctl monitor mymaster 127.0.0.1 6379 1\nDashboard: http://127.0.0.1:26679/\n",

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestManualPage: the page that packages install has every form and every flag of the summary that --help prints.
+// The packaged manual page has every usage form and every flag that --help prints.
 func TestManualPage(t *testing.T) {
 	text, err := os.ReadFile("../../deploy/packages/sentineld.8")
 	if err != nil {

@@ -6,11 +6,12 @@ import (
 	"context"
 	"net"
 	"net/http"
-	_ "net/http/pprof" // what the socket serves
+	_ "net/http/pprof" // registers the handlers
 	"os"
 )
 
-// A build for measuring serves net/http/pprof on the Unix socket that SENTINELD_PPROF names. Released programs do not have it.
+// A build with the profile tag serves net/http/pprof on the Unix socket that SENTINELD_PPROF names.
+// Release builds do not include this.
 func init() {
 	path := os.Getenv("SENTINELD_PPROF")
 	if path == "" {

@@ -17,11 +17,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf/files"
 )
 
-// serveProxy runs a proxy without a node.
+// serveProxy runs a standalone proxy until it is stopped or fails, and returns the exit code.
 func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
+	context.AfterFunc(ctx, stop) // a second signal terminates the process
 	o := standalone.Options{Stderr: stderr}
 	args, user := cutFlag(args, "--login")
 	args, file := cutFlag(args, "--password-file")
@@ -34,7 +34,7 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 		}
 		o.Password = strings.TrimRight(string(text), "\r\n")
 	}
-	// The nodes stand in a file as they do in that of a node.
+	// --endpoints is an alias for the cluster-peers directive.
 	args, nodes := cutFlag(args, "--endpoints")
 	if len(nodes) > 0 {
 		args = append(args, "--cluster-peers")
@@ -69,7 +69,8 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 	return exitDone
 }
 
-// cutFlag removes a flag and its words from arguments.
+// cutFlag removes the first occurrence of flag from args, together with its values up to the next
+// flag. It returns the remaining arguments and the values.
 func cutFlag(args []string, flag string) (rest, words []string) {
 	i := slices.Index(args, flag)
 	if i < 0 {

@@ -19,7 +19,8 @@ const (
 	yesFlag             = "--yes"
 )
 
-// recoverCluster makes the one survivor of a cluster the first node of a new one.
+// recoverCluster implements `sentineld recover`, which makes a surviving node the only member of a
+// new cluster. It returns the exit code.
 func recoverCluster(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	forced, yes := slices.Contains(args, forceNewClusterFlag), slices.Contains(args, yesFlag)
 	if !forced {
@@ -53,6 +54,8 @@ var (
 	errDeclined   = errors.New("not confirmed; nothing was changed")
 )
 
+// confirmAndRecover describes the recovery, asks for confirmation unless yes is set, runs the
+// recovery and prints the result. A node that is already the only member needs no confirmation.
 func confirmAndRecover(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, stderr io.Writer) error {
 	before := r.State()
 	if r.Alone() {

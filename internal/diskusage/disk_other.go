@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/doctor"
 )
 
-// Of is the file system that holds a directory.
+// Of reports that disk usage is unknown on this operating system.
 func Of(dir string) doctor.Disk {
 	return doctor.Disk{Dir: dir, Unknown: "disk usage checks are not supported on " + runtime.GOOS}
 }

@@ -18,9 +18,11 @@ import (
 )
 
 const (
-	// checkUpTimeout is how long an instance may take to answer all questions of a visit. To hear Sentinels takes as long again.
+	// checkUpTimeout is how long an instance may take to respond to all commands of a check.
+	// Listening for Sentinels takes additional time.
 	checkUpTimeout = 2 * time.Second
-	// maxListedClients is how many clients an instance may have for a visit to list them: Redis serves nobody while it makes the list.
+	// maxListedClients is the number of clients above which a routine check skips CLIENT LIST.
+	// Redis serves no other command while it builds the list.
 	maxListedClients = 1000
 )
 
@@ -30,11 +32,12 @@ func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Add
 	target := redisconn.TargetOf(m, a)
 	asking, cancel := context.WithTimeout(ctx, checkUpTimeout)
 	defer cancel()
-	conn, err := i.dialer.Dial(asking, target, "") // without a name: whether this user may set one is among the questions
+	// The connection gets no name, because the permission to set one is among the checks.
+	conn, err := i.dialer.Dial(asking, target, "")
 	if err == nil {
 		conn.Spare(v.Refused)
 		err = c.collect(asking, conn)
-		_ = conn.Close() // there is no further question
+		_ = conn.Close()
 		if err != nil && !c.isAtMaxClients(err) {
 			seen, _ := i.explainFailure(asking, target, err)
 			c.out.Sentinel = seen.Sentinel
@@ -58,7 +61,8 @@ func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Add
 	return c.out
 }
 
-// checkUp is one visit. acts: this cluster acts on the group, so that Sentinels must not.
+// checkUp holds the state of one check of an instance. managed is set if this cluster reconfigures
+// the group, in which case no Sentinel should monitor it.
 type checkUp struct {
 	visit     diagnosis.Visit
 	managed   bool
@@ -66,7 +70,8 @@ type checkUp struct {
 	sentinels []api.ActiveSentinel
 }
 
-// recordFailure notes why the instance could not be asked.
+// recordFailure records why the instance could not be checked: its certificate has expired, it
+// rejected the connection, or it is unresponsive.
 func (c *checkUp) recordFailure(err error) {
 	invalid, bad := errors.AsType[x509.CertificateInvalidError](err)
 	c.out.Expired = bad && invalid.Reason == x509.Expired
@@ -77,7 +82,7 @@ func (c *checkUp) recordFailure(err error) {
 	}
 }
 
-// collect asks what the visit is for.
+// collect runs the commands that the scope of the check calls for, and stores the results in c.out.
 func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if c.visit.Scope == diagnosis.SentinelsOnly {
 		c.detectSentinels(ctx, conn)
@@ -87,7 +92,8 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	out.CertificateEnds = conn.CertificateEnds()
 	info, err := conn.Info(ctx)
 	if reply, refused := errors.AsType[redisconn.ReplyError](err); refused && strings.HasPrefix(reply.Text, "NOPERM") {
-		c.checkPermissions(ctx, conn) // not a rejected login: the list of denied commands shows it
+		// The credentials work, and the list of denied commands will show the problem.
+		c.checkPermissions(ctx, conn)
 		return nil
 	}
 	if err != nil {
@@ -118,19 +124,21 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	c.listClients(ctx, conn)
 	c.detectSentinels(ctx, conn)
 	c.readSlowlog(ctx, conn)
-	c.checkPermissions(ctx, conn) // the last: it leaves the connection useless
+	c.checkPermissions(ctx, conn) // must be last: it leaves the connection unusable
 	return nil
 }
 
+// checkPermissions records which of the commands that sentineld needs are denied or missing.
 func (c *checkUp) checkPermissions(ctx context.Context, conn *redisconn.Conn) {
 	r, err := conn.Rights(ctx)
 	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing, r.Switchover, r.Options, errorText(err)
 	c.out.OutOfMemory = r.OutOfMemory
 }
 
-// detectSentinels looks whether anybody listens where Sentinels do, and only then who.
+// detectSentinels finds the Sentinels of a managed instance. It lists clients only if the hello
+// channel has subscribers.
 func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) {
-	if !c.managed || c.out.Paused() { // the question may need PUBLISH, which waits for a pause to end
+	if !c.managed || c.out.Paused() { // counting may need PUBLISH, which blocks during a pause
 		return
 	}
 	if listening, _ := conn.Subscribers(ctx, helloChannel); listening > 0 {
@@ -138,7 +146,8 @@ func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) {
 	}
 }
 
-// readSlowlog reads the slow commands. A finding does without them if SLOWLOG is denied.
+// readSlowlog records the recent slow commands, if the check asks for them. Errors are ignored,
+// because the finding does not depend on SLOWLOG.
 func (c *checkUp) readSlowlog(ctx context.Context, conn *redisconn.Conn) {
 	if !c.visit.Slowlog {
 		return
@@ -154,7 +163,8 @@ func (c *checkUp) readSlowlog(ctx context.Context, conn *redisconn.Conn) {
 	}
 }
 
-// listClientsIfFew lists the wanted clients of an instance that has few, and lets the user list them.
+// listClientsIfFew returns the clients that keep selects. It returns nil if the instance has more
+// than maxListedClients clients or denies the commands.
 func listClientsIfFew(ctx context.Context, conn *redisconn.Conn, keep func(redisconn.Client) bool) []redisconn.Client {
 	figures, _ := conn.Figures(ctx, "connected_clients")
 	if n, known := figures["connected_clients"]; !known || n > maxListedClients {

@@ -17,8 +17,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// listClients runs CLIENT LIST if a finding may have to name clients. Redis serves nobody while it
-// makes the list, so an instance with many clients is listed only if its clients already suffer.
+// listClients runs CLIENT LIST if a finding may have to name clients. Redis serves no other command
+// while it builds the list, so an instance with many clients is listed only if its clients are
+// already affected.
 func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
 	out, symptoms := &c.out, c.visit.Seen.Symptoms
 	master, few := out.Role == raftfsm.RoleMaster, out.Clients.Connected <= maxListedClients
@@ -53,11 +54,12 @@ func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
 	}
 }
 
-// pauseTestTimeout is how long a PUBLISH must wait to show that writes are paused.
+// pauseTestTimeout is how long a PUBLISH must block to show that writes are paused.
 const pauseTestTimeout = 500 * time.Millisecond
 
-// detectWritePause finds a write pause without CLIENT LIST. A pause also blocks PUBLISH, which changes no
-// data and which the ACL user of a Redis Sentinel may run. If it blocks, the connection is spent.
+// detectWritePause detects a write pause without CLIENT LIST. A pause also blocks PUBLISH, which
+// changes no data and which the ACL user of a Redis Sentinel may run. If PUBLISH blocks, the
+// connection becomes unusable.
 func (c *checkUp) detectWritePause(ctx context.Context, conn *redisconn.Conn) {
 	test, cancel := context.WithTimeout(ctx, pauseTestTimeout)
 	defer cancel()
@@ -66,8 +68,9 @@ func (c *checkUp) detectWritePause(ctx context.Context, conn *redisconn.Conn) {
 	}
 }
 
-// isAtMaxClients reports whether a visit failed with err because the instance has no free connection
-// slot. With TLS, Redis closes the connection without an error reply, so the probe must tell.
+// isAtMaxClients reports whether a check failed with err because the instance has no free
+// connection slot. With TLS, Redis closes the connection without an error reply, so the probe's
+// last observation decides.
 func (c *checkUp) isAtMaxClients(err error) bool {
 	o := c.visit.Seen
 	if redisconn.AtMaxClients(err) {
@@ -81,11 +84,12 @@ func (c *checkUp) isAtMaxClients(err error) bool {
 		clients.Max > 0 && clients.Connected+int64(len(o.Info.Replicas)) >= clients.Max
 }
 
-// maxClientsOverProbe limits the clients that are listed over a probe's connection, so that the reply stays
-// far below the limits on its size and its time.
+// maxClientsOverProbe limits the clients that are listed over a probe's connection, so that the
+// reply stays far below that connection's size and time limits.
 const maxClientsOverProbe = 20_000
 
-// collectAtMaxClients reads what it can of an instance at maxclients, over the probe's connection.
+// collectAtMaxClients records that an instance is at maxclients. If the check may borrow the
+// probe's connection, it also counts the connections of each client host.
 func (c *checkUp) collectAtMaxClients(ctx context.Context) {
 	c.out.AtMaxClients = true
 	if info := c.visit.Seen.Info; info != nil {
@@ -110,8 +114,8 @@ func (c *checkUp) collectAtMaxClients(ctx context.Context) {
 	c.out.Holders = connectionsByHost(list)
 }
 
-// connectionsByHost counts the connections of each application host, and returns the largest counts first.
-// A host's clients are named only if they all use the same name.
+// connectionsByHost counts the connections of each application host, and returns the largest counts
+// first. A host's clients are named only if they all use the same name.
 func connectionsByHost(list []redisconn.Client) []doctor.Holder {
 	byHost := map[string]doctor.Holder{}
 	for _, client := range list {
@@ -135,7 +139,8 @@ func connectionsByHost(list []redisconn.Client) []doctor.Holder {
 // clientLabel identifies a client by its host and, if it has one, its name.
 func clientLabel(c redisconn.Client) string { return strings.TrimSpace(c.Host + " " + c.Name) }
 
-// isMonitoringClient reports whether a connection belongs to sentineld, sentinelctl or Redis Sentinel.
+// isMonitoringClient reports whether a connection belongs to sentineld, sentinelctl or Redis
+// Sentinel.
 func isMonitoringClient(c redisconn.Client) bool { return strings.HasPrefix(c.Name, "sentinel") }
 
 // mayWrite reports whether a client is an application whose last command was a write, a transaction

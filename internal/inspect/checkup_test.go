@@ -32,7 +32,7 @@ func simulate(t *testing.T, test func(t *testing.T, network *fakeredis.Net)) {
 	})
 }
 
-// TestCheckUp: what a visit for the doctor finds in each case, and that it changes nothing.
+// This tests the result of a check for each state of an instance, and that a check changes nothing.
 func TestCheckUp(t *testing.T) {
 	simulate(t, func(t *testing.T, network *fakeredis.Net) {
 		i := Inspector{&redisconn.Dialer{DialContext: network.From("10.9.9.9")}}
@@ -91,7 +91,8 @@ func TestCheckUp(t *testing.T) {
 	})
 }
 
-// TestCheckUpSparesTheInstance: a second visit finds the same, and sends nothing that was refused. Neither lists the clients.
+// A second check finds the same, without sending the refused commands again. Neither check lists
+// the clients.
 func TestCheckUpSparesTheInstance(t *testing.T) {
 	simulate(t, func(t *testing.T, network *fakeredis.Net) {
 		i := Inspector{&redisconn.Dialer{DialContext: network.From("10.9.9.9")}}
@@ -115,7 +116,7 @@ func TestCheckUpSparesTheInstance(t *testing.T) {
 	})
 }
 
-// TestCheckUpOfAnExpiredCertificate: it is reported as the reason why TLS fails.
+// An expired certificate is reported as the reason for a TLS failure.
 func TestCheckUpOfAnExpiredCertificate(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -11,14 +11,19 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// findTimeout bounds how long the search for a master takes, findHops how many instances it asks.
+// maxFindHops is how many instances [Locate] asks along a replication chain. Each gets an equal
+// share of findTimeout.
 const (
 	findTimeout = 3 * time.Second
 	maxFindHops = 4
 )
 
-// Find looks for the master of a group of which a configuration file gives an address, and for Sentinels that watch it. Where it is gone, a replica that followed
-// it tells that it was the master, and a replica that Sentinels watch that they are to decide.
+// Find locates the master of a group whose address comes from a configuration file. If Sentinels
+// still monitor the group, the result holds a reason to pause it.
+//
+// If no master responds, Find asks the known replicas. It accepts the configured address if a
+// replica has replicated from it, which proves that it was the master, or if Sentinels monitor a
+// replica, in which case the decision is left to them.
 func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 	at, seen, missing := Locate(ctx, i, m.Address, m.Options)
 	found := executor.Found{Address: at, Missing: missing, Nobody: missing != "" && seen.AuthRejected == "" && !seen.Sentinel}
@@ -42,9 +47,11 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 	return found
 }
 
-// Locate finds the master that an instance follows, or is itself, and returns what was seen there, or what is waited for.
+// Locate follows the replication chain from the instance at a given address to its master. It
+// returns the last address that it reached and the inspection of the last instance that it asked.
+// problem is empty if that instance is the master, and otherwise explains why no master was found.
 func Locate(ctx context.Context, i api.Inspector, at raftfsm.Addr, o raftfsm.Options) (_ raftfsm.Addr, seen api.Inspection, waits string) {
-	way := at.String() + " " // the instances on the way to the master
+	way := at.String() + " " // describes the chain so far
 	for range maxFindHops {
 		visit, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
 		var err error

@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Inspector visits instances for preflight checks and for the doctor.
+// Inspector examines Redis instances. It opens new connections for every call.
 type Inspector struct{ dialer *redisconn.Dialer }
 
 // New returns an Inspector that connects with dialer.
@@ -39,7 +39,7 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 	seen := api.Inspection{Info: survey.Info, Lacks: survey.Lacks, LacksUnknown: errorText(survey.LacksUnknown)}
 	seen.Sentinels, err = activeSentinels(survey)
 	seen.SentinelsUnknown = errorText(err)
-	if survey.LacksUnknown != nil { // the user has no right to COMMAND
+	if survey.LacksUnknown != nil { // the user may not run COMMAND
 		r, err := conn.Rights(ctx)
 		seen.Lacks, seen.LacksUnknown = r.Missing, errorText(err)
 	}
@@ -47,12 +47,14 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 	return seen, nil
 }
 
-// checkOptionPermissions asks for what options need beyond a failover, each over a connection that the question ends. What cannot be found out is no refusal.
+// checkOptionPermissions returns the missing permissions that keep-lost-writes and fence need, if o
+// enables them. Each test uses its own connection, which it leaves unusable. A test that cannot be
+// run does not count as a refusal.
 func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.Target, o raftfsm.Options) (out []api.Refusal) {
 	ask := func(question func(*redisconn.Conn)) {
 		if conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect"); err == nil {
 			question(conn)
-			_ = conn.Close() // there is no further question
+			_ = conn.Close()
 		}
 	}
 	if o.KeepLostWrites {
@@ -73,7 +75,7 @@ func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.
 	return out
 }
 
-// errorText is the text of an error; "" for none.
+// errorText returns the message of err, or "" if err is nil.
 func errorText(err error) string {
 	if err == nil {
 		return ""
@@ -81,7 +83,8 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// explainFailure finds out whether an instance failed with err because it is a Sentinel. Its error has err's words.
+// explainFailure checks whether an inspection failed with err because the instance is a Sentinel.
+// If so, it returns an inspection with Sentinel set. Otherwise it returns err, reworded for users.
 func (i Inspector) explainFailure(ctx context.Context, target redisconn.Target, err error) (api.Inspection, error) {
 	conn, again := i.dialer.Dial(ctx, target, "")
 	if again != nil {
@@ -95,6 +98,8 @@ func (i Inspector) explainFailure(ctx context.Context, target redisconn.Target, 
 	return api.Inspection{}, errors.New(redisconn.Words(err))
 }
 
+// authRejection reports whether err is an authentication failure, and returns the instance's reply
+// or a description of the failed TLS handshake.
 func authRejection(err error) (string, bool) {
 	if class, refused := redisconn.Refusal(err); !refused || class != detector.ReplyAuth {
 		return "", false

@@ -12,22 +12,25 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// helloChannel is where Sentinels find each other.
+// helloChannel is the Pub/Sub channel on which Sentinels discover each other.
 const helloChannel = "__sentinel__:hello"
 
-// mayBeSentinel reports whether a connection may be that of a Sentinel, or of a node like this one that listens to Sentinels.
+// mayBeSentinel reports whether a client may be a Sentinel, or a sentineld node that is listening
+// for Sentinels.
 func mayBeSentinel(c redisconn.Client) bool {
 	return strings.HasPrefix(c.Name, "sentinel-") || c.Subscribed && (c.Name == "" || c.Name == listenerName)
 }
 
-// activeSentinels returns the Sentinels with connections to an instance: from the names of its clients, which identify them, or from the
-// number of subscribers to their channel, which only shows that there are any. A user may have the right to one of the two alone.
+// activeSentinels returns the Sentinels that are connected to an instance. Client names identify
+// them. Failing that, the subscriber count of the hello channel shows only that some exist. The
+// user may be permitted to read only one of the two, so an error is returned only if both are
+// unknown.
 func activeSentinels(survey *redisconn.Survey) ([]api.ActiveSentinel, error) {
 	listening := survey.Listening
 	var named, unnamed []api.ActiveSentinel
 	for _, c := range survey.Clients {
 		if c.Name == listenerName {
-			listening-- // a node like this one
+			listening-- // a sentineld node, not a Sentinel
 		} else if id, ok := strings.CutPrefix(c.Name, "sentinel-"); ok {
 			id, _, _ = strings.Cut(id, "-") // -cmd or -pubsub
 			named = append(named, api.ActiveSentinel{Host: c.Host, ID: id})
@@ -48,7 +51,7 @@ func activeSentinels(survey *redisconn.Survey) ([]api.ActiveSentinel, error) {
 	return nil, nil
 }
 
-// listenerName is the name of a node's connection that listens to Sentinels.
+// listenerName is the client name of a node's subscription to the hello channel.
 const listenerName = "sentineld-listen"
 
 // Hear implements [api.Inspector].
@@ -59,7 +62,7 @@ func (i Inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, 
 		return nil
 	}
 	defer func() { _ = conn.Close() }()
-	// Listening ends with the context, or at once where the user has no right to the channel.
+	// Listen returns when ctx is done, or immediately if the user may not subscribe.
 	_ = conn.Listen(ctx, helloChannel, func(message string) bool {
 		if s, ok := parseHello(message); ok && !slices.Contains(heard, s) {
 			heard = append(heard, s)
@@ -69,7 +72,8 @@ func (i Inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, 
 	return heard
 }
 
-// parseHello reads the hello message of a Sentinel: ip,port,id,... Others may write to the channel too.
+// parseHello parses a Sentinel's hello message, "ip,port,id,...". It returns false for anything
+// else, because any client can publish on the channel.
 func parseHello(message string) (api.ActiveSentinel, bool) {
 	words := strings.Split(message, ",")
 	if len(words) != 8 {

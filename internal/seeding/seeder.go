@@ -22,15 +22,16 @@ import (
 )
 
 const (
-	// firstRetryDelay is the pause before a seed is tried again. It grows to seedRetryLast while the instance does not answer.
+	// firstRetryDelay is the initial delay between attempts. It grows to maxRetryDelay while a seed
+	// stays pending.
 	firstRetryDelay, maxRetryDelay = 500 * time.Millisecond, 3 * time.Second
-	// leaderTimeout bounds an exchange with the leader.
+	// leaderTimeout limits an exchange with the leader.
 	leaderTimeout = 3 * time.Second
 	// maxConcurrentAttempts is how many seeds are tried at a time.
 	maxConcurrentAttempts = 64
 )
 
-// errAddedByOtherNode: another node has proposed the master, which is now compared with the file.
+// errAddedByOtherNode causes another attempt, which compares the other node's master with the seed.
 var errAddedByOtherNode = errors.New("another node added the master first")
 
 // Node is the local member of the cluster.
@@ -40,17 +41,19 @@ type Node interface {
 	Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error)
 }
 
-// Seeder proposes the masters of the configuration file, the seeds, each once in a cluster's life: for a master that the replicated state
-// knows, or that was removed, the state wins over the file.
+// Seeder proposes the masters of the configuration file, called seeds, to the cluster. Each seed is
+// added once in the life of a cluster. If the replicated state already has the master, or records
+// that it was removed, the state takes precedence over the file.
 type Seeder struct {
 	node      Node
 	inspector api.Inspector
-	// fresh: this node had no state when it started. Only then is a master paused that this file and another node's describe differently.
+	// fresh is set if this node started without state. Only such a node pauses a master whose
+	// address in the file conflicts with the cluster's.
 	fresh bool
 	log   *slog.Logger
 
 	mu sync.Mutex
-	// pending says for each seed that is not watched yet, by name, what it waits for.
+	// pending maps the name of each seed that is not monitored yet to a message with the reason.
 	pending map[string]string
 }
 
@@ -59,7 +62,9 @@ func New(n Node, inspector api.Inspector, log *slog.Logger) *Seeder {
 	return &Seeder{node: n, inspector: inspector, log: log}
 }
 
-// Run ends when every seed is dealt with, and so are the first values of the cluster's settings. No seed waits for another.
+// Run proposes the seeds and the initial cluster settings. It returns when all are handled or ctx
+// is done. Each seed is retried independently, so a pending seed does not block the others. fresh
+// must be true if the node started without state.
 func (s *Seeder) Run(ctx context.Context, seeds []conf.Seed, settings map[string]string, fresh bool) {
 	s.fresh = fresh
 	var all sync.WaitGroup
@@ -69,13 +74,14 @@ func (s *Seeder) Run(ctx context.Context, seeds []conf.Seed, settings map[string
 		s.logOverriddenOptions(seeds)
 	})
 	turn := make(chan struct{}, maxConcurrentAttempts)
-	for _, i := range rand.Perm(len(seeds)) { // nodes with the same file begin at different masters
+	// Use a random order, so that nodes with the same file start with different masters.
+	for _, i := range rand.Perm(len(seeds)) {
 		all.Go(func() { s.seedMaster(ctx, seeds[i], turn) })
 	}
 	all.Wait()
 }
 
-// sleep waits, and reports whether the context is still alive.
+// sleep waits for the given time. It returns false if ctx is done first.
 func sleep(ctx context.Context, pause time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -85,8 +91,9 @@ func sleep(ctx context.Context, pause time.Duration) bool {
 	}
 }
 
-// seedSettings proposes the settings of the file that have no value yet, and warns of those that have another one: the value of the first
-// node to propose stays, whatever the other nodes' files say.
+// seedSettings proposes the file's settings that the cluster has no value for yet. The first
+// proposed value wins. Once all settings have a value, it warns about those that differ from the
+// file and returns true. Until then, the caller must call it again.
 func (s *Seeder) seedSettings(ctx context.Context, settings map[string]string) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
@@ -108,14 +115,16 @@ func (s *Seeder) seedSettings(ctx context.Context, settings map[string]string) (
 		}
 		return true
 	}
-	// It is refused until every node knows settings, and another node may be faster. In either case the state is looked at again.
+	// The proposal is refused until every node supports settings, and another node may be faster.
+	// The result is ignored, because the next call reads the state again.
 	_, _ = s.node.Propose(ctx, &raftlogv1.Command{
 		Header: &raftlogv1.Header{Actor: seedActor}, Op: &raftlogv1.Command_Configure{Configure: c},
 	})
 	return false
 }
 
-// logOverriddenOptions logs, in one line, the options of the file for which the cluster has other values, and the command that applies those of the file.
+// logOverriddenOptions logs one warning if the cluster has other values for master options that the
+// file sets. The warning shows the first difference and the command that applies the file.
 func (s *Seeder) logOverriddenOptions(seeds []conf.Seed) {
 	state := s.node.State()
 	var masters int
@@ -139,7 +148,7 @@ func (s *Seeder) logOverriddenOptions(seeds []conf.Seed) {
 	}
 }
 
-// optionTexts returns the values of options by name, without those at their default.
+// optionTexts returns the text of each option by name, omitting options that have their default.
 func optionTexts(o raftfsm.Options) map[string]string {
 	out := map[string]string{}
 	for _, v := range o.Values() {
@@ -148,10 +157,12 @@ func optionTexts(o raftfsm.Options) map[string]string {
 	return out
 }
 
-// seedActor is the actor of changes from a configuration file.
+// seedActor is recorded as the actor of changes that come from a configuration file.
 const seedActor = "configuration file"
 
-// seedMaster tries a seed until nothing is left to do, and logs once what it waits for.
+// seedMaster retries a seed until it is handled or ctx is done, and logs each distinct reason for a
+// delay once. It holds one of the slots during an attempt, but not between attempts, so that
+// pending seeds cannot starve the others. For this reason, errgroup.SetLimit does not fit here.
 func (s *Seeder) seedMaster(ctx context.Context, seed conf.Seed, turn chan struct{}) {
 	said := map[string]bool{}
 	pause := firstRetryDelay
@@ -160,7 +171,7 @@ func (s *Seeder) seedMaster(ctx context.Context, seed conf.Seed, turn chan struc
 		waits, err := s.trySeed(ctx, seed)
 		<-turn
 		switch {
-		case err != nil: // no leader yet, say
+		case err != nil: // for example, there is no leader yet
 			pause = firstRetryDelay
 		case waits == "":
 			s.setPending(seed.Name, "")
@@ -182,7 +193,7 @@ func (s *Seeder) seedMaster(ctx context.Context, seed conf.Seed, turn chan struc
 	}
 }
 
-// setPending records what a seed waits for; "" for nothing.
+// setPending records why a seed is not monitored yet. An empty reason removes the record.
 func (s *Seeder) setPending(name, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,7 +205,7 @@ func (s *Seeder) setPending(name, why string) {
 	}
 }
 
-// Pending lists the seeds that are not watched yet, in name order.
+// Pending returns a message for each seed that is not monitored yet, ordered by master name.
 func (s *Seeder) Pending() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -205,8 +216,9 @@ func (s *Seeder) Pending() []string {
 	return out
 }
 
-// trySeed tries a seed once, and returns what it waits for; "" where nothing is left to do. Nobody has looked at its instance by then: the leader does
-// that once the name is known.
+// trySeed makes one attempt to add a seed to the cluster. It returns the reason if the seed was
+// refused, an error for a temporary failure, and neither if nothing is left to do. The master is
+// added as unverified, and the leader checks its instance afterwards.
 func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (waits string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 4*leaderTimeout)
 	defer cancel()
@@ -227,12 +239,13 @@ func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (waits string, err
 	}
 	c := &raftlogv1.Command{Header: &raftlogv1.Header{Actor: seedActor}, Op: &raftlogv1.Command_Monitor{Monitor: monitor}}
 	if err := state.CheckLevel(c); err != nil {
-		if state.SupportedLevel() == 0 || state.SupportedLevel() >= raftfsm.LevelOf(c) { // it is raised in a moment
+		// The feature level is about to be raised.
+		if state.SupportedLevel() == 0 || state.SupportedLevel() >= raftfsm.LevelOf(c) {
 			return "", err
 		}
 		return err.Error(), nil
 	}
-	// Each attempt that is refused would be an entry of the log. So the command is tried first.
+	// Even a refused proposal adds a log entry, so try the command on a local copy first.
 	if err := raftfsm.NewBatch(state).Apply(state.Index()+1, c).Err(); err != nil {
 		return err.Error(), nil
 	}
@@ -252,8 +265,10 @@ func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (waits string, err
 	return "", nil
 }
 
-// pauseIfConflicting checks a seed whose name exists. The address of any instance of that master is no difference, and neither is one that cannot be
-// asked, because the master is watched.
+// pauseIfConflicting pauses an existing master if the seed's address leads to a different group. It
+// does so only on a fresh node, and only if the master is not paused or held and is still at epoch
+// 0. The address of any instance of the group is no conflict. An address that cannot be checked
+// only causes a warning, because the master is already monitored.
 func (s *Seeder) pauseIfConflicting(ctx context.Context, m *raftfsm.Master, seed conf.Seed) error {
 	if _, member := m.Instance(seed.Address); member || !s.fresh || m.Resting() || m.Epoch > 0 {
 		return nil

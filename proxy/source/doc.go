@@ -1,2 +1,3 @@
-// Package source tells a proxy which instances to route to.
+// Package source provides the implementations of [proxy.Source]: [Local] for the proxies of a node,
+// and [Remote] for a standalone proxy.
 package source

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// pollInterval is how often the sources check for changes that nothing announces.
+// pollInterval is how often a source checks for changes that are not signaled, such as the loss of
+// the leader. It is also the delay before a failed watch is restarted.
 const pollInterval = time.Second
 
 // Node is the local member of the cluster.
@@ -20,7 +21,7 @@ type Node interface {
 	Changed() <-chan struct{}
 }
 
-// Local says whom proxies lead to, by the state that this node has applied and by what it sees itself.
+// Local is the [proxy.Source] of a node. It uses the node's applied state and its own probes.
 type Local struct {
 	node         Node
 	fleet        api.Fleet // nil on an observer
@@ -31,7 +32,9 @@ type Local struct {
 	changed chan struct{}
 }
 
-// NewLocal returns a source for the proxies of a node.
+// NewLocal returns a source for the proxies of a node. fleet is nil on an observer. fleetChanged
+// returns a channel that signals changed observations, and config returns the configuration in
+// effect.
 func NewLocal(node Node, fleet api.Fleet, fleetChanged func() <-chan struct{}, live func() *conf.Config) *Local {
 	return &Local{node: node, fleet: fleet, fleetChanged: fleetChanged, config: live, changed: make(chan struct{})}
 }
@@ -40,7 +43,7 @@ func NewLocal(node Node, fleet api.Fleet, fleetChanged func() <-chan struct{}, l
 func (s *Local) Group(name string) proxy.Group {
 	st, age, err := s.node.Local()
 	if err != nil {
-		return proxy.Group{} // it does not know yet, or was removed
+		return proxy.Group{} // the state is not loaded yet, or the node was removed
 	}
 	m, ok := st.Master(name)
 	if !ok {
@@ -50,7 +53,8 @@ func (s *Local) Group(name string) proxy.Group {
 	secure := usesTLS(m.Options.TLS, config)
 	g := proxy.Group{
 		Master: proxy.Backend{Addr: m.Address.String(), TLS: secure}, Away: s.masterUnavailable(m, age),
-		Leaving: m.Failover != nil && !m.Failover.Switched && !isPartitioned(age), // a node that hears no leader would never learn how it ended
+		// Without a leader, the node would never learn how the failover ended.
+		Leaving: m.Failover != nil && !m.Failover.Switched && !isPartitioned(age),
 	}
 	maxLag := config.Proxy.MaxLag
 	if maxLag == 0 {
@@ -69,11 +73,14 @@ func (s *Local) Group(name string) proxy.Group {
 	return g
 }
 
-// isPartitioned reports whether a node counts as cut off that has heard no leader for so long; -1 is never.
+// isPartitioned reports whether a node counts as partitioned, given the time since its last contact
+// with a leader. A negative age means that there has been no contact.
 func isPartitioned(age time.Duration) bool { return age < 0 || age > pollInterval }
 
-// masterUnavailable reports whether the committed master is not there, as this node sees it. A node that hears no leader serves it for as long as it says that it is one:
-// the others may have replaced it. age is the time since a leader was heard, -1 for never.
+// masterUnavailable reports whether this node sees the recorded master as down. On a partitioned
+// node, it also returns true if the master has reported the replica role since the last contact
+// with a leader, because the other nodes may have replaced it. age is the time since that contact,
+// or -1 if there was none.
 func (s *Local) masterUnavailable(m *raftfsm.Master, age time.Duration) bool {
 	if s.fleet == nil {
 		return false
@@ -94,7 +101,8 @@ func (s *Local) Changed() <-chan struct{} {
 	return s.changed
 }
 
-// Run tells the proxies of each change until ctx ends.
+// Run signals Changed after every change of the state or the observations, and every pollInterval,
+// until ctx is done.
 func (s *Local) Run(ctx context.Context) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

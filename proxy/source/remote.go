@@ -20,26 +20,28 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// errorLogInterval is the shortest time between two log lines about routing errors.
+// errorLogInterval is the minimum time between two log lines about routing errors.
 const errorLogInterval = time.Minute
 
-// Remote are the masters and replicas as a cluster says, over gRPC. What it said last holds while no node can be reached.
+// Remote is the [proxy.Source] of a standalone proxy. It gets the masters and replicas from a
+// cluster over gRPC. While no node is reachable, it keeps the last known addresses.
 type Remote struct {
 	cluster *client.Client
 	log     *slog.Logger
 
 	mu           sync.Mutex
 	config       *conf.Config
-	restartWatch context.CancelFunc // begins the watch anew
+	restartWatch context.CancelFunc
 	groups       map[string]proxy.Group
 	synced       bool
-	watchErr     error  // why no node says who the masters are
-	lastLogged   string // what say said last, and when
+	watchErr     error  // why the masters could not be fetched
+	lastLogged   string // the last routing error that was logged
 	lastLoggedAt time.Time
-	stale        bool // no leader vouches for what is known
+	stale        bool // no leader confirms the known addresses
 	changed      chan struct{}
 }
 
+// NewRemote returns a source for the proxies in c. It knows no addresses until [Remote.Run] runs.
 func NewRemote(cluster *client.Client, c *conf.Config, log *slog.Logger) *Remote {
 	return &Remote{cluster: cluster, log: log, config: c, restartWatch: func() {}, groups: map[string]proxy.Group{}, changed: make(chan struct{})}
 }
@@ -49,7 +51,7 @@ func (f *Remote) Group(name string) proxy.Group {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	g := f.groups[name]
-	g.Leaving = g.Leaving && !f.stale // how it ended would not be learnt
+	g.Leaving = g.Leaving && !f.stale // A stale watch would never report how the failover ended.
 	return g
 }
 
@@ -60,6 +62,7 @@ func (f *Remote) Changed() <-chan struct{} {
 	return f.changed
 }
 
+// updateGroup applies edit to the named group and signals Changed.
 func (f *Remote) updateGroup(name string, edit func(*proxy.Group)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -70,7 +73,7 @@ func (f *Remote) updateGroup(name string, edit func(*proxy.Group)) {
 	f.changed = make(chan struct{})
 }
 
-// Ready returns why the masters are not known yet.
+// Ready returns nil if the master of every configured proxy is known, and otherwise the reason.
 func (f *Remote) Ready() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -88,7 +91,9 @@ func (f *Remote) Ready() error {
 	return nil
 }
 
-// logRoutingError logs why clients wait in vain, once for each reason and once a minute at most.
+// logRoutingError logs why clients cannot be routed, unless the same error was logged last or
+// errorLogInterval has not passed. A nil err marks a recovery, after which the same error may be
+// logged again.
 func (f *Remote) logRoutingError(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -102,7 +107,8 @@ func (f *Remote) logRoutingError(err error) {
 	}
 }
 
-// markSynced notes that a new watch has named every master that it follows. What was known of others is void: nobody would say that it has changed.
+// markSynced records that a new watch has delivered its initial list of masters, which is named. It
+// drops all other groups, because they would no longer be updated.
 func (f *Remote) markSynced(named map[string]bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -112,7 +118,7 @@ func (f *Remote) markSynced(named map[string]bool) {
 	f.changed = make(chan struct{})
 }
 
-// SetConfig goes on with another configuration.
+// SetConfig switches to another configuration and restarts the watch.
 func (f *Remote) SetConfig(c *conf.Config) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -120,7 +126,7 @@ func (f *Remote) SetConfig(c *conf.Config) {
 	f.restartWatch()
 }
 
-// Run follows until ctx ends.
+// Run watches the masters and polls the replicas until ctx is done. It restarts a failed watch.
 func (f *Remote) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		watch, again := context.WithCancel(ctx)
@@ -149,17 +155,20 @@ func (f *Remote) Run(ctx context.Context) {
 	}
 }
 
+// watchMasters applies the updates of one watch, until the watch fails or ctx is done.
 func (f *Remote) watchMasters(ctx context.Context, c *conf.Config) error {
 	var names []string
 	for _, s := range c.Proxy.Services {
 		names = append(names, s.Name)
 	}
-	named := map[string]bool{} // until the first sync; a watch that moves to another node names only what has changed
+	// named collects the masters until the first sync, and is nil afterwards. Later syncs cannot be
+	// used, because a watch that moves to another node sends only the changes.
+	named := map[string]bool{}
 	for u, err := range f.cluster.Watch(ctx, names...) {
 		switch {
 		case err != nil:
 			return err
-		case u.Stale != f.stale: // this goroutine alone writes it
+		case u.Stale != f.stale: // only this goroutine writes f.stale
 			f.mu.Lock()
 			f.stale = u.Stale
 			close(f.changed)
@@ -184,7 +193,8 @@ func (f *Remote) watchMasters(ctx context.Context, c *conf.Config) error {
 	return ctx.Err()
 }
 
-// diagnoseUnreachable finds out why no node can be reached, as long as none has answered. A watch only tries again.
+// diagnoseUnreachable records why no node is reachable, if the watch has never synced. The watch
+// itself retries without reporting the reason.
 func (f *Remote) diagnoseUnreachable(ctx context.Context, c *conf.Config) {
 	f.mu.Lock()
 	synced := f.synced
@@ -202,7 +212,8 @@ func (f *Remote) diagnoseUnreachable(ctx context.Context, c *conf.Config) {
 	}
 }
 
-// pollReplicas asks for the replicas of those masters whose readers they serve.
+// pollReplicas refreshes the replicas for the proxies that route to replicas, and logs routing
+// errors. It does so every pollInterval until ctx is done.
 func (f *Remote) pollReplicas(ctx context.Context, c *conf.Config) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -214,13 +225,13 @@ func (f *Remote) pollReplicas(ctx context.Context, c *conf.Config) {
 				continue
 			}
 			found, silent, err := f.listReplicas(ctx, c, s.Name)
-			if err == nil { // else those of before are the best that is known
+			if err == nil { // on an error, keep the previous replicas
 				f.updateGroup(s.Name, func(g *proxy.Group) { g.Replicas, g.Silent = found, silent })
 			} else if why == nil && len(f.Group(s.Name).Replicas) == 0 {
 				why = fmt.Errorf("replicas of %s: %w", s.Name, err)
 			}
 		}
-		if asked > 2 { // the first answers take a moment
+		if asked > 2 { // the first responses take a moment
 			f.logRoutingError(why)
 		}
 		select {
@@ -231,7 +242,8 @@ func (f *Remote) pollReplicas(ctx context.Context, c *conf.Config) {
 	}
 }
 
-// listReplicas are those that are fit to read from, and the addresses of those that give no answer.
+// listReplicas returns the replicas of a master that can serve reads, and the addresses of those
+// that are down for a reason other than authentication.
 func (f *Remote) listReplicas(ctx context.Context, c *conf.Config, name string) (found []proxy.Backend, silent []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*pollInterval)
 	defer cancel()
@@ -255,7 +267,8 @@ func (f *Remote) listReplicas(ctx context.Context, c *conf.Config, name string) 
 	return found, silent, nil
 }
 
-// usesTLS reports whether instances are dialled by TLS.
+// usesTLS reports whether a group's instances require TLS. The master's tls option takes precedence
+// over tls-replication.
 func usesTLS(option string, c *conf.Config) bool {
 	return option == "yes" || option == "" && c.TLS.Replication
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/proxy"
 )
 
-// TestFollowedSaysLittle: reasons that take turns do not fill the log.
+// Alternating errors do not flood the log.
 func TestFollowedSaysLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder

@@ -13,13 +13,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
-// nodeAdapter adapts the node to the interfaces of the packages that use it.
+// nodeAdapter adapts the Raft node to the interfaces of the packages that use it.
 type nodeAdapter struct{ *node.Node }
 
-// Self is this node's Raft server id.
+// Self returns this node's Raft server ID.
 func (m nodeAdapter) Self() string { return m.RaftID() }
 
-// Renewed are the nodes that have confirmed their reports in this leadership.
+// Renewed returns the set of nodes that have confirmed their reports under the current leadership.
 func (m nodeAdapter) Renewed() map[string]bool {
 	renewals := m.Renewals()
 	out := make(map[string]bool, len(renewals))
@@ -29,7 +29,7 @@ func (m nodeAdapter) Renewed() map[string]bool {
 	return out
 }
 
-// Status is the node's status as the API has it.
+// Status returns the node's status in the form that package api uses.
 func (m nodeAdapter) Status() api.NodeStatus {
 	st := m.Node.Status()
 	return api.NodeStatus{
@@ -40,7 +40,7 @@ func (m nodeAdapter) Status() api.NodeStatus {
 	}
 }
 
-// Contacts are the node's contacts with the members.
+// Contacts returns the node's contacts with the members in the form that package api uses.
 func (m nodeAdapter) Contacts() map[string]api.Contact {
 	contacts := m.Node.Contacts()
 	if contacts == nil {
@@ -53,7 +53,7 @@ func (m nodeAdapter) Contacts() map[string]api.Contact {
 	return out
 }
 
-// classifyNodeError returns the kind of one of the node's errors.
+// classifyNodeError maps an error of package node to a failure kind of package api.
 func classifyNodeError(err error) api.Failure {
 	switch {
 	case errors.Is(err, node.ErrNoLeader), errors.Is(err, node.ErrNotLeader):
@@ -71,7 +71,7 @@ func classifyNodeError(err error) api.Failure {
 	return api.FailureOther
 }
 
-// executorDialer opens the executor's connections.
+// executorDialer opens the executor's connections to Redis instances.
 type executorDialer struct{ dialer *redisconn.Dialer }
 
 func (c executorDialer) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (executor.Conn, error) {
@@ -82,7 +82,7 @@ func (c executorDialer) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 	return conn, nil
 }
 
-// scriptsAdapter are the scripts as the Sentinel protocol shows them.
+// scriptsAdapter exposes the script queue to the Sentinel protocol.
 type scriptsAdapter struct{ *notify.Scripts }
 
 // Pending implements resp.Scripts.

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestSilentClients: a client that does not log in is disconnected in time, at every port.
+// Every port disconnects a client that does not authenticate in time.
 func TestSilentClients(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.run(w.config(1, 1, "requirepass door"))

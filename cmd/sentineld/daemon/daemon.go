@@ -39,40 +39,46 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
-// Options of a daemon.
+// Options configures a Daemon.
 type Options struct {
 	Config *conf.Config
-	// Reload reads the configuration anew, at a SIGHUP.
+	// Reload reads the configuration again. It is called on SIGHUP and ACL LOAD, and to compare the
+	// file with the configuration in effect. If it is nil, SIGHUP only reopens the log file.
 	Reload func() (*conf.Config, []conf.Warning, error)
-	// Stderr takes the log unless the configuration names a file.
+	// Stderr receives the log, unless the configuration names a log file.
 	Stderr io.Writer
-	// Dialer reaches Redis; the zero value dials TCP.
+	// Dialer connects to Redis instances. The zero value dials TCP.
 	Dialer redisconn.Dialer
-	// Listen opens the ports, and DialContext reaches other nodes; nil is the system's TCP.
+	// Listen opens the ports, and DialContext connects to other nodes. Both default to the system's
+	// TCP stack.
 	Listen      func(ctx context.Context, network, address string) (net.Listener, error)
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
-	// WrapStores lets a test make Raft's stores slow or faulty; nil uses them as they are.
+	// WrapStores lets a test make Raft's stores slow or faulty. It may be nil.
 	WrapStores node.WrapStores
-	// LookupHost resolves host names of Redis instances; nil is the system's resolver.
+	// LookupHost resolves the host names of Redis instances. It defaults to the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
-	// Exit ends the process at once, for SENTINEL SIMULATE-FAILURE; nil cannot.
+	// Exit terminates the process immediately. If it is nil, SENTINEL SIMULATE-FAILURE is
+	// unavailable.
 	Exit func(code int)
-	// ConfigFile is where Config was read from; "" for none.
+	// ConfigFile is the path that Config was read from, or "" if there is no file.
 	ConfigFile string
-	// Supervisor is the service manager; the zero value is none.
+	// Supervisor is the service manager. The zero value means that there is none.
 	Supervisor systemd.Supervisor
 }
 
-// Daemon is one node with everything around it.
+// Daemon is one sentineld node: the Raft member, its servers and its background tasks.
 type Daemon struct {
-	// config is what the node was started with; live is what is in effect now, after reloads.
-	config         *conf.Config
-	live           atomic.Pointer[conf.Config]
-	options        Options
-	configMu       sync.Mutex    // guards host, and is held where live is changed
-	announcedHost  string        // what is announced
-	configReads    atomic.Uint64 // numbers the readings of the file by SIGHUP and ACL LOAD
-	usersReadSeq   uint64        // the reading whose users are in effect; changing guards it
+	// config is the configuration at startup and never changes. live is the configuration in
+	// effect, which reloads replace.
+	config        *conf.Config
+	live          atomic.Pointer[conf.Config]
+	options       Options
+	configMu      sync.Mutex    // serializes changes to live
+	announcedHost string        // guarded by configMu
+	configReads   atomic.Uint64 // numbers the file reads by SIGHUP and ACL LOAD
+	// usersReadSeq is the number of the file read whose users are in effect. It is guarded by
+	// configMu.
+	usersReadSeq   uint64
 	logSink        *logging.Sink
 	startedAt      time.Time
 	logLevel       slog.LevelVar
@@ -91,19 +97,20 @@ type Daemon struct {
 	web            *web.Server
 	proxySource    *source.Local
 	proxy          *proxy.Proxy
-	clusterProxies []raftfsm.Proxy // those of the whole cluster; changing guards it
+	clusterProxies []raftfsm.Proxy // guarded by configMu
 	simulator      failureSimulator
 	fds            ports.Budget
 	limiters       ports.Limiters
 	notifier       *systemd.Notifier
-	halt           chan struct{} // closed when a client asked for the node's end
+	halt           chan struct{} // closed when a client requests a shutdown
 	haltOnce       sync.Once
 
 	grpcListener net.Listener
-	httpListener net.Listener // nil where http-port is 0
+	httpListener net.Listener // nil if http-port is 0
 }
 
-// New validates, binds every port and starts nothing. What it opened is closed again where it fails.
+// New validates the options, binds the node's ports and builds all components, but starts nothing.
+// If it fails, it closes everything that it opened.
 func New(o Options) (_ *Daemon, err error) {
 	if o.Listen == nil {
 		o.Listen = new(net.ListenConfig).Listen
@@ -130,7 +137,8 @@ func New(o Options) (_ *Daemon, err error) {
 	d.simulator.exit, d.simulator.log = o.Exit, d.log
 	d.notifier = systemd.NewNotifier(o.Supervisor, d.log)
 
-	ctx := context.Background() // New has no caller to wait for: binding is immediate, finding a route bounded
+	// Binding is immediate and the route lookup has its own timeout, so New needs no context.
+	ctx := context.Background()
 	secret, err := setup.ClusterSecret(o.Config)
 	if err != nil {
 		return nil, err
@@ -201,7 +209,8 @@ func New(o Options) (_ *Daemon, err error) {
 	return d, err
 }
 
-// makeDir makes the data directory, and no parent of it, so that a misspelt path makes no new tree.
+// makeDir creates the data directory if it is missing. It does not create parent directories, so
+// that a misspelled path fails instead of creating a new tree.
 func makeDir(path string) error {
 	if path == "" {
 		return nil
@@ -216,6 +225,7 @@ func makeDir(path string) error {
 	return err
 }
 
+// raftTiming returns the Raft timeouts that the configuration selects.
 func raftTiming(c *conf.Config) node.Timing {
 	switch {
 	case c.Dev:
@@ -228,6 +238,7 @@ func raftTiming(c *conf.Config) node.Timing {
 	return node.TimingDefault
 }
 
+// nodeOptions returns the options of the Raft node, which announces its ports at host.
 func nodeOptions(c *conf.Config, log *slog.Logger, host string, secret raftfsm.Secret, raft net.Listener) node.Options {
 	at := func(port int) raftfsm.Addr { return raftfsm.Addr{Host: host, Port: uint16(port)} }
 	o := node.Options{
@@ -242,7 +253,8 @@ func nodeOptions(c *conf.Config, log *slog.Logger, host string, secret raftfsm.S
 	return o
 }
 
-// sentinelAddr is the address that a node announces for the Sentinel protocol; zero for none.
+// sentinelAddr returns the address that a node announces for the Sentinel protocol, or the zero
+// address if that protocol is disabled.
 func sentinelAddr(c *conf.Config, host string) raftfsm.Addr {
 	port := cmp.Or(c.Port, c.TLS.Port)
 	if port == 0 {
@@ -251,7 +263,7 @@ func sentinelAddr(c *conf.Config, host string) raftfsm.Addr {
 	return raftfsm.Addr{Host: host, Port: uint16(cmp.Or(c.AnnouncePort, port))}
 }
 
-// wire makes the parts and connects them by the interfaces that each declares.
+// wire builds the components around the Raft node and connects them to each other.
 func (d *Daemon) wire(o Options) error {
 	self := nodeAdapter{d.node}
 	d.fds = ports.Budget{
@@ -311,7 +323,8 @@ func (d *Daemon) wire(o Options) error {
 	return err
 }
 
-// observations are what this node sees of the instances; nil on an observer, which probes none.
+// observations returns this node's probe results. It returns nil on an observer, which probes no
+// instances.
 func (d *Daemon) observations() api.Fleet {
 	if d.config.NodeRole == conf.RoleObserver {
 		return nil
@@ -319,7 +332,7 @@ func (d *Daemon) observations() api.Fleet {
 	return d.fleet
 }
 
-// newSentinelServer makes a server of the Sentinel protocol.
+// newSentinelServer builds a Sentinel protocol server for l, without starting it.
 func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 	o := resp.Options{
 		Listener: l, Node: nodeAdapter{d.node}, API: d.api.Direct(), Switchover: d.api.Switchover, Fleet: d.observations(), Classify: classifyNodeError,
@@ -338,12 +351,13 @@ func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 	return resp.New(o)
 }
 
-// Addr returns where the node listens for clients of either protocol; nil for what is off.
+// Addr returns the listen addresses of the Sentinel protocol and of gRPC. The first is nil if the
+// Sentinel protocol is disabled.
 func (d *Daemon) Addr() (resp, grpc net.Addr) {
 	return d.sentinel.addr(), d.grpcListener.Addr()
 }
 
-// HTTPAddr returns where the node serves HTTP; nil for nowhere.
+// HTTPAddr returns the listen address of the HTTP port, or nil if that port is disabled.
 func (d *Daemon) HTTPAddr() net.Addr {
 	if d.httpListener == nil {
 		return nil
@@ -351,8 +365,8 @@ func (d *Daemon) HTTPAddr() net.Addr {
 	return d.httpListener.Addr()
 }
 
-// State is this node's latest applied state.
+// State returns the latest state that this node has applied.
 func (d *Daemon) State() *raftfsm.State { return d.node.State() }
 
-// Status is this node's status at one moment.
+// Status returns a snapshot of this node's status.
 func (d *Daemon) Status() api.NodeStatus { return nodeAdapter{d.node}.Status() }

@@ -19,7 +19,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestNewRollsBack: New closes what it has opened where it fails: the ports are free and the directory is not locked.
+// If New fails, it closes what it has opened: the ports are free and the directory is unlocked.
 func TestNewRollsBack(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -78,7 +78,7 @@ func (w *harness) occupyPort(port int) {
 	}
 }
 
-// TestRunEnds: Run ends in time at any moment, also with clients that stay connected, and leaves no goroutine behind.
+// Run returns promptly whenever it is stopped, even with connected clients, and leaks no goroutine.
 func TestRunEnds(t *testing.T) {
 	for _, after := range []time.Duration{0, 20 * time.Millisecond, 300 * time.Millisecond, 3 * time.Second, time.Minute} {
 		simulate(t, func(t *testing.T, w *harness) {
@@ -102,7 +102,7 @@ func TestRunEnds(t *testing.T) {
 	}
 }
 
-// TestRunOfThreeEnds: three nodes that are stopped together all end in time.
+// Three nodes that are stopped together all exit promptly.
 func TestRunOfThreeEnds(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		var nodes []*runner
@@ -140,7 +140,7 @@ func watch(ctx context.Context, t *testing.T, w *harness, r *runner) *grpc.Clien
 	return cc
 }
 
-// TestNewMakesItsDir: a missing directory is made, for this user alone; those above it are not.
+// A missing data directory is created, accessible only to its owner. Its parents are not created.
 func TestNewMakesItsDir(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		c := w.config(1, 1)

@@ -1,3 +1,3 @@
-// Package daemon is the composition root: it builds a node of the cluster from its options and runs it. Tests run it in
-// process.
+// Package daemon builds a sentineld node from its configuration, and starts, reloads and stops it.
+// Tests use it to run whole nodes in one process. See DESIGN.md.
 package daemon

@@ -14,7 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestFollowedAfterAReload: of a master that a proxy serves no more nothing is kept. Its line may come back after a failover.
+// A remote source forgets a master that is removed from its configuration, because the master may
+// be added again after a failover.
 func TestFollowedAfterAReload(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.run(w.config(1, 1))

@@ -11,13 +11,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/web"
 )
 
-// sentinelEndpoint is a server of the Sentinel protocol on its listener; the zero value serves nothing.
+// sentinelEndpoint is a Sentinel protocol server and its listener. The zero value stands for a
+// disabled port.
 type sentinelEndpoint struct {
 	listener net.Listener
 	server   *resp.Server
 }
 
-// newSentinelEndpoint makes a server on a listener, which is closed where that fails.
+// newSentinelEndpoint builds a server for l, without starting it. If that fails, it closes l.
 func (d *Daemon) newSentinelEndpoint(l net.Listener) (sentinelEndpoint, error) {
 	s, err := d.newSentinelServer(l)
 	if err != nil {
@@ -26,7 +27,7 @@ func (d *Daemon) newSentinelEndpoint(l net.Listener) (sentinelEndpoint, error) {
 	return sentinelEndpoint{l, s}, nil
 }
 
-// sentinelPort serves the Sentinel protocol on a port that a reload may open, move and close.
+// sentinelPort serves the Sentinel protocol on a port that a reload can open, move or close.
 type sentinelPort struct {
 	changes chan endpointChange
 
@@ -34,13 +35,14 @@ type sentinelPort struct {
 	current sentinelEndpoint
 }
 
-// endpointChange carries the next front; done is closed once it serves.
+// endpointChange asks [sentinelPort.run] to switch to another endpoint. done is closed when the new
+// endpoint has been started and the old one has stopped.
 type endpointChange struct {
 	sentinelEndpoint
 	done chan struct{}
 }
 
-// addr is where it listens; nil for nowhere.
+// addr returns the listen address, or nil if the port is disabled.
 func (p *sentinelPort) addr() net.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -50,7 +52,8 @@ func (p *sentinelPort) addr() net.Addr {
 	return p.current.listener.Addr()
 }
 
-// clientCounts are the clients of the present port; false while it is off.
+// clientCounts returns the client statistics of the current endpoint, or false if the port is
+// disabled.
 func (p *sentinelPort) clientCounts() (web.Clients, bool) {
 	p.mu.Lock()
 	server := p.current.server
@@ -61,7 +64,7 @@ func (p *sentinelPort) clientCounts() (web.Clients, bool) {
 	return web.Clients(server.Counts()), true
 }
 
-// connections counts those of the present port.
+// connections returns the number of connections to the current endpoint.
 func (p *sentinelPort) connections() int {
 	p.mu.Lock()
 	server := p.current.server
@@ -72,7 +75,7 @@ func (p *sentinelPort) connections() int {
 	return server.Connections()
 }
 
-// publish sends subscribers a message about something that only this node knows.
+// publish sends a message to this node's subscribers. It is for events that are not replicated.
 func (p *sentinelPort) publish(n api.Notice) {
 	p.mu.Lock()
 	server := p.current.server
@@ -82,7 +85,8 @@ func (p *sentinelPort) publish(n api.Notice) {
 	}
 }
 
-// replace replaces the present front, whose clients are disconnected; the zero front serves nothing.
+// replace switches to the endpoint next, and waits until the old endpoint has stopped and
+// disconnected its clients. The zero endpoint disables the port.
 func (p *sentinelPort) replace(ctx context.Context, next sentinelEndpoint) error {
 	m := endpointChange{next, make(chan struct{})}
 	select {
@@ -94,7 +98,7 @@ func (p *sentinelPort) replace(ctx context.Context, next sentinelEndpoint) error
 	}
 }
 
-// run serves until ctx ends, or a server fails.
+// run serves the current endpoint and applies replacements, until ctx is done or a server fails.
 func (p *sentinelPort) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -106,7 +110,7 @@ func (p *sentinelPort) run(ctx context.Context) error {
 		case err := <-now.done:
 			return err
 		case next := <-p.changes:
-			// The new port answers before the old one is closed.
+			// Start the new endpoint before stopping the old one.
 			before := now
 			now = next.start(ctx)
 			p.mu.Lock()
@@ -121,12 +125,14 @@ func (p *sentinelPort) run(ctx context.Context) error {
 	}
 }
 
-// runningEndpoint is a front that runs. A front that serves nothing never ends by itself.
+// runningEndpoint is a handle for a started endpoint. For a disabled port it is the zero value,
+// whose done channel never delivers.
 type runningEndpoint struct {
 	cancel context.CancelFunc
 	done   chan error
 }
 
+// start runs the server in a new goroutine.
 func (f sentinelEndpoint) start(ctx context.Context) runningEndpoint {
 	if f.server == nil {
 		return runningEndpoint{}
@@ -137,7 +143,7 @@ func (f sentinelEndpoint) start(ctx context.Context) runningEndpoint {
 	return s
 }
 
-// stopAndWait stops it and waits for its last goroutine.
+// stopAndWait stops the server and returns its error after it has exited.
 func (s runningEndpoint) stopAndWait() error {
 	if s.cancel == nil {
 		return nil

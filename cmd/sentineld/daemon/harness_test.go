@@ -41,7 +41,7 @@ type harness struct {
 	dir   string
 	net   *sim.Network
 	redis *fakeredis.Net
-	// unknown: the name of an instance does not resolve; see named.
+	// unknown makes the first instance's name fail to resolve; see named.
 	unknown atomic.Bool
 }
 
@@ -108,7 +108,7 @@ func (w *harness) hello(at raftfsm.Addr, messages ...string) {
 	})
 }
 
-// config of the node number n of a cluster of size.
+// config returns the configuration of node n in a cluster of the given size.
 func (w *harness) config(n, size int, more ...string) *conf.Config {
 	w.t.Helper()
 	dir := filepath.Join(w.dir, fmt.Sprint("n", n))
@@ -140,7 +140,7 @@ func (w *harness) options(c *conf.Config) Options {
 	}
 }
 
-// logOutput is standard error where DAEMON_TEST_LOG is set.
+// logOutput returns standard error if DAEMON_TEST_LOG is set, and otherwise discards the log.
 func logOutput() io.Writer {
 	if os.Getenv("DAEMON_TEST_LOG") != "" {
 		return os.Stderr
@@ -172,7 +172,7 @@ func (w *harness) run(c *conf.Config, alter ...func(*Options)) *runner {
 	return r
 }
 
-// stopAndCheck stops a node, and checks that it ends in time and closes its ports.
+// stopAndCheck stops a node, and checks that it exits promptly and closes its ports.
 func (r *runner) stopAndCheck() {
 	r.w.t.Helper()
 	began := time.Now()
@@ -232,7 +232,7 @@ func (r *runner) master() *raftfsm.Master {
 	return m
 }
 
-// verifiedMaster waits until the master m of a configuration file was found.
+// verifiedMaster waits until the leader has verified the seeded master m.
 func (r *runner) verifiedMaster() *raftfsm.Master {
 	r.w.t.Helper()
 	r.w.waitUntil("the master is found", func() bool { return !r.master().Unverified })

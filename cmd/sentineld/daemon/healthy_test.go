@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestAMasterThatTooFewProbeIsNotHealthy: two of three voters get no answer from a master and have no verdict on it yet, so that it would not be replaced.
+// A master is not healthy if two of three voters have no response and no verdict for it yet,
+// because it could not be failed over.
 func TestAMasterThatTooFewProbeIsNotHealthy(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		master, replica := raftfsm.Addr{Host: "10.0.0.1", Port: 6379}, raftfsm.Addr{Host: "10.0.0.2", Port: 6379}

@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// localSettings is what the Sentinel protocol changes on this node alone, until it restarts or its configuration is read again.
+// localSettings lets the Sentinel protocol change settings of this node only. The changes last
+// until the node restarts or reloads its configuration.
 type localSettings struct{ d *Daemon }
 
 // LogLevel implements resp.Local.
@@ -25,7 +26,7 @@ func (l localSettings) SetLogLevel(word string) error {
 	return nil
 }
 
-// Announce implements resp.Local. Port 0 is the port that is listened on.
+// Announce implements resp.Local. It returns port 0 if the announced port is the listen port.
 func (l localSettings) Announce() (ip string, port int) {
 	c := l.d.live.Load()
 	if c.AnnouncePort == c.Port {
@@ -34,7 +35,8 @@ func (l localSettings) Announce() (ip string, port int) {
 	return c.AnnounceIP, c.AnnouncePort
 }
 
-// SetAnnounce implements resp.Local. The addresses of Raft and of the API stay as they are.
+// SetAnnounce implements resp.Local. It changes only the announced Sentinel address, not the Raft
+// and gRPC addresses.
 func (l localSettings) SetAnnounce(ctx context.Context, ip *string, port *int) error {
 	for {
 		before := l.d.live.Load()
@@ -45,7 +47,8 @@ func (l localSettings) SetAnnounce(ctx context.Context, ip *string, port *int) e
 		if port != nil {
 			after.AnnouncePort = cmp.Or(*port, after.Port)
 		}
-		host, err := l.d.nextAnnouncedHost(ctx, before, &after) // it can be slow, so the lock is not held
+		// This can be slow, so it runs without the lock.
+		host, err := l.d.nextAnnouncedHost(ctx, before, &after)
 		if err != nil || l.swapAnnounce(before, &after, host) {
 			return err
 		}

@@ -24,7 +24,8 @@ func (w *harness) runThreeNodes(more ...string) []*runner {
 	return nodes
 }
 
-// TestObserver: an observer probes nothing and has no vote. It answers reads from its state, and passes changes on to the leader.
+// An observer neither probes nor votes. It serves reads from its state, and forwards changes to the
+// leader.
 func TestObserver(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		master, replica := raftfsm.Addr{Host: "10.0.0.1", Port: 6379}, raftfsm.Addr{Host: "10.0.0.2", Port: 6379}
@@ -68,7 +69,7 @@ func TestObserver(t *testing.T) {
 	})
 }
 
-// TestAllRaftPortsChange: every node restarts with another Raft port, and they find each other by cluster-peers.
+// If every node restarts with another Raft port, the nodes find each other through cluster-peers.
 func TestAllRaftPortsChange(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		w.redis.Add("10.0.0.1:6379")

@@ -9,8 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestANameIsAnnouncedAsItsAddress: clients are given the IP address that the leader resolved for a master's host name, once the new cluster
-// has raised its feature level, which it does by itself.
+// Clients get the IP address that the leader resolved for a master's host name, once the new
+// cluster has automatically raised its feature level.
 func TestANameIsAnnouncedAsItsAddress(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		name := raftfsm.Addr{Host: "redis.example", Port: 6379}
@@ -44,7 +44,7 @@ func TestANameIsAnnouncedAsItsAddress(t *testing.T) {
 		}
 		_ = conn.Close()
 		silent.Store(true)
-		// There is nothing at the address here, but that it was dialled.
+		// Nothing listens at this address, but the error shows that it was dialed.
 		if _, err := d.dialInstance(t.Context(), "tcp", name.String()); err == nil || !strings.Contains(err.Error(), "10.9.0.1:6379") {
 			t.Errorf("a proxy's connection to %s while the name server is silent: got %v, want one to 10.9.0.1:6379", name, err)
 		}

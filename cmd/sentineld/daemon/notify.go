@@ -11,12 +11,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// permitScript returns the file to run for a path, if this node's present configuration allows it.
+// permitScript returns the file to run for a master's script path, or an error if this node's
+// configuration does not allow the script.
 func (d *Daemon) permitScript(master, path string) (file string, err error) {
 	return setup.ScriptPermissions(d.config, d.live.Load().ScriptsDir).Permit(master, d.config.Path(path))
 }
 
-// setWebhooks has events delivered as the configuration says, signed with the present secret of its file.
+// setWebhooks reads the webhook secret and templates, and applies the webhooks of c.
 func (d *Daemon) setWebhooks(c *conf.Config) error {
 	set, err := d.prepareWebhooks(c)
 	if err != nil {
@@ -25,7 +26,8 @@ func (d *Daemon) setWebhooks(c *conf.Config) error {
 	return set()
 }
 
-// prepareWebhooks reads what setWebhooks needs, and returns what puts it into effect.
+// prepareWebhooks reads the webhook secret and templates, and returns a function that applies them.
+// This lets a reload fail before it has changed anything.
 func (d *Daemon) prepareWebhooks(c *conf.Config) (set func() error, err error) {
 	secret, templates, err := setup.WebhookFiles(c)
 	if err != nil {
@@ -39,9 +41,10 @@ func (d *Daemon) prepareWebhooks(c *conf.Config) (set func() error, err error) {
 	}, nil
 }
 
-// webhookCursor replicates how far the events were delivered to webhooks.
+// webhookCursor replicates the position up to which events have been delivered to webhooks.
 type webhookCursor struct{ node nodeAdapter }
 
+// commit records in the Raft log that the events up to c have been delivered.
 func (d webhookCursor) commit(ctx context.Context, c raftfsm.Cursor) error {
 	res, err := d.node.Propose(ctx, &raftlogv1.Command{
 		Op: &raftlogv1.Command_Delivered{Delivered: &raftlogv1.Delivered{Index: c.Index, Ordinal: c.Ordinal}},
@@ -55,7 +58,8 @@ func (d webhookCursor) commit(ctx context.Context, c raftfsm.Cursor) error {
 	return nil
 }
 
-// checkScript returns why a path is not that of a script which this node may run; nil where it is.
+// checkScript returns an error unless path is an executable file. If scripts-dir is set, the file
+// must be in that directory.
 func (d *Daemon) checkScript(path string) error {
 	whole, err := filepath.Abs(d.config.Path(path))
 	if err != nil {

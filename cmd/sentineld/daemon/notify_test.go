@@ -21,7 +21,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// TestNodeRunsScripts: the script of the file runs for each event, and not again after a restart; another path does not run at all.
+// The configured script runs for each event, and not again after a restart. Other paths never run.
 func TestNodeRunsScripts(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		out := filepath.Join(w.dir, "out")
@@ -59,7 +59,8 @@ func TestNodeRunsScripts(t *testing.T) {
 	})
 }
 
-// TestNodeDeliversWebhooks: the leader delivers events, and keeps its progress in the log. It runs in real time, because HTTP does.
+// The leader delivers events and records its progress in the Raft log. The test runs in real time,
+// because it uses real HTTP.
 func TestNodeDeliversWebhooks(t *testing.T) {
 	type delivery struct {
 		Kind, Master, Cluster string

@@ -23,7 +23,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// processInfo is this process, its files and its machine, for the doctor and for bug reports.
+// processInfo describes this process, its files and its machine, for diagnoses and bug reports.
 type processInfo struct{ d *Daemon }
 
 // Config implements [diagnosis.Process].
@@ -100,12 +100,14 @@ func (h processInfo) BundleFiles() []api.BundleFile {
 		{Name: "raft.json", Write: h.writeRaft},
 		{Name: "metrics.txt", Write: h.d.web.WriteMetrics},
 		{Name: "log.txt", Write: h.d.logSink.WriteTail},
-		// 2: each goroutine by itself, with how long it has been waiting. Arguments are numbers there, no texts.
+		// Level 2 lists each goroutine separately, with its wait time. Arguments appear only as
+		// numbers, so no strings are revealed.
 		{Name: "goroutines.txt", Write: func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 2) }},
 		{Name: "heap.pprof", Write: pprof.WriteHeapProfile},
 	}
 }
 
+// writeVersion writes the build information and basic facts about the process as JSON.
 func (h processInfo) writeVersion(w io.Writer) error {
 	host, err := os.Hostname()
 	if err != nil {
@@ -130,7 +132,7 @@ func (h processInfo) writeVersion(w io.Writer) error {
 	return writeJSON(w, about)
 }
 
-// writeConfig writes the configuration in effect, and where it was read.
+// writeConfig writes the path of the configuration file and the configuration in effect.
 func (h processInfo) writeConfig(w io.Writer) error {
 	from := "# no file"
 	if h.d.options.ConfigFile != "" {

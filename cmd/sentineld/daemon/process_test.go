@@ -10,7 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/diskusage"
 )
 
-// TestProcessConfig: the present content of the file is compared with the configuration in effect.
+// The current contents of the file are compared with the configuration in effect.
 func TestProcessConfig(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		live := w.config(1, 1, "cluster-name prod")

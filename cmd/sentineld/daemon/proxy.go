@@ -15,13 +15,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// portCheckInterval is how often the proxies look whether the node has lost its leader, which changes no state.
+// portCheckInterval is how often the open proxy ports are checked for conflicts.
 const portCheckInterval = time.Second
 
-// lookupTimeout is how long a client waits for a name server before its connection goes to the address that is known.
+// lookupTimeout is how long a proxy client waits for DNS before the committed IP address is used.
 const lookupTimeout = time.Second
 
-// newProxy makes what serves the proxies of the file and of the cluster.
+// newProxy builds the proxy that serves both the configuration file's and the cluster's proxy
+// ports.
 func (d *Daemon) newProxy() (err error) {
 	d.proxySource = source.NewLocal(d.node, d.observations(), d.fleet.Changed, d.live.Load)
 	d.proxy, err = proxy.New(proxy.Options{
@@ -30,7 +31,8 @@ func (d *Daemon) newProxy() (err error) {
 	return err
 }
 
-// dialInstance dials an instance by its host name or, while that does not resolve, at the IP address that is committed for it.
+// dialInstance connects to an instance for a proxy client. If the host name does not resolve, it
+// uses the IP address that is committed for that name.
 func (d *Daemon) dialInstance(ctx context.Context, network, address string) (net.Conn, error) {
 	if at, err := raftfsm.ParseAddr(address); err == nil && at.IsName() {
 		limit, cancel := context.WithTimeout(ctx, lookupTimeout)
@@ -46,13 +48,15 @@ func (d *Daemon) dialInstance(ctx context.Context, network, address string) (net
 	return dial(ctx, network, address)
 }
 
-// syncClusterProxies keeps the proxies of the whole cluster up to date on this node, and gives up ports that have become another's.
+// syncClusterProxies applies changes to the cluster-wide proxies until ctx is done. It also
+// periodically releases proxy ports that have come into conflict.
 func (d *Daemon) syncClusterProxies(ctx context.Context) error {
 	tick := time.NewTicker(portCheckInterval)
 	defer tick.Stop()
 	for {
 		changed := d.node.Changed()
-		if st, _, err := d.node.Local(); err == nil { // an error: it has no state yet, an old one, or was removed
+		// Local fails if the state is missing or outdated, or if the node was removed.
+		if st, _, err := d.node.Local(); err == nil {
 			d.configMu.Lock()
 			if !slices.Equal(st.Proxies(), d.clusterProxies) {
 				d.clusterProxies = st.Proxies()
@@ -70,7 +74,7 @@ func (d *Daemon) syncClusterProxies(ctx context.Context) error {
 	}
 }
 
-// proxiesAdapter are those of this node, for the API.
+// proxiesAdapter exposes this node's proxies to the API.
 type proxiesAdapter struct{ d *Daemon }
 
 // Status implements [api.Proxies].
@@ -92,7 +96,7 @@ func (p proxiesAdapter) Try(ctx context.Context, wanted raftfsm.Proxy) error {
 		case here.Fault != "":
 			return errors.New(here.Fault)
 		default:
-			return nil // a line of the file says the same
+			return nil // this proxy is already listening
 		}
 	}
 	l, err := p.d.listenProxy(ctx, s)
@@ -102,7 +106,8 @@ func (p proxiesAdapter) Try(ctx context.Context, wanted raftfsm.Proxy) error {
 	return l.Close()
 }
 
-// proxySettings are those of the file, with the proxies of the whole cluster.
+// proxySettings returns the proxy settings of c, with the cluster-wide proxies added. While the
+// node runs, the caller must hold configMu.
 func (d *Daemon) proxySettings(c *conf.Config) proxy.Settings {
 	s := setup.ProxySettings(c, d.certs)
 	for _, p := range d.clusterProxies {

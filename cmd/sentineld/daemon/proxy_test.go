@@ -7,7 +7,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestTryBesideAProxyOfTheFile: a port that a line of this node's file has is refused by that name, and the same port at another address is free.
+// A port that a proxy in this node's file uses is refused, with that reason. The same port on
+// another address is free.
 func TestTryBesideAProxyOfTheFile(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.run(w.config(1, 1, "proxy m 10.0.0.1:6400"))

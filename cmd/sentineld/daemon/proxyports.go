@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// listenProxy opens the port of a proxy, unless that is another's: a Redis that is being restarted must find its port free.
+// listenProxy opens the port of a proxy, unless the port is reserved for another proxy or for a
+// Redis instance. An instance that is restarting must find its port free.
 func (d *Daemon) listenProxy(ctx context.Context, s proxy.Service) (net.Listener, error) {
 	st, err := d.waitForState(ctx)
 	if err != nil {
@@ -23,7 +24,8 @@ func (d *Daemon) listenProxy(ctx context.Context, s proxy.Service) (net.Listener
 	return ports.ListenProxy(ctx, d.options.Listen, d.config, s)
 }
 
-// waitForState waits for the state of a node that has just started.
+// waitForState returns the node's state, and waits for it if the node has just started. If ctx is
+// done first, it returns the reason why the state is unavailable.
 func (d *Daemon) waitForState(ctx context.Context) (*raftfsm.State, error) {
 	for {
 		changed := d.node.Changed()
@@ -35,12 +37,14 @@ func (d *Daemon) waitForState(ctx context.Context) (*raftfsm.State, error) {
 		case <-ctx.Done():
 			return nil, err
 		case <-changed:
-		case <-time.After(statePollInterval): // that it is known is no change of the state
+		case <-time.After(statePollInterval):
+			// Changed does not signal that the state has become available.
 		}
 	}
 }
 
-// releaseConflictingPorts closes the ports of proxies that the cluster knows as another's by now.
+// releaseConflictingPorts closes the open proxy ports that are now reserved for another proxy or
+// for a Redis instance. The proxy keeps trying to reopen them.
 func (d *Daemon) releaseConflictingPorts() {
 	st, _, err := d.node.Local()
 	if err != nil {

@@ -12,16 +12,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
-// Recovery is the data directory of a node whose cluster has lost its majority for good.
+// Recovery is the opened data directory of a node whose cluster has permanently lost its majority.
 type Recovery = node.Recovery
 
-// RecoveryRefused reports whether there is nothing to recover, or whether the node runs.
+// RecoveryRefused reports whether err means that there is nothing to recover, or that the node is
+// still running.
 func RecoveryRefused(err error) bool {
 	return errors.Is(err, node.ErrNothingToRecover) || errors.Is(err, node.ErrInUse)
 }
 
-// OpenRecovery opens the data directory of the node that the configuration describes, whose cluster has lost its majority for
-// good. It fails while that node runs.
+// OpenRecovery opens the data directory of the configured node for recovery. It fails if that node
+// is running or is an observer.
 func OpenRecovery(ctx context.Context, c *conf.Config) (*Recovery, error) {
 	switch {
 	case c.Dir == "":

@@ -17,7 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// reloadOnSignal carries out a reload at each SIGHUP.
+// reloadOnSignal reloads the configuration on each SIGHUP until ctx is done.
 func (d *Daemon) reloadOnSignal(ctx context.Context, hup <-chan os.Signal) error {
 	for {
 		select {
@@ -29,8 +29,9 @@ func (d *Daemon) reloadOnSignal(ctx context.Context, hup <-chan os.Signal) error
 	}
 }
 
-// reload opens the log file anew, for rotation, and adopts the present configuration, as far as that can be changed while the node runs. A
-// configuration with a fault, or one that cannot be carried out, changes nothing else: then done is false.
+// reload reopens the log file for rotation, reads the configuration, and applies the directives
+// that can change at runtime. If the configuration is invalid or cannot be applied, reload logs the
+// reason, changes nothing else and returns false.
 func (d *Daemon) reload(ctx context.Context) (done bool) {
 	d.reopenLogFile()
 	if d.options.Reload == nil {
@@ -56,7 +57,7 @@ func (d *Daemon) reload(ctx context.Context) (done bool) {
 	return err == nil
 }
 
-// reloadUsers reads the users of the ACL file anew, and nothing else of the configuration.
+// reloadUsers reads the configuration again and applies only its users. It implements ACL LOAD.
 func (d *Daemon) reloadUsers() error {
 	reading := d.configReads.Add(1)
 	next, _, err := d.options.Reload()
@@ -71,7 +72,9 @@ func (d *Daemon) reloadUsers() error {
 	return nil
 }
 
-// setLive puts into effect what a reading of the file gave. The users stay where they are of a reading that began later. The caller holds changing.
+// setLive makes c the configuration in effect. reading is the sequence number of the file read that
+// produced c. If a later read has already been applied, its users are kept. The caller must hold
+// configMu.
 func (d *Daemon) setLive(c *conf.Config, reading uint64) {
 	if reading < d.usersReadSeq {
 		c.Users = d.live.Load().Users
@@ -81,7 +84,7 @@ func (d *Daemon) setLive(c *conf.Config, reading uint64) {
 	d.access.Set(c.Users)
 }
 
-// reopenLogFile opens the present log file anew.
+// reopenLogFile reopens the current log file, if there is one, so that it can be rotated.
 func (d *Daemon) reopenLogFile() {
 	path := d.live.Load().LogFile
 	if path == "" {
@@ -95,7 +98,8 @@ func (d *Daemon) reopenLogFile() {
 	d.logSink.SetFile(f)
 }
 
-// applyConfig carries out the differences between the present and the next configuration: first everything that can fail, then the rest.
+// applyConfig applies the reloadable differences between the live configuration and next. It runs
+// the steps that can fail first, so that a failed reload leaves the node unchanged.
 func (d *Daemon) applyConfig(ctx context.Context, next *conf.Config, reading uint64) (err error) {
 	before := d.live.Load()
 	after := mergeReloadable(before, next)
@@ -138,7 +142,8 @@ func (d *Daemon) applyConfig(ctx context.Context, next *conf.Config, reading uin
 	if err != nil {
 		return err
 	}
-	if err = d.certs.Use(setup.CertFiles(after.TLS)); err != nil { // the last that may fail: it takes effect at once
+	// This takes effect immediately, so it must come after the other checks.
+	if err = d.certs.Use(setup.CertFiles(after.TLS)); err != nil {
 		return setup.DirectiveError(next, "tls-cert-file", err)
 	}
 	if err = setWebhooks(); err != nil {
@@ -147,7 +152,7 @@ func (d *Daemon) applyConfig(ctx context.Context, next *conf.Config, reading uin
 
 	if moves {
 		if err = d.sentinel.replace(ctx, port); err != nil {
-			return err // the node stops
+			return err // the node is stopping
 		}
 	}
 	if after.LogFile != before.LogFile {
@@ -167,7 +172,8 @@ func (d *Daemon) applyConfig(ctx context.Context, next *conf.Config, reading uin
 	return nil
 }
 
-// nextAnnouncedHost is the announced host under the next configuration. What was found at the start stays unless announce-ip changes.
+// nextAnnouncedHost returns the host to announce under the configuration after. It keeps the
+// current host unless announce-ip has changed.
 func (d *Daemon) nextAnnouncedHost(ctx context.Context, before, after *conf.Config) (string, error) {
 	if after.AnnounceIP != before.AnnounceIP {
 		return ports.AnnouncedHost(ctx, after)
@@ -177,7 +183,8 @@ func (d *Daemon) nextAnnouncedHost(ctx context.Context, before, after *conf.Conf
 	return d.announcedHost, nil
 }
 
-// mergeReloadable is the configuration in effect after a reload: the next one where a directive can be changed, else the previous one.
+// mergeReloadable returns the configuration that is in effect after a reload. It takes the
+// reloadable directives from next, and all others from before.
 func mergeReloadable(before, next *conf.Config) conf.Config {
 	after := *before
 	after.LogFile, after.LogLevel = next.LogFile, next.LogLevel
@@ -192,7 +199,8 @@ func mergeReloadable(before, next *conf.Config) conf.Config {
 	return after
 }
 
-// openSentinelEndpoint begins to listen where the Sentinel protocol is to be served.
+// openSentinelEndpoint opens the Sentinel ports of c and builds their server. It listens on bind
+// instead of c.Bind, because a reload cannot change the bind addresses.
 func (d *Daemon) openSentinelEndpoint(ctx context.Context, c *conf.Config, bind []conf.Bind) (sentinelEndpoint, error) {
 	here := *c
 	here.Bind = bind
@@ -203,7 +211,7 @@ func (d *Daemon) openSentinelEndpoint(ctx context.Context, c *conf.Config, bind 
 	return d.newSentinelEndpoint(l)
 }
 
-// logReloadResult logs the directives that a reload does not put into effect.
+// logReloadResult logs that a reload succeeded, and warns about the changes that it did not apply.
 func (d *Daemon) logReloadResult(before, next *conf.Config) {
 	if next.AnnounceIP != before.AnnounceIP {
 		d.log.Warn("announce-ip now applies to the sentinel protocol; raft and grpc require a restart")
@@ -220,13 +228,13 @@ func (d *Daemon) logReloadResult(before, next *conf.Config) {
 	d.log.Info("configuration reloaded", "port", next.Port)
 }
 
-// directiveValues is a directive and its values in two configurations.
+// directiveValues holds the values of one directive in two configurations.
 type directiveValues struct {
 	name string
 	a, b any
 }
 
-// reloadableChanges names the directives that differ and that a reload changes.
+// reloadableChanges returns the names of the directives that differ and that a reload applies.
 func reloadableChanges(a, b *conf.Config) []string {
 	return changedDirectives([]directiveValues{
 		{"loglevel", a.LogLevel, b.LogLevel},
@@ -249,7 +257,7 @@ func reloadableChanges(a, b *conf.Config) []string {
 	})
 }
 
-// restartOnlyChanges names the directives that differ and cannot be changed while the node runs.
+// restartOnlyChanges returns the names of the directives that differ and require a restart.
 func restartOnlyChanges(a, b *conf.Config) []string {
 	return changedDirectives([]directiveValues{
 		{"cluster-name", a.ClusterName, b.ClusterName},
@@ -274,6 +282,7 @@ func restartOnlyChanges(a, b *conf.Config) []string {
 	})
 }
 
+// changedDirectives returns the names of the directives whose two values differ.
 func changedDirectives(all []directiveValues) []string {
 	var out []string
 	for _, d := range all {

@@ -31,7 +31,7 @@ var liveFields = []string{
 	"TLS.CAFile", "TLS.CADir", "TLS.Clients", "TLS.ClientUser", "TLS.Versions", "TLS.Ciphers", "TLS.Names", "TLS.Proxy", "Proxy",
 }
 
-// TestEveryFieldIsReloadedOrNeedsARestart: a field is either changed by a reload, or reported to need a restart.
+// Each configuration field is either applied by a reload, or reported as requiring a restart.
 func TestEveryFieldIsReloadedOrNeedsARestart(t *testing.T) {
 	users, err := acl.Parse("user ada on")
 	if err != nil {
@@ -55,7 +55,8 @@ func TestEveryFieldIsReloadedOrNeedsARestart(t *testing.T) {
 	}
 }
 
-// checkField sets one field to a value, or to any that is not its zero, and compares what a reload does with liveFields.
+// checkField sets one field to value, or to any non-zero value if value is nil, and checks the
+// effect of a reload against liveFields.
 func checkField(t *testing.T, name string, index []int, value any) {
 	t.Helper()
 	var a, b conf.Config
@@ -105,13 +106,14 @@ func (r *logBuffer) take() string {
 	return s
 }
 
-// fakeConfigFile stands for a node's configuration file. The node reads it at any time, to examine itself.
+// fakeConfigFile stands for a node's configuration file. The node may read it at any time, to
+// examine itself.
 type fakeConfigFile struct {
 	mu       sync.Mutex
 	config   *conf.Config
 	warnings []conf.Warning
 	err      error
-	// after happens once, when the file has been read and its reader has not gone on yet.
+	// after is called once, after the file has been read and before the reader continues.
 	after func()
 }
 
@@ -132,7 +134,7 @@ func (f *fakeConfigFile) read() (*conf.Config, []conf.Warning, error) {
 	return c, warnings, err
 }
 
-// reloaded is a node that is made to read configurations of the test.
+// reloaded is a node that reloads configurations supplied by the test.
 type reloaded struct {
 	*runner
 	t    *testing.T
@@ -168,8 +170,8 @@ func (r *reloaded) announced() raftfsm.Addr {
 	return n.RESP
 }
 
-// TestReloadTakesOverThePort: a reload opens the Sentinel port once it is free, moves it and closes it, and the cluster learns of it. A reload
-// that cannot be carried out changes nothing.
+// A reload can open the Sentinel port once it is free, move it and close it, and the cluster learns
+// of each change. A failed reload changes nothing.
 func TestReloadTakesOverThePort(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		old, err := w.net.Listen(t.Context(), "tcp", "127.0.1.1:26379") // a Sentinel that still runs
@@ -227,7 +229,7 @@ func TestReloadTakesOverThePort(t *testing.T) {
 	})
 }
 
-// TestReloadLeavesNothing: the server of a port that was left, or closed, is not kept.
+// The server of a port that was moved or closed is garbage collected.
 func TestReloadLeavesNothing(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.reloadable("port 26379")
@@ -245,7 +247,7 @@ func TestReloadLeavesNothing(t *testing.T) {
 	})
 }
 
-// TestReloadRefuses: a configuration with faults is refused, each fault is logged, and the node runs on as it was.
+// An invalid configuration is refused, each error is logged, and the node keeps running unchanged.
 func TestReloadRefuses(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		dir := t.TempDir()
@@ -277,7 +279,7 @@ func TestReloadRefuses(t *testing.T) {
 	})
 }
 
-// TestRefusedReloadKeepsTheCertificate: a reload that fails elsewhere leaves the certificate as it was, too.
+// A reload that fails for another reason does not change the certificate either.
 func TestRefusedReloadKeepsTheCertificate(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		authority, _, err := certs.OpenAuthority(w.dir, "test")
@@ -312,7 +314,8 @@ func TestRefusedReloadKeepsTheCertificate(t *testing.T) {
 	})
 }
 
-// TestSlowReadingOfUsers: a user is taken out of the file and ACL LOAD is answered, while an earlier reading is under way. That one does not bring the user back.
+// A user is removed from the file and ACL LOAD completes while an earlier read is still running.
+// The earlier read does not bring the user back.
 func TestSlowReadingOfUsers(t *testing.T) {
 	for name, slow := range map[string]func(*reloaded) bool{
 		"SIGHUP":   func(r *reloaded) bool { return r.reload(context.Background()) },
@@ -339,7 +342,8 @@ func TestSlowReadingOfUsers(t *testing.T) {
 	}
 }
 
-// TestReloadOfTheRest: a reload also changes the log file and the scripts that may run, and logs what it does not change.
+// A reload also changes the log file and the permitted scripts, and logs the changes that it does
+// not apply.
 func TestReloadOfTheRest(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		dir := t.TempDir()
@@ -354,7 +358,7 @@ func TestReloadOfTheRest(t *testing.T) {
 			!strings.Contains(string(text), "sentinelctl apply") {
 			t.Errorf("got %s, %v; want no error, %q in it, %q in it", text, err, `directives="log-format, protected-mode"`, "sentinelctl apply")
 		}
-		// The log file is also rotated where the configuration is refused.
+		// The log file is rotated even if the configuration is refused.
 		if err := os.Rename(file, file+".1"); err != nil {
 			t.Fatal(err)
 		}
@@ -373,8 +377,8 @@ func TestReloadOfTheRest(t *testing.T) {
 	})
 }
 
-// TestReloadRotatesTheClusterSecret: reloads change the secret on one node after the other. No connection breaks, and new ones are opened with
-// the new secret. An invalid file changes nothing.
+// Reloads change the secret on one node after another. No connection breaks, and new connections
+// use the new secret. An invalid file changes nothing.
 func TestReloadRotatesTheClusterSecret(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		const former, next = "former-former-former", "next-next-next-next"

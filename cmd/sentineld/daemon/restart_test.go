@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestRestartsMoveNoMaster: the nodes are restarted one by one, the leader first. Leadership is handed over at once, no master is held down, and
-// no failover is begun.
+// The nodes restart one by one, the leader first. Leadership is transferred immediately, no master
+// is considered down, and no failover starts.
 func TestRestartsMoveNoMaster(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		w.redis.Add(first.String())
@@ -63,7 +63,7 @@ func TestRestartsMoveNoMaster(t *testing.T) {
 	})
 }
 
-// TestRestartedFollowerProbesAtOnce: a follower that is restarted in a quiet cluster does not wait for a log entry.
+// A follower that restarts in an idle cluster starts probing without waiting for a log entry.
 func TestRestartedFollowerProbesAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		w.redis.Add(first.String())

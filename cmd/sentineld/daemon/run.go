@@ -17,18 +17,21 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// grpcStopTimeout is how long calls under way may take once the node stops.
+// grpcStopTimeout is how long in-flight gRPC calls may continue after the server starts to stop.
 const grpcStopTimeout = 500 * time.Millisecond
 
-// Run serves until ctx ends or a part fails, and returns after the last goroutine has ended. Calls are served until the
-// node has handed leadership over, so that a client gets an answer and not a broken connection.
+// Run serves until ctx is done, a client requests a shutdown or a component fails. It returns after
+// all components have exited. The servers stop last, after the node has transferred its leadership,
+// so that clients get a response instead of a broken connection.
 func (d *Daemon) Run(ctx context.Context) error {
 	d.log.Info("starting", "version", version.String(), "node", d.config.NodeID, "raft_id", d.node.RaftID(), "grpc", d.grpcListener.Addr(), "dir", d.config.Dir)
 	d.log.Info("file descriptor limit is shared between the node and its clients", "limit", d.fds.Limit, "for_clients", d.fds.Limit*3/4)
 	fresh := d.node.Status().ClusterID == ""
 
 	hup := make(chan os.Signal, 1)
-	signal.Notify(hup, syscall.SIGHUP) // before this node reports that it is up: without a handler the signal would end the process
+	// Register the handler before the node reports readiness. Without a handler, SIGHUP would
+	// terminate the process.
+	signal.Notify(hup, syscall.SIGHUP)
 	defer signal.Stop(hup)
 	duties, stopDuties := context.WithCancelCause(ctx)
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
@@ -36,8 +39,8 @@ func (d *Daemon) Run(ctx context.Context) error {
 	var (
 		errs  []error
 		mu    sync.Mutex
-		inner sync.WaitGroup // what needs the log
-		outer sync.WaitGroup // what serves callers
+		inner sync.WaitGroup // the Raft node and the background tasks, which stop first
+		outer sync.WaitGroup // the servers, which stop last
 	)
 	start := func(group *sync.WaitGroup, ctx context.Context, name string, run func(context.Context) error) {
 		group.Go(func() {
@@ -57,7 +60,8 @@ func (d *Daemon) Run(ctx context.Context) error {
 		start(&outer, serving, "http", func(ctx context.Context) error { return d.web.Run(ctx, d.httpListener) })
 	}
 	start(&outer, serving, "masters", d.proxySource.Run)
-	start(&outer, duties, "proxy", d.proxy.Run) // it lets go of its clients while the node stops
+	// The proxy drains its clients while the node stops.
+	start(&outer, duties, "proxy", d.proxy.Run)
 	start(&outer, serving, "watchdog", d.runWatchdog)
 	start(&inner, duties, "node", d.node.Run)
 	start(&inner, duties, "fleet", d.fleet.Run)
@@ -90,8 +94,10 @@ func (d *Daemon) Run(ctx context.Context) error {
 	return errors.Join(append(errs, d.logSink.Close())...)
 }
 
+// serveGRPC serves the gRPC port until ctx is done, and then stops gracefully within
+// grpcStopTimeout.
 func (d *Daemon) serveGRPC(ctx context.Context) error {
-	// Not made before: it starts the goroutines that its calls run in.
+	// The server is created here and not in New, because NewServer starts worker goroutines.
 	server := grpc.NewServer(append(d.api.GRPCOptions(), grpc.Creds(d.api.Credentials(d.node.Credentials())))...)
 	d.api.Register(server)
 	sentinelv1.RegisterDiagnoseServiceServer(server, d.diagnosis)
@@ -113,5 +119,5 @@ func (d *Daemon) serveGRPC(ctx context.Context) error {
 	return err
 }
 
-// shutdown does what SIGTERM does; once is enough.
+// shutdown makes Run stop, as SIGTERM does. It may be called more than once.
 func (d *Daemon) shutdown() { d.haltOnce.Do(func() { close(d.halt) }) }

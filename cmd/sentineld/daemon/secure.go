@@ -9,10 +9,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// nodeKeepAlive finds a node that has gone without closing its connections.
+// nodeKeepAlive detects a node that has disappeared without closing its connections.
 var nodeKeepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}
 
-// nodeDialer dials other nodes.
+// nodeDialer wraps dial with TLS as tls-cluster requires. A nil dial stands for TCP.
 func (d *Daemon) nodeDialer(dial certs.DialFunc) certs.DialFunc {
 	mode := d.config.TLS.Cluster
 	if mode == conf.ClusterNo {
@@ -24,10 +24,11 @@ func (d *Daemon) nodeDialer(dial certs.DialFunc) certs.DialFunc {
 	return certs.Dialer(dial, d.certs.Client, func() bool { return mode == conf.ClusterOptional })
 }
 
-// certCheckInterval is how often the files of the certificates are checked.
+// certCheckInterval is how often the certificate files are checked for changes.
 const certCheckInterval = 10 * time.Second
 
-// watchCertificates reads certificates anew when their files have changed.
+// watchCertificates reloads the certificates whenever their files change, until ctx is done. A
+// repeated error is logged only once.
 func (d *Daemon) watchCertificates(ctx context.Context) error {
 	if end := d.certs.Ends(); !end.IsZero() && time.Now().After(end) {
 		d.log.Error("certificate has expired; clients and other nodes cannot connect over TLS until the files are replaced", "end", end)

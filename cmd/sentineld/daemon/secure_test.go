@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// certConn is the connection of a client with a certificate, or with none.
+// certConn is the connection of a client with an optional certificate.
 type certConn struct {
 	net.Conn
 	certificate *x509.Certificate
@@ -19,7 +19,7 @@ type certConn struct {
 
 func (p certConn) Certificate() *x509.Certificate { return p.certificate }
 
-// TestUsersOfCertificates: whom a certificate names, by tls-auth-clients-user.
+// tls-auth-clients-user selects which field of a certificate holds the user name.
 func TestUsersOfCertificates(t *testing.T) {
 	one := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "app"},

@@ -20,7 +20,8 @@ var (
 	second = raftfsm.Addr{Host: "10.9.0.2", Port: 6379}
 )
 
-// TestCrashAfterOfNewMasters: the default of a master from a file and from SENTINEL MONITOR, and what SENTINEL SET makes of it.
+// This tests the crash-after default of a master from a file and from SENTINEL MONITOR, and how
+// SENTINEL SET changes it.
 func TestCrashAfterOfNewMasters(t *testing.T) {
 	const monitor, long = "SENTINEL MONITOR m 10.9.0.1 6379 2", "SENTINEL SET m down-after-milliseconds 30001"
 	for _, c := range []struct {
@@ -57,7 +58,7 @@ func TestCrashAfterOfNewMasters(t *testing.T) {
 	}
 }
 
-// TestSeedIsProposedOnce: however many nodes have a seed in their files, and however often they start, it is proposed once. A removed master
+// A seed is added once, however many nodes list it and however often they start. A removed master
 // stays removed.
 func TestSeedIsProposedOnce(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
@@ -103,7 +104,8 @@ func TestSeedIsProposedOnce(t *testing.T) {
 	})
 }
 
-// TestSeedIsVisited: a seed whose instance answers is watched, and paused where Sentinels are active. For a replica, its master is watched.
+// A seed whose instance responds is monitored, and is paused if Sentinels are active. If the seed
+// is a replica, its master is monitored.
 func TestSeedIsVisited(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -194,7 +196,7 @@ func TestSeedIsVisited(t *testing.T) {
 	}
 }
 
-// named dials as dial does, but while w.unknown holds the first instance has a name that does not resolve.
+// named wraps dial so that the first instance's name does not resolve while w.unknown is set.
 func (w *harness) named(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if w.unknown.Load() && address == first.String() {
@@ -206,8 +208,9 @@ func (w *harness) named(dial dialFunc) dialFunc {
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// TestSeedIsKnownBeforeItsInstance: the name of a line exists from the start, at the line's address, whatever its instance is. The cluster says what it waits for,
-// gives nobody an order, and finds the master as soon as there is one.
+// A seed exists from the start at its configured address, whatever the state of its instance. The
+// cluster reports what it is waiting for, reconfigures nothing, and finds the master as soon as
+// there is one.
 func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -287,7 +290,7 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 	}
 }
 
-// TestAFreshInstallGetsAMaster: every instance was configured as a replica, and nobody answers who could be the master.
+// A master is chosen even if every instance is configured as a replica and no master responds.
 func TestAFreshInstallGetsAMaster(t *testing.T) {
 	third := raftfsm.Addr{Host: "10.9.0.3", Port: 6379}
 	for name, follows := range map[string]raftfsm.Addr{"of an address where nobody is": third, "of each other": second} {
@@ -317,7 +320,7 @@ func TestAFreshInstallGetsAMaster(t *testing.T) {
 	}
 }
 
-// TestSeedThatStartsLaterIsFailedOver: three nodes whose Redis starts after them add it once, and fail it over when it dies.
+// Three nodes that start before their Redis add the master once, and fail it over when it crashes.
 func TestSeedThatStartsLaterIsFailedOver(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		nodes := w.runThreeNodes(seedLine, "sentinel down-after-milliseconds m 1000")
@@ -340,7 +343,8 @@ func TestSeedThatStartsLaterIsFailedOver(t *testing.T) {
 	})
 }
 
-// TestSeedWithAPasswordThatIsNoUTF8: it is accepted once every node knows how to store it, and delays no other master.
+// A password that is not UTF-8 is accepted once every node can store it, and delays no other
+// master.
 func TestSeedWithAPasswordThatIsNoUTF8(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		w.redis.Add(first.String()).SetAuth("", "p\xe9ss")
@@ -357,7 +361,7 @@ func TestSeedWithAPasswordThatIsNoUTF8(t *testing.T) {
 	})
 }
 
-// TestSettingsAreSeeded: the file gives the cluster's settings their first value, once. Later changes stay.
+// The file provides only the initial values of the cluster settings.
 func TestSettingsAreSeeded(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		lines := []string{"sentinel resolve-hostnames yes", "sentinel announce-hostnames no"}
@@ -385,7 +389,7 @@ func TestSettingsAreSeeded(t *testing.T) {
 	})
 }
 
-// TestSeedsDisagree: a master that two nodes' files describe differently is paused, with the reason.
+// A master that two nodes' files describe differently is paused, with the reason.
 func TestSeedsDisagree(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		w.redis.Add(first.String())

@@ -12,16 +12,18 @@ import (
 )
 
 const (
-	// statusCheckInterval bounds how often the service manager gets the node's status; statusAnyway is how often it is looked at where the state
-	// has not changed.
+	// statusCheckInterval is how often the node checks whether its status may have changed.
+	// statusRefreshInterval is how often the status is recomputed even without such a change.
 	statusCheckInterval   = time.Second
 	statusRefreshInterval = 5 * time.Second
-	// checksPerWatchdogInterval is how often the node checks its parts in each interval of the watchdog. It is ended only if every check fails.
+	// checksPerWatchdogInterval is how many liveness checks run per watchdog interval. The service
+	// manager kills the process only if all of them fail.
 	checksPerWatchdogInterval = 10
 )
 
-// reportStatus keeps the status that the service manager shows current until ctx ends, and reports when the node is up: when its ports are
-// open and its last state is loaded, or when a person has to make room on its disk first. That needs no leader and no other node: see
+// reportStatus keeps the status line in the service manager up to date until ctx is done. It also
+// reports readiness, as soon as the stored state is loaded or the node is waiting for something,
+// such as a cluster to join or free disk space. Readiness needs no leader and no other node; see
 // docs/guides/systemd.md.
 func (d *Daemon) reportStatus(ctx context.Context) error {
 	if d.notifier.Notify == nil {
@@ -33,7 +35,7 @@ func (d *Daemon) reportStatus(ctx context.Context) error {
 	var sent time.Time
 	var before string
 	for {
-		// The problems are counted anew only where the state may have changed.
+		// Computing the line evaluates all problems, so skip it while nothing changes.
 		key := d.statusKey()
 		if key != before || time.Since(sent) >= statusRefreshInterval {
 			d.notifier.SetStatus(d.statusLine(ctx))
@@ -53,13 +55,14 @@ func (d *Daemon) reportStatus(ctx context.Context) error {
 	}
 }
 
-// statusKey changes whenever the status may have changed.
+// statusKey returns a string that changes with the node's role, leader, applied index or startup
+// phase.
 func (d *Daemon) statusKey() string {
 	s := d.Status()
 	return fmt.Sprint(s.Role, s.LeaderID, s.AppliedIndex, s.Loading, s.Waiting)
 }
 
-// statusLine is what `systemctl status` shows.
+// statusLine returns the text that `systemctl status` shows.
 func (d *Daemon) statusLine(ctx context.Context) string {
 	s := d.Status()
 	switch {
@@ -95,7 +98,8 @@ func (d *Daemon) statusLine(ctx context.Context) string {
 	return line
 }
 
-// runWatchdog sends the watchdog signs of life until ctx ends. The checks are those of /livez.
+// runWatchdog sends keep-alive messages to the service manager's watchdog while the /livez checks
+// pass, until ctx is done.
 func (d *Daemon) runWatchdog(ctx context.Context) error {
 	if d.notifier.Notify == nil || d.notifier.Watchdog <= 0 {
 		return nil
@@ -120,6 +124,7 @@ func (d *Daemon) runWatchdog(ctx context.Context) error {
 	}
 }
 
+// logLiveness logs that the liveness checks have started to fail or, if err is nil, pass again.
 func (d *Daemon) logLiveness(err error) {
 	if err == nil {
 		d.log.Info("all components are responding again")

@@ -18,7 +18,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// fakeServiceManager is a service manager that keeps what it is sent.
+// fakeServiceManager records the messages that it receives.
 type fakeServiceManager struct {
 	mu    sync.Mutex
 	sent  []string // without signs of life
@@ -61,7 +61,7 @@ func (m *fakeServiceManager) status() string {
 	return ""
 }
 
-// since is for how long there has been no sign of life.
+// since returns the time since the last keep-alive.
 func (m *fakeServiceManager) since() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -80,8 +80,8 @@ func (m *fakeServiceManager) supervises(watchdog time.Duration) func(*Options) {
 	return func(o *Options) { o.Supervisor = systemd.Supervisor{Notify: m.notify, Watchdog: watchdog} }
 }
 
-// TestServiceManagerGetsTheStatus: a node is up before it has a leader or a cluster. It reports what it waits for, then what it does, each status
-// once, and at last that it stops.
+// A node is ready before it has a leader or a cluster. It reports what it is waiting for, then its
+// role, and finally that it is stopping. Each status is sent once.
 func TestServiceManagerGetsTheStatus(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		var m fakeServiceManager
@@ -127,7 +127,8 @@ func TestServiceManagerGetsTheStatus(t *testing.T) {
 	})
 }
 
-// TestUpWithAFullDisk: a node without state whose disk is full is up, with that status, so that a service manager does not end it. With room it goes on.
+// A node without state and with a full disk reports readiness and that status, so that the service
+// manager does not kill it. It continues once there is space.
 func TestUpWithAFullDisk(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		var m fakeServiceManager
@@ -153,7 +154,7 @@ func TestUpWithAFullDisk(t *testing.T) {
 	})
 }
 
-// TestReadyAloneAfterARestart: a restarted node is up with its last state, even if no other node runs.
+// A restarted node is ready with its last state, even if no other node runs.
 func TestReadyAloneAfterARestart(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		var nodes []*runner
@@ -177,7 +178,8 @@ func TestReadyAloneAfterARestart(t *testing.T) {
 	})
 }
 
-// TestReloadIsReported: begin and end of a reload are reported, whatever its result. A refused one stays in the status until the next.
+// The start and the end of a reload are reported, whatever the result. A failure stays in the
+// status until the next reload.
 func TestReloadIsReported(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		var m fakeServiceManager
@@ -217,8 +219,8 @@ func TestReloadIsReported(t *testing.T) {
 	})
 }
 
-// TestWatchdog: it gets signs of life from an idle node and from a busy one. It gets none while a part hangs, or reports that it is stuck, and
-// gets them again when that is over.
+// The watchdog gets keep-alives from an idle node and from a busy one. They stop while a component
+// hangs or reports that it is stuck, and resume afterwards.
 func TestWatchdog(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		const interval = 30 * time.Second
@@ -246,7 +248,7 @@ func TestWatchdog(t *testing.T) {
 		r := &runner{d, w, stop, make(chan error, 1)}
 		go func() { r.done <- d.Run(ctx) }()
 
-		// longest is the longest silence within a while.
+		// longest returns the longest gap between keep-alives during a period.
 		longest := func(within time.Duration) (out time.Duration) {
 			for end := time.Now().Add(within); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 				out = max(out, m.since())
@@ -284,7 +286,7 @@ func TestWatchdog(t *testing.T) {
 	})
 }
 
-// TestServiceManagerIsDeaf: a service manager that takes no messages is logged once, and the node runs on.
+// If messages to the service manager fail, that is logged once, and the node keeps running.
 func TestServiceManagerIsDeaf(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		m := fakeServiceManager{fail: errors.New("no such socket")}

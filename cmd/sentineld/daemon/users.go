@@ -12,7 +12,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
-// certificateUsers are the users that a client's certificate may name.
+// certificateUsers returns the user names in a client's certificate: the common name or the URIs,
+// depending on tls-auth-clients-user. It returns nil if that directive is off or the client has no
+// certificate.
 func (d *Daemon) certificateUsers(c net.Conn) []string {
 	by, ok := c.(interface{ Certificate() *x509.Certificate })
 	field := d.live.Load().TLS.ClientUser
@@ -29,20 +31,23 @@ func (d *Daemon) certificateUsers(c net.Conn) []string {
 	return out
 }
 
-// usersFile is the file that has this node's own users.
+// usersFile returns the path of the file that defines this node's local users.
 func (d *Daemon) usersFile() string { return cmp.Or(d.live.Load().ACLFile, d.options.ConfigFile) }
 
-// syncClusterUsers keeps the users of the whole cluster up to date on this node.
+// syncClusterUsers applies the cluster-wide users on this node after each state change, until ctx
+// is done.
 func (d *Daemon) syncClusterUsers(ctx context.Context) error {
 	for {
 		changed := d.node.Changed()
-		// A node that was removed keeps the users of its last state. Another error means that it has no state yet, or an old one.
+		// A removed node keeps the users of its last state. Any other error means that the state is
+		// missing or outdated.
 		if _, _, err := d.node.Local(); err == nil || errors.Is(err, node.ErrRemoved) {
 			d.api.ShareUsers()
 		}
 		var again <-chan time.Time
 		if !d.access.Known() {
-			again = time.After(statePollInterval) // that the node was removed changes no state
+			// Changed does not signal that the node was removed.
+			again = time.After(statePollInterval)
 		}
 		select {
 		case <-ctx.Done():
@@ -53,5 +58,6 @@ func (d *Daemon) syncClusterUsers(ctx context.Context) error {
 	}
 }
 
-// statePollInterval is how often a node that has just started looks whether it knows its state.
+// statePollInterval is how often a node that has just started checks whether its state is
+// available.
 const statePollInterval = 50 * time.Millisecond

@@ -14,10 +14,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// stuckTimeout is how long a loop may take for one piece of work, all of which are short.
+// stuckTimeout is how long a loop may spend on one piece of work before it counts as stuck. All
+// such work is normally short.
 const stuckTimeout = 5 * time.Second
 
-// webOptions are the options of the HTTP port.
+// webOptions returns the options of the HTTP server, including its liveness checks.
 func (d *Daemon) webOptions(self nodeAdapter) web.Options {
 	o := web.Options{
 		Node: self, API: d.api.Direct(), Clients: d.sentinel.clientCounts, Scripts: d.scriptCounts, Proxies: d.proxy.Status,
@@ -36,7 +37,8 @@ func (d *Daemon) webOptions(self nodeAdapter) web.Options {
 	return o
 }
 
-// progressCheck is a check that a loop makes progress. One that has nothing to do, or has not begun yet, is not stuck.
+// progressCheck returns a liveness check that fails if a loop has been stuck for longer than
+// stuckTimeout. A loop that is idle or has not started is not stuck.
 func progressCheck(name, what string, stuck func() time.Duration) web.Check {
 	return web.Check{Name: name, Ask: func() error {
 		if since := stuck(); since > stuckTimeout {
@@ -52,8 +54,9 @@ func (d *Daemon) scriptCounts() web.Scripts {
 	return web.Scripts{Running: running, Waiting: queued - running, Runs: runs, Failures: failures}
 }
 
-// outlookFunc is what the policy says about a failover and a switchover of a master, from the latest readings of this node. The predicted loss is
-// a lower bound, or not known.
+// outlookFunc returns a function that predicts the blockers and the data loss of a failover and a
+// switchover, from this node's latest observations. The loss is a lower bound, or -1 if it is
+// unknown.
 func outlookFunc(policy *executor.Executor) func(*raftfsm.State, *raftfsm.Master) web.Outlook {
 	return func(st *raftfsm.State, m *raftfsm.Master) web.Outlook {
 		e := policy.Glance(st, m)
@@ -65,7 +68,7 @@ func outlookFunc(policy *executor.Executor) func(*raftfsm.State, *raftfsm.Master
 	}
 }
 
-// blockerCodes returns the codes of the blockers, each once.
+// blockerCodes returns the distinct codes of the blockers.
 func blockerCodes(blockers []api.Blocker) []string {
 	var out []string
 	for _, b := range blockers {

@@ -13,7 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// get asks a node by HTTP from a host.
+// get sends an HTTP request to a node from the given host.
 func (r *runner) get(from, path string) (code int, body string, err error) {
 	transport := &http.Transport{DialContext: r.w.net.From(from), DisableKeepAlives: true}
 	defer transport.CloseIdleConnections()
@@ -41,8 +41,8 @@ func (r *runner) mustGet(path string) (code int, body string) {
 	return code, body
 }
 
-// TestHTTP: the answers of a cluster's HTTP port about health, masters and metrics, through a failover and without a leader, its announced
-// address, and whom it refuses.
+// This tests the health, master and metrics endpoints through a failover and without a leader. It
+// also checks the announced address and the access control.
 func TestHTTP(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		const secret = "hunter2-hunter2"
@@ -121,7 +121,7 @@ func TestHTTP(t *testing.T) {
 	})
 }
 
-// TestHTTPOff: http-port 0 opens nothing and announces nothing.
+// With http-port 0, no HTTP port is opened or announced.
 func TestHTTPOff(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.run(w.config(1, 1, "http-port 0"))
@@ -134,7 +134,7 @@ func TestHTTPOff(t *testing.T) {
 	})
 }
 
-// TestFleetBeats: a fleet whose loop has stopped is reported as stuck.
+// A fleet whose loop has stopped is reported as stuck.
 func TestFleetBeats(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.run(w.config(1, 1))

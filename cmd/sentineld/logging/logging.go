@@ -12,19 +12,19 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// Sink takes the log: into a file that can be opened anew after it was moved away, or to stderr. The end of it stays in
-// memory, for bug reports.
+// Sink writes the log to a file or to standard error. The file can be replaced, for log rotation. A
+// Sink also keeps the end of the log in memory for bug reports. It is safe for concurrent use.
 type Sink struct {
 	stderr io.Writer
 	mu     sync.Mutex
-	file   *os.File // nil: stderr
+	file   *os.File // nil if the log goes to stderr
 	tail   []byte
 }
 
-// tailSize is how much of the log is kept in memory at least, in bytes; at most it is twice as much.
+// tailSize is the minimum number of log bytes that are kept in memory. The maximum is twice that.
 const tailSize = 128 << 10
 
-// Open opens the log at a path, "" being stderr.
+// Open returns a Sink that appends to the file at path, or writes to stderr if path is empty.
 func Open(stderr io.Writer, path string) (*Sink, error) {
 	l := &Sink{stderr: stderr}
 	f, err := OpenFile(path)
@@ -32,7 +32,7 @@ func Open(stderr io.Writer, path string) (*Sink, error) {
 	return l, err
 }
 
-// OpenFile opens a log file; "" is none.
+// OpenFile opens a log file for appending. It returns a nil file if path is empty.
 func OpenFile(path string) (*os.File, error) {
 	if path == "" {
 		return nil, nil
@@ -44,7 +44,7 @@ func OpenFile(path string) (*os.File, error) {
 	return f, nil
 }
 
-// SetFile goes on in another file, nil being stderr.
+// SetFile closes the current file and continues the log in f, or on standard error if f is nil.
 func (l *Sink) SetFile(f *os.File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,6 +54,7 @@ func (l *Sink) SetFile(f *os.File) {
 	l.file = f
 }
 
+// Write implements [io.Writer].
 func (l *Sink) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,6 +65,8 @@ func (l *Sink) Write(p []byte) (int, error) {
 	return l.file.Write(p)
 }
 
+// appendTail adds p to the in-memory tail and drops old bytes if necessary. The caller must hold
+// mu.
 func (l *Sink) appendTail(p []byte) {
 	p = p[max(0, len(p)-tailSize):]
 	if len(l.tail)+len(p) > 2*tailSize {
@@ -72,19 +75,19 @@ func (l *Sink) appendTail(p []byte) {
 	l.tail = append(l.tail, p...)
 }
 
-// WriteTail writes the end of the log, in whole lines.
+// WriteTail writes the end of the log to w, starting at the beginning of a line.
 func (l *Sink) WriteTail(w io.Writer) error {
 	l.mu.Lock()
 	text := bytes.Clone(l.tail)
 	l.mu.Unlock()
-	if len(text) >= tailSize { // it may begin in the middle of a line
+	if len(text) >= tailSize { // the tail may start in the middle of a line
 		_, text, _ = bytes.Cut(text, []byte("\n"))
 	}
 	_, err := w.Write(text)
 	return err
 }
 
-// Close closes the file.
+// Close closes the log file, if there is one.
 func (l *Sink) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,6 +97,7 @@ func (l *Sink) Close() error {
 	return l.file.Close()
 }
 
+// NewLogger returns a logger that writes to w in the configured log-format.
 func NewLogger(w io.Writer, c *conf.Config, level slog.Leveler) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: level}
 	if c.LogFormat == conf.FormatJSON {
@@ -102,7 +106,7 @@ func NewLogger(w io.Writer, c *conf.Config, level slog.Leveler) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, opts))
 }
 
-// Level maps Redis's log levels. Verbose lies between slog's debug and info.
+// Level converts a Redis log level to a slog level. "verbose" lies between debug and info.
 func Level(word string) slog.Level {
 	switch word {
 	case "debug":

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestLogTail: the end of the log is kept, in whole lines and within bounds.
+// The end of the log is kept, in whole lines and within the size limits.
 func TestLogTail(t *testing.T) {
 	var all bytes.Buffer
 	l, err := Open(&all, "")

@@ -12,20 +12,29 @@ import (
 )
 
 const (
-	// routeTimeout is how long a start waits for a route to a peer and for a name server, and routeRetry how often it looks for them. A
-	// failed start takes so long that a service manager which limits the rate of starts never gives up.
+	// routeTimeout is how long startup waits for DNS and for a route to a peer, and routeRetryDelay
+	// is the delay between attempts. The timeout also slows down failed starts enough that a
+	// service manager with a start rate limit never gives up.
 	routeTimeout    = 3 * time.Second
 	routeRetryDelay = 250 * time.Millisecond
 )
 
-// AnnouncedHost returns the host that the node announces to other nodes and to clients.
+// AnnouncedHost returns the host that the node announces to other nodes and to clients. The host is
+// never a wildcard. It is the first of these that applies:
+//   - announce-ip;
+//   - the first bind address, if the node listens only on loopback;
+//   - the local address of the route to a remote peer, if the node listens on it;
+//   - the first specific IP address in bind that is not loopback;
+//   - the machine's default address, if there are no remote peers;
+//   - the local address of a route to a remote peer that appears within routeTimeout.
+//
+// The error is not a configuration error, because routes and DNS may become available later during
+// a boot.
 func AnnouncedHost(ctx context.Context, c *conf.Config) (string, error) {
 	return announcedHost(ctx, c, defaultLocalIP)
 }
 
-// announcedHost is the host that nodes and clients are given: the configured one, else the local address from which the first peer
-// beyond loopback is reached, if it is listened on, else the first address that is, else, where no other machine is named, own's. It
-// is never a wildcard. If none is found, the configuration is not at fault: at a boot, routes and name servers may come later.
+// announcedHost implements [AnnouncedHost]. own returns the machine's default address.
 func announcedHost(ctx context.Context, c *conf.Config, own func(context.Context) string) (string, error) {
 	if c.AnnounceIP != "" {
 		return c.AnnounceIP, nil
@@ -64,7 +73,8 @@ func announcedHost(ctx context.Context, c *conf.Config, own func(context.Context
 	return "", errors.New("cannot determine the address to announce to other machines: no peer could be resolved, or there is no route to one; set announce-ip")
 }
 
-// listensAt reports whether the ports are bound on an address of this machine. A machine may have others, from which its packets leave.
+// listensAt reports whether the bind addresses may cover the local address ip. A machine can send
+// packets from an address that the node does not listen on.
 func listensAt(c *conf.Config, ip string) bool {
 	return slices.ContainsFunc(c.Bind, func(b conf.Bind) bool {
 		bound := net.ParseIP(b.Host)
@@ -72,7 +82,7 @@ func listensAt(c *conf.Config, ip string) bool {
 	})
 }
 
-// localIPForPeers is the local address from which the first of the peers is reached; "" where none is.
+// localIPForPeers returns the local address of the route to the first peer that has one, or "".
 func localIPForPeers(ctx context.Context, peers []string) string {
 	for _, peer := range peers {
 		if ip := localIP(ctx, peer); ip != "" {
@@ -82,8 +92,8 @@ func localIPForPeers(ctx context.Context, peers []string) string {
 	return ""
 }
 
-// localIP is the address from which another machine is reached; "" where it is not, or not from outside. Connecting a UDP
-// socket sends nothing: it only asks the kernel for the route.
+// localIP returns the local address of the route to another machine, or "" if there is no route or
+// it uses loopback. Connecting a UDP socket sends nothing; it only asks the kernel for the route.
 func localIP(ctx context.Context, to string) string {
 	conn, err := new(net.Dialer).DialContext(ctx, "udp", to)
 	if err != nil {
@@ -96,10 +106,11 @@ func localIP(ctx context.Context, to string) string {
 	return ""
 }
 
-// defaultLocalIP is the machine's address on its default route, else the first of its addresses that others can reach; "" for
-// none.
+// defaultLocalIP returns the local address of the default route, or else the machine's first global
+// unicast address. It returns "" if there is neither.
 func defaultLocalIP(ctx context.Context) string {
-	for _, documentation := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} { // RFC 5737, RFC 3849
+	// documentation addresses: RFC 5737, RFC 3849
+	for _, documentation := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} {
 		if ip := localIP(ctx, documentation); ip != "" {
 			return ip
 		}

@@ -11,25 +11,29 @@ import (
 )
 
 const (
-	// maxClients bounds the connections to the Sentinel port, and to the gRPC port, maxHTTP those to the HTTP port, however many descriptors there are.
+	// maxClients limits the connections to the Sentinel port and to the gRPC port, each.
+	// maxHTTPClients limits those to the HTTP port. Both apply however many descriptors there are.
 	maxClients     = 16000
 	maxHTTPClients = 4000
 )
 
-// Budget are shared by the node's own work and its clients. Three quarters of the limit, less one for each instance that is probed, are for clients of all
-// ports together. So whatever they take, a quarter of the limit is left for probes that begin, for Raft, orders to Redis and files. A port whose share
-// others have taken can count on a 64th of the limit.
+// Budget divides the process's file descriptors between the node's own work and its clients.
+//
+// The clients of the Sentinel, gRPC and proxy ports share three quarters of Limit, minus one
+// descriptor per probed instance. The remaining quarter is left for new probes, Raft, commands to
+// Redis and files. Each port can use 1/64 of Limit even if other ports have taken its share.
 type Budget struct {
 	Limit int
-	// probed counts the instances. It is asked once a second.
+	// Probed returns the number of probed instances. It is called at most once a second.
 	Probed             func() int
 	instances          atomic.Int64
-	instancesCountedAt atomic.Int64 // in Unix seconds
-	// sentinel, grpc and proxies count the descriptors that the clients of each have.
+	instancesCountedAt atomic.Int64 // Unix time in seconds
+	// Sentinel, GRPC and Proxies return the number of descriptors that their clients use.
 	Sentinel, GRPC, Proxies func() int
 }
 
-// DescriptorLimit is how many the process may have.
+// DescriptorLimit returns how many file descriptors the process may open, or 1024 if that is
+// unknown.
 func DescriptorLimit() int {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
@@ -38,7 +42,8 @@ func DescriptorLimit() int {
 	return int(min(limit.Cur, 1<<22))
 }
 
-// available is how many descriptors the clients of a port may have now, of which own are counted by taken.
+// available returns how many descriptors the clients of one port may use in total at the moment.
+// taken returns how many they already use.
 func (d *Budget) available(taken func() int) int {
 	if now := time.Now().Unix(); d.instancesCountedAt.Swap(now) != now {
 		d.instances.Store(int64(d.Probed()))
@@ -47,15 +52,18 @@ func (d *Budget) available(taken func() int) int {
 	return max(d.Limit*3/4-int(d.instances.Load())-others, d.Limit/64, 1)
 }
 
-// ProxyClients is how many clients the proxies may have now: they take two descriptors each, and have half of all at most.
+// ProxyClients returns the current client limit of all proxies together. Each client uses two
+// descriptors, and the proxies get at most half of Limit.
 func (d *Budget) ProxyClients() int { return max(1, min(d.Limit/2, d.available(d.Proxies))/2) }
 
-// httpClients is how many connections the HTTP port may have. Clients of other ports take none of them: whoever gets no answer there may restart the node.
+// httpClients returns the connection limit of the HTTP port. It does not depend on the other ports,
+// because an unanswered health check may get the node restarted.
 func (d *Budget) httpClients() int { return max(1, min(d.Limit/32, maxHTTPClients)) }
 
-// places are those of the clients of each port.
+// Limiters holds the connection limiter of each port.
 type Limiters struct{ Sentinel, GRPC, HTTP *access.Places }
 
+// Limiters creates the connection limiters that enforce the budget.
 func (d *Budget) Limiters(log *slog.Logger) Limiters {
 	spare := max(1, d.Limit/64)
 	return Limiters{

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestDescriptors: whatever clients take, a quarter of the limit is left beside the instances, and every port has a share.
+// Clients always leave a quarter of the limit free in addition to the probes, and every port has a
+// share.
 func TestDescriptors(t *testing.T) {
 	for name, c := range map[string]struct {
 		limit, probed, sentinel, grpc, proxied int
@@ -30,7 +31,7 @@ func TestDescriptors(t *testing.T) {
 	}
 }
 
-// TestDescriptorsFollowTheState: clients get fewer as soon as more is probed.
+// The client limit drops when more instances are probed.
 func TestDescriptorsFollowTheState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		none, probed := func() int { return 0 }, 0

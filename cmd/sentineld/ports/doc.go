@@ -1,2 +1,3 @@
-// Package ports opens the ports of sentineld and limits their connections.
+// Package ports opens the ports of sentineld, chooses the address that a node announces, and
+// divides the file descriptors among the ports.
 package ports

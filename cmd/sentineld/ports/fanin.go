@@ -7,7 +7,8 @@ import (
 	"sync"
 )
 
-// fanIn is one listener over several. Its accepting goroutines start with the first Accept and end with Close.
+// fanIn merges several listeners into one. Its accept goroutines start on the first Accept and exit
+// after Close.
 type fanIn struct {
 	listeners []net.Listener
 	start     sync.Once
@@ -35,12 +36,13 @@ func (f *fanIn) Accept() (net.Conn, error) {
 	}
 }
 
-// acceptResult is a connection, or the error of Accept, after which the caller waits a little.
+// acceptResult is the result of one Accept. Errors are passed on, so that the caller can back off.
 type acceptResult struct {
 	conn net.Conn
 	err  error
 }
 
+// accept forwards the connections and errors of l to Accept, until l or f is closed.
 func (f *fanIn) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
@@ -67,7 +69,7 @@ func (f *fanIn) Close() error {
 	return f.err
 }
 
-// Addr is the address of the first listener.
+// Addr returns the address of the first listener.
 func (f *fanIn) Addr() net.Addr { return f.listeners[0].Addr() }
 
 func closeAll(all []net.Listener) error {

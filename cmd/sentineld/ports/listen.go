@@ -18,7 +18,9 @@ import (
 // ListenFunc opens a listener, like [net.ListenConfig.Listen].
 type ListenFunc = func(ctx context.Context, network, address string) (net.Listener, error)
 
-// Listen binds one port on all configured addresses. An address marked optional may be missing from the machine, or be covered by * before it.
+// Listen opens one port on all bind addresses of c and returns a single listener for them. An
+// optional address is skipped if the machine does not have it, or if an earlier wildcard covers it.
+// directive names the port in error messages.
 func Listen(ctx context.Context, open ListenFunc, c *conf.Config, directive string, port int) (net.Listener, error) {
 	var all []net.Listener
 	for _, b := range c.Bind {
@@ -47,20 +49,22 @@ func Listen(ctx context.Context, open ListenFunc, c *conf.Config, directive stri
 	return newFanIn(all), nil
 }
 
-// isAddressUnavailable reports whether an address could not be listened on because the machine does not have it.
+// isAddressUnavailable reports whether a listen error means that the machine lacks the address.
 func isAddressUnavailable(err error) bool {
 	_, unresolved := errors.AsType[*net.DNSError](err)
 	_, unsuited := errors.AsType[*net.AddrError](err)
 	return unresolved || unsuited || errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT)
 }
 
+// isWildcard reports whether l listens on all addresses.
 func isWildcard(l net.Listener) bool {
 	at, ok := l.Addr().(*net.TCPAddr)
 	return ok && at.IP.IsUnspecified()
 }
 
-// bindError says which directive to change. It is no [ErrConfig]: ports become free, and at a boot addresses and name
-// servers may come later.
+// bindError explains a listen error and names the directive to change. The result does not wrap
+// [setup.ErrConfig], because ports become free, and addresses and DNS may appear later during a
+// boot.
 func bindError(c *conf.Config, directive, host string, port int, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -79,7 +83,8 @@ func bindError(c *conf.Config, directive, host string, port int, err error) erro
 	return fmt.Errorf("%s %d at %s: %w", directive, port, host, err)
 }
 
-// ListenSentinel opens the ports of the Sentinel protocol, without TLS, with it, or both; nil where both are off.
+// ListenSentinel opens port and tls-port, and returns a single listener for the Sentinel protocol.
+// It returns nil if both ports are disabled.
 func ListenSentinel(ctx context.Context, open ListenFunc, c *conf.Config, own *certs.Store, log *slog.Logger) (net.Listener, error) {
 	var all []net.Listener
 	for _, port := range []struct {

@@ -20,7 +20,8 @@ type failingListener struct{ net.Listener }
 func (failingListener) Accept() (net.Conn, error) { return nil, syscall.EMFILE }
 func (failingListener) Close() error              { return nil }
 
-// recoveringListener has no descriptor for the first connections.
+// recoveringListener fails a number of times for lack of resources, and then reports that it is
+// closed.
 type recoveringListener struct {
 	net.Listener
 	times int
@@ -34,7 +35,7 @@ func (l *recoveringListener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// TestAcceptAgain: want of what a connection takes ends no port, and fills no log.
+// Running out of resources neither closes a port nor floods the log.
 func TestAcceptAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
@@ -49,7 +50,7 @@ func TestAcceptAgain(t *testing.T) {
 	})
 }
 
-// TestListenersReturnErrors: Accept returns the error, so that its caller can wait; nothing spins, before a close or after it.
+// Accept returns errors so that its caller can back off. Nothing spins, before or after Close.
 func TestListenersReturnErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fanIn{listeners: []net.Listener{failingListener{}, failingListener{}}, conns: make(chan acceptResult), closed: make(chan struct{})}
@@ -65,7 +66,8 @@ func TestListenersReturnErrors(t *testing.T) {
 	})
 }
 
-// TestOptionalAddresses: one that is missing is passed over; one whose port another process has is not, or its clients would reach that process.
+// An optional address is skipped if the machine lacks it. It is not skipped if another process has
+// its port, because clients would reach that process.
 func TestOptionalAddresses(t *testing.T) {
 	for _, c := range []struct {
 		bind []conf.Bind

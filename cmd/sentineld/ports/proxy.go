@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// ListenProxy opens the port of a proxy.
+// ListenProxy opens the port of a proxy on the service's own host, or else on the bind addresses.
 func ListenProxy(ctx context.Context, open ListenFunc, config *conf.Config, s proxy.Service) (net.Listener, error) {
 	c := *config
 	if s.Host != "" {
@@ -33,8 +33,9 @@ func ListenProxy(ctx context.Context, open ListenFunc, config *conf.Config, s pr
 	return l, err
 }
 
-// CheckProxyPort says whose port it is that a proxy wants, where it is another's. A Redis may listen on every address of its host, so that the proxy's own does not
-// matter.
+// CheckProxyPort returns an error if the port of s is reserved: by another cluster-wide proxy, or
+// by a Redis instance that may run on this machine and is monitored or listed in seeds. Redis may
+// listen on every address of its host, so for instances the proxy's listen address is ignored.
 func CheckProxyPort(st *raftfsm.State, seeds []conf.Seed, s proxy.Service) error {
 	for _, other := range st.Proxies() {
 		if p := raftfsm.Proxy(s); p != other && p.Overlaps(other) {
@@ -58,7 +59,9 @@ func CheckProxyPort(st *raftfsm.State, seeds []conf.Seed, s proxy.Service) error
 	for _, seed := range seeds {
 		_, watched := st.Master(seed.Name)
 		if _, removed := st.Tombstone(seed.Name); watched || removed {
-			continue // at its present address, or not at all
+			// The seed's address is obsolete: the state has the current one, or the master was
+			// removed.
+			continue
 		}
 		if err := taken(seed.Address, seed.Address.Host, seed.Name); err != nil {
 			return err
@@ -67,7 +70,8 @@ func CheckProxyPort(st *raftfsm.State, seeds []conf.Seed, s proxy.Service) error
 	return nil
 }
 
-// mayBeLocal reports whether a host is this machine, whose addresses are given. A name may be, as long as no IP address is known for it.
+// mayBeLocal reports whether host may be this machine, whose addresses are own. It returns true for
+// any host name, because a name could resolve to this machine.
 func mayBeLocal(host string, own []net.Addr) bool {
 	ip := net.ParseIP(host)
 	return ip == nil || ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {

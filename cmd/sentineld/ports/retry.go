@@ -8,17 +8,19 @@ import (
 )
 
 const (
-	// acceptRetryDelay is the pause after a connection could not be accepted; sayAgain is how often the log says so.
+	// acceptRetryDelay is the delay after a failed Accept. acceptLogInterval is the minimum time
+	// between two log lines about such failures.
 	acceptRetryDelay  = 50 * time.Millisecond
 	acceptLogInterval = time.Minute
 )
 
-// retryListener accepts until it is closed. What else keeps it from that, want of descriptors or memory, passes and must not end the node.
+// retryListener retries Accept until the listener is closed. Other errors, such as running out of
+// descriptors or memory, are temporary and must not stop the node.
 type retryListener struct {
 	net.Listener
 	directive  string
 	log        *slog.Logger
-	lastLogged time.Time // its one accepting goroutine alone uses it
+	lastLogged time.Time // used only by the single goroutine that accepts
 }
 
 func (p *retryListener) Accept() (net.Conn, error) {
@@ -35,7 +37,8 @@ func (p *retryListener) Accept() (net.Conn, error) {
 	}
 }
 
-// WithRetry returns a listener whose Accept retries until l is closed. The directive names the port in the log.
+// WithRetry returns a listener whose Accept retries until l is closed. directive names the port in
+// the log.
 func WithRetry(l net.Listener, directive string, log *slog.Logger) net.Listener {
 	return &retryListener{Listener: l, directive: directive, log: log}
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 )
 
-// WithTLS serves a listener with TLS, and without it too where plain is set.
+// WithTLS returns a listener that serves TLS. If plain is true, it also accepts plaintext clients.
 func WithTLS(l net.Listener, config *tls.Config, plain bool) net.Listener {
 	return &certs.Listener{Listener: l, Config: config, Plain: func() bool { return plain }}
 }
 
-// What a client without TLS is told at a port that wants it.
+// These replies are sent to plaintext clients of a port that requires TLS.
 const (
 	respTLSRequired = "-ERR this port requires TLS\r\n"
 	httpTLSRequired = "HTTP/1.0 400 Bad Request\r\n\r\nthis port requires TLS: use https://\n"
@@ -23,7 +23,7 @@ func HTTPS(l net.Listener, own *certs.Store) net.Listener {
 	return requireTLS(l, own.ServerOfAll("http/1.1"), httpTLSRequired)
 }
 
-// requireTLS serves a listener with TLS, and sends the refusal to clients without it.
+// requireTLS returns a listener that serves TLS, and sends refusal to plaintext clients.
 func requireTLS(l net.Listener, config *tls.Config, refusal string) net.Listener {
 	return &certs.Listener{Listener: l, Config: config, Plain: func() bool { return false }, Refusal: refusal}
 }

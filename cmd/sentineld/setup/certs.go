@@ -7,7 +7,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// CertFiles are the certificates of a configuration.
+// CertFiles converts the TLS directives to the input of a certificate store.
 func CertFiles(t conf.TLS) certs.Files {
 	f := certs.Files{
 		Server: certs.Pair{Cert: t.Cert, Key: t.Key, Password: t.KeyPass},
@@ -35,7 +35,7 @@ func CertFiles(t conf.TLS) certs.Files {
 	return f
 }
 
-// CheckCertificates returns why the certificates of a configuration cannot be used; nil where they can.
+// CheckCertificates returns an error if the configured certificates cannot be loaded.
 func CheckCertificates(t conf.TLS) error {
 	_, err := certs.New(CertFiles(t))
 	return err

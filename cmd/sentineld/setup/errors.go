@@ -7,15 +7,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// ErrConfig: the configuration is valid and cannot be carried out; the exit code is 2.
+// ErrConfig marks a configuration that is well-formed but cannot be applied. It results in exit
+// code 2.
 var ErrConfig = errors.New("configuration")
 
-// ConfigError is an error of the configuration that is found only when it is carried out, with the line of the directive.
+// ConfigError is like [DirectiveError], but the result also wraps [ErrConfig].
 func ConfigError(c *conf.Config, directive string, err error) error {
 	return fmt.Errorf("%w: %w", ErrConfig, DirectiveError(c, directive, err))
 }
 
-// DirectiveError is an error with the line of the directive that it comes from.
+// DirectiveError prefixes err with the name of a directive and, if the directive comes from a file,
+// with its file and line.
 func DirectiveError(c *conf.Config, directive string, err error) error {
 	if p := c.Place(directive); p.File != "" {
 		return fmt.Errorf("%s: %s: %w", p, directive, err)

@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// CheckFiles returns why the files cannot be used that a configuration names beside its certificates; nil where they can.
+// CheckFiles returns an error if the cluster secret, the webhook secret or a webhook template
+// cannot be loaded.
 func CheckFiles(c *conf.Config) error {
 	if _, err := ClusterSecret(c); err != nil {
 		return err
@@ -19,7 +20,7 @@ func CheckFiles(c *conf.Config) error {
 	return err
 }
 
-// ClusterSecret reads the secret by which nodes know each other.
+// ClusterSecret reads the secret with which nodes authenticate each other.
 func ClusterSecret(c *conf.Config) (raftfsm.Secret, error) {
 	secret, err := ReadSecret(c.ClusterSecretFile)
 	if err != nil {
@@ -28,7 +29,9 @@ func ClusterSecret(c *conf.Config) (raftfsm.Secret, error) {
 	return secret, nil
 }
 
-// ReadSecret reads a secret; "" is the path of none. A file that others may read is refused: whoever knows the secret is a node.
+// ReadSecret reads a secret of at least 16 characters from a file. An empty path gives the zero
+// secret. It rejects a file that is accessible to all users, because the cluster secret is enough
+// to act as a node.
 func ReadSecret(path string) (raftfsm.Secret, error) {
 	if path == "" {
 		return raftfsm.Secret{}, nil
@@ -51,7 +54,8 @@ func ReadSecret(path string) (raftfsm.Secret, error) {
 	return raftfsm.NewSecret(secret), nil
 }
 
-// WebhookFiles reads the files that the webhooks of a configuration need.
+// WebhookFiles reads the webhook secret and parses the templates. The templates match
+// c.WebhookTemplates by index, with nil for an empty path.
 func WebhookFiles(c *conf.Config) (raftfsm.Secret, []*notify.Template, error) {
 	secret, err := ReadSecret(c.WebhookSecretFile)
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/proxy"
 )
 
+// ProxySettings returns the proxy settings of c. With tls-proxy, the ports use the server
+// certificate in own.
 func ProxySettings(c *conf.Config, own *certs.Store) proxy.Settings {
 	s := proxy.Settings{
 		Wait: time.Duration(c.Proxy.Wait) * time.Second, Grace: time.Duration(c.Proxy.Grace) * time.Second, Allow: c.Proxy.Allow,
@@ -23,7 +25,8 @@ func ProxySettings(c *conf.Config, own *certs.Store) proxy.Settings {
 	return s
 }
 
-// ProxyDialer dials an instance for a client.
+// ProxyDialer returns the function with which a proxy connects to instances, over TLS if the proxy
+// asks for it.
 func ProxyDialer(dial certs.DialFunc, own *certs.Store) func(ctx context.Context, addr string, secure bool) (net.Conn, error) {
 	overTLS := certs.Dialer(dial, own.Client, func() bool { return false })
 	return func(ctx context.Context, addr string, secure bool) (net.Conn, error) {

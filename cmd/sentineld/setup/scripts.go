@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// CheckExecutable returns why a path is not that of an executable file; nil where it is.
+// CheckExecutable returns an error unless path is an executable regular file.
 func CheckExecutable(path string) error {
 	info, err := os.Stat(path)
 	switch {
@@ -22,7 +22,8 @@ func CheckExecutable(path string) error {
 	return nil
 }
 
-// ScriptPermissions are the scripts that a node's configuration allows.
+// ScriptPermissions returns the rules for which scripts a node may run, from the scripts that c
+// names for its masters, deny-scripts-reconfig and scriptsDir.
 func ScriptPermissions(c *conf.Config, scriptsDir string) notify.Permissions {
 	named := map[string][]string{}
 	for _, s := range c.Seeds {

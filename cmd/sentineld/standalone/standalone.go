@@ -1,4 +1,5 @@
-// Package standalone runs a proxy without a node.
+// Package standalone wires and runs `sentineld proxy`: a proxy without a node, which gets the
+// addresses of the masters from a cluster over gRPC.
 package standalone
 
 import (
@@ -27,17 +28,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/proxy/source"
 )
 
-// Options are those of a proxy that runs without a node.
+// Options configures a standalone proxy.
 type Options struct {
-	// Config is of [conf.ParseProxy]; Reload reads it anew, at a SIGHUP.
+	// Config is the result of [conf.ParseProxy]. Reload reads it again on SIGHUP.
 	Config *conf.Config
 	Reload func() (*conf.Config, []conf.Warning, error)
 	Stderr io.Writer
-	// User and Password log in at the nodes; "" for the default user without one.
+	// User and Password authenticate the proxy to the nodes. If both are empty, it sends no
+	// credentials.
 	User, Password string
 }
 
-// server is a proxy that asks a cluster who the masters are.
+// server holds the components of a standalone proxy.
 type server struct {
 	options Options
 	log     *slog.Logger
@@ -46,7 +48,8 @@ type server struct {
 	proxy   *proxy.Proxy
 }
 
-// Run runs a proxy without a node until ctx ends. Nothing is kept on disk.
+// Run runs a standalone proxy until ctx is done or its HTTP server fails. It keeps no state on
+// disk.
 func Run(ctx context.Context, o Options) error {
 	c := o.Config
 	output, err := logging.Open(o.Stderr, c.LogFile)
@@ -107,6 +110,7 @@ func Run(ctx context.Context, o Options) error {
 	return err
 }
 
+// dialOptions returns the credentials and TLS options for the connection to the nodes.
 func (a *server) dialOptions() (opts []grpc.DialOption) {
 	if a.options.User != "" || a.options.Password != "" {
 		opts = append(opts, client.WithLogin(a.options.User, a.options.Password))
@@ -117,7 +121,8 @@ func (a *server) dialOptions() (opts []grpc.DialOption) {
 	return opts
 }
 
-// reloadOnSignal takes over the lines of proxies and renews certificates at each SIGHUP.
+// reloadOnSignal applies the proxy directives and reloads the certificates on each SIGHUP, until
+// ctx is done.
 func (a *server) reloadOnSignal(ctx context.Context) {
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
@@ -142,8 +147,9 @@ func (a *server) reloadOnSignal(ctx context.Context) {
 	}
 }
 
-// reservedDescriptors are the descriptors of a proxy without a node that its clients do not get: it asks a node, and answers for health.
+// reservedDescriptors is the number of file descriptors that clients cannot use. They are kept for
+// the connections to the nodes and for health checks.
 const reservedDescriptors = 100
 
-// maxClients is how many clients such a proxy may have, which take two descriptors each.
+// maxClients returns the client limit. Each client uses two file descriptors.
 func maxClients() int { return max(1, (ports.DescriptorLimit()-reservedDescriptors)/2) }

@@ -7,7 +7,8 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// FromEnvironment is the service manager that started this process; none where the environment names none.
+// FromEnvironment returns the service manager that started this process, or the zero Supervisor if
+// NOTIFY_SOCKET is not set.
 func FromEnvironment() (Supervisor, error) {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return Supervisor{}, nil

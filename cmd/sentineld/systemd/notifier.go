@@ -14,18 +14,20 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// maxStatusBytes bounds a status, in bytes.
+// maxStatusBytes is the length at which a status line is truncated.
 const maxStatusBytes = 300
 
-// Supervisor is the service manager that has started the process.
+// Supervisor is the service manager that started the process.
 type Supervisor struct {
-	// Notify sends it assignments as sd_notify(3) has them; nil where there is none.
+	// Notify sends assignments in the format of sd_notify(3). It is nil if there is no service
+	// manager.
 	Notify func(assignments string) error
-	// Watchdog is the interval in which it wants a sign of life; 0 where it wants none.
+	// Watchdog is the interval within which a keep-alive must arrive, or 0 if the watchdog is off.
 	Watchdog time.Duration
 }
 
-// Notifier is what was sent to the service manager.
+// Notifier sends readiness, status and keep-alive messages to a service manager. Without a service
+// manager, it sends nothing. It is safe for concurrent use.
 type Notifier struct {
 	Supervisor
 	log *slog.Logger
@@ -33,16 +35,17 @@ type Notifier struct {
 	mu           sync.Mutex
 	ready        bool
 	stopping     bool
-	sendFailed   bool   // the last message did not arrive
-	reloadFailed bool   // the last reload was refused
-	line         string // the node's status
-	sentStatus   string // sent last
+	sendFailed   bool // the last message could not be sent
+	reloadFailed bool
+	line         string // the node's current status
+	sentStatus   string // the status that was sent last
 }
 
 // NewNotifier returns a Notifier that reports to s.
 func NewNotifier(s Supervisor, log *slog.Logger) *Notifier { return &Notifier{Supervisor: s, log: log} }
 
-// send sends assignments, and the status where that is another than before. The caller holds mu.
+// send sends the assignments, and adds the status if it has changed. Only the first of consecutive
+// failures is logged. The caller must hold mu.
 func (s *Notifier) send(assignments ...string) {
 	status := s.line
 	if s.reloadFailed {
@@ -60,11 +63,11 @@ func (s *Notifier) send(assignments ...string) {
 		s.log.Warn("failed to send status to the service manager", "error", err)
 	}
 	if s.sendFailed = err != nil; s.sendFailed {
-		s.sentStatus = "" // it is sent again
+		s.sentStatus = "" // resend the status with the next message
 	}
 }
 
-// SetStatus sends the node's status.
+// SetStatus updates the status line, unless the node is stopping.
 func (s *Notifier) SetStatus(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,7 +77,8 @@ func (s *Notifier) SetStatus(line string) {
 	}
 }
 
-// oneLine is text without line breaks, which would end the assignment, and of a bounded length.
+// oneLine truncates s and replaces its control characters with spaces. A line break would end the
+// assignment.
 func oneLine(s string) string {
 	return text.Shorten(strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
@@ -84,7 +88,7 @@ func oneLine(s string) string {
 	}, s), maxStatusBytes)
 }
 
-// Ready reports that the node is up.
+// Ready reports that the node has started. Later calls have no effect.
 func (s *Notifier) Ready() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,8 +98,9 @@ func (s *Notifier) Ready() {
 	}
 }
 
-// Reload reports that the node reads its configuration, has it do so, and reports the end. READY=1 is sent for a refused configuration
-// too, because the node runs on. Before the node is up nothing is sent, because READY=1 would say that it is.
+// Reload calls read and reports the start and the end of the reload. read returns whether the
+// reload succeeded. READY=1 is also sent after a failure, because the node keeps running. Nothing
+// is sent before [Notifier.Ready], because READY=1 would claim that startup has finished.
 func (s *Notifier) Reload(read func() (done bool)) {
 	s.mu.Lock()
 	ready := s.ready && !s.stopping
@@ -115,7 +120,7 @@ func (s *Notifier) Reload(read func() (done bool)) {
 	}
 }
 
-// monotonicMicroseconds is the clock by which a service manager distinguishes a reload from the one before.
+// monotonicMicroseconds reads the clock that the service manager uses to tell reloads apart.
 func monotonicMicroseconds() int64 {
 	var now unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) != nil {
@@ -124,7 +129,7 @@ func monotonicMicroseconds() int64 {
 	return now.Nano() / int64(time.Microsecond)
 }
 
-// Stopping reports that the node ends. Nothing is sent after it.
+// Stopping reports that the node is shutting down. After that, only keep-alives are reported.
 func (s *Notifier) Stopping() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +139,7 @@ func (s *Notifier) Stopping() {
 	}
 }
 
-// KeepAlive gives the watchdog a sign of life.
+// KeepAlive resets the service manager's watchdog.
 func (s *Notifier) KeepAlive() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,18 +16,21 @@ import (
 )
 
 const (
-	// maxFiles and maxLostBytes bound what is kept of writes that failovers lost. The newest file stays, however large.
+	// maxFiles and maxBytes limit the saved files. The newest file is always kept, whatever its
+	// size.
 	maxFiles = 100
 	maxBytes = 1 << 30
-	// reservedBytes is what a file must leave free on the disk, in bytes: the log of the cluster is on it, too. One takes 64 MiB at most.
+	// reservedBytes is the free disk space that is required to save a file, because the Raft log is
+	// on the same disk. One file takes at most 64 MiB.
 	reservedBytes = 128 << 20
 )
 
-// Store are the files of writes that failovers lost, in a directory of their own.
+// Store is the directory that holds a node's lost-writes files.
 type Store struct{ dir string }
 
 var errNoDir = errors.New("this node has no data directory")
 
+// New returns the store in a node's data directory. If dataDir is empty, [Store.Save] always fails.
 func New(dataDir string) Store {
 	if dataDir == "" {
 		return Store{}
@@ -35,7 +38,9 @@ func New(dataDir string) Store {
 	return Store{filepath.Join(dataDir, lostwrites.Dir)}
 }
 
-// Save makes the file name of what write gives it, whole or not at all, and returns its path. Then the oldest files go that are too many.
+// Save atomically creates the named file with the output of write, and returns its path. It then
+// removes the oldest files that exceed the limits. If only that removal fails, it returns both the
+// path and the error.
 func (l Store) Save(name string, write func(io.Writer) error) (path string, err error) {
 	if l.dir == "" {
 		return "", errNoDir
@@ -54,16 +59,17 @@ func (l Store) Save(name string, write func(io.Writer) error) (path string, err 
 	return path, l.prune()
 }
 
-// Pending returns an absolute path for each failover whose writes nobody has dealt with.
+// Pending returns an absolute path for each failover whose lost writes are not yet marked as done.
 func (l Store) Pending() []string {
 	if l.dir == "" {
 		return nil
 	}
-	paths, _ := lostwrites.Waiting(l.dir) // keep reports a directory that cannot be read
+	paths, _ := lostwrites.Waiting(l.dir) // Save reports an unreadable directory
 	return paths
 }
 
-// prune removes the oldest files until the rest is within bounds. What an interrupted write left behind counts as well.
+// prune removes the oldest files until the rest is within the limits. Leftovers of interrupted
+// writes count as well.
 func (l Store) prune() error {
 	entries, err := os.ReadDir(l.dir)
 	if err != nil {
@@ -71,7 +77,8 @@ func (l Store) prune() error {
 	}
 	var files []fs.FileInfo
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && info.Mode().IsRegular() { // else another one has removed it
+		// an error means that the file was just removed
+		if info, err := e.Info(); err == nil && info.Mode().IsRegular() {
 			files = append(files, info)
 		}
 	}

@@ -42,7 +42,7 @@ func TestLostWritesAreFiles(t *testing.T) {
 	}
 }
 
-// The oldest go where there are too many, or too much.
+// The oldest files are removed if there are too many files or too many bytes.
 func TestLostWritesAreBounded(t *testing.T) {
 	for _, c := range []struct {
 		name  string
