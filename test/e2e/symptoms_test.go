@@ -313,7 +313,9 @@ func makesOwnMistakes(l *testLab) {
 	defer stop()
 	defer worker.Close()
 	for end := time.Now().Add(promised); time.Now().Before(end); l.last(500 * time.Millisecond) {
-		if v, err := s.verdict(l.t.Context(), l.Nodes[0]); err != nil || v.GetProblems() > 0 {
+		v, err := s.verdict(l.t.Context(), l.Nodes[0])
+		// The other incidents stop servers, which can cause findings about the nodes.
+		if err != nil || slices.ContainsFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool { return f.GetMaster() == s.Name }) {
 			l.t.Fatalf("got %v, %v", v, err)
 		}
 	}
