@@ -2,6 +2,7 @@ package detector
 
 import (
 	"bytes"
+	"slices"
 	"time"
 )
 
@@ -94,9 +95,9 @@ type Episode struct {
 // Open reports whether at least one recent reading showed the symptom.
 func (e Episode) Open() bool { return !e.First.IsZero() }
 
-// Confirmed reports whether the symptom appeared in readings that are a second or more apart. A
-// single reading is not enough, because the cause may have ended long before it.
-func (e Episode) Confirmed() bool { return e.Last.Sub(e.First) >= time.Second }
+// Confirmed reports whether the symptom appeared in readings that are about a second or more apart.
+// A single reading is not enough, because the cause may have ended long before it.
+func (e Episode) Confirmed() bool { return e.Last.Sub(e.First) >= 900*time.Millisecond }
 
 // extend returns the episode after a reading with the symptom.
 func (e Episode) extend(now time.Time, count int64) Episode {
@@ -125,6 +126,11 @@ func (s *Symptoms) Of(kind Symptom) Episode {
 // ChangedSince reports whether the symptoms have changed in a way that calls for a health check.
 func (s *Symptoms) ChangedSince(t time.Time) bool { return s != nil && s.changed.After(t) }
 
+// Unconfirmed reports whether an episode is waiting for its second reading.
+func (s *Symptoms) Unconfirmed() bool {
+	return s != nil && slices.ContainsFunc(s.episodes[:], func(e Episode) bool { return e.Open() && !e.Confirmed() })
+}
+
 // Unsettled reports whether the instance should be read again soon, to confirm or end an episode.
 // An idle queue has waiting clients all the time, so that episode counts only until it is
 // confirmed.
@@ -134,8 +140,7 @@ func (s *Symptoms) Unsettled() bool {
 			return true
 		}
 	}
-	waiting := s.Of(ClientsWaiting)
-	return waiting.Open() && !waiting.Confirmed()
+	return s.Unconfirmed()
 }
 
 // Next returns the symptoms after the reading info, which arrived at now. The previous reading may

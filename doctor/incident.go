@@ -39,6 +39,9 @@ var incidents = map[string]map[string]Relation{
 	"master_loading":   {"min_replicas_unmet": Deferred, "no_promotable": Deferred, "replica_syncing": Related},
 	"failovers_repeat": {"recent_failover": Related},
 	"max_clients":      {"master_silent": Related},
+	"saving_fails":     {"master_silent": Deferred},
+	"writes_blocked":   {"failover_blocked": Deferred},
+	"masterauth_wrong": {"replication_down": Deferred},
 	"node_silent":      {"leader_unanswered": Related},
 }
 

@@ -151,6 +151,9 @@ func reportBlocker(rep *reporter, w Watched, b failover.Blocker) {
 	}
 	f := rep.withValue(majorityArg(w.State.Voters())).addVerbatim(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
 	f.Settling = isTransient(b)
+	if b.Code == failover.BlockMasterRole {
+		f.Effect = effectNoWrites
+	}
 	if a := w.bestZeroPriorityReplica(); code == "no_promotable" && !a.IsZero() {
 		adviseOnPriority(f, rep, w, a)
 	}
@@ -216,10 +219,13 @@ func (w Watched) failoverOverdue() bool {
 // milliseconds on the clock of the node that proposed it.
 func elapsedSince(atMs int64, now time.Time) time.Duration { return now.Sub(time.UnixMilli(atMs)) }
 
-// checkProbedInstances reports the faults that the probes show on replicas, and the warnings of the
+// checkProbedInstances reports the faults that the probes show on instances, and the warnings of the
 // readiness check, whether or not they block a failover.
 func checkProbedInstances(rep *reporter, w Watched) {
 	m := w.Master
+	if w.Seen(m.Address).Refusal == detector.ReplyMisconf {
+		reportSaveFailure(rep, m.Address)
+	}
 	for _, in := range m.Instances {
 		if in.Addr == m.Address || in.Maintenance != nil {
 			continue

@@ -111,6 +111,7 @@ func masterCases() []findingCase {
 			s.master.Connected = true
 			s.master.Info = &detector.Info{Role: raftfsm.RoleMaster, Loading: true, LoadedPercent: 40, LoadingLeft: 30 * time.Second, Uptime: 20 * time.Second}
 		}), "master_loading/", "(40% done, about 30s left), and rejects commands with LOADING"},
+		{"a master that cannot save", masterFindings(func(s *scene) { s.master.Refusal = detector.ReplyMisconf }), "saving_fails/", "MISCONF"},
 		{"died while loading", masterFindings(down(time.Minute), func(s *scene) { s.master.Info.Loading = true }), dead, ""},
 		{"failed over", masterFindings(func(s *scene) {
 			s.History = []*raftfsm.Failover{

@@ -85,8 +85,10 @@ func (c *checkUp) recordFailure(err error) {
 // collect runs the commands that the scope of the check calls for, and stores the results in c.out.
 func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if c.visit.Scope == diagnosis.SentinelsOnly {
-		c.detectSentinels(ctx, conn)
-		return nil
+		// This may need PUBLISH. If that waits for a write pause, it must not delay the next check.
+		ctx, cancel := context.WithTimeout(ctx, checkUpTimeout/2)
+		defer cancel()
+		return rejection(c.detectSentinels(ctx, conn))
 	}
 	out := &c.out
 	out.CertificateEnds = conn.CertificateEnds()
@@ -122,7 +124,7 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 		return err
 	}
 	c.listClients(ctx, conn)
-	c.detectSentinels(ctx, conn)
+	_ = c.detectSentinels(ctx, conn) // the other findings do not depend on it
 	c.readSlowlog(ctx, conn)
 	c.checkPermissions(ctx, conn) // must be last: it leaves the connection unusable
 	return nil
@@ -137,13 +139,24 @@ func (c *checkUp) checkPermissions(ctx context.Context, conn *redisconn.Conn) {
 
 // detectSentinels finds the Sentinels of a managed instance. It lists clients only if the hello
 // channel has subscribers.
-func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) {
+func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) error {
 	if !c.managed || c.out.Paused() { // counting may need PUBLISH, which blocks during a pause
-		return
+		return nil
 	}
-	if listening, _ := conn.Subscribers(ctx, helloChannel); listening > 0 {
+	listening, err := conn.Subscribers(ctx, helloChannel)
+	if listening > 0 {
 		c.sentinels, _ = activeSentinels(&redisconn.Survey{Listening: listening, Clients: listClientsIfFew(ctx, conn, mayBeSentinel)})
 	}
+	return err
+}
+
+// rejection returns err if it shows that the instance rejects new connections as a whole, and nil if
+// only one command failed. Without a password, the first command is the first sign of that.
+func rejection(err error) error {
+	if reply, ok := errors.AsType[redisconn.ReplyError](err); ok && strings.HasPrefix(reply.Text, "NOAUTH") || redisconn.AtMaxClients(err) {
+		return err
+	}
+	return nil
 }
 
 // readSlowlog records the recent slow commands, if the check asks for them. Errors are ignored,

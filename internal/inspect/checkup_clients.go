@@ -34,7 +34,7 @@ func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
 	}
 	list, err := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })
 	if _, denied := errors.AsType[redisconn.ReplyError](err); denied && paused && !out.Paused() &&
-		symptoms.Of(detector.ClientsWaiting).Confirmed() {
+		symptoms.Of(detector.ClientsWaiting).Open() {
 		c.detectWritePause(ctx, conn)
 	}
 	if crowded {

@@ -30,6 +30,9 @@ func TestStatusReportsClientErrors(t *testing.T) {
 	tier.Extended(t)
 	alone(t)
 	l := newLab(t)
+	version, err := l.newServers("version", usual).Servers[0].Info(t.Context(), "server", "redis_version")
+	l.must(err)
+	on60 := []string{"maxclients", "new password", "two failovers", "resync", "application errors and queues"}
 	for name, incident := range map[string]func(*testLab){
 		"maxmemory":                         reachesMaxmemory,
 		"min-replicas":                      lacksReplicas,
@@ -37,6 +40,7 @@ func TestStatusReportsClientErrors(t *testing.T) {
 		"CLIENT PAUSE with few permissions": pauseWithoutClientList,
 		"FAILOVER":                          failoverCommandIsStuck,
 		"maxclients":                        reachesMaxClients,
+		"new password":                      getsPassword,
 		"loading":                           loadsSlowly,
 		"READONLY":                          writesToReplica,
 		"two failovers":                     failsOverTwice,
@@ -45,6 +49,9 @@ func TestStatusReportsClientErrors(t *testing.T) {
 		"application errors and queues":     makesOwnMistakes,
 	} {
 		t.Run(name, func(t *testing.T) {
+			if strings.HasPrefix(version, "6.0.") && !slices.Contains(on60, name) {
+				t.Skip("NOT HERE: Redis 6.0 cannot report this incident, or cannot be made to have it")
+			}
 			t.Parallel()
 			incident(l.in(t))
 		})
@@ -58,19 +65,20 @@ func (l *testLab) examined(name string, o groupOptions) *group {
 	return s
 }
 
-// needsErrorStats skips an incident that Redis 6.0 cannot report or cannot have.
-func (s *group) needsErrorStats() {
-	if version, _ := s.Servers[0].Info(s.t.Context(), "server", "redis_version"); strings.HasPrefix(version, "6.0.") {
-		s.t.Skip("NOT HERE: Redis 6.0 has no errorstats, no write pause and no FAILOVER")
-	}
-}
-
 // application repeats a command as the client "shop", with a timeout, until the test ends.
-func (s *group) application(v *server, command ...any) {
+func (s *group) application(v *server, timeout time.Duration, command ...any) {
 	o := lab.Plain(v.At)
-	o.ClientName, o.ReadTimeout = "shop", time.Second
+	o.ClientName, o.ReadTimeout = "shop", timeout
 	c := s.stage.Connect(o)
 	s.t.Cleanup(s.repeat(20*time.Millisecond, func(ctx context.Context) { c.Do(ctx, command...) }))
+}
+
+// writers starts clients that give up each write within two seconds, and then try again. Their
+// timeouts differ, so that they do not all reconnect at the same moment.
+func (s *group) writers(v *server) {
+	for _, ms := range []time.Duration{1100, 1300, 1500, 1700, 1900} {
+		s.application(v, ms*time.Millisecond, "INCR", "orders")
+	}
 }
 
 // reports waits, from now, until every node has a finding with these words. The finding must not
@@ -120,7 +128,6 @@ func reachesMaxmemory(l *testLab) {
 	o := usual
 	o.config = []string{"maxmemory 6mb"}
 	s := l.examined("memory", o)
-	s.needsErrorStats()
 	master := s.Servers[0]
 	for n := 0; ; n++ {
 		err := master.Client.Set(l.t.Context(), fmt.Sprint("key", n), strings.Repeat("x", 10_000), 0).Err()
@@ -137,22 +144,19 @@ func reachesMaxmemory(l *testLab) {
 // The user of the nodes may not read min-replicas-to-write, and one replica is still in sync.
 func lacksReplicas(l *testLab) {
 	s := l.examined("needs-two", usual)
-	s.needsErrorStats()
 	master := s.Servers[0]
 	s.hideSettings(master)
 	s.configure(master, "min-replicas-to-write", "2")
-	s.application(master, "SET", "key", "x")
+	s.application(master, time.Second, "SET", "key", "x")
 	f := s.reports(promised, problem, "min_replicas_unmet", "NOREPLICAS")
 	s.absent()
 	s.resolve(f)
 }
 
-// The application gives up each write after a second, so no client stays blocked for long.
 func pauseIsNotLifted(l *testLab) {
 	s := l.examined("pause", usual)
-	s.needsErrorStats()
 	master := s.Servers[0]
-	s.application(master, "INCR", "orders")
+	s.writers(master)
 	l.must(master.Client.Do(l.t.Context(), "CLIENT", "PAUSE", "600000", "WRITE").Err())
 	f := s.reports(promised, problem, "writes_blocked", "CLIENT PAUSE")
 	s.absent()
@@ -162,18 +166,16 @@ func pauseIsNotLifted(l *testLab) {
 
 func pauseWithoutClientList(l *testLab) {
 	s := l.examined("pause-acl", usual)
-	s.needsErrorStats()
 	master := s.Servers[0]
 	l.must(master.Client.Do(l.t.Context(), "ACL", "SETUSER", "default",
 		"-pubsub", "-client", "+client|setname", "+client|kill", "+client|pause", "+client|unpause").Err())
-	s.application(master, "INCR", "orders")
+	s.writers(master)
 	l.must(master.Client.Do(l.t.Context(), "CLIENT", "PAUSE", "600000", "WRITE").Err())
 	s.resolve(s.reports(promised, problem, "writes_blocked", "CLIENT PAUSE"))
 }
 
 func failoverCommandIsStuck(l *testLab) {
 	s := l.examined("stuck", usual)
-	s.needsErrorStats()
 	master, replica := s.Servers[0], s.Servers[1]
 	l.must(replica.Freeze())
 	l.must(master.Client.Set(l.t.Context(), "key", "ahead", 0).Err())
@@ -194,7 +196,7 @@ func reachesMaxClients(l *testLab) {
 		leaked = append(leaked, c)
 	}
 	s.configure(master, "maxclients", "20")
-	s.application(master, "PING")
+	s.application(master, time.Second, "PING")
 	s.reports(promised, problem, "max_clients", "max number of clients reached", "127.0.0.1 (2")
 	s.absent("master_silent", "master_down")
 	for _, c := range leaked {
@@ -204,15 +206,19 @@ func reachesMaxClients(l *testLab) {
 	s.switches(0)
 }
 
+// The probes' connections stay authenticated, but every new connection is rejected.
+func getsPassword(l *testLab) {
+	s := l.examined("password", usual)
+	s.configure(s.Servers[0], "requirepass", "hush")
+	s.reports(promised, problem, "login_rejected", s.Servers[0].At)
+}
+
 // The master restarts while the group is paused, so that it stays the master.
 func loadsSlowly(l *testLab) {
 	o := usual
 	o.config = []string{"key-load-delay 20000", "loading-process-events-interval-bytes 1024", "rdbcompression no"}
 	s := l.examined("loading", o)
 	ctx, master := l.t.Context(), s.Servers[0]
-	if version, _ := master.Info(ctx, "server", "redis_version"); strings.HasPrefix(version, "6.0.") {
-		l.t.Skip("NOT HERE: Redis 6.0 cannot be made to respond while it loads a small file")
-	}
 	for n := range 1000 { // they take 20 s to load
 		l.must(master.Client.Set(ctx, fmt.Sprint("key", n), strings.Repeat("x", 200), 0).Err())
 	}
@@ -236,7 +242,6 @@ func loadsSlowly(l *testLab) {
 
 func writesToReplica(l *testLab) {
 	s := l.examined("readonly", usual)
-	s.needsErrorStats()
 	// go-redis closes its connection after READONLY, so CLIENT LIST would not show it.
 	conn, err := new(net.Dialer).DialContext(l.t.Context(), "tcp", s.Servers[1].At)
 	l.must(err)
@@ -304,8 +309,8 @@ func onlyReplicaResyncs(l *testLab) {
 func makesOwnMistakes(l *testLab) {
 	s := l.examined("mistakes", usual)
 	master := s.Servers[0]
-	s.application(master, "LLEN", "key")
-	s.application(master, "NOSUCHCOMMAND")
+	s.application(master, time.Second, "LLEN", "key")
+	s.application(master, time.Second, "NOSUCHCOMMAND")
 	o := lab.Plain(master.At)
 	o.ReadTimeout = -1
 	worker := l.stage.Connect(o)
@@ -315,7 +320,7 @@ func makesOwnMistakes(l *testLab) {
 	for end := time.Now().Add(promised); time.Now().Before(end); l.last(500 * time.Millisecond) {
 		v, err := s.verdict(l.t.Context(), l.Nodes[0])
 		// The other incidents stop servers, which can cause findings about the nodes.
-		if err != nil || slices.ContainsFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool { return f.GetMaster() == s.Name }) {
+		if err != nil || slices.ContainsFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool { return f.IsProblem() && f.GetMaster() == s.Name }) {
 			l.t.Fatalf("got %v, %v", v, err)
 		}
 	}
