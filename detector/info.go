@@ -50,16 +50,15 @@ func KeepText(text []byte) string {
 // keptLines yields the lines outside the skipped sections until [MaxInfoText] is reached.
 func keptLines(text []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		skip, room := false, MaxInfoText
-		for line := range bytes.Lines(text) {
-			if bytes.HasPrefix(line, []byte("# ")) {
-				skip = slices.Contains(skippedSections, string(bytes.TrimRight(line, "\r\n")))
-			}
-			if skip {
+		room := MaxInfoText
+		for heading, section := range sections(text) {
+			if slices.Contains(skippedSections, string(heading)) {
 				continue
 			}
-			if room -= len(line); room < 0 || !yield(line) {
-				return
+			for line := range bytes.Lines(section) {
+				if room -= len(line); room < 0 || !yield(line) {
+					return
+				}
 			}
 		}
 	}
@@ -77,7 +76,7 @@ func ParseInfo(text []byte) (*Info, error) {
 	i := &Info{SecondOffset: -1, Offset: -1, MasterLinkDown: -1, MasterLastIO: -1, Keys: -1}
 	var masterOffset, replicaOffset int64 = -1, -1
 	kept := persistence{aofSize: -1, aofBaseSize: -1, changes: -1, loadedKeys: -1}
-	for line := range bytes.Lines(text) {
+	for line := range parsedLines(text) {
 		name, value, ok := bytes.Cut(bytes.TrimRight(line, "\r\n"), []byte(":"))
 		if string(name) == "# Keyspace" {
 			i.Keys = max(i.Keys, 0) // Empty databases have no line.

@@ -31,7 +31,7 @@ func newReadings(t *testing.T) *readings { return &readings{t: t, now: time.Unix
 func TestErrorEpisodes(t *testing.T) {
 	for field, kind := range map[string]Symptom{
 		"errorstat_OOM:count=": OutOfMemory, "errorstat_NOREPLICAS:count=": NoReplicas,
-		"errorstat_READONLY:count=": ReadOnly, "rejected_connections:": RejectedConnections,
+		"errorstat_READONLY:count=": ReadOnly, "# Stats\nexpired_keys:3\nrejected_connections:": RejectedConnections,
 	} {
 		r := newReadings(t)
 		for i, step := range []struct {
@@ -48,7 +48,7 @@ func TestErrorEpisodes(t *testing.T) {
 			{2 * time.Second, field + "0", false, true, true, 10}, // CONFIG RESETSTAT
 			{8 * time.Second, field + "0", true, false, false, 0},
 			{10 * time.Second, field + "1", true, true, false, 1},
-			{time.Second, field + "7\nrun_id:second", true, false, false, 0},
+			{time.Second, field + "7\n# Server\nrun_id:second", true, false, false, 0},
 		} {
 			check := r.read(step.after, step.fields)
 			e := r.symptoms.Of(kind)

@@ -1,0 +1,53 @@
+package detector
+
+import (
+	"bytes"
+	"iter"
+)
+
+// sections yields the first line and the whole text of each section of an INFO reply.
+func sections(text []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(heading, section []byte) bool) {
+		for rest := text; len(rest) > 0; {
+			end := sectionLength(rest)
+			heading, _, _ := bytes.Cut(rest[:end], []byte("\n"))
+			if !yield(bytes.TrimRight(heading, "\r"), rest[:end]) {
+				return
+			}
+			rest = rest[end:]
+		}
+	}
+}
+
+// sectionLength returns the offset of the next heading after the start of text, or the length of
+// text. It searches for "#" alone, which is rare and therefore much faster to find than a newline.
+func sectionLength(text []byte) int {
+	for at := 1; at < len(text); at++ {
+		next := bytes.IndexByte(text[at:], '#')
+		if next < 0 {
+			break
+		}
+		if at += next; text[at-1] == '\n' {
+			return at
+		}
+	}
+	return len(text)
+}
+
+// parsedLines yields the lines of an INFO reply. Stats is the longest section, and only one of its
+// lines is needed, so the others are skipped.
+func parsedLines(text []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for heading, section := range sections(text) {
+			if string(heading) == "# Stats" {
+				at := bytes.Index(section, []byte("\nrejected_connections:"))
+				section, _, _ = bytes.Cut(section[at+1:], []byte("\n"))
+			}
+			for line := range bytes.Lines(section) {
+				if !yield(line) {
+					return
+				}
+			}
+		}
+	}
+}
