@@ -95,7 +95,7 @@ func (r *registry) refresh() Group {
 // link is closed or released.
 //
 // If no target is available, the link is nil, and the channel is closed when that may have changed.
-func (r *registry) reserve(ctx context.Context, failed map[string]time.Time) (l *link, dialling context.Context, news <-chan struct{}) {
+func (r *registry) reserve(ctx context.Context, failed map[string]time.Time) (l *link, dialCtx context.Context, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at, ok := r.choose(r.refresh(), func(b Backend) bool { return !time.Now().Before(failed[b.Addr]) })

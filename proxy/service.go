@@ -73,8 +73,8 @@ func (s *service) stop() {
 // the remaining clients, and disconnects them when the grace period expires.
 func (s *service) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
-	var following sync.WaitGroup
-	following.Go(func() { s.watchSource(ctx) })
+	var watching sync.WaitGroup
+	watching.Go(func() { s.watchSource(ctx) })
 	for s.serving.Err() == nil {
 		if l := s.listen(); l != nil {
 			s.accept(l)
@@ -84,7 +84,7 @@ func (s *service) run(ctx context.Context) {
 	s.clients.Wait()
 	grace.Stop()
 	cancel()
-	following.Wait()
+	watching.Wait()
 }
 
 // watchSource closes the obsolete connections after every change of the source, until ctx is done.
@@ -233,14 +233,14 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 	var failed map[string]time.Time
 	why := errors.New("no instance is available")
 	for retry := firstRetryDelay; ctx.Err() == nil; {
-		l, dialling, news := s.registry.reserve(ctx, failed)
+		l, dialCtx, changed := s.registry.reserve(ctx, failed)
 		if l == nil {
 			stop := watchDisconnect(client, cancel)
-			wait(ctx, nextRetryDelay(failed, settings.Wait), news)
+			wait(ctx, nextRetryDelay(failed, settings.Wait), changed)
 			stop()
 			continue
 		}
-		server, err := s.dial(dialling, l.target, settings.TLS != nil)
+		server, err := s.dial(dialCtx, l.target, settings.TLS != nil)
 		late := time.Since(began) >= halfCloseWindow && hasDisconnected(client)
 		if err == nil && !late && s.registry.attach(l, client, server) {
 			return l

@@ -28,14 +28,16 @@ func (s *Service) observation(a raftfsm.Addr) (o api.Observation) {
 func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCheck) examination {
 	m, facts := t.master, s.baseFacts(st)
 	refused := map[raftfsm.Addr]redisconn.Refused{}
-	full := t.changed || t.symptoms || t.last.incomplete || facts.Now.Sub(t.last.at) >= fullCheckInterval || doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
+	expired := t.last.incomplete || facts.Now.Sub(t.last.at) >= fullCheckInterval
+	troubled := doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
+	full := t.changed || t.symptoms || expired || troubled
 	for _, in := range m.Instances {
 		refused[in.Addr] = t.last.refusedCommands(m, in.Addr)
 		o := s.observation(in.Addr)
 		unlinked := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && in.Quarantine == nil
 		full = full || unlinked || o.Symptoms.Unsettled()
 	}
-	look := func(scope Scope) doctor.Group {
+	check := func(scope Scope) doctor.Group {
 		return checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
 			o := s.observation(a)
 			switch {
@@ -53,14 +55,14 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 			return s.inspector.CheckUp(ctx, m, a, v)
 		})
 	}
-	amiss := func(in doctor.Instance) bool {
+	hasProblem := func(in doctor.Instance) bool {
 		return len(in.Sentinels) > 0 || in.Silent != "" || in.Rejected != "" || in.AtMaxClients
 	}
-	if !full && !slices.ContainsFunc(look(SentinelsOnly).Instances, amiss) {
+	if !full && !slices.ContainsFunc(check(SentinelsOnly).Instances, hasProblem) {
 		t.last.refused = refused
 		return t.last
 	}
-	g := look(Everything)
+	g := check(Everything)
 	limits := s.fillUnresponsive(&g, t.last)
 	holders := carryOverHolders(&g, t.last)
 	if t.last.appliesTo(m) {
@@ -68,12 +70,12 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	}
 	g.Copies = g.Copies.Next(g, facts.Now)
 	facts.Groups = []doctor.Group{g}
-	_, who := g.Sentinels()
+	_, sentinels := g.Sentinels()
 	return examination{
 		at: facts.Now, master: m, findings: doctor.Lasting(doctor.JudgeGroups(facts)), copies: g.Copies, refused: refused, memoryLimits: limits,
 		holders:           holders,
 		incomplete:        slices.ContainsFunc(g.Instances, func(in doctor.Instance) bool { return in.Unvisited }),
-		sentinelsRecorded: who != "" && (t.last.sentinelsRecorded || s.recordSentinels(ctx, st, m, who)),
+		sentinelsRecorded: sentinels != "" && (t.last.sentinelsRecorded || s.recordSentinels(ctx, st, m, sentinels)),
 	}
 }
 
@@ -115,7 +117,10 @@ func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfs
 		if bytes, known := in.Settings["maxmemory"]; known {
 			limits[in.Addr] = memoryLimit{strings.Clone(bytes), strings.Clone(in.Settings["maxmemory-policy"])}
 		}
-		if o := s.observation(in.Addr); in.Addr == g.Master.Address && in.Silent != "" && !in.Expired && (o.Down || !o.Connected || !o.LastPingSent.IsZero()) {
+		o := s.observation(in.Addr)
+		unresponsive := in.Silent != "" && !in.Expired
+		noticedByProbes := o.Down || !o.Connected || !o.LastPingSent.IsZero()
+		if in.Addr == g.Master.Address && unresponsive && noticedByProbes {
 			in.Unvisited = true
 		}
 	}
@@ -124,15 +129,15 @@ func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfs
 
 // recordSentinels logs that Sentinels are active on a group and commits an event about it. It
 // returns false if the proposal failed and should be retried.
-func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, who string) bool {
-	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name, "sentinels", who)
+func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, sentinels string) bool {
+	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name, "sentinels", sentinels)
 	if st.FeatureLevel() < sentinelsLevel {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	res, err := s.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{
-		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels, Detail: strings.ToValidUTF8(api.Shorten(who), "?"),
+		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels, Detail: strings.ToValidUTF8(api.Shorten(sentinels), "?"),
 	}}})
 	return err == nil && res.Err() == nil
 }

@@ -41,14 +41,14 @@ func runHealthCheck(ctx context.Context, args []string, stdout, stderr io.Writer
 	}
 	// The request goes to this host, whose certificate may be issued for another name.
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} //nolint:gosec // see above
-	answer, err := client.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		fmt.Fprintln(stderr, "sentineld: health:", err)
 		return exitFailed
 	}
-	defer func() { _ = answer.Body.Close() }()
-	if _, err := io.Copy(stdout, answer.Body); err != nil || answer.StatusCode != http.StatusOK {
-		fmt.Fprintf(stderr, "sentineld: health: %s: %s\n", url, answer.Status)
+	defer func() { _ = response.Body.Close() }()
+	if _, err := io.Copy(stdout, response.Body); err != nil || response.StatusCode != http.StatusOK {
+		fmt.Fprintf(stderr, "sentineld: health: %s: %s\n", url, response.Status)
 		return exitFailed
 	}
 	return exitDone

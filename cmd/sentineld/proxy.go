@@ -71,7 +71,7 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 
 // cutFlag removes the first occurrence of flag from args, together with its values up to the next
 // flag. It returns the remaining arguments and the values.
-func cutFlag(args []string, flag string) (rest, words []string) {
+func cutFlag(args []string, flag string) (rest, values []string) {
 	i := slices.Index(args, flag)
 	if i < 0 {
 		return args, nil

@@ -30,16 +30,16 @@ const (
 func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v diagnosis.Visit) doctor.Instance {
 	c := checkUp{visit: v, managed: !m.Resting(), out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Seen.Symptoms}}
 	target := redisconn.TargetOf(m, a)
-	asking, cancel := context.WithTimeout(ctx, checkUpTimeout)
+	limited, cancel := context.WithTimeout(ctx, checkUpTimeout)
 	defer cancel()
 	// The connection gets no name, because the permission to set one is among the checks.
-	conn, err := i.dialer.Dial(asking, target, "")
+	conn, err := i.dialer.Dial(limited, target, "")
 	if err == nil {
 		conn.Spare(v.Refused)
-		err = c.collect(asking, conn)
+		err = c.collect(limited, conn)
 		_ = conn.Close()
 		if err != nil && !c.isAtMaxClients(err) {
-			seen, _ := i.explainFailure(asking, target, err)
+			seen, _ := i.explainFailure(limited, target, err)
 			c.out.Sentinel = seen.Sentinel
 		}
 	}

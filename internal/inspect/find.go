@@ -32,8 +32,8 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 			if len(m.VotesAgainst(in.Addr)) > 0 {
 				continue
 			}
-			visit, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
-			its, err := i.Inspect(visit, in.Addr, m.Options)
+			hop, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
+			its, err := i.Inspect(hop, in.Addr, m.Options)
 			cancel()
 			if err == nil && its.Info != nil && (lineage.Names(m, its.Info) || len(its.Sentinels) > 0) {
 				found, at, seen = executor.Found{Address: m.Address}, in.Addr, its
@@ -50,33 +50,33 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 // Locate follows the replication chain from the instance at a given address to its master. It
 // returns the last address that it reached and the inspection of the last instance that it asked.
 // problem is empty if that instance is the master, and otherwise explains why no master was found.
-func Locate(ctx context.Context, i api.Inspector, at raftfsm.Addr, o raftfsm.Options) (_ raftfsm.Addr, seen api.Inspection, waits string) {
-	way := at.String() + " " // describes the chain so far
+func Locate(ctx context.Context, i api.Inspector, at raftfsm.Addr, o raftfsm.Options) (_ raftfsm.Addr, seen api.Inspection, problem string) {
+	chain := at.String() + " " // describes the chain so far
 	for range maxFindHops {
-		visit, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
+		hop, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
 		var err error
-		seen, err = i.Inspect(visit, at, o)
+		seen, err = i.Inspect(hop, at, o)
 		cancel()
 		switch {
 		case err != nil:
-			return at, seen, way + "does not respond: " + err.Error()
+			return at, seen, chain + "does not respond: " + err.Error()
 		case seen.Handshake != "":
-			return at, seen, way + "fails the TLS handshake: " + seen.Handshake
+			return at, seen, chain + "fails the TLS handshake: " + seen.Handshake
 		case seen.AuthRejected != "" && o.AuthPass.IsZero():
-			return at, seen, way + "requires a password, but none is configured: " + seen.AuthRejected
+			return at, seen, chain + "requires a password, but none is configured: " + seen.AuthRejected
 		case seen.AuthRejected != "":
-			return at, seen, way + "rejects the password: " + seen.AuthRejected
+			return at, seen, chain + "rejects the password: " + seen.AuthRejected
 		case seen.Sentinel:
-			return at, seen, way + "is a Sentinel, not a Redis server; use the address of the master that it monitors"
+			return at, seen, chain + "is a Sentinel, not a Redis server; use the address of the master that it monitors"
 		case seen.Info.Role != raftfsm.RoleReplica:
 			return at, seen, ""
 		}
 		next, err := raftfsm.NewAddr(seen.Info.MasterHost, seen.Info.MasterPort)
 		if err != nil {
-			return at, seen, fmt.Sprintf("%sis a replica of an unknown master: %v", way, err)
+			return at, seen, fmt.Sprintf("%sis a replica of an unknown master: %v", chain, err)
 		}
-		way += fmt.Sprintf("is a replica of %s, which ", next)
+		chain += fmt.Sprintf("is a replica of %s, which ", next)
 		at = next
 	}
-	return at, seen, way + "was not checked: the replication chain is too long or has no master"
+	return at, seen, chain + "was not checked: the replication chain is too long or has no master"
 }

@@ -75,14 +75,14 @@ func (i Inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, 
 // parseHello parses a Sentinel's hello message, "ip,port,id,...". It returns false for anything
 // else, because any client can publish on the channel.
 func parseHello(message string) (api.ActiveSentinel, bool) {
-	words := strings.Split(message, ",")
-	if len(words) != 8 {
+	fields := strings.Split(message, ",")
+	if len(fields) != 8 {
 		return api.ActiveSentinel{}, false
 	}
-	port, err := strconv.ParseUint(words[1], 10, 16)
+	port, err := strconv.ParseUint(fields[1], 10, 16)
 	if err != nil {
 		return api.ActiveSentinel{}, false
 	}
-	a, err := raftfsm.NewAddr(words[0], int(port))
-	return api.ActiveSentinel{Host: a.Host, Port: a.Port, ID: words[2], Master: words[4]}, err == nil && raftfsm.CheckHost(a.Host) == nil
+	a, err := raftfsm.NewAddr(fields[0], int(port))
+	return api.ActiveSentinel{Host: a.Host, Port: a.Port, ID: fields[2], Master: fields[4]}, err == nil && raftfsm.CheckHost(a.Host) == nil
 }

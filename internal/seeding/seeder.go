@@ -73,10 +73,10 @@ func (s *Seeder) Run(ctx context.Context, seeds []conf.Seed, settings map[string
 		}
 		s.logOverriddenOptions(seeds)
 	})
-	turn := make(chan struct{}, maxConcurrentAttempts)
+	slots := make(chan struct{}, maxConcurrentAttempts)
 	// Use a random order, so that nodes with the same file start with different masters.
 	for _, i := range rand.Perm(len(seeds)) {
-		all.Go(func() { s.seedMaster(ctx, seeds[i], turn) })
+		all.Go(func() { s.seedMaster(ctx, seeds[i], slots) })
 	}
 	all.Wait()
 }
@@ -163,27 +163,27 @@ const seedActor = "configuration file"
 // seedMaster retries a seed until it is handled or ctx is done, and logs each distinct reason for a
 // delay once. It holds one of the slots during an attempt, but not between attempts, so that
 // pending seeds cannot starve the others. For this reason, errgroup.SetLimit does not fit here.
-func (s *Seeder) seedMaster(ctx context.Context, seed conf.Seed, turn chan struct{}) {
-	said := map[string]bool{}
+func (s *Seeder) seedMaster(ctx context.Context, seed conf.Seed, slots chan struct{}) {
+	logged := map[string]bool{}
 	pause := firstRetryDelay
 	for {
-		turn <- struct{}{}
-		waits, err := s.trySeed(ctx, seed)
-		<-turn
+		slots <- struct{}{}
+		reason, err := s.trySeed(ctx, seed)
+		<-slots
 		switch {
 		case err != nil: // for example, there is no leader yet
 			pause = firstRetryDelay
-		case waits == "":
+		case reason == "":
 			s.setPending(seed.Name, "")
-			if len(said) > 0 {
+			if len(logged) > 0 {
 				s.log.Info("master from the configuration file is now monitored", "master", seed.Name, "place", seed.Place)
 			}
 			return
 		default:
-			s.setPending(seed.Name, fmt.Sprintf("%s: master %s from the configuration file is not monitored yet: %s", seed.Place, seed.Name, waits))
-			if !said[waits] {
-				said[waits] = true
-				s.log.Warn("master from the configuration file is not monitored yet", "master", seed.Name, "place", seed.Place, "reason", waits)
+			s.setPending(seed.Name, fmt.Sprintf("%s: master %s from the configuration file is not monitored yet: %s", seed.Place, seed.Name, reason))
+			if !logged[reason] {
+				logged[reason] = true
+				s.log.Warn("master from the configuration file is not monitored yet", "master", seed.Name, "place", seed.Place, "reason", reason)
 			}
 		}
 		if !sleep(ctx, pause) {
@@ -219,7 +219,7 @@ func (s *Seeder) Pending() []string {
 // trySeed makes one attempt to add a seed to the cluster. It returns the reason if the seed was
 // refused, an error for a temporary failure, and neither if nothing is left to do. The master is
 // added as unverified, and the leader checks its instance afterwards.
-func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (waits string, err error) {
+func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (reason string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 4*leaderTimeout)
 	defer cancel()
 	state, err := s.node.Read(ctx)

@@ -278,9 +278,9 @@ func (d *Daemon) wire(o Options) error {
 	if err != nil {
 		return err
 	}
-	visits := inspect.New(&o.Dialer)
+	inspector := inspect.New(&o.Dialer)
 	d.executor, err = executor.New(executor.Options{
-		Cluster: self, Fleet: d.fleet, Dial: executorDialer{&o.Dialer}.dial, LookupHost: o.LookupHost, Find: visits.Find,
+		Cluster: self, Fleet: d.fleet, Dial: executorDialer{&o.Dialer}.dial, LookupHost: o.LookupHost, Find: inspector.Find,
 		Keep:    store.New(d.config.Dir).Save,
 		OnPoint: d.simulator.onPoint, Log: d.log,
 	})
@@ -291,7 +291,7 @@ func (d *Daemon) wire(o Options) error {
 	d.access.Expect()
 	d.access.Set(d.config.Users)
 	d.api, err = api.New(api.Options{
-		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: visits, Classify: classifyNodeError,
+		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: inspector, Classify: classifyNodeError,
 		Access: d.access, Protected: d.config.ProtectedMode, Places: d.limiters.GRPC, UsersFile: d.usersFile, Proxies: proxiesAdapter{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
 		FromNode: node.FromNode, LevelWait: time.Second / 2, Version: version.String(), Log: d.log,
 	})
@@ -299,10 +299,10 @@ func (d *Daemon) wire(o Options) error {
 		return err
 	}
 	d.diagnosis = diagnosis.New(diagnosis.Options{
-		API: d.api, Node: self, Fleet: d.observations(), Inspector: visits, Process: processInfo{d}, Version: version.String(), Log: d.log,
+		API: d.api, Node: self, Fleet: d.observations(), Inspector: inspector, Process: processInfo{d}, Version: version.String(), Log: d.log,
 		Borrow: d.fleet.Lend,
 	})
-	d.seeder = seeding.New(self, visits, d.log)
+	d.seeder = seeding.New(self, inspector, d.log)
 	d.scripts, err = notify.NewScripts(notify.ScriptOptions{
 		Node: self, Dir: d.config.Dir, Permit: d.permitScript, Publish: d.sentinel.publish, Log: d.log,
 	})

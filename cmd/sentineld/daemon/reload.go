@@ -32,7 +32,7 @@ func (d *Daemon) reloadOnSignal(ctx context.Context, hup <-chan os.Signal) error
 // reload reopens the log file for rotation, reads the configuration, and applies the directives
 // that can change at runtime. If the configuration is invalid or cannot be applied, reload logs the
 // reason, changes nothing else and returns false.
-func (d *Daemon) reload(ctx context.Context) (done bool) {
+func (d *Daemon) reload(ctx context.Context) (ok bool) {
 	d.reopenLogFile()
 	if d.options.Reload == nil {
 		return true
@@ -216,8 +216,8 @@ func (d *Daemon) logReloadResult(before, next *conf.Config) {
 	if next.AnnounceIP != before.AnnounceIP {
 		d.log.Warn("announce-ip now applies to the sentinel protocol; raft and grpc require a restart")
 	}
-	if waits := restartOnlyChanges(before, next); len(waits) > 0 {
-		d.log.Warn("changes to these directives require a restart", "directives", strings.Join(waits, ", "))
+	if pending := restartOnlyChanges(before, next); len(pending) > 0 {
+		d.log.Warn("changes to these directives require a restart", "directives", strings.Join(pending, ", "))
 	}
 	same := slices.EqualFunc(before.Seeds, next.Seeds, func(a, b conf.Seed) bool {
 		return a.Name == b.Name && a.Address == b.Address && a.Options.Equal(b.Options)

@@ -33,14 +33,14 @@ func (d *Daemon) Run(ctx context.Context) error {
 	// terminate the process.
 	signal.Notify(hup, syscall.SIGHUP)
 	defer signal.Stop(hup)
-	duties, stopDuties := context.WithCancelCause(ctx)
+	working, stopWorking := context.WithCancelCause(ctx)
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
 	var (
-		errs  []error
-		mu    sync.Mutex
-		inner sync.WaitGroup // the Raft node and the background tasks, which stop first
-		outer sync.WaitGroup // the servers, which stop last
+		errs    []error
+		mu      sync.Mutex
+		workers sync.WaitGroup // the Raft node and the background tasks, which stop first
+		servers sync.WaitGroup // the servers, which stop last
 	)
 	start := func(group *sync.WaitGroup, ctx context.Context, name string, run func(context.Context) error) {
 		group.Go(func() {
@@ -49,47 +49,47 @@ func (d *Daemon) Run(ctx context.Context) error {
 				mu.Lock()
 				errs = append(errs, fmt.Errorf("%s: %w", name, err))
 				mu.Unlock()
-				stopDuties(err)
+				stopWorking(err)
 			}
 		})
 	}
-	start(&outer, serving, "api", d.api.Run)
-	start(&outer, serving, "grpc", d.serveGRPC)
-	start(&outer, serving, "resp", d.sentinel.run)
+	start(&servers, serving, "api", d.api.Run)
+	start(&servers, serving, "grpc", d.serveGRPC)
+	start(&servers, serving, "resp", d.sentinel.run)
 	if d.httpListener != nil {
-		start(&outer, serving, "http", func(ctx context.Context) error { return d.web.Run(ctx, d.httpListener) })
+		start(&servers, serving, "http", func(ctx context.Context) error { return d.web.Run(ctx, d.httpListener) })
 	}
-	start(&outer, serving, "masters", d.proxySource.Run)
+	start(&servers, serving, "masters", d.proxySource.Run)
 	// The proxy drains its clients while the node stops.
-	start(&outer, duties, "proxy", d.proxy.Run)
-	start(&outer, serving, "watchdog", d.runWatchdog)
-	start(&inner, duties, "node", d.node.Run)
-	start(&inner, duties, "fleet", d.fleet.Run)
-	start(&inner, duties, "executor", func(ctx context.Context) error { return d.node.Lead(ctx, d.executor.Duties) })
-	start(&inner, duties, "files", d.diagnosis.Run)
-	start(&inner, duties, "examinations", func(ctx context.Context) error { return d.node.Lead(ctx, d.diagnosis.Duties) })
-	start(&inner, duties, "seeds", func(ctx context.Context) error {
+	start(&servers, working, "proxy", d.proxy.Run)
+	start(&servers, serving, "watchdog", d.runWatchdog)
+	start(&workers, working, "node", d.node.Run)
+	start(&workers, working, "fleet", d.fleet.Run)
+	start(&workers, working, "executor", func(ctx context.Context) error { return d.node.Lead(ctx, d.executor.Duties) })
+	start(&workers, working, "files", d.diagnosis.Run)
+	start(&workers, working, "examinations", func(ctx context.Context) error { return d.node.Lead(ctx, d.diagnosis.Duties) })
+	start(&workers, working, "seeds", func(ctx context.Context) error {
 		d.seeder.Run(ctx, d.config.Seeds, d.config.Settings, fresh)
 		return nil
 	})
-	start(&inner, duties, "reload", func(ctx context.Context) error { return d.reloadOnSignal(ctx, hup) })
-	start(&inner, duties, "status", d.reportStatus)
-	start(&inner, duties, "certificates", d.watchCertificates)
-	start(&inner, duties, "users", d.syncClusterUsers)
-	start(&inner, duties, "proxies", d.syncClusterProxies)
-	start(&inner, duties, "scripts", d.scripts.Run)
-	start(&inner, duties, "webhooks", func(ctx context.Context) error { return d.node.Lead(ctx, d.webhooks.Duties) })
+	start(&workers, working, "reload", func(ctx context.Context) error { return d.reloadOnSignal(ctx, hup) })
+	start(&workers, working, "status", d.reportStatus)
+	start(&workers, working, "certificates", d.watchCertificates)
+	start(&workers, working, "users", d.syncClusterUsers)
+	start(&workers, working, "proxies", d.syncClusterProxies)
+	start(&workers, working, "scripts", d.scripts.Run)
+	start(&workers, working, "webhooks", func(ctx context.Context) error { return d.node.Lead(ctx, d.webhooks.Duties) })
 	select {
-	case <-duties.Done():
+	case <-working.Done():
 	case <-d.halt:
-		stopDuties(nil)
+		stopWorking(nil)
 	}
 	d.log.Info("stopping")
 	d.notifier.Stopping()
-	inner.Wait()
+	workers.Wait()
 	stopServing()
-	outer.Wait()
-	stopDuties(nil)
+	servers.Wait()
+	stopWorking(nil)
 	d.log.Info("stopped")
 	return errors.Join(append(errs, d.logSink.Close())...)
 }

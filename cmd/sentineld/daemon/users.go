@@ -44,16 +44,16 @@ func (d *Daemon) syncClusterUsers(ctx context.Context) error {
 		if _, _, err := d.node.Local(); err == nil || errors.Is(err, node.ErrRemoved) {
 			d.api.ShareUsers()
 		}
-		var again <-chan time.Time
+		var retry <-chan time.Time
 		if !d.access.Known() {
 			// Changed does not signal that the node was removed.
-			again = time.After(statePollInterval)
+			retry = time.After(statePollInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-again:
+		case <-retry:
 		}
 	}
 }

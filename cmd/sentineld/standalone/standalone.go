@@ -59,23 +59,23 @@ func Run(ctx context.Context, o Options) error {
 	defer func() { _ = output.Close() }()
 	var level slog.LevelVar
 	level.Set(logging.Level(c.LogLevel))
-	a := &server{options: o, log: logging.NewLogger(output, c, &level)}
-	if a.certs, err = certs.New(setup.CertFiles(c.TLS)); err != nil {
+	srv := &server{options: o, log: logging.NewLogger(output, c, &level)}
+	if srv.certs, err = certs.New(setup.CertFiles(c.TLS)); err != nil {
 		return setup.ConfigError(c, "tls-cert-file", err)
 	}
-	cluster, err := client.Dial(c.Peers, a.dialOptions()...)
+	cluster, err := client.Dial(c.Peers, srv.dialOptions()...)
 	if err != nil {
 		return errors.Join(setup.ErrConfig, err)
 	}
 	defer func() { _ = cluster.Close() }()
-	a.source = source.NewRemote(cluster, c, a.log)
+	srv.source = source.NewRemote(cluster, c, srv.log)
 	listenTCP := new(net.ListenConfig).Listen
 	listenProxy := func(ctx context.Context, s proxy.Service) (net.Listener, error) {
 		return ports.ListenProxy(ctx, listenTCP, c, s)
 	}
-	a.proxy, err = proxy.New(proxy.Options{
-		Source: a.source, Listen: listenProxy, Dial: setup.ProxyDialer(new(net.Dialer).DialContext, a.certs), Limit: maxClients, Log: a.log,
-	}, setup.ProxySettings(c, a.certs))
+	srv.proxy, err = proxy.New(proxy.Options{
+		Source: srv.source, Listen: listenProxy, Dial: setup.ProxyDialer(new(net.Dialer).DialContext, srv.certs), Limit: maxClients, Log: srv.log,
+	}, setup.ProxySettings(c, srv.certs))
 	if err != nil {
 		return err
 	}
@@ -89,41 +89,41 @@ func Run(ctx context.Context, o Options) error {
 			return err
 		}
 		if c.TLS.HTTP {
-			l = ports.HTTPS(l, a.certs)
+			l = ports.HTTPS(l, srv.certs)
 		}
-		gate := access.New(a.log)
+		gate := access.New(srv.log)
 		gate.Set(c.Users)
 		s := web.NewAlone(web.AloneOptions{
-			Proxies: a.proxy.Status, Ready: a.source.Ready, Access: gate, Protected: c.ProtectedMode, Version: version.String(), Log: a.log,
-			Places: access.NewPlaces("http", func() int { return reservedDescriptors / 2 }, 1, a.log),
+			Proxies: srv.proxy.Status, Ready: srv.source.Ready, Access: gate, Protected: c.ProtectedMode, Version: version.String(), Log: srv.log,
+			Places: access.NewPlaces("http", func() int { return reservedDescriptors / 2 }, 1, srv.log),
 		})
 		serving.Go(func() { cancel(s.Run(ctx, l)) })
 	}
-	a.log.Info("starting standalone proxy", "version", version.String(), "endpoints", cluster.Endpoints())
-	serving.Go(func() { a.source.Run(ctx) })
-	serving.Go(func() { a.reloadOnSignal(ctx) })
-	err = a.proxy.Run(ctx)
+	srv.log.Info("starting standalone proxy", "version", version.String(), "endpoints", cluster.Endpoints())
+	serving.Go(func() { srv.source.Run(ctx) })
+	serving.Go(func() { srv.reloadOnSignal(ctx) })
+	err = srv.proxy.Run(ctx)
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
 		err = errors.Join(err, cause)
 	}
-	a.log.Info("stopped")
+	srv.log.Info("stopped")
 	return err
 }
 
 // dialOptions returns the credentials and TLS options for the connection to the nodes.
-func (a *server) dialOptions() (opts []grpc.DialOption) {
-	if a.options.User != "" || a.options.Password != "" {
-		opts = append(opts, client.WithLogin(a.options.User, a.options.Password))
+func (srv *server) dialOptions() (opts []grpc.DialOption) {
+	if srv.options.User != "" || srv.options.Password != "" {
+		opts = append(opts, client.WithLogin(srv.options.User, srv.options.Password))
 	}
-	if a.options.Config.TLS.Cluster == conf.ClusterYes {
-		opts = append(opts, client.WithTLS(a.certs.Client("")))
+	if srv.options.Config.TLS.Cluster == conf.ClusterYes {
+		opts = append(opts, client.WithTLS(srv.certs.Client("")))
 	}
 	return opts
 }
 
 // reloadOnSignal applies the proxy directives and reloads the certificates on each SIGHUP, until
 // ctx is done.
-func (a *server) reloadOnSignal(ctx context.Context) {
+func (srv *server) reloadOnSignal(ctx context.Context) {
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
 	defer signal.Stop(hup)
@@ -133,17 +133,17 @@ func (a *server) reloadOnSignal(ctx context.Context) {
 			return
 		case <-hup:
 		}
-		next, _, err := a.options.Reload()
+		next, _, err := srv.options.Reload()
 		if err == nil {
-			err = a.certs.Use(setup.CertFiles(next.TLS))
+			err = srv.certs.Use(setup.CertFiles(next.TLS))
 		}
 		if err != nil {
-			a.log.Error("configuration reload failed; nothing was changed", "error", err)
+			srv.log.Error("configuration reload failed; nothing was changed", "error", err)
 			continue
 		}
-		a.source.SetConfig(next)
-		a.proxy.Set(setup.ProxySettings(next, a.certs))
-		a.log.Info("configuration reloaded; proxy directives and certificates were applied, other changes require a restart")
+		srv.source.SetConfig(next)
+		srv.proxy.Set(setup.ProxySettings(next, srv.certs))
+		srv.log.Info("configuration reloaded; proxy directives and certificates were applied, other changes require a restart")
 	}
 }
 

@@ -31,7 +31,7 @@ func (d *Daemon) reportStatus(ctx context.Context) error {
 	}
 	tick := time.NewTicker(statusCheckInterval)
 	defer tick.Stop()
-	recalled := d.node.Loaded()
+	loaded := d.node.Loaded()
 	var sent time.Time
 	var before string
 	for {
@@ -47,8 +47,8 @@ func (d *Daemon) reportStatus(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-recalled:
-			recalled = nil
+		case <-loaded:
+			loaded = nil
 			d.notifier.Ready()
 		case <-tick.C:
 		}
@@ -106,14 +106,14 @@ func (d *Daemon) runWatchdog(ctx context.Context) error {
 	}
 	tick := time.NewTicker(max(d.notifier.Watchdog/checksPerWatchdogInterval, time.Millisecond))
 	defer tick.Stop()
-	well := true
+	alive := true
 	for {
 		err := d.web.Alive()
 		if err == nil {
 			d.notifier.KeepAlive()
 		}
-		if well != (err == nil) {
-			well = err == nil
+		if alive != (err == nil) {
+			alive = err == nil
 			d.logLiveness(err)
 		}
 		select {

@@ -65,7 +65,9 @@ func (e examination) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) rediscon
 	}
 	then, _ := e.master.Instance(a)
 	now, _ := m.Instance(a)
-	if had, has := e.master.Options, m.Options; then.RunID == now.RunID && had.AuthUser == has.AuthUser && had.AuthPass == has.AuthPass && maps.Equal(had.RenameCommand, has.RenameCommand) {
+	had, has := e.master.Options, m.Options
+	sameCredentials := had.AuthUser == has.AuthUser && had.AuthPass == has.AuthPass
+	if then.RunID == now.RunID && sameCredentials && maps.Equal(had.RenameCommand, has.RenameCommand) {
 		maps.Copy(out, e.refused[a])
 	}
 	return out
@@ -73,10 +75,10 @@ func (e examination) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) rediscon
 
 // refusedCommands returns the commands that should not be sent to an instance again, or nil if the
 // group is not cached.
-func (mem *findingCache) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
-	mem.mu.Lock()
-	defer mem.mu.Unlock()
-	if g := mem.groups[m.Name]; g != nil {
+func (c *findingCache) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if g := c.groups[m.Name]; g != nil {
 		return g.last.refusedCommands(m, a)
 	}
 	return nil
@@ -84,21 +86,21 @@ func (mem *findingCache) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) redi
 
 // invalidate schedules a prompt examination of the nodes and of the given masters. That examination
 // also retries the commands that were refused.
-func (mem *findingCache) invalidate(masters []*raftfsm.Master) {
-	mem.mu.Lock()
-	defer mem.mu.Unlock()
-	mem.nodesOutdated = true
+func (c *findingCache) invalidate(masters []*raftfsm.Master) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.nodesOutdated = true
 	for _, m := range masters {
-		if g := mem.groups[m.Name]; g != nil {
+		if g := c.groups[m.Name]; g != nil {
 			g.outdated = true
 		}
 	}
 }
 
 // update calls do with the cache locked.
-func (mem *findingCache) update(do func()) {
-	mem.mu.Lock()
-	defer mem.mu.Unlock()
+func (c *findingCache) update(do func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	do()
 }
 

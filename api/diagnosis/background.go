@@ -43,13 +43,13 @@ func everySecond(ctx context.Context, do func(now time.Time)) {
 // Run refreshes the findings about this node's files every second until ctx is done, so that a
 // status request never waits for the disk.
 func (s *Service) Run(ctx context.Context) error {
-	look := func(now time.Time) {
+	refresh := func(now time.Time) {
 		files, status := s.process.Files(), s.node.Status()
 		files.Disk.FsyncP50 = status.FsyncP50
 		s.cache.update(func() { s.cache.own = doctor.JudgeFiles(status.NodeID, files, now) })
 	}
-	look(time.Now())
-	everySecond(ctx, look)
+	refresh(time.Now())
+	everySecond(ctx, refresh)
 	return nil
 }
 
@@ -117,13 +117,13 @@ type groupCheck struct {
 // startDueChecks returns the checks to run in this second and marks their groups as busy. They are
 // ordered by [groupCheck.rank], then by waiting time, and limited by maxChecksPerSecond. It skips
 // groups whose master is being replaced, and forgets groups that were removed.
-func (mem *findingCache) startDueChecks(st *raftfsm.State, now time.Time, symptomsChanged func(*raftfsm.Master, time.Time) bool) []groupCheck {
-	mem.mu.Lock()
-	defer mem.mu.Unlock()
+func (c *findingCache) startDueChecks(st *raftfsm.State, now time.Time, symptomsChanged func(*raftfsm.Master, time.Time) bool) []groupCheck {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	var all []groupCheck
-	groups := make(map[string]*groupState, len(mem.groups))
+	groups := make(map[string]*groupState, len(c.groups))
 	for m := range st.Masters() {
-		g := mem.groups[m.Name]
+		g := c.groups[m.Name]
 		if g == nil {
 			g = &groupState{}
 		}
@@ -131,13 +131,14 @@ func (mem *findingCache) startDueChecks(st *raftfsm.State, now time.Time, sympto
 		changed := g.outdated || !g.last.appliesTo(m) || g.last.master.Revision != m.Revision
 		replacing := m.Failover != nil && !m.Failover.Switched || m.IsODown() && now.Sub(time.UnixMilli(m.ODownAtMs)).Abs() < checkInterval
 		symptoms := symptomsChanged(m, g.checkedAt)
-		if !g.busy && !replacing && (changed || symptoms || now.Sub(g.checkedAt) >= checkInterval) {
+		due := changed || symptoms || now.Sub(g.checkedAt) >= checkInterval
+		if due && !g.busy && !replacing {
 			// A lasting incident goes first only every other second, so that it cannot starve the rest.
 			symptoms = symptoms || now.Unix()%2 == 0 && doctor.HurtsClients(g.last.findings)
 			all = append(all, groupCheck{master: m, state: g, changed: changed, symptoms: symptoms})
 		}
 	}
-	mem.groups = groups
+	c.groups = groups
 	slices.SortFunc(all, func(a, b groupCheck) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), a.state.checkedAt.Compare(b.state.checkedAt))
 	})

@@ -19,7 +19,7 @@ const (
 
 // checkInstances calls check for each instance of a group, in parallel. An instance whose check has
 // not finished before ctx is done is marked as unvisited.
-func checkInstances(ctx context.Context, m *raftfsm.Master, look func(raftfsm.Addr) doctor.Instance) doctor.Group {
+func checkInstances(ctx context.Context, m *raftfsm.Master, check func(raftfsm.Addr) doctor.Instance) doctor.Group {
 	g := doctor.Group{Master: m, Instances: make([]doctor.Instance, len(m.Instances))}
 	all := make([]*doctor.Instance, len(m.Instances))
 	for i, in := range m.Instances {
@@ -29,7 +29,7 @@ func checkInstances(ctx context.Context, m *raftfsm.Master, look func(raftfsm.Ad
 		if ctx.Err() != nil {
 			return
 		}
-		if seen := look(in.Addr); ctx.Err() == nil {
+		if seen := check(in.Addr); ctx.Err() == nil {
 			*in = seen
 		}
 	})

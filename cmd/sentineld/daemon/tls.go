@@ -35,7 +35,7 @@ func (d *Daemon) watchCertificates(ctx context.Context) error {
 	}
 	tick := time.NewTicker(certCheckInterval)
 	defer tick.Stop()
-	said := ""
+	lastError := ""
 	for {
 		select {
 		case <-ctx.Done():
@@ -44,14 +44,14 @@ func (d *Daemon) watchCertificates(ctx context.Context) error {
 		}
 		changed, err := d.certs.Refresh()
 		switch {
-		case err != nil && err.Error() != said:
+		case err != nil && err.Error() != lastError:
 			d.log.Error("failed to reload certificates; still using the previous ones", "error", err)
 		case err == nil && changed:
 			d.log.Info("certificates reloaded", "end", d.certs.Ends())
 		}
-		said = ""
+		lastError = ""
 		if err != nil {
-			said = err.Error()
+			lastError = err.Error()
 		}
 	}
 }
