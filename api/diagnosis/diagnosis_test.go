@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -87,7 +88,7 @@ func TestDiagnoseNamedMasters(t *testing.T) {
 		t.Errorf("got findings %s, error %v; want those of m and none of other", codesOf(d), err)
 	}
 	_, _, err = h.diagnose(t.Context(), t, &sentinelv1.DiagnoseRequest{Names: []string{"m", "none"}})
-	if status.Code(err) != codes.NotFound || api.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND {
+	if status.Code(err) != codes.NotFound || apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND {
 		t.Errorf("got error %v for an unknown master, want NotFound, MASTER_NOT_FOUND", err)
 	}
 }

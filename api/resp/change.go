@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/options"
 	quoting "github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -22,8 +23,8 @@ import (
 
 // apiErrorReply converts an API error into a Sentinel protocol error.
 func apiErrorReply(err error) reply {
-	text := api.MessageWithoutHint(err)
-	switch api.ReasonOf(err) {
+	text := apierror.MessageWithoutHint(err)
+	switch apierror.ReasonOf(err) {
 	case sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND:
 		return errNoMaster
 	case sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER:
@@ -37,7 +38,7 @@ func apiErrorReply(err error) reply {
 	case sentinelv1.ErrorReason_ERROR_REASON_SCRIPTS_DENIED:
 		return errScripts
 	case sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT:
-		switch api.MetaOf(err, "script") {
+		switch apierror.MetaOf(err, "script") {
 		case "notification-script":
 			return errorReply("ERR Notification script seems non existing or non executable")
 		case "client-reconfig-script":
@@ -99,7 +100,7 @@ func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 		Name: name, Address: &sentinelv1.Address{Host: host, Port: uint32(n)},
 		Options: &sentinelv1.MasterOptions{Quorum: new(int32(quorum))},
 	})
-	if api.ReasonOf(err) == sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER {
+	if apierror.ReasonOf(err) == sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER {
 		return s.duplicateMasterReply(name, raftfsm.Addr{Host: host, Port: uint16(n)})
 	}
 	if err != nil {

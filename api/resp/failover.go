@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
-	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -38,7 +38,7 @@ func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 	id := failoverRequestID(st, m)
 	if len(args) < 2 {
 		resp, err := s.admin.FailoverMaster(ctx, &sentinelv1.FailoverMasterRequest{Name: m.Name, RequestId: id})
-		if api.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY {
+		if apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY {
 			return failoverReply(resp, err)
 		}
 	}
@@ -49,7 +49,7 @@ func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 		return errInProgress
 	}
 	resp, err := s.o.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: m.Name, RequestId: id})
-	if reason := api.ReasonOf(err); len(args) == 2 && (reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN || reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED) {
+	if reason := apierror.ReasonOf(err); len(args) == 2 && (reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN || reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED) {
 		// Clients written for Valkey 9 react to this code by retrying without COORDINATED.
 		return errorReply("NOGOODPRIMARY " + status.Convert(err).Message() + "; nothing was changed")
 	}
@@ -93,7 +93,7 @@ func failoverRequestID(st *raftfsm.State, m *raftfsm.Master) string {
 // failoverErrorReply converts the error of a failover request into a reply with Redis Sentinel's
 // error codes.
 func failoverErrorReply(err error) reply {
-	switch api.ReasonOf(err) {
+	switch apierror.ReasonOf(err) {
 	case sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS:
 		return errInProgress
 	case sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA:

@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/api/access"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/detector"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -94,7 +95,7 @@ func TestCommands(t *testing.T) {
 
 // TestNoForce checks that an error does not mention force, which the protocol does not have.
 func TestNoForce(t *testing.T) {
-	got := apiErrorReply(&api.Error{Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica" + api.ForceHint})
+	got := apiErrorReply(&apierror.Error{Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica" + apierror.ForceHint})
 	if got != errorReply("ERR 10.0.0.1:6379 is a replica") {
 		t.Errorf("got %q; want %v", got, errorReply("ERR 10.0.0.1:6379 is a replica"))
 	}
@@ -104,11 +105,11 @@ func TestNoForce(t *testing.T) {
 // however the hint is worded.
 func TestNoForceWithMetadata(t *testing.T) {
 	const want = "authentication failed on 10.0.0.1:6379 (WRONGPASS): nothing was changed"
-	sent := &api.Error{
+	sent := &apierror.Error{
 		Code: codes.FailedPrecondition, Text: want + " (a hint in other words)", Meta: map[string]string{"message_without_hint": want},
 	}
 	received := sent.GRPCStatus().Err()
-	if got := api.MessageWithoutHint(received); got != want {
+	if got := apierror.MessageWithoutHint(received); got != want {
 		t.Errorf("got message %q; want %q", got, want)
 	}
 	if got := apiErrorReply(received); got != errorReply("ERR "+want) {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/api/diagnosis"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
@@ -51,11 +51,11 @@ func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Add
 		c.recordFailure(err)
 	}
 	if len(c.sentinels) > 0 && v.Scope == diagnosis.Everything {
-		c.sentinels = api.Introduce(ctx, i, a, m.Options, c.sentinels)
+		c.sentinels = preflight.IdentifySentinels(ctx, i, a, m.Options, c.sentinels)
 	}
 	for _, s := range c.sentinels {
 		c.out.Sentinels = append(c.out.Sentinels, doctor.Sentinel{
-			Words: api.SentinelWords([]api.ActiveSentinel{s}), Master: s.Master, Addr: raftfsm.Addr{Host: s.Host, Port: s.Port},
+			Words: preflight.DescribeSentinels([]preflight.ActiveSentinel{s}), Master: s.Master, Addr: raftfsm.Addr{Host: s.Host, Port: s.Port},
 		})
 	}
 	return c.out
@@ -67,7 +67,7 @@ type checkUp struct {
 	visit     diagnosis.Visit
 	managed   bool
 	out       doctor.Instance
-	sentinels []api.ActiveSentinel
+	sentinels []preflight.ActiveSentinel
 }
 
 // recordFailure records why the instance could not be checked: its certificate has expired, it

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -42,7 +42,7 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 		}
 	}
 	if found.Missing == "" && len(seen.Sentinels) > 0 {
-		found.Pause = api.SentinelsReason(api.Introduce(ctx, i, at, m.Options, seen.Sentinels))
+		found.Pause = preflight.SentinelsPauseReason(preflight.IdentifySentinels(ctx, i, at, m.Options, seen.Sentinels))
 	}
 	return found
 }
@@ -50,7 +50,7 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 // Locate follows the replication chain from the instance at a given address to its master. It
 // returns the last address that it reached and the inspection of the last instance that it asked.
 // problem is empty if that instance is the master, and otherwise explains why no master was found.
-func Locate(ctx context.Context, i api.Inspector, at raftfsm.Addr, o raftfsm.Options) (_ raftfsm.Addr, seen api.Inspection, problem string) {
+func Locate(ctx context.Context, i preflight.Inspector, at raftfsm.Addr, o raftfsm.Options) (_ raftfsm.Addr, seen preflight.Inspection, problem string) {
 	chain := at.String() + " " // describes the chain so far
 	for range maxFindHops {
 		hop, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)

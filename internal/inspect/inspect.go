@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -17,13 +17,13 @@ type Inspector struct{ dialer *redisconn.Dialer }
 // New returns an Inspector that connects with dialer.
 func New(dialer *redisconn.Dialer) Inspector { return Inspector{dialer} }
 
-// Inspect implements [api.Inspector].
-func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (api.Inspection, error) {
+// Inspect implements [preflight.Inspector].
+func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
 	o.FormerAuthUser, o.FormerAuthPass = "", raftfsm.Secret{}
 	target := redisconn.TargetOf(&raftfsm.Master{Options: o}, a)
 	conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect")
 	if rejected, ok := authRejection(err); ok {
-		return api.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
+		return preflight.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
 	}
 	if err != nil {
 		return i.explainFailure(ctx, target, err)
@@ -31,12 +31,12 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 	defer func() { _ = conn.Close() }()
 	survey, err := conn.Survey(ctx, helloChannel, mayBeSentinel)
 	if rejected, ok := authRejection(err); ok {
-		return api.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
+		return preflight.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
 	}
 	if err != nil {
 		return i.explainFailure(ctx, target, err)
 	}
-	seen := api.Inspection{Info: survey.Info, Lacks: survey.Lacks, LacksUnknown: errorText(survey.LacksUnknown)}
+	seen := preflight.Inspection{Info: survey.Info, Lacks: survey.Lacks, LacksUnknown: errorText(survey.LacksUnknown)}
 	seen.Sentinels, err = activeSentinels(survey)
 	seen.SentinelsUnknown = errorText(err)
 	if survey.LacksUnknown != nil { // the user may not run COMMAND
@@ -50,7 +50,7 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 // checkOptionPermissions returns the missing permissions that keep-lost-writes and fence need, if o
 // enables them. Each test uses its own connection, which it leaves unusable. A test that cannot be
 // run does not count as a refusal.
-func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.Target, o raftfsm.Options) (out []api.Refusal) {
+func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.Target, o raftfsm.Options) (out []preflight.MissingPermission) {
 	ask := func(question func(*redisconn.Conn)) {
 		if conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect"); err == nil {
 			question(conn)
@@ -60,7 +60,7 @@ func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.
 	if o.KeepLostWrites {
 		ask(func(conn *redisconn.Conn) {
 			if refusal, refused := errors.AsType[redisconn.ReplyError](conn.MayReadWrites(ctx)); refused {
-				out = append(out, api.Refusal{Option: "keep-lost-writes", Right: "+psync", Text: refusal.Text})
+				out = append(out, preflight.MissingPermission{Option: "keep-lost-writes", Right: "+psync", Text: refusal.Text})
 			}
 		})
 	}
@@ -68,7 +68,7 @@ func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.
 		ask(func(conn *redisconn.Conn) {
 			r, _ := conn.Rights(ctx)
 			for _, command := range r.Options {
-				out = append(out, api.Refusal{Option: "fence", Right: "+" + strings.ReplaceAll(command, " ", "|"), Text: "no permission to run " + strings.ToUpper(command)})
+				out = append(out, preflight.MissingPermission{Option: "fence", Right: "+" + strings.ReplaceAll(command, " ", "|"), Text: "no permission to run " + strings.ToUpper(command)})
 			}
 		})
 	}
@@ -85,17 +85,17 @@ func errorText(err error) string {
 
 // explainFailure checks whether an inspection failed with err because the instance is a Sentinel.
 // If so, it returns an inspection with Sentinel set. Otherwise it returns err, reworded for users.
-func (i Inspector) explainFailure(ctx context.Context, target redisconn.Target, err error) (api.Inspection, error) {
+func (i Inspector) explainFailure(ctx context.Context, target redisconn.Target, err error) (preflight.Inspection, error) {
 	conn, again := i.dialer.Dial(ctx, target, "")
 	if again != nil {
-		return api.Inspection{}, errors.New(redisconn.Words(err))
+		return preflight.Inspection{}, errors.New(redisconn.Words(err))
 	}
 	defer func() { _ = conn.Close() }()
 	reply, _ := conn.Do(ctx, "INFO", "server")
 	if text, ok := reply.(string); ok && strings.Contains(text, "redis_mode:sentinel") {
-		return api.Inspection{Sentinel: true}, nil
+		return preflight.Inspection{Sentinel: true}, nil
 	}
-	return api.Inspection{}, errors.New(redisconn.Words(err))
+	return preflight.Inspection{}, errors.New(redisconn.Words(err))
 }
 
 // authRejection reports whether err is an authentication failure, and returns the instance's reply

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -25,17 +25,17 @@ func mayBeSentinel(c redisconn.Client) bool {
 // them. Failing that, the subscriber count of the hello channel shows only that some exist. The
 // user may be permitted to read only one of the two, so an error is returned only if both are
 // unknown.
-func activeSentinels(survey *redisconn.Survey) ([]api.ActiveSentinel, error) {
+func activeSentinels(survey *redisconn.Survey) ([]preflight.ActiveSentinel, error) {
 	listening := survey.Listening
-	var named, unnamed []api.ActiveSentinel
+	var named, unnamed []preflight.ActiveSentinel
 	for _, c := range survey.Clients {
 		if c.Name == listenerName {
 			listening-- // a sentineld node, not a Sentinel
 		} else if id, ok := strings.CutPrefix(c.Name, "sentinel-"); ok {
 			id, _, _ = strings.Cut(id, "-") // -cmd or -pubsub
-			named = append(named, api.ActiveSentinel{Host: c.Host, ID: id})
+			named = append(named, preflight.ActiveSentinel{Host: c.Host, ID: id})
 		} else {
-			unnamed = append(unnamed, api.ActiveSentinel{Host: c.Host})
+			unnamed = append(unnamed, preflight.ActiveSentinel{Host: c.Host})
 		}
 	}
 	switch {
@@ -46,7 +46,7 @@ func activeSentinels(survey *redisconn.Survey) ([]api.ActiveSentinel, error) {
 	case listening > 0 && len(unnamed) > 0:
 		return unnamed, nil
 	case listening > 0:
-		return []api.ActiveSentinel{{}}, nil
+		return []preflight.ActiveSentinel{{}}, nil
 	}
 	return nil, nil
 }
@@ -54,8 +54,8 @@ func activeSentinels(survey *redisconn.Survey) ([]api.ActiveSentinel, error) {
 // listenerName is the client name of a node's subscription to the hello channel.
 const listenerName = "sentineld-listen"
 
-// Hear implements [api.Inspector].
-func (i Inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) (heard []api.ActiveSentinel) {
+// Hear implements [preflight.Inspector].
+func (i Inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) (heard []preflight.ActiveSentinel) {
 	o.FormerAuthUser, o.FormerAuthPass = "", raftfsm.Secret{}
 	conn, err := i.dialer.Dial(ctx, redisconn.TargetOf(&raftfsm.Master{Options: o}, a), listenerName)
 	if err != nil {
@@ -74,15 +74,15 @@ func (i Inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, 
 
 // parseHello parses a Sentinel's hello message, "ip,port,id,...". It returns false for anything
 // else, because any client can publish on the channel.
-func parseHello(message string) (api.ActiveSentinel, bool) {
+func parseHello(message string) (preflight.ActiveSentinel, bool) {
 	fields := strings.Split(message, ",")
 	if len(fields) != 8 {
-		return api.ActiveSentinel{}, false
+		return preflight.ActiveSentinel{}, false
 	}
 	port, err := strconv.ParseUint(fields[1], 10, 16)
 	if err != nil {
-		return api.ActiveSentinel{}, false
+		return preflight.ActiveSentinel{}, false
 	}
 	a, err := raftfsm.NewAddr(fields[0], int(port))
-	return api.ActiveSentinel{Host: a.Host, Port: a.Port, ID: fields[2], Master: fields[4]}, err == nil && raftfsm.CheckHost(a.Host) == nil
+	return preflight.ActiveSentinel{Host: a.Host, Port: a.Port, ID: fields[2], Master: fields[4]}, err == nil && raftfsm.CheckHost(a.Host) == nil
 }

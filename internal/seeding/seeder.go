@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/internal/inspect"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -46,7 +46,7 @@ type Node interface {
 // that it was removed, the state takes precedence over the file.
 type Seeder struct {
 	node      Node
-	inspector api.Inspector
+	inspector preflight.Inspector
 	// fresh is set if this node started without state. Only such a node pauses a master whose
 	// address in the file conflicts with the cluster's.
 	fresh bool
@@ -58,7 +58,7 @@ type Seeder struct {
 }
 
 // New returns a Seeder that proposes through n.
-func New(n Node, inspector api.Inspector, log *slog.Logger) *Seeder {
+func New(n Node, inspector preflight.Inspector, log *slog.Logger) *Seeder {
 	return &Seeder{node: n, inspector: inspector, log: log}
 }
 

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -161,7 +161,7 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r dice) {
 		o := porcupine.Operation{ClientId: id, Input: c, Call: int64(time.Since(h.began))}
 		a, err := ask(ctx, conn, c)
 		o.Return = int64(time.Since(h.began))
-		switch reason := api.ReasonOf(err); {
+		switch reason := apierror.ReasonOf(err); {
 		case err == nil, reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, reason == sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER:
 		case c.verb == "get" || c.verb == "epoch" || slices.Contains(unchanged, reason):
 			continue

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -92,7 +92,7 @@ func (w *harness) give(o *order, via *simNode) {
 		switch {
 		case err == nil:
 			o.outcome, o.revision = acknowledged, r.GetRevision()
-		case slices.Contains(notRefusals, api.ReasonOf(err)):
+		case slices.Contains(notRefusals, apierror.ReasonOf(err)):
 			o.outcome = unknown
 		default:
 			o.outcome = refused

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/api/access"
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -141,7 +141,7 @@ func writeError(w http.ResponseWriter, err error) {
 
 // errorJSON encodes an error for the page.
 func errorJSON(err error) []byte {
-	reason := strings.TrimPrefix(api.ReasonOf(err).String(), "ERROR_REASON_")
+	reason := strings.TrimPrefix(apierror.ReasonOf(err).String(), "ERROR_REASON_")
 	b, _ := json.Marshal(map[string]string{"reason": reason, "error": status.Convert(err).Message()})
 	return b
 }
