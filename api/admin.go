@@ -163,7 +163,7 @@ func describeOptionDiff(have, want raftfsm.Options) string {
 	list := func(o raftfsm.Options) map[string]string {
 		values := map[string]string{}
 		for _, v := range o.Values() {
-			values[v.GetName()] = strings.TrimPrefix(values[v.GetName()]+", "+raftfsm.TextOf(v), ", ")
+			values[v.GetName()] = strings.TrimPrefix(values[v.GetName()]+", "+raftfsm.OptionText(v), ", ")
 		}
 		return values
 	}
@@ -361,7 +361,7 @@ func (s *adminService) ForgetReplica(ctx context.Context, req *sentinelv1.Forget
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, name),
 	}
 	if m, ok := base.Master(name); ok && m.Quarantined(addr) {
-		resp.Quarantine = quarantineMessage(m.Record(addr).Quarantine)
+		resp.Quarantine = quarantineMessage(m.InstanceRef(addr).Quarantine)
 	}
 	return resp, nil
 }

@@ -91,10 +91,10 @@ var requiredChannels = map[string]string{
 	sentinelv1.SentinelService_WatchEvents_FullMethodName:  "*",
 }
 
-// May reports whether the user has the ACL permissions for an RPC, given by its full method name.
-func May(user acl.User, method string) bool {
+// IsAllowed reports whether the user has the ACL permissions for an RPC, given by its full method name.
+func IsAllowed(user acl.User, method string) bool {
 	channel, needsChannel := requiredChannels[method]
-	return user.May(requiredCommands[method]) && (!needsChannel || user.MayHear(channel, channel == "*", raftfsm.Glob))
+	return user.May(requiredCommands[method]) && (!needsChannel || user.MaySubscribe(channel, channel == "*", raftfsm.Glob))
 }
 
 // authorizer authenticates callers and checks their ACL permissions.
@@ -119,7 +119,7 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 	if known && command == noPermission {
 		return ctx, au.checkProtectedMode(p.Addr)
 	}
-	if command != "info" && !au.access.Await(ctx) {
+	if command != "info" && !au.access.AwaitUsers(ctx) {
 		return ctx, usersNotLoadedError()
 	}
 	name, password, given := basicCredentials(ctx)
@@ -128,7 +128,7 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 	case given:
 		var in bool
 		if user, in = au.access.Login(ctx, "gRPC", p.Addr.String(), name, password); !in {
-			if !au.access.Known() {
+			if !au.access.UsersLoaded() {
 				return ctx, usersNotLoadedError()
 			}
 			return ctx, apierror.New(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REJECTED,
@@ -141,7 +141,7 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 	if err := au.checkProtectedMode(p.Addr); err != nil {
 		return ctx, err
 	}
-	if !known || !May(user, method) {
+	if !known || !IsAllowed(user, method) {
 		wanted := strings.ReplaceAll(command, "|", " ")
 		if channel, needsChannel := requiredChannels[method]; needsChannel {
 			wanted += " and to access channel &" + channel
@@ -171,7 +171,7 @@ func (au *authorizer) reauthorize(ctx context.Context, method string) error {
 	if !is {
 		return nil
 	}
-	if user, known := au.access.Users().Get(name); known && May(user, method) {
+	if user, known := au.access.Users().Get(name); known && IsAllowed(user, method) {
 		return nil
 	}
 	return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED, "user %s no longer has permission for this request", apierror.Echo(name))

@@ -32,7 +32,7 @@ func TestEachCallWantsARight(t *testing.T) {
 		}
 		r := newHarness(t, func(o *Options) {
 			o.Access = access.New(o.Log)
-			o.Access.Set(users)
+			o.Access.SetFileUsers(users)
 			o.Protected = true // This no longer has any effect.
 		})
 		as := func(login string) context.Context {
@@ -155,7 +155,7 @@ func TestChannelsCountInAWatch(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		masters, events := May(user, sentinelv1.SentinelService_WatchMasters_FullMethodName), May(user, sentinelv1.SentinelService_WatchEvents_FullMethodName)
+		masters, events := IsAllowed(user, sentinelv1.SentinelService_WatchMasters_FullMethodName), IsAllowed(user, sentinelv1.SentinelService_WatchEvents_FullMethodName)
 		if masters != tt.masters || events != tt.events {
 			t.Errorf("got %s: masters %v, events %v; want %v, %v", tt.channels, masters, events, tt.masters, tt.events)
 		}

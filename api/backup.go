@@ -216,7 +216,7 @@ func awaitUnfencedForRestore(ctx context.Context, node Node, now, backup *raftfs
 		}
 		if left := awaitUnfenced(ctx, node, m.Name); len(left) > 0 {
 			return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-				"%s; sentineld cannot reset this value after the restore. Retry when the instance responds, or remove master %s first", text.Few(left, "; "), m.Name)
+				"%s; sentineld cannot reset this value after the restore. Retry when the instance responds, or remove master %s first", text.JoinFirstFew(left, "; "), m.Name)
 		}
 	}
 	return nil

@@ -327,7 +327,7 @@ func (p plainInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.O
 		return preflight.Inspection{}, ctx.Err()
 	}
 	if o.RenameCommand["ping"] != "" {
-		return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, Lacks: []string{"ping"}}, nil
+		return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, MissingCommands: []string{"ping"}}, nil
 	}
 	return p.fakeInspector.Inspect(ctx, a, o)
 }

@@ -53,13 +53,13 @@ func (s *clusterService) leaderContacts(ctx context.Context, c sentinelv1.Consis
 		if err != nil {
 			return nil
 		}
-		return ContactsOf(nodes.GetNodes(), time.Now())
+		return ContactsFromNodes(nodes.GetNodes(), time.Now())
 	})
 }
 
-// ContactsOf extracts the contacts, by Raft ID, from the leader's ListNodes response. It returns
+// ContactsFromNodes extracts the contacts, by Raft ID, from the leader's ListNodes response. It returns
 // nil if the response has none.
-func ContactsOf(nodes []*sentinelv1.Node, now time.Time) map[string]Contact {
+func ContactsFromNodes(nodes []*sentinelv1.Node, now time.Time) map[string]Contact {
 	var out map[string]Contact
 	for _, n := range nodes {
 		if n.Heard == nil {
@@ -68,7 +68,7 @@ func ContactsOf(nodes []*sentinelv1.Node, now time.Time) map[string]Contact {
 		if out == nil {
 			out = map[string]Contact{}
 		}
-		c := Contact{Heard: n.GetHeard()}
+		c := Contact{Reachable: n.GetHeard()}
 		if n.LastContactMs != nil {
 			c.At = now.Add(-time.Duration(n.GetLastContactMs()) * time.Millisecond)
 		}
@@ -135,10 +135,10 @@ func checkRemoveNode(st *raftfsm.State, id string, force bool) error {
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 			"node %s is the only voter and cannot be removed", st.NodeName(id))
 	}
-	if masters := st.Stranded(id); len(masters) > 0 && !force {
+	if masters := st.MastersNeedingVoter(id); len(masters) > 0 && !force {
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 			"%s would remain after removing node %s, which is below the failover quorum of these masters: %s; nothing was changed. "+
-				"Lower their quorum or add a voter first, or force the removal", text.Count(st.Voters()-1, "voter"), st.NodeName(id), text.Few(masters, ", "))
+				"Lower their quorum or add a voter first, or force the removal", text.Count(st.Voters()-1, "voter"), st.NodeName(id), text.JoinFirstFew(masters, ", "))
 	}
 	return nil
 }

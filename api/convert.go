@@ -95,7 +95,7 @@ func (v view) status(m *raftfsm.Master) sentinelv1.MasterStatus {
 	switch {
 	case m.IsODown():
 		return sentinelv1.MasterStatus_MASTER_STATUS_ODOWN
-	case v.st.DownVotes(m, m.Address) > 0, seen.Down && raftfsm.Counts(seen.Cause):
+	case v.st.DownVotes(m, m.Address) > 0, seen.Down && raftfsm.CountsAsDown(seen.Cause):
 		return sentinelv1.MasterStatus_MASTER_STATUS_SDOWN
 	case seen.AuthRejected, hasAuthVote(m, m.Address):
 		return sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED
@@ -133,7 +133,7 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 		out.Votes = append(out.Votes, &sentinelv1.Vote{
 			NodeId: v.st.NodeName(vote.Node), RaftId: vote.Node, Cause: sentinelv1.Cause(vote.Cause),
 			Since: timestampMessage(vote.SinceMs), ReportedAt: timestampMessage(vote.ReportedAtMs), Instance: addressMessage(in.Addr),
-			Counts: raftfsm.Counts(vote.Cause) && v.st.IsVoter(vote.Node),
+			Counts: raftfsm.CountsAsDown(vote.Cause) && v.st.IsVoter(vote.Node),
 		})
 	}
 	out.Observation = v.observation(m, in.Addr)
@@ -153,7 +153,7 @@ func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observa
 	out := &sentinelv1.Observation{
 		Down: o.Down, Connected: o.Connected, AuthRejected: o.AuthRejected, LastReplyAgeMs: ageMs(v.now, o.LastReply),
 		PingMs: float64(o.PingTime) / float64(time.Millisecond), InfoAgeMs: ageMs(v.now, o.InfoAt),
-		PingPendingMs: ageMs(v.now, o.LastPingSent), LagBytes: -1, TlsError: o.Handshake, LastError: o.Fault, SavesNothing: o.SavesNothing,
+		PingPendingMs: ageMs(v.now, o.LastPingSent), LagBytes: -1, TlsError: o.TLSError, LastError: o.Fault, SavesNothing: o.SavesNothing,
 	}
 	if o.Down {
 		out.Cause, out.DownSince = sentinelv1.Cause(o.CurrentCause()), timestamppb.New(o.DownSince)
@@ -268,7 +268,7 @@ func (v view) node(s raftfsm.Server, status NodeStatus, contacts map[string]Cont
 	}
 	if contacts != nil {
 		c := contacts[s.ID]
-		out.Heard = new(c.Heard)
+		out.Heard = new(c.Reachable)
 		if !c.At.IsZero() {
 			out.LastContactMs = new(max(0, v.now.Sub(c.At).Milliseconds()))
 		}

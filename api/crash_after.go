@@ -23,7 +23,7 @@ func (s *adminService) applyDefaultCrashAfter(ctx context.Context, st *raftfsm.S
 	if named && o.CrashAfter == 0 && st.FeatureLevel() < raftfsm.CrashAfterLevel {
 		m.Options = slices.DeleteFunc(m.Options, isCrashAfter)
 	}
-	after := o.CrashAfterOfNew()
+	after := o.InitialCrashAfter()
 	imported := m.GetEpoch() != 0 || len(m.GetReplicas()) > 0
 	if _, known := st.Master(m.GetName()); known || named || after == 0 || imported {
 		return st
@@ -61,7 +61,7 @@ func (s *adminService) awaitLevel(ctx context.Context, st *raftfsm.State, level 
 // without setting crash-after-milliseconds. A crash is then still detected after the shorter time,
 // which the operator may not expect.
 func crashAfterWarning(m *raftfsm.Master, wanted raftfsm.Options, values []*raftlogv1.OptionValue) []string {
-	raised := !m.Options.Patient() && wanted.Patient()
+	raised := !m.Options.HasRaisedDownAfter() && wanted.HasRaisedDownAfter()
 	crashIsFaster := wanted.CrashAfter != 0 && wanted.CrashAfter < wanted.DownAfter
 	if !raised || !crashIsFaster || slices.ContainsFunc(values, isCrashAfter) {
 		return nil

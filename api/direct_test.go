@@ -27,7 +27,7 @@ func TestDirectStream(t *testing.T) {
 		}
 		r := newHarness(t)
 		r.monitor(t, "m", "10.0.0.1")
-		r.server.auth.access.Set(users)
+		r.server.auth.access.SetFileUsers(users)
 		app := sentinelv1.NewSentinelServiceClient(r.server.Direct())
 		watch := func(authorization string) (next func() string, cancel func()) {
 			ctx, cancel := context.WithCancel(peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1}}))
@@ -62,7 +62,7 @@ func TestDirectStream(t *testing.T) {
 		want(t, next, "error "+codes.Canceled.String())
 		next, _ = watch("Basic YXBwOnNlc2FtZQ==")
 		want(t, next, "m", "synced")
-		r.server.auth.access.Set(acl.Users{})
+		r.server.auth.access.SetFileUsers(acl.Users{})
 		want(t, next, "error "+codes.PermissionDenied.String())
 		if _, err := sentinelv1.NewClusterServiceClient(r.server.Direct()).RestoreBackup(t.Context()); status.Code(err) != codes.Unimplemented {
 			t.Errorf("a stream of questions: got %v, want %v", err, codes.Unimplemented)

@@ -14,8 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Shorten cuts a text to the maximum length of a reason.
-func Shorten(s string) string { return text.Shorten(s, maxReason) }
+// ShortenReason cuts a text to the maximum length of a reason.
+func ShortenReason(s string) string { return text.Shorten(s, maxReason) }
 
 func masterNotFound(name string) *apierror.Error {
 	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "no master named %s", apierror.Echo(name))

@@ -209,7 +209,7 @@ func (fs *failoverStarter) findExisting(st *raftfsm.State, order Order) (*sentin
 
 // dryRun returns the failover that an order would start, without changing anything.
 func (fs *failoverStarter) dryRun(ctx context.Context, st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
-	predicted, err := fs.failovers.Rehearse(ctx, order)
+	predicted, err := fs.failovers.DryRun(ctx, order)
 	if err != nil {
 		return nil, fs.errs.readError(err)
 	}

@@ -119,7 +119,7 @@ type fakePolicy struct {
 	blockers, warnings []Blocker
 }
 
-func (p *fakePolicy) Rehearse(_ context.Context, o Order) (*raftfsm.Failover, error) {
+func (p *fakePolicy) DryRun(_ context.Context, o Order) (*raftfsm.Failover, error) {
 	for _, c := range p.rejected {
 		if c.Addr == o.To {
 			return nil, raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: c.Detail}
@@ -162,10 +162,10 @@ func (p *fakePolicy) command(o Order) (*raftlogv1.Command, error) {
 }
 
 func (p *fakePolicy) Explain(_ context.Context, st *raftfsm.State, m *raftfsm.Master) (Explanation, error) {
-	return p.Glance(st, m), nil
+	return p.ExplainCached(st, m), nil
 }
 
-func (p *fakePolicy) Glance(_ *raftfsm.State, m *raftfsm.Master) Explanation {
+func (p *fakePolicy) ExplainCached(_ *raftfsm.State, m *raftfsm.Master) Explanation {
 	x := Explanation{Loss: p.loss, MasterAgeMs: 7}
 	if len(m.Replicas()) == 0 {
 		none := []Blocker{{Code: "no_replica", Detail: "no replica is known"}}
@@ -185,12 +185,12 @@ func (p *fakePolicy) Glance(_ *raftfsm.State, m *raftfsm.Master) Explanation {
 
 // Ready counts the voters as the real policy does.
 func (p *fakePolicy) Ready(st *raftfsm.State, m *raftfsm.Master) Readiness {
-	return readiness(p.n, st, m, p.Glance(st, m))
+	return readiness(p.n, st, m, p.ExplainCached(st, m))
 }
 
 func readiness(n *testNode, st *raftfsm.State, m *raftfsm.Master, x Explanation) Readiness {
 	status := n.Status()
-	heard := failover.Usable(st, status.RaftID, status.LeaderID, status.Heard)
+	heard := failover.ReachableVoters(st, status.RaftID, status.LeaderID, status.Heard)
 	return Readiness{
 		Blockers: x.Failover, Warnings: x.Warnings, Quorum: failover.CheckQuorum(heard, heard, st.Voters(), m.Options.Quorum),
 	}
@@ -206,9 +206,9 @@ func (f fakeInspector) Inspect(_ context.Context, a raftfsm.Addr, _ raftfsm.Opti
 	return seen, nil
 }
 
-// Hear returns the hello messages of two of the Sentinels in watched, and of one Sentinel whose
+// ListenForSentinels returns the hello messages of two of the Sentinels in watched, and of one Sentinel whose
 // connection was not seen.
-func (f fakeInspector) Hear(_ context.Context, a raftfsm.Addr, _ raftfsm.Options, _ int) []preflight.ActiveSentinel {
+func (f fakeInspector) ListenForSentinels(_ context.Context, a raftfsm.Addr, _ raftfsm.Options, _ int) []preflight.ActiveSentinel {
 	if a.Host != "10.0.0.2" {
 		return nil
 	}
@@ -224,12 +224,14 @@ func (f fakeFleet) Observe(a raftfsm.Addr) (Observation, bool) {
 
 func (f fakeFleet) Probed() int { return len(f) }
 
-func (fakeFleet) Withheld() string { return "" }
+func (fakeFleet) WithholdReason() string { return "" }
 
 // braked is a fleet without observations whose failover brake is engaged.
 type braked struct{ fakeFleet }
 
-func (braked) Withheld() string { return "12 of 12 masters and all other instances are unresponsive" }
+func (braked) WithholdReason() string {
+	return "12 of 12 masters and all other instances are unresponsive"
+}
 
 // harness is a server on an in-memory connection, with clients.
 type harness struct {

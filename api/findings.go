@@ -47,7 +47,7 @@ func findingsFromStatus(s *sentinelv1.GetStatusResponse) *doctor.List {
 	if v == nil {
 		for _, p := range s.GetProblemDetails() {
 			if p.GetNode() != "" {
-				l.Add(doctor.OfOlderNode(p.GetCode(), p.GetNode(), p.GetText()))
+				l.Add(doctor.FindingsFromOlderNode(p.GetCode(), p.GetNode(), p.GetText()))
 			}
 		}
 		return l

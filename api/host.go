@@ -143,7 +143,7 @@ func (s *adminService) resolveHost(ctx context.Context, name string) (*raftfsm.S
 	}
 	on := drain.Host{}
 	on.Add(name)
-	if a := (raftfsm.Addr{Host: name, Port: 1}); a.IsName() {
+	if a := (raftfsm.Addr{Host: name, Port: 1}); a.IsHostname() {
 		ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 		defer cancel()
 		found, err := s.lookupHost(ctx, name)

@@ -34,7 +34,7 @@ const (
 // connLimiter enforces the connection limit of the gRPC port. Connections from other nodes are
 // exempt, but a connection is known to be a node's only after its handshake.
 type connLimiter struct {
-	limit     *access.Places
+	limit     *access.Limiter
 	fromNode  func(ctx context.Context) bool
 	clients   clientConns
 	overLimit overLimitConns
@@ -57,7 +57,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		switch {
 		case err != nil:
 			return nil, err
-		case !l.limiter.limit.Full(l.limiter.clients.count()):
+		case !l.limiter.limit.ShouldReject(l.limiter.clients.count()):
 			l.limiter.clients.add(conn)
 			return conn, nil
 		case l.limiter.overLimit.beginHandshake(conn, l.limiter.limit.Spare()):
@@ -95,7 +95,7 @@ func (d *limitedCredentials) ServerHandshake(raw net.Conn) (net.Conn, transport.
 		limiter.clients.remove(raw)
 	case !overLimit:
 	case limiter.overLimit.keepForRejection(raw, limiter.limit.Spare()):
-		return conn, overLimitInfo{info, limiter.limit.Most()}, nil
+		return conn, overLimitInfo{info, limiter.limit.Limit()}, nil
 	default:
 		return nil, nil, errConnLimit
 	}

@@ -42,7 +42,7 @@ func (v *fakeConn) SetWriteDeadline(time.Time) error {
 // bounded sets the limit of client connections.
 func bounded(most int) func(*Options) {
 	return func(o *Options) {
-		o.Places = access.NewPlaces("grpc", func() int { return most }, 2, o.Log)
+		o.Limiter = access.NewLimiter("grpc", func() int { return most }, 2, o.Log)
 	}
 }
 
@@ -167,7 +167,7 @@ func TestNodesAreAlwaysLetIn(t *testing.T) {
 		for _, most := range []int{0, 1} {
 			o := Options{Log: slog.New(slog.DiscardHandler)}
 			bounded(most)(&o)
-			s := &Server{conns: &connLimiter{limit: o.Places, fromNode: func(context.Context) bool { return node }}}
+			s := &Server{conns: &connLimiter{limit: o.Limiter, fromNode: func(context.Context) bool { return node }}}
 			conn, err := s.Listener(&queue{conns: []net.Conn{&fakeConn{}}}).Accept()
 			if err != nil {
 				t.Fatal(err)
@@ -189,7 +189,7 @@ func TestFewWithoutAPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{Log: slog.New(slog.DiscardHandler)}
 		bounded(0)(&o)
-		s := &Server{conns: &connLimiter{limit: o.Places}}
+		s := &Server{conns: &connLimiter{limit: o.Limiter}}
 		creds := s.Credentials(insecure.NewCredentials())
 		come := func(n int) (in []net.Conn) {
 			q := &queue{}

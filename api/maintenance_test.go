@@ -36,14 +36,14 @@ type willing struct {
 }
 
 func (p *willing) Explain(_ context.Context, st *raftfsm.State, m *raftfsm.Master) (Explanation, error) {
-	x := p.Glance(st, m)
+	x := p.ExplainCached(st, m)
 	if n := p.explains.Add(1); p.explained != nil {
 		p.explained(n)
 	}
 	return x, nil
 }
 
-func (p *willing) Glance(_ *raftfsm.State, m *raftfsm.Master) Explanation {
+func (p *willing) ExplainCached(_ *raftfsm.State, m *raftfsm.Master) Explanation {
 	var x Explanation
 	for _, in := range m.Replicas() {
 		c := raftfsm.Candidate{Addr: in.Addr}
@@ -63,10 +63,10 @@ func (p *willing) Glance(_ *raftfsm.State, m *raftfsm.Master) Explanation {
 }
 
 func (p *willing) Ready(st *raftfsm.State, m *raftfsm.Master) Readiness {
-	return readiness(p.n, st, m, p.Glance(st, m))
+	return readiness(p.n, st, m, p.ExplainCached(st, m))
 }
 
-func (p *willing) Rehearse(_ context.Context, o Order) (*raftfsm.Failover, error) {
+func (p *willing) DryRun(_ context.Context, o Order) (*raftfsm.Failover, error) {
 	m, _ := p.n.State().Master(o.Master)
 	return &raftfsm.Failover{OperationID: o.OperationID, Kind: o.Kind, From: m.Address, To: o.To}, nil
 }

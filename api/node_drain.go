@@ -83,7 +83,7 @@ func (s *clusterService) commitNodeDrain(ctx context.Context, name string, c *ra
 func (s *clusterService) checkOtherLeaderExists(st *raftfsm.State, drained string) error {
 	contacts := s.node.Contacts()
 	canLead := func(v raftfsm.Server) bool {
-		return v.Voter && v.ID != drained && !st.Drained(v.ID) && contacts[v.ID].Heard
+		return v.Voter && v.ID != drained && !st.Drained(v.ID) && contacts[v.ID].Reachable
 	}
 	if slices.ContainsFunc(st.Servers(), canLead) {
 		return nil

@@ -58,9 +58,9 @@ func addMemberStatuses(nodes []*sentinelv1.Node, statuses map[string]*sentinelv1
 	}
 }
 
-// Silence describes why a call to a node failed, without gRPC's wrapping text. within is the
+// DescribeCallError describes why a call to a node failed, without gRPC's wrapping text. within is the
 // timeout of the call.
-func Silence(err error, within time.Duration) string {
+func DescribeCallError(err error, within time.Duration) string {
 	text := status.Convert(err).Message()
 	if _, inner, packed := strings.Cut(text, `desc = "`); packed {
 		text = strings.TrimSuffix(inner, `"`)
@@ -69,5 +69,5 @@ func Silence(err error, within time.Duration) string {
 	if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
 		text = fmt.Sprintf("no response within %v", within)
 	}
-	return Shorten(text)
+	return ShortenReason(text)
 }

@@ -67,7 +67,7 @@ func TestDrainNode(t *testing.T) {
 	hears := func(ids ...string) {
 		contacts := map[string]Contact{}
 		for _, id := range ids {
-			contacts[id] = Contact{Heard: true}
+			contacts[id] = Contact{Reachable: true}
 		}
 		r.node.SetContacts(contacts)
 	}

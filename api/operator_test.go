@@ -76,7 +76,7 @@ func TestHostsThatNameNoMachine(t *testing.T) {
 }
 
 func TestASentinelIsNoMaster(t *testing.T) {
-	r := newHarness(t, func(o *Options) { o.Inspector = fakeInspector{"10.0.0.1:6379": {Sentinel: true}} })
+	r := newHarness(t, func(o *Options) { o.Inspector = fakeInspector{"10.0.0.1:6379": {IsSentinel: true}} })
 	_, err := r.tryMonitor(t.Context(), "m", "10.0.0.1", true)
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER)
 	if !strings.Contains(err.Error(), "is a Sentinel, not a Redis server") {
@@ -128,7 +128,7 @@ func TestStatusOfAMaster(t *testing.T) {
 			want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, says: "requires a password from node a",
 		},
 		"fails by TLS": {
-			seen: detector.Observation{AuthRejected: true, Handshake: "it ended"},
+			seen: detector.Observation{AuthRejected: true, TLSError: "it ended"},
 			want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, says: "fails the TLS handshake with node a: it ended",
 		},
 		"rejects another node": {

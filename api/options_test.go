@@ -17,7 +17,7 @@ import (
 func TestKeepLostWritesNeedsPsync(t *testing.T) {
 	master, replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica}}
 	denied := replica
-	denied.Refusals = []preflight.MissingPermission{{Option: "keep-lost-writes", Right: "+psync", Text: "NOPERM this user has no permissions to run the 'psync' command"}}
+	denied.MissingPermissions = []preflight.MissingPermission{{Option: "keep-lost-writes", Permission: "+psync", Text: "NOPERM this user has no permissions to run the 'psync' command"}}
 	inspector := fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": denied, "10.0.0.3:6379": denied}
 	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
 	r.node.SetFeatureLevel(t, raftfsm.Level)

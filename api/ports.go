@@ -57,10 +57,10 @@ type Node interface {
 // and replicas.
 type Proxies interface {
 	Status() []proxy.Status
-	// Try returns an error if this node could not open the port of a new proxy.
-	Try(ctx context.Context, p raftfsm.Proxy) error
-	// OfFile reports whether the proxy is defined in the node's configuration file.
-	OfFile(p raftfsm.Proxy) bool
+	// CheckPort returns an error if this node could not open the port of a new proxy.
+	CheckPort(ctx context.Context, p raftfsm.Proxy) error
+	// IsFromFile reports whether the proxy is defined in the node's configuration file.
+	IsFromFile(p raftfsm.Proxy) bool
 }
 
 // RoleLeader is the role of the leader. roleRemoved is the role of a node that has been removed
@@ -75,19 +75,19 @@ type NodeStatus = doctor.NodeStatus
 
 // Examiner provides the findings of checks that are too slow to run for every status request.
 type Examiner interface {
-	// Own returns the findings about this node's own files.
-	Own() []doctor.Finding
-	// Remembered returns the findings of the leader's latest checks of the nodes and the given
+	// LocalFindings returns the findings about this node's own files.
+	LocalFindings() []doctor.Finding
+	// CachedFindings returns the findings of the leader's latest checks of the nodes and the given
 	// masters.
-	Remembered(masters []*raftfsm.Master) []doctor.Finding
-	// Successors inspects a master and the given replicas, and returns the problems that each
+	CachedFindings(masters []*raftfsm.Master) []doctor.Finding
+	// CheckCandidates inspects a master and the given replicas, and returns the problems that each
 	// replica would cause if it became the master.
-	Successors(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding
+	CheckCandidates(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding
 }
 
 // Contact describes whether a member is reachable.
 type Contact struct {
-	Heard bool
+	Reachable bool
 	// At is the time of the last contact with the member, or zero if none is known.
 	At time.Time
 }
@@ -95,14 +95,14 @@ type Contact struct {
 // Observation is the result of this node's latest probes of an instance.
 type Observation = detector.Observation
 
-// LagAge is the maximum age of the INFO replies from which replication lag is computed. An idle
+// MaxLagAge is the maximum age of the INFO replies from which replication lag is computed. An idle
 // instance is sent INFO every 10 s, or at least every 15 s if thousands are monitored.
-const LagAge = 20 * time.Second
+const MaxLagAge = 20 * time.Second
 
 // Lag returns the replication lag of the replica a in bytes, according to the latest observations
 // of the replica and its master. It returns -1 if the lag is unknown.
 func Lag(a raftfsm.Addr, master, replica Observation, now time.Time) int64 {
-	return candidates.Behind(a, master, replica, now, LagAge)
+	return candidates.LagBytes(a, master, replica, now, MaxLagAge)
 }
 
 // Fleet provides this node's observations of the instances. It is nil on a node that does not
@@ -111,9 +111,9 @@ type Fleet interface {
 	Observe(a raftfsm.Addr) (Observation, bool)
 	// Probed returns the number of instances that are probed.
 	Probed() int
-	// Withheld returns why this node does not vote on some or all instances, or "" if it votes on
+	// WithholdReason returns why this node does not vote on some or all instances, or "" if it votes on
 	// all.
-	Withheld() string
+	WithholdReason() string
 }
 
 // Order is a failover or switchover that an operator has requested.
@@ -125,15 +125,15 @@ type Failovers interface {
 	// Begin measures the instances and commits the failover for an order. If the state machine or
 	// the policy refuses, the error is a [raftfsm.Refusal].
 	Begin(ctx context.Context, o Order) (raftfsm.Result, error)
-	// Rehearse is a dry run of Begin. It returns the failover that Begin would commit, or the same
+	// DryRun is a dry run of Begin. It returns the failover that Begin would commit, or the same
 	// refusal.
-	Rehearse(ctx context.Context, o Order) (*raftfsm.Failover, error)
+	DryRun(ctx context.Context, o Order) (*raftfsm.Failover, error)
 	// Explain returns what a failover and a switchover would do now, according to this node's
 	// observations.
 	Explain(ctx context.Context, st *raftfsm.State, m *raftfsm.Master) (Explanation, error)
-	// Glance is like Explain, but uses only this node's latest observations. It queries no instance
+	// ExplainCached is like Explain, but uses only this node's latest observations. It queries no instance
 	// and is cheap.
-	Glance(st *raftfsm.State, m *raftfsm.Master) Explanation
+	ExplainCached(st *raftfsm.State, m *raftfsm.Master) Explanation
 	// Ready reports whether a failover would succeed, according to this node's latest observations.
 	// Every response that reports a master as healthy is based on it.
 	Ready(st *raftfsm.State, m *raftfsm.Master) Readiness

@@ -22,11 +22,11 @@ func TestVerdictCountsWhatItOmits(t *testing.T) {
 	}
 	leader := &doctor.List{}
 	leader.Add(found)
-	leader.Bound()
+	leader.Truncate()
 	other := findingsFromStatus(&sentinelv1.GetStatusResponse{Verdict: verdictMessage(leader, false)})
 	other.Add(found[150:])
-	other.Bound()
-	if v := verdictMessage(other, false); v.GetHeadline() != "200 problems, 60 need attention" || len(v.GetFindings()) != doctor.MostOfCode {
+	other.Truncate()
+	if v := verdictMessage(other, false); v.GetHeadline() != "200 problems, 60 need attention" || len(v.GetFindings()) != doctor.MaxFindingsPerCode {
 		t.Errorf("got %q with %d findings", v.GetHeadline(), len(v.GetFindings()))
 	}
 }

@@ -39,7 +39,7 @@ func (s *adminService) ListProxies(context.Context, *sentinelv1.ListProxiesReque
 	for _, p := range s.proxies.Status() {
 		of := raftfsm.Proxy(p.Service)
 		out.Proxies = append(out.Proxies, &sentinelv1.Proxy{
-			Name: of.Name, Host: of.Host, Port: uint32(of.Port), To: of.To, FromFile: s.proxies.OfFile(of), Error: p.Fault, Connections: p.Open,
+			Name: of.Name, Host: of.Host, Port: uint32(of.Port), To: of.To, FromFile: s.proxies.IsFromFile(of), Error: p.ListenError, Connections: p.Open,
 		})
 	}
 	return out, nil
@@ -71,7 +71,7 @@ func (s *adminService) AddProxy(ctx context.Context, req *sentinelv1.AddProxyReq
 	if err != nil {
 		return nil, err
 	}
-	s.committer.logChange(ctx, "add proxy "+p.At(), p.Name, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "add proxy "+p.ListenAddr(), p.Name, out, req.GetValidateOnly())
 	return &sentinelv1.AddProxyResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings}, nil
 }
 
@@ -96,7 +96,7 @@ func (pc *proxyChecker) checkAdd(ctx context.Context, st *raftfsm.State, p raftf
 		return nil, err
 	}
 	if pc.proxies != nil {
-		if err := pc.proxies.Try(ctx, p); err != nil {
+		if err := pc.proxies.CheckPort(ctx, p); err != nil {
 			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "node %s: %v; nothing was changed", pc.node.Status().NodeID, err)
 		}
 	}
@@ -109,7 +109,7 @@ func (pc *proxyChecker) checkAdd(ctx context.Context, st *raftfsm.State, p raftf
 		case status.Code(err) == codes.FailedPrecondition:
 			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "%s", status.Convert(err).Message())
 		case err != nil:
-			warnings = append(warnings, fmt.Sprintf("could not check whether node %s can open port %s; run sentinelctl doctor when the node is reachable again", name, p.At()))
+			warnings = append(warnings, fmt.Sprintf("could not check whether node %s can open port %s; run sentinelctl doctor when the node is reachable again", name, p.ListenAddr()))
 		}
 	}
 	slices.Sort(warnings)
@@ -125,11 +125,11 @@ func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemovePr
 	p := raftfsm.Proxy{Host: req.GetHost(), Port: int(req.GetPort())}
 	for _, known := range base.Proxies() {
 		switch {
-		case known.At() == p.At():
+		case known.ListenAddr() == p.ListenAddr():
 			p.Name = known.Name
 		case p.Host == "" && known.Port == p.Port:
 			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
-				"the proxy on port %d listens only on %s, so nothing was changed. To remove it, specify %s", known.Port, known.Host, text.Shell(known.At()))
+				"the proxy on port %d listens only on %s, so nothing was changed. To remove it, specify %s", known.Port, known.Host, text.Shell(known.ListenAddr()))
 		}
 	}
 	out, err := s.committer.commit(ctx, base, change{
@@ -138,7 +138,7 @@ func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemovePr
 	if err != nil {
 		return nil, err
 	}
-	s.committer.logChange(ctx, "remove proxy "+p.At(), p.Name, out, req.GetValidateOnly())
+	s.committer.logChange(ctx, "remove proxy "+p.ListenAddr(), p.Name, out, req.GetValidateOnly())
 	return &sentinelv1.RemoveProxyResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: s.proxyChecker.removalWarnings(ctx, out.st, p),
 	}, nil
@@ -149,8 +149,8 @@ func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemovePr
 func (pc *proxyChecker) removalWarnings(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string) {
 	if pc.proxies != nil {
 		for _, here := range pc.proxies.Status() {
-			if of := raftfsm.Proxy(here.Service); of.Overlaps(p) && pc.proxies.OfFile(of) {
-				warnings = append(warnings, fmt.Sprintf("node %s still serves port %s; remove the line proxy %s from its configuration file and reload the node", pc.node.Status().NodeID, of.At(), of))
+			if of := raftfsm.Proxy(here.Service); of.Overlaps(p) && pc.proxies.IsFromFile(of) {
+				warnings = append(warnings, fmt.Sprintf("node %s still serves port %s; remove the line proxy %s from its configuration file and reload the node", pc.node.Status().NodeID, of.ListenAddr(), of))
 			}
 		}
 	}

@@ -24,9 +24,9 @@ func (oneOfFile) Status() []proxy.Status {
 	return []proxy.Status{{Service: proxy.Service{Name: "m", Port: 6000, To: proxy.Master}, Open: 3}}
 }
 
-func (oneOfFile) OfFile(p raftfsm.Proxy) bool { return p.Port == 6000 }
+func (oneOfFile) IsFromFile(p raftfsm.Proxy) bool { return p.Port == 6000 }
 
-func (oneOfFile) Try(_ context.Context, p raftfsm.Proxy) error {
+func (oneOfFile) CheckPort(_ context.Context, p raftfsm.Proxy) error {
 	if p.Port == 5000 {
 		return errors.New("port 5000 is in use")
 	}

@@ -53,7 +53,7 @@ func TestDiscardQuarantine(t *testing.T) {
 	q := &sentinelv1.DiscardQuarantineRequest{Name: "m", Instance: addressMessage(quarantinedAddr), ExpectedGeneration: m.Generation}
 	down := *m
 	down.ODown = 1
-	if err := checkDiscard(view{st: r.node.State()}, &down, *m.Record(quarantinedAddr), q); apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
+	if err := checkDiscard(view{st: r.node.State()}, &down, *m.InstanceRef(quarantinedAddr), q); apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
 		t.Errorf("master down: got %v, want MASTER_DOWN", err)
 	}
 	for _, q.ValidateOnly = range []bool{true, false} {
@@ -62,7 +62,7 @@ func TestDiscardQuarantine(t *testing.T) {
 			t.Fatalf("validate_only %t: got %v, %v, quarantined %t", q.GetValidateOnly(), answer, err, m.Quarantined(quarantinedAddr))
 		}
 	}
-	if got := m.Record(quarantinedAddr).Waiver; got != raftfsm.WaiverDiscarded {
+	if got := m.InstanceRef(quarantinedAddr).Waiver; got != raftfsm.WaiverDiscarded {
 		t.Errorf("got waiver %v, want %v", got, raftfsm.WaiverDiscarded)
 	}
 }
@@ -90,7 +90,7 @@ func TestQuarantineCausesMatchTheLog(t *testing.T) {
 func TestQuarantinedInstanceGetsNoClients(t *testing.T) {
 	r, m := quarantineHarness(t)
 	st := r.node.State()
-	if err := Readable(nil, st, m, *m.Record(quarantinedAddr), -1, time.Now()); err == nil || err.Error() != "is quarantined" {
+	if err := CheckReadable(nil, st, m, *m.InstanceRef(quarantinedAddr), -1, time.Now()); err == nil || err.Error() != "is quarantined" {
 		t.Errorf("Readable: got %v, want is quarantined", err)
 	}
 	replica := raftfsm.Addr{Host: "10.0.0.3", Port: 6379}

@@ -8,10 +8,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Readable returns nil if the instance is a replica of m that clients can read from, and otherwise
+// CheckReadable returns nil if the instance is a replica of m that clients can read from, and otherwise
 // an error with the reason. maxLag is the maximum replication lag in bytes, or -1 for no limit. f
 // is nil on an observer, which considers no replica readable.
-func Readable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance, maxLag int64, now time.Time) error {
+func CheckReadable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance, maxLag int64, now time.Time) error {
 	switch {
 	case in.Addr == m.Address:
 		return errors.New("is the master")
@@ -29,7 +29,7 @@ func Readable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance
 	case o.Down, !o.Connected:
 		return errors.New("is down or unreachable from this node")
 	case o.AuthRejected:
-		return errors.New(o.Rejects())
+		return errors.New(o.RejectionReason())
 	case o.Info.Role != raftfsm.RoleReplica:
 		return errors.New("reports that it is not a replica")
 	case !o.Info.MasterLinkUp:
@@ -72,9 +72,9 @@ func SameHistory(master, o Observation) bool {
 }
 
 // RecentLag returns the replication lag of the replica a in bytes. The lag is unknown if the
-// observation of the replica or its master is older than [LagAge].
+// observation of the replica or its master is older than [MaxLagAge].
 func RecentLag(a raftfsm.Addr, master, o Observation, now time.Time) (bytes int64, known bool) {
-	if now.Sub(master.InfoAt) > LagAge || now.Sub(o.InfoAt) > LagAge {
+	if now.Sub(master.InfoAt) > MaxLagAge || now.Sub(o.InfoAt) > MaxLagAge {
 		return 0, false
 	}
 	bytes = Lag(a, master, o, now)

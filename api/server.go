@@ -53,8 +53,8 @@ type Options struct {
 	// the cluster's nodes are served.
 	Access    *access.Gate
 	Protected bool
-	// Places limits client connections. Nil means no limit.
-	Places *access.Places
+	// Limiter limits client connections. Nil means no limit.
+	Limiter *access.Limiter
 	// UsersFile returns the path of the file that defines the node's own users, for error messages.
 	// It may be nil or return "".
 	UsersFile func() string
@@ -107,7 +107,7 @@ func New(o Options) (*Server, error) {
 	if o.Access == nil {
 		o.Access = access.New(o.Log)
 	}
-	s := &Server{node: o.Node, health: health.NewServer(), conns: &connLimiter{limit: o.Places, fromNode: o.FromNode}}
+	s := &Server{node: o.Node, health: health.NewServer(), conns: &connLimiter{limit: o.Limiter, fromNode: o.FromNode}}
 	errs := &errorMapper{classify: o.Classify, log: o.Log}
 	s.reader = &stateReader{node: o.Node, fleet: o.Fleet, errs: errs, createdAt: time.Now()}
 	s.auth = &authorizer{access: o.Access, protected: o.Protected, fromNode: o.FromNode}
@@ -157,7 +157,7 @@ func New(o Options) (*Server, error) {
 		proxyChecker: ports, lookupHost: net.DefaultResolver.LookupHost,
 	}
 
-	o.Access.Follow(s.interceptor.recheckStreams, nil)
+	o.Access.Subscribe(s.interceptor.recheckStreams, nil)
 	s.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	s.health.SetServingStatus(adminHealthService, healthv1.HealthCheckResponse_NOT_SERVING)
 	return s, nil
@@ -228,10 +228,10 @@ func (s *Server) setServing(service string, yes bool) {
 	s.health.SetServingStatus(service, status)
 }
 
-// Freshest returns the state that a leader confirms within two seconds, or else this node's own
+// FreshestState returns the state that a leader confirms within two seconds, or else this node's own
 // state, in which case local is true. It never fails.
-func (s *Server) Freshest(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
-	return s.reader.Freshest(ctx, c)
+func (s *Server) FreshestState(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
+	return s.reader.FreshestState(ctx, c)
 }
 
 // Findings returns the status without its Verdict field, and the unsorted findings for that field.
@@ -245,8 +245,8 @@ func (s *Server) Switchover(ctx context.Context, req *sentinelv1.SwitchoverMaste
 	return s.starter.Switchover(ctx, req)
 }
 
-// ShareUsers lets the users in the node's current state log in. Call it after every state change.
-func (s *Server) ShareUsers() { s.users.ShareUsers() }
+// SyncUsers lets the users in the node's current state log in. Call it after every state change.
+func (s *Server) SyncUsers() { s.users.SyncUsers() }
 
 // BundleFiles returns the API's files for a bug report. They contain no secrets.
 func (s *Server) BundleFiles() []BundleFile { return s.bundle.BundleFiles() }

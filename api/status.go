@@ -38,10 +38,10 @@ func (s *clusterService) GetStatus(ctx context.Context, req *sentinelv1.GetStatu
 	// Order drops findings whose cause is also listed. A node that requests all findings needs
 	// them, because it may check the cause again and drop it.
 	if !req.GetAllFindings() || !isForwarded(ctx) {
-		list.Order()
+		list.PruneAndSort()
 	}
 	if !req.GetAllFindings() {
-		list.Bound()
+		list.Truncate()
 	}
 	if isForwarded(ctx) && s.node.State().FeatureLevel() < raftfsm.TypedReasonsLevel {
 		list.UseFrozenEffects()
@@ -59,7 +59,7 @@ func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatus
 	local := req.GetConsistency() == sentinelv1.Consistency_CONSISTENCY_LOCAL
 	out, list := r.localStatus(leads || !isForwarded(ctx) && (local || here.LeaderID == ""), req.GetNames())
 	if !isForwarded(ctx) {
-		list.Add(doctor.JudgeLeader(here))
+		list.Add(doctor.CheckLeader(here))
 	}
 	if local {
 		out.Local, list.Partial = !leads, !leads
@@ -98,7 +98,7 @@ func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatus
 	}
 	out.Local, out.Heard = leader == nil, leader.GetHeard()
 	out.Warnings, out.MastersWithoutReplica = leader.GetWarnings(), leader.GetMastersWithoutReplica()
-	unanswered := doctor.JudgeAnswers(doctor.Answers{State: st, Asker: here, Leader: leader != nil, Heard: out.GetHeard(), Silent: unreachable, Findings: list.Findings})
+	unanswered := doctor.CheckResponses(doctor.Responses{State: st, Asker: here, Leader: leader != nil, Heard: out.GetHeard(), Silent: unreachable, Findings: list.Findings})
 	list.Add(unanswered)
 	all.addFindings(unanswered)
 	all.writeTo(out)
@@ -142,24 +142,24 @@ func (r *statusReporter) localStatus(checkReadiness bool, names []string) (*sent
 		out.LeaderNodeId = st.NodeName(status.LeaderID)
 	}
 	v, unjudged := r.reader.view(st), 0
-	found := doctor.JudgeMember(st, status)
+	found := doctor.CheckRaftStatus(st, status)
 	for _, m := range masters {
 		countMaster(out, v, m)
-		w := doctor.Watched{
-			Now: v.now, State: st, Master: m, Node: status.NodeID, Leads: status.Role == RoleLeader, Seen: v.observe,
-			Successor: func() raftfsm.Addr { return r.failovers.Glance(st, m).Choice.Best },
+		w := doctor.MasterView{
+			Now: v.now, State: st, Master: m, Node: status.NodeID, IsLeader: status.Role == RoleLeader, Seen: v.observe,
+			Successor: func() raftfsm.Addr { return r.failovers.ExplainCached(st, m).Choice.Best },
 		}
 		if checkReadiness {
 			w.Ready = new(r.failovers.Ready(st, m))
 			countReadiness(out, m, *w.Ready)
 		}
-		found = append(found, doctor.JudgeMaster(w)...)
-		if !v.observe(m.Address).Judged() {
+		found = append(found, doctor.CheckMaster(w)...)
+		if !v.observe(m.Address).HasEvidence() {
 			unjudged++
 		}
 	}
 	if r.fleet != nil {
-		found = append(found, doctor.JudgeProbes(status.NodeID, unjudged, len(masters), r.fleet.Withheld())...)
+		found = append(found, doctor.CheckProbes(status.NodeID, unjudged, len(masters), r.fleet.WithholdReason())...)
 	}
 	all := problemList{st: st, hasLeader: hasRecentLeader(out)}
 	for i := range found {
@@ -170,9 +170,9 @@ func (r *statusReporter) localStatus(checkReadiness bool, names []string) (*sent
 	list := &doctor.List{}
 	list.Add(found)
 	if r.examiner != nil {
-		list.Add(r.examiner.Own())
+		list.Add(r.examiner.LocalFindings())
 		if status.Role == RoleLeader {
-			list.Add(r.examiner.Remembered(masters))
+			list.Add(r.examiner.CachedFindings(masters))
 		}
 	}
 	return out, list
@@ -258,7 +258,7 @@ func (r *statusReporter) memberStatuses(
 		switch err, asked := errs[n.NodeID]; {
 		case !asked || statuses[n.RaftID] != nil || n.RaftID == r.node.Status().RaftID:
 		case err != nil:
-			unreachable[n.RaftID] = Silence(err, memberStatusTimeout)
+			unreachable[n.RaftID] = DescribeCallError(err, memberStatusTimeout)
 		default:
 			unreachable[n.RaftID] = "a different node is running at its address"
 		}

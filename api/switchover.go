@@ -125,7 +125,7 @@ func (fs *failoverStarter) successorWarnings(ctx context.Context, m *raftfsm.Mas
 			replicas = append(replicas, in.Addr)
 		}
 	}
-	for _, f := range fs.examiner.Successors(ctx, m, replicas) {
+	for _, f := range fs.examiner.CheckCandidates(ctx, m, replicas) {
 		out = append(out, Blocker{Code: f.Code, Detail: fmt.Sprintf("%s: %s; %s: %s", f.What, f.Why, f.Advice, strings.Join(f.Commands, " && "))})
 	}
 	return out

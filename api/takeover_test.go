@@ -155,7 +155,7 @@ func TestResumeIsVisited(t *testing.T) {
 			says: []string{"10.0.0.1:6379 (NOAUTH), 10.0.0.2:6379 (WRONGPASS)"}, end: both,
 		},
 		{
-			name: "commands", master: good, replica: up(func(i *preflight.Inspection) { i.Lacks = []string{"config", "role"} }),
+			name: "commands", master: good, replica: up(func(i *preflight.Inspection) { i.MissingCommands = []string{"config", "role"} }),
 			reason: sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING, incomplete: true,
 			says: []string{"10.0.0.2:6379 (config, role)", "sentinelctl set m rename-command="}, end: both + preflight.IncompleteHint,
 		},
@@ -164,7 +164,7 @@ func TestResumeIsVisited(t *testing.T) {
 			force: true, incomplete: true, says: []string{"10.0.0.8:26379", "authentication failed on 10.0.0.1:6379"}, end: both,
 		},
 		{
-			name: "no rights", master: good, replica: up(func(i *preflight.Inspection) { i.SentinelsUnknown, i.LacksUnknown = "NOPERM a", "NOPERM b" }),
+			name: "no rights", master: good, replica: up(func(i *preflight.Inspection) { i.SentinelsUnknown, i.CommandsUnknown = "NOPERM a", "NOPERM b" }),
 			says: []string{"NOPERM a", "NOPERM b"},
 		},
 	} {

@@ -59,7 +59,7 @@ func (s *adminService) ListUsers(context.Context, *sentinelv1.ListUsersRequest) 
 }
 
 func (um *userManager) userMessage(u acl.User) *sentinelv1.User {
-	return &sentinelv1.User{Name: u.Name, Rules: strings.TrimPrefix(u.String(), "user "+u.Name+" "), FromFile: um.access.OfFile(u.Name)}
+	return &sentinelv1.User{Name: u.Name, Rules: strings.TrimPrefix(u.String(), "user "+u.Name+" "), FromFile: um.access.IsFileUser(u.Name)}
 }
 
 // SetUser creates a cluster user, or applies ACL rules to an existing one.
@@ -96,7 +96,7 @@ func (um *userManager) setUser(ctx context.Context, req *sentinelv1.SetUserReque
 	if err != nil {
 		return nil, err
 	}
-	um.ShareUsers()
+	um.SyncUsers()
 	um.committer.logChange(ctx, "set user "+name, "", out, req.GetValidateOnly())
 	return &sentinelv1.SetUserResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, User: um.userMessage(next),
@@ -129,26 +129,26 @@ func (um *userManager) removeUser(ctx context.Context, req *sentinelv1.RemoveUse
 	if err != nil {
 		return nil, err
 	}
-	um.ShareUsers()
+	um.SyncUsers()
 	um.committer.logChange(ctx, "remove user "+req.GetName(), "", out, req.GetValidateOnly())
 	return &sentinelv1.RemoveUserResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
-// ShareUsers passes the users in the node's current state to the gate. It is called after every
+// SyncUsers passes the users in the node's current state to the gate. It is called after every
 // state change, and before a change of users is acknowledged. It reads the state while holding the
 // lock, so a delayed call cannot bring back a user that has been removed.
-func (um *userManager) ShareUsers() {
+func (um *userManager) SyncUsers() {
 	um.shared.Lock()
 	defer um.shared.Unlock()
-	if st := um.node.State(); !um.access.Known() || !slices.Equal(st.Users(), um.shared.users) {
+	if st := um.node.State(); !um.access.UsersLoaded() || !slices.Equal(st.Users(), um.shared.users) {
 		um.shared.users = st.Users()
-		um.access.Share(clusterUsers(st))
+		um.access.SetClusterUsers(clusterUsers(st))
 	}
 }
 
 // checkNotFileUser refuses to change a user that is defined in this node's own files.
 func (um *userManager) checkNotFileUser(name string) error {
-	if !um.access.OfFile(name) {
+	if !um.access.IsFileUser(name) {
 		return nil
 	}
 	file := "this node's configuration file or ACL file"

@@ -30,10 +30,10 @@ type Brake struct {
 	reachableSince time.Time // This is when instances became reachable again, or zero while none is.
 }
 
-// Judge updates the brake and reports whether the node must withhold new down votes. The brake
+// Update updates the brake and reports whether the node must withhold new down votes. The brake
 // engages if more than percent of all masters are unresponsive; 0 disables it. The caller must keep
 // calling this method while votes are withheld.
-func (b *Brake) Judge(now time.Time, c Census, percent int) bool {
+func (b *Brake) Update(now time.Time, c Census, percent int) bool {
 	tooMany := c.exceedsThreshold(percent)
 	switch {
 	case !b.engaged:
@@ -51,7 +51,7 @@ func (b *Brake) Judge(now time.Time, c Census, percent int) bool {
 	return b.engaged
 }
 
-// NeedsReachability reports whether the result of [Brake.Judge] depends on [Census.Reached]. It
+// NeedsReachability reports whether the result of [Brake.Update] depends on [Census.Reached]. It
 // does not if the brake is released and few masters are unresponsive.
 func (b *Brake) NeedsReachability(c Census, percent int) bool {
 	return b.engaged || c.exceedsThreshold(percent)

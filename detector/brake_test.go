@@ -23,7 +23,7 @@ func TestBrake(t *testing.T) {
 		{"off", Census{Masters: 400, Silent: 400}, 0, false},
 	} {
 		var b Brake
-		if got := b.Judge(time.Now(), c.census, c.percent); got != c.want {
+		if got := b.Update(time.Now(), c.census, c.percent); got != c.want {
 			t.Errorf("%s: got %t; want %t", c.name, got, c.want)
 		}
 	}
@@ -55,7 +55,7 @@ func TestBrakeSettles(t *testing.T) {
 		{0, Census{Masters: 20, Silent: 3}, false},
 	} {
 		now = now.Add(c.after)
-		if got := b.Judge(now, c.census, 50); got != c.want {
+		if got := b.Update(now, c.census, 50); got != c.want {
 			t.Fatalf("%d: got %t; want %t", i, got, c.want)
 		}
 	}

@@ -11,26 +11,26 @@ import (
 func TestCurrentCause(t *testing.T) {
 	limits := Limits{DownAfter: time.Second}
 	for want, fail := range map[raftfsm.Cause]func(*Track, time.Time){
-		raftfsm.CauseRefused: func(track *Track, now time.Time) { track.Broken(now, raftfsm.CauseRefused) },
+		raftfsm.CauseRefused: func(track *Track, now time.Time) { track.RecordBreak(now, raftfsm.CauseRefused) },
 		raftfsm.CauseTimeout: func(track *Track, now time.Time) {
-			track.Sent(now)
-			track.Judge(now.Add(SilentFor), limits)
+			track.RecordSent(now)
+			track.UpdateDownState(now.Add(UnresponsiveAfter), limits)
 		},
 	} {
 		var track Track
 		now := time.Unix(1e9, 0)
-		track.Connected()
-		track.Sent(now)
-		track.Answered(now, ProbePing, ReplyMisconf)
-		track.Answered(now, ProbeInfo, ReplyPong)
-		track.Judge(now.Add(time.Second), limits)
+		track.RecordConnected()
+		track.RecordSent(now)
+		track.RecordReply(now, ProbePing, ReplyMisconf)
+		track.RecordReply(now, ProbeInfo, ReplyPong)
+		track.UpdateDownState(now.Add(time.Second), limits)
 		if o := track.Observation(raftfsm.Addr{}); o.CurrentCause() != raftfsm.CauseError || o.Refusal != ReplyMisconf {
 			t.Fatalf("got %+v, want MISCONF", o)
 		}
 		fail(&track, now.Add(2*time.Second))
 		o := track.Observation(raftfsm.Addr{})
-		if o.CurrentCause() != want || o.Why() != raftfsm.CauseWord(want) || o.Refusal != ReplyNone || o.Cause != raftfsm.CauseError {
-			t.Errorf("got %+v (%s), want the current cause %v, and the SDOWN cause unchanged", o, o.Why(), want)
+		if o.CurrentCause() != want || o.DownReason() != raftfsm.CauseName(want) || o.Refusal != ReplyNone || o.Cause != raftfsm.CauseError {
+			t.Errorf("got %+v (%s), want the current cause %v, and the SDOWN cause unchanged", o, o.DownReason(), want)
 		}
 	}
 }

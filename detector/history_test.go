@@ -91,7 +91,7 @@ func TestDeparts(t *testing.T) {
 		{"none in common", old, History{ReplID: "x", ReplID2: zeroReplID, SecondOffset: -1}, 0},
 		{"unknown", History{SecondOffset: -1}, History{SecondOffset: -1}, 0},
 	} {
-		if got, ok := c.l.Departs(c.o); got != c.want || ok != (c.want > 0) {
+		if got, ok := c.l.DivergenceOffset(c.o); got != c.want || ok != (c.want > 0) {
 			t.Errorf("%s: got %d, %v; want %d", c.name, got, ok, c.want)
 		}
 	}

@@ -100,10 +100,10 @@ func ParseInfo(text []byte) (*Info, error) {
 	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that exist without any write
 	// must then have come from a file. Note that a diskless resync also sets kept.saved.
 	keysFromRDB := kept.changes == 0 && i.Keys > 0 && !kept.aof
-	i.Dump = kept.saves > 0 || kept.loadedKeys > 0 || !From7(i.Version) && (kept.saved || keysFromRDB)
+	i.HasRDB = kept.saves > 0 || kept.loadedKeys > 0 || !IsRedis7OrLater(i.Version) && (kept.saved || keysFromRDB)
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.aofSize >= 0 && kept.aofSize < emptyAOFSize
 	i.AOFNew = kept.aof && kept.aofBaseSize == 0 && !i.Rewriting
-	if i.AOF && (From7(i.Version) || i.Expiring > 0) { // Expiring keys also make the file grow.
+	if i.AOF && (IsRedis7OrLater(i.Version) || i.Expiring > 0) { // Expiring keys also make the file grow.
 		i.Changes = max(0, kept.changes)
 	}
 	switch i.Role {
@@ -356,8 +356,8 @@ func parseReplicaLine(value []byte) (ReplicaLine, bool) {
 	return line, true
 }
 
-// From7 reports whether a redis_version is 7.0 or later. Valkey also reports a redis_version.
-func From7(version string) bool {
+// IsRedis7OrLater reports whether a redis_version is 7.0 or later. Valkey also reports a redis_version.
+func IsRedis7OrLater(version string) bool {
 	major, _, _ := strings.Cut(version, ".")
 	n, err := strconv.Atoi(major)
 	return err == nil && n >= 7

@@ -199,23 +199,23 @@ func FuzzParseInfo(f *testing.F) {
 func TestUntouched(t *testing.T) {
 	for _, c := range []struct {
 		version string
-		began   Beginning
+		began   FirstReading
 		want    bool
 	}{
-		{"6.2.14\r\ndb0:keys=9,expires=1", Beginning{"r", 50}, true},
-		{"6.2.14\r\ndb0:keys=9,expires=1", Beginning{"r", 49}, false},
-		{"7.0.15", Beginning{"r", 50}, true},
-		{"7.0.15", Beginning{"r", 49}, false},
-		{"7.0.15", Beginning{"before", 50}, false},
-		{"7.0.15", Beginning{}, false},
-		{"6.2.14", Beginning{"r", 50}, false},
+		{"6.2.14\r\ndb0:keys=9,expires=1", FirstReading{"r", 50}, true},
+		{"6.2.14\r\ndb0:keys=9,expires=1", FirstReading{"r", 49}, false},
+		{"7.0.15", FirstReading{"r", 50}, true},
+		{"7.0.15", FirstReading{"r", 49}, false},
+		{"7.0.15", FirstReading{"before", 50}, false},
+		{"7.0.15", FirstReading{}, false},
+		{"6.2.14", FirstReading{"r", 50}, false},
 	} {
 		i, err := ParseInfo([]byte("redis_version:" + c.version + "\r\nrun_id:r\r\nrole:master\r\naof_enabled:1\r\naof_current_size:1689\r\naof_base_size:225\r\n" +
 			"rdb_changes_since_last_save:50\r\n"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := (Observation{Info: i, Began: c.began}).Untouched(); got != c.want {
+		if got := (Observation{Info: i, FirstReading: c.began}).Untouched(); got != c.want {
 			t.Errorf("%+v: got %t; want %t", c, got, c.want)
 		}
 	}
@@ -234,7 +234,7 @@ func TestWhatWasLoadedOrSaved(t *testing.T) {
 		"redis_version:6.2.0 rdb_changes_since_last_save:3 db0:keys=3,expires=0,avg_ttl=0": {false, false},
 	} {
 		i, err := ParseInfo([]byte(strings.ReplaceAll("role:master "+text, " ", "\r\n")))
-		if err != nil || [2]bool{i.LoadedNothing, i.Dump} != want {
+		if err != nil || [2]bool{i.LoadedNothing, i.HasRDB} != want {
 			t.Errorf("%s: got %+v, %v; want LoadedNothing and Dump %v", text, i, err, want)
 		}
 	}

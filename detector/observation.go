@@ -21,15 +21,15 @@ type Observation struct {
 	LatestCause raftfsm.Cause
 	// Refusal is the error that the instance currently returns for PING, or [ReplyNone].
 	Refusal ReplyClass
-	// Unseen is the local error that prevents this node from probing the instance, or "" if there
+	// LocalError is the local error that prevents this node from probing the instance, or "" if there
 	// is none. LocalErrorSince is when probing became impossible.
-	Unseen          string
+	LocalError      string
 	LocalErrorSince time.Time
 	// AuthRejected is true if the instance is alive but rejects sentineld's credentials, ACL
 	// permissions or TLS handshake.
 	AuthRejected bool
-	// Handshake is why the TLS handshake failed. It is "" if the rejection is not about TLS.
-	Handshake string
+	// TLSError is why the TLS handshake failed. It is "" if the rejection is not about TLS.
+	TLSError string
 	// Fault describes why the last probe failed or what was wrong with the reply. An acceptable
 	// reply clears it.
 	Fault string
@@ -55,8 +55,8 @@ type Observation struct {
 	InfoAt time.Time
 	// Symptoms show whether the instance's clients get errors or have to wait.
 	Symptoms *Symptoms
-	// Began holds values from the first reading of the current process.
-	Began Beginning
+	// FirstReading holds values from the first reading of the current process.
+	FirstReading FirstReading
 	// Start describes the data at the last restart or promotion. It is nil only if Info is nil.
 	Start *Start
 	// RoleSince is when the instance first reported its current role, or zero if it never has.
@@ -77,8 +77,8 @@ type Observation struct {
 	Modules []string
 }
 
-// Beginning holds the values that a process reported in its first reading after loading its data.
-type Beginning struct {
+// FirstReading holds the values that a process reported in its first reading after loading its data.
+type FirstReading struct {
 	RunID   string
 	Changes int64
 }
@@ -88,18 +88,18 @@ type Beginning struct {
 // first reading.
 func (o Observation) Untouched() bool {
 	i := o.Info
-	return i != nil && (i.Untouched || i.Changes > 0 && o.Began == Beginning{i.RunID, i.Changes})
+	return i != nil && (i.Untouched || i.Changes > 0 && o.FirstReading == FirstReading{i.RunID, i.Changes})
 }
 
-// SilentFor is how long a reply must be overdue before the instance is reported as unresponsive,
+// UnresponsiveAfter is how long a reply must be overdue before the instance is reported as unresponsive,
 // regardless of down-after. It is longer than a typical slow command.
-const SilentFor = 5 * time.Second
+const UnresponsiveAfter = 5 * time.Second
 
-// Silence returns how long this node has been waiting for a reply from the instance. The time since
+// UnresponsiveFor returns how long this node has been waiting for a reply from the instance. The time since
 // the last reply would be misleading, because probes are rare if there are many instances.
-func (o Observation) Silence(now time.Time) time.Duration {
+func (o Observation) UnresponsiveFor(now time.Time) time.Duration {
 	switch {
-	case o.Unseen != "":
+	case o.LocalError != "":
 		return 0
 	case !o.LastPingSent.IsZero():
 		return now.Sub(o.LastPingSent)
@@ -109,28 +109,28 @@ func (o Observation) Silence(now time.Time) time.Duration {
 	return 0
 }
 
-// Judged reports whether this node has any evidence that the instance is up or down.
-func (o Observation) Judged() bool {
+// HasEvidence reports whether this node has any evidence that the instance is up or down.
+func (o Observation) HasEvidence() bool {
 	responded := o.AuthRejected || !o.LastReply.IsZero() || !o.LastAnyReply.IsZero()
-	return o.Down || o.Unseen == "" && responded
+	return o.Down || o.LocalError == "" && responded
 }
 
 // CurrentCause returns why an instance that is down is failing now. Use it for people; decisions
 // use Cause.
 func (o Observation) CurrentCause() raftfsm.Cause { return cmp.Or(o.LatestCause, o.Cause) }
 
-// Why describes why an instance that is down is failing now.
-func (o Observation) Why() string {
+// DownReason describes why an instance that is down is failing now.
+func (o Observation) DownReason() string {
 	if fault := o.LastReplyClass.Fault(); fault != "" && o.CurrentCause() == raftfsm.CauseError {
 		return fault
 	}
-	return cmp.Or(o.Fault, raftfsm.CauseWord(o.CurrentCause()))
+	return cmp.Or(o.Fault, raftfsm.CauseName(o.CurrentCause()))
 }
 
-// Rejects describes why a live instance rejects sentineld, as a phrase that follows its name.
-func (o Observation) Rejects() string {
-	if o.Handshake != "" {
-		return "fails the TLS handshake: " + o.Handshake
+// RejectionReason describes why a live instance rejects sentineld, as a phrase that follows its name.
+func (o Observation) RejectionReason() string {
+	if o.TLSError != "" {
+		return "fails the TLS handshake: " + o.TLSError
 	}
 	return "rejects sentineld (wrong credentials or missing ACL permissions)"
 }
@@ -199,8 +199,8 @@ type Info struct {
 	// LoadedNothing is true if the process has no AOF and loaded no key from an RDB file, so all of
 	// its data was written since it started. Redis reports this since 7.0.
 	LoadedNothing bool
-	// Dump is true if the process has saved an RDB file or loaded keys from one.
-	Dump bool
+	// HasRDB is true if the process has saved an RDB file or loaded keys from one.
+	HasRDB bool
 	// LastSave is the Unix time of the last RDB save, or of the start of the process. It comes from
 	// the instance's clock, so only a change in its value is meaningful.
 	LastSave int64

@@ -17,7 +17,7 @@ func TestSilence(t *testing.T) {
 		{"it cannot be reached any more", Observation{LastAnyReply: now.Add(-9 * time.Second)}, 9 * time.Second},
 		{"it was never reached", Observation{}, 0},
 	} {
-		if got := c.o.Silence(now); got != c.want {
+		if got := c.o.UnresponsiveFor(now); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}

@@ -42,7 +42,7 @@ func TestWhy(t *testing.T) {
 		"MISCONF Redis is configured to save RDB snapshots": "MISCONF: ", "DENIED Redis is running in protected mode": "protected mode: ", "BUSY a script": "busy: ",
 	} {
 		o := Observation{Down: true, Cause: raftfsm.CauseError, LastReplyClass: ClassifyReply(answer)}
-		if got := o.Why(); !strings.HasPrefix(got, want) {
+		if got := o.DownReason(); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: got %q, want %q", answer, got, want)
 		}
 	}

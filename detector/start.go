@@ -56,8 +56,8 @@ const (
 // Otherwise Loaded may be from long after At.
 func (s *Start) Witnessed() bool { return s.Promoted || !s.BeforeAt.IsZero() }
 
-// With returns the observation updated with a new INFO reading that was taken at the given time.
-func (o Observation) With(i *Info, at time.Time) Observation {
+// WithInfo returns the observation updated with a new INFO reading that was taken at the given time.
+func (o Observation) WithInfo(i *Info, at time.Time) Observation {
 	o.Start = o.nextStart(i, at)
 	o.Info, o.InfoAt = i, at
 	return o
@@ -120,10 +120,10 @@ func (s Start) withFirstReading(i *Info, began, at time.Time) *Start {
 	}
 	rdbWithoutOffsets := s.Source == SourceFile && !i.AOF
 	switch {
-	case i.Role == raftfsm.RoleMaster && rdbWithoutOffsets && From7(i.Version) && s.Before.Backlog:
+	case i.Role == raftfsm.RoleMaster && rdbWithoutOffsets && IsRedis7OrLater(i.Version) && s.Before.Backlog:
 		// The file has no replication ID, so it was saved before the previous history began.
 		s.Source, s.Parent = SourceOffsets, raftfsm.Position{ReplID: s.Before.ReplID, Offset: -1}
-	case (i.AOF || !isValidReplID(i.ReplID2)) && s.Witnessed() && !s.Lacks(s.Before):
+	case (i.AOF || !isValidReplID(i.ReplID2)) && s.Witnessed() && !s.HasLessDataThan(s.Before):
 		s.Parent, s.Estimated = s.Before.Position, true
 	default:
 		s.Parent = i.parentPosition()
@@ -144,9 +144,9 @@ func sourceOf(i *Info) Source {
 		return SourceNothing
 	case isValidReplID(i.ReplID2):
 		return SourceOffsets
-	case i.Keys == 0 && !i.Dump:
+	case i.Keys == 0 && !i.HasRDB:
 		return SourceNothing
-	case i.Keys <= i.Written && !i.Dump:
+	case i.Keys <= i.Written && !i.HasRDB:
 		return SourceUnproven
 	}
 	return SourceFile
@@ -179,10 +179,10 @@ func (i *Info) parentPosition() raftfsm.Position {
 // sizeSlack allows for the buffers and statistics that Redis counts as data.
 const sizeSlack = 1 << 20
 
-// Lacks reports, by key counts, whether the process started with significantly less than d. Memory
+// HasLessDataThan reports, by key counts, whether the process started with significantly less than d. Memory
 // size only confirms that a missing key was a large one: the same data can differ sevenfold in
 // size.
-func (s *Start) Lacks(d Dataset) bool {
+func (s *Start) HasLessDataThan(d Dataset) bool {
 	keys := d.Unexpired(s.Keys)
 	smaller := s.Loaded.Size > 0 && 2*s.Loaded.Size+sizeSlack < d.Size
 	switch {

@@ -82,9 +82,9 @@ type Track struct {
 	lastClass                         ReplyClass
 }
 
-// Sent records that a probe was sent or that a connection attempt began. It starts a silence unless
+// RecordSent records that a probe was sent or that a connection attempt began. It starts a silence unless
 // one is in progress.
-func (t *Track) Sent(now time.Time) {
+func (t *Track) RecordSent(now time.Time) {
 	if t.silenceSince.IsZero() {
 		t.silenceSince, t.silenceCause = now, raftfsm.CauseTimeout
 	}
@@ -93,14 +93,14 @@ func (t *Track) Sent(now time.Time) {
 	}
 }
 
-// Connected records that a connection was established and the credentials were not rejected. This
+// RecordConnected records that a connection was established and the credentials were not rejected. This
 // does not end a silence, because the kernel also accepts connections for a hung process.
-func (t *Track) Connected() {
+func (t *Track) RecordConnected() {
 	t.connected, t.authRejected[ProbeLogin], t.refusingSince = true, false, time.Time{}
 }
 
-// Broken records that the connection broke or could not be established.
-func (t *Track) Broken(now time.Time, cause raftfsm.Cause) {
+// RecordBreak records that the connection broke or could not be established.
+func (t *Track) RecordBreak(now time.Time, cause raftfsm.Cause) {
 	t.RecordClosed()
 	t.localError = ""
 	if t.silenceSince.IsZero() {
@@ -153,10 +153,10 @@ func (t *Track) RecordLocalError(now time.Time, why string) {
 	}
 }
 
-// Answered records a reply. An acceptable reply ends the silence, unless it is the reply to an INFO
+// RecordReply records a reply. An acceptable reply ends the silence, unless it is the reply to an INFO
 // while PING is failing. An authentication error also ends the silence, because it proves that the
 // process is alive. Any other error lets the silence continue.
-func (t *Track) Answered(now time.Time, kind ProbeKind, class ReplyClass) {
+func (t *Track) RecordReply(now time.Time, kind ProbeKind, class ReplyClass) {
 	t.pendingSince, t.refusingSince, t.localError = time.Time{}, time.Time{}, ""
 	t.lastAnyReply, t.lastClass = now, class
 	if class == ReplyLoading || !t.silenceSince.IsZero() && now.Sub(t.silenceSince) > LinkSlack {
@@ -191,7 +191,7 @@ func (t *Track) Answered(now time.Time, kind ProbeKind, class ReplyClass) {
 // the silence.
 func (t *Track) PingFailing() bool { return t.pingFailing }
 
-// RecordRunID records the run ID from an INFO reply. Call it before [Track.Answered]. A new run ID
+// RecordRunID records the run ID from an INFO reply. Call it before [Track.RecordReply]. A new run ID
 // starts the timers for [Limits.Reboot] and [Limits.Restart], unless they are still running for an
 // earlier process.
 func (t *Track) RecordRunID(now time.Time, runID string) {
@@ -224,12 +224,14 @@ func (t *Track) RestartTimers(now time.Time) {
 	}
 }
 
-// Gone returns the time since which the port has refused every connection. ok is false if the port
+// RefusingSince returns the time since which the port has refused every connection. ok is false if the port
 // is not refusing connections.
-func (t *Track) Gone() (since time.Time, ok bool) { return t.refusingSince, !t.refusingSince.IsZero() }
+func (t *Track) RefusingSince() (since time.Time, ok bool) {
+	return t.refusingSince, !t.refusingSince.IsZero()
+}
 
-// Crashed returns when the instance crashed, if it has not served since.
-func (t *Track) Crashed() (since time.Time, ok bool) { return t.crashedAt, !t.crashedAt.IsZero() }
+// CrashedAt returns when the instance crashed, if it has not served since.
+func (t *Track) CrashedAt() (since time.Time, ok bool) { return t.crashedAt, !t.crashedAt.IsZero() }
 
 // Outage returns the latest period in which the instance did not serve. A timeout counts as an
 // outage once the instance is down.
@@ -240,14 +242,14 @@ func (t *Track) Outage() Outage {
 	return t.outage
 }
 
-// Judge recomputes the down state under the given limits, and reports whether the state changed.
+// UpdateDownState recomputes the down state under the given limits, and reports whether the state changed.
 // The limits may differ from those of the previous call.
 //
 // A silence reaches its limit through the passage of time alone. A crash reaches its limit only if
 // a connection is still refused after that time, because the process may have come back since the
 // previous attempt.
-func (t *Track) Judge(now time.Time, l Limits) bool {
-	if t.connected && !t.pendingSince.IsZero() && now.Sub(t.pendingSince) >= SilentFor {
+func (t *Track) UpdateDownState(now time.Time, l Limits) bool {
+	if t.connected && !t.pendingSince.IsZero() && now.Sub(t.pendingSince) >= UnresponsiveAfter {
 		t.latestCause, t.refusal = raftfsm.CauseTimeout, ReplyNone
 	}
 	since, cause := t.silenceSince, t.silenceCause
@@ -271,7 +273,7 @@ func (t *Track) Judge(now time.Time, l Limits) bool {
 	return true
 }
 
-// Deadline returns when [Track.Judge] will consider the instance down if no reply arrives. ok is
+// Deadline returns when [Track.UpdateDownState] will consider the instance down if no reply arrives. ok is
 // false if no such timer is running or the instance is already down.
 func (t *Track) Deadline(l Limits) (at time.Time, ok bool) {
 	if t.down {
@@ -293,13 +295,13 @@ func (t *Track) SilenceSince() (since time.Time, ok bool) {
 	return t.silenceSince, !t.silenceSince.IsZero()
 }
 
-// Down returns the down state as of the last call to [Track.Judge].
+// Down returns the down state as of the last call to [Track.UpdateDownState].
 func (t *Track) Down() bool { return t.down }
 
 // Observation returns an observation of the instance at a, with the fields that t tracks.
 func (t *Track) Observation(a raftfsm.Addr) Observation {
 	return Observation{
-		Unseen: t.localError, LocalErrorSince: t.localErrorSince,
+		LocalError: t.localError, LocalErrorSince: t.localErrorSince,
 		Addr: a,
 		Down: t.down, Cause: t.downCause, DownSince: t.downSince,
 		LatestCause: t.latestCause, Refusal: t.refusal,

@@ -17,30 +17,30 @@ type step struct {
 	due  int    // the deadline in ms; 0 = none
 }
 
-func sent(t *Track, now time.Time)      { t.Sent(now) }
-func connected(t *Track, _ time.Time)   { t.Connected() }
+func sent(t *Track, now time.Time)      { t.RecordSent(now) }
+func connected(t *Track, _ time.Time)   { t.RecordConnected() }
 func dropped(t *Track, _ time.Time)     { t.RecordClosed() }
 func doubt(t *Track, now time.Time)     { t.RestartTimers(now) }
 func unseen(t *Track, now time.Time)    { t.RecordLocalError(now, "no descriptors") }
 func nothing(*Track, time.Time)         {}
-func pong(t *Track, now time.Time)      { t.Answered(now, ProbePing, ReplyPong) }
-func loading(t *Track, now time.Time)   { t.Answered(now, ProbePing, ReplyLoading) }
-func masterdn(t *Track, now time.Time)  { t.Answered(now, ProbePing, ReplyMasterDown) }
-func busy(t *Track, now time.Time)      { t.Answered(now, ProbePing, ReplyBusy) }
-func other(t *Track, now time.Time)     { t.Answered(now, ProbePing, ReplyOther) }
-func auth(t *Track, now time.Time)      { t.Answered(now, ProbePing, ReplyAuth) }
-func infoAuth(t *Track, now time.Time)  { t.Answered(now, ProbeInfo, ReplyAuth) }
-func login(t *Track, now time.Time)     { t.Answered(now, ProbeLogin, ReplyAuth) }
-func infoPong(t *Track, now time.Time)  { t.Answered(now, ProbeInfo, ReplyPong) }
-func refused(t *Track, now time.Time)   { t.Broken(now, raftfsm.CauseRefused) }
-func reset(t *Track, now time.Time)     { t.Broken(now, raftfsm.CauseReset) }
-func unreach(t *Track, now time.Time)   { t.Broken(now, raftfsm.CauseUnreachable) }
+func pong(t *Track, now time.Time)      { t.RecordReply(now, ProbePing, ReplyPong) }
+func loading(t *Track, now time.Time)   { t.RecordReply(now, ProbePing, ReplyLoading) }
+func masterdn(t *Track, now time.Time)  { t.RecordReply(now, ProbePing, ReplyMasterDown) }
+func busy(t *Track, now time.Time)      { t.RecordReply(now, ProbePing, ReplyBusy) }
+func other(t *Track, now time.Time)     { t.RecordReply(now, ProbePing, ReplyOther) }
+func auth(t *Track, now time.Time)      { t.RecordReply(now, ProbePing, ReplyAuth) }
+func infoAuth(t *Track, now time.Time)  { t.RecordReply(now, ProbeInfo, ReplyAuth) }
+func login(t *Track, now time.Time)     { t.RecordReply(now, ProbeLogin, ReplyAuth) }
+func infoPong(t *Track, now time.Time)  { t.RecordReply(now, ProbeInfo, ReplyPong) }
+func refused(t *Track, now time.Time)   { t.RecordBreak(now, raftfsm.CauseRefused) }
+func reset(t *Track, now time.Time)     { t.RecordBreak(now, raftfsm.CauseReset) }
+func unreach(t *Track, now time.Time)   { t.RecordBreak(now, raftfsm.CauseUnreachable) }
 func processA(t *Track, now time.Time)  { t.RecordRunID(now, "a") }
 func processB(t *Track, now time.Time)  { t.RecordRunID(now, "b") }
 func processNo(t *Track, now time.Time) { t.RecordRunID(now, "") }
 
 func answered(kind ProbeKind, class ReplyClass) func(*Track, time.Time) {
-	return func(t *Track, now time.Time) { t.Answered(now, kind, class) }
+	return func(t *Track, now time.Time) { t.RecordReply(now, kind, class) }
 }
 
 func TestTrack(t *testing.T) {
@@ -231,7 +231,7 @@ func TestTrack(t *testing.T) {
 			for i, s := range tc.steps {
 				now := moment(s.at)
 				s.do(&tr, now)
-				tr.Judge(now, limits)
+				tr.UpdateDownState(now, limits)
 				if got := describe(&tr); got != s.want {
 					t.Fatalf("step %d at %d ms: %s, want %s", i, s.at, got, s.want)
 				}
@@ -260,12 +260,12 @@ func TestTrackNoticesAReboot(t *testing.T) {
 
 func TestTrackUnderNewLimits(t *testing.T) {
 	var tr Track
-	tr.Broken(moment(0), raftfsm.CauseRefused)
+	tr.RecordBreak(moment(0), raftfsm.CauseRefused)
 	for _, s := range []struct {
 		at, downAfter int
 		want          bool
 	}{{999, 1000, false}, {1000, 1000, true}, {1500, 30000, false}, {1500, 1500, true}, {30000, 30000, true}} {
-		tr.Judge(moment(s.at), Limits{DownAfter: time.Duration(s.downAfter) * time.Millisecond})
+		tr.UpdateDownState(moment(s.at), Limits{DownAfter: time.Duration(s.downAfter) * time.Millisecond})
 		if tr.Down() != s.want {
 			t.Errorf("silent for %d ms with down-after %d ms: down %v, want %v", s.at, s.downAfter, tr.Down(), s.want)
 		}
@@ -280,8 +280,8 @@ func describe(t *Track) string {
 	o := t.Observation(raftfsm.Addr{})
 	switch {
 	case o.Down:
-		return "down " + raftfsm.CauseWord(o.Cause) + " since " + strconv.FormatInt(o.DownSince.Sub(moment(0)).Milliseconds(), 10)
-	case o.Unseen != "":
+		return "down " + raftfsm.CauseName(o.Cause) + " since " + strconv.FormatInt(o.DownSince.Sub(moment(0)).Milliseconds(), 10)
+	case o.LocalError != "":
 		return "unseen"
 	case o.AuthRejected:
 		return "auth"
@@ -296,13 +296,13 @@ func TestRebootLimitSpansProcesses(t *testing.T) {
 	var track Track
 	now, limits := time.Unix(1000, 0), Limits{DownAfter: time.Minute, Reboot: 8 * time.Second}
 	track.RecordRunID(now, "first")
-	track.Answered(now, ProbeInfo, ReplyPong)
+	track.RecordReply(now, ProbeInfo, ReplyPong)
 	for n, runID := range []string{"second", "third", "fourth"} {
-		track.Broken(now, raftfsm.CauseReset)
+		track.RecordBreak(now, raftfsm.CauseReset)
 		track.RecordRunID(now, runID)
-		track.Answered(now, ProbeInfo, ReplyLoading)
+		track.RecordReply(now, ProbeInfo, ReplyLoading)
 		now = now.Add(3 * time.Second)
-		if track.Judge(now, limits); track.Down() != (n == 2) {
+		if track.UpdateDownState(now, limits); track.Down() != (n == 2) {
 			t.Errorf("down is %t after %d s", track.Down(), 3*(n+1))
 		}
 	}

@@ -110,11 +110,11 @@ func couldBeOnlyPings(bytes int64, within time.Duration) bool {
 	return bytes >= 0 && bytes%pingSize == 0 && bytes/pingSize <= maxPingsWithin(within)
 }
 
-// Lacks returns when the master received the oldest write that is missing from a replica. h is the
+// OldestMissingWrite returns when the master received the oldest write that is missing from a replica. h is the
 // replica's position, and read is when that position was read; later readings of the master are
 // ignored. The result is zero if no write is missing. ok is false if the offsets are not
 // comparable.
-func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
+func (w Writes) OldestMissingWrite(h History, read time.Time) (first time.Time, ok bool) {
 	if !w.isComparable(h) {
 		return time.Time{}, false
 	}
@@ -138,9 +138,9 @@ func (w Writes) isComparable(h History) bool {
 	return isValidReplID(h.ReplID) && h.Offset >= 0 && (h.ReplID == w.replID || inSharedParent)
 }
 
-// HasDump reports whether the master has saved an RDB file since the record began.
-func (w Writes) HasDump() bool { return w.savedOffset >= 0 && w.replID != "" }
+// HasSavedRDB reports whether the master has saved an RDB file since the record began.
+func (w Writes) HasSavedRDB() bool { return w.savedOffset >= 0 && w.replID != "" }
 
-// Dumped reports whether the master's RDB file contains writes that are missing from data at
+// RDBIsAheadOf reports whether the master's RDB file contains writes that are missing from data at
 // position h.
-func (w Writes) Dumped(h History) bool { return w.isComparable(h) && w.savedOffset > h.Offset }
+func (w Writes) RDBIsAheadOf(h History) bool { return w.isComparable(h) && w.savedOffset > h.Offset }

@@ -68,13 +68,13 @@ func TestWrites(t *testing.T) {
 			w = w.Add(at(r.at), i, time.Hour)
 		}
 		h := History{ReplID: tc.id, Offset: tc.offset}
-		first, ok := w.Lacks(h, at(cmp.Or(tc.read, 4000)))
+		first, ok := w.OldestMissingWrite(h, at(cmp.Or(tc.read, 4000)))
 		want := time.Time{}
 		if tc.first > 0 {
 			want = at(tc.first)
 		}
-		if ok != (tc.first >= 0) || !first.Equal(want) || w.Dumped(h) != tc.dumped {
-			t.Errorf("%s: lacks since %v, known %t, dumped %t; want second %d, dumped %t", tc.name, first, ok, w.Dumped(h), tc.first, tc.dumped)
+		if ok != (tc.first >= 0) || !first.Equal(want) || w.RDBIsAheadOf(h) != tc.dumped {
+			t.Errorf("%s: lacks since %v, known %t, dumped %t; want second %d, dumped %t", tc.name, first, ok, w.RDBIsAheadOf(h), tc.first, tc.dumped)
 		}
 	}
 }

@@ -18,7 +18,7 @@ type backupPlan struct {
 
 // add adds the backup of one instance: a command if the instance can produce an RDB file, and
 // otherwise a note to copy its files from disk.
-func (b *backupPlan) add(rep *reporter, w Watched, in raftfsm.Instance) {
+func (b *backupPlan) add(rep *reporter, w MasterView, in raftfsm.Instance) {
 	switch o := w.Seen(in.Addr); {
 	case o.Down, o.Info == nil && !w.isMaster(in):
 		b.unreachable = append(b.unreachable, in.Addr.String())
@@ -37,7 +37,7 @@ func (b *backupPlan) add(rep *reporter, w Watched, in raftfsm.Instance) {
 // advice returns the steps that have no command, as sentences to append to other advice.
 func (b *backupPlan) advice() (s string) {
 	if len(b.savedOnHost) > 0 {
-		s += ". When BGSAVE has finished on " + text.Few(b.savedOnHost, ", ") +
+		s += ". When BGSAVE has finished on " + text.JoinFirstFew(b.savedOnHost, ", ") +
 			", copy the RDB file out of the Redis data directory, because the next resync overwrites it"
 	}
 	if b.refusesStale {
@@ -45,11 +45,11 @@ func (b *backupPlan) advice() (s string) {
 	}
 	if len(b.loading) > 0 {
 		s += ". Redis cannot save while it is loading data, so copy the RDB and AOF files from the disk of " +
-			text.Few(b.loading, ", ")
+			text.JoinFirstFew(b.loading, ", ")
 	}
 	if len(b.unreachable) > 0 {
 		s += ". Copy the RDB and AOF files from the disk of each unreachable instance: " +
-			text.Few(b.unreachable, ", ")
+			text.JoinFirstFew(b.unreachable, ", ")
 	}
 	return s
 }

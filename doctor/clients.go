@@ -80,7 +80,7 @@ func describeCallers(calls []Call) string {
 		all = append(all, c.Client+" ("+c.Command+")")
 	}
 	slices.Sort(all)
-	return text.Few(slices.Compact(all), ", ")
+	return text.JoinFirstFew(slices.Compact(all), ", ")
 }
 
 // checkReadOnlyErrors reports an application that keeps sending writes to a replica.
@@ -117,19 +117,19 @@ func checkMaxClients(rep *reporter, g Group, in Instance) {
 	if c.Max > 0 {
 		limit = " " + strconv.FormatInt(c.Max, 10)
 	}
-	if len(in.Holders) > 0 {
+	if len(in.ClientHosts) > 0 {
 		var all []string
-		for _, h := range in.Holders {
+		for _, h := range in.ClientHosts {
 			all = append(all, fmt.Sprintf("%s (%d)", h.Client, h.Connections))
 		}
-		holders = "; clients with the most connections: " + text.Few(all, ", ")
+		holders = "; clients with the most connections: " + text.JoinFirstFew(all, ", ")
 	}
 	rep.withValue(strconv.Itoa(int(in.Addr.Port))).addForInstance(in.Addr, code,
 		"has reached maxclients%s, and rejects new connections (ERR max number of clients reached)%s", limit, holders)
 }
 
 // checkLoading reports a master that is loading its data. Only the probes are needed for that.
-func checkLoading(rep *reporter, w Watched) {
+func checkLoading(rep *reporter, w MasterView) {
 	m, o := w.Master, w.Seen(w.Master.Address)
 	if o.Info == nil || !o.Info.Loading || !o.Connected || o.Down {
 		return
@@ -150,13 +150,13 @@ var liveInstanceCodes = []string{
 	"readonly_errors", "rights_unknown",
 }
 
-// Outdated reports whether the state or the probes contradict a finding from an earlier inspection.
-func Outdated(f Finding, m *raftfsm.Master, seen func(raftfsm.Addr) detector.Observation) bool {
+// IsOutdated reports whether the state or the probes contradict a finding from an earlier inspection.
+func IsOutdated(f Finding, m *raftfsm.Master, seen func(raftfsm.Addr) detector.Observation) bool {
 	if !slices.Contains(liveInstanceCodes, f.Code) {
 		return false
 	}
 	cause := seen(f.Instance).LatestCause
-	return raftfsm.Counts(cause) && cause != raftfsm.CauseError || f.Code == "writes_blocked" && isSwitchPending(m)
+	return raftfsm.CountsAsDown(cause) && cause != raftfsm.CauseError || f.Code == "writes_blocked" && isSwitchPending(m)
 }
 
 // HurtsClients reports whether any finding is a problem that clients notice now.

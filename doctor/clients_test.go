@@ -57,7 +57,7 @@ func clientCases() []clientCase {
 		{"a drill pauses writes", "", "", func(_ master, in, _ *Instance) { in.Blocked, in.Drill = blocked(time.Minute), true }},
 		{"no free slot", "max_clients", "maxclients 20, and rejects new connections (ERR max number of clients reached); " +
 			"clients with the most connections: 10.0.0.9 shop (15)", func(_ master, in, _ *Instance) {
-			*in = Instance{Addr: in.Addr, AtMaxClients: true, Clients: detector.Clients{Max: 20}, Holders: []Holder{{"10.0.0.9 shop", 15}}}
+			*in = Instance{Addr: in.Addr, AtMaxClients: true, Clients: detector.Clients{Max: 20}, ClientHosts: []ClientHost{{"10.0.0.9 shop", 15}}}
 		}},
 		{"a slot is free now and then", "max_clients", "", func(_ master, in, _ *Instance) {
 			in.Clients, in.Symptoms = detector.Clients{Connected: 97, Max: 100}, seenTwice(detector.RejectedConnections)
@@ -73,10 +73,10 @@ func clientCases() []clientCase {
 			m.History, in.Symptoms = switched(59*time.Second), seenTwice(detector.ReadOnly)
 		}},
 		{"just below maxmemory", "master_full", "OOM", func(_ master, in, _ *Instance) {
-			in.Figures, in.Symptoms = map[string]int64{"used_memory": 999_990_000}, seenTwice(detector.OutOfMemory)
+			in.InfoValues, in.Symptoms = map[string]int64{"used_memory": 999_990_000}, seenTwice(detector.OutOfMemory)
 		}},
 		{"maxmemory was raised", "", "", func(_ master, in, _ *Instance) {
-			in.Figures, in.Symptoms = map[string]int64{"used_memory": 800_000_000}, seenTwice(detector.OutOfMemory)
+			in.InfoValues, in.Symptoms = map[string]int64{"used_memory": 800_000_000}, seenTwice(detector.OutOfMemory)
 		}},
 		{"NOREPLICAS without CONFIG GET", "min_replicas_unmet", "NOREPLICAS", func(_ master, in, _ *Instance) {
 			delete(in.Settings, "min-replicas-to-write")
@@ -90,7 +90,7 @@ func TestClientFindings(t *testing.T) {
 		facts := healthyFacts()
 		g := facts.Groups[0]
 		c.spoil(g.Master, &g.Instances[0], &g.Instances[1])
-		found := Lasting(JudgeGroups(facts))
+		found := FindingsToRemember(CheckGroups(facts))
 		if c.code == "" && len(found) == 0 {
 			continue
 		}
@@ -105,7 +105,7 @@ func TestOutdated(t *testing.T) {
 	f, m := Finding{Code: "saving_fails", Instance: at("r2")}, &raftfsm.Master{}
 	for _, cause := range []raftfsm.Cause{0, raftfsm.CauseError, raftfsm.CauseRefused, raftfsm.CauseTimeout} {
 		want := cause == raftfsm.CauseRefused || cause == raftfsm.CauseTimeout
-		if got := Outdated(f, m, func(raftfsm.Addr) detector.Observation { return detector.Observation{LatestCause: cause} }); got != want {
+		if got := IsOutdated(f, m, func(raftfsm.Addr) detector.Observation { return detector.Observation{LatestCause: cause} }); got != want {
 			t.Errorf("%v: got %v, want %v", cause, got, want)
 		}
 	}
@@ -122,7 +122,7 @@ func TestHeadlineMentionsWarnings(t *testing.T) {
 		"1 problem needs attention; 1 warning":                                       {{Severity: Problem, Code: "max_clients"}, syncing},
 	} {
 		l := List{Findings: found}
-		l.Order()
+		l.PruneAndSort()
 		if got := l.Headline(true); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

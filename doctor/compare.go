@@ -54,7 +54,7 @@ func Compare(g Group, cli string) Comparison {
 			continue
 		}
 		if !in.inspected() {
-			c.addDifference(in, "answer", "none: "+cmp.Or(in.Silent, in.Rejected, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "the time limit was reached"), "")
+			c.addDifference(in, "answer", "none: "+cmp.Or(in.ConnectError, in.AuthError, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "the time limit was reached"), "")
 			continue
 		}
 		inspected = append(inspected, in)
@@ -104,7 +104,7 @@ func (c *comparer) commandName(command string) string {
 // which would read the next pasted line as the password.
 func (c *comparer) cliCommand(in Instance, words ...string) string {
 	where := redisCLI(nil, in.Addr)[1:]
-	if !in.CertificateEnds.IsZero() {
+	if !in.CertificateExpiry.IsZero() {
 		where = append(where, "--tls")
 	}
 	return c.cli + " " + shellJoin(append(where, words...)...)
@@ -196,8 +196,8 @@ var comparedSettings = []struct {
 
 const riskDisconnect = "the instance disconnects clients that exceed the new limit"
 
-// Compared returns the names of the settings that [Compare] needs in an instance's Setup.
-func Compared() []string {
+// ComparedSettingNames returns the names of the settings that [Compare] needs in an instance's Setup.
+func ComparedSettingNames() []string {
 	names := []string{"aclfile"}
 	for _, s := range comparedSettings {
 		names = append(names, s.name)
@@ -264,7 +264,7 @@ func (c *comparer) compareSettings(in Instance) {
 // whose maxmemory is limit. It returns "" if the change is safe. A limit counts as reached at 90%,
 // to allow for writes until the command is run.
 func memoryRisk(in Instance, name, wants string, limit int64) string {
-	used, host := in.Figures["used_memory"], in.Figures["total_system_memory"]
+	used, host := in.InfoValues["used_memory"], in.InfoValues["total_system_memory"]
 	reached := func(limit int64) bool { return limit != 0 && limit-limit/10 < used }
 	switch to := intOrZero(wants); {
 	case name == "maxmemory" && reached(to) && (limit == 0 || to < limit):

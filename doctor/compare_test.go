@@ -17,9 +17,9 @@ func identicalGroup() Group {
 		pass := raftfsm.NewSecret("sesame")
 		g.Instances = append(g.Instances, Instance{
 			Addr: raftfsm.Addr{Host: host, Port: 1}, Role: role, Version: "8.0.2", Requirepass: pass, Masterauth: pass,
-			Settings: map[string]string{"requirepass": "set", "masterauth": "set"},
-			Figures:  map[string]int64{"used_memory": 1 << 20, "total_system_memory": 1 << 30},
-			Setup:    detector.Setup{File: true, Settings: map[string]string{}, Users: map[string]raftfsm.Secret{"default": userWith("sesame", "~* &* +@all")}},
+			Settings:   map[string]string{"requirepass": "set", "masterauth": "set"},
+			InfoValues: map[string]int64{"used_memory": 1 << 20, "total_system_memory": 1 << 30},
+			Setup:      detector.Setup{File: true, Settings: map[string]string{}, Users: map[string]raftfsm.Secret{"default": userWith("sesame", "~* &* +@all")}},
 		})
 	}
 	slices.SortFunc(g.Instances, func(a, b Instance) int { return strings.Compare(a.Addr.Host, b.Addr.Host) })
@@ -84,8 +84,8 @@ func TestCompare(t *testing.T) {
 		},
 		{"not at run time", values("databases", "32", "16"), "databases", nil, "change databases in the configuration file of r:1"},
 		{"no file", func(m, r *Instance) { values("timeout", "0", "5")(m, r); r.Setup.File = false }, "timeout", []string{"r CONFIG SET timeout 0"}, "r:1 has no configuration file"},
-		{"a silent replica", func(_, r *Instance) { r.Silent = "refused" }, "answer", nil, ""},
-		{"a silent master", func(m, r *Instance) { m.Silent, r.Version = "refused", "7.0.0" }, "answer", nil, "nothing is compared, because the master"},
+		{"a silent replica", func(_, r *Instance) { r.ConnectError = "refused" }, "answer", nil, ""},
+		{"a silent master", func(m, r *Instance) { m.ConnectError, r.Version = "refused", "7.0.0" }, "answer", nil, "nothing is compared, because the master"},
 		{"no rights", func(m, r *Instance) {
 			*r = Instance{Addr: r.Addr, Version: r.Version, SettingsUnknown: "NOPERM", Settings: map[string]string{"appendonly": "no"}, Setup: detector.Setup{File: true}}
 			m.Setup.Settings["appendonly"] = "yes"
@@ -186,7 +186,7 @@ func TestCompareReachesInstancesAsTheNodesDo(t *testing.T) {
 	g := identicalGroup()
 	g.Master.Options.RenameCommand = map[string]string{"config": "a/b"}
 	r := &g.Instances[1]
-	r.Masterauth, r.CertificateEnds = raftfsm.Secret{}, r.CertificateEnds.AddDate(2030, 0, 0)
+	r.Masterauth, r.CertificateExpiry = raftfsm.Secret{}, r.CertificateExpiry.AddDate(2030, 0, 0)
 	want := `cli -h m -p 1 --csv a/b GET requirepass | sed -n 's/^"requirepass",/a\/b SET masterauth /p' | cli -h r -p 1 --tls`
 	if got := Compare(g, "cli").Steps[0].Command; got != want {
 		t.Errorf("got %s\nwant %s", got, want)

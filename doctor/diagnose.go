@@ -38,10 +38,10 @@ func Diagnose(f Facts) *List {
 		return x.Remembered && !groups[x.Subject.Master].keepsRemembered(x)
 	})
 	l := &List{}
-	l.Add(JudgeNodes(f))
+	l.Add(CheckNodes(f))
 	l.Add(f.Known)
-	l.Add(JudgeGroups(f))
-	l.Order()
+	l.Add(CheckGroups(f))
+	l.PruneAndSort()
 	slices.SortStableFunc(l.Findings, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.Subject.Master, b.Subject.Master), cmp.Compare(a.Subject.Node, b.Subject.Node))
 	})
@@ -67,9 +67,9 @@ func (g Group) keepsRemembered(f Finding) bool {
 	return false
 }
 
-// JudgeNodes returns the findings about the cluster, followed by those about each node in the order
+// CheckNodes returns the findings about the cluster, followed by those about each node in the order
 // of f.Nodes.
-func JudgeNodes(f Facts) []Finding {
+func CheckNodes(f Facts) []Finding {
 	r := f.newReport()
 	checkCluster(r, f)
 	for _, n := range f.Nodes {
@@ -78,8 +78,8 @@ func JudgeNodes(f Facts) []Finding {
 	return r.findings
 }
 
-// JudgeGroups returns the findings from the inspection of the instances, in the order of f.Groups.
-func JudgeGroups(f Facts) []Finding {
+// CheckGroups returns the findings from the inspection of the instances, in the order of f.Groups.
+func CheckGroups(f Facts) []Finding {
 	r := f.newReport()
 	for _, g := range f.Groups {
 		checkGroup(r, f, g)
@@ -111,7 +111,7 @@ func checkCluster(r *report, f Facts) {
 		}
 	})
 	r.runCheck(subject, "members", fmt.Sprintf("the cluster has %d members, at least as many as cluster-peers lists", len(f.Nodes)), func(rep *reporter) {
-		peers := f.node(f.Asked).Config.Peers
+		peers := f.node(f.QueriedNode).Config.Peers
 		rep.skipped = len(peers) == 0 || f.Leader == ""
 		if !rep.skipped && len(peers) > len(f.Nodes) {
 			rep.add("member_missing", "cluster-peers lists %d nodes, but the member count is %d", len(peers), len(f.Nodes))
@@ -125,7 +125,7 @@ func checkCluster(r *report, f Facts) {
 	r.runCheck(subject, "configurations", "the settings that must match are the same on all nodes", func(rep *reporter) { checkSharedSettings(rep, f.Nodes) })
 	r.runCheck(subject, "certificates", "no node certificate expires soon", func(rep *reporter) {
 		for _, n := range f.Nodes {
-			switch end := n.Config.CertificateEnds; {
+			switch end := n.Config.CertificateExpiry; {
 			case end.IsZero():
 			case !end.After(f.Now):
 				rep.skipped = true // The node reports an expired certificate itself.
@@ -201,9 +201,9 @@ func describeValueGroups(by []valueGroup) string {
 	return strings.Join(out, "; ")
 }
 
-// Lasting returns the findings of an examination that the leader should remember. It omits passed
+// FindingsToRemember returns the findings of an examination that the leader should remember. It omits passed
 // checks, and the findings that every status request determines again.
-func Lasting(found []Finding) (out []Finding) {
+func FindingsToRemember(found []Finding) (out []Finding) {
 	for _, f := range found {
 		if f.Severity != OK && !slices.Contains([]string{"node_silent", "node_unregistered", "node_other_leader", "disk_full", "disk_low", "instance_unvisited"}, f.Code) {
 			out = append(out, f)
@@ -212,9 +212,9 @@ func Lasting(found []Finding) (out []Finding) {
 	return out
 }
 
-// Urgent reports whether the examination should be repeated soon, because an operator may be fixing
+// NeedsEarlyRecheck reports whether the examination should be repeated soon, because an operator may be fixing
 // a problem, or a warning may become a problem at any moment.
-func Urgent(found []Finding) bool {
+func NeedsEarlyRecheck(found []Finding) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool {
 		return f.Severity == Problem || slices.Contains([]string{
 			"replica_writable", "maxmemory_differs", "eviction_differs", "rights_unknown", "readonly_errors", "replica_max_clients",

@@ -22,7 +22,7 @@ func node(id string) Node {
 	}
 	for _, of := range []string{"a", "b", "c"} {
 		if of != id {
-			n.Ports = append(n.Ports, Port{Of: of, Kind: "raft", Addr: raftfsm.Addr{Host: of, Port: 26579}})
+			n.Ports = append(n.Ports, Port{Node: of, Kind: "raft", Addr: raftfsm.Addr{Host: of, Port: 26579}})
 		}
 	}
 	return n
@@ -52,7 +52,7 @@ func healthyFacts() Facts {
 		}
 		s.Instances = append(s.Instances, instance(h, role))
 	}
-	return Facts{Now: now, Asked: "a", Leader: "a", Level: 4, Voters: 3, Nodes: []Node{node("a"), node("b"), node("c")}, Groups: []Group{s}}
+	return Facts{Now: now, QueriedNode: "a", Leader: "a", Level: 4, Voters: 3, Nodes: []Node{node("a"), node("b"), node("c")}, Groups: []Group{s}}
 }
 
 func TestWell(t *testing.T) {
@@ -72,7 +72,7 @@ func TestWell(t *testing.T) {
 func TestJoinOnlyNodeIsNoDrift(t *testing.T) {
 	f := healthyFacts()
 	f.Nodes[2].Config.BootstrapExpect = 0
-	for _, x := range JudgeNodes(f) {
+	for _, x := range CheckNodes(f) {
 		if x.Severity != OK {
 			t.Errorf("got %s: %s", x.Code, x.What)
 		}
@@ -107,14 +107,14 @@ func TestFindings(t *testing.T) {
 		{"level_too_low", "node b", "up to 3, but the cluster is at level 4", func(f *Facts) { f.Nodes[1].MaxLevel = 3 }},
 
 		{"node_silent", "node b", "no route; no node can reach any", func(f *Facts) {
-			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", Silent: "no route"}
-			f.Nodes[0].Ports[0].Closed, f.Nodes[2].Ports[1].Closed = "no route", "no route"
+			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", RequestError: "no route"}
+			f.Nodes[0].Ports[0].DialError, f.Nodes[2].Ports[1].DialError = "no route", "no route"
 		}},
 		{"node_silent", "node b", "does not respond to node a: no answer", func(f *Facts) {
-			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", Silent: "no answer"}
+			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", RequestError: "no answer"}
 		}},
 		{"node_not_examined", "node b", "has no doctor", func(f *Facts) {
-			f.Nodes[1] = Node{ID: "b", Version: "0.4.0", Unable: "its version has no doctor"}
+			f.Nodes[1] = Node{ID: "b", Version: "0.4.0", CheckError: "its version has no doctor"}
 		}},
 		{"node_unregistered", "node b-1", "not registered", func(f *Facts) { f.Nodes[1] = Node{ID: "b-1", Unregistered: true} }},
 		{"node_other_leader", "node b", "reports c as the leader", func(f *Facts) { f.Nodes[1].Leader = "c" }},
@@ -124,16 +124,16 @@ func TestFindings(t *testing.T) {
 		{"reload_pending", "node b", "loglevel, port", func(f *Facts) { f.Nodes[1].Config.ReloadPending = []string{"loglevel", "port"} }},
 		{"restart_pending", "node b", "dir", func(f *Facts) { f.Nodes[1].Config.RestartPending = []string{"dir"} }},
 		{"proxy_closed", "node b", "the proxy for m on port 6379: in use", func(f *Facts) {
-			f.Nodes[1].Config.Proxies = []Proxy{{Master: "m", Port: "6379", Closed: "in use"}}
+			f.Nodes[1].Config.Proxies = []Proxy{{Master: "m", Port: "6379", ListenError: "in use"}}
 		}},
 		{"proxy_unknown", "node b", "a proxy on port 6379 for n", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "n", Port: "6379", Unknown: true}}
 		}},
 		{"clock_differs", "node b", "2s ahead of", func(f *Facts) { f.Nodes[1].Clock = Clock{2 * time.Second, 3 * time.Millisecond} }},
 		{"clock_wrong", "node b", "1h0m0s behind", func(f *Facts) { f.Nodes[1].Clock = Clock{-time.Hour, 3 * time.Millisecond} }},
-		{"port_unreachable", "node c", "raft port of node b at b:26579: refused", func(f *Facts) { f.Nodes[2].Ports[1].Closed = "refused" }},
-		{"name_unresolved", "node c", "redis-7 of master m", func(f *Facts) { f.Nodes[2].Unresolved = []Name{{"redis-7", "m", "no such host"}} }},
-		{"name_unresolved", "node c", "peer-7 in cluster-peers", func(f *Facts) { f.Nodes[2].Unresolved = []Name{{"peer-7", "", "no such host"}} }},
+		{"port_unreachable", "node c", "raft port of node b at b:26579: refused", func(f *Facts) { f.Nodes[2].Ports[1].DialError = "refused" }},
+		{"name_unresolved", "node c", "redis-7 of master m", func(f *Facts) { f.Nodes[2].Unresolved = []UnresolvedHost{{"redis-7", "m", "no such host"}} }},
+		{"name_unresolved", "node c", "peer-7 in cluster-peers", func(f *Facts) { f.Nodes[2].Unresolved = []UnresolvedHost{{"peer-7", "", "no such host"}} }},
 		{"misses_instance", "node c", "r2:6379 of master m is reachable from a, b, but not from this node: timeout", func(f *Facts) {
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r2"), Reason: "timeout"}}
 		}},
@@ -171,28 +171,28 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Master.Instances[2].Maintenance = &raftfsm.Pause{Reason: "another cluster repoints it too"}
 		}},
 		{"instance_silent", "master m", "r3:6379 does not respond to node a: refused; it is reachable from b, c", func(f *Facts) {
-			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "refused"}
+			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), ConnectError: "refused"}
 		}},
 		{"instance_silent", "master m", "r3:6379 does not respond to node a: refused", func(f *Facts) {
-			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "refused"}
+			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), ConnectError: "refused"}
 			for i := range f.Nodes {
 				f.Nodes[i].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Reason: "refused"}}
 			}
 		}},
 		{"master_silent", "master m", "r1:6379 does not respond to node a: refused; it is reachable from b, c", func(f *Facts) {
-			f.Groups[0].Instances[0] = Instance{Addr: at("r1"), Silent: "refused"}
+			f.Groups[0].Instances[0] = Instance{Addr: at("r1"), ConnectError: "refused"}
 		}},
 		{"instance_silent_maintained", "master m", "r3:6379", func(f *Facts) {
-			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "refused"}
+			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), ConnectError: "refused"}
 			f.Groups[0].Master.Instances[2].Maintenance = &hour
 		}},
 		{"instance_unvisited", "master m", "r3:6379", func(f *Facts) { f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Unvisited: true} }},
 		{"login_rejected", "master m", "WRONGPASS", func(f *Facts) {
-			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Rejected: "WRONGPASS"}
+			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), AuthError: "WRONGPASS"}
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Rejected: true}}
 		}},
 		{"tls_refused", "master m", "unknown authority", func(f *Facts) {
-			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Rejected: "instance r3:6379: TLS handshake: tls: unknown authority", TLSFailed: true}
+			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), AuthError: "instance r3:6379: TLS handshake: tls: unknown authority", TLSFailed: true}
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Rejected: true}}
 		}},
 		{"not_redis", "master m", "r3:6379 is a Sentinel", func(f *Facts) { f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Sentinel: true} }},
@@ -209,16 +209,16 @@ func TestFindings(t *testing.T) {
 		}},
 		{"rights_unknown", "master m", "LOADING", func(f *Facts) { f.Groups[0].Instances[1].RightsUnknown = "LOADING" }},
 		{"node_certificate_ends", "cluster", "of node b expires on 2026-12-08 12:00 UTC", func(f *Facts) {
-			f.Nodes[1].Config.CertificateEnds = now.Add(10 * 24 * time.Hour)
+			f.Nodes[1].Config.CertificateExpiry = now.Add(10 * 24 * time.Hour)
 		}},
 		{"certificate_expires", "master m", "expires on 2026-12-08 12:00 UTC, in 10 days", func(f *Facts) {
-			f.Groups[0].Instances[1].CertificateEnds = now.Add(10 * 24 * time.Hour)
+			f.Groups[0].Instances[1].CertificateExpiry = now.Add(10 * 24 * time.Hour)
 		}},
 		{"certificate_expired", "master m", "expired on 2026-11-28 11:00 UTC", func(f *Facts) {
-			f.Groups[0].Instances[1].CertificateEnds = now.Add(-time.Hour)
+			f.Groups[0].Instances[1].CertificateExpiry = now.Add(-time.Hour)
 		}},
 		{"certificate_expired", "master m", "x509", func(f *Facts) {
-			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "x509: expired", Expired: true}
+			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), ConnectError: "x509: expired", Expired: true}
 		}},
 
 		{"settings_unknown", "master m", "r2:6379 does not let sentineld read", func(f *Facts) {
@@ -276,7 +276,7 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Instances[2].Settings["min-replicas-to-write"] = "2"
 		}},
 		{"sentinels_active", "master m", "this group: 10.0.0.8:26379", func(f *Facts) {
-			f.Groups[0].Master.Instances[1].Member, f.Groups[0].Instances[1].Sentinels = true, []Sentinel{{Words: "10.0.0.8:26379"}}
+			f.Groups[0].Master.Instances[1].Member, f.Groups[0].Instances[1].Sentinels = true, []Sentinel{{Description: "10.0.0.8:26379"}}
 		}},
 		{"replica_written", "master m", "clients are writing to it: a (SET), b (SET), c (SET) and 1 more", func(f *Facts) {
 			in := &f.Groups[0].Instances[1]
@@ -301,7 +301,7 @@ func TestFindings(t *testing.T) {
 		{"maxmemory_differs", "master m", "but the master has 1000 bytes", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
-			g.Instances[0].Settings["maxmemory"], g.Instances[0].Figures = "1000", map[string]int64{"used_memory": 10, "evicted_keys": 7}
+			g.Instances[0].Settings["maxmemory"], g.Instances[0].InfoValues = "1000", map[string]int64{"used_memory": 10, "evicted_keys": 7}
 		}},
 		{"master_full", "master m", "r1:6379 has reached maxmemory", func(f *Facts) { f.Groups[0].Instances[0].OutOfMemory = true }},
 		{"replica_written", "master m", "1 key more", func(f *Facts) { f.Groups[0].Instances[1].Keys = 1 }}, // it was made read-only too early
@@ -311,18 +311,18 @@ func TestFindings(t *testing.T) {
 		}},
 		{"copies_repeat", "master m", "4 full resyncs since 2026-11-28 11:56:00 UTC, but replication is still down on r2:6379; each attempt takes 1m0s, and the repl-timeout of r1:6379 is 1m0s", func(f *Facts) {
 			g := &f.Groups[0]
-			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-4 * time.Minute), First: 2, Last: 6}, true
+			g.Resyncs, g.Instances[1].LinkDown = ResyncCounter{Since: now.Add(-4 * time.Minute), First: 2, Last: 6}, true
 			g.Instances[0].Settings["repl-timeout"], g.Instances[0].Settings["client-output-buffer-limit"] = "60", "normal 0 0 0 slave 2000 1000 60"
 		}},
 		{"copies_repeat", "master m", "each attempt takes 15s, and the repl-timeout of r2:6379 is 10s", func(f *Facts) {
 			g := &f.Groups[0]
-			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-time.Minute), First: 2, Last: 6}, true
+			g.Resyncs, g.Instances[1].LinkDown = ResyncCounter{Since: now.Add(-time.Minute), First: 2, Last: 6}, true
 			g.Instances[0].Settings["repl-timeout"], g.Instances[1].Settings["repl-timeout"] = "60", "10"
 			g.Instances[0].Settings["client-output-buffer-limit"] = "normal 0 0 0 slave 2000 1000 60"
 		}},
 		{"copies_repeat", "master m", "sentineld is not allowed to read the master's limits", func(f *Facts) {
 			g := &f.Groups[0]
-			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-time.Minute), First: 2, Last: 6}, true
+			g.Resyncs, g.Instances[1].LinkDown = ResyncCounter{Since: now.Add(-time.Minute), First: 2, Last: 6}, true
 		}},
 		{"masterauth_missing", "master m", "r1:6379 has no masterauth", func(f *Facts) { f.Groups[0].Instances[0].Settings["masterauth"] = "" }},
 	} {
@@ -370,8 +370,8 @@ func TestFindings(t *testing.T) {
 func TestSentinelRemoveFlags(t *testing.T) {
 	f := healthyFacts()
 	in := &f.Groups[0].Instances[0]
-	in.Sentinels, in.CertificateEnds = []Sentinel{{Master: "old", Addr: at("s")}}, now.AddDate(1, 0, 0)
-	found := JudgeGroups(f)
+	in.Sentinels, in.CertificateExpiry = []Sentinel{{Master: "old", Addr: at("s")}}, now.AddDate(1, 0, 0)
+	found := CheckGroups(f)
 	got := found[slices.IndexFunc(found, func(x Finding) bool { return x.Code == "sentinels_active" })].Commands
 	const cli = "redis-cli -h s -p 6379 --tls"
 	want := cli + " $(" + cli + " PING 2>&1 | grep -q NOAUTH && echo --askpass) SENTINEL REMOVE old"
@@ -384,9 +384,9 @@ func TestSentinelRemoveFlags(t *testing.T) {
 func TestUnmade(t *testing.T) {
 	f := healthyFacts()
 	for i := range f.Groups[0].Instances {
-		f.Groups[0].Instances[i] = Instance{Addr: f.Groups[0].Instances[i].Addr, Silent: "refused"}
+		f.Groups[0].Instances[i] = Instance{Addr: f.Groups[0].Instances[i].Addr, ConnectError: "refused"}
 	}
-	f.Nodes[1] = Node{ID: "b", Silent: "refused"}
+	f.Nodes[1] = Node{ID: "b", RequestError: "refused"}
 	for _, x := range Diagnose(f).Findings {
 		if x.Severity == OK && (x.Subject.Node == "b" || slices.Contains([]string{"commands", "settings", "replicas", "tls"}, x.Code)) {
 			t.Errorf("got %s of %s passed (%s), want it not passed", x.Code, x.Subject, x.What)

@@ -13,13 +13,13 @@ import (
 
 // checkMasterDown reports a master that is down, unresponsive, has never been reached, or rejects
 // this node. It returns true if any node considers the master down.
-func checkMasterDown(rep *reporter, w Watched, blockers []failover.Blocker) bool {
+func checkMasterDown(rep *reporter, w MasterView, blockers []failover.Blocker) bool {
 	m := w.Master
 	seen, votes := w.Seen(m.Address), w.State.DownVotes(m, m.Address)
 	if w.Ready != nil {
 		checkMasterUnresponsive(rep, w, seen)
 	}
-	if !m.IsODown() && votes == 0 && (!seen.Down || !raftfsm.Counts(seen.Cause)) {
+	if !m.IsODown() && votes == 0 && (!seen.Down || !raftfsm.CountsAsDown(seen.Cause)) {
 		known, _ := m.Instance(m.Address)
 		switch {
 		case slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == m.Address && v.Cause == raftfsm.CauseAuth }):
@@ -45,22 +45,22 @@ func checkMasterDown(rep *reporter, w Watched, blockers []failover.Blocker) bool
 		f.What, f.Text = f.What+why, f.Text+why
 	}
 	noLastingBlocker := len(blockers) == 0 || isTransient(blockers[0])
-	f.Settling = m.IsODown() && !m.Resting() && noLastingBlocker && elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
+	f.Settling = m.IsODown() && !m.PausedOrHeld() && noLastingBlocker && elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
 	adviseOnDown(f, rep, w, blockers)
 	return true
 }
 
 // checkMasterUnresponsive reports a master that has stopped sending valid replies, but is not
 // considered down yet.
-func checkMasterUnresponsive(rep *reporter, w Watched, o detector.Observation) {
-	m, silence := w.Master, o.Silence(w.Now)
+func checkMasterUnresponsive(rep *reporter, w MasterView, o detector.Observation) {
+	m, silence := w.Master, o.UnresponsiveFor(w.Now)
 	// The master responds, but only with errors such as BUSY.
 	if o.LastAnyReply.After(o.LastReply) && !o.LastReply.IsZero() {
 		silence = w.Now.Sub(o.LastReply)
 	}
-	if !o.Down && !o.AuthRejected && silence > detector.SilentFor {
+	if !o.Down && !o.AuthRejected && silence > detector.UnresponsiveAfter {
 		rep.addVerbatim(m.Address, "master_silent", "master_silent", "master %s at %s has sent no valid reply for %v%s; it is considered down after %v",
-			m.Name, m.Address, silence.Truncate(time.Second), faultSuffix(o), m.Options.DownAfter).Settling = !m.Resting()
+			m.Name, m.Address, silence.Truncate(time.Second), faultSuffix(o), m.Options.DownAfter).Settling = !m.PausedOrHeld()
 	}
 }
 
@@ -74,7 +74,7 @@ func faultSuffix(o detector.Observation) string {
 }
 
 // adviseOnDown sets the advice of a master_down finding according to what blocks the failover.
-func adviseOnDown(f *Finding, rep *reporter, w Watched, blockers []failover.Blocker) {
+func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.Blocker) {
 	m := w.Master
 	has := func(codes ...string) bool {
 		return slices.ContainsFunc(blockers, func(b failover.Blocker) bool { return slices.Contains(codes, b.Code) })
@@ -123,7 +123,7 @@ func overridePriorityAdvice(a raftfsm.Addr) string {
 // adviseWithoutSuccessor advises whether to restart a failed master that no replica can replace.
 // That depends on the files on its disk, because the replicas will resync from the data that it
 // loads.
-func adviseWithoutSuccessor(f *Finding, rep *reporter, w Watched) {
+func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
 	if a := w.bestZeroPriorityReplica(); !a.IsZero() {
@@ -150,7 +150,7 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w Watched) {
 		f.Advice = start + fixReplicas + ". " +
 			"If the host itself crashed and appendfsync is not always, the AOF may be missing the last writes, " +
 			"and the replicas would lose those writes when they resync"
-	case o.Info.Dump && !o.SavesNothing:
+	case o.Info.HasRDB && !o.SavesNothing:
 		gap := w.rdbGap()
 		if gap == "" {
 			f.Advice = start + fixReplicas
@@ -171,7 +171,7 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w Watched) {
 
 // backUpFirst puts a backup of the replicas before the advice to start their master. The backups
 // replace the other commands, which could cause a resync before the files have been copied.
-func backUpFirst(f *Finding, rep *reporter, w Watched, replicas []raftfsm.Instance) {
+func backUpFirst(f *Finding, rep *reporter, w MasterView, replicas []raftfsm.Instance) {
 	if len(replicas) == 0 {
 		return
 	}
@@ -183,12 +183,12 @@ func backUpFirst(f *Finding, rep *reporter, w Watched, replicas []raftfsm.Instan
 	}
 	f.setAdvice(fmt.Sprintf("back up %s first. A replica whose replication offset cannot be compared with the master's "+
 		"may have newer keys, which a resync would delete%s. After the backup, %s",
-		text.Few(names, ", "), b.advice(), f.Advice), b.commands...)
+		text.JoinFirstFew(names, ", "), b.advice(), f.Advice), b.commands...)
 }
 
 // uncomparedReplicas returns the replicas that may have keys, and whose offsets belong to another
 // replication history than the master's.
-func (w Watched) uncomparedReplicas() (all []raftfsm.Instance) {
+func (w MasterView) uncomparedReplicas() (all []raftfsm.Instance) {
 	master := w.Seen(w.Master.Address).Info
 	if master == nil {
 		recorded, _ := w.Master.Instance(w.Master.Address)
@@ -210,7 +210,7 @@ func (w Watched) uncomparedReplicas() (all []raftfsm.Instance) {
 // rdbGap describes the writes that the RDB file of a failed master may be missing. It returns ""
 // only if no replica can be ahead in the master's replication history. The master's last INFO is
 // not enough to tell, because the master may have accepted and replicated writes after it.
-func (w Watched) rdbGap() string {
+func (w MasterView) rdbGap() string {
 	master := w.Seen(w.Master.Address)
 	if n := master.Info.Written; n > 0 {
 		return "is missing at least " + text.Count(n, "change")
@@ -231,7 +231,7 @@ func (w Watched) rdbGap() string {
 // bestZeroPriorityReplica returns the most up-to-date replica that has priority 0 but could
 // otherwise be promoted: it is up, has the master's replication ID, and is neither quarantined nor
 // in maintenance. It returns the zero Addr if there is none.
-func (w Watched) bestZeroPriorityReplica() (best raftfsm.Addr) {
+func (w MasterView) bestZeroPriorityReplica() (best raftfsm.Addr) {
 	master, _ := w.Master.Instance(w.Master.Address)
 	most := int64(-1)
 	for _, in := range w.Master.Replicas() {

@@ -25,7 +25,7 @@ func TestRestartAdvice(t *testing.T) {
 	} {
 		got := masterFindings(func(s *scene) {
 			s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
-			s.master.Info.Dump, s.master.Info.ReplID, s.master.Info.Offset = true, "a", 100
+			s.master.Info.HasRDB, s.master.Info.ReplID, s.master.Info.Offset = true, "a", 100
 			s.replica.Info.ReplID, s.replica.Info.Offset = "a", 100
 		}, c.change)[0].Advice
 		if !strings.Contains(got, c.want) {
@@ -54,7 +54,7 @@ func TestBackupBeforeRestart(t *testing.T) {
 	} {
 		found := masterFindings(func(s *scene) {
 			s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
-			s.master.Info.Dump, s.master.Info.ReplID, s.master.Info.Offset = true, "a", 100
+			s.master.Info.HasRDB, s.master.Info.ReplID, s.master.Info.Offset = true, "a", 100
 			s.replica.Info.ReplID, s.replica.Info.Offset, s.replica.Info.Keys = "b", 50, 5
 		}, c.change)
 		f := found[slices.IndexFunc(found, func(f Finding) bool { return f.Code == "master_down" })]

@@ -10,9 +10,9 @@ import (
 // Facts holds the information that one examination gathered.
 type Facts struct {
 	Now time.Time
-	// Asked is the name of the node that gathered the facts. The other nodes' clocks are compared
+	// QueriedNode is the name of the node that gathered the facts. The other nodes' clocks are compared
 	// with its clock.
-	Asked string
+	QueriedNode string
 	// Leader is the leader according to the queried node, or "" if it knows of none.
 	Leader string
 	// Level is the cluster's feature level, and Voters is the number of voters.
@@ -39,9 +39,9 @@ type Node struct {
 	Unregistered bool
 	// Drain is set while the node is drained.
 	Drain *raftfsm.Pause
-	// Silent is the error if the node did not respond, and Unable is the error if it responded but
+	// RequestError is the error if the node did not respond, and CheckError is the error if it responded but
 	// could not run its checks. The fields below are valid only if both are empty.
-	Silent, Unable string
+	RequestError, CheckError string
 
 	Version  string
 	MaxLevel uint32
@@ -53,7 +53,7 @@ type Node struct {
 	Disk         Disk
 	Ports        []Port
 	// Unresolved lists the host names that the node cannot resolve.
-	Unresolved []Name
+	Unresolved []UnresolvedHost
 	// Probes is set if the node probes instances. Unreached lists the instances that it cannot
 	// reach or that reject it, and MoreUnreached is set if that list is incomplete.
 	Probes        bool
@@ -62,7 +62,7 @@ type Node struct {
 }
 
 // Clock holds how far a node's clock is ahead of the queried node's clock, and the margin of error.
-type Clock struct{ Ahead, Within time.Duration }
+type Clock struct{ Ahead, Margin time.Duration }
 
 // Config describes a node's configuration. The zero value means that it is unknown.
 type Config struct {
@@ -70,9 +70,9 @@ type Config struct {
 	File string
 	// Faults and Warnings are the errors and warnings for the configuration that is on disk now.
 	Faults, Warnings []string
-	// CertificateEnds is the earliest expiry time of the node's own certificates. It is zero
+	// CertificateExpiry is the earliest expiry time of the node's own certificates. It is zero
 	// without TLS.
-	CertificateEnds time.Time
+	CertificateExpiry time.Time
 	// ReloadPending and RestartPending list the directives that have changed on disk, but need a
 	// reload or a restart to take effect.
 	ReloadPending, RestartPending []string
@@ -88,8 +88,8 @@ type Proxy struct {
 	Master, Port string
 	// Unknown is set if the node knows no master with that name.
 	Unknown bool
-	// Closed is the reason why the port is not open, or "" if it is open.
-	Closed string
+	// ListenError is the reason why the port is not open, or "" if it is open.
+	ListenError string
 }
 
 // Disk describes the file system of a node's data directory.
@@ -108,15 +108,15 @@ type Disk struct {
 
 // Port is the result of connecting to a port of another member.
 type Port struct {
-	// Of is the name of the node that owns the port, and Kind is the port's purpose.
-	Of, Kind string
-	Addr     raftfsm.Addr
-	// Closed is the connection error, or "" if the connection succeeded.
-	Closed string
+	// Node is the name of the node that owns the port, and Kind is the port's purpose.
+	Node, Kind string
+	Addr       raftfsm.Addr
+	// DialError is the connection error, or "" if the connection succeeded.
+	DialError string
 }
 
-// Name is a host name that does not resolve. Master is "" for a name from cluster-peers.
-type Name struct{ Host, Master, Error string }
+// UnresolvedHost is a host name that does not resolve. Master is "" for a name from cluster-peers.
+type UnresolvedHost struct{ Host, Master, Error string }
 
 // Unreached is an instance that a node cannot reach, or that rejects the node's credentials.
 type Unreached struct {
@@ -131,15 +131,15 @@ type Group struct {
 	Master *raftfsm.Master
 	// Instances are in the order of Master.Instances.
 	Instances []Instance
-	// Copies is set only on the leader, which inspects the instances repeatedly.
-	Copies Copies
+	// Resyncs is set only on the leader, which inspects the instances repeatedly.
+	Resyncs ResyncCounter
 }
 
 // Sentinel is a Redis Sentinel that monitors an instance. Addr is its address, and Master is its
 // name for the master. Both are zero if the Sentinel has not published them.
 type Sentinel struct {
-	Words, Master string
-	Addr          raftfsm.Addr
+	Description, Master string
+	Addr                raftfsm.Addr
 }
 
 // Call is a client's command without its values. Key and Took are zero if they are unknown.
@@ -148,8 +148,8 @@ type Call struct {
 	Took                 time.Duration
 }
 
-// Holder is a host with its number of connections to an instance.
-type Holder struct {
+// ClientHost is a host with its number of connections to an instance.
+type ClientHost struct {
 	Client      string
 	Connections int
 }
@@ -159,19 +159,19 @@ type Instance struct {
 	Addr raftfsm.Addr
 	// Unvisited is set if time ran out before the instance was inspected.
 	Unvisited bool
-	// Silent is the error if the instance could not be queried. Expired is set if that error is an
+	// ConnectError is the error if the instance could not be queried. Expired is set if that error is an
 	// expired certificate.
-	Silent  string
-	Expired bool
-	// Rejected is the instance's error reply if it rejected the credentials. The details below are
+	ConnectError string
+	Expired      bool
+	// AuthError is the instance's error reply if it rejected the credentials. The details below are
 	// known only if it accepted them and is not a Sentinel.
-	Rejected string
+	AuthError string
 	// AtMaxClients is set if the instance rejected the connection at maxclients. Only Clients and
-	// Holders are known then.
+	// ClientHosts are known then.
 	AtMaxClients bool
 	// Symptoms come from the probes of the inspecting node.
 	Symptoms *detector.Symptoms
-	// TLSFailed is set if Rejected describes a failed TLS handshake.
+	// TLSFailed is set if AuthError describes a failed TLS handshake.
 	TLSFailed bool
 	// Sentinel is set if the instance is a Redis Sentinel, which holds no data.
 	Sentinel bool
@@ -206,28 +206,28 @@ type Instance struct {
 	LinkDown                bool
 	Requirepass, Masterauth raftfsm.Secret
 	Masteruser              string
-	// CertificateEnds is the expiry time of the instance's certificate. It is zero without TLS.
-	CertificateEnds time.Time
+	// CertificateExpiry is the expiry time of the instance's certificate. It is zero without TLS.
+	CertificateExpiry time.Time
 	// Setup is read only for [Compare].
 	Setup detector.Setup
 
-	// Copying is set while the instance sends, receives or loads a full resync.
-	Copying bool
+	// Resyncing is set while the instance sends, receives or loads a full resync.
+	Resyncing bool
 	// Offset is the replication offset, and Keys is the total number of keys.
 	Offset, Keys int64
-	// Figures holds the values of the INFO fields that [Figures] lists.
-	Figures   map[string]int64
-	Sentinels []Sentinel
+	// InfoValues holds the values of the INFO fields that [InfoFields] lists.
+	InfoValues map[string]int64
+	Sentinels  []Sentinel
 	// Blocked are the writes that are waiting on a master. Drill is set if a drill is connected to
 	// it.
 	Blocked []Call
 	Drill   bool
-	// Holders are sorted by their number of connections, the largest first.
-	Holders []Holder
+	// ClientHosts are sorted by their number of connections, the largest first.
+	ClientHosts []ClientHost
 	// Writers lists the clients of a replica whose last command was a write. Slow holds the SLOWLOG
-	// entries, which are read only if [Repeated] returns failovers.
+	// entries, which are read only if [RepeatedFailovers] returns failovers.
 	Writers, Slow []Call
 }
 
-// Figures lists the numeric INFO fields that the checks read.
-var Figures = []string{"used_memory", "mem_not_counted_for_evict", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full", bufferDisconnectsField}
+// InfoFields lists the numeric INFO fields that the checks read.
+var InfoFields = []string{"used_memory", "mem_not_counted_for_evict", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full", bufferDisconnectsField}

@@ -67,7 +67,7 @@ func checkGroup(r *report, f Facts, g Group) {
 	check("tls", "no instance certificate expires soon", func(rep *reporter) {
 		rep.skipped = true
 		for _, in := range g.Instances {
-			rep.skipped = rep.skipped && in.CertificateEnds.IsZero()
+			rep.skipped = rep.skipped && in.CertificateExpiry.IsZero()
 			checkCertificate(rep, f, in)
 		}
 	})
@@ -93,12 +93,12 @@ func (g Group) Sentinels() (all []Sentinel, who string) {
 	var words []string
 	for _, in := range g.Instances {
 		for _, one := range in.Sentinels {
-			if !g.Master.Resting() && !g.Master.Unverified && g.Master.Belongs(in.Addr) && !slices.Contains(all, one) {
-				all, words = append(all, one), append(words, one.Words)
+			if !g.Master.PausedOrHeld() && !g.Master.Unverified && g.Master.IsMember(in.Addr) && !slices.Contains(all, one) {
+				all, words = append(all, one), append(words, one.Description)
 			}
 		}
 	}
-	return all, text.Few(words, ", ")
+	return all, text.JoinFirstFew(words, ", ")
 }
 
 // checkSentinels reports Redis Sentinels that also monitor the group, with the commands that stop
@@ -109,7 +109,7 @@ func checkSentinels(rep *reporter, g Group) {
 		return
 	}
 	// A Sentinel that uses TLS for Redis announces its own TLS port.
-	tls := slices.ContainsFunc(g.Instances, func(in Instance) bool { return !in.CertificateEnds.IsZero() })
+	tls := slices.ContainsFunc(g.Instances, func(in Instance) bool { return !in.CertificateExpiry.IsZero() })
 	var commands []string
 	for _, one := range all {
 		if one.Master != "" {
@@ -175,9 +175,9 @@ func checkForeignReplica(rep *reporter, m *raftfsm.Master, in Instance) {
 	known, _ := m.Instance(in.Addr)
 	autoMaintenance := known.Maintenance != nil && known.Maintenance.Actor == ""
 	switch {
-	case !m.Belongs(in.Addr) && autoMaintenance:
+	case !m.IsMember(in.Addr) && autoMaintenance:
 		rep.addForInstance(in.Addr, "replica_foreign", "is ignored by the cluster: %s", known.Maintenance.Reason)
-	case !m.Belongs(in.Addr) && in.Role == raftfsm.RoleMaster:
+	case !m.IsMember(in.Addr) && in.Role == raftfsm.RoleMaster:
 		rep.addForInstance(in.Addr, "replica_foreign", "is listed as a replica, but is a master and has never been seen with data of %s", m.Name)
 	case autoMaintenance:
 		rep.addForInstance(in.Addr, "replica_taken", "is ignored by the cluster: %s", known.Maintenance.Reason)
@@ -198,22 +198,22 @@ func checkReachable(rep *reporter, f Facts, m *raftfsm.Master, in Instance) {
 	case in.Expired: // checkCertificate reports this.
 	case in.AtMaxClients: // checkMaxClients reports this.
 		rep.skipped = true
-	case in.Silent != "" && known.Maintenance != nil:
-		rep.addForInstance(in.Addr, "instance_silent_maintained", "does not respond: %s", in.Silent)
-	case in.Silent != "":
-		why := in.Silent
-		if others := slices.DeleteFunc(f.nodesReaching(in.Addr), func(n string) bool { return n == f.Asked }); len(others) > 0 {
+	case in.ConnectError != "" && known.Maintenance != nil:
+		rep.addForInstance(in.Addr, "instance_silent_maintained", "does not respond: %s", in.ConnectError)
+	case in.ConnectError != "":
+		why := in.ConnectError
+		if others := slices.DeleteFunc(f.nodesReaching(in.Addr), func(n string) bool { return n == f.QueriedNode }); len(others) > 0 {
 			why += "; it is reachable from " + strings.Join(others, ", ")
 		}
 		code := "instance_silent"
 		if in.Addr == m.Address {
 			code = "master_silent"
 		}
-		rep.addForInstance(in.Addr, code, "does not respond to node %s: %s", f.Asked, why)
+		rep.addForInstance(in.Addr, code, "does not respond to node %s: %s", f.QueriedNode, why)
 	case in.TLSFailed:
-		rep.addForInstance(in.Addr, "tls_refused", "cannot be reached over TLS: %s", in.Rejected)
-	case in.Rejected != "":
-		rep.addForInstance(in.Addr, "login_rejected", "rejects the credentials: %s", in.Rejected)
+		rep.addForInstance(in.Addr, "tls_refused", "cannot be reached over TLS: %s", in.AuthError)
+	case in.AuthError != "":
+		rep.addForInstance(in.Addr, "login_rejected", "rejects the credentials: %s", in.AuthError)
 	case in.Sentinel:
 		rep.addForInstance(in.Addr, "not_redis", "is a Sentinel, not a Redis server")
 	}
@@ -221,7 +221,7 @@ func checkReachable(rep *reporter, f Facts, m *raftfsm.Master, in Instance) {
 
 // inspected reports whether the inspection could connect to the instance and read its details.
 func (in Instance) inspected() bool {
-	return !in.Unvisited && in.Silent == "" && in.Rejected == "" && !in.Sentinel && !in.AtMaxClients
+	return !in.Unvisited && in.ConnectError == "" && in.AuthError == "" && !in.Sentinel && !in.AtMaxClients
 }
 
 // withACLRules returns a reporter whose {value} is sentineld's ACL user, followed by the rules that
@@ -279,15 +279,15 @@ func checkPromotableReplica(rep *reporter, g Group) {
 
 // checkCertificate reports an instance whose TLS certificate has expired or expires soon.
 func checkCertificate(rep *reporter, f Facts, in Instance) {
-	left := in.CertificateEnds.Sub(f.Now)
+	left := in.CertificateExpiry.Sub(f.Now)
 	switch {
 	case in.Expired:
-		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s", in.Silent)
-	case in.CertificateEnds.IsZero():
+		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s", in.ConnectError)
+	case in.CertificateExpiry.IsZero():
 	case left <= 0:
-		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that expired on %s", formatDate(in.CertificateEnds))
+		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that expired on %s", formatDate(in.CertificateExpiry))
 	case left < certificateWarn:
-		rep.addForInstance(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days", formatDate(in.CertificateEnds), int(left.Hours()/24))
+		rep.addForInstance(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days", formatDate(in.CertificateExpiry), int(left.Hours()/24))
 	}
 }
 

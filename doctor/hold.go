@@ -11,7 +11,7 @@ import (
 
 // reportHold reports a held master. Its commands only make backups. The commands that end a hold
 // exclude each other and lose data, so they appear in the advice.
-func reportHold(rep *reporter, w Watched) {
+func reportHold(rep *reporter, w MasterView) {
 	m := w.Master
 	f := rep.addVerbatim(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
 	choices := []string{fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s",
@@ -35,7 +35,7 @@ func reportHold(rep *reporter, w Watched) {
 }
 
 // isMaster reports whether an instance is a master, according to its last INFO or else the state.
-func (w Watched) isMaster(in raftfsm.Instance) bool {
+func (w MasterView) isMaster(in raftfsm.Instance) bool {
 	if i := w.Seen(in.Addr).Info; i != nil {
 		return i.Role == raftfsm.RoleMaster
 	}
@@ -45,7 +45,7 @@ func (w Watched) isMaster(in raftfsm.Instance) bool {
 // hasOwnData reports whether an instance may have data that a backup of the other instances would
 // miss. An empty instance must not be backed up: that could overwrite an older RDB file on its
 // disk.
-func (w Watched) hasOwnData(in raftfsm.Instance) bool {
+func (w MasterView) hasOwnData(in raftfsm.Instance) bool {
 	i := w.Seen(in.Addr).Info
 	switch {
 	case i == nil:

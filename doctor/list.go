@@ -55,9 +55,9 @@ func indexFindings(all []Finding) map[findingKey]bool {
 	return out
 }
 
-// Order removes the findings that are superseded by a finding about their cause, and sorts the most
+// PruneAndSort removes the findings that are superseded by a finding about their cause, and sorts the most
 // important first.
-func (l *List) Order() {
+func (l *List) PruneAndSort() {
 	found := indexFindings(l.Findings)
 	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
 		return slices.ContainsFunc(supersededBy[f.Code], func(code string) bool { return found[findingKey{code, f.Subject}] || found[findingKey{code: code}] })
@@ -106,19 +106,19 @@ func (l *List) UseFrozenEffects() {
 	}
 }
 
-// MostOfCode limits the findings with one code in a status, so that a thousand paused masters
+// MaxFindingsPerCode limits the findings with one code in a status, so that a thousand paused masters
 // cannot hide a master that is down.
-const MostOfCode = 50
+const MaxFindingsPerCode = 50
 
-// Bound removes the findings beyond the first [MostOfCode] of each code, and counts them in
+// Truncate removes the findings beyond the first [MaxFindingsPerCode] of each code, and counts them in
 // Omitted.
-func (l *List) Bound() {
+func (l *List) Truncate() {
 	kept := map[string]int{}
 	if l.Omitted == nil {
 		l.Omitted = map[string]int{}
 	}
 	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
-		if kept[f.Code]++; kept[f.Code] <= MostOfCode {
+		if kept[f.Code]++; kept[f.Code] <= MaxFindingsPerCode {
 			return false
 		}
 		l.Omitted[f.Code]++

@@ -12,7 +12,7 @@ func TestFrozenEffectsKeepTheOrder(t *testing.T) {
 		l.Findings = append(l.Findings, Finding{Severity: Problem, Code: code, Effect: Catalogue[code].Effect})
 	}
 	l.UseFrozenEffects()
-	l.Order()
+	l.PruneAndSort()
 	if first, second := l.Findings[0].Effect, l.Findings[1].Effect; first != frozen.EffectLostWrites || second != frozen.EffectNone {
 		t.Errorf("got the effects %q and %q; want %q and %q", first, second, frozen.EffectLostWrites, frozen.EffectNone)
 	}

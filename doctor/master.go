@@ -14,15 +14,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Watched is a node's current view of a master, based on the replicated state and the node's own
+// MasterView is a node's current view of a master, based on the replicated state and the node's own
 // probes.
-type Watched struct {
+type MasterView struct {
 	Now    time.Time
 	State  *raftfsm.State
 	Master *raftfsm.Master
-	// Node is the name of this node, and Leads is set if it is the leader.
-	Node  string
-	Leads bool
+	// Node is the name of this node, and IsLeader is set if it is the leader.
+	Node     string
+	IsLeader bool
 	// Seen returns this node's latest observation of an instance.
 	Seen func(raftfsm.Addr) detector.Observation
 	// Ready says whether a failover would succeed. It is nil if this node leaves that evaluation to
@@ -36,9 +36,9 @@ type Watched struct {
 // usualFailoverTime is the longest that a failover normally takes, from ODOWN to the switch.
 const usualFailoverTime = 10 * time.Second
 
-// JudgeMaster returns the findings about a master that follow from the state and the probes,
+// CheckMaster returns the findings about a master that follow from the state and the probes,
 // without contacting any node or instance. It is cheap for a healthy master.
-func JudgeMaster(w Watched) []Finding {
+func CheckMaster(w MasterView) []Finding {
 	m := w.Master
 	rep := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m, noConfigFile: w.noConfigFile}
 	blockers := w.blockers()
@@ -90,21 +90,21 @@ func JudgeMaster(w Watched) []Finding {
 	return rep.report.findings
 }
 
-func (w Watched) noConfigFile(a raftfsm.Addr) bool {
+func (w MasterView) noConfigFile(a raftfsm.Addr) bool {
 	i := w.Seen(a).Info
 	return i != nil && i.NoConfigFile
 }
 
 // blockers returns what blocks a failover, as far as this node can know. Lasting blockers come
 // first, because the end of a transient blocker would not help while they remain.
-func (w Watched) blockers() []failover.Blocker {
+func (w MasterView) blockers() []failover.Blocker {
 	if w.Ready == nil {
 		return nil
 	}
 	var lasting, passing []failover.Blocker
 	for _, b := range w.Ready.Blockers {
 		switch {
-		case b.Code == failover.BlockVotersUnheard && !w.Leads, b.Code == failover.BlockInProgress && !w.failoverOverdue():
+		case b.Code == failover.BlockVotersUnheard && !w.IsLeader, b.Code == failover.BlockInProgress && !w.failoverOverdue():
 		case isTransient(b):
 			passing = append(passing, b)
 		default:
@@ -124,7 +124,7 @@ func isTransient(b failover.Blocker) bool {
 // reportBlocker reports a condition that would block a failover of the master. If another finding
 // already explains the blocker, it adds at most a finding without a code, which only makes the
 // cluster unhealthy.
-func reportBlocker(rep *reporter, w Watched, b failover.Blocker) {
+func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 	m, code, format := w.Master, "failover_blocked", "master %s is not ready for a failover: %s"
 	switch b.Code {
 	case failover.BlockHeld, failover.BlockInProgress, failover.BlockQuorumImpossible, failover.BlockNoLeader, failover.BlockBrake:
@@ -135,7 +135,7 @@ func reportBlocker(rep *reporter, w Watched, b failover.Blocker) {
 	case failover.BlockPaused, failover.BlockRights, failover.BlockReplicaDown:
 		code = ""
 	case failover.BlockCooldown:
-		if Repeated(m, w.Now) != nil {
+		if RepeatedFailovers(m, w.Now) != nil {
 			code = ""
 		}
 	case failover.BlockVotersUnheard:
@@ -162,7 +162,7 @@ func reportBlocker(rep *reporter, w Watched, b failover.Blocker) {
 // adviseOnPriority advises on a running master that has no eligible replica, although the replica
 // at excluded only needs a priority. If another replica can be repaired, the override is not among
 // the commands, so that pasting them does not undo a deliberate setting.
-func adviseOnPriority(f *Finding, rep *reporter, w Watched, excluded raftfsm.Addr) {
+func adviseOnPriority(f *Finding, rep *reporter, w MasterView, excluded raftfsm.Addr) {
 	var broken []string
 	for _, in := range w.Master.Replicas() {
 		i := w.Seen(in.Addr).Info
@@ -177,7 +177,7 @@ func adviseOnPriority(f *Finding, rep *reporter, w Watched, excluded raftfsm.Add
 		return
 	}
 	f.setAdvice(fmt.Sprintf("fix %s first: the replica must be running, reach the master, and have the right masterauth. "+
-		"Only as a last resort, %s", text.Few(broken, ", "), overridePriorityAdvice(excluded)),
+		"Only as a last resort, %s", text.JoinFirstFew(broken, ", "), overridePriorityAdvice(excluded)),
 		rep.expand(excluded, "sentinelctl doctor {master}"))
 }
 
@@ -185,7 +185,7 @@ func adviseOnPriority(f *Finding, rep *reporter, w Watched, excluded raftfsm.Add
 func majorityArg(voters int) string { return strconv.Itoa(voters/2 + 1) }
 
 // checkOpenFailover reports a failover that is still in progress, as stuck if it is overdue.
-func checkOpenFailover(rep *reporter, w Watched, blockers []failover.Blocker) {
+func checkOpenFailover(rep *reporter, w MasterView, blockers []failover.Blocker) {
 	m, f := w.Master, w.Master.Failover
 	if f == nil {
 		return
@@ -207,7 +207,7 @@ func checkOpenFailover(rep *reporter, w Watched, blockers []failover.Blocker) {
 
 // failoverOverdue reports whether the open failover is taking too long, either to reach its switch
 // or to repoint the replicas after it.
-func (w Watched) failoverOverdue() bool {
+func (w MasterView) failoverOverdue() bool {
 	f := w.Master.Failover
 	if !f.Switched {
 		return elapsedSince(f.BegunAtMs, w.Now) > usualFailoverTime+time.Duration(f.MaxWaitMs)*time.Millisecond
@@ -221,7 +221,7 @@ func elapsedSince(atMs int64, now time.Time) time.Duration { return now.Sub(time
 
 // checkProbedInstances reports the faults that the probes show on instances, and the warnings of the
 // readiness check, whether or not they block a failover.
-func checkProbedInstances(rep *reporter, w Watched) {
+func checkProbedInstances(rep *reporter, w MasterView) {
 	m := w.Master
 	if w.Seen(m.Address).Refusal == detector.ReplyMisconf {
 		reportSaveFailure(rep, m.Address)
@@ -233,13 +233,13 @@ func checkProbedInstances(rep *reporter, w Watched) {
 		switch o := w.Seen(in.Addr); {
 		case o.Down && o.Refusal == detector.ReplyMisconf:
 			reportSaveFailure(rep, in.Addr)
-		case o.Down && raftfsm.Counts(o.Cause):
-			f := rep.addVerbatim(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
+		case o.Down && raftfsm.CountsAsDown(o.Cause):
+			f := rep.addVerbatim(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.DownReason())
 			if o.CurrentCause() == raftfsm.CauseError {
 				f.Advice = "the replica is running, but replies with an error. Fix the cause of that error"
 			}
 		case len(o.Denied) > 0:
-			rep.withACLRules(o.Denied...).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(text.Few(o.Denied, ", ")))
+			rep.withACLRules(o.Denied...).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(text.JoinFirstFew(o.Denied, ", ")))
 		}
 	}
 	for _, b := range w.Ready.Warnings {
@@ -259,11 +259,11 @@ func checkProbedInstances(rep *reporter, w Watched) {
 
 // reportAuthRejection reports that the instance at a rejects the named node. It gives the cause if
 // this node's own probes are rejected too.
-func reportAuthRejection(rep *reporter, w Watched, a raftfsm.Addr, node string) {
+func reportAuthRejection(rep *reporter, w MasterView, a raftfsm.Addr, node string) {
 	code, why := "login_rejected", "rejects the password of node "+node
 	switch seen := w.Seen(a); {
-	case seen.Handshake != "":
-		code, why = "tls_refused", fmt.Sprintf("fails the TLS handshake with node %s: %s", node, seen.Handshake)
+	case seen.TLSError != "":
+		code, why = "tls_refused", fmt.Sprintf("fails the TLS handshake with node %s: %s", node, seen.TLSError)
 	case !seen.AuthRejected:
 		why = fmt.Sprintf("rejects the credentials or the TLS handshake of node %s; that node's log has the details", node)
 	case w.Master.Options.AuthPass.IsZero():

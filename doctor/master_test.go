@@ -81,8 +81,8 @@ func masterFindings(changes ...func(*scene)) []Finding {
 		change(s)
 	}
 	seen := map[raftfsm.Addr]detector.Observation{at("r1"): s.master, at("r2"): s.replica}
-	return JudgeMaster(Watched{
-		Now: now, State: stateWithVoters(), Master: s.Master, Node: "a", Leads: true, Ready: &s.ready,
+	return CheckMaster(MasterView{
+		Now: now, State: stateWithVoters(), Master: s.Master, Node: "a", IsLeader: true, Ready: &s.ready,
 		Seen: func(a raftfsm.Addr) detector.Observation { return seen[a] }, Successor: func() raftfsm.Addr { return at("r2") },
 	})
 }
@@ -133,8 +133,8 @@ func masterCases() []findingCase {
 		{"dead in its first rewrite", kept(&detector.Info{AOF: true}), dead, "do not start Redis"},
 		{"hung", masterFindings(down(time.Second), by("no_replica"), func(s *scene) { s.master.Cause = raftfsm.CauseTimeout })[:1], dead, "do not kill it"},
 		{"a replica that cannot save", masterFindings(func(s *scene) { s.replica.Down, s.replica.Refusal = true, detector.ReplyMisconf }), "saving_fails/", ""},
-		{"dead with an old dump", kept(&detector.Info{Dump: true, Written: 7}), dead, "only if it saved its data on shutdown"},
-		{"and what that lacks", kept(&detector.Info{Dump: true, Written: 7}), dead, "the RDB file is missing at least 7 changes"},
+		{"dead with an old dump", kept(&detector.Info{HasRDB: true, Written: 7}), dead, "only if it saved its data on shutdown"},
+		{"and what that lacks", kept(&detector.Info{HasRDB: true, Written: 7}), dead, "the RDB file is missing at least 7 changes"},
 		{"dead with nothing", kept(&detector.Info{}), dead, "lose their data. Instead, set replica-priority above 0 on r2:6379 so that it can be promoted. This overrides a setting that is usually deliberate"},
 		{"dead before this node started", kept(nil), dead, "start Redis on r1:6379 only if it has an AOF"},
 		{"dead and paused", masterFindings(down(time.Second), paused, by("paused")), dead + " paused/", "fails over to r2:6379 immediately; sentinelctl resume '$(x){node}'"},
@@ -169,8 +169,8 @@ func masterCases() []findingCase {
 
 func memberCases() []findingCase {
 	st := stateWithVoters("a", "b", "c")
-	member := func(s NodeStatus) []Finding { return append(JudgeMember(st, s), JudgeLeader(s)...) }
-	full := JudgeFiles("b", Files{Disk: Disk{Dir: "/d"}}, now)
+	member := func(s NodeStatus) []Finding { return append(CheckRaftStatus(st, s), CheckLeader(s)...) }
+	full := CheckFiles("b", Files{Disk: Disk{Dir: "/d"}}, now)
 	roomy := node("b").Disk
 	const expired = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid: current time 2026-11-28T12:00:00Z is after 2026-11-27T10:00:00Z"
 	return []findingCase{
@@ -184,23 +184,23 @@ func memberCases() []findingCase {
 			}),
 			"node_awaited/node_awaited foreign_node/foreign_node node_joining/node_joining node_lagging/node_lagging node_unheard/node_unheard", "",
 		},
-		{"probes", JudgeProbes("a", 3, 9, "12 of 12"), "node_not_probing/masters_unjudged verdicts_withheld/verdicts_withheld", "3 of 9"},
-		{"an older version", OfOlderNode("masters_unjudged", "b", "no answer yet"), "node_not_probing/masters_unjudged", "sentinelctl masters"},
+		{"probes", CheckProbes("a", 3, 9, "12 of 12"), "node_not_probing/masters_unjudged verdicts_withheld/verdicts_withheld", "3 of 9"},
+		{"an older version", FindingsFromOlderNode("masters_unjudged", "b", "no answer yet"), "node_not_probing/masters_unjudged", "sentinelctl masters"},
 		{"not examined", []Finding{NotExamined(2)}, "not_examined/~", "2 masters"},
-		{"lost writes", JudgeFiles("b", Files{Disk: roomy, LostWrites: []string{"/my dir/m"}}, now), "lost_writes/", "lost-writes replay '/my dir/m'"},
-		{"its own certificate", JudgeFiles("b", Files{Disk: roomy, CertificateEnds: now}, now), "node_certificate_expired/", "expired on 2026-11-28 12:00 UTC"},
+		{"lost writes", CheckFiles("b", Files{Disk: roomy, LostWrites: []string{"/my dir/m"}}, now), "lost_writes/", "lost-writes replay '/my dir/m'"},
+		{"its own certificate", CheckFiles("b", Files{Disk: roomy, CertificateExpiry: now}, now), "node_certificate_expired/", "expired on 2026-11-28 12:00 UTC"},
 		{
-			"its certificate files", JudgeFiles("b", Files{Disk: roomy, CertificateEnds: now, Certificates: []string{"/b.crt"}}, now),
+			"its certificate files", CheckFiles("b", Files{Disk: roomy, CertificateExpiry: now, Certificates: []string{"/b.crt"}}, now),
 			"node_certificate_expired/", "Node b reads /b.crt",
 		},
-		{"another's certificate", JudgeAnswers(Answers{State: st, Silent: map[string]string{"b": expired}})[1:], "node_certificate_expired/", "expired on 2026-11-27 10:00 UTC"},
-		{"the leader is silent", JudgeAnswers(Answers{State: st, Asker: NodeStatus{LeaderID: "a"}}), "leader_unanswered/leader_unanswered", ""},
+		{"another's certificate", CheckResponses(Responses{State: st, Silent: map[string]string{"b": expired}})[1:], "node_certificate_expired/", "expired on 2026-11-27 10:00 UTC"},
+		{"the leader is silent", CheckResponses(Responses{State: st, Asker: NodeStatus{LeaderID: "a"}}), "leader_unanswered/leader_unanswered", ""},
 		{
-			"one is away, one is full", JudgeAnswers(Answers{State: st, Silent: map[string]string{"a": "refused"}, Findings: full})[1:],
+			"one is away, one is full", CheckResponses(Responses{State: st, Silent: map[string]string{"a": "refused"}, Findings: full})[1:],
 			"no_majority/", "the disk is full on b; down or unreachable: a; start sentineld on a,",
 		},
 		{
-			"the full one still writes", JudgeAnswers(Answers{State: st, Heard: []string{"b", "c"}, Silent: map[string]string{"a": "refused"}, Findings: full}),
+			"the full one still writes", CheckResponses(Responses{State: st, Heard: []string{"b", "c"}, Silent: map[string]string{"a": "refused"}, Findings: full}),
 			"node_silent/", "systemctl start sentineld",
 		},
 	}
@@ -226,8 +226,8 @@ func TestOrder(t *testing.T) {
 	l.Add(masterFindings(func(s *scene) {
 		s.ODown, s.Pause, s.ready.Blockers = 1, &raftfsm.Pause{}, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
 	}))
-	l.Add(JudgeLeader(NodeStatus{}))
-	l.Order()
+	l.Add(CheckLeader(NodeStatus{}))
+	l.PruneAndSort()
 	var got []string
 	for _, f := range l.Findings {
 		if got = append(got, f.Code); f.Subject.Master != "" && f.Effect == effectNoFailover {
@@ -245,7 +245,7 @@ func TestOrderIgnoresWording(t *testing.T) {
 	for _, code := range []string{"disk_full", "no_promotable", "lost_writes", "master_full"} {
 		l.Add([]Finding{{Severity: Problem, Code: code, Effect: "the wording of another version"}})
 	}
-	l.Order()
+	l.PruneAndSort()
 	var got []string
 	for _, f := range l.Findings {
 		got = append(got, f.Code)
@@ -277,8 +277,8 @@ func TestRoomForAFullMaster(t *testing.T) {
 	for _, used := range []int64{12_490_608, 12_552_592} {
 		f := healthyFacts()
 		master := &f.Groups[0].Instances[0]
-		master.Settings["maxmemory"], master.OutOfMemory, master.Figures = "4194304", true, map[string]int64{"used_memory": used}
-		found := JudgeGroups(f)
+		master.Settings["maxmemory"], master.OutOfMemory, master.InfoValues = "4194304", true, map[string]int64{"used_memory": used}
+		found := CheckGroups(f)
 		got := found[slices.IndexFunc(found, func(x Finding) bool { return x.Code == "master_full" })].Commands
 		if want := "redis-cli -h r1 -p 6379 CONFIG SET maxmemory 15mb"; got[0] != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -303,8 +303,8 @@ func TestFullByItsFigures(t *testing.T) {
 		{"0", "noeviction", 0, 0, false},
 	} {
 		in := Instance{
-			Settings: map[string]string{"maxmemory": c.limit, "maxmemory-policy": c.policy},
-			Figures:  map[string]int64{"used_memory": 1100, "mem_not_counted_for_evict": c.uncounted, "evicted_keys": c.evicted},
+			Settings:   map[string]string{"maxmemory": c.limit, "maxmemory-policy": c.policy},
+			InfoValues: map[string]int64{"used_memory": 1100, "mem_not_counted_for_evict": c.uncounted, "evicted_keys": c.evicted},
 		}
 		if in.atMaxMemory() != c.want {
 			t.Errorf("%+v: got %t", c, !c.want)
@@ -315,7 +315,7 @@ func TestFullByItsFigures(t *testing.T) {
 // Full resyncs are counted while they follow each other, but not over the weeks in which a replica
 // without the password is disconnected.
 func TestCopies(t *testing.T) {
-	var c Copies
+	var c ResyncCounter
 	for i, step := range []struct {
 		full              int64
 		unlinked, copying bool
@@ -334,7 +334,7 @@ func TestCopies(t *testing.T) {
 		{7, false, false, 0},
 	} {
 		g := healthyFacts().Groups[0]
-		g.Instances[0].Figures, g.Instances[1].LinkDown, g.Instances[1].Copying = map[string]int64{"sync_full": step.full}, step.unlinked, step.copying
+		g.Instances[0].InfoValues, g.Instances[1].LinkDown, g.Instances[1].Resyncing = map[string]int64{"sync_full": step.full}, step.unlinked, step.copying
 		if c = c.Next(g, now.Add(time.Duration(i)*10*time.Second)); c.Last-c.First != step.want {
 			t.Errorf("visit %d: got %+v, want %d copies", i, c, step.want)
 		}

@@ -66,9 +66,9 @@ func (r *report) addForCluster(code, format string, args ...any) *Finding {
 	return rep.add(code, format, args...)
 }
 
-// JudgeMember returns the findings about a node's Raft status, and on the leader also those about
+// CheckRaftStatus returns the findings about a node's Raft status, and on the leader also those about
 // the other members. It contacts no other node.
-func JudgeMember(st *raftfsm.State, status NodeStatus) []Finding {
+func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 	var r report
 	self := status.NodeID
 	switch {
@@ -114,18 +114,18 @@ func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 	}
 }
 
-// OfOlderNode converts a health problem, as reported by a version that has no findings, to a
+// FindingsFromOlderNode converts a health problem, as reported by a version that has no findings, to a
 // finding.
-func OfOlderNode(unhealthy, node, words string) []Finding {
+func FindingsFromOlderNode(unhealthy, node, words string) []Finding {
 	var r report
 	other := map[string]string{"leader_unheard": "node_no_leader", "masters_unjudged": "node_not_probing", "clock_differs": "clock_wrong"}
 	r.addForNode(node, cmp.Or(other[unhealthy], unhealthy), unhealthy, "%s", words)
 	return r.findings
 }
 
-// JudgeProbes reports a node that has no verdict yet on some masters (unjudged out of all), or that
+// CheckProbes reports a node that has no verdict yet on some masters (unjudged out of all), or that
 // withholds its down votes for the reason given in withheld.
-func JudgeProbes(node string, unjudged, all int, withheld string) []Finding {
+func CheckProbes(node string, unjudged, all int, withheld string) []Finding {
 	var r report
 	if unjudged > 0 {
 		r.addForNode(node, "node_not_probing", "masters_unjudged", "node %s has no response yet from %d of %d masters, and would not detect their failure", node, unjudged, all)
@@ -140,23 +140,23 @@ func JudgeProbes(node string, unjudged, all int, withheld string) []Finding {
 // matter most when there is no leader.
 type Files struct {
 	Disk Disk
-	// CertificateEnds is the earliest expiry time of the node's certificates. It is zero without
+	// CertificateExpiry is the earliest expiry time of the node's certificates. It is zero without
 	// TLS.
-	CertificateEnds time.Time
+	CertificateExpiry time.Time
 	// Certificates are the paths of the certificate files in its configuration.
 	Certificates []string
 	// LostWrites lists the paths of the lost-writes files that no operator has handled yet.
 	LostWrites []string
 }
 
-// JudgeFiles returns the findings about a node's disk, certificates and lost-writes files.
-func JudgeFiles(node string, f Files, now time.Time) []Finding {
+// CheckFiles returns the findings about a node's disk, certificates and lost-writes files.
+func CheckFiles(node string, f Files, now time.Time) []Finding {
 	rep := &reporter{report: &report{}, subject: Subject{Node: node}}
 	checkDisk(rep, f.Disk)
-	if end := f.CertificateEnds; !end.IsZero() && !end.After(now) {
+	if end := f.CertificateExpiry; !end.IsZero() && !end.After(now) {
 		x := rep.add("node_certificate_expired", "its certificate expired on %s", formatDate(end))
 		if len(f.Certificates) > 0 {
-			x.Advice += ". Node " + node + " reads " + text.Few(f.Certificates, ", ")
+			x.Advice += ". Node " + node + " reads " + text.JoinFirstFew(f.Certificates, ", ")
 		}
 	}
 	for _, path := range f.LostWrites {
@@ -173,8 +173,8 @@ func NotExamined(masters int) Finding {
 	return *f
 }
 
-// Answers holds the results of a node's request for the findings of the other nodes.
-type Answers struct {
+// Responses holds the results of a node's request for the findings of the other nodes.
+type Responses struct {
 	State *raftfsm.State
 	Asker NodeStatus
 	// Leader is set if the leader responded. Heard lists the Raft IDs of the members that the
@@ -187,9 +187,9 @@ type Answers struct {
 	Findings []Finding
 }
 
-// JudgeLeader reports that a node knows of no leader. It skips a node that has no cluster, because
+// CheckLeader reports that a node knows of no leader. It skips a node that has no cluster, because
 // restarting other nodes would not help that node.
-func JudgeLeader(status NodeStatus) []Finding {
+func CheckLeader(status NodeStatus) []Finding {
 	var r report
 	if status.LeaderID == "" && status.Role != "removed" && status.Waiting == "" {
 		r.addForCluster("no_leader", "node %s cannot reach a leader", status.NodeID)
@@ -197,9 +197,9 @@ func JudgeLeader(status NodeStatus) []Finding {
 	return r.findings
 }
 
-// JudgeAnswers reports the members that did not respond, and full disks that leave too few voters
+// CheckResponses reports the members that did not respond, and full disks that leave too few voters
 // to commit anything.
-func JudgeAnswers(a Answers) []Finding {
+func CheckResponses(a Responses) []Finding {
 	var r report
 	st := a.State
 	if !a.Leader && a.Asker.LeaderID != "" {
@@ -236,7 +236,7 @@ func parseCertificateExpiry(fault string) (time.Time, bool) {
 
 // checkWritableMajority reports that no majority can write to the Raft log, if a full disk is among
 // the reasons. A node whose disk is nearly full still counts as long as its log keeps up.
-func checkWritableMajority(r *report, a Answers) {
+func checkWritableMajority(r *report, a Responses) {
 	known := indexFindings(a.Findings)
 	var full, away []string
 	for _, v := range a.State.Servers() {
@@ -253,12 +253,12 @@ func checkWritableMajority(r *report, a Answers) {
 	if voters := a.State.Voters(); len(full) == 0 || voters-len(full)-len(away) > voters/2 {
 		return
 	}
-	what := fmt.Sprintf("no majority can write to the Raft log: the disk is full on %s", text.Few(full, ", "))
+	what := fmt.Sprintf("no majority can write to the Raft log: the disk is full on %s", text.JoinFirstFew(full, ", "))
 	if len(away) == 0 {
 		r.addForCluster("no_majority", "%s", what)
 		return
 	}
-	r.addForCluster("no_majority", "%s; down or unreachable: %s", what, text.Few(away, ", ")).setAdvice(
-		fmt.Sprintf("start sentineld on %s, and free disk space on %s. The cluster then resumes with its state intact", text.Few(away, ", "), text.Few(full, ", ")),
+	r.addForCluster("no_majority", "%s; down or unreachable: %s", what, text.JoinFirstFew(away, ", ")).setAdvice(
+		fmt.Sprintf("start sentineld on %s, and free disk space on %s. The cluster then resumes with its state intact", text.JoinFirstFew(away, ", "), text.JoinFirstFew(full, ", ")),
 		Catalogue["node_silent"].Commands...)
 }

@@ -17,33 +17,33 @@ func checkNode(r *report, f Facts, n Node) {
 		switch {
 		case n.Unregistered:
 			rep.add("node_unregistered", "is a member, but has not registered yet")
-		case n.Silent != "" && f.isDead(n):
-			rep.add("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.Asked, n.Silent)
-		case n.Silent != "":
-			rep.add("node_silent", "does not respond to node %s: %s", f.Asked, n.Silent)
-		case n.Unable != "":
-			rep.add("node_not_examined", "could not run its health checks: %s", n.Unable)
+		case n.RequestError != "" && f.isDead(n):
+			rep.add("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.QueriedNode, n.RequestError)
+		case n.RequestError != "":
+			rep.add("node_silent", "does not respond to node %s: %s", f.QueriedNode, n.RequestError)
+		case n.CheckError != "":
+			rep.add("node_not_examined", "could not run its health checks: %s", n.CheckError)
 		}
 	})
-	if n.Unregistered || n.Silent != "" || n.Unable != "" {
+	if n.Unregistered || n.RequestError != "" || n.CheckError != "" {
 		return
 	}
 	r.runCheck(subject, "membership", "is a cluster member with the role "+n.Role, func(rep *reporter) { checkMembership(rep, f, n) })
 	r.runCheck(subject, "config", configPassedText(n.Config), func(rep *reporter) { checkConfig(rep, n.Config) })
 	r.runCheck(subject, "clock", "its clock agrees with the clock of the queried node", func(rep *reporter) {
-		rep.skipped = n.ID == f.Asked
-		checkClock(rep, n.Clock, f.Asked)
+		rep.skipped = n.ID == f.QueriedNode
+		checkClock(rep, n.Clock, f.QueriedNode)
 	})
 	r.runCheck(subject, "disk", diskPassedText(n.Disk), func(rep *reporter) { checkDisk(rep, n.Disk) })
 	r.runCheck(subject, "ports", "can reach every port of the other nodes", func(rep *reporter) {
 		rep.skipped = true
 		for _, p := range n.Ports {
 			switch {
-			case f.isDead(f.node(p.Of)): // The dead node has a finding of its own.
-			case p.Closed == "":
+			case f.isDead(f.node(p.Node)): // The dead node has a finding of its own.
+			case p.DialError == "":
 				rep.skipped = false
 			default:
-				rep.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Of, p.Addr, p.Closed)
+				rep.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Node, p.Addr, p.DialError)
 			}
 		}
 	})
@@ -92,7 +92,7 @@ func checkInstanceReachability(rep *reporter, f Facts, n Node) {
 func checkMembership(rep *reporter, f Facts, n Node) {
 	rep.skipIfKnown("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging", "verdicts_withheld")
 	if n.Leader != f.Leader && n.Leader != "" && f.Leader != "" {
-		rep.add("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader, f.Asked, f.Leader)
+		rep.add("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader, f.QueriedNode, f.Leader)
 	}
 	if n.Drain != nil {
 		rep.add("node_drained", "is drained by %s: %s", cmp.Or(n.Drain.Actor, "the cluster"), cmp.Or(n.Drain.Reason, noReason))
@@ -121,8 +121,8 @@ func checkConfig(rep *reporter, c Config) {
 		rep.add("config_warning", "%s", w)
 	}
 	for _, p := range c.Proxies {
-		if p.Closed != "" {
-			rep.add("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.Closed)
+		if p.ListenError != "" {
+			rep.add("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.ListenError)
 		}
 		if p.Unknown {
 			rep.add("proxy_unknown", "has a proxy on port %s for %s, but no master has that name", p.Port, p.Master)
@@ -139,7 +139,7 @@ func checkConfig(rep *reporter, c Config) {
 // checkClock reports a clock that differs from the queried node's clock. Only the part of the
 // difference that exceeds the margin of error counts.
 func checkClock(rep *reporter, c Clock, asked string) {
-	apart := max(c.Ahead, -c.Ahead) - c.Within
+	apart := max(c.Ahead, -c.Ahead) - c.Margin
 	code := ""
 	switch {
 	case apart >= clockProblem:
@@ -154,7 +154,7 @@ func checkClock(rep *reporter, c Clock, asked string) {
 		side = "behind"
 	}
 	rep.add(code, "its clock is %v %s the clock of node %s (margin of error %v)", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
-		c.Within.Round(time.Millisecond))
+		c.Margin.Round(time.Millisecond))
 }
 
 // diskPassedText returns the text to show if the disk check passes.
@@ -230,16 +230,16 @@ func (f Facts) node(id string) Node {
 // isDead reports whether a node does not respond, and other nodes have tried its ports without
 // reaching any.
 func (f Facts) isDead(n Node) bool {
-	if n.Silent == "" {
+	if n.RequestError == "" {
 		return false
 	}
 	tried := false
 	for _, other := range f.Nodes {
 		for _, p := range other.Ports {
-			if p.Of == n.ID && p.Closed == "" {
+			if p.Node == n.ID && p.DialError == "" {
 				return false
 			}
-			tried = tried || p.Of == n.ID
+			tried = tried || p.Node == n.ID
 		}
 	}
 	return tried

@@ -12,7 +12,7 @@ import (
 
 // UnsavedData reports whether an instance has data that is in neither an RDB file nor an AOF.
 func UnsavedData(i *detector.Info) bool {
-	return i.Keys != 0 && !i.AOFComplete && (!i.Dump || i.Written > 0)
+	return i.Keys != 0 && !i.AOFComplete && (!i.HasRDB || i.Written > 0)
 }
 
 // allReplicasQuarantined reports whether a master has replicas, and all of them are quarantined.
@@ -22,7 +22,7 @@ func allReplicasQuarantined(m *raftfsm.Master) bool {
 
 // reportQuarantine reports a quarantined instance. The finding leaves the cluster healthy, because
 // the decision may take an operator days.
-func reportQuarantine(rep *reporter, w Watched, in raftfsm.Instance) {
+func reportQuarantine(rep *reporter, w MasterView, in raftfsm.Instance) {
 	m := w.Master
 	f := rep.addForInstance(in.Addr, "quarantined", "is quarantined: %s", in.Quarantine.Reason())
 	f.Commands[1] = "sentinelctl failover " + text.Args(m.Name, "--force", "--to", in.Addr.String())
@@ -31,7 +31,7 @@ func reportQuarantine(rep *reporter, w Watched, in raftfsm.Instance) {
 		facts += fmt.Sprintf(". The master now has %s", text.Count(i.Keys, "key"))
 	}
 	if o := w.Seen(in.Addr); o.Info != nil && !o.Down && !o.Info.Loading && UnsavedData(o.Info) {
-		if o.Info.Dump {
+		if o.Info.HasRDB {
 			facts += ". The latest writes of this copy exist only in memory"
 		} else {
 			facts += ". This copy exists only in memory"

@@ -17,14 +17,14 @@ func quarantineCases() []findingCase {
 			s.replica.Info, s.master.Info.Keys = &i, 7
 		}
 	}
-	saved := quarantined(detector.Info{Dump: true})
+	saved := quarantined(detector.Info{HasRDB: true})
 	noCandidate := func(s *scene) { s.ready.Blockers = []failover.Blocker{{Code: failover.BlockNoGoodReplica}} }
 	another := func(s *scene) { s.Instances = append(s.Instances, raftfsm.Instance{Addr: at("r3")}) }
 	return []findingCase{
 		{"quarantined and saved", masterFindings(saved, another), "quarantined/", "(key count 1000, master 7); choose one"},
 		{"quarantined with an AOF", masterFindings(quarantined(detector.Info{AOF: true, AOFComplete: true, Written: 5}), another), "quarantined/", "master 7); choose one"},
 		{"quarantined in memory", masterFindings(quarantined(detector.Info{}), another), "quarantined/", "This copy exists only in memory; first save the copy with redis-cli -h r2 -p 6379 BGSAVE"},
-		{"quarantined with an old RDB file", masterFindings(quarantined(detector.Info{Dump: true, Written: 5})), "quarantined/", "The latest writes of this copy exist only in memory"},
+		{"quarantined with an old RDB file", masterFindings(quarantined(detector.Info{HasRDB: true, Written: 5})), "quarantined/", "The latest writes of this copy exist only in memory"},
 		{"the master has grown since", masterFindings(saved, func(s *scene) { s.master.Info.Keys = 50 }), "quarantined/", "The master now has 50 keys"},
 		{"the only replica is quarantined", masterFindings(saved, noCandidate), "quarantined/", "no replica can take over automatically"},
 		{"another replica cannot be promoted either", masterFindings(saved, another, noCandidate), "quarantined/ no_promotable/failover_blocked", ""},
@@ -43,7 +43,7 @@ func TestExaminationSkipsAQuarantinedInstance(t *testing.T) {
 	m := &raftfsm.Master{Name: "m", Address: at("r1"), Options: raftfsm.DefaultOptions(), Instances: []raftfsm.Instance{
 		{Addr: at("r1")}, {Addr: at("r2"), Member: true, Quarantine: &raftfsm.Quarantine{}},
 	}}
-	g := Group{Master: m, Copies: Copies{Since: now, Last: 9}, Instances: []Instance{
+	g := Group{Master: m, Resyncs: ResyncCounter{Since: now, Last: 9}, Instances: []Instance{
 		{Addr: at("r1"), Role: raftfsm.RoleMaster, Requirepass: raftfsm.NewSecret("a"), Settings: map[string]string{"maxmemory": "0"}},
 		{
 			Addr: at("r2"), Role: raftfsm.RoleReplica, Priority: 100, LinkDown: true, Keys: 1000, Masterauth: raftfsm.NewSecret("b"),

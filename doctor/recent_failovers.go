@@ -10,7 +10,7 @@ import (
 
 // checkRecentFailovers reports the automatic failovers of the last hour: when, why, and what was
 // lost.
-func checkRecentFailovers(rep *reporter, w Watched) {
+func checkRecentFailovers(rep *reporter, w MasterView) {
 	all := recentFailovers(w.Master, w.Now)
 	if len(all) == 0 {
 		return
@@ -24,7 +24,7 @@ func checkRecentFailovers(rep *reporter, w Watched) {
 	if len(all) > 1 {
 		times = fmt.Sprintf(" %d times:", len(all))
 	}
-	rep.addVerbatim(raftfsm.Addr{}, "recent_failover", "", "master %s failed over%s %s", w.Master.Name, times, text.Few(each, ", "))
+	rep.addVerbatim(raftfsm.Addr{}, "recent_failover", "", "master %s failed over%s %s", w.Master.Name, times, text.JoinFirstFew(each, ", "))
 }
 
 // describeFailoverCause describes the fault of the former master.

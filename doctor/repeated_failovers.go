@@ -13,10 +13,10 @@ import (
 )
 
 // Failovers count as repeated if there are at least minRepeatedFailovers automatic ones within
-// [RepeatWithin].
+// [RepeatWindow].
 const (
 	minRepeatedFailovers = 3
-	RepeatWithin         = time.Hour
+	RepeatWindow         = time.Hour
 )
 
 // switchedFailovers returns the failovers of m that reached their switch, the newest first.
@@ -36,15 +36,15 @@ func switchedFailovers(m *raftfsm.Master) (all []*raftfsm.Failover) {
 // drills.
 func recentFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	return slices.DeleteFunc(switchedFailovers(m), func(f *raftfsm.Failover) bool {
-		return f.Kind != raftfsm.KindAutomatic || f.Drill || elapsedSince(f.SwitchedAtMs, now) > RepeatWithin
+		return f.Kind != raftfsm.KindAutomatic || f.Drill || elapsedSince(f.SwitchedAtMs, now) > RepeatWindow
 	})
 }
 
-// Repeated returns the recent automatic failovers of a master, the newest first, or nil if there
+// RepeatedFailovers returns the recent automatic failovers of a master, the newest first, or nil if there
 // are too few to count as repeated. Drills do not count. It also returns nil if the group has a
 // newer generation than the last switch, because an operator who changes the detection options has
 // dealt with the cause.
-func Repeated(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
+func RepeatedFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	all := recentFailovers(m, now)
 	if len(all) < minRepeatedFailovers || m.Generation > all[0].SwitchedIndex {
 		return nil
@@ -55,7 +55,7 @@ func Repeated(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 // checkRepeatedFailovers reports repeated failovers, along with the slow commands that may have
 // caused them by blocking the master.
 func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now time.Time) {
-	all := Repeated(m, now)
+	all := RepeatedFailovers(m, now)
 	if all == nil {
 		return
 	}
@@ -63,7 +63,7 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 	slow = slices.DeleteFunc(slow, func(c Call) bool { return c.Took < m.Options.DownAfter/2 })
 	if len(slow) == 0 {
 		if votes := all[0].Votes; len(votes) > 0 {
-			what += "; cause of the last one: " + raftfsm.CauseWord(votes[0].Cause)
+			what += "; cause of the last one: " + raftfsm.CauseName(votes[0].Cause)
 		}
 		rep.add("failovers_repeat", "%s", what)
 		return
@@ -74,7 +74,7 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 		calls = append(calls, fmt.Sprintf("%s from client %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client, c.Took.Round(time.Millisecond)))
 	}
 	downAfter := (2*slow[0].Took + time.Second).Truncate(time.Second)
-	rep.add("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s", what, text.Few(calls, ", ")).setAdvice(
+	rep.add("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s", what, text.JoinFirstFew(calls, ", ")).setAdvice(
 		"stop that client, or make its command faster. Until then, raise down-after-milliseconds, which also delays the failover after a real failure",
 		rep.withValue(strconv.FormatInt(downAfter.Milliseconds(), 10)).expand(m.Address, "sentinelctl set {master} down-after-milliseconds={value}"))
 }

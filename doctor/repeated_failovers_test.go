@@ -12,11 +12,11 @@ func TestDrillsAreNoRepeats(t *testing.T) {
 	for i := range uint64(minRepeatedFailovers) {
 		m.History = append(m.History, &raftfsm.Failover{Kind: raftfsm.KindAutomatic, Epoch: i + 1, Switched: true, SwitchedAtMs: now.UnixMilli(), SwitchedIndex: i + 1})
 	}
-	if got := Repeated(m, now); len(got) != minRepeatedFailovers {
+	if got := RepeatedFailovers(m, now); len(got) != minRepeatedFailovers {
 		t.Fatalf("got %d failovers that repeat; want %d", len(got), minRepeatedFailovers)
 	}
 	m.History[0].Drill = true
-	if got := Repeated(m, now); got != nil {
+	if got := RepeatedFailovers(m, now); got != nil {
 		t.Errorf("one was a drill: got %d; want none", len(got))
 	}
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// Copies counts the full resyncs that a master has started since a replica was first found
+// ResyncCounter counts the full resyncs that a master has started since a replica was first found
 // disconnected. It is zero while all replicas are connected.
-type Copies struct {
+type ResyncCounter struct {
 	// Since is when the count began. Active is when an inspection last found a new or running
 	// resync.
 	Since, Active time.Time
 	// First and Last are the master's sync_full counter when the count began and at the last
-	// inspection. Offset and Cut are its replication offset and its
+	// inspection. Offset and Disconnects are its replication offset and its
 	// client_output_buffer_limit_disconnections when the count began.
-	First, Last, Offset, Cut int64
+	First, Last, Offset, Disconnects int64
 }
 
 const bufferDisconnectsField = "client_output_buffer_limit_disconnections" // since Redis 7.4
@@ -31,22 +31,22 @@ const maxResyncGap = 30 * time.Second
 
 // Next returns the count after an inspection. A link that is briefly up between two resyncs does
 // not end the count, but a link that is up without a new resync does.
-func (c Copies) Next(g Group, now time.Time) Copies {
+func (c ResyncCounter) Next(g Group, now time.Time) ResyncCounter {
 	master := g.master()
-	full, known := master.Figures["sync_full"]
+	full, known := master.InfoValues["sync_full"]
 	unlinked := len(g.disconnectedReplicas()) > 0
 	switch {
 	case !known:
 		return c
-	case !c.Since.IsZero() && (full > c.Last || full == c.Last && slices.ContainsFunc(g.Instances, func(in Instance) bool { return in.Copying })):
+	case !c.Since.IsZero() && (full > c.Last || full == c.Last && slices.ContainsFunc(g.Instances, func(in Instance) bool { return in.Resyncing })):
 		c.Last, c.Active = full, now
 		return c
 	case unlinked && full == c.Last && now.Sub(c.Active) < maxResyncGap:
 		return c
 	case unlinked:
-		return Copies{Since: now, First: full, Last: full, Offset: master.Offset, Cut: master.Figures[bufferDisconnectsField]}
+		return ResyncCounter{Since: now, First: full, Last: full, Offset: master.Offset, Disconnects: master.InfoValues[bufferDisconnectsField]}
 	}
-	return Copies{}
+	return ResyncCounter{}
 }
 
 // disconnectedReplicas returns the addresses of the replicas whose replication link is broken.
@@ -62,15 +62,15 @@ func (g Group) disconnectedReplicas() (at []string) {
 // checkResyncLoop reports full resyncs that keep restarting and, if it can tell, the limit that
 // aborts them. One resync per replica is normal, and is not reported.
 func checkResyncLoop(rep *reporter, g Group, now time.Time) {
-	c, master := g.Copies, g.master()
+	c, master := g.Resyncs, g.master()
 	n := c.Last - c.First
 	if n < int64(len(g.Instances)) || len(g.disconnectedReplicas()) == 0 {
 		return
 	}
-	what := fmt.Sprintf("has started %d full resyncs since %s, but replication is still down on %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.Few(g.disconnectedReplicas(), ", "))
+	what := fmt.Sprintf("has started %d full resyncs since %s, but replication is still down on %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.JoinFirstFew(g.disconnectedReplicas(), ", "))
 	_, readable := master.Settings["client-output-buffer-limit"]
 	limit, peers := replicaBufferLimit(master), g.resyncPeersByTimeout()
-	disconnects, counted := master.Figures[bufferDisconnectsField]
+	disconnects, counted := master.InfoValues[bufferDisconnectsField]
 	// Both are averages per resync.
 	written, took := (master.Offset-c.Offset)/n, now.Sub(c.Since)/time.Duration(n)
 	switch {
@@ -78,9 +78,9 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 		rep.addForInstance(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits", what).setAdvice(
 			"check the master's log to see why each full resync fails. If you grant CONFIG GET to sentineld's user, sentinelctl status shows which limit to raise, and how",
 			rep.withACLRules("config get").expand(master.Addr, "{redis-cli} ACL SETUSER {value}"), rep.expand(master.Addr, "sentinelctl doctor {master}"))
-	case limit > 0 && (disconnects > c.Cut || !counted && written >= limit/2):
+	case limit > 0 && (disconnects > c.Disconnects || !counted && written >= limit/2):
 		f := rep.addForInstance(master.Addr, "copies_repeat", "%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, formatBytes(limit))
-		free := master.Figures["total_system_memory"] - master.Figures["used_memory_rss"]
+		free := master.InfoValues["total_system_memory"] - master.InfoValues["used_memory_rss"]
 		want := min(max(4*limit, 4*written, 256<<20), free/2) // the fork needs memory, too
 		if want <= limit {
 			f.Advice = "the master's host has too little memory for a higher limit. Add memory, or reduce the write load until the full resync has finished"

@@ -93,11 +93,11 @@ const writeBuffers = 1 << 20
 // also hover just below its limit, which the buffers of each write then exceed.
 func (in Instance) atMaxMemory() bool {
 	limit, policy := intOrZero(in.Settings["maxmemory"]), in.Settings["maxmemory-policy"]
-	used := in.Figures["used_memory"] - in.Figures["mem_not_counted_for_evict"]
+	used := in.InfoValues["used_memory"] - in.InfoValues["mem_not_counted_for_evict"]
 	oom := in.Symptoms.Of(detector.OutOfMemory) // a single error may come from one oversized write
 	failsNearLimit := oom.Confirmed() && used > limit/10*9 && !strings.HasPrefix(policy, "allkeys")
 	failsAtLimit := oom.Open() && used > limit-writeBuffers && policy == "noeviction"
-	evictsNothing := policy == "noeviction" || strings.HasPrefix(policy, "volatile") && in.Figures["evicted_keys"] == 0
+	evictsNothing := policy == "noeviction" || strings.HasPrefix(policy, "volatile") && in.InfoValues["evicted_keys"] == 0
 	overLimit := used > limit && (evictsNothing || oom.Confirmed())
 	return limit > 0 && (overLimit || failsNearLimit || failsAtLimit) || in.OutOfMemory
 }
@@ -109,7 +109,7 @@ func checkMaxMemory(rep *reporter, g Group, master Instance) {
 		return
 	}
 	limit := intOrZero(master.Settings["maxmemory"])
-	megabytes := (max(limit, master.Figures["used_memory"])/4*5)>>20 + 1
+	megabytes := (max(limit, master.InfoValues["used_memory"])/4*5)>>20 + 1
 	more := strconv.FormatInt(megabytes, 10) + "mb"
 	f := rep.withValue(more).addForInstance(master.Addr, "master_full", "has reached maxmemory %s (policy %s), and rejects writes (OOM command not allowed)",
 		formatMemoryLimit(limit), master.Settings["maxmemory-policy"])
@@ -131,9 +131,9 @@ func (in Instance) maxMemoryBelow(limit int64) bool {
 // higher limit or did not evict keys.
 func checkSmallerMaster(rep *reporter, g Group, master Instance) {
 	all := switchedFailovers(g.Master)
-	limit, evicted := intOrZero(master.Settings["maxmemory"]), master.Figures["evicted_keys"]
+	limit, evicted := intOrZero(master.Settings["maxmemory"]), master.InfoValues["evicted_keys"]
 	// evicted_keys counts from the start of the process, so the current usage must be high too.
-	evicting := evicted != 0 && master.Figures["used_memory"] >= limit/10*9
+	evicting := evicted != 0 && master.InfoValues["used_memory"] >= limit/10*9
 	if len(all) == 0 || limit == 0 || !master.atMaxMemory() && !evicting {
 		return
 	}
@@ -165,9 +165,9 @@ func checkSmallerMaster(rep *reporter, g Group, master Instance) {
 	}
 }
 
-// JudgeSuccessors returns the problems that the inspected replicas would cause if they were
+// CheckCandidates returns the problems that the inspected replicas would cause if they were
 // promoted.
-func JudgeSuccessors(g Group) []Finding {
+func CheckCandidates(g Group) []Finding {
 	rep := &reporter{report: &report{}, subject: Subject{Master: g.Master.Name}, master: g.Master}
 	rep.noConfigFile = g.noConfigFile
 	for _, in := range g.Instances {

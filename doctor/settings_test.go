@@ -17,7 +17,7 @@ func TestFixesPersistOnEveryInstance(t *testing.T) {
 		}
 	}
 	resyncs := func(g *Group) {
-		g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-4 * time.Minute), First: 2, Last: 6}, true
+		g.Resyncs, g.Instances[1].LinkDown = ResyncCounter{Since: now.Add(-4 * time.Minute), First: 2, Last: 6}, true
 		all(g, "client-output-buffer-limit", "slave 2000 1000 60")
 	}
 	for _, c := range []struct {
@@ -32,7 +32,7 @@ func TestFixesPersistOnEveryInstance(t *testing.T) {
 			all(g, "maxmemory", "1000")
 			g.Master.History, g.Instances[0].OutOfMemory = []*raftfsm.Failover{{Switched: true, From: at("r4")}}, true
 			g.Instances = append(g.Instances, Instance{
-				Addr: at("r4"), Silent: "refused", Settings: map[string]string{"maxmemory": "0"},
+				Addr: at("r4"), ConnectError: "refused", Settings: map[string]string{"maxmemory": "0"},
 			})
 		}},
 		{"copies_repeat", "repl-timeout 600", func(g *Group) {
@@ -41,13 +41,13 @@ func TestFixesPersistOnEveryInstance(t *testing.T) {
 		}},
 		{"copies_repeat", "client-output-buffer-limit 'replica 268435456 0 0'", func(g *Group) {
 			resyncs(g)
-			g.Instances[0].Figures = map[string]int64{bufferDisconnectsField: 4, "total_system_memory": 1 << 30}
+			g.Instances[0].InfoValues = map[string]int64{bufferDisconnectsField: 4, "total_system_memory": 1 << 30}
 		}},
 	} {
 		f := healthyFacts()
 		f.Groups[0].Instances[2].NoConfigFile = true
 		c.change(&f.Groups[0])
-		found := JudgeGroups(f)
+		found := CheckGroups(f)
 		x := found[slices.IndexFunc(found, func(x Finding) bool { return x.Code == c.code })]
 		got := strings.NewReplacer("redis-cli -h ", "", " -p 6379 CONFIG", "", c.setting, "X").
 			Replace(strings.Join(x.Commands, "; "))

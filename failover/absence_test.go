@@ -14,7 +14,7 @@ import (
 // states commits the facts from the last observed INFO of an instance.
 func (s *scene) states(a raftfsm.Addr) {
 	s.t.Helper()
-	i, in := s.obs[a].Info, s.master().Record(a)
+	i, in := s.obs[a].Info, s.master().InstanceRef(a)
 	s.factOf(&raftlogv1.InstanceFacts{
 		Address: a.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset, SyncedReplId: in.SyncedReplID,
 	})

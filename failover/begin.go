@@ -141,7 +141,7 @@ func wasAborted(v observed.View, epoch uint64) bool {
 // failover-cooldown. The cooldown does not apply to manual failovers, or to a failover that
 // replaces another.
 func cooldownLeft(v observed.View) time.Duration {
-	return time.Duration(v.Master.Cooling(v.Now.UnixMilli())) * time.Millisecond
+	return time.Duration(v.Master.CooldownLeftMs(v.Now.UnixMilli())) * time.Millisecond
 }
 
 // adoptExternalPromotion handles a master that is down and has already been replaced by an

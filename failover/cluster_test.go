@@ -163,7 +163,7 @@ func (c *cluster) observeAll() {
 		for _, r := range c.servers {
 			n.probe(r, c)
 		}
-		if o := n.obs[c.master().Address]; !o.Judged() {
+		if o := n.obs[c.master().Address]; !o.HasEvidence() {
 			c.v.NotProbing = append(c.v.NotProbing, n.id)
 		}
 	}
@@ -208,8 +208,8 @@ func (c *cluster) act() {
 	}
 	m := c.master()
 	o := c.obs[m.Address]
-	silent := !m.Resting() && c.now.Sub(o.LastReply) >= m.Options.DownAfter/2
-	restarted := o.Info != nil && o.Info.Restarted(m.Record(m.Address).RunID)
+	silent := !m.PausedOrHeld() && c.now.Sub(o.LastReply) >= m.Options.DownAfter/2
+	restarted := o.Info != nil && o.Info.Restarted(m.InstanceRef(m.Address).RunID)
 	if !c.cared && !silent && !restarted && c.index == c.st.Index() && c.now.Before(c.lookAt) {
 		return
 	}

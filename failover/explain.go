@@ -66,9 +66,9 @@ func lossOf(sel candidates.Selection) raftfsm.Loss {
 
 // QuorumCheck describes whether enough voters are available to agree on a failover.
 type QuorumCheck struct {
-	// Heard counts the reachable voters. Usable counts those of them that would notice a failure of
+	// Reachable counts the reachable voters. Usable counts those of them that would notice a failure of
 	// the master.
-	Heard, Usable, Voters, Quorum int
+	Reachable, Usable, Voters, Quorum int
 	// QuorumOK is set if enough voters are usable to declare the master down. MajorityOK is set if
 	// enough are reachable to commit anything.
 	QuorumOK, MajorityOK bool
@@ -77,14 +77,14 @@ type QuorumCheck struct {
 // CheckQuorum builds a [QuorumCheck] from voter counts, which include the deciding node.
 func CheckQuorum(heard, usable, voters, quorum int) QuorumCheck {
 	return QuorumCheck{
-		Heard: heard, Usable: usable, Voters: voters, Quorum: quorum, QuorumOK: usable >= quorum, MajorityOK: heard > voters/2,
+		Reachable: heard, Usable: usable, Voters: voters, Quorum: quorum, QuorumOK: usable >= quorum, MajorityOK: heard > voters/2,
 	}
 }
 
-// Usable returns the number of voters that this node knows to be reachable. The leader counts the
+// ReachableVoters returns the number of voters that this node knows to be reachable. The leader counts the
 // voters in heard. Any other node passes a nil heard: it assumes a majority if it has a leader, and
 // counts only itself if leader is "".
-func Usable(s *raftfsm.State, self, leader string, heard []string) int {
+func ReachableVoters(s *raftfsm.State, self, leader string, heard []string) int {
 	switch {
 	case heard != nil:
 		n := 0

@@ -149,7 +149,7 @@ func TestCheckQuorum(t *testing.T) {
 		{"observer", "", nil, false, "0 usable Sentinels. Not enough available Sentinels to reach the specified quorum for this master. " +
 			"Not enough available Sentinels to reach the majority and authorize a failover"},
 	} {
-		heard := failover.Usable(s.st, c.self, c.leader, c.heard)
+		heard := failover.ReachableVoters(s.st, c.self, c.leader, c.heard)
 		got := failover.CheckQuorum(heard, heard, s.st.Voters(), s.master().Options.Quorum)
 		if got.OK() != c.ok || got.Text() != c.text {
 			t.Errorf("%+v: got %t %q; want %t %q", c, got.OK(), got.Text(), c.ok, c.text)

@@ -146,7 +146,7 @@ func (s *scene) see(a raftfsm.Addr, change func(o *detector.Observation)) {
 	}
 	if o.Info != nil {
 		before.Outage = o.Outage
-		o.Start = before.With(o.Info, o.InfoAt).Start
+		o.Start = before.WithInfo(o.Info, o.InfoAt).Start
 	}
 	s.obs[a] = o
 }

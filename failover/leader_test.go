@@ -278,7 +278,7 @@ func (c *cluster) rollBack(f *raftfsm.Failover, why string) {
 
 // switchTo commits the promoted candidate as the master.
 func (c *cluster) switchTo(f *raftfsm.Failover, r *redis) {
-	i, was := r.info(c.servers, c.now), c.master().Record(f.To)
+	i, was := r.info(c.servers, c.now), c.master().InstanceRef(f.To)
 	var steps []*raftlogv1.Step
 	if c.given {
 		steps = append(steps, &raftlogv1.Step{Name: raftfsm.StepCheck, Instance: f.To.Proto()})
@@ -331,7 +331,7 @@ func (c *cluster) repoint(a steps.Follow) {
 			Master: m.Name, Generation: m.Generation, Instance: a.Addr.Proto(), Evidence: order.Quarantine.Proto(),
 		}}})
 		c.logf("%s is quarantined: %s", a.Addr, order.Reason)
-		r.follow(raftfsm.Nowhere)
+		r.follow(raftfsm.QuarantineAddr)
 		r.rewrite()
 		return
 	}
@@ -371,10 +371,10 @@ func (c *cluster) isolate(a raftfsm.Addr) {
 		c.v.Memory.Follow.RetryAt = with(c.v.Memory.Follow.RetryAt, a, c.now.Add(100*time.Millisecond))
 		return
 	}
-	if r.role == raftfsm.RoleMaster || r.of != raftfsm.Nowhere {
+	if r.role == raftfsm.RoleMaster || r.of != raftfsm.QuarantineAddr {
 		c.logf("%s is isolated again", a)
 	}
-	r.follow(raftfsm.Nowhere)
+	r.follow(raftfsm.QuarantineAddr)
 	r.rewrite()
 }
 
@@ -522,7 +522,7 @@ func (c *cluster) limit(step steps.Step) {
 	case steps.PutBackLimits:
 		for _, a := range step.Instances {
 			if r, ok := c.reach(a); ok {
-				r.limits, _ = m.LimitsOf(a)
+				r.limits, _ = m.OriginalLimits(a)
 				c.v.Memory.Fence.HasOwnLimits = with(c.v.Memory.Fence.HasOwnLimits, a, true)
 				f.PutBack = append(f.PutBack, a.Proto())
 			} else {

@@ -98,15 +98,15 @@ func (n *node) probe(r *redis, c *cluster) {
 		if o.Info != nil && o.Info.Role != i.Role {
 			n.turned[r.addr] = c.now
 		}
-		if o.Began.RunID != i.RunID {
-			o.Began = detector.Beginning{RunID: i.RunID, Changes: i.Changes}
+		if o.FirstReading.RunID != i.RunID {
+			o.FirstReading = detector.FirstReading{RunID: i.RunID, Changes: i.Changes}
 		}
 		if i.InSync() {
 			n.synced[r.addr] = i.ReplID
 		} else if i.SyncInProgress || i.ReplID != n.synced[r.addr] || back {
 			n.synced[r.addr] = ""
 		}
-		o = o.With(i, c.now)
+		o = o.WithInfo(i, c.now)
 		o.Writes = o.Writes.Add(c.now, i, c.master().Options.FailoverTimeout)
 		if i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && r.addr != c.master().Address {
 			n.asked[c.master().Address] = true // the replica's lag is what a failover would lose
@@ -126,26 +126,26 @@ func (n *node) track(r *redis, c *cluster) {
 		n.tracks[r.addr] = t
 	}
 	if known := n.obs[r.addr].Info; known != nil && known.RunID != r.runID && !t.Outage().Ongoing && r.started.After(n.obs[r.addr].LastReply.Add(-time.Nanosecond)) {
-		t.Broken(r.started, raftfsm.CauseRefused) // it was restarted between two probes
+		t.RecordBreak(r.started, raftfsm.CauseRefused) // it was restarted between two probes
 	}
 	switch {
 	case r.cut || n.unreached[r.addr] || r.up && r.hangs:
-		t.Sent(c.now)
+		t.RecordSent(c.now)
 	case !r.up:
-		t.Broken(c.now, raftfsm.CauseRefused)
+		t.RecordBreak(c.now, raftfsm.CauseRefused)
 	case r.loads(c.now):
-		t.Answered(c.now, detector.ProbePing, detector.ReplyLoading)
+		t.RecordReply(c.now, detector.ProbePing, detector.ReplyLoading)
 	default:
-		t.Answered(c.now, detector.ProbePing, detector.ReplyPong)
+		t.RecordReply(c.now, detector.ProbePing, detector.ReplyPong)
 	}
-	t.Judge(c.now, detector.Limits{DownAfter: c.master().Options.DownAfter})
+	t.UpdateDownState(c.now, detector.Limits{DownAfter: c.master().Options.DownAfter})
 }
 
 // crashed reports whether the master has not served for crash-after-milliseconds since a crash, and
 // its replicas agree.
 func (n *node) crashed(r *redis, c *cluster) bool {
 	m := c.master()
-	since, crashed := n.tracks[r.addr].Crashed()
+	since, crashed := n.tracks[r.addr].CrashedAt()
 	if !crashed || r.addr != m.Address || m.Options.CrashAfter == 0 || c.now.Sub(since) < m.Options.CrashAfter {
 		return false
 	}
@@ -183,7 +183,7 @@ func (c *cluster) vote(n *node) {
 		switch {
 		case o.Down && !held:
 			r.Down = append(r.Down, report)
-		case !o.Down && held && o.Judged():
+		case !o.Down && held && o.HasEvidence():
 			r.Up = append(r.Up, report)
 		}
 	}
@@ -214,7 +214,7 @@ func (c *cluster) state(n *node) {
 		listed := head != nil && slices.ContainsFunc(head.Replicas, func(l detector.ReplicaLine) bool { return l.Addr == r.addr })
 		hearsay := was.Unconfirmed && r.addr != m.Address && !listed && was.Quarantine == nil
 		if hearsay && head != nil && head.Role == raftfsm.RoleMaster {
-			untold := was.ReplID != "" && was.ReplID != m.Record(m.Address).ReplID
+			untold := was.ReplID != "" && was.ReplID != m.InstanceRef(m.Address).ReplID
 			// it may not have been repointed yet
 			if !m.Unverified && !m.Restored && !untold && !(i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0) {
 				facts.Gone = append(facts.Gone, r.addr.Proto())
@@ -230,13 +230,13 @@ func (c *cluster) state(n *node) {
 		}
 		now := was
 		now.RunID, now.Role, now.ReplID, now.ReplID2, now.SecondOffset = i.RunID, i.Role, i.ReplID, i.ReplID2, i.SecondOffset
-		if id := n.synced[r.addr]; id != "" && m.OwnHistory(id) {
+		if id := n.synced[r.addr]; id != "" && m.IsMasterReplID(id) {
 			now.SyncedReplID = id
 		}
 		switch {
 		case i.SyncInProgress || !i.AOF:
 			now.KeptReplID = ""
-		case i.InSync() && m.OwnHistory(i.ReplID) || r.addr == m.Address && i.Role == raftfsm.RoleMaster:
+		case i.InSync() && m.IsMasterReplID(i.ReplID) || r.addr == m.Address && i.Role == raftfsm.RoleMaster:
 			now.KeptReplID = i.ReplID
 		}
 		if !member || now != was || was.Unconfirmed && (listed || was.Quarantine != nil) {

@@ -67,7 +67,7 @@ func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocke
 	if v.State.FeatureLevel() < switchoverLevel {
 		blockers = append(blockers, Blocker{BlockFeatureLevel, fmt.Sprintf(
 			"a switchover needs feature level %d, but the cluster is at level %d: %s",
-			switchoverLevel, v.State.FeatureLevel(), v.State.ToReach(switchoverLevel))})
+			switchoverLevel, v.State.FeatureLevel(), v.State.UpgradeAdvice(switchoverLevel))})
 	}
 	if b, blocked := masterBlocker(v); blocked {
 		blockers = append(blockers, b)
@@ -103,16 +103,16 @@ func masterBlocker(v observed.View) (Blocker, bool) {
 	case m.IsODown():
 		return Blocker{BlockMasterDown, fmt.Sprintf("master %s is objectively down", m.Address)}, true
 	case seen && o.Down:
-		return Blocker{BlockMasterDown, fmt.Sprintf("master %s does not respond to this node: %s", m.Address, o.Why())}, true
+		return Blocker{BlockMasterDown, fmt.Sprintf("master %s does not respond to this node: %s", m.Address, o.DownReason())}, true
 	case o.AuthRejected:
-		return Blocker{BlockMasterDown, fmt.Sprintf("master %s %s", m.Address, o.Rejects())}, true
+		return Blocker{BlockMasterDown, fmt.Sprintf("master %s %s", m.Address, o.RejectionReason())}, true
 	case !seen || o.Info == nil || o.LastReply.IsZero():
 		return Blocker{BlockMasterUnseen, fmt.Sprintf("this node has not received INFO from master %s yet", m.Address)}, true
 	case age > v.MaxInfoAge():
 		return Blocker{BlockMasterUnseen, fmt.Sprintf("the last INFO from master %s is %d ms old; the limit is %d ms",
 			m.Address, age.Milliseconds(), v.MaxInfoAge().Milliseconds())}, true
 	case o.Info.Role != raftfsm.RoleMaster:
-		return Blocker{BlockMasterRole, fmt.Sprintf("%s reports that it is a %s, not a master", m.Address, raftfsm.RoleWord(o.Info.Role))}, true
+		return Blocker{BlockMasterRole, fmt.Sprintf("%s reports that it is a %s, not a master", m.Address, raftfsm.RoleName(o.Info.Role))}, true
 	case o.Info.Loading || o.Info.AsyncLoading:
 		return Blocker{BlockMasterLoading, fmt.Sprintf("master %s is loading its data", m.Address)}, true
 	case o.Info.FailoverState != "" && o.Info.FailoverState != noFailover:
@@ -150,5 +150,5 @@ func noCandidateBlockers(v observed.View, sel candidates.Selection, to raftfsm.A
 			why = append(why, c.Addr.String()+": "+c.Detail)
 		}
 	}
-	return []Blocker{{code, "no replica can be promoted: " + text.Few(why, "; ")}}
+	return []Blocker{{code, "no replica can be promoted: " + text.JoinFirstFew(why, "; ")}}
 }

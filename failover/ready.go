@@ -46,9 +46,9 @@ type Readiness struct {
 	Warnings []Blocker
 	// Quorum describes the voters that could agree on the failover.
 	Quorum QuorumCheck
-	// Complete is set if replication is broken for all replicas, but the best one is not missing
+	// LossTolerable is set if replication is broken for all replicas, but the best one is not missing
 	// significant writes yet. That needs a repair, but a failover would still succeed.
-	Complete bool
+	LossTolerable bool
 	// lossy is set if the best replica is missing writes but would be promoted immediately anyway.
 	lossy bool
 	// next is the step that the rules would choose.
@@ -59,7 +59,7 @@ type Readiness struct {
 // which may be intended, and broken replication while Complete is set.
 func (r Readiness) Faults() []Blocker {
 	return slices.DeleteFunc(slices.Clone(r.Blockers), func(b Blocker) bool {
-		return b.Code == BlockNoReplica || b.Code == BlockReplication && r.Complete
+		return b.Code == BlockNoReplica || b.Code == BlockReplication && r.LossTolerable
 	})
 }
 
@@ -111,7 +111,7 @@ func Ready(v observed.View) Readiness {
 	if slices.ContainsFunc(without, func(b Blocker) bool { return b.Code == BlockReplication }) {
 		if best := candidates.Select(v, raftfsm.Addr{}).Best; !best.IsZero() {
 			missingWrites, known := candidates.MissingWrites(v, best)
-			r.Complete = known && missingWrites <= candidates.MaxImmediateLoss(v.Master.Options)
+			r.LossTolerable = known && missingWrites <= candidates.MaxImmediateLoss(v.Master.Options)
 			r.lossy = known && dataWaitReason(r.next) == ""
 		}
 	}
@@ -162,9 +162,9 @@ func quorumBlockers(v observed.View, quorum int) []Blocker {
 	case v.Reachable == nil && v.Leader == "":
 		out = append(out, Blocker{BlockNoLeader, "this node cannot reach a leader, and a failover needs one"})
 	case q.Quorum > q.Voters, q.OK():
-	case q.Heard < q.Quorum || !q.MajorityOK:
+	case q.Reachable < q.Quorum || !q.MajorityOK:
 		out = append(out, Blocker{BlockVotersUnheard, fmt.Sprintf("%d of %d voters are known to be reachable, but %d are needed",
-			q.Heard, q.Voters, max(q.Quorum, q.Voters/2+1))})
+			q.Reachable, q.Voters, max(q.Quorum, q.Voters/2+1))})
 	default:
 		out = append(out, Blocker{BlockNotProbed, fmt.Sprintf("%d of %d voters get responses from master %s, but the quorum is %d; nodes that get no response: %s",
 			q.Usable, q.Voters, v.Master.Address, q.Quorum, strings.Join(votersNotProbing(v), ", "))})
@@ -174,7 +174,7 @@ func quorumBlockers(v observed.View, quorum int) []Blocker {
 
 // quorumCheckOf returns the [QuorumCheck] for a decision that needs the given quorum.
 func quorumCheckOf(v observed.View, quorum int) QuorumCheck {
-	heard := Usable(v.State, v.Self, v.Leader, v.Reachable)
+	heard := ReachableVoters(v.State, v.Self, v.Leader, v.Reachable)
 	return CheckQuorum(heard, heard-len(votersNotProbing(v)), v.State.Voters(), quorum)
 }
 
@@ -193,7 +193,7 @@ func votersNotProbing(v observed.View) []string {
 		}
 		getsNoReplies := slices.Contains(v.NotProbing, id)
 		for _, vote := range m.Votes {
-			getsNoReplies = getsNoReplies || vote.Node == id && vote.Instance == m.Address && raftfsm.Counts(vote.Cause)
+			getsNoReplies = getsNoReplies || vote.Node == id && vote.Instance == m.Address && raftfsm.CountsAsDown(vote.Cause)
 		}
 		if getsNoReplies {
 			out = append(out, v.State.NodeName(id))
@@ -261,7 +261,7 @@ func replicaBlockers(v observed.View) (blockers, warnings []Blocker) {
 func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, bool) {
 	switch cut := disconnectedFor(v, a, o); {
 	case o.Down:
-		return Blocker{BlockReplicaDown, fmt.Sprintf("replica %s is down: %s", a, o.Why())}, true
+		return Blocker{BlockReplicaDown, fmt.Sprintf("replica %s is down: %s", a, o.DownReason())}, true
 	case cut > linkTimeout:
 		return Blocker{BlockReplication, fmt.Sprintf("replica %s is not replicating: its link to %s:%d has been down for %s; "+
 			"it cannot reach the master or cannot authenticate, so check its log, masterauth and masteruser",
@@ -290,7 +290,7 @@ func credentialWarnings(v observed.View) []Blocker {
 		return nil
 	}
 	return []Blocker{{BlockFormerLogin, fmt.Sprintf("the configured credentials are rejected by %s, so sentineld still uses the previous credentials there; "+
-		"update the credentials in Redis, or correct auth-user and auth-pass", text.Few(at, ", "))}}
+		"update the credentials in Redis, or correct auth-user and auth-pass", text.JoinFirstFew(at, ", "))}}
 }
 
 // moduleWarnings returns a warning for each replica that has not loaded all of the master's
@@ -302,7 +302,7 @@ func moduleWarnings(v observed.View) []Blocker {
 			continue
 		}
 		if missing := candidates.MissingModules(v, in.Addr); len(missing) > 0 {
-			out = append(out, Blocker{BlockModuleMissing, fmt.Sprintf("replica %s is missing modules that master %s has loaded: %s", in.Addr, v.Master.Address, text.Few(missing, ", "))})
+			out = append(out, Blocker{BlockModuleMissing, fmt.Sprintf("replica %s is missing modules that master %s has loaded: %s", in.Addr, v.Master.Address, text.JoinFirstFew(missing, ", "))})
 		}
 	}
 	return out

@@ -101,7 +101,7 @@ func (r *redis) start(now time.Time) {
 		}
 		switch {
 		case r.role != raftfsm.RoleMaster && r.id != "":
-		case detector.From7(r.version) && r.id != "":
+		case detector.IsRedis7OrLater(r.version) && r.id != "":
 			r.begin(r.id, r.offset+1)
 		default: // it does not report which history its data belongs to
 			r.begin("", -1)
@@ -279,11 +279,11 @@ func (r *redis) take(m *redis, now time.Time) {
 func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 	i := &detector.Info{
 		Version: r.version, RunID: r.runID, Role: r.role, Uptime: now.Sub(r.started).Truncate(time.Second),
-		AOF: r.aof, AOFComplete: r.aof && !r.rewriting, AOFEmpty: r.aof && r.keys == 0, Untouched: r.written == 0, LoadedNothing: r.empty && detector.From7(r.version), Written: r.written, Keys: r.keys,
+		AOF: r.aof, AOFComplete: r.aof && !r.rewriting, AOFEmpty: r.aof && r.keys == 0, Untouched: r.written == 0, LoadedNothing: r.empty && detector.IsRedis7OrLater(r.version), Written: r.written, Keys: r.keys,
 		ReplID: r.id, ReplID2: r.former, SecondOffset: r.formerEnd, Offset: r.offset, Priority: r.priority, MasterLinkDown: -1, MasterLastIO: -1,
 		FailoverState: r.moves, Loading: r.loads(now), Saving: r.saving, Rewriting: r.rewriting, LimitsWrites: r.limits.ToWrite > 0 && r.limits.MaxLag > 0,
 	}
-	i.Dump = r.dump != nil && !r.empty && detector.From7(r.version)
+	i.HasRDB = r.dump != nil && !r.empty && detector.IsRedis7OrLater(r.version)
 	if i.Expiring, i.AverageTTL = r.expiring(now); r.role != raftfsm.RoleMaster {
 		i.AverageTTL = 0
 	}

@@ -16,7 +16,7 @@ func newKeeping(t *testing.T, replicas int) *scene {
 	s := newScene(t, replicas)
 	s.raise(raftfsm.Level)
 	for n := 1; n < replicas+2; n++ {
-		in := s.master().Record(addr(n))
+		in := s.master().InstanceRef(addr(n))
 		s.factOf(&raftlogv1.InstanceFacts{
 			Address: addr(n).Proto(), RunId: in.RunID, Role: in.Role, ReplId: replID, SecondOffset: -1, SyncedReplId: in.SyncedReplID, KeptReplId: replID,
 		})
@@ -39,7 +39,7 @@ func (s *scene) restarted(n int, role raftfsm.Role, change func(i *detector.Info
 	if change != nil {
 		change(i)
 	}
-	in := s.master().Record(addr(n))
+	in := s.master().InstanceRef(addr(n))
 	s.see(addr(n), func(o *detector.Observation) { o.Down, o.Info = false, i })
 	s.factOf(&raftlogv1.InstanceFacts{
 		Address: addr(n).Proto(), RunId: i.RunID, Role: i.Role, ReplId: id, SecondOffset: -1, SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,

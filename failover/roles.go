@@ -60,7 +60,7 @@ func compareRoles(v observed.View) steps.Step {
 			continue
 		}
 		// the restart of an unconfirmed instance is never committed
-		if !in.Unconfirmed && (o.Info.Restarted(in.RunID) || o.Info.Restarted(o.Began.RunID)) {
+		if !in.Unconfirmed && (o.Info.Restarted(in.RunID) || o.Info.Restarted(o.FirstReading.RunID)) {
 			return steps.Measure{Instances: []raftfsm.Addr{a}, Reason: "an instance restarted, and its role change is not committed yet", For: period}
 		}
 		rivals = append(rivals, a)
@@ -77,7 +77,7 @@ func compareRoles(v observed.View) steps.Step {
 // rememberRoles records whether the committed master was seen to be the only master since its last
 // absence.
 func rememberRoles(v observed.View, absence observed.Absence) observed.Roles {
-	if v.Master.Resting() {
+	if v.Master.PausedOrHeld() {
 		return observed.Roles{SuspendedAt: v.Now, EmptyMasterRunID: topology.RememberEmptyMaster(v)}
 	}
 	mem := v.Memory.Roles
@@ -290,7 +290,7 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	restartedAsReplica := v.MasterRecord().RoleBefore == raftfsm.RoleMaster
 	targetsOtherMaster := err == nil && len(masters) == 1 && masters[0] == at
-	if !restartedAsReplica || !targetsOtherMaster || !v.Master.Belongs(at) || v.DownByQuorum(at) {
+	if !restartedAsReplica || !targetsOtherMaster || !v.Master.IsMember(at) || v.DownByQuorum(at) {
 		return nil
 	}
 	i, fresh := v.Info(at)

@@ -14,12 +14,12 @@ import (
 func DependsOnObservations(m *raftfsm.Master) bool {
 	failureSuspected := m.IsODown() || len(m.Votes) > 0
 	failoverPending := m.Await != nil || m.Failover != nil
-	awaitsConfirmation := m.Enforce || (m.Restored || m.Unverified) && !m.Resting()
+	awaitsConfirmation := m.Enforce || (m.Restored || m.Unverified) && !m.PausedOrHeld()
 	pauseExpires := m.Pause != nil && m.Pause.UntilMs != 0
 	if m.Options.Fence || failureSuspected || failoverPending || awaitsConfirmation || pauseExpires {
 		return true
 	}
-	if m.Resting() {
+	if m.PausedOrHeld() {
 		return false
 	}
 	master, _ := m.Instance(m.Address)
@@ -27,7 +27,7 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 		return true
 	}
 	for _, in := range m.Instances {
-		if in.Maintenance != nil && (in.Role != raftfsm.RoleMaster || !m.Belongs(in.Addr)) {
+		if in.Maintenance != nil && (in.Role != raftfsm.RoleMaster || !m.IsMember(in.Addr)) {
 			continue
 		}
 		if in.Addr != m.Address && (in.Role != raftfsm.RoleReplica || in.ReplID != master.ReplID) {
@@ -90,7 +90,7 @@ var rules = []func(observed.View) steps.Step{
 }
 
 // isSuspended reports whether a pause or a hold prevents automatic action, including a failover.
-func isSuspended(v observed.View) bool { return v.Master.Resting() && !failsOverDespiteHold(v) }
+func isSuspended(v observed.View) bool { return v.Master.PausedOrHeld() && !failsOverDespiteHold(v) }
 
 // failsOverDespiteHold reports whether a held group may fail over because its master is down, so
 // that the hold no longer protects any writes. This does not apply after a restore, when the
@@ -132,7 +132,7 @@ func limitWrites(v observed.View) steps.Step {
 // state.
 func confirmState(v observed.View) steps.Step {
 	m := v.Master
-	unconfirmed := (m.Enforce || m.Restored) && !m.Resting()
+	unconfirmed := (m.Enforce || m.Restored) && !m.PausedOrHeld()
 	stable := m.Failover == nil && len(m.VotesAgainst(m.Address)) == 0
 	if unconfirmed && stable && isSoleMaster(v) && !topology.EnforcingEmptyMaster(v) {
 		return steps.Confirm{}
@@ -178,7 +178,7 @@ func idleStep(v observed.View) steps.Step {
 	if m.Failover != nil {
 		ask = v.AllAddrs()
 	}
-	if len(ask) > 0 && (m.Failover != nil || !plan.Done && !m.Resting()) {
+	if len(ask) > 0 && (m.Failover != nil || !plan.Done && !m.PausedOrHeld()) {
 		return steps.Measure{Instances: ask, Reason: "replicas are still connecting or syncing", For: v.ProbePeriod()}
 	}
 	return fence.WatchLinks(v, steps.Rest{Reason: plan.WaitReason, For: timeToNextExpiry(v)})

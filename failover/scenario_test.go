@@ -332,7 +332,7 @@ func (c *cluster) named(text string) string {
 	for _, r := range c.servers {
 		text = strings.ReplaceAll(text, r.addr.String(), r.name)
 	}
-	return strings.ReplaceAll(text, raftfsm.Nowhere.String(), "nowhere")
+	return strings.ReplaceAll(text, raftfsm.QuarantineAddr.String(), "nowhere")
 }
 
 // queryView returns the view of the node that a command names, or of the leader.

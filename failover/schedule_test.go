@@ -425,7 +425,7 @@ func (c *cluster) healthProblem() string {
 	for _, in := range m.Replicas() {
 		r := c.server(in.Addr)
 		followed, _ := m.Instance(r.of)
-		if r.up && in.Quarantine != nil && (r.role != raftfsm.RoleReplica || r.of != raftfsm.Nowhere) {
+		if r.up && in.Quarantine != nil && (r.role != raftfsm.RoleReplica || r.of != raftfsm.QuarantineAddr) {
 			return "a quarantined instance is not isolated"
 		}
 		// a reset makes the cluster forget it
@@ -452,8 +452,8 @@ func (c *cluster) unpromotable() bool {
 	lost, anyFit := false, false
 	for _, in := range m.Instances {
 		r := c.server(in.Addr)
-		able := r.priority > 0 && m.Belongs(in.Addr) && in.Quarantine == nil
-		fit := able && (in.Addr == m.Address || m.Fence == nil || m.Fence.Counts(in.Addr))
+		able := r.priority > 0 && m.IsMember(in.Addr) && in.Quarantine == nil
+		fit := able && (in.Addr == m.Address || m.Fence == nil || m.Fence.Includes(in.Addr))
 		if r.keys > 0 && fit {
 			return false
 		}

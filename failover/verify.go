@@ -25,7 +25,7 @@ const (
 // findMaster is the rule that searches for the master of an unverified group, and appoints one if
 // there is none. It returns nil for a verified, paused or held group.
 func findMaster(v observed.View) steps.Step {
-	if !v.Master.Unverified || v.Master.Resting() {
+	if !v.Master.Unverified || v.Master.PausedOrHeld() {
 		return nil
 	}
 	step := appointFirstMaster(v)
@@ -90,9 +90,9 @@ func unverifiedReason(v observed.View) string {
 	text := "no instance is reconfigured until the group's master is found: "
 	switch {
 	case o.AuthRejected:
-		return text + fmt.Sprintf("%s %s", a, o.Rejects())
+		return text + fmt.Sprintf("%s %s", a, o.RejectionReason())
 	case o.Down:
-		return text + fmt.Sprintf("%s does not respond: %s", a, o.Why())
+		return text + fmt.Sprintf("%s does not respond: %s", a, o.DownReason())
 	case i == nil:
 		return text + fmt.Sprintf("%s has not responded yet", a)
 	case !v.Memory.Search.NoMasterSince.IsZero() && candidates.ReappointObstacle(v, i) != "":

@@ -20,7 +20,7 @@ func confirmedVotes(v observed.View) int {
 	for _, vote := range v.Master.VotesAgainst(v.Master.Address) {
 		old := vote.Index <= v.LeadershipIndex
 		switch {
-		case !raftfsm.Counts(vote.Cause) || !v.State.IsVoter(vote.Node) || !v.Renewed[vote.Node]:
+		case !raftfsm.CountsAsDown(vote.Cause) || !v.State.IsVoter(vote.Node) || !v.Renewed[vote.Node]:
 		case vote.Node == v.Self && !o.Down:
 			// this node's own vote no longer matches what it observes
 		case old && !trustOldVotes:

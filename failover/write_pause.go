@@ -32,7 +32,7 @@ func pauseUntilChecked(v observed.View) steps.Step {
 	}
 	since := v.Now.Sub(v.Memory.WritePause.PausedAt)
 	paused := v.Memory.WritePause.RunID == master.RunID && since < writePauseLease
-	pausable := master.Loading && detector.From7(master.Version)
+	pausable := master.Loading && detector.IsRedis7OrLater(master.Version)
 	switch {
 	case paused && !master.Loading:
 		return steps.UnpauseWrites{}

@@ -85,7 +85,7 @@ func play(t *testing.T, to Role, test func(s *stage)) {
 		p, err := New(Options{
 			Source: s.source, Limit: func() int { return 100 }, Log: slog.New(slog.DiscardHandler),
 			Listen: func(ctx context.Context, v Service) (net.Listener, error) {
-				return s.net.Listen(ctx, "tcp", "10.0.0.1:"+v.At())
+				return s.net.Listen(ctx, "tcp", "10.0.0.1:"+v.Address())
 			},
 			Dial: func(ctx context.Context, addr string, _ bool) (net.Conn, error) {
 				return s.net.From("10.0.0.1")(ctx, "tcp", addr)

@@ -61,8 +61,8 @@ func (p *Proxy) Set(s Settings) {
 	}
 }
 
-// Open returns the number of connected clients of all services.
-func (p *Proxy) Open() int { return int(p.open.Load()) }
+// OpenClients returns the number of connected clients of all services.
+func (p *Proxy) OpenClients() int { return int(p.open.Load()) }
 
 // Reopen closes the port and the connections of a service. The service then calls Listen again.
 func (p *Proxy) Reopen(which Service) {

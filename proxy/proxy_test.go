@@ -19,7 +19,7 @@ func TestSwitch(t *testing.T) {
 		s.source.set(group(one, two))
 		old := s.client()
 		s.wants(old.ask(), one)
-		s.source.set(Group{Master: Backend{Addr: one}, Away: true})
+		s.source.set(Group{Master: Backend{Addr: one}, Unavailable: true})
 		s.wants(old.ask(), one) // it may be away for this node alone
 		s.source.set(group(two, one))
 		if !old.closed() {
@@ -34,7 +34,7 @@ func TestSwitch(t *testing.T) {
 		later := time.AfterFunc(time.Second, func() { s.source.set(group(two)) }) // it has stayed the master
 		defer later.Stop()
 		s.wants(s.client().ask(), two)
-		if got := s.Status()[0]; got.Switched != 2 || got.Open != 1 || got.Held != 0 {
+		if got := s.Status()[0]; got.Switched != 2 || got.Open != 1 || got.Waiting != 0 {
 			t.Errorf("got %+v; want 2 closed by a switch, 1 open", got)
 		}
 		s.source.set(Group{}) // removed: whoever is connected stays so
@@ -56,7 +56,7 @@ func TestHold(t *testing.T) {
 		want   string
 	}{
 		{"there is one at last", Group{}, 4 * time.Second, 4 * time.Second, two},
-		{"the present one is away", Group{Master: Backend{Addr: one}, Away: true}, time.Second, time.Second, two},
+		{"the present one is away", Group{Master: Backend{Addr: one}, Unavailable: true}, time.Second, time.Second, two},
 		{"the present one refuses", group(one), time.Second, time.Second, two},
 		{"the present one does not answer", group("10.1.0.9:6379"), 1100 * time.Millisecond, 1100 * time.Millisecond, two},
 		{"there is none in time", Group{}, time.Minute, holdFor, ""},
@@ -258,10 +258,10 @@ func TestReaderOfAReplicaThatHangs(t *testing.T) {
 		after Group
 		moves bool
 	}{
-		{Replicas, Group{Master: Backend{Addr: one}, Replicas: []Backend{{Addr: three}}, Silent: []string{two}}, true},
-		{ReplicasOrMaster, Group{Master: Backend{Addr: one}, Silent: []string{two}}, true},
-		{Replicas, Group{Master: Backend{Addr: one}, Silent: []string{two}}, false},
-		{ReplicasOrMaster, Group{Master: Backend{Addr: one}, Away: true, Silent: []string{two}}, false},
+		{Replicas, Group{Master: Backend{Addr: one}, Replicas: []Backend{{Addr: three}}, Unresponsive: []string{two}}, true},
+		{ReplicasOrMaster, Group{Master: Backend{Addr: one}, Unresponsive: []string{two}}, true},
+		{Replicas, Group{Master: Backend{Addr: one}, Unresponsive: []string{two}}, false},
+		{ReplicasOrMaster, Group{Master: Backend{Addr: one}, Unavailable: true, Unresponsive: []string{two}}, false},
 		{Replicas, Group{Master: Backend{Addr: one}, Replicas: []Backend{{Addr: three}}}, false},
 	} {
 		play(t, c.to, func(s *stage) {
@@ -269,11 +269,11 @@ func TestReaderOfAReplicaThatHangs(t *testing.T) {
 			s.source.set(group(one, two))
 			reader := s.client()
 			s.wants(reader.ask(), two)
-			if !s.Status()[0].Leads {
+			if !s.Status()[0].HasTarget {
 				t.Error("the proxy leads nowhere; want a replica for new readers")
 			}
 			s.source.set(c.after)
-			if another := len(c.after.Replicas) > 0 || c.to == ReplicasOrMaster && !c.after.Away; s.Status()[0].Leads != another {
+			if another := len(c.after.Replicas) > 0 || c.to == ReplicasOrMaster && !c.after.Unavailable; s.Status()[0].HasTarget != another {
 				t.Errorf("%s, %+v: it leads somewhere is %t; want %t", c.to, c.after, !another, another)
 			}
 			if reader.closed() != c.moves {
@@ -349,13 +349,13 @@ func TestPortTaken(t *testing.T) {
 		s.Set(next)
 		synctest.Wait()
 		s.wants(s.client().ask(), one)
-		if got := s.Status(); len(got) != 2 || got[0].Fault != "" || got[1].Fault == "" {
+		if got := s.Status(); len(got) != 2 || got[0].ListenError != "" || got[1].ListenError == "" {
 			t.Errorf("got %+v; want a fault at the second port", got)
 		}
 		_ = taken.Close()
 		time.Sleep(listenRetryDelay)
 		synctest.Wait()
-		if got := s.Status(); got[1].Fault != "" {
+		if got := s.Status(); got[1].ListenError != "" {
 			t.Errorf("got %+v; want both ports open", got)
 		}
 	})

@@ -82,7 +82,7 @@ func newRegistry(to Role, ask func() Group) *registry {
 // changed. The caller must hold mu.
 func (r *registry) refresh() Group {
 	g := r.group()
-	if l := r.last; g.Master != l.Master || g.Away != l.Away || g.Leaving != l.Leaving || !slices.Equal(g.Replicas, l.Replicas) {
+	if l := r.last; g.Master != l.Master || g.Unavailable != l.Unavailable || g.Leaving != l.Leaving || !slices.Equal(g.Replicas, l.Replicas) {
 		r.last = g
 		close(r.changed)
 		r.changed = make(chan struct{})
@@ -126,7 +126,7 @@ func (r *registry) choose(g Group, may func(Backend) bool) (target, bool) {
 			return best, best.Addr != ""
 		}
 	}
-	return target{g.Master, true}, g.Master.Addr != "" && !g.Away && !g.Leaving && may(g.Master)
+	return target{g.Master, true}, g.Master.Addr != "" && !g.Unavailable && !g.Leaving && may(g.Master)
 }
 
 func anyBackend(Backend) bool { return true }
@@ -169,7 +169,7 @@ func (r *registry) closeObsolete() int {
 	g := r.refresh()
 	_, another := r.choose(g, anyBackend)
 	ended := r.removeLinks(func(at target) bool {
-		return at.isObsolete(g) || another && !at.isMaster && slices.Contains(g.Silent, at.Addr)
+		return at.isObsolete(g) || another && !at.isMaster && slices.Contains(g.Unresponsive, at.Addr)
 	})
 	r.mu.Unlock()
 	return closeLinks(ended)

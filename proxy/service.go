@@ -51,7 +51,7 @@ type service struct {
 }
 
 func newService(p *Proxy, spec Service) *service {
-	s := &service{Service: spec, proxy: p, log: p.options.Log.With("master", spec.Name, "port", spec.At(), "to", spec.To)}
+	s := &service{Service: spec, proxy: p, log: p.options.Log.With("master", spec.Name, "port", spec.Address(), "to", spec.To)}
 	s.registry = newRegistry(spec.To, func() Group { return p.options.Source.Group(spec.Name) })
 	s.serving, s.stopServing = context.WithCancel(context.Background())
 	s.listenErr = errNotOpen

@@ -31,8 +31,8 @@ type Service struct {
 	To   Role
 }
 
-// At returns the listen address as HOST:PORT, or only the port if Host is empty.
-func (s Service) At() string {
+// Address returns the listen address as HOST:PORT, or only the port if Host is empty.
+func (s Service) Address() string {
 	if s.Host == "" {
 		return strconv.Itoa(s.Port)
 	}

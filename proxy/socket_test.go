@@ -86,7 +86,7 @@ func TestClientHasLeft(t *testing.T) {
 			return nil
 		})
 	}
-	until("a client that is held", func(s Status) bool { return s.Held == 1 })
+	until("a client that is held", func(s Status) bool { return s.Waiting == 1 })
 	_ = c.Close()
 	until("none that has left", func(s Status) bool { return s.Open == 0 && s.Unserved == 1 })
 
@@ -96,7 +96,7 @@ func TestClientHasLeft(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	next := dial(t, addr)
-	until("the next client held", func(s Status) bool { return s.Held == 1 })
+	until("the next client held", func(s Status) bool { return s.Waiting == 1 })
 	source.set(group(l.Addr().String()))
 	if _, err := next.Write([]byte("SET k new\r\n")); err != nil {
 		t.Fatal(err)

@@ -13,17 +13,17 @@ type Source interface {
 type Group struct {
 	// Master is the zero value if no master is known.
 	Master Backend
-	// Away is set while the master is unavailable. New connections wait for it or for its
+	// Unavailable is set while the master is unavailable. New connections wait for it or for its
 	// successor. Established connections stay open.
-	Away bool
+	Unavailable bool
 	// Leaving is set if the master is about to be replaced. New connections wait for the successor.
 	// Established connections are closed, because the master may now reject or lose writes.
 	Leaving bool
 	// Replicas are the replicas that can serve reads.
 	Replicas []Backend
-	// Silent holds the addresses of unresponsive replicas. Their connections are closed if another
+	// Unresponsive holds the addresses of unresponsive replicas. Their connections are closed if another
 	// instance can take the clients.
-	Silent []string
+	Unresponsive []string
 }
 
 // Backend is an instance that connections are forwarded to.

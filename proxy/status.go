@@ -17,12 +17,12 @@ type counters struct {
 // since the service started.
 type Status struct {
 	Service
-	// Fault is the reason why the port is not open, or "" if it is open.
-	Fault string
-	// Leads is set if an instance is currently available for new clients.
-	Leads bool
+	// ListenError is the reason why the port is not open, or "" if it is open.
+	ListenError string
+	// HasTarget is set if an instance is currently available for new clients.
+	HasTarget bool
 	// Open counts the connected clients, and Held those of them that are waiting for an instance.
-	Open, Held int64
+	Open, Waiting int64
 	// Accepted counts all accepted connections. Refused counts failed accepts, and clients that
 	// were rejected by the limit, the allowlist or the TLS handshake. Unserved counts clients that
 	// timed out or left while waiting for an instance. Switched counts connections that were closed
@@ -40,16 +40,16 @@ func (p *Proxy) Status() []Status {
 	for _, s := range p.services {
 		c := &s.count
 		st := Status{
-			Service: s.Service, Leads: s.registry.hasTarget(), Open: c.open.Load(), Held: c.waiting.Load(), Accepted: c.accepted.Load(), Refused: c.refused.Load(),
+			Service: s.Service, HasTarget: s.registry.hasTarget(), Open: c.open.Load(), Waiting: c.waiting.Load(), Accepted: c.accepted.Load(), Refused: c.refused.Load(),
 			Unserved: c.unserved.Load(), Switched: c.switched.Load(), Sent: c.sent.Load(), Received: c.received.Load(),
 		}
 		s.mu.Lock()
 		if s.listenErr != nil {
-			st.Fault = s.listenErr.Error()
+			st.ListenError = s.listenErr.Error()
 		}
 		s.mu.Unlock()
 		out = append(out, st)
 	}
-	slices.SortFunc(out, func(a, b Status) int { return strings.Compare(a.Name+" "+a.At(), b.Name+" "+b.At()) })
+	slices.SortFunc(out, func(a, b Status) int { return strings.Compare(a.Name+" "+a.Address(), b.Name+" "+b.Address()) })
 	return out
 }

@@ -13,13 +13,13 @@ func (s *State) Announced(a Addr) Addr {
 	if s.Settings().AnnounceHostnames {
 		return a
 	}
-	return s.Located(a)
+	return s.ResolvedAddr(a)
 }
 
-// Located returns a with its host name replaced by the committed IP address. It returns a unchanged
+// ResolvedAddr returns a with its host name replaced by the committed IP address. It returns a unchanged
 // if no IP address has been committed.
-func (s *State) Located(a Addr) Addr {
-	if !a.IsName() {
+func (s *State) ResolvedAddr(a Addr) Addr {
+	if !a.IsHostname() {
 		return a
 	}
 	m, ok := s.Owner(a)
@@ -113,7 +113,7 @@ func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) applyStatus {
 		return status
 	}
 	for _, h := range c.GetHosts() {
-		if a := AddrOf(h.GetAddress()); !a.IsName() {
+		if a := AddrOf(h.GetAddress()); !a.IsHostname() {
 			return refuse(InvalidArgument, "master %s: %q is not a host name", m.Name, a.Host)
 		}
 		if !IsIP(h.GetIp()) {
@@ -131,8 +131,10 @@ func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) applyStatus {
 	return accept()
 }
 
-// IsName reports whether the host is a name that has to be resolved, as opposed to an IP address.
-func (a Addr) IsName() bool { return a.Host != "" && !strings.Contains(a.Host, ":") && !isIPv4(a.Host) }
+// IsHostname reports whether the host is a name that has to be resolved, as opposed to an IP address.
+func (a Addr) IsHostname() bool {
+	return a.Host != "" && !strings.Contains(a.Host, ":") && !isIPv4(a.Host)
+}
 
 // IsIP reports whether s is an IPv4 or IPv6 address without a zone. It does not use the standard
 // library, which may accept new forms in a later Go release: the result must be the same on every

@@ -302,7 +302,7 @@ func TestIsIP(t *testing.T) {
 		}
 	}
 	for host, want := range map[string]bool{"": false, "10.0.0.1": false, "::1": false, "fe80::1%eth0": false, "redis": true, "10.0.0": true, "1.2.3.4.example": true} {
-		if got := (raftfsm.Addr{Host: host, Port: 1}).IsName(); got != want {
+		if got := (raftfsm.Addr{Host: host, Port: 1}).IsHostname(); got != want {
 			t.Errorf("IsName of %q is %t; want %t", host, got, want)
 		}
 	}

@@ -62,7 +62,7 @@ const (
 func (d *draft) addReplica(m *Master, in Instance, f *raftlogv1.InstanceFacts) {
 	a := in.Addr
 	other, taken := d.s.Owner(a)
-	moves := taken && d.s.Moved(a, other, m)
+	moves := taken && d.s.ReplicaMoved(a, other, m)
 	twin := findSameProcess(m, a, f.GetRunId())
 	switch {
 	case taken && other.Name != m.Name && !moves:
@@ -119,15 +119,15 @@ func (s *State) longestDownReplica(m *Master) (longest Addr, ok bool) {
 	return longest, ok
 }
 
-// Moved reports whether the address a, a replica in the group owner, now belongs to the group m.
+// ReplicaMoved reports whether the address a, a replica in the group owner, now belongs to the group m.
 // That is the case if a different process has taken over the address and has m's data. If the
 // process rejects owner's credentials, its data is unknown, and it is enough that m has already
 // recorded a conflict with owner over the address.
 //
 // The caller must check that m's master currently lists the address and that owner's master does
 // not.
-func (s *State) Moved(a Addr, owner, m *Master) bool {
-	in := owner.Record(a)
+func (s *State) ReplicaMoved(a Addr, owner, m *Master) bool {
+	in := owner.InstanceRef(a)
 	needed := a == owner.Address || owner.Failover != nil && !owner.Failover.Switched && owner.Failover.To == a
 	switch {
 	case s.level < addressReuseLevel || owner.Name == m.Name || in == nil || needed:
@@ -135,8 +135,8 @@ func (s *State) Moved(a Addr, owner, m *Master) bool {
 	case s.rejectsAuthOfQuorum(owner, a):
 		return slices.Contains(m.Conflicts, Conflict{Addr: a, Other: owner.Name})
 	}
-	foreignToOwner := in.Replaced || !owner.Belongs(a)
-	hasNewGroupData := m.OwnHistory(in.ReplID) && !owner.OwnHistory(in.ReplID)
+	foreignToOwner := in.Replaced || !owner.IsMember(a)
+	hasNewGroupData := m.IsMasterReplID(in.ReplID) && !owner.IsMasterReplID(in.ReplID)
 	return foreignToOwner && in.Role == RoleReplica && hasNewGroupData
 }
 
@@ -203,7 +203,7 @@ func (d *draft) updateInstance(m *Master, before Instance, f *raftlogv1.Instance
 		d.emitOn(m, EventReboot, before.Addr, Event{})
 	}
 	if before.Role != RoleUnknown && before.Role != after.Role {
-		e := Event{Detail: frozen.RoleChange(RoleWord(after.Role))}
+		e := Event{Detail: frozen.RoleChange(RoleName(after.Role))}
 		if d.s.level >= TypedReasonsLevel {
 			e.ReportedRole = after.Role
 		}
@@ -261,10 +261,10 @@ func (d *draft) dropDuplicateAddress(m *Master, in, other Instance) (dropped boo
 // sync with foreign data.
 func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) Instance {
 	out := withFacts(in, f)
-	if id := f.GetSyncedReplId(); m.OwnHistory(id) {
+	if id := f.GetSyncedReplId(); m.IsMasterReplID(id) {
 		out.SyncedReplID = id
 	}
-	if id := f.GetKeptReplId(); id == "" || m.OwnHistory(id) || in.Addr == m.Address && id == out.ReplID {
+	if id := f.GetKeptReplId(); id == "" || m.IsMasterReplID(id) || in.Addr == m.Address && id == out.ReplID {
 		out.KeptReplID = id
 	}
 	if d.s.level >= roleBeforeRestartLevel {
@@ -306,7 +306,7 @@ func (m *Master) clearReplacedFlags() {
 // sharesHistoryWith reports whether the instance's current or previous replication ID is the
 // committed master's current or previous one.
 func (m *Master) sharesHistoryWith(in *Instance) bool {
-	return m.OwnHistory(in.ReplID) || in.ReplID2 != zeroReplID && m.OwnHistory(in.ReplID2)
+	return m.IsMasterReplID(in.ReplID) || in.ReplID2 != zeroReplID && m.IsMasterReplID(in.ReplID2)
 }
 
 // roleLostInRestart computes [Instance.RoleBefore]: the role that the instance had before a
@@ -325,12 +325,12 @@ func (m *Master) roleLostInRestart(was, now Instance) Role {
 	return before
 }
 
-// Belongs reports whether the instance at a is known to be part of the group. Being listed by the
+// IsMember reports whether the instance at a is known to be part of the group. Being listed by the
 // master is not enough, because a different Redis server may run at the listed address. Membership
 // survives a restart, although a process without persistence comes back without its replication
 // IDs.
-func (m *Master) Belongs(a Addr) bool {
-	in := m.Record(a)
+func (m *Master) IsMember(a Addr) bool {
+	in := m.InstanceRef(a)
 	return in != nil && (in.Member || m.hasMembershipEvidence(in))
 }
 
@@ -358,7 +358,7 @@ func (m *Master) markMembers(before *Master) {
 	shared := true
 	for i := range m.Instances {
 		a := m.Instances[i].Addr
-		if m.Instances[i].Member || !m.Belongs(a) && (before == nil || !before.Belongs(a)) {
+		if m.Instances[i].Member || !m.IsMember(a) && (before == nil || !before.IsMember(a)) {
 			continue
 		}
 		if shared {
@@ -368,8 +368,8 @@ func (m *Master) markMembers(before *Master) {
 	}
 }
 
-// OwnHistory reports whether id is the committed master's current or previous replication ID.
-func (m *Master) OwnHistory(id string) bool {
+// IsMasterReplID reports whether id is the committed master's current or previous replication ID.
+func (m *Master) IsMasterReplID(id string) bool {
 	master, _ := m.Instance(m.Address)
 	return id != "" && (id == master.ReplID || id == master.ReplID2)
 }
@@ -486,8 +486,8 @@ var correctionEvents = map[raftlogv1.CorrectionKind]string{
 	CorrectionSentinels: EventSentinels,
 }
 
-// RoleWord returns the name of a role as INFO and the Sentinel protocol spell it.
-func RoleWord(r Role) string {
+// RoleName returns the name of a role as INFO and the Sentinel protocol spell it.
+func RoleName(r Role) string {
 	switch r {
 	case RoleMaster:
 		return "master"

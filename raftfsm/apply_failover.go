@@ -80,7 +80,7 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 		return refuse(BadCandidate, "%s is in maintenance", to)
 	case m.Quarantined(to) && c.GetKind() != KindForced:
 		return refuse(BadCandidate, "%s is quarantined", to)
-	case automatic && !lost && m.Fence != nil && !m.Fence.Counts(to):
+	case automatic && !lost && m.Fence != nil && !m.Fence.Includes(to):
 		return refuse(BadCandidate, "master %s may accept writes without replica %s (option fence)", m.Name, to)
 	case c.GetKind() == KindPlanned && m.IsODown():
 		return refuse(MasterDown, "master %s is objectively down, so a switchover without data loss is not possible", m.Name)
@@ -93,16 +93,16 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 }
 
 // cooldownLeftMs returns the cooldown that m has left at the time of the current log entry.
-func (d *draft) cooldownLeftMs(m *Master) int64 { return m.Cooling(d.header.GetProposedAtMs()) }
+func (d *draft) cooldownLeftMs(m *Master) int64 { return m.CooldownLeftMs(d.header.GetProposedAtMs()) }
 
-// Cooling returns how many milliseconds after nowMs the next automatic failover may begin, or 0 if
+// CooldownLeftMs returns how many milliseconds after nowMs the next automatic failover may begin, or 0 if
 // it may begin now. The cooldown applies only if the last two automatic failovers were less than
 // twice failover-cooldown apart, and it runs from the last switch.
 //
 // The times come from the clocks of the proposing leaders, so every node and every later leader
 // computes the same result. If nowMs is before the last switch, the clocks disagree, and the
 // failover may begin.
-func (m *Master) Cooling(nowMs int64) int64 {
+func (m *Master) CooldownLeftMs(nowMs int64) int64 {
 	pause := m.Options.FailoverCooldown.Milliseconds()
 	last, before := m.AutomaticAtMs, m.AutomaticBeforeMs
 	burst := last != 0 && before != 0 && last-before < 2*pause
@@ -155,7 +155,7 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	// promoted instance may be a replica again by then.
 	if d.s.level >= lossAtSwitchLevel {
 		promoted, _ := e.Instance(to)
-		f.Loss = f.LossSeen(promoted)
+		f.Loss = f.LossFromRecord(promoted)
 	}
 	e.Epoch = f.Epoch
 	if f.Kind == KindAutomatic && d.s.level >= cooldownLevel {
@@ -192,7 +192,7 @@ func (d *draft) recordStep(c *raftlogv1.RecordStep) applyStatus {
 	f.Steps = appendSteps(f.Steps, []Step{step})
 	if f.Loss.Kind == LossExact {
 		promoted, _ := e.Instance(f.To)
-		f.Loss = f.LossSeen(promoted)
+		f.Loss = f.LossFromRecord(promoted)
 	}
 	e.Failover = &f
 	kind, detail := eventKindOfStep(step.Name), step.Detail

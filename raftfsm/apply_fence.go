@@ -21,8 +21,8 @@ func (m *Master) refuseFenced() applyStatus {
 	return refuse(Fenced, "master %s is fenced: once it is no longer monitored, it would reject writes as soon as it lost a replica; set its fence option to off first", m.Name)
 }
 
-// Counts reports whether a is one of the fence's replicas. f may be nil.
-func (f *Fence) Counts(a Addr) bool { return f != nil && slices.Contains(f.Replicas, a) }
+// Includes reports whether a is one of the fence's replicas. f may be nil.
+func (f *Fence) Includes(a Addr) bool { return f != nil && slices.Contains(f.Replicas, a) }
 
 // WriteLimits holds min-replicas-to-write and min-replicas-max-lag, which make a master reject
 // writes while too few replicas are in sync.
@@ -37,9 +37,9 @@ type InstanceLimits struct {
 	WriteLimits
 }
 
-// LimitsOf returns the write limits that an instance had before the fence changed them. known is
+// OriginalLimits returns the write limits that an instance had before the fence changed them. known is
 // false if no change is recorded.
-func (m *Master) LimitsOf(a Addr) (own WriteLimits, known bool) {
+func (m *Master) OriginalLimits(a Addr) (own WriteLimits, known bool) {
 	i, known := m.findLimits(a)
 	if known {
 		own = m.OwnLimits[i].WriteLimits
@@ -64,7 +64,7 @@ func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
 	if status.code != OK {
 		return status
 	}
-	if down, voters := d.s.DownVotes(m, m.Address), d.s.Voters(); 2*(voters-down) <= voters && c.GetOn() && m.Fence.Loses(replicas) {
+	if down, voters := d.s.DownVotes(m, m.Address), d.s.Voters(); 2*(voters-down) <= voters && c.GetOn() && m.Fence.HasReplicaOutside(replicas) {
 		return refuse(MasterDown, "%d of %d nodes consider master %s down, so no replica can be removed from its fence", down, voters, m.Name)
 	}
 	var fence *Fence
@@ -103,11 +103,11 @@ func (d *draft) updateOwnLimits(m *Master, c *raftlogv1.Fence) {
 	for _, f := range c.GetFound() {
 		own := limitsOf(f)
 		e := d.edit(m.Name)
-		if _, known := e.findLimits(own.Addr); known || e.Record(own.Addr) == nil {
+		if _, known := e.findLimits(own.Addr); known || e.InstanceRef(own.Addr) == nil {
 			continue
 		}
 		if len(e.OwnLimits) >= maxInstances && d.s.level >= evictionLevel {
-			e.dropFirstLimits(func(a Addr) bool { return e.Record(a) == nil })
+			e.dropFirstLimits(func(a Addr) bool { return e.InstanceRef(a) == nil })
 		}
 		if i, _ := e.findLimits(own.Addr); len(e.OwnLimits) < maxInstances {
 			e.OwnLimits = slices.Insert(slices.Clone(e.OwnLimits), i, own)
@@ -146,8 +146,8 @@ func (m *Master) dropFirstLimits(gone func(Addr) bool) {
 	}
 }
 
-// Loses reports whether the fence has a replica that is not in the given list. f may be nil.
-func (f *Fence) Loses(replicas []Addr) bool {
+// HasReplicaOutside reports whether the fence has a replica that is not in the given list. f may be nil.
+func (f *Fence) HasReplicaOutside(replicas []Addr) bool {
 	return f != nil && slices.ContainsFunc(f.Replicas, func(a Addr) bool { return !slices.Contains(replicas, a) })
 }
 
@@ -167,7 +167,7 @@ func (f *Fence) describe() string {
 
 // without returns the fence without the replica at a. It does not modify f, which may be nil.
 func (f *Fence) without(a Addr) *Fence {
-	if !f.Counts(a) {
+	if !f.Includes(a) {
 		return f
 	}
 	return &Fence{Replicas: slices.DeleteFunc(slices.Clone(f.Replicas), func(b Addr) bool { return a == b })}

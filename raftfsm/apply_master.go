@@ -299,7 +299,7 @@ func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
 func (d *draft) dropInstance(m *Master, a Addr, why string) {
 	// Emit the event first, while the instance's announced address is still known.
 	d.emitOn(m, EventForget, a, Event{Detail: why})
-	if d.s.level >= dropReplicaLimitsLevel && m.Record(a).Role != RoleMaster && !m.wasInSwitch(a) {
+	if d.s.level >= dropReplicaLimitsLevel && m.InstanceRef(a).Role != RoleMaster && !m.wasInSwitch(a) {
 		m.dropFirstLimits(func(b Addr) bool { return a == b })
 	}
 	m.Instances = slices.DeleteFunc(slices.Clone(m.Instances), func(in Instance) bool { return in.Addr == a })
@@ -345,9 +345,9 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 		return refuse(Unsettled, "master %s is held: %s; resume it with --adopt HOST:PORT or --enforce", m.Name, m.Hold.Reason)
 	case !to.IsZero() && !member:
 		return refuse(NotFound, "%s is not an instance of master %s", to, m.Name)
-	case moves && d.s.level >= membershipLevel && !m.Belongs(to):
+	case moves && d.s.level >= membershipLevel && !m.IsMember(to):
 		return refuse(BadCandidate, "%s is listed as a replica of %s but has never been seen with the master's data; only an instance with that data can become the master", to, m.Name)
-	case moves && m.Quarantined(to) && m.Record(to).Role != RoleMaster:
+	case moves && m.Quarantined(to) && m.InstanceRef(to).Role != RoleMaster:
 		return refuse(BadCandidate, "%s is quarantined, so it is read-only and cannot be adopted; promote it with a forced failover of %s", to, m.Name)
 	case moves && m.Failover != nil && !m.Failover.Switched:
 		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
@@ -357,7 +357,7 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 	e := d.edit(m.Name)
 	e.Enforce = (c.GetEnforce() || !to.IsZero() && d.s.level >= enforceAfterAdoptLevel) && m.Hold != nil
 	e.Pause, e.Hold = nil, nil
-	if m.Resting() {
+	if m.PausedOrHeld() {
 		d.emitOn(e, EventResume, e.Address, Event{Detail: truncateText(c.GetOverridden())})
 	}
 	if moves {
@@ -413,7 +413,7 @@ func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
 	}
 	to := AddrOf(c.GetAddress())
 	switch _, member := m.Instance(to); {
-	case m.Resting():
+	case m.PausedOrHeld():
 		return refuse(Paused, "master %s is paused", m.Name)
 	case m.Failover != nil && !m.Failover.Switched:
 		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)

@@ -65,7 +65,7 @@ func (d *draft) withdrawVote(m *Master, node string, a Addr) {
 		return
 	}
 	kind := EventSDownEnd
-	if !Counts(m.Votes[i].Cause) {
+	if !CountsAsDown(m.Votes[i].Cause) {
 		kind = EventAuthEnd
 	}
 	m.Votes = slices.Delete(slices.Clone(m.Votes), i, i+1)
@@ -85,7 +85,7 @@ func (d *draft) recordVote(m *Master, node string, v *raftlogv1.Verdict) {
 	switch {
 	case found && votes[i].Cause == vote.Cause:
 		return
-	case found && Counts(votes[i].Cause) == Counts(vote.Cause):
+	case found && CountsAsDown(votes[i].Cause) == CountsAsDown(vote.Cause):
 		// Only the cause has changed, for example from a timeout to a refused connection. That
 		// needs no event.
 		votes[i].Cause = vote.Cause
@@ -99,7 +99,7 @@ func (d *draft) recordVote(m *Master, node string, v *raftlogv1.Verdict) {
 	}
 	m.Votes = votes
 	kind := EventSDown
-	if !Counts(vote.Cause) {
+	if !CountsAsDown(vote.Cause) {
 		kind = EventAuth
 	}
 	d.emitOn(m, kind, a, Event{Node: node, Cause: vote.Cause})
@@ -178,5 +178,5 @@ func (d *draft) conflictResolved(m *Master, c Conflict) bool {
 		_, down := d.s.longestDownReplica(m)
 		return down || len(m.Instances) < maxInstances
 	}
-	return m.Record(c.Of) == nil || c.Of != m.Address && d.s.DownVotes(m, c.Of) >= m.Options.Quorum
+	return m.InstanceRef(c.Of) == nil || c.Of != m.Address && d.s.DownVotes(m, c.Of) >= m.Options.Quorum
 }

@@ -350,7 +350,7 @@ func TestRecover(t *testing.T) {
 	if want := (raftfsm.Cluster{ID: fmt.Sprint("new", l.index), Name: "test", PublicID: fmt.Sprint("new", l.index)}); s.Cluster() != want {
 		t.Errorf("%+v, want %+v", s.Cluster(), want)
 	}
-	if !s.WasCluster("c1") || s.WasCluster(s.Cluster().ID) || s.WasCluster("") {
+	if !s.RecoveredFrom("c1") || s.RecoveredFrom(s.Cluster().ID) || s.RecoveredFrom("") {
 		t.Error("it does not know what it was")
 	}
 	if s.Index() != since+1 || s.Epoch() <= epoch+100_000 || s.Delivered() != before.Delivered() || s.Settings() != before.Settings() {
@@ -368,19 +368,19 @@ func TestRecover(t *testing.T) {
 			t.Errorf("got %+v; want epoch %d and generation %d; restored, without votes and failover", m, s.Epoch(), l.index)
 		}
 	}
-	if m := l.master("m"); m.Resting() || len(m.History) != 2 || m.History[1].Outcome != raftfsm.OutcomeAborted {
+	if m := l.master("m"); m.PausedOrHeld() || len(m.History) != 2 || m.History[1].Outcome != raftfsm.OutcomeAborted {
 		t.Errorf("got %+v; want it at work, with two past failovers, the second one aborted", m)
 	}
 	if n := l.master("n"); n.Pause == nil || n.Pause.Reason != "moving" || n.Hold == nil {
 		t.Errorf("what an operator wanted is forgotten: %+v", n)
 	}
-	if back := l.backup(); !bytes.Equal(snapshotBytes(t, back.State), snapshotBytes(t, s)) || !back.State.WasCluster("c1") {
+	if back := l.backup(); !bytes.Equal(snapshotBytes(t, back.State), snapshotBytes(t, s)) || !back.State.RecoveredFrom("c1") {
 		t.Error("its snapshot is another state")
 	}
 	for range 20 {
 		l.recover("again")
 	}
-	if l.state.WasCluster("c1") || !l.state.WasCluster(fmt.Sprint("again", l.index-1)) {
+	if l.state.RecoveredFrom("c1") || !l.state.RecoveredFrom(fmt.Sprint("again", l.index-1)) {
 		t.Error("the clusters that it was are not bounded, or the latest are forgotten")
 	}
 	old := newLog(t)

@@ -74,8 +74,8 @@ func TestAFullGroupMakesRoom(t *testing.T) {
 		since := l.index
 		l.ok(l.listNewReplica("m", 300+gone))
 		m := l.master("m")
-		if m.Record(at(gone)) != nil || m.Record(at(300+gone)) == nil || len(m.Instances) != 256 {
-			t.Fatalf("%s is listed: got %d instances, %s among them: %t; want it to make room", at(300+gone), len(m.Instances), at(gone), m.Record(at(gone)) != nil)
+		if m.InstanceRef(at(gone)) != nil || m.InstanceRef(at(300+gone)) == nil || len(m.Instances) != 256 {
+			t.Fatalf("%s is listed: got %d instances, %s among them: %t; want it to make room", at(300+gone), len(m.Instances), at(gone), m.InstanceRef(at(gone)) != nil)
 		}
 		if got, want := l.eventDetails(since, raftfsm.EventForget), fmt.Sprintf("%s makes room for %s: it has been down longest", at(gone), at(300+gone)); !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q; want %q", got, want)
@@ -99,7 +99,7 @@ func TestAFullGroupOfTheLiving(t *testing.T) {
 		t.Fatalf("there is room, and %v waits", c)
 	}
 	l.ok(l.listNewReplica("m", 400))
-	if m := l.master("m"); m.Record(at(400)) == nil || m.Record(at(5)) != nil {
+	if m := l.master("m"); m.InstanceRef(at(400)) == nil || m.InstanceRef(at(5)) != nil {
 		t.Errorf("got %d instances without the new one; want it in the place of %s", len(m.Instances), at(5))
 	}
 }
@@ -139,7 +139,7 @@ func TestFormerMastersLimitsMakeRoom(t *testing.T) {
 		f := l.fence("m")
 		f.GetFence().Found = []*raftlogv1.WriteLimits{{Instance: addr(p), ToWrite: 1}}
 		l.applyUnchecked(f)
-		if _, known := l.master("m").LimitsOf(at(p)); !known {
+		if _, known := l.master("m").OriginalLimits(at(p)); !known {
 			t.Fatalf("the settings of %s are not kept", at(p))
 		}
 		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(p)}}})
@@ -166,7 +166,7 @@ func groupWithAlias(t *testing.T) *log {
 func (l *log) listAlias(port int) bool {
 	l.t.Helper()
 	changed := l.ok(l.listNewReplica("m", port)).Changed
-	if l.master("m").Record(at(port)) != nil {
+	if l.master("m").InstanceRef(at(port)) != nil {
 		c := l.facts("m", port)
 		c.GetStateFacts().Instances[0].RunId = "run2"
 		l.ok(c)
@@ -212,7 +212,7 @@ func TestAnotherAddressIsFoundOutOnce(t *testing.T) {
 			l := groupWithAlias(t)
 			gone(l)
 			l.listAlias(5)
-			if m := l.master("m"); m.Record(at(5)) == nil || m.Record(at(2)) != nil {
+			if m := l.master("m"); m.InstanceRef(at(5)) == nil || m.InstanceRef(at(2)) != nil {
 				t.Errorf("got %+v; want the replica at %s", m.Instances, at(5))
 			}
 		})

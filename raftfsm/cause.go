@@ -16,8 +16,8 @@ const (
 	CauseReboot      = raftlogv1.Cause_CAUSE_REBOOT
 )
 
-// CauseWord returns the lower-case name of c, such as "timeout" or "refused".
-func CauseWord(c Cause) string {
+// CauseName returns the lower-case name of c, such as "timeout" or "refused".
+func CauseName(c Cause) string {
 	switch c {
 	case CauseTimeout:
 		return "timeout"
@@ -38,9 +38,9 @@ func CauseWord(c Cause) string {
 	return "unspecified"
 }
 
-// Counts reports whether a vote with this cause counts towards ODOWN. A rejected password does not
+// CountsAsDown reports whether a vote with this cause counts towards ODOWN. A rejected password does not
 // count, because it proves that the instance is running.
-func Counts(c Cause) bool {
+func CountsAsDown(c Cause) bool {
 	return c != CauseAuth && c != raftlogv1.Cause_CAUSE_UNSPECIFIED
 }
 

@@ -6,19 +6,19 @@ import "time"
 // therefore writes the default for a new master into the entry.
 const (
 	CrashAfterOption = "crash-after-milliseconds"
-	// UsualCrashAfter is the default for a new master.
-	UsualCrashAfter = 2 * time.Second
+	// DefaultCrashAfter is the default for a new master.
+	DefaultCrashAfter = 2 * time.Second
 )
 
-// Patient reports whether down-after-milliseconds is above its default, which shows that the
+// HasRaisedDownAfter reports whether down-after-milliseconds is above its default, which shows that the
 // operator does not want fast failovers.
-func (o Options) Patient() bool { return o.DownAfter > defaultOptions.DownAfter }
+func (o Options) HasRaisedDownAfter() bool { return o.DownAfter > defaultOptions.DownAfter }
 
-// CrashAfterOfNew returns the crash-after-milliseconds for a new master that has these options and
+// InitialCrashAfter returns the crash-after-milliseconds for a new master that has these options and
 // does not set that option itself.
-func (o Options) CrashAfterOfNew() time.Duration {
-	if o.Patient() {
+func (o Options) InitialCrashAfter() time.Duration {
+	if o.HasRaisedDownAfter() {
 		return 0
 	}
-	return UsualCrashAfter
+	return DefaultCrashAfter
 }

@@ -79,7 +79,7 @@ func TestStranded(t *testing.T) {
 	l.ok(monitor("two", 3, "quorum", "2"))
 	l.ok(monitor("every", 4, "quorum", "3"))
 	for id, want := range map[string][]string{"a": {"all", "every"}, "nobody": nil} {
-		if got := l.state.Stranded(id); !slices.Equal(got, want) {
+		if got := l.state.MastersNeedingVoter(id); !slices.Equal(got, want) {
 			t.Errorf("without %s: %v, want %v", id, got, want)
 		}
 	}

@@ -60,13 +60,13 @@ func TestOwnLimitsOutliveTheInstance(t *testing.T) {
 	l.ok(l.facts("m", 902))
 	found.GetFence().Found[0].ToWrite = 2 // the value that the fence had set
 	l.ok(found)
-	if own, known := l.master("m").LimitsOf(raftfsm.AddrOf(addr(902))); !known || own.ToWrite != 1 {
+	if own, known := l.master("m").OriginalLimits(raftfsm.AddrOf(addr(902))); !known || own.ToWrite != 1 {
 		t.Errorf("got %+v, %t; want what it had at first", own, known)
 	}
 	back := l.fence("m", 902, 903)
 	back.GetFence().PutBack = []*raftlogv1.Address{addr(902)}
 	l.ok(back)
-	if _, known := l.master("m").LimitsOf(raftfsm.AddrOf(addr(902))); known {
+	if _, known := l.master("m").OriginalLimits(raftfsm.AddrOf(addr(902))); known {
 		t.Error("they are kept although they were put back")
 	}
 }
@@ -86,7 +86,7 @@ func TestARestoreKeepsOwnLimits(t *testing.T) {
 		l.ok(found)
 		l.ok(set("m", "fence", "off"))
 		l.ok(restore(backup, "era-2", true))
-		if own, known := l.master("m").LimitsOf(raftfsm.AddrOf(addr(902))); known != want || known && own.ToWrite != 1 {
+		if own, known := l.master("m").OriginalLimits(raftfsm.AddrOf(addr(902))); known != want || known && own.ToWrite != 1 {
 			t.Errorf("level %d: got %+v, %t; want them kept: %t", level, own, known, want)
 		}
 	}

@@ -171,12 +171,12 @@ func (s *State) CheckLevel(c *raftlogv1.Command) error {
 		return nil
 	}
 	return Refusal{Code: LevelTooHigh, Detail: fmt.Sprintf(
-		"feature level %d is needed for %s, but the cluster is at level %d: %s", need, feature, s.level, s.ToReach(need))}
+		"feature level %d is needed for %s, but the cluster is at level %d: %s", need, feature, s.level, s.UpgradeAdvice(need))}
 }
 
-// ToReach returns advice on how to bring the cluster to a feature level. It names the nodes that do
+// UpgradeAdvice returns advice on how to bring the cluster to a feature level. It names the nodes that do
 // not support the level.
-func (s *State) ToReach(level uint32) string {
+func (s *State) UpgradeAdvice(level uint32) string {
 	var old []string
 	for n := range s.Nodes() {
 		if n.MaxLevel < level {

@@ -177,12 +177,12 @@ func TestOldNodesAreNamed(t *testing.T) {
 		if err := l.state.CheckLevel(configure("failover-brake", "60")); err == nil {
 			t.Error("it is not refused")
 		}
-		if got := l.state.ToReach(2); got != c.want {
+		if got := l.state.UpgradeAdvice(2); got != c.want {
 			t.Errorf("%s at %d: %q, want %q", c.id, c.level, got, c.want)
 		}
 	}
 	l.servers("a", "b", "c", "d")
-	if got := l.state.ToReach(2); got != "upgrade every node first" {
+	if got := l.state.UpgradeAdvice(2); got != "upgrade every node first" {
 		t.Errorf("with a voter that has said nothing: %q; want upgrade every node first", got)
 	}
 }

@@ -92,10 +92,10 @@ func (l Lineage) Last() Branch {
 // is outdated, and is ignored.
 func (m *Master) extendLineage(p *raftlogv1.Branch) {
 	b := branchOf(p)
-	if b.ReplID == "" || b.ReplID != m.Record(m.Address).ReplID || b.ReplID == m.Lineage.Last().ReplID {
+	if b.ReplID == "" || b.ReplID != m.InstanceRef(m.Address).ReplID || b.ReplID == m.Lineage.Last().ReplID {
 		return
 	}
-	b.ReplID = m.Record(m.Address).ReplID // shares the memory of the string
+	b.ReplID = m.InstanceRef(m.Address).ReplID // shares the memory of the string
 	kept := m.Lineage[max(0, len(m.Lineage)+1-maxLineage):]
 	m.Lineage = slices.Concat(kept, Lineage{b})
 }

@@ -185,7 +185,7 @@ func TestCooldownOutlivesTheStories(t *testing.T) {
 	}
 	for name, st := range map[string]*raftfsm.State{"at work": l.state, "restored": restored} {
 		m, _ := st.Master("m")
-		if got := m.Cooling(2001); got != 9999 {
+		if got := m.CooldownLeftMs(2001); got != 9999 {
 			t.Errorf("%s: it waits for %d ms; want 9999", name, got)
 		}
 	}

@@ -70,7 +70,7 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 					a = at(1)
 				}
 				l.ok(raise(5))
-				if got := l.master("m").Belongs(a); got != want {
+				if got := l.master("m").IsMember(a); got != want {
 					t.Errorf("from level %d: belongs %t, want %t: %+v", level, got, want, must(l.master("m").Instance(a)))
 				}
 				// The membership survives whatever the master and the instance report later, and a
@@ -82,7 +82,7 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 					t.Fatal(err)
 				}
 				for what, s := range map[string]*raftfsm.State{"later": l.state, "from a snapshot": back} {
-					if m := must(s.Master("m")); m.Belongs(a) != want {
+					if m := must(s.Master("m")); m.IsMember(a) != want {
 						t.Errorf("from level %d, %s: belongs %t; want %v", level, what, !want, want)
 					}
 				}
@@ -102,7 +102,7 @@ func TestMembersOutliveTheFirstEntryOfALevel(t *testing.T) {
 	l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "")
 	l.ok(raise(5))
 	l.commitFacts(1, raftfsm.RoleMaster, "r9", noID, "")
-	if !l.master("m").Belongs(at(2)) {
+	if !l.master("m").IsMember(at(2)) {
 		t.Errorf("got %+v; want %s to belong to the group", l.master("m").Instances, at(2))
 	}
 }

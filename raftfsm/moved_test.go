@@ -48,7 +48,7 @@ func TestAnAddressIsGivenToAnotherGroup(t *testing.T) {
 			since := l.index
 			l.ok(l.listNewReplica("b", 5))
 			owner, _ := l.state.Owner(at(5))
-			if (owner.Name == "b") != c.moves || l.master("a").Belongs(at(5)) == c.moves {
+			if (owner.Name == "b") != c.moves || l.master("a").IsMember(at(5)) == c.moves {
 				t.Errorf("it belongs to %s; want b: %t", owner.Name, c.moves)
 			}
 			if c.moves {
@@ -59,7 +59,7 @@ func TestAnAddressIsGivenToAnotherGroup(t *testing.T) {
 					t.Errorf("%v is in dispute still", d)
 				}
 				l.commitProcessFacts("b", 5, c.runID, c.role, c.id, "b1")
-				if !l.master("b").Belongs(at(5)) {
+				if !l.master("b").IsMember(at(5)) {
 					t.Error("it has the data of b and does not belong to it")
 				}
 			}
@@ -133,7 +133,7 @@ func TestAReplacedProcessIsAccepted(t *testing.T) {
 	l.commitProcessFacts("m", 5, "run-5", raftfsm.RoleMaster, "r1", "")
 	l.commitProcessFacts("m", 2, "run-2", raftfsm.RoleReplica, "r1", "r1")
 	l.commitProcessFacts("m", 2, "new-2", raftfsm.RoleReplica, "r2", "")
-	if !l.master("m").Record(at(2)).Replaced {
+	if !l.master("m").InstanceRef(at(2)).Replaced {
 		t.Error("a process that shows nothing of the group is taken for its own")
 	}
 	l.commitProcessFacts("m", 5, "new-5", raftfsm.RoleMaster, "r2", "")

@@ -83,15 +83,15 @@ type Option struct {
 	Secret bool
 	// Repeated is set if the option can be given more than once, and the values accumulate.
 	Repeated bool
-	// Note is set if the cluster maintains the option itself, and users do not set it.
-	Note bool
+	// Internal is set if the cluster maintains the option itself, and users do not set it.
+	Internal bool
 	// Help describes the option for the manual. Example is a sample value for an option without a
 	// default.
 	Help, Example string
 
-	// At returns a pointer to the option's field in an Options. The pointer's type determines how
+	// Pointer returns a pointer to the option's field in an Options. The pointer's type determines how
 	// values are parsed.
-	At func(*Options) any
+	Pointer func(*Options) any
 
 	// minValue is the minimum of a numeric option. If zeroDisables is set, 0 is also allowed and
 	// turns the option off.
@@ -119,92 +119,92 @@ var (
 // optionTable lists the options in the order in which snapshots and listings have them.
 var optionTable = []Option{
 	{
-		Name: "quorum", Field: "quorum", minValue: 1, At: func(o *Options) any { return &o.Quorum },
+		Name: "quorum", Field: "quorum", minValue: 1, Pointer: func(o *Options) any { return &o.Quorum },
 	},
 	{
-		Name: "down-after-milliseconds", Field: "down_after_ms", Default: "30000", minValue: 1, Detection: true, At: func(o *Options) any { return &o.DownAfter },
+		Name: "down-after-milliseconds", Field: "down_after_ms", Default: "30000", minValue: 1, Detection: true, Pointer: func(o *Options) any { return &o.DownAfter },
 		Help: "How long an instance can go without a valid reply to PING before a node considers it down (SDOWN), in milliseconds.",
 	},
 	{
-		Name: "failover-timeout", Field: "failover_timeout_ms", Default: "180000", minValue: 1, At: func(o *Options) any { return &o.FailoverTimeout },
+		Name: "failover-timeout", Field: "failover_timeout_ms", Default: "180000", minValue: 1, Pointer: func(o *Options) any { return &o.FailoverTimeout },
 		Help: "Time limit for one failover attempt, in milliseconds.",
 	},
 	{
-		Name: "parallel-syncs", Field: "parallel_syncs", Default: "1", minValue: 1, At: func(o *Options) any { return &o.ParallelSyncs },
+		Name: "parallel-syncs", Field: "parallel_syncs", Default: "1", minValue: 1, Pointer: func(o *Options) any { return &o.ParallelSyncs },
 		Help: "How many replicas are reconfigured to replicate from a new master at the same time.",
 	},
 	{
-		Name: "auth-user", Field: "auth_user", expected: expectedUser, At: func(o *Options) any { return &o.AuthUser },
+		Name: "auth-user", Field: "auth_user", expected: expectedUser, Pointer: func(o *Options) any { return &o.AuthUser },
 		Help: "The ACL user that sentineld uses to authenticate with the master and its replicas.", Example: "sentineld",
 	},
 	{
-		Name: "auth-pass", Field: "auth_pass", Secret: true, expected: expectedPass, At: func(o *Options) any { return &o.AuthPass },
+		Name: "auth-pass", Field: "auth_pass", Secret: true, expected: expectedPass, Pointer: func(o *Options) any { return &o.AuthPass },
 		Help: "The password that sentineld uses to authenticate with the master and its replicas. If you put the password in a configuration file, make sure that other users cannot read the file.", Example: "a-password",
 	},
 	{
-		Name: "former-auth-user", Note: true, expected: expectedUser, At: func(o *Options) any { return &o.FormerAuthUser },
+		Name: "former-auth-user", Internal: true, expected: expectedUser, Pointer: func(o *Options) any { return &o.FormerAuthUser },
 	},
 	{
-		Name: "former-auth-pass", Note: true, Secret: true, expected: expectedPass, At: func(o *Options) any { return &o.FormerAuthPass },
+		Name: "former-auth-pass", Internal: true, Secret: true, expected: expectedPass, Pointer: func(o *Options) any { return &o.FormerAuthPass },
 	},
 	{
-		Name: "notification-script", Field: "notification_script", expected: expectedPath, At: func(o *Options) any { return &o.NotificationScript },
+		Name: "notification-script", Field: "notification_script", expected: expectedPath, Pointer: func(o *Options) any { return &o.NotificationScript },
 		Help: "A script that every node runs for each warning-level event. These are the events that Redis Sentinel classifies as warnings.", Example: "/etc/sentineld/scripts/notify.sh",
 	},
 	{
-		Name: "client-reconfig-script", Field: "client_reconfig_script", expected: expectedPath, At: func(o *Options) any { return &o.ClientReconfigScript },
+		Name: "client-reconfig-script", Field: "client_reconfig_script", expected: expectedPath, Pointer: func(o *Options) any { return &o.ClientReconfigScript },
 		Help: "A script that every node runs when the master changes.", Example: "/etc/sentineld/scripts/reconfig.sh",
 	},
 	{
 		Name: "master-reboot-down-after-period", Field: "master_reboot_down_after_ms", Default: "0", zeroDisables: true, Detection: true,
-		At:   func(o *Options) any { return &o.MasterRebootDownAfter },
-		Help: "How long a restarted master can spend loading its data before it is considered down, in milliseconds. If the master restarts again while loading, the timer is not reset. 0 disables this limit.",
+		Pointer: func(o *Options) any { return &o.MasterRebootDownAfter },
+		Help:    "How long a restarted master can spend loading its data before it is considered down, in milliseconds. If the master restarts again while loading, the timer is not reset. 0 disables this limit.",
 	},
 	{
 		Name: "rename-command", Field: "rename_command", Repeated: true, expected: "COMMAND NEWNAME; COMMAND COMMAND removes the renaming",
-		At:   func(o *Options) any { return &o.RenameCommand },
-		Help: "The name that sentineld uses for a command that is renamed on the Redis instances. Use one line per command.", Example: "CONFIG a-secret-name",
+		Pointer: func(o *Options) any { return &o.RenameCommand },
+		Help:    "The name that sentineld uses for a command that is renamed on the Redis instances. Use one line per command.", Example: "CONFIG a-secret-name",
 	},
 	{
 		// Redis Sentinel waits twice failover-timeout.
-		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: cooldownLevel, zeroDisables: true, At: func(o *Options) any { return &o.FailoverCooldown },
+		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: cooldownLevel, zeroDisables: true, Pointer: func(o *Options) any { return &o.FailoverCooldown },
 		Help: "Minimum time between automatic failovers of this master, in milliseconds. " +
 			"The cooldown applies only if the last two automatic failovers were close together: less than twice this value apart (20 seconds by default). 0 disables the cooldown.",
 	},
 	{
 		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, minValue: 100, zeroDisables: true, Detection: true,
-		At: func(o *Options) any { return &o.CrashAfter },
+		Pointer: func(o *Options) any { return &o.CrashAfter },
 		Help: "How long the master's port can refuse connections before the master is considered down, in milliseconds (minimum 100). 0 disables crash detection. " +
 			"The replicas must confirm the crash by reporting that their link to the master is down. " +
 			"A slow restart can also trigger a failover, because the timer can keep running while the master loads its data (see Failure detection in the documentation). " +
 			"The default is 0 instead of 2000 if you import the master from Redis Sentinel, or add it with down-after-milliseconds above 30000.",
 	},
 	{
-		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: maxFailoverLossLevel, zeroDisables: true, At: func(o *Options) any { return &o.MaxFailoverLoss },
+		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: maxFailoverLossLevel, zeroDisables: true, Pointer: func(o *Options) any { return &o.MaxFailoverLoss },
 		Help: "Maximum replication lag that a replica can have and still be promoted automatically, in milliseconds. " +
 			"The lag is the time between the first write that the replica missed and the master's last response. " +
 			"If even the best replica exceeds this limit, no replica is promoted. " +
 			"There is then no master until the failed master comes back or an operator forces a failover. 0 disables the limit.",
 	},
 	{
-		Name: "fence", Field: "fence", Default: "off", Level: fenceLevel, allowed: onOff, At: func(o *Options) any { return &o.Fence },
+		Name: "fence", Field: "fence", Default: "off", Level: fenceLevel, allowed: onOff, Pointer: func(o *Options) any { return &o.Fence },
 		Help: "If on, a master that is partitioned from its replicas rejects writes. If off, the master accepts the writes, and a failover loses them.",
 	},
 	{
-		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: keepLostWritesLevel, allowed: onOff, At: func(o *Options) any { return &o.KeepLostWrites },
+		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: keepLostWritesLevel, allowed: onOff, Pointer: func(o *Options) any { return &o.KeepLostWrites },
 		Help: "If on, sentineld saves the old master's unreplicated writes to a file after a failover. The writes are saved before a resync replaces the old master's data.",
 	},
 	{
-		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: restartGuardLevel, allowed: yesNo, At: func(o *Options) any { return &o.RestartGuard },
+		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: restartGuardLevel, allowed: yesNo, Pointer: func(o *Options) any { return &o.RestartGuard },
 		Help: "If yes, and the master loses data in a restart, sentineld promotes a replica that still has the data.",
 	},
 	{
-		Name: "quarantine", Field: "quarantine", Default: "yes", Level: QuarantineLevel, allowed: yesNo, At: func(o *Options) any { return &o.Quarantine },
+		Name: "quarantine", Field: "quarantine", Default: "yes", Level: QuarantineLevel, allowed: yesNo, Pointer: func(o *Options) any { return &o.Quarantine },
 		Help: "If yes, sentineld does not resync an instance if the resync would delete a significant amount of data that the master never had. The instance is quarantined (kept read-only) instead. " +
 			"If you set the option to no, all quarantined instances of this master are resynced, and data that exists only on them is lost.",
 	},
 	{
-		Name: "tls", Field: "tls", allowed: []string{"", "no", "yes"}, expected: "yes, no, or empty for the node's tls-replication", At: func(o *Options) any { return &o.TLS },
+		Name: "tls", Field: "tls", allowed: []string{"", "no", "yes"}, expected: "yes, no, or empty for the node's tls-replication", Pointer: func(o *Options) any { return &o.TLS },
 		Help: "Whether to connect to the instances over TLS: yes or no. If this option is not set, each node uses its own tls-replication setting.", Example: "no",
 	},
 }
@@ -222,15 +222,15 @@ var defaultOptions = func() (o Options) {
 // The quorum has no default.
 func DefaultOptions() Options { return defaultOptions }
 
-// Want describes the valid values of the option, for help and error messages.
-func (opt Option) Want() string {
+// ExpectedValue describes the valid values of the option, for help and error messages.
+func (opt Option) ExpectedValue() string {
 	what := "milliseconds"
-	switch opt.At(&Options{}).(type) {
+	switch opt.Pointer(&Options{}).(type) {
 	case *int:
 		what = "a whole number"
 	case *time.Duration:
 	case *bool:
-		return opt.Switch(true) + " or " + opt.Switch(false)
+		return opt.BoolText(true) + " or " + opt.BoolText(false)
 	default:
 		return opt.expected
 	}
@@ -241,8 +241,8 @@ func (opt Option) Want() string {
 	return what
 }
 
-// Switch returns how a boolean option spells the given value, such as "yes" or "off".
-func (opt Option) Switch(on bool) string {
+// BoolText returns how a boolean option spells the given value, such as "yes" or "off".
+func (opt Option) BoolText(on bool) string {
 	if on {
 		return opt.allowed[1]
 	}
@@ -252,13 +252,13 @@ func (opt Option) Switch(on bool) string {
 // Values returns the option's values in o as text. There is exactly one, unless the option is
 // repeated.
 func (opt Option) Values(o *Options) []string {
-	switch v := opt.At(o).(type) {
+	switch v := opt.Pointer(o).(type) {
 	case *int:
 		return []string{strconv.Itoa(*v)}
 	case *time.Duration:
 		return []string{strconv.FormatInt(v.Milliseconds(), 10)}
 	case *bool:
-		return []string{opt.Switch(*v)}
+		return []string{opt.BoolText(*v)}
 	case *string:
 		return []string{*v}
 	case *Secret:
@@ -276,7 +276,7 @@ func (opt Option) set(o *Options, v string) error {
 	if opt.allowed != nil && !slices.Contains(opt.allowed, v) {
 		return errOption
 	}
-	switch to := opt.At(o).(type) {
+	switch to := opt.Pointer(o).(type) {
 	case *int:
 		n, err := opt.parseNumber(v)
 		*to = int(n)
@@ -286,7 +286,7 @@ func (opt Option) set(o *Options, v string) error {
 		*to = time.Duration(n) * time.Millisecond
 		return err
 	case *bool:
-		*to = v == opt.Switch(true)
+		*to = v == opt.BoolText(true)
 	case *string:
 		*to = v
 	case *Secret:
@@ -340,7 +340,7 @@ func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 		if !ok {
 			return Options{}, fmt.Errorf("unknown option %q; valid options are %s", v.GetName(), optionNames())
 		}
-		value := TextOf(v)
+		value := OptionText(v)
 		if len(value) > maxValueBytes {
 			return Options{}, fmt.Errorf("option %s: the value has %d bytes; the limit is %d", opt.Name, len(value), maxValueBytes)
 		}
@@ -357,9 +357,9 @@ func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 				shown = secretMask
 			}
 			if !errors.Is(err, errOption) {
-				return Options{}, fmt.Errorf("option %s: %w; expected %s", opt.Name, err, opt.Want())
+				return Options{}, fmt.Errorf("option %s: %w; expected %s", opt.Name, err, opt.ExpectedValue())
 			}
-			return Options{}, fmt.Errorf("option %s: %s is not allowed; expected %s", opt.Name, shown, opt.Want())
+			return Options{}, fmt.Errorf("option %s: %s is not allowed; expected %s", opt.Name, shown, opt.ExpectedValue())
 		}
 	}
 	return o, nil
@@ -379,8 +379,8 @@ func OptionValue(name, value string) *raftlogv1.OptionValue {
 	return &raftlogv1.OptionValue{Name: name, Value: value}
 }
 
-// TextOf is the inverse of [OptionValue].
-func TextOf(v *raftlogv1.OptionValue) string {
+// OptionText is the inverse of [OptionValue].
+func OptionText(v *raftlogv1.OptionValue) string {
 	if len(v.GetRaw()) > 0 {
 		return string(v.GetRaw())
 	}
@@ -406,7 +406,7 @@ func (o Options) Values() []*raftlogv1.OptionValue {
 // Equal reports whether two sets of options are the same.
 func (o Options) Equal(p Options) bool {
 	return slices.EqualFunc(o.Values(), p.Values(), func(a, b *raftlogv1.OptionValue) bool {
-		return a.GetName() == b.GetName() && TextOf(a) == TextOf(b)
+		return a.GetName() == b.GetName() && OptionText(a) == OptionText(b)
 	})
 }
 

@@ -240,7 +240,7 @@ func (l *log) check(before *raftfsm.State) {
 		if _, ok := m.Instance(m.Address); !ok {
 			l.t.Fatalf("%s is unwatched: %+v", m.Name, m)
 		}
-		if f := m.Fence; f != nil && (f.Counts(m.Address) || l.state.FeatureLevel() < 7) {
+		if f := m.Fence; f != nil && (f.Includes(m.Address) || l.state.FeatureLevel() < 7) {
 			l.t.Fatalf("%s at %s is fenced by %v at level %d", m.Name, m.Address, f.Replicas, l.state.FeatureLevel())
 		}
 		for _, in := range m.Instances {
@@ -250,7 +250,7 @@ func (l *log) check(before *raftfsm.State) {
 			if o, ok := l.state.Owner(in.Addr); !ok || o.Name != m.Name {
 				l.t.Fatalf("%s of %s is owned by %v", in.Addr, m.Name, o)
 			}
-			if old, ok := before.Master(m.Name); ok && before.FeatureLevel() >= 5 && before.Cluster().PublicID == l.state.Cluster().PublicID && old.Belongs(in.Addr) && !m.Belongs(in.Addr) {
+			if old, ok := before.Master(m.Name); ok && before.FeatureLevel() >= 5 && before.Cluster().PublicID == l.state.Cluster().PublicID && old.IsMember(in.Addr) && !m.IsMember(in.Addr) {
 				l.t.Fatalf("%s does not belong to %s any more: %+v", in.Addr, m.Name, in)
 			}
 		}
@@ -281,7 +281,7 @@ func (l *log) checkAnnounced(before *raftfsm.State, m *raftfsm.Master) {
 	for _, in := range m.Instances {
 		announced := l.state.Announced(in.Addr)
 		switch {
-		case in.IP != "" && (!in.Addr.IsName() || !raftfsm.IsIP(in.IP) || l.state.FeatureLevel() < 2):
+		case in.IP != "" && (!in.Addr.IsHostname() || !raftfsm.IsIP(in.IP) || l.state.FeatureLevel() < 2):
 			l.t.Fatalf("%s has the address %q", in.Addr, in.IP)
 		case l.state.Announced(announced) != announced:
 			l.t.Fatalf("announced for %s: %s, and of that %s", in.Addr, announced, l.state.Announced(announced))

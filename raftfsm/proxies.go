@@ -30,8 +30,8 @@ type Proxy struct {
 // maxProxies limits how many proxy ports the cluster makes every node open.
 const maxProxies = 10_000
 
-// At returns HOST:PORT, or only the port if Host is empty.
-func (p Proxy) At() string {
+// ListenAddr returns HOST:PORT, or only the port if Host is empty.
+func (p Proxy) ListenAddr() string {
 	if p.Host == "" {
 		return strconv.Itoa(p.Port)
 	}
@@ -39,7 +39,7 @@ func (p Proxy) At() string {
 }
 
 // String returns the proxy in the syntax of the configuration file.
-func (p Proxy) String() string { return p.Name + " " + p.At() + " " + p.To }
+func (p Proxy) String() string { return p.Name + " " + p.ListenAddr() + " " + p.To }
 
 // Overlaps reports whether two proxies need the same port on the same address.
 func (p Proxy) Overlaps(other Proxy) bool {
@@ -66,7 +66,7 @@ func (d *draft) setProxy(c *raftlogv1.SetProxy) applyStatus {
 			return accept()
 		}
 		if other.Overlaps(p) {
-			return refuse(AddressTaken, "port %s already routes to %s (%s): remove that proxy first, or choose another port", other.At(), other.Name, other.To)
+			return refuse(AddressTaken, "port %s already routes to %s (%s): remove that proxy first, or choose another port", other.ListenAddr(), other.Name, other.To)
 		}
 	}
 	if len(d.s.proxies) >= maxProxies {
@@ -86,7 +86,7 @@ func (d *draft) closeProxy(p Proxy) applyStatus {
 		return accept()
 	}
 	d.s.proxies, d.changed = slices.Delete(slices.Clone(d.s.proxies), i, i+1), true
-	d.emit(Event{Kind: EventConfigure, Detail: "proxy " + p.Name + " " + p.At() + " removed"})
+	d.emit(Event{Kind: EventConfigure, Detail: "proxy " + p.Name + " " + p.ListenAddr() + " removed"})
 	return accept()
 }
 

@@ -8,9 +8,9 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Nowhere is the address that a quarantined instance replicates from. Nothing listens there, so the
+// QuarantineAddr is the address that a quarantined instance replicates from. Nothing listens there, so the
 // instance is read-only and keeps its data.
-var Nowhere = Addr{Host: "127.0.0.1", Port: 1}
+var QuarantineAddr = Addr{Host: "127.0.0.1", Port: 1}
 
 // Quarantine is the evidence that an instance has significant data that the master never had.
 type Quarantine struct {
@@ -61,7 +61,7 @@ const (
 
 // Quarantined reports whether the instance at a is quarantined.
 func (m *Master) Quarantined(a Addr) bool {
-	in := m.Record(a)
+	in := m.InstanceRef(a)
 	return in != nil && in.Quarantine != nil
 }
 
@@ -195,8 +195,8 @@ func (d *draft) voidWaivers(m *Master) {
 // expireWaivers removes the waivers of instances that are in sync. It removes all of them if the
 // master was restarted, because it may have lost the data that the operator chose.
 func (m *Master) expireWaivers(before *Master) {
-	master := m.Record(m.Address)
-	restarted := before != nil && before.Address == m.Address && before.Record(m.Address).RunID != master.RunID
+	master := m.InstanceRef(m.Address)
+	restarted := before != nil && before.Address == m.Address && before.InstanceRef(m.Address).RunID != master.RunID
 	expired := func(in Instance) bool {
 		return in.Waiver != WaiverNone && (restarted || in.Role == RoleReplica && in.ReplID != "" && in.ReplID == master.ReplID)
 	}
@@ -218,7 +218,7 @@ func (d *draft) recordGuess(c *raftlogv1.Guess) applyStatus {
 		return status
 	}
 	chosen := AddrOf(c.GetChosen())
-	if m.Record(chosen) == nil {
+	if m.InstanceRef(chosen) == nil {
 		return refuse(NotFound, "%s is not an instance of master %s", chosen, m.Name)
 	}
 	if !m.Guessed {

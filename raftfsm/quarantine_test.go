@@ -34,7 +34,7 @@ func (l *log) guess(name string, port int) *raftlogv1.Command {
 // branch reports that the master has begun the replication history id.
 func (l *log) branch(name, id string) *raftlogv1.Command {
 	m := l.master(name)
-	master := m.Record(m.Address)
+	master := m.InstanceRef(m.Address)
 	b := raftfsm.Branch{
 		ReplID: id, Master: m.Address, RunID: master.RunID, Parent: raftfsm.Position{ReplID: master.ReplID, Offset: 99}, Estimated: true,
 		Keys: raftfsm.KeyCount{Total: 10, Expiring: 5, ExpiredPercent: 20}, Dropped: raftfsm.Dropped{Known: true, Period: time.Second},

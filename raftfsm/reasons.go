@@ -32,7 +32,7 @@ func (e Event) ReportsOwnRole() bool {
 	if e.ReportedRole != RoleUnknown {
 		return e.ReportedRole == e.Role
 	}
-	return e.Detail == frozen.RoleChange(RoleWord(e.Role))
+	return e.Detail == frozen.RoleChange(RoleName(e.Role))
 }
 
 // textForLevel selects a text for Apply to write into the state. Nodes of older releases write the

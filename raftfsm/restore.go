@@ -87,7 +87,7 @@ func (d *draft) checkRestore(c *raftlogv1.Restore) applyStatus {
 		return refuse(ForeignCluster, "the backup is from a cluster named %q, but this cluster is named %q", c.GetClusterName(), d.s.cluster.Name)
 	case c.GetLevel() > d.s.level:
 		return refuse(LevelTooHigh, "the backup needs feature level %d, but the cluster is at level %d: %s",
-			c.GetLevel(), d.s.level, d.s.ToReach(c.GetLevel()))
+			c.GetLevel(), d.s.level, d.s.UpgradeAdvice(c.GetLevel()))
 	case c.GetEpoch() > maxEpoch:
 		return refuse(InvalidArgument, "the backup's epoch is %d; at most %d is allowed", c.GetEpoch(), uint64(maxEpoch))
 	case n > 0 && !c.GetReplace():
@@ -221,7 +221,7 @@ func checkMasterRecord(r *raftlogv1.MasterRecord) error {
 			return fmt.Errorf("master %s: %w", r.GetName(), err)
 		case i > 0 && last.Compare(a) >= 0:
 			return fmt.Errorf("master %s: instance %s is duplicated or out of order", r.GetName(), a)
-		case in.GetIp() != "" && (!a.IsName() || !IsIP(in.GetIp())):
+		case in.GetIp() != "" && (!a.IsHostname() || !IsIP(in.GetIp())):
 			return fmt.Errorf("master %s: instance %s has an invalid resolved IP address %q", r.GetName(), a, in.GetIp())
 		}
 		if a == AddrOf(r.GetAddress()) {

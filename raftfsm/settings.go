@@ -48,8 +48,8 @@ var numericSettings = map[string]struct {
 	settingNames[removeDeadNodesAfter]: {"0", 60, 365 * 24 * 60 * 60, "a whole number of seconds, 60 to 31536000; 0 = off"},
 }
 
-// SettingWant describes the valid values of a setting, for error messages.
-func SettingWant(name string) string { return cmp.Or(numericSettings[name].want, "yes or no") }
+// ExpectedSettingValue describes the valid values of a setting, for error messages.
+func ExpectedSettingValue(name string) string { return cmp.Or(numericSettings[name].want, "yes or no") }
 
 // SettingValue returns a setting's value in the normal form that the state stores, and whether the
 // value is allowed.
@@ -119,7 +119,7 @@ func parseSetting(v *raftlogv1.OptionValue) (i int, value string, err error) {
 	}
 	value, allowed := SettingValue(name, v.GetValue())
 	if !allowed {
-		return 0, "", fmt.Errorf("setting %s: %q is not allowed; expected %s", name, v.GetValue(), SettingWant(name))
+		return 0, "", fmt.Errorf("setting %s: %q is not allowed; expected %s", name, v.GetValue(), ExpectedSettingValue(name))
 	}
 	return i, value, nil
 }

@@ -163,7 +163,7 @@ type Instance struct {
 	// after a restart only this field shows whose data the instance has.
 	KeptReplID string
 	// Member is set once this cluster has seen the group's data at this address, or has had it as
-	// the committed master. See [Master.Belongs].
+	// the committed master. See [Master.IsMember].
 	Member bool
 	// RoleBefore is the role that the instance had before a restart brought it back in another
 	// role. It is reset to RoleUnknown when the instance has that role again, or takes part in a
@@ -349,8 +349,8 @@ func (s *State) FeatureLevel() uint32 { return s.level }
 // Cluster returns the cluster's identity. It is zero before the cluster is founded.
 func (s *State) Cluster() Cluster { return s.cluster }
 
-// WasCluster reports whether the cluster with the given ID was lost and recovered as this cluster.
-func (s *State) WasCluster(id string) bool {
+// RecoveredFrom reports whether the cluster with the given ID was lost and recovered as this cluster.
+func (s *State) RecoveredFrom(id string) bool {
 	return id != "" && slices.Contains(s.formerClusterIDs, id)
 }
 
@@ -380,9 +380,9 @@ func (s *State) Voters() int {
 	return n
 }
 
-// Stranded returns the names, sorted, of the masters whose quorum is reachable now but would be
+// MastersNeedingVoter returns the names, sorted, of the masters whose quorum is reachable now but would be
 // unreachable without the member with the given Raft ID.
-func (s *State) Stranded(without string) []string {
+func (s *State) MastersNeedingVoter(without string) []string {
 	if !s.IsVoter(without) {
 		return nil
 	}
@@ -484,15 +484,15 @@ func treeValues[T any](t *iradix.Tree[T]) iter.Seq[T] {
 
 // Instance returns a copy of the group's instance at a, and whether there is one.
 func (m *Master) Instance(a Addr) (Instance, bool) {
-	if in := m.Record(a); in != nil {
+	if in := m.InstanceRef(a); in != nil {
 		return *in, true
 	}
 	return Instance{}, false
 }
 
-// Record returns a pointer to the group's instance at a, or nil if there is none. The caller must
+// InstanceRef returns a pointer to the group's instance at a, or nil if there is none. The caller must
 // not modify the instance.
-func (m *Master) Record(a Addr) *Instance {
+func (m *Master) InstanceRef(a Addr) *Instance {
 	i, ok := slices.BinarySearchFunc(m.Instances, a, func(in Instance, a Addr) int { return in.Addr.Compare(a) })
 	if !ok {
 		return nil
@@ -515,7 +515,7 @@ func (m *Master) VotesAgainst(a Addr) []Vote {
 func (s *State) DownVotes(m *Master, a Addr) int {
 	n := 0
 	for _, v := range m.Votes {
-		if v.Instance == a && Counts(v.Cause) && s.IsVoter(v.Node) {
+		if v.Instance == a && CountsAsDown(v.Cause) && s.IsVoter(v.Node) {
 			n++
 		}
 	}
@@ -530,5 +530,5 @@ func (m *Master) Disputed() []Conflict {
 // IsODown reports whether the committed master is objectively down.
 func (m *Master) IsODown() bool { return m.ODown != 0 }
 
-// Resting reports whether automatic action is suspended, by a pause or a hold.
-func (m *Master) Resting() bool { return m.Pause != nil || m.Hold != nil }
+// PausedOrHeld reports whether automatic action is suspended, by a pause or a hold.
+func (m *Master) PausedOrHeld() bool { return m.Pause != nil || m.Hold != nil }

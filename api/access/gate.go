@@ -44,7 +44,7 @@ type Gate struct {
 	known chan struct{}
 }
 
-// subscriber holds the callbacks that were passed to [Gate.Follow].
+// subscriber holds the callbacks that were passed to [Gate.Subscribe].
 type subscriber struct {
 	changed func(acl.Users)
 	refused func(port, from, name string)
@@ -59,26 +59,26 @@ type failureCount struct {
 // New returns a gate that has only the default user, without a password.
 func New(log *slog.Logger) *Gate {
 	g := &Gate{log: log.With("component", "access"), sources: map[string]*failureCount{}}
-	g.Set(acl.Users{})
+	g.SetFileUsers(acl.Users{})
 	return g
 }
 
-// Set replaces the users that are defined in the node's own files. The change also applies to open
+// SetFileUsers replaces the users that are defined in the node's own files. The change also applies to open
 // connections.
-func (g *Gate) Set(users acl.Users) {
+func (g *Gate) SetFileUsers(users acl.Users) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.fileUsers = users
 	g.mergeUsers()
 }
 
-// Expect marks the cluster's users as unknown until [Gate.Share] is called. While they are unknown,
+// ExpectClusterUsers marks the cluster's users as unknown until [Gate.SetClusterUsers] is called. While they are unknown,
 // the default user may wrongly appear to need no password. Expect must be called before the gate is
 // used.
-func (g *Gate) Expect() { g.known = make(chan struct{}) }
+func (g *Gate) ExpectClusterUsers() { g.known = make(chan struct{}) }
 
-// Known reports whether the cluster's users have been loaded, or none are expected.
-func (g *Gate) Known() bool {
+// UsersLoaded reports whether the cluster's users have been loaded, or none are expected.
+func (g *Gate) UsersLoaded() bool {
 	select {
 	case <-g.known:
 		return true
@@ -87,9 +87,9 @@ func (g *Gate) Known() bool {
 	}
 }
 
-// Await waits up to [usersTimeout] for the cluster's users, and reports whether they are known.
-func (g *Gate) Await(ctx context.Context) bool {
-	if g.Known() {
+// AwaitUsers waits up to [usersTimeout] for the cluster's users, and reports whether they are known.
+func (g *Gate) AwaitUsers(ctx context.Context) bool {
+	if g.UsersLoaded() {
 		return true
 	}
 	timer := time.NewTimer(usersTimeout)
@@ -99,17 +99,17 @@ func (g *Gate) Await(ctx context.Context) bool {
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return g.Known()
+	return g.UsersLoaded()
 }
 
-// Share replaces the cluster's users. A user in the node's own files takes precedence over a
+// SetClusterUsers replaces the cluster's users. A user in the node's own files takes precedence over a
 // cluster user with the same name.
-func (g *Gate) Share(users acl.Users) {
+func (g *Gate) SetClusterUsers(users acl.Users) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.clusterUsers = users
 	g.mergeUsers()
-	if !g.Known() {
+	if !g.UsersLoaded() {
 		close(g.known)
 	}
 }
@@ -128,10 +128,10 @@ func (g *Gate) mergeUsers() {
 	}
 }
 
-// Follow registers callbacks until leave is called. changed is called synchronously for each change
+// Subscribe registers callbacks until leave is called. changed is called synchronously for each change
 // of the users, so it runs before the change is acknowledged. It must not change the users. If
 // refused is not nil, it is called for each failed [Gate.Login] that names a port.
-func (g *Gate) Follow(changed func(acl.Users), refused func(port, from, name string)) (leave func()) {
+func (g *Gate) Subscribe(changed func(acl.Users), refused func(port, from, name string)) (leave func()) {
 	f := &subscriber{changed, refused}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -143,8 +143,8 @@ func (g *Gate) Follow(changed func(acl.Users), refused func(port, from, name str
 	}
 }
 
-// OfFile reports whether the user is defined in the node's own files.
-func (g *Gate) OfFile(name string) bool {
+// IsFileUser reports whether the user is defined in the node's own files.
+func (g *Gate) IsFileUser(name string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.fileUsers.Defines(name)
@@ -153,8 +153,8 @@ func (g *Gate) OfFile(name string) bool {
 // Users returns the users that can currently log in.
 func (g *Gate) Users() acl.Users { return *g.users.Load() }
 
-// Failed returns the number of failed logins since the node started.
-func (g *Gate) Failed() int64 { return g.failed.Load() }
+// FailedLogins returns the number of failed logins since the node started.
+func (g *Gate) FailedLogins() int64 { return g.failed.Load() }
 
 // Login returns the user with this name and password, and reports whether the credentials are
 // valid. If many logins from the client address from have failed, the refusal is delayed. port is
@@ -162,8 +162,8 @@ func (g *Gate) Failed() int64 { return g.failed.Load() }
 // itself.
 func (g *Gate) Login(ctx context.Context, port, from, name, password string) (acl.User, bool) {
 	u, in := g.Users().Login(name, password)
-	if !in && !g.Known() {
-		if !g.Await(ctx) {
+	if !in && !g.UsersLoaded() {
+		if !g.AwaitUsers(ctx) {
 			return acl.User{}, false // The credentials cannot be verified yet.
 		}
 		u, in = g.Users().Login(name, password)

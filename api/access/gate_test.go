@@ -20,7 +20,7 @@ func TestGuessingIsSlow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.Set(users)
+		g.SetFileUsers(users)
 		try := func(from, password string) (in bool, took time.Duration) {
 			began := time.Now()
 			_, in = g.Login(t.Context(), "gRPC", from, "ada", password)
@@ -48,7 +48,7 @@ func TestGuessingIsSlow(t *testing.T) {
 		if got := strings.Count(log.String(), "authentication failed"); got != 3 || strings.Contains(log.String(), "guess") {
 			t.Errorf("got %d lines, want 3, without a password:\n%s", got, log.String())
 		}
-		if got := g.Failed(); got != 2*freeFailures+2 {
+		if got := g.FailedLogins(); got != 2*freeFailures+2 {
 			t.Errorf("%d failures are counted, want %d", got, 2*freeFailures+2)
 		}
 	})

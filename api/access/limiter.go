@@ -10,8 +10,8 @@ import (
 // logInterval is the minimum time between two log messages about rejected connections.
 const logInterval = time.Minute
 
-// Places limits the number of client connections of one port. A nil value means no limit.
-type Places struct {
+// Limiter limits the number of client connections of one port. A nil value means no limit.
+type Limiter struct {
 	port     string
 	limit    func() int
 	spare    int
@@ -20,18 +20,18 @@ type Places struct {
 	loggedAt atomic.Int64 // loggedAt is when a rejection was last logged, in Unix milliseconds.
 }
 
-// NewPlaces returns a connection limiter for a port. limit returns the current limit, which may
+// NewLimiter returns a connection limiter for a port. limit returns the current limit, which may
 // change over time. Up to spare connections over the limit may stay open briefly, so that they can
 // be sent an error. Any others are closed without a response.
-func NewPlaces(port string, limit func() int, spare int, log *slog.Logger) *Places {
-	return &Places{port: port, limit: limit, spare: spare, log: log}
+func NewLimiter(port string, limit func() int, spare int, log *slog.Logger) *Limiter {
+	return &Limiter{port: port, limit: limit, spare: spare, log: log}
 }
 
 // Port returns the name of the port.
-func (p *Places) Port() string { return p.port }
+func (p *Limiter) Port() string { return p.port }
 
-// Most returns the current connection limit.
-func (p *Places) Most() int {
+// Limit returns the current connection limit.
+func (p *Limiter) Limit() int {
 	if p == nil {
 		return math.MaxInt32
 	}
@@ -39,7 +39,7 @@ func (p *Places) Most() int {
 }
 
 // Spare returns how many connections over the limit may stay open briefly.
-func (p *Places) Spare() int {
+func (p *Limiter) Spare() int {
 	if p == nil {
 		return math.MaxInt32
 	}
@@ -47,12 +47,12 @@ func (p *Places) Spare() int {
 }
 
 // Refused returns the number of connections that were rejected since the node started.
-func (p *Places) Refused() int64 { return p.refused.Load() }
+func (p *Limiter) Refused() int64 { return p.refused.Load() }
 
-// Full reports whether the port must reject a new connection, given the number of open connections.
+// ShouldReject reports whether the port must reject a new connection, given the number of open connections.
 // It counts each rejection, and logs rejections at most once a minute.
-func (p *Places) Full(open int) bool {
-	limit := p.Most()
+func (p *Limiter) ShouldReject(open int) bool {
+	limit := p.Limit()
 	if open < limit {
 		return false
 	}

@@ -13,22 +13,22 @@ func TestPlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		most := 2
-		p := NewPlaces("grpc", func() int { return most }, 1, slog.New(slog.NewTextHandler(&log, nil)))
-		if p.Full(1) || !p.Full(2) || !p.Full(3) {
+		p := NewLimiter("grpc", func() int { return most }, 1, slog.New(slog.NewTextHandler(&log, nil)))
+		if p.ShouldReject(1) || !p.ShouldReject(2) || !p.ShouldReject(3) {
 			t.Error("two places: want the third connection to be the first that is turned away")
 		}
-		if most = 4; p.Full(3) {
+		if most = 4; p.ShouldReject(3) {
 			t.Error("four places: the fourth connection is turned away")
 		}
 		if got := strings.Count(log.String(), "\n"); got != 1 || !strings.Contains(log.String(), "port=grpc connections=2 limit=2 refused=1") {
 			t.Errorf("got the log %s; want one line, with the port, its connections and the bound", log.String())
 		}
 		time.Sleep(logInterval)
-		if !p.Full(4) || strings.Count(log.String(), "\n") != 2 || p.Refused() != 3 {
+		if !p.ShouldReject(4) || strings.Count(log.String(), "\n") != 2 || p.Refused() != 3 {
 			t.Errorf("a minute later: got %d refused and the log %s; want 3 and a second line", p.Refused(), log.String())
 		}
 	})
-	if (*Places)(nil).Full(1 << 20) {
+	if (*Limiter)(nil).ShouldReject(1 << 20) {
 		t.Error("a port without a bound turns a connection away")
 	}
 }

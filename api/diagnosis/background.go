@@ -46,7 +46,7 @@ func (s *Service) Run(ctx context.Context) error {
 	refresh := func(now time.Time) {
 		files, status := s.process.Files(), s.node.Status()
 		files.Disk.FsyncP50 = status.FsyncP50
-		s.cache.update(func() { s.cache.own = doctor.JudgeFiles(status.NodeID, files, now) })
+		s.cache.update(func() { s.cache.own = doctor.CheckFiles(status.NodeID, files, now) })
 	}
 	refresh(time.Now())
 	everySecond(ctx, refresh)
@@ -87,12 +87,12 @@ func (s *Service) monitorNodes(ctx context.Context) {
 		}
 		facts := s.baseFacts(st)
 		facts.Nodes = s.examineAllNodes(ctx, st, nil)
-		found := doctor.JudgeNodes(facts)
+		found := doctor.CheckNodes(facts)
 		members, heard, next = nowMembers, nowHeard, now.Add(nodeCheckInterval)
-		if doctor.Urgent(found) {
+		if doctor.NeedsEarlyRecheck(found) {
 			next = now.Add(checkInterval)
 		}
-		s.cache.update(func() { s.cache.nodes = doctor.Lasting(found) })
+		s.cache.update(func() { s.cache.nodes = doctor.FindingsToRemember(found) })
 	})
 }
 

@@ -25,7 +25,7 @@ type countingInspector struct {
 	visits, full, refusals int
 }
 
-func (c *countingInspector) CheckUp(_ context.Context, _ *raftfsm.Master, a raftfsm.Addr, v Visit) doctor.Instance {
+func (c *countingInspector) CheckUp(_ context.Context, _ *raftfsm.Master, a raftfsm.Addr, v CheckOptions) doctor.Instance {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.visits++
@@ -144,7 +144,7 @@ func TestSymptomsComeFirst(t *testing.T) {
 		visits := c.visits
 		pass(time.Second)
 		m, _ := h.node.State().Master("master-9998")
-		found := h.service.Remembered([]*raftfsm.Master{m})
+		found := h.service.CachedFindings([]*raftfsm.Master{m})
 		if !slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Code == "max_clients" }) || c.visits-visits > maxChecksPerSecond+1 {
 			t.Errorf("got %+v after %d visits; want max_clients, within the rate limit", found, c.visits-visits)
 		}
@@ -176,7 +176,7 @@ func TestSentinelsAreRecordedOnce(t *testing.T) {
 		}{{"", 0}, {"10.0.0.8:26379", 1}, {"10.0.0.8:26379", 1}, {"", 1}, {"10.0.0.9:26379", 2}} {
 			var in doctor.Instance
 			if step.who != "" {
-				in.Sentinels = []doctor.Sentinel{{Words: step.who}}
+				in.Sentinels = []doctor.Sentinel{{Description: step.who}}
 			}
 			c.find(in)
 			pass(checkInterval)

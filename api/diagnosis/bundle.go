@@ -57,7 +57,7 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	}
 	conn, err := s.node.NodeConn(to.Context(), id)
 	if err != nil {
-		return missing(api.Silence(err, examineTimeout))
+		return missing(api.DescribeCallError(err, examineTimeout))
 	}
 	ctx, cancel := context.WithTimeoutCause(to.Context(), bundleTimeout, errBundleTimeout)
 	defer cancel()
@@ -67,7 +67,7 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	defer first.Stop()
 	from, err := sentinelv1.NewDiagnoseServiceClient(conn).CollectBundle(ctx, &sentinelv1.CollectBundleRequest{OwnOnly: true})
 	if err != nil {
-		return missing(api.Silence(err, examineTimeout))
+		return missing(api.DescribeCallError(err, examineTimeout))
 	}
 	for {
 		part, err := from.Recv()
@@ -80,7 +80,7 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 		case ctx.Err() != nil:
 			return missing(context.Cause(ctx).Error())
 		case err != nil:
-			return missing(api.Silence(err, examineTimeout))
+			return missing(api.DescribeCallError(err, examineTimeout))
 		}
 		if err := to.Send(part); err != nil {
 			return err
@@ -103,7 +103,7 @@ func (s *Service) sendOwnBundle(to bundleStream) error {
 		var text bytes.Buffer
 		last := &sentinelv1.CollectBundleResponse{NodeId: id, Name: f.Name}
 		if err := f.Write(&text); err != nil {
-			last.Error = api.Shorten(err.Error())
+			last.Error = api.ShortenReason(err.Error())
 		}
 		for part := range slices.Chunk(text.Bytes(), bundleChunkSize) {
 			if err := to.Send(&sentinelv1.CollectBundleResponse{NodeId: id, Name: f.Name, Data: part}); err != nil {

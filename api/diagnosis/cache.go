@@ -38,12 +38,12 @@ type examination struct {
 	// examination.
 	master            *raftfsm.Master
 	findings          []doctor.Finding
-	copies            doctor.Copies
+	copies            doctor.ResyncCounter
 	sentinelsRecorded bool
 	refused           map[raftfsm.Addr]redisconn.Refused
 	memoryLimits      map[raftfsm.Addr]memoryLimit
 	// holders are the clients of a master at maxclients.
-	holders []doctor.Holder
+	holders []doctor.ClientHost
 	// incomplete is set if an instance was skipped.
 	incomplete bool
 }
@@ -104,15 +104,15 @@ func (c *findingCache) update(do func()) {
 	do()
 }
 
-// Own implements [api.Examiner].
-func (s *Service) Own() []doctor.Finding {
+// LocalFindings implements [api.Examiner].
+func (s *Service) LocalFindings() []doctor.Finding {
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
 	return s.cache.own
 }
 
-// Remembered implements [api.Examiner].
-func (s *Service) Remembered(masters []*raftfsm.Master) []doctor.Finding {
+// CachedFindings implements [api.Examiner].
+func (s *Service) CachedFindings(masters []*raftfsm.Master) []doctor.Finding {
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
 	out, missing := slices.Clone(s.cache.nodes), 0
@@ -123,7 +123,7 @@ func (s *Service) Remembered(masters []*raftfsm.Master) []doctor.Finding {
 		}
 		if last.appliesTo(m) {
 			for _, f := range last.findings {
-				if !doctor.Outdated(f, m, s.observation) {
+				if !doctor.IsOutdated(f, m, s.observation) {
 					out = append(out, f)
 				}
 			}

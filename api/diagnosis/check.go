@@ -46,22 +46,22 @@ func (s *Service) checkGroups(ctx context.Context, masters []*raftfsm.Master) []
 	}
 	forEachParallel(maxConcurrentChecks, all, func(g *doctor.Group) {
 		m := g.Master
-		slowlog := doctor.Repeated(m, time.Now()) != nil
+		slowlog := doctor.RepeatedFailovers(m, time.Now()) != nil
 		*g = checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
-			return s.inspector.CheckUp(ctx, m, a, Visit{Slowlog: slowlog, Seen: s.observation(a)})
+			return s.inspector.CheckUp(ctx, m, a, CheckOptions{Slowlog: slowlog, Observation: s.observation(a)})
 		})
 	})
 	return out
 }
 
-// Successors implements [api.Examiner].
-func (s *Service) Successors(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding {
+// CheckCandidates implements [api.Examiner].
+func (s *Service) CheckCandidates(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding {
 	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
 	defer cancel()
-	return doctor.JudgeSuccessors(checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
+	return doctor.CheckCandidates(checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
 		if a != m.Address && !slices.Contains(replicas, a) || s.observation(a).Down {
 			return doctor.Instance{Addr: a, Unvisited: true}
 		}
-		return s.inspector.CheckUp(ctx, m, a, Visit{Scope: SettingsOnly, Refused: s.cache.refusedCommands(m, a)})
+		return s.inspector.CheckUp(ctx, m, a, CheckOptions{Scope: SettingsOnly, Refused: s.cache.refusedCommands(m, a)})
 	}))
 }

@@ -14,14 +14,16 @@ import (
 // CompareInstances reads the configuration of each instance of a group and reports the differences.
 func (s *Service) CompareInstances(ctx context.Context, req *sentinelv1.CompareInstancesRequest) (*sentinelv1.CompareInstancesResponse, error) {
 	confirm, confirmed := context.WithTimeout(ctx, stateTimeout)
-	st, age, local := s.api.Freshest(confirm, req.GetConsistency())
+	st, age, local := s.api.FreshestState(confirm, req.GetConsistency())
 	confirmed()
 	masters, err := api.MastersNamed(st, []string{req.GetName()})
 	if err != nil {
 		return nil, err
 	}
 	m := masters[0]
-	g := checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance { return s.inspector.CheckUp(ctx, m, a, Visit{Scope: Comparison}) })
+	g := checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
+		return s.inspector.CheckUp(ctx, m, a, CheckOptions{Scope: Comparison})
+	})
 	c := doctor.Compare(g, cmp.Or(req.GetRedisCli(), "redis-cli"))
 	out := &sentinelv1.CompareInstancesResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Local: local, Master: m.Address.String()}
 	// An instance can return arbitrary bytes, but protobuf strings must be UTF-8.

@@ -42,7 +42,7 @@ func (s *Service) Diagnose(req *sentinelv1.DiagnoseRequest, stream grpc.ServerSt
 	ctx, cancel := context.WithTimeout(stream.Context(), limit*9/10)
 	defer cancel()
 	confirm, confirmed := context.WithTimeout(ctx, stateTimeout)
-	st, age, local := s.api.Freshest(confirm, req.GetConsistency())
+	st, age, local := s.api.FreshestState(confirm, req.GetConsistency())
 	confirmed()
 	masters, err := api.MastersNamed(st, req.GetNames())
 	if err != nil {
@@ -89,7 +89,7 @@ func (s *Service) diagnose(ctx context.Context, st *raftfsm.State, names []strin
 // baseFacts returns the facts that need no examination.
 func (s *Service) baseFacts(st *raftfsm.State) doctor.Facts {
 	self := s.node.Status()
-	out := doctor.Facts{Now: time.Now(), Asked: self.NodeID, Level: st.FeatureLevel(), Voters: st.Voters()}
+	out := doctor.Facts{Now: time.Now(), QueriedNode: self.NodeID, Level: st.FeatureLevel(), Voters: st.Voters()}
 	if self.LeaderID != "" {
 		out.Leader = st.NodeName(self.LeaderID)
 	}
@@ -130,18 +130,18 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 	defer cancel()
 	conn, err := s.node.NodeConn(ctx, id)
 	if err != nil {
-		out.Silent = api.Silence(err, examineTimeout)
+		out.RequestError = api.DescribeCallError(err, examineTimeout)
 		return out
 	}
 	sent := time.Now()
 	seen, err := sentinelv1.NewDiagnoseServiceClient(conn).ExamineNode(ctx, &sentinelv1.ExamineNodeRequest{Names: names})
 	switch {
 	case status.Code(err) == codes.Unimplemented:
-		out.Unable = "its version, " + known.Version + ", does not support them"
+		out.CheckError = "its version, " + known.Version + ", does not support them"
 	case err != nil:
-		out.Silent = api.Silence(err, examineTimeout)
+		out.RequestError = api.DescribeCallError(err, examineTimeout)
 	case seen.GetRaftId() != id:
-		out.Silent = fmt.Sprintf("a different node, %s, is running at its address", seen.GetNodeId())
+		out.RequestError = fmt.Sprintf("a different node, %s, is running at its address", seen.GetNodeId())
 	default:
 		return nodeFromResponse(st, seen, clockOffset(sent, time.Now(), seen.GetAskedAt().AsTime(), seen.GetAnsweredAt().AsTime()))
 	}
@@ -155,7 +155,7 @@ func clockOffset(sent, received, theirReceived, theirSent time.Time) doctor.Cloc
 	roundTrip := received.Sub(sent) - theirSent.Sub(theirReceived)
 	return doctor.Clock{
 		Ahead:  (theirReceived.Sub(sent) + theirSent.Sub(received)) / 2,
-		Within: max(0, roundTrip/2),
+		Margin: max(0, roundTrip/2),
 	}
 }
 
@@ -179,22 +179,22 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 		Probes: r.GetProbes(), MoreUnreached: r.GetMoreUnreached(),
 	}
 	if end := c.GetCertificateEnd(); end != nil {
-		out.Config.CertificateEnds = end.AsTime()
+		out.Config.CertificateExpiry = end.AsTime()
 	}
 	for _, p := range c.GetProxies() {
-		out.Config.Proxies = append(out.Config.Proxies, doctor.Proxy{Master: p.GetMaster(), Port: p.GetPort(), Unknown: p.GetUnknown(), Closed: p.GetError()})
+		out.Config.Proxies = append(out.Config.Proxies, doctor.Proxy{Master: p.GetMaster(), Port: p.GetPort(), Unknown: p.GetUnknown(), ListenError: p.GetError()})
 	}
 	if known, ok := st.Node(r.GetRaftId()); ok {
 		out.Drain = known.Drain
 	}
 	for _, p := range r.GetPorts() {
 		out.Ports = append(out.Ports, doctor.Port{
-			Of: st.NodeName(p.GetRaftId()), Kind: strings.ToLower(strings.TrimPrefix(p.GetKind().String(), "PORT_KIND_")),
-			Addr: addrFromMessage(p.GetAddress()), Closed: p.GetError(),
+			Node: st.NodeName(p.GetRaftId()), Kind: strings.ToLower(strings.TrimPrefix(p.GetKind().String(), "PORT_KIND_")),
+			Addr: addrFromMessage(p.GetAddress()), DialError: p.GetError(),
 		})
 	}
 	for _, n := range r.GetUnresolved() {
-		out.Unresolved = append(out.Unresolved, doctor.Name{Host: n.GetHost(), Master: n.GetMaster(), Error: n.GetError()})
+		out.Unresolved = append(out.Unresolved, doctor.UnresolvedHost{Host: n.GetHost(), Master: n.GetMaster(), Error: n.GetError()})
 	}
 	for _, u := range r.GetUnreached() {
 		out.Unreached = append(out.Unreached, doctor.Unreached{
@@ -222,7 +222,7 @@ func summarize(f doctor.Facts, list *doctor.List, healthy bool) *sentinelv1.Diag
 		Nodes: uint32(len(f.Nodes)), Problems: uint32(c.Problems), Warnings: uint32(c.Warnings), Passed: uint32(c.Passed), Headline: list.Headline(healthy),
 	}
 	for _, n := range f.Nodes {
-		if !n.Unregistered && cmp.Or(n.Silent, n.Unable) == "" {
+		if !n.Unregistered && cmp.Or(n.RequestError, n.CheckError) == "" {
 			out.NodesAnswered++
 		}
 	}

@@ -127,9 +127,9 @@ func TestDiagnoseWithoutLeader(t *testing.T) {
 // hangingInspector does not return before its context ends.
 type hangingInspector struct{}
 
-func (hangingInspector) CheckUp(ctx context.Context, _ *raftfsm.Master, a raftfsm.Addr, _ Visit) doctor.Instance {
+func (hangingInspector) CheckUp(ctx context.Context, _ *raftfsm.Master, a raftfsm.Addr, _ CheckOptions) doctor.Instance {
 	<-ctx.Done()
-	return doctor.Instance{Addr: a, Silent: ctx.Err().Error()}
+	return doctor.Instance{Addr: a, ConnectError: ctx.Err().Error()}
 }
 
 // The response arrives before the caller's deadline and lists the checks that ran out of time.
@@ -162,7 +162,7 @@ func TestClockOf(t *testing.T) {
 		"a clock that runs faster":          {0, 50, 40, 5, 0},
 	} {
 		got := clockOffset(sent, at(c.received), at(c.theirReceived), at(c.theirSent))
-		want := doctor.Clock{Ahead: time.Duration(c.ahead) * time.Millisecond, Within: time.Duration(c.within) * time.Millisecond}
+		want := doctor.Clock{Ahead: time.Duration(c.ahead) * time.Millisecond, Margin: time.Duration(c.within) * time.Millisecond}
 		if got != want {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
@@ -179,7 +179,7 @@ func TestSilence(t *testing.T) {
 		{status.Error(codes.DeadlineExceeded, "context deadline exceeded"), "no response within 3s"},
 		{errors.New("its address is not known"), "its address is not known"},
 	} {
-		if got := api.Silence(c.err, examineTimeout); got != c.want {
+		if got := api.DescribeCallError(c.err, examineTimeout); got != c.want {
 			t.Errorf("%v: got %q, want %q", c.err, got, c.want)
 		}
 	}

@@ -57,10 +57,10 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	wg.Go(func() { out.Ports = s.checkPorts(ctx, st, status.RaftID) })
 	wg.Go(func() { out.Unresolved = s.unresolvedHosts(ctx, out.GetConfig().GetClusterPeers(), masters) })
 	if s.fleet != nil {
-		out.Braked = s.fleet.Withheld()
+		out.Braked = s.fleet.WithholdReason()
 		out.Unreached, out.MoreUnreached = s.unreachableInstances(masters)
 		for _, m := range masters {
-			if o, _ := s.fleet.Observe(m.Address); !o.Judged() {
+			if o, _ := s.fleet.Observe(m.Address); !o.HasEvidence() {
 				out.MastersUnjudged++
 			}
 		}
@@ -166,15 +166,15 @@ func (s *Service) unreachableInstances(masters []*raftfsm.Master) (out []*sentin
 			switch {
 			case !probed: // the instance is new and will be probed soon
 			case o.AuthRejected:
-				reason = "it " + o.Rejects()
+				reason = "it " + o.RejectionReason()
 			case o.Down && o.CurrentCause() != raftfsm.CauseReboot &&
 				// with the excluded causes, the instance does respond
 				(o.CurrentCause() != raftfsm.CauseError || o.LastReplyClass == detector.ReplyProtected):
-				reason = o.Why()
+				reason = o.DownReason()
 			case o.LastAnyReply.IsZero():
 				reason = "it has never responded"
-			case o.Silence(time.Now()) > detector.SilentFor:
-				reason = "it has not responded for " + o.Silence(time.Now()).Truncate(time.Second).String()
+			case o.UnresponsiveFor(time.Now()) > detector.UnresponsiveAfter:
+				reason = "it has not responded for " + o.UnresponsiveFor(time.Now()).Truncate(time.Second).String()
 			}
 			if reason == "" {
 				continue
@@ -196,10 +196,10 @@ func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 		ClusterName: c.ClusterName, RaftTiming: c.RaftTiming, BootstrapExpect: uint32(c.BootstrapExpect), ClusterPeers: c.Peers,
 	}
 	for _, p := range c.Proxies {
-		out.Proxies = append(out.Proxies, &sentinelv1.ProxyExamination{Master: p.Master, Port: p.Port, Unknown: p.Unknown, Error: p.Closed})
+		out.Proxies = append(out.Proxies, &sentinelv1.ProxyExamination{Master: p.Master, Port: p.Port, Unknown: p.Unknown, Error: p.ListenError})
 	}
-	if !c.CertificateEnds.IsZero() {
-		out.CertificateEnd = timestamppb.New(c.CertificateEnds)
+	if !c.CertificateExpiry.IsZero() {
+		out.CertificateEnd = timestamppb.New(c.CertificateExpiry)
 	}
 	return out
 }

@@ -29,7 +29,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	m, facts := t.master, s.baseFacts(st)
 	refused := map[raftfsm.Addr]redisconn.Refused{}
 	expired := t.last.incomplete || facts.Now.Sub(t.last.at) >= fullCheckInterval
-	troubled := doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
+	troubled := doctor.NeedsEarlyRecheck(t.last.findings) || !t.last.copies.Since.IsZero()
 	full := t.changed || t.symptoms || expired || troubled
 	for _, in := range m.Instances {
 		refused[in.Addr] = t.last.refusedCommands(m, in.Addr)
@@ -41,14 +41,14 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 		return checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
 			o := s.observation(a)
 			switch {
-			case o.AuthRejected && o.Handshake == "": // the probes already retry the credentials
+			case o.AuthRejected && o.TLSError == "": // the probes already retry the credentials
 				return doctor.Instance{Addr: a, Unvisited: true}
 			case o.Down && !o.AuthRejected && o.CurrentCause() != raftfsm.CauseError:
-				return doctor.Instance{Addr: a, Silent: o.Why()}
-			case o.Connected && o.Silence(facts.Now) > detector.SilentFor: // waiting for it would delay the other findings
-				return doctor.Instance{Addr: a, Silent: raftfsm.CauseWord(raftfsm.CauseTimeout)}
+				return doctor.Instance{Addr: a, ConnectError: o.DownReason()}
+			case o.Connected && o.UnresponsiveFor(facts.Now) > detector.UnresponsiveAfter: // waiting for it would delay the other findings
+				return doctor.Instance{Addr: a, ConnectError: raftfsm.CauseName(raftfsm.CauseTimeout)}
 			}
-			v := Visit{Scope: scope, Slowlog: doctor.Repeated(m, facts.Now) != nil, Refused: refused[a], Seen: o}
+			v := CheckOptions{Scope: scope, Slowlog: doctor.RepeatedFailovers(m, facts.Now) != nil, Refused: refused[a], Observation: o}
 			if t.last.holders == nil && mayBorrow(st, m, a) {
 				v.Borrow = s.borrow
 			}
@@ -56,7 +56,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 		})
 	}
 	hasProblem := func(in doctor.Instance) bool {
-		return len(in.Sentinels) > 0 || in.Silent != "" || in.Rejected != "" || in.AtMaxClients
+		return len(in.Sentinels) > 0 || in.ConnectError != "" || in.AuthError != "" || in.AtMaxClients
 	}
 	if !full && !slices.ContainsFunc(check(SentinelsOnly).Instances, hasProblem) {
 		t.last.refused = refused
@@ -66,13 +66,13 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	limits := s.fillUnresponsive(&g, t.last)
 	holders := carryOverHolders(&g, t.last)
 	if t.last.appliesTo(m) {
-		g.Copies = t.last.copies
+		g.Resyncs = t.last.copies
 	}
-	g.Copies = g.Copies.Next(g, facts.Now)
+	g.Resyncs = g.Resyncs.Next(g, facts.Now)
 	facts.Groups = []doctor.Group{g}
 	_, sentinels := g.Sentinels()
 	return examination{
-		at: facts.Now, master: m, findings: doctor.Lasting(doctor.JudgeGroups(facts)), copies: g.Copies, refused: refused, memoryLimits: limits,
+		at: facts.Now, master: m, findings: doctor.FindingsToRemember(doctor.CheckGroups(facts)), copies: g.Resyncs, refused: refused, memoryLimits: limits,
 		holders:           holders,
 		incomplete:        slices.ContainsFunc(g.Instances, func(in doctor.Instance) bool { return in.Unvisited }),
 		sentinelsRecorded: sentinels != "" && (t.last.sentinelsRecorded || s.recordSentinels(ctx, st, m, sentinels)),
@@ -89,13 +89,13 @@ func mayBorrow(st *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 
 // carryOverHolders returns the clients of a master at maxclients. They are listed once per
 // incident, so if this check has not listed them, it copies them into g from the last examination.
-func carryOverHolders(g *doctor.Group, last examination) []doctor.Holder {
+func carryOverHolders(g *doctor.Group, last examination) []doctor.ClientHost {
 	for i := range g.Instances {
 		if in := &g.Instances[i]; in.Addr == g.Master.Address && in.AtMaxClients {
-			if in.Holders == nil && last.appliesTo(g.Master) {
-				in.Holders = last.holders
+			if in.ClientHosts == nil && last.appliesTo(g.Master) {
+				in.ClientHosts = last.holders
 			}
-			return in.Holders
+			return in.ClientHosts
 		}
 	}
 	return nil
@@ -118,7 +118,7 @@ func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfs
 			limits[in.Addr] = memoryLimit{strings.Clone(bytes), strings.Clone(in.Settings["maxmemory-policy"])}
 		}
 		o := s.observation(in.Addr)
-		unresponsive := in.Silent != "" && !in.Expired
+		unresponsive := in.ConnectError != "" && !in.Expired
 		noticedByProbes := o.Down || !o.Connected || !o.LastPingSent.IsZero()
 		if in.Addr == g.Master.Address && unresponsive && noticedByProbes {
 			in.Unvisited = true
@@ -137,7 +137,7 @@ func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raf
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	res, err := s.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{
-		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels, Detail: strings.ToValidUTF8(api.Shorten(sentinels), "?"),
+		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels, Detail: strings.ToValidUTF8(api.ShortenReason(sentinels), "?"),
 	}}})
 	return err == nil && res.Err() == nil
 }

@@ -78,15 +78,15 @@ func (f fakeFleet) Observe(a raftfsm.Addr) (api.Observation, bool) {
 
 func (f fakeFleet) Probed() int { return len(f) }
 
-func (fakeFleet) Withheld() string { return "" }
+func (fakeFleet) WithholdReason() string { return "" }
 
 // fakeInspector reaches the instances that it knows.
 type fakeInspector map[string]doctor.Instance
 
-func (f fakeInspector) CheckUp(_ context.Context, _ *raftfsm.Master, a raftfsm.Addr, _ Visit) doctor.Instance {
+func (f fakeInspector) CheckUp(_ context.Context, _ *raftfsm.Master, a raftfsm.Addr, _ CheckOptions) doctor.Instance {
 	found, ok := f[a.String()]
 	if !ok {
-		return doctor.Instance{Addr: a, Silent: "connection refused"}
+		return doctor.Instance{Addr: a, ConnectError: "connection refused"}
 	}
 	found.Addr, found.Priority = a, -1
 	return found

@@ -29,19 +29,19 @@ type Node interface {
 type Inspector interface {
 	// CheckUp determines whether the instance can be monitored, promoted and replicated from. It
 	// also reads the instance's settings and finds the Sentinels that monitor it.
-	CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v Visit) doctor.Instance
+	CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v CheckOptions) doctor.Instance
 }
 
-// Visit holds the options for one check of an instance.
-type Visit struct {
+// CheckOptions holds the options for one check of an instance.
+type CheckOptions struct {
 	Scope Scope
 	// Slowlog makes the check read SLOWLOG as well.
 	Slowlog bool
 	// Refused holds the commands that are not sent again, and receives those that are refused now.
 	// If it is nil, all commands are sent.
 	Refused redisconn.Refused
-	// Seen is this node's latest probe result for the instance.
-	Seen api.Observation
+	// Observation is this node's latest probe result for the instance.
+	Observation api.Observation
 	// Borrow, if not nil, may be used when the instance accepts no new connection.
 	Borrow Borrow
 }

@@ -266,10 +266,10 @@ func messageOf(st *raftfsm.State, e raftfsm.Event) message {
 	case e.Role == raftfsm.RoleReplica:
 		m.Role = "replica"
 	default:
-		m.Role = raftfsm.RoleWord(e.Role)
+		m.Role = raftfsm.RoleName(e.Role)
 	}
 	if e.Cause != 0 {
-		m.Cause = raftfsm.CauseWord(e.Cause)
+		m.Cause = raftfsm.CauseName(e.Cause)
 	}
 	return m
 }

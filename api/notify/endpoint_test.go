@@ -64,7 +64,7 @@ func newHook(t *testing.T) *hook {
 func (h *hook) lead(t *testing.T, path string, secret raftfsm.Secret) (stop func()) {
 	t.Helper()
 	w, err := NewWebhooks(WebhookOptions{
-		Node: h.node, Deliver: func(context.Context, raftfsm.Cursor) error { return nil }, Log: h.log.logger(),
+		Node: h.node, CommitDelivered: func(context.Context, raftfsm.Cursor) error { return nil }, Log: h.log.logger(),
 	})
 	if err == nil {
 		err = w.Set([]string{strings.Replace(h.URL, "http://", "http://user:hidden@", 1) + path}, secret)
@@ -217,7 +217,7 @@ func TestNewWebhooks(t *testing.T) {
 		t.Error("options that lack everything are taken")
 	}
 	w, err := NewWebhooks(WebhookOptions{
-		Node: newTestNode(t, "c1"), Deliver: func(context.Context, raftfsm.Cursor) error { return nil }, Log: (&logBuffer{}).logger(),
+		Node: newTestNode(t, "c1"), CommitDelivered: func(context.Context, raftfsm.Cursor) error { return nil }, Log: (&logBuffer{}).logger(),
 	})
 	if err != nil {
 		t.Fatal(err)

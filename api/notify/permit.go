@@ -12,14 +12,14 @@ import (
 // so without this check, a user who can change them on any node could choose what every node
 // executes.
 type Permissions struct {
-	// Named maps each master to the script paths in this node's own configuration. They may always
+	// Configured maps each master to the script paths in this node's own configuration. They may always
 	// run.
-	Named map[string][]string
+	Configured map[string][]string
 	// Dir is the node's scripts-dir, or empty. If it is set, every other script must be inside it,
 	// and any script inside it may run for any master.
 	Dir string
-	// Any allows every path if Dir is empty (deny-scripts-reconfig no).
-	Any bool
+	// AllowAny allows every path if Dir is empty (deny-scripts-reconfig no).
+	AllowAny bool
 }
 
 // Permit returns the file to execute for a script path, or an error if the script may not run. For
@@ -27,11 +27,11 @@ type Permissions struct {
 // effect.
 func (p Permissions) Permit(master, path string) (file string, err error) {
 	switch {
-	case slices.Contains(p.Named[master], path):
+	case slices.Contains(p.Configured[master], path):
 		return path, nil
 	case p.Dir != "":
 		return resolveInside(p.Dir, path)
-	case p.Any:
+	case p.AllowAny:
 		return path, nil
 	}
 	return "", errors.New("the script is not configured for this master in this node's configuration file, and scripts-dir is not set")

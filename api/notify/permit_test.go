@@ -36,17 +36,17 @@ func TestPermissions(t *testing.T) {
 		master, path string
 		file, why    string // Only one of them is set.
 	}{
-		{"any", Permissions{Any: true}, "m", "/whatever", "/whatever", ""},
-		{"named", Permissions{Named: named}, "m", "/etc/named", "/etc/named", ""},
-		{"named for another", Permissions{Named: named}, "n", "/etc/named", "", "not configured for this master in this node's configuration file, and scripts-dir is not set"},
-		{"named, spelled otherwise", Permissions{Named: named}, "m", "/etc/../etc/named", "", "scripts-dir is not set"},
+		{"any", Permissions{AllowAny: true}, "m", "/whatever", "/whatever", ""},
+		{"named", Permissions{Configured: named}, "m", "/etc/named", "/etc/named", ""},
+		{"named for another", Permissions{Configured: named}, "n", "/etc/named", "", "not configured for this master in this node's configuration file, and scripts-dir is not set"},
+		{"named, spelled otherwise", Permissions{Configured: named}, "m", "/etc/../etc/named", "", "scripts-dir is not set"},
 		{"inside", Permissions{Dir: dir}, "m", inDir, inDir, ""},
 		{"inside, deeper", Permissions{Dir: dir}, "m", nested, nested, ""},
 		{"inside, roundabout", Permissions{Dir: dir}, "m", dir + "/sub/../real", inDir, ""},
 		{"inside, the directory a link", Permissions{Dir: toDir}, "m", toDir + "/real", inDir, ""},
 		{"a link that stays inside", Permissions{Dir: dir}, "m", within, nested, ""},
 		{"a link that leads out", Permissions{Dir: dir}, "m", escape, "", "(it resolves to " + foreign + ")"},
-		{"a link that leads out, named", Permissions{Dir: dir, Named: map[string][]string{"m": {escape}}}, "m", escape, escape, ""},
+		{"a link that leads out, named", Permissions{Dir: dir, Configured: map[string][]string{"m": {escape}}}, "m", escape, escape, ""},
 		{"outside", Permissions{Dir: dir}, "m", foreign, "", "is not inside scripts-dir " + dir},
 		{"outside, roundabout", Permissions{Dir: dir}, "m", dir + "/../outside/foreign", "", "is not inside scripts-dir"},
 		{"a directory of like name", Permissions{Dir: dir}, "m", sibling, "", "is not inside scripts-dir"},
@@ -54,8 +54,8 @@ func TestPermissions(t *testing.T) {
 		{"no such file", Permissions{Dir: dir}, "m", dir + "/none", "", "no such file"},
 		{"no such directory", Permissions{Dir: root + "/none"}, "m", inDir, "", "scripts-dir: "},
 		{"beside this process", Permissions{Dir: dir}, "m", "permit.go", "", "is not inside scripts-dir"},
-		{"any, with a directory", Permissions{Any: true, Dir: dir}, "m", foreign, "", "is not inside scripts-dir"},
-		{"any, inside", Permissions{Any: true, Dir: dir}, "m", inDir, inDir, ""},
+		{"any, with a directory", Permissions{AllowAny: true, Dir: dir}, "m", foreign, "", "is not inside scripts-dir"},
+		{"any, inside", Permissions{AllowAny: true, Dir: dir}, "m", inDir, inDir, ""},
 		{"nothing", Permissions{}, "m", "", "", "scripts-dir is not set"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -287,7 +287,7 @@ func TestScriptNotPermitted(t *testing.T) {
 	dir := t.TempDir()
 	good := writeScript(t, dir, "good", "echo >> $0.runs")
 	bad := writeScript(t, dir, "bad", "echo >> $0.runs")
-	s := startReal(t, Permissions{Named: map[string][]string{"m": {good}, "n": {bad}}}.Permit)
+	s := startReal(t, Permissions{Configured: map[string][]string{"m": {good}, "n": {bad}}}.Permit)
 	s.node.watchMaster("m", 1, "notification-script "+bad, "client-reconfig-script "+good)
 	s.node.watchMaster("n", 11, "client-reconfig-script "+good)
 	for i := range 3 {

@@ -161,7 +161,7 @@ func TestTemplateIsSent(t *testing.T) {
 	defer server.Close()
 	// The starting position is committed first.
 	node, begun := newTestNode(t, "c1"), make(chan struct{}, 10)
-	w, err := NewWebhooks(WebhookOptions{Node: node, Log: (&logBuffer{}).logger(), Deliver: func(context.Context, raftfsm.Cursor) error {
+	w, err := NewWebhooks(WebhookOptions{Node: node, Log: (&logBuffer{}).logger(), CommitDelivered: func(context.Context, raftfsm.Cursor) error {
 		begun <- struct{}{}
 		return nil
 	}})

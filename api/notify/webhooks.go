@@ -29,10 +29,10 @@ const (
 // WebhookOptions configures [Webhooks]. All fields are required.
 type WebhookOptions struct {
 	Node Node
-	// Deliver records in the replicated state that all events up to the cursor were delivered. See
+	// CommitDelivered records in the replicated state that all events up to the cursor were delivered. See
 	// [raftfsm.State.Delivered].
-	Deliver func(context.Context, raftfsm.Cursor) error
-	Log     *slog.Logger
+	CommitDelivered func(context.Context, raftfsm.Cursor) error
+	Log             *slog.Logger
 }
 
 // Webhooks delivers the events of the replicated state from the leader, at least once.
@@ -68,7 +68,7 @@ func (t targets) equal(o targets) bool {
 
 // NewWebhooks validates the options and starts nothing.
 func NewWebhooks(o WebhookOptions) (*Webhooks, error) {
-	if o.Node == nil || o.Deliver == nil || o.Log == nil {
+	if o.Node == nil || o.CommitDelivered == nil || o.Log == nil {
 		return nil, errors.New("webhooks: Node, Deliver and Log are required")
 	}
 	transport := &http.Transport{
@@ -179,7 +179,7 @@ func (w *Webhooks) replicatePosition(ctx context.Context, endpoints []*endpoint,
 	defer tick.Stop()
 	for failing := false; ; next = slowestCursor(endpoints, time.Now()) {
 		if next.Compare(kept) > 0 {
-			err := w.o.Deliver(ctx, next)
+			err := w.o.CommitDelivered(ctx, next)
 			switch {
 			case err == nil:
 				kept = next

@@ -56,7 +56,7 @@ func (c *webhookHarness) lead(hosts ...string) func() {
 
 func (c *webhookHarness) leadWith(hosts ...string) (*Webhooks, func()) {
 	c.t.Helper()
-	w, err := NewWebhooks(WebhookOptions{Node: c.node, Deliver: c.deliver, Log: c.log.logger()})
+	w, err := NewWebhooks(WebhookOptions{Node: c.node, CommitDelivered: c.deliver, Log: c.log.logger()})
 	if err != nil {
 		c.t.Fatal(err)
 	}

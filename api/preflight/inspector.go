@@ -16,9 +16,9 @@ import (
 type Inspector interface {
 	Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (Inspection, error)
 
-	// Hear listens to the hello messages that Redis Sentinels publish on the instance every two
+	// ListenForSentinels listens to the hello messages that Redis Sentinels publish on the instance every two
 	// seconds. It returns when it has found many Sentinels or ctx ends.
-	Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) []ActiveSentinel
+	ListenForSentinels(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) []ActiveSentinel
 }
 
 // Inspection is the result of inspecting one instance.
@@ -28,28 +28,28 @@ type Inspection struct {
 	// AuthRejected is the instance's error reply to a wrong or missing password. It is empty if
 	// authentication succeeded.
 	AuthRejected string
-	// Handshake is the error of a failed TLS handshake. If it is set, AuthRejected is set too.
-	Handshake string
-	// Sentinel is true if the instance is a Sentinel, which stores no data.
-	Sentinel bool
+	// TLSError is the error of a failed TLS handshake. If it is set, AuthRejected is set too.
+	TLSError string
+	// IsSentinel is true if the instance is a Sentinel, which stores no data.
+	IsSentinel bool
 	// Sentinels has one entry for each connection of a Redis Sentinel to the instance. If the
 	// connections could not be listed, SentinelsUnknown is the reason.
 	Sentinels        []ActiveSentinel
 	SentinelsUnknown string
-	// Lacks lists the commands that a failover needs and that the instance does not know under
+	// MissingCommands lists the commands that a failover needs and that the instance does not know under
 	// their configured names. If this could not be checked, LacksUnknown is the reason.
-	Lacks        []string
-	LacksUnknown string
-	// Refusals lists the missing ACL permissions that the options need in addition to those for a
+	MissingCommands []string
+	CommandsUnknown string
+	// MissingPermissions lists the missing ACL permissions that the options need in addition to those for a
 	// failover.
-	Refusals []MissingPermission
+	MissingPermissions []MissingPermission
 }
 
 // MissingPermission is an ACL permission that an option needs and that an instance does not grant.
 type MissingPermission struct {
 	// Option is the name of the option, Right is the permission in ACL syntax, and Text describes
 	// the instance's refusal.
-	Option, Right, Text string
+	Option, Permission, Text string
 }
 
 // ActiveSentinel is a Redis Sentinel that monitors an instance, as identified by its connections or

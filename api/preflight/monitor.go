@@ -60,15 +60,15 @@ func (c *Checker) checkNewMaster(ctx context.Context, st *raftfsm.State, v *Repo
 		v.warn("%s does not respond yet: %v", a, err)
 		v.unverified = true
 		return nil
-	case seen.Handshake != "" && o.AuthPass.IsZero():
-		v.warn("%s fails the TLS handshake: %s", a, seen.Handshake)
+	case seen.TLSError != "" && o.AuthPass.IsZero():
+		v.warn("%s fails the TLS handshake: %s", a, seen.TLSError)
 		return nil
 	case seen.AuthRejected != "" && o.AuthPass.IsZero():
 		v.warn("%s requires a password (%s); set it with: sentinelctl set %s auth-pass=-", a, seen.AuthRejected, text.Args(name))
 		return nil
 	case seen.AuthRejected != "":
 		return v.refuseUnlessForced(authFailedError([]string{fmt.Sprintf("%s (%s)", a, seen.AuthRejected)}))
-	case seen.Sentinel:
+	case seen.IsSentinel:
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
 			"%s is a Sentinel, not a Redis server; nothing was changed. Use the address of the master that it monitors", a)
 	case seen.Info == nil:
@@ -162,7 +162,7 @@ func checkLoopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 	}
 	return v.refuseUnlessForced(apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER,
 		"%s is a loopback address, which its remote replicas (%s) could not replicate from; use the master's network address",
-		a, text.Few(remote, ", ")))
+		a, text.JoinFirstFew(remote, ", ")))
 }
 
 // pauseIfSentinelsActive modifies the command so that a new master starts paused if Redis Sentinels

@@ -100,8 +100,8 @@ func (v *Report) warnUnchecked(a raftfsm.Addr, seen Inspection) {
 	if seen.SentinelsUnknown != "" {
 		v.warn("could not check whether Redis Sentinels are monitoring %s: %s", a, seen.SentinelsUnknown)
 	}
-	if seen.LacksUnknown != "" {
-		v.warn("could not check whether %s supports the commands required for failover: %s", a, seen.LacksUnknown)
+	if seen.CommandsUnknown != "" {
+		v.warn("could not check whether %s supports the commands required for failover: %s", a, seen.CommandsUnknown)
 	}
 }
 
@@ -111,11 +111,11 @@ func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectR
 	var first MissingPermission
 	var addrs []string
 	for i, f := range found {
-		for _, r := range f.inspection.Refusals {
+		for _, r := range f.inspection.MissingPermissions {
 			if first.Option == "" {
 				first = r
 			}
-			if r.Option == first.Option && r.Right == first.Right {
+			if r.Option == first.Option && r.Permission == first.Permission {
 				addrs = append(addrs, fmt.Sprintf("%s (%s)", instances[i].Addr, r.Text))
 			}
 		}
@@ -124,10 +124,10 @@ func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectR
 		return nil
 	}
 	return v.refuseUnlessForced(apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-		"the option %s needs an ACL permission that sentineld does not have on %s; grant %s to its user there", first.Option, text.Few(addrs, ", "), first.Right))
+		"the option %s needs an ACL permission that sentineld does not have on %s; grant %s to its user there", first.Option, text.JoinFirstFew(addrs, ", "), first.Permission))
 }
 
 func authFailedError(addrs []string) *apierror.Error {
 	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
-		"authentication failed on %s", text.Few(addrs, ", "))
+		"authentication failed on %s", text.JoinFirstFew(addrs, ", "))
 }

@@ -41,7 +41,7 @@ func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report,
 // An unresponsive instance causes only a warning, because it may be the reason for the resume.
 // However, it is an objection if no instance at all could be checked for Sentinels.
 func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.Master) error {
-	if !m.Resting() || c.Inspector == nil {
+	if !m.PausedOrHeld() || c.Inspector == nil {
 		return nil
 	}
 	inspectCtx, cancel := WithTimeout(ctx)
@@ -66,8 +66,8 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 		if f.inspection.SentinelsUnknown == "" {
 			checked++
 		}
-		if len(f.inspection.Lacks) > 0 {
-			missingCommands = append(missingCommands, fmt.Sprintf("%s (%s)", a, strings.Join(f.inspection.Lacks, ", ")))
+		if len(f.inspection.MissingCommands) > 0 {
+			missingCommands = append(missingCommands, fmt.Sprintf("%s (%s)", a, strings.Join(f.inspection.MissingCommands, ", ")))
 		}
 	}
 	if len(sentinels.list) > 0 {
@@ -79,7 +79,7 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint,
 			apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
 				"could not check on any instance of %s whether Redis Sentinels are still monitoring it (%s); make sure that at least one instance can be queried",
-				m.Name, text.Few(v.Warnings, "; "))))
+				m.Name, text.JoinFirstFew(v.Warnings, "; "))))
 	}
 	if len(authFailed) > 0 {
 		e := authFailedError(authFailed)
@@ -93,7 +93,7 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 	if len(missingCommands) > 0 {
 		v.objections = append(v.objections, newObjection(v.Incomplete, IncompleteHint,
 			apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-				"commands required for failover are missing or renamed on %s; configure their new names: sentinelctl set %s rename-command='COMMAND NEWNAME'", text.Few(missingCommands, ", "), text.Args(m.Name))))
+				"commands required for failover are missing or renamed on %s; configure their new names: sentinelctl set %s rename-command='COMMAND NEWNAME'", text.JoinFirstFew(missingCommands, ", "), text.Args(m.Name))))
 	}
 	return v.resolveObjections()
 }

@@ -26,9 +26,9 @@ func (c *Checker) CheckSwitchover(m *raftfsm.Master) error {
 	} else {
 		switch o := c.Observe(m.Address); {
 		case o.AuthRejected:
-			down = o.Rejects()
+			down = o.RejectionReason()
 		case o.Down:
-			down = "does not respond (" + o.Why() + ")"
+			down = "does not respond (" + o.DownReason() + ")"
 		}
 	}
 	if down == "" {

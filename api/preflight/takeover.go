@@ -110,7 +110,7 @@ func IdentifySentinels(ctx context.Context, i Inspector, a raftfsm.Addr, o raftf
 	if slices.Contains(seen, ActiveSentinel{}) {
 		count = maxSentinels // An entry without an address may represent several Sentinels.
 	}
-	heard := i.Hear(ctx, a, o, count)
+	heard := i.ListenForSentinels(ctx, a, o, count)
 	for _, s := range seen {
 		if !slices.ContainsFunc(heard, s.matches) {
 			heard = append(heard, s)

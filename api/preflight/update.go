@@ -59,15 +59,15 @@ func (c *Checker) checkCredentials(ctx context.Context, v *Report, m *raftfsm.Ma
 		}
 	}
 	if len(authFailed) > 0 && o.TLS == m.Options.TLS && c.canFallBack(inspectCtx, m, set, rejecting) {
-		v.warn("the new credentials are not accepted yet by %s; until they are, the nodes keep using the last credentials that worked there", text.Few(authFailed, ", "))
+		v.warn("the new credentials are not accepted yet by %s; until they are, the nodes keep using the last credentials that worked there", text.JoinFirstFew(authFailed, ", "))
 	} else if len(authFailed) > 0 {
 		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint, authFailedError(authFailed)))
 	}
 	if len(broken) > 0 {
 		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint, apierror.Invalid(
-			"these instances respond with the current setting, but not with tls %q: %s", o.TLS, text.Few(broken, ", "))))
+			"these instances respond with the current setting, but not with tls %q: %s", o.TLS, text.JoinFirstFew(broken, ", "))))
 	}
-	if len(sentinels.list) > 0 && !m.Resting() {
+	if len(sentinels.list) > 0 && !m.PausedOrHeld() {
 		// Force is meant for the credentials and does not override this objection. The operator can
 		// always pause the master first.
 		active := IdentifySentinels(ctx, c.Inspector, sentinels.at, o, sentinels.list)
@@ -92,7 +92,7 @@ func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfs
 	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
 	works := func(f inspectResult) bool {
-		return f.err == nil && f.inspection.AuthRejected == "" && !slices.Contains(f.inspection.Lacks, "ping")
+		return f.err == nil && f.inspection.AuthRejected == "" && !slices.Contains(f.inspection.MissingCommands, "ping")
 	}
 	before, after := c.inspectAll(ctx, m.Instances, m.Options), c.inspectAll(ctx, m.Instances, o)
 	var broken []string
@@ -104,7 +104,7 @@ func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfs
 	if len(broken) == 0 {
 		return nil
 	}
-	return v.refuseUnlessForced(apierror.Invalid("rename-command: the new name for PING or INFO does not work on %s, which would then be considered down", text.Few(broken, ", ")))
+	return v.refuseUnlessForced(apierror.Invalid("rename-command: the new name for PING or INFO does not work on %s, which would then be considered down", text.JoinFirstFew(broken, ", ")))
 }
 
 // checkOptionPermissions objects if fence or keep-lost-writes is enabled and the Redis user does

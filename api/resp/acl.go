@@ -201,11 +201,11 @@ func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 	if slices.Contains([]string{"auth", "hello", "quit", "reset", "host:", "post"}, cmd.name) {
 		return nil
 	}
-	if !cmd.readsLocally && !s.o.Access.Await(c.ctx) {
+	if !cmd.readsLocally && !s.o.Access.AwaitUsers(c.ctx) {
 		return errUsersUnknown
 	}
 	// The default user may have turned out to need a password.
-	if c.provisionalLogin && s.o.Access.Known() {
+	if c.provisionalLogin && s.o.Access.UsersLoaded() {
 		c.logout()
 	}
 	user, known := s.o.Access.Users().Get(c.user)
@@ -220,7 +220,7 @@ func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 		return nil
 	}
 	for _, channel := range args {
-		if !user.MayHear(channel, cmd.name == "psubscribe", raftfsm.Glob) {
+		if !user.MaySubscribe(channel, cmd.name == "psubscribe", raftfsm.Glob) {
 			s.denials.add(denial{reason: "channel", object: channel, user: user.Name, client: s.describeClient(c)})
 			return errorReply("NOPERM this user has no permissions to access one of the channels used as arguments")
 		}

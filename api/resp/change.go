@@ -85,7 +85,7 @@ func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 	if _, err := raftfsm.NewAddr(host, 1); err != nil || raftfsm.CheckHost(host) != nil {
 		return errHost
 	}
-	if st := s.o.Node.State(); (raftfsm.Addr{Host: host}).IsName() && !st.Settings().ResolveHostnames {
+	if st := s.o.Node.State(); (raftfsm.Addr{Host: host}).IsHostname() && !st.Settings().ResolveHostnames {
 		return errHost
 	}
 	if n < 1 || n > 65535 {
@@ -171,7 +171,7 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 		if opt.Repeated {
 			words = 3
 		}
-		if !known || opt.Note || len(rest) < words {
+		if !known || opt.Internal || len(rest) < words {
 			return errorReply(fmt.Sprintf("ERR Unknown option or number of arguments for SENTINEL SET '%s'", rest[0]))
 		}
 		value := strings.Join(rest[1:words], " ")
@@ -210,8 +210,8 @@ func updateRequest(m *raftfsm.Master, wanted raftfsm.Options, given, renamed []s
 	// SENTINEL MONITOR takes no options, so a long down-after is set when crash-after already has
 	// its default. Tools for Redis Sentinel do not know crash-after, so it is disabled for them.
 	setsOnlyDownAfter := slices.Contains(given, "down-after-milliseconds") && !slices.Contains(given, raftfsm.CrashAfterOption)
-	becomesLong := !m.Options.Patient() && wanted.Patient()
-	if setsOnlyDownAfter && becomesLong && m.Options.CrashAfter == raftfsm.UsualCrashAfter {
+	becomesLong := !m.Options.HasRaisedDownAfter() && wanted.HasRaisedDownAfter()
+	if setsOnlyDownAfter && becomesLong && m.Options.CrashAfter == raftfsm.DefaultCrashAfter {
 		wanted.CrashAfter, given = 0, append(slices.Clip(given), raftfsm.CrashAfterOption)
 		req.ExpectedRevision = m.Revision
 	}

@@ -50,7 +50,7 @@ func TestSetKeepsChangesFromOtherNodes(t *testing.T) {
 	}
 
 	// A long down-after disables crash-after only if crash-after still has its default.
-	c.converse(step{fmt.Sprint("SENTINEL SET m crash-after-milliseconds ", raftfsm.UsualCrashAfter.Milliseconds()), "+OK"})
+	c.converse(step{fmt.Sprint("SENTINEL SET m crash-after-milliseconds ", raftfsm.DefaultCrashAfter.Milliseconds()), "+OK"})
 	setFirst(raftfsm.CrashAfterOption, "7000")
 	c.converse(step{"SENTINEL SET m down-after-milliseconds 60000", "+OK"})
 	if o := r.node.Master(t, "m").Options; o.CrashAfter != 7*time.Second || o.DownAfter != time.Minute {

@@ -113,15 +113,15 @@ func (n *testNode) ends(t *testing.T, outcome raftfsm.FailoverOutcome, reason st
 	n.EndFailover(t, "m", &raftlogv1.EndFailover{Outcome: outcome, Reason: reason})
 }
 
-func (n *testNode) Rehearse(context.Context, api.Order) (*raftfsm.Failover, error) {
+func (n *testNode) DryRun(context.Context, api.Order) (*raftfsm.Failover, error) {
 	return nil, errors.New("not asked here")
 }
 
-func (n *testNode) Glance(*raftfsm.State, *raftfsm.Master) (x api.Explanation) { return x }
+func (n *testNode) ExplainCached(*raftfsm.State, *raftfsm.Master) (x api.Explanation) { return x }
 
 func (n *testNode) Ready(st *raftfsm.State, m *raftfsm.Master) api.Readiness {
 	status := n.Status()
-	heard := failover.Usable(st, status.RaftID, status.LeaderID, status.Heard)
+	heard := failover.ReachableVoters(st, status.RaftID, status.LeaderID, status.Heard)
 	out := api.Readiness{Quorum: failover.CheckQuorum(heard, heard, st.Voters(), m.Options.Quorum)}
 	if m.Pause != nil {
 		out.Blockers = []api.Blocker{{Code: failover.BlockPaused, Detail: "the master is paused: " + m.Pause.Reason}}
@@ -148,7 +148,7 @@ type fakeFleet map[string]api.Observation
 
 func (f fakeFleet) Probed() int { return len(f) }
 
-func (fakeFleet) Withheld() string { return "" }
+func (fakeFleet) WithholdReason() string { return "" }
 
 func (f fakeFleet) Observe(a raftfsm.Addr) (api.Observation, bool) {
 	o, ok := f[a.String()]
@@ -257,8 +257,8 @@ func newHarnessOn(t *testing.T, lis net.Listener, fleet api.Fleet, alter ...func
 	}
 	o := Options{
 		Listener: lis, Node: node, API: r.api, Switchover: a.Switchover, Fleet: fleet, Classify: classify, Local: r.local, Access: gate, Version: "0.1.0", Log: log,
-		LookupHost:  lookup,
-		HeardWithin: time.Second, Scripts: &fakeScripts{time.Minute, 30 * time.Second},
+		LookupHost:     lookup,
+		ContactTimeout: time.Second, Scripts: &fakeScripts{time.Minute, 30 * time.Second},
 	}
 	for _, f := range alter {
 		f(&o)

@@ -113,7 +113,7 @@ func (s *Server) infoClients(*conn) string {
 	return infoSection("Clients",
 		infoLine("connected_clients", connected),
 		infoLine("cluster_connections", 0),
-		infoLine("maxclients", s.o.Places.Most()),
+		infoLine("maxclients", s.o.Limiter.Limit()),
 		infoLine("client_recent_max_input_buffer", unread),
 		infoLine("client_recent_max_output_buffer", queued),
 		infoLine("blocked_clients", s.pause.waiting.Load()),

@@ -155,7 +155,7 @@ func (l instanceView) isMaster() bool { return l.addr == l.m.Address }
 // that is out of service or is a misconfigured master also counts as down, so that clients avoid
 // it.
 func (l instanceView) sdown() bool {
-	return l.observed.Down && raftfsm.Counts(l.observed.Cause) || l.outOfService() || l.isMisconfiguredMaster()
+	return l.observed.Down && raftfsm.CountsAsDown(l.observed.Cause) || l.outOfService() || l.isMisconfiguredMaster()
 }
 
 func (l instanceView) outOfService() bool {

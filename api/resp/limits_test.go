@@ -13,7 +13,7 @@ import (
 // bounded limits the port to the given number of connections.
 func bounded(most int) func(*Options) {
 	return func(o *Options) {
-		o.Places = access.NewPlaces("sentinel", func() int { return most }, 2, slog.New(slog.DiscardHandler))
+		o.Limiter = access.NewLimiter("sentinel", func() int { return most }, 2, slog.New(slog.DiscardHandler))
 	}
 }
 

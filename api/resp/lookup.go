@@ -113,7 +113,7 @@ func masterAt(st *raftfsm.State, a raftfsm.Addr) *raftfsm.Master {
 		return choose(m.Address == a, m, nil)
 	}
 	for m := range st.Masters() {
-		if m.Address.Port == a.Port && m.Address.IsName() && st.Announced(m.Address) == a {
+		if m.Address.Port == a.Port && m.Address.IsHostname() && st.Announced(m.Address) == a {
 			return m
 		}
 	}

@@ -82,7 +82,7 @@ func (s *subscribers) allPermitted(c *conn, user acl.User) bool {
 	defer s.mu.Unlock()
 	for k, names := range c.subscriptions.names {
 		for name := range names {
-			if !user.MayHear(name, subscriptionKind(k) == byPattern, raftfsm.Glob) {
+			if !user.MaySubscribe(name, subscriptionKind(k) == byPattern, raftfsm.Glob) {
 				return false
 			}
 		}

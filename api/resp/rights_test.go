@@ -32,7 +32,7 @@ func TestEachCommandWantsARight(t *testing.T) {
 	// These commands authenticate, or close the connection.
 	free := strings.Fields("auth hello quit reset host: post")
 	passwords := map[string]string{"ada": "a-long-secret", "app": "another-secret", "prometheus": "a-third-secret"}
-	r := newHarness(t, nil, func(o *Options) { o.Access.Set(users) })
+	r := newHarness(t, nil, func(o *Options) { o.Access.SetFileUsers(users) })
 	try := func(cmd command) {
 		if cmd.handler == nil { // it has subcommands alone
 			return

@@ -114,7 +114,7 @@ func (h *contactCache) get(ctx context.Context, s *Server) map[string]memberCont
 		h.queryDone = nil
 	}
 	if contacts != nil {
-		h.store(time.Now(), contacts, s.o.HeardWithin)
+		h.store(time.Now(), contacts, s.o.ContactTimeout)
 	}
 	return h.members
 }
@@ -125,7 +125,7 @@ func (h *contactCache) store(now time.Time, contacts map[string]api.Contact, wit
 	members := map[string]memberContact{}
 	for id, c := range contacts {
 		was, known := h.members[id]
-		m := memberContact{unreachable: !c.Heard, lastContact: c.At, downSince: was.downSince}
+		m := memberContact{unreachable: !c.Reachable, lastContact: c.At, downSince: was.downSince}
 		switch {
 		case m.lastContact.IsZero() && !known:
 			m.lastContact = now
@@ -150,5 +150,5 @@ func (s *Server) queryLeaderContacts(ctx context.Context) map[string]api.Contact
 	if err != nil {
 		return nil
 	}
-	return api.ContactsOf(resp.GetNodes(), time.Now())
+	return api.ContactsFromNodes(resp.GetNodes(), time.Now())
 }

@@ -49,9 +49,9 @@ func TestSentinelsOfTheLeader(t *testing.T) {
 		r.node.register(t, "b", "10.1.0.2")
 		ago := func(ms int) time.Time { return time.Now().Add(-time.Duration(ms) * time.Millisecond) }
 		hears := func(b, c api.Contact) {
-			r.node.SetContacts(map[string]api.Contact{"a-1": {Heard: true, At: time.Now()}, "b-1": b, "c-1": c})
+			r.node.SetContacts(map[string]api.Contact{"a-1": {Reachable: true, At: time.Now()}, "b-1": b, "c-1": c})
 		}
-		hears(api.Contact{Heard: true, At: ago(70)}, api.Contact{})
+		hears(api.Contact{Reachable: true, At: ago(70)}, api.Contact{})
 		c.converse(step{"SENTINEL SENTINELS m", "[" + sentinelEntry("b", "10.1.0.2", heardFlags, "0", "70", "") + "]"})
 		// The age of a member that was never reached counts from the first report about it.
 		r.node.register(t, "c", "10.1.0.3")
@@ -60,7 +60,7 @@ func TestSentinelsOfTheLeader(t *testing.T) {
 		c.converse(step{"SENTINEL SENTINELS m", "[" + sentinelEntry("b", "10.1.0.2", lostFlags, "1900", "1900", "900") + " " +
 			sentinelEntry("c", "10.1.0.3", lostFlags, "2500", "2500", "2500") + "]"})
 		time.Sleep(2 * time.Second)
-		hears(api.Contact{At: ago(3900)}, api.Contact{Heard: true, At: ago(20)})
+		hears(api.Contact{At: ago(3900)}, api.Contact{Reachable: true, At: ago(20)})
 		c.converse(step{"SENTINEL SENTINELS m", "[" + sentinelEntry("b", "10.1.0.2", lostFlags, "3900", "3900", "2900") + " " +
 			sentinelEntry("c", "10.1.0.3", heardFlags, "0", "20", "") + "]"})
 	})
@@ -127,7 +127,7 @@ func TestSentinelsOfAFollower(t *testing.T) {
 		}
 		// Without a leader, this node's own contacts count, and no node is asked.
 		asked = 0
-		r.node.SetContacts(map[string]api.Contact{"a-1": {}, "b-1": {Heard: true, At: time.Now().Add(-40 * time.Millisecond)}})
+		r.node.SetContacts(map[string]api.Contact{"a-1": {}, "b-1": {Reachable: true, At: time.Now().Add(-40 * time.Millisecond)}})
 		time.Sleep(time.Second)
 		c.converse(step{"SENTINEL SENTINELS m", entry(heardFlags, "0", "1040", "")})
 		if asked != 0 {

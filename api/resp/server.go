@@ -56,11 +56,11 @@ type Options struct {
 	// Protected rejects non-loopback clients while the default user has no password.
 	Access    *access.Gate
 	Protected bool
-	// Certified returns the user names in a client's certificate. It is called once the client has
+	// CertificateUsers returns the user names in a client's certificate. It is called once the client has
 	// sent data. If it is nil, certificates do not authenticate users.
-	Certified func(net.Conn) []string
-	// Places caps client connections. Nil means unlimited.
-	Places *access.Places
+	CertificateUsers func(net.Conn) []string
+	// Limiter caps client connections. Nil means unlimited.
+	Limiter *access.Limiter
 	// HasUsersFile reports whether an ACL file is configured, which a reload can change. Nil means
 	// that there never is one. ReadUsers reloads the file.
 	HasUsersFile func() bool
@@ -77,8 +77,8 @@ type Options struct {
 	// Shutdown starts the same shutdown as SIGTERM, without waiting for it. If it is nil, SHUTDOWN
 	// is rejected.
 	Shutdown func()
-	// HeardWithin is how long a member counts as reachable after the last contact.
-	HeardWithin time.Duration
+	// ContactTimeout is how long a member counts as reachable after the last contact.
+	ContactTimeout time.Duration
 	// Periods is shown by SENTINEL DEBUG. ConfigFile, which may be empty, is shown by INFO.
 	Periods    Periods
 	ConfigFile string
@@ -137,7 +137,7 @@ func New(o Options) (*Server, error) {
 // all its goroutines have exited.
 func (s *Server) Run(ctx context.Context) error {
 	s.started = time.Now()
-	defer s.o.Access.Follow(s.disconnectUnauthorized, func(port, from, name string) {
+	defer s.o.Access.Subscribe(s.disconnectUnauthorized, func(port, from, name string) {
 		s.denials.add(denial{reason: "auth", object: port, user: name, client: "addr=" + from})
 	})()
 	ctx, cancel := context.WithCancel(ctx)
@@ -180,7 +180,7 @@ func (s *Server) accept(ctx context.Context, nc net.Conn) *conn {
 	switch {
 	case s.o.Protected && !isLoopback(nc.RemoteAddr()) && s.o.Access.Users().Default().Open():
 		reason = protectedModeError
-	case s.o.Places.Full(s.Connections()):
+	case s.o.Limiter.ShouldReject(s.Connections()):
 		reason = "ERR max number of clients reached"
 	}
 	s.mu.Lock()
@@ -214,7 +214,7 @@ func (s *Server) reject(nc net.Conn, why string) {
 		sendAndClose()
 		return
 	}
-	if s.pendingRejections.Add(1) > int64(s.o.Places.Spare()) {
+	if s.pendingRejections.Add(1) > int64(s.o.Limiter.Spare()) {
 		s.pendingRejections.Add(-1)
 		_ = nc.Close()
 		return

@@ -53,11 +53,11 @@ func (c *conn) setUser(user string) {
 // loginByCertificate authenticates the client as the first enabled user that its certificate names,
 // if there is one.
 func (c *conn) loginByCertificate() {
-	if c.s.o.Certified == nil {
+	if c.s.o.CertificateUsers == nil {
 		return
 	}
-	names := c.s.o.Certified(c.nc)
-	if len(names) == 0 || !c.s.o.Access.Await(c.ctx) {
+	names := c.s.o.CertificateUsers(c.nc)
+	if len(names) == 0 || !c.s.o.Access.AwaitUsers(c.ctx) {
 		return
 	}
 	for _, name := range names {
@@ -76,7 +76,7 @@ func (c *conn) logout() {
 		c.user = ""
 		c.setAuthenticated(false)
 	}
-	c.provisionalLogin = !c.s.o.Access.Known()
+	c.provisionalLogin = !c.s.o.Access.UsersLoaded()
 }
 
 // setAuthenticated lifts or imposes the restrictions on an unauthenticated client: the parser's
@@ -123,7 +123,7 @@ func (s *Server) login(ctx context.Context, c *conn, command, user, password str
 		c.setUser(user)
 		return nil
 	}
-	if !s.o.Access.Known() {
+	if !s.o.Access.UsersLoaded() {
 		return errUsersUnknown
 	}
 	s.denials.add(denial{reason: "auth", object: command, user: user, client: s.describeClient(c)})

@@ -32,8 +32,8 @@ func TestCertifiedUsers(t *testing.T) {
 		{nil, "-NOAUTH Authentication required."},
 	} {
 		r := newHarness(t, nil, func(o *Options) {
-			o.Access.Set(users)
-			o.Certified = func(net.Conn) []string { return c.names }
+			o.Access.SetFileUsers(users)
+			o.CertificateUsers = func(net.Conn) []string { return c.names }
 		})
 		r.client(t).converse(step{"ACL WHOAMI", c.who}, step{"RESET", "+RESET"}, step{"ACL WHOAMI", "-NOAUTH Authentication required."})
 	}
@@ -50,7 +50,7 @@ func TestNamedUsers(t *testing.T) {
 	read, hasFile := errors.New("line 1: cannot be read"), true
 	r := newHarness(t, nil, func(o *Options) {
 		gate, o.ReadUsers, o.HasUsersFile = o.Access, func() error { return read }, func() bool { return hasFile }
-		gate.Set(users)
+		gate.SetFileUsers(users)
 	})
 	c := r.client(t)
 	c.converse(
@@ -99,7 +99,7 @@ func TestNamedUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	gate.Set(fewer)
+	gate.SetFileUsers(fewer)
 	c.converse(step{"PING", "-NOPERM this user has no permissions to run the 'ping' command"})
 }
 
@@ -147,7 +147,7 @@ func TestBoundsBeforeTheLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r := newHarness(t, nil, func(o *Options) { o.Access.Set(users) })
+		r := newHarness(t, nil, func(o *Options) { o.Access.SetFileUsers(users) })
 		idle, in := r.client(t), r.client(t)
 		in.converse(step{"AUTH door", "+OK"}, step{"PING 1 2 3 4 5 6 7 8 9 10 11", "-ERR wrong number of arguments for 'ping' command"})
 		r.client(t).converse(step{"PING 1 2 3 4 5 6 7 8 9 10 11", "-ERR Protocol error: unauthenticated multibulk length"})
@@ -172,11 +172,11 @@ func TestUsersStillToCome(t *testing.T) {
 		var gate *access.Gate
 		r := newHarness(t, nil, func(o *Options) {
 			gate = o.Access
-			gate.Expect()
+			gate.ExpectClusterUsers()
 		})
 		c, other := r.client(t), r.client(t)
 		c.converse(step{"PING", "+PONG"})
-		time.AfterFunc(100*time.Millisecond, func() { gate.Share(users) })
+		time.AfterFunc(100*time.Millisecond, func() { gate.SetClusterUsers(users) })
 		c.converse(step{"ACL SETUSER evil on nopass +@all", "-NOAUTH Authentication required."}, step{"PING", "-NOAUTH Authentication required."})
 		other.converse(step{"AUTH shop secret", "+OK"}, step{"ACL WHOAMI", "shop"})
 		if got := gate.Users().Names(); len(got) != 2 {

@@ -138,7 +138,7 @@ func TestDashboardHost(t *testing.T) {
 			t.Errorf("host %s: got %d, want %d", host, w.Code, want)
 		}
 	}
-	o.Access.Set(users(t, "user default on >door &* +@all"))
+	o.Access.SetFileUsers(users(t, "user default on >door &* +@all"))
 	if w := b.send(http.MethodGet, "/", "", func(r *http.Request) { r.Host = "redis1.example:26679" }); w.Code != 200 {
 		t.Errorf("with a password: got %d, want 200", w.Code)
 	}
@@ -192,7 +192,7 @@ func TestDashboardLogin(t *testing.T) {
 	if w := nobody.send(http.MethodPost, "/dashboard/login", `{"user":"default","password":"x"}`); w.Code != 401 {
 		t.Errorf("login of a user without a password: got %d, want 401", w.Code)
 	}
-	o.Access.Set(users(t, "user default off\nuser app on >sesame +ping\nuser reader on >looks &* +info +subscribe +sentinel|masters +sentinel|sentinels\nuser ada on >hush &* +@all"))
+	o.Access.SetFileUsers(users(t, "user default off\nuser app on >sesame +ping\nuser reader on >looks &* +info +subscribe +sentinel|masters +sentinel|sentinels\nuser ada on >hush &* +@all"))
 	for _, login := range []struct{ user, password, event, want string }{
 		{"", "", "refused", "LOGIN_REQUIRED"},
 		{"app", "sesame", "refused", "NOT_PERMITTED"},
@@ -241,7 +241,7 @@ func TestDashboardLogin(t *testing.T) {
 	ada.send(http.MethodPost, "/dashboard/logout", "")
 	expect("an order after the logout", order(&old, "resume", `{"name":"m"}`), "401 UNSPECIFIED")
 	ada.login(t, "ada", "hush")
-	o.Access.Set(users(t, "user default off\nuser ada on >other &* +@all"))
+	o.Access.SetFileUsers(users(t, "user default off\nuser ada on >other &* +@all"))
 	expect("an order after a new password", order(ada, "resume", `{"name":"m"}`), "401 LOGIN_REJECTED")
 	paused(true)
 }

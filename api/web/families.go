@@ -39,7 +39,7 @@ var nodeFamilies = []*family{
 			}
 		}),
 	nodeMetric("sentineld_raft_has_leader", "1 if this node is the leader or is in contact with a leader.",
-		func(s *scrape, add addSample) { add(boolValue(HearsLeader(s.status) == nil)) }),
+		func(s *scrape, add addSample) { add(boolValue(CheckLeaderContact(s.status) == nil)) }),
 	nodeMetric("sentineld_raft_term", "The current Raft term. It increases with each election.",
 		func(s *scrape, add addSample) { add(float64(s.status.Term)) }),
 	nodeMetric("sentineld_raft_commit_index", "The highest committed log index known to this node.",
@@ -88,9 +88,9 @@ var nodeFamilies = []*family{
 		func(s *scrape) float64 { return float64(s.instances.unseen) }),
 
 	portMetric("sentineld_connections_limit", "Current limit on client connections for each port of this node. It is capped by LimitNOFILE.",
-		func(p *access.Places) float64 { return float64(p.Most()) }),
+		func(p *access.Limiter) float64 { return float64(p.Limit()) }),
 	portMetric("sentineld_connections_refused_total", "Connections refused because the port had reached its connection limit.",
-		func(p *access.Places) float64 { return float64(p.Refused()) }),
+		func(p *access.Limiter) float64 { return float64(p.Refused()) }),
 	respClientMetric("sentineld_resp_connections", "Open connections to the Sentinel port.",
 		func(c Clients) float64 { return float64(c.Connections) }),
 	respClientMetric("sentineld_resp_subscribers", "Connections to the Sentinel port that are subscribed to events.",
@@ -107,14 +107,14 @@ var nodeFamilies = []*family{
 		func(c Clients) float64 { return float64(c.Messages) }),
 
 	nodeMetric("sentineld_logins_refused_total", "Failed authentication attempts on all ports of this node.",
-		func(s *scrape, add addSample) { add(float64(s.o.Access.Failed())) }),
+		func(s *scrape, add addSample) { add(float64(s.o.Access.FailedLogins())) }),
 
 	nodeMetric("sentineld_certificate_end_timestamp_seconds", "Earliest expiry time of this node's certificates, in Unix time. Absent without TLS.",
 		func(s *scrape, add addSample) {
-			if s.o.CertificateEnds == nil {
+			if s.o.CertificateExpiry == nil {
 				return
 			}
-			if end := s.o.CertificateEnds(); !end.IsZero() {
+			if end := s.o.CertificateExpiry(); !end.IsZero() {
 				add(float64(end.Unix()))
 			}
 		}),
@@ -239,9 +239,9 @@ func stateMetric(name, help string, value func(s *scrape) float64) *family {
 }
 
 // portMetric defines a metric with one sample for each port's connection limiter.
-func portMetric(name, help string, value func(*access.Places) float64) *family {
+func portMetric(name, help string, value func(*access.Limiter) float64) *family {
 	return nodeMetric(name, help, func(s *scrape, add addSample) {
-		for _, p := range s.o.AllPlaces {
+		for _, p := range s.o.AllLimiters {
 			add(value(p), "port", p.Port())
 		}
 	})

@@ -31,7 +31,7 @@ func newTestNode(t testing.TB) *testNode {
 		Peers: 1, Heard: []string{"a-1"}, FsyncP50: 2 * time.Millisecond,
 	}})
 	n.SetVoters("a-1")
-	n.SetContacts(map[string]api.Contact{"a-1": {Heard: true}})
+	n.SetContacts(map[string]api.Contact{"a-1": {Reachable: true}})
 	n.Register(t, &raftlogv1.RegisterNode{RaftId: "a-1", NodeId: "a"})
 	n.SetFeatureLevel(t, raftfsm.Level)
 	return &testNode{n}
@@ -109,7 +109,7 @@ func (f fakeFleet) Observe(a raftfsm.Addr) (api.Observation, bool) {
 
 func (f fakeFleet) Probed() int { return len(f) }
 
-func (fakeFleet) Withheld() string { return "" }
+func (fakeFleet) WithholdReason() string { return "" }
 
 // alive returns a fresh observation of an instance, which change can modify.
 func alive(role raftfsm.Role, offset int64, change ...func(*api.Observation)) api.Observation {

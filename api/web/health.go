@@ -14,8 +14,8 @@ import (
 // Check is a liveness check for one component of the node.
 type Check struct {
 	Name string
-	// Ask returns an error if the component is unhealthy. It may hang if the component does.
-	Ask func() error
+	// Run returns an error if the component is unhealthy. It may hang if the component does.
+	Run func() error
 }
 
 // runCheck runs a check and waits up to checkTimeout for the result. Concurrent callers share one
@@ -24,7 +24,7 @@ func (s *Server) runCheck(c Check) error {
 	limit := time.NewTimer(checkTimeout)
 	defer limit.Stop()
 	select {
-	case r := <-s.runningChecks.DoChan(c.Name, func() (any, error) { return nil, c.Ask() }):
+	case r := <-s.runningChecks.DoChan(c.Name, func() (any, error) { return nil, c.Run() }):
 		return r.Err
 	case <-limit.C:
 		return fmt.Errorf("no response within %v", checkTimeout)
@@ -81,9 +81,9 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	if found[0].err == nil { // Otherwise these calls would hang.
 		st, _, err := s.o.Node.Local()
 		status := s.o.Node.Status()
-		found = append(found, checkResult{"state", err}, checkResult{"leader", HearsLeader(status)}, checkResult{"member", checkMember(status)})
-		if err == nil && s.o.Untried != nil {
-			found = append(found, checkResult{"instances", checkAllProbed(s.o.Untried(st))})
+		found = append(found, checkResult{"state", err}, checkResult{"leader", CheckLeaderContact(status)}, checkResult{"member", checkMember(status)})
+		if err == nil && s.o.CountUnprobed != nil {
+			found = append(found, checkResult{"instances", checkAllProbed(s.o.CountUnprobed(st))})
 		}
 	}
 	if s.o.Proxies != nil {
@@ -109,8 +109,8 @@ func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 	if found[0].err == nil { // Otherwise these calls would hang.
 		_, _, err := s.o.Node.Local()
 		found = append(found, checkResult{"state", err})
-		if !slices.ContainsFunc(all, func(p proxy.Status) bool { return p.Leads }) {
-			found = append(found, checkResult{"leader", HearsLeader(s.o.Node.Status())})
+		if !slices.ContainsFunc(all, func(p proxy.Status) bool { return p.HasTarget }) {
+			found = append(found, checkResult{"leader", CheckLeaderContact(s.o.Node.Status())})
 		}
 	}
 	writeCheckResults(w, r, found)
@@ -120,16 +120,16 @@ func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 func checkProxiesListening(all []proxy.Status) error {
 	var errs []error
 	for _, p := range all {
-		if p.Fault != "" {
-			errs = append(errs, fmt.Errorf("the proxy for %s is not listening: %s", p.Name, p.Fault))
+		if p.ListenError != "" {
+			errs = append(errs, fmt.Errorf("the proxy for %s is not listening: %s", p.Name, p.ListenError))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// HearsLeader returns nil if the node is the leader or is in contact with one, and otherwise an
+// CheckLeaderContact returns nil if the node is the leader or is in contact with one, and otherwise an
 // error with the reason.
-func HearsLeader(status api.NodeStatus) error {
+func CheckLeaderContact(status api.NodeStatus) error {
 	switch {
 	case status.Role == api.RoleLeader:
 		return nil

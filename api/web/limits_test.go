@@ -18,7 +18,7 @@ import (
 // that a new one is served after others have closed.
 func TestMostConnections(t *testing.T) {
 	o := options(t, newTestNode(t), nil)
-	o.Places = access.NewPlaces("http", func() int { return 3 }, 2, o.Log)
+	o.Limiter = access.NewLimiter("http", func() int { return 3 }, 2, o.Log)
 	s := newServer(t, o)
 	addr, end := serveWith(t, s)
 	ask := func() (code int, body string, closes bool) {

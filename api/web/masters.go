@@ -93,7 +93,7 @@ func (s *Server) checkReplica(q balancerCheck) error {
 	if i < 0 {
 		return fmt.Errorf("is not an instance of %s", q.m.Name)
 	}
-	return api.Readable(s.o.Fleet, q.st, q.m, q.m.Instances[i], q.maxLag, time.Now())
+	return api.CheckReadable(s.o.Fleet, q.st, q.m, q.m.Instances[i], q.maxLag, time.Now())
 }
 
 // parseBalancerCheck parses a request and looks up its master. On failure, it returns the error

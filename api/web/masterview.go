@@ -54,7 +54,7 @@ func (s *scrape) viewOf(m *raftfsm.Master) masterView {
 		if probed {
 			s.instances.probed++
 			s.instances.connected += int(boolValue(o.Connected && !o.Down))
-			s.instances.unseen += int(boolValue(o.Unseen != ""))
+			s.instances.unseen += int(boolValue(o.LocalError != ""))
 		}
 	}
 	if s.o.Outlook != nil {
@@ -115,7 +115,7 @@ func (r *masterView) up() bool {
 }
 
 // sdown reports whether this node considers the master down.
-func (r *masterView) sdown() bool { return r.observed.Down && raftfsm.Counts(r.observed.Cause) }
+func (r *masterView) sdown() bool { return r.observed.Down && raftfsm.CountsAsDown(r.observed.Cause) }
 
 func (r *masterView) authRejected() bool {
 	if r.observed.AuthRejected {

@@ -44,11 +44,11 @@ func exposed(t *testing.T) (*testNode, Options) {
 	o.Clients = func() (Clients, bool) {
 		return Clients{Connections: 5, Subscribers: 2, Accepted: 9, Rejected: 1, Commands: 70, Errors: 3, Messages: 8}, true
 	}
-	o.AllPlaces = []*access.Places{access.NewPlaces("grpc", func() int { return 40 }, 1, o.Log)}
-	o.CertificateEnds = func() time.Time { return time.Unix(1800000000, 0) }
+	o.AllLimiters = []*access.Limiter{access.NewLimiter("grpc", func() int { return 40 }, 1, o.Log)}
+	o.CertificateExpiry = func() time.Time { return time.Unix(1800000000, 0) }
 	o.Proxies = func() []proxy.Status {
 		return []proxy.Status{{
-			Service: proxy.Service{Name: "m", Port: 6379, To: proxy.Master}, Open: 7, Held: 2, Accepted: 11, Refused: 1, Unserved: 1, Switched: 3, Sent: 500, Received: 900,
+			Service: proxy.Service{Name: "m", Port: 6379, To: proxy.Master}, Open: 7, Waiting: 2, Accepted: 11, Refused: 1, Unserved: 1, Switched: 3, Sent: 500, Received: 900,
 		}}
 	}
 	o.Scripts = func() Scripts { return Scripts{Running: 1, Waiting: 2, Runs: 6, Failures: 4} }

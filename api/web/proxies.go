@@ -16,11 +16,11 @@ import (
 // proxyFamilies lists the proxy metrics, which both nodes and standalone proxies export.
 var proxyFamilies = []*family{
 	proxyMetric("sentineld_proxy_up", "1 while the proxy's port is open.",
-		func(p proxy.Status) float64 { return boolValue(p.Fault == "") }),
+		func(p proxy.Status) float64 { return boolValue(p.ListenError == "") }),
 	proxyMetric("sentineld_proxy_connections", "Open client connections to the proxy.",
 		func(p proxy.Status) float64 { return float64(p.Open) }),
 	proxyMetric("sentineld_proxy_connections_held", "Open client connections that are waiting for an instance.",
-		func(p proxy.Status) float64 { return float64(p.Held) }),
+		func(p proxy.Status) float64 { return float64(p.Waiting) }),
 	proxyMetric("sentineld_proxy_connections_accepted_total", "Client connections received by the proxy.",
 		func(p proxy.Status) float64 { return float64(p.Accepted) }),
 	proxyMetric("sentineld_proxy_connections_refused_total", "Client connections refused because of a lack of file descriptors, a disallowed source network or a failed TLS handshake.",
@@ -38,29 +38,29 @@ var proxyFamilies = []*family{
 func proxyMetric(name, help string, value func(proxy.Status) float64) *family {
 	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		for _, p := range s.proxies {
-			add(value(p), "master", p.Name, "port", p.At(), "to", p.To)
+			add(value(p), "master", p.Name, "port", p.Address(), "to", p.To)
 		}
 	})
 }
 
-// AloneOptions configures the HTTP server of a standalone proxy. All fields are required.
-type AloneOptions struct {
+// StandaloneOptions configures the HTTP server of a standalone proxy. All fields are required.
+type StandaloneOptions struct {
 	Proxies func() []proxy.Status
 	// Ready returns nil if the masters are known, and otherwise the reason.
 	Ready     func() error
 	Access    *access.Gate
 	Protected bool
-	Places    *access.Places
+	Limiter   *access.Limiter
 	Version   string
 	Log       *slog.Logger
 }
 
-// NewAlone returns the HTTP server of a standalone proxy. It serves metrics and health checks at
+// NewStandalone returns the HTTP server of a standalone proxy. It serves metrics and health checks at
 // the same paths as a node.
-func NewAlone(o AloneOptions) *Server {
+func NewStandalone(o StandaloneOptions) *Server {
 	process := prometheus.NewRegistry()
 	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	s := &Server{o: Options{Access: o.Access, Protected: o.Protected, Places: o.Places, Version: o.Version, Log: o.Log.With("component", "web")}}
+	s := &Server{o: Options{Access: o.Access, Protected: o.Protected, Limiter: o.Limiter, Version: o.Version, Log: o.Log.With("component", "web")}}
 	metrics := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		out, err := process.Gather()
 		return appendFamilies(out, &scrape{o: s.o, proxies: o.Proxies()}, append(nodeFamilies[:1:1], proxyFamilies...)), err

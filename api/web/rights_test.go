@@ -25,7 +25,7 @@ func TestEachRouteWantsARight(t *testing.T) {
 	}
 	o := options(t, newTestNode(t), nil)
 	o.MetricsLogin, o.Protected = true, true
-	o.Access.Set(users)
+	o.Access.SetFileUsers(users)
 	s := newServer(t, o)
 	for pattern := range s.routes() {
 		want, known := wants[pattern]

@@ -59,14 +59,14 @@ type Options struct {
 	API grpc.ClientConnInterface
 	// Fleet provides this node's observations. It is nil on a node that probes nothing.
 	Fleet api.Fleet
-	// Untried counts the instances that this node has not tried to reach since it started. It is
+	// CountUnprobed counts the instances that this node has not tried to reach since it started. It is
 	// nil on a node that probes nothing.
-	Untried func(*raftfsm.State) int
+	CountUnprobed func(*raftfsm.State) int
 	// Outlook returns the current blockers of a failover and a switchover. It is nil on a node that
 	// cannot determine them.
 	Outlook func(*raftfsm.State, *raftfsm.Master) Outlook
-	// Live lists the checks that must pass for the process to count as alive.
-	Live []Check
+	// LivenessChecks lists the checks that must pass for the process to count as alive.
+	LivenessChecks []Check
 	// Clients returns the statistics of the Sentinel port, and false if the port is disabled.
 	// Scripts returns the script statistics. If either is nil, its metrics are absent.
 	Clients func() (Clients, bool)
@@ -81,15 +81,15 @@ type Options struct {
 	Access       *access.Gate
 	Protected    bool
 	MetricsLogin bool
-	// Places caps the connections to this port. Nil means unlimited. The next field lists the
+	// Limiter caps the connections to this port. Nil means unlimited. The next field lists the
 	// limiters of all ports, for metrics.
-	Places    *access.Places
-	AllPlaces []*access.Places
-	// CertificateEnds returns the earliest expiry of the node's certificates, or zero without TLS.
+	Limiter     *access.Limiter
+	AllLimiters []*access.Limiter
+	// CertificateExpiry returns the earliest expiry of the node's certificates, or zero without TLS.
 	// It may be nil.
-	CertificateEnds func() time.Time
-	Version         string
-	Log             *slog.Logger
+	CertificateExpiry func() time.Time
+	Version           string
+	Log               *slog.Logger
 }
 
 // Server serves the HTTP port. It implements [http.Handler].
@@ -119,7 +119,7 @@ func New(o Options) (*Server, error) {
 	}
 	o.Log = o.Log.With("component", "web")
 	s := &Server{o: o, app: sentinelv1.NewSentinelServiceClient(o.API), began: time.Now()}
-	s.livenessChecks = append([]Check{{"node", s.checkNodeLocks}}, o.Live...)
+	s.livenessChecks = append([]Check{{"node", s.checkNodeLocks}}, o.LivenessChecks...)
 	s.metrics = newMetrics(o, s.began)
 	mux := http.NewServeMux()
 	for pattern, r := range s.routes() {
@@ -162,7 +162,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	if r.Context().Value(overLimitKey{}) != nil {
 		h.Set("Connection", "close")
-		http.Error(w, "this node has reached its limit of "+strconv.Itoa(s.o.Places.Most())+" HTTP connections", http.StatusServiceUnavailable)
+		http.Error(w, "this node has reached its limit of "+strconv.Itoa(s.o.Limiter.Limit())+" HTTP connections", http.StatusServiceUnavailable)
 		return
 	}
 	if s.o.Protected && !isLoopback(r.RemoteAddr) && s.o.Access.Users().Default().Open() {
@@ -211,10 +211,10 @@ func (s *Server) Run(ctx context.Context, l net.Listener) error {
 		MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			open := int(s.openConns.Add(1)) - 1
-			if !s.o.Places.Full(open) {
+			if !s.o.Limiter.ShouldReject(open) {
 				return ctx
 			}
-			if open >= s.o.Places.Most()+s.o.Places.Spare() {
+			if open >= s.o.Limiter.Limit()+s.o.Limiter.Spare() {
 				_ = c.Close()
 			}
 			return context.WithValue(ctx, overLimitKey{}, true)

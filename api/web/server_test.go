@@ -74,8 +74,8 @@ func TestHealth(t *testing.T) {
 			n := newTestNode(t)
 			n.Set(func(b *fakenode.Behavior) { b.Status, b.LocalErr = c.status, c.state })
 			o := options(t, n, nil)
-			o.Live = []Check{{"probes", func() error { return c.part }}}
-			o.Untried = func(*raftfsm.State) int { return c.untried }
+			o.LivenessChecks = []Check{{"probes", func() error { return c.part }}}
+			o.CountUnprobed = func(*raftfsm.State) int { return c.untried }
 			s := newServer(t, o)
 			for path, wrong := range map[string]string{"/livez": c.live, "/readyz": c.ready} {
 				code, want := 503, wrong
@@ -93,7 +93,7 @@ func TestHealth(t *testing.T) {
 // TestProxyz checks that a node without a leader passes as long as any of its proxies has a target.
 func TestProxyz(t *testing.T) {
 	cutOff := api.NodeStatus{Role: "candidate", LastContact: time.Minute}
-	leads, held, closed := proxy.Status{Leads: true}, proxy.Status{}, proxy.Status{Service: proxy.Service{Name: "m"}, Leads: true, Fault: "port 6400 is in use"}
+	leads, held, closed := proxy.Status{HasTarget: true}, proxy.Status{}, proxy.Status{Service: proxy.Service{Name: "m"}, HasTarget: true, ListenError: "port 6400 is in use"}
 	for _, c := range []struct {
 		name    string
 		status  api.NodeStatus
@@ -127,7 +127,7 @@ func TestProxyz(t *testing.T) {
 func TestProxyzWithoutANode(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	for _, unknown := range []error{nil, errors.New("no master named m")} {
-		s := NewAlone(AloneOptions{
+		s := NewStandalone(StandaloneOptions{
 			Proxies: func() []proxy.Status { return nil }, Ready: func() error { return unknown }, Access: access.New(log), Log: log,
 		})
 		code, want := 200, "ok\n"
@@ -156,7 +156,7 @@ func TestHangingPart(t *testing.T) {
 		var asked atomic.Int32
 		release := make(chan struct{})
 		o := options(t, newTestNode(t), nil)
-		o.Live = []Check{{"probes", func() error { asked.Add(1); <-release; return nil }}}
+		o.LivenessChecks = []Check{{"probes", func() error { asked.Add(1); <-release; return nil }}}
 		s := newServer(t, o)
 		for range 3 {
 			began := time.Now()
@@ -248,7 +248,7 @@ func serveWith(t *testing.T, s *Server) (addr string, end func() error) {
 func TestRunEnds(t *testing.T) {
 	began, release := make(chan struct{}), make(chan struct{})
 	o := options(t, newTestNode(t), nil)
-	o.Live = []Check{{"slow", func() error { close(began); <-release; return nil }}}
+	o.LivenessChecks = []Check{{"slow", func() error { close(began); <-release; return nil }}}
 	addr, end := serve(t, o)
 	idle := dial(t, addr)
 	busy := dial(t, addr)

@@ -114,7 +114,7 @@ func loadConfig(args []string, stderr io.Writer) (*conf.Config, bool) {
 		}
 		return nil, false
 	}
-	if here, _ := os.Getwd(); config.Dir == here && config.Place("dir") == (conf.Place{}) {
+	if here, _ := os.Getwd(); config.Dir == here && config.Location("dir") == (conf.Location{}) {
 		fmt.Fprintf(stderr, "warning: dir is not set, so the state is stored in the current directory, %s\n", here)
 	}
 	return config, true
@@ -131,7 +131,7 @@ func parseConfig(args []string) (*conf.Config, []conf.Warning, error) {
 		return nil, nil, err
 	}
 	return conf.Parse(conf.Input{
-		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open, Script: setup.CheckExecutable, Certificates: setup.CheckCertificates,
+		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open, CheckScript: setup.CheckExecutable, CheckCertificates: setup.CheckCertificates,
 	})
 }
 

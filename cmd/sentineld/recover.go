@@ -58,7 +58,7 @@ var (
 // recovery and prints the result. A node that is already the only member needs no confirmation.
 func confirmAndRecover(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, stderr io.Writer) error {
 	before := r.State()
-	if r.Alone() {
+	if r.IsOnlyMember() {
 		if _, err := r.Run(); err != nil {
 			return err
 		}
@@ -67,11 +67,11 @@ func confirmAndRecover(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, st
 	}
 	what := fmt.Sprintf("make node %s the only member of a new cluster, starting from this node's copy of the state of cluster %s (%s): %s at revision %d. "+
 		"Any later changes known only to nodes %s will be lost. Never start those nodes again with their existing data",
-		r.RaftID(), before.Cluster().Name, before.Cluster().PublicID, text.Count(before.MasterCount(), "master"), before.Index(), strings.Join(r.Lost(), ", "))
+		r.RaftID(), before.Cluster().Name, before.Cluster().PublicID, text.Count(before.MasterCount(), "master"), before.Index(), strings.Join(r.LostMembers(), ", "))
 	switch {
 	case yes:
 		fmt.Fprintf(stderr, "This will %s.\n", what)
-	case !terminal.Is(stdin):
+	case !terminal.IsTerminal(stdin):
 		return fmt.Errorf("this would %s; %w", what, errNoTerminal)
 	default:
 		wanted, err := terminal.Confirm(stdin, stderr, what)

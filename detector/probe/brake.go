@@ -24,7 +24,7 @@ func (f *Fleet) Braked() string {
 func (r *voteReporter) updateBrake(s *raftfsm.State) bool {
 	now := time.Now()
 	c := r.cachedCensus(s, now)
-	if !r.brakeState.Judge(now, c, s.Settings().BrakePercent) {
+	if !r.brakeState.Update(now, c, s.Settings().BrakePercent) {
 		r.releaseBrake()
 		return false
 	}

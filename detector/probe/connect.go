@@ -40,7 +40,7 @@ func (w *watch) openConn(ctx context.Context) *redisconn.Conn {
 		w.publish()
 		return nil
 	}
-	w.track.Connected()
+	w.track.RecordConnected()
 	w.tlsError = ""
 	w.infoDue = time.Time{} // The instance may have restarted, so read INFO first.
 	return conn
@@ -100,7 +100,7 @@ func (w *watch) retryDelay() time.Duration {
 		pause = redialPeriod(crashRedialPeriod, w.f.unreachable.Load())
 	}
 	delay := pause*3/4 + rand.N(pause/2)
-	if since, gone := w.track.Gone(); gone && w.plan.limits.Crash > 0 {
+	if since, gone := w.track.RefusingSince(); gone && w.plan.limits.Crash > 0 {
 		if left := time.Until(since.Add(w.plan.limits.Crash)); left > 0 {
 			delay = min(delay, left)
 		}
@@ -118,7 +118,7 @@ func (w *watch) dialOnce(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	p := w.plan
 	now := time.Now()
-	w.track.Sent(now)
+	w.track.RecordSent(now)
 	w.dialAttempts++
 	w.publish()
 	until, cutAtDownDeadline := now.Add(p.dialTimeout()), false
@@ -147,9 +147,9 @@ func (w *watch) dialOnce(ctx context.Context) *redisconn.Conn {
 		w.track.RecordClosed()
 	case refused:
 		w.track.RecordClosed()
-		w.tlsError = redisconn.Handshake(err)
+		w.tlsError = redisconn.DescribeTLSError(err)
 		w.recordReply(done, detector.ProbeLogin, class)
-		w.fault = redisconn.Words(err)
+		w.fault = redisconn.DescribeError(err)
 	case redisconn.IsLocalError(err):
 		w.track.RecordLocalError(done, err.Error())
 	case isTimeout(err) && cutAtDownDeadline:
@@ -186,7 +186,7 @@ func (w *watch) startSecondConn(ctx context.Context) {
 		return
 	}
 	w.secondConnPending, w.secondConnAt = true, now
-	w.track.Sent(now)
+	w.track.RecordSent(now)
 	p, until := w.plan, now.Add(w.plan.dialTimeout())
 	w.f.watchGoroutines.Go(func() {
 		within, cancel := context.WithDeadline(ctx, until)
@@ -200,7 +200,7 @@ func (w *watch) startSecondConn(ctx context.Context) {
 		case err == nil:
 			w.recordReply(time.Now(), detector.ProbePing, class)
 		case refused:
-			w.tlsError = redisconn.Handshake(err)
+			w.tlsError = redisconn.DescribeTLSError(err)
 			w.recordReply(time.Now(), detector.ProbeLogin, refusal)
 		default:
 			return // The failure proves nothing while the first connection is open.

@@ -41,7 +41,7 @@ func TestRemovedWatchesLeaveNothing(t *testing.T) {
 		if slots, lost := len(r.fleet.dials), r.fleet.unreachable.Load(); slots != 0 || lost != 0 {
 			t.Errorf("%d slots for dials are taken, and %d instances counted as lost; want 0 and 0", slots, lost)
 		}
-		if news := r.fleet.News(); len(news) > 1 {
+		if news := r.fleet.TakeChangedMasters(); len(news) > 1 {
 			t.Errorf("news of %d groups are kept, of which 1 is left", len(news))
 		}
 		r.at(master).Restart(false)
@@ -93,10 +93,10 @@ func TestOwnFaultIsNoVerdict(t *testing.T) {
 		refuse.Store(true)
 		r.at(master).Restart(false)
 		time.Sleep(time.Minute)
-		if o := r.observe(master); o.Down || o.Judged() || len(r.fakeCluster.reports()) != 0 {
+		if o := r.observe(master); o.Down || o.HasEvidence() || len(r.fakeCluster.reports()) != 0 {
 			t.Errorf("got an SDOWN, or no vote withheld: %+v, %d reports", o, len(r.fakeCluster.reports()))
 		}
-		if why := r.fleet.Withheld(); !strings.Contains(why, "1 of 1 instances") || !strings.Contains(why, "too many open files") {
+		if why := r.fleet.WithholdReason(); !strings.Contains(why, "1 of 1 instances") || !strings.Contains(why, "too many open files") {
 			t.Errorf("withheld: %q; want how many, and why", why)
 		}
 		if stuck := r.fleet.Stuck(); stuck < 50*time.Second {
@@ -104,8 +104,8 @@ func TestOwnFaultIsNoVerdict(t *testing.T) {
 		}
 		refuse.Store(false)
 		time.Sleep(time.Second)
-		if o := r.observe(master); !o.Judged() || !o.Connected || r.fleet.Withheld() != "" || r.fleet.Stuck() > time.Second {
-			t.Errorf("it may dial again: %+v, withheld %q, stuck for %v; want it seen", o, r.fleet.Withheld(), r.fleet.Stuck())
+		if o := r.observe(master); !o.HasEvidence() || !o.Connected || r.fleet.WithholdReason() != "" || r.fleet.Stuck() > time.Second {
+			t.Errorf("it may dial again: %+v, withheld %q, stuck for %v; want it seen", o, r.fleet.WithholdReason(), r.fleet.Stuck())
 		}
 		r.at(master).Crash()
 		refuse.Store(true)

@@ -28,10 +28,10 @@ func (w *watch) limits() detector.Limits {
 		// This applies even if it is no longer the master.
 		l.Crash = w.plan.group.Options.CrashAfter
 	}
-	if since, gone := w.track.Gone(); l.Crash > 0 && !w.track.Down() && (!gone || !w.f.replicasConfirmCrash(w.plan.group, since)) {
+	if since, gone := w.track.RefusingSince(); l.Crash > 0 && !w.track.Down() && (!gone || !w.f.replicasConfirmCrash(w.plan.group, since)) {
 		l.Crash = 0
 	}
-	if since, crashed := w.track.Crashed(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) && w.f.replicasConfirmCrash(w.plan.group, since) {
+	if since, crashed := w.track.CrashedAt(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) && w.f.replicasConfirmCrash(w.plan.group, since) {
 		l.Restart = w.plan.limits.Crash
 	}
 	return l
@@ -83,8 +83,8 @@ func replicatesFromOtherMember(m *raftfsm.Master, i *detector.Info) bool {
 // they must confirm the crash. It does nothing if crash-after is disabled.
 func (w *watch) refreshReplicasAfterCrash() {
 	w.mu.Lock()
-	since, crashed := w.track.Crashed()
-	if gone, ok := w.track.Gone(); ok {
+	since, crashed := w.track.CrashedAt()
+	if gone, ok := w.track.RefusingSince(); ok {
 		since = gone
 	}
 	m, needed := w.plan.group, crashed && w.plan.limits.Crash > 0

@@ -279,7 +279,7 @@ func (t *factReporter) mayStillConnect(m *raftfsm.Master, in raftfsm.Instance) b
 	master, _ := t.f.Observe(m.Address)
 	o, _ := t.f.Observe(in.Addr)
 	neverConnected := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && o.Info.MasterLinkDown < 0
-	otherHistory := in.ReplID != "" && in.ReplID != m.Record(m.Address).ReplID
+	otherHistory := in.ReplID != "" && in.ReplID != m.InstanceRef(m.Address).ReplID
 	return (neverConnected || t.f.replicatesFromMaster(m, in.Addr) || otherHistory) &&
 		time.Since(master.RoleSince) < m.Options.FailoverTimeout
 }
@@ -308,7 +308,7 @@ func (t *factReporter) hasKnownConflict(s *raftfsm.State, m *raftfsm.Master, a r
 			return false
 		}
 		sameOwner := owned && owner.Name == c.Other
-		return c.Other == m.Name || sameOwner && (!s.Moved(a, owner, m) || t.listedReplicas(owner)[a])
+		return c.Other == m.Name || sameOwner && (!s.ReplicaMoved(a, owner, m) || t.listedReplicas(owner)[a])
 	})
 }
 

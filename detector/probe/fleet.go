@@ -81,7 +81,7 @@ type Fleet struct {
 	changes struct {
 		sync.Mutex
 		changed chan struct{}
-		// groups names the groups that changed since the last call to [Fleet.News].
+		// groups names the groups that changed since the last call to [Fleet.TakeChangedMasters].
 		groups map[string]bool
 	}
 	// brakeReason is why down votes are withheld, or nil if they are not.
@@ -152,7 +152,7 @@ func (f *Fleet) Probed() int {
 // state.
 func (f *Fleet) StandsBy(v raftfsm.Vote) bool {
 	o, ok := f.Observe(v.Instance)
-	if raftfsm.Counts(v.Cause) {
+	if raftfsm.CountsAsDown(v.Cause) {
 		return ok && stanceOf(o) == stanceDown
 	}
 	return ok && stanceOf(o) == stanceAuth
@@ -177,9 +177,9 @@ func (f *Fleet) Changed() <-chan struct{} {
 	return f.changes.changed
 }
 
-// News returns the sorted names of the groups for which [Fleet.Changed] has fired since the last
+// TakeChangedMasters returns the sorted names of the groups for which [Fleet.Changed] has fired since the last
 // call, and clears the list. There must be only one caller.
-func (f *Fleet) News() []string {
+func (f *Fleet) TakeChangedMasters() []string {
 	f.changes.Lock()
 	defer f.changes.Unlock()
 	groups := slices.Sorted(maps.Keys(f.changes.groups))

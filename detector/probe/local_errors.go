@@ -17,10 +17,10 @@ type localErrors struct {
 func (f *Fleet) countLocalErrors() (s localErrors) {
 	for w := range f.allWatches() {
 		s.total++
-		if o := w.snapshot.Load().obs; o.Unseen != "" {
+		if o := w.snapshot.Load().obs; o.LocalError != "" {
 			s.affected++
 			if o.LocalErrorSince.After(s.since) {
-				s.latestError, s.since = o.Unseen, o.LocalErrorSince
+				s.latestError, s.since = o.LocalError, o.LocalErrorSince
 			}
 		}
 	}
@@ -36,8 +36,8 @@ func (s localErrors) allAffectedFor(now time.Time) time.Duration {
 	return now.Sub(s.since)
 }
 
-// Withheld returns why this node does not vote on some or all instances, or "" if it votes on all.
-func (f *Fleet) Withheld() string {
+// WithholdReason returns why this node does not vote on some or all instances, or "" if it votes on all.
+func (f *Fleet) WithholdReason() string {
 	if why := f.Braked(); why != "" {
 		return why
 	}

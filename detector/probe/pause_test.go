@@ -135,7 +135,7 @@ func TestLateDeadlineIsDoubted(t *testing.T) {
 				time.Sleep(time.Millisecond) // The heartbeat comes at full tenths of a second.
 				w, _ := r.fleet.lookupWatch(addrOf(master))
 				w.mu.Lock()
-				w.track.Broken(time.Now().Add(-2*time.Second), raftfsm.CauseRefused)
+				w.track.RecordBreak(time.Now().Add(-2*time.Second), raftfsm.CauseRefused)
 				w.updateDownState(time.Now(), stall(r.fleet))
 				deadline, ok := w.track.Deadline(w.plan.limits)
 				w.mu.Unlock()

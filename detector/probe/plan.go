@@ -56,11 +56,11 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 		recordsLineage:    f.featureLevel >= raftfsm.QuarantineLevel,
 	}
 	// Both exist, because only members of a group are probed.
-	p.record, p.masterRecord = m.Record(a), m.Record(m.Address)
+	p.record, p.masterRecord = m.InstanceRef(a), m.InstanceRef(m.Address)
 	if p.isMaster {
 		p.removals = members
 		p.limits.Reboot, p.limits.Crash = m.Options.MasterRebootDownAfter, m.Options.CrashAfter
-		p.restartGuarded = m.Options.RestartGuard && !m.Resting() && f.featureLevel >= guardLevel
+		p.restartGuarded = m.Options.RestartGuard && !m.PausedOrHeld() && f.featureLevel >= guardLevel
 	}
 	return p
 }
@@ -68,7 +68,7 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 // masterHasDownVote reports whether the master has a vote that counts toward a failover. Votes on
 // replicas are ignored, because a replica may be down for weeks without causing one.
 func masterHasDownVote(m *raftfsm.Master) bool {
-	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return raftfsm.Counts(v.Cause) && v.Instance == m.Address })
+	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return raftfsm.CountsAsDown(v.Cause) && v.Instance == m.Address })
 }
 
 // sameConnSettings reports whether connections opened under q are still valid under p: the IP

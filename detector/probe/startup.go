@@ -9,17 +9,17 @@ import (
 func (f *Fleet) Unjudged(s *raftfsm.State) []string {
 	var out []string
 	for m := range s.Masters() {
-		if o, ok := f.Observe(m.Address); !ok || !o.Judged() {
+		if o, ok := f.Observe(m.Address); !ok || !o.HasEvidence() {
 			out = append(out, m.Name)
 		}
 	}
 	return out
 }
 
-// Untried returns the number of instances that this node has not yet tried to connect to since it
+// CountUnprobed returns the number of instances that this node has not yet tried to connect to since it
 // started. Once the result is 0 it stays 0, so that instances added later do not make the node look
 // newly started.
-func (f *Fleet) Untried(s *raftfsm.State) int {
+func (f *Fleet) CountUnprobed(s *raftfsm.State) int {
 	if f.allTried.Load() || f.opts.Observer {
 		return 0
 	}

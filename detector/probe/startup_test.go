@@ -19,7 +19,7 @@ func TestBegun(t *testing.T) {
 			if got := r.fleet.Unjudged(r.fakeCluster.State()); !slices.Equal(got, unjudged) {
 				t.Errorf("%s: no say on %v, want %v", what, got, unjudged)
 			}
-			if got := r.fleet.Untried(r.fakeCluster.State()); got != untried {
+			if got := r.fleet.CountUnprobed(r.fakeCluster.State()); got != untried {
 				t.Errorf("%s: %d were not tried, want %d", what, got, untried)
 			}
 		}

@@ -136,7 +136,7 @@ func (r *voteReporter) pendingReport(s *raftfsm.State) (report *raftlogv1.Report
 			r.mark(name)
 		}
 	}
-	counts := func(v *raftlogv1.Verdict) bool { return raftfsm.Counts(v.GetCause()) }
+	counts := func(v *raftlogv1.Verdict) bool { return raftfsm.CountsAsDown(v.GetCause()) }
 	switch {
 	case !slices.ContainsFunc(report.GetDown(), counts):
 		r.releaseBrake()
@@ -185,7 +185,7 @@ func (r *voteReporter) addVoteChanges(m *raftfsm.Master, self string, report *ra
 		case stanceAuth:
 			v.Cause, v.SinceMs = raftfsm.CauseAuth, unixMilli(seen.obs.LastAnyReply)
 		}
-		if i < 0 || raftfsm.Counts(m.Votes[i].Cause) != raftfsm.Counts(v.GetCause()) {
+		if i < 0 || raftfsm.CountsAsDown(m.Votes[i].Cause) != raftfsm.CountsAsDown(v.GetCause()) {
 			report.Down = append(report.Down, v)
 		}
 	}

@@ -51,7 +51,7 @@ type watch struct {
 	symptoms      *detector.Symptoms
 	roleSince     time.Time // When the current role was first reported.
 	roleChangedAt time.Time // When the role was last seen to change.
-	began         detector.Beginning
+	began         detector.FirstReading
 	start         *detector.Start
 	// syncedReplID is the replication ID under which the instance was seen in sync, if it has
 	// reported that ID ever since.
@@ -178,7 +178,7 @@ func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Lock()
 	sent := time.Now()
 	asked, kind := w.plan, w.chooseProbe(sent)
-	w.track.Sent(sent)
+	w.track.RecordSent(sent)
 	w.publish()
 	until := w.replyDeadline(sent)
 	w.mu.Unlock()
@@ -300,13 +300,13 @@ func (w *watch) recordResult(ctx context.Context, conn *redisconn.Conn, asked *p
 
 // recordBreak records that the connection broke or could not be established. The caller holds mu.
 func (w *watch) recordBreak(now time.Time, err error) {
-	w.track.Broken(now, redisconn.CauseOf(err))
-	w.fault = redisconn.Words(err)
+	w.track.RecordBreak(now, redisconn.CauseOf(err))
+	w.fault = redisconn.DescribeError(err)
 }
 
 // recordReply records a reply on either connection and updates the down state. The caller holds mu.
 func (w *watch) recordReply(now time.Time, kind detector.ProbeKind, class detector.ReplyClass) {
-	w.track.Answered(now, kind, class)
+	w.track.RecordReply(now, kind, class)
 	// Keep the fault if INFO succeeds while PING gets MISCONF.
 	if !w.track.PingFailing() || !class.Acceptable() {
 		w.fault = class.Fault()
@@ -314,7 +314,7 @@ func (w *watch) recordReply(now time.Time, kind detector.ProbeKind, class detect
 	if class.Acceptable() {
 		w.dialAttempts = 0
 	}
-	w.track.Judge(now, w.limits())
+	w.track.UpdateDownState(now, w.limits())
 }
 
 // updateDownState updates the down state after a wait that should have ended at planned, and
@@ -325,7 +325,7 @@ func (w *watch) updateDownState(now, planned time.Time) {
 	if detector.IsSignificantPause(now.Sub(planned), downAfter) || detector.IsSignificantPause(w.f.Overdue(now), downAfter) {
 		w.track.RestartTimers(now)
 	}
-	if w.track.Judge(now, w.limits()) {
+	if w.track.UpdateDownState(now, w.limits()) {
 		w.publish()
 	}
 }
@@ -345,7 +345,7 @@ func (w *watch) publish() {
 	was := w.snapshot.Load()
 	next := &snapshot{obs: w.track.Observation(w.addr), plan: w.plan, infoPlan: w.infoPlan, inspection: w.inspection, syncedReplID: w.syncedReplID}
 	next.obs.PingTime, next.obs.Info, next.obs.InfoAt, next.obs.RoleSince, next.obs.Writes = w.pingTime, w.info, w.infoAt, w.roleSince, w.writes
-	next.obs.Began, next.obs.Start, next.obs.Handshake, next.obs.Fault = w.began, w.start, w.tlsError, w.fault
+	next.obs.FirstReading, next.obs.Start, next.obs.TLSError, next.obs.Fault = w.began, w.start, w.tlsError, w.fault
 	next.obs.Symptoms = w.symptoms
 	if next.obs.Connected && next.obs.LatestCause == raftfsm.CauseTimeout {
 		next.obs.Fault = "" // The instance hangs now, so an earlier error is out of date.
@@ -387,7 +387,7 @@ func (w *watch) logDownState(o detector.Observation) {
 		return
 	}
 	w.f.opts.Log.Info("instance is subjectively down", "master", w.plan.group.Name, "instance", w.addr.String(),
-		"cause", o.Why(), "silent_ms", time.Since(o.DownSince).Milliseconds())
+		"cause", o.DownReason(), "silent_ms", time.Since(o.DownSince).Milliseconds())
 }
 
 // acquireDialSlot waits for a free dial slot and takes it. Like [watch.backOff], it keeps the down
@@ -467,7 +467,7 @@ func (w *watch) replan(p *plan) {
 		w.inspection = nil
 	}
 	if p.limits != was.limits {
-		w.track.Judge(time.Now(), w.limits())
+		w.track.UpdateDownState(time.Now(), w.limits())
 	}
 	factsChanged := !p.sameRecordedFacts(was)
 	if factsChanged {

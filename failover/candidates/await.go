@@ -30,7 +30,7 @@ const ToleratedLag = 10 * time.Second
 func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration, ok bool) {
 	r, _ := v.Observe(replica)
 	o, _ := v.Observe(v.Master.Address)
-	first, ok := o.Writes.Lacks(r.Info.History(), r.InfoAt)
+	first, ok := o.Writes.OldestMissingWrite(r.Info.History(), r.InfoAt)
 	if !ok {
 		first, ok = missingSinceRestart(o, r)
 	}
@@ -45,7 +45,7 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration
 	if h := r.Info.History(); o.Info != nil && observed.IsKnownID(h.ReplID) && h.ReplID == o.Info.ReplID2 {
 		for _, in := range v.Replicas() {
 			former, _ := v.Observe(in.Addr)
-			if came, ok := former.Writes.Lacks(h, r.InfoAt); ok && !came.IsZero() && came.Before(first) && h.Offset+1 < o.Info.SecondOffset {
+			if came, ok := former.Writes.OldestMissingWrite(h, r.InfoAt); ok && !came.IsZero() && came.Before(first) && h.Offset+1 < o.Info.SecondOffset {
 				first = came
 			}
 		}
@@ -62,7 +62,7 @@ func missingSinceRestart(master, replica detector.Observation) (first time.Time,
 	if s == nil || !s.Estimated || s.Promoted || s.Loaded.ReplID != replica.Info.ReplID {
 		return time.Time{}, false
 	}
-	first, ok = master.Writes.Lacks(detector.History{ReplID: s.Before.ReplID, Offset: s.Before.Offset}, replica.InfoAt)
+	first, ok = master.Writes.OldestMissingWrite(detector.History{ReplID: s.Before.ReplID, Offset: s.Before.Offset}, replica.InfoAt)
 	if !first.IsZero() && s.Before.Linked && first.Before(s.Exited) {
 		first = s.Exited
 	}
@@ -80,7 +80,7 @@ func MaxImmediateLoss(o raftfsm.Options) time.Duration {
 // the write was merely in transit.
 func IsLagging(v observed.View, replica detector.Observation) bool {
 	master, _ := v.Observe(v.Master.Address)
-	first, _ := master.Writes.Lacks(replica.Info.History(), replica.InfoAt.Add(-MaxImmediateLoss(v.Master.Options)))
+	first, _ := master.Writes.OldestMissingWrite(replica.Info.History(), replica.InfoAt.Add(-MaxImmediateLoss(v.Master.Options)))
 	return !first.IsZero()
 }
 
@@ -89,7 +89,7 @@ func IsLagging(v observed.View, replica detector.Observation) bool {
 // there is none.
 func persistedCopyHolder(v observed.View, i *detector.Info) raftfsm.Addr {
 	master, _ := v.Observe(v.Master.Address)
-	if master.Info == nil || survivesRestart(master) || master.Writes.Dumped(i.History()) {
+	if master.Info == nil || survivesRestart(master) || master.Writes.RDBIsAheadOf(i.History()) {
 		return v.Master.Address
 	}
 	for _, in := range v.Replicas() {

@@ -30,9 +30,9 @@ func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation
 	case in.Maintenance != nil:
 		return RejectMaintenance, maintenanceReason(in.Maintenance)
 	case o.Down:
-		return RejectDown, "it is down: " + o.Why()
+		return RejectDown, "it is down: " + o.DownReason()
 	case o.AuthRejected:
-		return RejectAuth, "it " + o.Rejects()
+		return RejectAuth, "it " + o.RejectionReason()
 	case votes >= v.Master.Options.Quorum:
 		return RejectVotedDown, "it is considered down by " + text.Count(votes, "node")
 	case o.Info == nil:
@@ -67,7 +67,7 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	follows, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	switch {
 	case i.Role != raftfsm.RoleReplica:
-		return RejectRole, "it reports that it is a " + raftfsm.RoleWord(i.Role) + ", not a replica"
+		return RejectRole, "it reports that it is a " + raftfsm.RoleName(i.Role) + ", not a replica"
 	case i.Loading || i.AsyncLoading:
 		return RejectLoading, "it is loading its data"
 	case lineage.OutsideDataReason(v, i) != "":
@@ -125,7 +125,7 @@ func maintenanceReason(p *raftfsm.Pause) string {
 // replica's promotion.
 func fenceObstacle(v observed.View, a raftfsm.Addr) string {
 	m := v.Master
-	if m.Fence == nil || m.Fence.Counts(a) || lineage.GuardReplacesMaster(v) {
+	if m.Fence == nil || m.Fence.Includes(a) || lineage.GuardReplacesMaster(v) {
 		return ""
 	}
 	return fmt.Sprintf("it was not in sync recently, so master %s may accept writes without it (option fence)", m.Address)

@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Behind returns the replication lag of the replica at address a in bytes, or -1 if it is unknown.
+// LagBytes returns the replication lag of the replica at address a in bytes, or -1 if it is unknown.
 //
 // The master and the replica were not read at the same moment. If the master was read later, the
 // offset that it lists for the replica counts too, so that writes between the two readings do not
@@ -16,7 +16,7 @@ import (
 // current offset is unknown. The result then comes from the master's INFO alone, provided that the
 // master is not down and the INFO is no older than maxAge. A master lists a newly connected replica
 // at offset 0 until its first acknowledgement, so that value is ignored.
-func Behind(a raftfsm.Addr, master, replica detector.Observation, now time.Time, maxAge time.Duration) int64 {
+func LagBytes(a raftfsm.Addr, master, replica detector.Observation, now time.Time, maxAge time.Duration) int64 {
 	m, r := master.Info, replica.Info
 	haveOffsets := m != nil && r != nil && m.Offset >= 0 && r.Offset >= 0
 	if !haveOffsets || !r.History().SameHistory(m.History()) {
@@ -39,10 +39,10 @@ func Behind(a raftfsm.Addr, master, replica detector.Observation, now time.Time,
 	return -1
 }
 
-// behindBytes returns [Behind] for a replica of the group.
+// behindBytes returns [LagBytes] for a replica of the group.
 func behindBytes(v observed.View, in raftfsm.Instance, o detector.Observation) int64 {
 	master, _ := v.Observe(v.Master.Address)
-	return Behind(in.Addr, master, o, v.Now, v.MaxInfoAge())
+	return LagBytes(in.Addr, master, o, v.Now, v.MaxInfoAge())
 }
 
 // behindMs returns how long a replica has received nothing from the master, in milliseconds, or -1

@@ -231,7 +231,7 @@ func outrankedReason(best, c contender) string {
 	case c.upToDate != best.upToDate:
 		return fmt.Sprintf("it is not in sync with the master, but %s is", best.Addr)
 	case len(c.missingModules) != len(best.missingModules):
-		return "it is missing modules that the master has loaded: " + text.Few(c.missingModules, ", ")
+		return "it is missing modules that the master has loaded: " + text.JoinFirstFew(c.missingModules, ", ")
 	case c.votes != best.votes:
 		return fmt.Sprintf("it is considered down by %s; %s by %d", text.Count(c.votes, "node"), best.Addr, best.votes)
 	case c.extraDisconnected != best.extraDisconnected:

@@ -108,7 +108,7 @@ func (d *duties) markAllDue(st *raftfsm.State) {
 // restarted. In the last two cases, the resulting INFO requests produce further observations.
 func (d *duties) markObserved(now time.Time) {
 	st := d.e.o.Cluster.State()
-	for _, name := range d.e.o.Fleet.News() {
+	for _, name := range d.e.o.Fleet.TakeChangedMasters() {
 		s := d.groups[name]
 		if s == nil || s.busy { // a busy group is evaluated when its worker is done
 			continue
@@ -124,13 +124,13 @@ func (d *duties) markObserved(now time.Time) {
 func (d *duties) masterUnresponsive(m *raftfsm.Master, now time.Time) bool {
 	o, ok := d.e.o.Fleet.Observe(m.Address)
 	usedToReply := ok && !o.AuthRejected && !o.LastReply.IsZero()
-	return usedToReply && !m.Resting() && now.Sub(o.LastReply) >= m.Options.DownAfter/2
+	return usedToReply && !m.PausedOrHeld() && now.Sub(o.LastReply) >= m.Options.DownAfter/2
 }
 
 // masterRestarted reports whether the master's last INFO has another run ID than the state records.
 func (d *duties) masterRestarted(m *raftfsm.Master) bool {
 	o, ok := d.e.o.Fleet.Observe(m.Address)
-	return ok && o.Info != nil && o.Info.Restarted(m.Record(m.Address).RunID)
+	return ok && o.Info != nil && o.Info.Restarted(m.InstanceRef(m.Address).RunID)
 }
 
 // workerDone returns a group to the loop, and queues it for its next step.

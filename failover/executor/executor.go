@@ -73,8 +73,8 @@ type Fleet interface {
 	// Changed returns a channel that is closed when the down status or the INFO of any instance
 	// changes. To miss no change, call Changed before Observe.
 	Changed() <-chan struct{}
-	// News returns the groups that have had such a change since the last call.
-	News() []string
+	// TakeChangedMasters returns the groups that have had such a change since the last call.
+	TakeChangedMasters() []string
 	// Braked returns why this node withholds its down votes, or "" if it does not.
 	Braked() string
 	// Lend returns the probe's connection to an instance, for use until giveBack is called.
@@ -100,7 +100,7 @@ type Conn interface {
 	KillClients(ctx context.Context, ids []int64, pause time.Duration) (int, error)
 	KillAll(ctx context.Context) (int, error)
 	MarkDatabase(ctx context.Context, database int) error
-	ReadWrites(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error)
+	ReadWrites(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error)
 	Close() error
 }
 
@@ -311,7 +311,7 @@ func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	if f := m.Failover; f != nil && f.Switched {
 		v.UnawareOfSwitch = e.o.Cluster.Behind(f.SwitchedIndex)
 	}
-	if o, ok := v.Observe(m.Address); !ok || !o.Judged() {
+	if o, ok := v.Observe(m.Address); !ok || !o.HasEvidence() {
 		v.NotProbing = append(v.NotProbing, v.Self)
 	}
 	return v

@@ -22,7 +22,7 @@ func TestExplainSaysWhatTheDutiesWaitFor(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			glance := o.e.Glance(w.nodes["a"].State(), w.master())
+			glance := o.e.ExplainCached(w.nodes["a"].State(), w.master())
 			if !slices.Equal(x.Failover, glance.Failover) {
 				t.Errorf("at a glance %v, looked at %v; want the same", glance.Failover, x.Failover)
 			}

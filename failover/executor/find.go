@@ -11,13 +11,13 @@ import (
 // Found is the result of a search for the master of an unverified group.
 type Found struct {
 	Address raftfsm.Addr
-	// Pause is the reason to pause the group, or "" if the cluster may act on it.
-	Pause string
-	// Missing explains why no master was found and what the search waits for. It is "" if the
+	// PauseReason is the reason to pause the group, or "" if the cluster may act on it.
+	PauseReason string
+	// NotFoundReason explains why no master was found and what the search waits for. It is "" if the
 	// master was found.
-	Missing string
-	// Nobody is set if no master was found because no instance that could be the master responds.
-	Nobody bool
+	NotFoundReason string
+	// NoMasterResponds is set if no master was found because no instance that could be the master responds.
+	NoMasterResponds bool
 }
 
 // findDeadline limits the search for a master.
@@ -33,25 +33,25 @@ func (d *duties) findMaster(ctx context.Context, s *group, m *raftfsm.Master) er
 		found = d.e.o.Find(limit, m)
 		cancel()
 	}
-	settle := &raftlogv1.Settle{Name: m.Name, Generation: m.Generation, PausedReason: sanitize(found.Pause)}
+	settle := &raftlogv1.Settle{Name: m.Name, Generation: m.Generation, PausedReason: sanitize(found.PauseReason)}
 	if found.Address != m.Address {
 		settle.Found = found.Address.Proto()
 	}
-	if found.Missing == "" {
+	if found.NotFoundReason == "" {
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: settle}})
 		if err == nil {
 			s.memory.Search.NotFoundReason, s.memory.Search.At, s.memory.Search.NoMasterSince = "", time.Time{}, time.Time{}
-			d.e.o.Log.Info("master found", "master", m.Name, "address", found.Address.String(), "paused", found.Pause)
+			d.e.o.Log.Info("master found", "master", m.Name, "address", found.Address.String(), "paused", found.PauseReason)
 			return nil
 		}
-		found.Missing = err.Error()
+		found.NotFoundReason = err.Error()
 	}
-	if s.memory.Search.NotFoundReason != found.Missing {
-		d.e.o.Log.Warn("master not found", "master", m.Name, "reason", found.Missing)
+	if s.memory.Search.NotFoundReason != found.NotFoundReason {
+		d.e.o.Log.Warn("master not found", "master", m.Name, "reason", found.NotFoundReason)
 	}
-	s.memory.Search.NotFoundReason, s.memory.Search.At = sanitize(found.Missing), time.Now()
+	s.memory.Search.NotFoundReason, s.memory.Search.At = sanitize(found.NotFoundReason), time.Now()
 	switch {
-	case !found.Nobody:
+	case !found.NoMasterResponds:
 		s.memory.Search.NoMasterSince = time.Time{}
 	case s.memory.Search.NoMasterSince.IsZero():
 		s.memory.Search.NoMasterSince = s.memory.Search.At

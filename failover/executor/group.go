@@ -244,7 +244,7 @@ func (d *duties) observer(s *group) observer {
 		s.mu.Unlock()
 		// on a tie, prefer the reading that followed a command
 		if ok && have && !r.at.Before(o.InfoAt) {
-			o = o.With(r.info, r.at)
+			o = o.WithInfo(r.info, r.at)
 		}
 		return o, ok
 	}

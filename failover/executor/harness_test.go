@@ -354,7 +354,7 @@ func (o *leadership) NotProbing(master string) (out []string) {
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
 		// Fleet.Unjudged applies the same rule to all masters, which is too slow for every decision
 		// about hundreds of them.
-		if seen, ok := nodes[id].fleet.Observe(m.Address); id != o.id && (!ok || !seen.Judged()) {
+		if seen, ok := nodes[id].fleet.Observe(m.Address); id != o.id && (!ok || !seen.HasEvidence()) {
 			out = append(out, id)
 		}
 	}

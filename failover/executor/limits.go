@@ -24,7 +24,7 @@ func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, s
 		return err
 	}
 	defer s.keepConn(m.Address, c)
-	loses := step.Fence != nil && m.Fence.Loses(step.Fence.Replicas)
+	loses := step.Fence != nil && m.Fence.HasReplicaOutside(step.Fence.Replicas)
 	if loses {
 		if err := d.commitLimits(ctx, m, step.Fence, nil, nil); err != nil {
 			return err
@@ -135,7 +135,7 @@ func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, in
 // hasRecordedLimits reports whether the state has the original min-replicas settings of an
 // instance.
 func hasRecordedLimits(m *raftfsm.Master, a raftfsm.Addr) bool {
-	_, known := m.LimitsOf(a)
+	_, known := m.OriginalLimits(a)
 	return known
 }
 
@@ -166,7 +166,7 @@ func (d *duties) putBackInstanceLimits(ctx context.Context, s *group, m *raftfsm
 		return err
 	}
 	defer s.keepConn(a, c)
-	own, _ := m.LimitsOf(a)
+	own, _ := m.OriginalLimits(a)
 	if has, err := d.getLimits(ctx, c); err != nil || has == own && m.Options.Fence {
 		return err // if the fence is off, continue even with equal settings, to rewrite the file
 	}

@@ -69,7 +69,7 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 		var l lostWrites
 		switch {
 		case known:
-			l = d.saveWrites(ctx, m, a, redisconn.Place{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
+			l = d.saveWrites(ctx, m, a, redisconn.StreamPosition{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
 		case f == nil || f.LostRunID != old.RunID:
 			// otherwise it restarted without its data, which the new master has
 			l.err = errDivergenceUnknown
@@ -153,7 +153,7 @@ func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	if refused == nil {
 		return false, err
 	}
-	if _, known := m.LimitsOf(a); !known {
+	if _, known := m.OriginalLimits(a); !known {
 		own, err := d.getLimits(ctx, c)
 		if err == nil {
 			found := &raftlogv1.WriteLimits{Instance: a.Proto(), ToWrite: own.ToWrite, MaxLag: own.MaxLag}
@@ -169,7 +169,7 @@ func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 // saveWrites reads the lost writes of an instance from position p and saves them to files. The file
 // name identifies the loss, so a second attempt to demote the instance, which finds the same writes
 // and possibly more, uses the same name.
-func (d *duties) saveWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, p redisconn.Place) (l lostWrites) {
+func (d *duties) saveWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, p redisconn.StreamPosition) (l lostWrites) {
 	epoch := m.Epoch
 	if f := lastSwitchFrom(m, a); f != nil {
 		epoch = f.Epoch
@@ -220,7 +220,7 @@ func fileName(name string) string {
 
 func (l lostWrites) files() raftfsm.KeptFiles {
 	paths := slices.DeleteFunc([]string{sanitize(l.file), sanitize(l.deletionsFile)}, func(path string) bool { return path == "" })
-	return raftfsm.KeptFiles{Paths: paths, DatabaseUnknown: l.Unselected > 0}
+	return raftfsm.KeptFiles{Paths: paths, DatabaseUnknown: l.UnknownDatabase > 0}
 }
 
 // describe returns the description of the saved writes for the failover history, or "" if no writes
@@ -239,8 +239,8 @@ func (l lostWrites) describe(node string) string {
 	case len(clauses) == 0:
 		return "none: " + l.err.Error()
 	}
-	if l.Unselected > 0 {
-		clauses = append(clauses, frozen.DatabaseUnknown(l.Unselected))
+	if l.UnknownDatabase > 0 {
+		clauses = append(clauses, frozen.DatabaseUnknown(l.UnknownDatabase))
 	}
 	if l.err != nil {
 		clauses = append(clauses, "the rest could not be saved: "+l.err.Error())

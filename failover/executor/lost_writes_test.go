@@ -21,7 +21,7 @@ import (
 // lostStream fakes the replication stream, which simulated servers do not have, and the disk that
 // lost writes are saved to.
 type lostStream struct {
-	read func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error)
+	read func(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error)
 	keep func(name string, write func(io.Writer) error) (string, error)
 }
 
@@ -31,7 +31,7 @@ type streaming struct {
 	stream *lostStream
 }
 
-func (s streaming) ReadWrites(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error) {
+func (s streaming) ReadWrites(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error) {
 	return s.stream.read(ctx, p, out, deletions)
 }
 
@@ -39,7 +39,7 @@ func (s streaming) ReadWrites(ctx context.Context, p redisconn.Place, out, delet
 // failure to save them delays the demotion by at most a second.
 func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 	const text = "set a 1"
-	whole := func(_ context.Context, _ redisconn.Place, out, _ io.Writer) (redisconn.Writes, error) {
+	whole := func(_ context.Context, _ redisconn.StreamPosition, out, _ io.Writer) (redisconn.Writes, error) {
 		_, err := io.WriteString(out, text)
 		return redisconn.Writes{Commands: 2, Bytes: int64(len(text))}, err
 	}
@@ -48,7 +48,7 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 		name    string
 		version string
 		deny    []string
-		read    func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error)
+		read    func(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error)
 		disk    func() error
 		// told is the beginning of the text in the failover history, and file is set if a file is
 		// expected.
@@ -59,20 +59,20 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 		{"all", "7.0.15", nil, whole, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
 		{"Redis before 6.2", "6.0.16", nil, whole, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
 		{"no right to stop writes", "6.0.16", []string{"config"}, whole, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
-		{"not all", "7.0.15", nil, func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error) {
+		{"not all", "7.0.15", nil, func(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error) {
 			kept, _ := whole(ctx, p, out, deletions)
-			kept.Unselected = 1
+			kept.UnknownDatabase = 1
 			<-ctx.Done()
 			return kept, ctx.Err()
 		}, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, keepTimeout},
-		{"none", "7.0.15", nil, func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+		{"none", "7.0.15", nil, func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
 			return redisconn.Writes{}, errors.New("NOPERM")
 		}, nil, "none: NOPERM", false, 0},
-		{"only keys that expired", "7.0.15", nil, func(_ context.Context, _ redisconn.Place, _, deletions io.Writer) (redisconn.Writes, error) {
+		{"only keys that expired", "7.0.15", nil, func(_ context.Context, _ redisconn.StreamPosition, _, deletions io.Writer) (redisconn.Writes, error) {
 			_, err := io.WriteString(deletions, text)
 			return redisconn.Writes{Deletions: 3}, err
 		}, nil, "3 commands for keys that were later deleted, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
-		{"nothing was lost", "7.0.15", nil, func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+		{"nothing was lost", "7.0.15", nil, func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
 			return redisconn.Writes{}, nil
 		}, nil, "", false, 0},
 		{"a full disk", "7.0.15", nil, whole, func() error { return full }, "none: no space left on device", false, 0},
@@ -90,7 +90,7 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 					files := map[string]string{}
 					var began time.Time
 					w.lost = &lostStream{
-						read: func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error) {
+						read: func(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error) {
 							began = time.Now()
 							is := old.State()
 							if promoted := w.net.Instance(w.master().Address).State(); p.ReplID != is.ReplID || p.Offset != promoted.Second || p.Earlier < 0 || p.Earlier >= p.Offset {
@@ -181,7 +181,7 @@ func TestLostWritesAreReadByTheNextLeader(t *testing.T) {
 		var end context.CancelFunc
 		var reads atomic.Int32
 		w.lost = &lostStream{
-			read: func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+			read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
 				if reads.Add(1) == 1 {
 					w.depose()
 					end()
@@ -212,7 +212,7 @@ func TestNothingOutlastsTheDuties(t *testing.T) {
 		all := w.redis(1, "keep-lost-writes", "on")
 		release, written := make(chan struct{}), false
 		w.lost = &lostStream{
-			read: func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+			read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
 				return redisconn.Writes{Commands: 2}, nil
 			},
 			keep: func(name string, write func(io.Writer) error) (string, error) {
@@ -245,7 +245,7 @@ func TestNothingOutlastsTheDuties(t *testing.T) {
 func TestLostWritesAreNotReadWithoutTheOption(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
-		w.lost = &lostStream{read: func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+		w.lost = &lostStream{read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
 			t.Error("they are read")
 			return redisconn.Writes{}, nil
 		}}

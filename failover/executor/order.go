@@ -41,9 +41,9 @@ func (e *Executor) Begin(ctx context.Context, o failover.Order) (raftfsm.Result,
 	return res, res.Err()
 }
 
-// Rehearse is a dry run of [Executor.Begin]. It returns the failover that Begin would commit, or
+// DryRun is a dry run of [Executor.Begin]. It returns the failover that Begin would commit, or
 // the same refusal.
-func (e *Executor) Rehearse(ctx context.Context, o failover.Order) (*raftfsm.Failover, error) {
+func (e *Executor) DryRun(ctx context.Context, o failover.Order) (*raftfsm.Failover, error) {
 	st, b, err := e.planOrder(ctx, o)
 	if err != nil {
 		return nil, err
@@ -162,9 +162,9 @@ func (e *Executor) Ready(s *raftfsm.State, m *raftfsm.Master) failover.Readiness
 	return failover.Ready(v)
 }
 
-// Glance is [Executor.Explain] without contacting any instance, which suits metrics. It uses the
+// ExplainCached is [Executor.Explain] without contacting any instance, which suits metrics. It uses the
 // latest observations.
-func (e *Executor) Glance(s *raftfsm.State, m *raftfsm.Master) failover.Explanation {
+func (e *Executor) ExplainCached(s *raftfsm.State, m *raftfsm.Master) failover.Explanation {
 	v := e.explainView(s, m)
 	v.AllowOldInfo = true
 	return failover.Explain(v)
@@ -236,7 +236,7 @@ func noGoodReplicaReason(name string, sel candidates.Selection) string {
 	for _, c := range sel.Candidates {
 		why = append(why, c.Addr.String()+": "+c.Detail)
 	}
-	return fmt.Sprintf("no replica of %s can be promoted (%s)", name, text.Few(why, "; "))
+	return fmt.Sprintf("no replica of %s can be promoted (%s)", name, text.JoinFirstFew(why, "; "))
 }
 
 func actorName(actor string) string {

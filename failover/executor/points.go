@@ -15,15 +15,15 @@ const (
 	AfterFence      Point = "fence.after-verify"
 	BeforePause     Point = "pause.before-command"
 	AfterPause      Point = "pause.after-command"
-	BeforeDown      Point = "step-down.before-command"
-	AfterDown       Point = "step-down.after-command"
+	BeforeStepDown  Point = "step-down.before-command"
+	AfterStepDown   Point = "step-down.after-command"
 	AfterCheck      Point = "check.after-reading"
 	BeforePromote   Point = "promote.before-command"
 	AfterPromote    Point = "promote.after-command"
 	BeforeSwitch    Point = "switch.before-commit"
 	AfterSwitch     Point = "switch.after-commit"
-	BeforeBack      Point = "rollback.before-commit"
-	AfterBack       Point = "rollback.after-commit"
+	BeforeRollback  Point = "rollback.before-commit"
+	AfterRollback   Point = "rollback.after-commit"
 	BeforeMove      Point = "move.before-command"
 	AfterMove       Point = "move.after-command"
 	BeforeSave      Point = "save.before-command"
@@ -45,8 +45,8 @@ const (
 // Points returns all failpoints.
 func Points() []Point {
 	return []Point{
-		BeforeBegin, AfterBegin, BeforeFence, AfterFence, BeforePause, AfterPause, BeforeDown, AfterDown, AfterCheck, BeforePromote, AfterPromote, BeforeSwitch, AfterSwitch,
-		BeforeBack, AfterBack, BeforeMove, AfterMove, BeforeSave, AfterSave, BeforeRepoint, AfterRepoint, BeforeDemote, AfterDemote, BeforeRecord, AfterRecord, BeforeEnd, AfterEnd,
+		BeforeBegin, AfterBegin, BeforeFence, AfterFence, BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, BeforePromote, AfterPromote, BeforeSwitch, AfterSwitch,
+		BeforeRollback, AfterRollback, BeforeMove, AfterMove, BeforeSave, AfterSave, BeforeRepoint, AfterRepoint, BeforeDemote, AfterDemote, BeforeRecord, AfterRecord, BeforeEnd, AfterEnd,
 		BeforeAdopt, AfterAdopt, BeforeReappoint, AfterReappoint,
 	}
 }

@@ -48,7 +48,7 @@ func (d *duties) isolate(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	return nil
 }
 
-// tryIsolate points a quarantined instance at [raftfsm.Nowhere], if the INFO from the control
+// tryIsolate points a quarantined instance at [raftfsm.QuarantineAddr], if the INFO from the control
 // connection shows that this is still needed.
 func (d *duties) tryIsolate(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
 	c, info, err := d.openControl(ctx, s, m, a)
@@ -66,11 +66,11 @@ func (d *duties) tryIsolate(ctx context.Context, s *group, m *raftfsm.Master, a 
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
-	_, rewriteErr, err := c.Follow(ctx, raftfsm.Nowhere, true)
+	_, rewriteErr, err := c.Follow(ctx, raftfsm.QuarantineAddr, true)
 	if err != nil {
 		return err
 	}
-	d.e.o.Log.Warn("quarantined instance isolated again", "master", m.Name, "instance", a.String(), "role", raftfsm.RoleWord(info.Role),
+	d.e.o.Log.Warn("quarantined instance isolated again", "master", m.Name, "instance", a.String(), "role", raftfsm.RoleName(info.Role),
 		"detail", rewriteFailure(rewriteErr))
 	if info, err = c.Info(ctx); err == nil {
 		s.recordInfo(a, info)

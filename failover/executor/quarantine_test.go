@@ -32,7 +32,7 @@ func (w *harness) wantIsolated(r *fakeredis.Instance, keys int64) {
 	w.t.Helper()
 	w.pass(30 * time.Second)
 	s := r.State()
-	if !w.master().Quarantined(r.Addr()) || s.Follows != raftfsm.Nowhere || s.Saved != raftfsm.Nowhere || s.Keys != keys {
+	if !w.master().Quarantined(r.Addr()) || s.Follows != raftfsm.QuarantineAddr || s.Saved != raftfsm.QuarantineAddr || s.Keys != keys {
 		w.t.Fatalf("want %s quarantined with %d keys:\n%s", r.Addr(), keys, w.describe())
 	}
 }
@@ -70,7 +70,7 @@ func TestSavedWritesNeedNoQuarantine(t *testing.T) {
 				all := w.redis(2, "keep-lost-writes", "on")
 				all[0].SetLinkDelay(0, 5*time.Second)
 				w.lost = &lostStream{
-					read: func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+					read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
 						return redisconn.Writes{Commands: 500}, readErr
 					},
 					keep: func(name string, write func(io.Writer) error) (string, error) { return name, write(io.Discard) },

@@ -138,7 +138,7 @@ func (d *duties) repointOnConn(ctx context.Context, s *group, m *raftfsm.Master,
 	case task.savedAll():
 		err = d.endQuarantine(ctx, m, act.Addr, raftfsm.EndWritesSaved)
 	default:
-		to, o.quarantined, o.detail = raftfsm.Nowhere, true, o.detail+"; it is quarantined"
+		to, o.quarantined, o.detail = raftfsm.QuarantineAddr, true, o.detail+"; it is quarantined"
 		err = d.quarantine(ctx, m, act.Addr, order.Quarantine)
 	}
 	if err != nil {

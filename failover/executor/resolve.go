@@ -72,7 +72,7 @@ func (r *resolver) resolveGroups(ctx context.Context, all bool) {
 	hosts := map[string][]string{}
 	note := func(m *raftfsm.Master) {
 		for _, in := range m.Instances {
-			if masters := hosts[in.Addr.Host]; in.Addr.IsName() && (len(masters) == 0 || masters[len(masters)-1] != m.Name) {
+			if masters := hosts[in.Addr.Host]; in.Addr.IsHostname() && (len(masters) == 0 || masters[len(masters)-1] != m.Name) {
 				hosts[in.Addr.Host] = append(masters, m.Name)
 			}
 		}
@@ -225,7 +225,7 @@ func resolveCommand(master string, generation uint64, hosts []*raftlogv1.Resolve
 // the first that responds. Redis tries only one address of a name, and never connects if nothing
 // listens there.
 func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr {
-	if !a.IsName() {
+	if !a.IsHostname() {
 		return a
 	}
 	limit, cancel := context.WithTimeout(ctx, exchangeTimeout)

@@ -308,7 +308,7 @@ func TestANewLeaderMeetsAnInstanceThatHangs(t *testing.T) {
 		hangs, want int
 	}{
 		{"another replica, in a failover", false, AfterBegin, other, candidate},
-		{"the candidate, after the master has stepped down", true, AfterDown, candidate, old},
+		{"the candidate, after the master has stepped down", true, AfterStepDown, candidate, old},
 		{"the old master, after the promotion", true, AfterPromote, old, candidate},
 	} {
 		t.Run(c.name, func(t *testing.T) {

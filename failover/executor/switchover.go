@@ -299,7 +299,7 @@ func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 	}
 	h.t.add(raftfsm.StepLevel, h.f.To, began, "")
 	began = time.Now()
-	h.d.e.passPoint(BeforeDown)
+	h.d.e.passPoint(BeforeStepDown)
 	if h.paused && time.Until(h.pausedUntil) < finalCheckTimeout {
 		return fmt.Errorf("the write pause on master %s has almost expired because this node stalled", h.f.From)
 	}
@@ -307,7 +307,7 @@ func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 	defer cancel()
 	had, err := h.old.Demote(within, to)
 	h.maxOldOffset = max(h.maxOldOffset, had)
-	h.d.e.passPoint(AfterDown)
+	h.d.e.passPoint(AfterStepDown)
 	_, refused := errors.AsType[redisconn.ReplyError](err)
 	h.stayedMaster, h.steppedDown = refused, !refused
 	if err != nil {
@@ -439,7 +439,7 @@ func (h *handover) unpauseWrites(ctx context.Context) {
 // The argument h is this leader's handover attempt, or nil. The loss is recorded as unknown unless
 // h shows that the old master never stepped down.
 func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, h *handover, reason string) error {
-	d.e.passPoint(BeforeBack)
+	d.e.passPoint(BeforeRollback)
 	loss := raftfsm.LossUnknown
 	if h != nil && h.stayedMaster {
 		loss = raftfsm.LossExact
@@ -455,7 +455,7 @@ func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *r
 	if err != nil {
 		return err
 	}
-	d.e.passPoint(AfterBack)
+	d.e.passPoint(AfterRollback)
 	d.e.o.Log.Warn("switchover rolled back", "master", m.Name, "epoch", f.Epoch, "reason", reason)
 	if h != nil {
 		h.keepConns() // the old master may not accept a second connection

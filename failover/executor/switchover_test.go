@@ -124,7 +124,7 @@ func TestRehearsal(t *testing.T) {
 		all := w.redis(2)
 		w.lead("a", nil)
 		w.pass(6 * time.Second)
-		f, err := w.orders("a").Rehearse(w.ctx, w.planned(addr(3), 5*time.Second))
+		f, err := w.orders("a").DryRun(w.ctx, w.planned(addr(3), 5*time.Second))
 		if err != nil || f.Kind != raftfsm.KindPlanned || f.From != addr(1) || f.To != addr(3) || f.MaxWaitMs != 5000 || len(f.Candidates) != 2 {
 			t.Errorf("got %+v, %v; want a planned failover from %s to %s, with a wait of 5000 ms at most, two candidates and no error", f, err, addr(1), addr(3))
 		}
@@ -132,7 +132,7 @@ func TestRehearsal(t *testing.T) {
 		w.pass(time.Second)
 		for _, rehearse := range []bool{true, false} {
 			if rehearse {
-				_, err = w.orders("a").Rehearse(w.ctx, w.planned(addr(3), 5*time.Second))
+				_, err = w.orders("a").DryRun(w.ctx, w.planned(addr(3), 5*time.Second))
 			} else {
 				_, err = w.order("a", addr(3), 5*time.Second)
 			}
@@ -159,9 +159,9 @@ func TestSwitchoverIsRolledBack(t *testing.T) {
 	}{
 		{"the candidate does not catch up", BeforePause, func(all []*fakeredis.Instance) { all[1].SetLag(10); all[0].Write(100) }, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 1500 * time.Millisecond, addr(2).String()},
 		{"the candidate freezes before the pause", BeforePause, func(all []*fakeredis.Instance) { all[1].Hang() }, func(all []*fakeredis.Instance) { all[1].Resume() }, 1500 * time.Millisecond, addr(2).String()},
-		{"the candidate freezes after the step-down", AfterDown, func(all []*fakeredis.Instance) { all[1].Hang() }, func(all []*fakeredis.Instance) { all[1].Resume() }, 3 * time.Second, addr(2).String()},
-		{"the candidate dies after the step-down", AfterDown, func(all []*fakeredis.Instance) { all[1].Crash() }, func(all []*fakeredis.Instance) { all[1].Restart(false) }, 3 * time.Second, addr(2).String()},
-		{"the leader stands still until the pause has run out, and the candidate lags", BeforeDown, func(all []*fakeredis.Instance) { all[1].SetLag(10); time.Sleep(2 * time.Second) }, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 3 * time.Second, "has almost expired"},
+		{"the candidate freezes after the step-down", AfterStepDown, func(all []*fakeredis.Instance) { all[1].Hang() }, func(all []*fakeredis.Instance) { all[1].Resume() }, 3 * time.Second, addr(2).String()},
+		{"the candidate dies after the step-down", AfterStepDown, func(all []*fakeredis.Instance) { all[1].Crash() }, func(all []*fakeredis.Instance) { all[1].Restart(false) }, 3 * time.Second, addr(2).String()},
+		{"the leader stands still until the pause has run out, and the candidate lags", BeforeStepDown, func(all []*fakeredis.Instance) { all[1].SetLag(10); time.Sleep(2 * time.Second) }, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 3 * time.Second, "has almost expired"},
 		{"the candidate refuses", BeforePromote, func(all []*fakeredis.Instance) { all[1].Deny("replicaof", "slaveof") }, func(all []*fakeredis.Instance) { all[1].Deny() }, 3 * time.Second, addr(2).String()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestSwitchoverIsRolledBack(t *testing.T) {
 					t.Errorf("got %v: %s; want it aborted without a switch, and %q in the reason", f.Outcome, f.EndReason, c.says)
 				}
 				// A master that stepped down may have begun to resync from the candidate.
-				if stepped := c.at == AfterDown || c.at == BeforePromote; (f.Loss.Kind == raftfsm.LossUnknown) != stepped || f.Loss.Kind == 0 {
+				if stepped := c.at == AfterStepDown || c.at == BeforePromote; (f.Loss.Kind == raftfsm.LossUnknown) != stepped || f.Loss.Kind == 0 {
 					t.Errorf("%s: lost %v; want an unknown loss once the master had stepped down, and only then", f.EndReason, f.Loss.Kind)
 				}
 				c.heal(all)
@@ -207,10 +207,10 @@ func TestSwitchoverWhereWritesDoNotWait(t *testing.T) {
 				var lacked atomic.Int32
 				w.lead("a", func(p Point) {
 					switch {
-					case p == BeforeDown && lacked.Add(1) <= times:
+					case p == BeforeStepDown && lacked.Add(1) <= times:
 						all[1].SetLag(100)
 						all[0].Write(100)
-					case p == AfterDown: // the link is gone by now
+					case p == AfterStepDown: // the link is gone by now
 						all[1].SetLag(0)
 					}
 				})
@@ -247,7 +247,7 @@ func TestSwitchoverWhereWritesDoNotWait(t *testing.T) {
 // none of the old master's data is lost.
 func TestSwitchoverByANewLeaderAtEveryPoint(t *testing.T) {
 	for _, target := range []Point{
-		BeforeFence, AfterFence, BeforePause, AfterPause, BeforeDown, AfterDown, AfterCheck, BeforePromote, AfterPromote, BeforeSwitch,
+		BeforeFence, AfterFence, BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, BeforePromote, AfterPromote, BeforeSwitch,
 		AfterSwitch, BeforeRecord, AfterRecord, BeforeMove, AfterMove, BeforeSave, AfterSave, BeforeRepoint, AfterRepoint, BeforeEnd,
 	} {
 		t.Run(string(target), func(t *testing.T) {
@@ -293,7 +293,7 @@ func TestSwitchoverByANewLeaderAtEveryPoint(t *testing.T) {
 // The old master dies at each step. If it has not stepped down yet, only a failover can replace it,
 // and one does.
 func TestSwitchoverWhoseMasterDies(t *testing.T) {
-	for _, target := range []Point{BeforePause, AfterPause, BeforeDown, AfterDown, AfterCheck, AfterPromote, AfterSwitch, BeforeMove} {
+	for _, target := range []Point{BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, AfterPromote, AfterSwitch, BeforeMove} {
 		for _, freeze := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, frozen %v", target, freeze), func(t *testing.T) {
 				play(t, func(t *testing.T, w *harness) {
@@ -337,7 +337,7 @@ func TestMasterIsRemovedInASwitchover(t *testing.T) {
 		all := w.redis(1)
 		var fired atomic.Bool
 		w.lead("a", func(p Point) {
-			if p == AfterDown && !fired.Load() {
+			if p == AfterStepDown && !fired.Load() {
 				all[1].Hang()
 				w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 				fired.Store(true)
@@ -359,7 +359,7 @@ func TestMasterThatGaveWayIsGivenBack(t *testing.T) {
 		var once sync.Once
 		var down atomic.Bool
 		w.lead("a", func(p Point) {
-			if p == AfterDown {
+			if p == AfterStepDown {
 				once.Do(func() {
 					all[1].Hang()
 					for _, id := range []string{"b", "c"} {
@@ -415,11 +415,11 @@ func TestWriteBetweenTheLastReadingAndTheDemotion(t *testing.T) {
 		all := w.redis(1)
 		all[0].SetVersion("6.0.16")
 		w.lead("a", func(p Point) {
-			if p == BeforeDown {
+			if p == BeforeStepDown {
 				all[1].SetLag(100)
 				all[0].Write(100)
 			}
-			if p == AfterDown { // the link is gone by now
+			if p == AfterStepDown { // the link is gone by now
 				all[1].SetLag(0)
 			}
 		})
@@ -445,11 +445,11 @@ func TestRollbackOverTheOnlyConnection(t *testing.T) {
 		all := w.redis(1)
 		var began atomic.Pointer[time.Time]
 		w.lead("a", func(p Point) {
-			if p == AfterDown {
+			if p == AfterStepDown {
 				all[0].SetMaxClients(len(all[0].Clients()))
 				all[1].Crash()
 			}
-			if p == BeforeBack {
+			if p == BeforeRollback {
 				began.Store(new(time.Now()))
 			}
 		})
@@ -541,9 +541,9 @@ func TestSwitchoverRolledBackByHalf(t *testing.T) {
 		var end context.CancelFunc
 		end = w.lead("a", func(p Point) {
 			switch {
-			case p == AfterDown && hung.CompareAndSwap(false, true):
+			case p == AfterStepDown && hung.CompareAndSwap(false, true):
 				all[1].Hang()
-			case p == AfterBack && fired.CompareAndSwap(false, true):
+			case p == AfterRollback && fired.CompareAndSwap(false, true):
 				w.depose()
 				end()
 			}
@@ -595,10 +595,10 @@ func TestSecondTryOfASwitchoverByANewLeader(t *testing.T) {
 		var end context.CancelFunc
 		end = w.lead("a", func(p Point) {
 			switch {
-			case p == BeforeDown && tries.Add(1) == 1:
+			case p == BeforeStepDown && tries.Add(1) == 1:
 				all[1].SetLag(100)
 				all[0].Write(100)
-			case p == AfterDown:
+			case p == AfterStepDown:
 				all[1].SetLag(0)
 			case p == AfterPromote:
 				w.depose()

@@ -61,7 +61,7 @@ func unresponsiveLag(o raftfsm.Options) time.Duration { return MaxLag(o) - 2*tim
 func hasLaggingReplica(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
 	return master != nil && v.Master.Fence != nil && slices.ContainsFunc(master.Replicas, func(l detector.ReplicaLine) bool {
-		return v.Master.Fence.Counts(l.Addr) && l.Lag > unresponsiveLag(v.Master.Options)
+		return v.Master.Fence.Includes(l.Addr) && l.Lag > unresponsiveLag(v.Master.Options)
 	})
 }
 
@@ -117,7 +117,7 @@ func limitMaster(v observed.View, master *detector.Info) steps.Step {
 	m := v.Master
 	step := steps.LimitWrites{Fence: m.Fence, Limits: raftfsm.WriteLimits{MaxLag: uint32(MaxLag(m.Options) / time.Second)}}
 	if counted := requiredReplicas(v, master); m.Fence != nil || len(counted) > 0 {
-		own, _ := m.LimitsOf(m.Address)
+		own, _ := m.OriginalLimits(m.Address)
 		step.Fence = &raftfsm.Fence{Replicas: counted}
 		step.Limits.ToWrite = max(uint32(len(counted)), own.ToWrite)
 	} else if m.Epoch == 0 {
@@ -135,7 +135,7 @@ func limitMaster(v observed.View, master *detector.Info) steps.Step {
 // hasRecordedLimits reports whether the state has the original min-replicas settings of an
 // instance.
 func hasRecordedLimits(v observed.View, a raftfsm.Addr) bool {
-	_, known := v.Master.LimitsOf(a)
+	_, known := v.Master.OriginalLimits(a)
 	return known
 }
 
@@ -172,9 +172,9 @@ func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 	var kept, added []raftfsm.Addr
 	for _, in := range m.Replicas() {
 		switch {
-		case !m.Fence.Counts(in.Addr) && isCountable(v, master, in, normalLag):
+		case !m.Fence.Includes(in.Addr) && isCountable(v, master, in, normalLag):
 			added = append(added, in.Addr)
-		case m.Fence.Counts(in.Addr) && (isCountable(v, master, in, unresponsiveLag(m.Options)) || v.Now.Sub(v.Memory.Fence.LagSince) < linkCheckInterval/2 && isCountable(v, master, in, MaxLag(m.Options))):
+		case m.Fence.Includes(in.Addr) && (isCountable(v, master, in, unresponsiveLag(m.Options)) || v.Now.Sub(v.Memory.Fence.LagSince) < linkCheckInterval/2 && isCountable(v, master, in, MaxLag(m.Options))):
 			kept = append(kept, in.Addr)
 		}
 	}
@@ -199,7 +199,7 @@ func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 // has at most the given lag.
 func isCountable(v observed.View, master *detector.Info, in raftfsm.Instance, lag time.Duration) bool {
 	o, _ := v.Observe(in.Addr)
-	if in.Maintenance != nil || !v.Master.Belongs(in.Addr) || o.Info == nil {
+	if in.Maintenance != nil || !v.Master.IsMember(in.Addr) || o.Info == nil {
 		return false
 	}
 	line, listed := observed.ReplicaLine(master, in.Addr)

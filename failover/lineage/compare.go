@@ -101,7 +101,7 @@ func branchIncludes(b raftfsm.Branch, p raftfsm.Position) bool {
 // restart, then the state.
 func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) Comparison {
 	o, _ := v.Observe(in.Addr)
-	s := o.With(i, o.InfoAt).Start
+	s := o.WithInfo(i, o.InfoAt).Start
 	replica := i.Role == raftfsm.RoleReplica
 	unsynced := !replica || i.ReplID == s.Loaded.ReplID // no resync since the restart or promotion
 	var ownStart int64

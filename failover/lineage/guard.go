@@ -54,7 +54,7 @@ func FindRestartLoss(v observed.View) RestartLoss {
 	var most, ready *detector.Info
 	for _, in := range v.Replicas() {
 		o, _ := v.Observe(in.Addr)
-		available := v.Responds(in.Addr) && o.Info != nil && in.Maintenance == nil && m.Belongs(in.Addr)
+		available := v.Responds(in.Addr) && o.Info != nil && in.Maintenance == nil && m.IsMember(in.Addr)
 		if !available || o.Info.Role != raftfsm.RoleReplica && !ReplacedAsMaster(v, in.Addr) {
 			continue
 		}
@@ -139,8 +139,8 @@ func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync 
 	case start.Source == detector.SourceOffsets:
 		return inSync || isProvenAhead(v, in.Addr, c, start.Parent)
 	}
-	probablyEmpty := start.Source == detector.SourceUnproven && (!start.Witnessed() || start.Lacks(start.Before))
-	return (inSync || probablyEmpty) && start.Lacks(i.Dataset())
+	probablyEmpty := start.Source == detector.SourceUnproven && (!start.Witnessed() || start.HasLessDataThan(start.Before))
+	return (inSync || probablyEmpty) && start.HasLessDataThan(i.Dataset())
 }
 
 // isProvenAhead reports whether offsets show that an instance has all data up to a position. The

@@ -18,7 +18,7 @@ func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) 
 	m := v.Master
 	master, _ := v.Info(m.Address)
 	needsMaster := m.IsODown() || FailoverRescuesData(v) || v.MasterIsReplica()
-	isMember := m.Belongs(in.Addr) || NeverLinked(v, in, i)
+	isMember := m.IsMember(in.Addr) || NeverLinked(v, in, i)
 	switch {
 	case !needsMaster || !isMember || i.MasterLinkUp:
 	case i.Keys == 0 && v.NoWritesSinceStart(in.Addr, i) && NoneHasData(v):
@@ -94,5 +94,5 @@ func IsGoneWithoutData(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	exited := o.Down && o.Cause == raftfsm.CauseRefused
 	volatile := o.Info != nil && !o.Info.AOF && o.SavesNothing
-	return exited && volatile && !o.Writes.HasDump()
+	return exited && volatile && !o.Writes.HasSavedRDB()
 }

@@ -20,17 +20,17 @@ import (
 // to it before they learned of the switch.
 func Loss(f *raftfsm.Failover, promoted raftfsm.Instance, old *detector.Info) raftfsm.Loss {
 	if old == nil || old.Role != raftfsm.RoleMaster {
-		return f.LossSeen(promoted)
+		return f.LossFromRecord(promoted)
 	}
 	if old.ReplID == f.OldReplID {
 		if bytes, ok := detector.LostBytes(old.History(), observed.HistoryOf(promoted)); ok {
 			return raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: bytes}
 		}
 	}
-	least := f.LossBound(promoted)
+	least := f.MinimumLoss(promoted)
 	// The old master has begun a new history: it was briefly a replica, or it was restarted from an
 	// RDB file.
-	if from, ok := old.History().Departs(observed.HistoryOf(promoted)); ok && old.History().PromotedFrom(f.OldReplID) && old.Offset-from+1 > least.Bytes {
+	if from, ok := old.History().DivergenceOffset(observed.HistoryOf(promoted)); ok && old.History().PromotedFrom(f.OldReplID) && old.Offset-from+1 > least.Bytes {
 		return raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: old.Offset - from + 1}
 	}
 	return least
@@ -56,11 +56,11 @@ func LostWritesOffset(m *raftfsm.Master, f *raftfsm.Failover, old, master *detec
 	if f != nil && f.OldReplID == old.ReplID {
 		earlier = f.OldOffset
 	}
-	offset, ok = old.History().Departs(master.History())
+	offset, ok = old.History().DivergenceOffset(master.History())
 	// the committed master may be a later successor, so try the one that f promoted
 	if !ok && f != nil {
 		promoted, _ := m.Instance(f.To)
-		offset, ok = old.History().Departs(observed.HistoryOf(promoted))
+		offset, ok = old.History().DivergenceOffset(observed.HistoryOf(promoted))
 	}
 	return offset, earlier, ok
 }

@@ -214,7 +214,7 @@ func OnlyOtherMasterWithData(v observed.View) (raftfsm.Addr, bool) {
 		i, fresh := v.Info(a)
 		return fresh && i.Keys == 0 && !i.Loading && v.NoWritesSinceStart(a, i)
 	})
-	if len(masters) != 1 || v.DownByQuorum(masters[0]) || v.Master.InMaintenance(masters[0]) || !v.Master.Belongs(masters[0]) {
+	if len(masters) != 1 || v.DownByQuorum(masters[0]) || v.Master.InMaintenance(masters[0]) || !v.Master.IsMember(masters[0]) {
 		return raftfsm.Addr{}, false
 	}
 	i, fresh := v.Info(masters[0])

@@ -40,7 +40,7 @@ func HasOldMasterHistory(v observed.View, i *detector.Info) bool {
 // BelongsToGroup reports whether the instance shows the group's data now, has shown it before, or
 // has been the committed master.
 func BelongsToGroup(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return HasGroupHistory(v, i) || v.Master.Belongs(in.Addr)
+	return HasGroupHistory(v, i) || v.Master.IsMember(in.Addr)
 }
 
 // ProcessReplaced reports whether a new process has taken over the address of an instance and shows
@@ -82,7 +82,7 @@ func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 		return true
 	}
 	replicatesElsewhere := (i.MasterLinkUp || FollowsReplica(v, i)) && !i.SyncInProgress
-	return !v.Master.Belongs(in.Addr) && (i.Role == raftfsm.RoleMaster || replicatesElsewhere)
+	return !v.Master.IsMember(in.Addr) && (i.Role == raftfsm.RoleMaster || replicatesElsewhere)
 }
 
 // MaintainedByCluster reports whether the cluster, and not an operator, has put an instance into
@@ -146,11 +146,11 @@ func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 		return raftfsm.Addr{}, false
 	}
 	resynced := i.MasterLinkUp || i.MasterLinkDown >= 0 && !observed.IsKnownID(i.ReplID2)
-	if !resynced || a != v.Master.Address && v.Master.OwnHistory(i.ReplID) {
+	if !resynced || a != v.Master.Address && v.Master.IsMasterReplID(i.ReplID) {
 		return raftfsm.Addr{}, false
 	}
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	return at, err == nil && at != raftfsm.Nowhere && !slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
+	return at, err == nil && at != raftfsm.QuarantineAddr && !slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
 		if in.Addr == at || in.IP == at.Host && in.Addr.Port == at.Port {
 			return true
 		}

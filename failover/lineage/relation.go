@@ -120,7 +120,7 @@ func HasFirstSync(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	if in.SyncedReplID != "" || resyncing || !hasData {
 		return false
 	}
-	hadNoOtherMaster := Names(v.Master, i) && i.Uptime-i.MasterLinkDown <= time.Minute
+	hadNoOtherMaster := WasLinkedToMaster(v.Master, i) && i.Uptime-i.MasterLinkDown <= time.Minute
 	return hadNoOtherMaster && (i.ReplID == v.MasterRecord().ReplID || !masterHistoryReplicated(v))
 }
 
@@ -153,9 +153,9 @@ func MasterOffset(v observed.View, i *detector.Info) int64 {
 	return o.Info.Offset
 }
 
-// Names reports whether a replica has been connected to the instance at the group's address since
+// WasLinkedToMaster reports whether a replica has been connected to the instance at the group's address since
 // the replica started. That shows that the instance was the master, even if it is gone now.
-func Names(m *raftfsm.Master, i *detector.Info) bool {
+func WasLinkedToMaster(m *raftfsm.Master, i *detector.Info) bool {
 	return TargetsMaster(m, i) && (i.MasterLinkUp || i.MasterLinkDown >= 0)
 }
 

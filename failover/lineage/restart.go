@@ -23,7 +23,7 @@ func FallbackRelation(v observed.View, in raftfsm.Instance, i *detector.Info) Re
 		return None
 	case !i.SyncInProgress && hasGroupDataInAOF(v, in, i):
 		return FromAOF
-	case disconnectedWithKeys && v.Master.Belongs(in.Addr) && ReplacedAsMaster(v, in.Addr):
+	case disconnectedWithKeys && v.Master.IsMember(in.Addr) && ReplacedAsMaster(v, in.Addr):
 		return Superseded
 	}
 	return lastResortRelation(v, in, i)
@@ -38,7 +38,7 @@ func hasGroupDataInAOF(v observed.View, in raftfsm.Instance, i *detector.Info) b
 	unsyncedReplica := i.Role == raftfsm.RoleReplica && i.MasterLinkDown < 0 && i.Offset <= 1
 	unusedMaster := i.Role == raftfsm.RoleMaster && in.RoleBefore == raftfsm.RoleReplica && v.NoWritesSinceStart(in.Addr, i)
 	fileWasComplete := observed.IsKnownID(in.KeptReplID) && (primary || in.KeptReplID == in.SyncedReplID)
-	fileIsCurrent := fileWasComplete && (v.Master.OwnHistory(in.KeptReplID) || !masterHistoryReplicated(v))
+	fileIsCurrent := fileWasComplete && (v.Master.IsMasterReplID(in.KeptReplID) || !masterHistoryReplicated(v))
 	loadedFromAOF := i.AOF && i.Keys > 0 && !i.MasterLinkUp && !observed.IsKnownID(i.ReplID2)
 	return fileIsCurrent && (unsyncedReplica || unusedMaster) && loadedFromAOF
 }
@@ -50,7 +50,7 @@ func EmptyWhileOthersHaveKeys(v observed.View, a raftfsm.Addr, i *detector.Info)
 		return false
 	}
 	for _, in := range v.Instances() {
-		if o, _ := v.Info(in.Addr); in.Addr != a && o != nil && o.Keys > 0 && v.Master.Belongs(in.Addr) {
+		if o, _ := v.Info(in.Addr); in.Addr != a && o != nil && o.Keys > 0 && v.Master.IsMember(in.Addr) {
 			return true
 		}
 	}
@@ -87,7 +87,7 @@ func RestartedAsMaster(v observed.View, a raftfsm.Addr, master *detector.Info) b
 		return false
 	}
 	wasReplica := in.RoleBefore == raftfsm.RoleReplica || wasUnrecordedReplica(v, in, i, master)
-	return wasReplica && v.Master.Belongs(a) && !CameBackEmpty(v, master) && !MasterLostMostKeys(master, i, in.SyncedReplID)
+	return wasReplica && v.Master.IsMember(a) && !CameBackEmpty(v, master) && !MasterLostMostKeys(master, i, in.SyncedReplID)
 }
 
 // wasUnrecordedReplica reports whether an old master replicated from its successor, and restarted

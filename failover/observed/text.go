@@ -15,7 +15,7 @@ func JoinAddrs(addrs []raftfsm.Addr) string {
 	for i, a := range addrs {
 		parts[i] = a.String()
 	}
-	return text.Few(parts, ", ")
+	return text.JoinFirstFew(parts, ", ")
 }
 
 // IsKnownID reports whether id is a real replication ID, and not empty or all zeros.

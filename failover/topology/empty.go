@@ -23,7 +23,7 @@ func wouldEmpty(v observed.View, i, master *detector.Info) bool {
 		return false
 	}
 	its, own := i.History(), master.History()
-	parted, known := its.Departs(own)
+	parted, known := its.DivergenceOffset(own)
 	unused := v.Memory.Master.RunIDWithKeys != master.RunID
 	hasOwnWrites := known && i.Offset >= parted
 	return !its.Related(own) || hasOwnWrites && (its.PromotedFrom(master.ReplID) || unused)

@@ -13,7 +13,7 @@ import (
 
 // A full resync cannot be undone, and the choice of a master can be wrong. So an instance with
 // significant data that the master never had is quarantined instead of resynced: it replicates from
-// [raftfsm.Nowhere] until an operator decides.
+// [raftfsm.QuarantineAddr] until an operator decides.
 
 // significantDrop is the period of dropped writes beyond which a copy of them is kept, whatever the
 // key counts are.
@@ -139,7 +139,7 @@ func isAtRisk(v observed.View, in raftfsm.Instance, i, master *detector.Info) bo
 	case lineage.TargetsMaster(v.Master, i):
 		// If it is connected, it has resynced already, or has not noticed yet that the master
 		// restarted.
-		return !i.MasterLinkUp && (v.Master.Belongs(in.Addr) || v.Master.Guessed || mayRepoint(v, in, i))
+		return !i.MasterLinkUp && (v.Master.IsMember(in.Addr) || v.Master.Guessed || mayRepoint(v, in, i))
 	}
 	_, outside := lineage.OutsideMaster(v, in.Addr, i)
 	return mayRepoint(v, in, i) && !(outside && i.MasterLinkUp)
@@ -196,9 +196,9 @@ func MaintainQuarantine(v observed.View) steps.Step {
 	return nil
 }
 
-// IsIsolated reports whether an instance replicates from [raftfsm.Nowhere].
+// IsIsolated reports whether an instance replicates from [raftfsm.QuarantineAddr].
 func IsIsolated(i *detector.Info) bool {
-	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.Nowhere.Host && i.MasterPort == int(raftfsm.Nowhere.Port)
+	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.QuarantineAddr.Host && i.MasterPort == int(raftfsm.QuarantineAddr.Port)
 }
 
 // quarantineEndReason reports whether, and why, a quarantine no longer protects anything. Only

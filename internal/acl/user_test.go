@@ -143,7 +143,7 @@ func TestMayHear(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := u.MayHear(tt.channel, tt.pattern, glob); got != tt.want {
+		if got := u.MaySubscribe(tt.channel, tt.pattern, glob); got != tt.want {
 			t.Errorf("%s hears %s (pattern %v): got %v, want %v", tt.rules, tt.channel, tt.pattern, got, tt.want)
 		}
 	}

@@ -30,14 +30,14 @@ type Files struct {
 	CAFile, CADir string
 	// ClientAuth is the policy for client certificates.
 	ClientAuth tls.ClientAuthType
-	// Names requires a server's certificate to match the dialed host. Otherwise, as in Redis, any
+	// VerifyHostname requires a server's certificate to match the dialed host. Otherwise, as in Redis, any
 	// certificate from the configured CAs is accepted. With the system CAs, the name is always
 	// verified.
-	Names bool
-	// Least and Most are the minimum and maximum TLS version, and Ciphers are the TLS 1.2 cipher
+	VerifyHostname bool
+	// MinVersion and Most are the minimum and maximum TLS version, and Ciphers are the TLS 1.2 cipher
 	// suites. Zero values select the defaults.
-	Least, Most uint16
-	Ciphers     []uint16
+	MinVersion, MaxVersion uint16
+	Ciphers                []uint16
 }
 
 // Store provides TLS configurations that use the most recently loaded certificates.
@@ -94,9 +94,9 @@ func (s *Store) Refresh() (changed bool, err error) {
 	return true, s.load(m.files)
 }
 
-// Ends returns the earliest expiry time of the node's own certificates and their CAs, or zero if
+// Expiry returns the earliest expiry time of the node's own certificates and their CAs, or zero if
 // the node has no certificate.
-func (s *Store) Ends() time.Time { return s.current.Load().earliestExpiry() }
+func (s *Store) Expiry() time.Time { return s.current.Load().earliestExpiry() }
 
 func (m *material) isExpired(now time.Time) bool {
 	end := m.earliestExpiry()
@@ -155,14 +155,14 @@ func (s *Store) Server(protocols ...string) *tls.Config {
 	return s.server(func(f Files) tls.ClientAuthType { return f.ClientAuth }, protocols...)
 }
 
-// ServerOfAll is like [Store.Server], but never requests a client certificate.
-func (s *Store) ServerOfAll(protocols ...string) *tls.Config {
+// ServerWithoutClientAuth is like [Store.Server], but never requests a client certificate.
+func (s *Store) ServerWithoutClientAuth(protocols ...string) *tls.Config {
 	return s.server(func(Files) tls.ClientAuthType { return tls.NoClientCert }, protocols...)
 }
 
-// ServerOfNodes is like [Store.Server], but always requires a client certificate. It is for ports
+// ServerWithClientAuth is like [Store.Server], but always requires a client certificate. It is for ports
 // that only nodes use, because every node has one.
-func (s *Store) ServerOfNodes() *tls.Config {
+func (s *Store) ServerWithClientAuth() *tls.Config {
 	return s.server(func(Files) tls.ClientAuthType { return tls.RequireAndVerifyClientCert })
 }
 
@@ -174,7 +174,7 @@ func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string)
 		}
 		return &tls.Config{
 			Certificates: []tls.Certificate{*m.server}, ClientAuth: auth(m.files), ClientCAs: m.cas, NextProtos: protocols,
-			MinVersion: m.minVersion(), MaxVersion: m.files.Most, CipherSuites: m.files.Ciphers,
+			MinVersion: m.minVersion(), MaxVersion: m.files.MaxVersion, CipherSuites: m.files.Ciphers,
 		}, nil
 	}}
 }
@@ -183,12 +183,12 @@ func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string)
 func (s *Store) Client(host string) *tls.Config {
 	m := s.current.Load()
 	c := &tls.Config{
-		ServerName: host, RootCAs: m.cas, MinVersion: m.minVersion(), MaxVersion: m.files.Most, CipherSuites: m.files.Ciphers,
+		ServerName: host, RootCAs: m.cas, MinVersion: m.minVersion(), MaxVersion: m.files.MaxVersion, CipherSuites: m.files.Ciphers,
 	}
 	if m.client != nil {
 		c.Certificates = []tls.Certificate{*m.client}
 	}
-	if m.cas != nil && !m.files.Names {
+	if m.cas != nil && !m.files.VerifyHostname {
 		// This skips only the name check. VerifyConnection still verifies the chain.
 		c.InsecureSkipVerify = true
 		c.VerifyConnection = m.verifyChain
@@ -196,7 +196,7 @@ func (s *Store) Client(host string) *tls.Config {
 	return c
 }
 
-func (m *material) minVersion() uint16 { return max(m.files.Least, tls.VersionTLS12) }
+func (m *material) minVersion() uint16 { return max(m.files.MinVersion, tls.VersionTLS12) }
 
 // verifyChain verifies a server's certificate against the CAs, without checking the host name.
 func (m *material) verifyChain(seen tls.ConnectionState) error {

@@ -95,7 +95,7 @@ func TestWhoIsLetIn(t *testing.T) {
 	client := issue(t, ours, "client")
 	foreign := issue(t, theirs, "client")
 	strict := client
-	strict.Names = true
+	strict.VerifyHostname = true
 	half := foreign
 	half.CAFile = client.CAFile // This client trusts the server, but the server does not trust it.
 	for _, c := range []struct {
@@ -214,7 +214,7 @@ func TestRenewal(t *testing.T) {
 	if err := echo(standing, nil); err != nil {
 		t.Errorf("a connection that stood has ended: got %v; want no error", err)
 	}
-	if left := time.Until(s.Ends()); left < leafLifetime-2*time.Hour || left > leafLifetime {
+	if left := time.Until(s.Expiry()); left < leafLifetime-2*time.Hour || left > leafLifetime {
 		t.Errorf("it ends in %v; want at least %v and at most %v", left, leafLifetime-2*time.Hour, leafLifetime)
 	}
 }
@@ -224,7 +224,7 @@ func TestEndedCertificate(t *testing.T) {
 	dir := t.TempDir()
 	files := issue(t, dir, "node", "127.0.0.1")
 	s := open(t, files)
-	good := s.Ends()
+	good := s.Expiry()
 	authority, _, err := OpenAuthority(dir, "")
 	if err != nil {
 		t.Fatal(err)
@@ -233,8 +233,8 @@ func TestEndedCertificate(t *testing.T) {
 	if err := errors.Join(err, os.Remove(files.Server.Cert), os.Remove(files.Server.Key), createPair(files.Server.Cert, files.Server.Key, cert, key)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Refresh(); err == nil || !strings.Contains(err.Error(), "expired on") || !s.Ends().Equal(good) {
-		t.Errorf("got %v, and the certificate ends %v; want with %q", err, s.Ends(), "expired on")
+	if _, err := s.Refresh(); err == nil || !strings.Contains(err.Error(), "expired on") || !s.Expiry().Equal(good) {
+		t.Errorf("got %v, and the certificate ends %v; want with %q", err, s.Expiry(), "expired on")
 	}
 	if _, err := New(files); err != nil {
 		t.Errorf("a node with no other certificate: got %v; want no error", err)
@@ -311,7 +311,7 @@ func TestEndOfTheAuthority(t *testing.T) {
 	if err := errors.Join(err, createPair(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"), cert, key)); err != nil {
 		t.Fatal(err)
 	}
-	if got := time.Until(open(t, issue(t, dir, "node", "127.0.0.1")).Ends()); got > 5*24*time.Hour {
+	if got := time.Until(open(t, issue(t, dir, "node", "127.0.0.1")).Expiry()); got > 5*24*time.Hour {
 		t.Errorf("got an end in %v, want that of the authority, in 5 days", got)
 	}
 }

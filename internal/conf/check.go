@@ -37,7 +37,7 @@ func (p *parser) check(in Input) {
 }
 
 // locationOf returns where a directive was set, or the zero value if it was not set.
-func (p *parser) locationOf(name string) Place { return p.applied[name].location }
+func (p *parser) locationOf(name string) Location { return p.applied[name].location }
 
 // checkDefaultNodeID checks that the host name is a valid node name, unless node-id is set.
 func (p *parser) checkDefaultNodeID() {
@@ -45,7 +45,7 @@ func (p *parser) checkDefaultNodeID() {
 		return
 	}
 	if err := setName(&p.config.NodeID, p.config.NodeID); err != nil {
-		p.addFault(Place{}, "the host name %q is not a valid node name; add the line: node-id NAME, where NAME is %s", p.config.NodeID, wantName)
+		p.addFault(Location{}, "the host name %q is not a valid node name; add the line: node-id NAME, where NAME is %s", p.config.NodeID, wantName)
 	}
 }
 
@@ -116,7 +116,7 @@ func (p *parser) checkCluster() {
 	for _, s := range c.Seeds {
 		// One host name may resolve to all nodes.
 		if s.Options.Quorum > max(len(c.Peers), c.BootstrapExpect) {
-			p.warn(s.Place, "sentinel monitor %s: quorum %d is more than the %d cluster-peers, so automatic failover is impossible",
+			p.warn(s.Location, "sentinel monitor %s: quorum %d is more than the %d cluster-peers, so automatic failover is impossible",
 				s.Name, s.Options.Quorum, len(c.Peers))
 		}
 	}
@@ -152,7 +152,7 @@ func (p *parser) checkReachability() {
 	}
 	for _, s := range c.Seeds {
 		if s.Address.IsLoopback() {
-			p.addFault(s.Place, "sentinel monitor %s: %s is a loopback address, so each node would monitor a different instance; use an address that every node can reach",
+			p.addFault(s.Location, "sentinel monitor %s: %s is a loopback address, so each node would monitor a different instance; use an address that every node can reach",
 				s.Name, s.Address)
 		}
 	}
@@ -171,7 +171,7 @@ func (p *parser) checkWebhooks() {
 // checkScripts checks that the scripts of the seeds can run, as Redis Sentinel does at startup.
 func (p *parser) checkScripts(in Input) {
 	for _, s := range p.config.Seeds {
-		for _, named := range s.Named {
+		for _, named := range s.ExplicitOptions {
 			script := map[string]string{
 				"notification-script": s.Options.NotificationScript, "client-reconfig-script": s.Options.ClientReconfigScript,
 			}[named.Name]
@@ -179,20 +179,20 @@ func (p *parser) checkScripts(in Input) {
 				continue
 			}
 			script = absolutePath(in.WorkDir, p.config.Path(script))
-			err := InDir(p.config.ScriptsDir, script)
-			if err == nil && in.Script != nil {
-				err = in.Script(script)
+			err := CheckScriptInDir(p.config.ScriptsDir, script)
+			if err == nil && in.CheckScript != nil {
+				err = in.CheckScript(script)
 			}
 			if err != nil {
-				p.addFault(named.Place, "sentinel %s %s: %v", named.Name, s.Name, err)
+				p.addFault(named.Location, "sentinel %s %s: %v", named.Name, s.Name, err)
 			}
 		}
 	}
 }
 
-// InDir returns an error if script is not inside dir, the value of scripts-dir. Both paths must be
+// CheckScriptInDir returns an error if script is not inside dir, the value of scripts-dir. Both paths must be
 // absolute. An empty dir allows every script.
-func InDir(dir, script string) error {
+func CheckScriptInDir(dir, script string) error {
 	if dir == "" || strings.HasPrefix(path.Clean(script), strings.TrimSuffix(dir, "/")+"/") {
 		return nil
 	}

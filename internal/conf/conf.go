@@ -58,7 +58,7 @@ type Config struct {
 	// MetricsLogin makes /metrics require authentication.
 	MetricsLogin bool
 	// Proxy configures the ports that forward clients to masters and replicas.
-	Proxy Proxying
+	Proxy ProxyConfig
 	// TLS configures encryption for incoming and outgoing connections.
 	TLS TLS
 	// ProtectedMode restricts the node to loopback clients while the default user has no password.
@@ -88,11 +88,11 @@ type Config struct {
 	// (seconds).
 	Settings map[string]string
 
-	locations map[string]Place
+	locations map[string]Location
 }
 
-// Place returns where a directive was set, or the zero value if it has its default.
-func (c *Config) Place(directive string) Place { return c.locations[directive] }
+// Location returns where a directive was set, or the zero value if it has its default.
+func (c *Config) Location(directive string) Location { return c.locations[directive] }
 
 // Path resolves a relative path against Dir, as Redis does for logfile, aclfile and scripts. If Dir
 // is empty, it returns name unchanged.
@@ -127,16 +127,16 @@ type Seed struct {
 	// master, and no longer count once that master reports other replicas.
 	Replicas []raftfsm.Addr
 	Options  raftfsm.Options
-	// Named lists the options that the configuration sets explicitly, including the quorum of the
+	// ExplicitOptions lists the options that the configuration sets explicitly, including the quorum of the
 	// monitor line, in the order of the option table.
-	Named []Named
-	Place Place
+	ExplicitOptions []ExplicitOption
+	Location        Location
 }
 
-// Named is an option that is set explicitly, with the location of the last line that sets it.
-type Named struct {
-	Name  string
-	Place Place
+// ExplicitOption is an option that is set explicitly, with the location of the last line that sets it.
+type ExplicitOption struct {
+	Name     string
+	Location Location
 }
 
 // Parse reads and validates a configuration. The error is a [Faults] that lists every fault.
@@ -173,7 +173,7 @@ func (p *parser) result() (*Config, []Warning, error) {
 		return nil, p.warnings, p.faults
 	}
 	if len(p.applied) > 0 {
-		p.config.locations = make(map[string]Place, len(p.applied))
+		p.config.locations = make(map[string]Location, len(p.applied))
 	}
 	for name, l := range p.applied {
 		p.config.locations[name] = l.location
@@ -181,8 +181,8 @@ func (p *parser) result() (*Config, []Warning, error) {
 	return &p.config, p.warnings, nil
 }
 
-// Wanted is the part of a configuration that describes the cluster rather than one node.
-type Wanted struct {
+// DesiredState is the part of a configuration that describes the cluster rather than one node.
+type DesiredState struct {
 	// Seeds are the masters, sorted by name. A master without a monitor line has a zero address and
 	// location.
 	Seeds []Seed
@@ -190,9 +190,9 @@ type Wanted struct {
 	Settings map[string]string
 }
 
-// ParseWanted reads the masters and the cluster-wide settings of a configuration. It skips known
+// ParseDesiredState reads the masters and the cluster-wide settings of a configuration. It skips known
 // directives that concern only a node. The masters named in known need no monitor line.
-func ParseWanted(in Input, known ...string) (*Wanted, []Warning, error) {
+func ParseDesiredState(in Input, known ...string) (*DesiredState, []Warning, error) {
 	p := newParser(in)
 	p.mastersOnly = true
 	p.read(in)
@@ -202,7 +202,7 @@ func ParseWanted(in Input, known ...string) (*Wanted, []Warning, error) {
 	if len(p.faults) > 0 {
 		return nil, p.warnings, p.faults
 	}
-	return &Wanted{p.config.Seeds, p.config.Settings}, p.warnings, nil
+	return &DesiredState{p.config.Seeds, p.config.Settings}, p.warnings, nil
 }
 
 // parser turns lines into a configuration.
@@ -238,8 +238,8 @@ func newParser(in Input) *parser {
 			LogFormat:     FormatText,
 			ProtectedMode: true,
 			RaftTiming:    TimingDefault,
-			TLS:           TLS{Clients: AuthYes, ClientUser: UserOff, Cluster: ClusterNo},
-			Proxy:         Proxying{Wait: 5, Grace: 2},
+			TLS:           TLS{AuthClients: AuthYes, ClientUser: UserOff, Cluster: ClusterNo},
+			Proxy:         ProxyConfig{Wait: 5, Grace: 2},
 		},
 		applied:     map[string]line{},
 		rejected:    map[string]bool{},
@@ -387,7 +387,7 @@ func (p *parser) readUsers(in Input, name string) (acl.Users, error) {
 	if len(files) != 1 {
 		return acl.Users{}, errors.New("the path must match exactly one file")
 	}
-	text, err := Text(files[0].Text)
+	text, err := NormalizeText(files[0].Text)
 	if err != nil {
 		return acl.Users{}, err
 	}

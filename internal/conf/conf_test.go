@@ -26,7 +26,7 @@ func input(text string, args ...string) Input {
 			}
 			return nil, fs.ErrNotExist
 		},
-		Script: func(path string) error {
+		CheckScript: func(path string) error {
 			if strings.HasSuffix(path, "none") {
 				return fmt.Errorf("%s: no script", path)
 			}
@@ -51,7 +51,7 @@ func TestDefaults(t *testing.T) {
 		Bind:         []Bind{{Host: "127.0.0.1"}, {Host: "::1", Optional: true}},
 		AnnouncePort: 26379, Port: 26379, GRPCPort: 26479, RaftPort: 26579, HTTPPort: 26679,
 		Dir: "/srv/n1", BootstrapExpect: 1, NodeRole: "voter", LogLevel: "notice", LogFormat: "text", ProtectedMode: true,
-		RaftTiming: "default", TLS: TLS{Clients: "yes", ClientUser: "off", Cluster: "no"}, Proxy: Proxying{Wait: 5, Grace: 2},
+		RaftTiming: "default", TLS: TLS{AuthClients: "yes", ClientUser: "off", Cluster: "no"}, Proxy: ProxyConfig{Wait: 5, Grace: 2},
 	}
 	if !reflect.DeepEqual(got, want) || len(warnings) > 0 {
 		t.Errorf("got %+v, %v\nwant %+v", got, warnings, want)
@@ -77,7 +77,7 @@ func TestValues(t *testing.T) {
 		{"dir /var/lib/s\nlogfile log/s.log", func(c *Config) any { return c.LogFile }, "/var/lib/s/log/s.log"},
 		{"user default on nopass sanitize-payload ~* &* +@all", func(c *Config) any { return c.Port }, 26379},
 		{"bind localhost 3com a-b.c_d.example.org. fe80::1%eth0", func(c *Config) any { return len(c.Bind) }, 4},
-		{"\ndir x\n", func(c *Config) any { return c.Place("dir").String() + c.Place("bind").String() }, "a.conf:2"},
+		{"\ndir x\n", func(c *Config) any { return c.Location("dir").String() + c.Location("bind").String() }, "a.conf:2"},
 		{"PORT 100", func(c *Config) any { return []int{c.Port, c.GRPCPort, c.RaftPort, c.HTTPPort, c.AnnouncePort} }, []int{100, 200, 300, 400, 100}},
 		{"port 0", func(c *Config) any { return []int{c.Port, c.GRPCPort, c.RaftPort, c.HTTPPort} }, []int{0, 26479, 26579, 26679}},
 		{"grpc-port 1\nraft-port 2\nhttp-port 0", func(c *Config) any { return []int{c.Port, c.GRPCPort, c.RaftPort, c.HTTPPort} }, []int{26379, 1, 2, 0}},
@@ -343,7 +343,7 @@ func TestInclude(t *testing.T) {
 	}
 	files["deeper"] = []File{{"deeper", ""}}
 	c, warnings := mustParse(t, in)
-	if c.Port != 1 || c.LogLevel != "debug" || len(c.Seeds) != 1 || c.Seeds[0].Place.String() != "d/1:2" || len(warnings) != 1 {
+	if c.Port != 1 || c.LogLevel != "debug" || len(c.Seeds) != 1 || c.Seeds[0].Location.String() != "d/1:2" || len(warnings) != 1 {
 		t.Errorf("got %+v %v; want port 1, a log of debug, one master from d/1:2 and one warning", c, warnings)
 	}
 	// Includes that fan out are limited too.
@@ -408,12 +408,12 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("got %+v; want a secret for webhooks, and an absolute directory of scripts", c)
 		}
 		for _, s := range c.Seeds {
-			if raftfsm.CheckName(s.Name) != nil || s.Options.Quorum < 1 || s.Address.IsZero() || len(s.Named) == 0 {
+			if raftfsm.CheckName(s.Name) != nil || s.Options.Quorum < 1 || s.Address.IsZero() || len(s.ExplicitOptions) == 0 {
 				t.Fatalf("got %+v; want a master with a valid name, an address, a quorum and a place", s)
 			}
 		}
 		// A configuration that starts a node can also be applied to a running cluster.
-		w, _, err := ParseWanted(in)
+		w, _, err := ParseDesiredState(in)
 		if err != nil || !reflect.DeepEqual(w.Seeds, c.Seeds) || !reflect.DeepEqual(w.Settings, c.Settings) {
 			t.Fatalf("got %+v, %v; want no error", w, err)
 		}

@@ -154,7 +154,7 @@ func intSetter(most uint64) func(*int, string) error {
 // settingDirective returns the directive that sets the initial value of a cluster-wide setting.
 func settingDirective(name string) directive {
 	return directive{
-		name: name, minArgs: 1, maxArgs: 1, expected: raftfsm.SettingWant(name), show: func(c *Config) []string { return nonEmpty(c.Settings[name]) },
+		name: name, minArgs: 1, maxArgs: 1, expected: raftfsm.ExpectedSettingValue(name), show: func(c *Config) []string { return nonEmpty(c.Settings[name]) },
 		set: func(c *Config, v []string) error {
 			value, good := raftfsm.SettingValue(name, v[0])
 			if !good {

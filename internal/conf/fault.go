@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Place identifies where a setting was read.
-type Place struct {
+// Location identifies where a setting was read.
+type Location struct {
 	// File is a path, "--NAME" for a flag, or the name of an environment variable.
 	File string
 	// Line starts at 1. It is 0 if the source has no lines.
@@ -28,7 +28,7 @@ const (
 )
 
 // String returns FILE:LINE, --NAME or the name of the environment variable.
-func (p Place) String() string {
+func (p Location) String() string {
 	if p.Line == 0 {
 		return p.File
 	}
@@ -38,18 +38,18 @@ func (p Place) String() string {
 // Fault is a configuration error that prevents the daemon from starting. It never contains a
 // password.
 type Fault struct {
-	// Place is zero if the fault is about a missing setting.
-	Place Place
+	// Location is zero if the fault is about a missing setting.
+	Location Location
 	// Text describes what was read and what is allowed.
 	Text string
 }
 
 // Error returns the location and the text, separated by a colon.
 func (f Fault) Error() string {
-	if f.Place.File == "" {
+	if f.Location.File == "" {
 		return "configuration: " + f.Text
 	}
-	return f.Place.String() + ": " + f.Text
+	return f.Location.String() + ": " + f.Text
 }
 
 // Faults lists all faults of a configuration, in the order of their lines.
@@ -66,14 +66,14 @@ func (f Faults) Error() string {
 
 // Warning is a questionable setting that does not prevent the daemon from starting.
 type Warning struct {
-	Place Place
-	Text  string
-	// PassedOver is true if the warning only reports ignored directives, and needs no action.
-	PassedOver bool
+	Location Location
+	Text     string
+	// Ignored is true if the warning only reports ignored directives, and needs no action.
+	Ignored bool
 }
 
 // String returns the location and the text, separated by a colon.
-func (w Warning) String() string { return Fault{w.Place, w.Text}.Error() }
+func (w Warning) String() string { return Fault{w.Location, w.Text}.Error() }
 
 // diagnostics collects faults and warnings while a configuration is read.
 type diagnostics struct {
@@ -84,13 +84,13 @@ type diagnostics struct {
 
 // ignoredLines groups the directives that are ignored for the same reason.
 type ignoredLines struct {
-	first  Place
+	first  Location
 	names  []string
 	reason string
 }
 
 // noteIgnored records an ignored directive, which finish later reports in a warning.
-func (f *diagnostics) noteIgnored(at Place, name, why string) {
+func (f *diagnostics) noteIgnored(at Location, name, why string) {
 	i := slices.IndexFunc(f.ignored, func(p ignoredLines) bool { return p.reason == why })
 	if i < 0 {
 		i = len(f.ignored)
@@ -101,12 +101,12 @@ func (f *diagnostics) noteIgnored(at Place, name, why string) {
 	}
 }
 
-func (f *diagnostics) addFault(p Place, format string, args ...any) {
+func (f *diagnostics) addFault(p Location, format string, args ...any) {
 	f.faults = append(f.faults, Fault{p, fmt.Sprintf(format, args...)})
 }
 
-func (f *diagnostics) warn(p Place, format string, args ...any) {
-	f.warnings = append(f.warnings, Warning{Place: p, Text: fmt.Sprintf(format, args...)})
+func (f *diagnostics) warn(p Location, format string, args ...any) {
+	f.warnings = append(f.warnings, Warning{Location: p, Text: fmt.Sprintf(format, args...)})
 }
 
 // finish adds one warning for each group of ignored directives. It then sorts faults and warnings
@@ -119,6 +119,6 @@ func (f *diagnostics) finish() {
 		}
 		f.warnings = append(f.warnings, Warning{p.first, text + p.reason, true})
 	}
-	slices.SortStableFunc(f.faults, func(a, b Fault) int { return cmp.Compare(a.Place.order, b.Place.order) })
-	slices.SortStableFunc(f.warnings, func(a, b Warning) int { return cmp.Compare(a.Place.order, b.Place.order) })
+	slices.SortStableFunc(f.faults, func(a, b Fault) int { return cmp.Compare(a.Location.order, b.Location.order) })
+	slices.SortStableFunc(f.warnings, func(a, b Warning) int { return cmp.Compare(a.Location.order, b.Location.order) })
 }

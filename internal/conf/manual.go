@@ -48,7 +48,7 @@ func entryWithExample(name, value, text string) Entry {
 func masterOptionEntries() (out []Entry) {
 	for _, o := range raftfsm.OptionTable() {
 		if o.Name == raftfsm.CrashAfterOption {
-			o.Default = strconv.FormatInt(raftfsm.UsualCrashAfter.Milliseconds(), 10)
+			o.Default = strconv.FormatInt(raftfsm.DefaultCrashAfter.Milliseconds(), 10)
 		}
 		if o.Help != "" {
 			out = append(out, Entry{Name: "sentinel " + o.Name, Value: "mymaster " + cmp.Or(o.Default, o.Example), Default: o.Default != "", Text: o.Help})

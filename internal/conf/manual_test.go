@@ -21,7 +21,7 @@ func TestManualIsWhole(t *testing.T) {
 	}
 	want = append(want, "sentinel monitor")
 	for _, o := range raftfsm.OptionTable() {
-		if o.Name != "quorum" && !o.Note { // These options have no directive of their own.
+		if o.Name != "quorum" && !o.Internal { // These options have no directive of their own.
 			want = append(want, "sentinel "+o.Name)
 		}
 	}
@@ -59,7 +59,7 @@ func TestManualDefaults(t *testing.T) {
 			}
 			with.locations, without.locations = nil, nil
 			for i := range with.Seeds {
-				with.Seeds[i].Named, without.Seeds[i].Named = nil, nil
+				with.Seeds[i].ExplicitOptions, without.Seeds[i].ExplicitOptions = nil, nil
 			}
 			if !reflect.DeepEqual(with, without) {
 				t.Errorf("%s %s is no default: %+v, without it %+v", e.Name, e.Value, with, without)

@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Proxying holds the proxy directives.
-type Proxying struct {
+// ProxyConfig holds the proxy directives.
+type ProxyConfig struct {
 	Services []raftfsm.Proxy
 	// Wait is how long a client waits if no instance is available. Grace is how long connections
 	// stay open after their proxy has stopped. Both are in seconds.
@@ -101,7 +101,7 @@ func parseProxyArgs(words []string) (raftfsm.Proxy, error) {
 	if len(words) < 2 {
 		return raftfsm.Proxy{}, errInvalidValue
 	}
-	p, err := ProxyAt(words[1])
+	p, err := ParseProxyAddress(words[1])
 	p.Name, p.To = words[0], cmp.Or(strings.ToLower(strings.Join(words[2:], " ")), raftfsm.ProxyMaster)
 	if err := raftfsm.CheckName(p.Name); err != nil {
 		return raftfsm.Proxy{}, err
@@ -112,8 +112,8 @@ func parseProxyArgs(words []string) (raftfsm.Proxy, error) {
 	return p, err
 }
 
-// ProxyAt parses [ADDRESS:]PORT into a proxy that has no master name yet.
-func ProxyAt(at string) (p raftfsm.Proxy, err error) {
+// ParseProxyAddress parses [ADDRESS:]PORT into a proxy that has no master name yet.
+func ParseProxyAddress(at string) (p raftfsm.Proxy, err error) {
 	if !strings.Contains(at, ":") {
 		if setPort(&p.Port, at, 1) != nil {
 			err = fmt.Errorf("port %s: expected 1 to 65535", at)
@@ -147,10 +147,10 @@ func (p *parser) checkProxyPorts() {
 func (p *parser) checkStandaloneProxy(in Input) {
 	c := &p.config
 	if len(c.Peers) == 0 {
-		p.addFault(Place{}, "no sentineld nodes are configured; add: --endpoints HOST HOST HOST")
+		p.addFault(Location{}, "no sentineld nodes are configured; add: --endpoints HOST HOST HOST")
 	}
 	if len(c.Proxy.Services) == 0 && len(p.faults) == 0 {
-		p.addFault(Place{}, "no proxy port is configured; add: --proxy NAME PORT")
+		p.addFault(Location{}, "no proxy port is configured; add: --proxy NAME PORT")
 	}
 	c.Port, c.GRPCPort, c.RaftPort = 0, 0, 0
 	p.checkProxyPorts()

@@ -10,7 +10,7 @@ import (
 
 func TestProxies(t *testing.T) {
 	c, warnings := mustParse(t, input("proxy a 6379\nproxy b 10.0.0.1:6380 Replicas\nproxy a [::1]:6380 replicas master\nproxy-grace 0"))
-	want := Proxying{Wait: 5, Services: []raftfsm.Proxy{
+	want := ProxyConfig{Wait: 5, Services: []raftfsm.Proxy{
 		{Name: "a", Port: 6379, To: raftfsm.ProxyMaster},
 		{Name: "b", Host: "10.0.0.1", Port: 6380, To: raftfsm.ProxyReplicas},
 		{Name: "a", Host: "::1", Port: 6380, To: raftfsm.ProxyReplicasOrMaster},

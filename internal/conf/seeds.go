@@ -15,7 +15,7 @@ type seedDraft struct {
 	Seed
 	// optionLocations records where each option was set. A repeated option has one key per first
 	// value, of the form "NAME VALUE".
-	optionLocations map[string]Place
+	optionLocations map[string]Location
 }
 
 // parseSeeds parses the lines about masters. It reads all monitor lines first, so that the order of
@@ -37,7 +37,7 @@ func (p *parser) parseSeeds(known ...string) {
 	}
 	for _, name := range known {
 		if drafts[name] == nil {
-			drafts[name] = &seedDraft{Seed: Seed{Name: name, Options: raftfsm.DefaultOptions()}, optionLocations: map[string]Place{}}
+			drafts[name] = &seedDraft{Seed: Seed{Name: name, Options: raftfsm.DefaultOptions()}, optionLocations: map[string]Location{}}
 		}
 	}
 	for _, l := range p.lines {
@@ -63,10 +63,10 @@ func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 		return
 	}
 	if before, again := drafts[name]; again {
-		p.addFault(l.location, "sentinel monitor: master %s is already defined at %s; names must be unique", name, before.Place)
+		p.addFault(l.location, "sentinel monitor: master %s is already defined at %s; names must be unique", name, before.Location)
 		return
 	}
-	d := &seedDraft{Seed: Seed{Name: name, Place: l.location}, optionLocations: map[string]Place{"quorum": l.location}}
+	d := &seedDraft{Seed: Seed{Name: name, Location: l.location}, optionLocations: map[string]Location{"quorum": l.location}}
 	drafts[name] = d
 	port, err := strconv.ParseUint(l.words[4], 10, 16)
 	if err != nil || port == 0 {
@@ -95,24 +95,24 @@ func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 func (d *seedDraft) finish() Seed {
 	// Any cluster that accepts a seed has the feature level for this option.
 	if _, named := d.optionLocations[raftfsm.CrashAfterOption]; !named {
-		d.Options.CrashAfter = d.Options.CrashAfterOfNew()
+		d.Options.CrashAfter = d.Options.InitialCrashAfter()
 	}
 	for _, opt := range raftfsm.OptionTable() {
 		for key, place := range d.optionLocations {
 			if name, _, _ := strings.Cut(key, " "); name != opt.Name {
 				continue
 			}
-			if n := len(d.Named); n > 0 && d.Named[n-1].Name == opt.Name {
-				d.Named[n-1].Place = laterLocation(d.Named[n-1].Place, place)
+			if n := len(d.ExplicitOptions); n > 0 && d.ExplicitOptions[n-1].Name == opt.Name {
+				d.ExplicitOptions[n-1].Location = laterLocation(d.ExplicitOptions[n-1].Location, place)
 				continue
 			}
-			d.Named = append(d.Named, Named{opt.Name, place})
+			d.ExplicitOptions = append(d.ExplicitOptions, ExplicitOption{opt.Name, place})
 		}
 	}
 	return d.Seed
 }
 
-func laterLocation(a, b Place) Place {
+func laterLocation(a, b Location) Location {
 	if a.order > b.order {
 		return a
 	}
@@ -143,12 +143,12 @@ func (p *parser) parseMasterLine(drafts map[string]*seedDraft, l line) {
 		return
 	}
 	opt, ok := raftfsm.LookupOption(name)
-	if !ok || opt.Name == "quorum" || opt.Note {
+	if !ok || opt.Name == "quorum" || opt.Internal {
 		p.addFault(l.location, "unknown directive \"sentinel %s\"%s", name, p.suggest("sentinel", name, sentinelDirectiveNames()))
 		return
 	}
 	if len(l.words) < 4 || len(l.words) > 4 && !opt.Repeated {
-		p.addFault(l.location, "sentinel %s: wrong number of arguments (%d); expected NAME VALUE, where VALUE is %s%s", name, len(l.words)-2, opt.Want(),
+		p.addFault(l.location, "sentinel %s: wrong number of arguments (%d); expected NAME VALUE, where VALUE is %s%s", name, len(l.words)-2, opt.ExpectedValue(),
 			commentHint(l.words))
 		return
 	}
@@ -215,7 +215,7 @@ func (p *parser) setOption(d *seedDraft, opt raftfsm.Option, l line) {
 func sentinelDirectiveNames() []string {
 	names := append([]string{"monitor"}, globalSentinelDirectives...)
 	for _, o := range raftfsm.OptionTable() {
-		if o.Name != "quorum" && !o.Note {
+		if o.Name != "quorum" && !o.Internal {
 			names = append(names, o.Name)
 		}
 	}
@@ -225,11 +225,11 @@ func sentinelDirectiveNames() []string {
 // checkSharedAddresses reports each address that is monitored under more than one name.
 func (p *parser) checkSharedAddresses() {
 	seeds := slices.Clone(p.config.Seeds)
-	slices.SortStableFunc(seeds, func(a, b Seed) int { return cmp.Compare(a.Place.order, b.Place.order) })
+	slices.SortStableFunc(seeds, func(a, b Seed) int { return cmp.Compare(a.Location.order, b.Location.order) })
 	owner := map[raftfsm.Addr]Seed{}
 	for _, s := range seeds {
 		if before, taken := owner[s.Address]; taken && !s.Address.IsZero() {
-			p.addFault(s.Place, "sentinel monitor %s: %s is already monitored as master %s, at %s", s.Name, s.Address, before.Name, before.Place)
+			p.addFault(s.Location, "sentinel monitor %s: %s is already monitored as master %s, at %s", s.Name, s.Address, before.Name, before.Location)
 		}
 		owner[s.Address] = s
 	}

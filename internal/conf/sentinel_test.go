@@ -79,7 +79,7 @@ func TestFilesOfSentinels(t *testing.T) {
 		c, warnings := mustParse(t, input(string(text)+tt.add))
 		meaningless := 0
 		for _, w := range warnings {
-			if w.PassedOver {
+			if w.Ignored {
 				meaningless++
 			}
 		}
@@ -101,7 +101,7 @@ func TestKnownReplicas(t *testing.T) {
 	text := "sentinel known-replica m 10.0.0.2 6379\nsentinel known-slave m 10.0.0.3 6379\nsentinel monitor m 10.0.0.1 6379 1\n" +
 		"sentinel known-replica m 10.0.0.2 6379\nsentinel known-replica m 10.0.0.1 6379\nsentinel known-replica m 10.0.0.4 0\nsentinel known-replica other 10.0.0.5 6379\n"
 	c, warnings := mustParse(t, input(text))
-	if got := fmt.Sprint(c.Seeds[0].Replicas); got != "[10.0.0.2:6379 10.0.0.3:6379]" || len(warnings) != 1 || warnings[0].Place.String() != "a.conf:5" {
+	if got := fmt.Sprint(c.Seeds[0].Replicas); got != "[10.0.0.2:6379 10.0.0.3:6379]" || len(warnings) != 1 || warnings[0].Location.String() != "a.conf:5" {
 		t.Errorf("got %s, and %v; want two replicas, and a warning that begins at the line that names the master", got, warnings)
 	}
 	for n := range 300 {
@@ -117,8 +117,8 @@ func TestKnownReplicas(t *testing.T) {
 func TestWanted(t *testing.T) {
 	named := func(s Seed) string {
 		out := ""
-		for _, n := range s.Named {
-			out += fmt.Sprintf(" %s@%s", n.Name, n.Place)
+		for _, n := range s.ExplicitOptions {
+			out += fmt.Sprintf(" %s@%s", n.Name, n.Location)
 		}
 		return out
 	}
@@ -126,7 +126,7 @@ func TestWanted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, warnings, err := ParseWanted(input(string(rewritten) + "sentinel announce-hostnames yes\nport x\nsentinel rename-command mymaster ROLE R\n"))
+	w, warnings, err := ParseDesiredState(input(string(rewritten) + "sentinel announce-hostnames yes\nport x\nsentinel rename-command mymaster ROLE R\n"))
 	if err != nil || len(warnings) > 0 || len(w.Seeds) != 1 || w.Settings["announce-hostnames"] != "yes" {
 		t.Fatalf("got %+v, %v, %v; want no error", w, warnings, err)
 	}
@@ -134,12 +134,12 @@ func TestWanted(t *testing.T) {
 	if got := named(w.Seeds[0]); got != want {
 		t.Errorf("named%s, want%s", got, want)
 	}
-	w, _, err = ParseWanted(input("sentinel auth-pass b sesame"), "a", "b")
+	w, _, err = ParseDesiredState(input("sentinel auth-pass b sesame"), "a", "b")
 	if err != nil || len(w.Seeds) != 2 || !w.Seeds[1].Address.IsZero() || named(w.Seeds[0]) != "" ||
 		named(w.Seeds[1]) != " auth-pass@a.conf:1" || w.Seeds[1].Options.AuthPass.Reveal() != "sesame" {
 		t.Errorf("got %+v, %v; want no error", w, err)
 	}
-	_, _, err = ParseWanted(input("prot 1\nsentinel quorum m 1\nsentinel auth-pass c sesame\nsentinel monitor m h 1 1"), "a")
+	_, _, err = ParseDesiredState(input("prot 1\nsentinel quorum m 1\nsentinel auth-pass c sesame\nsentinel monitor m h 1 1"), "a")
 	if err == nil || strings.Count(err.Error(), "\n") != 2 || strings.Contains(err.Error(), "sesame") {
 		t.Errorf("faults: %v", err)
 	}
@@ -169,7 +169,7 @@ func TestUnknownNamesAreListedOnce(t *testing.T) {
 func TestHiddenDirectives(t *testing.T) {
 	for name := range strings.FieldsSeq(`cluster-message-gossip-perc debug-context key-load-delay loading-process-events-interval-bytes
 		min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply-threaded rdb-key-save-delay repl-rdb-channel use-exit-on-panic watchdog-period`) {
-		if _, warnings, err := Parse(input(name + " 1")); err != nil || len(warnings) != 1 || !warnings[0].PassedOver {
+		if _, warnings, err := Parse(input(name + " 1")); err != nil || len(warnings) != 1 || !warnings[0].Ignored {
 			t.Errorf("%s: got %v, %v; want it passed over with a warning", name, warnings, err)
 		}
 	}

@@ -30,17 +30,17 @@ type Input struct {
 	WorkDir string
 	// Open reads the configuration file and included files. The name may be a glob pattern.
 	Open func(name string) ([]File, error)
-	// Script returns an error if the script at path cannot run on this machine. If it is nil, the
+	// CheckScript returns an error if the script at path cannot run on this machine. If it is nil, the
 	// check is skipped.
-	Script func(path string) error
-	// Certificates returns an error if the certificates cannot be used. If it is nil, the check is
+	CheckScript func(path string) error
+	// CheckCertificates returns an error if the certificates cannot be used. If it is nil, the check is
 	// skipped.
-	Certificates func(TLS) error
+	CheckCertificates func(TLS) error
 }
 
 // line is one directive with its arguments. The first word is the directive's name in lower case.
 type line struct {
-	location Place
+	location Location
 	words    []string
 }
 
@@ -52,8 +52,8 @@ type reader struct {
 	lines     []line
 }
 
-func (r *reader) newLocation(file string, n int, l precedence) Place {
-	return Place{File: file, Line: n, precedence: l, order: len(r.lines) + 1}
+func (r *reader) newLocation(file string, n int, l precedence) Location {
+	return Location{File: file, Line: n, precedence: l, order: len(r.lines) + 1}
 }
 
 // read collects the lines of the configuration file, then of the environment, then of the flags.
@@ -69,7 +69,7 @@ func (r *reader) read(in Input) {
 
 // readFile reads a file, or all files that match a pattern. trail is the chain of including files,
 // which is used to detect cycles.
-func (r *reader) readFile(from Place, name string, trail []string) {
+func (r *reader) readFile(from Location, name string, trail []string) {
 	files, err := r.open(name)
 	if err != nil {
 		r.addFault(from, "cannot read %q: %v", name, err)
@@ -90,7 +90,7 @@ func (r *reader) readFile(from Place, name string, trail []string) {
 
 // readText collects the lines of a file and expands its include directives.
 func (r *reader) readText(f File, trail []string) {
-	whole, err := Text(f.Text)
+	whole, err := NormalizeText(f.Text)
 	if err != nil {
 		r.addFault(r.newLocation(f.Path, 0, fromFile), "the file %v", err)
 		return
@@ -113,7 +113,7 @@ func (r *reader) readText(f File, trail []string) {
 
 // split returns the words of a line, with the first in lower case. It returns nil for a comment or
 // a malformed line. The fault does not quote the line, which may contain a password.
-func (r *reader) split(p Place, text string) []string {
+func (r *reader) split(p Location, text string) []string {
 	text = strings.Trim(text, " \t\r\n")
 	if text == "" || text[0] == '#' {
 		return nil

@@ -102,7 +102,7 @@ func TestOneWarningForAKind(t *testing.T) {
 		"a.conf:6: sentinel known-replica does not apply to sentineld and is ignored: expected NAME HOST PORT for a monitored master, with at most 200 replicas per master",
 	}
 	for i, w := range warnings {
-		if i >= len(want) || w.String() != want[i] || !w.PassedOver {
+		if i >= len(want) || w.String() != want[i] || !w.Ignored {
 			t.Errorf("got %v; want %q", warnings, want)
 			break
 		}

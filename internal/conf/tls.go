@@ -15,9 +15,9 @@ type TLS struct {
 	Cert, Key, KeyPass                   string
 	ClientCert, ClientKey, ClientKeyPass string
 	CAFile, CADir                        string
-	// Clients determines whether clients must present a certificate: AuthYes, AuthNo or
+	// AuthClients determines whether clients must present a certificate: AuthYes, AuthNo or
 	// AuthOptional.
-	Clients string
+	AuthClients string
 	// ClientUser selects the certificate field that names the user of a Sentinel protocol client:
 	// UserOff, UserCN or UserURI.
 	ClientUser string
@@ -26,8 +26,8 @@ type TLS struct {
 	// Ciphers lists the TLS 1.2 cipher suites by their Go names. If it is empty, Go's defaults
 	// apply.
 	Ciphers []string
-	// Names requires a server's certificate to match the host that was dialed.
-	Names bool
+	// VerifyHostnames requires a server's certificate to match the host that was dialed.
+	VerifyHostnames bool
 	// Replication enables TLS for connections to Redis, unless a master's tls option overrides it.
 	// HTTP enables TLS on http-port, and Proxy on the proxy ports.
 	Replication, HTTP, Proxy bool
@@ -71,11 +71,11 @@ func tlsDirectives() []directive {
 		password("tls-client-key-file-pass", func(c *Config) *string { return &c.TLS.ClientKeyPass }),
 		file("tls-ca-cert-file", func(c *Config) *string { return &c.TLS.CAFile }),
 		file("tls-ca-cert-dir", func(c *Config) *string { return &c.TLS.CADir }),
-		enumDirective("tls-auth-clients", func(c *Config) *string { return &c.TLS.Clients }, AuthYes, AuthNo, AuthOptional),
+		enumDirective("tls-auth-clients", func(c *Config) *string { return &c.TLS.AuthClients }, AuthYes, AuthNo, AuthOptional),
 		enumDirective("tls-auth-clients-user", func(c *Config) *string { return &c.TLS.ClientUser }, UserOff, UserCN, UserURI),
 		list("tls-protocols", `"TLSv1.2 TLSv1.3", or one of them`, " ", func(c *Config) *[]string { return &c.TLS.Versions }, setProtocols),
 		list("tls-ciphers", "a colon-separated list of OpenSSL cipher names", ":", func(c *Config) *[]string { return &c.TLS.Ciphers }, setCiphers),
-		boolDirective("tls-verify-hostnames", func(c *Config) *bool { return &c.TLS.Names }),
+		boolDirective("tls-verify-hostnames", func(c *Config) *bool { return &c.TLS.VerifyHostnames }),
 		boolDirective("tls-replication", func(c *Config) *bool { return &c.TLS.Replication }),
 		boolDirective("http-tls", func(c *Config) *bool { return &c.TLS.HTTP }),
 		boolDirective("tls-proxy", func(c *Config) *bool { return &c.TLS.Proxy }),
@@ -163,16 +163,16 @@ func (p *parser) checkTLS(in Input) {
 			return
 		}
 	}
-	if t.Serves() && t.Clients != AuthNo && t.CAFile == "" && t.CADir == "" {
+	if t.Serves() && t.AuthClients != AuthNo && t.CAFile == "" && t.CADir == "" {
 		p.addFault(p.locationOf("tls-cert-file"), "client certificates cannot be verified (tls-auth-clients %s) because no CA is configured; "+
-			"add the line: tls-ca-cert-file PATH, or tls-auth-clients no", t.Clients)
+			"add the line: tls-ca-cert-file PATH, or tls-auth-clients no", t.AuthClients)
 		return
 	}
 	if _, given := p.applied["tls-ciphers"]; given && len(t.Ciphers) == 0 {
 		p.warn(p.locationOf("tls-ciphers"), "tls-ciphers is ignored because it is an OpenSSL expression; Go's secure default ciphers are used instead")
 	}
-	if t.Used() && len(p.faults) == 0 && in.Certificates != nil {
-		if err := in.Certificates(p.config.TLS); err != nil {
+	if t.Used() && len(p.faults) == 0 && in.CheckCertificates != nil {
+		if err := in.CheckCertificates(p.config.TLS); err != nil {
 			p.addFault(p.locationOf("tls-cert-file"), "certificates: %v", err)
 		}
 	}

@@ -30,7 +30,7 @@ type app struct {
 }
 
 func newApp(stdin io.Reader, stdout, stderr io.Writer) *app {
-	c := &console.Console{In: stdin, Out: stdout, Err: stderr, IsTerminal: terminal.Is}
+	c := &console.Console{In: stdin, Out: stdout, Err: stderr, IsTerminal: terminal.IsTerminal}
 	return &app{console: c, session: session.New(c)}
 }
 

@@ -61,7 +61,7 @@ func changeSettings(ctx context.Context, a *app, pairs []string) error {
 		}
 		flags = append(flags, "--"+name, value)
 	}
-	wanted, _, err := conf.ParseWanted(conf.Input{Args: flags})
+	wanted, _, err := conf.ParseDesiredState(conf.Input{Args: flags})
 	if err != nil {
 		return exit.Usagef("%w", err)
 	}

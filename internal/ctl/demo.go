@@ -13,7 +13,7 @@ import (
 )
 
 func demoCmd(a *app) *cobra.Command {
-	o := demo.Options{Out: a.console.Out, Say: a.console.Noticef}
+	o := demo.Options{Out: a.console.Out, Logf: a.console.Noticef}
 	if before, called := strings.CutSuffix(os.Args[0], "sentinelctl"); called {
 		o.Programs = before // The directory prefix, such as "bin/".
 	}

@@ -251,7 +251,7 @@ func addSwitchoverTargets(t *render.Table, e *sentinelv1.ExplainMasterResponse) 
 		case c.GetChosen():
 			t.Add("switchover target", at)
 		default:
-			t.Add("switchover target", "not "+at+": "+render.WhyNot(c))
+			t.Add("switchover target", "not "+at+": "+render.RejectionReason(c))
 		}
 	}
 }
@@ -268,7 +268,7 @@ func candidateTable(candidates []*sentinelv1.Candidate, given *printedReasons) *
 		if c.GetBehindMs() >= 0 {
 			lastIO = render.Age(ms(c.GetBehindMs()))
 		}
-		at, why := client.HostPort(c.GetAddress()), render.WhyNot(c)
+		at, why := client.HostPort(c.GetAddress()), render.RejectionReason(c)
 		if why != "" && given.has(" "+at+": "+why) {
 			why = seeAbove
 		}

@@ -112,7 +112,7 @@ func parseConfig(r io.Reader, path string, into map[string]configValue) error {
 	if err != nil {
 		return exit.Usagef("%s: %w", path, err)
 	}
-	text, err := conf.Text(raw)
+	text, err := conf.NormalizeText(raw)
 	if err != nil {
 		return exit.Usagef("%s %w", path, err)
 	}

@@ -97,7 +97,7 @@ command ends only maintenance that was started with exactly the same reason.`,
 			for _, in := range resp.GetInstances() {
 				names = append(names, client.HostPort(in))
 			}
-			err = a.console.PrintChange(resp, args[0]+" is undrained: "+text.Few(names, ", "), "no instance on "+args[0]+" is in maintenance mode"+given+"; nothing was changed")
+			err = a.console.PrintChange(resp, args[0]+" is undrained: "+text.JoinFirstFew(names, ", "), "no instance on "+args[0]+" is in maintenance mode"+given+"; nothing was changed")
 			if err != nil || !wait {
 				return err
 			}

@@ -46,7 +46,7 @@ func proxyListCmd(a *app) *cobra.Command {
 					if p.GetError() != "" {
 						state = p.GetError()
 					}
-					t.Add(p.GetName(), proxyOf(p).At(), p.GetTo(), of, strconv.FormatInt(p.GetConnections(), 10), state)
+					t.Add(p.GetName(), proxyOf(p).ListenAddr(), p.GetTo(), of, strconv.FormatInt(p.GetConnections(), 10), state)
 				}
 				return t
 			})
@@ -83,7 +83,7 @@ Every reachable node must be able to open the port, or the command is refused.`,
 			if err != nil {
 				return err
 			}
-			return a.console.PrintChange(resp, "port "+p.At()+" on every node routes to "+p.Name+" ("+p.To+")", "port "+p.At()+" already has this proxy; nothing was changed")
+			return a.console.PrintChange(resp, "port "+p.ListenAddr()+" on every node routes to "+p.Name+" ("+p.To+")", "port "+p.ListenAddr()+" already has this proxy; nothing was changed")
 		},
 	}
 }
@@ -99,11 +99,11 @@ file.`,
 		Args:        argsBetween(1, 1),
 		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, err := conf.ProxyAt(args[0])
+			p, err := conf.ParseProxyAddress(args[0])
 			if err != nil {
 				return exit.Usagef("%w; usage: %s", err, usageLine(cmd))
 			}
-			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.At()+" removed", "there is no proxy at port "+p.At()+"; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.ListenAddr()+" removed", "there is no proxy at port "+p.ListenAddr()+"; nothing was changed")
 		},
 	}
 }

@@ -48,6 +48,6 @@ the environment variable NO_COLOR.`,
 func topOptions(a *app, c *client.Client, master string, captions <-chan string) top.Options {
 	return top.Options{
 		Cluster: c, In: a.console.In, Out: a.console.Out, Master: master, Local: a.session.Settings.Local, Timeout: a.session.Settings.Timeout, Captions: captions,
-		Words: func(err error) string { return render.Printable(a.console.Describe(err)) },
+		FormatError: func(err error) string { return render.Printable(a.console.Describe(err)) },
 	}
 }

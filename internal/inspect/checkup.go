@@ -27,20 +27,20 @@ const (
 )
 
 // CheckUp implements [diagnosis.Inspector].
-func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v diagnosis.Visit) doctor.Instance {
-	c := checkUp{visit: v, managed: !m.Resting(), out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Seen.Symptoms}}
+func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v diagnosis.CheckOptions) doctor.Instance {
+	c := checkUp{visit: v, managed: !m.PausedOrHeld(), out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Observation.Symptoms}}
 	target := redisconn.TargetOf(m, a)
 	limited, cancel := context.WithTimeout(ctx, checkUpTimeout)
 	defer cancel()
 	// The connection gets no name, because the permission to set one is among the checks.
 	conn, err := i.dialer.Dial(limited, target, "")
 	if err == nil {
-		conn.Spare(v.Refused)
+		conn.CacheRefusals(v.Refused)
 		err = c.collect(limited, conn)
 		_ = conn.Close()
 		if err != nil && !c.isAtMaxClients(err) {
 			seen, _ := i.explainFailure(limited, target, err)
-			c.out.Sentinel = seen.Sentinel
+			c.out.Sentinel = seen.IsSentinel
 		}
 	}
 	switch {
@@ -55,7 +55,7 @@ func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Add
 	}
 	for _, s := range c.sentinels {
 		c.out.Sentinels = append(c.out.Sentinels, doctor.Sentinel{
-			Words: preflight.DescribeSentinels([]preflight.ActiveSentinel{s}), Master: s.Master, Addr: raftfsm.Addr{Host: s.Host, Port: s.Port},
+			Description: preflight.DescribeSentinels([]preflight.ActiveSentinel{s}), Master: s.Master, Addr: raftfsm.Addr{Host: s.Host, Port: s.Port},
 		})
 	}
 	return c.out
@@ -64,7 +64,7 @@ func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Add
 // checkUp holds the state of one check of an instance. managed is set if this cluster reconfigures
 // the group, in which case no Sentinel should monitor it.
 type checkUp struct {
-	visit     diagnosis.Visit
+	visit     diagnosis.CheckOptions
 	managed   bool
 	out       doctor.Instance
 	sentinels []preflight.ActiveSentinel
@@ -76,9 +76,9 @@ func (c *checkUp) recordFailure(err error) {
 	invalid, bad := errors.AsType[x509.CertificateInvalidError](err)
 	c.out.Expired = bad && invalid.Reason == x509.Expired
 	if rejected, ok := authRejection(err); ok && !c.out.Expired {
-		c.out.Rejected, c.out.TLSFailed = rejected, redisconn.Handshake(err) != ""
+		c.out.AuthError, c.out.TLSFailed = rejected, redisconn.DescribeTLSError(err) != ""
 	} else {
-		c.out.Silent = redisconn.Words(err)
+		c.out.ConnectError = redisconn.DescribeError(err)
 	}
 }
 
@@ -91,7 +91,7 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 		return rejection(c.detectSentinels(ctx, conn))
 	}
 	out := &c.out
-	out.CertificateEnds = conn.CertificateEnds()
+	out.CertificateExpiry = conn.CertificateExpiry()
 	info, err := conn.Info(ctx)
 	if reply, refused := errors.AsType[redisconn.ReplyError](err); refused && strings.HasPrefix(reply.Text, "NOPERM") {
 		// The credentials work, and the list of denied commands will show the problem.
@@ -104,7 +104,7 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	out.Role, out.Version, out.Valkey, out.Offset, out.Keys = info.Role, info.Version, info.Valkey, info.Offset, info.Keys
 	out.NoConfigFile, out.Loading, out.AwaitsFailover = info.NoConfigFile, info.Loading, info.AwaitsFailover()
 	out.Clients, out.LimitsWrites, out.GoodReplicas = info.Clients, info.LimitsWrites, info.GoodReplicas
-	out.Copying = info.SyncInProgress || info.Loading || slices.ContainsFunc(info.Replicas, func(r detector.ReplicaLine) bool { return r.State != "online" })
+	out.Resyncing = info.SyncInProgress || info.Loading || slices.ContainsFunc(info.Replicas, func(r detector.ReplicaLine) bool { return r.State != "online" })
 	if info.Role == raftfsm.RoleReplica {
 		out.Priority, out.LinkDown = info.Priority, !info.MasterLinkUp
 	}
@@ -113,14 +113,14 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if err != nil || c.visit.Scope == diagnosis.SettingsOnly {
 		return err
 	}
-	if out.Requirepass, out.Masterauth, out.Masteruser, err = conn.Logins(ctx); err != nil {
+	if out.Requirepass, out.Masterauth, out.Masteruser, err = conn.Credentials(ctx); err != nil {
 		return err
 	}
-	if out.Figures, err = conn.Figures(ctx, doctor.Figures...); err != nil {
+	if out.InfoValues, err = conn.InfoCounters(ctx, doctor.InfoFields...); err != nil {
 		return err
 	}
 	if c.visit.Scope == diagnosis.Comparison {
-		out.Setup, err = conn.Setup(ctx, doctor.Compared()...)
+		out.Setup, err = conn.Setup(ctx, doctor.ComparedSettingNames()...)
 		return err
 	}
 	c.listClients(ctx, conn)
@@ -132,7 +132,7 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 
 // checkPermissions records which of the commands that sentineld needs are denied or missing.
 func (c *checkUp) checkPermissions(ctx context.Context, conn *redisconn.Conn) {
-	r, err := conn.Rights(ctx)
+	r, err := conn.CheckPermissions(ctx)
 	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing, r.Switchover, r.Options, errorText(err)
 	c.out.OutOfMemory = r.OutOfMemory
 }
@@ -145,7 +145,7 @@ func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) err
 	}
 	listening, err := conn.Subscribers(ctx, helloChannel)
 	if listening > 0 {
-		c.sentinels, _ = activeSentinels(&redisconn.Survey{Listening: listening, Clients: listClientsIfFew(ctx, conn, mayBeSentinel)})
+		c.sentinels, _ = activeSentinels(&redisconn.Survey{Subscribers: listening, Clients: listClientsIfFew(ctx, conn, mayBeSentinel)})
 	}
 	return err
 }
@@ -170,7 +170,7 @@ func (c *checkUp) readSlowlog(ctx context.Context, conn *redisconn.Conn) {
 		if s.Key != "" {
 			s.Key = strconv.Quote(s.Key)
 		}
-		if time.Since(s.At) < doctor.RepeatWithin {
+		if time.Since(s.At) < doctor.RepeatWindow {
 			c.out.Slow = append(c.out.Slow, doctor.Call{Command: s.Command, Key: s.Key, Client: s.Client, Took: s.Took})
 		}
 	}
@@ -179,7 +179,7 @@ func (c *checkUp) readSlowlog(ctx context.Context, conn *redisconn.Conn) {
 // listClientsIfFew returns the clients that keep selects. It returns nil if the instance has more
 // than maxListedClients clients or denies the commands.
 func listClientsIfFew(ctx context.Context, conn *redisconn.Conn, keep func(redisconn.Client) bool) []redisconn.Client {
-	figures, _ := conn.Figures(ctx, "connected_clients")
+	figures, _ := conn.InfoCounters(ctx, "connected_clients")
 	if n, known := figures["connected_clients"]; !known || n > maxListedClients {
 		return nil
 	}

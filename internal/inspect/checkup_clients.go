@@ -21,7 +21,7 @@ import (
 // while it builds the list, so an instance with many clients is listed only if its clients are
 // already affected.
 func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
-	out, symptoms := &c.out, c.visit.Seen.Symptoms
+	out, symptoms := &c.out, c.visit.Observation.Symptoms
 	master, few := out.Role == raftfsm.RoleMaster, out.Clients.Connected <= maxListedClients
 	var (
 		paused = master && (out.Clients.Paused ||
@@ -38,7 +38,7 @@ func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
 		c.detectWritePause(ctx, conn)
 	}
 	if crowded {
-		out.Holders = connectionsByHost(list)
+		out.ClientHosts = connectionsByHost(list)
 	}
 	for _, client := range list {
 		out.Drill = out.Drill || client.Name == doctor.DrillClientName
@@ -72,7 +72,7 @@ func (c *checkUp) detectWritePause(ctx context.Context, conn *redisconn.Conn) {
 // connection slot. With TLS, Redis closes the connection without an error reply, so the probe's
 // last observation decides.
 func (c *checkUp) isAtMaxClients(err error) bool {
-	o := c.visit.Seen
+	o := c.visit.Observation
 	if redisconn.AtMaxClients(err) {
 		return true
 	}
@@ -92,7 +92,7 @@ const maxClientsOverProbe = 20_000
 // probe's connection, it also counts the connections of each client host.
 func (c *checkUp) collectAtMaxClients(ctx context.Context) {
 	c.out.AtMaxClients = true
-	if info := c.visit.Seen.Info; info != nil {
+	if info := c.visit.Observation.Info; info != nil {
 		c.out.Clients = info.Clients
 	}
 	if c.visit.Borrow == nil || c.visit.Scope != diagnosis.Everything || c.out.Clients.Connected > maxClientsOverProbe {
@@ -105,19 +105,19 @@ func (c *checkUp) collectAtMaxClients(ctx context.Context) {
 		return
 	}
 	defer giveBack()
-	conn.Spare(c.visit.Refused)
-	defer conn.Spare(nil)
+	conn.CacheRefusals(c.visit.Refused)
+	defer conn.CacheRefusals(nil)
 	// If the exchange were cancelled, the probe would lose its connection and could not get another.
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), checkUpTimeout)
 	defer cancel()
 	list, _ := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })
-	c.out.Holders = connectionsByHost(list)
+	c.out.ClientHosts = connectionsByHost(list)
 }
 
 // connectionsByHost counts the connections of each application host, and returns the largest counts
 // first. A host's clients are named only if they all use the same name.
-func connectionsByHost(list []redisconn.Client) []doctor.Holder {
-	byHost := map[string]doctor.Holder{}
+func connectionsByHost(list []redisconn.Client) []doctor.ClientHost {
+	byHost := map[string]doctor.ClientHost{}
 	for _, client := range list {
 		if isMonitoringClient(client) {
 			continue
@@ -131,7 +131,7 @@ func connectionsByHost(list []redisconn.Client) []doctor.Holder {
 		h.Connections++
 		byHost[client.Host] = h
 	}
-	return slices.SortedFunc(maps.Values(byHost), func(a, b doctor.Holder) int {
+	return slices.SortedFunc(maps.Values(byHost), func(a, b doctor.ClientHost) int {
 		return cmp.Or(cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Client, b.Client))
 	})
 }

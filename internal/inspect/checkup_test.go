@@ -41,11 +41,11 @@ func TestCheckUp(t *testing.T) {
 		check := func(o raftfsm.Options) doctor.Instance {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 			defer cancel()
-			return i.CheckUp(ctx, &raftfsm.Master{Options: o}, a, diagnosis.Visit{})
+			return i.CheckUp(ctx, &raftfsm.Master{Options: o}, a, diagnosis.CheckOptions{})
 		}
 		var o raftfsm.Options
 		got := check(o)
-		if got.Silent+got.Rejected+got.RightsUnknown+got.SettingsUnknown != "" || len(got.Denied)+len(got.Missing) != 0 ||
+		if got.ConnectError+got.AuthError+got.RightsUnknown+got.SettingsUnknown != "" || len(got.Denied)+len(got.Missing) != 0 ||
 			got.Role != raftfsm.RoleMaster || got.Version == "" || got.Priority != -1 || got.Settings["replica-priority"] != "100" {
 			t.Errorf("well: got %+v; want settings unknown empty, number of missing 0, role %v, version not empty, priority -1", got, raftfsm.RoleMaster)
 		}
@@ -54,7 +54,7 @@ func TestCheckUp(t *testing.T) {
 			t.Errorf("denied: got %+v; want denied [client kill config rewrite], rights unknown empty", got)
 		}
 		redis.Deny("info")
-		if got = check(o); fmt.Sprint(got.Denied) != "[info]" || got.Rejected != "" || got.Settings != nil {
+		if got = check(o); fmt.Sprint(got.Denied) != "[info]" || got.AuthError != "" || got.Settings != nil {
 			t.Errorf("without INFO: got %+v; want denied [info], rejected empty, no settings", got)
 		}
 		redis.Deny("config|get")
@@ -63,16 +63,16 @@ func TestCheckUp(t *testing.T) {
 		}
 		redis.Deny()
 		redis.SetLoading(true)
-		if got = check(o); !strings.Contains(got.RightsUnknown, "LOADING") || got.Silent != "" {
+		if got = check(o); !strings.Contains(got.RightsUnknown, "LOADING") || got.ConnectError != "" {
 			t.Errorf("loading: got %+v; want %q in it, silent empty", got, "LOADING")
 		}
 		redis.SetLoading(false)
 		redis.SetAuth("", "geheim")
-		if got = check(o); got.Rejected == "" || got.Silent != "" {
+		if got = check(o); got.AuthError == "" || got.ConnectError != "" {
 			t.Errorf("without a password: got %+v; want rejected not empty, silent empty", got)
 		}
 		o.AuthPass = raftfsm.NewSecret("geheim")
-		if got = check(o); got.Rejected != "" || strings.Contains(fmt.Sprintf("%+v", got), "geheim") || got.Settings == nil {
+		if got = check(o); got.AuthError != "" || strings.Contains(fmt.Sprintf("%+v", got), "geheim") || got.Settings == nil {
 			t.Errorf("with the password: got %+v; want rejected empty, no %q in it, settings", got, "geheim")
 		}
 		if !redis.State().Follows.IsZero() {
@@ -85,7 +85,7 @@ func TestCheckUp(t *testing.T) {
 			}
 		}
 		redis.Crash()
-		if got = check(o); got.Silent == "" || strings.HasPrefix(got.Silent, "instance") {
+		if got = check(o); got.ConnectError == "" || strings.HasPrefix(got.ConnectError, "instance") {
 			t.Errorf("down: got %+v; want silent not empty", got)
 		}
 	})
@@ -98,7 +98,7 @@ func TestCheckUpSparesTheInstance(t *testing.T) {
 		i := Inspector{&redisconn.Dialer{DialContext: network.From("10.9.9.9")}}
 		redis := network.Add("10.0.0.1:6379")
 		redis.Deny("config|rewrite", "config|get", "pubsub|numsub")
-		v := diagnosis.Visit{Refused: redisconn.Refused{}}
+		v := diagnosis.CheckOptions{Refused: redisconn.Refused{}}
 		seen := 0
 		for _, first := range []bool{true, false} {
 			got, refusals := i.CheckUp(t.Context(), &raftfsm.Master{}, redis.Addr(), v), 0
@@ -140,9 +140,9 @@ func TestCheckUpOfAnExpiredCertificate(t *testing.T) {
 		}()
 		return client, nil
 	}}}
-	got := i.CheckUp(t.Context(), &raftfsm.Master{Options: raftfsm.Options{TLS: "yes"}}, raftfsm.Addr{Host: "redis.example", Port: 6379}, diagnosis.Visit{})
+	got := i.CheckUp(t.Context(), &raftfsm.Master{Options: raftfsm.Options{TLS: "yes"}}, raftfsm.Addr{Host: "redis.example", Port: 6379}, diagnosis.CheckOptions{})
 	<-served
-	if !got.Expired || !strings.Contains(got.Silent, "its certificate is only valid from ") {
+	if !got.Expired || !strings.Contains(got.ConnectError, "its certificate is only valid from ") {
 		t.Errorf("got %+v; want expired true, and until when it was valid", got)
 	}
 }

@@ -26,8 +26,8 @@ const (
 // replica, in which case the decision is left to them.
 func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 	at, seen, missing := Locate(ctx, i, m.Address, m.Options)
-	found := executor.Found{Address: at, Missing: missing, Nobody: missing != "" && seen.AuthRejected == "" && !seen.Sentinel}
-	if found.Nobody {
+	found := executor.Found{Address: at, NotFoundReason: missing, NoMasterResponds: missing != "" && seen.AuthRejected == "" && !seen.IsSentinel}
+	if found.NoMasterResponds {
 		for _, in := range m.Replicas() {
 			if len(m.VotesAgainst(in.Addr)) > 0 {
 				continue
@@ -35,14 +35,14 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 			hop, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
 			its, err := i.Inspect(hop, in.Addr, m.Options)
 			cancel()
-			if err == nil && its.Info != nil && (lineage.Names(m, its.Info) || len(its.Sentinels) > 0) {
+			if err == nil && its.Info != nil && (lineage.WasLinkedToMaster(m, its.Info) || len(its.Sentinels) > 0) {
 				found, at, seen = executor.Found{Address: m.Address}, in.Addr, its
 				break
 			}
 		}
 	}
-	if found.Missing == "" && len(seen.Sentinels) > 0 {
-		found.Pause = preflight.SentinelsPauseReason(preflight.IdentifySentinels(ctx, i, at, m.Options, seen.Sentinels))
+	if found.NotFoundReason == "" && len(seen.Sentinels) > 0 {
+		found.PauseReason = preflight.SentinelsPauseReason(preflight.IdentifySentinels(ctx, i, at, m.Options, seen.Sentinels))
 	}
 	return found
 }
@@ -60,13 +60,13 @@ func Locate(ctx context.Context, i preflight.Inspector, at raftfsm.Addr, o raftf
 		switch {
 		case err != nil:
 			return at, seen, chain + "does not respond: " + err.Error()
-		case seen.Handshake != "":
-			return at, seen, chain + "fails the TLS handshake: " + seen.Handshake
+		case seen.TLSError != "":
+			return at, seen, chain + "fails the TLS handshake: " + seen.TLSError
 		case seen.AuthRejected != "" && o.AuthPass.IsZero():
 			return at, seen, chain + "requires a password, but none is configured: " + seen.AuthRejected
 		case seen.AuthRejected != "":
 			return at, seen, chain + "rejects the password: " + seen.AuthRejected
-		case seen.Sentinel:
+		case seen.IsSentinel:
 			return at, seen, chain + "is a Sentinel, not a Redis server; use the address of the master that it monitors"
 		case seen.Info.Role != raftfsm.RoleReplica:
 			return at, seen, ""

@@ -23,7 +23,7 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 	target := redisconn.TargetOf(&raftfsm.Master{Options: o}, a)
 	conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect")
 	if rejected, ok := authRejection(err); ok {
-		return preflight.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
+		return preflight.Inspection{AuthRejected: rejected, TLSError: redisconn.DescribeTLSError(err)}, nil
 	}
 	if err != nil {
 		return i.explainFailure(ctx, target, err)
@@ -31,19 +31,19 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 	defer func() { _ = conn.Close() }()
 	survey, err := conn.Survey(ctx, helloChannel, mayBeSentinel)
 	if rejected, ok := authRejection(err); ok {
-		return preflight.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
+		return preflight.Inspection{AuthRejected: rejected, TLSError: redisconn.DescribeTLSError(err)}, nil
 	}
 	if err != nil {
 		return i.explainFailure(ctx, target, err)
 	}
-	seen := preflight.Inspection{Info: survey.Info, Lacks: survey.Lacks, LacksUnknown: errorText(survey.LacksUnknown)}
+	seen := preflight.Inspection{Info: survey.Info, MissingCommands: survey.MissingCommands, CommandsUnknown: errorText(survey.MissingCommandsErr)}
 	seen.Sentinels, err = activeSentinels(survey)
 	seen.SentinelsUnknown = errorText(err)
-	if survey.LacksUnknown != nil { // the user may not run COMMAND
-		r, err := conn.Rights(ctx)
-		seen.Lacks, seen.LacksUnknown = r.Missing, errorText(err)
+	if survey.MissingCommandsErr != nil { // the user may not run COMMAND
+		r, err := conn.CheckPermissions(ctx)
+		seen.MissingCommands, seen.CommandsUnknown = r.Missing, errorText(err)
 	}
-	seen.Refusals = i.checkOptionPermissions(ctx, target, o)
+	seen.MissingPermissions = i.checkOptionPermissions(ctx, target, o)
 	return seen, nil
 }
 
@@ -60,15 +60,15 @@ func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.
 	if o.KeepLostWrites {
 		ask(func(conn *redisconn.Conn) {
 			if refusal, refused := errors.AsType[redisconn.ReplyError](conn.MayReadWrites(ctx)); refused {
-				out = append(out, preflight.MissingPermission{Option: "keep-lost-writes", Right: "+psync", Text: refusal.Text})
+				out = append(out, preflight.MissingPermission{Option: "keep-lost-writes", Permission: "+psync", Text: refusal.Text})
 			}
 		})
 	}
 	if o.Fence {
 		ask(func(conn *redisconn.Conn) {
-			r, _ := conn.Rights(ctx)
+			r, _ := conn.CheckPermissions(ctx)
 			for _, command := range r.Options {
-				out = append(out, preflight.MissingPermission{Option: "fence", Right: "+" + strings.ReplaceAll(command, " ", "|"), Text: "no permission to run " + strings.ToUpper(command)})
+				out = append(out, preflight.MissingPermission{Option: "fence", Permission: "+" + strings.ReplaceAll(command, " ", "|"), Text: "no permission to run " + strings.ToUpper(command)})
 			}
 		})
 	}
@@ -88,14 +88,14 @@ func errorText(err error) string {
 func (i Inspector) explainFailure(ctx context.Context, target redisconn.Target, err error) (preflight.Inspection, error) {
 	conn, again := i.dialer.Dial(ctx, target, "")
 	if again != nil {
-		return preflight.Inspection{}, errors.New(redisconn.Words(err))
+		return preflight.Inspection{}, errors.New(redisconn.DescribeError(err))
 	}
 	defer func() { _ = conn.Close() }()
 	reply, _ := conn.Do(ctx, "INFO", "server")
 	if text, ok := reply.(string); ok && strings.Contains(text, "redis_mode:sentinel") {
-		return preflight.Inspection{Sentinel: true}, nil
+		return preflight.Inspection{IsSentinel: true}, nil
 	}
-	return preflight.Inspection{}, errors.New(redisconn.Words(err))
+	return preflight.Inspection{}, errors.New(redisconn.DescribeError(err))
 }
 
 // authRejection reports whether err is an authentication failure, and returns the instance's reply
@@ -107,5 +107,5 @@ func authRejection(err error) (string, bool) {
 	if reply, ok := errors.AsType[redisconn.ReplyError](err); ok {
 		return reply.Text, true
 	}
-	return "TLS handshake: " + redisconn.Handshake(err), true
+	return "TLS handshake: " + redisconn.DescribeTLSError(err), true
 }

@@ -26,7 +26,7 @@ func mayBeSentinel(c redisconn.Client) bool {
 // user may be permitted to read only one of the two, so an error is returned only if both are
 // unknown.
 func activeSentinels(survey *redisconn.Survey) ([]preflight.ActiveSentinel, error) {
-	listening := survey.Listening
+	listening := survey.Subscribers
 	var named, unnamed []preflight.ActiveSentinel
 	for _, c := range survey.Clients {
 		if c.Name == listenerName {
@@ -39,8 +39,8 @@ func activeSentinels(survey *redisconn.Survey) ([]preflight.ActiveSentinel, erro
 		}
 	}
 	switch {
-	case survey.ListeningUnknown != nil && survey.ClientsUnknown != nil:
-		return nil, errors.Join(survey.ListeningUnknown, survey.ClientsUnknown)
+	case survey.SubscribersErr != nil && survey.ClientsErr != nil:
+		return nil, errors.Join(survey.SubscribersErr, survey.ClientsErr)
 	case len(named) > 0:
 		return named, nil
 	case listening > 0 && len(unnamed) > 0:
@@ -54,8 +54,8 @@ func activeSentinels(survey *redisconn.Survey) ([]preflight.ActiveSentinel, erro
 // listenerName is the client name of a node's subscription to the hello channel.
 const listenerName = "sentineld-listen"
 
-// Hear implements [preflight.Inspector].
-func (i Inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) (heard []preflight.ActiveSentinel) {
+// ListenForSentinels implements [preflight.Inspector].
+func (i Inspector) ListenForSentinels(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) (heard []preflight.ActiveSentinel) {
 	o.FormerAuthUser, o.FormerAuthPass = "", raftfsm.Secret{}
 	conn, err := i.dialer.Dial(ctx, redisconn.TargetOf(&raftfsm.Master{Options: o}, a), listenerName)
 	if err != nil {

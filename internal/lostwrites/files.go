@@ -21,9 +21,9 @@ const (
 	doneSuffix      = ".done"
 )
 
-// Waiting returns one absolute path per failover in dir that is not marked as done. The path is the
+// PendingFiles returns one absolute path per failover in dir that is not marked as done. The path is the
 // file of writes, or the file of deletions if that is the only file.
-func Waiting(dir string) ([]string, error) {
+func PendingFiles(dir string) ([]string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
@@ -37,19 +37,19 @@ func Waiting(dir string) ([]string, error) {
 	for _, e := range entries {
 		if path := filepath.Join(dir, e.Name()); e.Type().IsRegular() && strings.HasSuffix(path, writesSuffix) {
 			paths = append(paths, path)
-			second[Deletions(path)] = true
+			second[DeletionsPath(path)] = true
 		}
 	}
 	return slices.DeleteFunc(paths, func(path string) bool { return second[path] }), err
 }
 
-// Written returns the path that a file had before it was marked as done.
-func Written(path string) string { return strings.TrimSuffix(path, doneSuffix) }
+// OriginalPath returns the path that a file had before it was marked as done.
+func OriginalPath(path string) string { return strings.TrimSuffix(path, doneSuffix) }
 
-// Deletions returns the path of the deletions file that belongs to a file of writes, or "" if there
+// DeletionsPath returns the path of the deletions file that belongs to a file of writes, or "" if there
 // is none. Either file may be marked as done.
-func Deletions(path string) string {
-	name := strings.TrimSuffix(Written(path), writesSuffix) + deletionsSuffix
+func DeletionsPath(path string) string {
+	name := strings.TrimSuffix(OriginalPath(path), writesSuffix) + deletionsSuffix
 	for _, path := range []string{name, name + doneSuffix} {
 		if _, err := os.Stat(path); err == nil {
 			return path
@@ -58,10 +58,10 @@ func Deletions(path string) string {
 	return ""
 }
 
-// Done marks a file and its deletions file as done by renaming them, and returns the file's new
+// MarkDone marks a file and its deletions file as done by renaming them, and returns the file's new
 // path. It is idempotent.
-func Done(path string) (string, error) {
-	path = Written(path)
+func MarkDone(path string) (string, error) {
+	path = OriginalPath(path)
 	if !strings.HasSuffix(path, writesSuffix) {
 		return "", errors.New(path + " is not a lost-writes file: the name must end in " + writesSuffix)
 	}
@@ -70,7 +70,7 @@ func Done(path string) (string, error) {
 			return "", err
 		}
 	}
-	if second := Deletions(path); strings.HasSuffix(second, writesSuffix) {
+	if second := DeletionsPath(path); strings.HasSuffix(second, writesSuffix) {
 		return path + doneSuffix, os.Rename(second, second+doneSuffix)
 	}
 	return path + doneSuffix, nil

@@ -21,7 +21,7 @@ type Journal struct {
 
 // OpenJournal opens and locks the journal of a file. It fails if another process has it open.
 func OpenJournal(path string) (*Journal, error) {
-	f, err := os.OpenFile(Written(path)+".played", os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	f, err := os.OpenFile(OriginalPath(path)+".played", os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
 	}

@@ -25,10 +25,10 @@ type Write struct {
 }
 
 // String formats the command on one short line.
-func (w Write) String() string { return Words(w.Args) }
+func (w Write) String() string { return FormatArgs(w.Args) }
 
-// Words formats keys or values on one line. It shortens long items and long lists.
-func Words(words []string) string {
+// FormatArgs formats keys or values on one line. It shortens long items and long lists.
+func FormatArgs(words []string) string {
 	const most, width = 12, 80
 	var out []string
 	for _, word := range words[:min(len(words), most)] {

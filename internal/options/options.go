@@ -40,7 +40,7 @@ type Option struct {
 var table = func() (out []*Option) {
 	fields := (*sentinelv1.MasterOptions)(nil).ProtoReflect().Descriptor().Fields()
 	for _, o := range raftfsm.OptionTable() {
-		if !o.Note {
+		if !o.Internal {
 			out = append(out, &Option{o, fields.ByName(protoreflect.Name(o.Field))})
 		}
 	}
@@ -65,7 +65,7 @@ func (opt *Option) Value(o *sentinelv1.MasterOptions) (value string, set bool) {
 	m := o.ProtoReflect()
 	switch opt.field.Kind() {
 	case protoreflect.BoolKind:
-		value = opt.Switch(m.Get(opt.field).Bool())
+		value = opt.BoolText(m.Get(opt.field).Bool())
 	case protoreflect.EnumKind:
 		var known bool
 		if value, known = tlsModeNames[o.GetTls()]; !known {
@@ -80,7 +80,7 @@ func (opt *Option) Value(o *sentinelv1.MasterOptions) (value string, set bool) {
 // Put copies the option's value from the state machine's options into a message.
 func (opt *Option) Put(to *sentinelv1.MasterOptions, from *raftfsm.Options) {
 	var value protoreflect.Value
-	switch v := opt.At(from).(type) {
+	switch v := opt.Pointer(from).(type) {
 	case *int:
 		value = protoreflect.ValueOfInt32(int32(*v))
 	case *time.Duration:

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Figures returns the named numeric fields from the INFO sections clients, memory and stats.
-func (c *Conn) Figures(ctx context.Context, names ...string) (map[string]int64, error) {
+// InfoCounters returns the named numeric fields from the INFO sections clients, memory and stats.
+func (c *Conn) InfoCounters(ctx context.Context, names ...string) (map[string]int64, error) {
 	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "clients"}, []string{"INFO", "memory"}, []string{"INFO", "stats"})
 	figures := map[string]int64{}
 	for _, reply := range replies {

@@ -38,13 +38,13 @@ func AtMaxClients(err error) bool {
 // enough to identify the problem.
 const maxErrorText = 160
 
-// Words describes a connection error or error reply for people. The text is the same for every
+// DescribeError describes a connection error or error reply for people. The text is the same for every
 // attempt, and omits the instance's address, which callers show separately.
-func Words(err error) string {
+func DescribeError(err error) string {
 	if reply, ok := errors.AsType[ReplyError](err); ok {
 		return cmp.Or(detector.ClassifyReply(reply.Text).Fault(), text.Shorten(reply.Text, maxErrorText))
 	}
-	if handshake := Handshake(err); handshake != "" {
+	if handshake := DescribeTLSError(err); handshake != "" {
 		return "TLS handshake: " + handshake
 	}
 	// Keep only the last clause. The rest has port numbers that differ on each attempt.

@@ -36,7 +36,7 @@ func TestWords(t *testing.T) {
 		{ReplyError{"ERR max number of clients reached"}, "ERR max number of clients reached"},
 		{ReplyError{"ERR " + strings.Repeat("x", 1000)}, "ERR " + strings.Repeat("x", maxErrorText-4) + "..."},
 	} {
-		if got := Words(c.wrapError([]string{"INFO"}, tt.err)); got != tt.want {
+		if got := DescribeError(c.wrapError([]string{"INFO"}, tt.err)); got != tt.want {
 			t.Errorf("%v: got %q, want %q", tt.err, got, tt.want)
 		}
 	}

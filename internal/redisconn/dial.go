@@ -38,7 +38,7 @@ type Target struct {
 func TargetOf(m *raftfsm.Master, a raftfsm.Addr) Target {
 	o := m.Options
 	var ip string
-	if in := m.Record(a); in != nil {
+	if in := m.InstanceRef(a); in != nil {
 		ip = in.IP
 	}
 	return Target{Addr: a, IP: ip, TLS: o.TLS, User: o.AuthUser, Pass: o.AuthPass, FormerUser: o.FormerAuthUser, FormerPass: o.FormerAuthPass, Rename: o.RenameCommand}

@@ -174,7 +174,7 @@ func TestSurveyWithFewRights(t *testing.T) {
 		}{{nil, true}, {[]string{"pubsub", "client|list"}, true}, {[]string{"pubsub", "client|list", "publish"}, false}} {
 			replica.Deny(c.denied...)
 			s, err := control(t, n, replica).Survey(t.Context(), "c", func(Client) bool { return false })
-			if err != nil || (s.ListeningUnknown == nil) != c.known || c.known && s.Listening != 1 {
+			if err != nil || (s.SubscribersErr == nil) != c.known || c.known && s.Subscribers != 1 {
 				t.Errorf("without %v: %+v, %v; want one that listens, known: %t, and no error", c.denied, s, err, c.known)
 			}
 		}

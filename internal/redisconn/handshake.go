@@ -79,9 +79,9 @@ func isAlert(err error) bool {
 	return ok && (op.Op == "remote error" || op.Op == "local error")
 }
 
-// Handshake returns why TLS failed with a live instance, or "" if err is any other error. The text
+// DescribeTLSError returns why TLS failed with a live instance, or "" if err is any other error. The text
 // is the same for every attempt.
-func Handshake(err error) string {
+func DescribeTLSError(err error) string {
 	if bad, is := errors.AsType[x509.CertificateInvalidError](err); is && bad.Reason == x509.Expired && bad.Cert != nil {
 		return fmt.Sprintf("its certificate is only valid from %s to %s", bad.Cert.NotBefore.Format(time.DateTime), bad.Cert.NotAfter.Format(time.DateTime))
 	}
@@ -100,12 +100,12 @@ func Refusal(err error) (detector.ReplyClass, bool) {
 	if reply, ok := errors.AsType[ReplyError](err); ok {
 		return detector.ClassifyReply(reply.Text), true
 	}
-	return detector.ReplyAuth, Handshake(err) != ""
+	return detector.ReplyAuth, DescribeTLSError(err) != ""
 }
 
-// CertificateEnds returns the earliest expiry time in the instance's certificate chain, or zero
+// CertificateExpiry returns the earliest expiry time in the instance's certificate chain, or zero
 // without TLS.
-func (c *Conn) CertificateEnds() time.Time {
+func (c *Conn) CertificateExpiry() time.Time {
 	var first time.Time
 	link, ok := c.net.(*tls.Conn)
 	if !ok {

@@ -105,7 +105,7 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 		return nil, c.wrapError(infoCommands[0], err)
 	}
 	info.Text = detector.KeepText(text)
-	c.multiSectionInfo = detector.From7(info.Version)
+	c.multiSectionInfo = detector.IsRedis7OrLater(info.Version)
 	c.skipMemoryInfo = !info.Loading && (info.Keys <= 0 || info.Keys > fewKeys && info.Role != raftfsm.RoleReplica)
 	return info, nil
 }

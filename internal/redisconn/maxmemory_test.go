@@ -64,7 +64,7 @@ func TestPermissionsAreCheckedAtMaxmemory(t *testing.T) {
 	r := realRedis(t, newStage(t), harness.RedisOptions{Config: append([]string{"user nodes on >pw +@all -replicaof -slaveof"}, atMaxmemory...)})
 	tg := target(t, r.Addr())
 	tg.User, tg.Pass = "nodes", raftfsm.NewSecret("pw")
-	got, err := mustDial(t, &Dialer{}, tg, "").Rights(bounded(t))
+	got, err := mustDial(t, &Dialer{}, tg, "").CheckPermissions(bounded(t))
 	if err != nil || !slices.Equal(got.Denied, []string{"replicaof"}) {
 		t.Errorf("got %+v, %v; want only replicaof to be denied, and no error", got, err)
 	}

@@ -58,12 +58,12 @@ type Permissions struct {
 	OutOfMemory bool
 }
 
-// Rights checks which of the commands that sentineld uses are rejected, without executing them. It
+// CheckPermissions checks which of the commands that sentineld uses are rejected, without executing them. It
 // queues them in a MULTI, where Redis checks names and permissions, and never sends EXEC. The
 // connection is unusable afterwards.
 //
 // If the check is incomplete, Rights returns the partial result together with an error.
-func (c *Conn) Rights(ctx context.Context) (r Permissions, err error) {
+func (c *Conn) CheckPermissions(ctx context.Context) (r Permissions, err error) {
 	defer func() {
 		if c.failed == nil {
 			c.failed = errDiscarded
@@ -136,7 +136,7 @@ func aclName(args []string) string {
 // DeniedFailoverCommands returns the rejected commands without which a failover is impossible, in
 // lower case. As with [Conn.Permissions], the connection is unusable afterwards.
 func (c *Conn) DeniedFailoverCommands(ctx context.Context) (denied []string, err error) {
-	r, err := c.Rights(ctx)
+	r, err := c.CheckPermissions(ctx)
 	for _, name := range slices.Concat(r.Denied, r.Missing) {
 		if name == "info" || name == "replicaof" {
 			denied = append(denied, name)

@@ -65,7 +65,7 @@ func TestRights(t *testing.T) {
 		tg := target(t, replica.Addr())
 		tg.User, tg.Pass, tg.Rename = c.user, raftfsm.NewSecret("pw"), c.rename
 		conn := mustDial(t, &Dialer{}, tg, "sentineld-inspect")
-		r, err := conn.Rights(bounded(t))
+		r, err := conn.CheckPermissions(bounded(t))
 		if strings.Join(r.Denied, ",") != c.denied || strings.Join(r.Missing, ",") != c.missing ||
 			strings.Join(r.Switchover, ",") != c.switchover || strings.Join(r.Options, ",") != c.options || (err != nil) != c.untold {
 			t.Errorf("%s %v: got %+v, %v; want denied %q, missing %q, of a switchover %q, of options %q, an error %t",

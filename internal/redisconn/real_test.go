@@ -191,10 +191,10 @@ func TestRealLook(t *testing.T) {
 	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "sentineld-x")
 	subscribers := func() int64 {
 		s, err := c.Survey(bounded(t), "__sentinel__:hello", func(Client) bool { return false })
-		if err != nil || s.ListeningUnknown != nil {
+		if err != nil || s.SubscribersErr != nil {
 			t.Fatalf("got %v, %v; want no error, and to know who listens", err, s)
 		}
-		return s.Listening
+		return s.Subscribers
 	}
 	if n := subscribers(); n != 0 {
 		t.Errorf("%d subscribers before there is a Sentinel; want 0", n)
@@ -220,7 +220,7 @@ func TestRealLook(t *testing.T) {
 		to.Rename = tt.rename
 		c := mustDial(t, &Dialer{}, to, "")
 		s, err := c.Survey(bounded(t), "x", func(Client) bool { return true })
-		if err != nil || fmt.Sprint(s.Lacks) != tt.want || s.LacksUnknown != nil {
+		if err != nil || fmt.Sprint(s.MissingCommands) != tt.want || s.MissingCommandsErr != nil {
 			t.Errorf("%v: %+v, %v; it lacks %s", tt.rename, s, err, tt.want)
 		}
 		if class, err := c.Ping(bounded(t)); err != nil || class != detector.ReplyPong {

@@ -22,8 +22,8 @@ var (
 // maxStream is the maximum number of bytes that are read from a replication stream.
 const maxStream = 64 << 20
 
-// Place is a position in a master's replication stream.
-type Place struct {
+// StreamPosition is a position in a master's replication stream.
+type StreamPosition struct {
 	// ReplID identifies the history, and Offset is the first offset to return.
 	ReplID string
 	Offset int64
@@ -64,7 +64,7 @@ func (c *Conn) MarkDatabase(ctx context.Context, database int) error {
 //
 // If only some writes could be copied, the result counts them and the error explains why. The
 // connection is unusable afterwards.
-func (c *Conn) ReadWrites(ctx context.Context, p Place, out, deletions io.Writer) (Writes, error) {
+func (c *Conn) ReadWrites(ctx context.Context, p StreamPosition, out, deletions io.Writer) (Writes, error) {
 	info, err := c.Info(ctx)
 	if err != nil {
 		return Writes{}, err

@@ -65,14 +65,14 @@ func TestRealReadWrites(t *testing.T) {
 	write(t, app, "set lost 1", "SELECT 3", "MULTI", "set lost 2", "del both", "EXEC", "publish channel hello", "SELECT 0", "set lost "+strings.Repeat("x", 1<<17))
 	full, partial := counted(t, app)
 	all := said("set lost 1", "SELECT 3", "MULTI", "set lost 2", "EXEC", "SELECT 0", "set lost "+strings.Repeat("x", 1<<17))
-	place := Place{ReplID: promoted.ReplID2, Offset: promoted.SecondOffset, Earlier: -1}
-	read := func(ctx context.Context, p Place) (string, Writes, error) {
+	place := StreamPosition{ReplID: promoted.ReplID2, Offset: promoted.SecondOffset, Earlier: -1}
+	read := func(ctx context.Context, p StreamPosition) (string, Writes, error) {
 		var out bytes.Buffer
 		kept, err := mustDial(t, &Dialer{}, target(t, old.Addr()), "sentineld-control:n1:7").ReadWrites(ctx, p, &out, io.Discard)
 		return out.String(), kept, err
 	}
 
-	if got, kept, err := read(bounded(t), place); got != all || kept != (Writes{Commands: 3, Deletions: 1, Unselected: 1, Bytes: int64(len(all))}) || err != nil {
+	if got, kept, err := read(bounded(t), place); got != all || kept != (Writes{Commands: 3, Deletions: 1, UnknownDatabase: 1, Bytes: int64(len(all))}) || err != nil {
 		t.Errorf("without an earlier offset: got %.300q, %+v, %v; want %.300q and no error", got, kept, err, all)
 	}
 	place.Earlier = before.Offset
@@ -82,7 +82,7 @@ func TestRealReadWrites(t *testing.T) {
 	}
 	// All writes are in database 0 and there is no SELECT, so the marker identifies the database.
 	write(t, app, "set lost 4")
-	zero := Place{ReplID: place.ReplID, Offset: infoOf(t, app).Offset + 1, Earlier: -1}
+	zero := StreamPosition{ReplID: place.ReplID, Offset: infoOf(t, app).Offset + 1, Earlier: -1}
 	write(t, app, "set lost 5", "set lost 6")
 	if err := mustDial(t, &Dialer{}, target(t, old.Addr()), "").MarkDatabase(bounded(t), 0); err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestRealReadWrites(t *testing.T) {
 	for marked, unselected := range map[int]int64{5: 0, 4: 1} {
 		zero.Database = marked
 		all = said(fmt.Sprint("SELECT ", marked), "set lost 8")
-		if got, kept, err := read(bounded(t), zero); got != all || kept != (Writes{Commands: 1, Unselected: unselected, Bytes: int64(len(all))}) || err != nil {
+		if got, kept, err := read(bounded(t), zero); got != all || kept != (Writes{Commands: 1, UnknownDatabase: unselected, Bytes: int64(len(all))}) || err != nil {
 			t.Errorf("in database 5, and %d is taken for it: got %.300q, %+v, %v; want %.300q and no error", marked, got, kept, err, all)
 		}
 	}
@@ -109,7 +109,7 @@ func TestRealReadWrites(t *testing.T) {
 	if got, kept, err := read(bounded(t), end); got != "" || kept != (Writes{}) || err != nil {
 		t.Errorf("from its end on: got %.300q, %+v, %v; want nothing and no error", got, kept, err)
 	}
-	for want, p := range map[error]Place{
+	for want, p := range map[error]StreamPosition{
 		errNewHistory: {ReplID: infoOf(t, other).ReplID, Offset: place.Offset, Earlier: -1},
 		errBacklog:    {ReplID: place.ReplID, Offset: before.BacklogFrom - 1, Earlier: -1},
 	} {
@@ -149,7 +149,7 @@ func TestRealReadWritesOfKeysThatExpire(t *testing.T) {
 	})
 	write(t, app, "CONFIG SET maxmemory 0", "set lasting 1")
 	var out, deletions bytes.Buffer
-	kept, err := mustDial(t, &Dialer{}, target(t, old.Addr()), "").ReadWrites(bounded(t), Place{ReplID: at.ReplID, Offset: at.Offset + 1, Earlier: -1}, &out, &deletions)
+	kept, err := mustDial(t, &Dialer{}, target(t, old.Addr()), "").ReadWrites(bounded(t), StreamPosition{ReplID: at.ReplID, Offset: at.Offset + 1, Earlier: -1}, &out, &deletions)
 	if err != nil || !strings.HasSuffix(out.String(), said("set lasting 1")) || kept.Commands != 1 {
 		t.Errorf("got %q, %+v, %v; want one write", out.String(), kept, err)
 	}
@@ -217,7 +217,7 @@ func TestReadWritesNotContinued(t *testing.T) {
 			c, left := master(9, answer)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			kept, err := c.ReadWrites(ctx, Place{ReplID: "id", Offset: 5, Earlier: -1}, io.Discard, io.Discard)
+			kept, err := c.ReadWrites(ctx, StreamPosition{ReplID: "id", Offset: 5, Earlier: -1}, io.Discard, io.Discard)
 			if !errors.Is(err, want) || kept != (Writes{}) {
 				t.Errorf("%q: got %+v, %v; want nothing and %v", answer, kept, err, want)
 			}
@@ -233,7 +233,7 @@ func TestReadWritesTooMuch(t *testing.T) {
 	command := said("set key " + strings.Repeat("x", 1<<20))
 	stream := strings.Repeat(command, maxStream>>20+1)
 	c, left := master(len(stream), "+CONTINUE\r\n"+stream)
-	kept, err := c.ReadWrites(bounded(t), Place{ReplID: "id", Offset: 1, Earlier: -1}, io.Discard, io.Discard)
+	kept, err := c.ReadWrites(bounded(t), StreamPosition{ReplID: "id", Offset: 1, Earlier: -1}, io.Discard, io.Discard)
 	if want := int64(maxStream / len(command)); kept.Commands != want || kept.Bytes != want*int64(len(command)) || !errors.Is(err, errStreamLimit) {
 		t.Errorf("got %+v, %v; want %d commands and %v", kept, err, want, errStreamLimit)
 	}

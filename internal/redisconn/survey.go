@@ -13,16 +13,16 @@ import (
 // the user may lack the ACL permission for it, or the client list may be too long.
 type Survey struct {
 	Info *detector.Info
-	// Lacks lists the commands that a failover needs and that the instance does not know under
+	// MissingCommands lists the commands that a failover needs and that the instance does not know under
 	// their configured names. One of REPLICAOF and SLAVEOF is enough.
-	Lacks        []string
-	LacksUnknown error
-	// Listening is the number of subscribers to the requested channel.
-	Listening        int64
-	ListeningUnknown error
+	MissingCommands    []string
+	MissingCommandsErr error
+	// Subscribers is the number of subscribers to the requested channel.
+	Subscribers    int64
+	SubscribersErr error
 	// Clients are the connections that matched the filter.
-	Clients        []Client
-	ClientsUnknown error
+	Clients    []Client
+	ClientsErr error
 }
 
 // Survey reads an instance's INFO, its missing commands, the number of subscribers to channel, and
@@ -40,16 +40,16 @@ func (c *Conn) Survey(ctx context.Context, channel string, keep func(Client) boo
 	}
 	n := len(replies) - 2
 	s := &Survey{}
-	s.Lacks, s.LacksUnknown = c.parseMissingCommands(replies[n])
-	s.Listening, s.ListeningUnknown = c.parseSubscribers(replies[n+1])
+	s.MissingCommands, s.MissingCommandsErr = c.parseMissingCommands(replies[n])
+	s.Subscribers, s.SubscribersErr = c.parseSubscribers(replies[n+1])
 	if s.Info, err = c.parseInfo(replies[:n]); err != nil {
 		return nil, err
 	}
-	s.Clients, s.ClientsUnknown = c.Clients(ctx, keep)
-	if s.ListeningUnknown != nil && s.ClientsUnknown != nil {
+	s.Clients, s.ClientsErr = c.Clients(ctx, keep)
+	if s.SubscribersErr != nil && s.ClientsErr != nil {
 		if reply, err := c.Do(ctx, "PUBLISH", channel, "sentineld"); err == nil {
-			s.Listening, _ = reply.(int64)
-			s.ListeningUnknown = nil
+			s.Subscribers, _ = reply.(int64)
+			s.SubscribersErr = nil
 		}
 	}
 	return s, nil

@@ -65,7 +65,7 @@ func TestTLS(t *testing.T) {
 	if class, err := c.Ping(bounded(t)); class != detector.ReplyPong || err != nil {
 		t.Errorf("got %v, %v; want %v and no error", class, err, detector.ReplyPong)
 	}
-	if left := time.Until(c.CertificateEnds()); left <= 0 || left > time.Hour {
+	if left := time.Until(c.CertificateExpiry()); left <= 0 || left > time.Hour {
 		t.Errorf("the certificate ends in %v; want less than an hour, and more than none", left)
 	}
 	if _, err := d.Dial(bounded(t), TargetOf(m, raftfsm.Addr{Host: "other.example", Port: 1}), ""); CauseOf(err) != raftfsm.CauseAuth {
@@ -106,7 +106,7 @@ func TestHandshakeThatIsRefused(t *testing.T) {
 			if class, refused := Refusal(err); !refused || class != detector.ReplyAuth || CauseOf(err) != raftfsm.CauseAuth {
 				t.Errorf("got %v, which stands for %v; want class %v and cause %v", err, CauseOf(err), detector.ReplyAuth, raftfsm.CauseAuth)
 			}
-			if Handshake(err) == "" {
+			if DescribeTLSError(err) == "" {
 				t.Errorf("%v is not told as a handshake that failed", err)
 			}
 		})

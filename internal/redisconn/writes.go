@@ -16,8 +16,8 @@ type Writes struct {
 	Commands, Bytes int64
 	// Deletions counts the commands in the separate output for keys that were finally deleted.
 	Deletions int64
-	// Unselected counts the leading commands, in both outputs, whose database is unknown.
-	Unselected int64
+	// UnknownDatabase counts the leading commands, in both outputs, whose database is unknown.
+	UnknownDatabase int64
 }
 
 // maxArguments is the maximum number of arguments that a command may announce, as in Redis.
@@ -72,7 +72,7 @@ func (p segment) copyTo(out, deletions io.Writer) (Writes, error) {
 	}
 	kept := main.written
 	kept.Deletions = apart.written.Commands
-	kept.Unselected += apart.written.Unselected
+	kept.UnknownDatabase += apart.written.UnknownDatabase
 	if err != nil {
 		return kept, err
 	}
@@ -286,7 +286,7 @@ type copier struct {
 func (k *copier) add(s *stream, marked int, command []byte) {
 	db := s.db
 	if db == unknownDB {
-		k.withPending.Unselected++
+		k.withPending.UnknownDatabase++
 		if marked != 0 {
 			db = marked
 		}

@@ -31,7 +31,7 @@ func TestWritesIn(t *testing.T) {
 		{"nothing behind", said("SELECT 1", "set a 1"), "", "", Writes{}, nil},
 		{"a database that was selected before", said("SELECT 3", "set a 1"), said("set b 2", "incr a"), said("SELECT 3", "set b 2", "incr a"), Writes{Commands: 2}, nil},
 		{"the last of those selected before", said("SELECT 3", "set a 1", "SELECT 12"), said("set b 2"), said("SELECT 12", "set b 2"), Writes{Commands: 1}, nil},
-		{"an unknown database", said("set a 1"), said("set b 2", "SELECT 4", "set c 3"), said("set b 2", "SELECT 4", "set c 3"), Writes{Commands: 2, Unselected: 1}, nil},
+		{"an unknown database", said("set a 1"), said("set b 2", "SELECT 4", "set c 3"), said("set b 2", "SELECT 4", "set c 3"), Writes{Commands: 2, UnknownDatabase: 1}, nil},
 		{
 			"databases in turn", "", said("SELECT 0", "set a 1", "SELECT 1", "SELECT 2", "set a 2", "SELECT 0", "SELECT 2", "set b 2"),
 			said("SELECT 0", "set a 1", "SELECT 2", "set a 2", "set b 2"),
@@ -141,7 +141,7 @@ func TestWritesInDatabase(t *testing.T) {
 			var out bytes.Buffer
 			in := strings.ReplaceAll(said(c.in...), "\x00", " ")
 			kept, err := segment{data: []byte(in), markedDB: 3, singleDB: c.only}.copyTo(&out, io.Discard)
-			if (kept.Unselected == 0) != c.known || out.String() != said("SELECT 3", "set a 1") || err != nil {
+			if (kept.UnknownDatabase == 0) != c.known || out.String() != said("SELECT 3", "set a 1") || err != nil {
 				t.Errorf("got %q, %+v, %v; want it known %t", out.String(), kept, err, c.known)
 			}
 		})

@@ -135,12 +135,12 @@ func (s *Seeder) logOverriddenOptions(seeds []conf.Seed) {
 			continue
 		}
 		file, cluster := optionTexts(seed.Options), optionTexts(m.Options)
-		i := slices.IndexFunc(seed.Named, func(n conf.Named) bool { return file[n.Name] != cluster[n.Name] })
+		i := slices.IndexFunc(seed.ExplicitOptions, func(n conf.ExplicitOption) bool { return file[n.Name] != cluster[n.Name] })
 		if i < 0 {
 			continue
 		}
 		if masters++; masters == 1 {
-			first = []any{"master", seed.Name, "option", seed.Named[i].Name, "place", seed.Named[i].Place, "to_apply", "sentinelctl apply " + text.Args(seed.Place.File)}
+			first = []any{"master", seed.Name, "option", seed.ExplicitOptions[i].Name, "place", seed.ExplicitOptions[i].Location, "to_apply", "sentinelctl apply " + text.Args(seed.Location.File)}
 		}
 	}
 	if masters > 0 {
@@ -152,7 +152,7 @@ func (s *Seeder) logOverriddenOptions(seeds []conf.Seed) {
 func optionTexts(o raftfsm.Options) map[string]string {
 	out := map[string]string{}
 	for _, v := range o.Values() {
-		out[v.GetName()] += raftfsm.TextOf(v) + "\n"
+		out[v.GetName()] += raftfsm.OptionText(v) + "\n"
 	}
 	return out
 }
@@ -176,14 +176,14 @@ func (s *Seeder) seedMaster(ctx context.Context, seed conf.Seed, slots chan stru
 		case reason == "":
 			s.setPending(seed.Name, "")
 			if len(logged) > 0 {
-				s.log.Info("master from the configuration file is now monitored", "master", seed.Name, "place", seed.Place)
+				s.log.Info("master from the configuration file is now monitored", "master", seed.Name, "place", seed.Location)
 			}
 			return
 		default:
-			s.setPending(seed.Name, fmt.Sprintf("%s: master %s from the configuration file is not monitored yet: %s", seed.Place, seed.Name, reason))
+			s.setPending(seed.Name, fmt.Sprintf("%s: master %s from the configuration file is not monitored yet: %s", seed.Location, seed.Name, reason))
 			if !logged[reason] {
 				logged[reason] = true
-				s.log.Warn("master from the configuration file is not monitored yet", "master", seed.Name, "place", seed.Place, "reason", reason)
+				s.log.Warn("master from the configuration file is not monitored yet", "master", seed.Name, "place", seed.Location, "reason", reason)
 			}
 		}
 		if !sleep(ctx, pause) {
@@ -230,7 +230,7 @@ func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (reason string, er
 		return "", s.pauseIfConflicting(ctx, m, seed)
 	}
 	if at, removed := state.Tombstone(seed.Name); removed {
-		s.log.Info("ignoring a master in the configuration file because it was removed manually", "master", seed.Name, "place", seed.Place, "removed_at", at)
+		s.log.Info("ignoring a master in the configuration file because it was removed manually", "master", seed.Name, "place", seed.Location, "removed_at", at)
 		return "", nil
 	}
 	monitor := &raftlogv1.Monitor{Name: seed.Name, Seed: true, Unverified: true, Options: seed.Options.Values(), Address: seed.Address.Proto()}
@@ -270,12 +270,12 @@ func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (reason string, er
 // 0. The address of any instance of the group is no conflict. An address that cannot be checked
 // only causes a warning, because the master is already monitored.
 func (s *Seeder) pauseIfConflicting(ctx context.Context, m *raftfsm.Master, seed conf.Seed) error {
-	if _, member := m.Instance(seed.Address); member || !s.fresh || m.Resting() || m.Epoch > 0 {
+	if _, member := m.Instance(seed.Address); member || !s.fresh || m.PausedOrHeld() || m.Epoch > 0 {
 		return nil
 	}
 	at, _, unknown := inspect.Locate(ctx, s.inspector, seed.Address, seed.Options)
 	if unknown != "" {
-		s.log.Warn("master address in the configuration file differs from the cluster's; using the cluster's address", "master", seed.Name, "place", seed.Place,
+		s.log.Warn("master address in the configuration file differs from the cluster's; using the cluster's address", "master", seed.Name, "place", seed.Location,
 			"file", seed.Address, "cluster", m.Address, "reason", unknown)
 		return nil
 	}
@@ -287,7 +287,7 @@ func (s *Seeder) pauseIfConflicting(ctx context.Context, m *raftfsm.Master, seed
 			return nil
 		}
 	}
-	reason := fmt.Sprintf("nodes' configuration files disagree: %s specifies %s, but the cluster has %s", seed.Place, seed.Address, m.Address)
+	reason := fmt.Sprintf("nodes' configuration files disagree: %s specifies %s, but the cluster has %s", seed.Location, seed.Address, m.Address)
 	s.log.Warn("master address in the configuration file conflicts with the cluster's; pausing the master", "master", seed.Name, "reason", reason)
 	_, err := s.node.Propose(ctx, &raftlogv1.Command{
 		Header: &raftlogv1.Header{Actor: seedActor},

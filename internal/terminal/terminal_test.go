@@ -22,7 +22,7 @@ func TestIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = null.Close() }()
-	if Is(null) || Is(strings.NewReader("")) || Is(nil) {
+	if IsTerminal(null) || IsTerminal(strings.NewReader("")) || IsTerminal(nil) {
 		t.Error("no terminal was taken for one")
 	}
 }

@@ -29,7 +29,7 @@ func TestArgs(t *testing.T) {
 
 func TestFew(t *testing.T) {
 	for items, want := range map[string]string{"": "", "a": "a", "a b c": "a, b, c", "a b c d": "a, b, c and 1 more"} {
-		if got := Few(strings.Fields(items), ", "); got != want {
+		if got := JoinFirstFew(strings.Fields(items), ", "); got != want {
 			t.Errorf("got %q; want %q", got, want)
 		}
 	}

@@ -39,8 +39,8 @@ func Count[N int | int32 | uint32 | int64 | uint64](n N, word string) string {
 	return fmt.Sprintf("%d %ss", n, word)
 }
 
-// Few joins the first three items and counts the rest, as in "a, b, c and 197 more".
-func Few(items []string, between string) string {
+// JoinFirstFew joins the first three items and counts the rest, as in "a, b, c and 197 more".
+func JoinFirstFew(items []string, between string) string {
 	const named = 3
 	if len(items) <= named {
 		return strings.Join(items, between)

@@ -52,7 +52,7 @@ func (s *Local) Group(name string) proxy.Group {
 	config := s.config()
 	secure := usesTLS(m.Options.TLS, config)
 	g := proxy.Group{
-		Master: proxy.Backend{Addr: m.Address.String(), TLS: secure}, Away: s.masterUnavailable(m, age),
+		Master: proxy.Backend{Addr: m.Address.String(), TLS: secure}, Unavailable: s.masterUnavailable(m, age),
 		// Without a leader, the node would never learn how the failover ended.
 		Leaving: m.Failover != nil && !m.Failover.Switched && !isPartitioned(age),
 	}
@@ -64,10 +64,10 @@ func (s *Local) Group(name string) proxy.Group {
 		if in.Addr == m.Address || s.fleet == nil {
 			continue
 		}
-		if api.Readable(s.fleet, st, m, in, maxLag, time.Now()) == nil {
+		if api.CheckReadable(s.fleet, st, m, in, maxLag, time.Now()) == nil {
 			g.Replicas = append(g.Replicas, proxy.Backend{Addr: in.Addr.String(), TLS: secure})
-		} else if o, _ := s.fleet.Observe(in.Addr); o.Down && raftfsm.Counts(o.Cause) {
-			g.Silent = append(g.Silent, in.Addr.String())
+		} else if o, _ := s.fleet.Observe(in.Addr); o.Down && raftfsm.CountsAsDown(o.Cause) {
+			g.Unresponsive = append(g.Unresponsive, in.Addr.String())
 		}
 	}
 	return g
@@ -91,7 +91,7 @@ func (s *Local) masterUnavailable(m *raftfsm.Master, age time.Duration) bool {
 	}
 	since := isPartitioned(age) && (age < 0 || time.Since(o.InfoAt) < age)
 	resigned := since && o.Info != nil && o.Info.Role == raftfsm.RoleReplica
-	return resigned || o.Down && raftfsm.Counts(o.Cause)
+	return resigned || o.Down && raftfsm.CountsAsDown(o.Cause)
 }
 
 // Changed implements [proxy.Source].

@@ -226,7 +226,7 @@ func (r *Remote) pollReplicas(ctx context.Context, c *conf.Config) {
 			}
 			found, silent, err := r.listReplicas(ctx, c, s.Name)
 			if err == nil { // on an error, keep the previous replicas
-				r.updateGroup(s.Name, func(g *proxy.Group) { g.Replicas, g.Silent = found, silent })
+				r.updateGroup(s.Name, func(g *proxy.Group) { g.Replicas, g.Unresponsive = found, silent })
 			} else if why == nil && len(r.Group(s.Name).Replicas) == 0 {
 				why = fmt.Errorf("replicas of %s: %w", s.Name, err)
 			}

@@ -106,7 +106,7 @@ var errStillRunning = errors.New("it responds at its gRPC address; only its Raft
 // without the member.
 func (ms *membership) removeUnreachable(ctx context.Context, s *raftfsm.State, dead *raftfsm.Node) error {
 	check := func(s *raftfsm.State) error {
-		if masters := s.Stranded(dead.RaftID); len(masters) > 0 {
+		if masters := s.MastersNeedingVoter(dead.RaftID); len(masters) > 0 {
 			return errors.New("without it, these masters could never reach their quorum: " + strings.Join(masters, ", "))
 		}
 		return nil

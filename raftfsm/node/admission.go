@@ -46,14 +46,14 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	}
 	s, r, config := ad.server.state(), ad.server.raft.Load(), ad.server.fsm.members.Load()
 	cluster := s.Cluster().ID
-	if id := req.GetClusterId(); id != "" && id != cluster && !s.WasCluster(id) {
+	if id := req.GetClusterId(); id != "" && id != cluster && !s.RecoveredFrom(id) {
 		return refuseJoin("this is cluster %s, not %s: to join it, empty the node's data directory", cluster, id), nil
 	}
 	id := raft.ServerID(req.GetNode().GetRaftId())
 	latest := r.GetConfiguration().Configuration().Servers // includes uncommitted removals
 	at := slices.IndexFunc(latest, func(v raft.Server) bool { return v.ID == id })
 	switch {
-	case at >= 0 && !s.WasCluster(req.GetClusterId()):
+	case at >= 0 && !s.RecoveredFrom(req.GetClusterId()):
 		return ad.readmit(ctx, l, config, latest[at], req)
 	case req.GetClusterId() != "":
 		// The node has state from this cluster, or from the cluster that this one was recovered

@@ -10,8 +10,8 @@ import (
 
 // Contact describes this node's last contact with a member.
 type Contact struct {
-	// Heard reports whether the member is currently reachable.
-	Heard bool
+	// Reachable reports whether the member is currently reachable.
+	Reachable bool
 	// At is the time of the last contact, or zero if unknown.
 	At time.Time
 }
@@ -84,12 +84,12 @@ func (n *Node) Contacts() map[string]Contact {
 	for _, v := range n.State().Servers() {
 		id := raft.ServerID(v.ID)
 		if id == n.server.self {
-			out[v.ID] = Contact{Heard: true, At: now}
+			out[v.ID] = Contact{Reachable: true, At: now}
 			continue
 		}
-		known := Contact{Heard: c.responded[id], At: n.server.acks.latest(id).at}
+		known := Contact{Reachable: c.responded[id], At: n.server.acks.latest(id).at}
 		if leads {
-			known.Heard = now.Sub(known.At) <= n.o.Timing.HeardWithin()
+			known.Reachable = now.Sub(known.At) <= n.o.Timing.HeardWithin()
 		}
 		if c.lastContact[id].After(known.At) {
 			known.At = c.lastContact[id]

@@ -19,7 +19,7 @@ func TestContacts(t *testing.T) {
 		expect := func(m, of *member, heard bool, least, most time.Duration) {
 			t.Helper()
 			c, known := m.Contacts()[string(of.server.self)]
-			if age := time.Since(c.At); !known || c.Heard != heard || age < least || age > most {
+			if age := time.Since(c.At); !known || c.Reachable != heard || age < least || age > most {
 				t.Errorf("node %d of %d: %+v known=%v, %v ago, want heard=%v between %v and %v", m.number, of.number, c, known, age, heard, least, most)
 			}
 		}

@@ -103,7 +103,7 @@ func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, e
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, link.ConnectLimit)
+	ctx, cancel := context.WithTimeout(ctx, link.ConnectTimeout)
 	defer cancel()
 	for s := cc.GetState(); s != connectivity.Ready && s != connectivity.Shutdown; s = cc.GetState() {
 		cc.Connect() // only affects an idle connection, such as one that has failed
@@ -135,9 +135,9 @@ func (pc *peerClient) isRunning(ctx context.Context, node *raftfsm.Node) bool {
 	return err == nil && d.GetRaftId() == node.RaftID && !d.GetRemoved()
 }
 
-// describe calls Describe on the node at a gRPC address, with a timeout of [link.ConnectLimit].
+// describe calls Describe on the node at a gRPC address, with a timeout of [link.ConnectTimeout].
 func (pc *peerClient) describe(ctx context.Context, address string) (*peerv1.DescribeResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, link.ConnectLimit)
+	ctx, cancel := context.WithTimeout(ctx, link.ConnectTimeout)
 	defer cancel()
 	c, err := pc.conns.Client(ctx, address)
 	if err != nil {
@@ -180,7 +180,7 @@ func (pc *peerClient) handshakeRefusal(ctx context.Context, node *raftfsm.Node) 
 	if pc.creds == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, link.ConnectLimit)
+	ctx, cancel := context.WithTimeout(ctx, link.ConnectTimeout)
 	defer cancel()
 	dial := pc.o.DialContext
 	if dial == nil {

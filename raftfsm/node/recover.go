@@ -116,15 +116,15 @@ func (r *Recovery) RaftID() string { return string(r.id.Get().RaftID) }
 // State returns the latest cluster state that the node has.
 func (r *Recovery) State() *raftfsm.State { return r.state }
 
-// Alone reports whether the node is the only member and a voter, in which case there is nothing to
+// IsOnlyMember reports whether the node is the only member and a voter, in which case there is nothing to
 // recover.
-func (r *Recovery) Alone() bool {
+func (r *Recovery) IsOnlyMember() bool {
 	servers := r.state.Servers()
 	return len(servers) == 1 && servers[0].ID == r.RaftID() && servers[0].Voter
 }
 
-// Lost returns the names of the other members.
-func (r *Recovery) Lost() []string {
+// LostMembers returns the names of the other members.
+func (r *Recovery) LostMembers() []string {
 	var out []string
 	for _, v := range r.state.Servers() {
 		if v.ID != r.RaftID() {
@@ -142,7 +142,7 @@ func (r *Recovery) Lost() []string {
 // The identity is written first, so that no member of the lost cluster is admitted once anything
 // has changed. The log is cleared last, after the new snapshot contains all of it.
 func (r *Recovery) Run() (changed bool, err error) {
-	if r.Alone() {
+	if r.IsOnlyMember() {
 		if !r.endsWithSnapshot {
 			return false, nil
 		}

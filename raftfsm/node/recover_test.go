@@ -73,17 +73,17 @@ func TestRecoverOnOneSurvivor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if lost := r.Lost(); !slices.Equal(lost, []string{"n1", "n2"}) || r.Alone() || r.State().MasterCount() != 2 || r.State().Index() < before.Index() {
-		t.Errorf("lost %v, alone %t, %d masters at %d; want n1 and n2 lost, not alone, 2 masters at %d or above", lost, r.Alone(), r.State().MasterCount(), r.State().Index(), before.Index())
+	if lost := r.LostMembers(); !slices.Equal(lost, []string{"n1", "n2"}) || r.IsOnlyMember() || r.State().MasterCount() != 2 || r.State().Index() < before.Index() {
+		t.Errorf("lost %v, alone %t, %d masters at %d; want n1 and n2 lost, not alone, 2 masters at %d or above", lost, r.IsOnlyMember(), r.State().MasterCount(), r.State().Index(), before.Index())
 	}
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
 	after := survivor.recovered()
-	if after.Cluster().ID == before.Cluster().ID || after.Index() <= before.Index() || !after.WasCluster(before.Cluster().ID) {
+	if after.Cluster().ID == before.Cluster().ID || after.Index() <= before.Index() || !after.RecoveredFrom(before.Cluster().ID) {
 		t.Errorf("got %+v at %d, before %+v at %d; want another id that knows the former one, at a higher index", after.Cluster(), after.Index(), before.Cluster(), before.Index())
 	}
-	if r, err = survivor.recovery(); err != nil || !r.Alone() {
+	if r, err = survivor.recovery(); err != nil || !r.IsOnlyMember() {
 		t.Fatalf("got %+v, %v; want a recovery alone", r, err)
 	}
 	if changed, err := r.Run(); err != nil || changed || r.State().Cluster() != after.Cluster() {

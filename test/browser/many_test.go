@@ -58,7 +58,7 @@ func (n *alone) Local() (*raftfsm.State, time.Duration, error) { return n.State(
 func (n *alone) Read(context.Context) (*raftfsm.State, error)  { return n.State(), nil }
 func (n *alone) LastContact() time.Duration                    { return 0 }
 func (n *alone) Contacts() map[string]api.Contact {
-	return map[string]api.Contact{"a-1": {Heard: true}}
+	return map[string]api.Contact{"a-1": {Reachable: true}}
 }
 
 func (n *alone) Status() api.NodeStatus {

@@ -160,7 +160,7 @@ func TestSwitchoverLosesItsLeader(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
 	for name, points := range map[string][]executor.Point{
-		"early": {executor.BeforePause, executor.AfterPause, executor.BeforeDown, executor.AfterDown, executor.AfterCheck, executor.BeforePromote},
+		"early": {executor.BeforePause, executor.AfterPause, executor.BeforeStepDown, executor.AfterStepDown, executor.AfterCheck, executor.BeforePromote},
 		"late":  {executor.AfterPromote, executor.BeforeSwitch, executor.AfterSwitch, executor.BeforeMove, executor.AfterMove},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -212,7 +212,7 @@ func TestSwitchoverLosesAnInstance(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
 	points := []executor.Point{
-		executor.AfterPause, executor.BeforeDown, executor.AfterDown, executor.AfterCheck, executor.BeforePromote, executor.AfterPromote, executor.BeforeSwitch,
+		executor.AfterPause, executor.BeforeStepDown, executor.AfterStepDown, executor.AfterCheck, executor.BeforePromote, executor.AfterPromote, executor.BeforeSwitch,
 	}
 	for _, name := range []string{"candidate", "master"} {
 		t.Run(name, func(t *testing.T) {
@@ -304,7 +304,7 @@ func TestSwitchoverLosesItsLeaderInARollback(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("rollback", groupOptions{})
 	w := s.newWatchingApp()
-	for _, p := range []executor.Point{executor.BeforeBack, executor.AfterBack} {
+	for _, p := range []executor.Point{executor.BeforeRollback, executor.AfterRollback} {
 		for _, how := range []string{"", ":freeze"} {
 			s.losesLeaderOnTheWayBack(w, l.Nodes[0], string(p)+how)
 			if t.Failed() {
@@ -318,7 +318,7 @@ func (s *group) losesLeaderOnTheWayBack(w *app, n *node, point string) {
 	s.t.Helper()
 	began := time.Now()
 	master, candidate := s.Servers[0], s.Servers[1]
-	s.arm(n, string(executor.AfterDown)+":freeze,"+point)
+	s.arm(n, string(executor.AfterStepDown)+":freeze,"+point)
 	awake := s.awake(n)
 	ordered := make(chan struct{})
 	go func() {
@@ -350,7 +350,7 @@ func (s *group) losesLeaderOnTheWayBack(w *app, n *node, point string) {
 // The test has a real time limit, so it is not parallel: only its two subtests run together.
 func TestCommandComesAfterTheRollback(t *testing.T) {
 	tier.Extended(t)
-	for _, point := range []executor.Point{executor.BeforeDown, executor.BeforePromote} {
+	for _, point := range []executor.Point{executor.BeforeStepDown, executor.BeforePromote} {
 		t.Run(string(point), func(t *testing.T) {
 			l := newLab(t)
 			s := l.newGroup("late", groupOptions{downAfter: 20 * time.Second})

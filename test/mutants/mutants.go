@@ -15,7 +15,7 @@ var mutants = []mutant{
 	},
 	{
 		"the verdict of a node that is no voter counts", "raftfsm/state.go",
-		"Counts(v.Cause) && s.IsVoter(v.Node)", "Counts(v.Cause)",
+		"CountsAsDown(v.Cause) && s.IsVoter(v.Node)", "CountsAsDown(v.Cause)",
 	},
 	{
 		"a verdict of an earlier generation counts", "raftfsm/apply_reports.go",

@@ -152,7 +152,7 @@ func (r *report) progress() {
 	}
 	doing := "compiling"
 	if len(names) > 0 {
-		doing = "waiting for " + text.Few(names, ", ")
+		doing = "waiting for " + text.JoinFirstFew(names, ", ")
 	}
 	r.printf("      %v: %d passed, %d failed; %s\n", r.elapsed(), r.passed, len(r.failed), doing)
 }

@@ -143,7 +143,7 @@ func discard(name string, in raftfsm.Instance) *order {
 	return &order{
 		kind: "discard quarantine", subject: fmt.Sprint("quarantine of ", in.Addr, " since ", in.Quarantine.SinceMs),
 		shows: inMaster(name, func(m *raftfsm.Master) bool {
-			return !m.Quarantined(in.Addr) || m.Record(in.Addr).Quarantine.SinceMs != in.Quarantine.SinceMs
+			return !m.Quarantined(in.Addr) || m.InstanceRef(in.Addr).Quarantine.SinceMs != in.Quarantine.SinceMs
 		}),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.DiscardQuarantine(ctx, &sentinelv1.DiscardQuarantineRequest{Name: name, Instance: protoAddr(in.Addr)})

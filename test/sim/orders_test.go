@@ -190,13 +190,13 @@ func (w *harness) outstanding() (open []*order) {
 func (w *harness) discardOldMaster(old *fakeredis.Instance) {
 	w.t.Helper()
 	keys := old.State().Keys
-	w.until("the old master is quarantined", time.Minute, func() bool { return old.State().Follows == raftfsm.Nowhere })
+	w.until("the old master is quarantined", time.Minute, func() bool { return old.State().Follows == raftfsm.QuarantineAddr })
 	w.pass(10 * time.Second)
 	m := w.master(w.leader())
 	if !m.Quarantined(old.Addr()) || old.State().Keys < keys {
 		w.t.Fatalf("%s does not keep its %d keys:\n%s", old.Addr(), keys, w.describe())
 	}
-	w.give(discard(m.Name, *m.Record(old.Addr())), w.leader())
+	w.give(discard(m.Name, *m.InstanceRef(old.Addr())), w.leader())
 }
 
 // mayBeHeld reports whether the candidate of a failover that was given up is a master, and was written to since its promotion. Both masters have writes of

@@ -99,7 +99,7 @@ func (d *Dashboard) permittedActions(s session) []string {
 		return out
 	}
 	for name, o := range d.actions {
-		if api.May(user, o.method) {
+		if api.IsAllowed(user, o.method) {
 			out = append(out, name)
 		}
 	}

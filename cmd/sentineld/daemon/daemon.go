@@ -176,7 +176,7 @@ func New(o Options) (_ *Daemon, err error) {
 	}
 	if mode := o.Config.TLS.Cluster; mode != conf.ClusterNo {
 		d.grpcListener = ports.WithTLS(d.grpcListener, d.certs.Server("h2"), mode == conf.ClusterOptional)
-		raftListener = ports.WithTLS(raftListener, d.certs.ServerOfNodes(), mode == conf.ClusterOptional)
+		raftListener = ports.WithTLS(raftListener, d.certs.ServerWithClientAuth(), mode == conf.ClusterOptional)
 	}
 	if d.httpListener != nil && o.Config.TLS.HTTP {
 		d.httpListener = ports.HTTPS(d.httpListener, d.certs)
@@ -268,7 +268,7 @@ func (d *Daemon) wire(o Options) error {
 	self := nodeAdapter{d.node}
 	d.fds = ports.Budget{
 		Limit: ports.DescriptorLimit(), Probed: func() int { return d.fleet.Probed() }, Sentinel: d.sentinel.connections,
-		GRPC: func() int { return d.api.Connections() }, Proxies: func() int { return 2 * d.proxy.Open() },
+		GRPC: func() int { return d.api.Connections() }, Proxies: func() int { return 2 * d.proxy.OpenClients() },
 	}
 	d.limiters = d.fds.Limiters(d.log)
 	var err error
@@ -288,11 +288,11 @@ func (d *Daemon) wire(o Options) error {
 		return err
 	}
 	d.access = access.New(d.log)
-	d.access.Expect()
-	d.access.Set(d.config.Users)
+	d.access.ExpectClusterUsers()
+	d.access.SetFileUsers(d.config.Users)
 	d.api, err = api.New(api.Options{
 		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: inspector, Classify: classifyNodeError,
-		Access: d.access, Protected: d.config.ProtectedMode, Places: d.limiters.GRPC, UsersFile: d.usersFile, Proxies: proxiesAdapter{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
+		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.GRPC, UsersFile: d.usersFile, Proxies: proxiesAdapter{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
 		FromNode: node.FromNode, LevelWait: time.Second / 2, Version: version.String(), Log: d.log,
 	})
 	if err != nil {
@@ -309,7 +309,7 @@ func (d *Daemon) wire(o Options) error {
 	if err != nil {
 		return err
 	}
-	d.webhooks, err = notify.NewWebhooks(notify.WebhookOptions{Node: self, Deliver: webhookCursor{self}.commit, Log: d.log})
+	d.webhooks, err = notify.NewWebhooks(notify.WebhookOptions{Node: self, CommitDelivered: webhookCursor{self}.commit, Log: d.log})
 	if err != nil {
 		return err
 	}
@@ -336,11 +336,11 @@ func (d *Daemon) observations() api.Fleet {
 func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 	o := resp.Options{
 		Listener: l, Node: nodeAdapter{d.node}, API: d.api.Direct(), Switchover: d.api.Switchover, Fleet: d.observations(), Classify: classifyNodeError,
-		LookupHost: d.options.LookupHost, Local: localSettings{d}, Scripts: scriptsAdapter{d.scripts}, Certified: d.certificateUsers,
-		Access: d.access, Protected: d.config.ProtectedMode, Places: d.limiters.Sentinel, Shutdown: d.shutdown, ConfigFile: d.options.ConfigFile,
-		HeardWithin: raftTiming(d.config).HeardWithin(),
-		Periods:     resp.Periods{Info: probe.InfoEvery, Ping: detector.LongestProbePeriod, Election: raftTiming(d.config).Election},
-		Version:     version.String(), Log: d.log,
+		LookupHost: d.options.LookupHost, Local: localSettings{d}, Scripts: scriptsAdapter{d.scripts}, CertificateUsers: d.certificateUsers,
+		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.Sentinel, Shutdown: d.shutdown, ConfigFile: d.options.ConfigFile,
+		ContactTimeout: raftTiming(d.config).HeardWithin(),
+		Periods:        resp.Periods{Info: probe.InfoEvery, Ping: detector.LongestProbePeriod, Election: raftTiming(d.config).Election},
+		Version:        version.String(), Log: d.log,
 	}
 	if d.options.Reload != nil {
 		o.HasUsersFile, o.ReadUsers = func() bool { return d.live.Load().ACLFile != "" }, d.reloadUsers

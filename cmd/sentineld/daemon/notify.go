@@ -65,7 +65,7 @@ func (d *Daemon) checkScript(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := conf.InDir(d.live.Load().ScriptsDir, whole); err != nil {
+	if err := conf.CheckScriptInDir(d.live.Load().ScriptsDir, whole); err != nil {
 		return err
 	}
 	return setup.CheckExecutable(whole)

@@ -31,11 +31,11 @@ func (h processInfo) Config() doctor.Config {
 	live := h.d.live.Load()
 	out := doctor.Config{
 		File: h.d.options.ConfigFile, ClusterName: live.ClusterName, RaftTiming: live.RaftTiming,
-		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeder.Pending(), CertificateEnds: h.d.certs.Ends(),
+		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeder.Pending(), CertificateExpiry: h.d.certs.Expiry(),
 	}
 	st, _, loading := h.d.node.Local()
 	for _, s := range h.d.proxy.Status() {
-		p := doctor.Proxy{Master: s.Name, Port: s.At(), Closed: s.Fault}
+		p := doctor.Proxy{Master: s.Name, Port: s.Address(), ListenError: s.ListenError}
 		if loading == nil {
 			_, known := st.Master(s.Name)
 			p.Unknown = !known
@@ -47,7 +47,7 @@ func (h processInfo) Config() doctor.Config {
 	}
 	next, warnings, err := h.d.options.Reload()
 	for _, w := range warnings {
-		if !w.PassedOver {
+		if !w.Ignored {
 			out.Warnings = append(out.Warnings, w.String())
 		}
 	}
@@ -66,7 +66,7 @@ func (h processInfo) Config() doctor.Config {
 
 // Files implements [diagnosis.Process].
 func (h processInfo) Files() doctor.Files {
-	out := doctor.Files{CertificateEnds: h.d.certs.Ends()}
+	out := doctor.Files{CertificateExpiry: h.d.certs.Expiry()}
 	tls := h.d.live.Load().TLS
 	for _, file := range []string{tls.Cert, tls.ClientCert, tls.CAFile} {
 		if file != "" {

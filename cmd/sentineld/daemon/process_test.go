@@ -30,7 +30,7 @@ func TestProcessConfig(t *testing.T) {
 			len(got.Peers) != 1 || len(got.Faults)+len(got.Warnings)+len(got.ReloadPending)+len(got.RestartPending) != 0 {
 			t.Errorf("got %+v; want file %v, cluster name prod, raft timing default, bootstrap expect 1, number of peers 1, number of restart pending 0", got, o.ConfigFile)
 		}
-		next, warnings = w.config(1, 1, "cluster-name test", "loglevel debug"), []conf.Warning{{Text: "odd"}, {Text: "does not apply to sentineld", PassedOver: true}}
+		next, warnings = w.config(1, 1, "cluster-name test", "loglevel debug"), []conf.Warning{{Text: "odd"}, {Text: "does not apply to sentineld", Ignored: true}}
 		got = processInfo{d}.Config()
 		if fmt.Sprint(got.ReloadPending, got.RestartPending, got.Warnings) != "[loglevel] [cluster-name] [configuration: odd]" || got.ClusterName != "prod" {
 			t.Errorf("got %+v; want cluster name prod", got)

@@ -34,10 +34,10 @@ func (d *Daemon) newProxy() (err error) {
 // dialInstance connects to an instance for a proxy client. If the host name does not resolve, it
 // uses the IP address that is committed for that name.
 func (d *Daemon) dialInstance(ctx context.Context, network, address string) (net.Conn, error) {
-	if at, err := raftfsm.ParseAddr(address); err == nil && at.IsName() {
+	if at, err := raftfsm.ParseAddr(address); err == nil && at.IsHostname() {
 		limit, cancel := context.WithTimeout(ctx, lookupTimeout)
 		if _, err := d.options.LookupHost(limit, at.Host); err != nil {
-			address = d.node.State().Located(at).String()
+			address = d.node.State().ResolvedAddr(at).String()
 		}
 		cancel()
 	}
@@ -80,21 +80,21 @@ type proxiesAdapter struct{ d *Daemon }
 // Status implements [api.Proxies].
 func (p proxiesAdapter) Status() []proxy.Status { return p.d.proxy.Status() }
 
-// OfFile implements [api.Proxies].
-func (p proxiesAdapter) OfFile(of raftfsm.Proxy) bool {
+// IsFromFile implements [api.Proxies].
+func (p proxiesAdapter) IsFromFile(of raftfsm.Proxy) bool {
 	return slices.Contains(p.d.live.Load().Proxy.Services, of)
 }
 
-// Try implements [api.Proxies].
-func (p proxiesAdapter) Try(ctx context.Context, wanted raftfsm.Proxy) error {
+// CheckPort implements [api.Proxies].
+func (p proxiesAdapter) CheckPort(ctx context.Context, wanted raftfsm.Proxy) error {
 	s := proxy.Service(wanted)
 	for _, here := range p.d.proxy.Status() {
 		switch {
-		case here.Service != s && wanted.Overlaps(raftfsm.Proxy(here.Service)) && p.OfFile(raftfsm.Proxy(here.Service)):
-			return fmt.Errorf("port %s is used by a proxy in this node's configuration file, which routes to %s (%s)", here.At(), here.Name, here.To)
+		case here.Service != s && wanted.Overlaps(raftfsm.Proxy(here.Service)) && p.IsFromFile(raftfsm.Proxy(here.Service)):
+			return fmt.Errorf("port %s is used by a proxy in this node's configuration file, which routes to %s (%s)", here.Address(), here.Name, here.To)
 		case here.Service != s:
-		case here.Fault != "":
-			return errors.New(here.Fault)
+		case here.ListenError != "":
+			return errors.New(here.ListenError)
 		default:
 			return nil // this proxy is already listening
 		}

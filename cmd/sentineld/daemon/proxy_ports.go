@@ -16,7 +16,7 @@ import (
 func (d *Daemon) listenProxy(ctx context.Context, s proxy.Service) (net.Listener, error) {
 	st, err := d.waitForState(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("this node cannot check yet whether port %s is reserved: %w", s.At(), err)
+		return nil, fmt.Errorf("this node cannot check yet whether port %s is reserved: %w", s.Address(), err)
 	}
 	if err := ports.CheckProxyPort(st, d.live.Load().Seeds, s); err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func (d *Daemon) releaseConflictingPorts() {
 		return
 	}
 	for _, s := range d.proxy.Status() {
-		if s.Fault == "" && ports.CheckProxyPort(st, d.live.Load().Seeds, s.Service) != nil {
+		if s.ListenError == "" && ports.CheckProxyPort(st, d.live.Load().Seeds, s.Service) != nil {
 			d.proxy.Reopen(s.Service)
 		}
 	}

@@ -81,7 +81,7 @@ func (d *Daemon) setLive(c *conf.Config, reading uint64) {
 	}
 	d.usersReadSeq = max(d.usersReadSeq, reading)
 	d.live.Store(c)
-	d.access.Set(c.Users)
+	d.access.SetFileUsers(c.Users)
 }
 
 // reopenLogFile reopens the current log file, if there is one, so that it can be rotated.

@@ -28,7 +28,7 @@ import (
 var liveFields = []string{
 	"AnnounceIP", "AnnouncePort", "Port", "LogLevel", "LogFile", "ScriptsDir", "Webhooks", "WebhookSecretFile", "WebhookTemplates",
 	"ClusterSecretFile", "Users", "ACLFile", "TLS.Port", "TLS.Cert", "TLS.Key", "TLS.KeyPass", "TLS.ClientCert", "TLS.ClientKey", "TLS.ClientKeyPass",
-	"TLS.CAFile", "TLS.CADir", "TLS.Clients", "TLS.ClientUser", "TLS.Versions", "TLS.Ciphers", "TLS.Names", "TLS.Proxy", "Proxy",
+	"TLS.CAFile", "TLS.CADir", "TLS.AuthClients", "TLS.ClientUser", "TLS.Versions", "TLS.Ciphers", "TLS.VerifyHostnames", "TLS.Proxy", "Proxy",
 }
 
 // Each configuration field is either applied by a reload, or reported as requiring a restart.
@@ -38,7 +38,7 @@ func TestEveryFieldIsReloadedOrNeedsARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	values := map[string]any{
-		"Users": users, "Proxy": conf.Proxying{Wait: 7}, "TLS.Clients": conf.AuthOptional, "TLS.Versions": []string{"1.3"},
+		"Users": users, "Proxy": conf.ProxyConfig{Wait: 7}, "TLS.AuthClients": conf.AuthOptional, "TLS.Versions": []string{"1.3"},
 		"TLS.Ciphers": []string{"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"},
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[conf.Config]()) {

@@ -28,7 +28,7 @@ func TestFollowedAfterAReload(t *testing.T) {
 			t.Fatal(err)
 		}
 		serving := func(name string) *conf.Config {
-			return &conf.Config{Proxy: conf.Proxying{Services: []raftfsm.Proxy{{Name: name, Port: 6400, To: raftfsm.ProxyMaster}}}}
+			return &conf.Config{Proxy: conf.ProxyConfig{Services: []raftfsm.Proxy{{Name: name, Port: 6400, To: raftfsm.ProxyMaster}}}}
 		}
 		f := source.NewRemote(cluster, serving("m"), slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())

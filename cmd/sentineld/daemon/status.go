@@ -84,7 +84,7 @@ func (d *Daemon) statusLine(ctx context.Context) string {
 	line, size := "leader", text.Count(answer.GetMembers(), "node")+", "+text.Count(answer.GetMasters(), "master")
 	switch {
 	case s.Role == api.RoleLeader:
-	case web.HearsLeader(s) == nil:
+	case web.CheckLeaderContact(s) == nil:
 		line = "follower of " + answer.GetLeaderNodeId()
 	case s.Loading:
 		return "waiting for a leader, to catch up with the state from before the restart"

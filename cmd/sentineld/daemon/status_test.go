@@ -234,8 +234,8 @@ func TestWatchdog(t *testing.T) {
 		var since atomic.Int64 // a part's being stuck
 		var hang atomic.Pointer[chan struct{}]
 		options := d.webOptions(nodeAdapter{d.node})
-		options.Live = append(options.Live, progressCheck("part", "it does nothing", func() time.Duration { return time.Duration(since.Load()) }),
-			web.Check{Name: "other", Ask: func() error {
+		options.LivenessChecks = append(options.LivenessChecks, progressCheck("part", "it does nothing", func() time.Duration { return time.Duration(since.Load()) }),
+			web.Check{Name: "other", Run: func() error {
 				if h := hang.Load(); h != nil {
 					<-*h
 				}

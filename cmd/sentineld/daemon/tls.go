@@ -30,7 +30,7 @@ const certCheckInterval = 10 * time.Second
 // watchCertificates reloads the certificates whenever their files change, until ctx is done. A
 // repeated error is logged only once.
 func (d *Daemon) watchCertificates(ctx context.Context) error {
-	if end := d.certs.Ends(); !end.IsZero() && time.Now().After(end) {
+	if end := d.certs.Expiry(); !end.IsZero() && time.Now().After(end) {
 		d.log.Error("certificate has expired; clients and other nodes cannot connect over TLS until the files are replaced", "end", end)
 	}
 	tick := time.NewTicker(certCheckInterval)
@@ -47,7 +47,7 @@ func (d *Daemon) watchCertificates(ctx context.Context) error {
 		case err != nil && err.Error() != lastError:
 			d.log.Error("failed to reload certificates; still using the previous ones", "error", err)
 		case err == nil && changed:
-			d.log.Info("certificates reloaded", "end", d.certs.Ends())
+			d.log.Info("certificates reloaded", "end", d.certs.Expiry())
 		}
 		lastError = ""
 		if err != nil {

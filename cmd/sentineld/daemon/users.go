@@ -42,10 +42,10 @@ func (d *Daemon) syncClusterUsers(ctx context.Context) error {
 		// A removed node keeps the users of its last state. Any other error means that the state is
 		// missing or outdated.
 		if _, _, err := d.node.Local(); err == nil || errors.Is(err, node.ErrRemoved) {
-			d.api.ShareUsers()
+			d.api.SyncUsers()
 		}
 		var retry <-chan time.Time
-		if !d.access.Known() {
+		if !d.access.UsersLoaded() {
 			// Changed does not signal that the node was removed.
 			retry = time.After(statePollInterval)
 		}

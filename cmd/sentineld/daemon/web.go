@@ -23,16 +23,16 @@ func (d *Daemon) webOptions(self nodeAdapter) web.Options {
 	o := web.Options{
 		Node: self, API: d.api.Direct(), Clients: d.sentinel.clientCounts, Scripts: d.scriptCounts, Proxies: d.proxy.Status,
 		Access: d.access, Protected: d.config.ProtectedMode, MetricsLogin: d.config.MetricsLogin,
-		Places: d.limiters.HTTP, AllPlaces: []*access.Places{d.limiters.GRPC, d.limiters.HTTP, d.limiters.Sentinel}, CertificateEnds: d.certs.Ends, Version: version.String(), Log: d.log,
-		Live: []web.Check{
+		Limiter: d.limiters.HTTP, AllLimiters: []*access.Limiter{d.limiters.GRPC, d.limiters.HTTP, d.limiters.Sentinel}, CertificateExpiry: d.certs.Expiry, Version: version.String(), Log: d.log,
+		LivenessChecks: []web.Check{
 			progressCheck("apply", "Raft log entries are not being applied", d.node.ApplyStuck),
 			progressCheck("raft", "the Raft main loop is stuck", d.node.RaftStuck),
 			progressCheck("failover", "the leader's failover loop is stuck", d.executor.Stuck),
 		},
 	}
 	if d.config.NodeRole != conf.RoleObserver {
-		o.Fleet, o.Untried, o.Outlook = d.fleet, d.fleet.Untried, outlookFunc(d.executor)
-		o.Live = append(o.Live, progressCheck("probes", "probing or reporting of instances is stuck", d.fleet.Stuck))
+		o.Fleet, o.CountUnprobed, o.Outlook = d.fleet, d.fleet.CountUnprobed, outlookFunc(d.executor)
+		o.LivenessChecks = append(o.LivenessChecks, progressCheck("probes", "probing or reporting of instances is stuck", d.fleet.Stuck))
 	}
 	return o
 }
@@ -40,7 +40,7 @@ func (d *Daemon) webOptions(self nodeAdapter) web.Options {
 // progressCheck returns a liveness check that fails if a loop has been stuck for longer than
 // stuckTimeout. A loop that is idle or has not started is not stuck.
 func progressCheck(name, what string, stuck func() time.Duration) web.Check {
-	return web.Check{Name: name, Ask: func() error {
+	return web.Check{Name: name, Run: func() error {
 		if since := stuck(); since > stuckTimeout {
 			return fmt.Errorf("%s: no progress for %v", what, since.Round(time.Second))
 		}
@@ -59,7 +59,7 @@ func (d *Daemon) scriptCounts() web.Scripts {
 // unknown.
 func outlookFunc(policy *executor.Executor) func(*raftfsm.State, *raftfsm.Master) web.Outlook {
 	return func(st *raftfsm.State, m *raftfsm.Master) web.Outlook {
-		e := policy.Glance(st, m)
+		e := policy.ExplainCached(st, m)
 		out := web.Outlook{LossBytes: -1, FailoverBlockers: blockerCodes(e.Failover), SwitchoverBlockers: blockerCodes(e.Switchover)}
 		if e.Loss.Kind == raftfsm.LossLowerBound {
 			out.LossBytes = e.Loss.Bytes

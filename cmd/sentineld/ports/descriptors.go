@@ -61,14 +61,14 @@ func (d *Budget) ProxyClients() int { return max(1, min(d.Limit/2, d.available(d
 func (d *Budget) httpClients() int { return max(1, min(d.Limit/32, maxHTTPClients)) }
 
 // Limiters holds the connection limiter of each port.
-type Limiters struct{ Sentinel, GRPC, HTTP *access.Places }
+type Limiters struct{ Sentinel, GRPC, HTTP *access.Limiter }
 
 // Limiters creates the connection limiters that enforce the budget.
 func (d *Budget) Limiters(log *slog.Logger) Limiters {
 	spare := max(1, d.Limit/64)
 	return Limiters{
-		Sentinel: access.NewPlaces("sentinel", func() int { return min(maxClients, d.available(d.Sentinel)) }, spare, log),
-		GRPC:     access.NewPlaces("grpc", func() int { return min(maxClients, d.available(d.GRPC)) }, spare, log),
-		HTTP:     access.NewPlaces("http", d.httpClients, spare, log),
+		Sentinel: access.NewLimiter("sentinel", func() int { return min(maxClients, d.available(d.Sentinel)) }, spare, log),
+		GRPC:     access.NewLimiter("grpc", func() int { return min(maxClients, d.available(d.GRPC)) }, spare, log),
+		HTTP:     access.NewLimiter("http", d.httpClients, spare, log),
 	}
 }

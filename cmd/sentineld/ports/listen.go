@@ -69,7 +69,7 @@ func bindError(c *conf.Config, directive, host string, port int, err error) erro
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		at := ""
-		if p := c.Place(directive); p.File != "" {
+		if p := c.Location(directive); p.File != "" {
 			at = p.String() + ": "
 		}
 		return fmt.Errorf("%s%s %d is in use at %s by another process (find it with ss -ltnp); stop that process, or choose a different %s: %w",

@@ -20,7 +20,7 @@ const (
 
 // HTTPS returns a listener that serves TLS, and responds to plain HTTP requests with an error.
 func HTTPS(l net.Listener, own *certs.Store) net.Listener {
-	return requireTLS(l, own.ServerOfAll("http/1.1"), httpTLSRequired)
+	return requireTLS(l, own.ServerWithoutClientAuth("http/1.1"), httpTLSRequired)
 }
 
 // requireTLS returns a listener that serves TLS, and sends refusal to plaintext clients.

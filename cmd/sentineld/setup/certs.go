@@ -12,18 +12,18 @@ func CertFiles(t conf.TLS) certs.Files {
 	f := certs.Files{
 		Server: certs.Pair{Cert: t.Cert, Key: t.Key, Password: t.KeyPass},
 		Client: certs.Pair{Cert: t.ClientCert, Key: t.ClientKey, Password: t.ClientKeyPass},
-		CAFile: t.CAFile, CADir: t.CADir, Names: t.Names,
+		CAFile: t.CAFile, CADir: t.CADir, VerifyHostname: t.VerifyHostnames,
 		ClientAuth: map[string]tls.ClientAuthType{
 			conf.AuthYes: tls.RequireAndVerifyClientCert, conf.AuthNo: tls.NoClientCert, conf.AuthOptional: tls.VerifyClientCertIfGiven,
-		}[t.Clients],
+		}[t.AuthClients],
 	}
 	versions := map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}
 	for _, v := range t.Versions {
 		n := versions[v]
-		if f.Least == 0 || n < f.Least {
-			f.Least = n
+		if f.MinVersion == 0 || n < f.MinVersion {
+			f.MinVersion = n
 		}
-		f.Most = max(f.Most, n)
+		f.MaxVersion = max(f.MaxVersion, n)
 	}
 	for _, c := range tls.CipherSuites() {
 		for _, name := range t.Ciphers {

@@ -19,7 +19,7 @@ func ConfigError(c *conf.Config, directive string, err error) error {
 // DirectiveError prefixes err with the name of a directive and, if the directive comes from a file,
 // with its file and line.
 func DirectiveError(c *conf.Config, directive string, err error) error {
-	if p := c.Place(directive); p.File != "" {
+	if p := c.Location(directive); p.File != "" {
 		return fmt.Errorf("%s: %s: %w", p, directive, err)
 	}
 	return fmt.Errorf("%s: %w", directive, err)

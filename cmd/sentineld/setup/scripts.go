@@ -33,5 +33,5 @@ func ScriptPermissions(c *conf.Config, scriptsDir string) notify.Permissions {
 			}
 		}
 	}
-	return notify.Permissions{Any: c.ScriptsReconfig, Named: named, Dir: scriptsDir}
+	return notify.Permissions{AllowAny: c.ScriptsReconfig, Configured: named, Dir: scriptsDir}
 }

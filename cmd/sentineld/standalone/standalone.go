@@ -92,10 +92,10 @@ func Run(ctx context.Context, o Options) error {
 			l = ports.HTTPS(l, srv.certs)
 		}
 		gate := access.New(srv.log)
-		gate.Set(c.Users)
-		s := web.NewAlone(web.AloneOptions{
+		gate.SetFileUsers(c.Users)
+		s := web.NewStandalone(web.StandaloneOptions{
 			Proxies: srv.proxy.Status, Ready: srv.source.Ready, Access: gate, Protected: c.ProtectedMode, Version: version.String(), Log: srv.log,
-			Places: access.NewPlaces("http", func() int { return reservedDescriptors / 2 }, 1, srv.log),
+			Limiter: access.NewLimiter("http", func() int { return reservedDescriptors / 2 }, 1, srv.log),
 		})
 		serving.Go(func() { cancel(s.Run(ctx, l)) })
 	}

@@ -124,7 +124,7 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 	var renamed, failed []*plan.Change
 	for _, c := range first {
 		why, _ := exit.Reason(c.Err)
-		old := c.InPlaceOf(removals)
+		old := c.FindReplaced(removals)
 		if why == "ADDRESS_TAKEN" && old != nil {
 			err := a.validateReplacement(ctx, c, old)
 			if err == nil {
@@ -153,7 +153,7 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 		}
 		a.attempt(ctx, a.sendWithScriptFallback, c, false)
 		// A removal with an unknown outcome may have taken effect.
-		if old := c.InPlaceOf(removals); c.Err != nil && (old.Done || exit.Code(old.Err, true, false) == exit.Unknown) {
+		if old := c.FindReplaced(removals); c.Err != nil && (old.Done || exit.Code(old.Err, true, false) == exit.Unknown) {
 			a.undoRemoval(context.WithoutCancel(ctx), c, old)
 		}
 	}
@@ -162,13 +162,13 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 // validateReplacement checks whether the new master c could replace old, by validating an
 // equivalent update of old.
 func (a *Applier) validateReplacement(ctx context.Context, c, old *plan.Change) error {
-	q, err := c.Rehearse(old.Master)
+	q, err := c.ValidationRequest(old.Master)
 	if err != nil {
 		return err
 	}
 	resp, err := a.API.UpdateMaster(ctx, q)
 	if w := resp.GetWarnings(); err == nil && len(w) > 0 && old.Master.GetOptions().GetAuthPassSet() {
-		return fmt.Errorf("the credentials could not be tested on every instance, and the password of %s cannot be retrieved for a rollback: %s", old.Name, text.Few(w, "; "))
+		return fmt.Errorf("the credentials could not be tested on every instance, and the password of %s cannot be retrieved for a rollback: %s", old.Name, text.JoinFirstFew(w, "; "))
 	}
 	return err
 }
@@ -188,7 +188,7 @@ func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 		q.Force = true
 		_, err = a.send(ctx, old, q, false)
 	case "ADDRESS_TAKEN":
-		if present, err := a.Cluster.CommittedMasters(ctx); err == nil && c.MadeIn(present) {
+		if present, err := a.Cluster.CommittedMasters(ctx); err == nil && c.ExistsIn(present) {
 			c.Err, c.Error, c.Done = nil, "", true
 			c.Note("the master was created, although the response was lost")
 			return
@@ -231,8 +231,8 @@ func (a *Applier) changedPasswords(ctx context.Context, seeds []conf.Seed, maste
 
 // readConfig parses a file in sentinel.conf syntax and prints its warnings. The path "-" is stdin.
 // The masters in known need no monitor line.
-func (a *Applier) readConfig(path string, known ...string) (*conf.Wanted, error) {
-	w, warnings, err := conf.ParseWanted(conf.Input{Args: []string{path}, Open: a.openConfig}, known...)
+func (a *Applier) readConfig(path string, known ...string) (*conf.DesiredState, error) {
+	w, warnings, err := conf.ParseDesiredState(conf.Input{Args: []string{path}, Open: a.openConfig}, known...)
 	for _, warning := range warnings {
 		a.Console.Noticef("warning: %s", render.Printable(warning.String()))
 	}

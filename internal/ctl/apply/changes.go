@@ -141,7 +141,7 @@ func overallError(changes []*plan.Change, dryRun bool) error {
 			if s == exit.Unknown {
 				unknown = append(unknown, c.Name)
 			}
-		case c.Left:
+		case c.Unresolved:
 			differ = append(differ, c.Name)
 		case dryRun && c.Action != plan.None:
 			todo = append(todo, c.Name)

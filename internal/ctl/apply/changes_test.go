@@ -29,7 +29,7 @@ func TestVerdict(t *testing.T) {
 		return d
 	}
 	left := &plan.Change{Name: "left", Action: "differs"}
-	left.Left = true
+	left.Unresolved = true
 	for _, c := range []struct {
 		name    string
 		changes []*plan.Change

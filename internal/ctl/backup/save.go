@@ -30,7 +30,7 @@ type Source interface {
 // Save downloads a backup, verifies it, and only then writes it atomically to file, or to stdout
 // for "-". It replaces an existing file only if force is set.
 func Save(ctx context.Context, r Source, out *console.Console, file string, force bool) error {
-	if file == "-" && terminal.Is(out.Out) {
+	if file == "-" && terminal.IsTerminal(out.Out) {
 		return exit.Usagef("cannot write a backup to a terminal; specify a file or redirect stdout")
 	}
 	if err := refuseExisting(file, force); err != nil {

@@ -49,7 +49,7 @@ func (c *Console) ReadValue(v string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", what, err)
 	}
-	text, err := conf.Text(raw)
+	text, err := conf.NormalizeText(raw)
 	if err != nil {
 		return "", fmt.Errorf("%s %w", what, err)
 	}

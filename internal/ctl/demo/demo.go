@@ -36,8 +36,8 @@ const (
 // Options configure [Run].
 type Options struct {
 	// Out receives the report. Say prints diagnostics, such as node logs, if the demo fails.
-	Out io.Writer
-	Say func(format string, args ...any)
+	Out  io.Writer
+	Logf func(format string, args ...any)
 	// Node is the path of sentineld. If it is empty, sentineld is found next to this program or in
 	// PATH.
 	Node string
@@ -73,7 +73,7 @@ func Run(signals context.Context, o Options) (err error) {
 		if err != nil && signals.Err() == nil && d.nodes != nil {
 			for _, n := range d.nodes.Nodes {
 				if text := n.Log(logTailBytes); text != "" {
-					o.Say("last log output of %s:\n%s", n.Name(), text)
+					o.Logf("last log output of %s:\n%s", n.Name(), text)
 				}
 			}
 		}

@@ -145,7 +145,7 @@ func run(t *testing.T, node string) (out, log string, err error) {
 		t.Skipf("%v; make test brings one", err)
 	}
 	var o, l strings.Builder
-	err = Run(t.Context(), Options{Out: &o, Say: func(format string, args ...any) { fmt.Fprintf(&l, format, args...) }, Node: node})
+	err = Run(t.Context(), Options{Out: &o, Logf: func(format string, args ...any) { fmt.Fprintf(&l, format, args...) }, Node: node})
 	return o.String(), l.String(), err
 }
 

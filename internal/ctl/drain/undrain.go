@@ -32,7 +32,7 @@ func AwaitReplication(ctx context.Context, newReader func() Reader, instances []
 		if err != nil && !exit.IsNoLeader(err) {
 			failed = err
 		} else if left := notReplicating(all.GetMasters(), instances); err != nil || len(left) > 0 {
-			return poll.NotYet("still not replicating from the master after %v: %s", limit, text.Few(left, ", "))
+			return poll.NotYet("still not replicating from the master after %v: %s", limit, text.JoinFirstFew(left, ", "))
 		}
 		return nil
 	})

@@ -128,7 +128,7 @@ func hostCrashRisk(m *sentinelv1.Master, all []*sentinelv1.Master) string {
 	}
 	if len(others) > 0 {
 		return fmt.Sprintf("The master of %s is on the same host, and its writes would not be paused. "+
-			"Switch that master over first", text.Few(others, ", "))
+			"Switch that master over first", text.JoinFirstFew(others, ", "))
 	}
 	survives := func(in *sentinelv1.Instance) bool {
 		return isCandidate(in) && in.GetQuarantine() == nil && !roll.IsOn(in, host)

@@ -129,7 +129,7 @@ func copyReport(c *replay.Copy, differs string) (lines []string, document map[st
 		lines = append(lines, differs+k.String())
 	}
 	if len(c.NotCompared) > 0 {
-		lines = append(lines, "not compared (larger than 1 MiB, or modified during the comparison): "+text.Few(toStrings(c.NotCompared), ", "))
+		lines = append(lines, "not compared (larger than 1 MiB, or modified during the comparison): "+text.JoinFirstFew(toStrings(c.NotCompared), ", "))
 	}
 	return lines, map[string]any{"copied": c.Copied, "differ": toStrings(c.Differ), "not_compared": toStrings(c.NotCompared)}
 }

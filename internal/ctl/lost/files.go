@@ -27,7 +27,7 @@ func List(out *console.Console, dir string) (err error) {
 	if filepath.Base(dir) != lostwrites.Dir {
 		dir = filepath.Join(dir, lostwrites.Dir)
 	}
-	paths, err := lostwrites.Waiting(dir)
+	paths, err := lostwrites.PendingFiles(dir)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func Show(out *console.Console, path string) (err error) {
 
 // MarkDone marks a lost-writes file as resolved by renaming it.
 func MarkDone(out *console.Console, file string) error {
-	path, err := lostwrites.Done(file)
+	path, err := lostwrites.MarkDone(file)
 	if err != nil {
 		return withFileHint(err)
 	}
@@ -78,7 +78,7 @@ func MarkDone(out *console.Console, file string) error {
 
 // noteDeletions points the user to the companion file with deletions, if path has one.
 func noteDeletions(out *console.Console, path string) {
-	if second := lostwrites.Deletions(path); second != "" {
+	if second := lostwrites.DeletionsPath(path); second != "" {
 		out.Noticef("keys that the old master ended up deleting are in a separate file: sentinelctl lost-writes show %s", text.Args(second))
 	}
 }

@@ -147,7 +147,7 @@ func recordsFile(f *sentinelv1.Failover, file string) (named, databaseUnknown bo
 // findMasterName returns the master that the file belongs to. It searches the failover history
 // first, and then matches the file name against the names and instances of all masters.
 func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
-	file := filepath.Base(lostwrites.Written(p.Path))
+	file := filepath.Base(lostwrites.OriginalPath(p.Path))
 	history, err := p.History.Failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
 	if err != nil {
 		return "", err
@@ -187,7 +187,7 @@ func (p *Replayer) addNote(message string, keys []replay.Key) {
 
 // formatList joins the items of a message. Unless --limit is 0, it shortens a long list.
 func (p *Replayer) formatList(items []string, separator string) string {
-	all, few := strings.Join(items, separator), text.Few(items, separator)
+	all, few := strings.Join(items, separator), text.JoinFirstFew(items, separator)
 	if p.Limit == 0 || few == all {
 		return all
 	}
@@ -228,11 +228,11 @@ func (p *Replayer) selectKeys(names []string) error {
 		}
 	}
 	if len(unknown) > 0 {
-		return exit.Usagef("the file has no writes left to replay for %s; nothing was changed", text.Few(unknown, ", "))
+		return exit.Usagef("the file has no writes left to replay for %s; nothing was changed", text.JoinFirstFew(unknown, ", "))
 	}
 	also := p.plan.Skip(others)
 	if slices.ContainsFunc(also, func(k replay.Key) bool { return isNamed[k] }) {
-		return exit.Usagef("%s can be replayed only together with other keys that the same command uses; nothing was changed. List those keys too; see sentinelctl lost-writes show %s", text.Few(toStrings(also), ", "), text.Args(p.Path))
+		return exit.Usagef("%s can be replayed only together with other keys that the same command uses; nothing was changed. List those keys too; see sentinelctl lost-writes show %s", text.JoinFirstFew(toStrings(also), ", "), text.Args(p.Path))
 	}
 	p.addNote("skipping keys that share a command with a key that does not match", also)
 	return nil
@@ -282,7 +282,7 @@ func (p *Replayer) preview(ctx context.Context) error {
 func (p *Replayer) decideMissing() (err error) {
 	wanted := p.Missing != "skip"
 	if len(p.missingKeys) > 0 && p.Missing == "ask" && !p.DryRun {
-		what := fmt.Sprintf("master %s is missing %s: %s. A missing key is either new or was deleted since the failover", p.Master, text.Count(len(p.missingKeys), "key"), text.Few(toStrings(p.missingKeys), ", "))
+		what := fmt.Sprintf("master %s is missing %s: %s. A missing key is either new or was deleted since the failover", p.Master, text.Count(len(p.missingKeys), "key"), text.JoinFirstFew(toStrings(p.missingKeys), ", "))
 		if p.Yes || !p.Console.IsTerminal(p.Console.In) {
 			return exit.Usagef("%s; nothing was changed. Specify --yes together with --missing play or --missing skip", what)
 		}
@@ -364,7 +364,7 @@ func (p *Replayer) replayWrites(ctx context.Context) error {
 	result, err := server.Play(ctx, p.plan, p.journal, guard)
 	if len(result.Appeared) > 0 {
 		p.Console.Noticef("skipped keys that a client created after the preview, or that share a command with such a key: %s",
-			text.Few(toStrings(result.Appeared), ", "))
+			text.JoinFirstFew(toStrings(result.Appeared), ", "))
 	}
 	// These lists ignore --limit, because the run cannot be repeated to see the rest.
 	p.out.Partial, p.out.Split = toStrings(result.Partial), toStrings(result.Split)
@@ -386,13 +386,13 @@ func (p *Replayer) replayWrites(ctx context.Context) error {
 	case p.out.Left > 0:
 		line += fmt.Sprintf("; %d left. If you do not need the remaining writes, run: sentinelctl lost-writes done %s", p.out.Left, text.Args(p.Path))
 	case strings.HasSuffix(p.Path, ".resp"):
-		if p.Path, err = lostwrites.Done(p.Path); err == nil {
+		if p.Path, err = lostwrites.MarkDone(p.Path); err == nil {
 			line += "; the file is resolved and was renamed to " + p.Path
 			defer noteDeletions(p.Console, p.Path)
 		}
 	}
 	if len(result.Refusals) > 0 {
-		err = errors.Join(err, fmt.Errorf("%s rejected %s", server.Addr, text.Few(result.Refusals, "; ")))
+		err = errors.Join(err, fmt.Errorf("%s rejected %s", server.Addr, text.JoinFirstFew(result.Refusals, "; ")))
 	}
 	return cmp.Or(redislogin.WithLoginHint(err), p.Console.PrintLines(p.out, line))
 }

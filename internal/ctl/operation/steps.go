@@ -48,7 +48,7 @@ func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bo
 	case p.idleSince.IsZero():
 		p.idleSince = time.Now()
 	case time.Since(p.idleSince) > unreachableGrace:
-		p.tracker.Console.Progressf("unresponsive instances will be reconfigured when they return: %s", text.Few(unreachable, ", "))
+		p.tracker.Console.Progressf("unresponsive instances will be reconfigured when they return: %s", text.JoinFirstFew(unreachable, ", "))
 		return true
 	}
 	return false

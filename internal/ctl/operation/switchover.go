@@ -35,7 +35,7 @@ func (t *Tracker) AwaitInSync(ctx context.Context, name string, wanted func(addr
 				continue
 			}
 			if !slices.Contains([]string{"", "outranked", "priority"}, c.GetRejection()) {
-				return poll.NotYet("replica %s of %s: %s; see sentinelctl explain %s", at, name, render.WhyNot(c), text.Args(name))
+				return poll.NotYet("replica %s of %s: %s; see sentinelctl explain %s", at, name, render.RejectionReason(c), text.Args(name))
 			}
 			if goal < 0 && c.GetBehindBytes() >= 0 {
 				goal = c.GetOffsetBytes() + c.GetBehindBytes()

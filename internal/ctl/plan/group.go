@@ -34,7 +34,7 @@ type group struct {
 
 func groupOf(s conf.Seed) group {
 	g := group{name: s.Name, address: s.Address, options: s.Options}
-	for _, n := range s.Named {
+	for _, n := range s.ExplicitOptions {
 		g.named = append(g.named, n.Name)
 	}
 	return g

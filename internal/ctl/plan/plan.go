@@ -37,8 +37,8 @@ type Change struct {
 
 	// Err is the error whose text is in Error.
 	Err error `json:"-"`
-	// Left is true if this command will not resolve some of the differences.
-	Left bool `json:"-"`
+	// Unresolved is true if this command will not resolve some of the differences.
+	Unresolved bool `json:"-"`
 	// Request applies the change. It is nil if there is nothing to apply.
 	Request proto.Message `json:"-"`
 	// Master is the current master in the cluster, or nil if there is none.
@@ -154,7 +154,7 @@ func Remove(m *sentinelv1.Master) *Change {
 
 // markUnresolved records that a difference will not be applied.
 func (c *Change) markUnresolved() {
-	c.Left = true
+	c.Unresolved = true
 	if c.Action == None {
 		c.Action = differs
 	}

@@ -24,7 +24,7 @@ func master(name, host string) *sentinelv1.Master {
 func seeds(t *testing.T, text string) []conf.Seed {
 	t.Helper()
 	open := func(string) ([]conf.File, error) { return []conf.File{{Path: "f", Text: text}}, nil }
-	w, _, err := conf.ParseWanted(conf.Input{Args: []string{"f"}, Open: open})
+	w, _, err := conf.ParseDesiredState(conf.Input{Args: []string{"f"}, Open: open})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,9 +14,9 @@ import (
 // loginOptions are the options that are needed to connect and authenticate to an instance.
 var loginOptions = []string{"auth-user", passOption, "tls"}
 
-// InPlaceOf returns the removal that frees the address of the master that c creates. It returns nil
+// FindReplaced returns the removal that frees the address of the master that c creates. It returns nil
 // if there is none, or if c creates no master.
-func (c *Change) InPlaceOf(removals []*Change) *Change {
+func (c *Change) FindReplaced(removals []*Change) *Change {
 	i := slices.IndexFunc(removals, func(r *Change) bool { return hasInstance(r.Master, c.Address) })
 	if c.Action != create || i < 0 {
 		return nil
@@ -24,9 +24,9 @@ func (c *Change) InPlaceOf(removals []*Change) *Change {
 	return removals[i]
 }
 
-// Rehearse returns a request that validates the new master's options on holder, the master that
+// ValidationRequest returns a request that validates the new master's options on holder, the master that
 // still has its address. The creation itself cannot be validated until holder is removed.
-func (c *Change) Rehearse(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRequest, error) {
+func (c *Change) ValidationRequest(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRequest, error) {
 	named := slices.Clone(c.group.named)
 	for _, name := range loginOptions {
 		if !slices.Contains(named, name) {
@@ -41,7 +41,7 @@ func (c *Change) Rehearse(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRe
 
 // Recreate returns the request that restores a removed master after its replacement could not be
 // created. The old password cannot be read back, so the request uses the replacement's credentials,
-// which the instances accepted in [Change.Rehearse].
+// which the instances accepted in [Change.ValidationRequest].
 func (c *Change) Recreate(removed *sentinelv1.Master, now time.Time) (*sentinelv1.MonitorMasterRequest, error) {
 	q := recreateRequest(removed, now)
 	_, err := c.group.putOptions(q.GetOptions(), loginOptions)
@@ -66,7 +66,7 @@ func recreateRequest(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMas
 	return q
 }
 
-// MadeIn reports whether the master that c creates exists in masters.
-func (c *Change) MadeIn(masters map[string]*sentinelv1.Master) bool {
+// ExistsIn reports whether the master that c creates exists in masters.
+func (c *Change) ExistsIn(masters map[string]*sentinelv1.Master) bool {
 	return masters[c.Name] != nil && hasInstance(masters[c.Name], c.Address)
 }

@@ -253,7 +253,7 @@ func (m *merged) applyFile(seed conf.Seed) error {
 		// The file may predate the last failover, so trust the Sentinels.
 		m.disagreements = append(m.disagreements, Disagreement{
 			Master: m.name, What: "the master's address", Taken: m.address.String(), sources: "the file and the Sentinels",
-			Says: []Statement{{seed.Place.String(), seed.Address.String()}, {"every Sentinel", m.address.String()}},
+			Says: []Statement{{seed.Location.String(), seed.Address.String()}, {"every Sentinel", m.address.String()}},
 		})
 	}
 	file := groupOf(seed)
@@ -288,7 +288,7 @@ func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change 
 	c := m.compare(present, otherPassword)
 	c.mayDropScripts = true
 	if len(c.Differences) > 0 && present.GetPause() == nil {
-		c.Action, c.Request, c.Left = differs, nil, true
+		c.Action, c.Request, c.Unresolved = differs, nil, true
 		c.Note("the master is not paused, so it was compared but not updated")
 	}
 	if !hasInstance(present, m.address.String()) {

@@ -28,7 +28,7 @@ func Failover(f *sentinelv1.Failover) *Table {
 		t.Add("outcome reason", f.GetEndReason())
 	}
 	t.Add("started", Time(f.GetBegunAt()))
-	t.Add("switched after", Took(f))
+	t.Add("switched after", SwitchDuration(f))
 	t.Add("lost writes", Loss(f.GetLossKind(), f.GetLossBytes()))
 	if f.GetKeptWrites() != "" {
 		t.Add("saved writes", f.GetKeptWrites())
@@ -80,9 +80,9 @@ func Loss(kind sentinelv1.LossKind, bytes int64) string {
 	return ""
 }
 
-// Took formats the time from the decision to the committed switch, or returns "" if there was no
+// SwitchDuration formats the time from the decision to the committed switch, or returns "" if there was no
 // switch.
-func Took(f *sentinelv1.Failover) string {
+func SwitchDuration(f *sentinelv1.Failover) string {
 	if f.GetSwitchedAt() == nil || f.GetBegunAt() == nil {
 		return ""
 	}

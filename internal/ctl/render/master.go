@@ -194,8 +194,8 @@ func Link(o *sentinelv1.Observation) string {
 	return "down " + Age(time.Duration(o.GetLinkDownMs())*time.Millisecond)
 }
 
-// WhyNot returns why a candidate was rejected, or "" for the chosen candidate.
-func WhyNot(c *sentinelv1.Candidate) string {
+// RejectionReason returns why a candidate was rejected, or "" for the chosen candidate.
+func RejectionReason(c *sentinelv1.Candidate) string {
 	if c.GetDetail() == "" {
 		return c.GetRejection()
 	}

@@ -97,7 +97,7 @@ func (v value) describeAgainst(other value) string {
 	var named []string
 	for _, m := range v.members {
 		if !shared[strings.Join(m, "\x00")] {
-			named = append(named, lostwrites.Words(m))
+			named = append(named, lostwrites.FormatArgs(m))
 		}
 	}
 	line := fmt.Sprintf("%s of size %d", v.kind, len(v.members))
@@ -105,9 +105,9 @@ func (v value) describeAgainst(other value) string {
 	case v.kind == "string":
 		line = "string " + strings.Join(named, "")
 	case len(named) == len(v.members):
-		line += ": " + text.Few(named, ", ")
+		line += ": " + text.JoinFirstFew(named, ", ")
 	case len(named) > 0:
-		line += ", including " + text.Few(named, ", ")
+		line += ", including " + text.JoinFirstFew(named, ", ")
 	}
 	if v.ttl >= 0 {
 		line += fmt.Sprintf("; expires in %v", (time.Duration(v.ttl) * time.Millisecond).Round(time.Second))
@@ -126,7 +126,7 @@ func (s *Server) Preview(ctx context.Context, p *Plan, k Key) (now, then string,
 		size += len(strings.Join(w.Args, " "))
 		isolated = isolated && len(p.keys[w.Number]) == 1 && w.Args[1] == k.Name && affectsOnlyItsKey(w.Args[0])
 	}
-	then = "changed by " + text.Few(named, "; ")
+	then = "changed by " + text.JoinFirstFew(named, "; ")
 	var current, future value
 	usage, err := s.sendPerKey(ctx, []Key{k}, "MEMORY", "USAGE")
 	if err == nil {

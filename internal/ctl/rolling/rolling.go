@@ -94,7 +94,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	for _, s := range plan.Steps {
 		if len(s.Unprotected) > 0 && !r.Force {
 			return exit.With(exit.Refused, fmt.Errorf("nothing was changed: during step %d, no replica could take over if the master of %s failed; use --force to accept this risk",
-				s.Number, text.Few(s.Unprotected, ", ")))
+				s.Number, text.JoinFirstFew(s.Unprotected, ", ")))
 		}
 	}
 	if r.DryRun {

@@ -136,7 +136,7 @@ func (m *Model) candidateLines(e *sentinelv1.ExplainMasterResponse) []line {
 	}
 	for _, c := range e.GetCandidates() {
 		if !c.GetChosen() {
-			out = append(out, m.wrap(plain, 1, "not chosen: "+client.HostPort(c.GetAddress())+": "+render.WhyNot(c))...)
+			out = append(out, m.wrap(plain, 1, "not chosen: "+client.HostPort(c.GetAddress())+": "+render.RejectionReason(c))...)
 		}
 	}
 	return out
@@ -147,7 +147,7 @@ func failoverTable(all []*sentinelv1.Failover) []line {
 	for _, f := range all {
 		rows = append(rows, []string{
 			f.GetBegunAt().AsTime().UTC().Format(time.DateTime)[5:], fmt.Sprint(f.GetEpoch()), render.Enum(f.GetKind()), client.HostPort(f.GetTo()),
-			render.Outcome(f.GetOutcome()), render.Took(f), render.Loss(f.GetLossKind(), f.GetLossBytes()), client.HostPort(f.GetFrom()),
+			render.Outcome(f.GetOutcome()), render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()), client.HostPort(f.GetFrom()),
 		})
 		styles = append(styles, plain)
 	}

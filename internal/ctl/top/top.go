@@ -26,8 +26,8 @@ type Options struct {
 	Local bool
 	// Timeout limits one request.
 	Timeout time.Duration
-	// Words formats an error for the user.
-	Words func(error) string
+	// FormatError formats an error for the user.
+	FormatError func(error) string
 	// Captions supplies lines to show above the key bar, each replacing the last. It may be nil.
 	Captions <-chan string
 }
@@ -39,7 +39,7 @@ func Run(ctx context.Context, o Options) error {
 	left := make(chan struct{})
 	group, ctx := errgroup.WithContext(ctx)
 	a := &fetcher{
-		cluster: o.Cluster, timeout: o.Timeout, local: o.Local, formatError: o.Words, openMaster: o.Master,
+		cluster: o.Cluster, timeout: o.Timeout, local: o.Local, formatError: o.FormatError, openMaster: o.Master,
 		updateReady: make(chan struct{}, 1), pollNow: make(chan struct{}, 1),
 	}
 	asking, stop := context.WithCancel(ctx)

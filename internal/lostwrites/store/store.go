@@ -64,7 +64,7 @@ func (l Store) Pending() []string {
 	if l.dir == "" {
 		return nil
 	}
-	paths, _ := lostwrites.Waiting(l.dir) // Save reports an unreadable directory
+	paths, _ := lostwrites.PendingFiles(l.dir) // Save reports an unreadable directory
 	return paths
 }
 

@@ -103,7 +103,7 @@ func TestLostWritesWait(t *testing.T) {
 	}
 	waits("a.resp", "b-deletions.resp")
 	for name, ok := range map[string]bool{"a.resp": true, "c.resp": true, "c.resp.done": true, "b.resp": false, "d.resp.tmp": false} {
-		if _, err := lostwrites.Done(filepath.Join(l.dir, name)); (err == nil) != ok {
+		if _, err := lostwrites.MarkDone(filepath.Join(l.dir, name)); (err == nil) != ok {
 			t.Errorf("done %s: %v", name, err)
 		}
 	}

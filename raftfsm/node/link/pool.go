@@ -18,9 +18,9 @@ import (
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 )
 
-// ConnectLimit is how long connecting to another node may take. After that, the call fails without
+// ConnectTimeout is how long connecting to another node may take. After that, the call fails without
 // having been sent.
-const ConnectLimit = 500 * time.Millisecond
+const ConnectTimeout = 500 * time.Millisecond
 
 // poolIdleTimeout is how long a connection is kept after its last call. A follower calls the leader
 // at least every five seconds.
@@ -64,7 +64,7 @@ func (p *Pool) newConn(address string) (*grpc.ClientConn, error) {
 			// ClientConn.ResetConnectBackoff reads a map that the connection's own goroutine writes
 			// (grpc-go 1.85). A node is dialed only when it is called.
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 100 * time.Millisecond},
-			MinConnectTimeout: ConnectLimit,
+			MinConnectTimeout: ConnectTimeout,
 		}),
 	}
 	if p.dialer != nil {
@@ -124,13 +124,13 @@ func (p *Pool) Warm(address string) {
 }
 
 // Client returns a client for the node at an address once the connection is ready, waiting at most
-// [ConnectLimit]. An error means that nothing was sent.
+// [ConnectTimeout]. An error means that nothing was sent.
 func (p *Pool) Client(ctx context.Context, address string) (peerv1.PeerServiceClient, error) {
 	cc, err := p.Conn(address)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, ConnectLimit)
+	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
 	defer cancel()
 	cc.Connect()
 	for {
