@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
@@ -105,25 +106,23 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 			fatal.CompareAndSwap(nil, c)
 		}
 	}
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxConcurrentChanges)
+	var running errgroup.Group
+	running.SetLimit(maxConcurrentChanges)
 	for i, c := range changes {
 		if i == 0 {
 			one(c)
 			continue
 		}
-		slots <- struct{}{}
-		if first := fatal.Load(); first != nil {
-			c.Err, c.Error = first.Err, "skipped: "+first.Error
-			<-slots
-			continue
-		}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			one(c)
+		running.Go(func() error {
+			if first := fatal.Load(); first != nil {
+				c.Err, c.Error = first.Err, "skipped: "+first.Error
+			} else {
+				one(c)
+			}
+			return nil
 		})
 	}
-	wg.Wait()
+	_ = running.Wait() // each change records its own error
 }
 
 // overallError combines the outcomes of all changes into the command's error. It returns nil only
