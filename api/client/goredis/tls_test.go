@@ -44,8 +44,8 @@ func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
 }
 
-// front serves an instance over TLS.
-func front(t *testing.T, i *fakeredis.Instance, cert tls.Certificate) string {
+// serveTLS serves an instance over TLS.
+func serveTLS(t *testing.T, i *fakeredis.Instance, cert tls.Certificate) string {
 	t.Helper()
 	plain, err := i.Listen()
 	if err != nil {
@@ -83,7 +83,7 @@ func front(t *testing.T, i *fakeredis.Instance, cert tls.Certificate) string {
 func TestTLS(t *testing.T) {
 	r := newHarness(t)
 	cert, pool := certificate(t)
-	atA, atB := front(t, r.a, cert), front(t, r.b, cert)
+	atA, atB := serveTLS(t, r.a, cert), serveTLS(t, r.b, cert)
 	r.cluster.report(atA)
 	c := New(r.client, "m", &redis.Options{MaxRetries: -1, TLSConfig: &tls.Config{RootCAs: pool}})
 	defer func() { _ = c.Close() }()
