@@ -56,7 +56,7 @@ type Readiness struct {
 }
 
 // Faults returns the blockers that indicate a real problem. It omits a group without replicas,
-// which may be intended, and broken replication while Complete is set.
+// which may be intended, and broken replication while LossTolerable is set.
 func (r Readiness) Faults() []Blocker {
 	return slices.DeleteFunc(slices.Clone(r.Blockers), func(b Blocker) bool {
 		return b.Code == BlockNoReplica || b.Code == BlockReplication && r.LossTolerable

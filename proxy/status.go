@@ -13,7 +13,7 @@ type counters struct {
 	sent, received                        atomic.Int64
 }
 
-// Status describes one service. Open and Held are current values. The other counters are totals
+// Status describes one service. Open and Waiting are current values. The other counters are totals
 // since the service started.
 type Status struct {
 	Service
@@ -21,7 +21,7 @@ type Status struct {
 	ListenError string
 	// HasTarget is set if an instance is currently available for new clients.
 	HasTarget bool
-	// Open counts the connected clients, and Held those of them that are waiting for an instance.
+	// Open counts the connected clients, and Waiting those of them that are waiting for an instance.
 	Open, Waiting int64
 	// Accepted counts all accepted connections. Refused counts failed accepts, and clients that
 	// were rejected by the limit, the allowlist or the TLS handshake. Unserved counts clients that

@@ -73,7 +73,7 @@ func (g *Gate) SetFileUsers(users acl.Users) {
 }
 
 // ExpectClusterUsers marks the cluster's users as unknown until [Gate.SetClusterUsers] is called. While they are unknown,
-// the default user may wrongly appear to need no password. Expect must be called before the gate is
+// the default user may wrongly appear to need no password. ExpectClusterUsers must be called before the gate is
 // used.
 func (g *Gate) ExpectClusterUsers() { g.known = make(chan struct{}) }
 

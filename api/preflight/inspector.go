@@ -37,7 +37,7 @@ type Inspection struct {
 	Sentinels        []ActiveSentinel
 	SentinelsUnknown string
 	// MissingCommands lists the commands that a failover needs and that the instance does not know under
-	// their configured names. If this could not be checked, LacksUnknown is the reason.
+	// their configured names. If this could not be checked, CommandsUnknown is the reason.
 	MissingCommands []string
 	CommandsUnknown string
 	// MissingPermissions lists the missing ACL permissions that the options need in addition to those for a
@@ -47,7 +47,7 @@ type Inspection struct {
 
 // MissingPermission is an ACL permission that an option needs and that an instance does not grant.
 type MissingPermission struct {
-	// Option is the name of the option, Right is the permission in ACL syntax, and Text describes
+	// Option is the name of the option, Permission is the permission in ACL syntax, and Text describes
 	// the instance's refusal.
 	Option, Permission, Text string
 }

@@ -65,7 +65,7 @@ type watch struct {
 	abort, cancelIdle context.CancelFunc
 	dialAttempts      int    // Connection attempts since the last acceptable reply.
 	processGone       bool   // The last failed attempt was refused or reset.
-	tlsError          string // See [detector.Observation.Handshake].
+	tlsError          string // See [detector.Observation.TLSError].
 	fault             string // See [detector.Observation.Fault].
 	// spare is a second connection that got a reply. secondConnPending is true while one is being
 	// tried, and secondConnAt is when the last attempt began.

@@ -132,7 +132,7 @@ type Follow struct {
 	Reason string
 }
 
-// Isolate makes a quarantined instance replicate from [raftfsm.Nowhere] again.
+// Isolate makes a quarantined instance replicate from [raftfsm.QuarantineAddr] again.
 type Isolate struct{ Instance raftfsm.Addr }
 
 func (Isolate) step() {}

@@ -34,7 +34,7 @@ type Files struct {
 	// certificate from the configured CAs is accepted. With the system CAs, the name is always
 	// verified.
 	VerifyHostname bool
-	// MinVersion and Most are the minimum and maximum TLS version, and Ciphers are the TLS 1.2 cipher
+	// MinVersion and MaxVersion are the minimum and maximum TLS version, and Ciphers are the TLS 1.2 cipher
 	// suites. Zero values select the defaults.
 	MinVersion, MaxVersion uint16
 	Ciphers                []uint16

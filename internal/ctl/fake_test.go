@@ -227,7 +227,6 @@ func (c *cluster) ForgetReplica(ctx context.Context, q *sentinelv1.ForgetReplica
 	return &sentinelv1.ForgetReplicaResponse{ClusterId: "c1", Revision: 43, Changed: c.changed}, c.note(ctx, q, 0)
 }
 
-// SwitchoverMaster returns an open failover, whose end WatchOperation reports.
 func (c *cluster) AddProxy(ctx context.Context, q *sentinelv1.AddProxyRequest) (*sentinelv1.AddProxyResponse, error) {
 	return &sentinelv1.AddProxyResponse{Changed: c.changed}, c.note(ctx, q, 0)
 }
@@ -243,6 +242,7 @@ func (c *cluster) ListProxies(ctx context.Context, q *sentinelv1.ListProxiesRequ
 	}}, c.note(ctx, q, 0)
 }
 
+// SwitchoverMaster returns an open failover, whose end WatchOperation reports.
 func (c *cluster) SwitchoverMaster(q *sentinelv1.SwitchoverMasterRequest, s sentinelv1.AdminService_SwitchoverMasterServer) error {
 	if err := c.note(s.Context(), q, 0); err != nil {
 		return err

@@ -51,7 +51,7 @@ type Conn struct {
 	failed         error   // Why the connection is unusable, or nil.
 	name           string  // The name set with CLIENT SETNAME, or "".
 	formerLogin    bool    // The previous credentials are in use.
-	refused        Refused // Nil unless [Conn.Spare] was called.
+	refused        Refused // Nil unless [Conn.CacheRefusals] was called.
 }
 
 // FormerLogin reports whether the instance rejected the current credentials, so that the connection

@@ -62,7 +62,7 @@ type Permissions struct {
 // queues them in a MULTI, where Redis checks names and permissions, and never sends EXEC. The
 // connection is unusable afterwards.
 //
-// If the check is incomplete, Rights returns the partial result together with an error.
+// If the check is incomplete, CheckPermissions returns the partial result together with an error.
 func (c *Conn) CheckPermissions(ctx context.Context) (r Permissions, err error) {
 	defer func() {
 		if c.failed == nil {
@@ -134,7 +134,7 @@ func aclName(args []string) string {
 }
 
 // DeniedFailoverCommands returns the rejected commands without which a failover is impossible, in
-// lower case. As with [Conn.Permissions], the connection is unusable afterwards.
+// lower case. As with [Conn.CheckPermissions], the connection is unusable afterwards.
 func (c *Conn) DeniedFailoverCommands(ctx context.Context) (denied []string, err error) {
 	r, err := c.CheckPermissions(ctx)
 	for _, name := range slices.Concat(r.Denied, r.Missing) {

@@ -19,7 +19,7 @@ type storage struct {
 	// diskFullReason explains why the node is waiting for disk space. It is nil if the node is not
 	// waiting.
 	diskFullReason atomic.Pointer[string]
-	// lowOnDisk is set while less than logRoom bytes are free.
+	// lowOnDisk is set while less than logReserve bytes are free.
 	lowOnDisk atomic.Bool
 }
 

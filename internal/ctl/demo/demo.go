@@ -35,7 +35,7 @@ const (
 
 // Options configure [Run].
 type Options struct {
-	// Out receives the report. Say prints diagnostics, such as node logs, if the demo fails.
+	// Out receives the report. Logf prints diagnostics, such as node logs, if the demo fails.
 	Out  io.Writer
 	Logf func(format string, args ...any)
 	// Node is the path of sentineld. If it is empty, sentineld is found next to this program or in
