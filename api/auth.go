@@ -91,7 +91,8 @@ var requiredChannels = map[string]string{
 	sentinelv1.SentinelService_WatchEvents_FullMethodName:  "*",
 }
 
-// IsAllowed reports whether the user has the ACL permissions for an RPC, given by its full method name.
+// IsAllowed reports whether the user has the ACL permissions for an RPC, given by its full method
+// name.
 func IsAllowed(user acl.User, method string) bool {
 	channel, needsChannel := requiredChannels[method]
 	return user.May(requiredCommands[method]) && (!needsChannel || user.MaySubscribe(channel, channel == "*", raftfsm.Glob))

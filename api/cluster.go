@@ -57,8 +57,8 @@ func (s *clusterService) leaderContacts(ctx context.Context, c sentinelv1.Consis
 	})
 }
 
-// ContactsFromNodes extracts the contacts, by Raft ID, from the leader's ListNodes response. It returns
-// nil if the response has none.
+// ContactsFromNodes extracts the contacts, by Raft ID, from the leader's ListNodes response. It
+// returns nil if the response has none.
 func ContactsFromNodes(nodes []*sentinelv1.Node, now time.Time) map[string]Contact {
 	var out map[string]Contact
 	for _, n := range nodes {

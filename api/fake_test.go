@@ -206,8 +206,8 @@ func (f fakeInspector) Inspect(_ context.Context, a raftfsm.Addr, _ raftfsm.Opti
 	return seen, nil
 }
 
-// ListenForSentinels returns the hello messages of two of the Sentinels in watched, and of one Sentinel whose
-// connection was not seen.
+// ListenForSentinels returns the hello messages of two of the Sentinels in watched, and of one
+// Sentinel whose connection was not seen.
 func (f fakeInspector) ListenForSentinels(_ context.Context, a raftfsm.Addr, _ raftfsm.Options, _ int) []preflight.ActiveSentinel {
 	if a.Host != "10.0.0.2" {
 		return nil

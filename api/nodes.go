@@ -58,8 +58,8 @@ func addMemberStatuses(nodes []*sentinelv1.Node, statuses map[string]*sentinelv1
 	}
 }
 
-// DescribeCallError describes why a call to a node failed, without gRPC's wrapping text. within is the
-// timeout of the call.
+// DescribeCallError describes why a call to a node failed, without gRPC's wrapping text. within is
+// the timeout of the call.
 func DescribeCallError(err error, within time.Duration) string {
 	text := status.Convert(err).Message()
 	if _, inner, packed := strings.Cut(text, `desc = "`); packed {

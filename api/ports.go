@@ -111,8 +111,8 @@ type Fleet interface {
 	Observe(a raftfsm.Addr) (Observation, bool)
 	// Probed returns the number of instances that are probed.
 	Probed() int
-	// WithholdReason returns why this node does not vote on some or all instances, or "" if it votes on
-	// all.
+	// WithholdReason returns why this node does not vote on some or all instances, or "" if it
+	// votes on all.
 	WithholdReason() string
 }
 
@@ -131,8 +131,8 @@ type Failovers interface {
 	// Explain returns what a failover and a switchover would do now, according to this node's
 	// observations.
 	Explain(ctx context.Context, st *raftfsm.State, m *raftfsm.Master) (Explanation, error)
-	// ExplainCached is like Explain, but uses only this node's latest observations. It queries no instance
-	// and is cheap.
+	// ExplainCached is like Explain, but uses only this node's latest observations. It queries no
+	// instance and is cheap.
 	ExplainCached(st *raftfsm.State, m *raftfsm.Master) Explanation
 	// Ready reports whether a failover would succeed, according to this node's latest observations.
 	// Every response that reports a master as healthy is based on it.

@@ -8,9 +8,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// CheckReadable returns nil if the instance is a replica of m that clients can read from, and otherwise
-// an error with the reason. maxLag is the maximum replication lag in bytes, or -1 for no limit. f
-// is nil on an observer, which considers no replica readable.
+// CheckReadable returns nil if the instance is a replica of m that clients can read from, and
+// otherwise an error with the reason. maxLag is the maximum replication lag in bytes, or -1 for no
+// limit. f is nil on an observer, which considers no replica readable.
 func CheckReadable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance, maxLag int64, now time.Time) error {
 	switch {
 	case in.Addr == m.Address:

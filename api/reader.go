@@ -54,8 +54,8 @@ func (r *stateReader) readForChange(ctx context.Context) (*raftfsm.State, error)
 	return st, nil
 }
 
-// FreshestState returns the state that a leader confirms within leaderLostAfter, or else this node's own
-// state, in which case local is true. It never fails.
+// FreshestState returns the state that a leader confirms within leaderLostAfter, or else this
+// node's own state, in which case local is true. It never fails.
 func (r *stateReader) FreshestState(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
 	if c != sentinelv1.Consistency_CONSISTENCY_LOCAL {
 		ctx, cancel := context.WithTimeout(ctx, leaderLostAfter)

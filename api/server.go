@@ -228,8 +228,8 @@ func (s *Server) setServing(service string, yes bool) {
 	s.health.SetServingStatus(service, status)
 }
 
-// FreshestState returns the state that a leader confirms within two seconds, or else this node's own
-// state, in which case local is true. It never fails.
+// FreshestState returns the state that a leader confirms within two seconds, or else this node's
+// own state, in which case local is true. It never fails.
 func (s *Server) FreshestState(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
 	return s.reader.FreshestState(ctx, c)
 }

@@ -77,9 +77,9 @@ func LostBytes(old, promoted History) (bytes int64, ok bool) {
 	return old.Offset - (promoted.SecondOffset - 1), true
 }
 
-// DivergenceOffset returns the first offset at which the streams of l and o differ. The offset is known if
-// one instance was promoted from the other's history, or both were promoted from a third history.
-// Otherwise ok is false.
+// DivergenceOffset returns the first offset at which the streams of l and o differ. The offset is
+// known if one instance was promoted from the other's history, or both were promoted from a third
+// history. Otherwise ok is false.
 func (l History) DivergenceOffset(o History) (offset int64, ok bool) {
 	switch {
 	case o.PromotedFrom(l.ReplID):

@@ -356,7 +356,8 @@ func parseReplicaLine(value []byte) (ReplicaLine, bool) {
 	return line, true
 }
 
-// IsRedis7OrLater reports whether a redis_version is 7.0 or later. Valkey also reports a redis_version.
+// IsRedis7OrLater reports whether a redis_version is 7.0 or later. Valkey also reports a
+// redis_version.
 func IsRedis7OrLater(version string) bool {
 	major, _, _ := strings.Cut(version, ".")
 	n, err := strconv.Atoi(major)

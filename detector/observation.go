@@ -21,8 +21,8 @@ type Observation struct {
 	LatestCause raftfsm.Cause
 	// Refusal is the error that the instance currently returns for PING, or [ReplyNone].
 	Refusal ReplyClass
-	// LocalError is the local error that prevents this node from probing the instance, or "" if there
-	// is none. LocalErrorSince is when probing became impossible.
+	// LocalError is the local error that prevents this node from probing the instance, or "" if
+	// there is none. LocalErrorSince is when probing became impossible.
 	LocalError      string
 	LocalErrorSince time.Time
 	// AuthRejected is true if the instance is alive but rejects sentineld's credentials, ACL
@@ -77,7 +77,8 @@ type Observation struct {
 	Modules []string
 }
 
-// FirstReading holds the values that a process reported in its first reading after loading its data.
+// FirstReading holds the values that a process reported in its first reading after loading its
+// data.
 type FirstReading struct {
 	RunID   string
 	Changes int64
@@ -91,12 +92,13 @@ func (o Observation) Untouched() bool {
 	return i != nil && (i.Untouched || i.Changes > 0 && o.FirstReading == FirstReading{i.RunID, i.Changes})
 }
 
-// UnresponsiveAfter is how long a reply must be overdue before the instance is reported as unresponsive,
-// regardless of down-after. It is longer than a typical slow command.
+// UnresponsiveAfter is how long a reply must be overdue before the instance is reported as
+// unresponsive, regardless of down-after. It is longer than a typical slow command.
 const UnresponsiveAfter = 5 * time.Second
 
-// UnresponsiveFor returns how long this node has been waiting for a reply from the instance. The time since
-// the last reply would be misleading, because probes are rare if there are many instances.
+// UnresponsiveFor returns how long this node has been waiting for a reply from the instance. The
+// time since the last reply would be misleading, because probes are rare if there are many
+// instances.
 func (o Observation) UnresponsiveFor(now time.Time) time.Duration {
 	switch {
 	case o.LocalError != "":
@@ -127,7 +129,8 @@ func (o Observation) DownReason() string {
 	return cmp.Or(o.Fault, raftfsm.CauseName(o.CurrentCause()))
 }
 
-// RejectionReason describes why a live instance rejects sentineld, as a phrase that follows its name.
+// RejectionReason describes why a live instance rejects sentineld, as a phrase that follows its
+// name.
 func (o Observation) RejectionReason() string {
 	if o.TLSError != "" {
 		return "fails the TLS handshake: " + o.TLSError

@@ -56,7 +56,8 @@ const (
 // Otherwise Loaded may be from long after At.
 func (s *Start) Witnessed() bool { return s.Promoted || !s.BeforeAt.IsZero() }
 
-// WithInfo returns the observation updated with a new INFO reading that was taken at the given time.
+// WithInfo returns the observation updated with a new INFO reading that was taken at the given
+// time.
 func (o Observation) WithInfo(i *Info, at time.Time) Observation {
 	o.Start = o.nextStart(i, at)
 	o.Info, o.InfoAt = i, at
@@ -179,9 +180,9 @@ func (i *Info) parentPosition() raftfsm.Position {
 // sizeSlack allows for the buffers and statistics that Redis counts as data.
 const sizeSlack = 1 << 20
 
-// HasLessDataThan reports, by key counts, whether the process started with significantly less than d. Memory
-// size only confirms that a missing key was a large one: the same data can differ sevenfold in
-// size.
+// HasLessDataThan reports, by key counts, whether the process started with significantly less than
+// d. Memory size only confirms that a missing key was a large one: the same data can differ
+// sevenfold in size.
 func (s *Start) HasLessDataThan(d Dataset) bool {
 	keys := d.Unexpired(s.Keys)
 	smaller := s.Loaded.Size > 0 && 2*s.Loaded.Size+sizeSlack < d.Size

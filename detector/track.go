@@ -82,8 +82,8 @@ type Track struct {
 	lastClass                         ReplyClass
 }
 
-// RecordSent records that a probe was sent or that a connection attempt began. It starts a silence unless
-// one is in progress.
+// RecordSent records that a probe was sent or that a connection attempt began. It starts a silence
+// unless one is in progress.
 func (t *Track) RecordSent(now time.Time) {
 	if t.silenceSince.IsZero() {
 		t.silenceSince, t.silenceCause = now, raftfsm.CauseTimeout
@@ -93,8 +93,8 @@ func (t *Track) RecordSent(now time.Time) {
 	}
 }
 
-// RecordConnected records that a connection was established and the credentials were not rejected. This
-// does not end a silence, because the kernel also accepts connections for a hung process.
+// RecordConnected records that a connection was established and the credentials were not rejected.
+// This does not end a silence, because the kernel also accepts connections for a hung process.
 func (t *Track) RecordConnected() {
 	t.connected, t.authRejected[ProbeLogin], t.refusingSince = true, false, time.Time{}
 }
@@ -153,9 +153,9 @@ func (t *Track) RecordLocalError(now time.Time, why string) {
 	}
 }
 
-// RecordReply records a reply. An acceptable reply ends the silence, unless it is the reply to an INFO
-// while PING is failing. An authentication error also ends the silence, because it proves that the
-// process is alive. Any other error lets the silence continue.
+// RecordReply records a reply. An acceptable reply ends the silence, unless it is the reply to an
+// INFO while PING is failing. An authentication error also ends the silence, because it proves that
+// the process is alive. Any other error lets the silence continue.
 func (t *Track) RecordReply(now time.Time, kind ProbeKind, class ReplyClass) {
 	t.pendingSince, t.refusingSince, t.localError = time.Time{}, time.Time{}, ""
 	t.lastAnyReply, t.lastClass = now, class
@@ -191,9 +191,9 @@ func (t *Track) RecordReply(now time.Time, kind ProbeKind, class ReplyClass) {
 // the silence.
 func (t *Track) PingFailing() bool { return t.pingFailing }
 
-// RecordRunID records the run ID from an INFO reply. Call it before [Track.RecordReply]. A new run ID
-// starts the timers for [Limits.Reboot] and [Limits.Restart], unless they are still running for an
-// earlier process.
+// RecordRunID records the run ID from an INFO reply. Call it before [Track.RecordReply]. A new run
+// ID starts the timers for [Limits.Reboot] and [Limits.Restart], unless they are still running for
+// an earlier process.
 func (t *Track) RecordRunID(now time.Time, runID string) {
 	if t.runID != "" && runID != "" && runID != t.runID {
 		t.rebootedAt, t.crashedAt = cmp.Or(t.rebootedAt, now), cmp.Or(t.crashedAt, now)
@@ -224,8 +224,8 @@ func (t *Track) RestartTimers(now time.Time) {
 	}
 }
 
-// RefusingSince returns the time since which the port has refused every connection. ok is false if the port
-// is not refusing connections.
+// RefusingSince returns the time since which the port has refused every connection. ok is false if
+// the port is not refusing connections.
 func (t *Track) RefusingSince() (since time.Time, ok bool) {
 	return t.refusingSince, !t.refusingSince.IsZero()
 }
@@ -242,8 +242,8 @@ func (t *Track) Outage() Outage {
 	return t.outage
 }
 
-// UpdateDownState recomputes the down state under the given limits, and reports whether the state changed.
-// The limits may differ from those of the previous call.
+// UpdateDownState recomputes the down state under the given limits, and reports whether the state
+// changed. The limits may differ from those of the previous call.
 //
 // A silence reaches its limit through the passage of time alone. A crash reaches its limit only if
 // a connection is still refused after that time, because the process may have come back since the
@@ -273,8 +273,8 @@ func (t *Track) UpdateDownState(now time.Time, l Limits) bool {
 	return true
 }
 
-// Deadline returns when [Track.UpdateDownState] will consider the instance down if no reply arrives. ok is
-// false if no such timer is running or the instance is already down.
+// Deadline returns when [Track.UpdateDownState] will consider the instance down if no reply
+// arrives. ok is false if no such timer is running or the instance is already down.
 func (t *Track) Deadline(l Limits) (at time.Time, ok bool) {
 	if t.down {
 		return time.Time{}, false

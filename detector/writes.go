@@ -110,10 +110,10 @@ func couldBeOnlyPings(bytes int64, within time.Duration) bool {
 	return bytes >= 0 && bytes%pingSize == 0 && bytes/pingSize <= maxPingsWithin(within)
 }
 
-// OldestMissingWrite returns when the master received the oldest write that is missing from a replica. h is the
-// replica's position, and read is when that position was read; later readings of the master are
-// ignored. The result is zero if no write is missing. ok is false if the offsets are not
-// comparable.
+// OldestMissingWrite returns when the master received the oldest write that is missing from a
+// replica. h is the replica's position, and read is when that position was read; later readings of
+// the master are ignored. The result is zero if no write is missing. ok is false if the offsets are
+// not comparable.
 func (w Writes) OldestMissingWrite(h History, read time.Time) (first time.Time, ok bool) {
 	if !w.isComparable(h) {
 		return time.Time{}, false

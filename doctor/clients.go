@@ -150,7 +150,8 @@ var liveInstanceCodes = []string{
 	"readonly_errors", "rights_unknown",
 }
 
-// IsOutdated reports whether the state or the probes contradict a finding from an earlier inspection.
+// IsOutdated reports whether the state or the probes contradict a finding from an earlier
+// inspection.
 func IsOutdated(f Finding, m *raftfsm.Master, seen func(raftfsm.Addr) detector.Observation) bool {
 	if !slices.Contains(liveInstanceCodes, f.Code) {
 		return false

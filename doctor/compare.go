@@ -196,7 +196,8 @@ var comparedSettings = []struct {
 
 const riskDisconnect = "the instance disconnects clients that exceed the new limit"
 
-// ComparedSettingNames returns the names of the settings that [Compare] needs in an instance's Setup.
+// ComparedSettingNames returns the names of the settings that [Compare] needs in an instance's
+// Setup.
 func ComparedSettingNames() []string {
 	names := []string{"aclfile"}
 	for _, s := range comparedSettings {

@@ -201,8 +201,8 @@ func describeValueGroups(by []valueGroup) string {
 	return strings.Join(out, "; ")
 }
 
-// FindingsToRemember returns the findings of an examination that the leader should remember. It omits passed
-// checks, and the findings that every status request determines again.
+// FindingsToRemember returns the findings of an examination that the leader should remember. It
+// omits passed checks, and the findings that every status request determines again.
 func FindingsToRemember(found []Finding) (out []Finding) {
 	for _, f := range found {
 		if f.Severity != OK && !slices.Contains([]string{"node_silent", "node_unregistered", "node_other_leader", "disk_full", "disk_low", "instance_unvisited"}, f.Code) {
@@ -212,8 +212,8 @@ func FindingsToRemember(found []Finding) (out []Finding) {
 	return out
 }
 
-// NeedsEarlyRecheck reports whether the examination should be repeated soon, because an operator may be fixing
-// a problem, or a warning may become a problem at any moment.
+// NeedsEarlyRecheck reports whether the examination should be repeated soon, because an operator
+// may be fixing a problem, or a warning may become a problem at any moment.
 func NeedsEarlyRecheck(found []Finding) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool {
 		return f.Severity == Problem || slices.Contains([]string{

@@ -10,8 +10,8 @@ import (
 // Facts holds the information that one examination gathered.
 type Facts struct {
 	Now time.Time
-	// QueriedNode is the name of the node that gathered the facts. The other nodes' clocks are compared
-	// with its clock.
+	// QueriedNode is the name of the node that gathered the facts. The other nodes' clocks are
+	// compared with its clock.
 	QueriedNode string
 	// Leader is the leader according to the queried node, or "" if it knows of none.
 	Leader string
@@ -39,8 +39,8 @@ type Node struct {
 	Unregistered bool
 	// Drain is set while the node is drained.
 	Drain *raftfsm.Pause
-	// RequestError is the error if the node did not respond, and CheckError is the error if it responded but
-	// could not run its checks. The fields below are valid only if both are empty.
+	// RequestError is the error if the node did not respond, and CheckError is the error if it
+	// responded but could not run its checks. The fields below are valid only if both are empty.
 	RequestError, CheckError string
 
 	Version  string
@@ -159,8 +159,8 @@ type Instance struct {
 	Addr raftfsm.Addr
 	// Unvisited is set if time ran out before the instance was inspected.
 	Unvisited bool
-	// ConnectError is the error if the instance could not be queried. Expired is set if that error is an
-	// expired certificate.
+	// ConnectError is the error if the instance could not be queried. Expired is set if that error
+	// is an expired certificate.
 	ConnectError string
 	Expired      bool
 	// AuthError is the instance's error reply if it rejected the credentials. The details below are

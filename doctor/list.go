@@ -55,8 +55,8 @@ func indexFindings(all []Finding) map[findingKey]bool {
 	return out
 }
 
-// PruneAndSort removes the findings that are superseded by a finding about their cause, and sorts the most
-// important first.
+// PruneAndSort removes the findings that are superseded by a finding about their cause, and sorts
+// the most important first.
 func (l *List) PruneAndSort() {
 	found := indexFindings(l.Findings)
 	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
@@ -106,12 +106,12 @@ func (l *List) UseFrozenEffects() {
 	}
 }
 
-// MaxFindingsPerCode limits the findings with one code in a status, so that a thousand paused masters
-// cannot hide a master that is down.
+// MaxFindingsPerCode limits the findings with one code in a status, so that a thousand paused
+// masters cannot hide a master that is down.
 const MaxFindingsPerCode = 50
 
-// Truncate removes the findings beyond the first [MaxFindingsPerCode] of each code, and counts them in
-// Omitted.
+// Truncate removes the findings beyond the first [MaxFindingsPerCode] of each code, and counts them
+// in Omitted.
 func (l *List) Truncate() {
 	kept := map[string]int{}
 	if l.Omitted == nil {

@@ -66,8 +66,8 @@ func (r *report) addForCluster(code, format string, args ...any) *Finding {
 	return rep.add(code, format, args...)
 }
 
-// CheckRaftStatus returns the findings about a node's Raft status, and on the leader also those about
-// the other members. It contacts no other node.
+// CheckRaftStatus returns the findings about a node's Raft status, and on the leader also those
+// about the other members. It contacts no other node.
 func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 	var r report
 	self := status.NodeID
@@ -114,8 +114,8 @@ func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 	}
 }
 
-// FindingsFromOlderNode converts a health problem, as reported by a version that has no findings, to a
-// finding.
+// FindingsFromOlderNode converts a health problem, as reported by a version that has no findings,
+// to a finding.
 func FindingsFromOlderNode(unhealthy, node, words string) []Finding {
 	var r report
 	other := map[string]string{"leader_unheard": "node_no_leader", "masters_unjudged": "node_not_probing", "clock_differs": "clock_wrong"}

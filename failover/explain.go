@@ -66,8 +66,8 @@ func lossOf(sel candidates.Selection) raftfsm.Loss {
 
 // QuorumCheck describes whether enough voters are available to agree on a failover.
 type QuorumCheck struct {
-	// Reachable counts the reachable voters. Usable counts those of them that would notice a failure of
-	// the master.
+	// Reachable counts the reachable voters. Usable counts those of them that would notice a
+	// failure of the master.
 	Reachable, Usable, Voters, Quorum int
 	// QuorumOK is set if enough voters are usable to declare the master down. MajorityOK is set if
 	// enough are reachable to commit anything.
@@ -81,9 +81,9 @@ func CheckQuorum(heard, usable, voters, quorum int) QuorumCheck {
 	}
 }
 
-// ReachableVoters returns the number of voters that this node knows to be reachable. The leader counts the
-// voters in heard. Any other node passes a nil heard: it assumes a majority if it has a leader, and
-// counts only itself if leader is "".
+// ReachableVoters returns the number of voters that this node knows to be reachable. The leader
+// counts the voters in heard. Any other node passes a nil heard: it assumes a majority if it has a
+// leader, and counts only itself if leader is "".
 func ReachableVoters(s *raftfsm.State, self, leader string, heard []string) int {
 	switch {
 	case heard != nil:

@@ -46,8 +46,8 @@ type Readiness struct {
 	Warnings []Blocker
 	// Quorum describes the voters that could agree on the failover.
 	Quorum QuorumCheck
-	// LossTolerable is set if replication is broken for all replicas, but the best one is not missing
-	// significant writes yet. That needs a repair, but a failover would still succeed.
+	// LossTolerable is set if replication is broken for all replicas, but the best one is not
+	// missing significant writes yet. That needs a repair, but a failover would still succeed.
 	LossTolerable bool
 	// lossy is set if the best replica is missing writes but would be promoted immediately anyway.
 	lossy bool

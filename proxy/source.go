@@ -21,8 +21,8 @@ type Group struct {
 	Leaving bool
 	// Replicas are the replicas that can serve reads.
 	Replicas []Backend
-	// Unresponsive holds the addresses of unresponsive replicas. Their connections are closed if another
-	// instance can take the clients.
+	// Unresponsive holds the addresses of unresponsive replicas. Their connections are closed if
+	// another instance can take the clients.
 	Unresponsive []string
 }
 

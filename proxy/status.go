@@ -21,7 +21,8 @@ type Status struct {
 	ListenError string
 	// HasTarget is set if an instance is currently available for new clients.
 	HasTarget bool
-	// Open counts the connected clients, and Waiting those of them that are waiting for an instance.
+	// Open counts the connected clients, and Waiting those of them that are waiting for an
+	// instance.
 	Open, Waiting int64
 	// Accepted counts all accepted connections. Refused counts failed accepts, and clients that
 	// were rejected by the limit, the allowlist or the TLS handshake. Unserved counts clients that

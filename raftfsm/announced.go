@@ -16,8 +16,8 @@ func (s *State) Announced(a Addr) Addr {
 	return s.ResolvedAddr(a)
 }
 
-// ResolvedAddr returns a with its host name replaced by the committed IP address. It returns a unchanged
-// if no IP address has been committed.
+// ResolvedAddr returns a with its host name replaced by the committed IP address. It returns a
+// unchanged if no IP address has been committed.
 func (s *State) ResolvedAddr(a Addr) Addr {
 	if !a.IsHostname() {
 		return a
@@ -131,7 +131,8 @@ func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) applyStatus {
 	return accept()
 }
 
-// IsHostname reports whether the host is a name that has to be resolved, as opposed to an IP address.
+// IsHostname reports whether the host is a name that has to be resolved, as opposed to an IP
+// address.
 func (a Addr) IsHostname() bool {
 	return a.Host != "" && !strings.Contains(a.Host, ":") && !isIPv4(a.Host)
 }

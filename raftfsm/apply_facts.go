@@ -119,9 +119,9 @@ func (s *State) longestDownReplica(m *Master) (longest Addr, ok bool) {
 	return longest, ok
 }
 
-// ReplicaMoved reports whether the address a, a replica in the group owner, now belongs to the group m.
-// That is the case if a different process has taken over the address and has m's data. If the
-// process rejects owner's credentials, its data is unknown, and it is enough that m has already
+// ReplicaMoved reports whether the address a, a replica in the group owner, now belongs to the
+// group m. That is the case if a different process has taken over the address and has m's data. If
+// the process rejects owner's credentials, its data is unknown, and it is enough that m has already
 // recorded a conflict with owner over the address.
 //
 // The caller must check that m's master currently lists the address and that owner's master does

@@ -95,9 +95,9 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 // cooldownLeftMs returns the cooldown that m has left at the time of the current log entry.
 func (d *draft) cooldownLeftMs(m *Master) int64 { return m.CooldownLeftMs(d.header.GetProposedAtMs()) }
 
-// CooldownLeftMs returns how many milliseconds after nowMs the next automatic failover may begin, or 0 if
-// it may begin now. The cooldown applies only if the last two automatic failovers were less than
-// twice failover-cooldown apart, and it runs from the last switch.
+// CooldownLeftMs returns how many milliseconds after nowMs the next automatic failover may begin,
+// or 0 if it may begin now. The cooldown applies only if the last two automatic failovers were less
+// than twice failover-cooldown apart, and it runs from the last switch.
 //
 // The times come from the clocks of the proposing leaders, so every node and every later leader
 // computes the same result. If nowMs is before the last switch, the clocks disagree, and the

@@ -37,8 +37,8 @@ type InstanceLimits struct {
 	WriteLimits
 }
 
-// OriginalLimits returns the write limits that an instance had before the fence changed them. known is
-// false if no change is recorded.
+// OriginalLimits returns the write limits that an instance had before the fence changed them. known
+// is false if no change is recorded.
 func (m *Master) OriginalLimits(a Addr) (own WriteLimits, known bool) {
 	i, known := m.findLimits(a)
 	if known {
@@ -146,7 +146,8 @@ func (m *Master) dropFirstLimits(gone func(Addr) bool) {
 	}
 }
 
-// HasReplicaOutside reports whether the fence has a replica that is not in the given list. f may be nil.
+// HasReplicaOutside reports whether the fence has a replica that is not in the given list. f may be
+// nil.
 func (f *Fence) HasReplicaOutside(replicas []Addr) bool {
 	return f != nil && slices.ContainsFunc(f.Replicas, func(a Addr) bool { return !slices.Contains(replicas, a) })
 }

@@ -38,8 +38,8 @@ func CauseName(c Cause) string {
 	return "unspecified"
 }
 
-// CountsAsDown reports whether a vote with this cause counts towards ODOWN. A rejected password does not
-// count, because it proves that the instance is running.
+// CountsAsDown reports whether a vote with this cause counts towards ODOWN. A rejected password
+// does not count, because it proves that the instance is running.
 func CountsAsDown(c Cause) bool {
 	return c != CauseAuth && c != raftlogv1.Cause_CAUSE_UNSPECIFIED
 }

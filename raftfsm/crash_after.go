@@ -10,12 +10,12 @@ const (
 	DefaultCrashAfter = 2 * time.Second
 )
 
-// HasRaisedDownAfter reports whether down-after-milliseconds is above its default, which shows that the
-// operator does not want fast failovers.
+// HasRaisedDownAfter reports whether down-after-milliseconds is above its default, which shows that
+// the operator does not want fast failovers.
 func (o Options) HasRaisedDownAfter() bool { return o.DownAfter > defaultOptions.DownAfter }
 
-// InitialCrashAfter returns the crash-after-milliseconds for a new master that has these options and
-// does not set that option itself.
+// InitialCrashAfter returns the crash-after-milliseconds for a new master that has these options
+// and does not set that option itself.
 func (o Options) InitialCrashAfter() time.Duration {
 	if o.HasRaisedDownAfter() {
 		return 0

@@ -174,8 +174,8 @@ func (s *State) CheckLevel(c *raftlogv1.Command) error {
 		"feature level %d is needed for %s, but the cluster is at level %d: %s", need, feature, s.level, s.UpgradeAdvice(need))}
 }
 
-// UpgradeAdvice returns advice on how to bring the cluster to a feature level. It names the nodes that do
-// not support the level.
+// UpgradeAdvice returns advice on how to bring the cluster to a feature level. It names the nodes
+// that do not support the level.
 func (s *State) UpgradeAdvice(level uint32) string {
 	var old []string
 	for n := range s.Nodes() {

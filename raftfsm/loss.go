@@ -20,8 +20,8 @@ func (f *Failover) hasStepOnOldMaster(step string) bool {
 	return slices.ContainsFunc(f.Steps, func(s Step) bool { return s.Name == step && s.Instance == f.From })
 }
 
-// LossFromRecord computes the failover's loss from its record. promoted is the new master as it was at
-// its promotion. The loss is exactly zero if the old master handed over, unless it had to be
+// LossFromRecord computes the failover's loss from its record. promoted is the new master as it was
+// at its promotion. The loss is exactly zero if the old master handed over, unless it had to be
 // demoted afterwards. In that case it restarted as a master, and may have accepted writes before
 // clients learned of the switch.
 func (f *Failover) LossFromRecord(promoted Instance) Loss {
@@ -31,9 +31,9 @@ func (f *Failover) LossFromRecord(promoted Instance) Loss {
 	return f.MinimumLoss(promoted)
 }
 
-// MinimumLoss returns a lower bound for the loss, based on the old master's last observed offset; the
-// master may have accepted more writes after that. The loss is unknown if the promoted instance did
-// not branch off the old master's replication history, or branched off after that offset. The
+// MinimumLoss returns a lower bound for the loss, based on the old master's last observed offset;
+// the master may have accepted more writes after that. The loss is unknown if the promoted instance
+// did not branch off the old master's replication history, or branched off after that offset. The
 // comparison is implemented here because it is part of the state machine, and must not change.
 func (f *Failover) MinimumLoss(promoted Instance) Loss {
 	branchOffset := promoted.SecondOffset - 1

@@ -89,8 +89,8 @@ type Option struct {
 	// default.
 	Help, Example string
 
-	// Pointer returns a pointer to the option's field in an Options. The pointer's type determines how
-	// values are parsed.
+	// Pointer returns a pointer to the option's field in an Options. The pointer's type determines
+	// how values are parsed.
 	Pointer func(*Options) any
 
 	// minValue is the minimum of a numeric option. If zeroDisables is set, 0 is also allowed and

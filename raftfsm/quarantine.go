@@ -8,8 +8,8 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// QuarantineAddr is the address that a quarantined instance replicates from. Nothing listens there, so the
-// instance is read-only and keeps its data.
+// QuarantineAddr is the address that a quarantined instance replicates from. Nothing listens there,
+// so the instance is read-only and keeps its data.
 var QuarantineAddr = Addr{Host: "127.0.0.1", Port: 1}
 
 // Quarantine is the evidence that an instance has significant data that the master never had.

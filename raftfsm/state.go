@@ -349,7 +349,8 @@ func (s *State) FeatureLevel() uint32 { return s.level }
 // Cluster returns the cluster's identity. It is zero before the cluster is founded.
 func (s *State) Cluster() Cluster { return s.cluster }
 
-// RecoveredFrom reports whether the cluster with the given ID was lost and recovered as this cluster.
+// RecoveredFrom reports whether the cluster with the given ID was lost and recovered as this
+// cluster.
 func (s *State) RecoveredFrom(id string) bool {
 	return id != "" && slices.Contains(s.formerClusterIDs, id)
 }
@@ -380,8 +381,8 @@ func (s *State) Voters() int {
 	return n
 }
 
-// MastersNeedingVoter returns the names, sorted, of the masters whose quorum is reachable now but would be
-// unreachable without the member with the given Raft ID.
+// MastersNeedingVoter returns the names, sorted, of the masters whose quorum is reachable now but
+// would be unreachable without the member with the given Raft ID.
 func (s *State) MastersNeedingVoter(without string) []string {
 	if !s.IsVoter(without) {
 		return nil
@@ -490,8 +491,8 @@ func (m *Master) Instance(a Addr) (Instance, bool) {
 	return Instance{}, false
 }
 
-// InstanceRef returns a pointer to the group's instance at a, or nil if there is none. The caller must
-// not modify the instance.
+// InstanceRef returns a pointer to the group's instance at a, or nil if there is none. The caller
+// must not modify the instance.
 func (m *Master) InstanceRef(a Addr) *Instance {
 	i, ok := slices.BinarySearchFunc(m.Instances, a, func(in Instance, a Addr) int { return in.Addr.Compare(a) })
 	if !ok {

@@ -63,8 +63,8 @@ func New(log *slog.Logger) *Gate {
 	return g
 }
 
-// SetFileUsers replaces the users that are defined in the node's own files. The change also applies to open
-// connections.
+// SetFileUsers replaces the users that are defined in the node's own files. The change also applies
+// to open connections.
 func (g *Gate) SetFileUsers(users acl.Users) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -72,9 +72,9 @@ func (g *Gate) SetFileUsers(users acl.Users) {
 	g.mergeUsers()
 }
 
-// ExpectClusterUsers marks the cluster's users as unknown until [Gate.SetClusterUsers] is called. While they are unknown,
-// the default user may wrongly appear to need no password. ExpectClusterUsers must be called before the gate is
-// used.
+// ExpectClusterUsers marks the cluster's users as unknown until [Gate.SetClusterUsers] is called.
+// While they are unknown, the default user may wrongly appear to need no password.
+// ExpectClusterUsers must be called before the gate is used.
 func (g *Gate) ExpectClusterUsers() { g.known = make(chan struct{}) }
 
 // UsersLoaded reports whether the cluster's users have been loaded, or none are expected.
@@ -87,7 +87,8 @@ func (g *Gate) UsersLoaded() bool {
 	}
 }
 
-// AwaitUsers waits up to [usersTimeout] for the cluster's users, and reports whether they are known.
+// AwaitUsers waits up to [usersTimeout] for the cluster's users, and reports whether they are
+// known.
 func (g *Gate) AwaitUsers(ctx context.Context) bool {
 	if g.UsersLoaded() {
 		return true
@@ -102,8 +103,8 @@ func (g *Gate) AwaitUsers(ctx context.Context) bool {
 	return g.UsersLoaded()
 }
 
-// SetClusterUsers replaces the cluster's users. A user in the node's own files takes precedence over a
-// cluster user with the same name.
+// SetClusterUsers replaces the cluster's users. A user in the node's own files takes precedence
+// over a cluster user with the same name.
 func (g *Gate) SetClusterUsers(users acl.Users) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -128,9 +129,9 @@ func (g *Gate) mergeUsers() {
 	}
 }
 
-// Subscribe registers callbacks until leave is called. changed is called synchronously for each change
-// of the users, so it runs before the change is acknowledged. It must not change the users. If
-// refused is not nil, it is called for each failed [Gate.Login] that names a port.
+// Subscribe registers callbacks until leave is called. changed is called synchronously for each
+// change of the users, so it runs before the change is acknowledged. It must not change the users.
+// If refused is not nil, it is called for each failed [Gate.Login] that names a port.
 func (g *Gate) Subscribe(changed func(acl.Users), refused func(port, from, name string)) (leave func()) {
 	f := &subscriber{changed, refused}
 	g.mu.Lock()

@@ -49,8 +49,8 @@ func (p *Limiter) Spare() int {
 // Refused returns the number of connections that were rejected since the node started.
 func (p *Limiter) Refused() int64 { return p.refused.Load() }
 
-// ShouldReject reports whether the port must reject a new connection, given the number of open connections.
-// It counts each rejection, and logs rejections at most once a minute.
+// ShouldReject reports whether the port must reject a new connection, given the number of open
+// connections. It counts each rejection, and logs rejections at most once a minute.
 func (p *Limiter) ShouldReject(open int) bool {
 	limit := p.Limit()
 	if open < limit {

@@ -12,8 +12,8 @@ import (
 // so without this check, a user who can change them on any node could choose what every node
 // executes.
 type Permissions struct {
-	// Configured maps each master to the script paths in this node's own configuration. They may always
-	// run.
+	// Configured maps each master to the script paths in this node's own configuration. They may
+	// always run.
 	Configured map[string][]string
 	// Dir is the node's scripts-dir, or empty. If it is set, every other script must be inside it,
 	// and any script inside it may run for any master.

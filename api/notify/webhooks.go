@@ -29,8 +29,8 @@ const (
 // WebhookOptions configures [Webhooks]. All fields are required.
 type WebhookOptions struct {
 	Node Node
-	// CommitDelivered records in the replicated state that all events up to the cursor were delivered. See
-	// [raftfsm.State.Delivered].
+	// CommitDelivered records in the replicated state that all events up to the cursor were
+	// delivered. See [raftfsm.State.Delivered].
 	CommitDelivered func(context.Context, raftfsm.Cursor) error
 	Log             *slog.Logger
 }

@@ -16,8 +16,8 @@ import (
 type Inspector interface {
 	Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (Inspection, error)
 
-	// ListenForSentinels listens to the hello messages that Redis Sentinels publish on the instance every two
-	// seconds. It returns when it has found many Sentinels or ctx ends.
+	// ListenForSentinels listens to the hello messages that Redis Sentinels publish on the instance
+	// every two seconds. It returns when it has found many Sentinels or ctx ends.
 	ListenForSentinels(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) []ActiveSentinel
 }
 
@@ -36,19 +36,19 @@ type Inspection struct {
 	// connections could not be listed, SentinelsUnknown is the reason.
 	Sentinels        []ActiveSentinel
 	SentinelsUnknown string
-	// MissingCommands lists the commands that a failover needs and that the instance does not know under
-	// their configured names. If this could not be checked, CommandsUnknown is the reason.
+	// MissingCommands lists the commands that a failover needs and that the instance does not know
+	// under their configured names. If this could not be checked, CommandsUnknown is the reason.
 	MissingCommands []string
 	CommandsUnknown string
-	// MissingPermissions lists the missing ACL permissions that the options need in addition to those for a
-	// failover.
+	// MissingPermissions lists the missing ACL permissions that the options need in addition to
+	// those for a failover.
 	MissingPermissions []MissingPermission
 }
 
 // MissingPermission is an ACL permission that an option needs and that an instance does not grant.
 type MissingPermission struct {
-	// Option is the name of the option, Permission is the permission in ACL syntax, and Text describes
-	// the instance's refusal.
+	// Option is the name of the option, Permission is the permission in ACL syntax, and Text
+	// describes the instance's refusal.
 	Option, Permission, Text string
 }
 

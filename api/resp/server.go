@@ -56,8 +56,8 @@ type Options struct {
 	// Protected rejects non-loopback clients while the default user has no password.
 	Access    *access.Gate
 	Protected bool
-	// CertificateUsers returns the user names in a client's certificate. It is called once the client has
-	// sent data. If it is nil, certificates do not authenticate users.
+	// CertificateUsers returns the user names in a client's certificate. It is called once the
+	// client has sent data. If it is nil, certificates do not authenticate users.
 	CertificateUsers func(net.Conn) []string
 	// Limiter caps client connections. Nil means unlimited.
 	Limiter *access.Limiter

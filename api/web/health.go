@@ -127,8 +127,8 @@ func checkProxiesListening(all []proxy.Status) error {
 	return errors.Join(errs...)
 }
 
-// CheckLeaderContact returns nil if the node is the leader or is in contact with one, and otherwise an
-// error with the reason.
+// CheckLeaderContact returns nil if the node is the leader or is in contact with one, and otherwise
+// an error with the reason.
 func CheckLeaderContact(status api.NodeStatus) error {
 	switch {
 	case status.Role == api.RoleLeader:

@@ -55,8 +55,8 @@ type StandaloneOptions struct {
 	Log       *slog.Logger
 }
 
-// NewStandalone returns the HTTP server of a standalone proxy. It serves metrics and health checks at
-// the same paths as a node.
+// NewStandalone returns the HTTP server of a standalone proxy. It serves metrics and health checks
+// at the same paths as a node.
 func NewStandalone(o StandaloneOptions) *Server {
 	process := prometheus.NewRegistry()
 	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -59,8 +59,8 @@ type Options struct {
 	API grpc.ClientConnInterface
 	// Fleet provides this node's observations. It is nil on a node that probes nothing.
 	Fleet api.Fleet
-	// CountUnprobed counts the instances that this node has not tried to reach since it started. It is
-	// nil on a node that probes nothing.
+	// CountUnprobed counts the instances that this node has not tried to reach since it started. It
+	// is nil on a node that probes nothing.
 	CountUnprobed func(*raftfsm.State) int
 	// Outlook returns the current blockers of a failover and a switchover. It is nil on a node that
 	// cannot determine them.
@@ -85,8 +85,8 @@ type Options struct {
 	// limiters of all ports, for metrics.
 	Limiter     *access.Limiter
 	AllLimiters []*access.Limiter
-	// CertificateExpiry returns the earliest expiry of the node's certificates, or zero without TLS.
-	// It may be nil.
+	// CertificateExpiry returns the earliest expiry of the node's certificates, or zero without
+	// TLS. It may be nil.
 	CertificateExpiry func() time.Time
 	Version           string
 	Log               *slog.Logger

@@ -177,8 +177,8 @@ func (f *Fleet) Changed() <-chan struct{} {
 	return f.changes.changed
 }
 
-// TakeChangedMasters returns the sorted names of the groups for which [Fleet.Changed] has fired since the last
-// call, and clears the list. There must be only one caller.
+// TakeChangedMasters returns the sorted names of the groups for which [Fleet.Changed] has fired
+// since the last call, and clears the list. There must be only one caller.
 func (f *Fleet) TakeChangedMasters() []string {
 	f.changes.Lock()
 	defer f.changes.Unlock()

@@ -36,7 +36,8 @@ func (s localErrors) allAffectedFor(now time.Time) time.Duration {
 	return now.Sub(s.since)
 }
 
-// WithholdReason returns why this node does not vote on some or all instances, or "" if it votes on all.
+// WithholdReason returns why this node does not vote on some or all instances, or "" if it votes on
+// all.
 func (f *Fleet) WithholdReason() string {
 	if why := f.Braked(); why != "" {
 		return why

@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// LagBytes returns the replication lag of the replica at address a in bytes, or -1 if it is unknown.
+// LagBytes returns the replication lag of the replica at address a in bytes, or -1 if it is
+// unknown.
 //
 // The master and the replica were not read at the same moment. If the master was read later, the
 // offset that it lists for the replica counts too, so that writes between the two readings do not

@@ -13,10 +13,11 @@ type Found struct {
 	Address raftfsm.Addr
 	// PauseReason is the reason to pause the group, or "" if the cluster may act on it.
 	PauseReason string
-	// NotFoundReason explains why no master was found and what the search waits for. It is "" if the
-	// master was found.
+	// NotFoundReason explains why no master was found and what the search waits for. It is "" if
+	// the master was found.
 	NotFoundReason string
-	// NoMasterResponds is set if no master was found because no instance that could be the master responds.
+	// NoMasterResponds is set if no master was found because no instance that could be the master
+	// responds.
 	NoMasterResponds bool
 }
 

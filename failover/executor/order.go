@@ -162,8 +162,8 @@ func (e *Executor) Ready(s *raftfsm.State, m *raftfsm.Master) failover.Readiness
 	return failover.Ready(v)
 }
 
-// ExplainCached is [Executor.Explain] without contacting any instance, which suits metrics. It uses the
-// latest observations.
+// ExplainCached is [Executor.Explain] without contacting any instance, which suits metrics. It uses
+// the latest observations.
 func (e *Executor) ExplainCached(s *raftfsm.State, m *raftfsm.Master) failover.Explanation {
 	v := e.explainView(s, m)
 	v.AllowOldInfo = true

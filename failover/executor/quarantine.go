@@ -48,8 +48,8 @@ func (d *duties) isolate(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	return nil
 }
 
-// tryIsolate points a quarantined instance at [raftfsm.QuarantineAddr], if the INFO from the control
-// connection shows that this is still needed.
+// tryIsolate points a quarantined instance at [raftfsm.QuarantineAddr], if the INFO from the
+// control connection shows that this is still needed.
 func (d *duties) tryIsolate(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
 	c, info, err := d.openControl(ctx, s, m, a)
 	if err != nil {

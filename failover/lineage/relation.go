@@ -153,8 +153,9 @@ func MasterOffset(v observed.View, i *detector.Info) int64 {
 	return o.Info.Offset
 }
 
-// WasLinkedToMaster reports whether a replica has been connected to the instance at the group's address since
-// the replica started. That shows that the instance was the master, even if it is gone now.
+// WasLinkedToMaster reports whether a replica has been connected to the instance at the group's
+// address since the replica started. That shows that the instance was the master, even if it is
+// gone now.
 func WasLinkedToMaster(m *raftfsm.Master, i *detector.Info) bool {
 	return TargetsMaster(m, i) && (i.MasterLinkUp || i.MasterLinkDown >= 0)
 }

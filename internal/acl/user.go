@@ -257,8 +257,8 @@ func (u User) May(command string) bool {
 	return u.allowed[command] || slices.Contains(alwaysAllowed, command)
 }
 
-// MaySubscribe reports whether the user may subscribe to a channel. If pattern is true, channel is a
-// pattern, which must equal an allowed pattern exactly. match implements Redis's glob matching.
+// MaySubscribe reports whether the user may subscribe to a channel. If pattern is true, channel is
+// a pattern, which must equal an allowed pattern exactly. match implements Redis's glob matching.
 func (u User) MaySubscribe(channel string, pattern bool, match func(pattern, s string) bool) bool {
 	return slices.ContainsFunc(u.channels, func(allowed string) bool {
 		return allowed == "*" || allowed == channel || !pattern && match(allowed, channel)

@@ -30,12 +30,12 @@ type Files struct {
 	CAFile, CADir string
 	// ClientAuth is the policy for client certificates.
 	ClientAuth tls.ClientAuthType
-	// VerifyHostname requires a server's certificate to match the dialed host. Otherwise, as in Redis, any
-	// certificate from the configured CAs is accepted. With the system CAs, the name is always
-	// verified.
+	// VerifyHostname requires a server's certificate to match the dialed host. Otherwise, as in
+	// Redis, any certificate from the configured CAs is accepted. With the system CAs, the name is
+	// always verified.
 	VerifyHostname bool
-	// MinVersion and MaxVersion are the minimum and maximum TLS version, and Ciphers are the TLS 1.2 cipher
-	// suites. Zero values select the defaults.
+	// MinVersion and MaxVersion are the minimum and maximum TLS version, and Ciphers are the TLS
+	// 1.2 cipher suites. Zero values select the defaults.
 	MinVersion, MaxVersion uint16
 	Ciphers                []uint16
 }
@@ -160,8 +160,8 @@ func (s *Store) ServerWithoutClientAuth(protocols ...string) *tls.Config {
 	return s.server(func(Files) tls.ClientAuthType { return tls.NoClientCert }, protocols...)
 }
 
-// ServerWithClientAuth is like [Store.Server], but always requires a client certificate. It is for ports
-// that only nodes use, because every node has one.
+// ServerWithClientAuth is like [Store.Server], but always requires a client certificate. It is for
+// ports that only nodes use, because every node has one.
 func (s *Store) ServerWithClientAuth() *tls.Config {
 	return s.server(func(Files) tls.ClientAuthType { return tls.RequireAndVerifyClientCert })
 }

@@ -190,8 +190,8 @@ func (p *parser) checkScripts(in Input) {
 	}
 }
 
-// CheckScriptInDir returns an error if script is not inside dir, the value of scripts-dir. Both paths must be
-// absolute. An empty dir allows every script.
+// CheckScriptInDir returns an error if script is not inside dir, the value of scripts-dir. Both
+// paths must be absolute. An empty dir allows every script.
 func CheckScriptInDir(dir, script string) error {
 	if dir == "" || strings.HasPrefix(path.Clean(script), strings.TrimSuffix(dir, "/")+"/") {
 		return nil

@@ -127,13 +127,14 @@ type Seed struct {
 	// master, and no longer count once that master reports other replicas.
 	Replicas []raftfsm.Addr
 	Options  raftfsm.Options
-	// ExplicitOptions lists the options that the configuration sets explicitly, including the quorum of the
-	// monitor line, in the order of the option table.
+	// ExplicitOptions lists the options that the configuration sets explicitly, including the
+	// quorum of the monitor line, in the order of the option table.
 	ExplicitOptions []ExplicitOption
 	Location        Location
 }
 
-// ExplicitOption is an option that is set explicitly, with the location of the last line that sets it.
+// ExplicitOption is an option that is set explicitly, with the location of the last line that sets
+// it.
 type ExplicitOption struct {
 	Name     string
 	Location Location
@@ -190,8 +191,8 @@ type DesiredState struct {
 	Settings map[string]string
 }
 
-// ParseDesiredState reads the masters and the cluster-wide settings of a configuration. It skips known
-// directives that concern only a node. The masters named in known need no monitor line.
+// ParseDesiredState reads the masters and the cluster-wide settings of a configuration. It skips
+// known directives that concern only a node. The masters named in known need no monitor line.
 func ParseDesiredState(in Input, known ...string) (*DesiredState, []Warning, error) {
 	p := newParser(in)
 	p.mastersOnly = true

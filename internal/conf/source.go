@@ -30,11 +30,11 @@ type Input struct {
 	WorkDir string
 	// Open reads the configuration file and included files. The name may be a glob pattern.
 	Open func(name string) ([]File, error)
-	// CheckScript returns an error if the script at path cannot run on this machine. If it is nil, the
-	// check is skipped.
+	// CheckScript returns an error if the script at path cannot run on this machine. If it is nil,
+	// the check is skipped.
 	CheckScript func(path string) error
-	// CheckCertificates returns an error if the certificates cannot be used. If it is nil, the check is
-	// skipped.
+	// CheckCertificates returns an error if the certificates cannot be used. If it is nil, the
+	// check is skipped.
 	CheckCertificates func(TLS) error
 }
 

@@ -13,8 +13,8 @@ var (
 	errNUL   = errors.New("contains NUL bytes, so it is either UTF-16 or corrupt; save it as UTF-8")
 )
 
-// NormalizeText normalizes the contents of a file saved by an editor. It removes a UTF-8 byte order mark and
-// converts all line endings to "\n". It returns an error for UTF-16 and for NUL bytes.
+// NormalizeText normalizes the contents of a file saved by an editor. It removes a UTF-8 byte order
+// mark and converts all line endings to "\n". It returns an error for UTF-16 and for NUL bytes.
 func NormalizeText(raw string) (string, error) {
 	if strings.HasPrefix(raw, "\xff\xfe") || strings.HasPrefix(raw, "\xfe\xff") {
 		return "", errUTF16

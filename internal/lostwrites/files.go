@@ -21,8 +21,8 @@ const (
 	doneSuffix      = ".done"
 )
 
-// PendingFiles returns one absolute path per failover in dir that is not marked as done. The path is the
-// file of writes, or the file of deletions if that is the only file.
+// PendingFiles returns one absolute path per failover in dir that is not marked as done. The path
+// is the file of writes, or the file of deletions if that is the only file.
 func PendingFiles(dir string) ([]string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -46,8 +46,8 @@ func PendingFiles(dir string) ([]string, error) {
 // OriginalPath returns the path that a file had before it was marked as done.
 func OriginalPath(path string) string { return strings.TrimSuffix(path, doneSuffix) }
 
-// DeletionsPath returns the path of the deletions file that belongs to a file of writes, or "" if there
-// is none. Either file may be marked as done.
+// DeletionsPath returns the path of the deletions file that belongs to a file of writes, or "" if
+// there is none. Either file may be marked as done.
 func DeletionsPath(path string) string {
 	name := strings.TrimSuffix(OriginalPath(path), writesSuffix) + deletionsSuffix
 	for _, path := range []string{name, name + doneSuffix} {

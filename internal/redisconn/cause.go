@@ -38,8 +38,8 @@ func AtMaxClients(err error) bool {
 // enough to identify the problem.
 const maxErrorText = 160
 
-// DescribeError describes a connection error or error reply for people. The text is the same for every
-// attempt, and omits the instance's address, which callers show separately.
+// DescribeError describes a connection error or error reply for people. The text is the same for
+// every attempt, and omits the instance's address, which callers show separately.
 func DescribeError(err error) string {
 	if reply, ok := errors.AsType[ReplyError](err); ok {
 		return cmp.Or(detector.ClassifyReply(reply.Text).Fault(), text.Shorten(reply.Text, maxErrorText))

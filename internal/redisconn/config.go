@@ -36,8 +36,8 @@ func (c *Conn) configGet(ctx context.Context, names ...string) (values map[strin
 	return values, refused, nil
 }
 
-// Credentials returns the password that the instance requires, and the credentials that it uses for its
-// master. Values that it does not report are empty.
+// Credentials returns the password that the instance requires, and the credentials that it uses for
+// its master. Values that it does not report are empty.
 func (c *Conn) Credentials(ctx context.Context) (requirepass, masterauth raftfsm.Secret, masteruser string, err error) {
 	values, _, err := c.configGet(ctx, "requirepass", "masterauth", "masteruser")
 	return raftfsm.NewSecret(values["requirepass"]), raftfsm.NewSecret(values["masterauth"]), values["masteruser"], err

@@ -79,8 +79,8 @@ func isAlert(err error) bool {
 	return ok && (op.Op == "remote error" || op.Op == "local error")
 }
 
-// DescribeTLSError returns why TLS failed with a live instance, or "" if err is any other error. The text
-// is the same for every attempt.
+// DescribeTLSError returns why TLS failed with a live instance, or "" if err is any other error.
+// The text is the same for every attempt.
 func DescribeTLSError(err error) string {
 	if bad, is := errors.AsType[x509.CertificateInvalidError](err); is && bad.Reason == x509.Expired && bad.Cert != nil {
 		return fmt.Sprintf("its certificate is only valid from %s to %s", bad.Cert.NotBefore.Format(time.DateTime), bad.Cert.NotAfter.Format(time.DateTime))

@@ -58,9 +58,9 @@ type Permissions struct {
 	OutOfMemory bool
 }
 
-// CheckPermissions checks which of the commands that sentineld uses are rejected, without executing them. It
-// queues them in a MULTI, where Redis checks names and permissions, and never sends EXEC. The
-// connection is unusable afterwards.
+// CheckPermissions checks which of the commands that sentineld uses are rejected, without executing
+// them. It queues them in a MULTI, where Redis checks names and permissions, and never sends EXEC.
+// The connection is unusable afterwards.
 //
 // If the check is incomplete, CheckPermissions returns the partial result together with an error.
 func (c *Conn) CheckPermissions(ctx context.Context) (r Permissions, err error) {

@@ -9,8 +9,8 @@ import (
 // Redis writes each denial to its ACL LOG, which operators monitor, so they should not be repeated.
 type Refused map[string]ReplyError
 
-// CacheRefusals makes the connection answer the commands in r from that cache instead of sending them. New
-// refusals are added to r.
+// CacheRefusals makes the connection answer the commands in r from that cache instead of sending
+// them. New refusals are added to r.
 func (c *Conn) CacheRefusals(r Refused) { c.refused = r }
 
 // sendUnlessRefused is like [Conn.send], but answers previously refused commands from the cache.

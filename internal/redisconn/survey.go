@@ -13,8 +13,8 @@ import (
 // the user may lack the ACL permission for it, or the client list may be too long.
 type Survey struct {
 	Info *detector.Info
-	// MissingCommands lists the commands that a failover needs and that the instance does not know under
-	// their configured names. One of REPLICAOF and SLAVEOF is enough.
+	// MissingCommands lists the commands that a failover needs and that the instance does not know
+	// under their configured names. One of REPLICAOF and SLAVEOF is enough.
 	MissingCommands    []string
 	MissingCommandsErr error
 	// Subscribers is the number of subscribers to the requested channel.

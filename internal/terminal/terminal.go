@@ -46,7 +46,8 @@ func Password(in *os.File, out io.Writer, prompt string) string {
 	return string(typed)
 }
 
-// IsTerminal reports whether r looks like a terminal: a character device other than the null device.
+// IsTerminal reports whether r looks like a terminal: a character device other than the null
+// device.
 func IsTerminal(r any) bool {
 	f, ok := r.(*os.File)
 	if !ok {

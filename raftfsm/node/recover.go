@@ -116,8 +116,8 @@ func (r *Recovery) RaftID() string { return string(r.id.Get().RaftID) }
 // State returns the latest cluster state that the node has.
 func (r *Recovery) State() *raftfsm.State { return r.state }
 
-// IsOnlyMember reports whether the node is the only member and a voter, in which case there is nothing to
-// recover.
+// IsOnlyMember reports whether the node is the only member and a voter, in which case there is
+// nothing to recover.
 func (r *Recovery) IsOnlyMember() bool {
 	servers := r.state.Servers()
 	return len(servers) == 1 && servers[0].ID == r.RaftID() && servers[0].Voter

@@ -14,8 +14,8 @@ import (
 // loginOptions are the options that are needed to connect and authenticate to an instance.
 var loginOptions = []string{"auth-user", passOption, "tls"}
 
-// FindReplaced returns the removal that frees the address of the master that c creates. It returns nil
-// if there is none, or if c creates no master.
+// FindReplaced returns the removal that frees the address of the master that c creates. It returns
+// nil if there is none, or if c creates no master.
 func (c *Change) FindReplaced(removals []*Change) *Change {
 	i := slices.IndexFunc(removals, func(r *Change) bool { return hasInstance(r.Master, c.Address) })
 	if c.Action != create || i < 0 {
@@ -24,8 +24,8 @@ func (c *Change) FindReplaced(removals []*Change) *Change {
 	return removals[i]
 }
 
-// ValidationRequest returns a request that validates the new master's options on holder, the master that
-// still has its address. The creation itself cannot be validated until holder is removed.
+// ValidationRequest returns a request that validates the new master's options on holder, the master
+// that still has its address. The creation itself cannot be validated until holder is removed.
 func (c *Change) ValidationRequest(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRequest, error) {
 	named := slices.Clone(c.group.named)
 	for _, name := range loginOptions {

@@ -80,8 +80,8 @@ func Loss(kind sentinelv1.LossKind, bytes int64) string {
 	return ""
 }
 
-// SwitchDuration formats the time from the decision to the committed switch, or returns "" if there was no
-// switch.
+// SwitchDuration formats the time from the decision to the committed switch, or returns "" if there
+// was no switch.
 func SwitchDuration(f *sentinelv1.Failover) string {
 	if f.GetSwitchedAt() == nil || f.GetBegunAt() == nil {
 		return ""

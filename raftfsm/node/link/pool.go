@@ -18,8 +18,8 @@ import (
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 )
 
-// ConnectTimeout is how long connecting to another node may take. After that, the call fails without
-// having been sent.
+// ConnectTimeout is how long connecting to another node may take. After that, the call fails
+// without having been sent.
 const ConnectTimeout = 500 * time.Millisecond
 
 // poolIdleTimeout is how long a connection is kept after its last call. A follower calls the leader
