@@ -58,10 +58,11 @@ var allowed = map[string][]string{
 	"internal/acl":        {},
 	"internal/certs":      {"internal/atomicfile"},
 	"api/access":          {"internal/acl"},
-	"api":                 {"proxy", "raftfsm", "detector", "doctor", "failover", "failover/observed", "failover/candidates", "internal/acl", "api/access", "api/apierror", "api/drain", "api/preflight", "proto/sentinel/v1", "proto/raftlog/v1", "internal/options", "internal/text"},
+	"api":                 {"proxy", "raftfsm", "detector", "doctor", "failover", "failover/observed", "failover/candidates", "internal/acl", "api/access", "api/apierror", "api/drain", "api/policy", "api/preflight", "proto/sentinel/v1", "proto/raftlog/v1", "internal/options", "internal/text"},
 	"api/apierror":        {"proto/sentinel/v1"},
 	"api/preflight":       {"api/apierror", "raftfsm", "detector", "proto/sentinel/v1", "proto/raftlog/v1"},
-	"api/drain":           {"api/apierror", "raftfsm", "detector", "doctor", "proto/sentinel/v1"},
+	"api/drain":           {"api/apierror", "api/policy", "raftfsm", "detector", "doctor", "proto/sentinel/v1"},
+	"api/policy":          {"api/apierror", "raftfsm", "proto/sentinel/v1"},
 	"api/diagnosis":       {"api", "doctor", "raftfsm", "detector", "internal/redisconn", "proto/sentinel/v1", "proto/raftlog/v1", "internal/text"},
 	"api/resp":            {"api/apierror", "internal/options", "internal/redisargs", "internal/socket", "api", "api/access", "raftfsm", "internal/acl", "proto/sentinel/v1"},
 	"api/notify":          {"api", "raftfsm", "proto/sentinel/v1", "internal/atomicfile", "internal/text"},
@@ -172,7 +173,7 @@ var allowed = map[string][]string{
 
 // pure packages decide and do nothing else: nothing that has effects may be imported there.
 var (
-	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/redisargs", "internal/options", "internal/ctl/plan", "internal/ctl/roll", "internal/text", "internal/frozen"}
+	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence", "doctor", "api/policy", "internal/acl", "internal/conf", "internal/redisargs", "internal/options", "internal/ctl/plan", "internal/ctl/roll", "internal/text", "internal/frozen"}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec", "runtime", "sync",
 		"sync/atomic", "syscall", "github.com/hashicorp/raft",

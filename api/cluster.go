@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
-	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/api/policy"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -108,7 +108,7 @@ func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveN
 	case !ok:
 		return out, nil
 	}
-	may := func(st *raftfsm.State) error { return checkRemoveNode(st, v.ID, req.GetForce()) }
+	may := func(st *raftfsm.State) error { return policy.CheckRemoveNode(st, v.ID, req.GetForce()) }
 	if err := may(st); err != nil {
 		return nil, err
 	}
@@ -126,21 +126,6 @@ func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveN
 	s.log.Info("node removed", "node", st.NodeName(v.ID), "raft_id", v.ID, "actor", s.auth.actor(ctx))
 	out.Revision = s.node.State().Index()
 	return out, nil
-}
-
-// checkRemoveNode refuses to remove the only voter. Unless force is set, it also refuses if fewer
-// voters would remain than the quorum of some master.
-func checkRemoveNode(st *raftfsm.State, id string, force bool) error {
-	if st.IsVoter(id) && st.Voters() == 1 {
-		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-			"node %s is the only voter and cannot be removed", st.NodeName(id))
-	}
-	if masters := st.MastersNeedingVoter(id); len(masters) > 0 && !force {
-		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-			"%s would remain after removing node %s, which is below the failover quorum of these masters: %s; nothing was changed. "+
-				"Lower their quorum or add a voter first, or force the removal", text.Count(st.Voters()-1, "voter"), st.NodeName(id), text.JoinFirstFew(masters, ", "))
-	}
-	return nil
 }
 
 // TransferLeadership transfers leadership to the named voter, or to any suitable voter if none is

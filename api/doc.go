@@ -2,6 +2,6 @@
 // call the same services in-process, so all protocols share one set of operations and errors.
 //
 // The services validate requests, read the replicated state, propose commands and send changes to
-// watchers. Checks against Redis instances are in package preflight, and the steps of a host drain
-// are in package drain.
+// watchers. The safety rules for operators' requests are in package policy, checks against Redis
+// instances are in package preflight, and the steps of a host drain are in package drain.
 package api

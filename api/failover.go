@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/policy"
 	"github.com/raftsentinel/raftsentinel/api/preflight"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -38,16 +39,7 @@ func (s *adminService) FailoverMaster(ctx context.Context, req *sentinelv1.Failo
 	}
 	return s.starter.start(ctx, order, orderConditions{
 		expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
-		check: func(m *raftfsm.Master) error {
-			// If only this node cannot reach the master, clients may still be writing to it, and a
-			// failover would lose those writes.
-			if req.GetForce() || m.IsODown() {
-				return nil
-			}
-			return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY,
-				"master %s at %s is not objectively down; use a switchover to move it without losing writes, or force a failover, which may lose writes",
-				m.Name, m.Address)
-		},
+		check: func(m *raftfsm.Master) error { return policy.CheckManualFailover(m, req.GetForce()) },
 	})
 }
 

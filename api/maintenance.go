@@ -2,13 +2,12 @@ package api
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
-	"github.com/raftsentinel/raftsentinel/api/drain"
+	"github.com/raftsentinel/raftsentinel/api/policy"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -79,7 +78,11 @@ func (mm *maintenanceManager) start(
 			if req.GetForce() || in.Maintenance != nil {
 				return nil
 			}
-			return mm.checkNotLastCandidate(ctx, m, in.Addr)
+			promotable, err := mm.promotableReplicas(ctx, m.Name)
+			if err != nil {
+				return err
+			}
+			return policy.CheckNotLastReplica(m, in.Addr, promotable)
 		},
 	})
 	if err != nil {
@@ -158,19 +161,6 @@ func maintenanceExpiry(reason string, durationMs int64) (int64, error) {
 		return 0, nil
 	}
 	return time.Now().UnixMilli() + durationMs, nil
-}
-
-// checkNotLastCandidate returns an error if a is the only replica of m that is eligible for
-// promotion.
-func (mm *maintenanceManager) checkNotLastCandidate(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
-	promotable, err := mm.promotableReplicas(ctx, m.Name)
-	if err != nil {
-		return err
-	}
-	if len(promotable) > 1 || !slices.Contains(promotable, a) {
-		return nil
-	}
-	return drain.LastReplicaError(m, a)
 }
 
 // promotableReplicas returns the replicas of a master that the leader currently considers eligible

@@ -2,12 +2,10 @@ package api
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/policy"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -67,7 +65,9 @@ func (s *clusterService) commitNodeDrain(ctx context.Context, name string, c *ra
 			if c.GetEnd() {
 				return nil
 			}
-			return s.checkOtherLeaderExists(st, v.ID)
+			// This runs on the leader, which knows which members are reachable.
+			contacts := s.node.Contacts()
+			return policy.CheckDrainNode(st, v.ID, func(id string) bool { return contacts[id].Reachable })
 		},
 	})
 	if err != nil {
@@ -76,20 +76,6 @@ func (s *clusterService) commitNodeDrain(ctx context.Context, name string, c *ra
 	what := map[bool]string{false: "drain of node ", true: "end of the drain of node "}[c.GetEnd()]
 	s.committer.logChange(ctx, what+base.NodeName(v.ID), "", out, validate)
 	return out, v, nil
-}
-
-// checkOtherLeaderExists refuses to drain a member unless another voter is reachable and not
-// drained. It must run on the leader, which knows which members are reachable.
-func (s *clusterService) checkOtherLeaderExists(st *raftfsm.State, drained string) error {
-	contacts := s.node.Contacts()
-	canLead := func(v raftfsm.Server) bool {
-		return v.Voter && v.ID != drained && !st.Drained(v.ID) && contacts[v.ID].Reachable
-	}
-	if slices.ContainsFunc(st.Servers(), canLead) {
-		return nil
-	}
-	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-		"no voter other than node %s is reachable and able to become the leader; nothing was changed. Start or undrain another node first", st.NodeName(drained))
 }
 
 // awaitHandover waits up to handoverTimeout until a node other than the drained one is the leader.

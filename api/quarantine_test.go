@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/policy"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -53,7 +54,8 @@ func TestDiscardQuarantine(t *testing.T) {
 	q := &sentinelv1.DiscardQuarantineRequest{Name: "m", Instance: addressMessage(quarantinedAddr), ExpectedGeneration: m.Generation}
 	down := *m
 	down.ODown = 1
-	if err := checkDiscard(view{st: r.node.State()}, &down, *m.InstanceRef(quarantinedAddr), q); apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
+	downStatus := view{st: r.node.State()}.status(&down)
+	if err := policy.CheckDiscard(&down, downStatus, *m.InstanceRef(quarantinedAddr), q); apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
 		t.Errorf("master down: got %v, want MASTER_DOWN", err)
 	}
 	for _, q.ValidateOnly = range []bool{true, false} {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/policy"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -173,11 +174,10 @@ func (d *Drain) takeOutOfService(ctx context.Context, m *raftfsm.Master, a raftf
 	if result.Refusal = d.quarantineRefusal(m, a); result.Refusal != "" {
 		return promotable, nil
 	}
-	left := slices.DeleteFunc(slices.Clone(promotable), func(x raftfsm.Addr) bool { return x == a })
-	if len(left) == 0 && len(promotable) > 0 {
-		result.Refusal = LastReplicaError(m, a).Text
+	if result.Refusal = refusalMessage(policy.CheckNotLastReplica(m, a, promotable)); result.Refusal != "" {
 		return promotable, nil
 	}
+	left := slices.DeleteFunc(slices.Clone(promotable), func(x raftfsm.Addr) bool { return x == a })
 	if d.Request.GetValidateOnly() && a == m.Address {
 		// In a dry run the instance is still the master, so maintenance cannot be validated.
 		result.Changed, result.InMaintenance = true, true
@@ -204,12 +204,6 @@ func (d *Drain) quarantineRefusal(m *raftfsm.Master, a raftfsm.Addr) string {
 	}
 	return fmt.Sprintf("%s is quarantined, and its data is not known to be on disk; run BGSAVE there, or end the quarantine (see sentinelctl explain %s)",
 		a, text.Args(m.Name))
-}
-
-// LastReplicaError is the refusal to take the last promotable replica of m out of service.
-func LastReplicaError(m *raftfsm.Master, a raftfsm.Addr) *apierror.Error {
-	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA,
-		"%s is the last healthy replica of %s, so no replica would be eligible for promotion without it; see sentinelctl explain %s", a, m.Name, text.Args(m.Name))
 }
 
 // refusalMessage returns the message of err if the request was refused as invalid or as not allowed
