@@ -200,10 +200,6 @@ func (s *clusterService) restoreAsLeader(ctx context.Context, req *sentinelv1.Re
 	return resp, nil
 }
 
-// inheritFenceLevel is the feature level from which a master that is also in the backup keeps its
-// record of the instance settings that fencing has overwritten.
-const inheritFenceLevel = 9
-
 // awaitUnfencedForRestore waits until fencing has been undone on the instances whose original
 // settings the restore would forget. It refuses the restore if an instance is still fenced, because
 // nothing would reset that instance afterwards.
@@ -211,7 +207,7 @@ func awaitUnfencedForRestore(ctx context.Context, node Node, now, backup *raftfs
 	ctx, cancel := preflight.WithTimeout(ctx)
 	defer cancel()
 	for m := range now.Masters() {
-		if _, stays := backup.Master(m.Name); stays && now.FeatureLevel() >= inheritFenceLevel {
+		if _, stays := backup.Master(m.Name); stays && now.FeatureLevel() >= raftfsm.InheritLimitsLevel {
 			continue
 		}
 		if left := awaitUnfenced(ctx, node, m.Name); len(left) > 0 {

@@ -17,7 +17,7 @@ func awaitMaster(v observed.View, best raftfsm.Addr) steps.Step {
 	switch {
 	case a == nil, a.UntilMs != 0 && a.UntilMs <= v.Now.UnixMilli():
 		return nil
-	case (m.Await == nil || *m.Await != *a) && v.State.FeatureLevel() >= candidates.AwaitLevel:
+	case (m.Await == nil || *m.Await != *a) && v.State.FeatureLevel() >= raftfsm.AwaitLevel:
 		return steps.Await{Await: a, Reason: candidates.AwaitReason(v, a)}
 	case a.UntilMs == 0:
 		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.AwaitReason(v, a), For: time.Second, AwaitsData: true}

@@ -252,14 +252,10 @@ func isOutdated(i *detector.Info, fact raftfsm.Instance) bool {
 	return i.Role == raftfsm.RoleReplica && fact.Role == raftfsm.RoleMaster && i.ReplID != fact.ReplID
 }
 
-// behindLevel is the feature level from which a failover records the replication lag of its
-// candidates.
-const behindLevel = 3
-
 // candidatesForLevel returns the candidates without their replication lag if the cluster's feature
 // level cannot record it.
 func candidatesForLevel(v observed.View, all []raftfsm.Candidate) []raftfsm.Candidate {
-	if v.State.FeatureLevel() >= behindLevel {
+	if v.State.FeatureLevel() >= raftfsm.SwitchoverLevel {
 		return all
 	}
 	out := slices.Clone(all)

@@ -56,18 +56,15 @@ const (
 // before 6.2 does not report the field.
 const noFailover = "no-failover"
 
-// switchoverLevel is the feature level from which the state machine accepts a switchover.
-const switchoverLevel = 3
-
 // Preflight checks whether a switchover can begin now. It returns the selection of the replica, and
 // the blockers, which are empty if it can. If to is not zero, only that replica may be chosen.
 func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocker) {
 	sel := candidates.SelectWith(v, to, candidates.CheckPlanned)
 	blockers := commonBlockers(v)
-	if v.State.FeatureLevel() < switchoverLevel {
+	if v.State.FeatureLevel() < raftfsm.SwitchoverLevel {
 		blockers = append(blockers, Blocker{BlockFeatureLevel, fmt.Sprintf(
 			"a switchover needs feature level %d, but the cluster is at level %d: %s",
-			switchoverLevel, v.State.FeatureLevel(), v.State.UpgradeAdvice(switchoverLevel))})
+			raftfsm.SwitchoverLevel, v.State.FeatureLevel(), v.State.UpgradeAdvice(raftfsm.SwitchoverLevel))})
 	}
 	if b, blocked := masterBlocker(v); blocked {
 		blockers = append(blockers, b)

@@ -243,7 +243,7 @@ func (d *draft) commit() {
 		if d.s.level >= membershipLevel {
 			m.markMembers(before)
 		}
-		if d.s.level >= addressReuseLevel {
+		if d.s.level >= AddressReuseLevel {
 			m.clearReplacedFlags()
 		}
 		m.expireWaivers(before)

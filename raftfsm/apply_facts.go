@@ -37,7 +37,7 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 		if known && in.Unconfirmed && !needed {
 			d.dropInstance(e, a, "")
 		}
-		if d.s.level >= perAddressConflictsLevel && slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
+		if d.s.level >= PerAddressConflictsLevel && slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
 			e.Conflicts = slices.DeleteFunc(slices.Clone(e.Conflicts), func(c Conflict) bool { return c.Addr == a })
 		}
 	}
@@ -52,7 +52,7 @@ const (
 	maxInstances = 256
 	// maxConflicts equals the number of replicas that a node reads from a master's list.
 	maxConflicts = 1024
-	// legacyMaxConflicts replaces maxConflicts below [perAddressConflictsLevel].
+	// legacyMaxConflicts replaces maxConflicts below [PerAddressConflictsLevel].
 	legacyMaxConflicts = 64
 )
 
@@ -130,7 +130,7 @@ func (s *State) ReplicaMoved(a Addr, owner, m *Master) bool {
 	in := owner.InstanceRef(a)
 	needed := a == owner.Address || owner.Failover != nil && !owner.Failover.Switched && owner.Failover.To == a
 	switch {
-	case s.level < addressReuseLevel || owner.Name == m.Name || in == nil || needed:
+	case s.level < AddressReuseLevel || owner.Name == m.Name || in == nil || needed:
 		return false
 	case s.rejectsAuthOfQuorum(owner, a):
 		return slices.Contains(m.Conflicts, Conflict{Addr: a, Other: owner.Name})
@@ -157,7 +157,7 @@ func (s *State) rejectsAuthOfQuorum(m *Master, a Addr) bool {
 // oldest conflict is dropped; below [evictionLevel], the new one is.
 func (d *draft) recordConflict(m *Master, note Conflict, why string) {
 	a, most := note.Addr, maxConflicts
-	if d.s.level < perAddressConflictsLevel {
+	if d.s.level < PerAddressConflictsLevel {
 		note.Of, most = Addr{}, legacyMaxConflicts
 	}
 	i := slices.IndexFunc(m.Conflicts, func(c Conflict) bool { return c.Addr == a })
@@ -270,7 +270,7 @@ func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) I
 	if d.s.level >= roleBeforeRestartLevel {
 		out.RoleBefore = m.roleLostInRestart(in, out)
 	}
-	if d.s.level >= addressReuseLevel {
+	if d.s.level >= AddressReuseLevel {
 		out.Replaced = m.processReplaced(in, out)
 	}
 	return out

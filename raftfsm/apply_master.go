@@ -197,7 +197,7 @@ func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 	if err != nil {
 		return refuse(InvalidArgument, "master %s: %v", m.Name, err)
 	}
-	if d.s.level >= formerCredentialsLevel {
+	if d.s.level >= FormerCredentialsLevel {
 		opts = opts.withFormerCredentials(m.Options, c.GetKeepFormerLogin())
 	} else if opts.AuthPass != m.Options.AuthPass && opts.FormerAuthPass == m.Options.FormerAuthPass {
 		opts.FormerAuthPass = m.Options.AuthPass
@@ -287,7 +287,7 @@ func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
 	}
 	e := d.edit(m.Name)
 	d.dropInstance(e, a, "")
-	if d.s.level >= perAddressConflictsLevel {
+	if d.s.level >= PerAddressConflictsLevel {
 		d.clearResolvedConflicts(e)
 	}
 	return accept()

@@ -14,10 +14,10 @@ const baseLevel = 1
 const (
 	// importedStateLevel lets Monitor carry the epoch and the replicas from another control plane.
 	importedStateLevel = 2
-	// monitorTimedPauseLevel lets Monitor begin with a pause that expires.
-	monitorTimedPauseLevel = 2
-	// resumeOverridesLevel lets Resume record the checks that an operator overrode.
-	resumeOverridesLevel = 2
+	// MonitorTimedPauseLevel lets Monitor begin with a pause that expires.
+	MonitorTimedPauseLevel = 2
+	// ResumeOverridesLevel lets Resume record the checks that an operator overrode.
+	ResumeOverridesLevel = 2
 	// clusterSettingsLevel adds the Configure command.
 	clusterSettingsLevel = 2
 	// resolvedHostsLevel adds the ResolveHosts command.
@@ -37,8 +37,8 @@ const (
 
 // Level 3 added switchovers, maintenance mode, the cooldown and the failover brake.
 const (
-	// switchoverLevel adds planned switchovers, and the lag of candidates in a failover's record.
-	switchoverLevel = 3
+	// SwitchoverLevel adds planned switchovers, and the lag of candidates in a failover's record.
+	SwitchoverLevel = 3
 	// maintenanceLevel adds the Maintain command.
 	maintenanceLevel = 3
 	// cooldownLevel adds and enforces the failover-cooldown option.
@@ -49,8 +49,8 @@ const (
 	failoverActorLevel = 3
 	// lossAtSwitchLevel records a failover's loss at its switch, instead of only at its end.
 	lossAtSwitchLevel = 3
-	// lossCorrectionLevel lets Correct amend the loss of a past failover.
-	lossCorrectionLevel = 3
+	// LossCorrectionLevel lets Correct amend the loss of a past failover.
+	LossCorrectionLevel = 3
 	// archiveCountsNamesLevel counts names and IDs towards the size of a failover's record.
 	archiveCountsNamesLevel = 3
 )
@@ -74,40 +74,46 @@ const (
 	// membershipLevel records which instances are known to belong to their group, and lets Resume
 	// adopt only those.
 	membershipLevel = 5
+	// ForeignMaintenanceLevel lets the cluster automatically begin and end the maintenance of an
+	// instance that does not belong to its group.
+	ForeignMaintenanceLevel = 5
 	// roleBeforeRestartLevel records the role that an instance lost in a restart.
 	roleBeforeRestartLevel = 5
-	// aofTrackingLevel records whose data an instance has in its AOF.
-	aofTrackingLevel = 5
-	// heldFailoverLevel allows the automatic failover of a held master that is objectively down.
-	heldFailoverLevel = 5
+	// AOFTrackingLevel records whose data an instance has in its AOF.
+	AOFTrackingLevel = 5
+	// HeldFailoverLevel allows the automatic failover of a held master that is objectively down.
+	HeldFailoverLevel = 5
 	// enforceAfterAdoptLevel sets [Master.Enforce] when an instance is adopted as the master.
 	enforceAfterAdoptLevel = 5
-	// formerCredentialsLevel remembers the former user as well as the former password, and lets Set
+	// FormerCredentialsLevel remembers the former user as well as the former password, and lets Set
 	// keep the former credentials.
-	formerCredentialsLevel = 5
+	FormerCredentialsLevel = 5
 	// binaryPasswordLevel allows passwords that are not UTF-8.
 	binaryPasswordLevel = 5
 	// takenReplicaLevel records that a replica was reconfigured by another cluster.
 	takenReplicaLevel = 5
-	// sentinelsActiveLevel records that Redis Sentinels are active on a group again.
-	sentinelsActiveLevel = 5
+	// SentinelsActiveLevel records that Redis Sentinels are active on a group again.
+	SentinelsActiveLevel = 5
 	// maintenanceEndRevisionLevel also checks the expected revision when a maintenance ends.
 	maintenanceEndRevisionLevel = 5
+	// ProbeReportsLevel makes a node report its probe status to the leader. It is compared with the
+	// highest level that the node supports, not with the level of the cluster.
+	ProbeReportsLevel = 5
 )
 
 // Level 6 added crash detection and the restart guard.
 const (
 	// CrashAfterLevel adds the crash-after-milliseconds option.
 	CrashAfterLevel = 6
-	// restartGuardLevel adds the restart-guard option, and the failover of a master that restarted
+	// RestartGuardLevel adds the restart-guard option, and the failover of a master that restarted
 	// without its data.
-	restartGuardLevel = 6
+	RestartGuardLevel = 6
 )
 
 // Level 7 added the fence and saved lost writes.
 const (
-	// fenceLevel adds the fence option and the Fence command.
-	fenceLevel = 7
+	// FenceLevel adds the fence option and the Fence command.
+	FenceLevel = 7
 	// keepLostWritesLevel adds the keep-lost-writes option, and records where the writes were saved.
 	keepLostWritesLevel = 7
 )
@@ -117,25 +123,26 @@ const proxiesLevel = 8
 
 // Level 9 added unverified masters, delayed failovers, reused addresses and eviction at the limits.
 const (
-	// unverifiedLevel allows a master to be added before its instance has been checked.
-	unverifiedLevel = 9
-	// awaitLevel adds the Await command.
-	awaitLevel = 9
+	// UnverifiedLevel allows a master to be added before its instance has been checked. The leader
+	// then locates the actual master later, starting from the given address.
+	UnverifiedLevel = 9
+	// AwaitLevel adds the Await command, so that a delayed failover survives a change of leader.
+	AwaitLevel = 9
 	// maxFailoverLossLevel adds the max-failover-loss-milliseconds option.
 	maxFailoverLossLevel = 9
-	// addressReuseLevel detects a new process at a known address, and lets the address move to
+	// AddressReuseLevel detects a new process at a known address, and lets the address move to
 	// another group.
-	addressReuseLevel = 9
-	// perAddressConflictsLevel records the instance that a conflicting address duplicates, clears
+	AddressReuseLevel = 9
+	// PerAddressConflictsLevel records the instance that a conflicting address duplicates, clears
 	// each conflict when its own reason is gone, and raises the limit on conflicts.
-	perAddressConflictsLevel = 9
+	PerAddressConflictsLevel = 9
 	// evictionLevel drops an old replica, conflict, tombstone or record of write limits when their
 	// limit is reached.
 	evictionLevel = 9
 	// dropReplicaLimitsLevel forgets the original write limits of a replica that leaves its group.
 	dropReplicaLimitsLevel = 9
-	// inheritLimitsLevel keeps the instances' original write limits across a restore.
-	inheritLimitsLevel = 9
+	// InheritLimitsLevel keeps the instances' original write limits across a restore.
+	InheritLimitsLevel = 9
 )
 
 // emojiNamesLevel allows master names with emoji that consist of several code points.

@@ -35,18 +35,18 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		case strings.ContainsRune(op.Monitor.GetName(), zeroWidthJoiner):
 			return emojiNamesLevel, "a name that contains a multi-part emoji"
 		case op.Monitor.GetUnverified():
-			return unverifiedLevel, "monitoring a master that has not been verified yet"
+			return UnverifiedLevel, "monitoring a master that has not been verified yet"
 		case level > baseLevel:
 			return level, feature
 		case op.Monitor.GetEpoch() != 0 || len(op.Monitor.GetReplicas()) > 0:
 			return importedStateLevel, "monitoring with an epoch or with replicas"
 		case op.Monitor.GetPausedUntilMs() != 0:
-			return monitorTimedPauseLevel, "monitoring with a timed pause"
+			return MonitorTimedPauseLevel, "monitoring with a timed pause"
 		}
 	case *raftlogv1.Command_Set:
 		switch level, feature = levelOfOptions(op.Set.GetOptions()); {
-		case level <= formerCredentialsLevel && op.Set.GetKeepFormerLogin():
-			return formerCredentialsLevel, "setting credentials that Redis does not accept yet"
+		case level <= FormerCredentialsLevel && op.Set.GetKeepFormerLogin():
+			return FormerCredentialsLevel, "setting credentials that Redis does not accept yet"
 		case level > baseLevel:
 			return level, feature
 		}
@@ -70,14 +70,14 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 			return QuarantineLevel, "recording the writes that a failover drops"
 		}
 		if op.BeginFailover.GetLostRunId() != "" {
-			return restartGuardLevel, "the failover of a master that lost its data"
+			return RestartGuardLevel, "the failover of a master that lost its data"
 		}
 		if op.BeginFailover.GetKind() == KindPlanned || op.BeginFailover.GetMaxWaitMs() != 0 || hasCandidateLag(op.BeginFailover) {
-			return switchoverLevel, "switchovers and recording the replication lag of candidates"
+			return SwitchoverLevel, "switchovers and recording the replication lag of candidates"
 		}
 	case *raftlogv1.Command_Resume:
 		if op.Resume.GetOverridden() != "" {
-			return resumeOverridesLevel, "recording the checks that a resume overrides"
+			return ResumeOverridesLevel, "recording the checks that a resume overrides"
 		}
 	case *raftlogv1.Command_Configure:
 		switch {
@@ -100,7 +100,7 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 			return QuarantineLevel, "recording the replication history of a master"
 		}
 		if slices.ContainsFunc(op.StateFacts.GetInstances(), func(f *raftlogv1.InstanceFacts) bool { return f.GetKeptReplId() != "" }) {
-			return aofTrackingLevel, "tracking data that is loaded from an AOF"
+			return AOFTrackingLevel, "tracking data that is loaded from an AOF"
 		}
 	case *raftlogv1.Command_Correct:
 		switch {
@@ -111,20 +111,20 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		case op.Correct.GetTaken():
 			return takenReplicaLevel, "tracking replicas that another cluster reconfigures"
 		case op.Correct.GetKind() == CorrectionSentinels:
-			return sentinelsActiveLevel, "recording that Redis Sentinels are active again"
+			return SentinelsActiveLevel, "recording that Redis Sentinels are active again"
 		}
 		if op.Correct.GetEpoch() != 0 {
-			return lossCorrectionLevel, "corrections of a past failover's loss"
+			return LossCorrectionLevel, "corrections of a past failover's loss"
 		}
 		return correctionsLevel, "recording corrections to instances"
 	case *raftlogv1.Command_Settle:
 		if op.Settle.GetFound() != nil || op.Settle.GetPausedReason() != "" {
-			return unverifiedLevel, "a master that was found at another address"
+			return UnverifiedLevel, "a master that was found at another address"
 		}
 	case *raftlogv1.Command_Fence:
-		return fenceLevel, "fencing"
+		return FenceLevel, "fencing"
 	case *raftlogv1.Command_Await:
-		return awaitLevel, "delaying a failover to a lagging replica"
+		return AwaitLevel, "delaying a failover to a lagging replica"
 	case *raftlogv1.Command_MarkDrill:
 		return drillLevel, "marking a failover as a drill"
 	case *raftlogv1.Command_Delivered:

@@ -187,7 +187,7 @@ var optionTable = []Option{
 			"There is then no master until the failed master comes back or an operator forces a failover. 0 disables the limit.",
 	},
 	{
-		Name: "fence", Field: "fence", Default: "off", Level: fenceLevel, allowed: onOff, Pointer: func(o *Options) any { return &o.Fence },
+		Name: "fence", Field: "fence", Default: "off", Level: FenceLevel, allowed: onOff, Pointer: func(o *Options) any { return &o.Fence },
 		Help: "If on, a master that is partitioned from its replicas rejects writes. If off, the master accepts the writes, and a failover loses them.",
 	},
 	{
@@ -195,7 +195,7 @@ var optionTable = []Option{
 		Help: "If on, sentineld saves the old master's unreplicated writes to a file after a failover. The writes are saved before a resync replaces the old master's data.",
 	},
 	{
-		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: restartGuardLevel, allowed: yesNo, Pointer: func(o *Options) any { return &o.RestartGuard },
+		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: RestartGuardLevel, allowed: yesNo, Pointer: func(o *Options) any { return &o.RestartGuard },
 		Help: "If yes, and the master loses data in a restart, sentineld promotes a replica that still has the data.",
 	},
 	{

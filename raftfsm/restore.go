@@ -174,7 +174,7 @@ func (d *draft) masterFromBackup(r *raftlogv1.MasterRecord, c *raftlogv1.Restore
 			f.SwitchedIndex = d.index
 		}
 	}
-	if d.s.level >= inheritLimitsLevel {
+	if d.s.level >= InheritLimitsLevel {
 		d.inheritLimits(m)
 	}
 	m.Generation, m.Epoch = d.index, leapEpoch(d.s.epoch, c.GetEpoch())

@@ -229,7 +229,7 @@ type Conflict struct {
 	Addr  Addr
 	Other string
 	// Of is the instance of this group that Addr is a second address of. It is zero for other
-	// conflicts, and below [perAddressConflictsLevel].
+	// conflicts, and below [PerAddressConflictsLevel].
 	Of Addr
 }
 

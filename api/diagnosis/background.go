@@ -22,8 +22,6 @@ const (
 	// maxChecksPerSecond limits how many instances the leader checks per second. With more than 500
 	// instances, each is checked less often than checkInterval.
 	maxChecksPerSecond = 50
-	// sentinelsLevel is the first feature level that can record active Sentinels.
-	sentinelsLevel = 5
 )
 
 // everySecond calls do once a second until ctx is done.

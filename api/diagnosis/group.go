@@ -131,7 +131,7 @@ func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfs
 // returns false if the proposal failed and should be retried.
 func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, sentinels string) bool {
 	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name, "sentinels", sentinels)
-	if st.FeatureLevel() < sentinelsLevel {
+	if st.FeatureLevel() < raftfsm.SentinelsActiveLevel {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)

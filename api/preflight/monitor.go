@@ -15,23 +15,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// timedPauseLevel is the feature level from which a master can be added with a pause that expires.
-const timedPauseLevel = 2
-
 // CheckMonitor checks a new master with the options o. It completes the command: the master is
 // marked as unverified if it could not be confirmed, and paused if Redis Sentinels monitor it.
 func (c *Checker) CheckMonitor(ctx context.Context, st *raftfsm.State, v *Report, monitor *raftlogv1.Monitor, o raftfsm.Options) error {
 	if err := c.checkNewMaster(ctx, st, v, monitor.GetName(), raftfsm.AddrOf(monitor.GetAddress()), o); err != nil {
 		return err
 	}
-	monitor.Unverified = v.unverified && st.FeatureLevel() >= unverifiedLevel
+	monitor.Unverified = v.unverified && st.FeatureLevel() >= raftfsm.UnverifiedLevel
 	c.pauseIfSentinelsActive(ctx, st, v, monitor, o)
 	return nil
 }
-
-// unverifiedLevel is the feature level from which a master can be added unverified. The leader then
-// locates the actual master later, starting from the given address.
-const unverifiedLevel = 9
 
 // checkNewMaster checks that the instance at a is a master that can be monitored with the options
 // o. An instance that is unreachable, or that needs a password when none was given, causes only a
@@ -84,7 +77,7 @@ func (c *Checker) checkNewMaster(ctx context.Context, st *raftfsm.State, v *Repo
 	}
 	if seen.Info.Role == raftfsm.RoleReplica {
 		next, err := raftfsm.NewAddr(seen.Info.MasterHost, seen.Info.MasterPort)
-		if err == nil && st.FeatureLevel() >= unverifiedLevel {
+		if err == nil && st.FeatureLevel() >= raftfsm.UnverifiedLevel {
 			if _, err = c.Inspector.Inspect(ctx, next, o); err != nil {
 				v.warn("%s is a replica of %s, which does not respond. That instance is used as the master once it responds; otherwise %s becomes the master. Error: %v", a, next, a, err)
 				v.unverified = true
@@ -167,7 +160,7 @@ func checkLoopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 
 // pauseIfSentinelsActive modifies the command so that a new master starts paused if Redis Sentinels
 // monitor it. A pause that the caller requested is kept but made indefinite, because a timed pause
-// expires without safety checks. The expiry is also removed below timedPauseLevel.
+// expires without safety checks. The expiry is also removed below [raftfsm.MonitorTimedPauseLevel].
 func (c *Checker) pauseIfSentinelsActive(ctx context.Context, st *raftfsm.State, v *Report, m *raftlogv1.Monitor, o raftfsm.Options) {
 	if len(v.sentinels) > 0 && m.GetPausedReason() == "" {
 		m.PausedReason = SentinelsPauseReason(IdentifySentinels(ctx, c.Inspector, raftfsm.AddrOf(m.GetAddress()), o, v.sentinels))
@@ -178,7 +171,7 @@ func (c *Checker) pauseIfSentinelsActive(ctx context.Context, st *raftfsm.State,
 	case len(v.sentinels) > 0:
 		m.PausedUntilMs = 0
 		v.warn("%s is paused indefinitely, not for the requested duration, because Redis Sentinels are still monitoring it", m.GetName())
-	case st.FeatureLevel() < timedPauseLevel:
+	case st.FeatureLevel() < raftfsm.MonitorTimedPauseLevel:
 		m.PausedUntilMs = 0
 		v.warn("%s is paused indefinitely, not for the requested duration, because some nodes do not support adding a master with a timed pause", m.GetName())
 	}

@@ -15,10 +15,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// overriddenLevel is the feature level from which every member stores the objections that a resume
-// overrode.
-const overriddenLevel = 2
-
 // CheckResume checks that the cluster can safely manage a paused or held master again, and records
 // the overridden objections in the command. The master must exist in st.
 func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report, r *raftlogv1.Resume) error {
@@ -29,7 +25,7 @@ func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report,
 		}
 	}
 	err := c.checkReadyToResume(ctx, v, m)
-	if st.FeatureLevel() >= overriddenLevel {
+	if st.FeatureLevel() >= raftfsm.ResumeOverridesLevel {
 		r.Overridden = text.Shorten(strings.Join(v.overridden, "; "), MaxReason)
 	}
 	return err

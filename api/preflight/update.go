@@ -119,17 +119,13 @@ func (c *Checker) checkOptionPermissions(ctx context.Context, v *Report, m *raft
 	return v.checkPermissions(m.Instances, c.inspectAll(ctx, m.Instances, o))
 }
 
-// formerUserLevel is the feature level from which nodes fall back to the former user as well as the
-// former password.
-const formerUserLevel = 5
-
 // canFallBack reports whether all instances that reject the new credentials accept the current
 // ones, or all accept the former ones. In the second case it sets KeepFormerLogin in the command.
 //
 // New credentials are rejected temporarily if user and password are changed in separate steps, or
 // are changed in sentineld before they are changed in Redis.
 func (c *Checker) canFallBack(ctx context.Context, m *raftfsm.Master, set *raftlogv1.Set, rejecting []raftfsm.Instance) bool {
-	if c.State().FeatureLevel() < formerUserLevel {
+	if c.State().FeatureLevel() < raftfsm.FormerCredentialsLevel {
 		return false
 	}
 	accepted := func(o raftfsm.Options) bool {

@@ -238,7 +238,7 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 		}
 	}
 	for _, c := range m.Conflicts {
-		if listed != nil && !listed[c.Addr] && s.FeatureLevel() >= goneConflictsLevel {
+		if listed != nil && !listed[c.Addr] && s.FeatureLevel() >= raftfsm.PerAddressConflictsLevel {
 			out.Gone = append(out.Gone, c.Addr.Proto())
 		}
 	}
@@ -294,10 +294,6 @@ func (f *Fleet) replicatesFromMaster(m *raftfsm.Master, a raftfsm.Addr) bool {
 	at, err := raftfsm.NewAddr(o.Info.MasterHost, o.Info.MasterPort)
 	return err == nil && at == m.Address
 }
-
-// goneConflictsLevel is the first feature level at which the state drops conflicting addresses that
-// the master no longer lists.
-const goneConflictsLevel = 9
 
 // hasKnownConflict reports whether the state already records a conflict that keeps a from joining
 // m, and the conflict still applies.

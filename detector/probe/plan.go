@@ -38,12 +38,6 @@ type plan struct {
 	restartGuarded bool
 }
 
-// keptLevel is the first feature level at which the state records which history an AOF contains.
-const keptLevel = 5
-
-// guardLevel is the first feature level with the restart guard.
-const guardLevel = 6
-
 // planFor returns the plan for the instance a of group m.
 func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan {
 	p := &plan{
@@ -52,7 +46,7 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 		limits:            detector.Limits{DownAfter: m.Options.DownAfter},
 		isMaster:          a == m.Address,
 		failoverLikely:    m.Failover != nil || masterHasDownVote(m),
-		recordsKeptReplID: f.featureLevel >= keptLevel,
+		recordsKeptReplID: f.featureLevel >= raftfsm.AOFTrackingLevel,
 		recordsLineage:    f.featureLevel >= raftfsm.QuarantineLevel,
 	}
 	// Both exist, because only members of a group are probed.
@@ -60,7 +54,7 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 	if p.isMaster {
 		p.removals = members
 		p.limits.Reboot, p.limits.Crash = m.Options.MasterRebootDownAfter, m.Options.CrashAfter
-		p.restartGuarded = m.Options.RestartGuard && !m.PausedOrHeld() && f.featureLevel >= guardLevel
+		p.restartGuarded = m.Options.RestartGuard && !m.PausedOrHeld() && f.featureLevel >= raftfsm.RestartGuardLevel
 	}
 	return p
 }

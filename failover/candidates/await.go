@@ -16,10 +16,6 @@ import (
 // on disk, waiting for its restart loses nothing, while a failover loses all of them. The failover
 // therefore waits for the master, for as long as the period of writes that is at stake.
 
-// AwaitLevel is the feature level from which the wait is committed, so that it survives a change of
-// leader.
-const AwaitLevel = 9
-
 // ToleratedLag is the longest period of writes that a replica may be missing and still be promoted
 // immediately. See [MissingWrites].
 const ToleratedLag = 10 * time.Second

@@ -6,6 +6,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // BestRelation returns how the data of the selected replica relates to the group's data, or None if
@@ -74,14 +75,11 @@ func HoldObstacle(v observed.View, sel Selection) string {
 	return ""
 }
 
-// holdLevel is the feature level from which the state machine allows a held group to fail over.
-const holdLevel = 5
-
 // HoldEndsIfMasterDown reports whether the group is held, and the hold would protect nothing once
 // the master is down.
 func HoldEndsIfMasterDown(v observed.View) bool {
 	m := v.Master
-	return m.Hold != nil && m.Pause == nil && !m.Restored && v.State.FeatureLevel() >= holdLevel
+	return m.Hold != nil && m.Pause == nil && !m.Restored && v.State.FeatureLevel() >= raftfsm.HeldFailoverLevel
 }
 
 // bestHasCurrentData reports whether the selected replica has the master's current history.

@@ -35,7 +35,7 @@ func TestAForeignInstanceGetsNoOrder(t *testing.T) {
 			w.lead("a", nil)
 			w.until("listed", 30*time.Second, func() bool { _, known := w.master().Instance(other.Addr()); return known })
 			w.pass(time.Minute)
-			if got := w.details(raftfsm.EventMaintenance); level >= foreignLevel && (len(got) != 1 || !strings.Contains(got[0], "a different Redis server may be running")) {
+			if got := w.details(raftfsm.EventMaintenance); level >= raftfsm.ForeignMaintenanceLevel && (len(got) != 1 || !strings.Contains(got[0], "a different Redis server may be running")) {
 				t.Errorf("events %q; want one that says that another Redis may live there", got)
 			}
 			all[0].Crash()
@@ -52,8 +52,6 @@ func TestAForeignInstanceGetsNoOrder(t *testing.T) {
 		})
 	}
 }
-
-const foreignLevel = 5
 
 // Another cluster repoints a replica to its own master every 10 s. This cluster gives the replica
 // up the second time, and takes it back once the other cluster gives it up.

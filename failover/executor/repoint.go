@@ -243,14 +243,11 @@ func (d *duties) recordDemotion(ctx context.Context, s *group, m *raftfsm.Master
 	if d.e.o.Cluster.State().FeatureLevel() >= raftfsm.TypedReasonsLevel {
 		c.KeptFiles = o.keptFiles.Proto()
 	}
-	if d.e.o.Cluster.State().FeatureLevel() >= amendLevel {
+	if d.e.o.Cluster.State().FeatureLevel() >= raftfsm.LossCorrectionLevel {
 		c.Epoch, c.Loss = f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
 	}
 	return d.recordCorrection(ctx, s, m, a, c)
 }
-
-// amendLevel is the feature level from which the recorded loss of a past failover can be corrected.
-const amendLevel = 3
 
 // recordCorrection commits that the instance at address a was reconfigured outside a failover. It
 // does so only once until the instance is seen to replicate from the master. If the state machine

@@ -24,10 +24,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// fenceLevel is the feature level from which the state records the replicas that a master's writes
-// depend on.
-const fenceLevel = 7
-
 const (
 	// linkCheckInterval is how often a fenced master is read, to notice unresponsive replicas.
 	linkCheckInterval = time.Second
@@ -82,7 +78,7 @@ func Remember(v observed.View) observed.Fence {
 // with the option fence, or nil if they already are.
 func LimitWrites(v observed.View) steps.Step {
 	m := v.Master
-	if v.State.FeatureLevel() < fenceLevel || m.Failover != nil && !m.Failover.Switched {
+	if v.State.FeatureLevel() < raftfsm.FenceLevel || m.Failover != nil && !m.Failover.Switched {
 		return nil
 	}
 	if !m.Options.Fence {
@@ -228,7 +224,7 @@ func hasDisconnectedReplica(v observed.View) bool {
 func WatchLinks(v observed.View, step steps.Step) steps.Step {
 	rest, idle := step.(steps.Rest)
 	m := v.Master
-	if !idle || !m.Options.Fence || v.State.FeatureLevel() < fenceLevel || !v.Responds(m.Address) {
+	if !idle || !m.Options.Fence || v.State.FeatureLevel() < raftfsm.FenceLevel || !v.Responds(m.Address) {
 		return step
 	}
 	o, _ := v.Observe(m.Address)

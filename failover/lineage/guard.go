@@ -14,10 +14,6 @@ import (
 // reconnect and resync from it, and then the data is gone everywhere. The restart guard therefore
 // replaces such a master with a replica that still has the data.
 
-// guardLevel is the feature level from which the state machine accepts a failover by the restart
-// guard.
-const guardLevel = 6
-
 // GuardWindow is how long the guard may act after the master serves again. By then the replicas
 // have resynced, unless something prevents it.
 const GuardWindow = 10 * time.Second
@@ -86,7 +82,7 @@ func FindRestartLoss(v observed.View) RestartLoss {
 // GuardEnabled reports whether the restart guard applies to the group.
 func GuardEnabled(v observed.View) bool {
 	m := v.Master
-	return m.Options.RestartGuard && v.State.FeatureLevel() >= guardLevel && !m.Restored && !m.InMaintenance(m.Address)
+	return m.Options.RestartGuard && v.State.FeatureLevel() >= raftfsm.RestartGuardLevel && !m.Restored && !m.InMaintenance(m.Address)
 }
 
 // inGuardWindow reports whether the master has just been restarted, so that the guard may act.

@@ -9,14 +9,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// ForeignLevel is the feature level from which the cluster automatically begins and ends the
-// maintenance of an instance that does not belong to the group.
-const ForeignLevel = 5
-
-// replacedLevel is the feature level from which the state records that a different process has
-// taken over the address of an instance.
-const replacedLevel = 9
-
 // HasGroupHistory reports whether an INFO shows a replication history that is related to the
 // master's. It checks both the committed history and the master's last INFO, because the master may
 // have begun a history that is not committed yet.
@@ -47,7 +39,7 @@ func BelongsToGroup(v observed.View, in raftfsm.Instance, i *detector.Info) bool
 // none of the group's data. It is either a member that lost its data in a restart, or an unrelated
 // Redis.
 func ProcessReplaced(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return v.State.FeatureLevel() >= replacedLevel && (in.Replaced || i.Restarted(in.RunID)) && !HasGroupHistory(v, i)
+	return v.State.FeatureLevel() >= raftfsm.AddressReuseLevel && (in.Replaced || i.Restarted(in.RunID)) && !HasGroupHistory(v, i)
 }
 
 // AddressReused reports whether the address of an instance now belongs to an unrelated Redis. That
@@ -88,15 +80,16 @@ func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 // MaintainedByCluster reports whether the cluster, and not an operator, has put an instance into
 // maintenance mode.
 func MaintainedByCluster(v observed.View, in raftfsm.Instance) bool {
-	return v.State.FeatureLevel() >= ForeignLevel && in.Maintenance != nil && in.Maintenance.Actor == ""
+	return v.State.FeatureLevel() >= raftfsm.ForeignMaintenanceLevel && in.Maintenance != nil && in.Maintenance.Actor == ""
 }
 
 // TakenByOutsideMaster reports whether a replica that was once in sync in this group has resynced,
-// or is resyncing, from a master outside the group. It is always false below [ForeignLevel].
+// or is resyncing, from a master outside the group. It is always false below
+// [raftfsm.ForeignMaintenanceLevel].
 func TakenByOutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	if _, member := v.Master.Instance(at); member || err != nil || v.State.FeatureLevel() < ForeignLevel || in.SyncedReplID == "" {
+	if _, member := v.Master.Instance(at); member || err != nil || v.State.FeatureLevel() < raftfsm.ForeignMaintenanceLevel || in.SyncedReplID == "" {
 		return false
 	}
 	if master, _ := v.Info(v.Master.Address); i.SyncInProgress && master != nil {

@@ -19,7 +19,7 @@ func beginForeignMaintenance(v observed.View, in raftfsm.Instance) steps.Step {
 	o, _ := v.Observe(in.Addr)
 	master, _ := v.Observe(v.Master.Address)
 	switch {
-	case v.State.FeatureLevel() < lineage.ForeignLevel || in.Maintenance != nil:
+	case v.State.FeatureLevel() < raftfsm.ForeignMaintenanceLevel || in.Maintenance != nil:
 		return nil
 	case master.InfoAt.Before(o.InfoAt):
 		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master lists a replica that may not belong to this group", For: v.ProbePeriod()}

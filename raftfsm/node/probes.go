@@ -21,9 +21,6 @@ const (
 	// probeReportTTL is how long a probe report stays valid. A node that cannot send one could not
 	// report a master as down either.
 	probeReportTTL = 3 * probeReportInterval
-	// lastLevelWithoutProbeReports is the highest feature level of the versions that send no probe
-	// reports.
-	lastLevelWithoutProbeReports = 4
 	// maxUnjudged is the largest number of masters that a report lists by name. A node with more
 	// has just started, and reports All instead.
 	maxUnjudged = 100
@@ -83,7 +80,7 @@ func (n *Node) NotProbing(master string) []string {
 // reportsProbes reports whether a member runs a version that sends probe reports.
 func reportsProbes(s *raftfsm.State, id string) bool {
 	member, ok := s.Node(id)
-	return ok && member.MaxLevel > lastLevelWithoutProbeReports
+	return ok && member.MaxLevel >= raftfsm.ProbeReportsLevel
 }
 
 // reportProbes periodically sends this node's probe status to the leader, until ctx is done.
