@@ -18,7 +18,7 @@ func (d *draft) foundCluster(c *raftlogv1.FoundCluster) applyStatus {
 		return refuse(AlreadyFounded, "cluster %s already exists; it cannot be bootstrapped again as %s", d.s.cluster.ID, c.GetClusterId())
 	}
 	d.s.cluster = Cluster{ID: c.GetClusterId(), Name: c.GetClusterName(), PublicID: c.GetClusterId()}
-	d.s.level = baseLevel
+	d.s.level = BaseLevel
 	d.changed = true
 	d.emit(Event{Kind: EventFounded, Detail: c.GetClusterId()})
 	return accept()

@@ -7,8 +7,8 @@ const Level = 12
 // different releases must apply an entry identically, so a released value must never change.
 // docs/guides/upgrade.md lists the release that introduced each level.
 
-// baseLevel is the level of a newly founded cluster. Every release supports it.
-const baseLevel = 1
+// BaseLevel is the level of a newly founded cluster. Every release supports it.
+const BaseLevel = 1
 
 // Level 2 added imported state, cluster settings, resolved host names and webhook delivery.
 const (

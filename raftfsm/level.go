@@ -36,7 +36,7 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 			return emojiNamesLevel, "a name that contains a multi-part emoji"
 		case op.Monitor.GetUnverified():
 			return UnverifiedLevel, "monitoring a master that has not been verified yet"
-		case level > baseLevel:
+		case level > BaseLevel:
 			return level, feature
 		case op.Monitor.GetEpoch() != 0 || len(op.Monitor.GetReplicas()) > 0:
 			return importedStateLevel, "monitoring with an epoch or with replicas"
@@ -47,7 +47,7 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		switch level, feature = levelOfOptions(op.Set.GetOptions()); {
 		case level <= FormerCredentialsLevel && op.Set.GetKeepFormerLogin():
 			return FormerCredentialsLevel, "setting credentials that Redis does not accept yet"
-		case level > baseLevel:
+		case level > BaseLevel:
 			return level, feature
 		}
 	case *raftlogv1.Command_SetUser:
@@ -130,13 +130,13 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	case *raftlogv1.Command_Delivered:
 		return webhookCursorLevel, "tracking webhook delivery"
 	}
-	return baseLevel, "the command"
+	return BaseLevel, "the command"
 }
 
 // levelOfOptions returns the highest level that any of the option values needs, and a description
 // of that feature.
 func levelOfOptions(values []*raftlogv1.OptionValue) (level uint32, feature string) {
-	level, feature = baseLevel, "the command"
+	level, feature = BaseLevel, "the command"
 	for _, o := range optionTable {
 		if o.Level > level && containsOption(values, o.Name) {
 			level, feature = o.Level, "the option "+o.Name
@@ -167,7 +167,7 @@ func hasCandidateLag(c *raftlogv1.BeginFailover) bool {
 func (s *State) CheckLevel(c *raftlogv1.Command) error {
 	need, feature := featureOf(c)
 	need = max(need, c.GetHeader().GetLevel())
-	if need <= max(s.level, baseLevel) {
+	if need <= max(s.level, BaseLevel) {
 		return nil
 	}
 	return Refusal{Code: LevelTooHigh, Detail: fmt.Sprintf(

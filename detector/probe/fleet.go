@@ -261,5 +261,5 @@ func (f *Fleet) Stuck() time.Duration {
 }
 
 func newHeader(c Cluster) *raftlogv1.Header {
-	return &raftlogv1.Header{Level: 1, Proposer: c.RaftID(), ProposedAtMs: time.Now().UnixMilli()}
+	return &raftlogv1.Header{Level: raftfsm.BaseLevel, Proposer: c.RaftID(), ProposedAtMs: time.Now().UnixMilli()}
 }
