@@ -20,18 +20,18 @@ func clientRows() []row {
 	return []row{
 		{
 			name: "event", what: "Master crash (SIGKILL) + down-after", until: "A subscriber on every node receives `+switch-master`", median: 25 * time.Millisecond,
-			timing: "default", sentinel: true, round: event,
+			timing: "default", sentinel: true, round: measureSwitchEvent,
 		},
 		{
 			name: "outage", what: "Last acknowledged write of a go-redis `FailoverClient` before a master crash", until: "Next acknowledged write (includes down-after)",
 			median: 1150 * time.Millisecond, timing: "default", sentinel: true,
-			round: func(ctx context.Context, l *lab.Site) (time.Duration, error) { return outage(ctx, l, 0) },
+			round: func(ctx context.Context, l *lab.Site) (time.Duration, error) { return measureOutage(ctx, l, 0) },
 		},
 	}
 }
 
-// event kills the master and waits for the switch on a subscription to each node.
-func event(ctx context.Context, l *lab.Site) (time.Duration, error) {
+// measureSwitchEvent kills the master and waits for the switch on a subscription to each node.
+func measureSwitchEvent(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
 	nodes := l.Addrs()
@@ -90,8 +90,8 @@ func untilLine(in *bufio.Reader, begin string) error {
 	}
 }
 
-// outage writes by a FailoverClient every millisecond while the master is killed. It waits for redial between two attempts to connect; 0: as go-redis has it.
-func outage(ctx context.Context, l *lab.Site, redial time.Duration) (time.Duration, error) {
+// measureOutage writes by a FailoverClient every millisecond while the master is killed. It waits for redial between two attempts to connect; 0: as go-redis has it.
+func measureOutage(ctx context.Context, l *lab.Site, redial time.Duration) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
 	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: lab.MasterName, SentinelAddrs: l.Addrs(), DialerRetryTimeout: redial})

@@ -31,13 +31,13 @@ func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, e
 	after := func(redial time.Duration) func(context.Context, *lab.Site) (time.Duration, error) {
 		return func(ctx context.Context, l *lab.Site) (time.Duration, error) {
 			option, value := "crash-after-milliseconds", 100
-			if _, err := own(l); err != nil {
+			if _, err := asSentineld(l); err != nil {
 				option, value = "down-after-milliseconds", least
 			}
-			if err := set(ctx, l, option, value); err != nil {
+			if err := setMasterOption(ctx, l, option, value); err != nil {
 				return 0, err
 			}
-			return outage(ctx, l, redial)
+			return measureOutage(ctx, l, redial)
 		}
 	}
 	return []row{
@@ -82,7 +82,7 @@ func falseFailovers(ctx context.Context, downAfter int) (string, error) {
 	if err != nil {
 		return "", withLogs(s, err)
 	}
-	if err := errors.Join(l.Settle(ctx), set(ctx, l, "down-after-milliseconds", downAfter)); err != nil {
+	if err := errors.Join(l.Settle(ctx), setMasterOption(ctx, l, "down-after-milliseconds", downAfter)); err != nil {
 		return "", withLogs(s, err)
 	}
 	end, err := network.Overload(ctx)
@@ -96,8 +96,8 @@ func falseFailovers(ctx context.Context, downAfter int) (string, error) {
 	return m["config-epoch"], errors.Join(err, c.Close()) // every failover has the next one
 }
 
-// set sets an option of the master, in each process since those of redis-sentinel do not tell each other.
-func set(ctx context.Context, l *lab.Site, option string, value int) error {
+// setMasterOption sets an option of the master, in each process since those of redis-sentinel do not tell each other.
+func setMasterOption(ctx context.Context, l *lab.Site, option string, value int) error {
 	for _, node := range l.Addrs() {
 		c := redis.NewSentinelClient(lab.Plain(node))
 		if err := errors.Join(c.Set(ctx, lab.MasterName, option, strconv.Itoa(value)).Err(), c.Close()); err != nil {

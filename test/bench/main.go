@@ -79,7 +79,7 @@ func bench(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	if o.scale {
-		return scaled(ctx, o, dir, stdout, stderr)
+		return benchScale(ctx, o, dir, stdout, stderr)
 	}
 	programs, err := build(ctx, dir)
 	if err != nil {
@@ -117,17 +117,17 @@ func bench(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	}
 	switch {
 	case o.protocol:
-		r.more, err = protocol(ctx, programs.node, o.only, o.rounds, stderr)
+		r.more, err = benchProtocol(ctx, programs.node, o.only, o.rounds, stderr)
 	case o.proxy:
-		r.more, err = proxied(ctx, programs.node, o.only, o.rounds, stderr)
+		r.more, err = benchProxy(ctx, programs.node, o.only, o.rounds, stderr)
 	case o.switchover:
-		r.more, err = switchovers(ctx, programs.node, o.rounds, stderr)
+		r.more, err = benchSwitchovers(ctx, programs.node, o.rounds, stderr)
 	}
 	if err != nil {
 		return err
 	}
 	if o.steady > 0 {
-		if r.steady, err = steady(ctx, programs.node, o.steady); err != nil {
+		if r.steady, err = countIdleElections(ctx, programs.node, o.steady); err != nil {
 			return err
 		}
 	}
@@ -172,7 +172,7 @@ func (r *report) measure(ctx context.Context, row row, programs binaries, o opti
 	}
 	var err error
 	res.ours, err = rounds(ctx, o.rounds, row, progress, func(s *lab.Lab) (lab.Watcher, error) {
-		return newOurs(s, binary, row.timing)
+		return newSentineld(s, binary, row.timing)
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", row.name, err)
@@ -185,7 +185,7 @@ func (r *report) measure(ctx context.Context, row row, programs binaries, o opti
 			return fmt.Errorf("%s with redis-sentinel: %w", row.name, err)
 		}
 	}
-	checkTarget(progress, row.name, res.reach(), res.reached())
+	checkTarget(progress, row.name, res.targetText(), res.meetsTarget())
 	r.results = append(r.results, res)
 	return nil
 }
@@ -230,8 +230,8 @@ func settle(ctx context.Context, l *lab.Site) error {
 	return ctx.Err()
 }
 
-// others are the Sentinel addresses of all nodes but one.
-func others(l *lab.Site, not int) []string {
+// addrsExcept are the Sentinel addresses of all nodes but one.
+func addrsExcept(l *lab.Site, not int) []string {
 	return slices.Delete(l.Addrs(), not, not+1)
 }
 

@@ -18,7 +18,7 @@ const stallFile = "stall"
 // writes makes every change another value.
 var writes atomic.Int64
 
-func newOurs(s *lab.Lab, binary, timing string) (*lab.Sentineld, error) {
+func newSentineld(s *lab.Lab, binary, timing string) (*lab.Sentineld, error) {
 	o, err := s.NewSentineld(binary, "raft-timing "+timing)
 	if err != nil {
 		return nil, err
@@ -29,8 +29,8 @@ func newOurs(s *lab.Lab, binary, timing string) (*lab.Sentineld, error) {
 	return o, nil
 }
 
-// write makes one change that is new, through one node.
-func write(ctx context.Context, o *lab.Sentineld, node int) error {
+// commitChange makes one change that is new, through one node.
+func commitChange(ctx context.Context, o *lab.Sentineld, node int) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	timeout := 100000 + writes.Add(1)
@@ -40,14 +40,14 @@ func write(ctx context.Context, o *lab.Sentineld, node int) error {
 	return err
 }
 
-// steady counts the elections that a cluster at rest goes through beside two busy threads.
-func steady(ctx context.Context, binary string, d time.Duration) (announced string, err error) {
+// countIdleElections counts the elections that a cluster at rest goes through beside two busy threads.
+func countIdleElections(ctx context.Context, binary string, d time.Duration) (announced string, err error) {
 	s, err := lab.New("")
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = s.Close() }()
-	o, err := newOurs(s, binary, "default")
+	o, err := newSentineld(s, binary, "default")
 	if err != nil {
 		return "", err
 	}

@@ -28,8 +28,8 @@ func newPoller(ctx context.Context, node string) (*poller, error) {
 	return &poller{c, bufio.NewReader(c)}, nil
 }
 
-// ask gives HOST:PORT.
-func (p *poller) ask(deadline time.Time) (string, error) {
+// masterAddr gives HOST:PORT.
+func (p *poller) masterAddr(deadline time.Time) (string, error) {
 	if err := p.conn.SetDeadline(deadline); err != nil {
 		return "", err
 	}
@@ -75,7 +75,7 @@ func (p *poller) untilMoved(from string, deadline time.Time) (time.Time, error) 
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for {
-		addr, err := p.ask(deadline)
+		addr, err := p.masterAddr(deadline)
 		now := time.Now()
 		if err != nil {
 			return now, err
@@ -87,15 +87,15 @@ func (p *poller) untilMoved(from string, deadline time.Time) (time.Time, error) 
 	}
 }
 
-// moved breaks something and says how long it took from just before that until every node of the list named another
+// measureFailover breaks something and says how long it took from just before that until every node of the list named another
 // master, less down-after.
-func moved(ctx context.Context, from string, nodes []string, harm func() error) (time.Duration, error) {
-	d, err := renamed(ctx, from, nodes, harm)
+func measureFailover(ctx context.Context, from string, nodes []string, harm func() error) (time.Duration, error) {
+	d, err := measureAddressChange(ctx, from, nodes, harm)
 	return d - lab.DownAfter, err
 }
 
-// renamed says how long it took from just before the change until every node of the list named another master.
-func renamed(ctx context.Context, from string, nodes []string, change func() error) (time.Duration, error) {
+// measureAddressChange says how long it took from just before the change until every node of the list named another master.
+func measureAddressChange(ctx context.Context, from string, nodes []string, change func() error) (time.Duration, error) {
 	pollers := make([]*poller, len(nodes))
 	for i, n := range nodes {
 		p, err := newPoller(ctx, n)
@@ -105,7 +105,7 @@ func renamed(ctx context.Context, from string, nodes []string, change func() err
 		defer func() { _ = p.conn.Close() }()
 		pollers[i] = p
 		// The first question warms the connection up.
-		if addr, err := p.ask(time.Now().Add(lab.Limit)); err != nil || addr != from {
+		if addr, err := p.masterAddr(time.Now().Add(lab.Limit)); err != nil || addr != from {
 			return 0, fmt.Errorf("%s names %q before anything happened: %w", n, addr, err)
 		}
 	}

@@ -16,22 +16,22 @@ import (
 )
 
 const (
-	// lookupReach is the ratio to redis-sentinel that look-ups are to reach, plainReach the one without a pipeline and TLS.
-	lookupReach = 0.9
-	plainReach  = 0.95
-	subscribers = 10000
-	// subscribersReach bounds a node's resident memory with all of them, in MiB.
-	subscribersReach = 300
+	// lookupTarget is the ratio to redis-sentinel that look-ups are to reach, plainReach the one without a pipeline and TLS.
+	lookupTarget = 0.9
+	plainTarget  = 0.95
+	subscribers  = 10000
+	// subscribersTarget bounds a node's resident memory with all of them, in MiB.
+	subscribersTarget = 300
 )
 
-// protocol measures look-ups, sentineld and redis-sentinel in turns in one run, and what idle subscribers cost.
-func protocol(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
+// benchProtocol measures look-ups, sentineld and redis-sentinel in turns in one run, and what idle subscribers cost.
+func benchProtocol(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = s.Close() }()
-	mine, err := newOurs(s, binary, "default")
+	mine, err := newSentineld(s, binary, "default")
 	if err != nil {
 		return "", withLogs(s, err)
 	}
@@ -39,7 +39,7 @@ func protocol(ctx context.Context, binary, only string, rounds int, progress io.
 	if err != nil {
 		return "", withLogs(s, err)
 	}
-	tls, err := secure(s, [2]string{mine.Nodes[0].ConfigPath(), others.ConfigPath()})
+	tls, err := enableTLS(s, [2]string{mine.Nodes[0].ConfigPath(), others.ConfigPath()})
 	if err != nil {
 		return "", err
 	}
@@ -57,8 +57,8 @@ func protocol(ctx context.Context, binary, only string, rounds int, progress io.
 	for _, load := range []lookups{
 		{pipeline: 1, requests: 200_000},
 		{pipeline: 16, requests: 2_000_000},
-		{pipeline: 1, requests: 200_000, tls: tls.login},
-		{pipeline: 16, requests: 2_000_000, tls: tls.login},
+		{pipeline: 1, requests: 200_000, tls: tls.args},
+		{pipeline: 16, requests: 2_000_000, tls: tls.args},
 	} {
 		at := [2]string{mine.Addrs()[0], others.Addrs()[0]}
 		if load.tls != nil {
@@ -96,14 +96,14 @@ func (l *lookups) measure(ctx context.Context, rounds int, mine, others string, 
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(progress, "look-ups %-11s %2d/%d %10.0f/s %10.0f/s\n", l.how(), i+1, rounds, a, b)
+		fmt.Fprintf(progress, "look-ups %-11s %2d/%d %10.0f/s %10.0f/s\n", l.label(), i+1, rounds, a, b)
 		l.ours, l.theirs = append(l.ours, a), append(l.theirs, b)
 	}
-	target := lookupReach
+	target := lookupTarget
 	if l.pipeline == 1 && l.tls == nil {
-		target = plainReach
+		target = plainTarget
 	}
-	checkTarget(progress, "lookups "+l.how(), fmt.Sprintf("ratio ≥ %g", target), l.ratio() >= target)
+	checkTarget(progress, "lookups "+l.label(), fmt.Sprintf("ratio ≥ %g", target), l.ratio() >= target)
 	return nil
 }
 
@@ -126,8 +126,8 @@ func (l *lookups) run(ctx context.Context, node string) (float64, error) {
 	return strconv.ParseFloat(strings.Trim(fields[len(fields)-7], `"`), 64)
 }
 
-// how is what loads differ in.
-func (l *lookups) how() string {
+// label is what loads differ in.
+func (l *lookups) label() string {
 	if l.tls != nil {
 		return fmt.Sprintf("-P %d --tls", l.pipeline)
 	}
@@ -138,7 +138,7 @@ func (l *lookups) how() string {
 func (l *lookups) ratio() float64 { return median(l.ours) / median(l.theirs) }
 
 func (l *lookups) String() string {
-	return fmt.Sprintf("| `redis-benchmark -c 50 -n %d %s` | %s | %s | **%.2f** |\n", l.requests, l.how(),
+	return fmt.Sprintf("| `redis-benchmark -c 50 -n %d %s` | %s | %s | **%.2f** |\n", l.requests, l.label(),
 		thousands(l.ours), thousands(l.theirs), l.ratio())
 }
 
@@ -174,7 +174,7 @@ func idleSubscribers(ctx context.Context, mine *lab.Sentineld, rounds int, progr
 		return "", err
 	}
 	fmt.Fprintf(progress, "%d subscribers: %d MiB before, %d MiB with them\n", subscribers, before, after)
-	checkTarget(progress, "idle subscribers", fmt.Sprintf("< %d MiB", subscribersReach), after < subscribersReach)
+	checkTarget(progress, "idle subscribers", fmt.Sprintf("< %d MiB", subscribersTarget), after < subscribersTarget)
 	return fmt.Sprintf("\n| %d idle subscribers on one node | Result |\n|---|---|\n"+
 		"| Resident memory of the node, without and with the subscribers | %d MiB, **%d MiB** |\n"+
 		"| Lookup rate (`-P 1`) with the subscribers ÷ without them | **%.2f** |\n", subscribers, before, after,

@@ -25,12 +25,12 @@ const (
 	haproxyProgram = "bin/clients/haproxy"
 	// idleClients are connected and silent while memory is read.
 	idleClients = 8000
-	// wrongReach is how long writes may go to a wrong master after a failover.
-	wrongReach = 10 * time.Millisecond
+	// wrongMasterTarget is how long writes may go to a wrong master after a failover.
+	wrongMasterTarget = 10 * time.Millisecond
 )
 
-// checks is HAProxy before Redis as guides have it.
-const checks = `global
+// haproxyConfig is HAProxy before Redis as guides have it.
+const haproxyConfig = `global
 	maxconn 9000
 defaults
 	mode tcp
@@ -50,21 +50,21 @@ listen redis
 	default-server check inter 1s on-marked-down shutdown-sessions
 `
 
-// ways are the addresses that lead to the master: its own, HAProxy's, a node's proxy and a proxy without a node.
-type ways struct {
-	group                 *lab.Site
-	haproxy, proxy, alone string
-	haproxyPID, alonePID  int
+// routes are the addresses that lead to the master: its own, HAProxy's, a node's proxy and a proxy without a node.
+type routes struct {
+	group                      *lab.Site
+	haproxy, proxy, standalone string
+	haproxyPID, standalonePID  int
 }
 
-// proxied measures clients that know one address, by way of a proxy and of HAProxy in turns.
-func proxied(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
+// benchProxy measures clients that know one address, by way of a proxy and of HAProxy in turns.
+func benchProxy(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = s.Close() }()
-	w, err := newWays(ctx, s, binary)
+	w, err := newRoutes(ctx, s, binary)
 	if err != nil {
 		return "", withLogs(s, err)
 	}
@@ -92,7 +92,7 @@ func proxied(ctx context.Context, binary, only string, rounds int, progress io.W
 	return b.String() + wrong, nil
 }
 
-func newWays(ctx context.Context, s *lab.Lab, binary string) (*ways, error) {
+func newRoutes(ctx context.Context, s *lab.Lab, binary string) (*routes, error) {
 	program, err := filepath.Abs(haproxyProgram)
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func newWays(ctx context.Context, s *lab.Lab, binary string) (*ways, error) {
 		}
 	}
 	at := func(i int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[i])) }
-	w := &ways{haproxy: at(0), proxy: at(1), alone: at(2)}
+	w := &routes{haproxy: at(0), proxy: at(1), standalone: at(2)}
 	d, err := s.NewSentineld(binary)
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func newWays(ctx context.Context, s *lab.Lab, binary string) (*ways, error) {
 		return nil, err
 	}
 	var config strings.Builder
-	fmt.Fprintf(&config, checks, ports[0])
+	fmt.Fprintf(&config, haproxyConfig, ports[0])
 	for i, server := range w.group.Group.Addrs() {
 		fmt.Fprintf(&config, "\tserver r%d %s\n", i+1, server)
 	}
@@ -133,7 +133,7 @@ func newWays(ctx context.Context, s *lab.Lab, binary string) (*ways, error) {
 		{harness.ProgramOptions{
 			Name: "alone", Path: binary,
 			Args: append([]string{"proxy", "--proxy", lab.MasterName, strconv.Itoa(ports[2]), "--endpoints"}, d.GRPCAddrs()...),
-		}, &w.alonePID},
+		}, &w.standalonePID},
 	} {
 		p, err := s.Program(o.ProgramOptions)
 		if err == nil {
@@ -148,15 +148,15 @@ func newWays(ctx context.Context, s *lab.Lab, binary string) (*ways, error) {
 }
 
 // settle waits until the group is at rest and every way leads to its master.
-func (w *ways) settle(ctx context.Context) error {
+func (w *routes) settle(ctx context.Context) error {
 	if err := settle(ctx, w.group); err != nil {
 		return err
 	}
 	return lab.Poll.Until(ctx, func(ctx context.Context) error {
-		for _, addr := range []string{w.haproxy, w.proxy, w.alone} {
+		for _, addr := range []string{w.haproxy, w.proxy, w.standalone} {
 			for range 6 { // HAProxy takes turns among all that it takes for masters
 				p := prober{addr: addr}
-				port, err := p.ask(ctx)
+				port, err := p.probe(ctx)
 				p.close()
 				if err == nil && port != w.group.Master.Port() {
 					err = fmt.Errorf("%s leads to port %d", addr, port)
@@ -171,7 +171,7 @@ func (w *ways) settle(ctx context.Context) error {
 }
 
 // load runs redis-benchmark by each way in turns.
-func (w *ways) load(ctx context.Context, pipeline, requests, rounds int, progress io.Writer) (string, error) {
+func (w *routes) load(ctx context.Context, pipeline, requests, rounds int, progress io.Writer) (string, error) {
 	all := []string{w.group.Master.Addr(), w.haproxy, w.proxy}
 	rates, tails := make([][]float64, len(all)), make([][]float64, len(all))
 	for i := range rounds {
@@ -219,9 +219,9 @@ func benchmark(ctx context.Context, addr string, pipeline, requests int) (rate, 
 }
 
 // memory connects clients that say one word each and then nothing.
-func (w *ways) memory(ctx context.Context, progress io.Writer) (string, error) {
+func (w *routes) memory(ctx context.Context, progress io.Writer) (string, error) {
 	each := map[string]float64{}
-	for addr, pid := range map[string]int{w.haproxy: w.haproxyPID, w.alone: w.alonePID} {
+	for addr, pid := range map[string]int{w.haproxy: w.haproxyPID, w.standalone: w.standalonePID} {
 		before, err := residentMiB(pid)
 		if err != nil {
 			return "", err
@@ -229,7 +229,7 @@ func (w *ways) memory(ctx context.Context, progress io.Writer) (string, error) {
 		all := make([]prober, idleClients)
 		for i := range all {
 			all[i].addr = addr
-			if _, err := all[i].ask(ctx); err != nil {
+			if _, err := all[i].probe(ctx); err != nil {
 				return "", fmt.Errorf("client %d at %s: %w", i+1, addr, err)
 			}
 		}
@@ -246,12 +246,12 @@ func (w *ways) memory(ctx context.Context, progress io.Writer) (string, error) {
 			return "", err
 		}
 	}
-	return fmt.Sprintf("| %d idle clients: resident memory per client (KiB) | | %.1f | %.1f (`sentineld proxy`) | %.2f |\n", idleClients, each[w.haproxy], each[w.alone],
-		each[w.alone]/each[w.haproxy]), nil
+	return fmt.Sprintf("| %d idle clients: resident memory per client (KiB) | | %.1f | %.1f (`sentineld proxy`) | %.2f |\n", idleClients, each[w.haproxy], each[w.standalone],
+		each[w.standalone]/each[w.haproxy]), nil
 }
 
 // wrongMaster forces failovers while clients write, and measures for how long writes reach another instance once there is a new master.
-func (w *ways) wrongMaster(ctx context.Context, rounds int, progress io.Writer) (string, error) {
+func (w *routes) wrongMaster(ctx context.Context, rounds int, progress io.Writer) (string, error) {
 	took := map[string][]time.Duration{}
 	for i := range rounds {
 		if err := w.settle(ctx); err != nil {
@@ -262,7 +262,7 @@ func (w *ways) wrongMaster(ctx context.Context, rounds int, progress io.Writer) 
 		last := map[string]*time.Time{w.haproxy: {}, w.proxy: {}}
 		var writing sync.WaitGroup
 		for addr, at := range last {
-			writing.Go(func() { *at = lastAt(watched, addr, old) })
+			writing.Go(func() { *at = lastWriteTo(watched, addr, old) })
 		}
 		promoted, err := w.failover(ctx)
 		if err == nil {
@@ -280,14 +280,14 @@ func (w *ways) wrongMaster(ctx context.Context, rounds int, progress io.Writer) 
 		fmt.Fprintf(progress, "wrong master %2d/%d  HAProxy %v, proxy %v\n", i+1, rounds, took[w.haproxy][i], took[w.proxy][i])
 	}
 	_, _, most := quantiles(took[w.proxy])
-	checkTarget(progress, "wrong master", fmt.Sprintf("max ≤ %d", wrongReach.Milliseconds()), most <= wrongReach)
+	checkTarget(progress, "wrong master", fmt.Sprintf("max ≤ %d", wrongMasterTarget.Milliseconds()), most <= wrongMasterTarget)
 	return fmt.Sprintf("\n| After a failover | HAProxy | sentineld proxy |\n|---|---|---|\n"+
 		"| Time that writes still reach the old master (ms) | %s | %s |\n",
-		spread(took[w.haproxy]), spread(took[w.proxy])), nil
+		formatSpread(took[w.haproxy]), formatSpread(took[w.proxy])), nil
 }
 
 // failover forces one and says when the new master was one.
-func (w *ways) failover(ctx context.Context) (time.Time, error) {
+func (w *routes) failover(ctx context.Context) (time.Time, error) {
 	var promoted time.Time
 	var looking sync.WaitGroup
 	var lookErr error
@@ -300,12 +300,12 @@ func (w *ways) failover(ctx context.Context) (time.Time, error) {
 	return promoted, errors.Join(err, lookErr)
 }
 
-// lastAt writes every millisecond until ctx ends, and says when the last write reached the instance with the port.
-func lastAt(ctx context.Context, addr string, port int) (last time.Time) {
+// lastWriteTo writes every millisecond until ctx ends, and says when the last write reached the instance with the port.
+func lastWriteTo(ctx context.Context, addr string, port int) (last time.Time) {
 	p := prober{addr: addr}
 	defer p.close()
 	for ctx.Err() == nil {
-		if at, err := p.ask(ctx); err != nil {
+		if at, err := p.probe(ctx); err != nil {
 			p.close()
 		} else if at == port {
 			last = time.Now()
@@ -329,8 +329,8 @@ func (p *prober) close() {
 	}
 }
 
-// ask writes a key and gives the port of the instance that was reached, whether that took the write or refused it.
-func (p *prober) ask(ctx context.Context) (port int, err error) {
+// probe writes a key and gives the port of the instance that was reached, whether that took the write or refused it.
+func (p *prober) probe(ctx context.Context) (port int, err error) {
 	if p.conn == nil {
 		if p.conn, err = (&net.Dialer{Timeout: lab.Limit}).DialContext(ctx, "tcp", p.addr); err != nil {
 			return 0, err

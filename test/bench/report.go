@@ -31,12 +31,12 @@ type report struct {
 // String is the table in Markdown.
 func (r *report) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d rounds each. Values are min / median / max, and times are in milliseconds.\n%s", r.rounds, machine(r.fsync))
+	fmt.Fprintf(&b, "%d rounds each. Values are min / median / max, and times are in milliseconds.\n%s", r.rounds, describeMachine(r.fsync))
 	if len(r.results) > 0 {
 		b.WriteString("| From | To | sentineld | redis-sentinel |\n|---|---|---|---|\n")
 	}
 	for _, res := range r.results {
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", res.what, res.until, spread(res.ours), spread(res.theirs))
+		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", res.what, res.until, formatSpread(res.ours), formatSpread(res.theirs))
 	}
 	gap := "\n"
 	if len(r.results) == 0 {
@@ -51,8 +51,8 @@ func (r *report) String() string {
 	return b.String()
 }
 
-// machine says where and when something was measured.
-func machine(fsync time.Duration) string {
+// describeMachine says where and when something was measured.
+func describeMachine(fsync time.Duration) string {
 	return fmt.Sprintf("Measured on %s (%s/%s, %d cores, fsync p50 %.2f ms).\n\n",
 		time.Now().UTC().Format(time.DateOnly), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), float64(fsync.Microseconds())/1000)
 }
@@ -64,7 +64,7 @@ func checkTarget(progress io.Writer, name, target string, met bool) {
 	}
 }
 
-func (r result) reach() string {
+func (r result) targetText() string {
 	var parts []string
 	if r.median > 0 {
 		parts = append(parts, fmt.Sprintf("median ≤ %d", r.median.Milliseconds()))
@@ -75,12 +75,12 @@ func (r result) reach() string {
 	return strings.Join(parts, ", ")
 }
 
-func (r result) reached() bool {
+func (r result) meetsTarget() bool {
 	_, median, most := quantiles(r.ours)
 	return (r.median == 0 || median <= r.median) && (r.max == 0 || most <= r.max)
 }
 
-func spread(took []time.Duration) string {
+func formatSpread(took []time.Duration) string {
 	if len(took) == 0 {
 		return ""
 	}

@@ -25,15 +25,15 @@ func TestQuantiles(t *testing.T) {
 
 func TestReached(t *testing.T) {
 	r := result{row: row{median: 20, max: 60}, ours: []time.Duration{10, 20, 60}}
-	if !r.reached() {
+	if !r.meetsTarget() {
 		t.Error("20 and 60 are within 20 and 60")
 	}
 	r.ours[2] = 61
-	if r.reached() {
+	if r.meetsTarget() {
 		t.Error("61 is above 60")
 	}
 	r.max, r.median = 0, 19
-	if r.reached() {
+	if r.meetsTarget() {
 		t.Error("a median of 20 is above 19")
 	}
 }

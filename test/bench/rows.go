@@ -45,10 +45,10 @@ func rows() []row {
 		},
 		{
 			name: "together", what: "Master and leader crash + down-after", until: survivors, median: ms(150),
-			timing: "default", sentinel: true, round: together,
+			timing: "default", sentinel: true, round: crashWithLeader,
 		},
 		{
-			name: "together-lan", what: "Master and leader crash + down-after, `raft-timing lan`", until: survivors, median: ms(30), timing: "lan", round: together,
+			name: "together-lan", what: "Master and leader crash + down-after, `raft-timing lan`", until: survivors, median: ms(30), timing: "lan", round: crashWithLeader,
 		},
 		{
 			name: "leader", what: "Leader crash", until: writes, median: ms(1100), timing: "default", round: leaderKilled,
@@ -64,26 +64,26 @@ func rows() []row {
 }
 
 func crash(ctx context.Context, l *lab.Site) (time.Duration, error) {
-	return moved(ctx, l.Master.Addr(), l.Addrs(), l.Master.Kill)
+	return measureFailover(ctx, l.Master.Addr(), l.Addrs(), l.Master.Kill)
 }
 
 func hang(ctx context.Context, l *lab.Site) (time.Duration, error) {
-	d, err := moved(ctx, l.Master.Addr(), l.Addrs(), l.Master.Freeze)
+	d, err := measureFailover(ctx, l.Master.Addr(), l.Addrs(), l.Master.Freeze)
 	return d, errors.Join(err, l.Master.Thaw())
 }
 
-func together(ctx context.Context, l *lab.Site) (time.Duration, error) {
+func crashWithLeader(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	leader, err := l.LeaderIndex(ctx)
 	if err != nil {
 		return 0, err
 	}
-	return moved(ctx, l.Master.Addr(), others(l, leader), func() error {
+	return measureFailover(ctx, l.Master.Addr(), addrsExcept(l, leader), func() error {
 		return harness.KillAll(l.Master.Process, l.Procs()[leader])
 	})
 }
 
 func leaderKilled(ctx context.Context, l *lab.Site) (time.Duration, error) {
-	o, err := own(l)
+	o, err := asSentineld(l)
 	if err != nil {
 		return 0, err
 	}
@@ -99,7 +99,7 @@ func leaderKilled(ctx context.Context, l *lab.Site) (time.Duration, error) {
 }
 
 func storeHangs(ctx context.Context, l *lab.Site) (time.Duration, error) {
-	o, err := own(l)
+	o, err := asSentineld(l)
 	if err != nil {
 		return 0, err
 	}
@@ -116,7 +116,7 @@ func storeHangs(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	return d, errors.Join(err, os.Remove(file))
 }
 
-func own(l *lab.Site) (*lab.Sentineld, error) {
+func asSentineld(l *lab.Site) (*lab.Sentineld, error) {
 	o, ok := l.Watcher.(*lab.Sentineld)
 	if !ok {
 		return nil, fmt.Errorf("%s has no such row", l.Name())
@@ -141,7 +141,7 @@ func untilWritten(ctx context.Context, o *lab.Sentineld, not int, begun time.Tim
 				continue
 			}
 			wg.Go(func() {
-				if write(ctx, o, i) == nil {
+				if commitChange(ctx, o, i) == nil {
 					select {
 					case written <- time.Now():
 					default:

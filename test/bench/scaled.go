@@ -9,8 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/scale"
 )
 
-// scaled measures clusters of many masters.
-func scaled(ctx context.Context, o options, dir string, stdout, stderr io.Writer) error {
+// benchScale measures clusters of many masters.
+func benchScale(ctx context.Context, o options, dir string, stdout, stderr io.Writer) error {
 	so := scale.Options{
 		Node: filepath.Join(dir, "sentineld"), Control: filepath.Join(dir, "sentinelctl"), Farm: filepath.Join(dir, "farm"),
 		Runs: o.rounds, Only: o.only, Sentinel: o.sentinel, Rest: o.rest, Profiles: o.profiles,
@@ -34,7 +34,7 @@ func scaled(ctx context.Context, o options, dir string, stdout, stderr io.Writer
 	for _, target := range t.Missed() {
 		fmt.Fprintln(stderr, "missed target:", target)
 	}
-	text := fmt.Sprintf("Median of %d runs, with the individual runs in parentheses.\n%s", o.rounds, machine(sync)) + t.String()
+	text := fmt.Sprintf("Median of %d runs, with the individual runs in parentheses.\n%s", o.rounds, describeMachine(sync)) + t.String()
 	fmt.Fprint(stdout, text)
 	if o.write == "" {
 		return nil

@@ -11,14 +11,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// secured is where sentineld and redis-sentinel speak TLS, and what redis-benchmark logs in with.
-type secured struct {
+// tlsSetup is where sentineld and redis-sentinel speak TLS, and what redis-benchmark logs in with.
+type tlsSetup struct {
 	addrs [2]string
-	login []string
+	args  []string
 }
 
-// secure has both programs serve TLS beside their plain ports, with the same lines in their files. Clients present a certificate.
-func secure(s *lab.Lab, files [2]string) (out secured, err error) {
+// enableTLS has both programs serve TLS beside their plain ports, with the same lines in their files. Clients present a certificate.
+func enableTLS(s *lab.Lab, files [2]string) (out tlsSetup, err error) {
 	dir := s.Dir()
 	authority, _, err := certs.OpenAuthority(dir, "bench")
 	if err != nil {
@@ -28,7 +28,7 @@ func secure(s *lab.Lab, files [2]string) (out secured, err error) {
 	if err := authority.Issue(cert, key, "bench", "127.0.0.1"); err != nil {
 		return out, err
 	}
-	out.login = []string{"--tls", "--cacert", ca, "--cert", cert, "--key", key}
+	out.args = []string{"--tls", "--cacert", ca, "--cert", cert, "--key", key}
 	for i, file := range files {
 		port, err := s.Port()
 		if err != nil {

@@ -17,11 +17,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
-// around is how long is written before the command, and after the switchover has ended.
-const around = 500 * time.Millisecond
+// writeMargin is how long is written before the command, and after the switchover has ended.
+const writeMargin = 500 * time.Millisecond
 
-// switched is what the rounds of planned switchovers gave.
-type switched struct {
+// switchoverResults is what the rounds of planned switchovers gave.
+type switchoverResults struct {
 	// all are the writes of all rounds that were acknowledged; lost are those that were not there after their round, and those
 	// that were not there in the end, refused the writes that failed for the applications.
 	all           []writer.Write
@@ -33,14 +33,14 @@ type switched struct {
 	outages                      [2][]time.Duration
 }
 
-// switchovers moves one group's master in every round, while an application writes.
-func switchovers(ctx context.Context, binary string, rounds int, progress io.Writer) (string, error) {
+// benchSwitchovers moves one group's master in every round, while an application writes.
+func benchSwitchovers(ctx context.Context, binary string, rounds int, progress io.Writer) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = s.Close() }()
-	o, err := newOurs(s, binary, "default")
+	o, err := newSentineld(s, binary, "default")
 	if err != nil {
 		return "", withLogs(s, err)
 	}
@@ -53,14 +53,14 @@ func switchovers(ctx context.Context, binary string, rounds int, progress io.Wri
 		return "", err
 	}
 	defer func() { _ = cluster.Close() }()
-	var r switched
+	var r switchoverResults
 	if err := r.rounds(ctx, l, cluster, rounds, progress); err != nil {
 		return "", withLogs(s, err)
 	}
 	return r.table(progress), nil
 }
 
-func (r *switched) rounds(ctx context.Context, l *lab.Site, cluster *client.Client, rounds int, progress io.Writer) error {
+func (r *switchoverResults) rounds(ctx context.Context, l *lab.Site, cluster *client.Client, rounds int, progress io.Writer) error {
 	if err := l.Settle(ctx); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (r *switched) rounds(ctx context.Context, l *lab.Site, cluster *client.Clie
 			return fmt.Errorf("round %d: %w", i+1, err)
 		}
 		fmt.Fprintf(progress, "switchover %2d/%d: paused %s ms, switched after %s ms, outages %s and %s ms, answers %s ms; of %d writes %d lost so far, %d refused; ended at%s\n",
-			i+1, rounds, tenths(r.paused[i]), tenths(r.unannounced[i]), tenths(r.outages[0][i]), tenths(r.outages[1][i]), tenths(r.answers[i]), len(r.all), r.lost, r.refused, ends(row.GetSteps()))
+			i+1, rounds, formatTenths(r.paused[i]), formatTenths(r.unannounced[i]), formatTenths(r.outages[0][i]), formatTenths(r.outages[1][i]), formatTenths(r.answers[i]), len(r.all), r.lost, r.refused, formatStepTimes(row.GetSteps()))
 	}
 	if err := settle(ctx, l); err != nil {
 		return fmt.Errorf("after the last round: %w", err)
@@ -96,18 +96,18 @@ func (r *switched) rounds(ctx context.Context, l *lab.Site, cluster *client.Clie
 	if len(gone) > 0 {
 		return nil // it sees
 	}
-	return sighted(ctx, master, r.all)
+	return verifyLossCheck(ctx, master, r.all)
 }
 
 // round is one switchover, and gives its record. What was acknowledged in it is read back from the new master.
-func (r *switched) round(ctx context.Context, l *lab.Site, cluster *client.Client, n int) (*sentinelv1.Failover, error) {
+func (r *switchoverResults) round(ctx context.Context, l *lab.Site, cluster *client.Client, n int) (*sentinelv1.Failover, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
 	w := startApplications(ctx, cluster, n)
-	time.Sleep(around)
+	time.Sleep(writeMargin)
 	began := time.Now()
 	answers, row, err := switchOver(ctx, l, cluster, fmt.Sprintf("bench-%d", n))
-	time.Sleep(around)
+	time.Sleep(writeMargin)
 	if err := errors.Join(err, w.end()); err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (r *switched) round(ctx context.Context, l *lab.Site, cluster *client.Clien
 // switchOver orders a switchover and follows it to its end. answers is from just before the order to the last node's first
 // answer with the new address.
 func switchOver(ctx context.Context, l *lab.Site, cluster *client.Client, id string) (answers time.Duration, row *sentinelv1.Failover, err error) {
-	answers, err = renamed(ctx, l.Master.Addr(), l.Addrs(), func() error {
+	answers, err = measureAddressChange(ctx, l.Master.Addr(), l.Addrs(), func() error {
 		_, err := cluster.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: lab.MasterName, RequestId: id})
 		if err != nil {
 			return err
@@ -180,8 +180,8 @@ func pauseOf(steps []*sentinelv1.Step) (paused, unannounced time.Duration, err e
 	return time.Duration((made - from) * float64(time.Millisecond)), time.Duration((announced - from) * float64(time.Millisecond)), nil
 }
 
-// ends shows each step when it ended, in milliseconds from the decision.
-func ends(steps []*sentinelv1.Step) string {
+// formatStepTimes shows each step when it ended, in milliseconds from the decision.
+func formatStepTimes(steps []*sentinelv1.Step) string {
 	var b strings.Builder
 	for _, s := range steps {
 		fmt.Fprintf(&b, " %s %.1f", s.GetName(), s.GetAtMs())
@@ -190,7 +190,7 @@ func ends(steps []*sentinelv1.Step) string {
 }
 
 // table returns the results in Markdown, and reports missed targets on progress.
-func (r *switched) table(progress io.Writer) string {
+func (r *switchoverResults) table(progress io.Writer) string {
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	var b strings.Builder
 	b.WriteString("| Measurement | sentineld |\n|---|---|\n")
@@ -209,8 +209,8 @@ func (r *switched) table(progress io.Writer) string {
 	} {
 		res := result{row: row.row, ours: row.took}
 		least, median, most := quantiles(row.took)
-		checkTarget(progress, row.what, res.reach(), res.reached())
-		fmt.Fprintf(&b, "| %s | %s / **%s** / %s |\n", row.what, tenths(least), tenths(median), tenths(most))
+		checkTarget(progress, row.what, res.targetText(), res.meetsTarget())
+		fmt.Fprintf(&b, "| %s | %s / **%s** / %s |\n", row.what, formatTenths(least), formatTenths(median), formatTenths(most))
 	}
 	fmt.Fprintf(&b, "| Full resyncs caused | **%d** |\n", r.fullSyncs)
 	checkTarget(progress, "full resyncs", "0", r.fullSyncs == 0)
@@ -218,5 +218,5 @@ func (r *switched) table(progress io.Writer) string {
 	return b.String()
 }
 
-// tenths is in milliseconds.
-func tenths(d time.Duration) string { return fmt.Sprintf("%.1f", float64(d.Microseconds())/1000) }
+// formatTenths is in milliseconds.
+func formatTenths(d time.Duration) string { return fmt.Sprintf("%.1f", float64(d.Microseconds())/1000) }

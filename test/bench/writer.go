@@ -82,16 +82,16 @@ func workerOutage(writes []writer.Write, since, ended time.Time) (longest time.D
 	return longest, nil
 }
 
-var errBlind = errors.New("the check does not miss a key that was deleted")
+var errLossUndetected = errors.New("the check does not miss a key that was deleted")
 
-// sighted deletes a key to see that the check misses it.
-func sighted(ctx context.Context, c *redis.Client, writes []writer.Write) error {
+// verifyLossCheck deletes a key to see that the check misses it.
+func verifyLossCheck(ctx context.Context, c *redis.Client, writes []writer.Write) error {
 	if err := c.Del(ctx, writes[len(writes)/2].Key).Err(); err != nil {
 		return err
 	}
 	missing, err := writer.Missing(ctx, c, writes)
 	if err == nil && len(missing) != 1 {
-		err = fmt.Errorf("%w: it misses %d", errBlind, len(missing))
+		err = fmt.Errorf("%w: it misses %d", errLossUndetected, len(missing))
 	}
 	return err
 }

@@ -14,7 +14,7 @@ import (
 func (c *client) ping(args []string) string {
 	switch {
 	case len(args) > 2:
-		return fail("ERR wrong number of arguments for 'ping' command")
+		return errorReply("ERR wrong number of arguments for 'ping' command")
 	case len(c.channels) > 0:
 		return array(bulk("pong"), bulk(""))
 	case len(args) > 1:
@@ -28,15 +28,15 @@ func (c *client) auth(args []string) string {
 	user, pass := "default", args[len(args)-1]
 	switch {
 	case len(args) > 3:
-		return fail("ERR syntax error")
+		return errorReply("ERR syntax error")
 	case len(args) == 3:
 		user = args[1]
 	case len(users["default"]) == 0:
-		return fail("ERR AUTH <password> called without any password configured for the default user. " +
+		return errorReply("ERR AUTH <password> called without any password configured for the default user. " +
 			"Are you sure your configuration is correct?")
 	}
 	if !slices.Contains(users[user], pass) && !(user == "default" && len(users[user]) == 0) {
-		return fail("WRONGPASS invalid username-password pair or user is disabled.")
+		return errorReply("WRONGPASS invalid username-password pair or user is disabled.")
 	}
 	c.loggedIn, c.user = true, user
 	return ok
@@ -54,7 +54,7 @@ func (c *client) client(args []string) string {
 		return bulk(c.name)
 	case sub == "setname" && len(args) == 3:
 		if strings.ContainsFunc(args[2], func(r rune) bool { return r < '!' || r > '~' }) {
-			return fail("ERR Client names cannot contain spaces, newlines or special characters.")
+			return errorReply("ERR Client names cannot contain spaces, newlines or special characters.")
 		}
 		c.name = args[2]
 		return ok
@@ -69,7 +69,7 @@ func (c *client) client(args []string) string {
 			mode = strings.ToLower(args[3])
 		}
 		if err != nil || ms < 0 || (mode != "all" && mode != "write") {
-			return fail("ERR timeout is not an integer or out of range")
+			return errorReply("ERR timeout is not an integer or out of range")
 		}
 		c.instance.catchUp(0)
 		p.pausedUntil, p.pausedAll = time.Now().Add(time.Duration(ms)*time.Millisecond), mode == "all"
@@ -80,7 +80,7 @@ func (c *client) client(args []string) string {
 		c.instance.accrued = time.Now()
 		return ok
 	}
-	return fail("ERR unknown subcommand '%.128s'. Try CLIENT HELP.", args[1])
+	return errorReply("ERR unknown subcommand '%.128s'. Try CLIENT HELP.", args[1])
 }
 
 // clients are the open connections in the order they came.
@@ -116,14 +116,14 @@ func (c *client) clientList() string {
 func (c *client) clientKill(args []string) string {
 	if len(args) == 1 {
 		if c.killWhere(false, func(o *client) bool { return o.conn.RemoteAddr().String() == args[0] }) == 0 {
-			return fail("ERR No such client")
+			return errorReply("ERR No such client")
 		}
 		return ok
 	}
 	skipMe := true
 	var filters []func(*client) bool
 	if len(args)%2 != 0 {
-		return fail("ERR syntax error")
+		return errorReply("ERR syntax error")
 	}
 	for f := range slices.Chunk(args, 2) {
 		value := f[1]
@@ -131,7 +131,7 @@ func (c *client) clientKill(args []string) string {
 		case "id":
 			id, err := strconv.ParseInt(value, 10, 64)
 			if err != nil || id < 1 {
-				return fail("ERR client-id should be greater than 0")
+				return errorReply("ERR client-id should be greater than 0")
 			}
 			filters = append(filters, func(o *client) bool { return o.id == id })
 		case "addr":
@@ -141,13 +141,13 @@ func (c *client) clientKill(args []string) string {
 		case "type":
 			pubsub := strings.EqualFold(value, "pubsub")
 			if !pubsub && !strings.EqualFold(value, "normal") {
-				return fail("ERR Unknown client type '%s'", value)
+				return errorReply("ERR Unknown client type '%s'", value)
 			}
 			filters = append(filters, func(o *client) bool { return len(o.channels) > 0 == pubsub })
 		case "skipme":
 			skipMe = !strings.EqualFold(value, "no")
 		default:
-			return fail("ERR syntax error")
+			return errorReply("ERR syntax error")
 		}
 	}
 	return integer(c.killWhere(skipMe, func(o *client) bool {
@@ -176,7 +176,7 @@ func (c *client) config(args []string) string {
 	switch sub := strings.ToLower(args[1]); {
 	case sub == "rewrite" && len(args) == 2:
 		if i.rewriteErr != "" {
-			return fail("%s", i.rewriteErr)
+			return errorReply("%s", i.rewriteErr)
 		}
 		i.saved = i.follows
 		return ok
@@ -199,20 +199,20 @@ func (c *client) config(args []string) string {
 		}
 		return ok
 	}
-	return fail("ERR unknown subcommand '%.128s'. Try CONFIG HELP.", args[1])
+	return errorReply("ERR unknown subcommand '%.128s'. Try CONFIG HELP.", args[1])
 }
 
 func (i *Instance) configSet(name, value string) (refusal string) {
 	if name == "replica-priority" || name == "slave-priority" {
 		p, err := strconv.Atoi(value)
 		if err != nil || p < 0 {
-			return fail("ERR CONFIG SET failed (possibly related to argument '%s') - argument couldn't be parsed into an integer", name)
+			return errorReply("ERR CONFIG SET failed (possibly related to argument '%s') - argument couldn't be parsed into an integer", name)
 		}
 		i.priority = p
 		return ""
 	}
 	if _, known := i.config[name]; !known {
-		return fail("ERR Unknown option or number of arguments for CONFIG SET - '%s'", name)
+		return errorReply("ERR Unknown option or number of arguments for CONFIG SET - '%s'", name)
 	}
 	i.config[name] = value
 	return ""
@@ -226,7 +226,7 @@ func (c *client) replicaOf(args []string) string {
 	}
 	port, err := strconv.Atoi(args[2])
 	if err != nil || port < 0 || port > 65535 {
-		return fail("ERR Invalid master port")
+		return errorReply("ERR Invalid master port")
 	}
 	master := raftfsm.Addr{Host: args[1], Port: uint16(port)}
 	if i.follows == master {
@@ -262,12 +262,12 @@ func (c *client) subscribe(args []string) string {
 // command knows COMMAND INFO, and shows a command its name and arity.
 func (c *client) command(args []string) string {
 	if !strings.EqualFold(args[1], "info") {
-		return fail("ERR unknown subcommand '%.128s'. Try COMMAND HELP.", args[1])
+		return errorReply("ERR unknown subcommand '%.128s'. Try COMMAND HELP.", args[1])
 	}
 	var out []string
 	for _, word := range args[2:] {
 		entry := "*-1\r\n"
-		if _, cmd, known := c.instance.find(word); known {
+		if _, cmd, known := c.instance.lookupCommand(word); known {
 			entry = array(bulk(strings.ToLower(word)), integer(int64(cmd.arity)))
 		}
 		out = append(out, entry)
@@ -278,7 +278,7 @@ func (c *client) command(args []string) string {
 // pubsub knows PUBSUB NUMSUB.
 func (c *client) pubsub(args []string) string {
 	if !strings.EqualFold(args[1], "numsub") {
-		return fail("ERR unknown subcommand '%.128s'. Try PUBSUB HELP.", args[1])
+		return errorReply("ERR unknown subcommand '%.128s'. Try PUBSUB HELP.", args[1])
 	}
 	var out []string
 	for _, channel := range args[2:] {
@@ -293,13 +293,13 @@ func (c *client) pubsub(args []string) string {
 	return array(out...)
 }
 
-// kill is SCRIPT KILL and FUNCTION KILL.
-func (c *client) kill(args []string) string {
+// killScript is SCRIPT KILL and FUNCTION KILL.
+func (c *client) killScript(args []string) string {
 	switch {
 	case !strings.EqualFold(args[1], "kill"):
-		return fail("ERR unknown subcommand '%.128s'. Try %s HELP.", args[1], strings.ToUpper(args[0]))
+		return errorReply("ERR unknown subcommand '%.128s'. Try %s HELP.", args[1], strings.ToUpper(args[0]))
 	case !c.instance.busy:
-		return fail("NOTBUSY No scripts in execution right now.")
+		return errorReply("NOTBUSY No scripts in execution right now.")
 	}
 	c.instance.busy = false
 	return ok

@@ -14,7 +14,9 @@ const (
 	queued = "+QUEUED\r\n"
 )
 
-func fail(format string, args ...any) string { return "-" + fmt.Sprintf(format, args...) + "\r\n" }
+func errorReply(format string, args ...any) string {
+	return "-" + fmt.Sprintf(format, args...) + "\r\n"
+}
 
 func bulk(s string) string { return "$" + strconv.Itoa(len(s)) + "\r\n" + s + "\r\n" }
 
@@ -43,7 +45,7 @@ var commands = map[string]command{
 	"config":    {arity: -2, loading: true, stale: true, subs: true, run: (*client).config},
 	"discard":   {arity: 1, loading: true, stale: true, busy: true},
 	"exec":      {arity: 1, loading: true, stale: true},
-	"function":  {arity: -2, stale: true, busy: true, subs: true, run: (*client).kill},
+	"function":  {arity: -2, stale: true, busy: true, subs: true, run: (*client).killScript},
 	"info":      {arity: -1, loading: true, stale: true, run: (*client).info},
 	"multi":     {arity: 1, loading: true, stale: true, busy: true},
 	"ping":      {arity: -1, run: (*client).ping},
@@ -51,13 +53,13 @@ var commands = map[string]command{
 	"publish":   {arity: 3, loading: true, stale: true, run: (*client).publish},
 	"replicaof": {arity: 3, stale: true, run: (*client).replicaOf},
 	"role":      {arity: 1, loading: true, stale: true, run: (*client).role},
-	"script":    {arity: -2, stale: true, busy: true, subs: true, run: (*client).kill},
+	"script":    {arity: -2, stale: true, busy: true, subs: true, run: (*client).killScript},
 	"slaveof":   {arity: 3, stale: true, run: (*client).replicaOf},
 	"subscribe": {arity: -2, loading: true, stale: true, run: (*client).subscribe},
 }
 
-// find gives the usual name of the command that the instance calls word.
-func (i *Instance) find(word string) (string, command, bool) {
+// lookupCommand gives the usual name of the command that the instance calls word.
+func (i *Instance) lookupCommand(word string) (string, command, bool) {
 	name := strings.ToLower(word)
 	if _, gone := i.renamed[name]; gone {
 		return "", command{}, false
@@ -73,8 +75,8 @@ func (i *Instance) find(word string) (string, command, bool) {
 
 // dispatch checks a command in Redis's order (server.c, processCommand) and runs or queues it.
 func (c *client) dispatch(args []string) []byte {
-	name, cmd, found := c.instance.find(args[0])
-	if refusal := c.refuse(name, cmd, found, args); refusal != "" {
+	name, cmd, found := c.instance.lookupCommand(args[0])
+	if refusal := c.checkCommand(name, cmd, found, args); refusal != "" {
 		c.dirty = c.multi
 		if name == "exec" {
 			refusal = "-EXECABORT Transaction discarded because of: " + strings.TrimPrefix(refusal[1:], "ERR ")
@@ -92,13 +94,13 @@ func (c *client) dispatch(args []string) []byte {
 	case "multi":
 		reply = ok
 		if c.multi {
-			reply = fail("ERR MULTI calls can not be nested")
+			reply = errorReply("ERR MULTI calls can not be nested")
 		}
 		c.multi = true
 	case "discard":
 		reply = ok
 		if !c.multi {
-			reply = fail("ERR DISCARD without MULTI")
+			reply = errorReply("ERR DISCARD without MULTI")
 		}
 		c.multi, c.dirty, c.queued = false, false, nil
 	case "exec":
@@ -114,18 +116,18 @@ func (c *client) dispatch(args []string) []byte {
 
 func (c *client) exec() string {
 	if !c.multi {
-		return fail("ERR EXEC without MULTI")
+		return errorReply("ERR EXEC without MULTI")
 	}
 	list, dirty := c.queued, c.dirty
 	c.multi, c.dirty, c.queued = false, false, nil
 	if dirty {
-		return fail("EXECABORT Transaction discarded because of previous errors.")
+		return errorReply("EXECABORT Transaction discarded because of previous errors.")
 	}
 	c.inExec = true
 	defer func() { c.inExec = false }()
 	replies := make([]string, 0, len(list))
 	for _, args := range list {
-		_, cmd, _ := c.instance.find(args[0])
+		_, cmd, _ := c.instance.lookupCommand(args[0])
 		reply := cmd.run(c, args)
 		c.record(args, reply)
 		replies = append(replies, reply)
@@ -133,24 +135,24 @@ func (c *client) exec() string {
 	return array(replies...)
 }
 
-// refuse is the error reply to a command that may not run now, or "".
-func (c *client) refuse(name string, cmd command, found bool, args []string) string {
+// checkCommand is the error reply to a command that may not run now, or "".
+func (c *client) checkCommand(name string, cmd command, found bool, args []string) string {
 	i := c.instance
 	switch {
 	case !found:
-		return fail("ERR unknown command '%.128s', with args beginning with: %s", args[0], quoted(args[1:]))
+		return errorReply("ERR unknown command '%.128s', with args beginning with: %s", args[0], quoted(args[1:]))
 	case cmd.arity > 0 && len(args) != cmd.arity, len(args) < -cmd.arity:
-		return fail("ERR wrong number of arguments for '%s' command", name)
+		return errorReply("ERR wrong number of arguments for '%s' command", name)
 	case !c.loggedIn && !cmd.noAuth:
-		return fail("NOAUTH Authentication required.")
-	case c.denies(name, cmd, args):
-		return fail("NOPERM this user has no permissions to run the '%s' command", fullName(name, cmd, args))
-	case i.noStale && !i.follows.IsZero() && !i.up() && (!cmd.stale || i.version < staleSince[name]):
-		return fail("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.")
+		return errorReply("NOAUTH Authentication required.")
+	case c.isDenied(name, cmd, args):
+		return errorReply("NOPERM this user has no permissions to run the '%s' command", fullName(name, cmd, args))
+	case i.noStale && !i.follows.IsZero() && !i.isLinkUp() && (!cmd.stale || i.version < staleSince[name]):
+		return errorReply("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.")
 	case i.loading && !cmd.loading:
-		return fail("LOADING Redis is loading the dataset in memory")
+		return errorReply("LOADING Redis is loading the dataset in memory")
 	case i.busy && !cmd.busy:
-		return fail("BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.")
+		return errorReply("BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.")
 	}
 	return ""
 }
@@ -158,12 +160,12 @@ func (c *client) refuse(name string, cmd command, found bool, args []string) str
 // staleSince are the first versions that allow commands on a replica without its link which older ones refuse there.
 var staleSince = map[string]string{"client": "6.2", "multi": "6", "exec": "6", "discard": "6"}
 
-func (i *Instance) up() bool {
+func (i *Instance) isLinkUp() bool {
 	i.catchUp(0)
 	return i.link.up
 }
 
-func (c *client) denies(name string, cmd command, args []string) bool {
+func (c *client) isDenied(name string, cmd command, args []string) bool {
 	among := func(list []string) bool {
 		return slices.Contains(list, name) || slices.Contains(list, fullName(name, cmd, args))
 	}

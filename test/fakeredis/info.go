@@ -15,7 +15,7 @@ func (c *client) info(args []string) string {
 	i := c.instance
 	sections := args[1:]
 	if len(sections) > 1 && i.version < "7" {
-		return fail("ERR syntax error")
+		return errorReply("ERR syntax error")
 	}
 	wants := func(name string) bool {
 		return len(sections) == 0 || slices.ContainsFunc(sections, func(s string) bool {
@@ -145,7 +145,7 @@ func (i *Instance) infoReplication(b *infoText) {
 		r.catchUp(0)
 		state := "online"
 		switch {
-		case r.link.copying:
+		case r.link.syncing:
 			state = "wait_bgsave"
 		case !r.link.up:
 			continue
@@ -153,11 +153,11 @@ func (i *Instance) infoReplication(b *infoText) {
 		connected++
 		if !r.unannounced {
 			at, kind := cmp.Or(r.announced, r.addr), ""
-			if r.link.copying && r.dualChannel {
+			if r.link.syncing && r.dualChannel {
 				at.Host, kind = r.addr.Host, ",type=rdb-channel"
 			}
 			lines = append(lines, fmt.Sprintf("slave%d:ip=%s,port=%d,state=%s,offset=%d,lag=%d%s\r\n",
-				len(lines), at.Host, at.Port, state, r.shownOffset(), r.silentFor(now)/time.Second, kind))
+				len(lines), at.Host, at.Port, state, r.reportedOffset(), r.timeSinceAck(now)/time.Second, kind))
 		}
 	}
 	b.field("connected_slaves", connected)
@@ -190,9 +190,9 @@ func (i *Instance) infoLink(b *infoText) {
 	b.field("master_port", i.follows.Port)
 	b.field("master_link_status", status)
 	b.field("master_last_io_seconds_ago", lastIO)
-	b.field("master_sync_in_progress", flag(l.copying))
-	b.field("slave_read_repl_offset", i.shownOffset())
-	b.field("slave_repl_offset", i.shownOffset())
+	b.field("master_sync_in_progress", flag(l.syncing))
+	b.field("slave_read_repl_offset", i.reportedOffset())
+	b.field("slave_repl_offset", i.reportedOffset())
 	if !l.up {
 		down := int64(-1)
 		if !l.downAt.IsZero() {
@@ -207,20 +207,20 @@ func (i *Instance) infoLink(b *infoText) {
 	}
 }
 
-// shownOffset is 0 once a full copy was begun, until it ends.
-func (i *Instance) shownOffset() int64 {
-	if i.link.dropped {
+// reportedOffset is 0 once a full copy was begun, until it ends.
+func (i *Instance) reportedOffset() int64 {
+	if i.link.offsetDiscarded {
 		return 0
 	}
 	return i.offset
 }
 
-// silentFor is for how long a replica has not acknowledged.
-func (i *Instance) silentFor(now time.Time) time.Duration {
+// timeSinceAck is for how long a replica has not acknowledged.
+func (i *Instance) timeSinceAck(now time.Time) time.Duration {
 	if i.frozen() {
 		return now.Sub(i.process.frozenAt)
 	}
-	if m := i.net.instances[i.follows]; m != nil && i.link.up && !i.hears(m) {
+	if m := i.net.instances[i.follows]; m != nil && i.link.up && !i.receivesFrom(m) {
 		return now.Sub(i.link.lastIO)
 	}
 	return 0
@@ -234,7 +234,7 @@ func (c *client) role([]string) string {
 		for _, r := range i.replicas() {
 			r.catchUp(0)
 			if r.link.up {
-				list = append(list, array(bulk(r.addr.Host), bulk(fmt.Sprint(r.addr.Port)), bulk(fmt.Sprint(r.shownOffset()))))
+				list = append(list, array(bulk(r.addr.Host), bulk(fmt.Sprint(r.addr.Port)), bulk(fmt.Sprint(r.reportedOffset()))))
 			}
 		}
 		return array(bulk("master"), integer(i.offset), array(list...))
@@ -243,9 +243,9 @@ func (c *client) role([]string) string {
 	switch {
 	case i.link.up:
 		state, offset = "connected", i.offset
-	case i.link.copying:
+	case i.link.syncing:
 		state = "sync"
-	case !i.link.waiting.IsZero():
+	case !i.link.connectingSince.IsZero():
 		state = "handshake"
 	}
 	return array(bulk("slave"), bulk(i.follows.Host), integer(int64(i.follows.Port)), bulk(state), integer(offset))

@@ -29,35 +29,35 @@ type Instance struct {
 	follows raftfsm.Addr // zero = it is a master
 	link    link
 
-	version     string
-	priority    int
-	unannounced bool
-	announced   raftfsm.Addr // replica-announce-ip and -port; zero = its own address
-	noStale     bool
-	loading     bool
-	saving      bool
-	aof         bool
-	busy        bool
-	refuses     bool // a firewall refuses clients
-	lag         int64
-	cutLink     bool
-	connectTime time.Duration
-	copyTime    time.Duration
-	replTimeout time.Duration
-	rate        int64     // bytes a second, while a master
-	accrued     time.Time // up to when rate is in offset
-	passwords   map[string][]string
-	dualChannel bool
-	modules     []string
-	denied      []string
-	allowed     []string // none: all
-	maxClients  int      // 0 = without bound
-	renamed     map[string]string
-	rewriteErr  string
-	last        string // the command after whose answer it crashes; "" = none
-	hangsAt     string // the command at which it freezes; "" = none
-	config      map[string]string
-	listen      string // address of the real port, "" = none
+	version      string
+	priority     int
+	unannounced  bool
+	announced    raftfsm.Addr // replica-announce-ip and -port; zero = its own address
+	noStale      bool
+	loading      bool
+	saving       bool
+	aof          bool
+	busy         bool
+	refuses      bool // a firewall refuses clients
+	lag          int64
+	cutLink      bool
+	connectTime  time.Duration
+	fullSyncTime time.Duration
+	replTimeout  time.Duration
+	rate         int64     // bytes a second, while a master
+	accrued      time.Time // up to when rate is in offset
+	passwords    map[string][]string
+	dualChannel  bool
+	modules      []string
+	denied       []string
+	allowed      []string // none: all
+	maxClients   int      // 0 = without bound
+	renamed      map[string]string
+	rewriteErr   string
+	crashAfter   string // the command after whose answer it crashes; "" = none
+	hangsAt      string // the command at which it freezes; "" = none
+	config       map[string]string
+	listen       string // address of the real port, "" = none
 }
 
 // history is what a replication offset belongs to.
@@ -86,7 +86,7 @@ func newInstance(n *Net, a raftfsm.Addr) *Instance {
 	i := &Instance{
 		net: n, addr: a, version: "7.0.15", priority: 100,
 		history:     history{replID: n.newID(), replID2: noReplID, second: -1},
-		connectTime: 100 * time.Millisecond, copyTime: 100 * time.Millisecond, replTimeout: time.Minute,
+		connectTime: 100 * time.Millisecond, fullSyncTime: 100 * time.Millisecond, replTimeout: time.Minute,
 		config: map[string]string{"maxmemory": "0", "min-replicas-to-write": "0", "min-replicas-max-lag": "10"},
 	}
 	i.start()
@@ -99,7 +99,7 @@ func (i *Instance) start() {
 		runID: i.net.newID(), started: now, clients: map[int64]*client{}, lastClient: 2, dead: make(chan struct{}),
 	}
 	i.accrued = now
-	i.link = link{waiting: now}
+	i.link = link{connectingSince: now}
 }
 
 // kill ends the process: every connection is reset.
@@ -145,14 +145,14 @@ func (i *Instance) Refuse(on bool) {
 func (i *Instance) Crash() { i.change(i.kill) }
 
 // CrashAfter crashes it once the next such command is answered.
-func (i *Instance) CrashAfter(command string) { i.change(func() { i.last = command }) }
+func (i *Instance) CrashAfter(command string) { i.change(func() { i.crashAfter = command }) }
 
-// answered crashes it after its last command.
-func (i *Instance) answered(command string) {
+// crashIfArmed crashes it after its last command.
+func (i *Instance) crashIfArmed(command string) {
 	i.net.mu.Lock()
-	last := i.last != "" && strings.EqualFold(command, i.last)
+	last := i.crashAfter != "" && strings.EqualFold(command, i.crashAfter)
 	if last {
-		i.last = ""
+		i.crashAfter = ""
 	}
 	i.net.mu.Unlock()
 	if last {
@@ -212,8 +212,8 @@ func (i *Instance) Hang() {
 // HangAt freezes it as Hang does when the next such command arrives, which gets no answer before Resume.
 func (i *Instance) HangAt(command string) { i.change(func() { i.hangsAt = command }) }
 
-// arrived freezes it at the command of HangAt.
-func (i *Instance) arrived(command string) {
+// hangIfArmed freezes it at the command of HangAt.
+func (i *Instance) hangIfArmed(command string) {
 	i.net.mu.Lock()
 	hangs := i.hangsAt != "" && strings.EqualFold(command, i.hangsAt)
 	if hangs {
@@ -316,7 +316,7 @@ func (i *Instance) SetVersion(v string) { i.change(func() { i.version = v }) }
 
 // SetLinkDelay sets how long connecting to a master takes, and how long a full copy takes on top.
 func (i *Instance) SetLinkDelay(connect, full time.Duration) {
-	i.change(func() { i.connectTime, i.copyTime = connect, full })
+	i.change(func() { i.connectTime, i.fullSyncTime = connect, full })
 }
 
 // SetReplTimeout sets after which silence of its master a replica takes its link down; 60 s at first.
@@ -331,18 +331,18 @@ func (i *Instance) Write(bytes int64) {
 	i.net.mu.Lock()
 	defer i.net.mu.Unlock()
 	i.catchUp(0)
-	if i.takesWrites(time.Now()) {
-		i.take(bytes)
+	if i.acceptsWrites(time.Now()) {
+		i.applyWrite(bytes)
 	}
 }
 
-func (i *Instance) takesWrites(now time.Time) bool {
+func (i *Instance) acceptsWrites(now time.Time) bool {
 	p := i.process
-	return p != nil && i.follows.IsZero() && !i.frozen() && !i.loading && !now.Before(p.pausedUntil) && !i.lacksReplicas(now)
+	return p != nil && i.follows.IsZero() && !i.frozen() && !i.loading && !now.Before(p.pausedUntil) && !i.hasTooFewReplicas(now)
 }
 
-// lacksReplicas reports whether a master refuses writes for want of replicas: Redis's min-replicas-to-write.
-func (i *Instance) lacksReplicas(now time.Time) bool {
+// hasTooFewReplicas reports whether a master refuses writes for want of replicas: Redis's min-replicas-to-write.
+func (i *Instance) hasTooFewReplicas(now time.Time) bool {
 	least, _ := strconv.Atoi(i.config["min-replicas-to-write"])
 	lag, _ := strconv.Atoi(i.config["min-replicas-max-lag"])
 	if least == 0 || lag == 0 {
@@ -350,15 +350,15 @@ func (i *Instance) lacksReplicas(now time.Time) bool {
 	}
 	good := 0
 	for _, r := range i.replicas() {
-		if r.link.up && r.silentFor(now)/time.Second <= time.Duration(lag) {
+		if r.link.up && r.timeSinceAck(now)/time.Second <= time.Duration(lag) {
 			good++
 		}
 	}
 	return good < least
 }
 
-// take is what a write changes.
-func (i *Instance) take(bytes int64) {
+// applyWrite is what a write changes.
+func (i *Instance) applyWrite(bytes int64) {
 	i.offset += bytes
 	i.keys += 1 + bytes/100
 	i.process.changes++
@@ -423,11 +423,11 @@ func (i *Instance) State() State {
 	i.catchUp(0)
 	s := State{
 		Running: i.process != nil, Master: i.follows.IsZero(), Follows: i.follows, LinkUp: i.link.up,
-		Syncing: i.link.copying, Offset: i.offset, ReplID: i.replID, ReplID2: i.replID2, Second: i.second, Empty: i.keys == 0, Keys: i.keys,
+		Syncing: i.link.syncing, Offset: i.offset, ReplID: i.replID, ReplID2: i.replID2, Second: i.second, Empty: i.keys == 0, Keys: i.keys,
 		Saved: i.saved,
 	}
 	if p := i.process; p != nil {
-		s.RunID, s.Paused, s.TakesWrites = p.runID, time.Now().Before(p.pausedUntil), i.takesWrites(time.Now())
+		s.RunID, s.Paused, s.TakesWrites = p.runID, time.Now().Before(p.pausedUntil), i.acceptsWrites(time.Now())
 	}
 	return s
 }

@@ -24,8 +24,8 @@ type Net struct {
 	order     []*Instance                  // as they were added
 	followers map[raftfsm.Addr][]*Instance // by the master that they follow, in the order they began to
 	cuts      map[cut]bool
-	silent    map[*end]cut  // connections that a cut has silenced, of processes that are gone too
-	healed    chan struct{} // closed and replaced when a cut ends or the net closes
+	silent    map[*pipeEnd]cut // connections that a cut has silenced, of processes that are gone too
+	healed    chan struct{}    // closed and replaced when a cut ends or the net closes
 	closed    bool
 	log       []Command
 	keep      func(args []string) bool
@@ -67,7 +67,7 @@ func NewNetNamed(name string) *Net {
 	return &Net{
 		name:      name,
 		instances: map[raftfsm.Addr]*Instance{}, followers: map[raftfsm.Addr][]*Instance{}, cuts: map[cut]bool{},
-		silent: map[*end]cut{},
+		silent: map[*pipeEnd]cut{},
 		healed: make(chan struct{}), ports: 30000, keep: func([]string) bool { return true },
 	}
 }
@@ -186,7 +186,7 @@ func (n *Net) setCut(host string, addr raftfsm.Addr, on bool) {
 	}
 	if i := n.instances[addr]; i != nil {
 		for _, c := range i.clients() {
-			if e, ok := c.conn.(*end); ok && n.isCut(c.host, addr) {
+			if e, ok := c.conn.(*pipeEnd); ok && n.isCut(c.host, addr) {
 				e.setCut(true)
 				n.silent[e] = cut{c.host, addr}
 			}

@@ -18,21 +18,21 @@ type pipe struct {
 	cut bool
 }
 
-// end is one side of a pipe.
-type end struct {
+// pipeEnd is one side of a pipe.
+type pipeEnd struct {
 	*pipe
-	peer    *end
-	local   net.Addr
-	changed sync.Cond // wakes the readers of this end
-	in      bytes.Buffer
-	late    []packet             // what is on its way here, in the order it was sent
-	delay   func() time.Duration // of what is written here; nil = none
-	eof     bool                 // the peer closed
-	reset   bool                 // the peer reset
-	closed  bool
-	read    deadline
-	write   deadline
-	timer   *time.Timer // fires at the read deadline; nil until the first deadline is set
+	peer     *pipeEnd
+	local    net.Addr
+	changed  sync.Cond // wakes the readers of this end
+	in       bytes.Buffer
+	inFlight []packet             // what is on its way here, in the order it was sent
+	delay    func() time.Duration // of what is written here; nil = none
+	eof      bool                 // the peer closed
+	reset    bool                 // the peer reset
+	closed   bool
+	read     deadline
+	write    deadline
+	timer    *time.Timer // fires at the read deadline; nil until the first deadline is set
 }
 
 // packet is what one Write has sent over a slow link.
@@ -45,28 +45,28 @@ type deadline struct{ at time.Time }
 
 func (d deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
-func newPipe(clientAddr, serverAddr net.Addr) (client, server *end) {
+func newPipe(clientAddr, serverAddr net.Addr) (client, server *pipeEnd) {
 	p := &pipe{}
-	client = &end{pipe: p, local: clientAddr}
-	server = &end{pipe: p, local: serverAddr, peer: client}
+	client = &pipeEnd{pipe: p, local: clientAddr}
+	server = &pipeEnd{pipe: p, local: serverAddr, peer: client}
 	client.peer = server
 	client.changed.L, server.changed.L = &p.mu, &p.mu
 	return client, server
 }
 
 // wakeBoth wakes the readers of both ends; mu is held.
-func (e *end) wakeBoth() {
+func (e *pipeEnd) wakeBoth() {
 	e.changed.Broadcast()
 	e.peer.changed.Broadcast()
 }
 
-func (e *end) lockAndWake() {
+func (e *pipeEnd) lockAndWake() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.changed.Broadcast()
 }
 
-func (e *end) setCut(on bool) {
+func (e *pipeEnd) setCut(on bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.cut != on {
@@ -75,7 +75,7 @@ func (e *end) setCut(on bool) {
 	}
 }
 
-func (e *end) Read(b []byte) (int, error) {
+func (e *pipeEnd) Read(b []byte) (int, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for {
@@ -86,41 +86,41 @@ func (e *end) Read(b []byte) (int, error) {
 	}
 }
 
-func (e *end) tryRead(b []byte) (n int, ready bool, err error) {
-	for len(e.late) > 0 && !time.Now().Before(e.late[0].due) {
-		e.in.Write(e.late[0].data)
-		e.late = e.late[1:]
+func (e *pipeEnd) tryRead(b []byte) (n int, ready bool, err error) {
+	for len(e.inFlight) > 0 && !time.Now().Before(e.inFlight[0].due) {
+		e.in.Write(e.inFlight[0].data)
+		e.inFlight = e.inFlight[1:]
 	}
 	switch {
 	case e.closed:
-		return 0, true, e.fault("read", net.ErrClosed)
+		return 0, true, e.opError("read", net.ErrClosed)
 	case e.read.passed():
-		return 0, true, e.fault("read", os.ErrDeadlineExceeded)
+		return 0, true, e.opError("read", os.ErrDeadlineExceeded)
 	case e.cut:
 		return 0, false, nil
 	case e.in.Len() > 0:
 		n, err = e.in.Read(b)
 		return n, true, err
-	case len(e.late) > 0:
+	case len(e.inFlight) > 0:
 		return 0, false, nil
 	case e.reset:
-		return 0, true, e.fault("read", os.NewSyscallError("read", syscall.ECONNRESET))
+		return 0, true, e.opError("read", os.NewSyscallError("read", syscall.ECONNRESET))
 	case e.eof:
 		return 0, true, io.EOF
 	}
 	return 0, false, nil
 }
 
-func (e *end) Write(b []byte) (int, error) {
+func (e *pipeEnd) Write(b []byte) (int, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
 	case e.closed:
-		return 0, e.fault("write", net.ErrClosed)
+		return 0, e.opError("write", net.ErrClosed)
 	case e.write.passed():
-		return 0, e.fault("write", os.ErrDeadlineExceeded)
-	case !e.cut && len(e.late) == 0 && (e.reset || e.eof):
-		return 0, e.fault("write", os.NewSyscallError("write", syscall.EPIPE))
+		return 0, e.opError("write", os.ErrDeadlineExceeded)
+	case !e.cut && len(e.inFlight) == 0 && (e.reset || e.eof):
+		return 0, e.opError("write", os.NewSyscallError("write", syscall.EPIPE))
 	case !e.peer.closed:
 		e.send(b)
 	}
@@ -128,17 +128,17 @@ func (e *end) Write(b []byte) (int, error) {
 }
 
 // send hands bytes to the peer, at once or after the link's delay; mu is held.
-func (e *end) send(b []byte) {
+func (e *pipeEnd) send(b []byte) {
 	var delay time.Duration
 	if e.delay != nil {
 		delay = e.delay()
 	}
-	if delay == 0 && len(e.peer.late) == 0 {
+	if delay == 0 && len(e.peer.inFlight) == 0 {
 		e.peer.in.Write(b)
 		e.peer.changed.Broadcast()
 		return
 	}
-	e.peer.late = append(e.peer.late, packet{time.Now().Add(delay), slices.Clone(b)})
+	e.peer.inFlight = append(e.peer.inFlight, packet{time.Now().Add(delay), slices.Clone(b)})
 	if delay == 0 {
 		e.peer.changed.Broadcast()
 		return
@@ -147,51 +147,51 @@ func (e *end) send(b []byte) {
 }
 
 // Close closes with a FIN.
-func (e *end) Close() error {
+func (e *pipeEnd) Close() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.closed {
-		return e.fault("close", net.ErrClosed)
+		return e.opError("close", net.ErrClosed)
 	}
-	e.end()
+	e.markClosed()
 	e.peer.eof = true
 	return nil
 }
 
 // abort closes with a reset.
-func (e *end) abort() {
+func (e *pipeEnd) abort() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.closed {
-		e.end()
+		e.markClosed()
 		e.peer.reset = true
 	}
 }
 
-func (e *end) end() {
+func (e *pipeEnd) markClosed() {
 	e.closed = true
 	e.stopTimer()
 	e.wakeBoth()
 }
 
-func (e *end) stopTimer() {
+func (e *pipeEnd) stopTimer() {
 	if e.timer != nil {
 		e.timer.Stop()
 	}
 }
 
-func (e *end) LocalAddr() net.Addr  { return e.local }
-func (e *end) RemoteAddr() net.Addr { return e.peer.local }
+func (e *pipeEnd) LocalAddr() net.Addr  { return e.local }
+func (e *pipeEnd) RemoteAddr() net.Addr { return e.peer.local }
 
-func (e *end) SetDeadline(t time.Time) error      { return e.arm(t, &e.read, &e.write) }
-func (e *end) SetReadDeadline(t time.Time) error  { return e.arm(t, &e.read) }
-func (e *end) SetWriteDeadline(t time.Time) error { return e.arm(t, &e.write) }
+func (e *pipeEnd) SetDeadline(t time.Time) error      { return e.setDeadlines(t, &e.read, &e.write) }
+func (e *pipeEnd) SetReadDeadline(t time.Time) error  { return e.setDeadlines(t, &e.read) }
+func (e *pipeEnd) SetWriteDeadline(t time.Time) error { return e.setDeadlines(t, &e.write) }
 
-func (e *end) arm(t time.Time, deadlines ...*deadline) error {
+func (e *pipeEnd) setDeadlines(t time.Time, deadlines ...*deadline) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.closed {
-		return e.fault("set", net.ErrClosed)
+		return e.opError("set", net.ErrClosed)
 	}
 	for _, d := range deadlines {
 		d.at = t
@@ -212,6 +212,6 @@ func (e *end) arm(t time.Time, deadlines ...*deadline) error {
 	return nil
 }
 
-func (e *end) fault(op string, err error) error {
+func (e *pipeEnd) opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: e.local, Addr: e.peer.local, Err: err}
 }

@@ -9,14 +9,14 @@ import (
 
 // link is a replica's connection to its master.
 type link struct {
-	up      bool
-	since   time.Time // when it came up
-	lastIO  time.Time // zero = never
-	downAt  time.Time // zero = it never was up
-	waiting time.Time // since when it could be connecting; zero = it cannot
-	copying bool      // a full copy is under way
-	dropped bool      // a full copy was begun: the offset of before is forgotten
-	timer   *time.Timer
+	up              bool
+	since           time.Time // when it came up
+	lastIO          time.Time // zero = never
+	downAt          time.Time // zero = it never was up
+	connectingSince time.Time // since when it could be connecting; zero = it cannot
+	syncing         bool      // a full copy is under way
+	offsetDiscarded bool      // a full copy was begun: the offset of before is forgotten
+	timer           *time.Timer
 }
 
 // maxChain bounds chains of replicas, and ends cycles.
@@ -45,17 +45,17 @@ func (i *Instance) catchUp(depth int) {
 	}
 	switch {
 	case i.link.up:
-		i.keepUp(m, now)
+		i.advanceLink(m, now)
 	case i.canConnect(m):
 		i.connect(m, now)
 	default:
-		i.link.waiting, i.link.copying = time.Time{}, false
+		i.link.connectingSince, i.link.syncing = time.Time{}, false
 	}
 }
 
 // accrue adds what clients wrote.
 func (i *Instance) accrue(now time.Time) {
-	if i.frozen() || i.loading || i.rate == 0 || i.lacksReplicas(now) {
+	if i.frozen() || i.loading || i.rate == 0 || i.hasTooFewReplicas(now) {
 		i.accrued = now
 		return
 	}
@@ -65,18 +65,18 @@ func (i *Instance) accrue(now time.Time) {
 	bytes := int64(now.Sub(i.accrued).Seconds() * float64(i.rate))
 	if bytes > 0 {
 		i.accrued = i.accrued.Add(time.Duration(float64(bytes) / float64(i.rate) * float64(time.Second)))
-		i.take(bytes)
+		i.applyWrite(bytes)
 	}
 }
 
-// keepUp follows the stream, or ends the link: at once where the master's end closes, after the timeout where it is
+// advanceLink follows the stream, or ends the link: at once where the master's end closes, after the timeout where it is
 // silent.
-func (i *Instance) keepUp(m *Instance, now time.Time) {
+func (i *Instance) advanceLink(m *Instance, now time.Time) {
 	switch {
 	case m == nil || m.process == nil || i.cutLink || m.replID != i.replID:
 		i.disconnect(now)
 	case i.frozen():
-	case !i.hears(m):
+	case !i.receivesFrom(m):
 		if now.Sub(i.link.lastIO) >= i.replTimeout {
 			i.disconnect(i.link.lastIO.Add(i.replTimeout))
 		}
@@ -90,41 +90,41 @@ func (i *Instance) keepUp(m *Instance, now time.Time) {
 }
 
 func (i *Instance) disconnect(at time.Time) {
-	i.link.up, i.link.downAt, i.link.waiting = false, at, time.Time{}
+	i.link.up, i.link.downAt, i.link.connectingSince = false, at, time.Time{}
 }
 
 func (i *Instance) canConnect(m *Instance) bool {
-	return m != nil && m != i && m.process != nil && !i.cutLink && !i.frozen() && i.hears(m) && !m.loading &&
+	return m != nil && m != i && m.process != nil && !i.cutLink && !i.frozen() && i.receivesFrom(m) && !m.loading &&
 		(m.follows.IsZero() || m.link.up)
 }
 
-// hears: packets of m come through, and m sends some.
-func (i *Instance) hears(m *Instance) bool {
+// receivesFrom: packets of m come through, and m sends some.
+func (i *Instance) receivesFrom(m *Instance) bool {
 	return !m.frozen() && !m.busy && !i.net.isCut(i.addr.Host, m.addr) && !i.net.isCut(m.addr.Host, i.addr)
 }
 
 func (i *Instance) connect(m *Instance, now time.Time) {
 	l := &i.link
-	if l.waiting.IsZero() {
-		l.waiting = now
+	if l.connectingSince.IsZero() {
+		l.connectingSince = now
 	}
-	waited := now.Sub(l.waiting)
+	waited := now.Sub(l.connectingSince)
 	if waited < i.connectTime {
-		i.later(i.connectTime - waited)
+		i.scheduleCatchUp(i.connectTime - waited)
 		return
 	}
-	if !l.copying && !i.resumes(m) {
-		l.copying, l.dropped = true, true
+	if !l.syncing && !i.canPartialResync(m) {
+		l.syncing, l.offsetDiscarded = true, true
 	}
-	if waited -= i.connectTime; l.copying && waited < i.copyTime {
-		i.later(i.copyTime - waited)
+	if waited -= i.connectTime; l.syncing && waited < i.fullSyncTime {
+		i.scheduleCatchUp(i.fullSyncTime - waited)
 		return
 	}
 	i.attach(m)
 }
 
-// later catches up again when the next thing is due.
-func (i *Instance) later(d time.Duration) {
+// scheduleCatchUp catches up again when the next thing is due.
+func (i *Instance) scheduleCatchUp(d time.Duration) {
 	if i.link.timer != nil {
 		i.link.timer.Stop()
 	}
@@ -135,10 +135,10 @@ func (i *Instance) later(d time.Duration) {
 	})
 }
 
-// resumes is the condition of a partial resynchronisation, with a backlog without end (Redis replication.c,
+// canPartialResync is the condition of a partial resynchronisation, with a backlog without end (Redis replication.c,
 // masterTryPartialResync).
-func (i *Instance) resumes(m *Instance) bool {
-	return !i.link.dropped && (i.replID == m.replID && i.offset <= m.offset || i.replID == m.replID2 && i.offset < m.second)
+func (i *Instance) canPartialResync(m *Instance) bool {
+	return !i.link.offsetDiscarded && (i.replID == m.replID && i.offset <= m.offset || i.replID == m.replID2 && i.offset < m.second)
 }
 
 // attach brings the link up: what the instance has that m never had is gone. A master's first replica begins m's history
@@ -149,7 +149,7 @@ func (i *Instance) attach(m *Instance) {
 	}
 	i.backlog = true
 	switch {
-	case !i.resumes(m):
+	case !i.canPartialResync(m):
 		i.history = history{replID: m.replID, replID2: noReplID, second: -1}
 		i.offset, i.keys = max(0, m.offset-i.lag), m.keys
 	case i.replID != m.replID:
@@ -157,7 +157,7 @@ func (i *Instance) attach(m *Instance) {
 	}
 	now := time.Now()
 	i.link = link{up: true, since: now, lastIO: now, timer: i.link.timer}
-	i.keepUp(m, now)
+	i.advanceLink(m, now)
 }
 
 // follow is REPLICAOF HOST PORT; the replicas of its own must ask anew. The offset and ids stay, to resume from.
@@ -167,7 +167,7 @@ func (i *Instance) follow(master raftfsm.Addr) {
 		i.disconnect(time.Now())
 	}
 	i.setFollows(master)
-	i.link = link{timer: i.link.timer, dropped: i.link.dropped, downAt: i.link.downAt}
+	i.link = link{timer: i.link.timer, offsetDiscarded: i.link.offsetDiscarded, downAt: i.link.downAt}
 	i.disconnectReplicas()
 	i.catchUp(0)
 }

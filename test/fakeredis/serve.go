@@ -50,7 +50,7 @@ func (i *Instance) accept(conn net.Conn, host string) {
 		loggedIn: len(i.passwords["default"]) == 0,
 	}
 	if i.maxClients > 0 && len(p.clients) >= i.maxClients {
-		_, _ = conn.Write([]byte(fail("ERR max number of clients reached"))) // whoever is gone already needs no answer
+		_, _ = conn.Write([]byte(errorReply("ERR max number of clients reached"))) // whoever is gone already needs no answer
 		_ = conn.Close()
 		return
 	}
@@ -59,7 +59,7 @@ func (i *Instance) accept(conn net.Conn, host string) {
 }
 
 func (c *client) serve() {
-	defer c.leave()
+	defer c.disconnect()
 	r := bufio.NewReaderSize(c.conn, 512)
 	for {
 		args, err := readCommand(r)
@@ -69,15 +69,15 @@ func (c *client) serve() {
 		if len(args) == 0 {
 			continue
 		}
-		c.instance.arrived(args[0])
-		if !c.awaitTurn() {
+		c.instance.hangIfArmed(args[0])
+		if !c.waitUntilRunnable() {
 			return
 		}
 		reply, closing := c.execute(args)
 		if _, err := c.conn.Write(reply); err != nil || closing {
 			return
 		}
-		c.instance.answered(args[0])
+		c.instance.crashIfArmed(args[0])
 	}
 }
 
@@ -93,8 +93,8 @@ func (c *client) execute(args []string) (reply []byte, closing bool) {
 	return reply, c.closing
 }
 
-// awaitTurn waits while the process is frozen or all clients are paused; false is the process's end.
-func (c *client) awaitTurn() bool {
+// waitUntilRunnable waits while the process is frozen or all clients are paused; false is the process's end.
+func (c *client) waitUntilRunnable() bool {
 	for {
 		c.instance.net.mu.Lock()
 		thawed := c.process.thawed
@@ -124,7 +124,7 @@ func (c *client) awaitTurn() bool {
 	}
 }
 
-func (c *client) leave() {
+func (c *client) disconnect() {
 	_ = c.conn.Close()
 	n := c.instance.net
 	n.mu.Lock()
@@ -135,7 +135,7 @@ func (c *client) leave() {
 // abort resets the connection.
 func (c *client) abort() {
 	switch conn := c.conn.(type) {
-	case *end:
+	case *pipeEnd:
 		conn.abort()
 	case *net.TCPConn:
 		_ = conn.SetLinger(0)

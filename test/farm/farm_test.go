@@ -17,8 +17,8 @@ import (
 func TestFarm(t *testing.T) {
 	const host = "127.9.0.1"
 	f := &farm{}
-	port, err := 11000, f.plant(host, 11000)
-	for ; err != nil && port < 11100; err = f.plant(host, port) { // those ports are taken
+	port, err := 11000, f.addGroup(host, 11000)
+	for ; err != nil && port < 11100; err = f.addGroup(host, port) { // those ports are taken
 		port += 2
 		f = &farm{}
 	}

@@ -36,7 +36,7 @@ func main() {
 	os.Exit(1)
 }
 
-var errWhich = errors.New("no such server")
+var errNoSuchServer = errors.New("no such server")
 
 // run serves until something fails; the farm is ended by a signal.
 func run(args []string) error {
@@ -50,7 +50,7 @@ func run(args []string) error {
 	}
 	var farm farm
 	for k := range *groups {
-		if err := farm.plant(*host, *port+2*k); err != nil {
+		if err := farm.addGroup(*host, *port+2*k); err != nil {
 			return err
 		}
 	}
@@ -63,7 +63,7 @@ func run(args []string) error {
 		if err != nil {
 			return err
 		}
-		go farm.obey(conn)
+		go farm.serveControl(conn)
 	}
 }
 
@@ -73,8 +73,8 @@ type farm struct {
 	count   atomic.Int64
 }
 
-// plant makes a group. Each has a network of its own, so that none waits for another's lock.
-func (f *farm) plant(host string, port int) error {
+// addGroup makes a group. Each has a network of its own, so that none waits for another's lock.
+func (f *farm) addGroup(host string, port int) error {
 	addr := net.JoinHostPort(host, strconv.Itoa(port))
 	n := fakeredis.NewNetNamed(addr)
 	n.LogOnly(func([]string) bool { f.count.Add(1); return false })
@@ -85,7 +85,7 @@ func (f *farm) plant(host string, port int) error {
 	return errors.Join(master.ListenHere(), replica.ListenHere())
 }
 
-func (f *farm) obey(conn net.Conn) {
+func (f *farm) serveControl(conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	in := bufio.NewReader(conn)
 	for {
@@ -119,17 +119,17 @@ func (f *farm) command(words []string) (string, error) {
 	case !known:
 		return "", fmt.Errorf("no command %s", words[0])
 	default:
-		return "+OK", f.each(words[1:], change)
+		return "+OK", f.applyToServers(words[1:], change)
 	}
 }
 
-// each does the same to many servers side by side.
-func (f *farm) each(words []string, change func(*fakeredis.Instance)) error {
+// applyToServers does the same to many servers side by side.
+func (f *farm) applyToServers(words []string, change func(*fakeredis.Instance)) error {
 	var wg sync.WaitGroup
 	for _, w := range words {
 		n, err := strconv.Atoi(w)
 		if err != nil || n < 0 || n >= len(f.servers) {
-			return fmt.Errorf("%w: %s of %d", errWhich, w, len(f.servers))
+			return fmt.Errorf("%w: %s of %d", errNoSuchServer, w, len(f.servers))
 		}
 		wg.Go(func() { change(f.servers[n]) })
 	}

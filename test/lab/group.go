@@ -99,7 +99,7 @@ func (g *Group) Add(o harness.RedisOptions) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := place(r.Process, o.Host); err != nil {
+	if err := enterHostNamespace(r.Process, o.Host); err != nil {
 		return nil, err
 	}
 	s := &Server{Redis: r, At: r.Addr(), Client: g.lab.Login(r.Addr(), "", g.Password)}

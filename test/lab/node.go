@@ -72,7 +72,7 @@ func (l *Lab) NewNode(o harness.NodeOptions) (*Node, error) {
 
 func (l *Lab) adopt(n *harness.Node) (*Node, error) {
 	host, _, _ := net.SplitHostPort(n.Addr()) // the harness has joined the two
-	if err := place(n.Process, host); err != nil {
+	if err := enterHostNamespace(n.Process, host); err != nil {
 		return nil, err
 	}
 	api, err := Dial(n)

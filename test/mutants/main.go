@@ -35,11 +35,11 @@ func run(ctx context.Context, out io.Writer, only string) error {
 	}
 	var packages []string
 	for _, m := range chosen {
-		packages = append(packages, m.tests())
+		packages = append(packages, m.testPackage())
 	}
 	slices.Sort(packages)
 	for _, pkg := range slices.Compact(packages) {
-		if err := passes(ctx, ".", pkg); err != nil {
+		if err := checkBaseline(ctx, ".", pkg); err != nil {
 			return err
 		}
 	}

@@ -14,13 +14,13 @@ import (
 	"syscall"
 )
 
-// leftOut is a test that fails at nearly any change of raftfsm, without saying which promise is broken.
-const leftOut = "^TestKeptReleases$"
+// skippedTest is a test that fails at nearly any change of raftfsm, without saying which promise is broken.
+const skippedTest = "^TestKeptReleases$"
 
 var errSurvived = errors.New("no test fails")
 
-// source returns the file of m, in the module at root, with the fault in it.
-func (m mutant) source(root string) (string, error) {
+// mutatedSource returns the file of m, in the module at root, with the fault in it.
+func (m mutant) mutatedSource(root string) (string, error) {
 	data, err := os.ReadFile(filepath.Join(root, m.file))
 	if err != nil {
 		return "", err
@@ -31,8 +31,8 @@ func (m mutant) source(root string) (string, error) {
 	return strings.Replace(string(data), m.text, m.replacement, 1), nil
 }
 
-// tests returns the package whose tests must catch m: its own. The tests of failover are those of the pure packages below it too.
-func (m mutant) tests() string {
+// testPackage returns the package whose tests must catch m: its own. The tests of failover are those of the pure packages below it too.
+func (m mutant) testPackage() string {
 	dir := path.Dir(m.file)
 	if strings.HasPrefix(dir, "failover/") && dir != "failover/executor" {
 		return "failover"
@@ -40,8 +40,8 @@ func (m mutant) tests() string {
 	return dir
 }
 
-// passes fails unless the tests of a package pass without a fault.
-func passes(ctx context.Context, root, pkg string) error {
+// checkBaseline fails unless the tests of a package pass without a fault.
+func checkBaseline(ctx context.Context, root, pkg string) error {
 	test, err := firstFailure(ctx, root, pkg)
 	if test != "" {
 		return fmt.Errorf("%s fails without a fault", test)
@@ -51,7 +51,7 @@ func passes(ctx context.Context, root, pkg string) error {
 
 // try returns the first test that fails with the fault. The compiler reads it from an overlay, so the module's files stay as they are.
 func (m mutant) try(ctx context.Context, root string) (string, error) {
-	source, err := m.source(root)
+	source, err := m.mutatedSource(root)
 	if err != nil {
 		return "", err
 	}
@@ -65,7 +65,7 @@ func (m mutant) try(ctx context.Context, root string) (string, error) {
 	if err := errors.Join(err, os.WriteFile(faulty, []byte(source), 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
 		return "", err
 	}
-	test, err := firstFailure(ctx, root, m.tests(), "-overlay", overlay)
+	test, err := firstFailure(ctx, root, m.testPackage(), "-overlay", overlay)
 	if test == "" && err == nil {
 		return "", errSurvived
 	}
@@ -75,7 +75,7 @@ func (m mutant) try(ctx context.Context, root string) (string, error) {
 // firstFailure returns the first test of a package that fails; "" where all pass.
 // A package that fails without a failed test is an error: it does not compile, or its time is over.
 func firstFailure(ctx context.Context, root, pkg string, flags ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./" + pkg, "-json", "-failfast", "-count", "1", "-skip", leftOut}, flags...)...)
+	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./" + pkg, "-json", "-failfast", "-count", "1", "-skip", skippedTest}, flags...)...)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that an interrupt ends the test's program too
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }

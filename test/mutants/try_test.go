@@ -9,7 +9,7 @@ import (
 
 func TestMutantsFitTheCode(t *testing.T) {
 	for _, m := range mutants {
-		if _, err := m.source("../.."); err != nil {
+		if _, err := m.mutatedSource("../.."); err != nil {
 			t.Errorf("%s: %v", m.fault, err)
 		}
 	}
@@ -38,11 +38,11 @@ func TestOnlyAFailedTestIsACatch(t *testing.T) {
 			t.Errorf("%s for %s: got %q, %v; want %q, %s", c.replacement, c.text, test, err, c.test, c.err)
 		}
 	}
-	if err := passes(t.Context(), root, "."); err != nil {
+	if err := checkBaseline(t.Context(), root, "."); err != nil {
 		t.Errorf("after the mutants: %v", err)
 	}
 	write("small.go", "package small\nconst quorum = 1")
-	if err := passes(t.Context(), root, "."); err == nil {
+	if err := checkBaseline(t.Context(), root, "."); err == nil {
 		t.Error("a module whose test fails passes")
 	}
 }

@@ -17,8 +17,8 @@ type Network struct{}
 const (
 	bridge = "br0"
 	// Subnet begins every address on the network; the host's place ends it.
-	Subnet   = "10.77.0."
-	ownPlace = 254
+	Subnet        = "10.77.0."
+	ownHostNumber = 254
 )
 
 // New makes the bridge.
@@ -26,7 +26,7 @@ func New() (*Network, error) {
 	err := ip(
 		"link set lo up",
 		"link add "+bridge+" type bridge stp_state 0 forward_delay 0 mcast_snooping 0",
-		fmt.Sprintf("addr add %s%d/24 dev %s", Subnet, ownPlace, bridge),
+		fmt.Sprintf("addr add %s%d/24 dev %s", Subnet, ownHostNumber, bridge),
 		"link set "+bridge+" up",
 	)
 	return &Network{}, errors.Join(err, nft(nil, `table bridge lab {

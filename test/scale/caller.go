@@ -21,14 +21,14 @@ const (
 	streamWindow = 1 << 30
 	// connWindow is what may be under way on a connection. It is opened again when half of it has come.
 	connWindow = 1 << 20
-	// firstWindow is that of a new connection, both ways, and of a call on the way to the server (RFC 9113, 6.9.2).
-	firstWindow = 1<<16 - 1
+	// initialWindow is that of a new connection, both ways, and of a call on the way to the server (RFC 9113, 6.9.2).
+	initialWindow = 1<<16 - 1
 	// tableSize is that of the table of header fields, both ways, where nobody asks for another (RFC 9113, 6.5.2).
 	tableSize = 4096
-	// prefix is the length of what stands before each message: whether it is compressed, and its length.
-	prefix = 5
-	// readAtOnce is more than the answers to the calls of one connection take.
-	readAtOnce = 32 << 10
+	// prefixLen is the length of what stands before each message: whether it is compressed, and its length.
+	prefixLen = 5
+	// readBufferSize is more than the answers to the calls of one connection take.
+	readBufferSize = 32 << 10
 )
 
 // caller is a gRPC client on one connection, for one method and one request. Callers share the cores with the node that they
@@ -40,13 +40,13 @@ type caller struct {
 	out    *bufio.Writer
 	// head are the fields of the next request. From the second one on all of them stand in the server's table, and their
 	// bytes stay the same.
-	head, later []byte
-	body        []byte // the request behind its prefix
-	stream      uint32 // of the next call
-	calls       map[uint32]*call
-	room        int // what may still be sent
-	come        int // what came since the window was opened
-	busy        *call
+	head, nextHead []byte
+	body           []byte // the request behind its prefix
+	stream         uint32 // of the next call
+	calls          map[uint32]*call
+	sendWindow     int // what may still be sent
+	received       int // what came since the window was opened
+	busy           *call
 	// Of the header block that is being read: whether it ends the call, and its fields that matter.
 	decoder               *hpack.Decoder
 	ends                  bool
@@ -55,7 +55,7 @@ type caller struct {
 
 // call is one call at a time, and may be begun again when it has ended.
 type call struct {
-	place int       // whose it is
+	index int       // whose it is
 	begun time.Time // before the request was written
 	// message is the latest, until the call brings more.
 	message []byte
@@ -70,24 +70,24 @@ func dial(ctx context.Context, addr, method string, request []byte) (*caller, er
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	c := &caller{conn: conn, out: bufio.NewWriter(conn), calls: map[uint32]*call{}, stream: 1, room: firstWindow}
-	c.framer = http2.NewFramer(c.out, bufio.NewReaderSize(c, readAtOnce))
+	c := &caller{conn: conn, out: bufio.NewWriter(conn), calls: map[uint32]*call{}, stream: 1, sendWindow: initialWindow}
+	c.framer = http2.NewFramer(c.out, bufio.NewReaderSize(c, readBufferSize))
 	c.framer.SetReuseFrames()
-	c.decoder = hpack.NewDecoder(tableSize, c.field)
+	c.decoder = hpack.NewDecoder(tableSize, c.recordField)
 	c.body = append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(request))), request...)
-	c.head, c.later = heads(method, addr)
+	c.head, c.nextHead = encodeHeaders(method, addr)
 	_, err = c.out.WriteString(http2.ClientPreface)
 	err = errors.Join(err,
 		c.framer.WriteSettings(http2.Setting{ID: http2.SettingEnablePush, Val: 0}, http2.Setting{ID: http2.SettingInitialWindowSize, Val: streamWindow}),
-		c.framer.WriteWindowUpdate(0, connWindow-firstWindow))
+		c.framer.WriteWindowUpdate(0, connWindow-initialWindow))
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return c, nil
 }
 
-// heads are the fields of a connection's first request and of all others.
-func heads(method, addr string) (first, later []byte) {
+// encodeHeaders are the fields of a connection's first request and of all others.
+func encodeHeaders(method, addr string) (first, later []byte) {
 	var b bytes.Buffer
 	encoder := hpack.NewEncoder(&b)
 	encode := func() []byte {
@@ -118,16 +118,16 @@ func (c *caller) Read(p []byte) (int, error) {
 
 // begin sends the request once more.
 func (c *caller) begin(k *call) error {
-	if len(c.body) > c.room {
-		return fmt.Errorf("the server leaves room for %d bytes and the request has %d", c.room, len(c.body))
+	if len(c.body) > c.sendWindow {
+		return fmt.Errorf("the server leaves room for %d bytes and the request has %d", c.sendWindow, len(c.body))
 	}
-	c.room -= len(c.body)
+	c.sendWindow -= len(c.body)
 	stream := c.stream
 	c.stream += 2
 	c.calls[stream] = k
 	k.begun, k.message, k.rest = time.Now(), nil, nil
 	err := c.framer.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: c.head, EndHeaders: true})
-	c.head = c.later
+	c.head = c.nextHead
 	return errors.Join(err, c.framer.WriteData(stream, true, c.body))
 }
 
@@ -135,7 +135,7 @@ func (c *caller) begin(k *call) error {
 func (c *caller) next() (k *call, ended bool, err error) {
 	for {
 		if c.busy != nil {
-			if whole, err := c.busy.take(); whole || err != nil {
+			if whole, err := c.busy.nextMessage(); whole || err != nil {
 				return c.busy, false, err
 			}
 			c.busy = nil
@@ -146,14 +146,14 @@ func (c *caller) next() (k *call, ended bool, err error) {
 		}
 		switch f := f.(type) {
 		case *http2.DataFrame:
-			err = c.data(f)
+			err = c.handleData(f)
 		case *http2.HeadersFrame:
 			c.ends, c.status, c.message = f.StreamEnded(), "", ""
-			k, err = c.fields(f.StreamID, f.HeaderBlockFragment(), f.HeadersEnded())
+			k, err = c.handleHeaders(f.StreamID, f.HeaderBlockFragment(), f.HeadersEnded())
 		case *http2.ContinuationFrame:
-			k, err = c.fields(f.StreamID, f.HeaderBlockFragment(), f.HeadersEnded())
+			k, err = c.handleHeaders(f.StreamID, f.HeaderBlockFragment(), f.HeadersEnded())
 		default:
-			err = c.control(f)
+			err = c.handleControl(f)
 		}
 		if k != nil || err != nil {
 			return k, k != nil, err
@@ -161,8 +161,8 @@ func (c *caller) next() (k *call, ended bool, err error) {
 	}
 }
 
-// control is any frame that belongs to the connection, or breaks a call off.
-func (c *caller) control(f http2.Frame) error {
+// handleControl is any frame that belongs to the connection, or breaks a call off.
+func (c *caller) handleControl(f http2.Frame) error {
 	switch f := f.(type) {
 	case *http2.SettingsFrame:
 		if f.IsAck() {
@@ -182,7 +182,7 @@ func (c *caller) control(f http2.Frame) error {
 		return c.framer.WritePing(true, f.Data)
 	case *http2.WindowUpdateFrame:
 		if f.StreamID == 0 {
-			c.room += int(f.Increment)
+			c.sendWindow += int(f.Increment)
 		}
 	case *http2.RSTStreamFrame:
 		if c.calls[f.StreamID] == nil {
@@ -195,8 +195,8 @@ func (c *caller) control(f http2.Frame) error {
 	return nil
 }
 
-// data is a part of one message or of several.
-func (c *caller) data(f *http2.DataFrame) error {
+// handleData is a part of one message or of several.
+func (c *caller) handleData(f *http2.DataFrame) error {
 	k := c.calls[f.StreamID]
 	if k == nil || f.StreamEnded() {
 		return fmt.Errorf("call %d: data of no call, or in the place of a status", f.StreamID)
@@ -208,33 +208,33 @@ func (c *caller) data(f *http2.DataFrame) error {
 		k.rest = append(k.rest, f.Data()...)
 	}
 	c.busy = k
-	c.come += int(f.Length)
-	if c.come < connWindow/2 {
+	c.received += int(f.Length)
+	if c.received < connWindow/2 {
 		return nil
 	}
-	n := c.come
-	c.come = 0
+	n := c.received
+	c.received = 0
 	return c.framer.WriteWindowUpdate(0, uint32(n))
 }
 
-// take cuts the next message off, if it has come as a whole.
-func (k *call) take() (bool, error) {
-	if len(k.rest) < prefix {
+// nextMessage cuts the next message off, if it has come as a whole.
+func (k *call) nextMessage() (bool, error) {
+	if len(k.rest) < prefixLen {
 		return false, nil
 	}
 	if k.rest[0] != 0 {
 		return false, errors.New("a compressed message, and none was asked for")
 	}
-	end := prefix + int(binary.BigEndian.Uint32(k.rest[1:]))
+	end := prefixLen + int(binary.BigEndian.Uint32(k.rest[1:]))
 	if len(k.rest) < end {
 		return false, nil
 	}
-	k.message, k.rest = k.rest[prefix:end], k.rest[end:]
+	k.message, k.rest = k.rest[prefixLen:end], k.rest[end:]
 	return true, nil
 }
 
-// fields are header fields, of which all are decoded for the table's sake. It gives the call if that has ended.
-func (c *caller) fields(stream uint32, block []byte, last bool) (*call, error) {
+// handleHeaders are header fields, of which all are decoded for the table's sake. It gives the call if that has ended.
+func (c *caller) handleHeaders(stream uint32, block []byte, last bool) (*call, error) {
 	if _, err := c.decoder.Write(block); err != nil || !last {
 		return nil, err
 	}
@@ -254,7 +254,7 @@ func (c *caller) fields(stream uint32, block []byte, last bool) (*call, error) {
 	return k, nil
 }
 
-func (c *caller) field(f hpack.HeaderField) {
+func (c *caller) recordField(f hpack.HeaderField) {
 	switch f.Name {
 	case ":status":
 		c.http = f.Value

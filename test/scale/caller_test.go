@@ -135,7 +135,7 @@ func TestCallerSideBySide(t *testing.T) {
 	c := dialTest(t, addr, "/test/stream", 100)
 	const calls = 16
 	for i := range calls {
-		if err := c.begin(&call{place: i}); err != nil {
+		if err := c.begin(&call{index: i}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -146,12 +146,12 @@ func TestCallerSideBySide(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !ended {
-			messages[k.place]++
+			messages[k.index]++
 			continue
 		}
 		left--
-		if messages[k.place] != 100 {
-			t.Errorf("call %d ended after %d messages", k.place, messages[k.place])
+		if messages[k.index] != 100 {
+			t.Errorf("call %d ended after %d messages", k.index, messages[k.index])
 		}
 	}
 }

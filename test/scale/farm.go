@@ -67,12 +67,12 @@ func newFarm(ctx context.Context, s *lab.Lab, program string, k, groups int) (*f
 	}
 	s.Own(f.conn)
 	f.in = bufio.NewReader(f.conn)
-	_, err = f.ask("PING")
+	_, err = f.send("PING")
 	return f, err
 }
 
-// ask gives a command and takes its answer.
-func (f *farm) ask(words ...string) (string, error) {
+// send gives a command and takes its answer.
+func (f *farm) send(words ...string) (string, error) {
 	if _, err := fmt.Fprintf(f.conn, "%s\r\n", strings.Join(words, " ")); err != nil {
 		return "", err
 	}
@@ -86,7 +86,7 @@ func (f *farm) ask(words ...string) (string, error) {
 
 // count is how many commands all its servers have executed.
 func (f *farm) count() (int64, error) {
-	line, err := f.ask("COUNT")
+	line, err := f.send("COUNT")
 	if err != nil {
 		return 0, err
 	}

@@ -8,11 +8,11 @@ import (
 
 // figure is one line of the table.
 type figure struct {
-	id, what string
-	unit     string
-	reach    float64 // 0: it is only reported
-	atLeast  bool    // reach is a lower bound
-	asTheirs bool    // reach is what redis-sentinel takes in the same runs
+	id, what         string
+	unit             string
+	target           float64 // 0: it is only reported
+	atLeast          bool    // reach is a lower bound
+	targetIsSentinel bool    // reach is what redis-sentinel takes in the same runs
 }
 
 // sample is what one run of an experiment gave, by figure.
@@ -21,53 +21,53 @@ type sample map[string]float64
 // figures are the lines in their order.
 var figures = []figure{
 	{id: "fifty-median", what: "50 of 500 masters killed together (down-after 1000 ms): median failover time", unit: "ms"},
-	{id: "fifty-max", what: "50 of 500 masters killed together: slowest failover", unit: "ms", reach: 400},
+	{id: "fifty-max", what: "50 of 500 masters killed together: slowest failover", unit: "ms", target: 400},
 	{id: "add", what: "Add 500 masters with one call each", unit: "ms"},
 	{id: "import", what: "Add 500 masters with one `sentinelctl apply`", unit: "ms"},
-	{id: "rest-cpu", what: "500 masters and 500 replicas, idle, default down-after: CPU of the busiest node", unit: "% of a core", asTheirs: true},
+	{id: "rest-cpu", what: "500 masters and 500 replicas, idle, default down-after: CPU of the busiest node", unit: "% of a core", targetIsSentinel: true},
 	{id: "rest-commands", what: "500 masters, idle: commands that all nodes together send to one instance", unit: "/s"},
-	{id: "rest-memory", what: "500 masters, idle: resident memory of the largest node", unit: "MiB", reach: 64},
+	{id: "rest-memory", what: "500 masters, idle: resident memory of the largest node", unit: "MiB", target: 64},
 	{id: "many-memory-each", what: "Resident memory per additional instance", unit: "KiB"},
-	{id: "many-cpu", what: "9,000 masters and 9,000 replicas, idle: CPU of the busiest node", unit: "% of a core", reach: 50},
-	{id: "many-memory", what: "9,000 masters, idle: resident memory of the largest node", unit: "MiB", reach: 512},
-	{id: "many-false", what: "9,000 masters, idle: false down events", unit: "", reach: 0.5},
+	{id: "many-cpu", what: "9,000 masters and 9,000 replicas, idle: CPU of the busiest node", unit: "% of a core", target: 50},
+	{id: "many-memory", what: "9,000 masters, idle: resident memory of the largest node", unit: "MiB", target: 512},
+	{id: "many-false", what: "9,000 masters, idle: false down events", unit: "", target: 0.5},
 	{id: "rack-median", what: "900 of 9,000 masters killed together (down-after 30000 ms): median failover time", unit: "ms"},
-	{id: "rack-max", what: "900 of 9,000 masters killed together: slowest failover", unit: "ms", reach: 10000},
-	{id: "file", what: "First start of a single node with 9,000 masters in its configuration file: time until all are monitored", unit: "s", reach: 27},
-	{id: "log-disk", what: "10,000 failovers (500 masters, 20 times each): peak size of a node's data directory", unit: "MiB", reach: 64},
-	{id: "log-restart", what: "After 10,000 failovers: time for a killed node to restart and become ready", unit: "ms", reach: 1000},
+	{id: "rack-max", what: "900 of 9,000 masters killed together: slowest failover", unit: "ms", target: 10000},
+	{id: "file", what: "First start of a single node with 9,000 masters in its configuration file: time until all are monitored", unit: "s", target: 27},
+	{id: "log-disk", what: "10,000 failovers (500 masters, 20 times each): peak size of a node's data directory", unit: "MiB", target: 64},
+	{id: "log-restart", what: "After 10,000 failovers: time for a killed node to restart and become ready", unit: "ms", target: 1000},
 	{id: "reads-local", what: "gRPC `GetMaster`, LOCAL, 64 callers over 4 connections: throughput of one node (the slower of leader and follower)", unit: "/s"},
 	{id: "reads-local-p99", what: "gRPC `GetMaster`, LOCAL: p99 latency", unit: "ms"},
-	{id: "reads-linearizable", what: "gRPC `GetMaster`, LINEARIZABLE: throughput under the same load", unit: "/s", reach: 15000, atLeast: true},
+	{id: "reads-linearizable", what: "gRPC `GetMaster`, LINEARIZABLE: throughput under the same load", unit: "/s", target: 15000, atLeast: true},
 	{id: "reads-linearizable-p99", what: "gRPC `GetMaster`, LINEARIZABLE: p99 latency", unit: "ms"},
-	{id: "watch-shared", what: "5,000 `WatchMasters` streams over 64 connections: time for one node to deliver a master switch to all streams", unit: "ms", reach: 60},
+	{id: "watch-shared", what: "5,000 `WatchMasters` streams over 64 connections: time for one node to deliver a master switch to all streams", unit: "ms", target: 60},
 	{id: "watch-shared-cpu", what: "5,000 streams over 64 connections, idle: CPU of the node", unit: "% of a core"},
 	{id: "watch-shared-memory", what: "5,000 streams over 64 connections: additional resident memory", unit: "MiB"},
-	{id: "watch-own", what: "5,000 `WatchMasters` streams with one connection each: time to deliver a master switch to all streams", unit: "ms", reach: 400},
+	{id: "watch-own", what: "5,000 `WatchMasters` streams with one connection each: time to deliver a master switch to all streams", unit: "ms", target: 400},
 	{id: "watch-own-cpu", what: "5,000 streams with one connection each, idle: CPU of the node", unit: "% of a core"},
 	{id: "watch-own-memory", what: "5,000 streams with one connection each: additional resident memory", unit: "MiB"},
 }
 
-// reached reports whether a value is within what is to be reached.
-func (f figure) reached(v float64) bool {
+// meetsTarget reports whether a value is within what is to be reached.
+func (f figure) meetsTarget(v float64) bool {
 	if f.atLeast {
-		return v >= f.reach
+		return v >= f.target
 	}
-	return v <= f.reach
+	return v <= f.target
 }
 
-func (f figure) bound() string {
+func (f figure) targetText() string {
 	switch {
-	case f.asTheirs:
+	case f.targetIsSentinel:
 		return "≤ redis-sentinel"
-	case f.reach == 0:
+	case f.target == 0:
 		return ""
 	case f.id == "many-false":
 		return "none"
 	case f.atLeast:
-		return "≥ " + number(f.reach) + " " + f.unit
+		return "≥ " + formatNumber(f.target) + " " + f.unit
 	}
-	return "≤ " + number(f.reach) + " " + f.unit
+	return "≤ " + formatNumber(f.target) + " " + f.unit
 }
 
 // Table is what all runs gave.
@@ -102,12 +102,12 @@ func (t *Table) String() string {
 		m := median(ours)
 		theirs, ratio := "", ""
 		if v := t.theirs[f.id]; len(v) > 0 {
-			theirs = runs(v)
+			theirs = formatRuns(v)
 			if m > 0 {
 				ratio = fmt.Sprintf("%.2f", median(v)/m)
 			}
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", f.what, f.unit, runs(ours), theirs, ratio)
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", f.what, f.unit, formatRuns(ours), theirs, ratio)
 	}
 	return b.String()
 }
@@ -115,28 +115,28 @@ func (t *Table) String() string {
 // Missed returns the ID and the target of each figure whose median misses its target.
 func (t *Table) Missed() (missed []string) {
 	for _, f := range figures {
-		if v := t.theirs[f.id]; f.asTheirs && len(v) > 0 {
-			f.reach = median(v)
+		if v := t.theirs[f.id]; f.targetIsSentinel && len(v) > 0 {
+			f.target = median(v)
 		}
-		if ours := t.ours[f.id]; len(ours) > 0 && f.reach != 0 && !f.reached(median(ours)) {
-			missed = append(missed, f.id+": "+f.bound())
+		if ours := t.ours[f.id]; len(ours) > 0 && f.target != 0 && !f.meetsTarget(median(ours)) {
+			missed = append(missed, f.id+": "+f.targetText())
 		}
 	}
 	return missed
 }
 
-func runs(v []float64) string {
+func formatRuns(v []float64) string {
 	if len(v) == 1 {
-		return "**" + number(v[0]) + "**"
+		return "**" + formatNumber(v[0]) + "**"
 	}
 	var each []string
 	for _, x := range v {
-		each = append(each, number(x))
+		each = append(each, formatNumber(x))
 	}
-	return fmt.Sprintf("**%s** (%s)", number(median(v)), strings.Join(each, ", "))
+	return fmt.Sprintf("**%s** (%s)", formatNumber(median(v)), strings.Join(each, ", "))
 }
 
-func number(v float64) string {
+func formatNumber(v float64) string {
 	switch {
 	case v >= 100 || v == float64(int(v)):
 		return fmt.Sprintf("%.0f", v)

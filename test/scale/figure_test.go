@@ -38,13 +38,13 @@ func TestReachedIsABound(t *testing.T) {
 		v    float64
 		want bool
 	}{
-		{figure{reach: 60}, 60, true},
-		{figure{reach: 60}, 60.1, false},
-		{figure{reach: 40000, atLeast: true}, 40000, true},
-		{figure{reach: 40000, atLeast: true}, 39999, false},
+		{figure{target: 60}, 60, true},
+		{figure{target: 60}, 60.1, false},
+		{figure{target: 40000, atLeast: true}, 40000, true},
+		{figure{target: 40000, atLeast: true}, 39999, false},
 	} {
-		if got := tc.f.reached(tc.v); got != tc.want {
-			t.Errorf("got %v of %v: %v; want %v", tc.v, tc.f.reach, got, tc.want)
+		if got := tc.f.meetsTarget(tc.v); got != tc.want {
+			t.Errorf("got %v of %v: %v; want %v", tc.v, tc.f.target, got, tc.want)
 		}
 	}
 }

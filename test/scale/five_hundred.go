@@ -18,9 +18,9 @@ const (
 	someGroups = 500
 	// someReal are the groups that are real; they die.
 	someReal = 50
-	// measured is for how long CPU and commands are counted at rest.
-	measured = 30 * time.Second
-	shortly  = time.Second // down-after of those that die
+	// idleWindow is for how long CPU and commands are counted at rest.
+	idleWindow     = 30 * time.Second
+	shortDownAfter = time.Second // down-after of those that die
 )
 
 // fiveHundred adds 500 masters, lets them rest, has 50 die, and adds all of them once more in one go.
@@ -35,20 +35,20 @@ func fiveHundred(ctx context.Context, o Options, theirs bool) (out sample, err e
 	if err := w.monitor(ctx, w.groups); err != nil {
 		return nil, err
 	}
-	if err := w.everywhere(ctx, w.groups); err != nil {
+	if err := w.waitUntilKnown(ctx, w.groups); err != nil {
 		return nil, err
 	}
 	out["add"] = millisSince(begun)
-	o.say("%s: %d added in %.0f ms", w.Name(), len(w.groups), out["add"])
+	o.logf("%s: %d added in %.0f ms", w.Name(), len(w.groups), out["add"])
 	if err := w.settle(ctx); err != nil {
 		return nil, err
 	}
-	if err := w.rest(ctx, out, "rest", measured); err != nil {
+	if err := w.measureIdle(ctx, out, "rest", idleWindow); err != nil {
 		return nil, err
 	}
-	o.say("%s: at rest: %v", w.Name(), out)
+	o.logf("%s: at rest: %v", w.Name(), out)
 	err = w.changeEach(ctx, w.groups, func(ctx context.Context, n *redis.Client, s *group) error {
-		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds", fmt.Sprint(shortly.Milliseconds())).Err()
+		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds", fmt.Sprint(shortDownAfter.Milliseconds())).Err()
 	})
 	if err != nil {
 		return nil, err
@@ -56,13 +56,13 @@ func fiveHundred(ctx context.Context, o Options, theirs bool) (out sample, err e
 	if err := w.settle(ctx); err != nil {
 		return nil, err
 	}
-	profiles := w.profile(ctx, "fifty", 3*shortly)
-	took, err := w.switches(ctx, w.groups[:someReal])
+	profiles := w.profile(ctx, "fifty", 3*shortDownAfter)
+	took, err := w.measureFailovers(ctx, w.groups[:someReal])
 	if err := errors.Join(err, profiles()); err != nil {
 		return nil, err
 	}
-	out["fifty-median"], out["fifty-max"] = spread(took, shortly)
-	o.say("%s: %d of %d died: median %.0f, max %.0f ms", w.Name(), someReal, someGroups, out["fifty-median"], out["fifty-max"])
+	out["fifty-median"], out["fifty-max"] = medianAndMax(took, shortDownAfter)
+	o.logf("%s: %d of %d died: median %.0f, max %.0f ms", w.Name(), someReal, someGroups, out["fifty-median"], out["fifty-max"])
 	if theirs {
 		return out, nil
 	}
@@ -73,8 +73,8 @@ func fiveHundred(ctx context.Context, o Options, theirs bool) (out sample, err e
 	return out, err
 }
 
-// rest counts CPU, commands and memory at rest.
-func (w *setup) rest(ctx context.Context, out sample, name string, d time.Duration) error {
+// measureIdle counts CPU, commands and memory at rest.
+func (w *setup) measureIdle(ctx context.Context, out sample, name string, d time.Duration) error {
 	count, err := w.commands()
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (w *setup) rest(ctx context.Context, out sample, name string, d time.Durati
 	if err != nil {
 		return err
 	}
-	profiles := w.profile(ctx, name, min(d, measured))
+	profiles := w.profile(ctx, name, min(d, idleWindow))
 	if err := sleep(ctx, d); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (w *setup) rest(ctx context.Context, out sample, name string, d time.Durati
 	}
 	out[name+"-cpu"] = after.busiest(before)
 	out[name+"-commands"] = float64(counted-count) / after.at.Sub(before.at).Seconds() / float64(simulated)
-	m, err := largest(w.Procs())
+	m, err := maxMemory(w.Procs())
 	out[name+"-memory"] = m / (1 << 20)
 	return err
 }
@@ -142,13 +142,13 @@ func (w *setup) importAll(ctx context.Context, groups []*group, options ...strin
 	begun := time.Now()
 	err := w.apply(ctx, file)
 	for again := 0; err != nil && again < 2; again++ { // of some groups it may not be known whether they were made: it is done once more
-		w.o.say("%.300s", err)
+		w.o.logf("%.300s", err)
 		err = w.apply(ctx, file)
 	}
 	if err != nil {
 		return 0, err
 	}
-	if err := w.everywhere(ctx, groups); err != nil {
+	if err := w.waitUntilKnown(ctx, groups); err != nil {
 		return 0, err
 	}
 	return millisSince(begun), nil
@@ -156,7 +156,7 @@ func (w *setup) importAll(ctx context.Context, groups []*group, options ...strin
 
 func (w *setup) apply(ctx context.Context, file string) error {
 	var out strings.Builder
-	c := exec.CommandContext(ctx, w.o.Control, "--endpoints", w.grpc(), "apply", file)
+	c := exec.CommandContext(ctx, w.o.Control, "--endpoints", w.grpcEndpoints(), "apply", file)
 	c.Stderr = &out
 	if err := c.Run(); err != nil {
 		return fmt.Errorf("sentinelctl apply: %w: %s", err, out.String())

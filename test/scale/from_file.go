@@ -25,29 +25,29 @@ func fromFile(ctx context.Context, o Options, _ bool) (out sample, err error) {
 		return nil, err
 	}
 	w.Watcher = &lab.Sentineld{Cluster: one}
-	if err := w.write(one.Nodes[0]); err != nil {
+	if err := w.writeMasterConfig(one.Nodes[0]); err != nil {
 		return nil, err
 	}
 	start := time.Now()
-	if err := w.begin(ctx); err != nil {
+	if err := w.startNodes(ctx); err != nil {
 		return nil, err
 	}
 	if _, _, err := w.leaderAndFollower(ctx); err != nil {
 		return nil, err
 	}
 	err = slowPoll.Until(ctx, func(ctx context.Context) error {
-		known, err := w.known(ctx)
+		known, err := w.countMasters(ctx)
 		if err == nil && known != len(w.groups) {
 			err = fmt.Errorf("%d masters are monitored", known)
-			o.say("%v", err)
+			o.logf("%v", err)
 		}
 		return err
 	})
 	return sample{"file": time.Since(start).Seconds()}, err
 }
 
-// write adds all masters to the configuration file of a node.
-func (w *setup) write(n *lab.Node) error {
+// writeMasterConfig adds all masters to the configuration file of a node.
+func (w *setup) writeMasterConfig(n *lab.Node) error {
 	var lines []string
 	for _, s := range w.groups {
 		host, port, err := net.SplitHostPort(s.master)
@@ -59,8 +59,8 @@ func (w *setup) write(n *lab.Node) error {
 	return n.AppendConfig(lines...)
 }
 
-// known is how many masters the first node knows.
-func (w *setup) known(ctx context.Context) (n int, err error) {
+// countMasters is how many masters the first node knows.
+func (w *setup) countMasters(ctx context.Context) (n int, err error) {
 	text, err := w.nodes[0].Info(ctx, "sentinel").Result()
 	if err != nil {
 		return 0, err

@@ -43,20 +43,20 @@ func longLog(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	out = sample{}
 	for round := range logRounds {
 		begun := time.Now()
-		took, err := w.switches(ctx, w.groups)
+		took, err := w.measureFailovers(ctx, w.groups)
 		if err != nil {
 			return nil, err
 		}
-		_, most := spread(took, downAfter)
-		if err := w.comeBack(ctx); err != nil {
+		_, most := medianAndMax(took, downAfter)
+		if err := w.restartOldMasters(ctx); err != nil {
 			return nil, err
 		}
-		used, err := w.disk()
+		used, err := w.maxDiskUsage()
 		if err != nil {
 			return nil, err
 		}
 		out["log-disk"] = max(out["log-disk"], used)
-		o.say("round %d: the last of %d switches took %.0f ms, the round %v; %.1f MiB on disk",
+		o.logf("round %d: the last of %d switches took %.0f ms, the round %v; %.1f MiB on disk",
 			round+1, len(took), most, time.Since(begun).Round(time.Second), used)
 	}
 	nodes := w.Watcher.(*lab.Sentineld).Nodes
@@ -64,8 +64,8 @@ func longLog(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	return out, err
 }
 
-// disk is how much the largest node's data directory takes on disk, in MiB.
-func (w *setup) disk() (most float64, err error) {
+// maxDiskUsage is how much the largest node's data directory takes on disk, in MiB.
+func (w *setup) maxDiskUsage() (most float64, err error) {
 	for _, n := range w.Watcher.(*lab.Sentineld).Nodes {
 		used, err := diskOf(filepath.Join(n.Dir(), "data"))
 		if err != nil {
@@ -76,11 +76,11 @@ func (w *setup) disk() (most float64, err error) {
 	return most, nil
 }
 
-// comeBack starts the dead masters again, waits until every node has seen them follow their former replicas, and until that is
+// restartOldMasters starts the dead masters again, waits until every node has seen them follow their former replicas, and until that is
 // committed: who dies before is not known to have a replica with its data.
-func (w *setup) comeBack(ctx context.Context) error {
+func (w *setup) restartOldMasters(ctx context.Context) error {
 	for _, s := range w.groups {
-		if _, err := s.farm.ask("RESTART", fmt.Sprint(s.server)); err != nil {
+		if _, err := s.farm.send("RESTART", fmt.Sprint(s.server)); err != nil {
 			return err
 		}
 		s.master, s.replica = s.replica, s.master
@@ -88,7 +88,7 @@ func (w *setup) comeBack(ctx context.Context) error {
 	}
 	for _, n := range w.nodes {
 		for _, s := range w.groups {
-			if err := poll.Until(ctx, func(ctx context.Context) error { return follows(ctx, n, s) }); err != nil {
+			if err := poll.Until(ctx, func(ctx context.Context) error { return checkReplicating(ctx, n, s) }); err != nil {
 				return err
 			}
 		}
@@ -96,8 +96,8 @@ func (w *setup) comeBack(ctx context.Context) error {
 	return sleep(ctx, 2*time.Second)
 }
 
-// follows says why a node does not yet see the replica of a group in step with its master, and the failover as over.
-func follows(ctx context.Context, n *redis.Client, s *group) error {
+// checkReplicating says why a node does not yet see the replica of a group in step with its master, and the failover as over.
+func checkReplicating(ctx context.Context, n *redis.Client, s *group) error {
 	replicas, err := n.Do(ctx, "SENTINEL", "REPLICAS", s.name).Slice()
 	if err != nil || len(replicas) != 1 {
 		return fmt.Errorf("%s: %d replicas: %w", s.name, len(replicas), err)
@@ -144,7 +144,7 @@ func (w *setup) restart(ctx context.Context, node *lab.Node) (float64, error) {
 		if err := client.Ping(ctx).Err(); err != nil {
 			return err
 		}
-		if a, err := w.ask(ctx, client, w.groups[0].name); err != nil || a != w.groups[0].master {
+		if a, err := w.masterAddr(ctx, client, w.groups[0].name); err != nil || a != w.groups[0].master {
 			return fmt.Errorf("the master is %s: %w", a, err)
 		}
 		q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+node.HTTPAddr()+"/readyz", nil)

@@ -11,8 +11,8 @@ import (
 const (
 	manyGroups = 9000
 	manyDie    = 900
-	// patiently is the default down-after.
-	patiently = 30 * time.Second
+	// defaultDownAfter is the default down-after.
+	defaultDownAfter = 30 * time.Second
 )
 
 // nineThousand watches 9,000 masters at rest, and then 900 of them die. redis-sentinel needs more descriptors for it than a
@@ -32,10 +32,10 @@ func nineThousand(ctx context.Context, o Options, _ bool) (out sample, err error
 	if err := w.settle(ctx); err != nil {
 		return nil, err
 	}
-	if err := sleep(ctx, measured); err != nil {
+	if err := sleep(ctx, idleWindow); err != nil {
 		return nil, err
 	}
-	few, err := largest(w.Procs())
+	few, err := maxMemory(w.Procs())
 	if err != nil {
 		return nil, err
 	}
@@ -44,38 +44,38 @@ func nineThousand(ctx context.Context, o Options, _ bool) (out sample, err error
 	if err != nil {
 		return nil, err
 	}
-	o.say("9,000 added in %.0f ms", took)
+	o.logf("9,000 added in %.0f ms", took)
 	if err := w.settle(ctx); err != nil {
 		return nil, err
 	}
-	o.say("9,000 at rest")
-	falsely, stop, err := w.countVerdicts(ctx)
+	o.logf("9,000 at rest")
+	falsely, stop, err := w.countDownEvents(ctx)
 	if err != nil {
 		return nil, err
 	}
-	err = w.rest(ctx, out, "many", o.Rest)
+	err = w.measureIdle(ctx, out, "many", o.Rest)
 	stop()
 	if err != nil {
 		return nil, err
 	}
 	out["many-false"] = float64(falsely.Load())
 	out["many-memory-each"] = (out["many-memory"]*(1<<20) - few) / (2 * (manyGroups - someGroups)) / 1024
-	o.say("at rest: %v", out)
+	o.logf("at rest: %v", out)
 	// Every tenth, wherever it is.
 	var dying []*group
 	for i := 0; i < len(w.groups); i += manyGroups / manyDie {
 		dying = append(dying, w.groups[i])
 	}
-	died, err := w.switches(ctx, dying)
+	died, err := w.measureFailovers(ctx, dying)
 	if err != nil {
 		return nil, err
 	}
-	out["rack-median"], out["rack-max"] = spread(died, patiently)
+	out["rack-median"], out["rack-max"] = medianAndMax(died, defaultDownAfter)
 	return out, nil
 }
 
-// countVerdicts counts what any node shows as down.
-func (w *setup) countVerdicts(ctx context.Context) (n *atomic.Int64, stop func(), err error) {
+// countDownEvents counts what any node shows as down.
+func (w *setup) countDownEvents(ctx context.Context) (n *atomic.Int64, stop func(), err error) {
 	n = &atomic.Int64{}
 	var stops []func()
 	stop = func() {

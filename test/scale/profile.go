@@ -16,8 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// profiled has every node serve its profiles, where they are wanted.
-func (w *setup) profiled() {
+// enableProfiling has every node serve its profiles, where they are wanted.
+func (w *setup) enableProfiling() {
 	if d, ours := w.Watcher.(*lab.Sentineld); ours && w.o.Profiles != "" {
 		for _, n := range d.Nodes {
 			n.SetEnv("SENTINELD_PPROF=" + filepath.Join(n.Dir(), "pprof"))

@@ -21,8 +21,8 @@ const (
 	// readFor is for how long reads are counted, after readWarm of them.
 	readWarm = time.Second
 	readFor  = 5 * time.Second
-	// fastest is more than a reader gets answered in a second.
-	fastest = 5000
+	// maxReadRate is more than a reader gets answered in a second.
+	maxReadRate = 5000
 )
 
 // reads asks one node for one master, from as many callers as keep it busy: the leader and then a follower. The slower of the
@@ -39,7 +39,7 @@ func reads(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	if err := w.settle(ctx); err != nil {
 		return nil, err
 	}
-	defer gentleCollector()()
+	defer reduceGC()()
 	leader, follower, err := w.leaderAndFollower(ctx)
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func reads(ctx context.Context, o Options, _ bool) (out sample, err error) {
 			if err := errors.Join(err, profiles()); err != nil {
 				return nil, err
 			}
-			o.say("%s reads of the %s: %.0f/s, p99 %.2f ms, the node uses %.0f%% of a core",
+			o.logf("%s reads of the %s: %.0f/s, p99 %.2f ms, the node uses %.0f%% of a core",
 				c.name, who, rate, p99, after.busiest(before))
 			if was, ok := out["reads-"+c.name]; !ok || rate < was {
 				out["reads-"+c.name], out["reads-"+c.name+"-p99"] = rate, p99
@@ -91,7 +91,7 @@ func (w *setup) readFrom(ctx context.Context, node int, c sentinelv1.Consistency
 	begin := time.Now().Add(readWarm)
 	end := begin.Add(readFor)
 	for i := range readerConns {
-		took[i] = make([]time.Duration, 0, fastest*readers/readerConns*int(readFor.Seconds()))
+		took[i] = make([]time.Duration, 0, maxReadRate*readers/readerConns*int(readFor.Seconds()))
 		wg.Go(func() { took[i], errs[i] = read(ctx, addr, req, took[i], begin, end) })
 	}
 	wg.Wait()
@@ -125,7 +125,7 @@ func read(
 	asking := readers / readerConns
 	looked := make([]bool, asking)
 	for i := range asking {
-		if err := c.begin(&call{place: i}); err != nil {
+		if err := c.begin(&call{index: i}); err != nil {
 			return nil, err
 		}
 	}
@@ -138,9 +138,9 @@ func read(
 			continue
 		}
 		now := time.Now()
-		if now.After(end) || !looked[k.place] {
-			looked[k.place] = true
-			if err := isAnswer(k.message, req.GetName()); err != nil {
+		if now.After(end) || !looked[k.index] {
+			looked[k.index] = true
+			if err := checkResponse(k.message, req.GetName()); err != nil {
 				return nil, err
 			}
 		}
@@ -158,7 +158,7 @@ func read(
 	return took, nil
 }
 
-func isAnswer(b []byte, name string) error {
+func checkResponse(b []byte, name string) error {
 	var m sentinelv1.GetMasterResponse
 	if err := proto.Unmarshal(b, &m); err != nil {
 		return err
@@ -169,9 +169,9 @@ func isAnswer(b []byte, name string) error {
 	return nil
 }
 
-// gentleCollector has this process collect its garbage a quarter as often until the function it gives is called: callers share
+// reduceGC has this process collect its garbage a quarter as often until the function it gives is called: callers share
 // the cores with the node that is measured.
-func gentleCollector() (end func()) {
+func reduceGC() (end func()) {
 	was := debug.SetGCPercent(400)
 	return func() { debug.SetGCPercent(was) }
 }

@@ -63,7 +63,7 @@ func Run(ctx context.Context, o Options) (*Table, error) {
 				if err != nil {
 					return t, fmt.Errorf("%s, run %d, redis-sentinel %v: %w", e.name, run+1, theirs, err)
 				}
-				o.say("%s, run %d, redis-sentinel %v: %v", e.name, run+1, theirs, s)
+				o.logf("%s, run %d, redis-sentinel %v: %v", e.name, run+1, theirs, s)
 				t.add(s, theirs)
 			}
 		}
@@ -71,7 +71,7 @@ func Run(ctx context.Context, o Options) (*Table, error) {
 	return t, nil
 }
 
-func (o Options) say(format string, args ...any) {
+func (o Options) logf(format string, args ...any) {
 	_, _ = fmt.Fprintf(o.Progress, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)
 }
 

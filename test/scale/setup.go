@@ -22,11 +22,11 @@ type setup struct {
 	o   Options
 	lab *lab.Lab
 	lab.Watcher
-	// each is whether a change must be made on every node.
-	each   bool
-	nodes  []*redis.Client
-	farms  []*farm
-	groups []*group
+	// changeEveryNode is whether a change must be made on every node.
+	changeEveryNode bool
+	nodes           []*redis.Client
+	farms           []*farm
+	groups          []*group
 }
 
 // group is a master with one replica.
@@ -45,7 +45,7 @@ func newSetup(ctx context.Context, o Options, theirs bool, groups, genuine int, 
 	if err != nil {
 		return nil, err
 	}
-	err = w.begin(ctx)
+	err = w.startNodes(ctx)
 	if err == nil && !theirs {
 		err = poll.Until(ctx, w.Watcher.(*lab.Sentineld).Formed)
 	}
@@ -61,7 +61,7 @@ func prepare(ctx context.Context, o Options, theirs bool, groups, genuine int, c
 	if err != nil {
 		return nil, err
 	}
-	w := &setup{o: o, lab: s, each: theirs}
+	w := &setup{o: o, lab: s, changeEveryNode: theirs}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())
@@ -75,20 +75,20 @@ func prepare(ctx context.Context, o Options, theirs bool, groups, genuine int, c
 	if err != nil {
 		return nil, err
 	}
-	w.profiled()
-	if err := w.genuine(ctx, genuine); err != nil {
+	w.enableProfiling()
+	if err := w.startRealGroups(ctx, genuine); err != nil {
 		return nil, err
 	}
 	for k := 0; len(w.groups) < groups; k++ {
-		if err := w.plant(ctx, k, min(groupsPerFarm, groups-len(w.groups))); err != nil {
+		if err := w.startFarm(ctx, k, min(groupsPerFarm, groups-len(w.groups))); err != nil {
 			return nil, err
 		}
 	}
 	return w, nil
 }
 
-// begin starts the nodes and connects to them.
-func (w *setup) begin(ctx context.Context) error {
+// startNodes starts the nodes and connects to them.
+func (w *setup) startNodes(ctx context.Context) error {
 	if err := w.Start(ctx); err != nil {
 		return err
 	}
@@ -112,16 +112,16 @@ func (w *setup) leaderAndFollower(ctx context.Context) (leader, follower int, er
 	return leader, (leader + 1) % len(w.nodes), nil
 }
 
-// grpc is HOST:PORT of every node's API.
-func (w *setup) grpc() string {
+// grpcEndpoints is HOST:PORT of every node's API.
+func (w *setup) grpcEndpoints() string {
 	return strings.Join(w.Watcher.(*lab.Sentineld).GRPCAddrs(), ",")
 }
 
 // Close stops all processes.
 func (w *setup) Close() error { return w.lab.Close() }
 
-// genuine starts real servers.
-func (w *setup) genuine(ctx context.Context, n int) error {
+// startRealGroups starts real servers.
+func (w *setup) startRealGroups(ctx context.Context, n int) error {
 	var servers []*lab.Server
 	port, err := w.lab.Port()
 	if err != nil {
@@ -154,8 +154,8 @@ func (w *setup) genuine(ctx context.Context, n int) error {
 	return nil
 }
 
-// plant starts a farm.
-func (w *setup) plant(ctx context.Context, k, groups int) error {
+// startFarm starts a farm.
+func (w *setup) startFarm(ctx context.Context, k, groups int) error {
 	f, err := newFarm(ctx, w.lab, w.o.Farm, k, groups)
 	if err != nil {
 		return err
@@ -184,7 +184,7 @@ func (w *setup) monitor(ctx context.Context, groups []*group) error {
 // changeEach makes one change after the other, wherever it has to be made.
 func (w *setup) changeEach(ctx context.Context, groups []*group, change func(context.Context, *redis.Client, *group) error) error {
 	nodes := w.nodes
-	if !w.each {
+	if !w.changeEveryNode {
 		nodes = nodes[:1]
 	}
 	for _, n := range nodes {
@@ -197,12 +197,12 @@ func (w *setup) changeEach(ctx context.Context, groups []*group, change func(con
 	return nil
 }
 
-// everywhere waits until every node knows the last and the first of the groups.
-func (w *setup) everywhere(ctx context.Context, groups []*group) error {
+// waitUntilKnown waits until every node knows the last and the first of the groups.
+func (w *setup) waitUntilKnown(ctx context.Context, groups []*group) error {
 	return poll.Until(ctx, func(ctx context.Context) error {
 		for i, n := range w.nodes {
 			for _, s := range []*group{groups[len(groups)-1], groups[0]} {
-				if a, err := w.ask(ctx, n, s.name); err != nil || a == "" {
+				if a, err := w.masterAddr(ctx, n, s.name); err != nil || a == "" {
 					return fmt.Errorf("node %d does not know %s yet: %w", i+1, s.name, err)
 				}
 			}
@@ -211,8 +211,8 @@ func (w *setup) everywhere(ctx context.Context, groups []*group) error {
 	})
 }
 
-// ask is the master's address by one node.
-func (w *setup) ask(ctx context.Context, n *redis.Client, name string) (string, error) {
+// masterAddr is the master's address by one node.
+func (w *setup) masterAddr(ctx context.Context, n *redis.Client, name string) (string, error) {
 	addr, err := lab.LookUp(ctx, n, name)
 	if err != nil && !errors.Is(err, redis.Nil) {
 		return "", fmt.Errorf("address of %s: %w", name, err)
@@ -275,7 +275,7 @@ func (w *setup) kill(groups []*group) error {
 	errs := make([]error, len(w.farms))
 	for i, f := range w.farms {
 		if words := byFarm[f]; len(words) > 0 {
-			wg.Go(func() { _, errs[i] = f.ask(append([]string{"CRASH"}, words...)...) })
+			wg.Go(func() { _, errs[i] = f.send(append([]string{"CRASH"}, words...)...) })
 		}
 	}
 	err := harness.KillAll(procs...)

@@ -13,9 +13,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// switches kills the masters of groups at once and tells, for each, how long it took from just before until the last node had
+// measureFailovers kills the masters of groups at once and tells, for each, how long it took from just before until the last node had
 // told its subscriber of the switch and answered with the new address.
-func (w *setup) switches(ctx context.Context, groups []*group) ([]time.Duration, error) {
+func (w *setup) measureFailovers(ctx context.Context, groups []*group) ([]time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*limit)
 	defer cancel()
 	old := map[string]string{}
@@ -32,7 +32,7 @@ func (w *setup) switches(ctx context.Context, groups []*group) ([]time.Duration,
 			return nil, err
 		}
 		when[i] = map[string]time.Time{}
-		wg.Go(func() { errs[i] = w.hear(ctx, n, sub, old, when[i]) })
+		wg.Go(func() { errs[i] = w.recordSwitches(ctx, n, sub, old, when[i]) })
 	}
 	begun := time.Now()
 	if err := w.kill(groups); err != nil {
@@ -56,9 +56,9 @@ func (w *setup) switches(ctx context.Context, groups []*group) ([]time.Duration,
 	return took, nil
 }
 
-// hear notes when a node has reported of the switch of each group and answers so. It asks for all that it was given meanwhile at once,
+// recordSwitches notes when a node has reported of the switch of each group and answers so. It asks for all that it was given meanwhile at once,
 // so that one answer does not wait for the other.
-func (w *setup) hear(ctx context.Context, n *redis.Client, sub *redis.PubSub, old map[string]string, when map[string]time.Time) error {
+func (w *setup) recordSwitches(ctx context.Context, n *redis.Client, sub *redis.PubSub, old map[string]string, when map[string]time.Time) error {
 	messages := sub.Channel(redis.WithChannelSize(2 * len(old)))
 	due := map[string]bool{}
 	for len(when) < len(old) {
@@ -69,13 +69,13 @@ func (w *setup) hear(ctx context.Context, n *redis.Client, sub *redis.PubSub, ol
 			if !ok {
 				return fmt.Errorf("%d of %d switches heard, and then no more: %w", len(when), len(old), net.ErrClosed)
 			}
-			take(m, old, due)
+			markDue(m, old, due)
 		}
 		for len(due) > 0 {
 			for waiting := len(messages); waiting > 0; waiting-- {
-				take(<-messages, old, due)
+				markDue(<-messages, old, due)
 			}
-			if err := w.askFor(ctx, n, old, due, when); err != nil {
+			if err := w.confirmSwitches(ctx, n, old, due, when); err != nil {
 				return err
 			}
 		}
@@ -83,16 +83,16 @@ func (w *setup) hear(ctx context.Context, n *redis.Client, sub *redis.PubSub, ol
 	return nil
 }
 
-// take notes of which group a message tells a switch.
-func take(m *redis.Message, old map[string]string, due map[string]bool) {
+// markDue notes of which group a message tells a switch.
+func markDue(m *redis.Message, old map[string]string, due map[string]bool) {
 	name, _, _ := strings.Cut(m.Payload, " ")
 	if _, mine := old[name]; mine {
 		due[name] = true
 	}
 }
 
-// askFor asks where the masters are that are due, and moves those that have another address to when.
-func (w *setup) askFor(ctx context.Context, n *redis.Client, old map[string]string, due map[string]bool, when map[string]time.Time) error {
+// confirmSwitches asks where the masters are that are due, and moves those that have another address to when.
+func (w *setup) confirmSwitches(ctx context.Context, n *redis.Client, old map[string]string, due map[string]bool, when map[string]time.Time) error {
 	pipe := n.Pipeline()
 	asked := map[string]*redis.Cmd{}
 	for name := range due {
@@ -118,8 +118,8 @@ func (w *setup) askFor(ctx context.Context, n *redis.Client, old map[string]stri
 	return nil
 }
 
-// spread gives the median and the greatest beyond down-after, in milliseconds.
-func spread(took []time.Duration, after time.Duration) (mid, most float64) {
+// medianAndMax gives the median and the greatest beyond down-after, in milliseconds.
+func medianAndMax(took []time.Duration, after time.Duration) (mid, most float64) {
 	var ms []float64
 	for _, d := range took {
 		ms = append(ms, millis(d-after))

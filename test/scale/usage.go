@@ -50,8 +50,8 @@ func memoryOf(p *harness.Process) (float64, error) {
 	return float64(pages) * float64(os.Getpagesize()), err
 }
 
-// largest is the memory of the largest process in bytes.
-func largest(procs []*harness.Process) (float64, error) {
+// maxMemory is the memory of the largest process in bytes.
+func maxMemory(procs []*harness.Process) (float64, error) {
 	var most float64
 	for _, p := range procs {
 		m, err := memoryOf(p)
@@ -63,14 +63,14 @@ func largest(procs []*harness.Process) (float64, error) {
 	return most, nil
 }
 
-// times are the CPU times of processes at one moment.
-type times struct {
+// cpuTimes are the CPU times of processes at one moment.
+type cpuTimes struct {
 	at  time.Time
 	cpu []time.Duration
 }
 
-func timesOf(procs []*harness.Process) (times, error) {
-	t := times{at: time.Now()}
+func timesOf(procs []*harness.Process) (cpuTimes, error) {
+	t := cpuTimes{at: time.Now()}
 	for _, p := range procs {
 		c, err := cpuOf(p)
 		if err != nil {
@@ -82,7 +82,7 @@ func timesOf(procs []*harness.Process) (times, error) {
 }
 
 // busiest is the share of a core, in percent, of the process that used most since an earlier moment.
-func (t times) busiest(since times) float64 {
+func (t cpuTimes) busiest(since cpuTimes) float64 {
 	var most time.Duration
 	for i := range t.cpu {
 		most = max(most, t.cpu[i]-since.cpu[i])

@@ -39,14 +39,14 @@ func watchers(ctx context.Context, o Options, _ bool) (out sample, err error) {
 		name  string
 		conns int
 	}{{"shared", sharedConns}, {"own", watches}} {
-		if err := o.watched(ctx, out, "watch-"+c.name, c.conns); err != nil {
+		if err := o.measureWatches(ctx, out, "watch-"+c.name, c.conns); err != nil {
 			return nil, fmt.Errorf("over %d connections: %w", c.conns, err)
 		}
 	}
 	return out, nil
 }
 
-func (o Options) watched(ctx context.Context, out sample, name string, conns int) (err error) {
+func (o Options) measureWatches(ctx context.Context, out sample, name string, conns int) (err error) {
 	w, err := newSetup(ctx, o, false, watchedSwitches, 0)
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (o Options) watched(ctx context.Context, out sample, name string, conns int
 		return err
 	}
 	err = w.changeEach(ctx, w.groups, func(ctx context.Context, n *redis.Client, s *group) error {
-		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds", fmt.Sprint(shortly.Milliseconds())).Err()
+		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds", fmt.Sprint(shortDownAfter.Milliseconds())).Err()
 	})
 	if err != nil {
 		return err
@@ -73,23 +73,23 @@ func (o Options) watched(ctx context.Context, out sample, name string, conns int
 	if err != nil {
 		return err
 	}
-	defer gentleCollector()()
-	a := newAudience()
+	defer reduceGC()()
+	a := newWatcherPool()
 	defer a.watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	begun := time.Now()
-	if err := a.gather(ctx, w.Watcher.(*lab.Sentineld).Nodes[at].GRPCAddr(), conns); err != nil {
+	if err := a.start(ctx, w.Watcher.(*lab.Sentineld).Nodes[at].GRPCAddr(), conns); err != nil {
 		return err
 	}
-	o.say("%s: %d watches over %d connections in %.0f ms", name, watches, conns, millisSince(begun))
-	if err := w.watchAtRest(ctx, out, name, at, without); err != nil {
+	o.logf("%s: %d watches over %d connections in %.0f ms", name, watches, conns, millisSince(begun))
+	if err := w.measureIdleWatches(ctx, out, name, at, without); err != nil {
 		return err
 	}
-	profiles := w.profile(ctx, name, watchedSwitches*(shortly+recovery))
+	profiles := w.profile(ctx, name, watchedSwitches*(shortDownAfter+recovery))
 	var took []float64
 	for _, s := range w.groups {
-		d, err := w.reachedBy(ctx, a, at, s)
+		d, err := w.measureDelivery(ctx, a, at, s)
 		if err != nil {
 			return err
 		}
@@ -98,19 +98,19 @@ func (o Options) watched(ctx context.Context, out sample, name string, conns int
 			return err
 		}
 	}
-	o.say("%s: the last has it after %.0f ms", name, took)
+	o.logf("%s: the last has it after %.0f ms", name, took)
 	out[name] = median(took)
 	return profiles()
 }
 
-// watchAtRest says what the watches cost the node while nothing happens.
-func (w *setup) watchAtRest(ctx context.Context, out sample, name string, at int, without float64) error {
+// measureIdleWatches says what the watches cost the node while nothing happens.
+func (w *setup) measureIdleWatches(ctx context.Context, out sample, name string, at int, without float64) error {
 	procs := w.Procs()[at : at+1]
 	before, err := timesOf(procs)
 	if err != nil {
 		return err
 	}
-	if err := sleep(ctx, measured); err != nil {
+	if err := sleep(ctx, idleWindow); err != nil {
 		return err
 	}
 	after, err := timesOf(procs)
@@ -123,9 +123,9 @@ func (w *setup) watchAtRest(ctx context.Context, out sample, name string, at int
 	return err
 }
 
-// reachedBy kills a master and says how long after the first sign of its switch at the node, be it to a subscriber of the
+// measureDelivery kills a master and says how long after the first sign of its switch at the node, be it to a subscriber of the
 // Sentinel protocol or to a watcher, the last watcher had it.
-func (w *setup) reachedBy(ctx context.Context, a *audience, at int, s *group) (time.Duration, error) {
+func (w *setup) measureDelivery(ctx context.Context, a *watcherPool, at int, s *group) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	sub := w.nodes[at].Subscribe(ctx, "+switch-master")
@@ -133,7 +133,7 @@ func (w *setup) reachedBy(ctx context.Context, a *audience, at int, s *group) (t
 	if _, err := sub.Receive(ctx); err != nil {
 		return 0, err
 	}
-	h := a.await(s)
+	h := a.expectSwitch(s)
 	if err := w.kill([]*group{s}); err != nil {
 		return 0, err
 	}
@@ -156,32 +156,32 @@ func (w *setup) reachedBy(ctx context.Context, a *audience, at int, s *group) (t
 	return last.Sub(first), nil
 }
 
-// audience is everyone who watches.
-type audience struct {
-	hears    atomic.Pointer[hearing]
+// watcherPool is everyone who watches.
+type watcherPool struct {
+	expected atomic.Pointer[delivery]
 	synced   sync.WaitGroup
 	watching sync.WaitGroup
 	failed   chan error // holds the first error
 
 	mu sync.RWMutex
-	// read are the latest messages by their bytes: all watchers get the same, and it is decoded once for all of them.
-	read map[string]*sentinelv1.WatchMastersResponse
+	// decoded are the latest messages by their bytes: all watchers get the same, and it is decoded once for all of them.
+	decoded map[string]*sentinelv1.WatchMastersResponse
 }
 
-// hearing is one switch that all are to learn of.
-type hearing struct {
+// delivery is one switch that all are to learn of.
+type delivery struct {
 	name, was string
 	at        [watches]time.Time // zero: not yet
 	reached   atomic.Int64
 	all       chan struct{} // closed when all have it
 }
 
-func newAudience() *audience {
-	return &audience{failed: make(chan error, 1), read: map[string]*sentinelv1.WatchMastersResponse{}}
+func newWatcherPool() *watcherPool {
+	return &watcherPool{failed: make(chan error, 1), decoded: map[string]*sentinelv1.WatchMastersResponse{}}
 }
 
-// gather begins all watches, spread over so many connections, and returns when each has the present state. They end with ctx.
-func (a *audience) gather(ctx context.Context, addr string, conns int) error {
+// start begins all watches, spread over so many connections, and returns when each has the present state. They end with ctx.
+func (a *watcherPool) start(ctx context.Context, addr string, conns int) error {
 	places := make(chan struct{}, openers)
 	a.synced.Add(watches)
 	for i := range conns {
@@ -212,7 +212,7 @@ func (a *audience) gather(ctx context.Context, addr string, conns int) error {
 
 // watch is the i-th connection, of every conns-th watcher. One of these begins after the other, when that one has the present
 // state, and the connection takes one of the places until all have.
-func (a *audience) watch(ctx context.Context, addr string, i, conns int, places chan struct{}) error {
+func (a *watcherPool) watch(ctx context.Context, addr string, i, conns int, places chan struct{}) error {
 	select {
 	case places <- struct{}{}:
 	case <-ctx.Done():
@@ -223,7 +223,7 @@ func (a *audience) watch(ctx context.Context, addr string, i, conns int, places 
 		return err
 	}
 	latest := i
-	if err := c.begin(&call{place: latest}); err != nil {
+	if err := c.begin(&call{index: latest}); err != nil {
 		return err
 	}
 	for {
@@ -232,15 +232,15 @@ func (a *audience) watch(ctx context.Context, addr string, i, conns int, places 
 			return err
 		}
 		if ended {
-			return fmt.Errorf("watcher %d: %w", k.place, io.EOF)
+			return fmt.Errorf("watcher %d: %w", k.index, io.EOF)
 		}
 		now := time.Now()
 		m, err := a.decode(k.message)
 		if err != nil {
 			return err
 		}
-		a.note(k.place, m, now)
-		if m.GetSynced() == nil || k.place != latest {
+		a.recordDelivery(k.index, m, now)
+		if m.GetSynced() == nil || k.index != latest {
 			continue
 		}
 		a.synced.Done()
@@ -248,15 +248,15 @@ func (a *audience) watch(ctx context.Context, addr string, i, conns int, places 
 			<-places
 			continue
 		}
-		if err := c.begin(&call{place: latest}); err != nil {
+		if err := c.begin(&call{index: latest}); err != nil {
 			return err
 		}
 	}
 }
 
-// note notes that a watcher has the switch that all wait for, if that is what came.
-func (a *audience) note(watcher int, m *sentinelv1.WatchMastersResponse, now time.Time) {
-	h := a.hears.Load()
+// recordDelivery notes that a watcher has the switch that all wait for, if that is what came.
+func (a *watcherPool) recordDelivery(watcher int, m *sentinelv1.WatchMastersResponse, now time.Time) {
+	h := a.expected.Load()
 	if h == nil || !h.at[watcher].IsZero() || !h.isSwitch(m.GetMaster()) {
 		return
 	}
@@ -267,9 +267,9 @@ func (a *audience) note(watcher int, m *sentinelv1.WatchMastersResponse, now tim
 }
 
 // decode decodes what nobody has read yet.
-func (a *audience) decode(b []byte) (*sentinelv1.WatchMastersResponse, error) {
+func (a *watcherPool) decode(b []byte) (*sentinelv1.WatchMastersResponse, error) {
 	a.mu.RLock()
-	m, ok := a.read[string(b)]
+	m, ok := a.decoded[string(b)]
 	a.mu.RUnlock()
 	if ok {
 		return m, nil
@@ -280,21 +280,21 @@ func (a *audience) decode(b []byte) (*sentinelv1.WatchMastersResponse, error) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.read[string(b)] = m
+	a.decoded[string(b)] = m
 	return m, nil
 }
 
-// await has everyone listen for the switch of a group.
-func (a *audience) await(s *group) *hearing {
+// expectSwitch has everyone listen for the switch of a group.
+func (a *watcherPool) expectSwitch(s *group) *delivery {
 	a.mu.Lock()
-	clear(a.read)
+	clear(a.decoded)
 	a.mu.Unlock()
-	h := &hearing{name: s.name, was: s.master, all: make(chan struct{})}
-	a.hears.Store(h)
+	h := &delivery{name: s.name, was: s.master, all: make(chan struct{})}
+	a.expected.Store(h)
 	return h
 }
 
-func (h *hearing) isSwitch(m *sentinelv1.Master) bool {
+func (h *delivery) isSwitch(m *sentinelv1.Master) bool {
 	at := m.GetAddress()
 	return m.GetName() == h.name && net.JoinHostPort(at.GetHost(), strconv.Itoa(int(at.GetPort()))) != h.was
 }
