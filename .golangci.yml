@@ -65,7 +65,7 @@ linters:
         - name: var-declaration
     errcheck:
       exclude-functions:
-        # What these write goes to a terminal or to a buffer; a broken pipe ends the program by itself.
+        # These write to a terminal or a buffer, and a broken pipe terminates the program anyway.
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
@@ -81,7 +81,7 @@ linters:
     staticcheck:
       checks: [all, -ST1000, -ST1003, -ST1020, -ST1021, -ST1022, -QF1001, -QF1008]
     thelper:
-      # A closure of a table is no helper.
+      # A closure in a test table is not a helper.
       test: {begin: false}
       benchmark: {begin: false}
       tb: {begin: false, name: false}
@@ -91,15 +91,15 @@ linters:
       # Comments may begin "Name: ...".
       - linters: [revive]
         text: comment on exported (var|const|type) .* should be of the form
-      # They are Redis's words.
+      # These error texts come from Redis.
       - linters: [staticcheck]
         text: ST1005
         path: ^internal/acl/
-      # Adapters hand on the messages of another library.
+      # Adapters forward the log messages of another library.
       - linters: [sloglint]
         text: message should be a string literal
         path: ^raftfsm/node/(log|sparselog/sparselog)\.go$
-      # The clock is forbidden in the pure packages alone.
+      # The clock is forbidden only in the pure packages.
       - linters: [forbidigo]
         text: takes now as an argument
         path-except: ^(raftfsm|detector|failover(/(observed|steps|lineage|candidates|topology|fence))?|doctor|internal/(conf|redisargs|options|ctl/(plan|roll)))/[^/]+\.go$

@@ -1,15 +1,16 @@
-# One command for each thing that is done here. Tools are pinned and run by `go run`; nothing is installed.
+# There is one target for each development task. Tools are pinned and run with `go run`, so they
+# need no installation.
 GO       ?= go
 LINT     := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 BUF      := $(GO) run github.com/bufbuild/buf/cmd/buf@v1.75.0
 FUZZTIME ?= 20s
-# The release and what has come since, as both programs tell it.
+# The version that both programs report: the release, and the commit if it is not the release.
 VERSION  := $(shell scripts/version.sh)
 LDFLAGS  := -X github.com/raftsentinel/raftsentinel/internal/version.linked=$(VERSION)
-# Without grpc-go's page of traces, which nobody can reach here: with it come templates, for whose sake the linker keeps methods that
-# nobody calls, a sixth of the program and of what is resident of it.
+# Omit grpc-go's trace page, which is not served here. Its templates make the linker keep unused
+# methods, which account for a sixth of the binary and of its resident pages.
 TAGS     := grpcnotrace
-# Where packages are built, for what, and as what.
+# The output directory, architectures and formats of the packages.
 DIST     ?= dist
 ARCHES   ?= amd64 arm64
 FORMATS  ?= deb rpm
@@ -31,7 +32,7 @@ dist: ## the same, tarballs, SBOMs and SHA256SUMS, and nothing of earlier versio
 	@DIST='$(DIST)' VERSION='$(VERSION)' TAGS='$(TAGS)' ARCHES='$(ARCHES)' FORMATS='$(FORMATS)' scripts/dist.sh all
 
 .PHONY: image
-# Without a Docker engine, which is needed to run it only.
+# Building the image does not need a Docker engine.
 IMAGE ?= sentineld
 image: ## an image for docker load in dist/; IMAGE names it, VERSION and ARCHES say which
 	@GO='$(GO)' DIST='$(DIST)' VERSION='$(VERSION)' TAGS='$(TAGS)' ARCHES='$(ARCHES)' NAME='$(IMAGE)' scripts/image.sh
@@ -115,7 +116,7 @@ test-unpacked: clients ## starts each program that is unpacked from Debian's pac
 	@scripts/try-unpacked.sh
 
 .PHONY: test-browser
-# PICTURES=DIR has it write a screenshot of every page.
+# PICTURES=DIR writes a screenshot of every page to DIR.
 test-browser: redis runner ## the dashboard in a real Chromium, with real nodes and Redis; skips where no browser can be had
 	@scripts/get-browser.sh
 	$(RUN) -timeout 5m ./test/browser -args -modules $(CURDIR)/bin/browser/node_modules -pictures '$(PICTURES)'
@@ -133,7 +134,7 @@ test-packages: runner ## builds everything that is handed out for this architect
 	$(RUN) TEST_PACKAGES=1 -timeout 20m ./test/packages
 
 .PHONY: test-systemd
-# Root boots three hosts with a systemd of their own. The two packages differ in their version alone.
+# Boots three hosts, each with its own systemd. The two packages differ only in their version.
 LAB_ROOTFS ?= bookworm
 test-systemd: runner ## packages on hosts with a real systemd; needs root. LAB_ROOTFS=trixie for another one
 	@scripts/get-rootfs.sh $(LAB_ROOTFS)
@@ -191,7 +192,8 @@ test-kube: ## deploy/chart in a real Kubernetes while clients write; as root, on
 	test/kube/lab.sh test $(if $(USUAL),-usual -test.run Usual,-test.skip Usual)
 
 .PHONY: test-servers
-# Where versions differ: crashes and returns, lost writes, restarts of all, empty restarts, a forced failover, switchovers under writes.
+# The tests in which server versions behave differently: crashes and recoveries, lost writes,
+# restarts of all servers, empty restarts, a forced failover, and switchovers under writes.
 HEART = ^TestMasterEnds$$/^(sigkill|shutdown)$$|^TestCandidateDies$$|^TestGoRedisForced$$|^TestSwitchoverUnderWrites$$|^TestPowerLoss$$|^TestRestartWithoutRoles$$|^TestEmptyRestart$$|^TestEmptyRestartOfOneLargeKey$$|^TestLostWritesAreKept$$|^TestLateWritesAreKept$$|^TestReplicaThatLacksWrites$$|^TestWaitOutlivesLeaders$$|^TestNobodyHasAnyData$$|^TestNobodyIsTheMaster$$|^TestStatusReportsClientErrors$$
 test-servers: runner ## the heart of e2e with real servers of five versions, which are fetched into bin/servers
 	@set -e; servers=$$(scripts/get-servers.sh); for dir in $$servers; do \

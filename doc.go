@@ -1,2 +1,3 @@
-// Package raftsentinel is the module's root and holds its tests of structure; see README.md and DESIGN.md.
+// Package raftsentinel is the root of the module, and contains the tests of the repository's
+// structure. See README.md and DESIGN.md.
 package raftsentinel

@@ -14,7 +14,8 @@ import (
 
 const module = "github.com/raftsentinel/raftsentinel/"
 
-// allowed is the table of layers: what each package may import of ours, beside internal/text. DESIGN.md draws them.
+// allowed defines the layers: for each package, the packages of this module that it may import in
+// addition to internal/text. DESIGN.md has a diagram.
 var allowed = map[string][]string{
 	"cmd/sentineld/logging":     {"internal/conf"},
 	"cmd/sentineld/ports":       {"api/access", "cmd/sentineld/setup", "internal/certs", "internal/conf", "proxy", "raftfsm"},
@@ -171,7 +172,7 @@ var allowed = map[string][]string{
 	"raftfsm/node/sparselog": {"internal/text"},
 }
 
-// pure packages decide and do nothing else: nothing that has effects may be imported there.
+// The pure packages only make decisions, so they must not import anything with side effects.
 var (
 	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence", "doctor", "api/policy", "internal/acl", "internal/conf", "internal/redisargs", "internal/options", "internal/ctl/plan", "internal/ctl/roll", "internal/text", "internal/frozen"}
 	withEffects = []string{
@@ -183,7 +184,7 @@ var (
 func TestImports(t *testing.T) {
 	seen := map[string]bool{}
 	err := filepath.WalkDir(".", func(p string, d fs.DirEntry, err error) error {
-		if p == "bin" { // what is built or fetched
+		if p == "bin" { // build output and downloads
 			return fs.SkipDir
 		}
 		if err != nil || d.IsDir() || !strings.HasSuffix(p, ".go") {
@@ -212,7 +213,8 @@ func TestImports(t *testing.T) {
 			ours, own := strings.CutPrefix(name, module)
 			switch {
 			case own && test && (strings.HasPrefix(ours, "test/") || ours == pkg):
-			case own && (ours == "internal/text" || ours == "internal/frozen"): // both import nothing of ours, and are pure
+			case own && (ours == "internal/text" || ours == "internal/frozen"):
+				// Both are pure and import nothing from this module.
 			case own && !slices.Contains(may, ours) && !test:
 				t.Errorf("%s imports %s; %s may import %v of ours", p, ours, pkg, may)
 			case !own && !test && slices.Contains(pure, pkg) && slices.Contains(withEffects, name):

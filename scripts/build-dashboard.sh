@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Builds the page of the HTTP port from api/web/dashboard/ui into a directory: api/web/dashboard/page, or the one given. It wants node and npm.
+# Builds the dashboard from api/web/dashboard/ui into the given directory, by default
+# api/web/dashboard/page. Needs node and npm.
 set -euo pipefail
 cd "$(dirname "$0")/../api/web/dashboard/ui"
 out=${1:-../page}
 
-# npm's packages, as the lock file has them.
+# Install the npm packages if the lock file has changed.
 if ! cmp -s package-lock.json node_modules/complete.json; then
 	npm ci --ignore-scripts --no-audit --no-fund >&2
 	cp package-lock.json node_modules/complete.json

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Fails where a public package has removed or changed an exported name since v0.5.0, whose commit test/upgrade/releases names.
+# Fails if a public package has removed or changed an exported name since v0.5.0. The commit of that
+# release is listed in test/upgrade/releases.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 since=v0.5.0
@@ -20,7 +21,7 @@ failed=0
 for package in api/client api/client/goredis proto/sentinel/v1; do
 	(cd "$old" && "$go" run "$apidiff" -w "$old/exported" "$module/$package")
 	changes=$("$go" run "$apidiff" -incompatible "$old/exported" "$module/$package")
-	# A new call adds a method to the generated interface of its service's clients, which nobody else implements.
+	# A new RPC adds a method to the generated client interface, which no other code implements.
 	changes=$(sed -E '/^- [A-Za-z]+ServiceClient\.[A-Za-z]+: added$/d' <<<"$changes")
 	if [ -n "$changes" ]; then
 		printf '%s has changed since %s, and programs that use it no longer build:\n%s\n' "$package" "$since" "$changes" >&2

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Checks the units of deploy/systemd with systemd-analyze, where that is installed: no unknown key, no bad value, and none
-# more exposed than 1.5. The programs they start need not be installed.
+# Checks the units in deploy/systemd with systemd-analyze, if it is installed. A unit must have no
+# unknown keys, no invalid values, and an exposure level of at most 1.5. The programs that the units
+# start need not be installed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -12,7 +13,7 @@ version=$(systemd-analyze --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 
-# put copies a file to where it is checked: verify wants every program to exist.
+# put copies a file for checking. systemd-analyze verify requires every program to exist.
 put() {
 	sed -E 's#/usr/bin/sentinel(d|ctl)\b#/bin/true#g' "$1" >"$dir/${1#deploy/systemd/}"
 }

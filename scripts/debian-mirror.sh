@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Tells where this machine gets Debian's packages from, as its apt sources name it; where it is no Debian, Debian's own address.
-# Needs neither root nor lists of packages.
+# Prints the Debian mirror from this machine's apt sources, or Debian's own address on other
+# systems. Needs neither root nor package lists.
 set -euo pipefail
 
 mirror=$(. /etc/os-release && [ "$ID" = debian ] &&

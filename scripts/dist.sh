@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Builds what is handed out, into the directory DIST: "packages" are .deb and .rpm; "all" is those, tarballs, SBOMs and checksums,
-# and what earlier runs made there goes before. DIST, VERSION, TAGS, ARCHES and FORMATS come from the environment, as make sets them. The same
-# commit, version and Go give the same bytes.
+# Builds the release artifacts into the directory DIST. "packages" builds .deb and .rpm files. "all"
+# first removes the output of earlier runs, and also builds tarballs, SBOMs and checksums. make sets
+# DIST, VERSION, TAGS, ARCHES and FORMATS in the environment. The output is reproducible for the
+# same commit, version and Go toolchain.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CGO_ENABLED=0 LC_ALL=C TZ=UTC
@@ -12,11 +13,11 @@ nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
 cyclonedx=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 ldflags="-s -w -X github.com/raftsentinel/raftsentinel/internal/version.linked=$VERSION"
 
-# The commit's time is the time of every file. A tree without git has that of its change log.
+# Every file gets the time of the commit, or of the changelog if the tree has no git metadata.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat -c %Y CHANGELOG.md)}
 export SOURCE_DATE_EPOCH
 
-# build DIR PROGRAM...: static programs, the same wherever the tree lies.
+# build DIR PROGRAM... builds static programs that do not depend on the path of the source tree.
 build() {
 	local dir=$1 program
 	shift
@@ -25,10 +26,10 @@ build() {
 	done
 }
 
-# tree ARCH: where everything lies that a host gets, as in the tarball.
+# tree ARCH prints the staging directory, which has the same layout as the tarball.
 tree() { echo "$DIST/stage/sentineld-$VERSION-linux-$1"; }
 
-# stage ARCH: makes that tree.
+# stage ARCH fills the staging directory.
 stage() {
 	local arch=$1 tree ctl=$DIST/stage/sentinelctl shell page
 	tree=$(tree "$arch")
@@ -70,7 +71,8 @@ tarballs() {
 	done
 }
 
-# sboms tells what is linked into the programs, which is the same for each architecture, in CycloneDX's JSON.
+# sboms writes the programs' dependencies as CycloneDX JSON. They are the same for all
+# architectures.
 sboms() {
 	local program arches=($ARCHES)
 	for program in sentineld sentinelctl; do

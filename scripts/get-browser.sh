@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Makes available in bin/browser what the test of the dashboard drives a real browser with: node, Playwright and axe from npm. Chromium is the
-# machine's, or Debian's package, which is installed where root runs this. Without a browser the test skips, and this says so.
+# Provides the tools of the dashboard test in bin/browser: node, and Playwright and axe from npm. It
+# uses the machine's Chromium, or installs Debian's package if run as root. If no browser is
+# available, the script reports that the test will be skipped.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 room=$PWD/bin/browser

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Makes a C compiler available: Go's race detector is linked through cgo.
+# Provides a C compiler, because Go's race detector is linked through cgo.
 set -euo pipefail
 
 works() {
 	local dir
 	dir=$(mktemp -d)
-	# A compiler without the C library's headers is no use.
+	# The compiler also needs the headers of the C library.
 	printf '#include <stdlib.h>\nint main(void) { return 0; }\n' >"$dir/x.c"
 	"${CC:-gcc}" -o "$dir/x" "$dir/x.c" >/dev/null 2>&1
 	local status=$?

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Makes available in bin/clients what the test with real clients runs: redis-cli, redis-benchmark, python3 with redis-py, node with ioredis
-# and node-redis, haproxy, redis_exporter, promtool and php with phpredis. What the machine has is used. Of HAProxy,
-# Prometheus and PHP, which bring services or much else, nothing is installed: they are unpacked here.
+# Provides the programs for the client tests in bin/clients: redis-cli, redis-benchmark, python3
+# with redis-py, node with ioredis and node-redis, haproxy, redis_exporter, promtool, and php with
+# phpredis. Programs that the machine already has are reused. HAProxy, Prometheus and PHP are
+# unpacked instead of installed, because their packages add services or many dependencies.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 room=$PWD/bin/clients
 mkdir -p "$room"
 
-# program NAME...: where the first of them is that the machine has. /usr/sbin is not in everyone's PATH.
+# program NAME... prints the path of the first program that exists. /usr/sbin is not in every PATH.
 program() {
 	local name
 	for name; do
@@ -16,7 +17,8 @@ program() {
 	return 1
 }
 
-# python_with_redis tells where it is. Debian's redis-py is for Debian's Python alone, and another may come first in PATH.
+# python_with_redis prints the path of a Python that has redis-py. Debian's redis-py works only with
+# Debian's Python, which may not be first in PATH.
 python_with_redis() {
 	local python
 	for python in /usr/bin/python3 python3; do
@@ -35,7 +37,7 @@ node_of_today() {
 	echo "$node"
 }
 
-# look finds what is here, and lists in need the packages of what is not.
+# look finds the available programs, and lists the packages of the missing ones in $need.
 look() {
 	need=()
 	{ cli=$(program redis-cli) && benchmark=$(program redis-benchmark); } || need+=(redis-tools)
@@ -44,7 +46,7 @@ look() {
 	npm=$(program npm) || need+=(npm)
 }
 
-# get COMMAND...: runs an apt-get command, once more with fresh lists where they have grown old.
+# get COMMAND... runs an apt-get command, and retries with updated package lists if it fails.
 get() {
 	echo "getting clients by: $*" >&2
 	if ! "$@" >"$room/log" 2>&1 && ! { apt-get update && "$@"; } >"$room/log" 2>&1; then
@@ -74,14 +76,14 @@ if [ ${#need[@]} -gt 0 ]; then
 	fi
 fi
 
-# php_with_redis tells where it is.
+# php_with_redis prints the path of a PHP that has phpredis.
 php_with_redis() {
 	local php
 	php=$(program php) && "$php" -r 'exit(extension_loaded("redis") ? 0 : 1);' && echo "$php"
 }
 
 unpacked=$room/unpacked
-run="'$unpacked/run' usr" # and a program's place below that
+run="'$unpacked/run' usr" # followed by a program's path below usr
 packages=()
 haproxy=$(program haproxy) || { haproxy=$run/sbin/haproxy && packages+=(haproxy); }
 exporter=$(program redis_exporter prometheus-redis-exporter) ||
@@ -97,7 +99,8 @@ if [ ${#packages[@]} -gt 0 ] && [ "$(cat "$unpacked/complete" 2>/dev/null)" != "
 	echo "${packages[*]}" >"$unpacked/complete"
 fi
 
-# provide NAME COMMAND...: bin/clients/NAME runs the command. No link: some programs look at the name they are called by.
+# provide NAME COMMAND... writes a wrapper bin/clients/NAME that runs the command. A symlink would
+# not work, because some programs depend on the name that they are invoked by.
 provide() {
 	printf '#!/bin/sh\nexec %s "$@"\n' "${*:2}" >"$room/$1"
 	chmod +x "$room/$1"
@@ -116,7 +119,7 @@ if [ -z "$php" ]; then
 fi
 provide php "$php"
 
-# npm's packages, as the lock file has them.
+# Install the npm packages if the lock file has changed.
 if ! cmp -s test/clients/node/package-lock.json "$room/complete.json"; then
 	echo "getting ioredis and node-redis by: npm ci" >&2
 	cp test/clients/node/package.json test/clients/node/package-lock.json "$room"

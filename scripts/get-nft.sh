@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Makes nft and ip available, by which root's tests make hosts with networks and firewalls of their own. Without them those tests are skipped.
+# Provides nft and ip, which the tests that run as root use to simulate hosts with their own
+# networks and firewalls. Without these programs, those tests are skipped.
 set -euo pipefail
 
 PATH=$PATH:/usr/sbin:/sbin

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Makes a Redis server's program available. Debian and Ubuntu's redis-tools holds the server under the name of its check
-# tool and brings no service; the package redis-server would start one on port 6379.
+# Provides a Redis server binary. On Debian and Ubuntu, redis-tools contains the server under the
+# name of its check tool and installs no service. The redis-server package would start a service on
+# port 6379.
 set -euo pipefail
 
 for program in redis-server valkey-server redis-check-rdb valkey-check-rdb; do

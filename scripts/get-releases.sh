@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
-# Builds released versions into bin/releases/VERSION, from the commits that test/upgrade/releases names: sentineld of those that are given, or of the oldest
-# and the newest, which test/upgrade rolls to this build; and of all of them applylog, which says what their state machine makes of a log. What was built
-# before is kept.
+# Builds released versions into bin/releases/VERSION, from the commits listed in
+# test/upgrade/releases. It builds sentineld for the given versions, or by default for the oldest
+# and the newest, which test/upgrade upgrades to this build. For every version it builds applylog,
+# which applies a log with that version's state machine. Existing builds are kept.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 list=test/upgrade/releases
 go=${GO:-go}
 
-# build PROGRAM VERSION: that program of that version. It is built outside this tree, so that it carries no other commit's name.
+# build PROGRAM VERSION builds outside this tree, so that the binary is not stamped with the current
+# commit.
 build() {
 	local program=$1 version=$2 dir=bin/releases/$2 commit
 	commit=$(grep "^$version " "$list" | cut -d' ' -f2) || {
@@ -28,7 +30,8 @@ build() {
 	git archive "$commit" | tar -x -C "$room"
 	mkdir -p "$room/cmd/applylog"
 	cp test/upgrade/applylog/main.go "$room/cmd/applylog"
-	# -s -w: no symbols, which would take half of the time. Where the version is kept has moved; -X passes over what is not there.
+	# -s -w omits the symbols, which would take half of the build time. The version variable has
+	# moved between releases, and -X ignores a variable that does not exist.
 	local module=github.com/raftsentinel/raftsentinel
 	(cd "$room" && "$go" build -o "$OLDPWD/$dir/$program" -ldflags \
 		"-s -w -X $module/cmd/version.linked=${version#v} -X $module/internal/version.linked=${version#v}" "./cmd/$program")

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Makes in bin/rootfs a Debian with systemd and a Redis server, without services of their own: the hosts of test/systemd boot
-# it. Gets the programs that boot it too. Needs root. Another release of Debian: scripts/get-rootfs.sh trixie. With other packages in it, and nothing
-# to boot: scripts/get-rootfs.sh bookworm git,make.
+# Creates a Debian root file system in bin/rootfs, with systemd and a Redis server binary but no
+# additional services. The hosts of test/systemd boot it, and the script also provides the programs
+# for that. Needs root. For another Debian release, run "scripts/get-rootfs.sh trixie". For other
+# packages and no boot support, run "scripts/get-rootfs.sh bookworm git,make".
 set -euo pipefail
 cd "$(dirname "$0")/.."
 release=${1:-bookworm}
-root=$PWD/bin/rootfs/$release${2:+-${2//,/-}} # a comma would end the name for who mounts it
+root=$PWD/bin/rootfs/$release${2:+-${2//,/-}} # a comma would end the path in mount options
 
-# Redis's server hides in redis-tools, under the name of its check tool.
+# redis-tools contains the Redis server under the name of its check tool.
 inside=${2:-systemd,systemd-sysv,dbus,init-system-helpers,iproute2,procps,redis-tools}
 programs=(debootstrap)
 [ -n "${2:-}" ] || programs+=(systemd-nspawn:systemd-container nft:nftables ip:iproute2)
@@ -17,7 +18,7 @@ if [ "$(id -u)" -ne 0 ]; then
 	exit 1
 fi
 
-# get COMMAND...: runs an apt-get command, once more with fresh lists where they have grown old.
+# get COMMAND... runs an apt-get command, and retries with updated package lists if it fails.
 get() {
 	echo "getting what makes hosts by: $*" >&2
 	if ! "$@" >"$log" 2>&1 && ! { apt-get update && "$@"; } >"$log" 2>&1; then
@@ -42,11 +43,11 @@ if [ ${#need[@]} -gt 0 ]; then
 	get apt-get install -y --no-install-recommends "${need[@]}"
 fi
 
-# Some packages bring Go files, which ./... would take for ours.
+# Some packages contain Go files, which ./... would treat as part of this module.
 mkdir -p "${root%/*}"
 echo "module rootfs" >"${root%/*}/go.mod"
 
-# What is inside is part of the name of the mark, so that another list makes another root.
+# The marker's name depends on the package list, so that a different list rebuilds the root.
 mark=$root/var/lib/complete-$(echo "$inside" | md5sum | cut -c1-8)
 if [ -e "$mark" ]; then
 	exit 0

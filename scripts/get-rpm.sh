@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the program rpm available, which the packages' test asks for what is in a .rpm.
+# Provides rpm, which the package test uses to inspect .rpm files.
 set -euo pipefail
 
 command -v rpm >/dev/null && exit 0

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# Puts Redis and Valkey servers of several versions into bin/servers and prints the folder of each, which holds a program redis-server.
-# Nothing is installed: apt fetches and checks the packages with lists of its own, and they are unpacked. Needs no root.
+# Puts several versions of Redis and Valkey into bin/servers, and prints each directory that
+# contains a redis-server. Nothing is installed: apt downloads and verifies the packages with
+# separate package lists, and the script unpacks them. Does not need root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 room=$PWD/bin/servers
 
-# Release of Debian, and the package whose check tool is the server when it is called by that name.
+# Each entry is a Debian release and a package whose check tool acts as the server if it is invoked
+# by the server's name.
 servers="
 bullseye redis
 bookworm redis
@@ -14,7 +16,7 @@ trixie valkey
 sid valkey
 "
 
-# run COMMAND...: shows what a command says only where it fails.
+# run COMMAND... shows the output of a command only if it fails.
 run() {
 	"$@" >"$room/log" 2>&1 || {
 		cat "$room/log" >&2
@@ -22,10 +24,10 @@ run() {
 	}
 }
 
-# apt COMMAND...: apt-get for one release, which knows nothing of this machine's packages and touches none.
+# apt COMMAND... runs apt-get for one release, isolated from this machine's packages.
 apt() { run apt-get -c "$lists/apt.conf" "$@"; }
 
-# update RELEASE: fetches the lists of a release. What this machine has apt do after an update is not done.
+# update RELEASE downloads the package lists of a release, without this machine's post-update hooks.
 update() {
 	lists=$room/lists/$1
 	if [ -e "$lists" ]; then
@@ -51,7 +53,7 @@ update() {
 	}
 }
 
-# unpack RELEASE FAMILY: makes bin/servers/RELEASE-FAMILY.
+# unpack RELEASE FAMILY creates bin/servers/RELEASE-FAMILY.
 unpack() {
 	local dir=$room/$1-$2 deb loader machine
 	if [ -e "$dir/complete" ]; then
@@ -85,7 +87,7 @@ if [ -z "$keys" ]; then
 	exit 1
 fi
 mkdir -p "$room"
-rm -rf "$room/lists" # of a run that was broken off
+rm -rf "$room/lists" # left over from an interrupted run
 mirror=$(scripts/debian-mirror.sh)
 while read -r release family; do
 	if [ -n "$release" ]; then

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Makes tmux available, the terminal that sentinelctl top is tried in. Without it that test is skipped, and says so.
+# Provides tmux, in which sentinelctl top is tested. Without tmux, that test reports that it is
+# skipped.
 set -euo pipefail
 
 if command -v tmux >/dev/null; then

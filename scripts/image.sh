@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds the image NAME for each of ARCHES: DIST/sentineld-VERSION-image-ARCH.tar.gz, for docker load, with the tags VERSION and latest.
-# DIST, VERSION, TAGS, ARCHES and NAME come from the environment, as make sets them.
+# Builds the image NAME for each of ARCHES, with the tags VERSION and latest. The result,
+# DIST/sentineld-VERSION-image-ARCH.tar.gz, is for docker load. make sets DIST, VERSION, TAGS,
+# ARCHES and NAME in the environment.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CGO_ENABLED=0
@@ -9,18 +10,18 @@ umask 022
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat -c %Y CHANGELOG.md)}
 export SOURCE_DATE_EPOCH
 ldflags="-s -w -X github.com/raftsentinel/raftsentinel/internal/version.linked=$VERSION"
-tag=${VERSION//+/-} # a tag takes no "+"
+tag=${VERSION//+/-} # a tag cannot contain "+"
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 
-# The authorities that webhooks and Redis are checked by are those of this host.
+# The image uses this host's CA bundle to verify webhook and Redis certificates.
 mkdir -p "$root"/{etc/ssl/certs,usr/bin,tmp,var/lib/sentineld} "$DIST"
 for file in /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt /etc/ssl/cert.pem ""; do
 	[ -n "$file" ] || { echo "$0: this host has no file of certificate authorities; install ca-certificates" >&2; exit 1; }
 	cp "$file" "$root/etc/ssl/certs/ca-certificates.crt" 2>/dev/null && break
 done
 chmod 755 "$root"
-chmod 1777 "$root/tmp" "$root/var/lib/sentineld" # a new volume takes this mode over, and the container may run as any user
+chmod 1777 "$root/tmp" "$root/var/lib/sentineld" # a new volume inherits this mode, and the container may run as any user
 echo 'sentineld:x:65532:65532::/tmp:/' >"$root/etc/passwd"
 echo 'sentineld:x:65532:' >"$root/etc/group"
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# pack-image.sh ROOT ARCH CONFIG TAG...: writes an image for docker load to stdout, without a Docker engine. Its files are those of the folder ROOT, and CONFIG is
-# the JSON of its Cmd, Env and the like. The same files and SOURCE_DATE_EPOCH give the same bytes.
+# "pack-image.sh ROOT ARCH CONFIG TAG..." writes an image for docker load to stdout, without a
+# Docker engine. The image contains the files in ROOT. CONFIG is the JSON with its Cmd, Env and
+# similar settings. The output is reproducible for the same files and SOURCE_DATE_EPOCH.
 set -euo pipefail
 root=$1 arch=$2 config=$3
 shift 3

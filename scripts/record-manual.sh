@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Records what a real cluster of three hosts answers, for the output that docs/guides/sentinelctl.md shows. The hosts are addresses in a network namespace of its own,
-# so it needs root. Usage: record-manual.sh DIR-WITH-PROGRAMS
+# Records the responses of a real three-host cluster, for the sample output in
+# docs/guides/sentinelctl.md. The hosts are addresses in a separate network namespace, so the script
+# needs root. Usage: record-manual.sh DIR-WITH-PROGRAMS
 set -euo pipefail
 cd "$(dirname "$0")/.."
 bin=$(realpath "$1")
@@ -46,7 +47,7 @@ done
 
 ctl() { "$bin/sentinelctl" --endpoints 10.0.0.1:26479,10.0.0.2:26479,10.0.0.3:26479 "$@"; }
 
-# until COMMAND...: waits until it succeeds.
+# until_true COMMAND... waits until the command succeeds.
 until_true() {
 	local tries
 	for tries in {1..300}; do
@@ -64,7 +65,7 @@ until_true ctl status --wait healthy
 ctl monitor mymaster 10.0.0.1 6379 2 --set auth-pass=secret --set down-after-milliseconds=5000 >/dev/null
 until_true key 10.0.0.1
 until_true ctl ckquorum mymaster
-sleep 12 # every node has read every instance at rest
+sleep 12 # let every node read every instance of the stable group
 kill -9 "$(cat "$dir/redis-1/pid")"
 until_true ctl history mymaster -o json
 until_true bash -c "! ${bin@Q}/sentinelctl --endpoints 10.0.0.1:26479 get-master-addr mymaster | grep -q '10.0.0.1 '"
@@ -82,5 +83,5 @@ for name in status nodes masters explain history doctor; do
 	*) ctl "$name" -o json ;;
 	esac >"$out/$name.json"
 done
-# From the crash up to the switch.
+# Keep the events from the crash up to the master switch.
 sed -n '/"+sdown"/,/"+switch-master"/p' "$dir/events" >"$out/events.json"

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Runs the first commands of README.md, as they stand there, in a clone of what is committed, on a minimal Debian that has Go, git and make, and nothing
-# else. Then runs make test again as an ordinary user.
-# Needs root. scripts/try-fresh.sh demo runs those alone that have this word; another release of Debian: LAB_ROOTFS=trixie.
+# Runs the first commands of README.md verbatim, in a clone of the committed tree, on a minimal
+# Debian with only Go, git and make. Then runs make test again as an ordinary user. Needs root.
+# "scripts/try-fresh.sh demo" runs only the commands that contain that word. LAB_ROOTFS=trixie
+# selects another Debian release.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 release=${LAB_ROOTFS:-bookworm}
-packages=git,make,ca-certificates # the last one comes with git, unless somebody asks for less
+packages=git,make,ca-certificates # git normally pulls in ca-certificates, except in a minimal installation
 
 mapfile -t commands < <(awk '/^```/ { n++ } n == 1 && /^make/' README.md | sed 's/ *#.*//; s/sudo //g' | grep -F -- "${1:-}")
 if [ ${#commands[@]} -eq 0 ]; then
@@ -14,12 +15,13 @@ if [ ${#commands[@]} -eq 0 ]; then
 fi
 scripts/get-rootfs.sh "$release" "$packages"
 
-disk=$(mktemp -d) # what is written there
+disk=$(mktemp -d) # receives the files that the commands write
 trap 'rm -rf "$disk"' EXIT
 mkdir "$disk"/{new,work,root}
 git clone -q . "$disk/new/sentineld"
 
-# All mounts are in a namespace that ends with the commands, as do the processes that they leave. Names, authorities and mirrors are this machine's.
+# The mounts and any leftover processes are in a namespace that is removed when the commands exit.
+# Name resolution, CA certificates and mirrors come from this machine.
 inside() {
 	set -euo pipefail
 	disk=$1 from=$2
@@ -30,7 +32,7 @@ inside() {
 	mount -o remount,ro,bind usr/local/go
 	mount -t proc proc proc
 	mount --rbind /dev dev
-	cp -L /etc/resolv.conf /etc/hosts etc/ # debootstrap makes no hosts file, so that localhost would be unknown
+	cp -L /etc/resolv.conf /etc/hosts etc/ # debootstrap creates no hosts file, so localhost would not resolve
 	cp -L /etc/ssl/certs/ca-certificates.crt etc/ssl/certs/
 	apt-config dump Acquire >etc/apt/apt.conf.d/99here
 	proxy=$(go env GOPROXY)

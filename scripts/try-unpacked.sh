@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Starts every program that is unpacked below bin where nothing is installed: in a root with a shell and its libraries alone. Needs root.
+# Starts every program that is unpacked below bin in a root file system with only a shell and its
+# libraries. Needs root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 root=$(mktemp -d)
@@ -10,7 +11,7 @@ for file in /bin/sh $(ldd /bin/sh | grep -o '/[^ ]*'); do
 done
 mkdir -p "$root$PWD/bin"
 
-# try PROGRAM ARGUMENT...: the mount is in a namespace that ends with the program.
+# try PROGRAM ARGUMENT... runs a program in a mount namespace that is removed when it exits.
 try() {
 	if ! unshare --mount sh -c 'mount --bind bin "$0$PWD/bin" && exec chroot "$0" "$@"' "$root" "$PWD/$1" "${@:2}" >"$root/log" 2>&1; then
 		cat "$root/log" >&2
@@ -20,7 +21,7 @@ try() {
 	echo "$1 runs"
 }
 
-# client NAME ARGUMENT...: tries it, unless make clients found it on this machine.
+# client NAME ARGUMENT... tries a client, unless make clients found it installed on this machine.
 client() {
 	if grep -q unpacked "bin/clients/$1"; then
 		try "bin/clients/$1" "${@:2}"

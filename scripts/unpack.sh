@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# unpack.sh DIR PACKAGE...: unpacks Debian packages into a new folder, with all that they need, the C library too, whatever this machine has
-# installed. DIR/run PROGRAM runs one of its programs with the libraries beside it. Options of apt-get may stand among the packages.
+# "unpack.sh DIR PACKAGE..." unpacks Debian packages into a new directory with all their
+# dependencies, including the C library, regardless of what this machine has installed. "DIR/run
+# PROGRAM" runs one of the programs with those libraries. The package list may include apt-get
+# options.
 set -euo pipefail
 dir=$1
 shift
@@ -12,7 +14,7 @@ apt-get install --download-only -y --no-install-recommends "$@" \
 for deb in "$dir"/archives/*.deb; do
 	dpkg-deb -x "$deb" "$dir"
 done
-rm -rf "$dir"/archives "$dir"/usr/share # there are examples in Go, which are no packages of this module
+rm -rf "$dir"/archives "$dir"/usr/share # usr/share contains Go examples that must not become packages of this module
 loader=$(find "$dir" -type f -name 'ld-*.so*' -printf '%P\n')
 machine=$(basename "$(dirname "$loader")") # such as x86_64-linux-gnu
 cat >"$dir/run" <<-RUN

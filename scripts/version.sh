@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# The version of this tree: the release, such as 0.4.0, exactly at its tag; 0.4.0-dev+COMMIT on the way to it, with .dirty behind
-# where files differ from the commit; 0.4.0-dev where git knows nothing. A clone without tags says the same but for the release.
+# Prints the version of this tree. At a release tag, that is the release, such as 0.4.0. Before the
+# release it is 0.4.0-dev+COMMIT, with the suffix .dirty if there are uncommitted changes. Without
+# git metadata it is 0.4.0-dev. A clone without tags prints the same versions, except at the release
+# itself.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

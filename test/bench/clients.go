@@ -15,7 +15,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// clientRows are what clients of the Sentinel protocol see of a crash.
+// clientRows returns the measurements of how Sentinel protocol clients experience a crash.
 func clientRows() []row {
 	return []row{
 		{
@@ -30,7 +30,8 @@ func clientRows() []row {
 	}
 }
 
-// measureSwitchEvent kills the master and waits for the switch on a subscription to each node.
+// measureSwitchEvent kills the master and returns the time until every node has published
+// +switch-master, minus down-after.
 func measureSwitchEvent(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
@@ -62,7 +63,7 @@ func measureSwitchEvent(ctx context.Context, l *lab.Site) (time.Duration, error)
 	return last.Sub(begun) - lab.DownAfter, nil
 }
 
-// subscribe gives a connection whose subscription is confirmed.
+// subscribe returns a connection with a confirmed subscription to the channel.
 func subscribe(ctx context.Context, node, channel string) (net.Conn, *bufio.Reader, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", node)
 	if err != nil {
@@ -72,7 +73,7 @@ func subscribe(ctx context.Context, node, channel string) (net.Conn, *bufio.Read
 	if err := conn.SetDeadline(deadline); err != nil {
 		return nil, nil, err
 	}
-	// Whole messages are short; 10,000 subscribers are not to need large buffers here.
+	// Messages are short, and a small buffer saves memory with 10,000 subscribers.
 	in := bufio.NewReaderSize(conn, 512)
 	if _, err := fmt.Fprintf(conn, "SUBSCRIBE %s\r\n", channel); err != nil {
 		return nil, nil, err
@@ -80,7 +81,7 @@ func subscribe(ctx context.Context, node, channel string) (net.Conn, *bufio.Read
 	return conn, in, untilLine(in, ":1")
 }
 
-// untilLine reads up to a line that begins so.
+// untilLine reads up to and including the first line that starts with begin.
 func untilLine(in *bufio.Reader, begin string) error {
 	for {
 		line, err := in.ReadString('\n')
@@ -90,7 +91,9 @@ func untilLine(in *bufio.Reader, begin string) error {
 	}
 }
 
-// measureOutage writes by a FailoverClient every millisecond while the master is killed. It waits for redial between two attempts to connect; 0: as go-redis has it.
+// measureOutage kills the master while a FailoverClient writes every millisecond, and returns the
+// gap between acknowledged writes. The client waits for redial between connection attempts; zero
+// selects the go-redis default.
 func measureOutage(ctx context.Context, l *lab.Site, redial time.Duration) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()

@@ -15,10 +15,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// stableFor is how long redis-sentinel must leave a healthy master alone on an overloaded machine.
+// stableFor is how long redis-sentinel must run on an overloaded machine without a false failover.
 const stableFor = time.Minute
 
-// crashRows are a writer's outage where both programs wait for as short a time as they may.
+// crashRows returns the measurements of a writer's outage, with the shortest safe detection time of
+// each program.
 func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, error) {
 	least := 0
 	if sentinel {
@@ -52,7 +53,8 @@ func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, e
 	}, nil
 }
 
-// leastDownAfter finds the shortest down-after-milliseconds with which redis-sentinel leaves a healthy master alone.
+// leastDownAfter finds the shortest down-after-milliseconds with which redis-sentinel does not fail
+// over a healthy master.
 func leastDownAfter(ctx context.Context, progress io.Writer) (int, error) {
 	for _, ms := range []int{100, 200, 300, 500, 700} {
 		failovers, err := falseFailovers(ctx, ms)
@@ -67,7 +69,8 @@ func leastDownAfter(ctx context.Context, progress io.Writer) (int, error) {
 	return int(lab.DownAfter.Milliseconds()), nil
 }
 
-// falseFailovers is how often redis-sentinel fails over a master that is only slow.
+// falseFailovers returns how often redis-sentinel fails over a healthy master on an overloaded
+// machine.
 func falseFailovers(ctx context.Context, downAfter int) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
@@ -93,10 +96,11 @@ func falseFailovers(ctx context.Context, downAfter int) (string, error) {
 	end()
 	c := redis.NewSentinelClient(lab.Plain(l.Addrs()[0]))
 	m, err := c.Master(ctx, lab.MasterName).Result()
-	return m["config-epoch"], errors.Join(err, c.Close()) // every failover has the next one
+	return m["config-epoch"], errors.Join(err, c.Close()) // Every failover increments config-epoch.
 }
 
-// setMasterOption sets an option of the master, in each process since those of redis-sentinel do not tell each other.
+// setMasterOption sets an option of the master on every node, because redis-sentinel does not
+// propagate configuration changes.
 func setMasterOption(ctx context.Context, l *lab.Site, option string, value int) error {
 	for _, node := range l.Addrs() {
 		c := redis.NewSentinelClient(lab.Plain(node))

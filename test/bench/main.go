@@ -1,7 +1,10 @@
-// Command bench measures how long a cluster takes to fail over: real sentineld, real Redis, every node polled on a
-// connection of its own every millisecond, and the clock read before the kill; with -protocol, what clients of the Sentinel
-// protocol get; with -crash, the same writer where crashes count at once; with -switchover, what a planned switchover costs those who write. It prints a table, and with -write
-// puts it into a document.
+// Command bench measures failover times with real sentineld and Redis processes. It starts the
+// clock before the kill, and polls every node each millisecond on a dedicated connection. It prints
+// a table, and -write also inserts the table into a document.
+//
+// Flags select other benchmarks: -protocol measures the Sentinel protocol, -crash the write outage
+// with fast crash detection, -switchover the effect of a switchover on writers, -proxy the proxy,
+// and -scale clusters with many masters.
 package main
 
 import (
@@ -24,7 +27,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// unpipelined is the value of -only for the rate at -P 1 alone.
+// unpipelined is the value of -only that measures just the rate at -P 1.
 const unpipelined = "unpipelined"
 
 type options struct {
@@ -139,7 +142,7 @@ func bench(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	return replaceIn(o.write, name, text)
 }
 
-// binaries are the programs under test: as they are released, and with failpoints.
+// binaries contains the paths of sentineld as it is released, and with failpoints.
 type binaries struct{ node, failpoints string }
 
 func build(ctx context.Context, dir string) (binaries, error) {
@@ -150,10 +153,10 @@ func build(ctx context.Context, dir string) (binaries, error) {
 	return b, goBuild(ctx, "failpoints", "-o", b.failpoints, "./cmd/sentineld")
 }
 
-// releaseTags are the build tags of released programs, as the Makefile has them.
+// releaseTags are the build tags of released programs. They must match the Makefile.
 const releaseTags = "grpcnotrace"
 
-// goBuild builds programs as they are released, static, with more tags.
+// goBuild builds static programs as for a release, with additional build tags.
 func goBuild(ctx context.Context, tags string, args ...string) error {
 	c := exec.CommandContext(ctx, "go", append([]string{"build", "-tags", releaseTags + "," + tags}, args...)...)
 	c.Env = append(c.Environ(), "CGO_ENABLED=0")
@@ -163,7 +166,7 @@ func goBuild(ctx context.Context, tags string, args ...string) error {
 	return nil
 }
 
-// measure goes through all rounds of a failover, of sentineld and then of redis-sentinel.
+// measure runs all rounds of one row, first with sentineld and then with redis-sentinel.
 func (r *report) measure(ctx context.Context, row row, programs binaries, o options, progress io.Writer) error {
 	res := result{row: row}
 	binary := programs.node
@@ -190,7 +193,7 @@ func (r *report) measure(ctx context.Context, row row, programs binaries, o opti
 	return nil
 }
 
-// rounds stages one cluster and one group for all rounds of a failover.
+// rounds runs n rounds of one row on the same cluster and group, and returns their times.
 func rounds(ctx context.Context, n int, row row, progress io.Writer, begin func(*lab.Lab) (lab.Watcher, error)) ([]time.Duration, error) {
 	s, err := lab.New("")
 	if err != nil {
@@ -220,8 +223,8 @@ func rounds(ctx context.Context, n int, row row, progress io.Writer, begin func(
 	return took, nil
 }
 
-// settle waits until the group is at rest, and then for less than a second more: phases of probes and timers differ from
-// round to round.
+// settle waits until the group is stable, and then for a random 0.5 to 1 s, so that the phases of
+// probes and timers differ between rounds.
 func settle(ctx context.Context, l *lab.Site) error {
 	if err := l.Settle(ctx); err != nil {
 		return err
@@ -230,7 +233,7 @@ func settle(ctx context.Context, l *lab.Site) error {
 	return ctx.Err()
 }
 
-// addrsExcept are the Sentinel addresses of all nodes but one.
+// addrsExcept returns the Sentinel addresses of all nodes except the one at index not.
 func addrsExcept(l *lab.Site, not int) []string {
 	return slices.Delete(l.Addrs(), not, not+1)
 }
@@ -241,7 +244,8 @@ func withLogs(s *lab.Lab, err error) error {
 	return fmt.Errorf("%w\n%s", err, b.String())
 }
 
-// fsyncP50 is the median of writing 4 KiB and calling fsync, where the nodes keep their logs.
+// fsyncP50 returns the median time to write and fsync 4 KiB in dir, which is on the same file
+// system as the nodes' logs.
 func fsyncP50(dir string) (time.Duration, error) {
 	f, err := os.Create(filepath.Join(dir, "fsync"))
 	if err != nil {

@@ -12,10 +12,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// stallFile in a node's directory makes its log store hang while it is there; failpoints only.
+// stallFile is a file in a node's directory. While it exists, the log store of a build with
+// failpoints hangs.
 const stallFile = "stall"
 
-// writes makes every change another value.
+// writes is a counter that gives every configuration change a new value.
 var writes atomic.Int64
 
 func newSentineld(s *lab.Lab, binary, timing string) (*lab.Sentineld, error) {
@@ -29,7 +30,7 @@ func newSentineld(s *lab.Lab, binary, timing string) (*lab.Sentineld, error) {
 	return o, nil
 }
 
-// commitChange makes one change that is new, through one node.
+// commitChange commits a configuration change through one node.
 func commitChange(ctx context.Context, o *lab.Sentineld, node int) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -40,7 +41,8 @@ func commitChange(ctx context.Context, o *lab.Sentineld, node int) error {
 	return err
 }
 
-// countIdleElections counts the elections that a cluster at rest goes through beside two busy threads.
+// countIdleElections counts the elections of an idle cluster while two threads keep the CPUs busy.
+// It returns a sentence for the report.
 func countIdleElections(ctx context.Context, binary string, d time.Duration) (announced string, err error) {
 	s, err := lab.New("")
 	if err != nil {

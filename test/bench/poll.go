@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// poller asks one node for the master's address every millisecond, on a connection of its own.
+// poller asks one node for the master's address every millisecond, on a dedicated connection.
 type poller struct {
 	conn  net.Conn
 	reply *bufio.Reader
@@ -28,7 +28,7 @@ func newPoller(ctx context.Context, node string) (*poller, error) {
 	return &poller{c, bufio.NewReader(c)}, nil
 }
 
-// masterAddr gives HOST:PORT.
+// masterAddr returns the master's address as HOST:PORT.
 func (p *poller) masterAddr(deadline time.Time) (string, error) {
 	if err := p.conn.SetDeadline(deadline); err != nil {
 		return "", err
@@ -70,7 +70,8 @@ func (p *poller) bulk() (string, error) {
 	return string(word[:n]), nil
 }
 
-// untilMoved polls until the answer is another than the given one, and says when it came.
+// untilMoved polls until the address differs from the given one, and returns the time of that
+// reply.
 func (p *poller) untilMoved(from string, deadline time.Time) (time.Time, error) {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -87,14 +88,14 @@ func (p *poller) untilMoved(from string, deadline time.Time) (time.Time, error) 
 	}
 }
 
-// measureFailover breaks something and says how long it took from just before that until every node of the list named another
-// master, less down-after.
+// measureFailover is like measureAddressChange, but subtracts down-after from the result.
 func measureFailover(ctx context.Context, from string, nodes []string, harm func() error) (time.Duration, error) {
 	d, err := measureAddressChange(ctx, from, nodes, harm)
 	return d - lab.DownAfter, err
 }
 
-// measureAddressChange says how long it took from just before the change until every node of the list named another master.
+// measureAddressChange calls change, and returns the time from just before the call until all
+// listed nodes return a master other than from.
 func measureAddressChange(ctx context.Context, from string, nodes []string, change func() error) (time.Duration, error) {
 	pollers := make([]*poller, len(nodes))
 	for i, n := range nodes {
@@ -104,7 +105,7 @@ func measureAddressChange(ctx context.Context, from string, nodes []string, chan
 		}
 		defer func() { _ = p.conn.Close() }()
 		pollers[i] = p
-		// The first question warms the connection up.
+		// The first request warms up the connection.
 		if addr, err := p.masterAddr(time.Now().Add(lab.Limit)); err != nil || addr != from {
 			return 0, fmt.Errorf("%s names %q before anything happened: %w", n, addr, err)
 		}
@@ -119,7 +120,7 @@ func measureAddressChange(ctx context.Context, from string, nodes []string, chan
 	begun := time.Now()
 	done := change()
 	if done != nil {
-		// Nobody need wait for what will not come.
+		// The address will not change, so stop the pollers.
 		for _, p := range pollers {
 			_ = p.conn.Close()
 		}

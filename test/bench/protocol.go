@@ -16,15 +16,17 @@ import (
 )
 
 const (
-	// lookupTarget is the ratio to redis-sentinel that look-ups are to reach, plainReach the one without a pipeline and TLS.
+	// lookupTarget is the minimum lookup rate relative to redis-sentinel. plainTarget applies
+	// instead if there is neither pipelining nor TLS.
 	lookupTarget = 0.9
 	plainTarget  = 0.95
 	subscribers  = 10000
-	// subscribersTarget bounds a node's resident memory with all of them, in MiB.
+	// subscribersTarget is the limit, in MiB, of a node's resident memory with all subscribers.
 	subscribersTarget = 300
 )
 
-// benchProtocol measures look-ups, sentineld and redis-sentinel in turns in one run, and what idle subscribers cost.
+// benchProtocol measures the lookup rate, alternating between sentineld and redis-sentinel, and the
+// cost of idle subscribers. It returns Markdown tables.
 func benchProtocol(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
@@ -79,10 +81,10 @@ func benchProtocol(ctx context.Context, binary, only string, rounds int, progres
 	return b.String() + idle, nil
 }
 
-// lookups is one load of redis-benchmark, and the requests per second of each round.
+// lookups is one redis-benchmark workload, with the requests per second of each round.
 type lookups struct {
 	pipeline, requests int
-	tls                []string // arguments for TLS; none: without
+	tls                []string // TLS arguments; nil means plain TCP
 	ours, theirs       []float64
 }
 
@@ -107,7 +109,7 @@ func (l *lookups) measure(ctx context.Context, rounds int, mine, others string, 
 	return nil
 }
 
-// run is one call of redis-benchmark.
+// run runs redis-benchmark once and returns the requests per second.
 func (l *lookups) run(ctx context.Context, node string) (float64, error) {
 	host, port, err := net.SplitHostPort(node)
 	if err != nil {
@@ -126,7 +128,7 @@ func (l *lookups) run(ctx context.Context, node string) (float64, error) {
 	return strconv.ParseFloat(strings.Trim(fields[len(fields)-7], `"`), 64)
 }
 
-// label is what loads differ in.
+// label returns the redis-benchmark flags that distinguish this workload.
 func (l *lookups) label() string {
 	if l.tls != nil {
 		return fmt.Sprintf("-P %d --tls", l.pipeline)
@@ -142,7 +144,7 @@ func (l *lookups) String() string {
 		thousands(l.ours), thousands(l.theirs), l.ratio())
 }
 
-// idleSubscribers subscribes on one node, reads its memory, and looks up beside them.
+// idleSubscribers measures the memory and lookup rate of one node, without and with subscribers.
 func idleSubscribers(ctx context.Context, mine *lab.Sentineld, rounds int, progress io.Writer) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*lab.Limit)
 	defer cancel()
@@ -189,7 +191,7 @@ func (l *lookups) once(ctx context.Context, node string) error {
 
 var errNoMemory = errors.New("no VmRSS in the process's status")
 
-// residentMiB is the memory that a process has in use.
+// residentMiB returns the resident memory of a process.
 func residentMiB(pid int) (int, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

@@ -21,15 +21,15 @@ import (
 )
 
 const (
-	// haproxyProgram is what make clients provides.
+	// haproxyProgram is provided by "make clients".
 	haproxyProgram = "bin/clients/haproxy"
-	// idleClients are connected and silent while memory is read.
+	// idleClients is the number of idle connections during the memory measurement.
 	idleClients = 8000
-	// wrongMasterTarget is how long writes may go to a wrong master after a failover.
+	// wrongMasterTarget is how long writes may still reach the old master after a failover.
 	wrongMasterTarget = 10 * time.Millisecond
 )
 
-// haproxyConfig is HAProxy before Redis as guides have it.
+// haproxyConfig is the HAProxy configuration that guides commonly recommend for Redis.
 const haproxyConfig = `global
 	maxconn 9000
 defaults
@@ -50,14 +50,15 @@ listen redis
 	default-server check inter 1s on-marked-down shutdown-sessions
 `
 
-// routes are the addresses that lead to the master: its own, HAProxy's, a node's proxy and a proxy without a node.
+// routes contains the ways to reach the master: directly, through HAProxy, through a node's proxy,
+// and through a standalone proxy.
 type routes struct {
 	group                      *lab.Site
 	haproxy, proxy, standalone string
 	haproxyPID, standalonePID  int
 }
 
-// benchProxy measures clients that know one address, by way of a proxy and of HAProxy in turns.
+// benchProxy compares the sentineld proxy with HAProxy, and returns Markdown tables.
 func benchProxy(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
@@ -109,7 +110,7 @@ func newRoutes(ctx context.Context, s *lab.Lab, binary string) (*routes, error) 
 	if err != nil {
 		return nil, err
 	}
-	// One node has a proxy, because all are on one host.
+	// Only one node runs a proxy, because all nodes share a host.
 	if err := d.Nodes[0].AppendConfig(fmt.Sprintf("proxy %s %d", lab.MasterName, ports[1])); err != nil {
 		return nil, err
 	}
@@ -147,14 +148,14 @@ func newRoutes(ctx context.Context, s *lab.Lab, binary string) (*routes, error) 
 	return w, w.settle(ctx)
 }
 
-// settle waits until the group is at rest and every way leads to its master.
+// settle waits until the group is stable and every proxy routes to its master.
 func (w *routes) settle(ctx context.Context) error {
 	if err := settle(ctx, w.group); err != nil {
 		return err
 	}
 	return lab.Poll.Until(ctx, func(ctx context.Context) error {
 		for _, addr := range []string{w.haproxy, w.proxy, w.standalone} {
-			for range 6 { // HAProxy takes turns among all that it takes for masters
+			for range 6 { // HAProxy rotates among all servers that it considers masters.
 				p := prober{addr: addr}
 				port, err := p.probe(ctx)
 				p.close()
@@ -170,13 +171,13 @@ func (w *routes) settle(ctx context.Context) error {
 	})
 }
 
-// load runs redis-benchmark by each way in turns.
+// load runs redis-benchmark directly, through HAProxy and through the node's proxy.
 func (w *routes) load(ctx context.Context, pipeline, requests, rounds int, progress io.Writer) (string, error) {
 	all := []string{w.group.Master.Addr(), w.haproxy, w.proxy}
 	rates, tails := make([][]float64, len(all)), make([][]float64, len(all))
 	for i := range rounds {
 		for j := range all {
-			j = (i + j) % len(all) // nobody is always the first
+			j = (i + j) % len(all) // rotate which route goes first
 			rate, p99, err := benchmark(ctx, all[j], pipeline, requests)
 			if err != nil {
 				return "", err
@@ -198,7 +199,7 @@ func (w *routes) load(ctx context.Context, pipeline, requests, rounds int, progr
 	return b.String(), nil
 }
 
-// benchmark gives requests per second, and within how many milliseconds 99 of 100 were answered.
+// benchmark returns the requests per second, and the p99 latency in milliseconds.
 func benchmark(ctx context.Context, addr string, pipeline, requests int) (rate, p99 float64, err error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -218,7 +219,7 @@ func benchmark(ctx context.Context, addr string, pipeline, requests int) (rate, 
 	return rate, p99, errors.Join(err, tailErr)
 }
 
-// memory connects clients that say one word each and then nothing.
+// memory measures the resident memory per client, with clients that stay idle after one probe.
 func (w *routes) memory(ctx context.Context, progress io.Writer) (string, error) {
 	each := map[string]float64{}
 	for addr, pid := range map[string]int{w.haproxy: w.haproxyPID, w.standalone: w.standalonePID} {
@@ -250,7 +251,8 @@ func (w *routes) memory(ctx context.Context, progress io.Writer) (string, error)
 		each[w.standalone]/each[w.haproxy]), nil
 }
 
-// wrongMaster forces failovers while clients write, and measures for how long writes reach another instance once there is a new master.
+// wrongMaster forces failovers while clients write, and measures how long writes still reach the
+// old master after the promotion.
 func (w *routes) wrongMaster(ctx context.Context, rounds int, progress io.Writer) (string, error) {
 	took := map[string][]time.Duration{}
 	for i := range rounds {
@@ -266,7 +268,7 @@ func (w *routes) wrongMaster(ctx context.Context, rounds int, progress io.Writer
 		}
 		promoted, err := w.failover(ctx)
 		if err == nil {
-			// HAProxy has found the new master, and let go of the old one.
+			// Wait until HAProxy has found the new master and dropped the old one.
 			err = w.settle(ctx)
 		}
 		stop()
@@ -286,7 +288,7 @@ func (w *routes) wrongMaster(ctx context.Context, rounds int, progress io.Writer
 		formatSpread(took[w.haproxy]), formatSpread(took[w.proxy])), nil
 }
 
-// failover forces one and says when the new master was one.
+// failover forces a failover and returns the time at which the new master first reported its role.
 func (w *routes) failover(ctx context.Context) (time.Time, error) {
 	var promoted time.Time
 	var looking sync.WaitGroup
@@ -300,7 +302,8 @@ func (w *routes) failover(ctx context.Context) (time.Time, error) {
 	return promoted, errors.Join(err, lookErr)
 }
 
-// lastWriteTo writes every millisecond until ctx ends, and says when the last write reached the instance with the port.
+// lastWriteTo writes through addr every millisecond until ctx is done. It returns the last time
+// that a write reached the instance with the given port.
 func lastWriteTo(ctx context.Context, addr string, port int) (last time.Time) {
 	p := prober{addr: addr}
 	defer p.close()
@@ -315,7 +318,7 @@ func lastWriteTo(ctx context.Context, addr string, port int) (last time.Time) {
 	return last
 }
 
-// prober writes by a connection of its own, which it opens where it has none.
+// prober writes over a dedicated connection, which it opens on demand.
 type prober struct {
 	addr string
 	conn net.Conn
@@ -329,7 +332,8 @@ func (p *prober) close() {
 	}
 }
 
-// probe writes a key and gives the port of the instance that was reached, whether that took the write or refused it.
+// probe writes a key and returns the port of the instance that it reached, even if that instance
+// rejected the write.
 func (p *prober) probe(ctx context.Context) (port int, err error) {
 	if p.conn == nil {
 		if p.conn, err = (&net.Dialer{Timeout: lab.Limit}).DialContext(ctx, "tcp", p.addr); err != nil {

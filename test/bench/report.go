@@ -13,7 +13,7 @@ import (
 
 var errNoMarks = errors.New("the document has no place for the figures")
 
-// result is what the rounds of a failover gave.
+// result contains the times of all rounds of one row.
 type result struct {
 	row
 	ours, theirs []time.Duration
@@ -24,11 +24,11 @@ type report struct {
 	fsync   time.Duration
 	results []result
 	steady  string
-	// more is a table of its own.
+	// more contains additional Markdown tables.
 	more string
 }
 
-// String is the table in Markdown.
+// String returns the report in Markdown.
 func (r *report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d rounds each. Values are min / median / max, and times are in milliseconds.\n%s", r.rounds, describeMachine(r.fsync))
@@ -40,7 +40,7 @@ func (r *report) String() string {
 	}
 	gap := "\n"
 	if len(r.results) == 0 {
-		gap = "" // the head has one
+		gap = "" // the heading already ends with a blank line
 	}
 	for _, more := range []string{r.steady, r.more} {
 		if more != "" {
@@ -51,7 +51,7 @@ func (r *report) String() string {
 	return b.String()
 }
 
-// describeMachine says where and when something was measured.
+// describeMachine returns a sentence with the date and the machine of the measurement.
 func describeMachine(fsync time.Duration) string {
 	return fmt.Sprintf("Measured on %s (%s/%s, %d cores, fsync p50 %.2f ms).\n\n",
 		time.Now().UTC().Format(time.DateOnly), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), float64(fsync.Microseconds())/1000)
@@ -88,7 +88,8 @@ func formatSpread(took []time.Duration) string {
 	return fmt.Sprintf("%s / **%s** / %s", millis(least), millis(median), millis(most))
 }
 
-// quantiles gives the least, the median and the greatest; the median of an even number is the mean of the middle two.
+// quantiles returns the minimum, median and maximum. For an even count, the median is the mean of
+// the two middle values.
 func quantiles(took []time.Duration) (least, median, most time.Duration) {
 	s := slices.Sorted(slices.Values(took))
 	n := len(s)
@@ -97,7 +98,7 @@ func quantiles(took []time.Duration) (least, median, most time.Duration) {
 
 func millis(d time.Duration) string { return fmt.Sprintf("%.0f", float64(d.Microseconds())/1000) }
 
-// replaceIn puts the text between the marks of that name in a document.
+// replaceIn replaces the text between the named begin and end markers of a document.
 func replaceIn(path, name, text string) error {
 	begin, end := "<!-- "+name+": begin -->", "<!-- "+name+": end -->"
 	doc, err := os.ReadFile(path)

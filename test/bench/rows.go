@@ -13,16 +13,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// row is one figure: what is broken, and what is waited for.
+// row is one measurement: the time from a fault until a condition is met.
 type row struct {
 	name  string
-	what  string // from
-	until string // to
-	// reach is what is aimed at: the median and the maximum, 0 for no bound.
+	what  string // the event that starts the clock
+	until string // the event that stops the clock
+	// median and max are the targets. Zero means no target.
 	median, max time.Duration
 	timing      string
 	failpoints  bool
-	// sentinel: redis-sentinel can be measured in the same way.
+	// sentinel is set if redis-sentinel can be measured in the same way.
 	sentinel bool
 	round    func(context.Context, *lab.Site) (time.Duration, error)
 }
@@ -124,8 +124,9 @@ func asSentineld(l *lab.Site) (*lab.Sentineld, error) {
 	return o, nil
 }
 
-// untilWritten tries changes on all nodes but one until one is committed, and says how long that was from begun. Tries
-// overlap: one that went to the lost leader waits for its deadline.
+// untilWritten submits changes to all nodes except the one at index not, and returns the time from
+// begun until one is committed. Attempts overlap, because one that was forwarded to the failed
+// leader blocks until its deadline.
 func untilWritten(ctx context.Context, o *lab.Sentineld, not int, begun time.Time) (time.Duration, error) {
 	ctx, cancel := context.WithDeadline(ctx, begun.Add(lab.Limit))
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/scale"
 )
 
-// benchScale measures clusters of many masters.
+// benchScale runs the benchmarks of package scale.
 func benchScale(ctx context.Context, o options, dir string, stdout, stderr io.Writer) error {
 	so := scale.Options{
 		Node: filepath.Join(dir, "sentineld"), Control: filepath.Join(dir, "sentinelctl"), Farm: filepath.Join(dir, "farm"),

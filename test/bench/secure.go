@@ -11,13 +11,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// tlsSetup is where sentineld and redis-sentinel speak TLS, and what redis-benchmark logs in with.
+// tlsSetup contains the TLS addresses of sentineld and redis-sentinel, and the TLS arguments for
+// redis-benchmark.
 type tlsSetup struct {
 	addrs [2]string
 	args  []string
 }
 
-// enableTLS has both programs serve TLS beside their plain ports, with the same lines in their files. Clients present a certificate.
+// enableTLS adds the same TLS settings to both configuration files, so that each program also
+// serves a TLS port. Clients present a certificate.
 func enableTLS(s *lab.Lab, files [2]string) (out tlsSetup, err error) {
 	dir := s.Dir()
 	authority, _, err := certs.OpenAuthority(dir, "bench")

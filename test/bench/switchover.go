@@ -17,23 +17,25 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
-// writeMargin is how long is written before the command, and after the switchover has ended.
+// writeMargin is how long the applications write before and after a switchover.
 const writeMargin = 500 * time.Millisecond
 
-// switchoverResults is what the rounds of planned switchovers gave.
+// switchoverResults contains the results of all switchover rounds.
 type switchoverResults struct {
-	// all are the writes of all rounds that were acknowledged; lost are those that were not there after their round, and those
-	// that were not there in the end, refused the writes that failed for the applications.
+	// all contains the acknowledged writes of all rounds. lost counts those that were missing after
+	// their round or at the end, and refused counts the writes that failed.
 	all           []writer.Write
 	lost, refused int
 	fullSyncs     int
-	// paused: the old master's writes are, or nobody is the master, until the new one takes writes; untold is from the same moment
-	// until it is announced to clients. outages are by application.
+	// paused is the time from pausing writes until the new master accepts them, and unannounced the
+	// time from the same start until the new master is announced. answers is the time from the
+	// command until every node returns the new address. outages has one list per application.
 	paused, unannounced, answers []time.Duration
 	outages                      [2][]time.Duration
 }
 
-// benchSwitchovers moves one group's master in every round, while an application writes.
+// benchSwitchovers runs one switchover per round while applications write, and returns a Markdown
+// table.
 func benchSwitchovers(ctx context.Context, binary string, rounds int, progress io.Writer) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
@@ -94,12 +96,13 @@ func (r *switchoverResults) rounds(ctx context.Context, l *lab.Site, cluster *cl
 	}
 	r.lost = max(r.lost, len(gone))
 	if len(gone) > 0 {
-		return nil // it sees
+		return nil // the check evidently detects lost writes
 	}
 	return verifyLossCheck(ctx, master, r.all)
 }
 
-// round is one switchover, and gives its record. What was acknowledged in it is read back from the new master.
+// round runs one switchover and returns its record. It verifies the round's acknowledged writes on
+// the new master.
 func (r *switchoverResults) round(ctx context.Context, l *lab.Site, cluster *client.Client, n int) (*sentinelv1.Failover, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
@@ -138,8 +141,8 @@ func (r *switchoverResults) round(ctx context.Context, l *lab.Site, cluster *cli
 	return row, nil
 }
 
-// switchOver orders a switchover and follows it to its end. answers is from just before the order to the last node's first
-// answer with the new address.
+// switchOver requests a switchover and waits until it finishes. answers is the time from just
+// before the request until the last node returns the new address.
 func switchOver(ctx context.Context, l *lab.Site, cluster *client.Client, id string) (answers time.Duration, row *sentinelv1.Failover, err error) {
 	answers, err = measureAddressChange(ctx, l.Master.Addr(), l.Addrs(), func() error {
 		_, err := cluster.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: lab.MasterName, RequestId: id})
@@ -160,8 +163,9 @@ func switchOver(ctx context.Context, l *lab.Site, cluster *client.Client, id str
 	return answers, row, err
 }
 
-// pauseOf is from the beginning of the step that pauses writes to the end of the one that makes the new master, which takes
-// writes then, and to that of the one that announces it to clients: those whose writes wait at the old master are let go upon it.
+// pauseOf returns two durations that start when the pause step begins. paused lasts until the
+// promote step has finished, when the new master accepts writes. unannounced lasts until the switch
+// step has finished, which releases the clients that wait at the old master.
 func pauseOf(steps []*sentinelv1.Step) (paused, unannounced time.Duration, err error) {
 	from, made, announced := -1.0, -1.0, -1.0
 	for _, s := range steps {
@@ -180,7 +184,7 @@ func pauseOf(steps []*sentinelv1.Step) (paused, unannounced time.Duration, err e
 	return time.Duration((made - from) * float64(time.Millisecond)), time.Duration((announced - from) * float64(time.Millisecond)), nil
 }
 
-// formatStepTimes shows each step when it ended, in milliseconds from the decision.
+// formatStepTimes lists when each step finished, in milliseconds since the decision.
 func formatStepTimes(steps []*sentinelv1.Step) string {
 	var b strings.Builder
 	for _, s := range steps {
@@ -218,5 +222,5 @@ func (r *switchoverResults) table(progress io.Writer) string {
 	return b.String()
 }
 
-// formatTenths is in milliseconds.
+// formatTenths formats d in milliseconds with one decimal place.
 func formatTenths(d time.Duration) string { return fmt.Sprintf("%.1f", float64(d.Microseconds())/1000) }

@@ -84,7 +84,7 @@ func workerOutage(writes []writer.Write, since, ended time.Time) (longest time.D
 
 var errLossUndetected = errors.New("the check does not miss a key that was deleted")
 
-// verifyLossCheck deletes a key to see that the check misses it.
+// verifyLossCheck deletes one key and verifies that [writer.Missing] detects the loss.
 func verifyLossCheck(ctx context.Context, c *redis.Client, writes []writer.Write) error {
 	if err := c.Del(ctx, writes[len(writes)/2].Key).Err(); err != nil {
 		return err

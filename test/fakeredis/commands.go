@@ -83,7 +83,7 @@ func (c *client) client(args []string) string {
 	return errorReply("ERR unknown subcommand '%.128s'. Try CLIENT HELP.", args[1])
 }
 
-// clients are the open connections in the order they came.
+// clients returns the open connections, oldest first.
 func (i *Instance) clients() []*client {
 	if i.process == nil {
 		return nil
@@ -112,7 +112,7 @@ func (c *client) clientList() string {
 	return bulk(b.String())
 }
 
-// clientKill knows CLIENT KILL addr, and the filters ID, ADDR, USER, TYPE and SKIPME.
+// clientKill implements CLIENT KILL addr, and the filters ID, ADDR, USER, TYPE and SKIPME.
 func (c *client) clientKill(args []string) string {
 	if len(args) == 1 {
 		if c.killWhere(false, func(o *client) bool { return o.conn.RemoteAddr().String() == args[0] }) == 0 {
@@ -155,6 +155,8 @@ func (c *client) clientKill(args []string) string {
 	}))
 }
 
+// killWhere closes the matching connections and returns their number. The caller's own connection
+// is closed only after the reply, and not at all if skipMe is set.
 func (c *client) killWhere(skipMe bool, match func(*client) bool) (killed int64) {
 	for _, o := range c.instance.clients() {
 		switch {
@@ -202,6 +204,7 @@ func (c *client) config(args []string) string {
 	return errorReply("ERR unknown subcommand '%.128s'. Try CONFIG HELP.", args[1])
 }
 
+// configSet changes one setting. It returns an error reply, or "" on success.
 func (i *Instance) configSet(name, value string) (refusal string) {
 	if name == "replica-priority" || name == "slave-priority" {
 		p, err := strconv.Atoi(value)
@@ -241,7 +244,8 @@ func (c *client) publish(args []string) string {
 	for _, o := range c.instance.clients() {
 		if o.channels[args[1]] {
 			heard++
-			_, _ = o.conn.Write([]byte(array(bulk("message"), bulk(args[1]), bulk(args[2])))) // a lost subscriber misses it
+			// If the write fails, the subscriber is gone and misses the message.
+			_, _ = o.conn.Write([]byte(array(bulk("message"), bulk(args[1]), bulk(args[2]))))
 		}
 	}
 	return integer(heard)
@@ -259,7 +263,7 @@ func (c *client) subscribe(args []string) string {
 	return b.String()
 }
 
-// command knows COMMAND INFO, and shows a command its name and arity.
+// command implements COMMAND INFO. It returns only the name and arity of each command.
 func (c *client) command(args []string) string {
 	if !strings.EqualFold(args[1], "info") {
 		return errorReply("ERR unknown subcommand '%.128s'. Try COMMAND HELP.", args[1])
@@ -275,7 +279,7 @@ func (c *client) command(args []string) string {
 	return array(out...)
 }
 
-// pubsub knows PUBSUB NUMSUB.
+// pubsub implements PUBSUB NUMSUB.
 func (c *client) pubsub(args []string) string {
 	if !strings.EqualFold(args[1], "numsub") {
 		return errorReply("ERR unknown subcommand '%.128s'. Try PUBSUB HELP.", args[1])
@@ -293,7 +297,7 @@ func (c *client) pubsub(args []string) string {
 	return array(out...)
 }
 
-// killScript is SCRIPT KILL and FUNCTION KILL.
+// killScript implements SCRIPT KILL and FUNCTION KILL.
 func (c *client) killScript(args []string) string {
 	switch {
 	case !strings.EqualFold(args[1], "kill"):

@@ -26,18 +26,20 @@ func array(elements ...string) string {
 	return "*" + strconv.Itoa(len(elements)) + "\r\n" + strings.Join(elements, "")
 }
 
-// command is a failover of the command table. arity counts the name, and is a least where it is negative.
+// command is an entry of the command table. The arity includes the command name, and a negative
+// arity is a minimum.
 type command struct {
 	arity   int
 	loading bool // allowed while loading
-	stale   bool // allowed on a replica without its link
+	stale   bool // allowed on a replica whose link is down
 	busy    bool // allowed while a script blocks
 	noAuth  bool // allowed before AUTH
 	subs    bool // has subcommands
 	run     func(c *client, args []string) string
 }
 
-// commands is Redis 7.0's table, as far as monitors use it. COMMAND, MULTI, EXEC and DISCARD have their place in dispatch.
+// commands is the part of Redis 7.0's command table that monitors use. COMMAND, MULTI, EXEC and
+// DISCARD have no run function, because dispatch handles them.
 var commands = map[string]command{
 	"auth":      {arity: -2, loading: true, stale: true, busy: true, noAuth: true, run: (*client).auth},
 	"client":    {arity: -2, loading: true, stale: true, subs: true, run: (*client).client},
@@ -58,7 +60,8 @@ var commands = map[string]command{
 	"subscribe": {arity: -2, loading: true, stale: true, run: (*client).subscribe},
 }
 
-// lookupCommand gives the usual name of the command that the instance calls word.
+// lookupCommand resolves word, taking renamed commands into account. It returns the command's
+// original name and its table entry.
 func (i *Instance) lookupCommand(word string) (string, command, bool) {
 	name := strings.ToLower(word)
 	if _, gone := i.renamed[name]; gone {
@@ -73,7 +76,8 @@ func (i *Instance) lookupCommand(word string) (string, command, bool) {
 	return name, cmd, found
 }
 
-// dispatch checks a command in Redis's order (server.c, processCommand) and runs or queues it.
+// dispatch checks a command in the same order as Redis (server.c, processCommand), and then runs or
+// queues it.
 func (c *client) dispatch(args []string) []byte {
 	name, cmd, found := c.instance.lookupCommand(args[0])
 	if refusal := c.checkCommand(name, cmd, found, args); refusal != "" {
@@ -135,7 +139,7 @@ func (c *client) exec() string {
 	return array(replies...)
 }
 
-// checkCommand is the error reply to a command that may not run now, or "".
+// checkCommand returns the error reply if the command may not run now, and "" otherwise.
 func (c *client) checkCommand(name string, cmd command, found bool, args []string) string {
 	i := c.instance
 	switch {
@@ -157,7 +161,8 @@ func (c *client) checkCommand(name string, cmd command, found bool, args []strin
 	return ""
 }
 
-// staleSince are the first versions that allow commands on a replica without its link which older ones refuse there.
+// staleSince maps a command to the first Redis version that allows it on a replica whose link is
+// down.
 var staleSince = map[string]string{"client": "6.2", "multi": "6", "exec": "6", "discard": "6"}
 
 func (i *Instance) isLinkUp() bool {
@@ -165,6 +170,7 @@ func (i *Instance) isLinkUp() bool {
 	return i.link.up
 }
 
+// isDenied reports whether [Instance.Deny] or [Instance.Allow] forbids the command.
 func (c *client) isDenied(name string, cmd command, args []string) bool {
 	among := func(list []string) bool {
 		return slices.Contains(list, name) || slices.Contains(list, fullName(name, cmd, args))
@@ -188,6 +194,7 @@ func quoted(args []string) string {
 	return b.String()
 }
 
+// record adds an executed command to the log of the Net, unless [Net.LogOnly] filters it out.
 func (c *client) record(args []string, reply string) {
 	n := c.instance.net
 	if !n.keep(args) {

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// info answers the sections that probes read, with the fields of Redis 7.0 that show replication or
-// liveness, in its order. Several sections are an error before 7.0, as in Redis.
+// info implements INFO for the sections that probes read. It returns the replication and liveness
+// fields of Redis 7.0, in the same order. As in Redis, a request for several sections is an error
+// before 7.0.
 func (c *client) info(args []string) string {
 	i := c.instance
 	sections := args[1:]
@@ -58,7 +59,7 @@ func (c *client) info(args []string) string {
 	return bulk(b.String())
 }
 
-// infoSize is about what all sections of a master with a few replicas take.
+// infoSize is the approximate size, in bytes, of all sections of a master with a few replicas.
 const infoSize = 4096
 
 type infoText struct{ strings.Builder }
@@ -70,7 +71,8 @@ func (b *infoText) section(name string) {
 	b.WriteString("# " + name + "\r\n")
 }
 
-// field adds a line. A farm of thousands writes little else, so that the usual kinds are written without fmt.
+// field adds a line. It avoids fmt for the common types, because a farm of thousands of instances
+// writes little else.
 func (b *infoText) field(name string, value any) {
 	b.WriteString(name)
 	b.WriteByte(':')
@@ -122,7 +124,9 @@ func (i *Instance) infoPersistence(b *infoText) {
 	b.field("aof_last_bgrewrite_status", "ok")
 	b.field("aof_last_write_status", "ok")
 	if i.aof {
-		base := int64(0) // since 7.0 that of the file which the last rewrite has made; before, that at the start
+		// Since 7.0, the base is the file that the last rewrite produced. Older versions report the
+		// size at startup.
+		base := int64(0)
 		if i.version < "7" {
 			base = i.process.loaded
 		}
@@ -178,7 +182,7 @@ func (i *Instance) infoReplication(b *infoText) {
 	b.field("repl_backlog_histlen", i.offset)
 }
 
-// infoLink is what a replica shows its link.
+// infoLink writes the fields that describe a replica's link to its master.
 func (i *Instance) infoLink(b *infoText) {
 	l := &i.link
 	status, lastIO := "down", int64(-1)
@@ -207,7 +211,8 @@ func (i *Instance) infoLink(b *infoText) {
 	}
 }
 
-// reportedOffset is 0 once a full copy was begun, until it ends.
+// reportedOffset returns the offset that INFO shows for a replica. It is 0 from the start of a full
+// resync until one completes.
 func (i *Instance) reportedOffset() int64 {
 	if i.link.offsetDiscarded {
 		return 0
@@ -215,7 +220,7 @@ func (i *Instance) reportedOffset() int64 {
 	return i.offset
 }
 
-// timeSinceAck is for how long a replica has not acknowledged.
+// timeSinceAck returns how long ago the replica last acknowledged the replication stream.
 func (i *Instance) timeSinceAck(now time.Time) time.Duration {
 	if i.frozen() {
 		return now.Sub(i.process.frozenAt)

@@ -2,8 +2,8 @@ package fakeredis
 
 import "strings"
 
-// The sections clients and stats have every field of Redis 7.0, so that a benchmark pays for reading
-// them. All values are 0: a fake instance has no symptoms.
+// The clients and stats sections have every field of Redis 7.0, so that benchmarks include the cost
+// of parsing them. All values are 0, so they never indicate a problem.
 var (
 	idleClients = zeroFields(`
 		connected_clients cluster_connections maxclients client_recent_max_input_buffer

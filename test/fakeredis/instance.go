@@ -10,29 +10,31 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// noReplID stands where there is no second history.
+// noReplID is the value of master_replid2 if there is no previous replication history.
 const noReplID = "0000000000000000000000000000000000000000"
 
 // Instance is one simulated Redis. All methods may be called at any time from any goroutine.
 type Instance struct {
 	net     *Net
 	addr    raftfsm.Addr
-	process *process // nil while it is down
+	process *process // nil while the instance is down
 
-	// What a restart keeps.
-	saved  raftfsm.Addr // the master that the configuration file names; zero = none
+	// These fields survive a restart.
+	saved  raftfsm.Addr // the master in the configuration file, or zero
 	keys   int64
 	offset int64
 	history
-	backlog bool // it has had a replica or been one; without, the first replica begins a history
+	// backlog is set once the instance has had a replica or has been one. If it is not set, the
+	// first replica starts a new history.
+	backlog bool
 
-	follows raftfsm.Addr // zero = it is a master
+	follows raftfsm.Addr // zero for a master
 	link    link
 
 	version      string
 	priority     int
 	unannounced  bool
-	announced    raftfsm.Addr // replica-announce-ip and -port; zero = its own address
+	announced    raftfsm.Addr // replica-announce-ip and -port; zero means addr
 	noStale      bool
 	loading      bool
 	saving       bool
@@ -44,41 +46,41 @@ type Instance struct {
 	connectTime  time.Duration
 	fullSyncTime time.Duration
 	replTimeout  time.Duration
-	rate         int64     // bytes a second, while a master
-	accrued      time.Time // up to when rate is in offset
+	rate         int64     // bytes written per second while it is a master
+	accrued      time.Time // offset includes the writes up to this time
 	passwords    map[string][]string
 	dualChannel  bool
 	modules      []string
 	denied       []string
-	allowed      []string // none: all
-	maxClients   int      // 0 = without bound
+	allowed      []string // empty means all commands
+	maxClients   int      // 0 means unlimited
 	renamed      map[string]string
 	rewriteErr   string
-	crashAfter   string // the command after whose answer it crashes; "" = none
-	hangsAt      string // the command at which it freezes; "" = none
+	crashAfter   string // set by CrashAfter, or ""
+	hangsAt      string // set by HangAt, or ""
 	config       map[string]string
-	listen       string // address of the real port, "" = none
+	listen       string // address of the real TCP port, or ""
 }
 
-// history is what a replication offset belongs to.
+// history identifies the replication history that an offset belongs to.
 type history struct {
 	replID, replID2 string
 	second          int64
 }
 
-// process is one life of an instance.
+// process is the state of an instance from one start until the next crash.
 type process struct {
 	runID       string
 	started     time.Time
 	clients     map[int64]*client
 	lastClient  int64
 	dead        chan struct{}
-	thawed      chan struct{} // nil unless frozen; closed when it goes on
+	thawed      chan struct{} // nil unless frozen; closed by Resume
 	frozenAt    time.Time
 	pausedUntil time.Time
 	pausedAll   bool
-	loaded      int64 // changes that came out of its append-only file
-	changes     int64 // those and the ones since, as a master
+	loaded      int64 // changes loaded from the append-only file
+	changes     int64 // loaded, plus the writes accepted since
 	listener    net.Listener
 }
 
@@ -102,7 +104,7 @@ func (i *Instance) start() {
 	i.link = link{connectingSince: now}
 }
 
-// kill ends the process: every connection is reset.
+// kill terminates the process and resets all its connections.
 func (i *Instance) kill() {
 	p := i.process
 	if p == nil {
@@ -118,7 +120,8 @@ func (i *Instance) kill() {
 	}
 }
 
-// change is how every knob is turned: all replication is brought up to date before, and again after.
+// change runs f with the lock held, and brings all replication up to date before and after. Changes
+// to the simulation go through it so that they take effect at the right time.
 func (i *Instance) change(f func()) {
 	i.net.mu.Lock()
 	defer i.net.mu.Unlock()
@@ -127,10 +130,11 @@ func (i *Instance) change(f func()) {
 	i.net.catchUpAll()
 }
 
-// Addr is where it is.
+// Addr returns the address of the instance.
 func (i *Instance) Addr() raftfsm.Addr { return i.addr }
 
-// Refuse has a firewall reset all clients and refuse new ones, while replication goes on.
+// Refuse simulates a firewall that resets all client connections and refuses new ones. Replication
+// continues.
 func (i *Instance) Refuse(on bool) {
 	i.change(func() {
 		if i.refuses = on; on {
@@ -141,13 +145,13 @@ func (i *Instance) Refuse(on bool) {
 	})
 }
 
-// Crash resets every connection; the port refuses until [Instance.Restart].
+// Crash resets every connection. The port refuses connections until [Instance.Restart].
 func (i *Instance) Crash() { i.change(i.kill) }
 
-// CrashAfter crashes it once the next such command is answered.
+// CrashAfter makes the instance crash after its next reply to the given command.
 func (i *Instance) CrashAfter(command string) { i.change(func() { i.crashAfter = command }) }
 
-// crashIfArmed crashes it after its last command.
+// crashIfArmed crashes the instance if command is the one that was passed to CrashAfter.
 func (i *Instance) crashIfArmed(command string) {
 	i.net.mu.Lock()
 	last := i.crashAfter != "" && strings.EqualFold(command, i.crashAfter)
@@ -160,9 +164,10 @@ func (i *Instance) crashIfArmed(command string) {
 	}
 }
 
-// Restart starts the process again after a Crash (crashing it first where needed): with a new run id, in the role that
-// was last saved by CONFIG REWRITE or [Instance.Replicate], with its data and offset as an RDB file holds them, with its data alone where
-// it has an append-only file, or with empty data. On a closed [Net] it does nothing.
+// Restart starts a new process with a new run ID, and first crashes the old one if it still runs.
+// The instance has the role that CONFIG REWRITE or [Instance.Replicate] last saved. It keeps its
+// data and offset, as with an RDB file. With an append-only file it keeps only its data, and if
+// empty is set it keeps neither. Restart does nothing on a closed [Net].
 func (i *Instance) Restart(empty bool) {
 	i.change(func() {
 		if i.net.closed {
@@ -191,16 +196,18 @@ func (i *Instance) Restart(empty bool) {
 	})
 }
 
-// ForgetConfig takes away what its configuration file says of replication, as a new container does.
+// ForgetConfig removes the replication settings from the configuration file, as happens when a
+// container is replaced.
 func (i *Instance) ForgetConfig() { i.change(func() { i.saved = raftfsm.Addr{} }) }
 
-// newHistory begins one of its own and keeps the former as the second (Redis replication.c, shiftReplicationId).
+// newHistory starts a new replication history and keeps the previous ID as replID2 (Redis
+// replication.c, shiftReplicationId).
 func (i *Instance) newHistory() {
 	i.history = history{replID: i.net.newID(), replID2: i.replID, second: i.offset + 1}
 }
 
-// Hang freezes the process as SIGSTOP does: connections stand and are accepted, nothing is answered. Resume answers what
-// has come in meanwhile.
+// Hang freezes the process, as SIGSTOP does. Connections stay open and new ones are accepted, but
+// commands get no reply until Resume.
 func (i *Instance) Hang() {
 	i.change(func() {
 		if p := i.process; p != nil && p.thawed == nil {
@@ -209,10 +216,11 @@ func (i *Instance) Hang() {
 	})
 }
 
-// HangAt freezes it as Hang does when the next such command arrives, which gets no answer before Resume.
+// HangAt makes the instance hang when it next receives the given command. That command gets no
+// reply until Resume.
 func (i *Instance) HangAt(command string) { i.change(func() { i.hangsAt = command }) }
 
-// hangIfArmed freezes it at the command of HangAt.
+// hangIfArmed freezes the instance if command is the one that was passed to HangAt.
 func (i *Instance) hangIfArmed(command string) {
 	i.net.mu.Lock()
 	hangs := i.hangsAt != "" && strings.EqualFold(command, i.hangsAt)
@@ -225,7 +233,7 @@ func (i *Instance) hangIfArmed(command string) {
 	}
 }
 
-// Resume ends a Hang.
+// Resume unfreezes the process after Hang.
 func (i *Instance) Resume() {
 	i.change(func() {
 		if p := i.process; p != nil && p.thawed != nil {
@@ -238,26 +246,29 @@ func (i *Instance) Resume() {
 // Drop is [Net.Drop] for every host.
 func (i *Instance) Drop() { i.net.Drop("*", i.addr) }
 
-// Heal ends Drop.
+// Heal undoes Drop.
 func (i *Instance) Heal() { i.net.Heal("*", i.addr) }
 
-// SetLoading makes commands be answered -LOADING, as while a dataset is read from disk.
+// SetLoading makes commands fail with -LOADING, as if a dataset were being read from disk.
 func (i *Instance) SetLoading(on bool) { i.change(func() { i.loading = on }) }
 
-// SetSaving makes INFO shows a BGSAVE, which goes on until it is set to false or the process ends.
+// SetSaving makes INFO report a BGSAVE in progress, until it is set to false or the process
+// restarts.
 func (i *Instance) SetSaving(on bool) { i.change(func() { i.saving = on }) }
 
-// SetAOF turns its append-only file on, complete at once, or off.
+// SetAOF enables or disables the append-only file. The file is complete immediately.
 func (i *Instance) SetAOF(on bool) { i.change(func() { i.aof = on }) }
 
-// SetBusy makes commands be answered -BUSY, as while a script runs for too long. SCRIPT KILL ends it.
+// SetBusy makes commands fail with -BUSY, as if a script were running for too long. SCRIPT KILL
+// clears the condition.
 func (i *Instance) SetBusy(on bool) { i.change(func() { i.busy = on }) }
 
-// SetServeStaleData (false) makes a replica without its link answer PING with -MASTERDOWN, and CLIENT and MULTI too where its version does.
+// SetServeStaleData sets replica-serve-stale-data. If it is false, a replica whose link is down
+// rejects PING with -MASTERDOWN. Older versions also reject CLIENT and MULTI.
 func (i *Instance) SetServeStaleData(on bool) { i.change(func() { i.noStale = !on }) }
 
-// SetAuth asks for a password; user "" is the default user. Passwords of a user add up, until SetAuth with pass ""
-// clears them. Connections that are open stay logged in.
+// SetAuth adds a password for a user, or removes all passwords of the user if pass is empty. An
+// empty user means the default user. Open connections stay authenticated.
 func (i *Instance) SetAuth(user, pass string) {
 	i.change(func() {
 		if user == "" {
@@ -274,16 +285,18 @@ func (i *Instance) SetAuth(user, pass string) {
 	})
 }
 
-// Deny answers the commands ("config|rewrite", "multi") with -NOPERM; no arguments allow all again.
+// Deny makes the given commands, such as "config|rewrite" or "multi", fail with -NOPERM. A call
+// without arguments clears the list.
 func (i *Instance) Deny(commands ...string) { i.change(func() { i.denied = slices.Clone(commands) }) }
 
-// Allow answers all commands but these and AUTH with -NOPERM; no arguments allow all again.
+// Allow makes all commands except the given ones and AUTH fail with -NOPERM. A call without
+// arguments removes the restriction.
 func (i *Instance) Allow(commands ...string) { i.change(func() { i.allowed = slices.Clone(commands) }) }
 
-// SetMaxClients refuses new connections while there are so many; 0 = never.
+// SetMaxClients limits the number of client connections. Zero means unlimited.
 func (i *Instance) SetMaxClients(n int) { i.change(func() { i.maxClients = n }) }
 
-// Rename renames a command; to "" removes it.
+// Rename renames a command, or disables it if to is empty.
 func (i *Instance) Rename(command, to string) {
 	i.change(func() {
 		if i.renamed == nil {
@@ -293,7 +306,7 @@ func (i *Instance) Rename(command, to string) {
 	})
 }
 
-// FailRewrite makes CONFIG REWRITE answer with the error text; "" = succeed.
+// FailRewrite makes CONFIG REWRITE fail with the given error text, or succeed if text is empty.
 func (i *Instance) FailRewrite(text string) { i.change(func() { i.rewriteErr = text }) }
 
 // SetPriority sets replica-priority.
@@ -302,7 +315,8 @@ func (i *Instance) SetPriority(p int) { i.change(func() { i.priority = p }) }
 // SetAnnounced sets replica-announced.
 func (i *Instance) SetAnnounced(on bool) { i.change(func() { i.unannounced = !on }) }
 
-// Announce sets replica-announce-ip and replica-announce-port: under what address its master lists it.
+// Announce sets replica-announce-ip and replica-announce-port, the address under which the master
+// lists this replica.
 func (i *Instance) Announce(a raftfsm.Addr) { i.change(func() { i.announced = a }) }
 
 // UseDualChannel enables dual-channel replication as in Valkey 8.1: during a full resync, the master lists this replica by its source IP address.
@@ -311,22 +325,26 @@ func (i *Instance) UseDualChannel() { i.change(func() { i.dualChannel = true }) 
 // SetModules sets the names of the modules that INFO lists.
 func (i *Instance) SetModules(names ...string) { i.change(func() { i.modules = slices.Clone(names) }) }
 
-// SetVersion sets redis_version, and with it what came with 6.2 and 7.0: CLIENT PAUSE for writes alone, fields and sections of INFO.
+// SetVersion sets redis_version. The version also selects the features that 6.2 and 7.0 added, such
+// as CLIENT PAUSE WRITE and some fields and sections of INFO.
 func (i *Instance) SetVersion(v string) { i.change(func() { i.version = v }) }
 
-// SetLinkDelay sets how long connecting to a master takes, and how long a full copy takes on top.
+// SetLinkDelay sets the time to connect to a master, and the additional time for a full resync.
 func (i *Instance) SetLinkDelay(connect, full time.Duration) {
 	i.change(func() { i.connectTime, i.fullSyncTime = connect, full })
 }
 
-// SetReplTimeout sets after which silence of its master a replica takes its link down; 60 s at first.
+// SetReplTimeout sets how long a replica waits for an unresponsive master before it closes the
+// link. The default is 60 s.
 func (i *Instance) SetReplTimeout(d time.Duration) { i.change(func() { i.replTimeout = d }) }
 
-// SetWriteRate makes a master's offset advance by so many bytes each second, while it is master and not paused.
+// SetWriteRate makes the offset advance at the given rate while the instance is a master and is not
+// paused.
 func (i *Instance) SetWriteRate(bytesPerSecond int64) { i.change(func() { i.rate = bytesPerSecond }) }
 
-// Write advances a master's offset, and adds a key and one more for each 100 bytes. On a replica, while writes are paused, or where too few replicas are in
-// sync, it does nothing.
+// Write advances a master's offset, and adds one key plus another for every 100 bytes. It does
+// nothing if the instance does not accept writes: for example on a replica, while writes are
+// paused, or if too few replicas are in sync.
 func (i *Instance) Write(bytes int64) {
 	i.net.mu.Lock()
 	defer i.net.mu.Unlock()
@@ -341,7 +359,7 @@ func (i *Instance) acceptsWrites(now time.Time) bool {
 	return p != nil && i.follows.IsZero() && !i.frozen() && !i.loading && !now.Before(p.pausedUntil) && !i.hasTooFewReplicas(now)
 }
 
-// hasTooFewReplicas reports whether a master refuses writes for want of replicas: Redis's min-replicas-to-write.
+// hasTooFewReplicas reports whether min-replicas-to-write makes a master reject writes.
 func (i *Instance) hasTooFewReplicas(now time.Time) bool {
 	least, _ := strconv.Atoi(i.config["min-replicas-to-write"])
 	lag, _ := strconv.Atoi(i.config["min-replicas-max-lag"])
@@ -357,20 +375,22 @@ func (i *Instance) hasTooFewReplicas(now time.Time) bool {
 	return good < least
 }
 
-// applyWrite is what a write changes.
+// applyWrite updates the offset and the counters for a write of the given size.
 func (i *Instance) applyWrite(bytes int64) {
 	i.offset += bytes
 	i.keys += 1 + bytes/100
 	i.process.changes++
 }
 
-// SetLag keeps a replica's offset so many bytes behind its master's.
+// SetLag keeps a replica's offset the given number of bytes behind its master's.
 func (i *Instance) SetLag(bytes int64) { i.change(func() { i.lag = bytes }) }
 
-// CutLink holds a replica's link to its master down (on), with nothing else lost.
+// CutLink keeps a replica's link to its master down while on is true. Other connections are not
+// affected.
 func (i *Instance) CutLink(on bool) { i.change(func() { i.cutLink = on }) }
 
-// Replicate attaches the instance to a master at once, synced, and saves it as its configuration.
+// Replicate immediately makes the instance an in-sync replica of master, and saves that role in its
+// configuration file.
 func (i *Instance) Replicate(master raftfsm.Addr) {
 	i.change(func() {
 		m := i.net.instances[master]
@@ -383,15 +403,15 @@ func (i *Instance) Replicate(master raftfsm.Addr) {
 	})
 }
 
-// Adopt gives a master the history of a server outside of its [Net], at an offset.
+// Adopt gives a master the replication ID and offset of a server outside its [Net].
 func (i *Instance) Adopt(replID string, offset int64) {
 	i.change(func() { i.replID, i.offset, i.backlog = replID, offset, true })
 }
 
-// Promote is REPLICAOF NO ONE by hand.
+// Promote has the same effect as a manual REPLICAOF NO ONE.
 func (i *Instance) Promote() { i.change(i.promote) }
 
-// State is what an instance is at one moment.
+// State is a snapshot of an instance.
 type State struct {
 	// Running is false between Crash and Restart.
 	Running bool
@@ -405,18 +425,18 @@ type State struct {
 	// Second is second_repl_offset.
 	Second int64
 	RunID  string
-	// Empty: no write has ever reached its data. Keys counts what has.
+	// Empty is true if the dataset contains no writes. Keys is the number of keys.
 	Empty bool
 	Keys  int64
-	// Paused: CLIENT PAUSE holds.
+	// Paused is true while CLIENT PAUSE is in effect.
 	Paused bool
-	// Saved is the master that its configuration file names.
+	// Saved is the master in the configuration file.
 	Saved raftfsm.Addr
-	// TakesWrites: a client's write would be acknowledged.
+	// TakesWrites is true if a client's write would be acknowledged.
 	TakesWrites bool
 }
 
-// State is the present truth of the instance.
+// State returns the actual current state of the instance.
 func (i *Instance) State() State {
 	i.net.mu.Lock()
 	defer i.net.mu.Unlock()
@@ -432,7 +452,7 @@ func (i *Instance) State() State {
 	return s
 }
 
-// Clients lists the names of the open connections, in the order they came; unnamed ones are "".
+// Clients returns the names of the open connections, oldest first. An unnamed connection is "".
 func (i *Instance) Clients() []string {
 	i.net.mu.Lock()
 	defer i.net.mu.Unlock()
@@ -443,12 +463,12 @@ func (i *Instance) Clients() []string {
 	return names
 }
 
-// Config is the value of a setting.
+// Config returns the value of a setting.
 func (i *Instance) Config(name string) string {
 	i.net.mu.Lock()
 	defer i.net.mu.Unlock()
 	return i.config[name]
 }
 
-// Configure gives a setting a value.
+// Configure changes a setting.
 func (i *Instance) Configure(name, value string) { i.change(func() { i.config[name] = value }) }

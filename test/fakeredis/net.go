@@ -16,16 +16,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Net is a network of instances. Made inside a testing/synctest bubble, it lives in the bubble's time. One lock guards
-// all of it; nothing waits while holding it.
+// Net is a network of instances. If it is created inside a testing/synctest bubble, it uses the
+// bubble's virtual time. One lock guards all of its state, and is never held while waiting.
 type Net struct {
 	mu        sync.Mutex
 	instances map[raftfsm.Addr]*Instance
-	order     []*Instance                  // as they were added
-	followers map[raftfsm.Addr][]*Instance // by the master that they follow, in the order they began to
+	order     []*Instance                  // in the order they were added
+	followers map[raftfsm.Addr][]*Instance // replicas by master, oldest first
 	cuts      map[cut]bool
-	silent    map[*pipeEnd]cut // connections that a cut has silenced, of processes that are gone too
-	healed    chan struct{}    // closed and replaced when a cut ends or the net closes
+	silent    map[*pipeEnd]cut // cut connections, even of dead processes
+	healed    chan struct{}    // closed and replaced when cuts change, and by Close
 	closed    bool
 	log       []Command
 	keep      func(args []string) bool
@@ -45,24 +45,27 @@ type cut struct {
 type Command struct {
 	At       time.Time
 	Instance raftfsm.Addr
-	// Host dialled the connection, and Client is its CLIENT SETNAME at that moment; ClientID its id.
+	// Host is the host that dialed the connection. Client is the connection's name at the time of
+	// the command, and ClientID is its ID.
 	Host     string
 	Client   string
 	ClientID int64
-	// Args are the words, Args[0] as sent. Passwords of AUTH are shown as they came: they are a test's own.
+	// Args are the command and its arguments as they were sent. AUTH passwords are not redacted,
+	// because they are test data.
 	Args []string
 	// Err is the text of an error reply, "" for success.
 	Err string
-	// InMulti: it ran inside EXEC.
+	// InMulti is true if the command ran inside EXEC.
 	InMulti bool
-	// Offset is the instance's replication offset after it.
+	// Offset is the instance's replication offset after the command.
 	Offset int64
 }
 
-// NewNet makes an empty network.
+// NewNet returns an empty network.
 func NewNet() *Net { return NewNetNamed("fakeredis") }
 
-// NewNetNamed makes one whose ids are those of no net of another name.
+// NewNetNamed returns an empty network. Networks with different names generate different run IDs
+// and replication IDs.
 func NewNetNamed(name string) *Net {
 	return &Net{
 		name:      name,
@@ -72,7 +75,8 @@ func NewNetNamed(name string) *Net {
 	}
 }
 
-// Add starts an instance as an empty master at addr ("10.0.0.1:6379"); it panics where one is already, or on a bad address.
+// Add starts an instance as an empty master at addr, such as "10.0.0.1:6379". It panics if the
+// address is invalid or in use.
 func (n *Net) Add(addr string) *Instance {
 	a, err := raftfsm.ParseAddr(addr)
 	if err != nil {
@@ -89,7 +93,7 @@ func (n *Net) Add(addr string) *Instance {
 	return i
 }
 
-// Instance is the one at addr, or nil.
+// Instance returns the instance at addr, or nil.
 func (n *Net) Instance(addr raftfsm.Addr) *Instance {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -101,7 +105,8 @@ func (n *Net) DialContext(ctx context.Context, network, addr string) (net.Conn, 
 	return n.dial(ctx, "", network, addr)
 }
 
-// From gives the dial function of a named host, for [Net.Drop] between it and an instance, and for the log.
+// From returns the dial function of a named host. The name identifies the host in [Net.Drop] and in
+// the log.
 func (n *Net) From(host string) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		return n.dial(ctx, host, network, addr)
@@ -132,7 +137,8 @@ func (n *Net) dial(ctx context.Context, host, network, addr string) (net.Conn, e
 	}
 }
 
-// tryDial gives a connection, an error, or what to wait for while packets are dropped.
+// tryDial returns a connection or an error. If packets are being dropped, it instead returns a
+// channel that is closed when the caller should try again.
 func (n *Net) tryDial(host string, a raftfsm.Addr) (net.Conn, <-chan struct{}, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -159,20 +165,22 @@ func (n *Net) tryDial(host string, a raftfsm.Addr) (net.Conn, <-chan struct{}, e
 	return client, nil, nil
 }
 
-// SetDelay has each write on the connections that are dialled from now on take as long as delay returns for its two hosts. Writes keep their order.
-// Replication is not delayed. delay must not call the Net.
+// SetDelay adds latency to the connections that are dialed from now on. Each write takes as long as
+// delay returns for the two hosts, and writes stay in order. Replication is not delayed. The delay
+// function must not call the Net.
 func (n *Net) SetDelay(delay func(from, to string) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay = delay
 }
 
-// Drop discards all packets between a host ("*" = every host) and the instance at addr: dials hang, and connections fall
-// silent without a reset. Replication links come from the host of the replica's address. Heal undoes it; what was sent
-// in between then arrives, as TCP sends it again.
+// Drop discards all packets between a host and the instance at addr. The host "*" means every host.
+// Dials hang, and connections stall without a reset. A replication link originates from the host in
+// the replica's address. After Heal, the data that was sent in the meantime arrives, as if TCP had
+// retransmitted it.
 func (n *Net) Drop(host string, addr raftfsm.Addr) { n.setCut(host, addr, true) }
 
-// Heal ends a Drop of the same arguments.
+// Heal undoes a Drop with the same arguments.
 func (n *Net) Heal(host string, addr raftfsm.Addr) { n.setCut(host, addr, false) }
 
 func (n *Net) setCut(host string, addr raftfsm.Addr, on bool) {
@@ -202,7 +210,7 @@ func (n *Net) setCut(host string, addr raftfsm.Addr, on bool) {
 	n.catchUpAll()
 }
 
-// Reaches reports whether a host gets answers from an instance.
+// Reaches reports whether the instance at addr would respond to the host.
 func (n *Net) Reaches(host string, addr raftfsm.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -219,24 +227,25 @@ func (n *Net) wakeDials() {
 	n.healed = make(chan struct{})
 }
 
-// Log is every command that was executed, in order, of all instances.
+// Log returns the commands that all instances have executed, in order.
 func (n *Net) Log() []Command { return n.LogFrom(0) }
 
-// LogFrom returns the log without its first commands.
+// LogFrom returns the log, starting at index first.
 func (n *Net) LogFrom(first int) []Command {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.log[first:])
 }
 
-// LogOnly bounds the log from now on to commands for which keep is true; long runs leave out PING and INFO.
+// LogOnly restricts further logging to the commands for which keep returns true. Long runs use it
+// to omit PING and INFO.
 func (n *Net) LogOnly(keep func(args []string) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.keep = keep
 }
 
-// Close ends every connection and goroutine, and returns after the last has ended.
+// Close closes every connection and waits until all goroutines have exited.
 func (n *Net) Close() {
 	n.mu.Lock()
 	n.closed = true
@@ -248,7 +257,7 @@ func (n *Net) Close() {
 	n.running.Wait()
 }
 
-// newID makes an id of 40 hex digits, the same in every run.
+// newID returns an ID of 40 hex digits. The sequence of IDs is the same in every run.
 func (n *Net) newID() string {
 	n.ids++
 	sum := sha1.Sum(fmt.Appendf(nil, "%s %d", n.name, n.ids))

@@ -11,22 +11,23 @@ import (
 	"time"
 )
 
-// pipe is a buffered connection in memory, with what TCP adds: a reset, a silent cut, and deadlines that win over data
-// which has already arrived. Readers wait on a sync.Cond, which a synctest bubble counts as idle. Writes never block.
+// pipe is a buffered in-memory connection that behaves like TCP: it can be reset or silently
+// partitioned, and an expired deadline takes precedence over data that has already arrived. Readers
+// wait on a sync.Cond, which a synctest bubble counts as idle. Writes never block.
 type pipe struct {
 	mu  sync.Mutex
 	cut bool
 }
 
-// pipeEnd is one side of a pipe.
+// pipeEnd is one side of a pipe. It implements net.Conn.
 type pipeEnd struct {
 	*pipe
 	peer     *pipeEnd
 	local    net.Addr
 	changed  sync.Cond // wakes the readers of this end
 	in       bytes.Buffer
-	inFlight []packet             // what is on its way here, in the order it was sent
-	delay    func() time.Duration // of what is written here; nil = none
+	inFlight []packet             // delayed packets for this end, oldest first
+	delay    func() time.Duration // latency of writes from this end; nil means none
 	eof      bool                 // the peer closed
 	reset    bool                 // the peer reset
 	closed   bool
@@ -35,7 +36,7 @@ type pipeEnd struct {
 	timer    *time.Timer // fires at the read deadline; nil until the first deadline is set
 }
 
-// packet is what one Write has sent over a slow link.
+// packet is the data of one Write on a link with latency.
 type packet struct {
 	due  time.Time
 	data []byte
@@ -86,6 +87,7 @@ func (e *pipeEnd) Read(b []byte) (int, error) {
 	}
 }
 
+// tryRead is a non-blocking Read. If ready is false, the caller must wait. The caller holds mu.
 func (e *pipeEnd) tryRead(b []byte) (n int, ready bool, err error) {
 	for len(e.inFlight) > 0 && !time.Now().Before(e.inFlight[0].due) {
 		e.in.Write(e.inFlight[0].data)
@@ -127,7 +129,7 @@ func (e *pipeEnd) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// send hands bytes to the peer, at once or after the link's delay; mu is held.
+// send delivers bytes to the peer, immediately or after the link's delay. The caller holds mu.
 func (e *pipeEnd) send(b []byte) {
 	var delay time.Duration
 	if e.delay != nil {
@@ -200,8 +202,8 @@ func (e *pipeEnd) setDeadlines(t time.Time, deadlines ...*deadline) error {
 	case e.read.at.IsZero():
 		e.stopTimer()
 	case left <= 0:
-		// No timer for what has passed: with the race detector, Go 1.26's runtime can crash when a bubble's timer is due as
-		// it is made.
+		// Do not start a timer for an expired deadline. With the race detector, the Go 1.26 runtime
+		// can crash if a timer in a bubble is already due when it is created.
 		e.stopTimer()
 		e.changed.Broadcast()
 	case e.timer == nil:

@@ -11,15 +11,15 @@ import (
 type link struct {
 	up              bool
 	since           time.Time // when it came up
-	lastIO          time.Time // zero = never
-	downAt          time.Time // zero = it never was up
-	connectingSince time.Time // since when it could be connecting; zero = it cannot
-	syncing         bool      // a full copy is under way
-	offsetDiscarded bool      // a full copy was begun: the offset of before is forgotten
+	lastIO          time.Time // zero if there was none
+	downAt          time.Time // zero if the link was never up
+	connectingSince time.Time // zero if the master cannot be reached
+	syncing         bool      // a full resync is in progress
+	offsetDiscarded bool      // a full resync has started, so the old offset is lost
 	timer           *time.Timer
 }
 
-// maxChain bounds chains of replicas, and ends cycles.
+// maxChain limits the depth of a replica chain, so that catchUp terminates on a cycle.
 const maxChain = 16
 
 func (n *Net) catchUpAll() {
@@ -28,8 +28,8 @@ func (n *Net) catchUpAll() {
 	}
 }
 
-// catchUp brings offset and link up to the present. It is called with the lock, before and after every change, so that
-// between two calls nothing but time has changed.
+// catchUp advances the offset and the link to the current time. It is called with the lock held,
+// before and after every change, so it only has to account for the time that has passed.
 func (i *Instance) catchUp(depth int) {
 	now := time.Now()
 	if i.process == nil || depth > maxChain {
@@ -53,7 +53,7 @@ func (i *Instance) catchUp(depth int) {
 	}
 }
 
-// accrue adds what clients wrote.
+// accrue applies the writes that the write rate has produced since the last call.
 func (i *Instance) accrue(now time.Time) {
 	if i.frozen() || i.loading || i.rate == 0 || i.hasTooFewReplicas(now) {
 		i.accrued = now
@@ -69,8 +69,8 @@ func (i *Instance) accrue(now time.Time) {
 	}
 }
 
-// advanceLink follows the stream, or ends the link: at once where the master's end closes, after the timeout where it is
-// silent.
+// advanceLink applies the master's replication stream, or takes the link down. The link goes down
+// immediately if the master has closed it, and after repl-timeout if the master is unresponsive.
 func (i *Instance) advanceLink(m *Instance, now time.Time) {
 	switch {
 	case m == nil || m.process == nil || i.cutLink || m.replID != i.replID:
@@ -98,11 +98,13 @@ func (i *Instance) canConnect(m *Instance) bool {
 		(m.follows.IsZero() || m.link.up)
 }
 
-// receivesFrom: packets of m come through, and m sends some.
+// receivesFrom reports whether m is sending data and its packets reach i.
 func (i *Instance) receivesFrom(m *Instance) bool {
 	return !m.frozen() && !m.busy && !i.net.isCut(i.addr.Host, m.addr) && !i.net.isCut(m.addr.Host, i.addr)
 }
 
+// connect advances a connection attempt to m: first the handshake, then a full resync if one is
+// needed. It brings the link up once both delays have passed.
 func (i *Instance) connect(m *Instance, now time.Time) {
 	l := &i.link
 	if l.connectingSince.IsZero() {
@@ -123,7 +125,7 @@ func (i *Instance) connect(m *Instance, now time.Time) {
 	i.attach(m)
 }
 
-// scheduleCatchUp catches up again when the next thing is due.
+// scheduleCatchUp runs catchUp after d. It replaces any earlier timer.
 func (i *Instance) scheduleCatchUp(d time.Duration) {
 	if i.link.timer != nil {
 		i.link.timer.Stop()
@@ -135,14 +137,14 @@ func (i *Instance) scheduleCatchUp(d time.Duration) {
 	})
 }
 
-// canPartialResync is the condition of a partial resynchronisation, with a backlog without end (Redis replication.c,
-// masterTryPartialResync).
+// canPartialResync reports whether i can resume from its offset, assuming that m has an unlimited
+// backlog (Redis replication.c, masterTryPartialResync).
 func (i *Instance) canPartialResync(m *Instance) bool {
 	return !i.link.offsetDiscarded && (i.replID == m.replID && i.offset <= m.offset || i.replID == m.replID2 && i.offset < m.second)
 }
 
-// attach brings the link up: what the instance has that m never had is gone. A master's first replica begins m's history
-// (Redis replication.c, syncCommand).
+// attach brings the link up, and discards any writes that m never had. The first replica of a
+// master makes that master start a new history (Redis replication.c, syncCommand).
 func (i *Instance) attach(m *Instance) {
 	if !m.backlog {
 		m.backlog, m.history = true, history{replID: i.net.newID(), replID2: noReplID, second: -1}
@@ -160,7 +162,8 @@ func (i *Instance) attach(m *Instance) {
 	i.advanceLink(m, now)
 }
 
-// follow is REPLICAOF HOST PORT; the replicas of its own must ask anew. The offset and ids stay, to resume from.
+// follow implements REPLICAOF HOST PORT. The instance keeps its offset and IDs for a partial
+// resync. Its own replicas must reconnect.
 func (i *Instance) follow(master raftfsm.Addr) {
 	i.catchUp(0)
 	if i.link.up {
@@ -172,7 +175,7 @@ func (i *Instance) follow(master raftfsm.Addr) {
 	i.catchUp(0)
 }
 
-// promote is REPLICAOF NO ONE.
+// promote implements REPLICAOF NO ONE.
 func (i *Instance) promote() {
 	if i.follows.IsZero() {
 		return
@@ -193,7 +196,7 @@ func (i *Instance) disconnectReplicas() {
 	}
 }
 
-// setFollows keeps the index of followers.
+// setFollows sets the master and updates the Net's index of replicas.
 func (i *Instance) setFollows(master raftfsm.Addr) {
 	index := i.net.followers
 	index[i.follows] = slices.DeleteFunc(index[i.follows], func(r *Instance) bool { return r == i })
@@ -203,7 +206,7 @@ func (i *Instance) setFollows(master raftfsm.Addr) {
 	}
 }
 
-// replicas are the running instances that follow i, in the order they began to.
+// replicas returns the running instances that are configured to replicate from i, oldest first.
 func (i *Instance) replicas() []*Instance {
 	var list []*Instance
 	for _, r := range i.net.followers[i.addr] {

@@ -34,14 +34,14 @@ type client struct {
 
 var errSyntax = errors.New("protocol error")
 
-// Bounds of a request.
+// Size limits of a request.
 const (
 	maxArgs = 1 << 16
 	maxBulk = 1 << 20
 )
 
-// accept takes a connection over and serves it in a goroutine that ends with the connection, the process or the net. The
-// lock is held.
+// accept serves a connection in a new goroutine, which exits when the connection or the Net is
+// closed or the process dies. The caller holds the lock.
 func (i *Instance) accept(conn net.Conn, host string) {
 	p := i.process
 	p.lastClient++
@@ -50,7 +50,8 @@ func (i *Instance) accept(conn net.Conn, host string) {
 		loggedIn: len(i.passwords["default"]) == 0,
 	}
 	if i.maxClients > 0 && len(p.clients) >= i.maxClients {
-		_, _ = conn.Write([]byte(errorReply("ERR max number of clients reached"))) // whoever is gone already needs no answer
+		// A write error only means that the client is already gone.
+		_, _ = conn.Write([]byte(errorReply("ERR max number of clients reached")))
 		_ = conn.Close()
 		return
 	}
@@ -81,19 +82,21 @@ func (c *client) serve() {
 	}
 }
 
-// execute runs one command as Redis does: alone.
+// execute runs one command atomically, as Redis does.
 func (c *client) execute(args []string) (reply []byte, closing bool) {
 	n := c.instance.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if c.instance.process != c.process || c.process.clients[c.id] != c { // CLIENT KILL ends what was received, too
+	// CLIENT KILL also discards the commands that were already received.
+	if c.instance.process != c.process || c.process.clients[c.id] != c {
 		return nil, true
 	}
 	reply = c.dispatch(args)
 	return reply, c.closing
 }
 
-// waitUntilRunnable waits while the process is frozen or all clients are paused; false is the process's end.
+// waitUntilRunnable blocks while the process is frozen or all clients are paused. It returns false
+// if the process has died.
 func (c *client) waitUntilRunnable() bool {
 	for {
 		c.instance.net.mu.Lock()
@@ -181,11 +184,12 @@ func readLine(r *bufio.Reader) (string, error) {
 	return strings.TrimRight(line, "\r\n"), err
 }
 
-// Listen serves the instance on a real TCP port of the loopback interface as well, until [Net.Close] or Crash; Restart
-// opens the same port again. It cannot be used in a synctest bubble.
+// Listen also serves the instance on a real TCP port of the loopback interface, until [Net.Close]
+// or Crash. Restart opens the same port again. Listen cannot be used in a synctest bubble.
 func (i *Instance) Listen() (net.Addr, error) { return i.listenAt("127.0.0.1:0") }
 
-// ListenHere is [Instance.Listen] at the instance's own address, which others of its [Net] shows it.
+// ListenHere is like [Instance.Listen], but uses the instance's own address, which the other
+// instances of its [Net] report for it.
 func (i *Instance) ListenHere() error {
 	_, err := i.listenAt(i.addr.String())
 	return err
@@ -232,7 +236,8 @@ func (i *Instance) open() error {
 	return nil
 }
 
-// reopen panics where the port is taken: a test cannot go on without it.
+// reopen listens on the previous port again. It panics if the port is in use, because the test
+// cannot continue without it.
 func (i *Instance) reopen() {
 	if err := i.open(); err != nil {
 		panic(err)

@@ -1,12 +1,13 @@
-// Command farm is many simulated Redis servers in one process, for scale: groups of a master and a replica, each server on a
-// port of its own. It is told what to do over a control port, one line a command and one line an answer:
+// Command farm runs many simulated Redis servers in one process, for scale benchmarks. Each group
+// is a master and a replica, and each server has its own port. A control port accepts one command
+// per line, and replies with one line:
 //
-//	PING             +PONG
-//	CRASH N ...      the servers N end at once: connections are reset, their ports refuse
-//	RESTART N ...    they begin anew
-//	COUNT            :COMMANDS that all servers have executed
+//	PING             replies +PONG
+//	CRASH N ...      crashes the servers N, which reset their connections and refuse new ones
+//	RESTART N ...    restarts the servers N
+//	COUNT            replies with the number of commands that all servers have executed
 //
-// Server 2k is the master of group k at first, and 2k+1 its replica.
+// Initially, server 2k is the master of group k, and server 2k+1 is its replica.
 package main
 
 import (
@@ -29,7 +30,8 @@ import (
 )
 
 func main() {
-	// Real servers are on other machines, and one thread each: what these cost is to disturb who is measured as little as may be.
+	// Real servers are single-threaded and run on other machines. Limit the CPU that the simulated
+	// ones take from the processes under measurement.
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(400)
 	fmt.Fprintln(os.Stderr, "farm:", run(os.Args[1:]))
@@ -38,7 +40,7 @@ func main() {
 
 var errNoSuchServer = errors.New("no such server")
 
-// run serves until something fails; the farm is ended by a signal.
+// run serves until an error occurs. Normally, a signal terminates the farm.
 func run(args []string) error {
 	f := flag.NewFlagSet("farm", flag.ContinueOnError)
 	host := f.String("host", "127.1.0.1", "address of the servers")
@@ -67,13 +69,14 @@ func run(args []string) error {
 	}
 }
 
-// farm is the servers in the order of their ports.
+// farm contains the servers, in the order of their ports.
 type farm struct {
 	servers []*fakeredis.Instance
 	count   atomic.Int64
 }
 
-// addGroup makes a group. Each has a network of its own, so that none waits for another's lock.
+// addGroup starts a master and its replica. Each group has its own network, so that groups do not
+// contend for one lock.
 func (f *farm) addGroup(host string, port int) error {
 	addr := net.JoinHostPort(host, strconv.Itoa(port))
 	n := fakeredis.NewNetNamed(addr)
@@ -85,6 +88,7 @@ func (f *farm) addGroup(host string, port int) error {
 	return errors.Join(master.ListenHere(), replica.ListenHere())
 }
 
+// serveControl executes the commands of one control connection until the connection fails.
 func (f *farm) serveControl(conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	in := bufio.NewReader(conn)
@@ -123,7 +127,7 @@ func (f *farm) command(words []string) (string, error) {
 	}
 }
 
-// applyToServers does the same to many servers side by side.
+// applyToServers concurrently applies change to the servers whose numbers are listed in words.
 func (f *farm) applyToServers(words []string, change func(*fakeredis.Instance)) error {
 	var wg sync.WaitGroup
 	for _, w := range words {

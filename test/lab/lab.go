@@ -131,7 +131,8 @@ func (l *Lab) Login(addr, user, password string) *redis.Client {
 	return l.Connect(o)
 }
 
-// enterHostNamespace makes a process start in the network namespace of its host, if the host belongs to package network.
+// enterHostNamespace makes a process start in the network namespace of its host, if the host
+// belongs to package network.
 func enterHostNamespace(p *harness.Process, host string) error {
 	if !strings.HasPrefix(host, network.Subnet) {
 		return nil

@@ -1,4 +1,5 @@
-// Command mutants puts deliberate faults into the product, one at a time, and says which test catches each. It runs in the module's root.
+// Command mutants injects deliberate faults into the product, one at a time, and reports which test
+// catches each. Run it in the root of the module.
 package main
 
 import (
@@ -63,7 +64,7 @@ func run(ctx context.Context, out io.Writer, only string) error {
 	return writeReport(rows)
 }
 
-// writeReport replaces the rows of the table with which the README ends.
+// writeReport replaces the rows of the table at the end of the README.
 func writeReport(rows []string) error {
 	const file, head = "test/mutants/README.md", "| fault | where | caught by |\n|---|---|---|\n"
 	page, err := os.ReadFile(file)

@@ -14,12 +14,12 @@ import (
 	"syscall"
 )
 
-// skippedTest is a test that fails at nearly any change of raftfsm, without saying which promise is broken.
+// skippedTest fails on nearly any change to raftfsm, without showing which guarantee is broken.
 const skippedTest = "^TestKeptReleases$"
 
 var errSurvived = errors.New("no test fails")
 
-// mutatedSource returns the file of m, in the module at root, with the fault in it.
+// mutatedSource returns the contents of m's file, in the module at root, with the fault applied.
 func (m mutant) mutatedSource(root string) (string, error) {
 	data, err := os.ReadFile(filepath.Join(root, m.file))
 	if err != nil {
@@ -31,7 +31,8 @@ func (m mutant) mutatedSource(root string) (string, error) {
 	return strings.Replace(string(data), m.text, m.replacement, 1), nil
 }
 
-// testPackage returns the package whose tests must catch m: its own. The tests of failover are those of the pure packages below it too.
+// testPackage returns the package whose tests must catch m. That is m's own package, except that
+// the tests of failover also cover the pure packages below it.
 func (m mutant) testPackage() string {
 	dir := path.Dir(m.file)
 	if strings.HasPrefix(dir, "failover/") && dir != "failover/executor" {
@@ -40,7 +41,7 @@ func (m mutant) testPackage() string {
 	return dir
 }
 
-// checkBaseline fails unless the tests of a package pass without a fault.
+// checkBaseline returns an error unless the tests of a package pass without a fault.
 func checkBaseline(ctx context.Context, root, pkg string) error {
 	test, err := firstFailure(ctx, root, pkg)
 	if test != "" {
@@ -49,7 +50,8 @@ func checkBaseline(ctx context.Context, root, pkg string) error {
 	return err
 }
 
-// try returns the first test that fails with the fault. The compiler reads it from an overlay, so the module's files stay as they are.
+// try returns the first test that fails with the fault. The compiler reads the fault from an
+// overlay, so no source file changes.
 func (m mutant) try(ctx context.Context, root string) (string, error) {
 	source, err := m.mutatedSource(root)
 	if err != nil {
@@ -72,12 +74,13 @@ func (m mutant) try(ctx context.Context, root string) (string, error) {
 	return test, err
 }
 
-// firstFailure returns the first test of a package that fails; "" where all pass.
-// A package that fails without a failed test is an error: it does not compile, or its time is over.
+// firstFailure returns the first failing test of a package, or "" if all tests pass. It returns an
+// error if the package fails without a failed test, as after a compile error or a timeout.
 func firstFailure(ctx context.Context, root, pkg string, flags ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./" + pkg, "-json", "-failfast", "-count", "1", "-skip", skippedTest}, flags...)...)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that an interrupt ends the test's program too
+	// Use a process group, so that an interrupt also stops the test binary.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
 	out, err := cmd.Output()
 	if err == nil {

@@ -10,14 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Dial connects from a host's network to IP:PORT by TCP. The connection is cut with that host.
+// Dial opens a TCP connection to IP:PORT from the network namespace of a host. Partitions of that
+// host affect the connection.
 func Dial(ctx context.Context, name, addr string) (net.Conn, error) {
 	host, err := os.Open("/run/netns/" + name)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = host.Close() }()
-	// A socket belongs to the namespace of the thread that makes it.
+	// A socket belongs to the namespace of the thread that creates it.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	own, err := os.Open("/proc/thread-self/ns/net")

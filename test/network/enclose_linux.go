@@ -11,9 +11,12 @@ import (
 	"syscall"
 )
 
-// Enclose runs this program once more, with arguments and additions to its environment, in PID, mount and network namespaces of its own, and gives its exit
-// code. Whatever that one mounts, starts or connects ends with it, however it ends: the kernel tears down a PID namespace with its first process, and the
-// others with their last. It calls [SettleIn] first. When the context ends it is killed.
+// Enclose runs this program again in new PID, mount and network namespaces, with the given
+// arguments and additional environment variables, and returns its exit code. The child must call
+// [SettleIn] first. It is killed if ctx is cancelled.
+//
+// The child's mounts, processes and connections never outlive it: the kernel tears down a PID
+// namespace when its first process exits, and the other namespaces when their last one does.
 func Enclose(ctx context.Context, out, errs io.Writer, args []string, env ...string) (int, error) {
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", args...)
 	cmd.Env = append(os.Environ(), env...)
@@ -23,7 +26,7 @@ func Enclose(ctx context.Context, out, errs io.Writer, args []string, env ...str
 		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET,
 		Pdeathsig:  syscall.SIGKILL,
 	}
-	// That signal is sent when the thread ends that started the process.
+	// Pdeathsig is sent when the thread that started the child exits, so keep that thread alive.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
@@ -40,7 +43,8 @@ func Enclose(ctx context.Context, out, errs io.Writer, args []string, env ...str
 	return cmd.ProcessState.ExitCode(), nil
 }
 
-// SettleIn makes the namespaces a place for hosts: nothing that is mounted here is seen outside, and /run is empty.
+// SettleIn prepares the new namespaces for hosts. It makes all mounts private, and mounts a new
+// /proc and an empty /run.
 func SettleIn() error {
 	for _, m := range []struct {
 		source, target, kind string

@@ -9,13 +9,13 @@ import (
 	"net"
 )
 
-// Enclose fails: only Linux has namespaces.
+// Enclose always fails, because only Linux has namespaces.
 func Enclose(context.Context, io.Writer, io.Writer, []string, ...string) (int, error) {
 	return 0, SettleIn()
 }
 
-// SettleIn fails, too.
+// SettleIn always fails, because only Linux has namespaces.
 func SettleIn() error { return errors.ErrUnsupported }
 
-// Dial fails, too.
+// Dial always fails, because only Linux has namespaces.
 func Dial(context.Context, string, string) (net.Conn, error) { return nil, SettleIn() }

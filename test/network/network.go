@@ -1,4 +1,4 @@
-// Package network makes hosts with a network of their own out of namespaces, and faults between them.
+// Package network simulates hosts with network namespaces, and injects network faults between them.
 package network
 
 import (
@@ -10,18 +10,18 @@ import (
 	"strings"
 )
 
-// Network is a bridge in this process's own network namespace, which [Enclose] gives it. The process is on it too, under an address of its own, and what
-// it sends and gets is never cut.
+// Network is a bridge in the network namespace that [Enclose] created for this process. The process
+// has its own address on the bridge, and partitions never affect its traffic.
 type Network struct{}
 
 const (
 	bridge = "br0"
-	// Subnet begins every address on the network; the host's place ends it.
+	// Subnet is the prefix of every address on the network. The host number follows it.
 	Subnet        = "10.77.0."
 	ownHostNumber = 254
 )
 
-// New makes the bridge.
+// New creates the bridge.
 func New() (*Network, error) {
 	err := ip(
 		"link set lo up",
@@ -36,7 +36,8 @@ func New() (*Network, error) {
 	}`))
 }
 
-// Join makes a network namespace of that name with one cable to the bridge.
+// Join creates a host: a named network namespace with one link to the bridge. Its address is
+// [Subnet] followed by place.
 func (n *Network) Join(name string, place int) error {
 	port := portOf(name)
 	return ip(
@@ -49,15 +50,15 @@ func (n *Network) Join(name string, place int) error {
 	)
 }
 
-// On is a command that runs another one in a host's network.
+// On returns the command prefix that runs a program in the network namespace of a host.
 func On(name string) []string { return []string{"nsenter", "--net=/run/netns/" + name} }
 
-// CutOff parts one host from others, in both directions and at once.
+// CutOff atomically partitions one host from the others, in both directions.
 func (n *Network) CutOff(name string, others ...string) error {
 	return n.Part([]string{name}, others)
 }
 
-// Part cuts every host of one side off from every host of the other, at once.
+// Part atomically partitions every host in side from every host in others.
 func (n *Network) Part(side, others []string) error {
 	var pairs []string
 	for _, name := range side {
@@ -68,18 +69,18 @@ func (n *Network) Part(side, others []string) error {
 	return nft(nil, "add element bridge lab cut { "+strings.Join(pairs, ", ")+" }")
 }
 
-// Lose drops half of all packets that a host sends and gets.
+// Lose drops half of the packets that a host sends and receives.
 func (n *Network) Lose(name string) error {
 	return nft(nil, fmt.Sprintf("add rule bridge lab loss iifname %[1]s numgen random mod 2 < 1 drop\nadd rule bridge lab loss oifname %[1]s numgen random mod 2 < 1 drop",
 		portOf(name)))
 }
 
-// Heal ends CutOff, Part and Lose.
+// Heal undoes CutOff, Part and Lose.
 func (n *Network) Heal() error {
 	return nft(nil, "flush set bridge lab cut\nflush chain bridge lab loss")
 }
 
-// Plug connects a host's network interface, or takes it down.
+// Plug brings a host's network interface up or down.
 func (n *Network) Plug(name string, up bool) error {
 	state := "down"
 	if up {
@@ -88,7 +89,8 @@ func (n *Network) Plug(name string, up bool) error {
 	return ip("-n " + name + " link set eth0 " + state)
 }
 
-// Refuse has a host's firewall refuse connections of other hosts, by an ICMP message or by a reset, and reset those that stand.
+// Refuse makes a host's firewall reject new connections from the other hosts, with an ICMP message
+// or a TCP reset. Established connections are reset.
 func (n *Network) Refuse(name string, icmp bool, others ...string) error {
 	how := "reject with tcp reset"
 	if icmp {
@@ -103,7 +105,7 @@ func (n *Network) Refuse(name string, icmp bool, others ...string) error {
 	}`, strings.Join(others, ", "), how))
 }
 
-// Admit ends Refuse.
+// Admit undoes Refuse.
 func (n *Network) Admit(name string) error { return nft(On(name), "delete table ip firewall") }
 
 func portOf(name string) string { return "to-" + name }
@@ -117,13 +119,14 @@ func ip(commands ...string) error {
 	return nil
 }
 
-// nft changes the rules here, or where the command on runs it.
+// nft applies nftables rules in this namespace, or in the namespace that the command prefix on
+// enters.
 func nft(on []string, rules string) error {
 	on = slices.Concat(on, []string{"nft", "-f", "-"})
 	return run(rules, on[0], on[1:]...)
 }
 
-// run runs a command that ends by itself.
+// run runs a command to completion. An error includes the command's output.
 func run(stdin, program string, args ...string) error {
 	cmd := exec.CommandContext(context.Background(), program, args...)
 	cmd.Stdin = strings.NewReader(stdin)

@@ -6,13 +6,13 @@ import (
 	"runtime"
 )
 
-// Overload has eight processes for each processor do nothing but count, until end is called.
+// Overload runs eight busy-looping processes per CPU until end is called.
 func Overload(ctx context.Context) (end func(), err error) {
 	var busy []*exec.Cmd
 	end = func() {
 		for _, c := range busy {
 			_ = c.Process.Kill()
-			_ = c.Wait() // it was killed
+			_ = c.Wait() // the error only reports the kill
 		}
 	}
 	for range 8 * runtime.NumCPU() {

@@ -30,7 +30,7 @@ func main() {
 	if err == nil {
 		return
 	}
-	if !errors.Is(err, errFailed) { // the report has said it all
+	if !errors.Is(err, errFailed) { // the report already shows the failures
 		fmt.Fprintln(os.Stderr, "test/run:", err)
 	}
 	os.Exit(1)

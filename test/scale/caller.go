@@ -17,53 +17,57 @@ import (
 )
 
 const (
-	// streamWindow is what a call may bring in all, for it is never widened.
+	// streamWindow is the flow-control window of a call. It is never replenished, so it limits the
+	// total size of the call's responses.
 	streamWindow = 1 << 30
-	// connWindow is what may be under way on a connection. It is opened again when half of it has come.
+	// connWindow is the flow-control window of a connection. It is replenished when half is used.
 	connWindow = 1 << 20
-	// initialWindow is that of a new connection, both ways, and of a call on the way to the server (RFC 9113, 6.9.2).
+	// initialWindow is the window of a new connection in both directions, and of a call in the
+	// direction of the server (RFC 9113, 6.9.2).
 	initialWindow = 1<<16 - 1
-	// tableSize is that of the table of header fields, both ways, where nobody asks for another (RFC 9113, 6.5.2).
+	// tableSize is the default size of the HPACK table in both directions (RFC 9113, 6.5.2).
 	tableSize = 4096
-	// prefixLen is the length of what stands before each message: whether it is compressed, and its length.
+	// prefixLen is the size of the gRPC message prefix: a compression flag and the length.
 	prefixLen = 5
-	// readBufferSize is more than the answers to the calls of one connection take.
+	// readBufferSize exceeds the size of the responses to all calls on one connection.
 	readBufferSize = 32 << 10
 )
 
-// caller is a gRPC client on one connection, for one method and one request. Callers share the cores with the node that they
-// measure, and grpc-go's client costs as much as its server: this one has no goroutine, no lock and no timer. Whoever owns it
-// begins calls and takes what comes; requests leave together once all that has been received is taken.
+// caller is a minimal gRPC client for one connection, one method and one request. It has no
+// goroutines, locks or timers, because it shares the CPUs with the node under measurement and
+// grpc-go's client costs as much as its server. The owner starts calls with begin and receives
+// responses with next. Requests are flushed together once all received data has been processed.
 type caller struct {
 	conn   net.Conn
 	framer *http2.Framer
 	out    *bufio.Writer
-	// head are the fields of the next request. From the second one on all of them stand in the server's table, and their
-	// bytes stay the same.
+	// head is the encoded header block of the next request, and nextHead that of all requests after
+	// the first. It never changes, because all fields are then in the server's HPACK table.
 	head, nextHead []byte
-	body           []byte // the request behind its prefix
-	stream         uint32 // of the next call
+	body           []byte // the request, with its prefix
+	stream         uint32 // stream ID of the next call
 	calls          map[uint32]*call
-	sendWindow     int // what may still be sent
-	received       int // what came since the window was opened
+	sendWindow     int // bytes that may still be sent
+	received       int // bytes received since the last window update
 	busy           *call
-	// Of the header block that is being read: whether it ends the call, and its fields that matter.
+	// The state of the header block that is being read: whether it finishes the call, and the
+	// relevant fields.
 	decoder               *hpack.Decoder
 	ends                  bool
 	http, status, message string
 }
 
-// call is one call at a time, and may be begun again when it has ended.
+// call is the state of one RPC. It can be reused after the RPC has finished.
 type call struct {
-	index int       // whose it is
+	index int       // the reader or watcher that owns the call
 	begun time.Time // before the request was written
-	// message is the latest, until the call brings more.
+	// message is the latest response. It is valid until the call receives more data.
 	message []byte
 	buf     []byte
-	rest    []byte // what came behind message, in buf at first
+	rest    []byte // unparsed data after message; initially backed by buf
 }
 
-// dial connects. The connection is closed at the latest when ctx ends.
+// dial connects to addr. The connection is closed when ctx is done.
 func dial(ctx context.Context, addr, method string, request []byte) (*caller, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -86,7 +90,7 @@ func dial(ctx context.Context, addr, method string, request []byte) (*caller, er
 	return c, nil
 }
 
-// encodeHeaders are the fields of a connection's first request and of all others.
+// encodeHeaders returns the header block of a connection's first request, and of all later ones.
 func encodeHeaders(method, addr string) (first, later []byte) {
 	var b bytes.Buffer
 	encoder := hpack.NewEncoder(&b)
@@ -101,14 +105,15 @@ func encodeHeaders(method, addr string) (first, later []byte) {
 			{"te", "trailers"},
 			{"user-agent", "sentineld-bench"},
 		} {
-			_ = encoder.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}) // a buffer takes everything
+			// A write to a bytes.Buffer cannot fail.
+			_ = encoder.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]})
 		}
 		return bytes.Clone(b.Bytes())
 	}
 	return encode(), encode()
 }
 
-// Read sends what is to be sent before it waits for more.
+// Read flushes pending requests before it waits for more data.
 func (c *caller) Read(p []byte) (int, error) {
 	if err := c.out.Flush(); err != nil {
 		return 0, err
@@ -116,7 +121,7 @@ func (c *caller) Read(p []byte) (int, error) {
 	return c.conn.Read(p)
 }
 
-// begin sends the request once more.
+// begin starts a new call with the caller's request.
 func (c *caller) begin(k *call) error {
 	if len(c.body) > c.sendWindow {
 		return fmt.Errorf("the server leaves room for %d bytes and the request has %d", c.sendWindow, len(c.body))
@@ -131,7 +136,8 @@ func (c *caller) begin(k *call) error {
 	return errors.Join(err, c.framer.WriteData(stream, true, c.body))
 }
 
-// next is the call that has brought a message, or has ended well. Any other end is an error.
+// next returns the next call that has received a message or has finished successfully. A call that
+// fails is returned as an error.
 func (c *caller) next() (k *call, ended bool, err error) {
 	for {
 		if c.busy != nil {
@@ -161,7 +167,7 @@ func (c *caller) next() (k *call, ended bool, err error) {
 	}
 }
 
-// handleControl is any frame that belongs to the connection, or breaks a call off.
+// handleControl processes a connection-level frame or a stream reset.
 func (c *caller) handleControl(f http2.Frame) error {
 	switch f := f.(type) {
 	case *http2.SettingsFrame:
@@ -186,7 +192,9 @@ func (c *caller) handleControl(f http2.Frame) error {
 		}
 	case *http2.RSTStreamFrame:
 		if c.calls[f.StreamID] == nil {
-			return nil // it has ended well, before the server had seen the end of the request (RFC 9113, 8.1)
+			// The call has already succeeded, before the server saw the end of the request (RFC
+			// 9113, 8.1).
+			return nil
 		}
 		return fmt.Errorf("call %d was broken off: %v", f.StreamID, f.ErrCode)
 	case *http2.GoAwayFrame:
@@ -195,7 +203,7 @@ func (c *caller) handleControl(f http2.Frame) error {
 	return nil
 }
 
-// handleData is a part of one message or of several.
+// handleData buffers a DATA frame, which may contain part of a message or several messages.
 func (c *caller) handleData(f *http2.DataFrame) error {
 	k := c.calls[f.StreamID]
 	if k == nil || f.StreamEnded() {
@@ -217,7 +225,8 @@ func (c *caller) handleData(f *http2.DataFrame) error {
 	return c.framer.WriteWindowUpdate(0, uint32(n))
 }
 
-// nextMessage cuts the next message off, if it has come as a whole.
+// nextMessage moves the next message from rest to message. It returns false if the message is not
+// complete yet.
 func (k *call) nextMessage() (bool, error) {
 	if len(k.rest) < prefixLen {
 		return false, nil
@@ -233,7 +242,8 @@ func (k *call) nextMessage() (bool, error) {
 	return true, nil
 }
 
-// handleHeaders are header fields, of which all are decoded for the table's sake. It gives the call if that has ended.
+// handleHeaders processes a header block fragment, and returns the call if it has finished. Every
+// block is decoded, to keep the HPACK table in sync.
 func (c *caller) handleHeaders(stream uint32, block []byte, last bool) (*call, error) {
 	if _, err := c.decoder.Write(block); err != nil || !last {
 		return nil, err
@@ -265,7 +275,7 @@ func (c *caller) recordField(f hpack.HeaderField) {
 	}
 }
 
-// statusError is the error of a call, whose text comes percent-encoded.
+// statusError converts a gRPC status code and its percent-encoded message to an error.
 func statusError(number, text string) error {
 	if plain, err := url.PathUnescape(text); err == nil {
 		text = plain

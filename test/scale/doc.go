@@ -1,7 +1,6 @@
-// Package scale measures clusters of many masters: sentineld and redis-sentinel go through the same experiments on the same
-// machine, asked and changed by the Sentinel protocol. Look-ups and watches by gRPC are sentineld's alone. Most masters are
-// simulated ones of [command farm]; those whose failover is timed to the millisecond are real. Only the processes under
-// measurement are charged with CPU and memory.
-//
-// [command farm]: https://pkg.go.dev/github.com/raftsentinel/raftsentinel/test/farm
+// Package scale benchmarks clusters that monitor many masters. It runs the same experiments with
+// sentineld and redis-sentinel on the same machine, using the Sentinel protocol. The experiments
+// with gRPC lookups and watches apply only to sentineld. Most masters are simulated by [command
+// farm], but those whose failover is timed to the millisecond are real. CPU and memory figures
+// include only the processes under measurement.
 package scale

@@ -12,11 +12,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// groupsPerFarm keeps a farm below 15,000 descriptors: two servers a group, each with a listener and, of redis-sentinel, two
-// connections of three nodes.
+// groupsPerFarm keeps a farm below 15,000 file descriptors. A group has two servers, and each has a
+// listener and two connections from each of three redis-sentinel nodes.
 const groupsPerFarm = 1000
 
-// firstPort of a farm's servers, below the ports of outgoing connections.
+// firstPort is the port of a farm's first server. It is below the ephemeral port range.
 const firstPort = 10000
 
 // farm is one process with many simulated servers.
@@ -28,7 +28,8 @@ type farm struct {
 	in     *bufio.Reader
 }
 
-// hostOf is the k-th address of a stage by one of its ports. No two stages have the same hundred of ports.
+// hostOf returns the k-th loopback address of the lab that owns port. The address is unique,
+// because no two labs share a block of 100 ports.
 func hostOf(port, k int) string { return fmt.Sprintf("127.%d.%d.1", port/100%250, k) }
 
 // newFarm starts the k-th farm.
@@ -71,7 +72,7 @@ func newFarm(ctx context.Context, s *lab.Lab, program string, k, groups int) (*f
 	return f, err
 }
 
-// send gives a command and takes its answer.
+// send sends a control command and returns the reply.
 func (f *farm) send(words ...string) (string, error) {
 	if _, err := fmt.Fprintf(f.conn, "%s\r\n", strings.Join(words, " ")); err != nil {
 		return "", err
@@ -84,7 +85,7 @@ func (f *farm) send(words ...string) (string, error) {
 	return line, err
 }
 
-// count is how many commands all its servers have executed.
+// count returns the number of commands that the farm's servers have executed.
 func (f *farm) count() (int64, error) {
 	line, err := f.send("COUNT")
 	if err != nil {

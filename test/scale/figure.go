@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// figure is one line of the table.
+// figure is one row of the result table.
 type figure struct {
 	id, what         string
 	unit             string
-	target           float64 // 0: it is only reported
-	atLeast          bool    // reach is a lower bound
-	targetIsSentinel bool    // reach is what redis-sentinel takes in the same runs
+	target           float64 // 0 means that there is no target
+	atLeast          bool    // the target is a minimum
+	targetIsSentinel bool    // the target is redis-sentinel's result in the same runs
 }
 
-// sample is what one run of an experiment gave, by figure.
+// sample contains the results of one run of an experiment, by figure ID.
 type sample map[string]float64
 
-// figures are the lines in their order.
+// figures lists the rows of the table in order.
 var figures = []figure{
 	{id: "fifty-median", what: "50 of 500 masters killed together (down-after 1000 ms): median failover time", unit: "ms"},
 	{id: "fifty-max", what: "50 of 500 masters killed together: slowest failover", unit: "ms", target: 400},
@@ -48,7 +48,7 @@ var figures = []figure{
 	{id: "watch-own-memory", what: "5,000 streams with one connection each: additional resident memory", unit: "MiB"},
 }
 
-// meetsTarget reports whether a value is within what is to be reached.
+// meetsTarget reports whether v meets the figure's target.
 func (f figure) meetsTarget(v float64) bool {
 	if f.atLeast {
 		return v >= f.target
@@ -70,7 +70,7 @@ func (f figure) targetText() string {
 	return "≤ " + formatNumber(f.target) + " " + f.unit
 }
 
-// Table is what all runs gave.
+// Table contains the results of all runs.
 type Table struct {
 	Runs         int
 	ours, theirs map[string][]float64
@@ -90,7 +90,7 @@ func (t *Table) add(s sample, theirs bool) {
 	}
 }
 
-// String is the table in Markdown: the median of the runs, and all of them behind it.
+// String returns the table in Markdown. A cell shows the median, followed by the individual runs.
 func (t *Table) String() string {
 	var b strings.Builder
 	b.WriteString("| Measurement | Unit | sentineld | redis-sentinel | redis-sentinel ÷ sentineld |\n|---|---|---|---|---|\n")
@@ -146,7 +146,7 @@ func formatNumber(v float64) string {
 	return fmt.Sprintf("%.2f", v)
 }
 
-// median of an even number is the mean of the middle two.
+// median returns the middle value, or the mean of the two middle values.
 func median(v []float64) float64 {
 	s := slices.Sorted(slices.Values(v))
 	n := len(s)

@@ -16,14 +16,15 @@ import (
 
 const (
 	someGroups = 500
-	// someReal are the groups that are real; they die.
+	// someReal is the number of groups with real Redis servers. Their masters are killed.
 	someReal = 50
-	// idleWindow is for how long CPU and commands are counted at rest.
+	// idleWindow is how long CPU time and commands are measured on an idle cluster.
 	idleWindow     = 30 * time.Second
-	shortDownAfter = time.Second // down-after of those that die
+	shortDownAfter = time.Second // down-after of the masters that are killed
 )
 
-// fiveHundred adds 500 masters, lets them rest, has 50 die, and adds all of them once more in one go.
+// fiveHundred adds 500 masters, measures the idle cluster, and kills 50 masters. With sentineld, it
+// then adds all masters again with a single command.
 func fiveHundred(ctx context.Context, o Options, theirs bool) (out sample, err error) {
 	w, err := newSetup(ctx, o, theirs, someGroups, someReal)
 	if err != nil {
@@ -73,7 +74,8 @@ func fiveHundred(ctx context.Context, o Options, theirs bool) (out sample, err e
 	return out, err
 }
 
-// measureIdle counts CPU, commands and memory at rest.
+// measureIdle measures CPU, command rate and memory for the duration d. It stores them in out, with
+// name as the prefix of the keys.
 func (w *setup) measureIdle(ctx context.Context, out sample, name string, d time.Duration) error {
 	count, err := w.commands()
 	if err != nil {
@@ -120,8 +122,8 @@ func (w *setup) importAgain(ctx context.Context) (float64, error) {
 	return w.importAll(ctx, w.groups)
 }
 
-// importAll adds groups with one command of sentinelctl, each with the given options, and says how long it took until every node
-// knew them.
+// importAll adds groups with the given options in one sentinelctl command. It returns the time, in
+// milliseconds, until every node knew them.
 func (w *setup) importAll(ctx context.Context, groups []*group, options ...string) (float64, error) {
 	var b strings.Builder
 	for _, s := range groups {
@@ -141,7 +143,8 @@ func (w *setup) importAll(ctx context.Context, groups []*group, options ...strin
 	}
 	begun := time.Now()
 	err := w.apply(ctx, file)
-	for again := 0; err != nil && again < 2; again++ { // of some groups it may not be known whether they were made: it is done once more
+	// After an error, the outcome may be unknown for some groups, so apply the file again.
+	for again := 0; err != nil && again < 2; again++ {
 		w.o.logf("%.300s", err)
 		err = w.apply(ctx, file)
 	}

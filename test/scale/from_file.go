@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// fromFile has a node find 9,000 masters in its configuration file at its first start. It is one node alone, as on a host of its own: three would share the
-// processors here.
+// fromFile measures the first start of a node with 9,000 masters in its configuration file. It uses
+// a single node, as on a dedicated host, because three nodes would compete for the CPUs.
 func fromFile(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	w, err := prepare(ctx, o, false, manyGroups, 0)
 	if err != nil {
@@ -59,7 +59,7 @@ func (w *setup) writeMasterConfig(n *lab.Node) error {
 	return n.AppendConfig(lines...)
 }
 
-// countMasters is how many masters the first node knows.
+// countMasters returns the number of masters that the first node monitors.
 func (w *setup) countMasters(ctx context.Context) (n int, err error) {
 	text, err := w.nodes[0].Info(ctx, "sentinel").Result()
 	if err != nil {
@@ -67,7 +67,7 @@ func (w *setup) countMasters(ctx context.Context) (n int, err error) {
 	}
 	_, after, found := strings.Cut(text, "sentinel_masters:")
 	if !found {
-		return 0, nil // it has no state yet
+		return 0, nil // the node has no state yet
 	}
 	if _, err := fmt.Sscan(after, &n); err != nil {
 		return 0, fmt.Errorf("INFO sentinel: %w", err)

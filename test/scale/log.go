@@ -20,13 +20,14 @@ import (
 
 const (
 	logGroups = 500
-	logRounds = 20 // of failovers of all groups: 10,000
-	// downAfter is long: with a shorter one so many servers on one machine are asked more often than it can answer.
+	logRounds = 20 // each round fails over all groups: 10,000 failovers in total
+	// downAfter is long because a shorter value would probe this many servers more often than one
+	// machine can respond.
 	downAfter = 10 * time.Second
 )
 
-// longLog has every master fail over again and again, and then looks at what that has left on the disk of each node, and at how
-// soon one that was killed is back.
+// longLog fails over every master repeatedly. It measures the disk usage of the nodes, and how
+// quickly a killed node is ready again.
 func longLog(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	w, err := newSetup(ctx, o, false, logGroups, 0, "sentinel failover-brake 0")
 	if err != nil {
@@ -64,7 +65,7 @@ func longLog(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	return out, err
 }
 
-// maxDiskUsage is how much the largest node's data directory takes on disk, in MiB.
+// maxDiskUsage returns the size of the largest data directory, in MiB.
 func (w *setup) maxDiskUsage() (most float64, err error) {
 	for _, n := range w.Watcher.(*lab.Sentineld).Nodes {
 		used, err := diskOf(filepath.Join(n.Dir(), "data"))
@@ -76,8 +77,9 @@ func (w *setup) maxDiskUsage() (most float64, err error) {
 	return most, nil
 }
 
-// restartOldMasters starts the dead masters again, waits until every node has seen them follow their former replicas, and until that is
-// committed: who dies before is not known to have a replica with its data.
+// restartOldMasters restarts the killed masters, and waits until every node sees them replicate
+// from their former replicas. It then allows time for that to be committed: a master that dies
+// earlier has no replica that is known to have its data.
 func (w *setup) restartOldMasters(ctx context.Context) error {
 	for _, s := range w.groups {
 		if _, err := s.farm.send("RESTART", fmt.Sprint(s.server)); err != nil {
@@ -96,7 +98,8 @@ func (w *setup) restartOldMasters(ctx context.Context) error {
 	return sleep(ctx, 2*time.Second)
 }
 
-// checkReplicating says why a node does not yet see the replica of a group in step with its master, and the failover as over.
+// checkReplicating returns an error unless the node reports that the group's replica is connected
+// to its master and that the failover has finished.
 func checkReplicating(ctx context.Context, n *redis.Client, s *group) error {
 	replicas, err := n.Do(ctx, "SENTINEL", "REPLICAS", s.name).Slice()
 	if err != nil || len(replicas) != 1 {
@@ -113,7 +116,7 @@ func checkReplicating(ctx context.Context, n *redis.Client, s *group) error {
 	return nil
 }
 
-// diskOf is how many bytes of its disk a directory takes.
+// diskOf returns the disk space that a directory uses, in bytes.
 func diskOf(dir string) (bytes float64, err error) {
 	err = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
@@ -129,8 +132,8 @@ func diskOf(dir string) (bytes float64, err error) {
 	return bytes, err
 }
 
-// restart kills a node and starts it again, and reports for how long it was not ready: it answers on the Sentinel port, knows a
-// master, and says of itself that it is behind with nothing.
+// restart kills and restarts a node, and returns the time, in milliseconds, until it is ready. A
+// node is ready when its Sentinel port returns the right master and /readyz succeeds.
 func (w *setup) restart(ctx context.Context, node *lab.Node) (float64, error) {
 	if err := node.Kill(); err != nil {
 		return 0, err

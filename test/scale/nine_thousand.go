@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	manyGroups = 9000
-	manyDie    = 900
-	// defaultDownAfter is the default down-after.
+	manyGroups       = 9000
+	manyDie          = 900
 	defaultDownAfter = 30 * time.Second
 )
 
-// nineThousand watches 9,000 masters at rest, and then 900 of them die. redis-sentinel needs more descriptors for it than a
-// process has here.
+// nineThousand measures an idle cluster with 9,000 masters, and then kills 900 of them. It does not
+// run with redis-sentinel, which would exceed the file descriptor limit.
 func nineThousand(ctx context.Context, o Options, _ bool) (out sample, err error) {
-	w, err := newSetup(ctx, o, false, manyGroups, 0, "raft-timing wan") // as it is recommended for thousands
+	// This timing is recommended for thousands of masters.
+	w, err := newSetup(ctx, o, false, manyGroups, 0, "raft-timing wan")
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func nineThousand(ctx context.Context, o Options, _ bool) (out sample, err error
 	out["many-false"] = float64(falsely.Load())
 	out["many-memory-each"] = (out["many-memory"]*(1<<20) - few) / (2 * (manyGroups - someGroups)) / 1024
 	o.logf("at rest: %v", out)
-	// Every tenth, wherever it is.
+	// Kill every tenth master, across all farms.
 	var dying []*group
 	for i := 0; i < len(w.groups); i += manyGroups / manyDie {
 		dying = append(dying, w.groups[i])
@@ -74,7 +74,7 @@ func nineThousand(ctx context.Context, o Options, _ bool) (out sample, err error
 	return out, nil
 }
 
-// countDownEvents counts what any node shows as down.
+// countDownEvents counts the +sdown and +odown events of all nodes until stop is called.
 func (w *setup) countDownEvents(ctx context.Context) (n *atomic.Int64, stop func(), err error) {
 	n = &atomic.Int64{}
 	var stops []func()

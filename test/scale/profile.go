@@ -16,7 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// enableProfiling has every node serve its profiles, where they are wanted.
+// enableProfiling makes every node serve pprof, if Options.Profiles is set.
 func (w *setup) enableProfiling() {
 	if d, ours := w.Watcher.(*lab.Sentineld); ours && w.o.Profiles != "" {
 		for _, n := range d.Nodes {
@@ -25,8 +25,9 @@ func (w *setup) enableProfiling() {
 	}
 }
 
-// profile writes what every node does from now on for a while into Options.Profiles, and what its heap holds at the end.
-// wait returns when that is done. Where no profiles are wanted it does nothing.
+// profile starts a CPU profile of every node for the duration d, followed by a heap profile, and
+// saves them in Options.Profiles. The returned function waits until they are saved. If
+// Options.Profiles is empty, profile does nothing.
 func (w *setup) profile(ctx context.Context, name string, d time.Duration) (wait func() error) {
 	ours, is := w.Watcher.(*lab.Sentineld)
 	if !is || w.o.Profiles == "" {

@@ -18,15 +18,15 @@ import (
 const (
 	readers     = 64
 	readerConns = 4
-	// readFor is for how long reads are counted, after readWarm of them.
+	// Reads are counted for readFor, after a warm-up of readWarm.
 	readWarm = time.Second
 	readFor  = 5 * time.Second
-	// maxReadRate is more than a reader gets answered in a second.
+	// maxReadRate exceeds the responses per second of any one reader. It sizes the buffers.
 	maxReadRate = 5000
 )
 
-// reads asks one node for one master, from as many callers as keep it busy: the leader and then a follower. The slower of the
-// two gives the figures.
+// reads saturates one node with lookups of one master, first the leader and then a follower. It
+// reports the figures of the slower node.
 func reads(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	w, err := newSetup(ctx, o, false, 1, 0)
 	if err != nil {
@@ -77,7 +77,7 @@ func reads(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	return out, nil
 }
 
-// readFrom gives how many answers a second a node gives, and in how many milliseconds 99 of 100.
+// readFrom returns a node's responses per second, and its p99 latency in milliseconds.
 func (w *setup) readFrom(ctx context.Context, node int, c sentinelv1.Consistency) (rate, p99 float64, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -106,8 +106,8 @@ func (w *setup) readFrom(ctx context.Context, node int, c sentinelv1.Consistency
 	return float64(len(all)) / readFor.Seconds(), millis(all[len(all)*99/100]), nil
 }
 
-// read has the readers of one connection ask again and again, and notes how long each answer took that came between begin and
-// end. The first answer of each reader and its last are looked into.
+// read runs the readers of one connection, and appends to took the latency of each response that
+// arrives between begin and end. It validates the first and last response of each reader.
 func read(
 	ctx context.Context, addr string, req *sentinelv1.GetMasterRequest, took []time.Duration, begin, end time.Time,
 ) ([]time.Duration, error) {
@@ -169,8 +169,8 @@ func checkResponse(b []byte, name string) error {
 	return nil
 }
 
-// reduceGC has this process collect its garbage a quarter as often until the function it gives is called: callers share
-// the cores with the node that is measured.
+// reduceGC makes this process collect garbage a quarter as often until end is called, because the
+// callers share the CPUs with the node under measurement.
 func reduceGC() (end func()) {
 	was := debug.SetGCPercent(400)
 	return func() { debug.SetGCPercent(was) }

@@ -10,34 +10,35 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// Options say what is measured.
+// Options configure a benchmark run.
 type Options struct {
-	// Node, Control and Farm are the programs sentineld, sentinelctl and farm.
+	// Node, Control and Farm are the paths of sentineld, sentinelctl and farm.
 	Node, Control, Farm string
-	// Runs of each experiment.
+	// Runs is the number of runs of each experiment.
 	Runs int
-	// Only experiments whose name contains it.
+	// Only selects the experiments whose name contains this string.
 	Only string
-	// Sentinel: redis-sentinel goes through those it can, too.
+	// Sentinel also measures redis-sentinel, in the experiments that support it.
 	Sentinel bool
-	// Rest is how long 9,000 masters are watched at rest.
+	// Rest is how long the idle cluster with 9,000 masters is measured.
 	Rest time.Duration
-	// Profiles is a directory for profiles of sentineld, which then must be built with the tag profile; "" for none.
+	// Profiles is a directory for profiles of sentineld, which must then be built with the tag
+	// "profile". Empty means no profiles.
 	Profiles string
 	Progress io.Writer
 }
 
-// limit bounds whatever is waited for, many times over.
+// limit is the timeout for waits. It is many times longer than any wait should take.
 const limit = 60 * time.Second
 
-// experiment is one way to fill lines of the table.
+// experiment produces some rows of the table.
 type experiment struct {
 	name   string
-	theirs bool // redis-sentinel can go through it
+	theirs bool // the experiment supports redis-sentinel
 	run    func(ctx context.Context, o Options, theirs bool) (sample, error)
 }
 
-// experiments in their order.
+// experiments lists the experiments in the order in which they run.
 var experiments = []experiment{
 	{name: "five-hundred", theirs: true, run: fiveHundred},
 	{name: "nine-thousand", run: nineThousand},
@@ -47,7 +48,7 @@ var experiments = []experiment{
 	{name: "watchers", run: watchers},
 }
 
-// Run goes through the experiments and gives the table.
+// Run runs the selected experiments and returns their results.
 func Run(ctx context.Context, o Options) (*Table, error) {
 	t := newTable(o.Runs)
 	for _, e := range experiments {
@@ -87,8 +88,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 	return context.Cause(ctx)
 }
 
-// millis is a time in milliseconds.
+// millis converts d to milliseconds.
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// millisSince is the time since then in milliseconds.
+// millisSince returns the elapsed time in milliseconds.
 func millisSince(then time.Time) float64 { return millis(time.Since(then)) }

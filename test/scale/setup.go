@@ -17,12 +17,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// setup is one cluster of watchers and what they watch.
+// setup is a cluster of sentineld or redis-sentinel nodes, and the groups that it monitors.
 type setup struct {
 	o   Options
 	lab *lab.Lab
 	lab.Watcher
-	// changeEveryNode is whether a change must be made on every node.
+	// changeEveryNode is set if a configuration change must be sent to every node.
 	changeEveryNode bool
 	nodes           []*redis.Client
 	farms           []*farm
@@ -33,13 +33,14 @@ type setup struct {
 type group struct {
 	name            string
 	master, replica string // HOST:PORT, as they were at first
-	// process is a real master; a simulated one is a farm's server.
+	// process is set for a real master. A simulated master is identified by farm and server.
 	process *harness.Process
 	farm    *farm
 	server  int
 }
 
-// newSetup starts the nodes, and servers for so many groups, of which the first are real. Nothing is watched yet.
+// newSetup starts the nodes and the servers of the given number of groups. The first genuine groups
+// use real Redis servers. No group is monitored yet.
 func newSetup(ctx context.Context, o Options, theirs bool, groups, genuine int, config ...string) (*setup, error) {
 	w, err := prepare(ctx, o, theirs, groups, genuine, config...)
 	if err != nil {
@@ -55,7 +56,7 @@ func newSetup(ctx context.Context, o Options, theirs bool, groups, genuine int, 
 	return w, nil
 }
 
-// prepare starts the servers alone.
+// prepare is like newSetup, but does not start the nodes.
 func prepare(ctx context.Context, o Options, theirs bool, groups, genuine int, config ...string) (_ *setup, err error) {
 	s, err := lab.New("")
 	if err != nil {
@@ -100,7 +101,7 @@ func (w *setup) startNodes(ctx context.Context) error {
 	return nil
 }
 
-// leaderAndFollower are the places of the leader and of another node.
+// leaderAndFollower returns the indexes of the leader and of one other node.
 func (w *setup) leaderAndFollower(ctx context.Context) (leader, follower int, err error) {
 	err = poll.Until(ctx, func(ctx context.Context) error {
 		leader, err = w.LeaderIndex(ctx)
@@ -112,7 +113,7 @@ func (w *setup) leaderAndFollower(ctx context.Context) (leader, follower int, er
 	return leader, (leader + 1) % len(w.nodes), nil
 }
 
-// grpcEndpoints is HOST:PORT of every node's API.
+// grpcEndpoints returns the gRPC addresses of all nodes, separated by commas.
 func (w *setup) grpcEndpoints() string {
 	return strings.Join(w.Watcher.(*lab.Sentineld).GRPCAddrs(), ",")
 }
@@ -120,7 +121,7 @@ func (w *setup) grpcEndpoints() string {
 // Close stops all processes.
 func (w *setup) Close() error { return w.lab.Close() }
 
-// startRealGroups starts real servers.
+// startRealGroups starts n groups of real Redis servers.
 func (w *setup) startRealGroups(ctx context.Context, n int) error {
 	var servers []*lab.Server
 	port, err := w.lab.Port()
@@ -154,7 +155,7 @@ func (w *setup) startRealGroups(ctx context.Context, n int) error {
 	return nil
 }
 
-// startFarm starts a farm.
+// startFarm starts the k-th farm and adds its groups to the setup.
 func (w *setup) startFarm(ctx context.Context, k, groups int) error {
 	f, err := newFarm(ctx, w.lab, w.o.Farm, k, groups)
 	if err != nil {
@@ -170,7 +171,8 @@ func (w *setup) startFarm(ctx context.Context, k, groups int) error {
 	return nil
 }
 
-// monitor puts groups under watch, one call each, on one connection: on one node of sentineld, on each redis-sentinel.
+// monitor adds the groups with one SENTINEL MONITOR command each. It sends the commands to one
+// sentineld node, or to every redis-sentinel.
 func (w *setup) monitor(ctx context.Context, groups []*group) error {
 	return w.changeEach(ctx, groups, func(ctx context.Context, n *redis.Client, s *group) error {
 		host, port, err := net.SplitHostPort(s.master)
@@ -181,7 +183,7 @@ func (w *setup) monitor(ctx context.Context, groups []*group) error {
 	})
 }
 
-// changeEach makes one change after the other, wherever it has to be made.
+// changeEach calls change for one group at a time, on every node that needs the change.
 func (w *setup) changeEach(ctx context.Context, groups []*group, change func(context.Context, *redis.Client, *group) error) error {
 	nodes := w.nodes
 	if !w.changeEveryNode {
@@ -197,7 +199,7 @@ func (w *setup) changeEach(ctx context.Context, groups []*group, change func(con
 	return nil
 }
 
-// waitUntilKnown waits until every node knows the last and the first of the groups.
+// waitUntilKnown waits until every node knows the first and the last of the groups.
 func (w *setup) waitUntilKnown(ctx context.Context, groups []*group) error {
 	return poll.Until(ctx, func(ctx context.Context) error {
 		for i, n := range w.nodes {
@@ -211,7 +213,7 @@ func (w *setup) waitUntilKnown(ctx context.Context, groups []*group) error {
 	})
 }
 
-// masterAddr is the master's address by one node.
+// masterAddr returns the master's address according to one node, or "" if the name is unknown.
 func (w *setup) masterAddr(ctx context.Context, n *redis.Client, name string) (string, error) {
 	addr, err := lab.LookUp(ctx, n, name)
 	if err != nil && !errors.Is(err, redis.Nil) {
@@ -220,8 +222,8 @@ func (w *setup) masterAddr(ctx context.Context, n *redis.Client, name string) (s
 	return addr, nil
 }
 
-// settle waits until every node sees every master with its replica and nothing down, and then until every instance has
-// been asked for INFO once more.
+// settle waits until every node reports every master as up and with its replica. It then waits long
+// enough for another INFO probe of every instance.
 func (w *setup) settle(ctx context.Context) error {
 	if err := slowPoll.Until(ctx, w.settled); err != nil {
 		return fmt.Errorf("the masters have not settled: %w", err)
@@ -248,7 +250,7 @@ func (w *setup) settled(ctx context.Context) error {
 	return nil
 }
 
-// fields makes a map of a reply's names and values.
+// fields converts a reply of alternating names and values to a map.
 func fields(reply any) map[string]string {
 	out := map[string]string{}
 	list, _ := reply.([]any)
@@ -260,7 +262,7 @@ func fields(reply any) map[string]string {
 	return out
 }
 
-// kill ends the masters of groups at once.
+// kill kills the masters of the groups simultaneously.
 func (w *setup) kill(groups []*group) error {
 	var procs []*harness.Process
 	byFarm := map[*farm][]string{}
@@ -283,7 +285,7 @@ func (w *setup) kill(groups []*group) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// commands is how many commands all simulated servers have executed.
+// commands returns the number of commands that all simulated servers have executed.
 func (w *setup) commands() (total int64, err error) {
 	for _, f := range w.farms {
 		n, err := f.count()

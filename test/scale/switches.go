@@ -13,8 +13,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// measureFailovers kills the masters of groups at once and tells, for each, how long it took from just before until the last node had
-// told its subscriber of the switch and answered with the new address.
+// measureFailovers kills the masters of the groups simultaneously, and returns the failover times
+// in ascending order. Each time runs from just before the kill until the last node has published
+// +switch-master and returned the new address.
 func (w *setup) measureFailovers(ctx context.Context, groups []*group) ([]time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*limit)
 	defer cancel()
@@ -56,8 +57,9 @@ func (w *setup) measureFailovers(ctx context.Context, groups []*group) ([]time.D
 	return took, nil
 }
 
-// recordSwitches notes when a node has reported of the switch of each group and answers so. It asks for all that it was given meanwhile at once,
-// so that one answer does not wait for the other.
+// recordSwitches stores in when the time at which one node has both announced a group's switch and
+// returned the new address. It looks up all announced groups in one pipeline, so that no lookup
+// waits for another.
 func (w *setup) recordSwitches(ctx context.Context, n *redis.Client, sub *redis.PubSub, old map[string]string, when map[string]time.Time) error {
 	messages := sub.Channel(redis.WithChannelSize(2 * len(old)))
 	due := map[string]bool{}
@@ -83,7 +85,7 @@ func (w *setup) recordSwitches(ctx context.Context, n *redis.Client, sub *redis.
 	return nil
 }
 
-// markDue notes of which group a message tells a switch.
+// markDue adds the group of a +switch-master message to due, if it is one of the groups in old.
 func markDue(m *redis.Message, old map[string]string, due map[string]bool) {
 	name, _, _ := strings.Cut(m.Payload, " ")
 	if _, mine := old[name]; mine {
@@ -91,7 +93,7 @@ func markDue(m *redis.Message, old map[string]string, due map[string]bool) {
 	}
 }
 
-// confirmSwitches asks where the masters are that are due, and moves those that have another address to when.
+// confirmSwitches looks up the masters in due, and moves those with a new address to when.
 func (w *setup) confirmSwitches(ctx context.Context, n *redis.Client, old map[string]string, due map[string]bool, when map[string]time.Time) error {
 	pipe := n.Pipeline()
 	asked := map[string]*redis.Cmd{}
@@ -118,7 +120,7 @@ func (w *setup) confirmSwitches(ctx context.Context, n *redis.Client, old map[st
 	return nil
 }
 
-// medianAndMax gives the median and the greatest beyond down-after, in milliseconds.
+// medianAndMax returns the median and the maximum of took minus after, in milliseconds.
 func medianAndMax(took []time.Duration, after time.Duration) (mid, most float64) {
 	var ms []float64
 	for _, d := range took {

@@ -10,16 +10,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 )
 
-// clockTick is USER_HZ, in which the kernel counts CPU time; 100 on every Linux that Go knows.
+// clockTick is the kernel's unit of CPU time, 1/USER_HZ. USER_HZ is 100 on every Linux platform
+// that Go supports.
 const clockTick = 10 * time.Millisecond
 
-// cpuOf is the CPU time that a process has used, in user mode and in the kernel (proc(5), stat).
+// cpuOf returns the user and system CPU time of a process (proc(5), stat).
 func cpuOf(p *harness.Process) (time.Duration, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID()))
 	if err != nil {
 		return 0, err
 	}
-	// The name of the program stands in parentheses and may hold anything.
+	// The program name is in parentheses and may contain spaces.
 	_, rest, _ := strings.Cut(string(text), ") ")
 	fields := strings.Fields(rest)
 	if len(fields) < 13 {
@@ -36,7 +37,7 @@ func cpuOf(p *harness.Process) (time.Duration, error) {
 	return time.Duration(ticks) * clockTick, nil
 }
 
-// memoryOf is a process's resident memory in bytes (proc(5), statm).
+// memoryOf returns the resident memory of a process in bytes (proc(5), statm).
 func memoryOf(p *harness.Process) (float64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
 	if err != nil {
@@ -50,7 +51,7 @@ func memoryOf(p *harness.Process) (float64, error) {
 	return float64(pages) * float64(os.Getpagesize()), err
 }
 
-// maxMemory is the memory of the largest process in bytes.
+// maxMemory returns the resident memory of the largest process in bytes.
 func maxMemory(procs []*harness.Process) (float64, error) {
 	var most float64
 	for _, p := range procs {
@@ -63,7 +64,7 @@ func maxMemory(procs []*harness.Process) (float64, error) {
 	return most, nil
 }
 
-// cpuTimes are the CPU times of processes at one moment.
+// cpuTimes is a snapshot of the CPU times of several processes.
 type cpuTimes struct {
 	at  time.Time
 	cpu []time.Duration
@@ -81,7 +82,8 @@ func timesOf(procs []*harness.Process) (cpuTimes, error) {
 	return t, nil
 }
 
-// busiest is the share of a core, in percent, of the process that used most since an earlier moment.
+// busiest returns the highest CPU usage of any process since an earlier snapshot, in percent of one
+// core.
 func (t cpuTimes) busiest(since cpuTimes) float64 {
 	var most time.Duration
 	for i := range t.cpu {

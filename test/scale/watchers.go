@@ -21,18 +21,19 @@ import (
 
 const (
 	watches = 5000
-	// sharedConns carry all watches, or each has a connection of its own.
+	// sharedConns is the number of connections in the variant in which watches share connections.
 	sharedConns = 64
-	// watchedSwitches are how many masters die, one after the other. Their median is the figure.
+	// watchedSwitches is the number of masters that are killed in sequence. The result is the
+	// median.
 	watchedSwitches = 5
-	// recovery is more than what is left to do of a switch then takes.
+	// recovery is long enough for a failover to finish after its master switch.
 	recovery = 3 * time.Second
-	// openers are on how many connections watches are begun at once.
+	// openers is the number of connections that start their watches concurrently.
 	openers = 64
 )
 
-// watchers has many follow the masters at one node, a follower, and says how long after that node has a switch the last of
-// them is told.
+// watchers opens many watches on one follower, and measures the time from a master switch on that
+// node until the last watcher receives it.
 func watchers(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	out = sample{}
 	for _, c := range []struct {
@@ -94,7 +95,8 @@ func (o Options) measureWatches(ctx context.Context, out sample, name string, co
 			return err
 		}
 		took = append(took, millis(d))
-		if err := sleep(ctx, recovery); err != nil { // its end is reported, too
+		// The end of the failover is also sent to the watchers.
+		if err := sleep(ctx, recovery); err != nil {
 			return err
 		}
 	}
@@ -103,7 +105,7 @@ func (o Options) measureWatches(ctx context.Context, out sample, name string, co
 	return profiles()
 }
 
-// measureIdleWatches says what the watches cost the node while nothing happens.
+// measureIdleWatches measures the CPU and memory that idle watches cost the node.
 func (w *setup) measureIdleWatches(ctx context.Context, out sample, name string, at int, without float64) error {
 	procs := w.Procs()[at : at+1]
 	before, err := timesOf(procs)
@@ -123,8 +125,9 @@ func (w *setup) measureIdleWatches(ctx context.Context, out sample, name string,
 	return err
 }
 
-// measureDelivery kills a master and says how long after the first sign of its switch at the node, be it to a subscriber of the
-// Sentinel protocol or to a watcher, the last watcher had it.
+// measureDelivery kills a master and returns the time from the first notification of the switch
+// until the last watcher receives it. The first notification may go to a watcher or to a Sentinel
+// protocol subscriber.
 func (w *setup) measureDelivery(ctx context.Context, a *watcherPool, at int, s *group) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -156,7 +159,7 @@ func (w *setup) measureDelivery(ctx context.Context, a *watcherPool, at int, s *
 	return last.Sub(first), nil
 }
 
-// watcherPool is everyone who watches.
+// watcherPool runs all watches.
 type watcherPool struct {
 	expected atomic.Pointer[delivery]
 	synced   sync.WaitGroup
@@ -164,23 +167,25 @@ type watcherPool struct {
 	failed   chan error // holds the first error
 
 	mu sync.RWMutex
-	// decoded are the latest messages by their bytes: all watchers get the same, and it is decoded once for all of them.
+	// decoded caches recent messages by their encoding. All watchers receive the same bytes, so
+	// they share the decoded message.
 	decoded map[string]*sentinelv1.WatchMastersResponse
 }
 
-// delivery is one switch that all are to learn of.
+// delivery tracks the arrival of one master switch at all watchers.
 type delivery struct {
 	name, was string
-	at        [watches]time.Time // zero: not yet
+	at        [watches]time.Time // zero until the watcher has received the switch
 	reached   atomic.Int64
-	all       chan struct{} // closed when all have it
+	all       chan struct{} // closed when all watchers have received it
 }
 
 func newWatcherPool() *watcherPool {
 	return &watcherPool{failed: make(chan error, 1), decoded: map[string]*sentinelv1.WatchMastersResponse{}}
 }
 
-// start begins all watches, spread over so many connections, and returns when each has the present state. They end with ctx.
+// start opens all watches over conns connections, and waits until each has received the current
+// state. The watches run until ctx is done.
 func (a *watcherPool) start(ctx context.Context, addr string, conns int) error {
 	places := make(chan struct{}, openers)
 	a.synced.Add(watches)
@@ -210,8 +215,9 @@ func (a *watcherPool) start(ctx context.Context, addr string, conns int) error {
 	}
 }
 
-// watch is the i-th connection, of every conns-th watcher. One of these begins after the other, when that one has the present
-// state, and the connection takes one of the places until all have.
+// watch runs connection i, which carries the watchers i, i+conns, i+2*conns and so on. Each watch
+// starts when the previous one has received the current state. The connection holds a slot of the
+// semaphore places until all of them have.
 func (a *watcherPool) watch(ctx context.Context, addr string, i, conns int, places chan struct{}) error {
 	select {
 	case places <- struct{}{}:
@@ -254,7 +260,8 @@ func (a *watcherPool) watch(ctx context.Context, addr string, i, conns int, plac
 	}
 }
 
-// recordDelivery notes that a watcher has the switch that all wait for, if that is what came.
+// recordDelivery records the arrival time if m is the watcher's first message with the expected
+// switch.
 func (a *watcherPool) recordDelivery(watcher int, m *sentinelv1.WatchMastersResponse, now time.Time) {
 	h := a.expected.Load()
 	if h == nil || !h.at[watcher].IsZero() || !h.isSwitch(m.GetMaster()) {
@@ -266,7 +273,7 @@ func (a *watcherPool) recordDelivery(watcher int, m *sentinelv1.WatchMastersResp
 	}
 }
 
-// decode decodes what nobody has read yet.
+// decode returns the decoded message, from the cache if possible.
 func (a *watcherPool) decode(b []byte) (*sentinelv1.WatchMastersResponse, error) {
 	a.mu.RLock()
 	m, ok := a.decoded[string(b)]
@@ -284,7 +291,7 @@ func (a *watcherPool) decode(b []byte) (*sentinelv1.WatchMastersResponse, error)
 	return m, nil
 }
 
-// expectSwitch has everyone listen for the switch of a group.
+// expectSwitch starts to track the next master switch of a group.
 func (a *watcherPool) expectSwitch(s *group) *delivery {
 	a.mu.Lock()
 	clear(a.decoded)

@@ -2,7 +2,7 @@ import type { Failover } from "./types"
 import { at, isOpen, kindOf, loss, seenDown, stepDetail, stepName, time, took, word } from "./words"
 import { Candidates } from "./master"
 
-/** The last failovers, newest first; the newest is open. */
+/** Lists the recent failovers, newest first, with the newest one expanded. */
 export function Failovers({ list }: { list: Failover[] }) {
   return <section>
     <h2 id="failovers">Failovers</h2>

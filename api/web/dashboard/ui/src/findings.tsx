@@ -1,4 +1,4 @@
-// The findings of the node's verdict, in its order.
+// The findings of the node's health report, in the order of the report.
 import { useState } from "preact/hooks"
 import { masterLink } from "./route"
 import type { Finding } from "./types"
@@ -19,7 +19,7 @@ export function Findings({ of, linked = false }: { of: Finding[]; linked?: boole
 
 const few = 5
 
-/** The first few, and the others where somebody wants them. */
+/** Shows the first few findings, and the rest on request. */
 function List({ of, linked }: { of: Finding[]; linked: boolean }) {
   const [all, setAll] = useState(false)
   return of.length === 0 ? null : <>

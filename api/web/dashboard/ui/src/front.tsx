@@ -13,7 +13,7 @@ export function Front({ route }: { route: Route }) {
   </>
 }
 
-/** The node's verdict: whether anything needs a person, and then what. */
+/** Shows the node's health report: whether an operator must act, and on what. */
 function Verdict({ o }: { o: Overview }) {
   const v = o.status.verdict
   const more = v.problems + v.warnings - v.findings.length
@@ -66,7 +66,7 @@ function select(r: Route): Known[] {
   const shown = shows[r.show]?.[1] ?? (() => true)
   const by = sorts[r.sort.replace("-", "")] ?? sorts["state"]!
   const sign = r.sort.startsWith("-") ? -1 : 1
-  return live.list // which is mostly in order from the last time
+  return live.list // mostly still sorted from the previous call
     .sort((a, b) => sign * (by(a, b) || text(a.name, b.name)))
     .filter(m => shown(m) && words.every(w => m.key.includes(w)))
 }
@@ -80,12 +80,15 @@ function Last({ list }: { list: Failover[] }) {
   </section>
 }
 
-/** The masters. Only the rows that can be seen are in the page, so that thousands cost no more than a screenful. */
+/**
+ * Lists the masters. Only the visible rows are rendered, so thousands cost no more than one
+ * screenful.
+ */
 function Masters({ route }: { route: Route }) {
   const rows = useMemo(() => select(route), [live.version, route.search, route.show, route.sort])
   const body = useRef<HTMLDivElement>(null)
   const [view, setView] = useState({ from: 0, to: 40, height: 44 })
-  useLayoutEffect(() => { // an ordinary effect would listen for a frame longer than there is a list
+  useLayoutEffect(() => { // an ordinary effect would keep listening for a frame after the list is removed
     const look = () => {
       const height = parseFloat(getComputedStyle(body.current!).getPropertyValue("--row"))
       const top = -body.current!.getBoundingClientRect().top

@@ -1,34 +1,37 @@
-// The live state: one connection for server-sent events, what came over it, and whoever shows it.
+// The live state: one connection for server-sent events, the data received over it, and the
+// callback that redraws the page.
 import { stateOf, type State } from "./state"
 import type { Detail, Explanation, Masters, Overview, Problem, Refusal, Row } from "./types"
 
-/** A master in the list, and what a search looks at. It changes in place. */
+/** A master in the list, with the key that searches match against. It is updated in place. */
 export interface Known extends Row { state: State; key: string }
 
 export const live = {
   masters: new Map<string, Known>(),
   /** The same masters, in the order in which they were last shown. */
   list: [] as Known[],
-  /** Grows with each change of masters. */
+  /** Incremented whenever the masters change. */
   version: 0,
   synced: false,
   overview: null as Overview | null,
   detail: null as Detail | null,
   explanation: null as Explanation | null,
   missing: null as Refusal | null,
-  /** Why the node answers nothing, until a login mends it. */
+  /** The reason why the node rejects requests, until a login succeeds. */
   refused: null as Refusal | null,
-  /** Since when what is shown may be old, because there is no connection, and why. It ends with the next overview. */
+  /**
+   * When and why the connection was lost, which makes the page stale. The next overview clears it.
+   */
   lost: null as { since: number; why: string } | null,
 }
 
-const silence = 6000 // the node sends something every second, and a little later where it waits for another one
+const silence = 6000 // the node sends an event every second, or a little later if it waits for another node
 const again = 500
-const unseen = 5000 // after which a page that nobody sees gives up its connection: a browser has six to a host, for all of its tabs
-const patience = 15_000 // for the answer to an order or a login
+const unseen = 5000 // a hidden page disconnects after this time, because all tabs share six connections per host
+const patience = 15_000 // timeout of a command or a login
 
 let source: EventSource | undefined
-/** When the node was last heard. */
+/** The time of the last contact with the node. */
 let heard = Date.now()
 let place = { cluster: "", revision: 0 }
 let master = ""
@@ -43,10 +46,10 @@ function changed() {
   drawn = true
   const now = () => { if (drawn) { drawn = false; draw() } }
   requestAnimationFrame(now)
-  setTimeout(now, 200) // a tab in the background has no frames, and a title
+  setTimeout(now, 200) // a background tab gets no animation frames, but its title must be updated
 }
 
-/** Connects, for the list and the master of that name. Masters that are known are not sent again. */
+/** Connects to receive the list and the named master. The node does not resend known masters. */
 export function connect(name = master) {
   if (name !== master) { live.detail = null; live.explanation = null; live.missing = null }
   master = name
@@ -94,7 +97,10 @@ function rest() {
   changed()
 }
 
-/** Rests while nobody sees the page, and goes on where it was. A browser may have stopped it before it could rest. */
+/**
+ * Disconnects while the page is hidden, and resumes when it is visible. The browser may have
+ * suspended the page before it could disconnect.
+ */
 function turn() {
   clearTimeout(leaving)
   if (document.hidden) { leaving = setTimeout(rest, unseen); return }
@@ -128,7 +134,7 @@ function look(o: Overview) {
   }
 }
 
-/** The worst problem of each master, and the one that is of all masters. */
+/** The worst problem of each master, and the problem that affects all masters. */
 let worst = new Map<string, Problem>()
 let leaderless: Problem | undefined
 
@@ -138,7 +144,7 @@ function take(m: Masters) {
   if (m.reset) { live.masters.clear(); live.list = []; live.synced = false }
   for (const row of m.masters ?? []) {
     const old = live.masters.get(row.name)
-    if (old && old.epoch !== row.epoch) worst.delete(row.name) // that was of the master before
+    if (old && old.epoch !== row.epoch) worst.delete(row.name) // the problem concerned the previous master
     const known = Object.assign(old ?? {}, row, { state: stateIn(row), key: `${row.name} ${row.address}`.toLowerCase() }) as Known
     if (old) continue
     live.masters.set(row.name, known)
@@ -151,7 +157,10 @@ function take(m: Masters) {
   live.version++
 }
 
-/** Sends an order, a login or a logout. The answer is the node's, or its refusal; without a reason where there was no answer. */
+/**
+ * Sends a command, a login or a logout, and returns the node's response or refusal. If the node did
+ * not respond, the refusal has no reason.
+ */
 export async function send<T>(path: string, body: unknown): Promise<{ ok: T } | { refused: Refusal }> {
   try {
     const r = await fetch("/dashboard/" + path, { method: "POST", body: JSON.stringify(body), signal: AbortSignal.timeout(patience) })

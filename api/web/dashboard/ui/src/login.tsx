@@ -2,7 +2,10 @@ import { useEffect, useRef, useState } from "preact/hooks"
 import { live, send } from "./live"
 import type { Refusal } from "./types"
 
-/** Asks for a user and a password. why is what was refused without; leave is there where the page can be read without. */
+/**
+ * Asks for a user and a password. why is the refusal that requires the login. leave is set if the
+ * page can be read without a login.
+ */
 export function Login({ why, done, leave }: { why: Refusal | null; done: () => void; leave?: () => void }) {
   const [error, setError] = useState("")
   const password = useRef<HTMLInputElement>(null)

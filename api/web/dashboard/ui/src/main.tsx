@@ -31,11 +31,14 @@ function App() {
   </>
 }
 
-/** Says since when what is shown may be old, because the page has lost its node, or the node its leader; and the way to the other nodes. */
+/**
+ * Warns that the page may be stale because it has lost its node or the node has lost its leader,
+ * and links to the other nodes.
+ */
 function Old() {
   const s = live.overview?.status
   const age = !s ? 0 : s.age_ms < 0 ? s.uptime_ms : s.age_ms
-  if (live.refused || (!live.lost && age < 3000)) return null // an election takes less
+  if (live.refused || (!live.lost && age < 3000)) return null // an election takes less than 3 s
   const others = (live.overview?.nodes.nodes ?? []).filter(n => !n.self && n.http)
   return <div class="lost" role="alert">
     {live.lost ? <><b>Not connected</b> for {span(Date.now() - live.lost.since)}: {live.lost.why}. The data shown may be stale. Reconnecting…</>

@@ -44,7 +44,10 @@ function Shown({ d }: { d: Detail }) {
   </>
 }
 
-/** The master, without whom its instances followed before the last switch: they are read again within 10 s. A held one is judged by all that they say. */
+/**
+ * Returns the master without the replication sources that were read before the last switch; they
+ * are read again within 10 s. A held master keeps all its observations.
+ */
 function sinceSwitch({ now_ms, master: m, failovers }: Detail): Master {
   const switched = Math.max(0, ...failovers.failovers.map(f => (f.switched_at ? Date.parse(f.switched_at) : 0)))
   const fresh = (o: Observation | null) => o && now_ms - o.info_age_ms < switched ? { ...o, info_age_ms: -1, follows: null } : o
@@ -55,7 +58,7 @@ const isMaster = (i: Instance, m: Master) => at(i.address) === at(m.address)
 
 const isStuck = (m: Master) => live.overview?.status.verdict.findings.some(f => f.master === m.name && f.code === "failover_stuck")
 
-/** The state of the master in a line. What is wrong with it, and how badly, the findings say. */
+/** Summarizes the master's state in one line. The findings show its problems and their severity. */
 function stateLine(m: Master, x: Explanation | null, worst: Finding | undefined): string {
   if (m.hold) return "Held: the cluster takes no action until an operator decides"
   if (m.failover && !m.failover.switched) return isStuck(m) ? "The failover is stuck" : `Switching to ${at(m.failover.to)}`
@@ -74,13 +77,20 @@ function stateLine(m: Master, x: Explanation | null, worst: Finding | undefined)
 
 const isSilent = (o: Observation) => !o.connected || o.last_reply_age_ms > 5000
 
-/** Whether an instance is a master by its own words; as committed where it says nothing, and of a new master that may not have been read since. */
+/**
+ * Reports whether an instance claims the master role. The recorded role is used if there is no
+ * current observation, and for the recorded master unless it is held, because a new master may not
+ * have been read since its promotion.
+ */
 function saysMaster(i: Instance, m: Master): boolean {
   const o = i.observation
   return o?.connected && !o.down && o.info_age_ms >= 0 && (m.hold || !isMaster(i, m)) ? !o.follows : isMaster(i, m)
 }
 
-/** Who follows whom, as each says itself: masters first, and beneath each instance those that follow it. */
+/**
+ * Shows the replication tree as the instances report it: masters first, and below each instance its
+ * replicas.
+ */
 function Tree({ m }: { m: Master }) {
   const known = new Set(m.instances.map(i => at(i.address)))
   const leader = (i: Instance) => {
@@ -95,11 +105,11 @@ function Tree({ m }: { m: Master }) {
       <Card i={i} m={m} />{branch(at(i.address))}</li>)}</ul>
   }
   const whole = branch("")
-  const rest = m.instances.filter(i => !seen.has(at(i.address))) // replicas that follow each other in a ring
+  const rest = m.instances.filter(i => !seen.has(at(i.address))) // replicas that form a replication cycle
   return <div class="tree">{whole}{rest.length > 0 && <ul>{rest.map(i => <li key={at(i.address)} class="bad"><Card i={i} m={m} /></li>)}</ul>}</div>
 }
 
-/** How the line to a replica is drawn. */
+/** Returns the style of the line to a replica. */
 function linkOf(i: Instance): string {
   const o = i.observation
   return !o || o.down || !o.connected ? "bad" : o.info_age_ms < 0 ? "unread" : o.link_up ? "good" : "bad"
@@ -134,10 +144,13 @@ function link(o: Observation, master: string): string {
       : o.link_down_ms < 0 ? ", link never up" : `, link down for ${span(o.link_down_ms)}`)
 }
 
-/** Who would win a failover now, and why each other would not; of a master that is down, what keeps it from being replaced. */
+/**
+ * Shows which replica would win a failover now, and why the others would not. If the master is
+ * down, shows what blocks its failover.
+ */
 function Explained({ m, x }: { m: Master; x: Explanation }) {
   const down = /_[OS]DOWN$/.test(m.status) || !!m.failover && !m.failover.switched
-  const blockers = x.failover_blockers.filter(b => b.code !== "in_progress") // which the first line says
+  const blockers = x.failover_blockers.filter(b => b.code !== "in_progress") // the state line already shows this
   if (m.hold || down && (blockers.length === 0 || m.failover && !isStuck(m))) return null
   const besides = x.switchover_blockers.filter(b => !down && !blockers.some(f => f.code === b.code))
   const lost = loss(x.predicted_loss_kind, x.predicted_loss_bytes)
@@ -159,7 +172,7 @@ const figures = (c: Candidate) => {
   return known.length > 0 && `(${known.join(", ")})`
 }
 
-/** Replicas, with the reasons against those that lose. */
+/** Lists replicas, with the reasons why the losing ones were not chosen. */
 export function Candidates({ list, won, lost }: { list: Candidate[]; won: string; lost: string }) {
   return list.length === 0 ? null : <ul class="candidates">{list.map(c => <li key={at(c.address)}>
     <span class={"badge " + (c.chosen ? "good" : "plain")}>{c.chosen ? won : lost}</span> <b>{at(c.address)}</b>{" "}

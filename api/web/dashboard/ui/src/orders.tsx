@@ -3,23 +3,23 @@ import { live, send } from "./live"
 import type { Address, Failover, Instance, Master, Refusal } from "./types"
 import { at, count } from "./words"
 
-/** An order, its request, and what can be chosen first. */
+/** A command, with its request and the options that the user can choose. */
 interface Order {
   name: string
   title: string
   request: Record<string, unknown>
-  /** What the form asks for: which replica to promote, or for how long and why. */
+  /** The fields of the form: the replica to promote, or a duration and a reason. */
   to?: Address[]
   lasts?: boolean
-  /** What force does, offered where the order is refused for that reason. */
+  /** Describes the force option, which is offered if the command is refused for this reason. */
   force?: { refusal: string; text: string }
-  /** What it does, said from the node's answer to a rehearsal. */
+  /** Describes the effect of the command, based on the node's response to a dry run. */
   says: (answer: Answer) => string
 }
 
 interface Answer { changed: boolean; failover?: Failover | null; warnings?: string[] }
 
-/** The orders for a master, or why there are none. */
+/** Shows the commands for a master, or why none are available. */
 export function MasterOrders({ m }: { m: Master }) {
   const who = live.overview?.who
   if (!who) return null
@@ -45,7 +45,7 @@ export function MasterOrders({ m }: { m: Master }) {
   ]} />
 }
 
-/** The orders for one replica. */
+/** Shows the commands for one replica. */
 export function ReplicaOrders({ i }: { i: Instance }) {
   const request = { instance: i.address }
   return <Buttons orders={[i.maintenance
@@ -56,7 +56,7 @@ export function ReplicaOrders({ i }: { i: Instance }) {
     }]} />
 }
 
-/** Those of the orders that the user may give. */
+/** Shows a button for each command that the user may run. */
 function Buttons({ orders }: { orders: Order[] }) {
   const [order, setOrder] = useState<Order | null>(null)
   const may = orders.filter(o => live.overview?.who.may.includes(o.name))
@@ -68,7 +68,7 @@ function Buttons({ orders }: { orders: Order[] }) {
 
 const durations: [string, number][] = [["no time limit", 0], ["1 hour", 1], ["8 hours", 8], ["1 day", 24], ["7 days", 168]]
 
-/** Says what an order would do, by having the node rehearse it, and then gives it. */
+/** Shows the effect of a command from a dry run, and sends the command on confirmation. */
 function Dialog({ order, leave }: { order: Order; leave: () => void }) {
   const [to, setTo] = useState("")
   const [reason, setReason] = useState("")
@@ -83,7 +83,7 @@ function Dialog({ order, leave }: { order: Order; leave: () => void }) {
   })
   useEffect(() => { dialog.current!.showModal() }, [])
   useEffect(() => {
-    let late = false // the answer to an earlier choice
+    let late = false // set if the response belongs to an earlier choice
     setPlan(null)
     void send<Answer>("orders/" + order.name, { ...request(), validateOnly: true }).then(a => {
       if (late) return
@@ -97,7 +97,7 @@ function Dialog({ order, leave }: { order: Order; leave: () => void }) {
     const a = await send<Answer>("orders/" + order.name, request())
     if ("ok" in a) {
       dialog.current?.close()
-      if (order.to) document.getElementById("failovers")?.scrollIntoView({ behavior: "smooth" }) // where its steps appear
+      if (order.to) document.getElementById("failovers")?.scrollIntoView({ behavior: "smooth" }) // the failover's steps appear there
     } else { setRefused({ ...a.refused, given: true }); setPlan(null); setSent(false) }
   }
   return <dialog ref={dialog} onClose={leave} aria-labelledby="order">

@@ -1,4 +1,5 @@
-// The address of what is shown, behind #, so that it can be sent to a colleague: #/masters/NAME, or #/?search=…&show=…&sort=…
+// The current view is stored in the URL fragment, so that it can be shared: #/masters/NAME, or
+// #/?search=…&show=…&sort=…
 export interface Route { master: string; search: string; show: string; sort: string }
 
 export function route(): Route {
@@ -11,7 +12,7 @@ export function route(): Route {
 
 export const masterLink = (name: string) => "#/masters/" + encodeURIComponent(name)
 
-/** Changes what the list shows, without a new entry in the browser's history. */
+/** Changes the list's filter or order without adding an entry to the browser's history. */
 export function list(change: Partial<Route>) {
   const { master: _, ...now } = { ...route(), ...change }
   const q = new URLSearchParams(Object.entries(now).filter(([, v]) => v))

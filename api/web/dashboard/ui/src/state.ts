@@ -1,12 +1,12 @@
 import type { Problem, Row } from "./types"
 
-/** What is wrong with a master in the list; the lower the rank, the worse. */
+/** The state of a master in the list. A lower rank is more severe. */
 export interface State { rank: number; text: string; kind: string; down?: boolean }
 
-/** Codes in the words of the list; any other stands for itself. */
+/** Labels for finding codes. A code that is not listed needs no translation. */
 const names: Record<string, string> = { master_down: "down", master_silent: "unresponsive", failover_blocked: "cannot fail over", instance_silent: "replica down" }
 
-/** The state of a master in a few words, or else its worst problem. */
+/** Returns a short description of a master's state, or otherwise of its worst problem. */
 export function stateOf(m: Row, p: Problem | undefined): State {
   if (m.held !== null) return { rank: 0, text: "held", kind: "bad" }
   if (m.moving !== null) return p?.code === "failover_stuck" ? { rank: 1, text: "failover stuck", kind: "bad" } : { rank: 2, text: "switching", kind: "busy" }

@@ -1,4 +1,5 @@
-// What the node sends. Names and values are those of proto/sentinel/v1, as sentinelctl -o json writes them.
+// The messages that the node sends. Names and values are those of proto/sentinel/v1, as sentinelctl
+// -o json prints them.
 
 export interface Address { host: string; port: number }
 
@@ -167,5 +168,5 @@ export interface Explanation {
   writes_need: Address[]
 }
 
-/** options are names and values as sentinel.conf has them; the ages in master are those at now_ms. */
+/** options are names and values as in sentinel.conf. The ages in master are relative to now_ms. */
 export interface Detail { now_ms: number; master: Master; options: [string, string][]; failovers: { failovers: Failover[] } }

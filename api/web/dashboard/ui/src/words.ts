@@ -1,9 +1,9 @@
-// Values as people read them, in the words of sentinelctl.
+// Formats values for display, using the same terms as sentinelctl.
 import type { Address, ClusterNode, Failover, Pause, Step, Vote } from "./types"
 
 export const at = (a: Address | null) => (a ? (a.host.includes(":") ? `[${a.host}]` : a.host) + ":" + a.port : "")
 
-/** A number and its unit, which no line break parts. */
+/** Joins a number and its unit with a non-breaking space. */
 const unit = (n: number | string, of: string) => `${n}\u00a0${of}`
 
 export const span = (ms: number) =>
@@ -13,14 +13,16 @@ export const span = (ms: number) =>
 export const bytes = (n: number | null) =>
   n === null || n < 0 ? "unknown" : n < 10_000 ? unit(n, "B") : n < 10_000_000 ? unit((n / 1e3).toFixed(1), "kB") : unit((n / 1e6).toFixed(1), "MB")
 
-/** FAILOVER_KIND_PLANNED is planned; the prefix is what the enum's name gives it. */
+/**
+ * Converts an enum value to a word by removing its prefix: FAILOVER_KIND_PLANNED becomes planned.
+ */
 export const word = (value: string, prefix: string) => value.replace(prefix, "").toLowerCase().replaceAll("_", "-")
 
 const causes: Record<string, string> = {
   CAUSE_REFUSED: "connection refused", CAUSE_RESET: "connection reset", CAUSE_AUTH: "authentication failed", CAUSE_ERROR: "error reply",
 }
 
-/** Which nodes see an instance as down, and why. */
+/** Describes which nodes consider an instance down, and why. */
 export const seenDown = (votes: Vote[]) => `Seen as down by ${votes.map(v => `${v.node_id} (${causes[v.cause] ?? word(v.cause, "CAUSE_")})`).join(", ")}`
 
 const clock = new Intl.DateTimeFormat(undefined, {
@@ -29,11 +31,13 @@ const clock = new Intl.DateTimeFormat(undefined, {
 
 export const time = (t: string | null) => (t ? clock.format(new Date(t)) : "")
 
-/** Who paused or held something, since when and why. */
+/** Describes a pause or hold: who set it, when and why. */
 export const by = (p: Pause) =>
   `${p.actor && `by ${p.actor} `}since ${time(p.since)}${p.until ? `, until ${time(p.until)}` : ""}: ${p.reason || "no reason given"}`
 
-/** How many bytes a failover lost; "at least 0 B" would read like nothing. */
+/**
+ * Describes how many bytes a failover lost. It avoids "at least 0 B", which would suggest no loss.
+ */
 export function loss(kind: string, n: number | null): string {
   switch (kind) {
     case "LOSS_KIND_EXACT": return bytes(n)
@@ -49,15 +53,15 @@ const steps: Record<string, string> = { fence: "connect to", pause: "pause write
 
 export const stepName = (s: Step) => steps[s.name] ?? s.name
 
-/** What the leader noted at a step. */
+/** Returns the detail that the leader recorded for a step. */
 export const stepDetail = (s: Step) => s.detail || (s.name === "fence" ? "also disconnects any previous leader, so that only the current leader can reconfigure the instance" : "")
 
 export const isOpen = (f: Failover) => f.outcome === "FAILOVER_OUTCOME_UNSPECIFIED"
 
-/** A switchover is ordered and loses nothing; any other is a failover. */
+/** Names the kind of a failover. A planned one, which loses no writes, is a switchover. */
 export const kindOf = (f: Failover) => (f.kind === "FAILOVER_KIND_PLANNED" ? "switchover" : f.kind === "FAILOVER_KIND_FORCED" ? "forced failover" : "failover") + (f.drill ? " (drill)" : "")
 
-/** From the decision to the new master, as sentinelctl history has it. */
+/** Formats the time from the decision until the master switch, as in sentinelctl history. */
 export const took = (f: Failover) => (f.switched_at ? span(Date.parse(f.switched_at) - Date.parse(f.begun_at)) : "")
 
 export const isLost = (n: ClusterNode) => n.heard === false || n.role === null
