@@ -31,7 +31,7 @@ func TestWorkerOutage(t *testing.T) {
 	at := func(ms int) time.Time { return begun.Add(time.Duration(ms) * time.Millisecond) }
 	for name, c := range map[string]struct {
 		acked       [workers][]int
-		ended, want int // a want of 0 stands for an error
+		ended, want int // a want of 0 means an error
 	}{
 		"an earlier gap is ignored":      {[workers][]int{{-90, -1, 3, 5}, {-90, -1, 3, 5}}, 6, 4},
 		"a gap that began earlier":       {[workers][]int{{-7, 15, 16}, {-90, -1, 3, 5, 9, 13}}, 17, 22},

@@ -93,7 +93,7 @@ func TestPromotionAndReturn(t *testing.T) {
 		other.Replicate(m.Addr())
 		before := m.State()
 		r.CutLink(true)
-		m.Write(300) // what r never gets, and other does
+		m.Write(300) // other receives this write, but r does not
 		do(t, connect(t, n, r, ""), "REPLICAOF NO ONE")
 		p := r.State()
 		if !p.Master || p.ReplID2 != before.ReplID || p.Second != 1001 || p.ReplID == before.ReplID {

@@ -15,14 +15,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Three instances are led through the same record, real ones and simulated ones, and at each stop everything that a
-// monitor can read of them is compared.
+// The test runs the same steps on three real and three simulated instances. After each step, it
+// compares everything that a monitor can read from them.
 const limit = 20 * time.Second
 
 type actor struct {
 	dial  redisconn.Dialer
 	addrs [3]raftfsm.Addr
-	names map[string]string // replication ids, in the order in which they were first seen
+	names map[string]string // replication IDs, named in order of appearance
 }
 
 func (a *actor) connect(ctx context.Context, t *testing.T, k int) *redisconn.Conn {
@@ -35,8 +35,8 @@ func (a *actor) connect(ctx context.Context, t *testing.T, k int) *redisconn.Con
 	return c
 }
 
-// scene says what instance k shows, without what differs from run to run: ids become letters, addresses numbers,
-// offsets whether they are 0.
+// scene describes instance k without the values that differ between runs. IDs become letters,
+// addresses become numbers, and offsets are reduced to whether they are 0.
 func (a *actor) scene(ctx context.Context, t *testing.T, k int) string {
 	t.Helper()
 	c := a.connect(ctx, t, k)
@@ -72,10 +72,10 @@ func (a *actor) scene(ctx context.Context, t *testing.T, k int) string {
 		"fields " + strings.Join(fields(text.(string)), " ") + "\n"
 }
 
-// roleIn reads the reply to ROLE.
+// roleIn parses the reply to ROLE.
 func roleIn(reply any, number func(host string, port int) int) string {
 	list, _ := reply.([]any)
-	if len(list) != 5 { // a master's
+	if len(list) != 5 { // the reply of a master
 		return fmt.Sprint(list[0], list[1].(int64) > 1)
 	}
 	return fmt.Sprint(list[0], number(list[1].(string), int(list[2].(int64))), list[3], list[4].(int64) > 1)
@@ -91,7 +91,7 @@ func (a *actor) letter(id string) string {
 	return a.names[id]
 }
 
-// fields are the names in the order in which they come.
+// fields returns the field names in order.
 func fields(text string) []string {
 	var names []string
 	for line := range strings.Lines(text) {
@@ -153,7 +153,7 @@ func TestLikeRealRedis(t *testing.T) {
 			follow(ctx, t, a, 0, 1)
 			await(a, 0, up)
 			await(a, 1, func(i *detector.Info) bool { return online(i) == 1 })
-			await(a, 2, up) // it came with 0, and follows it on
+			await(a, 2, up) // instance 2 still replicates from instance 0
 			await(a, 0, func(i *detector.Info) bool { return online(i) == 1 })
 		}},
 		{"2 follows nobody who is there", func(a *actor, _ func()) {
@@ -197,7 +197,8 @@ func follow(ctx context.Context, t *testing.T, a *actor, k, master int) {
 	}
 }
 
-// sections compares the fields of the other sections, of which the fake has a part, and the replies to wrong commands.
+// sections compares the other INFO sections, of which the fake has a subset of the fields, and the
+// replies to invalid commands.
 func sections(ctx context.Context, t *testing.T, genuine, fake *actor) {
 	t.Helper()
 	r, f := genuine.connect(ctx, t, 0), fake.connect(ctx, t, 0)

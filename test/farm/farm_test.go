@@ -13,12 +13,12 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// A farm's servers stand on their own ports, know each other, and do as they are told.
+// A farm's servers listen on their own ports, report each other, and execute control commands.
 func TestFarm(t *testing.T) {
 	const host = "127.9.0.1"
 	f := &farm{}
 	port, err := 11000, f.addGroup(host, 11000)
-	for ; err != nil && port < 11100; err = f.addGroup(host, port) { // those ports are taken
+	for ; err != nil && port < 11100; err = f.addGroup(host, port) { // the ports are in use
 		port += 2
 		f = &farm{}
 	}

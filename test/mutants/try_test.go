@@ -15,7 +15,7 @@ func TestMutantsFitTheCode(t *testing.T) {
 	}
 }
 
-// TestOnlyAFailedTestIsACatch tries mutants of a module of one constant.
+// TestOnlyAFailedTestIsACatch tries mutants of a module that contains one constant.
 func TestOnlyAFailedTestIsACatch(t *testing.T) {
 	root := t.TempDir()
 	write := func(name, content string) {

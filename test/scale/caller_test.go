@@ -15,8 +15,9 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// startServer serves by grpc-go: /test/stream answers with as many messages as are asked for, each one byte longer than the one
-// before it; /test/bytes with one of so many bytes; /test/fail with an error.
+// startServer starts a grpc-go server. /test/stream returns the requested number of messages, each
+// one byte longer than the last. /test/bytes returns one message of the requested size, and
+// /test/fail returns an error.
 func startServer(t *testing.T, options ...grpc.ServerOption) (*grpc.Server, string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -65,7 +66,7 @@ func dialTest(t *testing.T, addr, method string, n uint32) *caller {
 	return c
 }
 
-// lengths begins a call and gives the lengths of the values that it brings.
+// lengths starts a call and returns the lengths of the values that it receives.
 func lengths(t *testing.T, c *caller, k *call) (out []int) {
 	t.Helper()
 	if err := c.begin(k); err != nil {
@@ -115,7 +116,7 @@ func TestCallerMessages(t *testing.T) {
 	}
 }
 
-// Messages are split over frames, and frames hold several messages.
+// A message may span several frames, and a frame may contain several messages.
 func TestCallerStream(t *testing.T) {
 	_, addr := startServer(t)
 	const n = 1000
@@ -178,8 +179,9 @@ func TestCallerServerStops(t *testing.T) {
 		{"at once", (*grpc.Server).Stop, io.EOF.Error()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			// With fixed windows the server sends no pings of its own, to measure the way; and by its second answer it has read all that came
-			// before. A socket that is closed with anything unread, an acknowledgement, ends by a reset.
+			// With fixed windows, the server sends no pings to estimate the bandwidth, and by its
+			// second response it has read all earlier data. That matters because closing a socket
+			// with unread data, such as an acknowledgement, causes a reset.
 			s, addr := startServer(t, grpc.StaticStreamWindowSize(1<<20), grpc.StaticConnWindowSize(1<<20))
 			conn := dialTest(t, addr, "/test/bytes", 1)
 			lengths(t, conn, &call{})

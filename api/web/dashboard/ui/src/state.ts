@@ -3,7 +3,7 @@ import type { Problem, Row } from "./types"
 /** The state of a master in the list. A lower rank is more severe. */
 export interface State { rank: number; text: string; kind: string; down?: boolean }
 
-/** Labels for finding codes. A code that is not listed needs no translation. */
+/** Labels for finding codes. Other codes are shown with spaces for underscores. */
 const names: Record<string, string> = { master_down: "down", master_silent: "unresponsive", failover_blocked: "cannot fail over", instance_silent: "replica down" }
 
 /** Returns a short description of a master's state, or otherwise of its worst problem. */
