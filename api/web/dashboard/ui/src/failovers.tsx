@@ -1,5 +1,5 @@
 import type { Failover } from "./types"
-import { at, isOpen, kindOf, loss, seenDown, stepDetail, stepName, time, took, word } from "./words"
+import { at, isOpen, kindOf, loss, seenDown, stepDetail, stepName, time, took, word } from "./format"
 import { Candidates } from "./master"
 
 /** Lists the recent failovers, newest first, with the newest one expanded. */

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks"
 import { masterLink } from "./route"
 import type { Finding } from "./types"
-import { count } from "./words"
+import { count } from "./format"
 
 export const isProblem = (f: Finding) => f.severity === "SEVERITY_PROBLEM"
 

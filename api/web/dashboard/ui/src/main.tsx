@@ -2,10 +2,10 @@ import { render } from "preact"
 import { useEffect } from "preact/hooks"
 import { connect, live, onChange, send } from "./live"
 import { Login } from "./login"
-import { Front } from "./front"
+import { OverviewPage } from "./overview"
 import { MasterPage } from "./master"
 import { route } from "./route"
-import { span } from "./words"
+import { span } from "./format"
 
 let shown = route()
 
@@ -26,7 +26,7 @@ function App() {
     <main>
       {live.refused || asked ? <Login why={live.refused} done={() => { asked = false; live.refused = null; connect() }} leave={live.refused ? undefined : () => { asked = false; draw() }} />
         : !o && !live.synced ? <p class="dim" role="status">Loading…</p>
-          : shown.master ? <MasterPage name={shown.master} /> : <Front route={shown} />}
+          : shown.master ? <MasterPage name={shown.master} /> : <OverviewPage route={shown} />}
     </main>
   </>
 }

@@ -3,7 +3,7 @@ import { colour, Findings, isProblem } from "./findings"
 import { live } from "./live"
 import { MasterOrders, ReplicaOrders } from "./orders"
 import type { Candidate, Detail, Explanation, Finding, Instance, Master, Observation } from "./types"
-import { at, by, bytes, count, loss, seenDown, span, word } from "./words"
+import { at, by, bytes, count, loss, seenDown, span, word } from "./format"
 
 export function MasterPage({ name }: { name: string }) {
   const d = live.detail

@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks"
 import { live, send } from "./live"
 import type { Address, Failover, Instance, Master, Refusal } from "./types"
-import { at, count } from "./words"
+import { at, count } from "./format"
 
 /** A command, with its request and the options that the user can choose. */
 interface Order {

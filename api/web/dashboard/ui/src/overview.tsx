@@ -4,9 +4,9 @@ import { colour, Findings } from "./findings"
 import { live, type Known } from "./live"
 import { list, masterLink, type Route } from "./route"
 import type { ClusterNode, Failover, Overview } from "./types"
-import { at, count, isLost, kindOf, span, time, took } from "./words"
+import { at, count, isLost, kindOf, span, time, took } from "./format"
 
-export function Front({ route }: { route: Route }) {
+export function OverviewPage({ route }: { route: Route }) {
   return <>
     {live.overview && <><Verdict o={live.overview} /><Nodes nodes={live.overview.nodes.nodes} led={!!live.overview.status.leader_node_id} /><Last list={live.overview.failovers.failovers} /></>}
     <Masters route={route} />
