@@ -26,8 +26,8 @@ var (
 	pictures = flag.String("pictures", "", "write a screenshot of each page to `DIR`")
 )
 
-// limit bounds one scenario.
-const limit = 2 * time.Minute
+// scenarioTimeout bounds one scenario.
+const scenarioTimeout = 2 * time.Minute
 
 // chromium returns the path of the browser. It skips the test if the browser or Playwright is missing.
 func chromium(t *testing.T) string {
@@ -47,10 +47,10 @@ func chromium(t *testing.T) string {
 	return ""
 }
 
-// play runs a scenario of scenarios.mjs in the browser. What that asks of the test, by its name, is done by the commands.
-func play(t *testing.T, scenario, url string, commands map[string]func(context.Context) (string, error)) {
+// runScenario runs a scenario of scenarios.mjs in the browser. What that asks of the test, by its name, is done by the commands.
+func runScenario(t *testing.T, scenario, url string, commands map[string]func(context.Context) (string, error)) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	ctx, cancel := context.WithTimeout(t.Context(), scenarioTimeout)
 	defer cancel()
 	control := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		do, known := commands[strings.TrimPrefix(r.URL.Path, "/")]
@@ -97,8 +97,8 @@ func newGroup(t *testing.T, config ...string) (*lab.Lab, *lab.Site, *lab.Sentine
 	return s, site, nodes
 }
 
-// watchAnother makes the cluster monitor one more master with a replica, and returns the master.
-func watchAnother(t *testing.T, s *lab.Lab, nodes *lab.Sentineld, name string) *lab.Server {
+// monitorAnother makes the cluster monitor one more master with a replica, and returns the master.
+func monitorAnother(t *testing.T, s *lab.Lab, nodes *lab.Sentineld, name string) *lab.Server {
 	t.Helper()
 	g, err := s.StartGroup(t.Context(), name, 1)
 	if err == nil {
@@ -114,14 +114,14 @@ func watchAnother(t *testing.T, s *lab.Lab, nodes *lab.Sentineld, name string) *
 func TestReading(t *testing.T) {
 	t.Parallel()
 	s, g, nodes := newGroup(t)
-	orders := watchAnother(t, s, nodes, "orders")
+	orders := monitorAnother(t, s, nodes, "orders")
 	for _, name := range []string{"sessions", "cache"} {
-		watchAnother(t, s, nodes, name)
+		monitorAnother(t, s, nodes, name)
 	}
 	dead := g.Master
 	first := nodes.Nodes[0]
 	other := nodes.Nodes[2]
-	play(t, "reading", "http://"+first.HTTPAddr(), map[string]func(context.Context) (string, error){
+	runScenario(t, "reading", "http://"+first.HTTPAddr(), map[string]func(context.Context) (string, error){
 		"crash":   func(context.Context) (string, error) { return dead.Addr(), dead.Kill() },
 		"restart": func(ctx context.Context) (string, error) { return "", dead.Start(ctx) },
 		// When the last switch was committed.
@@ -166,11 +166,11 @@ func TestOrders(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	play(t, "orders", "http://"+nodes.Nodes[1].HTTPAddr(), nil)
+	runScenario(t, "orders", "http://"+nodes.Nodes[1].HTTPAddr(), nil)
 }
 
 // TestValues: how the page shows what a node tells it. There is no node, and time is the test's.
 func TestValues(t *testing.T) {
 	t.Parallel()
-	play(t, "values", "http://dashboard.invalid", nil)
+	runScenario(t, "values", "http://dashboard.invalid", nil)
 }

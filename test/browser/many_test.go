@@ -15,18 +15,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// many masters, each with a replica.
-const many = 10_000
+// masterCount masters, each with a replica.
+const masterCount = 10_000
 
-// alone is a cluster of one without Redis: the real state machine behind the real API and port.
-type alone struct {
+// singleNode is a cluster of one without Redis: the real state machine behind the real API and port.
+type singleNode struct {
 	api.Node // what is not asked here
 	mu       sync.Mutex
 	st       *raftfsm.State
 	changed  chan struct{}
 }
 
-func (n *alone) apply(op *raftlogv1.Command) error {
+func (n *singleNode) apply(op *raftlogv1.Command) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	op.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(op), Proposer: "a-1", ProposedAtMs: time.Now().UnixMilli()}
@@ -36,45 +36,45 @@ func (n *alone) apply(op *raftlogv1.Command) error {
 }
 
 // set publishes a state; the caller holds mu.
-func (n *alone) set(st *raftfsm.State) {
+func (n *singleNode) set(st *raftfsm.State) {
 	n.st = st
 	close(n.changed)
 	n.changed = make(chan struct{})
 }
 
-func (n *alone) State() *raftfsm.State {
+func (n *singleNode) State() *raftfsm.State {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.st
 }
 
-func (n *alone) Changed() <-chan struct{} {
+func (n *singleNode) Changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.changed
 }
 
-func (n *alone) Local() (*raftfsm.State, time.Duration, error) { return n.State(), 0, nil }
-func (n *alone) Read(context.Context) (*raftfsm.State, error)  { return n.State(), nil }
-func (n *alone) LastContact() time.Duration                    { return 0 }
-func (n *alone) Contacts() map[string]api.Contact {
+func (n *singleNode) Local() (*raftfsm.State, time.Duration, error) { return n.State(), 0, nil }
+func (n *singleNode) Read(context.Context) (*raftfsm.State, error)  { return n.State(), nil }
+func (n *singleNode) LastContact() time.Duration                    { return 0 }
+func (n *singleNode) Contacts() map[string]api.Contact {
 	return map[string]api.Contact{"a-1": {Reachable: true}}
 }
 
-func (n *alone) Status() api.NodeStatus {
+func (n *singleNode) Status() api.NodeStatus {
 	return api.NodeStatus{Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Peers: 1, Heard: []string{"a-1"}}
 }
 
-// ready says that every master could be failed over.
-type ready struct{ api.Failovers }
+// alwaysReady says that every master could be failed over.
+type alwaysReady struct{ api.Failovers }
 
-func (ready) Ready(*raftfsm.State, *raftfsm.Master) api.Readiness { return api.Readiness{} }
+func (alwaysReady) Ready(*raftfsm.State, *raftfsm.Master) api.Readiness { return api.Readiness{} }
 
 // TestTenThousand: scrolling, searching and updates of very many masters cost little.
 func TestTenThousand(t *testing.T) {
 	t.Parallel()
 	chromium(t)
-	n := &alone{st: raftfsm.New(), changed: make(chan struct{})}
+	n := &singleNode{st: raftfsm.New(), changed: make(chan struct{})}
 	do := func(op *raftlogv1.Command) {
 		t.Helper()
 		if err := n.apply(op); err != nil {
@@ -89,7 +89,7 @@ func TestTenThousand(t *testing.T) {
 	addr := func(i, port int) *raftlogv1.Address {
 		return raftfsm.Addr{Host: fmt.Sprintf("10.0.%d.%d", i/250, i%250+1), Port: uint16(port)}.Proto()
 	}
-	for i := range many {
+	for i := range masterCount {
 		do(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 			Name: name(i), Address: addr(i, 6379), Replicas: []*raftlogv1.Address{addr(i, 6380)}, Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
 		}}})
@@ -99,7 +99,7 @@ func TestTenThousand(t *testing.T) {
 		}}})
 	}
 	log := slog.New(slog.DiscardHandler)
-	server, err := api.New(api.Options{Node: n, Failovers: ready{}, Classify: func(error) api.Failure { return api.FailureOther }, Log: log})
+	server, err := api.New(api.Options{Node: n, Failovers: alwaysReady{}, Classify: func(error) api.Failure { return api.FailureOther }, Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func TestTenThousand(t *testing.T) {
 		}
 	})
 	downed := 0
-	play(t, "many", "http://"+l.Addr().String(), map[string]func(context.Context) (string, error){
+	runScenario(t, "many", "http://"+l.Addr().String(), map[string]func(context.Context) (string, error){
 		// The next master is objectively down.
 		"down": func(context.Context) (string, error) {
 			i := downed

@@ -21,7 +21,7 @@ func TestAlerts(t *testing.T) {
 	t.Parallel()
 	promtool(t, deploy+"prometheus", "test", "rules", "sentineld.tests.yml")
 	rules := read(t, deploy+"prometheus/sentineld.rules.yml")
-	areMetrics(t, rules)
+	checkMetricNames(t, rules)
 	for _, codes := range regexp.MustCompile(`code[!=~]+"(.*?)"`).FindAllStringSubmatch(rules, -1) {
 		for code := range strings.SplitSeq(codes[1], "|") {
 			if _, known := doctor.Catalogue[code]; !known {
@@ -87,7 +87,7 @@ func TestBoards(t *testing.T) {
 	rules := "groups: [{name: boards, rules: [\n"
 	for _, path := range paths {
 		text := read(t, path)
-		areMetrics(t, text)
+		checkMetricNames(t, text)
 		var board struct {
 			Panels []struct{ Targets []struct{ Expr string } }
 		}
@@ -110,7 +110,7 @@ func TestBoards(t *testing.T) {
 func promtool(t *testing.T, dir string, args ...string) {
 	t.Helper()
 	needClients(t)
-	cmd := exec.CommandContext(t.Context(), filepath.Join(provided, "promtool"), args...)
+	cmd := exec.CommandContext(t.Context(), filepath.Join(clientsDir, "promtool"), args...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
@@ -126,8 +126,8 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// areMetrics holds the names in a text against those that nodes have.
-func areMetrics(t *testing.T, text string) {
+// checkMetricNames holds the names in a text against those that nodes have.
+func checkMetricNames(t *testing.T, text string) {
 	t.Helper()
 	known := read(t, "../../api/web/testdata/metrics.golden")
 	for _, name := range regexp.MustCompile(`sentineld_\w+`).FindAllString(text, -1) {

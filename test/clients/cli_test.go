@@ -27,15 +27,15 @@ func TestRedisCLI(t *testing.T) {
 	if err := other.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	t.Run("readme", func(t *testing.T) { readme(t, l) })
-	t.Run("subcommands", func(t *testing.T) { subcommands(t, l, other) })
-	t.Run("maps", func(t *testing.T) { maps(t, l) })
-	t.Run("subscriber", func(t *testing.T) { subscriber(t, s, l, other) })
-	t.Run("shutdown", func(t *testing.T) { shutdown(t, l) })
+	t.Run("readme", func(t *testing.T) { checkReadmeCommands(t, l) })
+	t.Run("subcommands", func(t *testing.T) { checkSubcommands(t, l, other) })
+	t.Run("maps", func(t *testing.T) { checkRESP3Maps(t, l) })
+	t.Run("subscriber", func(t *testing.T) { checkSubscriber(t, s, l, other) })
+	t.Run("shutdown", func(t *testing.T) { checkShutdown(t, l) })
 }
 
-// readme runs every command of the README, against a cluster as the README sees it.
-func readme(t *testing.T, l *lab.Site) {
+// checkReadmeCommands runs every command of the README, against a cluster as the README sees it.
+func checkReadmeCommands(t *testing.T, l *lab.Site) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	if err != nil {
@@ -55,7 +55,7 @@ func readme(t *testing.T, l *lab.Site) {
 			}
 		}
 		// With -e, an error of the node is one of redis-cli.
-		out, err := exec.Command(filepath.Join(provided, "redis-cli"), append([]string{"-e"}, args...)...).CombinedOutput()
+		out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"), append([]string{"-e"}, args...)...).CombinedOutput()
 		if err != nil || len(out) == 0 {
 			t.Errorf("%s: got %v: %q; want an answer and no error", command, err, out)
 		}
@@ -70,10 +70,10 @@ func portOf(addr string) string {
 	return port
 }
 
-// ask has redis-cli put one question, and gives what a person would see.
-func ask(t *testing.T, addr string, args ...string) string {
+// redisCLI has redis-cli put one question, and gives what a person would see.
+func redisCLI(t *testing.T, addr string, args ...string) string {
 	t.Helper()
-	out, err := exec.Command(filepath.Join(provided, "redis-cli"), append([]string{"--no-raw", "-p", portOf(addr)}, args...)...).Output()
+	out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"), append([]string{"--no-raw", "-p", portOf(addr)}, args...)...).Output()
 	if err != nil {
 		t.Fatalf("redis-cli %v: %v", args, err)
 	}
@@ -89,8 +89,8 @@ const (
 	debugField    = "INFO-PERIOD PING-PERIOD ASK-PERIOD PUBLISH-PERIOD DEFAULT-DOWN-AFTER DEFAULT-FAILOVER-TIMEOUT TILT-TRIGGER TILT-PERIOD SLAVE-RECONF-TIMEOUT MIN-LINK-RECONNECT-PERIOD ELECTION-TIMEOUT SCRIPT-MAX-RUNTIME SCRIPT-RETRY-DELAY"
 )
 
-// question is a command and what redis-cli shows of the answer.
-type question struct {
+// commandCase is a command and what redis-cli shows of the answer.
+type commandCase struct {
 	command string
 	// answer is a regular expression for all of it. In both, PORT stands for the master's port, OTHER for
 	// that of a server that nobody watches, SECOND and THIRD for those of the other nodes.
@@ -98,8 +98,8 @@ type question struct {
 	// maps is how many maps the answer is, fields the names in each.
 	maps   int
 	fields string
-	// ours: Redis 7.0 does not know it.
-	ours bool
+	// sentineldOnly: Redis 7.0 does not know it.
+	sentineldOnly bool
 }
 
 const (
@@ -108,8 +108,8 @@ const (
 	emptyArray = `\(empty array\)`
 )
 
-// questions are put in this order to one and the same node.
-var questions = []question{
+// commandCases are put in this order to one and the same node.
+var commandCases = []commandCase{
 	{command: "PING", answer: `PONG`},
 	{command: "PING hello", answer: `"hello"`},
 	{command: "AUTH default anything", answer: `OK`},
@@ -120,9 +120,9 @@ var questions = []question{
 	{command: "INFO server", answer: `# Server\n.*\nredis_mode:sentinel\n.*`},
 	{command: "INFO nothing", answer: `(nothing)?`},
 	{command: "SENTINEL MASTERS", maps: 1, fields: masterField},
-	{command: "SENTINEL PRIMARIES", maps: 1, fields: masterField, ours: true},
+	{command: "SENTINEL PRIMARIES", maps: 1, fields: masterField, sentineldOnly: true},
 	{command: "SENTINEL MASTER mymaster", maps: 1, fields: masterField},
-	{command: "SENTINEL PRIMARY mymaster", maps: 1, fields: masterField, ours: true},
+	{command: "SENTINEL PRIMARY mymaster", maps: 1, fields: masterField, sentineldOnly: true},
 	{command: "SENTINEL MASTER nobody", answer: noSuchName},
 	{command: "SENTINEL REPLICAS mymaster", maps: 2, fields: replicaField},
 	{command: "SENTINEL SLAVES mymaster", maps: 2, fields: replicaField},
@@ -134,10 +134,10 @@ var questions = []question{
 	{command: "SENTINEL MYID", answer: `"[0-9a-f]{40}"`},
 	{command: "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", answer: masterAddr},
 	{command: "sentinel get-master-addr-by-name mymaster", answer: masterAddr},
-	{command: "SENTINEL GET-PRIMARY-ADDR-BY-NAME mymaster", answer: masterAddr, ours: true},
+	{command: "SENTINEL GET-PRIMARY-ADDR-BY-NAME mymaster", answer: masterAddr, sentineldOnly: true},
 	{command: "SENTINEL GET-MASTER-ADDR-BY-NAME nobody", answer: `\(nil\)`},
 	{command: "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 PORT 0 *", answer: `1\) \(integer\) 0\n2\) "\*"\n3\) \(integer\) 0`},
-	{command: "SENTINEL IS-PRIMARY-DOWN-BY-ADDR 127.0.0.1 PORT 0 *", answer: `1\) \(integer\) 0\n2\) "\*"\n3\) \(integer\) 0`, ours: true},
+	{command: "SENTINEL IS-PRIMARY-DOWN-BY-ADDR 127.0.0.1 PORT 0 *", answer: `1\) \(integer\) 0\n2\) "\*"\n3\) \(integer\) 0`, sentineldOnly: true},
 	{command: "SENTINEL CKQUORUM mymaster", answer: `OK 3 usable Sentinels. Quorum and failover authorization can be reached`},
 	{command: "SENTINEL CKQUORUM nobody", answer: noSuchName},
 	{command: "SENTINEL SET mymaster down-after-milliseconds 1000 parallel-syncs 1", answer: `OK`},
@@ -170,7 +170,7 @@ var questions = []question{
 	{command: "SENTINEL SIMULATE-FAILURE nothing", answer: `\(error\) ERR Unknown failure simulation specified`},
 	{command: "SENTINEL DEBUG", maps: 1, fields: debugField},
 	{command: "SENTINEL DEBUG script-max-runtime 60000", answer: `OK`},
-	{command: "SENTINEL DEBUG info-period 10000", answer: `\(error\) ERR INFO-PERIOD cannot be set here: .*`, ours: true},
+	{command: "SENTINEL DEBUG info-period 10000", answer: `\(error\) ERR INFO-PERIOD cannot be set here: .*`, sentineldOnly: true},
 	{command: "SENTINEL DEBUG nothing 1", answer: `\(error\) ERR Unknown option or number of arguments for SENTINEL DEBUG 'nothing'`},
 	{command: "SENTINEL HELP", answer: `.*SENTINEL <subcommand> .*`},
 	{command: "SENTINEL", answer: `\(error\) ERR wrong number of arguments for 'sentinel' command`},
@@ -183,22 +183,22 @@ var questions = []question{
 	{command: "COMMAND COUNT", answer: `\(integer\) [0-9]+`},
 	{command: "ACL WHOAMI", answer: `"default"`},
 	{command: "PUBLISH channel message", answer: `\(error\) ERR Only HELLO messages are accepted by Sentinel instances.`},
-	{command: "QUIT", answer: `OK`, ours: true},
+	{command: "QUIT", answer: `OK`, sentineldOnly: true},
 }
 
-// subcommands puts every question that a Sentinel answers.
-func subcommands(t *testing.T, l *lab.Site, other *harness.Redis) {
+// checkSubcommands puts every question that a Sentinel answers.
+func checkSubcommands(t *testing.T, l *lab.Site, other *harness.Redis) {
 	t.Helper()
 	ports := strings.NewReplacer("PORT", portOf(l.Master.Addr()), "OTHER", portOf(other.Addr()),
 		"SECOND", portOf(l.Addrs()[1]), "THIRD", portOf(l.Addrs()[2]))
-	for _, q := range questions {
-		if q.ours && *theirs {
+	for _, q := range commandCases {
+		if q.sentineldOnly && *useRedisSentinel {
 			continue
 		}
-		got := ask(t, l.Addrs()[0], strings.Fields(ports.Replace(q.command))...)
+		got := redisCLI(t, l.Addrs()[0], strings.Fields(ports.Replace(q.command))...)
 		if q.fields != "" {
-			if names := strings.TrimSpace(strings.Repeat(q.fields+" ", q.maps)); strings.Join(namesOf(got), " ") != names {
-				t.Errorf("%s: fields\n%s\nwant\n%s\nin\n%s", q.command, strings.Join(namesOf(got), " "), names, got)
+			if names := strings.TrimSpace(strings.Repeat(q.fields+" ", q.maps)); strings.Join(fieldNamesOf(got), " ") != names {
+				t.Errorf("%s: fields\n%s\nwant\n%s\nin\n%s", q.command, strings.Join(fieldNamesOf(got), " "), names, got)
 			}
 			continue
 		}
@@ -208,8 +208,8 @@ func subcommands(t *testing.T, l *lab.Site, other *harness.Redis) {
 	}
 }
 
-// namesOf are the names in flat maps, as redis-cli shows them: every odd element.
-func namesOf(answer string) []string {
+// fieldNamesOf are the names in flat maps, as redis-cli shows them: every odd element.
+func fieldNamesOf(answer string) []string {
 	var out []string
 	for _, m := range regexp.MustCompile(`(?m)([0-9]*[13579])\) "([^"]*)"$`).FindAllStringSubmatch(answer, -1) {
 		out = append(out, m[2])
@@ -217,24 +217,24 @@ func namesOf(answer string) []string {
 	return out
 }
 
-// maps speaks RESP3, in which an instance is a map.
-func maps(t *testing.T, l *lab.Site) {
+// checkRESP3Maps speaks RESP3, in which an instance is a map.
+func checkRESP3Maps(t *testing.T, l *lab.Site) {
 	t.Helper()
-	got := ask(t, l.Addrs()[0], "-3", "SENTINEL", "MASTER", lab.MasterName)
+	got := redisCLI(t, l.Addrs()[0], "-3", "SENTINEL", "MASTER", lab.MasterName)
 	if !strings.HasPrefix(got, `1# "name" => "`+lab.MasterName+`"`) {
 		t.Errorf("SENTINEL MASTER in RESP3:\n%s\nwant %v at its beginning", got, `1# "name" => "`+lab.MasterName+`"`)
 	}
 }
 
-// subscriber waits for events on one node, while a group comes and goes on that node.
-func subscriber(t *testing.T, s *lab.Lab, l *lab.Site, other *harness.Redis) {
+// checkSubscriber waits for events on one node, while a group comes and goes on that node.
+func checkSubscriber(t *testing.T, s *lab.Lab, l *lab.Site, other *harness.Redis) {
 	t.Helper()
 	node, port := l.Addrs()[0], portOf(other.Addr())
 	p := start(t, s, "redis-cli", "-p", portOf(node), "PSUBSCRIBE", "*")
 	heard := func(what string) {
 		t.Helper()
 		lab.Poll.For(t, "redis-cli hears "+what, func(context.Context) error {
-			if err := alive(p); err != nil {
+			if err := checkRunning(p); err != nil {
 				return err
 			}
 			if log := p.Log(64 << 10); !strings.Contains(log, what) {
@@ -244,19 +244,19 @@ func subscriber(t *testing.T, s *lab.Lab, l *lab.Site, other *harness.Redis) {
 		})
 	}
 	heard("psubscribe\n*\n1\n")
-	ask(t, node, "SENTINEL", "MONITOR", "other", "127.0.0.1", port, "2")
+	redisCLI(t, node, "SENTINEL", "MONITOR", "other", "127.0.0.1", port, "2")
 	heard("pmessage\n*\n+monitor\nmaster other 127.0.0.1 " + port + " quorum 2\n")
-	ask(t, node, "SENTINEL", "SET", "other", "auth-pass", "sesame")
+	redisCLI(t, node, "SENTINEL", "SET", "other", "auth-pass", "sesame")
 	heard("pmessage\n*\n+set\nmaster other 127.0.0.1 " + port + " auth-pass ******\n")
-	ask(t, node, "SENTINEL", "REMOVE", "other")
+	redisCLI(t, node, "SENTINEL", "REMOVE", "other")
 	heard("pmessage\n*\n-monitor\nmaster other 127.0.0.1 " + port + "\n")
 }
 
-// shutdown ends a node.
-func shutdown(t *testing.T, l *lab.Site) {
+// checkShutdown ends a node.
+func checkShutdown(t *testing.T, l *lab.Site) {
 	t.Helper()
 	last := l.Procs()[2]
-	out, err := exec.Command(filepath.Join(provided, "redis-cli"), "-p", portOf(l.Addrs()[2]), "SHUTDOWN").CombinedOutput()
+	out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"), "-p", portOf(l.Addrs()[2]), "SHUTDOWN").CombinedOutput()
 	if err != nil {
 		t.Fatalf("SHUTDOWN: %v: %s", err, out)
 	}

@@ -76,30 +76,30 @@ func (c *client) outage(from, to time.Time) time.Duration {
 // newClients starts all clients that there are.
 func newClients(t *testing.T, s *lab.Lab, sentinels []string) []*client {
 	t.Helper()
-	return append(scripts(t, s, sentinels), goRedis(t, s, sentinels))
+	return append(startScripts(t, s, sentinels), startGoRedis(t, s, sentinels))
 }
 
-// scripts starts those that are no Go, with more in their environment.
-func scripts(t *testing.T, s *lab.Lab, sentinels []string, env ...string) []*client {
+// startScripts starts those that are no Go, with more in their environment.
+func startScripts(t *testing.T, s *lab.Lab, sentinels []string, env ...string) []*client {
 	t.Helper()
 	return []*client{
-		script(t, s, "redis-py", "python3", "redis_py.py", sentinels, env...),
-		script(t, s, "ioredis", "node", filepath.Join("node", "ioredis.cjs"), sentinels, env...),
-		script(t, s, "node-redis", "node", filepath.Join("node", "node_redis.cjs"), sentinels, env...),
+		startScript(t, s, "redis-py", "python3", "redis_py.py", sentinels, env...),
+		startScript(t, s, "ioredis", "node", filepath.Join("node", "ioredis.cjs"), sentinels, env...),
+		startScript(t, s, "node-redis", "node", filepath.Join("node", "node_redis.cjs"), sentinels, env...),
 	}
 }
 
-// script starts one of the clients beside these tests.
-func script(t *testing.T, s *lab.Lab, name, program, file string, sentinels []string, env ...string) *client {
+// startScript starts one of the clients beside these tests.
+func startScript(t *testing.T, s *lab.Lab, name, program, file string, sentinels []string, env ...string) *client {
 	t.Helper()
 	here, err := os.Getwd()
 	if err != nil {
 		t.Fatal(err)
 	}
 	p, err := s.Program(harness.ProgramOptions{
-		Name: name, Path: filepath.Join(provided, program),
+		Name: name, Path: filepath.Join(clientsDir, program),
 		Args: append([]string{filepath.Join(here, file), lab.MasterName, name}, sentinels...),
-		Env:  append(env, "NODE_PATH="+filepath.Join(provided, "node_modules")),
+		Env:  append(env, "NODE_PATH="+filepath.Join(clientsDir, "node_modules")),
 	})
 	if err == nil {
 		err = p.Launch()
@@ -107,19 +107,19 @@ func script(t *testing.T, s *lab.Lab, name, program, file string, sentinels []st
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &follower{process: p}
+	f := &outputReader{process: p}
 	return &client{prefix: name, read: f.read}
 }
 
-// follower reads what a client's process writes, while it writes.
-type follower struct {
+// outputReader reads what a client's process writes, while it writes.
+type outputReader struct {
 	process *harness.Process
 	offset  int64
 }
 
 // read gives the outcomes of whole lines; other lines are for people.
-func (f *follower) read() ([]write, error) {
-	if err := alive(f.process); err != nil {
+func (f *outputReader) read() ([]write, error) {
+	if err := checkRunning(f.process); err != nil {
 		return nil, err
 	}
 	file, err := os.Open(f.process.LogPath())
@@ -151,17 +151,17 @@ func (f *follower) read() ([]write, error) {
 	return out, nil
 }
 
-// goRedis writes from this process.
-func goRedis(t *testing.T, s *lab.Lab, sentinels []string) *client {
+// startGoRedis writes from this process.
+func startGoRedis(t *testing.T, s *lab.Lab, sentinels []string) *client {
 	t.Helper()
 	const prefix = "go-redis"
 	c := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: lab.MasterName, SentinelAddrs: sentinels})
 	s.Own(c)
-	return loop(t, prefix, func(ctx context.Context, n int) error { return c.Set(ctx, fmt.Sprintf("%s:%d", prefix, n), n, 0).Err() })
+	return startLoop(t, prefix, func(ctx context.Context, n int) error { return c.Set(ctx, fmt.Sprintf("%s:%d", prefix, n), n, 0).Err() })
 }
 
-// loop calls run repeatedly until the test ends, and reports each outcome in the same form as the scripts do.
-func loop(t *testing.T, prefix string, run func(ctx context.Context, n int) error) *client {
+// startLoop calls run repeatedly until the test ends, and reports each outcome in the same form as the scripts do.
+func startLoop(t *testing.T, prefix string, run func(ctx context.Context, n int) error) *client {
 	t.Helper()
 	var mu sync.Mutex
 	var unread []write

@@ -41,7 +41,7 @@ func TestExporter(t *testing.T) {
 	}
 	var metrics string
 	lab.Poll.For(t, "the exporter scrapes", func(context.Context) error {
-		if err := alive(p); err != nil {
+		if err := checkRunning(p); err != nil {
 			return err
 		}
 		resp, err := http.Get("http://" + listen + "/metrics")

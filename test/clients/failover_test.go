@@ -11,9 +11,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// outageBound is what a client may take, down-after included. Its own waits between tries are the most of it.
+// maxOutage is what a client may take, down-after included. Its own waits between tries are the most of it.
 // The tests that assert this limit do not run in parallel with others.
-const outageBound = 10 * time.Second
+const maxOutage = 10 * time.Second
 
 // TestClientsGoOn has every client write through a crash of the master, a forced failover and one by SENTINEL FAILOVER.
 func TestClientsGoOn(t *testing.T) {
@@ -30,10 +30,10 @@ func TestClientsGoOn(t *testing.T) {
 		// kernel of this machine, which lives on, delivers that.
 		{"the master is killed", func() error { return l.Master.Kill() }, true},
 		{"a failover is forced", func() error { return l.Failover(t.Context()) }, false},
-		{"SENTINEL FAILOVER", func() error { return l.SentinelFailover(t.Context()) }, !*theirs},
+		{"SENTINEL FAILOVER", func() error { return l.SentinelFailover(t.Context()) }, !*useRedisSentinel},
 	} {
 		old := l.Master
-		writing(t, clients)
+		waitWriting(t, clients)
 		begun := time.Now()
 		if err := round.harm(); err != nil {
 			t.Fatalf("%s: %v", round.name, err)
@@ -44,13 +44,13 @@ func TestClientsGoOn(t *testing.T) {
 		}
 		seen := time.Now()
 		for _, c := range clients {
-			moved(t, l, c, promoted, seen)
+			waitWritesTo(t, l, c, promoted, seen)
 		}
 		for _, c := range clients {
 			d := c.outage(begun, time.Now())
-			t.Logf("%s: %s wrote nothing for %d ms; errors: %v", round.name, c.prefix, d.Milliseconds(), c.errors(begun))
-			if d > outageBound {
-				t.Errorf("%s: %s wrote nothing for %v, want at most %v", round.name, c.prefix, d, outageBound)
+			t.Logf("%s: %s wrote nothing for %d ms; errors: %v", round.name, c.prefix, d.Milliseconds(), c.errorCounts(begun))
+			if d > maxOutage {
+				t.Errorf("%s: %s wrote nothing for %v, want at most %v", round.name, c.prefix, d, maxOutage)
 			}
 		}
 		if err := l.Settle(t.Context()); err != nil {
@@ -69,18 +69,18 @@ func TestClientsGoOn(t *testing.T) {
 		}
 		checked = rested
 	}
-	writing(t, clients)
+	waitWriting(t, clients)
 }
 
 // TestCopyTakesLong has the former master copy all data for longer than clients may take to go on. node-redis uses no master that has the flag
 // failover_in_progress.
 func TestCopyTakesLong(t *testing.T) {
-	if *theirs {
+	if *useRedisSentinel {
 		t.Skip("a Sentinel leaves the former master as it is for more than 10 s, and clients write to it meanwhile")
 	}
 	s, l := newGroup(t)
 	clients := newClients(t, s, l.Addrs())
-	writing(t, clients)
+	waitWriting(t, clients)
 	for _, server := range l.Group.Servers {
 		c := server.Client
 		if err := errors.Join(
@@ -109,14 +109,14 @@ func TestCopyTakesLong(t *testing.T) {
 	}
 	seen := time.Now()
 	for _, c := range clients {
-		moved(t, l, c, promoted, seen)
+		waitWritesTo(t, l, c, promoted, seen)
 	}
-	writing(t, clients)
+	waitWriting(t, clients)
 	for _, c := range clients {
 		d := c.outage(begun, time.Now())
 		t.Logf("%s wrote nothing for %d ms", c.prefix, d.Milliseconds())
-		if d > outageBound {
-			t.Errorf("%s wrote nothing for %v, want at most %v", c.prefix, d, outageBound)
+		if d > maxOutage {
+			t.Errorf("%s wrote nothing for %v, want at most %v", c.prefix, d, maxOutage)
 		}
 	}
 	lab.Poll.For(t, "the former master still copies", func(context.Context) error {
@@ -132,8 +132,8 @@ func TestCopyTakesLong(t *testing.T) {
 	}
 }
 
-// errors counts those that a client had from a moment on.
-func (c *client) errors(from time.Time) map[string]int {
+// errorCounts counts those that a client had from a moment on.
+func (c *client) errorCounts(from time.Time) map[string]int {
 	out := map[string]int{}
 	for _, w := range c.writes {
 		if w.error != "" && !w.at.Before(from) {
@@ -147,7 +147,7 @@ func (c *client) errors(from time.Time) map[string]int {
 func TestWorkerGoesOn(t *testing.T) {
 	t.Parallel()
 	s, l := newGroup(t)
-	worker := script(t, s, "jobs", "python3", "redis_py_worker.py", l.Addrs())
+	worker := startScript(t, s, "jobs", "python3", "redis_py_worker.py", l.Addrs())
 	take := func(n int) {
 		t.Helper()
 		if err := l.Master.Client.LPush(t.Context(), "jobs", n).Err(); err != nil {
@@ -178,8 +178,8 @@ func TestWorkerGoesOn(t *testing.T) {
 	}
 }
 
-// writing waits until every client has had a hundred writes acknowledged from now on.
-func writing(t *testing.T, clients []*client) {
+// waitWriting waits until every client has had a hundred writes acknowledged from now on.
+func waitWriting(t *testing.T, clients []*client) {
 	t.Helper()
 	from := time.Now()
 	for _, c := range clients {
@@ -203,8 +203,8 @@ func (c *client) last() write {
 	return c.writes[len(c.writes)-1]
 }
 
-// moved waits until the new master holds what the client wrote after it was one: nothing else can have brought that there.
-func moved(t *testing.T, l *lab.Site, c *client, master *lab.Server, since time.Time) {
+// waitWritesTo waits until the new master holds what the client wrote after it was one: nothing else can have brought that there.
+func waitWritesTo(t *testing.T, l *lab.Site, c *client, master *lab.Server, since time.Time) {
 	t.Helper()
 	lab.Poll.For(t, c.prefix+" writes to the new master", func(context.Context) error {
 		if err := c.catchUp(); err != nil {

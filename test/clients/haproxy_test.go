@@ -33,8 +33,8 @@ backend sentinels
 	tcp-check expect string 127.0.0.1
 %[3]s`
 
-// farewell is what Sentinel answered up to 6.2.
-const farewell = `	tcp-check send QUIT\r\n
+// quitCheck is what Sentinel answered up to 6.2.
+const quitCheck = `	tcp-check send QUIT\r\n
 	tcp-check expect string +OK
 `
 
@@ -44,8 +44,8 @@ func TestHAProxy(t *testing.T) {
 	s, l := newGroup(t)
 	dir := t.TempDir()
 	socket, config := filepath.Join(s.Dir(), "haproxy.sock"), filepath.Join(dir, "haproxy.cfg")
-	servers := farewell
-	if *theirs {
+	servers := quitCheck
+	if *useRedisSentinel {
 		servers = ""
 	}
 	for i, addr := range l.Addrs() {
@@ -58,7 +58,7 @@ func TestHAProxy(t *testing.T) {
 	states := func(what string, want ...string) {
 		t.Helper()
 		lab.Poll.For(t, what, func(context.Context) error {
-			if err := alive(p); err != nil {
+			if err := checkRunning(p); err != nil {
 				return err
 			}
 			got, err := haproxyStates(socket)

@@ -15,11 +15,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// guarded is sentineld with a password, and nothing but TLS at the Sentinel port.
-type guarded struct{ *lab.Sentineld }
+// securedWatcher is sentineld with a password, and nothing but TLS at the Sentinel port.
+type securedWatcher struct{ *lab.Sentineld }
 
 // Start implements [lab.Watcher]. Nobody waits for an answer without TLS.
-func (d guarded) Start(context.Context) error {
+func (d securedWatcher) Start(context.Context) error {
 	for _, n := range d.Nodes {
 		if n.Running() {
 			continue
@@ -45,7 +45,7 @@ func appUser(t *testing.T) string {
 	return line
 }
 
-func newGuarded(t *testing.T, s *lab.Lab, p pki) guarded {
+func newSecuredWatcher(t *testing.T, s *lab.Lab, p pki) securedWatcher {
 	t.Helper()
 	c, err := s.NewCluster(3, harness.ClusterOptions{Binary: sentineld(t), Config: []string{
 		"requirepass door", appUser(t), "tls-cert-file " + p.file("node.crt"), "tls-key-file " + p.file("node.key"), "tls-ca-cert-file " + p.file("ca.crt"),
@@ -62,21 +62,21 @@ func newGuarded(t *testing.T, s *lab.Lab, p pki) guarded {
 		}
 		s.Own(n.API)
 	}
-	return guarded{&lab.Sentineld{Cluster: c}}
+	return securedWatcher{&lab.Sentineld{Cluster: c}}
 }
 
 // TestLoginByTLS: clients that log in at Sentinels by TLS, with the rights that the documentation gives to applications, find the master and follow a failover.
 func TestLoginByTLS(t *testing.T) {
 	t.Parallel()
 	s, p := newLab(t), newPKI(t)
-	l := watched(t, s, newGuarded(t, s, p))
-	named := redis.NewSentinelClient(&redis.Options{Addr: l.Addrs()[0], Username: "app", Password: "another-secret", ClientName: "shop", TLSConfig: p.config(t, certified)})
+	l := startSite(t, s, newSecuredWatcher(t, s, p))
+	named := redis.NewSentinelClient(&redis.Options{Addr: l.Addrs()[0], Username: "app", Password: "another-secret", ClientName: "shop", TLSConfig: p.config(t, tlsWithCert)})
 	defer func() { _ = named.Close() }()
 	if _, err := named.GetMasterAddrByName(t.Context(), lab.MasterName).Result(); err != nil {
 		t.Errorf("go-redis with a name: %v", err)
 	}
-	clients := scripts(t, s, l.Addrs(), "SENTINEL_USER=app", "SENTINEL_PASSWORD=another-secret", "SENTINEL_TLS="+p.dir)
-	writing(t, clients)
+	clients := startScripts(t, s, l.Addrs(), "SENTINEL_USER=app", "SENTINEL_PASSWORD=another-secret", "SENTINEL_TLS="+p.dir)
+	waitWriting(t, clients)
 	if err := l.Master.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -86,6 +86,6 @@ func TestLoginByTLS(t *testing.T) {
 	}
 	seen := time.Now()
 	for _, c := range clients {
-		moved(t, l, c, promoted, seen)
+		waitWritesTo(t, l, c, promoted, seen)
 	}
 }

@@ -15,16 +15,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// theirs has everything run against redis-sentinel, from which the expectations of these tests come.
-var theirs = flag.Bool("redis-sentinel", false, "run against three redis-sentinel instead of sentineld")
+// useRedisSentinel has everything run against redis-sentinel, from which the expectations of these tests come.
+var useRedisSentinel = flag.Bool("redis-sentinel", false, "run against three redis-sentinel instead of sentineld")
 
 func TestMain(m *testing.M) {
 	logging.Disable() // go-redis would log every failed dial while a master is down
 	os.Exit(m.Run())
 }
 
-// provided is the directory that "make clients" fills. It is absolute, because clients run in directories of their own.
-var provided = func() string {
+// clientsDir is the directory that "make clients" fills. It is absolute, because clients run in directories of their own.
+var clientsDir = func() string {
 	dir, err := filepath.Abs(filepath.Join("..", "..", "bin", "clients"))
 	if err != nil {
 		panic(err)
@@ -37,10 +37,10 @@ func needClients(t *testing.T) {
 	t.Helper()
 	tier.Extended(t)
 	// complete.json is the last file that "make clients" writes.
-	installed, err := os.ReadFile(filepath.Join(provided, "complete.json"))
-	_, noPHP := os.Stat(filepath.Join(provided, "php"))
+	installed, err := os.ReadFile(filepath.Join(clientsDir, "complete.json"))
+	_, noPHP := os.Stat(filepath.Join(clientsDir, "php"))
 	if err != nil || noPHP != nil || string(installed) != read(t, filepath.Join("node", "package-lock.json")) {
-		t.Fatalf("The clients in %s are missing or outdated. Install them with: make clients", provided)
+		t.Fatalf("The clients in %s are missing or outdated. Install them with: make clients", clientsDir)
 	}
 }
 
@@ -67,7 +67,7 @@ func newGroup(t *testing.T) (*lab.Lab, *lab.Site) {
 	s := newLab(t)
 	var w lab.Watcher
 	var err error
-	if *theirs {
+	if *useRedisSentinel {
 		w, err = s.NewRedisSentinel()
 	} else {
 		w, err = s.NewSentineld(sentineld(t))
@@ -75,11 +75,11 @@ func newGroup(t *testing.T) (*lab.Lab, *lab.Site) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s, watched(t, s, w)
+	return s, startSite(t, s, w)
 }
 
-// watched is a group at rest with a watcher.
-func watched(t *testing.T, s *lab.Lab, w lab.Watcher) *lab.Site {
+// startSite is a group at rest with a watcher.
+func startSite(t *testing.T, s *lab.Lab, w lab.Watcher) *lab.Site {
 	t.Helper()
 	l, err := s.StartSite(t.Context(), w)
 	if err != nil {
@@ -94,7 +94,7 @@ func watched(t *testing.T, s *lab.Lab, w lab.Watcher) *lab.Site {
 // start starts one of the programs that are provided.
 func start(t *testing.T, s *lab.Lab, name string, args ...string) *harness.Process {
 	t.Helper()
-	p, err := s.Program(harness.ProgramOptions{Name: name, Path: filepath.Join(provided, name), Args: args})
+	p, err := s.Program(harness.ProgramOptions{Name: name, Path: filepath.Join(clientsDir, name), Args: args})
 	if err == nil {
 		err = p.Launch()
 	}
@@ -104,8 +104,8 @@ func start(t *testing.T, s *lab.Lab, name string, args ...string) *harness.Proce
 	return p
 }
 
-// alive reports whether a process that should run has ended.
-func alive(p *harness.Process) error {
+// checkRunning reports whether a process that should run has ended.
+func checkRunning(p *harness.Process) error {
 	if p.Running() {
 		return nil
 	}

@@ -41,11 +41,11 @@ func newProxies(t *testing.T, lines ...string) (*lab.Lab, *lab.Site, []string) {
 		}
 		at = append(at, fmt.Sprintf("127.0.0.1:%d", port))
 	}
-	return s, watched(t, s, d), at
+	return s, startSite(t, s, d), at
 }
 
-// balanced is HAProxy before Redis as charts and guides have it: each server is asked for its role.
-const balanced = `global
+// roleCheckConfig is HAProxy before Redis as charts and guides have it: each server is asked for its role.
+const roleCheckConfig = `global
 	maxconn 1000
 defaults
 	mode tcp
@@ -65,7 +65,7 @@ listen redis
 	default-server inter 1s on-marked-down shutdown-sessions
 `
 
-func checked(servers []string) []string {
+func withHealthCheck(servers []string) []string {
 	var out []string
 	for _, server := range servers {
 		out = append(out, server+" check")
@@ -90,11 +90,11 @@ func newBalancer(t *testing.T, s *lab.Lab, name, config string, servers []string
 	p := start(t, s, name, "-db", "-f", path)
 	// Until its first checks have ended it takes every server for a good one.
 	lab.Poll.For(t, name+" has found the master", func(context.Context) error {
-		if err := alive(p); err != nil {
+		if err := checkRunning(p); err != nil {
 			return err
 		}
 		for range 6 { // more than there are servers
-			if err := output(t.Context(), "OK", "redis-cli", "-p", strconv.Itoa(port), "SET", "found", "x"); err != nil {
+			if err := runExpecting(t.Context(), "OK", "redis-cli", "-p", strconv.Itoa(port), "SET", "found", "x"); err != nil {
 				return err
 			}
 		}
@@ -103,11 +103,11 @@ func newBalancer(t *testing.T, s *lab.Lab, name, config string, servers []string
 	return fmt.Sprintf("127.0.0.1:%d", port)
 }
 
-// output is what a program says, as an error unless it is the word that is expected.
-func output(ctx context.Context, want, name string, args ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, outageBound) // redis-benchmark waits for ever for some answers
+// runExpecting is what a program says, as an error unless it is the word that is expected.
+func runExpecting(ctx context.Context, want, name string, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, maxOutage) // redis-benchmark waits for ever for some answers
 	defer cancel()
-	out, err := exec.CommandContext(ctx, filepath.Join(provided, name), args...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, filepath.Join(clientsDir, name), args...).CombinedOutput()
 	text := string(out)
 	if err == nil && strings.Contains(text, want) {
 		return nil
@@ -118,28 +118,28 @@ func output(ctx context.Context, want, name string, args ...string) error {
 	return errors.Join(errors.New(strings.TrimSpace(text)), err)
 }
 
-// oneAddress are programs that know one address. Those that write keys come first.
-func oneAddress(t *testing.T, s *lab.Lab, way, addr string) (writers, others []*client) {
+// startPlainClients are programs that know one address. Those that write keys come first.
+func startPlainClients(t *testing.T, s *lab.Lab, way, addr string) (writers, others []*client) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	python := func(name, step string) *client {
-		return script(t, s, way+name, "python3", "plain.py", []string{addr}, "STEP="+step)
+		return startScript(t, s, way+name, "python3", "plain.py", []string{addr}, "STEP="+step)
 	}
 	cli := way + "redis-cli"
 	writers = []*client{
 		python("redis-py", "set"),
-		script(t, s, way+"phpredis-sessions", "php", "session.php", []string{addr}),
-		loop(t, cli, func(ctx context.Context, n int) error {
-			return output(ctx, "OK", "redis-cli", "-h", host, "-p", port, "SET", fmt.Sprint(cli, ":", n), "x")
+		startScript(t, s, way+"phpredis-sessions", "php", "session.php", []string{addr}),
+		startLoop(t, cli, func(ctx context.Context, n int) error {
+			return runExpecting(ctx, "OK", "redis-cli", "-h", host, "-p", port, "SET", fmt.Sprint(cli, ":", n), "x")
 		}),
 	}
 	return writers, []*client{
 		python("subscriber", "subscribe"), python("brpop", "pop"),
-		loop(t, way+"redis-benchmark", func(ctx context.Context, _ int) error {
-			return output(ctx, "requests per second", "redis-benchmark", "-h", host, "-p", port, "-c", "5", "-n", "500", "-t", "set", "-q")
+		startLoop(t, way+"redis-benchmark", func(ctx context.Context, _ int) error {
+			return runExpecting(ctx, "requests per second", "redis-benchmark", "-h", host, "-p", port, "-c", "5", "-n", "500", "-t", "set", "-q")
 		}),
 	}
 }
@@ -173,8 +173,8 @@ func feed(t *testing.T, sentinels []string, to []*client) {
 // HAProxy, which is logged for comparison.
 func TestPlainPrograms(t *testing.T) {
 	s, l, at := newProxies(t)
-	writers, others := oneAddress(t, s, "proxy:", at[2])
-	hisWriters, hisOthers := oneAddress(t, s, "haproxy:", newBalancer(t, s, "haproxy", balanced, checked(l.Group.Addrs())))
+	writers, others := startPlainClients(t, s, "proxy:", at[2])
+	hisWriters, hisOthers := startPlainClients(t, s, "haproxy:", newBalancer(t, s, "haproxy", roleCheckConfig, withHealthCheck(l.Group.Addrs())))
 	feed(t, l.Addrs(), []*client{others[0], others[1], hisOthers[0], hisOthers[1]})
 	ours := slices.Concat(writers, others)
 	all := slices.Concat(ours, hisWriters, hisOthers)
@@ -187,7 +187,7 @@ func TestPlainPrograms(t *testing.T) {
 		{"switchover", func() error { return l.SentinelFailover(t.Context()) }, true},
 		{"forced failover", func() error { return l.Failover(t.Context()) }, false},
 	} {
-		goOn(t, all, time.Now(), 5)
+		waitProgress(t, all, time.Now(), 5)
 		begun := time.Now()
 		if err := round.harm(); err != nil {
 			t.Fatalf("%s: %v", round.name, err)
@@ -198,14 +198,14 @@ func TestPlainPrograms(t *testing.T) {
 		}
 		seen := time.Now()
 		for _, c := range writers {
-			moved(t, l, c, promoted, seen)
+			waitWritesTo(t, l, c, promoted, seen)
 		}
-		goOn(t, all, seen, 3)
+		waitProgress(t, all, seen, 3)
 		for _, c := range all {
-			t.Logf("| %s | %s | %d ms | %v |", round.name, c.prefix, c.outage(begun, time.Now()).Milliseconds(), c.errors(begun))
+			t.Logf("| %s | %s | %d ms | %v |", round.name, c.prefix, c.outage(begun, time.Now()).Milliseconds(), c.errorCounts(begun))
 		}
 		for _, c := range ours {
-			for text := range c.errors(begun) {
+			for text := range c.errorCounts(begun) {
 				if strings.Contains(strings.ToLower(text), "read only") {
 					t.Errorf("%s: %s was led to a replica: %s", round.name, c.prefix, text)
 				}
@@ -224,8 +224,8 @@ func TestPlainPrograms(t *testing.T) {
 	}
 }
 
-// goOn waits until each program has done so many steps from a moment on.
-func goOn(t *testing.T, clients []*client, from time.Time, steps int) {
+// waitProgress waits until each program has done so many steps from a moment on.
+func waitProgress(t *testing.T, clients []*client, from time.Time, steps int) {
 	t.Helper()
 	for _, c := range clients {
 		lab.Poll.For(t, c.prefix+" goes on", func(context.Context) error {
@@ -240,8 +240,8 @@ func goOn(t *testing.T, clients []*client, from time.Time, steps int) {
 	}
 }
 
-// documented is the configuration of HAProxy in a page of the documentation, with these words for its own. Each port of the tests is another one.
-func documented(t *testing.T, page string, words ...string) string {
+// documentedConfig is the configuration of HAProxy in a page of the documentation, with these words for its own. Each port of the tests is another one.
+func documentedConfig(t *testing.T, page string, words ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
 	if err != nil {
@@ -269,7 +269,7 @@ func TestOneAddress(t *testing.T) {
 	for i, n := range nodes {
 		words = append(words, fmt.Sprintf("10.0.0.%d:6400", i+1), at[i]+" port "+portOf(n.HTTPAddr()))
 	}
-	writers, others := oneAddress(t, s, "", newBalancer(t, s, "haproxy", documented(t, "guides/proxy.md", words...), nil))
+	writers, others := startPlainClients(t, s, "", newBalancer(t, s, "haproxy", documentedConfig(t, "guides/proxy.md", words...), nil))
 	feed(t, l.Addrs(), others[:2])
 	all := slices.Concat(writers, others)
 	for i, round := range []struct {
@@ -280,7 +280,7 @@ func TestOneAddress(t *testing.T) {
 		{"a node is upgraded", func(n *lab.Node) error { return n.Stop() }},
 	} {
 		for _, n := range tier.Pick(nodes[i:i+1], nodes) {
-			goOn(t, all, time.Now(), 5)
+			waitProgress(t, all, time.Now(), 5)
 			begun := time.Now()
 			if err := round.harm(n); err != nil {
 				t.Fatal(err)
@@ -291,9 +291,9 @@ func TestOneAddress(t *testing.T) {
 			if err := l.Settle(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			goOn(t, all, time.Now(), 3)
+			waitProgress(t, all, time.Now(), 3)
 			for _, c := range all {
-				t.Logf("| %s | %s | %s | %d ms | %v |", round.name, n.Name(), c.prefix, c.outage(begun, time.Now()).Milliseconds(), c.errors(begun))
+				t.Logf("| %s | %s | %s | %d ms | %v |", round.name, n.Name(), c.prefix, c.outage(begun, time.Now()).Milliseconds(), c.errorCounts(begun))
 			}
 		}
 	}
@@ -302,11 +302,11 @@ func TestOneAddress(t *testing.T) {
 			t.Errorf("of %d acknowledged writes of %s %d are lost", total, c.prefix, lost)
 		}
 	}
-	withoutMajority(t, nodes, all)
+	checkWithoutMajority(t, nodes, all)
 }
 
-// withoutMajority kills all nodes but the last, and has programs go on.
-func withoutMajority(t *testing.T, nodes []*lab.Node, all []*client) {
+// checkWithoutMajority kills all nodes but the last, and has programs go on.
+func checkWithoutMajority(t *testing.T, nodes []*lab.Node, all []*client) {
 	t.Helper()
 	for _, n := range nodes[:len(nodes)-1] {
 		if err := n.Kill(); err != nil {
@@ -326,7 +326,7 @@ func withoutMajority(t *testing.T, nodes []*lab.Node, all []*client) {
 		}
 		return err
 	})
-	goOn(t, all, time.Now(), 5)
+	waitProgress(t, all, time.Now(), 5)
 }
 
 // TestBalancedRedis has HAProxy lead to Redis itself, as the nodes say who the master is, through a crash, and without a majority.
@@ -345,12 +345,14 @@ func TestBalancedRedis(t *testing.T) {
 	for i, addr := range l.Group.Addrs()[:2] {
 		words = append(words, fmt.Sprintf("10.0.0.%d:6379", i+11), addr)
 	}
-	at := newBalancer(t, s, "haproxy", documented(t, "reference/http-api.md", words...), nil)
-	writer := loop(t, "redis-cli", func(ctx context.Context, n int) error {
-		return output(ctx, "OK", "redis-cli", "-p", portOf(at), "SET", fmt.Sprint("redis-cli:", n), "x")
+	at := newBalancer(t, s, "haproxy", documentedConfig(t, "reference/http-api.md", words...), nil)
+	writer := startLoop(t, "redis-cli", func(ctx context.Context, n int) error {
+		return runExpecting(ctx, "OK", "redis-cli", "-p", portOf(at), "SET", fmt.Sprint("redis-cli:", n), "x")
 	})
-	reader := loop(t, "reader", func(ctx context.Context, _ int) error { return output(ctx, "slave", "redis-cli", "-p", reads, "ROLE") })
-	goOn(t, []*client{writer, reader}, time.Now(), 5)
+	reader := startLoop(t, "reader", func(ctx context.Context, _ int) error {
+		return runExpecting(ctx, "slave", "redis-cli", "-p", reads, "ROLE")
+	})
+	waitProgress(t, []*client{writer, reader}, time.Now(), 5)
 	if err := l.Master.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -358,9 +360,9 @@ func TestBalancedRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	moved(t, l, writer, promoted, time.Now())
+	waitWritesTo(t, l, writer, promoted, time.Now())
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	withoutMajority(t, nodes, []*client{writer, reader})
+	checkWithoutMajority(t, nodes, []*client{writer, reader})
 }

@@ -27,17 +27,17 @@ import (
 type caller struct {
 	user, password string
 	// tls is how: without it, with a certificate, or with none of its own.
-	tls wire
-	// second: it asks at 26380.
-	second bool
+	tls tlsMode
+	// usesSecondPort: it asks at 26380.
+	usesSecondPort bool
 }
 
-type wire int
+type tlsMode int
 
 const (
-	plain wire = iota
-	certified
-	bare
+	noTLS tlsMode = iota
+	tlsWithCert
+	tlsWithoutCert
 )
 
 // samples are files as people write them for redis-sentinel, and who is let in by each. 26379 and 26380, /etc/redis and the master's address
@@ -53,16 +53,16 @@ var samples = map[string][]caller{
 	"categories.conf":              {{}, {user: "keeper", password: "all-keys"}},
 	"capitals.conf":                {{password: "Tabs And Capitals"}},
 	"crlf.conf":                    {{password: "from windows"}, {user: "guest", password: "welcome"}},
-	"tls.conf":                     {{tls: certified}},
-	"tls-and-password.conf":        {{password: "through the wire", tls: bare}},
+	"tls.conf":                     {{tls: tlsWithCert}},
+	"tls-and-password.conf":        {{password: "through the wire", tls: tlsWithoutCert}},
 	"tls-beside.conf": {
-		{password: "either-way"}, {password: "either-way", tls: certified, second: true}, {password: "either-way", tls: bare, second: true},
+		{password: "either-way"}, {password: "either-way", tls: tlsWithCert, usesSecondPort: true}, {password: "either-way", tls: tlsWithoutCert, usesSecondPort: true},
 	},
-	"tls-replication.conf": {{user: "app", password: "front", tls: certified}},
-	"tls-1.2.conf":         {{tls: certified}},
-	"tls-user.conf":        {{tls: certified}, {user: "front", password: "by hand", tls: bare}},
-	"tls-stock.conf":       {{tls: certified}},
-	"tls-key-pass.conf":    {{password: "behind-the-door", tls: bare}},
+	"tls-replication.conf": {{user: "app", password: "front", tls: tlsWithCert}},
+	"tls-1.2.conf":         {{tls: tlsWithCert}},
+	"tls-user.conf":        {{tls: tlsWithCert}, {user: "front", password: "by hand", tls: tlsWithoutCert}},
+	"tls-stock.conf":       {{tls: tlsWithCert}},
+	"tls-key-pass.conf":    {{password: "behind-the-door", tls: tlsWithoutCert}},
 	"chart.conf":           {{password: "chart-secret"}},
 	"compose.conf":         {{}, {user: "admin", password: "compose"}},
 }
@@ -89,10 +89,10 @@ func TestSamples(t *testing.T) {
 	for _, file := range files {
 		name := filepath.Base(file)
 		t.Run(name, func(t *testing.T) {
-			if *theirs && name == "tls-stock.conf" {
+			if *useRedisSentinel && name == "tls-stock.conf" {
 				t.Skip("OpenSSL finds an authority in tls-ca-cert-dir by the hash of its name alone")
 			}
-			if *theirs && name == "tls-user.conf" {
+			if *useRedisSentinel && name == "tls-user.conf" {
 				t.Skip("Redis has it from 8.6 on, and Valkey from 9.0")
 			}
 			text, err := os.ReadFile(file)
@@ -113,13 +113,13 @@ func TestSamples(t *testing.T) {
 			if err := os.WriteFile(conf, []byte(written), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			node := sample(t, s, name, conf)
+			node := startSample(t, s, name, conf)
 			for _, c := range samples[name] {
 				at := net.JoinHostPort("127.0.0.1", first)
-				if c.second {
+				if c.usesSecondPort {
 					at = net.JoinHostPort("127.0.0.1", second)
 				}
-				pki.looksUp(t, node, at, c, port)
+				pki.checkLookup(t, node, at, c, port)
 			}
 			if err := node.Stop(); err != nil {
 				t.Error(err)
@@ -128,11 +128,11 @@ func TestSamples(t *testing.T) {
 	}
 }
 
-// sample starts a node, or a redis-sentinel, with a file. What the file does not say, and what would reach out of the test, is given by flags.
-func sample(t *testing.T, s *lab.Lab, name, conf string) *harness.Process {
+// startSample starts a node, or a redis-sentinel, with a file. What the file does not say, and what would reach out of the test, is given by flags.
+func startSample(t *testing.T, s *lab.Lab, name, conf string) *harness.Process {
 	t.Helper()
 	path, args := sentineld(t), []string{conf, "--grpc-port", freePort(t, s), "--raft-port", freePort(t, s), "--http-port", "0"}
-	if *theirs {
+	if *useRedisSentinel {
 		redisServer, err := harness.FindRedis(t.TempDir())
 		if err != nil {
 			t.Fatal(err)
@@ -172,7 +172,7 @@ func newPKI(t *testing.T) pki {
 			a.Issue(p.file("client.crt"), p.file("client.key"), "client"), os.Mkdir(p.file("authorities"), 0o700))
 	}
 	if err == nil {
-		err = errors.Join(os.WriteFile(p.file("authorities", "ca.crt"), a.PEM, 0o600), p.lock("node.key", "locked.key", "open sesame"))
+		err = errors.Join(os.WriteFile(p.file("authorities", "ca.crt"), a.PEM, 0o600), p.encryptKey("node.key", "locked.key", "open sesame"))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -180,8 +180,8 @@ func newPKI(t *testing.T) pki {
 	return p
 }
 
-// lock writes a key anew, encrypted.
-func (p pki) lock(from, to, password string) error {
+// encryptKey writes a key anew, encrypted.
+func (p pki) encryptKey(from, to, password string) error {
 	text, err := os.ReadFile(p.file(from))
 	if err != nil {
 		return err
@@ -201,9 +201,9 @@ func (p pki) lock(from, to, password string) error {
 func (p pki) file(name ...string) string { return filepath.Join(append([]string{p.dir}, name...)...) }
 
 // config is how a client dials; nil for without TLS.
-func (p pki) config(t *testing.T, how wire) *tls.Config {
+func (p pki) config(t *testing.T, how tlsMode) *tls.Config {
 	t.Helper()
-	if how == plain {
+	if how == noTLS {
 		return nil
 	}
 	text, err := os.ReadFile(p.file("ca.crt"))
@@ -212,7 +212,7 @@ func (p pki) config(t *testing.T, how wire) *tls.Config {
 	}
 	c := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 	c.RootCAs.AppendCertsFromPEM(text)
-	if how == certified {
+	if how == tlsWithCert {
 		own, err := tls.LoadX509KeyPair(p.file("client.crt"), p.file("client.key"))
 		if err != nil {
 			t.Fatal(err)
@@ -239,8 +239,8 @@ func (p pki) redis(t *testing.T, s *lab.Lab, config ...string) server {
 	return server{r.Addr(), net.JoinHostPort("127.0.0.1", port)}
 }
 
-// looksUp has both clients ask a node for the master, which is at a port of this machine. Who needs a password is refused without it.
-func (p pki) looksUp(t *testing.T, node *harness.Process, at string, c caller, port string) {
+// checkLookup has both clients ask a node for the master, which is at a port of this machine. Who needs a password is refused without it.
+func (p pki) checkLookup(t *testing.T, node *harness.Process, at string, c caller, port string) {
 	t.Helper()
 	goRedis := func(user, password string) ([]string, error) {
 		client := redis.NewSentinelClient(&redis.Options{Addr: at, Username: user, Password: password, TLSConfig: p.config(t, c.tls), MaxRetries: -1})
@@ -251,7 +251,7 @@ func (p pki) looksUp(t *testing.T, node *harness.Process, at string, c caller, p
 	}
 	want := []string{"127.0.0.1", port}
 	lab.Poll.For(t, fmt.Sprintf("%+v looks the master up", c), func(context.Context) error {
-		if err := alive(node); err != nil {
+		if err := checkRunning(node); err != nil {
 			t.Fatal(err)
 		}
 		got, err := goRedis(c.user, c.password)
@@ -267,10 +267,10 @@ func (p pki) looksUp(t *testing.T, node *harness.Process, at string, c caller, p
 	}
 
 	var args []string
-	if c.tls != plain {
+	if c.tls != noTLS {
 		args = append(args, "--tls", "--cacert", p.file("ca.crt"))
 	}
-	if c.tls == certified {
+	if c.tls == tlsWithCert {
 		args = append(args, "--cert", p.file("client.crt"), "--key", p.file("client.key"))
 	}
 	if c.user != "" {
@@ -280,7 +280,7 @@ func (p pki) looksUp(t *testing.T, node *harness.Process, at string, c caller, p
 		args = append(args, "--pass", c.password)
 	}
 	args = append(args, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", lab.MasterName)
-	if got := ask(t, at, args...); got != fmt.Sprintf("1) %q\n2) %q", want[0], want[1]) {
+	if got := redisCLI(t, at, args...); got != fmt.Sprintf("1) %q\n2) %q", want[0], want[1]) {
 		t.Errorf("redis-cli as %+v: %s", c, got)
 	}
 }

@@ -20,8 +20,8 @@ import (
 func TestNobodyIsTheMaster(t *testing.T) {
 	l := newLab(t, "failover-brake 0")
 	for name, try := range map[string]func(s *group){
-		"fresh": fresh, "restarted": restarted, "outside": outside, "unseen": unseen, "emptied": emptied, "copied": copied,
-		"missing": missing, "misconfigured": misconfigured, "keyless": keyless,
+		"fresh": freshInstallOfReplicas, "restarted": allRestartAsReplicas, "outside": masterReplicatesForeignData, "unseen": masterDiesAfterFirstStart, "emptied": formerMasterReturnsWithData, "copied": replicaAnnouncesOtherAddress,
+		"missing": oneInstanceStartsLate, "misconfigured": masterRestartsAsReplica, "keyless": keylessGroupCrashes,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "fresh" {
@@ -33,10 +33,10 @@ func TestNobodyIsTheMaster(t *testing.T) {
 	}
 }
 
-// says waits until the leader says something of the group.
-func (s *group) says(what string) {
+// waitExplains waits until the leader says something of the group.
+func (s *group) waitExplains(what string) {
 	s.t.Helper()
-	s.eventually("the leader says "+what, soon, func(ctx context.Context) error {
+	s.eventually("the leader says "+what, waitLimit, func(ctx context.Context) error {
 		e, err := s.leader().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
 		if text := fmt.Sprint(e.GetFailoverBlockers(), e.GetWarnings()); err == nil && !strings.Contains(text, what) {
 			err = fmt.Errorf("got %s", text)
@@ -45,16 +45,16 @@ func (s *group) says(what string) {
 	})
 }
 
-// gone is an address where nobody answers.
-func (s *group) gone() string {
+// unusedAddr is an address where nobody answers.
+func (s *group) unusedAddr() string {
 	s.t.Helper()
 	r, err := s.stage.Redis(harness.RedisOptions{Name: s.Name + "-gone"})
 	s.must(err)
 	return r.Addr()
 }
 
-// named has the cluster watch a group of whose servers none may have been seen yet: the first as the master, the others as its replicas.
-func (s *group) named() {
+// monitorWithReplicas has the cluster watch a group of whose servers none may have been seen yet: the first as the master, the others as its replicas.
+func (s *group) monitorWithReplicas() {
 	s.t.Helper()
 	quorum, after := int32(2), downAfter.Milliseconds()
 	q := &sentinelv1.MonitorMasterRequest{
@@ -63,33 +63,33 @@ func (s *group) named() {
 	for _, v := range s.Servers[1:] {
 		q.Replicas = append(q.Replicas, lab.Address(v.At))
 	}
-	s.eventually("monitor "+s.Name, soon, func(ctx context.Context) error {
+	s.eventually("monitor "+s.Name, waitLimit, func(ctx context.Context) error {
 		_, err := s.Nodes[0].Admin.MonitorMaster(ctx, q)
 		return err
 	})
 }
 
-// fresh: every instance of a new installation is a replica of one that is gone.
-func fresh(s *group) {
-	gone := s.gone()
+// freshInstallOfReplicas: every instance of a new installation is a replica of one that is gone.
+func freshInstallOfReplicas(s *group) {
+	gone := s.unusedAddr()
 	for n := range 3 {
 		s.add(harness.RedisOptions{Name: fmt.Sprint("fresh-", n), ReplicaOf: gone})
 	}
-	s.named()
-	s.settled(s.Servers[0])
+	s.monitorWithReplicas()
+	s.waitSettled(s.Servers[0])
 }
 
-// restarted: the same with a group that is known, and that keeps nothing on disk.
-func restarted(s *group) {
+// allRestartAsReplicas: the same with a group that is known, and that keeps nothing on disk.
+func allRestartAsReplicas(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{}).Servers
 	s.restartAsReplicas(s.Servers...)
-	s.settled(s.Servers[0])
+	s.waitSettled(s.Servers[0])
 }
 
 // restartAsReplicas restarts servers without their files and with a configuration that names a master which is gone.
 func (s *group) restartAsReplicas(servers ...*server) {
 	s.t.Helper()
-	gone := strings.Replace(s.gone(), ":", " ", 1)
+	gone := strings.Replace(s.unusedAddr(), ":", " ", 1)
 	for _, v := range servers {
 		s.must(v.Kill())
 		f, err := os.OpenFile(filepath.Join(v.Dir(), "redis.conf"), os.O_APPEND|os.O_WRONLY, 0)
@@ -98,62 +98,62 @@ func (s *group) restartAsReplicas(servers ...*server) {
 		s.must(errors.Join(err, f.Close()))
 	}
 	for _, v := range servers {
-		s.restartsEmpty(v)
+		s.restartEmpty(v)
 	}
 }
 
-// misconfigured: the master alone is restarted as a replica. The one with the data takes over, long before down-after.
-func misconfigured(s *group) {
+// masterRestartsAsReplica: the master alone is restarted as a replica. The one with the data takes over, long before down-after.
+func masterRestartsAsReplica(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1, downAfter: time.Minute}).Servers
 	s.restartAsReplicas(s.Servers[0])
 	began := time.Now()
-	s.replaced(s.Servers[1])
+	s.waitReplacedBy(s.Servers[1])
 	s.t.Logf("replaced %v after the restart", time.Since(began))
-	s.has(s.Servers[1], "key")
+	s.checkHasKey(s.Servers[1], "key")
 }
 
-// missing: one instance of a new installation has not started, and may have data. The empty one is appointed once both have answered.
-func missing(s *group) {
-	gone := s.gone()
+// oneInstanceStartsLate: one instance of a new installation has not started, and may have data. The empty one is appointed once both have answered.
+func oneInstanceStartsLate(s *group) {
+	gone := s.unusedAddr()
 	first := s.add(harness.RedisOptions{Name: "missing-0", ReplicaOf: gone})
 	late := s.add(harness.RedisOptions{Name: "missing-1", ReplicaOf: gone})
 	s.must(late.Kill())
-	s.named()
-	s.says("REPLICAOF NO ONE on " + first.At)
-	s.last(5 * time.Second) // it would be appointed after 4 s
+	s.monitorWithReplicas()
+	s.waitExplains("REPLICAOF NO ONE on " + first.At)
+	s.sleep(5 * time.Second) // it would be appointed after 4 s
 	if role, err := first.Role(s.t.Context()); err != nil || role == "master" {
 		s.t.Fatalf("%s says %q, %v; want a replica while the other one is missing", first.Name(), role, err)
 	}
 	s.must(late.Restart(s.t.Context()))
-	s.settled(first)
+	s.waitSettled(first)
 }
 
-// keyless: nobody had a key, and the master may have saved some since. A replica that is back without its files takes over after failover-timeout.
-func keyless(s *group) {
+// keylessGroupCrashes: nobody had a key, and the master may have saved some since. A replica that is back without its files takes over after failover-timeout.
+func keylessGroupCrashes(s *group) {
 	const timeout = 4 * time.Second
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1, config: []string{"save 3600 1"}}).Servers
 	master, replica := s.Servers[0], s.Servers[1]
-	s.set("failover_timeout_ms", &sentinelv1.MasterOptions{FailoverTimeoutMs: new(timeout.Milliseconds())})
+	s.setOption("failover_timeout_ms", &sentinelv1.MasterOptions{FailoverTimeoutMs: new(timeout.Milliseconds())})
 	s.must(master.Client.Del(s.t.Context(), "key").Err())
-	s.known(master)
+	s.waitDataKnown(master)
 	began := time.Now()
 	s.must(harness.KillAll(master.Process, replica.Process))
-	s.restartsEmpty(replica)
-	s.switched(master)
+	s.restartEmpty(replica)
+	s.waitNewMaster(master)
 	if took := time.Since(began); took < timeout {
 		s.t.Errorf("replaced after %v; want the master waited for %v", took, timeout)
 	}
 }
 
-// outside: the master is told to follow one of somebody else. All have that one's data a moment later, and an operator says whose is served.
-func outside(s *group) {
+// masterReplicatesForeignData: the master is told to follow one of somebody else. All have that one's data a moment later, and an operator says whose is served.
+func masterReplicatesForeignData(s *group) {
 	const patience = 5 * time.Second // more than the copies take
 	s.Servers = s.newGroup(s.Name, groupOptions{downAfter: patience}).Servers
 	master, other := s.Servers[0], s.emptyGroup("other")
 	x := other.add(harness.RedisOptions{Name: "other"})
 	s.must(x.Client.Set(s.t.Context(), "foreign", 1, 0).Err())
 	s.must(master.ReplicaOf(s.t.Context(), x))
-	s.eventually("all have the foreign data", soon, func(ctx context.Context) error {
+	s.eventually("all have the foreign data", waitLimit, func(ctx context.Context) error {
 		for _, v := range s.Servers {
 			if n, err := v.Client.Exists(ctx, "foreign").Result(); err != nil || n != 1 {
 				return fmt.Errorf("%s: %d, %w", v.Name(), n, err)
@@ -161,15 +161,15 @@ func outside(s *group) {
 		}
 		return nil
 	})
-	s.says("REPLICAOF NO ONE on " + master.At)
-	s.last(patience + 2*downAfter)
-	s.unswitched("a foreign master was followed")
+	s.waitExplains("REPLICAOF NO ONE on " + master.At)
+	s.sleep(patience + 2*downAfter)
+	s.checkMasterUnchanged("a foreign master was followed")
 	s.must(master.ReplicaOf(s.t.Context(), nil))
-	s.settled(master)
+	s.waitSettled(master)
 }
 
-// unseen: the master dies a moment after its first start.
-func unseen(s *group) {
+// masterDiesAfterFirstStart: the master dies a moment after its first start.
+func masterDiesAfterFirstStart(s *group) {
 	follows := ""
 	for n := range 2 {
 		v, err := s.Add(harness.RedisOptions{Name: fmt.Sprint("unseen-", n), ReplicaOf: follows})
@@ -177,20 +177,20 @@ func unseen(s *group) {
 		follows = v.At
 	}
 	master, replica := s.Servers[0], s.Servers[1]
-	s.named()
+	s.monitorWithReplicas()
 	s.must(replica.Start(s.t.Context()))
 	s.must(master.Start(s.t.Context()))
 	s.must(master.Client.Set(s.t.Context(), "key", "value", 0).Err())
-	s.eventually("the replica has the data", soon, func(ctx context.Context) error { return replica.Client.Get(ctx, "key").Err() })
+	s.eventually("the replica has the data", waitLimit, func(ctx context.Context) error { return replica.Client.Get(ctx, "key").Err() })
 	s.must(master.Kill())
-	if to := s.switched(master); to != replica {
+	if to := s.waitNewMaster(master); to != replica {
 		s.t.Errorf("%s is the master", to.Name())
 	}
 	s.must(replica.Client.Get(s.t.Context(), "key").Err())
 }
 
-// emptied: nothing is kept on disk, and an empty replica takes over from a master that is gone. That one returns with data all the same, and keeps it.
-func emptied(s *group) {
+// formerMasterReturnsWithData: nothing is kept on disk, and an empty replica takes over from a master that is gone. That one returns with data all the same, and keeps it.
+func formerMasterReturnsWithData(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1}).Servers
 	master, replica := s.Servers[0], s.Servers[1]
 	x := s.emptyGroup("dump").add(harness.RedisOptions{Name: "dump"})
@@ -198,16 +198,16 @@ func emptied(s *group) {
 	s.save(x)
 	dump, err := os.ReadFile(filepath.Join(x.Dir(), "dump.rdb"))
 	s.must(err)
-	s.knownFiles()
-	s.known(master)
+	s.waitNoPersistenceKnown()
+	s.waitDataKnown(master)
 	s.must(master.Kill())
 	s.must(replica.Kill())
-	s.restartsEmpty(replica)
-	s.switched(master)
+	s.restartEmpty(replica)
+	s.waitNewMaster(master)
 	s.must(replica.Client.Set(s.t.Context(), "new", 1, 0).Err())
 	s.must(os.WriteFile(filepath.Join(master.Dir(), "dump.rdb"), dump, 0o600))
 	s.must(master.Restart(s.t.Context()))
-	s.eventually("the group is held", soon, func(ctx context.Context) error {
+	s.eventually("the group is held", waitLimit, func(ctx context.Context) error {
 		m, err := s.Nodes[0].Master(ctx, s.Name)
 		if err == nil && m.GetHold() == nil {
 			err = fmt.Errorf("got %v", m)
@@ -217,11 +217,11 @@ func emptied(s *group) {
 	s.must(master.Client.Get(s.t.Context(), "old").Err())
 }
 
-// copied: a replica has the configuration of another one, with the address that it announces.
-func copied(s *group) {
+// replicaAnnouncesOtherAddress: a replica has the configuration of another one, with the address that it announces.
+func replicaAnnouncesOtherAddress(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1}).Servers
 	s.emptyGroup("twin").add(harness.RedisOptions{
 		Name: "twin", ReplicaOf: s.Servers[0].At, Config: []string{fmt.Sprint("replica-announce-port ", s.Servers[1].Port())},
 	})
-	s.says("announces the address of another instance, " + s.Servers[1].At)
+	s.waitExplains("announces the address of another instance, " + s.Servers[1].At)
 }

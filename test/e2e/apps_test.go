@@ -50,28 +50,28 @@ type app struct {
 	progress int
 }
 
-// goesOn waits for more acknowledged writes.
-func (a *app) goesOn() {
+// waitProgress waits for more acknowledged writes.
+func (a *app) waitProgress() {
 	a.group.t.Helper()
-	a.group.eventually("writes to "+a.group.Name+" continue", soon, a.Progress(a.progress))
+	a.group.eventually("writes to "+a.group.Name+" continue", waitLimit, a.Progress(a.progress))
 }
 
-// outage stops the application and returns the longest time without an acknowledged write.
-func (a *app) outage() time.Duration {
+// stopAndMeasureOutage stops the application and returns the longest time without an acknowledged write.
+func (a *app) stopAndMeasureOutage() time.Duration {
 	a.Stop()
 	return writer.LongestGap(a.Acknowledged(), time.Time{})
 }
 
-// unharmed fails the test if a write has failed.
-func (a *app) unharmed() {
+// checkNoFailures fails the test if a write has failed.
+func (a *app) checkNoFailures() {
 	a.group.t.Helper()
 	if n, first := a.Failures(); n > 0 {
 		a.group.t.Errorf("%d writes failed, the first with: %v; want none", n, first.Err)
 	}
 }
 
-// kept fails the test unless the server has every acknowledged write.
-func (a *app) kept(v *server) {
+// checkNoLoss fails the test unless the server has every acknowledged write.
+func (a *app) checkNoLoss(v *server) {
 	t := a.group.t
 	t.Helper()
 	writes := a.Acknowledged()
@@ -101,12 +101,12 @@ type goredisApp struct {
 func (s *group) newApp(endpoints ...string) *goredisApp {
 	s.t.Helper()
 	cluster := s.dial(endpoints)
-	rdb := goredis.New(cluster, s.Name, &redis.Options{ClientName: "app", DialTimeout: soon, ReadTimeout: time.Second})
+	rdb := goredis.New(cluster, s.Name, &redis.Options{ClientName: "app", DialTimeout: waitLimit, ReadTimeout: time.Second})
 	s.t.Cleanup(func() { _ = rdb.Close() })
 	// Two applications of one test must not overwrite each other's keys, or the second would hide a loss.
 	o := writer.Options{Prefix: fmt.Sprint("app-", time.Now().UnixNano()), Workers: appWorkers, Interval: appWorkers * busyInterval}
 	a := &goredisApp{&app{s.startWriter(o, writer.To(rdb)), s, 100}, cluster, rdb}
-	a.goesOn()
+	a.waitProgress()
 	return a
 }
 
@@ -131,7 +131,7 @@ func (s *group) newWatchingApp() *app {
 		// A former master that was frozen responds when it continues, before it is demoted. The application has given up by then.
 		return cmp.Or(err, context.Cause(master.valid))
 	}), s, 2 * appWorkers}
-	a.goesOn()
+	a.waitProgress()
 	return a
 }
 
@@ -273,7 +273,7 @@ func (a *migratingApp) stop() {
 func (a *migratingApp) check(master *server) {
 	t := a.group.t
 	t.Helper()
-	a.kept(master)
+	a.checkNoLoss(master)
 	if a.Count() < 50 {
 		t.Errorf("%s: only %d writes reached every replica; want at least 50", a.group.Name, a.Count())
 	}

@@ -18,15 +18,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// cut is for how long a replica gets nothing: more than may be lost without waiting, by the ten seconds between two readings.
-const cut = 21 * time.Second
+// disconnectDuration is for how long a replica gets nothing: more than may be lost without waiting, by the ten seconds between two readings.
+const disconnectDuration = 21 * time.Second
 
-// atOnce bounds a failover that waits for nobody. One that waits takes [failoverTimeout], which is less than a cut.
-const atOnce = 12 * time.Second
+// immediateFailoverLimit bounds a failover that waits for nobody. One that waits takes [failoverTimeout], which is less than a cut.
+const immediateFailoverLimit = 12 * time.Second
 
 var (
-	onDisk  = []string{"appendonly yes", "appendfsync no", `save ""`, "repl-diskless-sync-delay 0", "repl-backlog-size 16kb"}
-	nowhere = []string{"appendonly no", `save ""`, "repl-diskless-sync-delay 0"}
+	withPersistence    = []string{"appendonly yes", "appendfsync no", `save ""`, "repl-diskless-sync-delay 0", "repl-backlog-size 16kb"}
+	withoutPersistence = []string{"appendonly no", `save ""`, "repl-diskless-sync-delay 0"}
 )
 
 // TestReplicaThatLacksWrites: a replica lacks what clients wrote last, and then the master is gone. What a failover would lose is weighed against waiting.
@@ -38,89 +38,89 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 		config   []string
 		play     func(s *group, master, replica *server)
 	}{
-		{"back with its data", 1, onDisk, func(s *group, master, replica *server) {
-			s.outdate(master, replica)
+		{"back with its data", 1, withPersistence, func(s *group, master, replica *server) {
+			s.makeReplicaLag(master, replica)
 			s.must(master.Kill())
-			s.awaited()
-			s.join(replica)
-			s.returns(master)
+			s.waitMasterAwaited()
+			s.restoreReplication(replica)
+			s.restartAwaitedMaster(master)
 		}},
-		{"gone for good", 1, onDisk, func(s *group, master, replica *server) {
-			s.outdate(master, replica)
-			s.replacedInTheEnd(master, replica)
+		{"gone for good", 1, withPersistence, func(s *group, master, replica *server) {
+			s.makeReplicaLag(master, replica)
+			s.killAndWaitLateFailover(master, replica)
 		}},
-		{"gone with all it had", 1, nowhere, func(s *group, master, replica *server) {
-			s.outdate(master, replica)
+		{"gone with all it had", 1, withoutPersistence, func(s *group, master, replica *server) {
+			s.makeReplicaLag(master, replica)
 			s.must(master.Kill())
-			s.replaced(replica)
+			s.waitReplacedBy(replica)
 		}},
-		{"idle for long", 2, slices.Concat(onDisk, []string{"repl-ping-replica-period 1"}), func(s *group, master, replica *server) {
+		{"idle for long", 2, slices.Concat(withPersistence, []string{"repl-ping-replica-period 1"}), func(s *group, master, replica *server) {
 			// The other one has the master send PINGs, which add to its offset.
 			s.must(s.Servers[2].Client.ConfigSet(s.t.Context(), "replica-priority", "0").Err())
-			s.sever(replica)
-			s.last(cut)
+			s.breakReplication(replica)
+			s.sleep(disconnectDuration)
 			s.must(master.Kill())
-			s.replaced(replica)
+			s.waitReplacedBy(replica)
 		}},
-		{"back without its data", 1, slices.Concat(nowhere, []string{"repl-diskless-sync-delay 3"}), func(s *group, master, replica *server) {
-			s.outdate(master, replica)
+		{"back without its data", 1, slices.Concat(withoutPersistence, []string{"repl-diskless-sync-delay 3"}), func(s *group, master, replica *server) {
+			s.makeReplicaLag(master, replica)
 			s.must(master.Kill())
-			s.join(replica)
-			s.restartsEmpty(master)
-			s.replaced(replica)
-			s.settled(replica)
-			s.has(master, "key")
+			s.restoreReplication(replica)
+			s.restartEmpty(master)
+			s.waitReplacedBy(replica)
+			s.waitSettled(replica)
+			s.checkHasKey(master, "key")
 		}},
-		{"emptied on purpose", 1, nowhere, func(s *group, master, replica *server) {
-			s.sever(replica)
+		{"emptied on purpose", 1, withoutPersistence, func(s *group, master, replica *server) {
+			s.breakReplication(replica)
 			s.must(master.Client.FlushAll(s.t.Context()).Err())
-			s.last(cut)
+			s.sleep(disconnectDuration)
 			s.must(master.Kill())
-			s.join(replica)
-			s.restartsEmpty(master)
-			s.settled(master)
+			s.restoreReplication(replica)
+			s.restartEmpty(master)
+			s.waitSettled(master)
 			if n, err := master.Client.DBSize(s.t.Context()).Result(); err != nil || n != 0 {
 				s.t.Errorf("%d keys are back that were deleted, %v", n, err)
 			}
 		}},
-		{"power loss, and the replica is back first with an old dump", 1, onDisk, func(s *group, master, replica *server) {
+		{"power loss, and the replica is back first with an old dump", 1, withPersistence, func(s *group, master, replica *server) {
 			s.must(replica.Client.ConfigSet(s.t.Context(), "appendonly", "no").Err())
 			s.must(replica.Client.ConfigRewrite(s.t.Context()).Err())
 			s.save(replica)
-			s.write(master)
+			s.writeForDisconnectDuration(master)
 			s.must(harness.KillAll(master.Process, replica.Process))
 			s.must(replica.Restart(s.t.Context()))
-			s.last(6 * time.Second)
-			s.returns(master)
+			s.sleep(6 * time.Second)
+			s.restartAwaitedMaster(master)
 		}},
-		{"the complete replica dies with it and returns", 2, onDisk, func(s *group, master, replica *server) {
+		{"the complete replica dies with it and returns", 2, withPersistence, func(s *group, master, replica *server) {
 			complete := s.Servers[2]
-			s.outdate(master, replica)
+			s.makeReplicaLag(master, replica)
 			s.must(harness.KillAll(master.Process, complete.Process))
-			s.awaited()
+			s.waitMasterAwaited()
 			s.must(complete.Restart(s.t.Context()))
-			s.replaced(complete)
-			s.join(replica)
-			s.settled(complete)
-			s.has(replica, "last")
+			s.waitReplacedBy(complete)
+			s.restoreReplication(replica)
+			s.waitSettled(complete)
+			s.checkHasKey(replica, "last")
 		}},
-		{"the replica waits for its copy", 1, onDisk, func(s *group, master, replica *server) {
+		{"the replica waits for its copy", 1, withPersistence, func(s *group, master, replica *server) {
 			s.must(master.Client.ConfigSet(s.t.Context(), "repl-diskless-sync-delay", "3600").Err())
-			s.outdate(master, replica)
-			s.copies(master, replica, "state=wait_bgsave")
+			s.makeReplicaLag(master, replica)
+			s.startFullResync(master, replica, "state=wait_bgsave")
 			s.must(master.Kill())
-			s.last(5 * time.Second)
-			s.returns(master)
+			s.sleep(5 * time.Second)
+			s.restartAwaitedMaster(master)
 		}},
-		{"the replica's copy never came to its end, and the master is gone for good", 1, onDisk, func(s *group, master, replica *server) {
+		{"the replica's copy never came to its end, and the master is gone for good", 1, withPersistence, func(s *group, master, replica *server) {
 			s.must(master.Client.ConfigSet(s.t.Context(), "rdb-key-save-delay", "10000000").Err())
-			s.outdate(master, replica)
-			s.copies(master, replica, "master_sync_in_progress:1")
-			s.sever(replica)
+			s.makeReplicaLag(master, replica)
+			s.startFullResync(master, replica, "master_sync_in_progress:1")
+			s.breakReplication(replica)
 			s.must(master.Client.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "replica").Err())
-			s.last(2 * time.Second) // the nodes read the replica meanwhile
-			s.replacedInTheEnd(master, replica)
-			s.has(replica, "key")
+			s.sleep(2 * time.Second) // the nodes read the replica meanwhile
+			s.killAndWaitLateFailover(master, replica)
+			s.checkHasKey(replica, "key")
 		}},
 	} {
 		t.Run(r.name, func(t *testing.T) {
@@ -134,43 +134,43 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 	}
 }
 
-// sever breaks the replication of one replica, by a password that nobody accepts.
-func (s *group) sever(replica *server) {
+// breakReplication breaks the replication of one replica, by a password that nobody accepts.
+func (s *group) breakReplication(replica *server) {
 	s.t.Helper()
 	s.configure(replica, "masteruser", "", "masterauth", "wrong")
 	s.must(replica.Client.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "master").Err())
 }
 
-// join lets a replica replicate again: the default user accepts any password if AUTH names it.
+// restoreReplication lets a replica replicate again: the default user accepts any password if AUTH names it.
 //
 // Clearing masterauth would race with the replica's next handshake. If Redis has already sent AUTH, it takes that reply for the reply
 // to the next command, and abandons a full resync that the master has begun.
-func (s *group) join(replica *server) {
+func (s *group) restoreReplication(replica *server) {
 	s.t.Helper()
 	s.configure(replica, "masteruser", "default")
 }
 
-// write has clients write to a master for as long as a cut lasts. Its last key is "last".
-func (s *group) write(master *server) {
+// writeForDisconnectDuration has clients write to a master for as long as a cut lasts. Its last key is "last".
+func (s *group) writeForDisconnectDuration(master *server) {
 	s.t.Helper()
-	for end := time.Now().Add(cut); time.Now().Before(end); s.last(100 * time.Millisecond) {
+	for end := time.Now().Add(disconnectDuration); time.Now().Before(end); s.sleep(100 * time.Millisecond) {
 		s.must(master.Client.Set(s.t.Context(), "late", value, 0).Err())
 	}
 	s.must(master.Client.Set(s.t.Context(), "last", "", 0).Err())
 	s.must(master.Client.Wait(s.t.Context(), len(s.Servers)-2, time.Second).Err())
 }
 
-// outdate has a replica lack what is written in the time of a cut.
-func (s *group) outdate(master, replica *server) {
+// makeReplicaLag has a replica lack what is written in the time of a cut.
+func (s *group) makeReplicaLag(master, replica *server) {
 	s.t.Helper()
-	s.sever(replica)
-	s.write(master)
+	s.breakReplication(replica)
+	s.writeForDisconnectDuration(master)
 }
 
-// awaited waits until explain says that the master is waited for, and how not to.
-func (s *group) awaited() {
+// waitMasterAwaited waits until explain says that the master is waited for, and how not to.
+func (s *group) waitMasterAwaited() {
 	s.t.Helper()
-	s.eventually("the wait is explained", soon, func(context.Context) error {
+	s.eventually("the wait is explained", waitLimit, func(context.Context) error {
 		if _, said, _ := execute(s.t, paths.ctl, "--endpoints", s.Nodes[0].GRPCAddr(), "explain", s.Name); !strings.Contains(said, "sentinelctl failover "+s.Name+" --force --to") {
 			return fmt.Errorf("explain says %q", said)
 		}
@@ -178,47 +178,47 @@ func (s *group) awaited() {
 	})
 }
 
-// returns has a master that was waited for come back with all it had.
-func (s *group) returns(master *server) {
+// restartAwaitedMaster has a master that was waited for come back with all it had.
+func (s *group) restartAwaitedMaster(master *server) {
 	s.t.Helper()
 	s.must(master.Restart(s.t.Context()))
-	s.settled(master)
+	s.waitSettled(master)
 	for _, v := range s.Servers {
-		s.has(v, "last")
+		s.checkHasKey(v, "last")
 	}
-	s.switches(0)
+	s.checkSwitchCount(0)
 }
 
-// replaced waits until clients are sent to a replica, which nobody had to wait for.
-func (s *group) replaced(by *server) {
+// waitReplacedBy waits until clients are sent to a replica, which nobody had to wait for.
+func (s *group) waitReplacedBy(by *server) {
 	s.t.Helper()
-	s.eventually(by.Name()+" takes over at once", atOnce, func(ctx context.Context) error { return s.masterIs(ctx, by) })
+	s.eventually(by.Name()+" takes over at once", immediateFailoverLimit, func(ctx context.Context) error { return s.masterIs(ctx, by) })
 }
 
-// has fails the test where a server lacks a key.
-func (s *group) has(v *server, key string) {
+// checkHasKey fails the test where a server lacks a key.
+func (s *group) checkHasKey(v *server, key string) {
 	s.t.Helper()
 	if n, err := v.Client.Exists(s.t.Context(), key).Result(); err != nil || n != 1 {
 		s.t.Errorf("%s lacks %q, %v", v.Name(), key, err)
 	}
 }
 
-// replacedInTheEnd has a master be gone for good, which its replica waits for.
-func (s *group) replacedInTheEnd(master, by *server) {
+// killAndWaitLateFailover has a master be gone for good, which its replica waits for.
+func (s *group) killAndWaitLateFailover(master, by *server) {
 	s.t.Helper()
 	began := time.Now()
 	s.must(master.Kill())
 	s.eventually(by.Name()+" takes over in the end", time.Minute, func(ctx context.Context) error { return s.masterIs(ctx, by) })
-	if took := time.Since(began); took < atOnce {
+	if took := time.Since(began); took < immediateFailoverLimit {
 		s.t.Errorf("replaced after %v; want the master waited for as long as is at stake", took)
 	}
 }
 
-// copies lets a replica ask for a full copy, and waits until one of the two says how far that is.
-func (s *group) copies(master, replica *server, state string) {
+// startFullResync lets a replica ask for a full copy, and waits until one of the two says how far that is.
+func (s *group) startFullResync(master, replica *server, state string) {
 	s.t.Helper()
-	s.join(replica)
-	s.eventually(replica.Name()+" needs a full copy", soon, func(ctx context.Context) error {
+	s.restoreReplication(replica)
+	s.eventually(replica.Name()+" needs a full copy", waitLimit, func(ctx context.Context) error {
 		own, err := master.Client.Info(ctx, "replication").Result()
 		its, errs := replica.Client.Info(ctx, "replication").Result()
 		if !strings.Contains(own+its, state) {
@@ -237,8 +237,8 @@ func (s *group) masterIs(ctx context.Context, v *server) error {
 	return err
 }
 
-// restartsEmpty starts a server that was killed, without its files.
-func (s *group) restartsEmpty(v *server) {
+// restartEmpty starts a server that was killed, without its files.
+func (s *group) restartEmpty(v *server) {
 	s.t.Helper()
 	if err := os.Remove(filepath.Join(v.Dir(), "dump.rdb")); err != nil && !errors.Is(err, fs.ErrNotExist) { // a copy leaves one
 		s.t.Fatal(err)
@@ -250,23 +250,23 @@ func (s *group) restartsEmpty(v *server) {
 func TestNobodyHasAnyData(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
-	both, turns := l.newGroup("both", groupOptions{replicas: 1, config: nowhere}), l.newGroup("turns", groupOptions{replicas: 1, config: nowhere})
+	both, turns := l.newGroup("both", groupOptions{replicas: 1, config: withoutPersistence}), l.newGroup("turns", groupOptions{replicas: 1, config: withoutPersistence})
 	for _, s := range []*group{both, turns} {
-		s.knownFiles()
-		s.known(s.Servers[0])
+		s.waitNoPersistenceKnown()
+		s.waitDataKnown(s.Servers[0])
 	}
 	master, replica := both.Servers[0], both.Servers[1]
 	l.must(master.Kill())
 	l.must(replica.Kill())
-	both.restartsEmpty(replica)
-	l.eventually("the replica that is back is the master", soon, func(ctx context.Context) error { return both.masterIs(ctx, replica) })
+	both.restartEmpty(replica)
+	l.eventually("the replica that is back is the master", waitLimit, func(ctx context.Context) error { return both.masterIs(ctx, replica) })
 
 	master, replica = turns.Servers[0], turns.Servers[1]
 	l.must(master.Kill())
-	l.eventually("the replica takes over", soon, func(ctx context.Context) error { return turns.masterIs(ctx, replica) })
+	l.eventually("the replica takes over", waitLimit, func(ctx context.Context) error { return turns.masterIs(ctx, replica) })
 	l.must(replica.Kill())
-	turns.restartsEmpty(master)
-	l.eventually("the first master is the master again", soon, func(ctx context.Context) error { return turns.masterIs(ctx, master) })
+	turns.restartEmpty(master)
+	l.eventually("the first master is the master again", waitLimit, func(ctx context.Context) error { return turns.masterIs(ctx, master) })
 }
 
 // TestWaitOutlivesLeaders: a master dies again and again while it loads, and other nodes lead, each started just now. It is waited for until the moment that
@@ -274,32 +274,32 @@ func TestNobodyHasAnyData(t *testing.T) {
 func TestWaitOutlivesLeaders(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
-	s := l.newGroup("loads", groupOptions{replicas: 1, config: onDisk})
+	s := l.newGroup("loads", groupOptions{replicas: 1, config: withPersistence})
 	master, replica := s.Servers[0], s.Servers[1]
 	for range 50 { // it loads all of that for 20 s at least, and answers twice a second
 		l.must(master.Client.Eval(t.Context(), "for i = 1, 1000 do redis.call('SET', i, '') end return 1", nil).Err())
 	}
-	s.outdate(master, replica)
+	s.makeReplicaLag(master, replica)
 	l.must(master.Client.ConfigSet(t.Context(), "key-load-delay", "400").Err())
 	l.must(master.Client.ConfigRewrite(t.Context()).Err())
 	began := time.Now()
 	l.must(master.Kill())
-	s.awaited()
+	s.waitMasterAwaited()
 	var died time.Time
 	for range 2 {
 		l.must(master.Restart(t.Context()))
 		n := l.follower()
 		l.must(n.Restart(t.Context()))
-		l.formed()
-		l.lead(n)
-		s.eventually("the master is not held down while it loads", soon, func(ctx context.Context) error {
+		l.waitFormed()
+		l.makeLeader(n)
+		s.eventually("the master is not held down while it loads", waitLimit, func(ctx context.Context) error {
 			m, err := n.Master(ctx, s.Name)
 			if err == nil && m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_OK {
 				err = fmt.Errorf("it is %v", m.GetStatus())
 			}
 			return err
 		})
-		l.last(2 * time.Second) // the leader reads that it loads
+		l.sleep(2 * time.Second) // the leader reads that it loads
 		died = time.Now()
 		l.must(master.Kill())
 	}
@@ -313,7 +313,7 @@ func TestWaitOutlivesLeaders(t *testing.T) {
 			until, err = time.Parse(time.RFC3339, words[len(words)-1])
 			l.must(err)
 		case e.GetKind() == "+switch-master" && (at.Before(until) || at.After(until.Add(died.Sub(began)/2))):
-			t.Errorf("replaced at %v; want the wait to go on from when the master died first, until %v:%s", at, until, listed(s.events(s.Name)))
+			t.Errorf("replaced at %v; want the wait to go on from when the master died first, until %v:%s", at, until, formatEvents(s.events(s.Name)))
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestCompare(t *testing.T) {
 	l.must(os.WriteFile(users, []byte(list[0]+"\n"), 0o600))
 	other := s.add(harness.RedisOptions{Name: "alike-2", ReplicaOf: master.At, Config: []string{"aclfile " + users, "requirepass " + password, "masterauth " + password}})
 	s.monitor(l.Nodes[0], groupOptions{downAfter: steady.downAfter})
-	s.settled(master)
+	s.waitSettled(master)
 	s.fill(master)
 	s.configure(master, "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru", "save", "3600 1", "masterauth", "", "min-replicas-max-lag", "7")
 	s.configure(small, "maxmemory", "50mb", "timeout", "300", "masterauth", former, "replica-priority", "50")
@@ -73,12 +73,12 @@ func TestCompare(t *testing.T) {
 	l.must(other.Restart(ctx))
 	l.must(small.Stop())
 	l.must(small.Restart(ctx))
-	s.settled(master)
+	s.waitSettled(master)
 	compare(0, "no configuration drift")
 	l.ctl(l.Nodes[0], 0, "switchover", s.Name, "--to", other.At) // the master needs its masterauth now
-	s.settled(other)
+	s.waitSettled(other)
 	for _, v := range s.Servers {
-		l.eventually(v.Name()+" has the keys", soon, func(ctx context.Context) error { return holds(ctx, v) })
+		l.eventually(v.Name()+" has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, v) })
 		l.must(l.client(v.At, password).Do(ctx, "AUTH", "app", appPassword).Err())
 	}
 	if got := small.Client.ConfigGet(ctx, "replica-priority").Val()["replica-priority"]; got != "50" {
@@ -125,5 +125,5 @@ func TestCompareDuringPasswordChange(t *testing.T) {
 		l.must(v.Stop())
 		l.must(v.Restart(ctx))
 	}
-	s.settled(master)
+	s.waitSettled(master)
 }

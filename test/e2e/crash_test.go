@@ -17,7 +17,7 @@ import (
 func TestMasterEnds(t *testing.T) {
 	l := newLab(t)
 	config := []string{"replica-serve-stale-data no"}
-	if l.debugDirective() {
+	if l.hasDebugDirective() {
 		config = append(config, "enable-debug-command yes")
 	}
 	for _, tt := range []struct {
@@ -42,7 +42,7 @@ func TestMasterEnds(t *testing.T) {
 				select {
 				case <-m.Ended():
 					return nil
-				case <-time.After(soon):
+				case <-time.After(waitLimit):
 					return errors.New("it did not shut down")
 				}
 			},
@@ -69,8 +69,8 @@ func TestMasterEnds(t *testing.T) {
 			s := l.newGroup(tt.name, groupOptions{config: config})
 			master := s.Servers[0]
 			l.must(tt.end(s, master))
-			to := s.switched(master)
-			s.listed(to)
+			to := s.waitNewMaster(master)
+			s.waitReplicasListed(to)
 			if tt.name == "sleep" {
 				// Its connections are accepted and unanswered until the 30 s are over.
 				l.eventually("the sleeper wakes", time.Minute, func(ctx context.Context) error {
@@ -79,8 +79,8 @@ func TestMasterEnds(t *testing.T) {
 				})
 			}
 			l.must(tt.again(master))
-			s.settled(to)
-			s.switches(1)
+			s.waitSettled(to)
+			s.checkSwitchCount(1)
 		})
 	}
 }
@@ -89,22 +89,22 @@ func TestMasterEnds(t *testing.T) {
 // writes again within two seconds, whatever down-after is.
 func TestFailoverIsCrossedByHand(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
 	for _, after := range []time.Duration{0, 150 * time.Millisecond, 2 * time.Second} {
 		t.Run(after.String(), func(t *testing.T) {
 			t.Parallel()
 			l := l.in(t)
 			s := l.newGroup(fmt.Sprint("crossed-", after.Milliseconds()), groupOptions{downAfter: 30 * time.Second})
-			s.crashAfter(500)
+			s.setCrashAfter(500)
 			old := s.Servers[0]
 			s.must(old.Kill())
-			to := s.switched(old)
+			to := s.waitNewMaster(old)
 			other := s.Servers[1]
 			if other == to {
 				other = s.Servers[2]
 			}
-			l.last(after)
+			l.sleep(after)
 			s.must(to.ReplicaOf(t.Context(), other))
 			began := time.Now()
 			s.eventually("one of them takes writes", 4*time.Second, func(ctx context.Context) error {
@@ -116,7 +116,7 @@ func TestFailoverIsCrossedByHand(t *testing.T) {
 			})
 			t.Logf("%v after the failover: nobody took writes for %v", after, time.Since(began).Round(time.Millisecond))
 			s.must(old.Restart(t.Context()))
-			s.settled(s.stands(nil))
+			s.waitSettled(s.waitAgreedMaster(nil))
 		})
 	}
 }
@@ -125,34 +125,34 @@ func TestFailoverIsCrossedByHand(t *testing.T) {
 func TestPortDropsPackets(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
-	var p *proxy
+	var p *faultProxy
 	s := l.newGroup("dropped", groupOptions{proxied: func(addr string) string {
-		p = newProxy(t, addr)
+		p = newFaultProxy(t, addr)
 		return p.addr()
 	}})
 	master := s.Servers[0]
-	p.block(everyone)
-	to := s.switched(master)
-	p.block(nobody)
-	s.settled(to)
-	s.switches(1)
+	p.block(allClients)
+	to := s.waitNewMaster(master)
+	p.block(noClients)
+	s.waitSettled(to)
+	s.checkSwitchCount(1)
 }
 
 // TestShortPause: a pause shorter than down-after is never a failover.
 func TestShortPause(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
 	const after = 2 * time.Second
 	s := l.newGroup("pausing", groupOptions{downAfter: after})
 	for range rounds(t, 2) {
 		l.must(s.Servers[0].Freeze())
-		l.last(after / 2)
+		l.sleep(after / 2)
 		l.must(s.Servers[0].Thaw())
-		l.last(after / 4)
+		l.sleep(after / 4)
 	}
-	s.settled(s.Servers[0])
-	s.quiet()
+	s.waitSettled(s.Servers[0])
+	s.checkNoFailover()
 }
 
 // TestLeaderAndMasterDieTogether is one failover like any other.
@@ -161,12 +161,12 @@ func TestLeaderAndMasterDieTogether(t *testing.T) {
 	s := l.newGroup("both", groupOptions{})
 	leader, master := l.leader(), s.Servers[0]
 	l.must(harness.KillAll(leader.Process, master.Process))
-	to := s.switched(master)
+	to := s.waitNewMaster(master)
 	l.must(leader.Restart(t.Context()))
 	l.must(master.Restart(t.Context()))
-	l.formed()
-	s.settled(to)
-	s.switches(1)
+	l.waitFormed()
+	s.waitSettled(to)
+	s.checkSwitchCount(1)
 }
 
 // TestCandidateDies: the replica that was promoted dies at once, and the other one becomes master under another epoch.
@@ -177,7 +177,7 @@ func TestCandidateDies(t *testing.T) {
 	master := s.Servers[0]
 	l.must(master.Kill())
 	var candidate *server
-	l.eventually("a replica is promoted", soon, func(ctx context.Context) error {
+	l.eventually("a replica is promoted", waitLimit, func(ctx context.Context) error {
 		for _, v := range s.Servers[1:] {
 			if role, err := v.Role(ctx); err == nil && role == "master" {
 				candidate = v
@@ -190,10 +190,10 @@ func TestCandidateDies(t *testing.T) {
 	if other == candidate {
 		other = s.Servers[2]
 	}
-	s.settled(other)
+	s.waitSettled(other)
 	l.must(master.Restart(t.Context()))
 	l.must(candidate.Restart(t.Context()))
-	s.settled(other)
+	s.waitSettled(other)
 
 	epochs := map[uint64]string{}
 	for _, f := range s.failovers() {
@@ -224,7 +224,7 @@ func TestAllNodesDieWhenFailoverIsDue(t *testing.T) {
 	l.arm(l.leader(), "begin.after-commit")
 	l.must(master.Freeze())
 	// The leader dies with the failover committed; the others must not live to lead.
-	l.eventually("the leader dies in its failover", soon, func(context.Context) error {
+	l.eventually("the leader dies in its failover", waitLimit, func(context.Context) error {
 		if len(l.Running()) == len(l.Nodes) {
 			return errors.New("all nodes live")
 		}
@@ -243,8 +243,8 @@ func TestAllNodesDieWhenFailoverIsDue(t *testing.T) {
 		n.SetEnv()
 		l.must(n.Launch())
 	}
-	l.formed()
-	s.settled(master)
+	l.waitFormed()
+	s.waitSettled(master)
 	for _, f := range s.failovers() {
 		if f.GetSwitched() {
 			t.Errorf("failover %d switched a master that was up", f.GetEpoch())
@@ -262,7 +262,7 @@ func TestNeverSyncedReplica(t *testing.T) {
 	replica := s.add(redisOptions("unsynced-1", master.At))
 	l.must(master.Client.Set(t.Context(), "key", "value", 0).Err())
 	s.monitor(l.Nodes[0], groupOptions{})
-	l.eventually("the replica is known", soon, func(ctx context.Context) error {
+	l.eventually("the replica is known", waitLimit, func(ctx context.Context) error {
 		for _, n := range l.Nodes {
 			m, err := n.Master(ctx, s.Name)
 			if err != nil || len(m.GetInstances()) != 2 {
@@ -272,14 +272,14 @@ func TestNeverSyncedReplica(t *testing.T) {
 		return nil
 	})
 	l.must(master.Kill())
-	s.odown()
-	l.last(3 * downAfter)
+	s.waitODown()
+	l.sleep(3 * downAfter)
 	if role, err := replica.Role(t.Context()); err != nil || role == "master" {
 		t.Errorf("the replica says %q, %v", role, err)
 	}
-	s.explained(replica)
+	s.waitReplicaRejected(replica)
 	l.must(master.Restart(t.Context()))
 	l.must(master.Client.ConfigSet(t.Context(), "repl-diskless-sync-delay", "0").Err())
-	s.settled(master)
-	s.switches(0)
+	s.waitSettled(master)
+	s.checkSwitchCount(0)
 }

@@ -41,7 +41,7 @@ func (d diagnosis) codes() []string {
 	return slices.Compact(out)
 }
 
-func (d diagnosis) says(code string, words ...string) bool {
+func (d diagnosis) hasFinding(code string, words ...string) bool {
 	return slices.ContainsFunc(d.Findings, func(f struct{ Severity, Code, Subject, What string }) bool {
 		return f.Code == code && !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(f.Subject+" "+f.What, w) })
 	})
@@ -58,12 +58,12 @@ func (l *testLab) doctor(n *node, args ...string) (diagnosis, int) {
 	return d, code
 }
 
-// diagnosed waits until the doctor finds these problems and no others.
-func (l *testLab) diagnosed(n *node, want ...string) diagnosis {
+// waitDiagnosis waits until the doctor finds these problems and no others.
+func (l *testLab) waitDiagnosis(n *node, want ...string) diagnosis {
 	l.t.Helper()
 	slices.Sort(want)
 	var d diagnosis
-	l.eventually("the doctor finds "+strings.Join(want, ", "), soon, func(context.Context) error {
+	l.eventually("the doctor finds "+strings.Join(want, ", "), waitLimit, func(context.Context) error {
 		var exit int
 		d, exit = l.doctor(n)
 		wantExit := 5
@@ -93,17 +93,17 @@ func TestDoctor(t *testing.T) {
 		"webhook http://127.0.0.1:1/"+hookPath+"?token="+hookToken)
 	s := l.newGroup("patient", groupOptions{password: password})
 	asked, dead := l.leader(), l.follower()
-	l.diagnosed(asked)
+	l.waitDiagnosis(asked)
 
 	// In a file that was changed behind a node's back.
 	before, err := os.ReadFile(dead.ConfigPath())
 	l.must(err)
 	l.must(os.WriteFile(dead.ConfigPath(), append(bytes.Clone(before), "\nloglevel warning\nraft-timing lan\n"...), 0o600))
-	if d := l.diagnosed(asked); !d.says("reload_pending", "node "+dead.Name(), "loglevel") || !d.says("restart_pending", "raft-timing") {
+	if d := l.waitDiagnosis(asked); !d.hasFinding("reload_pending", "node "+dead.Name(), "loglevel") || !d.hasFinding("restart_pending", "raft-timing") {
 		t.Errorf("got %+v; want reload_pending with loglevel, and restart_pending with raft-timing", d.Findings)
 	}
 	l.must(os.WriteFile(dead.ConfigPath(), append(bytes.Clone(before), "\nprot 7\n"...), 0o600))
-	if d := l.diagnosed(asked, "config_fault"); !d.says("config_fault", "node "+dead.Name(), "prot", dead.ConfigPath()) {
+	if d := l.waitDiagnosis(asked, "config_fault"); !d.hasFinding("config_fault", "node "+dead.Name(), "prot", dead.ConfigPath()) {
 		t.Errorf("got %+v; want config_fault of node %s with prot", d.Findings, dead.Name())
 	}
 	l.must(os.WriteFile(dead.ConfigPath(), before, 0o600))
@@ -112,13 +112,13 @@ func TestDoctor(t *testing.T) {
 	restricted, small := s.Servers[1], s.Servers[2]
 	l.must(restricted.Client.Do(t.Context(), "ACL", "SETUSER", "default", "-config|rewrite", "-client|kill").Err())
 	l.must(small.Client.ConfigSet(t.Context(), "maxmemory", "100mb").Err())
-	d := l.diagnosed(asked, "command_denied", "maxmemory_smaller")
+	d := l.waitDiagnosis(asked, "command_denied", "maxmemory_smaller")
 	for _, c := range []struct{ code, at, word string }{
 		{"command_denied", restricted.At, "CONFIG REWRITE"},
 		{"command_denied", restricted.At, "CLIENT KILL"},
 		{"maxmemory_smaller", small.At, "100.0 MiB"},
 	} {
-		if !d.says(c.code, "master patient", c.at, c.word) {
+		if !d.hasFinding(c.code, "master patient", c.at, c.word) {
 			t.Errorf("%s does not name %s and %s: %+v", c.code, c.at, c.word, d.Findings)
 		}
 	}
@@ -127,7 +127,7 @@ func TestDoctor(t *testing.T) {
 
 	// In the cluster.
 	quorum := func(n int32) {
-		l.eventually("another quorum", soon, func(ctx context.Context) error {
+		l.eventually("another quorum", waitLimit, func(ctx context.Context) error {
 			_, err := asked.Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
 				Name: s.Name, Options: &sentinelv1.MasterOptions{Quorum: &n}, ExpectedRevision: 0,
 			})
@@ -135,19 +135,19 @@ func TestDoctor(t *testing.T) {
 		})
 	}
 	quorum(7)
-	if d := l.diagnosed(asked, "quorum_unreachable"); !d.says("quorum_unreachable", "master patient", "7", "3") {
+	if d := l.waitDiagnosis(asked, "quorum_unreachable"); !d.hasFinding("quorum_unreachable", "master patient", "7", "3") {
 		t.Errorf("got %+v; want quorum_unreachable of master patient", d.Findings)
 	}
-	if d, exit := l.doctor(asked, s.Name, "--all"); exit != 5 || !d.says("ports", "node "+dead.Name(), "every port of the other nodes") || !d.says("replicas", "master patient") {
+	if d, exit := l.doctor(asked, s.Name, "--all"); exit != 5 || !d.hasFinding("ports", "node "+dead.Name(), "every port of the other nodes") || !d.hasFinding("replicas", "master patient") {
 		t.Errorf("exit %d, %+v", exit, d.Findings)
 	}
 	quorum(2)
 	l.must(dead.Kill())
-	d = l.diagnosed(asked, "node_silent")
-	if !d.says("node_silent", "node "+dead.Name(), "refused", "no node can reach any of its ports") {
+	d = l.waitDiagnosis(asked, "node_silent")
+	if !d.hasFinding("node_silent", "node "+dead.Name(), "refused", "no node can reach any of its ports") {
 		t.Errorf("got %+v; want node_silent of node %s", d.Findings, dead.Name())
 	}
-	l.bundle(asked, dead, password, clusterSecret, hookPath, hookToken, hookSecret)
+	l.checkBundle(asked, dead, password, clusterSecret, hookPath, hookToken, hookSecret)
 
 	// Without a leader the asked node goes by what it knows.
 	for _, n := range l.Running() {
@@ -155,8 +155,8 @@ func TestDoctor(t *testing.T) {
 			l.must(n.Kill())
 		}
 	}
-	l.eventually("there is no leader", soon, func(context.Context) error {
-		if d, exit := l.doctor(asked); exit != 5 || !d.Local || !d.says("no_leader") {
+	l.eventually("there is no leader", waitLimit, func(context.Context) error {
+		if d, exit := l.doctor(asked); exit != 5 || !d.Local || !d.hasFinding("no_leader") {
 			return fmt.Errorf("exit %d, %+v", exit, d)
 		}
 		return nil
@@ -166,13 +166,13 @@ func TestDoctor(t *testing.T) {
 			l.must(n.Start(t.Context()))
 		}
 	}
-	l.formed()
-	s.settled(s.Servers[0])
-	l.diagnosed(asked)
+	l.waitFormed()
+	s.waitSettled(s.Servers[0])
+	l.waitDiagnosis(asked)
 }
 
-// bundle has a bundle written and looks through it.
-func (l *testLab) bundle(asked, dead *node, secrets ...string) {
+// checkBundle has a bundle written and looks through it.
+func (l *testLab) checkBundle(asked, dead *node, secrets ...string) {
 	l.t.Helper()
 	file := filepath.Join(l.t.TempDir(), "bundle.tar.gz")
 	code, stdout, stderr := execute(l.t, paths.ctl, "debug", "bundle", file, "--endpoints", asked.GRPCAddr())

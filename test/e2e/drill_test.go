@@ -30,7 +30,7 @@ type drillReport struct {
 }
 
 // report reads what a drill has printed, and fails the test where a client has written nothing or lost something.
-func (r *running) report() (report drillReport) {
+func (r *runningCommand) report() (report drillReport) {
 	r.t.Helper()
 	if err := json.Unmarshal(r.stdout.Bytes(), &report); err != nil || len(report.Stages) == 0 {
 		r.t.Fatalf("got %v; want a report in\n%s", err, &r.stdout)
@@ -46,20 +46,20 @@ func (r *running) report() (report drillReport) {
 }
 
 // withProxy opens a proxy for a group on one node.
-func (s *group) withProxy(n *node, master *server) *front {
+func (s *group) withProxy(n *node, master *server) *proxyClient {
 	s.t.Helper()
-	f := s.newFront()
+	f := s.newProxyClient()
 	f.Client = s.client(f.at, s.Password)
 	s.reloadWith(n, "proxy "+s.Name+" "+f.port())
-	f.leadsTo(master)
+	f.waitRoutesTo(master)
 	return f
 }
 
-// free waits until nothing is wrong with a group, as a drill wants it.
-func (s *group) free(master *server) {
+// waitHealthy waits until nothing is wrong with a group, as a drill wants it.
+func (s *group) waitHealthy(master *server) {
 	s.t.Helper()
-	s.settled(master)
-	s.eventually("nothing is wrong", soon, func(ctx context.Context) error {
+	s.waitSettled(master)
+	s.eventually("nothing is wrong", waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Nodes {
 			status, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 			if v := status.GetVerdict(); err != nil || v.GetProblems() > 0 || !status.GetHealthy() {
@@ -81,33 +81,33 @@ func TestDrill(t *testing.T) {
 	front := s.withProxy(l.Nodes[2], master)
 	file := filepath.Join(t.TempDir(), "password")
 	l.must(os.WriteFile(file, []byte("its-own\n"), 0o600))
-	drill := func(more ...string) *running {
+	drill := func(more ...string) *runningCommand {
 		return l.start(append([]string{"drill", "m", "--redis-user", "drill", "--redis-password-file", file}, more...)...)
 	}
-	s.free(master)
-	l.start("drill", "m").ends(7, "REDISCLI_AUTH")
+	s.waitHealthy(master)
+	l.start("drill", "m").expectExit(7, "REDISCLI_AUTH")
 	other := l.emptyGroup("other")
-	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).At).ends(4, "is missing")
-	drill("--sentinel", "", "--proxy", "").ends(2, "no node has a Sentinel port")
-	drill("--crash", "true", "--yes").ends(4, "nothing was changed", "Every replica of m that could take over is also on")
-	drill("--crash", "true $PORT").ends(2, "unable to write for about", "--yes")
-	drill("--crash", "true $PORT", "--yes").ends(4, "nothing was changed", "client|pause")
-	l.start("pause", "m").ends(0)
-	drill().ends(4, "drill refused", "paused")
-	l.start("resume", "m").ends(0)
-	s.quiet()
+	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).At).expectExit(4, "is missing")
+	drill("--sentinel", "", "--proxy", "").expectExit(2, "no node has a Sentinel port")
+	drill("--crash", "true", "--yes").expectExit(4, "nothing was changed", "Every replica of m that could take over is also on")
+	drill("--crash", "true $PORT").expectExit(2, "unable to write for about", "--yes")
+	drill("--crash", "true $PORT", "--yes").expectExit(4, "nothing was changed", "client|pause")
+	l.start("pause", "m").expectExit(0)
+	drill().expectExit(4, "drill refused", "paused")
+	l.start("resume", "m").expectExit(0)
+	s.checkNoFailover()
 
-	s.free(master)
-	report := drill("-o", "json").ends(0).report()
+	s.waitHealthy(master)
+	report := drill("-o", "json").expectExit(0).report()
 	if c := report.Stages[0].Clients; !report.Passed || len(report.Stages) != 2 || len(c) != 2 || c[0].Via != "sentinel" || c[1].Via != "proxy "+front.at {
 		t.Errorf("got %+v; want two stages, each by Sentinel and by the proxy", report)
 	}
-	s.free(master)
-	s.switches(2)
-	if history := l.start("history").ends(0).stdout.String(); strings.Count(history, "planned (drill)") != 2 {
+	s.waitHealthy(master)
+	s.checkSwitchCount(2)
+	if history := l.start("history").expectExit(0).stdout.String(); strings.Count(history, "planned (drill)") != 2 {
 		t.Errorf("want two marks in\n%s", history)
 	}
-	t.Logf("\n%s", &drill().ends(0, "LONGEST WAIT", "passed: no acknowledged write was lost").stdout)
+	t.Logf("\n%s", &drill().expectExit(0, "LONGEST WAIT", "passed: no acknowledged write was lost").stdout)
 	if keys, err := master.Client.Keys(t.Context(), "sentineld:*").Result(); err != nil || len(keys) > 0 {
 		t.Errorf("got %v, %v; want no key left", keys, err)
 	}
@@ -117,13 +117,13 @@ func TestDrill(t *testing.T) {
 // fourth round, from the second on, the leader dies with the master. E2E_ROUNDS sets how many there are.
 func TestDrillCrash(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 30 * time.Second})
-	l.start("set", "m", "crash-after-milliseconds=2000").ends(0)
+	l.start("set", "m", "crash-after-milliseconds=2000").expectExit(0)
 	master := s.Servers[0]
 	for round := range rounds(t, 2) {
-		s.free(master)
+		s.waitHealthy(master)
 		victims := []string{fmt.Sprint(master.PID())}
 		leader, follower := l.leader(), l.follower()
 		if round%4 == 1 {
@@ -132,11 +132,11 @@ func TestDrillCrash(t *testing.T) {
 		front := s.withProxy(follower, master)
 		a := s.newApp(l.GRPCAddrs()...)
 		kill := "true $PORT; kill -KILL " + strings.Join(victims, " ") // $PORT: the replicas are on the same host
-		r := l.start("drill", "m", "--crash", kill, "--proxy", front.at, "--yes", "-o", "json").ends(0)
+		r := l.start("drill", "m", "--crash", kill, "--proxy", front.at, "--yes", "-o", "json").expectExit(0)
 		report := r.report()
-		a.goesOn()
-		outage, successor := a.outage(), s.switched(master)
-		a.kept(successor)
+		a.waitProgress()
+		outage, successor := a.stopAndMeasureOutage(), s.waitNewMaster(master)
+		a.checkNoLoss(successor)
 		a.Stop()
 		for _, c := range report.Stages[0].Clients {
 			t.Logf("round %d, %d killed: %s waited %d ms, the application %d ms", round+1, len(victims), c.Via, c.LongestWaitMs, outage.Milliseconds())
@@ -150,12 +150,12 @@ func TestDrillCrash(t *testing.T) {
 		}
 		if len(victims) > 1 {
 			l.must(leader.Restart(t.Context()))
-			l.formed()
+			l.waitFormed()
 		}
 		l.must(master.Restart(t.Context()))
 		master = successor
 	}
-	s.settled(master)
+	s.waitSettled(master)
 	for _, v := range s.Servers { // a paused replica applies no write
 		l.must(master.Client.Set(t.Context(), "last", v.At, 0).Err())
 		l.eventually(v.Name()+" is not paused", time.Second, func(ctx context.Context) error {
@@ -173,27 +173,27 @@ func TestDrillWithoutFailover(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 30 * time.Second, config: []string{"save 3600 1000000"}})
-	l.start("set", "m", "crash-after-milliseconds=10000").ends(0)
+	l.start("set", "m", "crash-after-milliseconds=10000").expectExit(0)
 	master := s.Servers[0]
 	a := s.newApp(l.GRPCAddrs()...)
 	for _, tt := range []struct{ command, limit, says string }{
 		{"true $PORT; exit 3", "20s", "failed: exit status 3"},
 		{"true $PORT", "3s", "was still running 3s after the command"},
-		{l.manager("$PORT", func(string) error { return master.Restart(t.Context()) }), "20s", "the service manager restarted Redis first"},
+		{l.serviceManager("$PORT", func(string) error { return master.Restart(t.Context()) }), "20s", "the service manager restarted Redis first"},
 	} {
-		s.free(master)
-		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o", "json").ends(5, tt.says, "saved an RDB file").report()
+		s.waitHealthy(master)
+		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o", "json").expectExit(5, tt.says, "saved an RDB file").report()
 		if waited := report.Stages[0].Clients[0].LongestWaitMs; report.Passed || tt.limit == "3s" && waited > 7000 || waited > 20000 {
 			t.Errorf("%s: got %+v; want it not passed, and the pause lifted before it ends by itself", tt.command, report)
 		}
 		l.must(master.Client.Set(t.Context(), "key", "value", 0).Err())
 	}
-	a.goesOn()
-	a.outage()
-	a.kept(master)
-	s.quiet()
+	a.waitProgress()
+	a.stopAndMeasureOutage()
+	a.checkNoLoss(master)
+	s.checkNoFailover()
 
 	l.newGroup("beside", groupOptions{downAfter: 30 * time.Second})
-	s.free(master)
-	l.start("drill", "m", "--crash", "true", "--yes").ends(4, "The master of beside is on the same host")
+	s.waitHealthy(master)
+	l.start("drill", "m", "--crash", "true", "--yes").expectExit(4, "The master of beside is on the same host")
 }

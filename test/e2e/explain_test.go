@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// groupsOfLab is how many groups one lab has ports for, and groupsAtOnce how many of them live at a time: fewer than it takes
+	// groupsPerLab is how many groups one lab has ports for, and groupsAtOnce how many of them live at a time: fewer than it takes
 	// for the nodes to doubt themselves because all are down together.
-	groupsOfLab  = 40
+	groupsPerLab = 40
 	groupsAtOnce = 6
 )
 
-// troubles are what can be wrong with a replica when its group is explained.
-var troubles = []struct {
+// replicaFaults are what can be wrong with a replica when its group is explained.
+var replicaFaults = []struct {
 	name string
 	// cause is done to the replica while the group is written to.
 	cause func(ctx context.Context, v *server) error
@@ -50,50 +50,50 @@ var troubles = []struct {
 // dies, and none is where it names none. E2E_SETS sets how many there are.
 func TestExplainNamesTheWinner(t *testing.T) {
 	t.Parallel()
-	groups := number(t, "E2E_SETS", tier.Pick(groupsAtOnce, 200))
-	seed := uint64(number(t, "E2E_SEED", rand.IntN(1<<30)))
+	groups := envInt(t, "E2E_SETS", tier.Pick(groupsAtOnce, 200))
+	seed := uint64(envInt(t, "E2E_SEED", rand.IntN(1<<30)))
 	t.Logf("to repeat this run, set E2E_SEED=%d", seed)
-	for first := 0; first < groups; first += groupsOfLab {
+	for first := 0; first < groups; first += groupsPerLab {
 		t.Run(fmt.Sprintf("from %d", first), func(t *testing.T) {
 			l := newLab(t)
-			turn := turns(groupsAtOnce)
-			for n := first; n < min(groups, first+groupsOfLab); n++ {
+			turn := parallelLimiter(groupsAtOnce)
+			for n := first; n < min(groups, first+groupsPerLab); n++ {
 				t.Run(fmt.Sprint(n), func(t *testing.T) {
 					turn(t)
-					l.in(t).explained(fmt.Sprintf("explained-%d", n), rand.New(rand.NewPCG(seed, uint64(n))))
+					l.in(t).checkExplainedWinner(fmt.Sprintf("explained-%d", n), rand.New(rand.NewPCG(seed, uint64(n))))
 				})
 			}
 		})
 	}
 }
 
-// explained makes a random group, asks who would win, and kills its master.
-func (l *testLab) explained(name string, r *rand.Rand) {
+// checkExplainedWinner makes a random group, asks who would win, and kills its master.
+func (l *testLab) checkExplainedWinner(name string, r *rand.Rand) {
 	// No pings: the offsets of a group at rest are to stay what they are.
-	s := l.newGroup(name, groupOptions{replicas: 2 + r.IntN(2), password: "hush", config: unpinged()})
+	s := l.newGroup(name, groupOptions{replicas: 2 + r.IntN(2), password: "hush", config: withoutReplPings()})
 	defer s.remove()
-	silent, what := s.trouble(r)
+	silent, what := s.injectReplicaFaults(r)
 	// Links that broke within two seconds broke together: what is told apart is to be so before and after.
-	l.last(4 * downAfter)
+	l.sleep(4 * downAfter)
 	leader := l.leader()
 	var x *sentinelv1.ExplainMasterResponse
-	l.eventually(name+" is explained as it is", soon, func(ctx context.Context) error {
+	l.eventually(name+" is explained as it is", waitLimit, func(ctx context.Context) error {
 		var err error
 		if x, err = leader.Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name}); err != nil {
 			return err
 		}
-		return s.measured(ctx, x, silent)
+		return s.checkExplanationCurrent(ctx, x, silent)
 	})
 	what = fmt.Sprintf("%s; winner %v of %v", what, x.GetWinner(), x.GetCandidates())
 	l.t.Log(what)
 	master := s.Servers[0]
 	l.must(master.Kill())
 	if !x.GetCanFailover() {
-		l.last(3 * downAfter)
-		s.unswitched(what)
+		l.sleep(3 * downAfter)
+		s.checkMasterUnchanged(what)
 		return
 	}
-	to := s.switched(master)
+	to := s.waitNewMaster(master)
 	if role, err := to.Role(l.t.Context()); err != nil || role != "master" {
 		l.t.Errorf("%s is named and says %q, %v", to.Name(), role, err)
 	}
@@ -102,8 +102,8 @@ func (l *testLab) explained(name string, r *rand.Rand) {
 	}
 }
 
-// trouble gives every replica a priority and some of them a trouble, writes meanwhile, and says who is silent, and all of it.
-func (s *group) trouble(r *rand.Rand) (silent map[string]bool, what string) {
+// injectReplicaFaults gives every replica a priority and some of them a trouble, writes meanwhile, and says who is silent, and all of it.
+func (s *group) injectReplicaFaults(r *rand.Rand) (silent map[string]bool, what string) {
 	s.t.Helper()
 	ctx := s.t.Context()
 	silent = map[string]bool{}
@@ -111,10 +111,10 @@ func (s *group) trouble(r *rand.Rand) (silent map[string]bool, what string) {
 		priority := []int{0, 1, 50, 100, 100, 100}[r.IntN(6)]
 		s.must(v.Client.ConfigSet(ctx, "replica-priority", strconv.Itoa(priority)).Err())
 		what += fmt.Sprintf("%s priority %d", v.At, priority)
-		if i := r.IntN(2 * len(troubles)); i < len(troubles) {
-			s.must(troubles[i].cause(ctx, v))
-			silent[v.At] = troubles[i].silent
-			what += " " + troubles[i].name
+		if i := r.IntN(2 * len(replicaFaults)); i < len(replicaFaults) {
+			s.must(replicaFaults[i].cause(ctx, v))
+			silent[v.At] = replicaFaults[i].silent
+			what += " " + replicaFaults[i].name
 		}
 		what += ", "
 		for n := range 20 {
@@ -124,8 +124,8 @@ func (s *group) trouble(r *rand.Rand) (silent map[string]bool, what string) {
 	return silent, what
 }
 
-// measured says why an explanation is not yet by what every replica says now.
-func (s *group) measured(ctx context.Context, x *sentinelv1.ExplainMasterResponse, silent map[string]bool) error {
+// checkExplanationCurrent says why an explanation is not yet by what every replica says now.
+func (s *group) checkExplanationCurrent(ctx context.Context, x *sentinelv1.ExplainMasterResponse, silent map[string]bool) error {
 	if !x.GetFromLeader() || len(x.GetCandidates()) != len(s.Servers)-1 {
 		return fmt.Errorf("from the leader: %v, %d candidates", x.GetFromLeader(), len(x.GetCandidates()))
 	}
@@ -155,8 +155,8 @@ func (s *group) measured(ctx context.Context, x *sentinelv1.ExplainMasterRespons
 	return nil
 }
 
-// unswitched fails the test if anybody took over.
-func (s *group) unswitched(what string) {
+// checkMasterUnchanged fails the test if anybody took over.
+func (s *group) checkMasterUnchanged(what string) {
 	s.t.Helper()
 	for _, n := range s.Cluster.Running() {
 		m, err := n.Master(s.t.Context(), s.Name)
@@ -169,7 +169,7 @@ func (s *group) unswitched(what string) {
 // remove ends the group for good.
 func (s *group) remove() {
 	s.t.Helper()
-	s.eventually(s.Name+" is removed", soon, func(ctx context.Context) error {
+	s.eventually(s.Name+" is removed", waitLimit, func(ctx context.Context) error {
 		_, err := s.Nodes[0].Admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: s.Name, AllowMissing: true})
 		return err
 	})

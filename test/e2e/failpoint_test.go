@@ -17,8 +17,8 @@ func (l *testLab) arm(n *node, point string) {
 	l.t.Helper()
 	n.SetEnv("SENTINELD_FAILPOINT=" + point)
 	l.must(n.Restart(l.t.Context()))
-	l.formed()
-	l.lead(n)
+	l.waitFormed()
+	l.makeLeader(n)
 }
 
 // disarm lets a node that died at its point live again.
@@ -26,13 +26,13 @@ func (l *testLab) disarm(n *node) {
 	l.t.Helper()
 	n.SetEnv()
 	l.must(n.Restart(l.t.Context()))
-	l.formed()
+	l.waitFormed()
 }
 
-// dies waits until a node has died at its point.
-func (l *testLab) dies(n *node) {
+// waitExit waits until a node has died at its point.
+func (l *testLab) waitExit(n *node) {
 	l.t.Helper()
-	l.eventually(n.Name()+" dies at its point", soon, func(context.Context) error {
+	l.eventually(n.Name()+" dies at its point", waitLimit, func(context.Context) error {
 		if n.Running() {
 			return errors.New("it lives")
 		}
@@ -67,7 +67,7 @@ func TestLeaderDiesAtEachPoint(t *testing.T) {
 					t.Fatalf("at point %s", p)
 				}
 			}
-			s.switches(len(points))
+			s.checkSwitchCount(len(points))
 		})
 	}
 }
@@ -80,21 +80,21 @@ func (s *group) leaderDiesAt(n *node, p executor.Point, master *server) *server 
 	s.must(master.Kill())
 	if strings.HasPrefix(string(p), "demote.") {
 		// The old master is demoted when it returns.
-		to := s.switched(master)
-		s.settled(to)
+		to := s.waitNewMaster(master)
+		s.waitSettled(to)
 		s.must(master.Restart(s.t.Context()))
-		s.dies(n)
-		s.settled(to)
+		s.waitExit(n)
+		s.waitSettled(to)
 		s.disarm(n)
-		s.settled(to)
+		s.waitSettled(to)
 		return to
 	}
-	s.dies(n)
-	to := s.switched(master)
-	s.settled(to)
+	s.waitExit(n)
+	to := s.waitNewMaster(master)
+	s.waitSettled(to)
 	s.disarm(n)
 	s.must(master.Restart(s.t.Context()))
-	s.settled(to)
+	s.waitSettled(to)
 	return to
 }
 
@@ -110,17 +110,17 @@ func TestLeaderDiesWhilePuttingBack(t *testing.T) {
 		first := l.Nodes[0]
 		l.arm(first, string(executor.AfterPromote))
 		l.must(master.Freeze())
-		l.dies(first)
+		l.waitExit(first)
 		l.must(master.Thaw())
-		l.eventually("the next leader dies too", soon, func(context.Context) error {
+		l.eventually("the next leader dies too", waitLimit, func(context.Context) error {
 			if n := len(l.Running()); n > 1 {
 				return fmt.Errorf("%d nodes live", n)
 			}
 			return nil
 		})
-		s.settledDespite(2, master)
+		s.waitSettledDespiteCrashes(2, master)
 	}
-	s.switches(0)
+	s.checkSwitchCount(0)
 }
 
 // TestLeaderDiesWhileCorrecting: the group was changed by hand, and the leader dies while it makes the master a master again,
@@ -134,11 +134,11 @@ func TestLeaderDiesWhileCorrecting(t *testing.T) {
 		l.armAll(string(p))
 		// A replica of nobody: of one of its own replicas it would be in sync with itself.
 		l.must(master.Client.Do(t.Context(), "REPLICAOF", "127.0.0.1", "1").Err())
-		s.settledDespite(1, master)
+		s.waitSettledDespiteCrashes(1, master)
 	}
 	for _, p := range []executor.Point{executor.BeforeAdopt, executor.AfterAdopt} {
 		// Without that, nothing would show that the new master was promoted from among the replicas, and the group would be held.
-		s.historyKnown(master)
+		s.waitReplIDKnown(master)
 		for _, n := range l.Nodes {
 			l.must(n.Kill())
 		}
@@ -152,15 +152,15 @@ func TestLeaderDiesWhileCorrecting(t *testing.T) {
 			n.SetEnv("SENTINELD_FAILPOINT=" + string(p))
 			l.must(n.Launch())
 		}
-		s.settledDespite(1, other)
+		s.waitSettledDespiteCrashes(1, other)
 		master, other = other, master
 	}
 }
 
-// historyKnown waits until every node knows the replication id that the master has by now.
-func (s *group) historyKnown(master *server) {
+// waitReplIDKnown waits until every node knows the replication id that the master has by now.
+func (s *group) waitReplIDKnown(master *server) {
 	s.t.Helper()
-	s.eventually("the history of "+s.Name, soon, func(ctx context.Context) error {
+	s.eventually("the history of "+s.Name, waitLimit, func(ctx context.Context) error {
 		info, err := master.Client.Info(ctx, "replication").Result()
 		if err != nil {
 			return err
@@ -186,16 +186,16 @@ func (l *testLab) armAll(point string) {
 	for _, n := range l.Nodes {
 		n.SetEnv("SENTINELD_FAILPOINT=" + point)
 		l.must(n.Restart(l.t.Context()))
-		l.formed()
+		l.waitFormed()
 	}
 }
 
-// settledDespite waits until the group is at rest although nodes die at their points: each lives again without its point.
+// waitSettledDespiteCrashes waits until the group is at rest although nodes die at their points: each lives again without its point.
 // At least as many must have died.
-func (s *group) settledDespite(deaths int, master *server) {
+func (s *group) waitSettledDespiteCrashes(deaths int, master *server) {
 	s.t.Helper()
 	died := 0
-	s.eventually(s.Name+" is at rest in spite of deaths", soon, func(ctx context.Context) error {
+	s.eventually(s.Name+" is at rest in spite of deaths", waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Nodes {
 			if !n.Running() {
 				died++
@@ -223,14 +223,14 @@ func TestFrozenLeaderWakes(t *testing.T) {
 	sleeper := l.Nodes[0]
 	l.arm(sleeper, string(executor.AfterFence)+":freeze")
 	l.must(master.Kill())
-	awake := s.awake(sleeper)
-	to := awake.switched(master)
-	awake.settled(to)
+	awake := s.withoutNode(sleeper)
+	to := awake.waitNewMaster(master)
+	awake.waitSettled(to)
 	l.must(sleeper.Thaw())
-	l.formed()
+	l.waitFormed()
 	l.must(master.Restart(t.Context()))
-	s.settled(to)
-	l.last(3 * downAfter)
-	s.settled(to)
-	s.switches(1)
+	s.waitSettled(to)
+	l.sleep(3 * downAfter)
+	s.waitSettled(to)
+	s.checkSwitchCount(1)
 }

@@ -24,9 +24,9 @@ import (
 func TestFence(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("fence", groupOptions{config: []string{"min-replicas-max-lag 7"}})
-	s.fence(true)
+	s.setFence(true)
 	master := s.Servers[0]
-	s.limited(master, "2 4")
+	s.waitMinReplicas(master, "2 4")
 	for round := range rounds(t, 2) {
 		replica := s.Servers[1]
 		if replica == master {
@@ -34,40 +34,40 @@ func TestFence(t *testing.T) {
 		}
 		w := s.writeTo(master, writer.Options{Prefix: "outage", Interval: busyInterval})
 		s.must(replica.Kill())
-		s.limited(master, "1 4")
-		s.eventually("writes continue", soon, w.Progress(2))
+		s.waitMinReplicas(master, "1 4")
+		s.eventually("writes continue", waitLimit, w.Progress(2))
 		w.Stop()
 		t.Logf("round %d: writes were refused for %v after a replica had died", round, writer.LongestGap(w.Acknowledged(), time.Time{}))
 		s.must(replica.Restart(t.Context()))
-		s.limited(master, "2 4")
+		s.waitMinReplicas(master, "2 4")
 
 		s.must(master.Kill())
-		to := s.switched(master)
+		to := s.waitNewMaster(master)
 		s.must(to.Client.Set(t.Context(), "after", round, 0).Err())
 		s.must(master.Restart(t.Context()))
-		s.settled(to)
-		s.limited(to, "2 4")
-		s.limited(master, "0 7")
+		s.waitSettled(to)
+		s.waitMinReplicas(to, "2 4")
+		s.waitMinReplicas(master, "0 7")
 		master = to
 	}
 	id := "fenced"
 	s.switchover(id, nil)
-	if row := s.ended(id); !row.GetSwitched() {
+	if row := s.waitSwitchoverEnd(id); !row.GetSwitched() {
 		t.Errorf("%v", row)
 	}
-	s.limited(s.stands(nil), "2 4")
-	s.fence(false)
+	s.waitMinReplicas(s.waitAgreedMaster(nil), "2 4")
+	s.setFence(false)
 	for _, v := range s.Servers {
-		s.limited(v, "0 7")
+		s.waitMinReplicas(v, "0 7")
 		dir, err := v.Client.ConfigGet(t.Context(), "dir").Result()
 		s.must(err)
 		if text, err := os.ReadFile(filepath.Join(dir["dir"], "redis.conf")); err != nil || strings.Contains(string(text), "min-replicas-to-write 2") {
 			t.Errorf("%s: %v: its file still has what the fence wanted:\n%s", v.Name(), err, text)
 		}
 	}
-	s.fence(true)
-	s.limited(s.stands(nil), "2 4")
-	s.fence(false)
+	s.setFence(true)
+	s.waitMinReplicas(s.waitAgreedMaster(nil), "2 4")
+	s.setFence(false)
 	if _, err := s.Nodes[0].Admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: s.Name}); err != nil {
 		t.Fatal(err)
 	}
@@ -78,10 +78,10 @@ func TestFence(t *testing.T) {
 	}
 }
 
-// fence turns the option on or off, as soon as the cluster knows it.
-func (s *group) fence(on bool) {
+// setFence turns the option on or off, as soon as the cluster knows it.
+func (s *group) setFence(on bool) {
 	s.t.Helper()
-	s.eventually("the fence is set", soon, func(ctx context.Context) error {
+	s.eventually("the fence is set", waitLimit, func(ctx context.Context) error {
 		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
 			Name: s.Name, Options: &sentinelv1.MasterOptions{Fence: &on}, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"fence"}},
 		})
@@ -89,10 +89,10 @@ func (s *group) fence(on bool) {
 	})
 }
 
-// limited waits until a server has the given min-replicas-to-write and min-replicas-max-lag.
-func (s *group) limited(v *server, want string) {
+// waitMinReplicas waits until a server has the given min-replicas-to-write and min-replicas-max-lag.
+func (s *group) waitMinReplicas(v *server, want string) {
 	s.t.Helper()
-	s.eventually(v.Name()+" has the limits "+want, soon, func(ctx context.Context) error {
+	s.eventually(v.Name()+" has the limits "+want, waitLimit, func(ctx context.Context) error {
 		c, err := v.Client.ConfigGet(ctx, "min-replicas-*").Result()
 		if got := c["min-replicas-to-write"] + " " + c["min-replicas-max-lag"]; err != nil || got != want {
 			return fmt.Errorf("it has %s, %w", got, err)
@@ -105,8 +105,8 @@ func (s *group) limited(v *server, want string) {
 // replicas are gone; without one it takes them until the partition ends, and they are lost.
 func TestFenceInAPartition(t *testing.T) {
 	tier.Extended(t)
-	if os.Getenv(enclosed) == "" {
-		enclose(t)
+	if os.Getenv(namespaceEnv) == "" {
+		runInNamespaces(t)
 		return
 	}
 	l, net, nodes, hosts := newHosts(t, 3)
@@ -122,19 +122,19 @@ func TestFenceInAPartition(t *testing.T) {
 					if replicas == 2 { // one on either side
 						beside = hosts[2]
 						s.add(harness.RedisOptions{Name: s.Name + "-beside", Host: beside, ReplicaOf: master.At})
-						s.settled(master)
+						s.waitSettled(master)
 					}
 					if fence {
-						s.fence(true)
-						s.limited(master, fmt.Sprint(replicas, " 4"))
+						s.setFence(true)
+						s.waitMinReplicas(master, fmt.Sprint(replicas, " 4"))
 					}
 					old, now := s.increment(master), s.increment(s.Servers[1])
-					s.eventually("the master accepts writes", soon, old.Progress(1))
+					s.eventually("the master accepts writes", waitLimit, old.Progress(1))
 					others := slices.Concat(nodes, hosts[1:2])
 					s.must(errors.Join(net.CutOff(hosts[0], others...), net.CutOff(beside, others...)))
-					to := s.switched(master)
-					l.last(7 * time.Second)
-					s.eventually("the new master accepts writes", soon, now.Progress(1))
+					to := s.waitNewMaster(master)
+					l.sleep(7 * time.Second)
+					s.eventually("the new master accepts writes", waitLimit, now.Progress(1))
 					old.Stop()
 					now.Stop()
 					both := old.Acknowledged()[old.Count()-1].Acked.Sub(now.Acknowledged()[0].Acked)
@@ -143,8 +143,8 @@ func TestFenceInAPartition(t *testing.T) {
 						t.Errorf("round %d: want as long as the partition lasts without a fence, and much less with one", round)
 					}
 					s.must(net.Heal())
-					s.settled(to)
-					s.fence(false)
+					s.waitSettled(to)
+					s.setFence(false)
 					s.remove()
 				}
 			})

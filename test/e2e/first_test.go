@@ -14,10 +14,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 )
 
-// says waits until what ask returns has the wanted words.
-func (l *testLab) says(who, want string, ask func(context.Context) string) {
+// waitOutput waits until what ask returns has the wanted words.
+func (l *testLab) waitOutput(who, want string, ask func(context.Context) string) {
 	l.t.Helper()
-	l.eventually(who+" says "+want, soon, func(ctx context.Context) error {
+	l.eventually(who+" says "+want, waitLimit, func(ctx context.Context) error {
 		if got := ask(ctx); !strings.Contains(got, want) {
 			return fmt.Errorf("it says %q", got)
 		}
@@ -25,43 +25,43 @@ func (l *testLab) says(who, want string, ask func(context.Context) string) {
 	})
 }
 
-// logs starts sentineld, and waits until it has written the wanted words.
-func (l *testLab) logs(name, want string, args ...string) {
+// startAndWaitLog starts sentineld, and waits until it has written the wanted words.
+func (l *testLab) startAndWaitLog(name, want string, args ...string) {
 	l.t.Helper()
 	p, err := l.stage.Program(harness.ProgramOptions{Name: name, Path: paths.node, Args: args})
 	l.must(err)
 	l.must(p.Launch())
-	l.says(name, want, func(context.Context) string { return p.Log(64 << 10) })
+	l.waitOutput(name, want, func(context.Context) string { return p.Log(64 << 10) })
 }
 
 // TestFirstMistakes: a node says what to do next, tells every client without TLS that it wants it, and names the cause where a master's port is wrong.
 func TestFirstMistakes(t *testing.T) {
-	f := &fort{testLab: newEmptyLab(t), certs: t.TempDir()}
+	f := &secureLab{testLab: newEmptyLab(t), certs: t.TempDir()}
 	if code, _, stderr := execute(t, paths.ctl, "tls", "init", "--dir", f.certs, "node.example"); code != 0 {
 		t.Fatal(stderr)
 	}
 	resp, grpc, web := f.port(), f.port(), f.port()
 	f.endpoints = []string{fmt.Sprint("127.0.0.1:", grpc)}
-	lines := append(f.tls(resp), "tls-cluster yes", "http-tls yes", "requirepass door",
+	lines := append(f.tlsDirectives(resp), "tls-cluster yes", "http-tls yes", "requirepass door",
 		fmt.Sprint("grpc-port ", grpc), fmt.Sprint("raft-port ", f.port()), fmt.Sprint("http-port ", web))
-	f.logs("node", fmt.Sprintf("sentinelctl --endpoints %s monitor mymaster 127.0.0.1 6379 1\nDashboard: https://127.0.0.1:%d/\n", f.endpoints[0], web),
+	f.startAndWaitLog("node", fmt.Sprintf("sentinelctl --endpoints %s monitor mymaster 127.0.0.1 6379 1\nDashboard: https://127.0.0.1:%d/\n", f.endpoints[0], web),
 		strings.Fields("--dev --"+strings.Join(lines, " --"))...)
-	f.healthy("the node leads")
+	f.waitHealthy("the node leads")
 
 	const nodeRequiresTLS, portRequiresTLS = "this node requires TLS", "this port requires TLS"
-	f.logs("proxy", nodeRequiresTLS, "proxy", "--endpoints", f.endpoints[0], "--proxy", "m", fmt.Sprint(f.port()))
-	f.says("sentinelctl", nodeRequiresTLS, func(context.Context) string {
+	f.startAndWaitLog("proxy", nodeRequiresTLS, "proxy", "--endpoints", f.endpoints[0], "--proxy", "m", fmt.Sprint(f.port()))
+	f.waitOutput("sentinelctl", nodeRequiresTLS, func(context.Context) string {
 		_, _, stderr := execute(t, paths.ctl, "masters", "--endpoints", f.endpoints[0])
 		return stderr
 	})
-	f.says("the Sentinel port", "-ERR "+portRequiresTLS, func(context.Context) string { return plainly(resp, "PING\r\n") })
-	f.says("the HTTP port", "400 Bad Request\r\n\r\n"+portRequiresTLS, func(context.Context) string { return plainly(web, "GET /readyz HTTP/1.0\r\n\r\n") })
+	f.waitOutput("the Sentinel port", "-ERR "+portRequiresTLS, func(context.Context) string { return sendPlaintext(resp, "PING\r\n") })
+	f.waitOutput("the HTTP port", "400 Bad Request\r\n\r\n"+portRequiresTLS, func(context.Context) string { return sendPlaintext(web, "GET /readyz HTTP/1.0\r\n\r\n") })
 
-	if out := f.order("monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "1"); !strings.Contains(out, "does not respond yet: connection refused") {
+	if out := f.adminCtl("monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "1"); !strings.Contains(out, "does not respond yet: connection refused") {
 		t.Errorf("monitor at a wrong port: got %q; want the cause", out)
 	}
 	for _, command := range []string{"masters", "explain m", "doctor"} {
-		f.says(command, "connection refused", func(context.Context) string {
+		f.waitOutput(command, "connection refused", func(context.Context) string {
 			out, _ := f.ctl("", "door", strings.Fields(command)...)
 			return out
 		})
@@ -70,12 +70,12 @@ func TestFirstMistakes(t *testing.T) {
 
 // TestOneNodeWithAPassword: a proxy without a login is told its own flags, and one of a thing is no plural.
 func TestOneNodeWithAPassword(t *testing.T) {
-	f := &fort{testLab: newEmptyLab(t)}
+	f := &secureLab{testLab: newEmptyLab(t)}
 	grpc, dir := fmt.Sprint(f.port()), t.TempDir()
 	password, backup := filepath.Join(dir, "password"), filepath.Join(dir, "backup")
 	f.must(os.WriteFile(password, []byte("door"), 0o600))
-	f.logs("node", "feature level raised", "--dev", "--requirepass", "door", "--port", "0", "--http-port", "0", "--grpc-port", grpc, "--raft-port", fmt.Sprint(f.port()))
-	f.logs("proxy", "authentication required: provide a password, and a user name unless you use the default user; use --password-file FILE and --login USER",
+	f.startAndWaitLog("node", "feature level raised", "--dev", "--requirepass", "door", "--port", "0", "--http-port", "0", "--grpc-port", grpc, "--raft-port", fmt.Sprint(f.port()))
+	f.startAndWaitLog("proxy", "authentication required: provide a password, and a user name unless you use the default user; use --password-file FILE and --login USER",
 		"proxy", "--endpoints", "127.0.0.1:"+grpc, "--proxy", "m", fmt.Sprint(f.port()))
 
 	for _, step := range []struct {
@@ -86,21 +86,21 @@ func TestOneNodeWithAPassword(t *testing.T) {
 		{[]string{"status"}, "the cluster has only 1 voter\n"},
 		{[]string{"backup", backup}, "1 master of cluster"},
 	} {
-		f.says(step.args[0], step.want, func(context.Context) string {
+		f.waitOutput(step.args[0], step.want, func(context.Context) string {
 			_, stdout, stderr := execute(t, paths.ctl, append(step.args, "--endpoints", "127.0.0.1:"+grpc, "--password-file", password)...)
 			return stdout + stderr
 		})
 	}
 }
 
-// plainly sends a request without TLS, and returns the whole answer, or why the connection broke.
-func plainly(port int, request string) string {
+// sendPlaintext sends a request without TLS, and returns the whole answer, or why the connection broke.
+func sendPlaintext(port int, request string) string {
 	c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 	if err != nil {
 		return err.Error()
 	}
 	defer func() { _ = c.Close() }()
-	_ = c.SetDeadline(time.Now().Add(soon))
+	_ = c.SetDeadline(time.Now().Add(waitLimit))
 	_, _ = io.WriteString(c, request)
 	answer, err := io.ReadAll(c)
 	if err != nil {

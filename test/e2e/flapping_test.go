@@ -20,7 +20,7 @@ func TestFlappingMasterWaits(t *testing.T) {
 	s := l.newGroup("flapping", groupOptions{})
 	defer s.remove()
 	const cooldown = 12 * time.Second
-	s.eventually("the cooldown is set", soon, func(ctx context.Context) error { // as soon as the cluster is at its level
+	s.eventually("the cooldown is set", waitLimit, func(ctx context.Context) error { // as soon as the cluster is at its level
 		ms := cooldown.Milliseconds()
 		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
 			Name: s.Name, Options: &sentinelv1.MasterOptions{FailoverCooldownMs: &ms},
@@ -32,43 +32,43 @@ func TestFlappingMasterWaits(t *testing.T) {
 	for n := range 5 {
 		switch n {
 		case 2, 3:
-			master = s.crashes(master, func() { s.cools() })
+			master = s.crashAndRestart(master, func() { s.waitCooldownBlocks() })
 		case 4:
-			s.crashes(master, func() {
-				s.cools()
+			s.crashAndRestart(master, func() {
+				s.waitCooldownBlocks()
 				_, err := l.leader().Admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: s.Name})
 				l.must(err)
 			})
 		default:
-			master = s.crashes(master, func() {})
+			master = s.crashAndRestart(master, func() {})
 		}
 	}
-	for i, at := range s.begun() {
+	for i, at := range s.failoverStartTimes() {
 		if i == 0 {
 			continue
 		}
-		if gap := at.Sub(s.begun()[i-1]); (gap >= cooldown) != (i == 2 || i == 3) {
+		if gap := at.Sub(s.failoverStartTimes()[i-1]); (gap >= cooldown) != (i == 2 || i == 3) {
 			t.Errorf("failover %d began %v after the one before; the cooldown is %v", i+1, gap, cooldown)
 		}
 	}
 }
 
-// crashes kills the master, does something meanwhile, has it come back, and gives the next master.
-func (s *group) crashes(master *server, meanwhile func()) *server {
+// crashAndRestart kills the master, does something meanwhile, has it come back, and gives the next master.
+func (s *group) crashAndRestart(master *server, meanwhile func()) *server {
 	s.t.Helper()
 	s.must(master.Kill())
 	meanwhile()
-	to := s.switched(master)
+	to := s.waitNewMaster(master)
 	s.must(master.Restart(s.t.Context()))
-	s.settled(to)
+	s.waitSettled(to)
 	return to
 }
 
-// cools waits until the cooldown is all that stands in the way of a failover.
-func (s *group) cools() {
+// waitCooldownBlocks waits until the cooldown is all that stands in the way of a failover.
+func (s *group) waitCooldownBlocks() {
 	s.t.Helper()
-	s.odown()
-	s.eventually("the cooldown is reported", soon, func(ctx context.Context) error {
+	s.waitODown()
+	s.eventually("the cooldown is reported", waitLimit, func(ctx context.Context) error {
 		x, err := s.leader().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
 		if err != nil {
 			return err
@@ -80,8 +80,8 @@ func (s *group) cools() {
 	})
 }
 
-// begun are the moments at which the group's failovers began, in their order.
-func (s *group) begun() []time.Time {
+// failoverStartTimes are the moments at which the group's failovers began, in their order.
+func (s *group) failoverStartTimes() []time.Time {
 	s.t.Helper()
 	var out []time.Time
 	for _, f := range slices.Backward(s.failovers()) {
@@ -102,7 +102,7 @@ func TestNodesDoubtThemselves(t *testing.T) {
 	}
 	l.must(lab.Each(groups, func(s *group) error { return lab.Each(s.Servers, (*server).Freeze) }))
 	for _, s := range groups {
-		s.eventually("the doubt is reported", soon, func(ctx context.Context) error {
+		s.eventually("the doubt is reported", waitLimit, func(ctx context.Context) error {
 			x, err := s.leader().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
 			if err != nil {
 				return err
@@ -113,20 +113,20 @@ func TestNodesDoubtThemselves(t *testing.T) {
 			return nil
 		})
 	}
-	l.last(4 * downAfter)
+	l.sleep(4 * downAfter)
 	for _, s := range groups {
-		if n := count(l.events(s.Name), "+sdown"); n > 0 {
+		if n := countEvents(l.events(s.Name), "+sdown"); n > 0 {
 			t.Errorf("%s was reported down %d times; want none", s.Name, n)
 		}
 	}
 	one := groups[3]
 	l.must(one.Servers[1].Thaw())
-	if to := one.switched(one.Servers[0]); to != one.Servers[1] {
+	if to := one.waitNewMaster(one.Servers[0]); to != one.Servers[1] {
 		t.Errorf("%s is the master; want %s", to.Name(), one.Servers[1].Name())
 	}
 	for _, s := range groups {
 		if s != one {
-			s.odown()
+			s.waitODown()
 		}
 	}
 }

@@ -16,38 +16,38 @@ import (
 // TestGoRedisCrash: the application's outage is that of the cluster, no command fails, and nothing is lost.
 func TestGoRedisCrash(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
 	s := l.newGroup("crash", groupOptions{})
 	a := s.newApp(l.GRPCAddrs()...)
 	master := s.Servers[0]
 	// Redis acknowledges a write before it replicates it, and a crash between the two loses the write whatever the cluster does.
-	l.must(master.Client.Do(t.Context(), "CLIENT", "PAUSE", soon.Milliseconds(), "WRITE").Err())
+	l.must(master.Client.Do(t.Context(), "CLIENT", "PAUSE", waitLimit.Milliseconds(), "WRITE").Err())
 	for _, replica := range s.Servers[1:] {
-		s.level(master, replica)
+		s.waitCaughtUp(master, replica)
 	}
 	l.must(master.Kill())
-	to := s.switched(master)
-	a.goesOn()
-	outage := a.outage()
+	to := s.waitNewMaster(master)
+	a.waitProgress()
+	outage := a.stopAndMeasureOutage()
 	t.Logf("no write was acknowledged for %v, down-after is %v", outage, downAfter)
 	if outage < downAfter/2 || outage > 3*downAfter {
 		t.Errorf("no write was acknowledged for %v, down-after is %v", outage, downAfter)
 	}
-	a.unharmed()
-	a.kept(to)
+	a.checkNoFailures()
+	a.checkNoLoss(to)
 }
 
 // TestGoRedisForced: the master lives, and every connection leaves it, those too that wait for an answer.
 func TestGoRedisForced(t *testing.T) {
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
 	s := l.newGroup("forced", groupOptions{})
 	a := s.newApp(l.GRPCAddrs()...)
 	former := s.Servers[0]
 	popped := make(chan error, 1)
 	go func() { popped <- a.rdb.BLPop(t.Context(), 0, "queue").Err() }()
-	l.eventually("a command waits", soon, func(ctx context.Context) error {
+	l.eventually("a command waits", waitLimit, func(ctx context.Context) error {
 		list, err := former.Client.Do(ctx, "CLIENT", "LIST").Text()
 		if !strings.Contains(list, "cmd=blpop") {
 			return fmt.Errorf("%s, %w", list, err)
@@ -57,43 +57,43 @@ func TestGoRedisForced(t *testing.T) {
 	begun := time.Now()
 	_, err := l.Nodes[1].Admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: s.Name, Force: true})
 	l.must(err)
-	s.switched(former)
-	l.eventually("all connections leave", soon, func(ctx context.Context) error {
+	s.waitNewMaster(former)
+	l.eventually("all connections leave", waitLimit, func(ctx context.Context) error {
 		if n, err := appConnections(ctx, former); err != nil || n > 0 {
 			return fmt.Errorf("%d are left, %w", n, err)
 		}
 		return nil
 	})
 	t.Logf("all connections left the former master within %v of the order", time.Since(begun))
-	a.goesOn()
+	a.waitProgress()
 	l.must(a.rdb.RPush(t.Context(), "queue", "x").Err())
 	select {
 	case err := <-popped:
 		l.must(err)
-	case <-time.After(soon):
+	case <-time.After(waitLimit):
 		t.Error("the blocked command was not repeated on the new master")
 	}
-	outage := a.outage()
+	outage := a.stopAndMeasureOutage()
 	t.Logf("no write was acknowledged for %v", outage)
 	if outage > downAfter {
 		t.Errorf("no write was acknowledged for %v; want at most %v", outage, downAfter)
 	}
-	a.unharmed()
+	a.checkNoFailures()
 }
 
 // TestGoRedisWatchedNodeFreezes with the master, as where they share a host: the application asks another node. Commands
 // that wait for a frozen master end by their read timeout, which go-redis does not repeat.
 func TestGoRedisWatchedNodeFreezes(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
 	s := l.newGroup("host", groupOptions{})
 	watched := l.follower()
 	a := s.newApp(append([]string{watched.GRPCAddr()}, l.Without(watched).GRPCAddrs()...)...)
 	l.must(watched.Freeze())
 	l.must(s.Servers[0].Freeze())
-	a.goesOn()
-	outage := a.outage()
+	a.waitProgress()
+	outage := a.stopAndMeasureOutage()
 	t.Logf("no write was acknowledged for %v", outage)
 	// Its read timeout, the pause before it asks, and what the frozen node lets pass of the question.
 	if outage > 8*time.Second {
@@ -101,14 +101,14 @@ func TestGoRedisWatchedNodeFreezes(t *testing.T) {
 	}
 	l.must(watched.Thaw())
 	l.must(s.Servers[0].Thaw())
-	s.switched(s.Servers[0])
+	s.waitNewMaster(s.Servers[0])
 }
 
 // TestGoRedisWithoutLeader: of three nodes one is left. The application is told that nobody can vouch for the master, and
 // writes on.
 func TestGoRedisWithoutLeader(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
 	s := l.newGroup("alone", groupOptions{})
 	a := s.newApp(l.GRPCAddrs()...)
@@ -133,7 +133,7 @@ func TestGoRedisWithoutLeader(t *testing.T) {
 			if u.Stale != want || want && u.Age < 2*time.Second {
 				t.Errorf("the watch says %+v", u)
 			}
-		case <-time.After(soon):
+		case <-time.After(waitLimit):
 			t.Fatalf("the watch does not tell stale %v", want)
 		}
 	}
@@ -146,21 +146,21 @@ func TestGoRedisWithoutLeader(t *testing.T) {
 	if err != nil || !m.Stale || m.Age <= 0 || m.Addr != s.Servers[0].At || time.Since(begun) > 2*time.Second {
 		t.Errorf("without a leader: %+v, %v after %v", m, err, time.Since(begun))
 	}
-	a.goesOn()
+	a.waitProgress()
 	for _, n := range l.Nodes[:2] {
 		l.must(n.Start(t.Context()))
 	}
 	becomes(false)
-	l.eventually("a leader vouches for the master", soon, func(ctx context.Context) error {
+	l.eventually("a leader vouches for the master", waitLimit, func(ctx context.Context) error {
 		if m, err = a.cluster.Master(ctx, s.Name); err == nil && m.Stale {
 			err = errors.New("still stale")
 		}
 		return err
 	})
-	if outage := a.outage(); outage > downAfter {
+	if outage := a.stopAndMeasureOutage(); outage > downAfter {
 		t.Errorf("no write was acknowledged for %v, and the master was well; want at most %v", outage, downAfter)
 	}
-	a.unharmed()
-	a.kept(s.Servers[0])
-	s.quiet()
+	a.checkNoFailures()
+	a.checkNoLoss(s.Servers[0])
+	s.checkNoFailover()
 }

@@ -29,8 +29,8 @@ type groupOptions struct {
 	replicas  int
 	password  string
 	downAfter time.Duration
-	// usualCrashAfter leaves a group with a long down-after the default of crash-after-milliseconds.
-	usualCrashAfter bool
+	// defaultCrashAfter leaves a group with a long down-after the default of crash-after-milliseconds.
+	defaultCrashAfter bool
 	// quorum; 0: a majority of the nodes.
 	quorum int32
 	// masterHost and replicaHost are addresses of hosts where they run; empty: here.
@@ -46,7 +46,7 @@ func (l *testLab) newGroup(name string, o groupOptions) *group {
 	l.t.Helper()
 	s := l.newServers(name, o)
 	s.monitor(l.Nodes[0], o)
-	s.settled(s.Servers[0])
+	s.waitSettled(s.Servers[0])
 	return s
 }
 
@@ -74,7 +74,7 @@ func (l *testLab) newServers(name string, o groupOptions) *group {
 		s.add(harness.RedisOptions{Name: fmt.Sprintf("%s-%d", name, i+1), Host: o.replicaHost, ReplicaOf: master.At, Config: o.config})
 	}
 	// A group that nobody ever wrote to is judged more strictly: nothing tells its replicas from emptied ones.
-	l.eventually(name+"'s replicas are in sync", soon, func(ctx context.Context) error {
+	l.eventually(name+"'s replicas are in sync", waitLimit, func(ctx context.Context) error {
 		if err := s.Replicating(ctx, master); err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (s *group) monitor(n *node, o groupOptions) {
 	quorum, after, timeout := cmp.Or(o.quorum, int32(len(s.Nodes)/2+1)), o.downAfter.Milliseconds(), failoverTimeout.Milliseconds()
 	cooldown := int64(0) // what crashes again and again here is no flapping master
 	opts := &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after, FailoverTimeoutMs: &timeout, FailoverCooldownMs: &cooldown}
-	if o.downAfter > downAfter && !o.usualCrashAfter { // a slow restart on a busy machine shall not count sooner
+	if o.downAfter > downAfter && !o.defaultCrashAfter { // a slow restart on a busy machine shall not count sooner
 		opts.CrashAfterMs = new(int64(0))
 	}
 	if s.Password != "" {
@@ -115,17 +115,17 @@ func (s *group) monitor(n *node, o groupOptions) {
 	s.must(n.Monitor(s.t.Context(), s.Group, opts))
 }
 
-// settled waits until the group is stable with the given master: see [lab.Cluster.Settled].
-func (s *group) settled(master *server) {
+// waitSettled waits until the group is stable with the given master: see [lab.Cluster.Settled].
+func (s *group) waitSettled(master *server) {
 	s.t.Helper()
-	s.eventually(s.Name+" is settled with "+master.Name(), soon, func(ctx context.Context) error { return s.Settled(ctx, s.Group, master) })
+	s.eventually(s.Name+" is settled with "+master.Name(), waitLimit, func(ctx context.Context) error { return s.Settled(ctx, s.Group, master) })
 }
 
-// switched waits until every running node names another master than the given one, and gives it.
-func (s *group) switched(from *server) *server {
+// waitNewMaster waits until every running node names another master than the given one, and gives it.
+func (s *group) waitNewMaster(from *server) *server {
 	s.t.Helper()
 	var to *server
-	s.eventually(s.Name+" has another master than "+from.Name(), soon, func(ctx context.Context) error {
+	s.eventually(s.Name+" has another master than "+from.Name(), waitLimit, func(ctx context.Context) error {
 		names := map[string]bool{}
 		for _, n := range s.Cluster.Running() {
 			m, err := n.Master(ctx, s.Name)
@@ -147,12 +147,12 @@ func (s *group) switched(from *server) *server {
 	return to
 }
 
-// listed waits until every running node names all servers but the master to Sentinel's clients as replicas, those too that are down.
-func (s *group) listed(master *server) {
+// waitReplicasListed waits until every running node names all servers but the master to Sentinel's clients as replicas, those too that are down.
+func (s *group) waitReplicasListed(master *server) {
 	s.t.Helper()
 	for _, n := range s.Cluster.Running() {
 		c := s.client(n.Addr(), "")
-		s.eventually(n.Name()+" lists the replicas of "+s.Name, soon, func(ctx context.Context) error {
+		s.eventually(n.Name()+" lists the replicas of "+s.Name, waitLimit, func(ctx context.Context) error {
 			replicas, err := c.Do(ctx, "SENTINEL", "REPLICAS", s.Name).Slice()
 			if err != nil {
 				return err
@@ -171,7 +171,7 @@ func (s *group) listed(master *server) {
 func (s *group) failovers() []*sentinelv1.Failover {
 	s.t.Helper()
 	var out []*sentinelv1.Failover
-	s.eventually("failovers of "+s.Name, soon, func(ctx context.Context) error {
+	s.eventually("failovers of "+s.Name, waitLimit, func(ctx context.Context) error {
 		var errs []error
 		for _, n := range s.Cluster.Running() {
 			r, err := n.Admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: s.Name})
@@ -186,8 +186,8 @@ func (s *group) failovers() []*sentinelv1.Failover {
 	return out
 }
 
-// switches fails the test unless the group was switched exactly n times and has no open failover.
-func (s *group) switches(n int) {
+// checkSwitchCount fails the test unless the group was switched exactly n times and has no open failover.
+func (s *group) checkSwitchCount(n int) {
 	s.t.Helper()
 	got := 0
 	rows := s.failovers()
@@ -200,17 +200,17 @@ func (s *group) switches(n int) {
 		}
 	}
 	events := s.events(s.Name)
-	if got != n || count(events, "+switch-master") != n {
-		s.t.Errorf("%s: %d failovers switched and %d +switch-master, want %d: %v%s", s.Name, got, count(events, "+switch-master"), n,
-			rows, listed(events))
+	if got != n || countEvents(events, "+switch-master") != n {
+		s.t.Errorf("%s: %d failovers switched and %d +switch-master, want %d: %v%s", s.Name, got, countEvents(events, "+switch-master"), n,
+			rows, formatEvents(events))
 	}
 }
 
-// quiet fails the test if the group was ever objectively down or failed over.
-func (s *group) quiet() {
+// checkNoFailover fails the test if the group was ever objectively down or failed over.
+func (s *group) checkNoFailover() {
 	s.t.Helper()
 	events := s.events(s.Name)
-	if count(events, "+odown") > 0 || count(events, "+switch-master") > 0 || len(s.failovers()) > 0 {
-		s.t.Errorf("%s: something was done about a master that was up:%s", s.Name, listed(events))
+	if countEvents(events, "+odown") > 0 || countEvents(events, "+switch-master") > 0 || len(s.failovers()) > 0 {
+		s.t.Errorf("%s: something was done about a master that was up:%s", s.Name, formatEvents(events))
 	}
 }

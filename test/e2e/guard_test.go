@@ -18,8 +18,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// usualCopies is how a Redis 7.0 that nobody has configured gives replicas a full copy.
-var usualCopies = []string{"repl-diskless-sync yes", "repl-diskless-sync-delay 5"}
+// defaultResyncConfig is how a Redis 7.0 that nobody has configured gives replicas a full copy.
+var defaultResyncConfig = []string{"repl-diskless-sync yes", "repl-diskless-sync-delay 5"}
 
 // TestEmptyRestart: a master without persistence is restarted at once and comes back empty, as its service manager would have it. A replica takes its
 // place before it has copied that.
@@ -31,7 +31,7 @@ func TestEmptyRestart(t *testing.T) {
 		name   string
 		config []string
 	}{
-		{"copies without a disk, after the usual delay", usualCopies},
+		{"copies without a disk, after the usual delay", defaultResyncConfig},
 		{"copies by way of the disk", []string{"repl-diskless-sync no"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -48,13 +48,13 @@ func TestEmptyRestart(t *testing.T) {
 				}
 				began := time.Now()
 				l.must(master.Restart(t.Context()))
-				to := s.switched(master)
+				to := s.waitNewMaster(master)
 				t.Logf("round %d: %s took over %v after the restart began", round, to.Name(), time.Since(began))
-				l.must(holds(t.Context(), to))
-				s.settled(to)
-				l.eventually("all have the keys again", soon, func(ctx context.Context) error {
+				l.must(checkFilled(t.Context(), to))
+				s.waitSettled(to)
+				l.eventually("all have the keys again", waitLimit, func(ctx context.Context) error {
 					for _, v := range s.Servers {
-						if err := holds(ctx, v); err != nil {
+						if err := checkFilled(ctx, v); err != nil {
 							return fmt.Errorf("round %d: %w", round, err)
 						}
 					}
@@ -70,14 +70,14 @@ func TestEmptyRestart(t *testing.T) {
 func TestEmptyRestartBesideASilentReplica(t *testing.T) {
 	l := newLab(t)
 	for name, silence := range map[string]func(*server) error{"dies": (*server).Kill, "hangs": (*server).Freeze} {
-		s := l.newGroup(name, groupOptions{config: usualCopies, downAfter: 30 * time.Second})
+		s := l.newGroup(name, groupOptions{config: defaultResyncConfig, downAfter: 30 * time.Second})
 		master := s.Servers[0]
 		s.fill(master)
-		s.known(master)
+		s.waitDataKnown(master)
 		l.must(silence(s.Servers[1]))
 		l.must(master.Kill())
-		s.restartsEmpty(master)
-		l.must(holds(t.Context(), s.switched(master)))
+		s.restartEmpty(master)
+		l.must(checkFilled(t.Context(), s.waitNewMaster(master)))
 	}
 }
 
@@ -88,15 +88,15 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 	const large = 4 << 20
 	var groups []*group
 	for _, aof := range []string{"no", "yes"} {
-		s := l.newGroup("aof-"+aof, groupOptions{replicas: 1, config: append([]string{"appendonly " + aof}, usualCopies...), downAfter: 30 * time.Second})
+		s := l.newGroup("aof-"+aof, groupOptions{replicas: 1, config: append([]string{"appendonly " + aof}, defaultResyncConfig...), downAfter: 30 * time.Second})
 		l.must(s.Servers[0].Client.SetRange(t.Context(), "key", large-1, "x").Err())
-		l.eventually("the replica has the value", soon, func(ctx context.Context) error {
+		l.eventually("the replica has the value", waitLimit, func(ctx context.Context) error {
 			if n, err := s.Servers[1].Client.StrLen(ctx, "key").Result(); err != nil || n != large {
 				return fmt.Errorf("%d bytes, %w", n, err)
 			}
 			return nil
 		})
-		s.known(s.Servers[0])
+		s.waitDataKnown(s.Servers[0])
 		l.must(s.Servers[0].Client.ConfigSet(t.Context(), "repl-diskless-sync-delay", "60").Err()) // the nodes are frozen for a part of it
 		l.must(s.Servers[0].Client.ConfigRewrite(t.Context()).Err())
 		groups = append(groups, s)
@@ -110,14 +110,14 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 		for _, name := range []string{"appendonly.aof", "appendonlydir"} {
 			l.must(os.RemoveAll(filepath.Join(master.Dir(), name)))
 		}
-		s.restartsEmpty(master)
+		s.restartEmpty(master)
 		l.must(l.client(master.At, "").Set(t.Context(), "key", "anew", 0).Err())
 	}
 	for _, n := range l.Nodes {
 		l.must(n.Thaw())
 	}
 	for _, s := range groups {
-		s.settled(s.Servers[1])
+		s.waitSettled(s.Servers[1])
 		if got := s.Servers[1].Client.StrLen(t.Context(), "key").Val(); got != large {
 			t.Errorf("%s: got %d bytes, want the value from before the restart", s.Name, got)
 		}
@@ -128,7 +128,7 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 func TestRestartWithTheLastDump(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
-	s := l.newGroup("dump", groupOptions{config: usualCopies, downAfter: 30 * time.Second})
+	s := l.newGroup("dump", groupOptions{config: defaultResyncConfig, downAfter: 30 * time.Second})
 	master := s.Servers[0]
 	s.fill(master)
 	for round := range rounds(t, 2) {
@@ -140,8 +140,8 @@ func TestRestartWithTheLastDump(t *testing.T) {
 		l.must(err)
 		l.must(master.Kill())
 		l.must(master.Restart(t.Context()))
-		master = s.switched(master)
-		s.settled(master)
+		master = s.waitNewMaster(master)
+		s.waitSettled(master)
 		if got, err := master.Client.Get(t.Context(), "kept-0").Int(); err != nil || got != round+1 {
 			t.Fatalf("round %d: got %d, %v; want what was written after the dump", round, got, err)
 		}
@@ -152,47 +152,47 @@ func TestRestartWithTheLastDump(t *testing.T) {
 func TestRestartWithAnOldFile(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
-	s := l.newGroup("old", groupOptions{config: usualCopies, downAfter: 30 * time.Second})
+	s := l.newGroup("old", groupOptions{config: defaultResyncConfig, downAfter: 30 * time.Second})
 	master, other := s.Servers[0], s.Servers[1]
 	l.must(master.Client.Set(t.Context(), "early", 1, 0).Err())
 	s.save(master)
 	for _, to := range []*server{other, master} {
 		l.ctl(l.Nodes[0], 0, "switchover", s.Name, "--to", to.At)
-		s.settled(to)
+		s.waitSettled(to)
 	}
 	s.fill(master)
 	l.must(master.Kill())
 	l.must(master.Restart(t.Context()))
-	to := s.switched(master)
-	l.must(holds(t.Context(), to))
-	s.settled(to)
-	l.eventually("the master of before has the keys again", soon, func(ctx context.Context) error { return holds(ctx, master) })
+	to := s.waitNewMaster(master)
+	l.must(checkFilled(t.Context(), to))
+	s.waitSettled(to)
+	l.eventually("the master of before has the keys again", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, master) })
 }
 
 // TestCrashCountsAtOnce: with crash-after-milliseconds a master whose process is gone is replaced long before down-after. One that is restarted within that
 // time, or hangs, keeps its place.
 func TestCrashCountsAtOnce(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
 	s := l.newGroup("crash", groupOptions{downAfter: 30 * time.Second})
-	s.crashAfter(200)
+	s.setCrashAfter(200)
 	master := s.Servers[0]
 	for round := range rounds(t, 1) {
 		l.must(master.Freeze())
-		l.last(3 * time.Second) // a hang is shorter than down-after
+		l.sleep(3 * time.Second) // a hang is shorter than down-after
 		l.must(master.Thaw())
-		s.settled(master)
+		s.waitSettled(master)
 		began := time.Now()
 		l.must(master.Kill())
-		to := s.switched(master)
+		to := s.waitNewMaster(master)
 		took := time.Since(began)
 		t.Logf("round %d: %s took over %v after the kill", round, to.Name(), took)
 		if took > 5*time.Second {
 			t.Errorf("round %d: replaced %v after the kill, want far less than down-after", round, took)
 		}
 		l.must(master.Restart(t.Context()))
-		s.settled(to)
+		s.waitSettled(to)
 		master = to
 	}
 }
@@ -200,10 +200,10 @@ func TestCrashCountsAtOnce(t *testing.T) {
 // TestCrashCountsByDefault: a master that is added to a new cluster with nothing said about crashes is replaced 2 s after one.
 func TestCrashCountsByDefault(t *testing.T) {
 	l := newLab(t)
-	s := l.newGroup("usual", groupOptions{replicas: 1, downAfter: 30 * time.Second, usualCrashAfter: true})
+	s := l.newGroup("usual", groupOptions{replicas: 1, downAfter: 30 * time.Second, defaultCrashAfter: true})
 	began := time.Now()
 	l.must(s.Servers[0].Kill())
-	s.switched(s.Servers[0])
+	s.waitNewMaster(s.Servers[0])
 	took := time.Since(began)
 	t.Logf("replaced %v after the kill", took)
 	if took < 2*time.Second || took > 10*time.Second {
@@ -216,31 +216,31 @@ func TestLeaderDiesInAQuickFailover(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("quick", groupOptions{downAfter: 20 * time.Second})
-	s.crashAfter(200)
+	s.setCrashAfter(200)
 	master := s.Servers[0]
 	s.arm(l.Nodes[0], string(executor.AfterPromote))
 	began := time.Now()
 	l.must(master.Kill())
-	l.dies(l.Nodes[0])
-	to := s.switched(master)
+	l.waitExit(l.Nodes[0])
+	to := s.waitNewMaster(master)
 	if took := time.Since(began); took > 10*time.Second {
 		t.Errorf("switched after %v, want far less than down-after", took)
 	}
 	s.disarm(l.Nodes[0])
 	l.must(master.Restart(t.Context()))
-	s.settled(to)
+	s.waitSettled(to)
 }
 
-// crashAfter sets crash-after-milliseconds, as soon as the cluster knows it.
-func (s *group) crashAfter(ms int64) {
+// setCrashAfter sets crash-after-milliseconds, as soon as the cluster knows it.
+func (s *group) setCrashAfter(ms int64) {
 	s.t.Helper()
-	s.set("crash_after_ms", &sentinelv1.MasterOptions{CrashAfterMs: &ms})
+	s.setOption("crash_after_ms", &sentinelv1.MasterOptions{CrashAfterMs: &ms})
 }
 
-// set changes one option. The cluster may have to come to the feature level first.
-func (s *group) set(path string, o *sentinelv1.MasterOptions) {
+// setOption changes one option. The cluster may have to come to the feature level first.
+func (s *group) setOption(path string, o *sentinelv1.MasterOptions) {
 	s.t.Helper()
-	s.eventually("the option is set", soon, func(ctx context.Context) error {
+	s.eventually("the option is set", waitLimit, func(ctx context.Context) error {
 		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
 			Name: s.Name, Options: o, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{path}},
 		})
@@ -257,8 +257,8 @@ func TestHistoryTellsOfARestart(t *testing.T) {
 	master := s.Servers[0]
 	s.fill(master)
 	l.must(master.Kill())
-	s.restartsEmpty(master)
-	l.eventually("history names the restart", soon, func(context.Context) error {
+	s.restartEmpty(master)
+	l.eventually("history names the restart", waitLimit, func(context.Context) error {
 		if got := l.ctl(l.Nodes[1], 0, "history", s.Name); !strings.Contains(got, "master unguarded at "+master.At+" restarted and remained the master") {
 			return fmt.Errorf("it says %q", got)
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 // newHosts is [newLab] with each node on a host with a network of its own, and with further hosts for Redis. The test itself reaches all of them, whatever
-// is cut. It runs by [enclose].
+// is cut. It runs by [runInNamespaces].
 func newHosts(t *testing.T, further int) (l *testLab, net *network.Network, nodes, hosts []string) {
 	t.Helper()
 	net, err := network.New()
@@ -38,8 +38,8 @@ func newHosts(t *testing.T, further int) (l *testLab, net *network.Network, node
 	return newLabOn(t, nodes, "protected-mode no", "cluster-secret-file "+secret), net, nodes, hosts[3:]
 }
 
-// enclose runs a test by itself in namespaces of its own, where it can make hosts and break their networks.
-func enclose(t *testing.T) {
+// runInNamespaces runs a test by itself in namespaces of its own, where it can make hosts and break their networks.
+func runInNamespaces(t *testing.T) {
 	t.Helper()
 	schedule(t)
 	for _, name := range []string{"ip", "nft", "nsenter"} {
@@ -52,7 +52,7 @@ func enclose(t *testing.T) {
 	}
 	var out bytes.Buffer
 	code, err := network.Enclose(t.Context(), &out, &out, []string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=0"},
-		enclosed+"="+paths.node+string(os.PathListSeparator)+paths.ctl)
+		namespaceEnv+"="+paths.node+string(os.PathListSeparator)+paths.ctl)
 	t.Logf("in namespaces of its own:\n%s", &out)
 	switch {
 	case errors.Is(err, os.ErrPermission):
@@ -67,8 +67,8 @@ func enclose(t *testing.T) {
 // TestOwnAddress: a single node that listens on all addresses announces the one that other hosts can reach.
 func TestOwnAddress(t *testing.T) {
 	tier.Extended(t)
-	if os.Getenv(enclosed) == "" {
-		enclose(t)
+	if os.Getenv(namespaceEnv) == "" {
+		runInNamespaces(t)
 		return
 	}
 	l, host := newEmptyLab(t), network.Subnet+"1"
@@ -79,7 +79,7 @@ func TestOwnAddress(t *testing.T) {
 	l.must(err)
 	l.Nodes = []*node{n}
 	l.must(l.Start(t.Context()))
-	l.formed()
+	l.waitFormed()
 	if out := l.ctl(n, 0, "nodes"); !strings.Contains(out, n.GRPCAddr()) {
 		t.Errorf("got\n%swant the address %s", out, n.GRPCAddr())
 	}

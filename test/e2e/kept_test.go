@@ -20,7 +20,7 @@ func TestKeptBackups(t *testing.T) {
 	for _, file := range files {
 		path, err := filepath.Abs(file)
 		l.must(err)
-		l.eventually("the level of backups, and a leader", soon, func(context.Context) error {
+		l.eventually("the level of backups, and a leader", waitLimit, func(context.Context) error {
 			code, out, errs := execute(t, paths.ctl, "restore", path, "--replace", "--yes", "--endpoints="+l.Nodes[0].GRPCAddr())
 			if code != 0 {
 				return errors.New(errs)

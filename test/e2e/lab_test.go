@@ -25,8 +25,8 @@ const (
 	downAfter = time.Second
 	// failoverTimeout of every group.
 	failoverTimeout = 20 * time.Second
-	// soon bounds everything that has no bound of its own: a failover with an election in it takes 3 s.
-	soon      = 30 * time.Second
+	// waitLimit bounds everything that has no bound of its own: a failover with an election in it takes 3 s.
+	waitLimit = 30 * time.Second
 	pollEvery = 20 * time.Millisecond
 	callLimit = 3 * time.Second
 )
@@ -58,7 +58,7 @@ func newLabOn(t *testing.T, hosts []string, config ...string) *testLab {
 	l.Cluster, err = l.stage.NewCluster(3, harness.ClusterOptions{Binary: paths.node, Config: append([]string{"loglevel debug"}, config...), Hosts: hosts})
 	l.must(err)
 	l.must(l.Start(t.Context()))
-	l.formed()
+	l.waitFormed()
 	return l
 }
 
@@ -70,7 +70,7 @@ func newEmptyLab(t *testing.T) *testLab {
 	t.Cleanup(func() {
 		if t.Failed() {
 			var state bytes.Buffer
-			l.explain(&state)
+			l.dumpState(&state)
 			l.must(os.WriteFile(filepath.Join(l.stage.Dir(), "state.log"), state.Bytes(), 0o600))
 		}
 	})
@@ -82,9 +82,9 @@ func (l *testLab) in(t *testing.T) *testLab {
 	return &testLab{Cluster: l.Cluster, t: t, stage: l.stage}
 }
 
-// explain shows what each node has to say about each group.
-func (l *testLab) explain(w io.Writer) {
-	ctx, cancel := context.WithTimeout(context.Background(), soon)
+// dumpState shows what each node has to say about each group.
+func (l *testLab) dumpState(w io.Writer) {
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	for _, n := range l.Running() {
 		once, cancelOnce := context.WithTimeout(ctx, callLimit)
@@ -106,8 +106,8 @@ func (l *testLab) eventually(what string, limit time.Duration, check func(ctx co
 	lab.Poll.Within(limit).For(l.t, what, check)
 }
 
-// last keeps a fault in place for a duration, or gives something that must not happen the time to happen.
-func (l *testLab) last(d time.Duration) { wait.Sleep(l.t.Context(), d) }
+// sleep keeps a fault in place for a duration, or gives something that must not happen the time to happen.
+func (l *testLab) sleep(d time.Duration) { wait.Sleep(l.t.Context(), d) }
 
 func (l *testLab) must(err error) {
 	l.t.Helper()
@@ -116,17 +116,17 @@ func (l *testLab) must(err error) {
 	}
 }
 
-// formed waits until every running node hears one and the same leader, and knows all voters by name.
-func (l *testLab) formed() {
+// waitFormed waits until every running node hears one and the same leader, and knows all voters by name.
+func (l *testLab) waitFormed() {
 	l.t.Helper()
-	l.eventually("one cluster with a leader", soon, l.Formed)
+	l.eventually("one cluster with a leader", waitLimit, l.Formed)
 }
 
 // leader waits until a running node says that it leads.
 func (l *testLab) leader() *node {
 	l.t.Helper()
 	var found *node
-	l.eventually("a leader", soon, func(ctx context.Context) (err error) {
+	l.eventually("a leader", waitLimit, func(ctx context.Context) (err error) {
 		found, err = l.Leader(ctx)
 		return err
 	})
@@ -146,10 +146,10 @@ func (l *testLab) follower() *node {
 	return nil
 }
 
-// lead makes n the leader.
-func (l *testLab) lead(n *node) {
+// makeLeader makes n the leader.
+func (l *testLab) makeLeader(n *node) {
 	l.t.Helper()
-	l.eventually(n.Name()+" leads", soon, func(ctx context.Context) error {
+	l.eventually(n.Name()+" leads", waitLimit, func(ctx context.Context) error {
 		if l.leader() == n {
 			return nil
 		}
@@ -162,7 +162,7 @@ func (l *testLab) lead(n *node) {
 func (l *testLab) events(master string) []*sentinelv1.Event {
 	l.t.Helper()
 	var out []*sentinelv1.Event
-	l.eventually("events of "+master, soon, func(ctx context.Context) error {
+	l.eventually("events of "+master, waitLimit, func(ctx context.Context) error {
 		var errs []error
 		for _, n := range l.Running() {
 			events, err := n.Events(ctx, master)
@@ -177,8 +177,8 @@ func (l *testLab) events(master string) []*sentinelv1.Event {
 	return out
 }
 
-// count counts events of a kind.
-func count(events []*sentinelv1.Event, kind string) int {
+// countEvents counts events of a kind.
+func countEvents(events []*sentinelv1.Event, kind string) int {
 	n := 0
 	for _, e := range events {
 		if e.GetKind() == kind {
@@ -188,8 +188,8 @@ func count(events []*sentinelv1.Event, kind string) int {
 	return n
 }
 
-// listed shows events in a failure.
-func listed(events []*sentinelv1.Event) string {
+// formatEvents shows events in a failure.
+func formatEvents(events []*sentinelv1.Event) string {
 	var b strings.Builder
 	for _, e := range events {
 		fmt.Fprintf(&b, "\n  %s %s %s %s", e.GetAt().AsTime().Format("15:04:05.000"), e.GetKind(), e.GetPayload(), e.GetDetail())

@@ -13,9 +13,9 @@ import (
 // survived and came back, and never more than that, nor exact, where it crashed. E2E_ROUNDS sets how often each is done.
 func TestLossIsTold(t *testing.T) {
 	l := newLab(t)
-	turn := turns(2)
+	turn := parallelLimiter(2)
 	for n := range rounds(t, 1) {
-		for name, round := range map[string]func(*testLab, string){"cut-off": (*testLab).cutOff, "crashed": (*testLab).crashed} {
+		for name, round := range map[string]func(*testLab, string){"cut-off": (*testLab).checkLossInPartition, "crashed": (*testLab).checkLossInCrash} {
 			name = fmt.Sprintf("%s-%d", name, n+1)
 			t.Run(name, func(t *testing.T) {
 				turn(t)
@@ -25,21 +25,21 @@ func TestLossIsTold(t *testing.T) {
 	}
 }
 
-// cutOff has a master go on alone with an application on its side of a partition, until another takes over.
-func (l *testLab) cutOff(name string) {
-	var p *proxy
-	s := l.newGroup(name, groupOptions{config: unpinged(), proxied: func(addr string) string {
-		p = newProxy(l.t, addr)
+// checkLossInPartition has a master go on alone with an application on its side of a partition, until another takes over.
+func (l *testLab) checkLossInPartition(name string) {
+	var p *faultProxy
+	s := l.newGroup(name, groupOptions{config: withoutReplPings(), proxied: func(addr string) string {
+		p = newFaultProxy(l.t, addr)
 		return p.addr()
 	}})
 	defer s.remove()
 	master := s.Servers[0]
 	w := s.writeTo(master, writer.Options{Prefix: "stray", Interval: busyInterval, ValueSize: len(value), StopOnError: true})
-	p.block(everyone)
-	to := s.switched(master)
-	p.block(nobody)
+	p.block(allClients)
+	to := s.waitNewMaster(master)
+	p.block(noClients)
 	var recorded *sentinelv1.Failover
-	s.eventually("the loss is known to the byte", soon, func(context.Context) error {
+	s.eventually("the loss is known to the byte", waitLimit, func(context.Context) error {
 		recorded = s.failovers()[0]
 		if recorded.GetLossKind() != sentinelv1.LossKind_LOSS_KIND_EXACT {
 			return fmt.Errorf("%v", recorded)
@@ -53,25 +53,25 @@ func (l *testLab) cutOff(name string) {
 	}
 	l.t.Logf("history shows %d bytes; the new master lacks %d", recorded.GetLossBytes(), want)
 	// The last write may have been executed, and its client's connection closed by the demotion before the answer was sent.
-	if got := recorded.GetLossBytes(); got != want && got != want+unanswered(w) {
+	if got := recorded.GetLossBytes(); got != want && got != want+failedWriteBytes(w) {
 		l.t.Errorf("history says that %d bytes are lost; %s lacks %d: %v", recorded.GetLossBytes(), to.Name(), want, recorded)
 	}
 }
 
-// crashed kills a master under writes and has it come back.
-func (l *testLab) crashed(name string) {
-	s := l.newGroup(name, groupOptions{config: unpinged()})
+// checkLossInCrash kills a master under writes and has it come back.
+func (l *testLab) checkLossInCrash(name string) {
+	s := l.newGroup(name, groupOptions{config: withoutReplPings()})
 	defer s.remove()
 	master := s.Servers[0]
 	w := s.writeTo(master, writer.Options{Prefix: "stray", Interval: busyInterval, ValueSize: len(value), StopOnError: true})
-	l.last(downAfter / 2)
+	l.sleep(downAfter / 2)
 	l.must(master.Kill())
-	to := s.switched(master)
+	to := s.waitNewMaster(master)
 	w.Stop()
 	// The write that was under way may have been executed.
-	most := s.missingBytes(w, to) + unanswered(w)
+	most := s.missingBytes(w, to) + failedWriteBytes(w)
 	l.must(master.Restart(l.t.Context()))
-	s.settled(to)
+	s.waitSettled(to)
 	recorded := s.failovers()[0]
 	l.t.Logf("history shows %v, %d bytes; the new master lacks %d at most", recorded.GetLossKind(), recorded.GetLossBytes(), most)
 	switch kind := recorded.GetLossKind(); {
@@ -82,8 +82,10 @@ func (l *testLab) crashed(name string) {
 	}
 }
 
-// unpinged has the replication stream carry writes alone.
-func unpinged() []string { return []string{"repl-ping-replica-period 3600", "repl-timeout 3600"} }
+// withoutReplPings has the replication stream carry writes alone.
+func withoutReplPings() []string {
+	return []string{"repl-ping-replica-period 3600", "repl-timeout 3600"}
+}
 
 // missingBytes returns the size, in the replication stream, of the acknowledged writes that a server does not have.
 func (s *group) missingBytes(w *writer.Writer, v *server) (bytes int64) {
@@ -96,8 +98,8 @@ func (s *group) missingBytes(w *writer.Writer, v *server) (bytes int64) {
 	return bytes
 }
 
-// unanswered returns the size of the write that failed, which the server may have executed all the same.
-func unanswered(w *writer.Writer) int64 {
+// failedWriteBytes returns the size of the write that failed, which the server may have executed all the same.
+func failedWriteBytes(w *writer.Writer) int64 {
 	n, first := w.Failures()
 	if n == 0 {
 		return 0

@@ -25,9 +25,9 @@ import (
 // TestLostWritesAreKept: what a master took alone on its side of a partition is in a file before it is demoted: exactly the writes that the new master lacks,
 // in their databases.
 func TestLostWritesAreKept(t *testing.T) {
-	alone(t) // if saving the writes takes more than a second, the old master is quarantined instead of demoted
+	runAlone(t) // if saving the writes takes more than a second, the old master is quarantined instead of demoted
 	l := newLab(t)
-	turn := turns(2)
+	turn := parallelLimiter(2)
 	for n := range rounds(t, 2) {
 		name, databases := fmt.Sprintf("lost-%d", n+1), []int{0, 3, 11}
 		if n%2 == 1 {
@@ -35,22 +35,22 @@ func TestLostWritesAreKept(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			turn(t)
-			l.in(t).keepsLost(name, databases)
+			l.in(t).checkLostWritesKept(name, databases)
 		})
 	}
 	t.Run("no right", func(t *testing.T) {
 		t.Parallel()
-		l.in(t).keepsNothing("no-right")
+		l.in(t).checkKeepingRefused("no-right")
 	})
 }
 
-// keepsNothing has the option refused where one instance does not let its writes be read.
-func (l *testLab) keepsNothing(name string) {
+// checkKeepingRefused has the option refused where one instance does not let its writes be read.
+func (l *testLab) checkKeepingRefused(name string) {
 	s := l.newGroup(name, groupOptions{replicas: 1})
 	defer s.remove()
 	replica := s.Servers[1]
 	l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-psync").Err())
-	s.eventually("the option is refused", soon, func(ctx context.Context) error {
+	s.eventually("the option is refused", waitLimit, func(ctx context.Context) error {
 		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{KeepLostWrites: new(true)}})
 		if err == nil {
 			l.t.Fatal("it is not")
@@ -62,17 +62,17 @@ func (l *testLab) keepsNothing(name string) {
 	})
 }
 
-func (l *testLab) keepsLost(name string, databases []int) {
-	var p *proxy
+func (l *testLab) checkLostWritesKept(name string, databases []int) {
+	var p *faultProxy
 	s := l.newGroup(name, groupOptions{config: []string{"repl-backlog-size 64mb"}, proxied: func(addr string) string {
-		p = newProxy(l.t, addr)
+		p = newFaultProxy(l.t, addr)
 		return p.addr()
 	}})
 	defer s.remove()
-	s.set("keep_lost_writes", &sentinelv1.MasterOptions{KeepLostWrites: new(true)})
+	s.setOption("keep_lost_writes", &sentinelv1.MasterOptions{KeepLostWrites: new(true)})
 	old := s.Servers[0]
 	alone := s.newTransactionApp(old, "old", databases)
-	s.eventually("replicas have some of what it writes", soon, func(context.Context) error {
+	s.eventually("replicas have some of what it writes", waitLimit, func(context.Context) error {
 		for _, replica := range s.Servers[1:] {
 			if n := len(s.keys(replica)); n < 10 {
 				return fmt.Errorf("%s has %d keys", replica.Name(), n)
@@ -80,16 +80,16 @@ func (l *testLab) keepsLost(name string, databases []int) {
 		}
 		return nil
 	})
-	p.block(everyone)
-	to := s.switched(old)
+	p.block(allClients)
+	to := s.waitNewMaster(old)
 	beside := s.newTransactionApp(to, "new", databases)
-	l.last(downAfter / 4)
-	p.block(nobody)
+	l.sleep(downAfter / 4)
+	p.block(noClients)
 	alone.Wait() // until the old master is demoted
-	s.settled(to)
+	s.waitSettled(to)
 	beside.Stop()
 
-	s.eventually("the old master has its own settings", soon, func(ctx context.Context) error { // by which it refused writes, before Redis 6.2
+	s.eventually("the old master has its own settings", waitLimit, func(ctx context.Context) error { // by which it refused writes, before Redis 6.2
 		if has, err := old.Client.ConfigGet(ctx, "min-replicas-to-write").Result(); err != nil || has["min-replicas-to-write"] != "0" {
 			return fmt.Errorf("%v, %w", has, err)
 		}
@@ -113,21 +113,21 @@ func (l *testLab) keepsLost(name string, databases []int) {
 	if files := failover.GetKeptFiles(); !slices.Equal(files, []string{kept[3]}) {
 		l.t.Errorf("got kept files %q; want only the file that %q names", files, told)
 	}
-	got := s.played(kept[3])
+	got := s.keysAfterPipe(kept[3])
 	if !reflect.DeepEqual(got, want) || kept[1] != strconv.Itoa(len(want)) {
-		l.t.Errorf("%s holds %d writes, history says %s; %s lacks %d: %s", kept[3], len(got), kept[1], to.Name(), len(want), differing(got, want))
+		l.t.Errorf("%s holds %d writes, history says %s; %s lacks %d: %s", kept[3], len(got), kept[1], to.Name(), len(want), keyDiff(got, want))
 	}
 	if file, err := os.Stat(kept[3]); err != nil || fmt.Sprint(file.Size()) != kept[2] || file.Mode() != 0o600 {
 		l.t.Errorf("got %v, %v; want a file of %s bytes for its owner alone", file, err, kept[2])
 	}
-	if events := s.events(s.Name); !strings.Contains(listed(events), told) {
-		l.t.Errorf("no event says %q:%s", told, listed(events))
+	if events := s.events(s.Name); !strings.Contains(formatEvents(events), told) {
+		l.t.Errorf("no event says %q:%s", told, formatEvents(events))
 	}
-	s.playsBack(kept[3], to, want)
+	s.checkReplay(kept[3], to, want)
 }
 
-// playsBack has sentinelctl bring the writes of a file to the master.
-func (s *group) playsBack(file string, master *server, want map[string]bool) {
+// checkReplay has sentinelctl bring the writes of a file to the master.
+func (s *group) checkReplay(file string, master *server, want map[string]bool) {
 	n := s.Nodes[0]
 	waits := func() bool {
 		return strings.Contains(s.ctl(n, 0, "lost-writes", "list", "--dir", filepath.Dir(filepath.Dir(file))), file)
@@ -138,17 +138,17 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 	for key := range s.keys(master) {
 		want[key] = true
 	}
-	commands := s.shows("lost_writes", file).GetCommands()
+	commands := s.waitFindingShown("lost_writes", file).GetCommands()
 	if !slices.Equal(commands, []string{"sentinelctl lost-writes show " + file, "sentinelctl lost-writes replay " + file}) {
 		s.t.Fatalf("got %q; want the file shown, then replayed", commands)
 	}
-	defer s.eventually("status forgets the file", soon, func(ctx context.Context) error {
+	defer s.eventually("status forgets the file", waitLimit, func(ctx context.Context) error {
 		if v, err := s.verdict(ctx, n); err != nil || strings.Contains(v.String(), file) {
 			return fmt.Errorf("%v, %w", v, err)
 		}
 		return nil
 	})
-	s.paste(&sentinelv1.Finding{Commands: commands[:1]})
+	s.runCommands(&sentinelv1.Finding{Commands: commands[:1]})
 	// A filtered replay restores one key, and leaves the file unresolved.
 	if has := s.keys(master); len(want) > len(has)+1 {
 		for key := range want {
@@ -156,17 +156,17 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 				_, name, _ := strings.Cut(key, " ")
 				s.ctl(n, 0, "lost-writes", "replay", file, "--only-missing", "--match", name, "--yes")
 				if now := s.keys(master); !now[key] || len(now) != len(has)+1 || !waits() {
-					s.t.Errorf("after the replay of %s: %q, and the file is listed: %t", key, differing(now, want), waits())
+					s.t.Errorf("after the replay of %s: %q, and the file is listed: %t", key, keyDiff(now, want), waits())
 				}
 				break
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
 	defer cancel()
 	s.must(s.atTerminal(ctx, commands[1], "Replay the missing keys too?", "y\ny\n"))
 	if got := s.keys(master); !reflect.DeepEqual(got, want) || waits() {
-		s.t.Errorf("after the replay the master has %q, and the file is listed: %t", differing(got, want), waits())
+		s.t.Errorf("after the replay the master has %q, and the file is listed: %t", keyDiff(got, want), waits())
 	}
 }
 
@@ -174,35 +174,35 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 // master, or in a file: before Redis 6.2 one may come between the last reading and the demotion.
 func TestLateWritesAreKept(t *testing.T) {
 	tier.Extended(t)
-	alone(t) // see TestLostWritesAreKept
+	runAlone(t) // see TestLostWritesAreKept
 	l := newLab(t)
 	late := 0
 	for n := range rounds(t, 2) {
-		var p *proxy
+		var p *faultProxy
 		s := l.newGroup(fmt.Sprintf("late-%d", n+1), groupOptions{replicas: 1, config: []string{"repl-backlog-size 64mb"}, proxied: func(addr string) string {
-			p = newProxy(t, addr)
+			p = newFaultProxy(t, addr)
 			return p.addr()
 		}})
-		s.set("keep_lost_writes", &sentinelv1.MasterOptions{KeepLostWrites: new(true)})
+		s.setOption("keep_lost_writes", &sentinelv1.MasterOptions{KeepLostWrites: new(true)})
 		old, leader := s.Servers[0], l.leader()
 		var blind []func(net.Conn) bool
 		for _, node := range l.Nodes {
 			if node != leader {
-				blind = append(blind, process(t, node.PID()))
+				blind = append(blind, clientsOfProcess(t, node.PID()))
 			}
 		}
 		alone := s.newTransactionApp(old, "old", []int{0})
 		p.block(func(c net.Conn) bool { return blind[0](c) || blind[1](c) })
-		to := s.switched(old)
-		p.block(nobody)
+		to := s.waitNewMaster(old)
+		p.block(noClients)
 		alone.Wait() // until it is demoted
-		s.settled(to)
+		s.waitSettled(to)
 		has, f := s.keys(to), s.failovers()[0]
 		kept := map[string]bool{}
 		if f.GetLossBytes() > 0 {
 			late++
 			_, file, _ := strings.Cut(f.GetKeptWrites(), ", on "+leader.Name()+" in ")
-			if kept = s.played(file); len(kept) == 0 {
+			if kept = s.keysAfterPipe(file); len(kept) == 0 {
 				t.Errorf("round %d: nothing is kept: %v", n, f)
 			}
 		}
@@ -221,8 +221,8 @@ func TestLateWritesAreKept(t *testing.T) {
 	t.Logf("a write came late in %d rounds", late)
 }
 
-// differing shows a few keys that only one of the two has.
-func differing(got, want map[string]bool) string {
+// keyDiff shows a few keys that only one of the two has.
+func keyDiff(got, want map[string]bool) string {
 	var out []string
 	for key := range got {
 		if !want[key] {
@@ -258,8 +258,8 @@ func (s *group) keys(v *server) map[string]bool {
 	return out
 }
 
-// played are the keys that an empty server has after a file was played to it as people do.
-func (s *group) played(file string) map[string]bool {
+// keysAfterPipe are the keys that an empty server has after a file was played to it as people do.
+func (s *group) keysAfterPipe(file string) map[string]bool {
 	s.t.Helper()
 	r, err := s.stage.Redis(harness.RedisOptions{Name: s.Name + "-played"})
 	s.must(err)

@@ -20,8 +20,8 @@ var paths struct {
 	ctl  string // sentinelctl
 }
 
-// enclosed is set for a test that runs in namespaces of its own. Its value is the list of the two paths.
-const enclosed = "E2E_ENCLOSED"
+// namespaceEnv is set for a test that runs in namespaces of its own. Its value is the list of the two paths.
+const namespaceEnv = "E2E_ENCLOSED"
 
 func TestMain(m *testing.M) {
 	if err := prepare(); err != nil {
@@ -40,7 +40,7 @@ func prepare() (err error) {
 		return err
 	}
 	redis.SetLogger(&logging.VoidLogger{}) // go-redis logs every failed dial to a server that a test has killed
-	if list := filepath.SplitList(os.Getenv(enclosed)); len(list) == 2 {
+	if list := filepath.SplitList(os.Getenv(namespaceEnv)); len(list) == 2 {
 		paths.node, paths.ctl = list[0], list[1]
 		return network.SettleIn()
 	}

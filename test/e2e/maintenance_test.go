@@ -18,12 +18,12 @@ func TestMaintenance(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("aside", groupOptions{})
 	master, aside, other := s.Servers[0], s.Servers[1], s.Servers[2]
-	l.eventually("maintenance begins", soon, func(ctx context.Context) error { // as soon as the cluster is at its level
+	l.eventually("maintenance begins", waitLimit, func(ctx context.Context) error { // as soon as the cluster is at its level
 		_, err := l.follower().Admin.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{Instance: lab.Address(aside.At), Reason: "new memory"})
 		return err
 	})
 	l.must(aside.Kill())
-	s.eventually("every node sees that it is down", soon, func(ctx context.Context) error {
+	s.eventually("every node sees that it is down", waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Cluster.Running() {
 			in, err := s.instance(ctx, n, aside)
 			if err != nil || !in.GetObservation().GetDown() {
@@ -35,26 +35,26 @@ func TestMaintenance(t *testing.T) {
 	old := l.leader()
 	l.must(old.Kill())
 	l.leader()
-	l.last(2 * downAfter)
+	l.sleep(2 * downAfter)
 	for _, n := range s.Cluster.Running() {
 		in, err := s.instance(t.Context(), n, aside)
 		if err != nil || len(in.GetVotes()) > 0 || in.GetMaintenance().GetReason() != "new memory" {
 			t.Errorf("%s: got %v, %v; want no votes, and a maintenance for new memory", n.Name(), in, err)
 		}
 	}
-	if events := s.events(s.Name); count(events, "+sdown") > 0 || count(events, "+maintenance") != 1 {
-		t.Errorf("it was reported:%s", listed(events))
+	if events := s.events(s.Name); countEvents(events, "+sdown") > 0 || countEvents(events, "+maintenance") != 1 {
+		t.Errorf("it was reported:%s", formatEvents(events))
 	}
 	l.must(old.Restart(t.Context()))
-	l.formed()
+	l.waitFormed()
 	l.must(aside.Restart(t.Context()))
-	s.eventually("it follows as it was left", soon, func(ctx context.Context) error { return s.Replicating(ctx, master) })
+	s.eventually("it follows as it was left", waitLimit, func(ctx context.Context) error { return s.Replicating(ctx, master) })
 
 	l.must(master.Kill())
-	if to := s.switched(master); to != other {
+	if to := s.waitNewMaster(master); to != other {
 		t.Fatalf("%s was promoted; want %s", to.Name(), other.Name())
 	}
-	s.eventually("the failover closes without it", soon, func(context.Context) error {
+	s.eventually("the failover closes without it", waitLimit, func(context.Context) error {
 		if f := s.failovers()[0]; f.GetOutcome() != sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED {
 			return fmt.Errorf("%v", f)
 		}
@@ -68,8 +68,8 @@ func TestMaintenance(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("exit %d: %s; want exit code 0", code, stderr)
 	}
-	s.settled(other)
-	s.switches(1)
+	s.waitSettled(other)
+	s.checkSwitchCount(1)
 }
 
 // instance is one server of the group as a node knows it.
@@ -99,19 +99,19 @@ func TestHostDrain(t *testing.T) {
 			}
 			s.add(o)
 		}
-		l.eventually(s.Name+" is in sync", soon, func(ctx context.Context) error {
+		l.eventually(s.Name+" is in sync", waitLimit, func(ctx context.Context) error {
 			return errors.Join(s.Replicating(ctx, s.Servers[0]), s.Servers[0].Client.Set(ctx, "key", "value", 0).Err())
 		})
 		s.monitor(l.Nodes[0], groupOptions{})
 		groups = append(groups, s)
 	}
 	for _, s := range groups {
-		s.settled(s.Servers[0])
+		s.waitSettled(s.Servers[0])
 	}
 	leader := l.leader()
 	asked := l.follower()
 	drain := []string{"--endpoints", asked.GRPCAddr(), "--timeout", "20s", "host", "drain", far, "--reason", "kernel"}
-	l.eventually("a dry run sees the last replica", soon, func(context.Context) error {
+	l.eventually("a dry run sees the last replica", waitLimit, func(context.Context) error {
 		code, stdout, stderr := execute(t, paths.ctl, append(drain, "--dry-run")...)
 		if code != 4 || strings.Count(stdout, "in maintenance") != 4 || strings.Count(stdout, "refused") != 1 {
 			return fmt.Errorf("exit %d: %s %s", code, stdout, stderr)
@@ -135,7 +135,7 @@ func TestHostDrain(t *testing.T) {
 	}
 	l.must(<-dead)
 	l.must(leader.Restart(t.Context()))
-	l.formed()
+	l.waitFormed()
 	for i, s := range groups {
 		r, err := asked.Masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: s.Name})
 		if err != nil || r.GetMaster().GetAddress().GetHost() != near {
@@ -154,11 +154,11 @@ func TestHostDrain(t *testing.T) {
 	}
 	for i, s := range groups {
 		if i < 2 {
-			s.switches(1)
-			s.settled(s.switched(s.Servers[0]))
+			s.checkSwitchCount(1)
+			s.waitSettled(s.waitNewMaster(s.Servers[0]))
 		} else {
-			s.settled(s.Servers[0])
-			s.quiet()
+			s.waitSettled(s.Servers[0])
+			s.checkNoFailover()
 		}
 	}
 }

@@ -34,10 +34,10 @@ func (l *testLab) wipe(n *node) {
 	l.must(os.Mkdir(data, 0o700))
 }
 
-// votes waits until a node is a registered voter, by another Raft id than the one given.
-func (l *testLab) votes(n *node, but string) {
+// waitVoter waits until a node is a registered voter, by another Raft id than the one given.
+func (l *testLab) waitVoter(n *node, but string) {
 	l.t.Helper()
-	l.eventually(n.Name()+" votes", soon, func(ctx context.Context) error {
+	l.eventually(n.Name()+" votes", waitLimit, func(ctx context.Context) error {
 		r, err := n.Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{})
 		if err != nil {
 			return err
@@ -64,7 +64,7 @@ func TestDrainedNode(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("drained", groupOptions{})
 	first := l.leader()
-	l.eventually("level 4", soon, func(ctx context.Context) error {
+	l.eventually("level 4", waitLimit, func(ctx context.Context) error {
 		r, err := first.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 		if err != nil || r.GetFeatureLevel() < 4 {
 			return fmt.Errorf("level %d, %w", r.GetFeatureLevel(), err)
@@ -87,7 +87,7 @@ func TestDrainedNode(t *testing.T) {
 		t.Errorf("transfer: %q; want \"is drained; undrain it first\" in it", out)
 	}
 	l.must(first.Restart(t.Context()))
-	l.formed()
+	l.waitFormed()
 	l.must(second.Kill())
 	third := l.leader()
 	if third == first {
@@ -97,15 +97,15 @@ func TestDrainedNode(t *testing.T) {
 		t.Errorf("drain of the last one: %q; want \"no voter other than\" in it", out)
 	}
 	l.must(s.Servers[0].Kill())
-	to := s.switched(s.Servers[0])
+	to := s.waitNewMaster(s.Servers[0])
 	l.must(s.Servers[0].Restart(t.Context()))
 	l.must(second.Restart(t.Context()))
-	l.formed()
-	s.settled(to)
+	l.waitFormed()
+	s.waitSettled(to)
 	l.ctl(second, 0, "node", "undrain", first.Name())
-	l.lead(first)
-	s.settled(to)
-	s.switches(1)
+	l.makeLeader(first)
+	s.waitSettled(to)
+	s.checkSwitchCount(1)
 }
 
 // TestReplacedNode: a node whose disk is gone, and one that was removed and emptied, take the place of their former selves
@@ -119,7 +119,7 @@ func TestReplacedNode(t *testing.T) {
 	l.must(n.Kill())
 	l.wipe(n)
 	l.must(n.Start(t.Context()))
-	l.eventually("it says why it waits", soon, func(ctx context.Context) error {
+	l.eventually("it says why it waits", waitLimit, func(ctx context.Context) error {
 		r, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 		want := fmt.Sprintf("the member %s (%s) was reachable recently", n.Name(), former)
 		if err != nil || !strings.Contains(strings.Join(r.GetProblems(), "; "), want) {
@@ -127,15 +127,15 @@ func TestReplacedNode(t *testing.T) {
 		}
 		return nil
 	})
-	l.votes(n, former)
-	l.formed()
-	s.settled(s.Servers[0])
+	l.waitVoter(n, former)
+	l.waitFormed()
+	s.waitSettled(s.Servers[0])
 
 	former = l.raftID(n)
 	l.ctl(l.leader(), 0, "node", "remove", n.Name(), "--yes")
-	l.refuses(n, s)
+	l.checkRemovedNodeRefuses(n, s)
 	l.must(n.Restart(t.Context()))
-	l.refuses(n, s)
+	l.checkRemovedNodeRefuses(n, s)
 	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(o *node) bool { return o == n })
 	if out := l.ctl(others[0], 4, "node", "remove", others[1].Name(), "--yes"); !strings.Contains(out, s.Name) {
 		t.Errorf("what would leave a quorum of 2 to one voter: %q; want %v in it", out, s.Name)
@@ -143,16 +143,16 @@ func TestReplacedNode(t *testing.T) {
 	l.must(n.Stop())
 	l.wipe(n)
 	l.must(n.Start(t.Context()))
-	l.votes(n, former)
-	l.formed()
-	s.settled(s.Servers[0])
-	s.quiet()
+	l.waitVoter(n, former)
+	l.waitFormed()
+	s.waitSettled(s.Servers[0])
+	s.checkNoFailover()
 }
 
-// refuses waits until a removed node knows that it is one, and holds it to that on every port.
-func (l *testLab) refuses(n *node, s *group) {
+// checkRemovedNodeRefuses waits until a removed node knows that it is one, and holds it to that on every port.
+func (l *testLab) checkRemovedNodeRefuses(n *node, s *group) {
 	l.t.Helper()
-	l.eventually(n.Name()+" knows that it was removed", soon, func(ctx context.Context) error {
+	l.eventually(n.Name()+" knows that it was removed", waitLimit, func(ctx context.Context) error {
 		r, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 		if err != nil || r.GetRole() != sentinelv1.NodeRole_NODE_ROLE_REMOVED {
 			return fmt.Errorf("it says that it is %v, %w", r.GetRole(), err)
@@ -179,15 +179,15 @@ func (l *testLab) refuses(n *node, s *group) {
 	sentinel, err := strconv.Atoi(port)
 	l.must(err)
 	for _, path := range []string{"/v1/masters/" + s.Name, "/v1/masters/" + s.Name + "/is-master?addr=" + s.Servers[0].At, "/readyz"} {
-		code, err := status(ctx, fmt.Sprintf("http://127.0.0.1:%d%s", sentinel+300, path))
+		code, err := httpStatus(ctx, fmt.Sprintf("http://127.0.0.1:%d%s", sentinel+300, path))
 		if err != nil || code != http.StatusServiceUnavailable {
 			l.t.Errorf("%s: got %d, %v; want %d and no error", path, code, err, http.StatusServiceUnavailable)
 		}
 	}
 }
 
-// status is the code that an address of HTTP answers.
-func status(ctx context.Context, url string) (code int, err error) {
+// httpStatus is the code that an address of HTTP answers.
+func httpStatus(ctx context.Context, url string) (code int, err error) {
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return 0, err

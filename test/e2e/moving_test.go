@@ -13,19 +13,19 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// move is a live system that moves from Redis Sentinel to this cluster: groups that are written to all the time, and the
+// migration is a live system that moves from Redis Sentinel to this cluster: groups that are written to all the time, and the
 // Sentinels that guard them.
-type move struct {
+type migration struct {
 	*testLab
 	groups    []*group
 	sentinels []*harness.Sentinel
 	writers   []*migratingApp
 }
 
-// newMove starts three groups under three Sentinels, beside three nodes that know nothing of them.
-func newMove(t *testing.T) *move {
+// newMigration starts three groups under three Sentinels, beside three nodes that know nothing of them.
+func newMigration(t *testing.T) *migration {
 	t.Helper()
-	m := &move{testLab: newLab(t)}
+	m := &migration{testLab: newLab(t)}
 	var lines []string
 	for _, o := range []struct{ name, password string }{{"guarded", "opensesame"}, {"gap", ""}, {"after", ""}} {
 		s := m.newServers(o.name, groupOptions{password: o.password})
@@ -45,16 +45,16 @@ func newMove(t *testing.T) *move {
 		m.sentinels, at = append(m.sentinels, v), append(at, v.Addr())
 	}
 	for _, s := range m.groups {
-		m.guarded(s)
+		m.waitSentinelsKnow(s)
 		m.writers = append(m.writers, s.newMigratingApp(at))
 	}
 	return m
 }
 
-// guarded waits until every Sentinel knows the others and the replicas of a group.
-func (m *move) guarded(s *group) {
+// waitSentinelsKnow waits until every Sentinel knows the others and the replicas of a group.
+func (m *migration) waitSentinelsKnow(s *group) {
 	m.t.Helper()
-	m.eventually("the Sentinels know "+s.Name, soon, func(ctx context.Context) error {
+	m.eventually("the Sentinels know "+s.Name, waitLimit, func(ctx context.Context) error {
 		for _, v := range m.sentinels {
 			info, err := m.client(v.Addr(), "").Info(ctx, "sentinel").Result()
 			if err != nil {
@@ -69,7 +69,7 @@ func (m *move) guarded(s *group) {
 }
 
 // ctl runs sentinelctl and wants an exit status, and words in what it says.
-func (m *move) ctl(code int, says []string, args ...string) {
+func (m *migration) ctl(code int, says []string, args ...string) {
 	m.t.Helper()
 	got, stdout, stderr := execute(m.t, paths.ctl, append(args, "--endpoints="+m.Nodes[0].GRPCAddr())...)
 	if got != code {
@@ -85,8 +85,8 @@ func (m *move) ctl(code int, says []string, args ...string) {
 	}
 }
 
-// reload has every node take over the port of a Sentinel, or try to.
-func (m *move) reload() {
+// takeOverPorts has every node take over the port of a Sentinel, or try to.
+func (m *migration) takeOverPorts() {
 	m.t.Helper()
 	for i, n := range m.Nodes {
 		_, port, _ := strings.Cut(m.sentinels[i].Addr(), ":")
@@ -104,7 +104,7 @@ func (m *move) reload() {
 // Sentinels guard, in the gap between the two, and afterwards. Nobody ever sees two masters, and no write is lost that
 // every replica had.
 func TestMovingALiveSystem(t *testing.T) {
-	m := newMove(t)
+	m := newMigration(t)
 	guarded, gap, after := m.groups[0], m.groups[1], m.groups[2]
 	var from []string
 	for _, v := range m.sentinels {
@@ -122,8 +122,8 @@ func TestMovingALiveSystem(t *testing.T) {
 	m.ctl(0, []string{"auth-pass"}, importing...)
 	m.ctl(0, []string{"same"}, append(importing, "--dry-run")...)
 	m.ctl(4, []string{"Sentinels are still monitoring guarded: 127.0.0.1:", "Sentinels are still monitoring gap: 127.0.0.1:", "no master was resumed"}, "resume", "--all")
-	m.reload()
-	m.eventually("the port is in use", soon, func(context.Context) error {
+	m.takeOverPorts()
+	m.eventually("the port is in use", waitLimit, func(context.Context) error {
 		for _, n := range m.Nodes {
 			if !strings.Contains(n.Log(1<<20), "is in use") {
 				return fmt.Errorf("%s does not say so", n.Name())
@@ -132,26 +132,26 @@ func TestMovingALiveSystem(t *testing.T) {
 		return nil
 	})
 	for _, s := range m.groups {
-		s.watched()
+		s.waitMonitoredPaused()
 	}
 
 	// The Sentinels are in charge: they fail over, and the cluster looks on.
 	m.must(guarded.Servers[0].Kill())
-	chosen := m.failedOver(guarded)
-	if n, f := count(guarded.events("guarded"), "+switch-master"), guarded.failovers(); n > 0 || len(f) > 0 {
+	chosen := m.waitSentinelFailover(guarded)
+	if n, f := countEvents(guarded.events("guarded"), "+switch-master"), guarded.failovers(); n > 0 || len(f) > 0 {
 		t.Errorf("the cluster acted on a paused master: %d switches, %v", n, f)
 	}
 	m.must(lab.Each(m.sentinels, (*harness.Sentinel).Stop))
 
 	// The gap: nobody acts, and verdicts are counted.
 	m.must(gap.Servers[0].Kill())
-	gap.odown()
+	gap.waitODown()
 	m.ctl(0, []string{"guarded was resumed", "gap was resumed", "after was resumed"}, "resume", "--all")
-	guarded.settled(chosen)
-	next := gap.switched(gap.Servers[0])
-	gap.settled(next)
-	m.reload()
-	m.eventually("the nodes answer where the Sentinels did", soon, func(ctx context.Context) error {
+	guarded.waitSettled(chosen)
+	next := gap.waitNewMaster(gap.Servers[0])
+	gap.waitSettled(next)
+	m.takeOverPorts()
+	m.eventually("the nodes answer where the Sentinels did", waitLimit, func(ctx context.Context) error {
 		for _, at := range from {
 			if info, err := m.client(at, "").Info(ctx).Result(); err != nil || !strings.Contains(info, "# Raft") {
 				return fmt.Errorf("%s: %w", at, err)
@@ -160,13 +160,13 @@ func TestMovingALiveSystem(t *testing.T) {
 		return nil
 	})
 	for _, w := range m.writers {
-		w.goesOn()
+		w.waitProgress()
 	}
 
 	// Afterwards the cluster alone is in charge.
 	m.must(after.Servers[0].Kill())
-	last := after.switched(after.Servers[0])
-	m.writers[2].goesOn()
+	last := after.waitNewMaster(after.Servers[0])
+	m.writers[2].waitProgress()
 	for _, w := range m.writers {
 		w.stop()
 	}
@@ -174,20 +174,20 @@ func TestMovingALiveSystem(t *testing.T) {
 		m.must(s.Servers[0].Restart(t.Context()))
 	}
 	for i, master := range []*server{chosen, next, last} {
-		m.groups[i].settled(master)
+		m.groups[i].waitSettled(master)
 		m.writers[i].check(master)
 	}
-	gap.switches(1)
-	after.switches(1)
-	if n, f := count(guarded.events("guarded"), "+switch-master"), guarded.failovers(); n != 1 || len(f) > 0 {
-		t.Errorf("guarded was to be adopted once: %d switches, %v%s", n, f, listed(guarded.events("guarded")))
+	gap.checkSwitchCount(1)
+	after.checkSwitchCount(1)
+	if n, f := countEvents(guarded.events("guarded"), "+switch-master"), guarded.failovers(); n != 1 || len(f) > 0 {
+		t.Errorf("guarded was to be adopted once: %d switches, %v%s", n, f, formatEvents(guarded.events("guarded")))
 	}
 }
 
-// watched waits until every node has a paused group's replicas and knows them in sync.
-func (s *group) watched() {
+// waitMonitoredPaused waits until every node has a paused group's replicas and knows them in sync.
+func (s *group) waitMonitoredPaused() {
 	s.t.Helper()
-	s.eventually(s.Name+" is watched", soon, func(ctx context.Context) error {
+	s.eventually(s.Name+" is watched", waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Cluster.Running() {
 			m, err := n.Master(ctx, s.Name)
 			if err != nil {
@@ -204,11 +204,11 @@ func (s *group) watched() {
 	})
 }
 
-// failedOver waits until the Sentinels have another master for a group and all that run follow it.
-func (m *move) failedOver(s *group) *server {
+// waitSentinelFailover waits until the Sentinels have another master for a group and all that run follow it.
+func (m *migration) waitSentinelFailover(s *group) *server {
 	m.t.Helper()
 	var to *server
-	m.eventually("the Sentinels fail "+s.Name+" over", soon, func(ctx context.Context) error {
+	m.eventually("the Sentinels fail "+s.Name+" over", waitLimit, func(ctx context.Context) error {
 		for _, v := range m.sentinels {
 			at, err := lab.LookUp(ctx, m.client(v.Addr(), ""), s.Name)
 			if err != nil {

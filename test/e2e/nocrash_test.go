@@ -19,9 +19,9 @@ import (
 // networks for less than down-after. One node's verdict would be enough here. With E2E_USUAL_CRASH_AFTER=1 the masters keep the option's default.
 func TestNoCrash(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
-	if os.Getenv(enclosed) == "" {
-		enclose(t)
+	runAlone(t)
+	if os.Getenv(namespaceEnv) == "" {
+		runInNamespaces(t)
 		return
 	}
 	const masters = 8 // with 10, nodes begin to doubt themselves where all are silent
@@ -32,7 +32,7 @@ func TestNoCrash(t *testing.T) {
 	for i := range masters {
 		s := l.newGroup(fmt.Sprintf("m%d", i), groupOptions{
 			replicas: 1, quorum: 1, downAfter: 10 * time.Second, masterHost: masterHost, replicaHost: replicaHost, config: []string{"appendonly yes"},
-			usualCrashAfter: usual,
+			defaultCrashAfter: usual,
 		})
 		groups = append(groups, s)
 	}
@@ -94,23 +94,23 @@ func TestNoCrash(t *testing.T) {
 			for _, s := range groups {
 				s.testLab = l
 				if !usual {
-					s.crashAfter(harm.crashAfter)
+					s.setCrashAfter(harm.crashAfter)
 				}
 			}
 			done := 0
 			for round := 0; done < rounds(t, 2*masters); round++ {
 				l.must(harm.begin(round))
-				l.last(1500 * time.Millisecond) // every node has asked every master
+				l.sleep(1500 * time.Millisecond) // every node has asked every master
 				l.must(harm.end(round))
 				over := time.Now()
 				for _, s := range groups {
-					s.settled(s.Servers[0])
-					s.heard(asked, over)
+					s.waitSettled(s.Servers[0])
+					s.waitPingReplies(asked, over)
 				}
 				done += masters
 			}
 			for _, s := range groups {
-				s.quiet()
+				s.checkNoFailover()
 			}
 			t.Logf("%d rounds", done)
 		}) {
@@ -121,19 +121,19 @@ func TestNoCrash(t *testing.T) {
 		s := groups[0]
 		s.testLab = l.in(t)
 		if !usual {
-			s.crashAfter(100)
+			s.setCrashAfter(100)
 		}
 		began := time.Now()
 		s.must(s.Servers[0].Kill())
-		s.switched(s.Servers[0])
+		s.waitNewMaster(s.Servers[0])
 		t.Logf("replaced %v after the kill", time.Since(began))
 	})
 }
 
-// heard waits until the master has answered every node since a moment: harm after harm, without a pause, is one that lasts.
-func (s *group) heard(nodes []*redis.Client, since time.Time) {
+// waitPingReplies waits until the master has answered every node since a moment: harm after harm, without a pause, is one that lasts.
+func (s *group) waitPingReplies(nodes []*redis.Client, since time.Time) {
 	s.t.Helper()
-	s.eventually(s.Name+" answers every node", soon, func(ctx context.Context) error {
+	s.eventually(s.Name+" answers every node", waitLimit, func(ctx context.Context) error {
 		for _, n := range nodes {
 			m := redis.NewMapStringStringCmd(ctx, "SENTINEL", "MASTER", s.Name)
 			if err := n.Process(ctx, m); err != nil {

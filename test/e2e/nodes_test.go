@@ -22,36 +22,36 @@ func TestFrozenNodes(t *testing.T) {
 	for i := range rounds(t, 1) * len(l.Nodes) {
 		frozen := l.Nodes[:i%len(l.Nodes)+1]
 		l.must(lab.Each(frozen, (*node).Freeze))
-		l.last(3 * downAfter)
+		l.sleep(3 * downAfter)
 		l.must(lab.Each(frozen, (*node).Thaw))
-		l.formed()
-		l.last(downAfter)
+		l.waitFormed()
+		l.sleep(downAfter)
 	}
-	s.settled(s.Servers[0])
-	s.quiet()
+	s.waitSettled(s.Servers[0])
+	s.checkNoFailover()
 }
 
 // TestOneNodeIsCutOff: with quorum 2, one node that alone cannot reach the master causes its own +sdown and nothing else.
 func TestOneNodeIsCutOff(t *testing.T) {
 	l := newLab(t)
-	var p *proxy
+	var p *faultProxy
 	s := l.newGroup("cut", groupOptions{proxied: func(addr string) string {
-		p = newProxy(t, addr)
+		p = newFaultProxy(t, addr)
 		return p.addr()
 	}})
 	lonely := l.follower()
-	p.block(process(t, lonely.PID()))
-	l.eventually("its +sdown", soon, func(ctx context.Context) error {
+	p.block(clientsOfProcess(t, lonely.PID()))
+	l.eventually("its +sdown", waitLimit, func(ctx context.Context) error {
 		m, err := lonely.Master(ctx, s.Name)
 		if err != nil || m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_SDOWN || m.GetDownVotes() != 1 {
 			return fmt.Errorf("%v with %d votes, %w", m.GetStatus(), m.GetDownVotes(), err)
 		}
 		return nil
 	})
-	l.last(3 * downAfter)
-	p.block(nobody)
-	s.settled(s.Servers[0])
-	s.quiet()
+	l.sleep(3 * downAfter)
+	p.block(noClients)
+	s.waitSettled(s.Servers[0])
+	s.checkNoFailover()
 	for _, e := range s.events(s.Name) {
 		if e.GetKind() == "+sdown" && (e.GetNodeId() != lonely.Name() || client.HostPort(e.GetInstance()) != s.Servers[0].At) {
 			t.Errorf("+sdown of %s by %s", client.HostPort(e.GetInstance()), e.GetNodeId())
@@ -74,10 +74,10 @@ func TestMajorityIsGone(t *testing.T) {
 	l.must(err)
 	master := s.Servers[0]
 	l.must(master.Kill())
-	l.last(3 * downAfter)
-	l.answers(survivor, s, master, before.GetRevision())
+	l.sleep(3 * downAfter)
+	l.checkLocalRead(survivor, s, master, before.GetRevision())
 	l.must(survivor.Restart(t.Context()))
-	l.answers(survivor, s, master, before.GetRevision())
+	l.checkLocalRead(survivor, s, master, before.GetRevision())
 	for _, v := range s.Servers[1:] {
 		if role, err := v.Role(t.Context()); err != nil || role == "master" {
 			t.Fatalf("%s says %q, %v", v.Name(), role, err)
@@ -86,16 +86,16 @@ func TestMajorityIsGone(t *testing.T) {
 	for _, n := range others {
 		l.must(n.Restart(t.Context()))
 	}
-	to := s.switched(master)
+	to := s.waitNewMaster(master)
 	l.must(master.Restart(t.Context()))
-	s.settled(to)
-	s.switches(1)
+	s.waitSettled(to)
+	s.checkSwitchCount(1)
 }
 
-// answers waits until the node answers a local read, and checks what it says.
-func (l *testLab) answers(n *node, s *group, master *server, revision uint64) {
+// checkLocalRead waits until the node answers a local read, and checks what it says.
+func (l *testLab) checkLocalRead(n *node, s *group, master *server, revision uint64) {
 	l.t.Helper()
-	l.eventually(n.Name()+" answers local reads", soon, func(ctx context.Context) error {
+	l.eventually(n.Name()+" answers local reads", waitLimit, func(ctx context.Context) error {
 		r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{
 			Name: s.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL,
 		})
@@ -113,7 +113,7 @@ func (l *testLab) answers(n *node, s *group, master *server, revision uint64) {
 // TestOrderlyStop: a leader that is asked to stop hands leadership over and ends with status 0, in less than 3 s.
 func TestOrderlyStop(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
 	leader := l.leader()
 	begun := time.Now()
@@ -127,8 +127,8 @@ func TestOrderlyStop(t *testing.T) {
 	s := l.newServers("after", groupOptions{})
 	s.monitor(l.Running()[0], groupOptions{})
 	l.must(leader.Start(t.Context()))
-	l.formed()
-	s.settled(s.Servers[0])
+	l.waitFormed()
+	s.waitSettled(s.Servers[0])
 
 	// One that does not lead, and then the whole cluster.
 	l.must(l.follower().Stop())
@@ -136,9 +136,9 @@ func TestOrderlyStop(t *testing.T) {
 	for _, n := range l.Nodes {
 		l.must(n.Start(t.Context()))
 	}
-	l.formed()
-	s.settled(s.Servers[0])
-	s.quiet()
+	l.waitFormed()
+	s.waitSettled(s.Servers[0])
+	s.checkNoFailover()
 }
 
 // TestWrongPassword: a password that is rejected fails nothing over, and every node says so.
@@ -153,7 +153,7 @@ func TestWrongPassword(t *testing.T) {
 		l.must(v.Client.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
 		v.Client = l.client(v.Addr(), right)
 	}
-	l.eventually("every node says that the password is rejected", soon, func(ctx context.Context) error {
+	l.eventually("every node says that the password is rejected", waitLimit, func(ctx context.Context) error {
 		for _, n := range l.Nodes {
 			m, err := n.Master(ctx, s.Name)
 			if err != nil {
@@ -169,13 +169,13 @@ func TestWrongPassword(t *testing.T) {
 		}
 		return nil
 	})
-	l.last(3 * downAfter)
-	s.quiet()
+	l.sleep(3 * downAfter)
+	s.checkNoFailover()
 	if err := s.Replicating(t.Context(), s.Servers[0]); err != nil {
 		t.Error(err)
 	}
-	if count(s.events(s.Name), "+auth-rejected") == 0 {
-		t.Errorf("no event shows it:%s", listed(s.events(s.Name)))
+	if countEvents(s.events(s.Name), "+auth-rejected") == 0 {
+		t.Errorf("no event shows it:%s", formatEvents(s.events(s.Name)))
 	}
 	// A wrong new password is refused, the right one heals.
 	for _, tt := range []struct {
@@ -189,8 +189,8 @@ func TestWrongPassword(t *testing.T) {
 			t.Fatalf("auth-pass, to be taken %v: %v", tt.ok, err)
 		}
 	}
-	s.settled(s.Servers[0])
-	s.quiet()
+	s.waitSettled(s.Servers[0])
+	s.checkNoFailover()
 	for _, n := range l.Nodes {
 		if log := n.Log(1 << 20); containsAny(log, former, right, wrong) {
 			t.Errorf("%s logs a password", n.Name())
@@ -203,7 +203,7 @@ func TestAnyNodeTakesAnyChange(t *testing.T) {
 	l := newLab(t)
 	s := l.newServers("shared", groupOptions{})
 	s.monitor(l.Nodes[1], groupOptions{})
-	s.settled(s.Servers[0])
+	s.waitSettled(s.Servers[0])
 	after := int64(7777)
 	_, err := l.Nodes[2].Admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
 		Name: s.Name, Options: &sentinelv1.MasterOptions{DownAfterMs: &after},
@@ -215,8 +215,8 @@ func TestAnyNodeTakesAnyChange(t *testing.T) {
 	for _, n := range l.Nodes {
 		l.must(n.Launch())
 	}
-	l.formed()
-	s.settled(s.Servers[0])
+	l.waitFormed()
+	s.waitSettled(s.Servers[0])
 	for _, n := range l.Nodes {
 		m, err := n.Master(t.Context(), s.Name)
 		if err != nil || m.GetOptions().GetDownAfterMs() != after {
@@ -230,7 +230,7 @@ func TestAnyNodeTakesAnyChange(t *testing.T) {
 	}
 	_, err = l.Nodes[0].Admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: s.Name})
 	l.must(err)
-	l.eventually("nobody knows it", soon, func(ctx context.Context) error {
+	l.eventually("nobody knows it", waitLimit, func(ctx context.Context) error {
 		for _, n := range l.Nodes {
 			if m, err := n.Master(ctx, s.Name); err == nil {
 				return fmt.Errorf("%s knows %s", n.Name(), m.GetName())
@@ -240,10 +240,10 @@ func TestAnyNodeTakesAnyChange(t *testing.T) {
 	})
 }
 
-// odown waits until every running node holds the master objectively down.
-func (s *group) odown() {
+// waitODown waits until every running node holds the master objectively down.
+func (s *group) waitODown() {
 	s.t.Helper()
-	s.eventually(s.Name+" is objectively down", soon, func(ctx context.Context) error {
+	s.eventually(s.Name+" is objectively down", waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Cluster.Running() {
 			if m, err := n.Master(ctx, s.Name); err != nil || m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_ODOWN {
 				return fmt.Errorf("%s: %v, %w", n.Name(), m.GetStatus(), err)
@@ -253,10 +253,10 @@ func (s *group) odown() {
 	})
 }
 
-// explained wants every node to say that the replica cannot be promoted, and why.
-func (s *group) explained(replica *server) {
+// waitReplicaRejected wants every node to say that the replica cannot be promoted, and why.
+func (s *group) waitReplicaRejected(replica *server) {
 	s.t.Helper()
-	s.eventually("explain", soon, func(ctx context.Context) error {
+	s.eventually("explain", waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Cluster.Running() {
 			r, err := n.Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
 			if err != nil {

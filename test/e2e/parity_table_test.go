@@ -2,18 +2,18 @@ package e2e
 
 import "strings"
 
-// all are questions that are compared in one way, a command a line.
-func all(how func(answer) string, commands string) []question {
-	var out []question
+// comparedBy are questions that are compared in one way, a command a line.
+func comparedBy(how func(respReply) string, commands string) []parityCase {
+	var out []parityCase
 	for line := range strings.Lines(strings.TrimSpace(commands)) {
-		out = append(out, question{strings.TrimSpace(line), how})
+		out = append(out, parityCase{strings.TrimSpace(line), how})
 	}
 	return out
 }
 
 // parity is the conversation. One connection of each side has all of it, in this order.
 var parity = concat(
-	all(exact, `
+	comparedBy(exact, `
 		PING
 		PING hello
 		PING a b
@@ -45,10 +45,10 @@ var parity = concat(
 		SHUTDOWN SAVE NOSAVE
 		SHUTDOWN ABORT
 		SHUTDOWN ABORT NOW`),
-	all(kinds, `
+	comparedBy(typesOnly, `
 		HELLO
 		CLIENT ID`),
-	all(fieldNames, `
+	comparedBy(fieldNames, `
 		INFO server
 		INFO clients
 		INFO stats
@@ -58,7 +58,7 @@ var parity = concat(
 		CLIENT INFO
 		CLIENT LIST ID 1`),
 	clientParity, aclParity, commandParity, sentinelParity,
-	all(exact, `
+	comparedBy(exact, `
 		SUBSCRIBE
 		UNSUBSCRIBE
 		UNSUBSCRIBE x
@@ -69,8 +69,8 @@ var parity = concat(
 		PUNSUBSCRIBE`),
 )
 
-func concat(tables ...[]question) []question {
-	var out []question
+func concat(tables ...[]parityCase) []parityCase {
+	var out []parityCase
 	for _, t := range tables {
 		out = append(out, t...)
 	}
@@ -78,7 +78,7 @@ func concat(tables ...[]question) []question {
 }
 
 var clientParity = concat(
-	all(exact, `
+	comparedBy(exact, `
 		CLIENT
 		CLIENT FOO
 		CLIENT GETNAME
@@ -165,7 +165,7 @@ var clientParity = concat(
 )
 
 var aclParity = concat(
-	all(exact, `
+	comparedBy(exact, `
 		ACL
 		ACL FOO
 		ACL CAT
@@ -203,18 +203,18 @@ var aclParity = concat(
 		ACL SAVE
 		ACL USERS
 		ACL WHOAMI`),
-	all(unordered, `
+	comparedBy(unordered, `
 		ACL CAT pubsub
 		ACL CAT admin
 		ACL CAT dangerous
 		ACL CAT fast
 		ACL CAT keyspace`),
-	all(kinds, `ACL GENPASS`),
-	all(helpText, `ACL HELP`),
+	comparedBy(typesOnly, `ACL GENPASS`),
+	comparedBy(helpText, `ACL HELP`),
 )
 
 var commandParity = concat(
-	all(exact, `
+	comparedBy(exact, `
 		COMMAND COUNT
 		COMMAND COUNT x
 		COMMAND LIST FOO
@@ -232,33 +232,33 @@ var commandParity = concat(
 		COMMAND GETKEYS publish a b
 		COMMAND GETKEYSANDFLAGS publish a b
 		COMMAND FOO`),
-	all(unordered, `
+	comparedBy(unordered, `
 		COMMAND LIST FILTERBY PATTERN p*
 		COMMAND LIST FILTERBY PATTERN sentinel|*
 		COMMAND LIST FILTERBY ACLCAT pubsub
 		COMMAND INFO acl command`),
-	all(maps, `
+	comparedBy(mapShape, `
 		COMMAND DOCS ping
 		COMMAND DOCS client|id
 		COMMAND DOCS sentinel|master sentinel|slaves`),
-	all(helpText, `COMMAND HELP`),
+	comparedBy(helpText, `COMMAND HELP`),
 )
 
 var sentinelParity = concat(
-	all(maps, `
+	comparedBy(mapShape, `
 		SENTINEL MASTERS
 		SENTINEL MASTER mymaster
 		SENTINEL REPLICAS mymaster
 		SENTINEL SLAVES mymaster
 		SENTINEL SENTINELS mymaster
 		SENTINEL DEBUG`),
-	all(kinds, `
+	comparedBy(typesOnly, `
 		SENTINEL GET-MASTER-ADDR-BY-NAME mymaster
 		SENTINEL MYID
 		SENTINEL INFO-CACHE mymaster
 		SENTINEL INFO-CACHE mymaster mymaster nosuch`),
-	all(helpText, `SENTINEL HELP`),
-	all(exact, `
+	comparedBy(helpText, `SENTINEL HELP`),
+	comparedBy(exact, `
 		SENTINEL
 		SENTINEL FOO
 		SENTINEL HELP x
@@ -349,14 +349,14 @@ var sentinelParity = concat(
 
 // What newer Sentinels answer.
 const (
-	newer = "a newer Sentinel answers so (Redis 7.2, Valkey 8 and 9)"
-	two   = "it is kinder, and harmless"
+	newer    = "a newer Sentinel answers so (Redis 7.2, Valkey 8 and 9)"
+	harmless = "it is kinder, and harmless"
 )
 
 // differences are what is answered otherwise than by Redis Sentinel 7.0, and why; ours is how the answer begins.
 var differences = []difference{
-	{"QUIT", "+OK", "health checks of old send it: " + two},
-	{"RESET", "+RESET", "connection pools send it: " + two},
+	{"QUIT", "+OK", "health checks of old send it: " + harmless},
+	{"RESET", "+RESET", "connection pools send it: " + harmless},
 	{"CLIENT SETINFO lib-name x", "+OK", newer},
 	{"CLIENT PAUSE 9223372036854775807", "-ERR timeout is not an integer or out of range", "it overflows there"},
 	{"SENTINEL MONITOR mymaster 127.0.0.1 1 1", "-ERR Duplicate master name. It is monitored at ", "it says how to move the master"},

@@ -41,22 +41,22 @@ func TestAnswersAsSentinel(t *testing.T) {
 	}
 	for _, hello := range []string{"HELLO 2", "HELLO 3"} {
 		t.Run(hello, func(t *testing.T) {
-			sentinel, node := newTalk(t, addrs[0]), newTalk(t, addrs[1])
+			sentinel, node := dialRESP(t, addrs[0]), dialRESP(t, addrs[1])
 			sentinel.ask(hello)
 			node.ask(hello)
 			for _, q := range parity {
 				theirs := sentinel.ask(strings.ReplaceAll(q.command, "MASTER-ADDR", masters[0]))
 				answer := node.ask(strings.ReplaceAll(q.command, "MASTER-ADDR", masters[1]))
-				if want, got := q.how(theirs), q.how(answer); want != got {
+				if want, got := q.normalize(theirs), q.normalize(answer); want != got {
 					t.Errorf("%s:\nSentinel  %s\nsentineld %s", q.command, clip(theirs.String()), clip(answer.String()))
-					explain(t, want, got)
+					logFirstDifference(t, want, got)
 				}
 			}
 		})
 	}
 	t.Run("differences", func(t *testing.T) {
 		for _, d := range differences {
-			was, got := newTalk(t, addrs[0]).ask(d.command).String(), newTalk(t, addrs[1]).ask(d.command).String()
+			was, got := dialRESP(t, addrs[0]).ask(d.command).String(), dialRESP(t, addrs[1]).ask(d.command).String()
 			if !strings.HasPrefix(got, d.ours) {
 				t.Errorf("%s: got %s, want %s because %s", d.command, clip(got), d.ours, d.reason)
 			}
@@ -67,10 +67,10 @@ func TestAnswersAsSentinel(t *testing.T) {
 	})
 	t.Run("failover of a master that is up", func(t *testing.T) {
 		const command = "SENTINEL FAILOVER mymaster"
-		want, got := newTalk(t, addrs[0]).ask(command).String(), ""
+		want, got := dialRESP(t, addrs[0]).ask(command).String(), ""
 		// The switchover that is among the differences must be over.
 		err := lab.Poll.Until(t.Context(), func(context.Context) error {
-			if got = newTalk(t, addrs[1]).ask(command).String(); strings.HasPrefix(got, "-INPROG ") {
+			if got = dialRESP(t, addrs[1]).ask(command).String(); strings.HasPrefix(got, "-INPROG ") {
 				return errors.New(got)
 			}
 			return nil
@@ -81,8 +81,8 @@ func TestAnswersAsSentinel(t *testing.T) {
 	})
 }
 
-// explain shows where two texts part.
-func explain(t *testing.T, want, got string) {
+// logFirstDifference shows where two texts part.
+func logFirstDifference(t *testing.T, want, got string) {
 	t.Helper()
 	i := 0
 	for i < min(len(want), len(got)) && want[i] == got[i] {
@@ -94,34 +94,34 @@ func explain(t *testing.T, want, got string) {
 
 func clip(s string) string { return s[:min(len(s), 300)] }
 
-// question is a command, and how its two answers are compared: by what how makes of each.
-type question struct {
-	command string
-	how     func(answer) string
+// parityCase is a command, and how its two answers are compared: by what how makes of each.
+type parityCase struct {
+	command   string
+	normalize func(respReply) string
 }
 
 // difference is a command that is answered otherwise, on purpose.
 type difference struct{ command, ours, reason string }
 
-// talk is a connection.
-type talk struct {
+// respConn is a connection.
+type respConn struct {
 	t    *testing.T
 	conn net.Conn
 	in   *bufio.Reader
 }
 
-func newTalk(t *testing.T, addr string) *talk {
+func dialRESP(t *testing.T, addr string) *respConn {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	return &talk{t, conn, bufio.NewReader(conn)}
+	return &respConn{t, conn, bufio.NewReader(conn)}
 }
 
 // ask sends a command, words without quotes; ” is an empty one.
-func (c *talk) ask(command string) answer {
+func (c *respConn) ask(command string) respReply {
 	c.t.Helper()
 	words := strings.Fields(command)
 	var b strings.Builder
@@ -145,20 +145,20 @@ func (c *talk) ask(command string) answer {
 	return a
 }
 
-// answer is a reply as it came: its sign, its text, and what it holds.
-type answer struct {
+// respReply is a reply as it came: its sign, its text, and what it holds.
+type respReply struct {
 	kind  byte
 	text  string
-	parts []answer
+	parts []respReply
 	null  bool
 }
 
-func (c *talk) read() (answer, error) {
+func (c *respConn) read() (respReply, error) {
 	line, err := c.in.ReadString('\n')
 	if err != nil {
-		return answer{}, err
+		return respReply{}, err
 	}
-	a := answer{kind: line[0], text: strings.TrimSuffix(line[1:], "\r\n")}
+	a := respReply{kind: line[0], text: strings.TrimSuffix(line[1:], "\r\n")}
 	if !strings.ContainsRune("$=*~%>", rune(a.kind)) {
 		return a, nil
 	}
@@ -187,17 +187,17 @@ func (c *talk) read() (answer, error) {
 	return a, nil
 }
 
-func (a answer) String() string {
+func (a respReply) String() string {
 	switch {
 	case a.null:
 		return string(a.kind) + "-1"
 	case strings.ContainsRune("*~%>", rune(a.kind)):
-		return string(a.kind) + a.inside(answer.String, " ")
+		return string(a.kind) + a.formatParts(respReply.String, " ")
 	}
 	return string(a.kind) + a.text
 }
 
-func (a answer) inside(how func(answer) string, sep string) string {
+func (a respReply) formatParts(how func(respReply) string, sep string) string {
 	var out []string
 	for _, p := range a.parts {
 		out = append(out, how(p))
@@ -206,53 +206,53 @@ func (a answer) inside(how func(answer) string, sep string) string {
 }
 
 // exact compares every byte.
-func exact(a answer) string { return a.String() }
+func exact(a respReply) string { return a.String() }
 
-// kinds compares types, and how many there are of each.
-func kinds(a answer) string {
+// typesOnly compares types, and how many there are of each.
+func typesOnly(a respReply) string {
 	switch {
 	case a.null:
 		return string(a.kind) + "-1"
 	case strings.ContainsRune("*~%>", rune(a.kind)):
-		return string(a.kind) + a.inside(kinds, "")
+		return string(a.kind) + a.formatParts(typesOnly, "")
 	}
 	return string(a.kind)
 }
 
-// maps compares the keys of maps in their order, the types of their values, and in maps inside those likewise. In version 2 a
+// mapShape compares the keys of maps in their order, the types of their values, and in maps inside those likewise. In version 2 a
 // map is an array in which every other element is a key.
-func maps(a answer) string {
+func mapShape(a respReply) string {
 	isMap := a.kind == '%' || a.kind == '*' && len(a.parts) > 0 && len(a.parts)%2 == 0 && a.parts[0].kind == '$'
 	if !isMap {
 		if len(a.parts) > 0 {
-			return string(a.kind) + a.inside(maps, "")
+			return string(a.kind) + a.formatParts(mapShape, "")
 		}
-		return kinds(a)
+		return typesOnly(a)
 	}
 	var out []string
 	for i := 0; i+1 < len(a.parts); i += 2 {
-		out = append(out, a.parts[i].text+":"+maps(a.parts[i+1]))
+		out = append(out, a.parts[i].text+":"+mapShape(a.parts[i+1]))
 	}
 	return string(a.kind) + "{" + strings.Join(out, " ") + "}"
 }
 
 // unordered compares the elements of an array in any order.
-func unordered(a answer) string {
+func unordered(a respReply) string {
 	var out []string
 	for _, p := range a.parts {
-		out = append(out, deep(p))
+		out = append(out, sortSubcommands(p))
 	}
 	slices.Sort(out)
 	return string(a.kind) + strings.Join(out, "\n")
 }
 
-// deep is exact where order matters not: the commands that one has subcommands of.
-func deep(a answer) string {
+// sortSubcommands is exact where order matters not: the commands that one has subcommands of.
+func sortSubcommands(a respReply) string {
 	if len(a.parts) == 0 {
 		return a.String()
 	}
 	if a.kind == '*' && len(a.parts) == 10 { // a command of COMMAND INFO; its last part are others
-		return a.inside(func(p answer) string {
+		return a.formatParts(func(p respReply) string {
 			if len(p.parts) > 0 && p.parts[0].kind == '*' {
 				return unordered(p)
 			}
@@ -262,15 +262,15 @@ func deep(a answer) string {
 	return a.String()
 }
 
-// ourOwn are fields of texts and of maps that a Sentinel 7.0 has not, or that are left out here.
-var ourOwn = []string{
+// ignoredFields are fields of texts and of maps that a Sentinel 7.0 has not, or that are left out here.
+var ignoredFields = []string{
 	"lib-name", "lib-ver", "sentinel_total_tilt", // newer Sentinels have them
 	"sentineld_version",
 	"used_cpu_sys_main_thread", "used_cpu_user_main_thread", // a Go program has no main thread
 }
 
 // fieldNames compares the names of NAME:VALUE lines, or of NAME=VALUE words, in their order.
-func fieldNames(a answer) string {
+func fieldNames(a respReply) string {
 	out := []string{string(a.kind)}
 	for line := range strings.Lines(a.text) {
 		line = strings.TrimSpace(line)
@@ -283,7 +283,7 @@ func fieldNames(a answer) string {
 			if eq, _, ok := strings.Cut(word, "="); ok && len(eq) < len(name) {
 				name, found = eq, true
 			}
-			if found && !slices.Contains(ourOwn, name) {
+			if found && !slices.Contains(ignoredFields, name) {
 				out = append(out, name)
 			}
 		}
@@ -292,7 +292,7 @@ func fieldNames(a answer) string {
 }
 
 // helpText compares the frame of HELP, and the names of the subcommands in it: the sentences are our own.
-func helpText(a answer) string {
+func helpText(a respReply) string {
 	var names []string
 	for _, p := range a.parts {
 		if p.kind != '+' {

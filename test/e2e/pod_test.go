@@ -28,13 +28,13 @@ func TestPod(t *testing.T) {
 			return nil
 		}
 	}
-	l.eventually("a master without a replica gives up", soon, step("stop", first, 4))
+	l.eventually("a master without a replica gives up", waitLimit, step("stop", first, 4))
 
 	second := s.add(harness.RedisOptions{Name: "pod-1", ReplicaOf: "127.0.0.1:1"})
-	l.eventually("a new pod is not ready", soon, step("ready", second, 5))
-	l.eventually("it comes into sync", soon, step("ready", second, 0))
-	s.settled(first)
-	l.eventually("the master is handed on", soon, step("stop", first, 0))
-	s.settled(second)
+	l.eventually("a new pod is not ready", waitLimit, step("ready", second, 5))
+	l.eventually("it comes into sync", waitLimit, step("ready", second, 0))
+	s.waitSettled(first)
+	l.eventually("the master is handed on", waitLimit, step("stop", first, 0))
+	s.waitSettled(second)
 	l.must(step("ready", second, 0)(t.Context()))
 }

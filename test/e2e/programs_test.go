@@ -33,8 +33,8 @@ func redisOptions(name, replicaOf string, config ...string) harness.RedisOptions
 	return harness.RedisOptions{Name: name, ReplicaOf: replicaOf, Config: config}
 }
 
-// debugDirective reports whether the server has a directive that allows DEBUG; before Redis 7 it is always allowed.
-func (l *testLab) debugDirective() bool {
+// hasDebugDirective reports whether the server has a directive that allows DEBUG; before Redis 7 it is always allowed.
+func (l *testLab) hasDebugDirective() bool {
 	r, err := l.stage.Redis(redisOptions("debug", "", "enable-debug-command yes"))
 	l.must(err)
 	if err := r.Start(l.t.Context()); err != nil {
@@ -138,7 +138,7 @@ func TestWrongRequests(t *testing.T) {
 	}
 	after, err := l.Nodes[0].Master(t.Context(), s.Name)
 	l.must(err)
-	if before.GetRevision() != after.GetRevision() || count(s.events(""), "+monitor") != 1 {
-		t.Errorf("something changed: revision %d, then %d%s", before.GetRevision(), after.GetRevision(), listed(s.events("")))
+	if before.GetRevision() != after.GetRevision() || countEvents(s.events(""), "+monitor") != 1 {
+		t.Errorf("something changed: revision %d, then %d%s", before.GetRevision(), after.GetRevision(), formatEvents(s.events("")))
 	}
 }

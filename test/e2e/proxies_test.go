@@ -21,28 +21,28 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// front is a client that knows one address, the port of a proxy.
-type front struct {
+// proxyClient is a client that knows one address, the port of a proxy.
+type proxyClient struct {
 	*testLab
 	at string
 	*redis.Client
 }
 
-func (l *testLab) newFront() *front {
+func (l *testLab) newProxyClient() *proxyClient {
 	l.t.Helper()
 	port, err := l.stage.Port()
 	l.must(err)
-	f := &front{testLab: l, at: fmt.Sprintf("127.0.0.1:%d", port)}
+	f := &proxyClient{testLab: l, at: fmt.Sprintf("127.0.0.1:%d", port)}
 	f.Client = l.client(f.at, "")
 	return f
 }
 
-func (f *front) port() string { return strings.TrimPrefix(f.at, "127.0.0.1:") }
+func (f *proxyClient) port() string { return strings.TrimPrefix(f.at, "127.0.0.1:") }
 
-// leadsTo waits until the proxy leads to a server.
-func (f *front) leadsTo(v *server) {
+// waitRoutesTo waits until the proxy leads to a server.
+func (f *proxyClient) waitRoutesTo(v *server) {
 	f.t.Helper()
-	f.eventually("the proxy at "+f.at+" leads to "+v.Addr(), soon, func(ctx context.Context) error {
+	f.eventually("the proxy at "+f.at+" leads to "+v.Addr(), waitLimit, func(ctx context.Context) error {
 		info, err := f.InfoMap(ctx, "server").Result()
 		if err == nil && info["Server"]["tcp_port"] != fmt.Sprint(v.Port()) {
 			err = fmt.Errorf("it leads to port %s", info["Server"]["tcp_port"])
@@ -67,7 +67,7 @@ func TestProxies(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
 	last := l.Nodes[2]
-	master, readers, alone, aloneReaders := l.newFront(), l.newFront(), l.newFront(), l.newFront()
+	master, readers, alone, aloneReaders := l.newProxyClient(), l.newProxyClient(), l.newProxyClient(), l.newProxyClient()
 	l.reloadWith(last, "proxy m "+master.port(), "proxy m "+readers.port()+" replicas")
 	endpoints := l.GRPCAddrs()
 	p, err := l.stage.Program(harness.ProgramOptions{
@@ -75,50 +75,50 @@ func TestProxies(t *testing.T) {
 	})
 	l.must(err)
 	l.must(p.Launch())
-	master.leadsTo(s.Servers[0])
-	alone.leadsTo(s.Servers[0])
-	l.eventually("readers reach a replica", soon, func(ctx context.Context) error {
+	master.waitRoutesTo(s.Servers[0])
+	alone.waitRoutesTo(s.Servers[0])
+	l.eventually("readers reach a replica", waitLimit, func(ctx context.Context) error {
 		role, err := readers.Do(ctx, "ROLE").Slice()
 		if err == nil && role[0] != "slave" {
 			err = fmt.Errorf("they reach a %v", role[0])
 		}
 		return err
 	})
-	s.hangs(readers)
-	s.settled(s.Servers[0])
-	s.hangs(aloneReaders)
+	s.checkFrozenReplicaDisconnects(readers)
+	s.waitSettled(s.Servers[0])
+	s.checkFrozenReplicaDisconnects(aloneReaders)
 
 	l.must(s.Servers[0].Kill())
-	next := s.switched(s.Servers[0])
-	master.leadsTo(next)
-	alone.leadsTo(next)
+	next := s.waitNewMaster(s.Servers[0])
+	master.waitRoutesTo(next)
+	alone.waitRoutesTo(next)
 	l.must(s.Servers[0].Restart(t.Context()))
-	s.settled(next)
+	s.waitSettled(next)
 
 	// Without a majority the last known master is served, and balancers are told to prefer another node.
 	l.must(harness.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
-	l.eventually("the node that is left is not ready", soon, func(context.Context) error {
+	l.eventually("the node that is left is not ready", waitLimit, func(context.Context) error {
 		if code, text := readyz(last); code != http.StatusServiceUnavailable {
 			return fmt.Errorf("/readyz is %d: %s", code, text)
 		}
 		return nil
 	})
-	master.leadsTo(next)
+	master.waitRoutesTo(next)
 	l.must(last.Kill())
-	alone.leadsTo(next)
+	alone.waitRoutesTo(next)
 	if err := master.Ping(t.Context()).Err(); err == nil {
 		t.Error("the proxy of a node that was killed answers")
 	}
 	l.must(p.Stop())
 }
 
-// hangs freezes the replica that a silent reader was led to: the proxy closes its connection, so that it comes again.
-func (s *group) hangs(readers *front) {
+// checkFrozenReplicaDisconnects freezes the replica that a silent reader was led to: the proxy closes its connection, so that it comes again.
+func (s *group) checkFrozenReplicaDisconnects(readers *proxyClient) {
 	s.t.Helper()
 	c, err := net.Dial("tcp", readers.at)
 	s.must(err)
 	defer func() { _ = c.Close() }()
-	s.must(c.SetDeadline(time.Now().Add(soon)))
+	s.must(c.SetDeadline(time.Now().Add(waitLimit)))
 	_, err = c.Write([]byte("CONFIG GET port\r\n"))
 	s.must(err)
 	var port int
@@ -138,7 +138,7 @@ func TestProxyFaults(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
 	n := l.Nodes[0]
-	wrong := l.newFront()
+	wrong := l.newProxyClient()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
 	defer func() { _ = taken.Close() }()
@@ -146,14 +146,14 @@ func TestProxyFaults(t *testing.T) {
 	l.must(replica.Kill())
 	inUse, ofRedis := taken.Addr().(*net.TCPAddr).Port, replica.Port()
 	l.reloadWith(n, fmt.Sprintf("proxy m %d", inUse), fmt.Sprintf("proxy m %d", ofRedis), "proxy n "+wrong.port())
-	l.eventually("the doctor finds both", soon, func(context.Context) error {
+	l.eventually("the doctor finds both", waitLimit, func(context.Context) error {
 		d, _ := l.doctor(n)
 		for _, words := range []string{fmt.Sprintf("port %d is in use", inUse), fmt.Sprintf("port %d belongs to Redis instance %s of m", ofRedis, replica.At)} {
-			if !d.says("proxy_closed", words) {
+			if !d.hasFinding("proxy_closed", words) {
 				return fmt.Errorf("it does not say %q: %+v", words, d.Findings)
 			}
 		}
-		if !d.says("proxy_unknown") {
+		if !d.hasFinding("proxy_unknown") {
 			return fmt.Errorf("it finds %v", d.codes())
 		}
 		return nil
@@ -162,13 +162,13 @@ func TestProxyFaults(t *testing.T) {
 		t.Errorf("/readyz is %d: %s; want 503 and the port that is taken", code, text)
 	}
 	l.must(replica.Restart(t.Context()))
-	s.settled(s.Servers[0])
+	s.waitSettled(s.Servers[0])
 	if err := wrong.Ping(t.Context()).Err(); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a client of an unknown name got %v; want it held, and then closed", err)
 	}
 	l.ctl(n, 0, "monitor", "n", "127.0.0.1", wrong.port(), "2") // where it would lead to itself
-	l.eventually("the port is given up", soon, func(context.Context) error {
-		if d, _ := l.doctor(n); !d.says("proxy_closed", "belongs to Redis instance "+wrong.at+" of n") {
+	l.eventually("the port is given up", waitLimit, func(context.Context) error {
+		if d, _ := l.doctor(n); !d.hasFinding("proxy_closed", "belongs to Redis instance "+wrong.at+" of n") {
 			return fmt.Errorf("it finds %+v", d.Findings)
 		}
 		return nil
@@ -178,8 +178,8 @@ func TestProxyFaults(t *testing.T) {
 // TestProxiesOfTheCluster: one command opens a port on every node, also on one that was down, unless another program has it on any of them.
 func TestProxiesOfTheCluster(t *testing.T) {
 	tier.Extended(t)
-	if os.Getenv(enclosed) == "" {
-		enclose(t)
+	if os.Getenv(namespaceEnv) == "" {
+		runInNamespaces(t)
 		return
 	}
 	l, _, hosts, further := newHosts(t, 1)
@@ -190,7 +190,7 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	l.must(s.Servers[1].Kill())                             // it will need its port again
 	for _, asked := range []*node{l.Nodes[0], l.Nodes[2]} { // from afar, and on the spot
 		want := "node " + l.Nodes[2].Name() + ": port " + taken + " belongs to Redis instance " + s.Servers[1].At + " of m"
-		l.eventually("it is refused, for its port", soon, func(context.Context) error {
+		l.eventually("it is refused, for its port", waitLimit, func(context.Context) error {
 			if out := l.ctl(asked, 4, "proxy", "add", "m", taken); !strings.Contains(out, want) {
 				return fmt.Errorf("got %q, want %q in it", out, want) // the cluster may have to come to the feature level first
 			}
@@ -198,7 +198,7 @@ func TestProxiesOfTheCluster(t *testing.T) {
 		})
 	}
 	l.must(s.Servers[1].Restart(t.Context()))
-	s.settled(s.Servers[0])
+	s.waitSettled(s.Servers[0])
 	l.must(down.Kill())
 	port, err := l.stage.Port()
 	l.must(err)
@@ -215,26 +215,26 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	l.must(err)
 	l.must(os.WriteFile(down.ConfigPath(), append(text, "proxy m "+at+" replicas\n"...), 0o600)) // gives way to the cluster's
 	l.must(down.Launch())
-	var fronts []*front
+	var fronts []*proxyClient
 	for _, host := range hosts {
-		f := &front{testLab: l, at: host + ":" + at}
+		f := &proxyClient{testLab: l, at: host + ":" + at}
 		f.Client = l.client(f.at, "")
-		f.leadsTo(s.Servers[0])
+		f.waitRoutesTo(s.Servers[0])
 		fronts = append(fronts, f)
 	}
 	if out := l.ctl(down, 0, "proxy", "list"); !strings.Contains(out, "  cluster  ") || !strings.Contains(out, at) {
 		t.Errorf("got %q, want the proxy of the cluster in it", out)
 	}
 	l.must(s.Servers[0].Kill())
-	next := s.switched(s.Servers[0])
+	next := s.waitNewMaster(s.Servers[0])
 	for _, f := range fronts {
-		f.leadsTo(next)
+		f.waitRoutesTo(next)
 	}
 	if out, want := l.ctl(l.Nodes[0], 0, "proxy", "remove", at), "node "+down.Name()+" still serves port "+at; !strings.Contains(out, want) {
 		t.Errorf("got %q, want %q in it", out, want)
 	}
-	for _, f := range []*front{fronts[0], fronts[2]} {
-		f.closes()
+	for _, f := range []*proxyClient{fronts[0], fronts[2]} {
+		f.waitClosed()
 	}
 }
 
@@ -243,25 +243,25 @@ func TestProxyAdd(t *testing.T) {
 	hosts := []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}
 	l := newLabOn(t, hosts)
 	s := l.newGroup("m", steady)
-	port := l.newFront().port()
+	port := l.newProxyClient().port()
 	s.sentinelctl("proxy", "add", s.Name, port)
-	var fronts []*front
+	var fronts []*proxyClient
 	for _, host := range hosts {
 		at := net.JoinHostPort(host, port)
-		f := &front{testLab: l, at: at, Client: l.client(at, "")}
-		f.leadsTo(s.Servers[0])
+		f := &proxyClient{testLab: l, at: at, Client: l.client(at, "")}
+		f.waitRoutesTo(s.Servers[0])
 		fronts = append(fronts, f)
 	}
 	l.ctl(l.Nodes[1], 0, "proxy", "remove", port)
 	for _, f := range fronts {
-		f.closes()
+		f.waitClosed()
 	}
 }
 
-// closes waits until the proxy's port refuses connections.
-func (f *front) closes() {
+// waitClosed waits until the proxy's port refuses connections.
+func (f *proxyClient) waitClosed() {
 	f.t.Helper()
-	f.eventually("nothing listens at "+f.at, soon, func(ctx context.Context) error {
+	f.eventually("nothing listens at "+f.at, waitLimit, func(ctx context.Context) error {
 		if err := f.Ping(ctx).Err(); !errors.Is(err, syscall.ECONNREFUSED) {
 			return fmt.Errorf("got %w", cmp.Or(err, errors.New("a response")))
 		}

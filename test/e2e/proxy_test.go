@@ -14,9 +14,9 @@ import (
 	"testing"
 )
 
-// proxy stands before a Redis server and can swallow what passes, in both directions, as a network that drops packets
+// faultProxy stands before a Redis server and can swallow what passes, in both directions, as a network that drops packets
 // does: connections stay open, and what was swallowed arrives once the way is free.
-type proxy struct {
+type faultProxy struct {
 	listener net.Listener
 	target   string
 
@@ -28,27 +28,27 @@ type proxy struct {
 	wg      sync.WaitGroup
 }
 
-// newProxy listens on a free port.
-func newProxy(t *testing.T, target string) *proxy {
+// newFaultProxy listens on a free port.
+func newFaultProxy(t *testing.T, target string) *faultProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &proxy{
-		listener: l, target: target, blocked: nobody, changed: make(chan struct{}), conns: map[net.Conn]bool{},
+	p := &faultProxy{
+		listener: l, target: target, blocked: noClients, changed: make(chan struct{}), conns: map[net.Conn]bool{},
 	}
 	p.wg.Go(p.serve)
 	t.Cleanup(p.close)
 	return p
 }
 
-func nobody(net.Conn) bool { return false }
+func noClients(net.Conn) bool { return false }
 
-func everyone(net.Conn) bool { return true }
+func allClients(net.Conn) bool { return true }
 
-// process is the connections of one process of this machine, which takes Linux.
-func process(t *testing.T, pid int) func(net.Conn) bool {
+// clientsOfProcess is the connections of one process of this machine, which takes Linux.
+func clientsOfProcess(t *testing.T, pid int) func(net.Conn) bool {
 	t.Helper()
 	if runtime.GOOS != "linux" {
 		t.Skip("whose connection it is stands in /proc")
@@ -71,10 +71,10 @@ func process(t *testing.T, pid int) func(net.Conn) bool {
 	}
 }
 
-func (p *proxy) addr() string { return p.listener.Addr().String() }
+func (p *faultProxy) addr() string { return p.listener.Addr().String() }
 
 // block swallows the traffic of the clients that who tells, until the next call.
-func (p *proxy) block(who func(client net.Conn) bool) {
+func (p *faultProxy) block(who func(client net.Conn) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.blocked = who
@@ -82,7 +82,7 @@ func (p *proxy) block(who func(client net.Conn) bool) {
 	p.changed = make(chan struct{})
 }
 
-func (p *proxy) close() {
+func (p *faultProxy) close() {
 	_ = p.listener.Close()
 	p.mu.Lock()
 	p.closed = true
@@ -90,24 +90,24 @@ func (p *proxy) close() {
 		_ = c.Close()
 	}
 	p.mu.Unlock()
-	p.block(nobody)
+	p.block(noClients)
 	p.wg.Wait()
 }
 
-func (p *proxy) serve() {
+func (p *faultProxy) serve() {
 	for {
 		c, err := p.listener.Accept()
 		if err != nil {
 			return
 		}
-		if p.keep(c) {
-			p.wg.Go(func() { p.pass(c) })
+		if p.track(c) {
+			p.wg.Go(func() { p.forward(c) })
 		}
 	}
 }
 
-// keep remembers a connection for close, and closes it where that has been.
-func (p *proxy) keep(c net.Conn) bool {
+// track remembers a connection for close, and closes it where that has been.
+func (p *faultProxy) track(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -118,11 +118,11 @@ func (p *proxy) keep(c net.Conn) bool {
 	return true
 }
 
-func (p *proxy) pass(client net.Conn) {
+func (p *faultProxy) forward(client net.Conn) {
 	defer p.drop(client)
-	p.await(client)
+	p.waitUnblocked(client)
 	server, err := net.Dial("tcp", p.target)
-	if err != nil || !p.keep(server) {
+	if err != nil || !p.track(server) {
 		return
 	}
 	defer p.drop(server)
@@ -132,7 +132,7 @@ func (p *proxy) pass(client net.Conn) {
 	both.Wait()
 }
 
-func (p *proxy) drop(c net.Conn) {
+func (p *faultProxy) drop(c net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.conns, c)
@@ -140,11 +140,11 @@ func (p *proxy) drop(c net.Conn) {
 }
 
 // copy ends both connections, one of which is the client's, when one ends.
-func (p *proxy) copy(to, from, client net.Conn) {
+func (p *faultProxy) copy(to, from, client net.Conn) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
-		p.await(client)
+		p.waitUnblocked(client)
 		if n > 0 {
 			if _, werr := to.Write(buf[:n]); werr != nil {
 				err = werr
@@ -158,8 +158,8 @@ func (p *proxy) copy(to, from, client net.Conn) {
 	}
 }
 
-// await returns once the client is not blocked.
-func (p *proxy) await(client net.Conn) {
+// waitUnblocked returns once the client is not blocked.
+func (p *faultProxy) waitUnblocked(client net.Conn) {
 	for {
 		p.mu.Lock()
 		blocked, changed, closed := p.blocked, p.changed, p.closed
@@ -207,7 +207,7 @@ func TestProxyKnowsItsClients(t *testing.T) {
 			go func() { _, _ = io.Copy(c, c) }()
 		}
 	}()
-	p := newProxy(t, echo.Addr().String())
+	p := newFaultProxy(t, echo.Addr().String())
 	c, err := net.Dial("tcp", p.addr())
 	if err != nil {
 		t.Fatal(err)
@@ -228,7 +228,7 @@ func TestProxyKnowsItsClients(t *testing.T) {
 	}
 	say("one")
 	hear("one")
-	mine, others := process(t, os.Getpid()), process(t, os.Getppid())
+	mine, others := clientsOfProcess(t, os.Getpid()), clientsOfProcess(t, os.Getppid())
 	asked := make(chan bool, 10)
 	p.block(func(client net.Conn) bool {
 		asked <- mine(client)

@@ -18,50 +18,50 @@ func TestQuarantine(t *testing.T) {
 	l := newLab(t)
 	// This case comes first: each case leaves a group without a promotable replica, which is not healthy.
 	t.Run("discard", func(t *testing.T) {
-		s, f := l.in(t).quarantined("discard")
+		s, f := l.in(t).newQuarantinedGroup("discard")
 		master, kept := s.Servers[0], s.Servers[1]
-		s.agree("quarantined", []string{"doctor", s.Name}, []string{"explain", s.Name})
+		s.waitSurfacesAgree("quarantined", []string{"doctor", s.Name}, []string{"explain", s.Name})
 		s.sentinelctl("status", "--wait", "healthy")
-		s.servesNoClients(kept)
+		s.checkServesNoClients(kept)
 		s.ctl(s.leader(), 2, "forget", kept.At)
 		s.ctl(s.leader(), 2, "set", s.Name, "quarantine=no")
 		s.ctl(s.leader(), 4, "roll", s.Name, "--exec", "false", "--force")
 		s.ctl(s.leader(), 4, "drill", s.Name, "--yes")
 
-		s.lead(s.follower())
+		s.makeLeader(s.follower())
 		s.sentinelctl("reset", s.Name)
-		s.staysQuarantined(kept)
+		s.waitQuarantined(kept)
 
 		s.must(kept.Client.Save(t.Context()).Err())
 		s.must(kept.Kill())
 		s.must(kept.Restart(t.Context()))
-		s.staysQuarantined(kept)
+		s.waitQuarantined(kept)
 
-		s.agreeTo(f.GetCommands()[2], "permanently deletes")
-		s.recovered(master, 1)
+		s.runAndConfirm(f.GetCommands()[2], "permanently deletes")
+		s.waitRecovered(master, 1)
 		s.ctl(s.leader(), 4, "quarantine", "discard", s.Name, kept.At, "--yes")
 	})
 	t.Run("copy", func(t *testing.T) {
-		s, f := l.in(t).quarantined("copy")
+		s, f := l.in(t).newQuarantinedGroup("copy")
 		master, kept := s.Servers[0], s.Servers[1]
 		s.configure(kept, "replica-serve-stale-data", "no")
 		if out := s.ctl(s.leader(), 1, "lost-writes", "copy", s.Name, kept.At, "--yes"); !strings.Contains(out, "CONFIG SET replica-serve-stale-data yes") {
 			t.Errorf("got %q, want advice on replica-serve-stale-data", out)
 		}
 		s.configure(kept, "replica-serve-stale-data", "yes")
-		s.staysQuarantined(kept)
-		s.agreeTo(f.GetCommands()[0], "will come back")
-		s.recovered(master, quarantinedKeys+1)
+		s.waitQuarantined(kept)
+		s.runAndConfirm(f.GetCommands()[0], "will come back")
+		s.waitRecovered(master, quarantinedKeys+1)
 	})
 	t.Run("promote", func(t *testing.T) {
-		s, f := l.in(t).quarantined("promote")
-		s.agreeTo(f.GetCommands()[1], "replaces the data of the current master")
-		s.recovered(s.Servers[1], quarantinedKeys)
+		s, f := l.in(t).newQuarantinedGroup("promote")
+		s.runAndConfirm(f.GetCommands()[1], "replaces the data of the current master")
+		s.waitRecovered(s.Servers[1], quarantinedKeys)
 	})
 }
 
-// quarantined restarts a master without persistence whose only replica has priority 0. The master then gets one new key.
-func (l *testLab) quarantined(name string) (*group, *sentinelv1.Finding) {
+// newQuarantinedGroup restarts a master without persistence whose only replica has priority 0. The master then gets one new key.
+func (l *testLab) newQuarantinedGroup(name string) (*group, *sentinelv1.Finding) {
 	l.t.Helper()
 	ctx := l.t.Context()
 	s := l.newServers(name, groupOptions{replicas: 1})
@@ -74,19 +74,19 @@ func (l *testLab) quarantined(name string) (*group, *sentinelv1.Finding) {
 	}
 	s.must(errors.Join(master.Client.MSet(ctx, pairs...).Err(), master.Client.ConfigRewrite(ctx).Err(), kept.Client.ConfigRewrite(ctx).Err()))
 	s.monitor(l.Nodes[0], groupOptions{})
-	s.settled(master)
+	s.waitSettled(master)
 	s.must(master.Kill())
 	s.must(master.Restart(ctx))
-	f := s.finds("quarantined", kept.At, "key count 1000, master 0", "exists only in memory", "BGSAVE")
-	s.staysQuarantined(kept)
+	f := s.waitFinding("quarantined", kept.At, "key count 1000, master 0", "exists only in memory", "BGSAVE")
+	s.waitQuarantined(kept)
 	s.must(master.Client.Set(ctx, "new", "value", 0).Err())
 	return s, f
 }
 
-// staysQuarantined waits until an instance is isolated with all of its data, and every node has it as quarantined.
-func (s *group) staysQuarantined(v *server) {
+// waitQuarantined waits until an instance is isolated with all of its data, and every node has it as quarantined.
+func (s *group) waitQuarantined(v *server) {
 	s.t.Helper()
-	s.eventually(v.Name()+" is quarantined with its data", soon, func(ctx context.Context) error {
+	s.eventually(v.Name()+" is quarantined with its data", waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Cluster.Running() {
 			if in, err := s.instance(ctx, n, v); in.GetQuarantine().GetKeys() != quarantinedKeys {
 				return fmt.Errorf("%s has %v, %w", n.Name(), in, err)
@@ -100,16 +100,16 @@ func (s *group) staysQuarantined(v *server) {
 	})
 }
 
-// servesNoClients checks that no client is sent to an instance, that it has no other finding, and that it is ready as a pod.
-func (s *group) servesNoClients(v *server) {
+// checkServesNoClients checks that no client is sent to an instance, that it has no other finding, and that it is ready as a pod.
+func (s *group) checkServesNoClients(v *server) {
 	s.t.Helper()
 	ctx, n := s.t.Context(), s.leader()
 	if replicas, err := s.client(n.Addr(), "").Do(ctx, "SENTINEL", "REPLICAS", s.Name).Slice(); !strings.Contains(fmt.Sprint(replicas), "flags s_down,slave,disconnected") {
 		s.t.Errorf("got replicas %v, %v; want the flags s_down and disconnected", replicas, err)
 	}
-	readers := s.newFront()
+	readers := s.newProxyClient()
 	s.reloadWith(n, "proxy "+s.Name+" "+readers.port()+" replicas master")
-	readers.leadsTo(s.Servers[0])
+	readers.waitRoutesTo(s.Servers[0])
 
 	verdict, err := s.verdict(ctx, n)
 	s.must(err)
@@ -124,28 +124,28 @@ func (s *group) servesNoClients(v *server) {
 	}
 }
 
-// agreeTo runs a printed command at a terminal, waits for its warning, and answers yes.
-func (s *group) agreeTo(command, warning string) {
+// runAndConfirm runs a printed command at a terminal, waits for its warning, and answers yes.
+func (s *group) runAndConfirm(command, warning string) {
 	s.t.Helper()
 	s.configure(s.Servers[0], "repl-diskless-sync-delay", "0")
-	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
 	defer cancel()
 	if err := s.atTerminal(ctx, command, warning, "y\n"); err != nil {
 		s.t.Fatalf("%s: %v", command, err)
 	}
 }
 
-// recovered waits until the quarantine has ended, and every instance is in sync with the given master and key count.
-func (s *group) recovered(master *server, keys int64) {
+// waitRecovered waits until the quarantine has ended, and every instance is in sync with the given master and key count.
+func (s *group) waitRecovered(master *server, keys int64) {
 	s.t.Helper()
-	s.settled(master)
-	s.ends("quarantined")
+	s.waitSettled(master)
+	s.waitFindingGone("quarantined")
 	for _, v := range s.Servers {
 		if got, err := v.Client.DBSize(s.t.Context()).Result(); got != keys {
 			s.t.Errorf("%s: got %d keys, %v; want %d", v.Name(), got, err, keys)
 		}
 	}
-	if events := s.events(s.Name); count(events, "+quarantine") != 1 || count(events, "-quarantine") != 1 {
-		s.t.Errorf("want one +quarantine and one -quarantine:%s", listed(events))
+	if events := s.events(s.Name); countEvents(events, "+quarantine") != 1 || countEvents(events, "-quarantine") != 1 {
+		s.t.Errorf("want one +quarantine and one -quarantine:%s", formatEvents(events))
 	}
 }

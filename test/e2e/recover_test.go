@@ -39,7 +39,7 @@ func TestRecover(t *testing.T) {
 	l.must(err)
 	l.must(survivor.Stop())
 	l.ctl(lost[0], 0, "switchover", s.Name, "--to", second.At)
-	s.settled(second)
+	s.waitSettled(second)
 	replID, err := second.Info(t.Context(), "replication", "master_replid")
 	l.must(err)
 	l.must(harness.KillAll(lost[0].Process, lost[1].Process))
@@ -65,7 +65,7 @@ func TestRecover(t *testing.T) {
 
 	// Alone it leads at once, and takes the master that the lost nodes had made for what it is.
 	l.must(survivor.Restart(t.Context()))
-	s.settled(second)
+	s.waitSettled(second)
 	if now, err := second.Info(t.Context(), "replication", "master_replid"); err != nil || now != replID {
 		t.Errorf("%s was demoted in between: history %s, then %s, %v", second.Name(), replID, now, err)
 	}
@@ -76,19 +76,19 @@ func TestRecover(t *testing.T) {
 	if m.GetEpoch() < 1_000_000 || after == before || after == "" {
 		t.Errorf("epoch %d, cluster %s, before %s", m.GetEpoch(), after, before)
 	}
-	if events := s.events(""); count(events, "+recovered") != 1 || count(events, "+adopt-master") != 1 || count(events, "+odown") != 0 {
-		t.Errorf("events:%s", listed(events))
+	if events := s.events(""); countEvents(events, "+recovered") != 1 || countEvents(events, "+adopt-master") != 1 || countEvents(events, "+odown") != 0 {
+		t.Errorf("events:%s", formatEvents(events))
 	}
 
 	for _, n := range lost {
 		l.must(os.Mkdir(dataDir(n), 0o700))
 		l.must(n.Start(t.Context()))
 	}
-	l.formed()
+	l.waitFormed()
 	l.must(second.Kill())
-	third := s.switched(second)
+	third := s.waitNewMaster(second)
 	l.must(second.Restart(t.Context()))
-	s.settled(third)
+	s.waitSettled(third)
 	if third == second || m.GetEpoch() >= s.failovers()[0].GetEpoch() {
 		t.Errorf("%s, %v after epoch %d", third.Name(), s.failovers()[0], m.GetEpoch())
 	}
@@ -98,7 +98,7 @@ func TestRecover(t *testing.T) {
 	l.must(os.RemoveAll(dataDir(n)))
 	l.must(os.Rename(old, dataDir(n)))
 	l.must(n.Start(t.Context()))
-	l.eventually("the lost node knows that it is out", soon, func(ctx context.Context) error {
+	l.eventually("the lost node knows that it is out", waitLimit, func(ctx context.Context) error {
 		st, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 		if err == nil && st.GetRole() != sentinelv1.NodeRole_NODE_ROLE_REMOVED {
 			err = fmt.Errorf("it is %v", st.GetRole())
@@ -128,7 +128,7 @@ func TestRestore(t *testing.T) {
 	l.ctl(l.Nodes[0], 0, "user", "set", "ada", "on", ">late", "+ping")
 	file := filepath.Join(t.TempDir(), "a.backup")
 	var stdout string
-	l.eventually("a backup", soon, func(context.Context) error { // the cluster may be electing
+	l.eventually("a backup", waitLimit, func(context.Context) error { // the cluster may be electing
 		code, out, stderr := execute(t, paths.ctl, "backup", file, "--force", "--endpoints="+l.follower().GRPCAddr())
 		if code != 0 || stderr != "" {
 			return fmt.Errorf("status %d, %s", code, stderr)
@@ -144,7 +144,7 @@ func TestRestore(t *testing.T) {
 	}
 	l.ctl(l.Nodes[0], 4, "restore", file, "--yes") // it has masters
 	l.ctl(l.follower(), 0, "switchover", s.Name, "--to", second.At)
-	s.settled(second)
+	s.waitSettled(second)
 	before, err := clusterID(t.Context(), l.Nodes[0])
 	l.must(err)
 	epoch := s.failovers()[0].GetEpoch()
@@ -171,8 +171,8 @@ func TestRestore(t *testing.T) {
 		t.Errorf("restored again: %q; want \"nothing was changed\" in it", stdout)
 	}
 	for _, n := range l.Nodes {
-		l.eventually("ada logs in at "+n.Name(), soon, func(ctx context.Context) error { return l.stage.Login(n.Addr(), "ada", "late").Ping(ctx).Err() })
-		l.eventually(n.Name()+" has it, paused", soon, func(ctx context.Context) error {
+		l.eventually("ada logs in at "+n.Name(), waitLimit, func(ctx context.Context) error { return l.stage.Login(n.Addr(), "ada", "late").Ping(ctx).Err() })
+		l.eventually(n.Name()+" has it, paused", waitLimit, func(ctx context.Context) error {
 			m, err := n.Master(ctx, s.Name)
 			if err != nil {
 				return err
@@ -185,23 +185,23 @@ func TestRestore(t *testing.T) {
 			return nil
 		})
 	}
-	l.last(3 * downAfter)
+	l.sleep(3 * downAfter)
 	if err := s.Replicating(t.Context(), second); err != nil {
 		t.Errorf("something was done while it was paused: %v", err)
 	}
 	l.ctl(l.follower(), 0, "resume", s.Name)
-	s.settled(second)
-	l.last(2 * downAfter)
-	s.settled(second)
+	s.waitSettled(second)
+	l.sleep(2 * downAfter)
+	s.waitSettled(second)
 	if now := look(); now != seen {
 		t.Errorf("%s was touched: %+v, then %+v", second.Name(), seen, now)
 	}
-	if events := s.events(s.Name); count(events, "+adopt-master") != 1 || count(events, "+convert-to-slave") != 0 || count(events, "+fix-slave-config") != 0 {
-		t.Errorf("events:%s", listed(events))
+	if events := s.events(s.Name); countEvents(events, "+adopt-master") != 1 || countEvents(events, "+convert-to-slave") != 0 || countEvents(events, "+fix-slave-config") != 0 {
+		t.Errorf("events:%s", formatEvents(events))
 	}
 	// It is a group like any other.
 	l.must(second.Kill())
-	to := s.switched(second)
+	to := s.waitNewMaster(second)
 	l.must(second.Restart(t.Context()))
-	s.settled(to)
+	s.waitSettled(to)
 }

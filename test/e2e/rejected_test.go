@@ -22,7 +22,7 @@ func TestWhatAMasterRejects(t *testing.T) {
 	for name, want := range map[string]string{
 		"plain": "TLS handshake failed: the port does not use TLS (n1, n2, n3)", "locked": "requires a password, but auth-pass is not set (n1, n2, n3)",
 	} {
-		l.eventually(want, soon, func(context.Context) error {
+		l.eventually(want, waitLimit, func(context.Context) error {
 			for line := range strings.Lines(l.ctl(l.Nodes[1], 0, "masters")) {
 				if strings.HasPrefix(line, name+" ") {
 					if !strings.Contains(line, want) {

@@ -13,25 +13,25 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// written is how many keys the groups of these tests have.
-const written = 500
+// filledKeys is how many keys the groups of these tests have.
+const filledKeys = 500
 
 // save has a server write its dump. Redis refuses that until it has reaped the process of a full copy, up to 0.1 s after the copy has ended.
 func (s *group) save(v *server) {
 	s.t.Helper()
-	s.eventually(v.Name()+" has saved", soon, func(ctx context.Context) error { return v.Client.Save(ctx).Err() })
+	s.eventually(v.Name()+" has saved", waitLimit, func(ctx context.Context) error { return v.Client.Save(ctx).Err() })
 }
 
 // fill writes keys, and waits until every replica has them in its append-only file.
 func (s *group) fill(master *server) {
 	s.t.Helper()
 	pipe := master.Client.Pipeline()
-	for n := range written {
+	for n := range filledKeys {
 		pipe.Set(s.t.Context(), fmt.Sprint("kept-", n), n, 0)
 	}
 	_, err := pipe.Exec(s.t.Context())
 	s.must(err)
-	s.eventually("all have what was written", soon, func(ctx context.Context) error {
+	s.eventually("all have what was written", waitLimit, func(ctx context.Context) error {
 		for _, v := range s.Servers {
 			text, err := v.Client.Info(ctx, "persistence").Result()
 			if err != nil {
@@ -40,7 +40,7 @@ func (s *group) fill(master *server) {
 			if !strings.Contains(text, "aof_rewrite_in_progress:0") || !strings.Contains(text, "aof_rewrite_scheduled:0") {
 				return fmt.Errorf("%s rewrites its file", v.Name())
 			}
-			if err := holds(ctx, v); err != nil {
+			if err := checkFilled(ctx, v); err != nil {
 				return err
 			}
 		}
@@ -48,15 +48,15 @@ func (s *group) fill(master *server) {
 	})
 }
 
-// holds reports whether a server lacks any of the keys.
-func holds(ctx context.Context, v *server) error {
+// checkFilled reports whether a server lacks any of the keys.
+func checkFilled(ctx context.Context, v *server) error {
 	var keys []string
-	for n := range written {
+	for n := range filledKeys {
 		keys = append(keys, fmt.Sprint("kept-", n))
 	}
 	n, err := v.Client.Exists(ctx, keys...).Result()
-	if err == nil && n != written {
-		err = fmt.Errorf("%s has %d of %d keys", v.Name(), n, written)
+	if err == nil && n != filledKeys {
+		err = fmt.Errorf("%s has %d of %d keys", v.Name(), n, filledKeys)
 	}
 	return err
 }
@@ -67,19 +67,19 @@ func TestPowerLoss(t *testing.T) {
 	s := l.newGroup("power", groupOptions{config: []string{"appendonly yes"}})
 	master := s.Servers[0]
 	s.fill(master)
-	s.known(master)
+	s.waitDataKnown(master)
 	for _, v := range s.Servers {
 		l.must(v.Kill())
 	}
 	for _, v := range s.Servers[1:] {
 		l.must(v.Restart(t.Context()))
 	}
-	to := s.switched(master)
-	s.settled(to)
-	l.must(holds(t.Context(), to))
+	to := s.waitNewMaster(master)
+	s.waitSettled(to)
+	l.must(checkFilled(t.Context(), to))
 	l.must(master.Restart(t.Context()))
-	s.settled(to)
-	l.must(holds(t.Context(), to))
+	s.waitSettled(to)
+	l.must(checkFilled(t.Context(), to))
 }
 
 // TestRestartWithoutRoles: replication was set at run time, and no instance can save its role. After all were restarted each says that it is a master;
@@ -95,30 +95,30 @@ func TestRestartWithoutRoles(t *testing.T) {
 	for _, v := range s.Servers[1:] {
 		l.must(v.ReplicaOf(t.Context(), master))
 	}
-	l.eventually("the replicas follow", soon, func(ctx context.Context) error { return s.Replicating(ctx, master) })
+	l.eventually("the replicas follow", waitLimit, func(ctx context.Context) error { return s.Replicating(ctx, master) })
 	s.monitor(l.Nodes[0], groupOptions{})
 	s.fill(master)
-	s.settled(master)
-	s.known(master)
+	s.waitSettled(master)
+	s.waitDataKnown(master)
 	for _, v := range s.Servers {
 		l.must(v.Kill())
 	}
 	for _, v := range s.Servers {
 		l.must(v.Restart(t.Context()))
 	}
-	s.settled(master)
+	s.waitSettled(master)
 	for _, v := range s.Servers {
-		l.must(holds(t.Context(), v))
+		l.must(checkFilled(t.Context(), v))
 	}
 }
 
-// known waits until the group is at rest and every node has read every instance anew. The nodes then know which data the instances have.
-func (s *group) known(master *server) {
+// waitDataKnown waits until the group is at rest and every node has read every instance anew. The nodes then know which data the instances have.
+func (s *group) waitDataKnown(master *server) {
 	s.t.Helper()
-	s.settled(master)
+	s.waitSettled(master)
 	began := time.Now()
 	for _, n := range s.Nodes {
-		s.eventually(n.Name()+" has read the instances anew", soon, func(ctx context.Context) error {
+		s.eventually(n.Name()+" has read the instances anew", waitLimit, func(ctx context.Context) error {
 			// A node reads the instances to explain their group. By itself it does so every 10 s.
 			if _, err := n.Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL}); err != nil {
 				return err
@@ -135,11 +135,11 @@ func (s *group) known(master *server) {
 	}
 }
 
-// knownFiles waits until every node knows that the instances save nothing. It asks that within a second.
-func (s *group) knownFiles() {
+// waitNoPersistenceKnown waits until every node knows that the instances save nothing. It asks that within a second.
+func (s *group) waitNoPersistenceKnown() {
 	s.t.Helper()
 	for _, n := range s.Nodes {
-		s.eventually(n.Name()+" knows that the instances save nothing", soon, func(ctx context.Context) error {
+		s.eventually(n.Name()+" knows that the instances save nothing", waitLimit, func(ctx context.Context) error {
 			m, err := n.Master(ctx, s.Name)
 			for _, in := range m.GetInstances() {
 				if !in.GetObservation().GetSavesNothing() {

@@ -18,7 +18,7 @@ func TestResumeOfADeadMaster(t *testing.T) {
 		n, old := l.follower(), s.Servers[0]
 		l.ctl(n, 0, "pause", "--", s.Name)
 		l.must(old.Kill())
-		s.eventually("the master is objectively down", soon, func(ctx context.Context) error {
+		s.eventually("the master is objectively down", waitLimit, func(ctx context.Context) error {
 			if m, err := n.Master(ctx, s.Name); m.GetOdownAt() == nil {
 				return fmt.Errorf("it is %v, %w", m.GetStatus(), err)
 			}
@@ -26,7 +26,7 @@ func TestResumeOfADeadMaster(t *testing.T) {
 		})
 		got, want := l.ctl(n, 0, "resume", "--", s.Name), "its master is down, and it cannot fail over now: no replica can be promoted"
 		if priority != "0" {
-			want = "it is failing over to " + s.switched(old).At + " now"
+			want = "it is failing over to " + s.waitNewMaster(old).At + " now"
 		} else if !strings.Contains(got, "sentinelctl explain -- '-dead*'") {
 			t.Errorf("got %q; want a command that can be pasted", got)
 		}

@@ -23,8 +23,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// manager is the service manager of a lab. It returns a shell command that tells it what the variables expand to, and fails where do does.
-func (l *testLab) manager(variables string, do func(told string) error) (command string) {
+// serviceManager is the service manager of a lab. It returns a shell command that tells it what the variables expand to, and fails where do does.
+func (l *testLab) serviceManager(variables string, do func(told string) error) (command string) {
 	l.t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
@@ -51,32 +51,32 @@ func (l *testLab) manager(variables string, do func(told string) error) (command
 	return fmt.Sprintf(`bash -c 'exec 3<>/dev/tcp/%s; echo "%s" >&3; ! grep . <&3'`, strings.Replace(listener.Addr().String(), ":", "/", 1), variables)
 }
 
-// running is a sentinelctl that may take minutes.
-type running struct {
+// runningCommand is a sentinelctl that may take minutes.
+type runningCommand struct {
 	*exec.Cmd
 	t              *testing.T
 	stdout, stderr bytes.Buffer
 }
 
-func (l *testLab) start(args ...string) *running {
+func (l *testLab) start(args ...string) *runningCommand {
 	l.t.Helper()
 	endpoints := l.GRPCAddrs()
 	return l.startProgram(paths.ctl, append([]string{"--endpoints", strings.Join(endpoints, ","), "--timeout", "20s"}, args...)...)
 }
 
-func (l *testLab) startProgram(path string, args ...string) *running {
+func (l *testLab) startProgram(path string, args ...string) *runningCommand {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), 4*soon)
+	ctx, cancel := context.WithTimeout(l.t.Context(), 4*waitLimit)
 	l.t.Cleanup(cancel)
-	r := &running{Cmd: exec.CommandContext(ctx, path, args...), t: l.t}
+	r := &runningCommand{Cmd: exec.CommandContext(ctx, path, args...), t: l.t}
 	r.Stdout, r.Stderr, r.WaitDelay = &r.stdout, &r.stderr, time.Second
 	r.Env = append(os.Environ(), "PATH="+filepath.Dir(paths.ctl)+":"+os.Getenv("PATH"))
 	l.must(r.Start())
 	return r
 }
 
-// ends waits for an exit status, and for words in what was printed.
-func (r *running) ends(status int, words ...string) *running {
+// expectExit waits for an exit status, and for words in what was printed.
+func (r *runningCommand) expectExit(status int, words ...string) *runningCommand {
 	r.t.Helper()
 	_ = r.Wait() // the status says all
 	printed := r.stdout.String() + r.stderr.String()
@@ -86,19 +86,19 @@ func (r *running) ends(status int, words ...string) *running {
 	return r
 }
 
-// goOn runs the command that a roll has printed last, as it stands there.
-func (l *testLab) goOn(r *running) *running {
+// resumeRoll runs the command that a roll has printed last, as it stands there.
+func (l *testLab) resumeRoll(r *runningCommand) *runningCommand {
 	l.t.Helper()
 	lines := strings.Split(r.stderr.String(), "resume with: ")
 	command, _, _ := strings.Cut(lines[len(lines)-1], "\n")
 	return l.startProgram("sh", "-c", "exec "+command)
 }
 
-// aged waits until the servers are older than a roll that begins now can take them for.
-func (s *group) aged() {
+// waitUptime waits until the servers are older than a roll that begins now can take them for.
+func (s *group) waitUptime() {
 	s.t.Helper()
 	for _, v := range s.Servers {
-		s.eventually(v.Name()+" has run for some seconds", soon, func(ctx context.Context) error {
+		s.eventually(v.Name()+" has run for some seconds", waitLimit, func(ctx context.Context) error {
 			info, err := v.Client.InfoMap(ctx, "server").Result()
 			if up := info["Server"]["uptime_in_seconds"]; err == nil && len(up) == 1 && up < "4" {
 				return fmt.Errorf("%s s", up)
@@ -108,8 +108,8 @@ func (s *group) aged() {
 	}
 }
 
-// untouched fails the test if anything of a roll is left, or a master was replaced otherwise than by a switchover.
-func (s *group) untouched() {
+// checkCleanRoll fails the test if anything of a roll is left, or a master was replaced otherwise than by a switchover.
+func (s *group) checkCleanRoll() {
 	s.t.Helper()
 	r, err := s.leader().Masters.GetMaster(s.t.Context(), &sentinelv1.GetMasterRequest{Name: s.Name})
 	s.must(err)
@@ -143,11 +143,11 @@ func TestRollHosts(t *testing.T) {
 	}
 	for _, s := range groups {
 		apps = append(apps, s.newApp(l.GRPCAddrs()...))
-		s.settled(s.Servers[0])
+		s.waitSettled(s.Servers[0])
 	}
 	var mu sync.Mutex
 	var restarted []string
-	command := l.manager("$HOST", func(host string) error {
+	command := l.serviceManager("$HOST", func(host string) error {
 		mu.Lock()
 		defer mu.Unlock()
 		restarted = append(restarted, host)
@@ -169,21 +169,21 @@ func TestRollHosts(t *testing.T) {
 		}
 		return errors.Join(errs...)
 	})
-	l.start("roll", "--all", "--exec", command, "--dry-run").ends(0, "switch over from "+groups[0].Servers[0].At, "restart "+groups[2].Servers[2].At)
+	l.start("roll", "--all", "--exec", command, "--dry-run").expectExit(0, "switch over from "+groups[0].Servers[0].At, "restart "+groups[2].Servers[2].At)
 	if len(restarted) > 0 || len(groups[0].failovers()) > 0 {
 		t.Fatal("a dry run has done something")
 	}
-	r := l.start("roll", "--all", "--exec", command, "--return").ends(0)
+	r := l.start("roll", "--all", "--exec", command, "--return").expectExit(0)
 	t.Logf("\n%s%s", &r.stdout, &r.stderr)
 	if slices.Sort(restarted); !slices.Equal(restarted, hosts) {
 		t.Errorf("the command ran for %v; want %v", restarted, hosts)
 	}
 	for i, s := range groups {
 		l.must(s.Replicating(t.Context(), s.Servers[0]))
-		s.untouched()
-		t.Logf("%s: %d switchovers, longest pause %v, %d writes", s.Name, len(s.failovers()), apps[i].outage(), apps[i].Count())
-		apps[i].kept(s.Servers[0])
-		apps[i].unharmed()
+		s.checkCleanRoll()
+		t.Logf("%s: %d switchovers, longest pause %v, %d writes", s.Name, len(s.failovers()), apps[i].stopAndMeasureOutage(), apps[i].Count())
+		apps[i].checkNoLoss(s.Servers[0])
+		apps[i].checkNoFailures()
 	}
 	if newer == "" {
 		return
@@ -191,19 +191,19 @@ func TestRollHosts(t *testing.T) {
 	older, err := harness.FindRedis(t.TempDir())
 	l.must(err)
 	s := groups[0]
-	command = l.manager("$HOST:$PORT", func(string) error {
+	command = l.serviceManager("$HOST:$PORT", func(string) error {
 		s.Servers[1].SetProgram(older)
 		return errors.Join(s.Servers[1].Stop(), os.Remove(filepath.Join(s.Servers[1].Dir(), "dump.rdb")), os.WriteFile(filepath.Join(s.Servers[1].Dir(), "redis.conf"),
 			fmt.Appendf(nil, "bind %s\nport %d\n", hosts[1], s.Servers[1].Port()), 0o600), s.Servers[1].Start(t.Context()))
 	})
-	l.start("roll", s.Name, "--exec", command).ends(5, "too old for a full resync from its master")
+	l.start("roll", s.Name, "--exec", command).expectExit(5, "too old for a full resync from its master")
 }
 
-// restarts counts how often each server of a group is restarted. before is called first; its error is the command's.
-func (s *group) restarts(before func(v *server) error) (command string, counts func() []int) {
+// restartCommand counts how often each server of a group is restarted. before is called first; its error is the command's.
+func (s *group) restartCommand(before func(v *server) error) (command string, counts func() []int) {
 	var mu sync.Mutex
 	n := make([]int, len(s.Servers))
-	command = s.manager("$HOST:$PORT", func(at string) error {
+	command = s.serviceManager("$HOST:$PORT", func(at string) error {
 		i := slices.IndexFunc(s.Servers, func(v *server) bool { return v.At == at })
 		v := s.Servers[i]
 		if role, err := v.Role(s.t.Context()); role == "master" || err != nil {
@@ -230,9 +230,9 @@ func TestRollIsKilled(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("it's", groupOptions{downAfter: 5 * time.Second})
 	a := s.newApp(l.GRPCAddrs()...)
-	s.aged()
-	first := make(chan *running, 1)
-	command, counts := s.restarts(func(v *server) error {
+	s.waitUptime()
+	first := make(chan *runningCommand, 1)
+	command, counts := s.restartCommand(func(v *server) error {
 		if v != s.Servers[0] {
 			return nil
 		}
@@ -245,20 +245,20 @@ func TestRollIsKilled(t *testing.T) {
 	})
 	r := l.start("roll", s.Name, "--exec", command, "--return")
 	first <- r
-	r.ends(-1)
+	r.expectExit(-1)
 	if in, err := s.instance(t.Context(), l.leader(), s.Servers[0]); err != nil || in.GetMaintenance().GetUntil() == nil {
 		t.Errorf("got %v, %v; want a maintenance that ends by itself", in, err)
 	}
-	l.start("roll", s.Name, "--exec", command).ends(4, "is in maintenance mode (sentinelctl roll --since")
-	l.goOn(r).ends(0, s.Servers[1].At+" was already restarted")
+	l.start("roll", s.Name, "--exec", command).expectExit(4, "is in maintenance mode (sentinelctl roll --since")
+	l.resumeRoll(r).expectExit(0, s.Servers[1].At+" was already restarted")
 	if got := counts(); !slices.Equal(got, []int{1, 1, 1}) {
 		t.Errorf("got %v restarts; want one of each", got)
 	}
 	l.must(s.Replicating(t.Context(), s.Servers[0]))
-	s.untouched()
-	a.outage()
-	a.kept(s.Servers[0])
-	a.unharmed()
+	s.checkCleanRoll()
+	a.stopAndMeasureOutage()
+	a.checkNoLoss(s.Servers[0])
+	a.checkNoFailures()
 }
 
 // TestRollWithHostDrain restarts a host that drains itself at shutdown, as the systemd units do.
@@ -270,16 +270,16 @@ func TestRollWithHostDrain(t *testing.T) {
 	s.add(harness.RedisOptions{Name: "m-1", ReplicaOf: master.At})
 	s.add(harness.RedisOptions{Name: "m-2", Host: "127.0.0.2", ReplicaOf: master.At})
 	s.monitor(l.Nodes[0], groupOptions{downAfter: 5 * time.Second})
-	s.settled(s.Servers[0])
-	command := l.manager("$HOST", func(host string) error {
+	s.waitSettled(s.Servers[0])
+	command := l.serviceManager("$HOST", func(host string) error {
 		return errors.Join(
 			l.tryCtl("host", "drain", host, "--for", "1h", "--reason", "host shutdown"),
 			s.Servers[2].Stop(), s.Servers[2].Start(t.Context()),
 			l.tryCtl("host", "undrain", host, "--reason", "host shutdown", "--wait"),
 		)
 	})
-	l.start("roll", "--host", "127.0.0.2", "--exec", command).ends(0)
-	s.untouched()
+	l.start("roll", "--host", "127.0.0.2", "--exec", command).expectExit(0)
+	s.checkCleanRoll()
 }
 
 // tryCtl runs sentinelctl and returns its failure, so it can be called from any goroutine.
@@ -297,9 +297,9 @@ func TestRollKeepsOtherMaintenance(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{replicas: 3, downAfter: 5 * time.Second})
-	s.aged()
+	s.waitUptime()
 	var runs atomic.Int32
-	command, counts := s.restarts(func(v *server) error {
+	command, counts := s.restartCommand(func(v *server) error {
 		switch runs.Add(1) {
 		case 1:
 			return errors.Join(l.tryCtl("maintenance", "start", v.At, "--reason", "new disk"), errors.New("not restarted"))
@@ -308,17 +308,17 @@ func TestRollKeepsOtherMaintenance(t *testing.T) {
 		}
 		return nil
 	})
-	r := l.start("roll", "m", "--exec", command).ends(1, "resume with")
-	refused := l.goOn(r).ends(4, "is in maintenance mode (new disk)", "may undo another operator's change")
+	r := l.start("roll", "m", "--exec", command).expectExit(1, "resume with")
+	refused := l.resumeRoll(r).expectExit(4, "is in maintenance mode (new disk)", "may undo another operator's change")
 	_, end, _ := strings.Cut(refused.stderr.String(), "run: sentinelctl ")
-	l.start(strings.Fields(end)...).ends(0)
+	l.start(strings.Fields(end)...).expectExit(0)
 
-	l.goOn(r).ends(5, `for another reason ("bad memory")`, "resume with")
+	l.resumeRoll(r).expectExit(5, `for another reason ("bad memory")`, "resume with")
 	broken := s.Servers[slices.Index(counts(), 1)]
 	if got := s.failovers(); len(got) > 0 {
 		t.Errorf("got %v; want no switchover", got)
 	}
-	l.goOn(r).ends(0, broken.At+" was already restarted")
+	l.resumeRoll(r).expectExit(0, broken.At+" was already restarted")
 	if got := counts(); !slices.Equal(got, []int{1, 1, 1, 1}) {
 		t.Errorf("got %v restarts; want one of each", got)
 	}
@@ -333,17 +333,17 @@ func TestRollStops(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 5 * time.Second})
 	a := s.newApp(l.GRPCAddrs()...)
-	s.aged()
-	l.start("roll", "m", "--exec", "exit 3 # $PORT").ends(1, "failed: exit status 3", "resume with")
-	l.start("roll", "m", "--exec", "true # $PORT", "--max-wait", "3s").ends(5, "is still the same process")
-	l.start("roll", "m", "--exec", "true").ends(4, "no replica of m can take over")
-	l.start("roll", "n", "--exec", "true").ends(4, "no master named")
-	l.start("roll", "--host", "127.0.0.9", "--exec", "true").ends(4, "has an instance on 127.0.0.9")
-	s.untouched()
+	s.waitUptime()
+	l.start("roll", "m", "--exec", "exit 3 # $PORT").expectExit(1, "failed: exit status 3", "resume with")
+	l.start("roll", "m", "--exec", "true # $PORT", "--max-wait", "3s").expectExit(5, "is still the same process")
+	l.start("roll", "m", "--exec", "true").expectExit(4, "no replica of m can take over")
+	l.start("roll", "n", "--exec", "true").expectExit(4, "no master named")
+	l.start("roll", "--host", "127.0.0.9", "--exec", "true").expectExit(4, "has an instance on 127.0.0.9")
+	s.checkCleanRoll()
 
 	broken := s.Servers[2]
 	var once sync.Once
-	command := l.manager("$HOST:$PORT", func(at string) (err error) {
+	command := l.serviceManager("$HOST:$PORT", func(at string) (err error) {
 		v := s.Servers[slices.IndexFunc(s.Servers, func(v *server) bool { return v.At == at })]
 		start := true
 		if v == broken {
@@ -354,18 +354,18 @@ func TestRollStops(t *testing.T) {
 		}
 		return err
 	})
-	r := l.start("roll", "m", "--exec", command, "--max-wait", "10s").ends(5, broken.At+" of m has not come back")
-	s.untouched()
-	s.quiet()
-	l.goOn(r).ends(4, broken.At+" of m does not respond")
+	r := l.start("roll", "m", "--exec", command, "--max-wait", "10s").expectExit(5, broken.At+" of m has not come back")
+	s.checkCleanRoll()
+	s.checkNoFailover()
+	l.resumeRoll(r).expectExit(4, broken.At+" of m does not respond")
 	l.must(broken.Start(t.Context()))
-	s.settled(s.Servers[0])
-	l.goOn(r).ends(0)
-	master := s.switched(s.Servers[0])
+	s.waitSettled(s.Servers[0])
+	l.resumeRoll(r).expectExit(0)
+	master := s.waitNewMaster(s.Servers[0])
 	l.must(s.Replicating(t.Context(), master))
-	s.untouched()
-	a.outage()
-	a.kept(master)
+	s.checkCleanRoll()
+	a.stopAndMeasureOutage()
+	a.checkNoLoss(master)
 }
 
 // TestRollPairs: a master with one replica wants --force. Two masters are rolled at the same time, one of them with a fence.
@@ -373,30 +373,30 @@ func TestRollPairs(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
 	groups := []*group{l.newGroup("m", groupOptions{replicas: 1, downAfter: 5 * time.Second}), l.newGroup("n", groupOptions{replicas: 1, downAfter: 5 * time.Second})}
-	l.start("set", "n", "fence=on").ends(0)
+	l.start("set", "n", "fence=on").expectExit(0)
 	a := groups[1].newApp(l.GRPCAddrs()...)
 	both := l.emptyGroup("both")
 	both.Servers = slices.Concat(groups[0].Servers, groups[1].Servers)
 	meet := make(chan struct{})
-	command, counts := both.restarts(func(*server) error {
+	command, counts := both.restartCommand(func(*server) error {
 		select {
 		case meet <- struct{}{}:
 		case <-meet:
-		case <-time.After(soon):
+		case <-time.After(waitLimit):
 			return errors.New("no other command runs")
 		}
 		return nil
 	})
-	l.start("roll", "m", "n", "--exec", command, "--parallel", "2").ends(4, "no replica can take over during this step", "--force")
-	l.start("roll", "m", "n", "--exec", command, "--parallel", "2", "--force").ends(0)
+	l.start("roll", "m", "n", "--exec", command, "--parallel", "2").expectExit(4, "no replica can take over during this step", "--force")
+	l.start("roll", "m", "n", "--exec", command, "--parallel", "2", "--force").expectExit(0)
 	if got := counts(); !slices.Equal(got, []int{1, 1, 1, 1}) {
 		t.Errorf("got %v restarts; want one of each", got)
 	}
 	for _, s := range groups {
 		l.must(s.Replicating(t.Context(), s.Servers[1]))
-		s.untouched()
+		s.checkCleanRoll()
 	}
-	a.outage()
-	a.kept(groups[1].Servers[1])
-	a.unharmed()
+	a.stopAndMeasureOutage()
+	a.checkNoLoss(groups[1].Servers[1])
+	a.checkNoFailures()
 }

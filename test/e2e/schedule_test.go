@@ -13,32 +13,32 @@ import (
 // slots limits the number of labs that run at a time. A lab is about a dozen processes that wait most of the time.
 var slots = make(chan struct{}, 3*runtime.GOMAXPROCS(0))
 
-// solitary has the tests that have called [alone].
-var solitary sync.Map
+// exclusiveTests has the tests that have called [runAlone].
+var exclusiveTests sync.Map
 
-// alone makes a test run while no other test does. It is for tests that overload the machine, and for tests that assert a real time
+// runAlone makes a test run while no other test does. It is for tests that overload the machine, and for tests that assert a real time
 // limit with less than a few seconds to spare.
-func alone(t *testing.T) { solitary.Store(t, true) }
+func runAlone(t *testing.T) { exclusiveTests.Store(t, true) }
 
-// schedule makes a test parallel and waits for a free slot, unless the test runs [alone]. Package testing starts the
+// schedule makes a test parallel and waits for a free slot, unless the test runs [runAlone]. Package testing starts the
 // parallel tests only after all others have finished.
 func schedule(t *testing.T) {
 	t.Helper()
-	if _, ok := solitary.Load(t); !ok {
-		takeTurn(t, slots)
+	if _, ok := exclusiveTests.Load(t); !ok {
+		acquireSlot(t, slots)
 	}
 }
 
-// turns returns a function that makes a subtest parallel, with at most n such subtests running at a time.
-func turns(n int) func(*testing.T) {
+// parallelLimiter returns a function that makes a subtest parallel, with at most n such subtests running at a time.
+func parallelLimiter(n int) func(*testing.T) {
 	running := make(chan struct{}, n)
 	return func(t *testing.T) {
 		t.Helper()
-		takeTurn(t, running)
+		acquireSlot(t, running)
 	}
 }
 
-func takeTurn(t *testing.T, running chan struct{}) {
+func acquireSlot(t *testing.T, running chan struct{}) {
 	t.Helper()
 	t.Parallel()
 	running <- struct{}{}
@@ -48,11 +48,11 @@ func takeTurn(t *testing.T, running chan struct{}) {
 // rounds returns the number of times that a test repeats its fault: E2E_ROUNDS if that is set, 20 in the long tier, and otherwise usual.
 func rounds(t *testing.T, usual int) int {
 	t.Helper()
-	return number(t, "E2E_ROUNDS", tier.Pick(usual, 20))
+	return envInt(t, "E2E_ROUNDS", tier.Pick(usual, 20))
 }
 
-// number returns the value of an environment variable, or fallback if it is not set.
-func number(t *testing.T, name string, fallback int) int {
+// envInt returns the value of an environment variable, or fallback if it is not set.
+func envInt(t *testing.T, name string, fallback int) int {
 	t.Helper()
 	text := os.Getenv(name)
 	if text == "" {

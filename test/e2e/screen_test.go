@@ -31,14 +31,14 @@ func screenOfDeadMaster(l *testLab, replicas int, fail func(*server) error) {
 	ctx, master := l.t.Context(), s.Servers[0]
 	l.must(master.Client.Save(ctx).Err())
 	s.monitor(l.Nodes[0], groupOptions{})
-	s.settled(master)
+	s.waitSettled(master)
 	l.must(master.Client.Set(ctx, "newer", "x", 0).Err())
-	l.eventually("the replica has the write", soon, func(ctx context.Context) error {
+	l.eventually("the replica has the write", waitLimit, func(ctx context.Context) error {
 		return s.Servers[1].Client.Get(ctx, "newer").Err()
 	})
 	l.must(fail(master))
-	s.finds("master_down", "only if it saved its data on shutdown", "replica-priority")
-	s.finds("no_promotable")
+	s.waitFinding("master_down", "only if it saved its data on shutdown", "replica-priority")
+	s.waitFinding("no_promotable")
 	s.statusFits("only if it saved its data on shutdown", "CONFIG SET replica-priority 100")
 	for _, command := range []string{"status", "explain orders", "doctor orders"} {
 		out := unwrapped(s.onTerminal(command))
@@ -52,7 +52,7 @@ func screenOfPausedMaster(l *testLab) {
 	s := l.newGroup("orders", groupOptions{replicas: 1})
 	s.sentinelctl("pause", s.Name, "--reason", "replacing disks")
 	l.must(s.Servers[0].Kill())
-	s.finds("master_down", "resume automatic failover")
+	s.waitFinding("master_down", "resume automatic failover")
 	s.statusFits("replacing disks", "sentinelctl resume orders")
 	if strings.Count(unwrapped(s.onTerminal("explain orders")), "replacing disks") != 1 {
 		l.t.Error("explain: want the reason once")
@@ -62,8 +62,8 @@ func screenOfPausedMaster(l *testLab) {
 func screenOfDeadNode(l *testLab) {
 	s := l.newGroup("orders", groupOptions{replicas: 1, quorum: 3, downAfter: steady.downAfter})
 	l.must(l.follower().Kill())
-	s.finds("quorum_unheard")
-	s.finds("node_silent")
+	s.waitFinding("quorum_unheard")
+	s.waitFinding("node_silent")
 	s.statusFits("systemctl start sentineld", "sentinelctl set orders quorum=2")
 }
 
@@ -72,14 +72,14 @@ func screenOfHeldGroup(l *testLab) {
 	ctx, master, replica := l.t.Context(), s.Servers[0], s.Servers[1]
 	s.fill(master)
 	s.monitor(l.Nodes[0], steady)
-	s.settled(master)
-	s.set("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
-	l.eventually("the replica has the keys", soon, func(ctx context.Context) error { return holds(ctx, replica) })
+	s.waitSettled(master)
+	s.setOption("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
+	l.eventually("the replica has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, replica) })
 	l.must(master.Kill())
 	l.must(replica.Client.Do(ctx, "REPLICAOF", "127.0.0.1", "0").Err())
 	l.must(master.Start(ctx))
 	adopt := "sentinelctl resume orders --adopt " + replica.At
-	s.finds("held", "When BGSAVE has finished", adopt)
+	s.waitFinding("held", "When BGSAVE has finished", adopt)
 	if out := s.statusFits("Any data that is not on that instance is lost"); !strings.Contains(out, adopt) {
 		l.t.Errorf("want %q on one line", adopt)
 	}

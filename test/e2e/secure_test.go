@@ -21,8 +21,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// fort is a cluster and its Redis servers that speak nothing but TLS, and let in who has a certificate and a password.
-type fort struct {
+// secureLab is a cluster and its Redis servers that speak nothing but TLS, and let in who has a certificate and a password.
+type secureLab struct {
 	*testLab
 	certs     string
 	sentinels []string
@@ -34,12 +34,12 @@ type fort struct {
 }
 
 // file is one of the certificates' directory.
-func (f *fort) file(name ...string) string {
+func (f *secureLab) file(name ...string) string {
 	return filepath.Join(append([]string{f.certs}, name...)...)
 }
 
 // ctl runs sentinelctl with a certificate, as a user with a password; "" is the default user.
-func (f *fort) ctl(user, password string, args ...string) (string, error) {
+func (f *secureLab) ctl(user, password string, args ...string) (string, error) {
 	f.t.Helper()
 	secret := filepath.Join(f.t.TempDir(), "password")
 	f.must(os.WriteFile(secret, []byte(password+"\n"), 0o600))
@@ -50,23 +50,23 @@ func (f *fort) ctl(user, password string, args ...string) (string, error) {
 	if user != "" {
 		global = append(global, "--user", user)
 	}
-	ctx, cancel := context.WithTimeout(f.t.Context(), soon)
+	ctx, cancel := context.WithTimeout(f.t.Context(), waitLimit)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, paths.ctl, append(global, args...)...).CombinedOutput()
 	return string(out), err
 }
 
-func (f *fort) port() int {
+func (f *secureLab) port() int {
 	f.t.Helper()
 	p, err := f.stage.Port()
 	f.must(err)
 	return p
 }
 
-// newFort starts three nodes that have a value of tls-cluster.
-func newFort(t *testing.T, cluster string) *fort {
+// newSecureLab starts three nodes that have a value of tls-cluster.
+func newSecureLab(t *testing.T, cluster string) *secureLab {
 	t.Helper()
-	f := &fort{testLab: newEmptyLab(t), certs: t.TempDir()}
+	f := &secureLab{testLab: newEmptyLab(t), certs: t.TempDir()}
 	if out, err := exec.CommandContext(t.Context(), paths.ctl, "tls", "init", "--dir", f.certs, "node.example").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -82,7 +82,7 @@ func newFort(t *testing.T, cluster string) *fort {
 	}
 	dirs := [3]string{t.TempDir(), t.TempDir(), t.TempDir()}
 	f.configure = func(i int, cluster string) {
-		lines := append(f.tls(resp[i]),
+		lines := append(f.tlsDirectives(resp[i]),
 			fmt.Sprint("node-id n", i+1), fmt.Sprint("grpc-port ", grpc[i]), fmt.Sprint("raft-port ", raft[i]), "http-port 0", "dir "+dirs[i],
 			"cluster-peers "+strings.Join(f.endpoints, " "), "bootstrap-expect 3", "cluster-secret-file "+f.secret, "tls-cluster "+cluster,
 			"requirepass door", "user app on >hush &* +ping +subscribe +psubscribe +sentinel|get-master-addr-by-name +sentinel|sentinels +sentinel|replicas",
@@ -99,10 +99,10 @@ func newFort(t *testing.T, cluster string) *fort {
 	return f
 }
 
-// healthy waits until the cluster is.
-func (f *fort) healthy(what string) {
+// waitHealthy waits until the cluster is.
+func (f *secureLab) waitHealthy(what string) {
 	f.t.Helper()
-	f.eventually(what, soon, func(context.Context) error {
+	f.eventually(what, waitLimit, func(context.Context) error {
 		out, err := f.ctl("", "door", "status", "--wait", "healthy")
 		if err != nil {
 			err = fmt.Errorf("%w: %s", err, out)
@@ -111,16 +111,16 @@ func (f *fort) healthy(what string) {
 	})
 }
 
-// tls are lines that Redis and sentineld read alike.
-func (f *fort) tls(port int) []string {
+// tlsDirectives are lines that Redis and sentineld read alike.
+func (f *secureLab) tlsDirectives(port int) []string {
 	return []string{
 		"port 0", fmt.Sprint("tls-port ", port), "tls-cert-file " + f.file("node.example", "node.crt"), "tls-key-file " + f.file("node.example", "node.key"),
 		"tls-ca-cert-file " + f.file("ca.crt"), "tls-replication yes",
 	}
 }
 
-// order has the administrator do something.
-func (f *fort) order(args ...string) string {
+// adminCtl has the administrator do something.
+func (f *secureLab) adminCtl(args ...string) string {
 	f.t.Helper()
 	out, err := f.ctl("", "door", args...)
 	if err != nil {
@@ -130,15 +130,15 @@ func (f *fort) order(args ...string) string {
 }
 
 // master is HOST:PORT of the master.
-func (f *fort) master() string {
+func (f *secureLab) master() string {
 	f.t.Helper()
-	return strings.ReplaceAll(f.order("get-master-addr", "m"), " ", ":")
+	return strings.ReplaceAll(f.adminCtl("get-master-addr", "m"), " ", ":")
 }
 
-// ready waits until a failover of the master would succeed.
-func (f *fort) ready() {
+// waitFailoverReady waits until a failover of the master would succeed.
+func (f *secureLab) waitFailoverReady() {
 	f.t.Helper()
-	f.eventually("a failover would succeed", soon, func(context.Context) error {
+	f.eventually("a failover would succeed", waitLimit, func(context.Context) error {
 		out, err := f.ctl("", "door", "explain", "m") // ckquorum says nothing of a master without replicas, as long as none is known
 		if err != nil {
 			err = fmt.Errorf("%w: %s", err, out)
@@ -147,8 +147,8 @@ func (f *fort) ready() {
 	})
 }
 
-// client is the certificate of an application, and the authority that it knows.
-func (f *fort) client() *tls.Config {
+// clientTLS is the certificate of an application, and the authority that it knows.
+func (f *secureLab) clientTLS() *tls.Config {
 	f.t.Helper()
 	text, err := os.ReadFile(f.file("ca.crt"))
 	f.must(err)
@@ -159,21 +159,21 @@ func (f *fort) client() *tls.Config {
 	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS12}
 }
 
-// to speaks to one server.
-func (f *fort) to(r *harness.Redis, password string) *redis.Client {
+// connect speaks to one server.
+func (f *secureLab) connect(r *harness.Redis, password string) *redis.Client {
 	f.t.Helper()
-	c := redis.NewClient(&redis.Options{Addr: r.Addr(), Password: password, TLSConfig: f.client(), MaxRetries: -1})
+	c := redis.NewClient(&redis.Options{Addr: r.Addr(), Password: password, TLSConfig: f.clientTLS(), MaxRetries: -1})
 	f.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
-// servers starts a master with two replicas.
-func (f *fort) servers(config ...string) []*harness.Redis {
+// startServers starts a master with two replicas.
+func (f *secureLab) startServers(config ...string) []*harness.Redis {
 	f.t.Helper()
 	var all []*harness.Redis
 	for i := range 3 {
 		o := harness.RedisOptions{Port: f.port()}
-		o.Config = append(f.tls(o.Port), config...)
+		o.Config = append(f.tlsDirectives(o.Port), config...)
 		if i > 0 {
 			o.ReplicaOf = all[0].Addr()
 		}
@@ -183,8 +183,8 @@ func (f *fort) servers(config ...string) []*harness.Redis {
 		all = append(all, r)
 	}
 	for _, r := range all {
-		f.eventually(r.Name()+" answers", soon, func(ctx context.Context) error {
-			if err := f.to(r, "").Ping(ctx).Err(); err != nil && !strings.HasPrefix(err.Error(), "NOAUTH") {
+		f.eventually(r.Name()+" answers", waitLimit, func(ctx context.Context) error {
+			if err := f.connect(r, "").Ping(ctx).Err(); err != nil && !strings.HasPrefix(err.Error(), "NOAUTH") {
 				return err
 			}
 			return nil
@@ -195,25 +195,25 @@ func (f *fort) servers(config ...string) []*harness.Redis {
 
 // TestSecureCluster: users and TLS on every port and every link, with real servers and a client that follows a crash.
 func TestSecureCluster(t *testing.T) {
-	f := newFort(t, "yes")
-	f.healthy("the cluster is formed")
-	servers := f.servers()
+	f := newSecureLab(t, "yes")
+	f.waitHealthy("the cluster is formed")
+	servers := f.startServers()
 	if out, err := f.ctl("app", "hush", "monitor", "m", "127.0.0.1", fmt.Sprint(servers[0].Port()), "2"); err == nil || !strings.Contains(out, "sentinel monitor") {
 		t.Errorf("a user without the right to it put a master under watch: %v, %s", err, out)
 	}
 	if out, err := f.ctl("", "wrong", "masters"); err == nil || !strings.Contains(out, "wrong password") {
 		t.Errorf("a wrong password: %v, %s; want an error with \"wrong password\"", err, out)
 	}
-	f.order("monitor", "m", "127.0.0.1", fmt.Sprint(servers[0].Port()), "2")
-	f.order("set", "m", "down-after-milliseconds=1000")
+	f.adminCtl("monitor", "m", "127.0.0.1", fmt.Sprint(servers[0].Port()), "2")
+	f.adminCtl("set", "m", "down-after-milliseconds=1000")
 
 	app := redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName: "m", SentinelAddrs: f.sentinels, SentinelUsername: "app", SentinelPassword: "hush", TLSConfig: f.client(),
+		MasterName: "m", SentinelAddrs: f.sentinels, SentinelUsername: "app", SentinelPassword: "hush", TLSConfig: f.clientTLS(),
 	})
 	defer func() { _ = app.Close() }()
 	write := func(key string) {
 		t.Helper()
-		f.eventually("writes "+key, soon, func(ctx context.Context) error {
+		f.eventually("writes "+key, waitLimit, func(ctx context.Context) error {
 			err := app.Set(ctx, key, "x", 0).Err()
 			if err != nil {
 				out, _ := f.ctl("", "door", "explain", "m")
@@ -223,14 +223,14 @@ func TestSecureCluster(t *testing.T) {
 		})
 	}
 	write("before")
-	f.eventually("both replicas have it", soon, func(ctx context.Context) error { // Redis sends nothing for up to a second after a copy
+	f.eventually("both replicas have it", waitLimit, func(ctx context.Context) error { // Redis sends nothing for up to a second after a copy
 		n, err := app.Wait(ctx, 2, time.Second).Result()
 		if err == nil && n < 2 {
 			err = fmt.Errorf("%d have", n)
 		}
 		return err
 	})
-	f.ready()
+	f.waitFailoverReady()
 	f.must(servers[0].Kill())
 	write("after")
 	if n, err := app.Exists(t.Context(), "before", "after").Result(); err != nil || n != 2 {
@@ -238,12 +238,12 @@ func TestSecureCluster(t *testing.T) {
 	}
 
 	// A user of the cluster may log in at every node, and is gone from every node.
-	f.order("user", "set", "ada", "on", ">late", "+@all")
+	f.adminCtl("user", "set", "ada", "on", ">late", "+@all")
 	everywhere := func(what string, in bool) {
 		t.Helper()
-		f.eventually(what, soon, func(ctx context.Context) error {
+		f.eventually(what, waitLimit, func(ctx context.Context) error {
 			for _, at := range f.sentinels {
-				c := redis.NewClient(&redis.Options{Addr: at, Username: "ada", Password: "late", TLSConfig: f.client(), MaxRetries: -1, DialTimeout: time.Second})
+				c := redis.NewClient(&redis.Options{Addr: at, Username: "ada", Password: "late", TLSConfig: f.clientTLS(), MaxRetries: -1, DialTimeout: time.Second})
 				err := c.Ping(ctx).Err()
 				_ = c.Close()
 				if (err == nil) != in {
@@ -263,9 +263,9 @@ func TestSecureCluster(t *testing.T) {
 // TestToTLSAndBack: a running cluster goes to TLS node by node, by way of both, and back. Its leader is heard after every step.
 func TestToTLSAndBack(t *testing.T) {
 	tier.Extended(t)
-	f := newFort(t, "no")
+	f := newSecureLab(t, "no")
 	f.plain = true
-	f.healthy("the cluster is formed")
+	f.waitHealthy("the cluster is formed")
 	for _, step := range []struct {
 		mode string
 		// plain: sentinelctl speaks what every node speaks in this step.
@@ -276,28 +276,28 @@ func TestToTLSAndBack(t *testing.T) {
 			f.configure(i, step.mode)
 			f.must(n.Stop())
 			f.must(n.Launch())
-			f.healthy(fmt.Sprintf("tls-cluster %s on node %d", step.mode, i+1))
+			f.waitHealthy(fmt.Sprintf("tls-cluster %s on node %d", step.mode, i+1))
 		}
 	}
 }
 
 // TestRotation: certificates, the cluster's secret and the password of Redis are changed while the cluster runs. The master dies in the midst of each, and is replaced.
 func TestRotation(t *testing.T) {
-	f := newFort(t, "yes")
-	f.healthy("the cluster is formed")
-	servers := f.servers("requirepass one", "masterauth one")
-	f.order("monitor", "m", "127.0.0.1", fmt.Sprint(servers[0].Port()), "2", "--set", "auth-pass=one")
-	f.order("set", "m", "down-after-milliseconds=1000", "failover-cooldown=0")
+	f := newSecureLab(t, "yes")
+	f.waitHealthy("the cluster is formed")
+	servers := f.startServers("requirepass one", "masterauth one")
+	f.adminCtl("monitor", "m", "127.0.0.1", fmt.Sprint(servers[0].Port()), "2", "--set", "auth-pass=one")
+	f.adminCtl("set", "m", "down-after-milliseconds=1000", "failover-cooldown=0")
 	die := func(what string) *harness.Redis {
 		t.Helper()
-		f.ready()
+		f.waitFailoverReady()
 		at := f.master()
 		i := slices.IndexFunc(servers, func(r *harness.Redis) bool { return r.Addr() == at })
 		if i < 0 {
 			t.Fatalf("%s is no server of this test", at)
 		}
 		f.must(servers[i].Kill())
-		f.eventually("a new master while "+what+" is changed", soon, func(context.Context) error {
+		f.eventually("a new master while "+what+" is changed", waitLimit, func(context.Context) error {
 			if f.master() == at {
 				return errors.New("there is none yet")
 			}
@@ -320,16 +320,16 @@ func TestRotation(t *testing.T) {
 	for _, n := range f.nodes[1:] {
 		f.must(n.Signal(syscall.SIGHUP))
 	}
-	f.healthy("every node knows the new secret")
+	f.waitHealthy("every node knows the new secret")
 
-	if out := f.order("set", "m", "auth-pass=two"); !strings.Contains(out, "not accepted yet") {
+	if out := f.adminCtl("set", "m", "auth-pass=two"); !strings.Contains(out, "not accepted yet") {
 		t.Errorf("a password that is not accepted yet: %s", out)
 	}
-	f.ready()
+	f.waitFailoverReady()
 	at := f.master()
 	for _, r := range servers {
 		if r.Addr() != at {
-			c := f.to(r, "one")
+			c := f.connect(r, "one")
 			f.must(c.ConfigSet(t.Context(), "masterauth", "two").Err())
 			f.must(c.ConfigSet(t.Context(), "requirepass", "two").Err())
 		}

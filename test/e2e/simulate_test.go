@@ -8,7 +8,7 @@ import (
 // ask puts one question to the node's Sentinel port.
 func askNode(t *testing.T, n *node, command string) string {
 	t.Helper()
-	return newTalk(t, n.Addr()).ask(command).String()
+	return dialRESP(t, n.Addr()).ask(command).String()
 }
 
 // TestSimulatedFailures: the leader ends with Sentinel's status at the point that SENTINEL SIMULATE-FAILURE named, and another
@@ -26,27 +26,27 @@ func TestSimulatedFailures(t *testing.T) {
 			t.Errorf("got %q; want the flag of %s", got, flag)
 		}
 		l.must(master.Kill())
-		l.dies(leader)
+		l.waitExit(leader)
 		if code := leader.ExitCode(); code != 99 {
 			t.Errorf("%s: status %d; want 99", flag, code)
 		}
-		to := s.switched(master)
+		to := s.waitNewMaster(master)
 		l.must(master.Restart(t.Context()))
 		l.must(leader.Restart(t.Context()))
-		l.formed()
-		s.settled(to)
+		l.waitFormed()
+		s.waitSettled(to)
 		master = to
 	}
-	s.switches(2)
+	s.checkSwitchCount(2)
 	follower := l.follower()
-	c := newTalk(t, follower.Addr())
+	c := dialRESP(t, follower.Addr())
 	if _, err := c.conn.Write([]byte("SHUTDOWN NOSAVE\r\n")); err != nil {
 		t.Fatal(err)
 	}
 	if a, err := c.read(); err == nil {
 		t.Errorf("SHUTDOWN is answered: %s", a)
 	}
-	l.dies(follower)
+	l.waitExit(follower)
 	if code := follower.ExitCode(); code != 0 {
 		t.Errorf("status %d after SHUTDOWN; want 0", code)
 	}

@@ -16,7 +16,7 @@ func TestStuckFailover(t *testing.T) {
 	master, replica := s.Servers[0], s.Servers[1]
 	l.must(master.Kill())
 	l.must(replica.Client.Do(t.Context(), "ACL", "SETUSER", "default", "-replicaof", "-slaveof").Err())
-	l.eventually("every node says why", soon, func(ctx context.Context) error {
+	l.eventually("every node says why", waitLimit, func(ctx context.Context) error {
 		for _, n := range l.Nodes {
 			st, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 			if err != nil {
@@ -33,5 +33,5 @@ func TestStuckFailover(t *testing.T) {
 		return nil
 	})
 	l.must(replica.Client.Do(t.Context(), "ACL", "SETUSER", "default", "+replicaof", "+slaveof").Err())
-	s.switched(master)
+	s.waitNewMaster(master)
 }

@@ -18,8 +18,8 @@ type notifySocket struct {
 	conn *net.UnixConn
 }
 
-// until reads until a message has an assignment that begins so, and gives the message.
-func (s *notifySocket) until(assignment string) string {
+// waitFor reads until a message has an assignment that begins so, and gives the message.
+func (s *notifySocket) waitFor(assignment string) string {
 	s.t.Helper()
 	if err := s.conn.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		s.t.Fatal(err)
@@ -54,9 +54,9 @@ func TestSupervised(t *testing.T) {
 	if err := n.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	manager.until("READY=1")
-	manager.until("WATCHDOG=1")
-	manager.until("STATUS=leader; 1 node, 0 masters")
+	manager.waitFor("READY=1")
+	manager.waitFor("WATCHDOG=1")
+	manager.waitFor("STATUS=leader; 1 node, 0 masters")
 
 	good, err := os.ReadFile(n.ConfigPath())
 	if err != nil {
@@ -72,10 +72,10 @@ func TestSupervised(t *testing.T) {
 		if err := n.Signal(syscall.SIGHUP); err != nil {
 			t.Fatal(err)
 		}
-		if m := manager.until("RELOADING=1"); !strings.Contains(m, "\nMONOTONIC_USEC=") {
+		if m := manager.waitFor("RELOADING=1"); !strings.Contains(m, "\nMONOTONIC_USEC=") {
 			t.Errorf("announced %q; want %q in it", m, "\nMONOTONIC_USEC=")
 		}
-		if m := manager.until("READY=1"); !strings.Contains(m, "\n"+c.status) {
+		if m := manager.waitFor("READY=1"); !strings.Contains(m, "\n"+c.status) {
 			t.Errorf("announced %q; want %v in it", m, "\n"+c.status)
 		}
 	}
@@ -85,7 +85,7 @@ func TestSupervised(t *testing.T) {
 
 	stopped := make(chan error, 1)
 	go func() { stopped <- n.Stop() }()
-	manager.until("STOPPING=1")
+	manager.waitFor("STOPPING=1")
 	if err := <-stopped; err != nil || n.ExitCode() != 0 {
 		t.Errorf("stopped: exit status %d, %v; want no error and 0", n.ExitCode(), err)
 	}
@@ -93,7 +93,7 @@ func TestSupervised(t *testing.T) {
 	if err := n.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	manager.until("READY=1")
+	manager.waitFor("READY=1")
 	if err := n.Signal(syscall.SIGABRT); err != nil {
 		t.Fatal(err)
 	}

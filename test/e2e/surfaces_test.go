@@ -22,11 +22,11 @@ func (s *group) verdict(ctx context.Context, n *node) (*sentinelv1.Verdict, erro
 	return status.GetVerdict(), err
 }
 
-// finds waits until every running node has a problem of a code, with the words in its text or its advice. Nobody has asked the doctor.
-func (s *group) finds(code string, words ...string) *sentinelv1.Finding {
+// waitFinding waits until every running node has a problem of a code, with the words in its text or its advice. Nobody has asked the doctor.
+func (s *group) waitFinding(code string, words ...string) *sentinelv1.Finding {
 	s.t.Helper()
 	var found *sentinelv1.Finding
-	s.eventually("every node finds "+code, 2*soon, func(ctx context.Context) error {
+	s.eventually("every node finds "+code, 2*waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Cluster.Running() {
 			v, err := s.verdict(ctx, n)
 			i := slices.IndexFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool {
@@ -43,20 +43,20 @@ func (s *group) finds(code string, words ...string) *sentinelv1.Finding {
 	return found
 }
 
-// shows is [group.finds], and waits until every surface has the finding and the verdict's first line.
-func (s *group) shows(code string, words ...string) *sentinelv1.Finding {
+// waitFindingShown is [group.waitFinding], and waits until every surface has the finding and the verdict's first line.
+func (s *group) waitFindingShown(code string, words ...string) *sentinelv1.Finding {
 	s.t.Helper()
-	f := s.finds(code, words...)
-	s.agree(code, []string{"doctor", s.Name}, []string{"explain", s.Name})
-	s.onScreens(s.Cluster.Running()[0], f)
+	f := s.waitFinding(code, words...)
+	s.waitSurfacesAgree(code, []string{"doctor", s.Name}, []string{"explain", s.Name})
+	s.waitOnScreens(s.Cluster.Running()[0], f)
 	return f
 }
 
-// agree waits until the metrics have a code, and each command of sentinelctl begins with the verdict's headline and prints the code's commands.
-func (s *group) agree(code string, commands ...[]string) {
+// waitSurfacesAgree waits until the metrics have a code, and each command of sentinelctl begins with the verdict's headline and prints the code's commands.
+func (s *group) waitSurfacesAgree(code string, commands ...[]string) {
 	s.t.Helper()
 	n := s.Cluster.Running()[0]
-	s.eventually("all surfaces agree on "+code, soon, func(ctx context.Context) error {
+	s.eventually("all surfaces agree on "+code, waitLimit, func(ctx context.Context) error {
 		v, err := s.verdict(ctx, n)
 		i := slices.IndexFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool { return f.GetCode() == code })
 		if i < 0 || !strings.Contains(v.GetHeadline(), "problem") {
@@ -78,14 +78,14 @@ func (s *group) agree(code string, commands ...[]string) {
 	})
 }
 
-// onScreens waits until each surface that shows the whole cluster has the headline of a node's verdict, while that has the finding. Other tests
+// waitOnScreens waits until each surface that shows the whole cluster has the headline of a node's verdict, while that has the finding. Other tests
 // may have incidents in the same cluster, so the verdict is asked for anew each time.
-func (s *group) onScreens(n *node, f *sentinelv1.Finding) {
+func (s *group) waitOnScreens(n *node, f *sentinelv1.Finding) {
 	s.t.Helper()
 	for name, screen := range map[string]func(context.Context, *node, string, *sentinelv1.Finding) error{
 		"status": s.onStatus, "masters": s.onMasters, "top": s.onTop, "the dashboard": onDashboard,
 	} {
-		s.eventually(name+" shows "+f.GetCode(), soon, func(ctx context.Context) error {
+		s.eventually(name+" shows "+f.GetCode(), waitLimit, func(ctx context.Context) error {
 			status, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 			v := status.GetVerdict()
 			i := slices.IndexFunc(v.GetFindings(), func(g *sentinelv1.Finding) bool {
@@ -180,8 +180,8 @@ func metricsOf(ctx context.Context, n *node) string {
 	return string(text)
 }
 
-// paste runs the commands of a finding in a shell, as they are printed. They must leave no file behind, as a name that the shell runs would.
-func (s *group) paste(f *sentinelv1.Finding) {
+// runCommands runs the commands of a finding in a shell, as they are printed. They must leave no file behind, as a name that the shell runs would.
+func (s *group) runCommands(f *sentinelv1.Finding) {
 	s.t.Helper()
 	dir := s.t.TempDir()
 	if len(f.GetCommands()) == 0 {
@@ -202,10 +202,10 @@ func (s *group) paste(f *sentinelv1.Finding) {
 	}
 }
 
-// ends waits until no running node has a finding of a code.
-func (s *group) ends(code string) {
+// waitFindingGone waits until no running node has a finding of a code.
+func (s *group) waitFindingGone(code string) {
 	s.t.Helper()
-	s.eventually(code+" has ended", 2*soon, func(ctx context.Context) error {
+	s.eventually(code+" has ended", 2*waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Cluster.Running() {
 			v, err := s.verdict(ctx, n)
 			if err != nil || slices.ContainsFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool {
@@ -221,8 +221,8 @@ func (s *group) ends(code string) {
 // resolve runs the commands of a finding as printed, and waits until the finding is gone.
 func (s *group) resolve(f *sentinelv1.Finding) {
 	s.t.Helper()
-	s.paste(f)
-	s.ends(f.GetCode())
+	s.runCommands(f)
+	s.waitFindingGone(f.GetCode())
 }
 
 // configSet matches a printed command that changes a setting.
@@ -242,7 +242,7 @@ func (s *group) survivesRestart(f *sentinelv1.Finding) {
 		s.must(err)
 		s.must(v.Kill())
 		s.must(v.Start(s.t.Context()))
-		s.eventually(v.Name()+" keeps "+name+" after a restart", soon, func(ctx context.Context) error {
+		s.eventually(v.Name()+" keeps "+name+" after a restart", waitLimit, func(ctx context.Context) error {
 			if got, err := v.Client.ConfigGet(ctx, name).Result(); err != nil || got[name] != want[name] {
 				return fmt.Errorf("got %v, %w; want %v", got, err, want)
 			}
@@ -254,7 +254,7 @@ func (s *group) survivesRestart(f *sentinelv1.Finding) {
 // sentinelctl gives an order until it succeeds, and returns all that was printed.
 func (s *group) sentinelctl(args ...string) (printed string) {
 	s.t.Helper()
-	s.eventually(strings.Join(args, " "), soon, func(context.Context) error {
+	s.eventually(strings.Join(args, " "), waitLimit, func(context.Context) error {
 		code, out, errs := execute(s.t, paths.ctl, append([]string{"--endpoints", s.Cluster.Running()[0].GRPCAddr()}, args...)...)
 		if printed = out + errs; code != 0 {
 			return fmt.Errorf("exit %d: %s", code, printed)

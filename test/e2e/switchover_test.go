@@ -20,7 +20,7 @@ import (
 // switchover orders one, to a replica or to the best, again and again with the same id until a node answers, and does not wait for its end.
 func (s *group) switchover(id string, to *sentinelv1.Address) {
 	s.t.Helper()
-	s.eventually("the switchover "+id+" is ordered", soon, func(ctx context.Context) error {
+	s.eventually("the switchover "+id+" is ordered", waitLimit, func(ctx context.Context) error {
 		var errs []error
 		for _, n := range s.Cluster.Running() {
 			once, cancel := context.WithTimeout(ctx, time.Second)
@@ -38,11 +38,11 @@ func (s *group) switchover(id string, to *sentinelv1.Address) {
 	})
 }
 
-// ended waits for the end of a switchover. There must be one alone.
-func (s *group) ended(id string) *sentinelv1.Failover {
+// waitSwitchoverEnd waits for the end of a switchover. There must be one alone.
+func (s *group) waitSwitchoverEnd(id string) *sentinelv1.Failover {
 	s.t.Helper()
 	var found []*sentinelv1.Failover
-	s.eventually("the end of "+id, soon, func(context.Context) error {
+	s.eventually("the end of "+id, waitLimit, func(context.Context) error {
 		found = nil
 		for _, f := range s.failovers() {
 			if f.GetOperationId() == id {
@@ -60,12 +60,12 @@ func (s *group) ended(id string) *sentinelv1.Failover {
 	return found[0]
 }
 
-// stands waits until every running node names one and the same server, which is not the one that was harmed, is a master, and
+// waitAgreedMaster waits until every running node names one and the same server, which is not the one that was harmed, is a master, and
 // is written to.
-func (s *group) stands(harmed *server) *server {
+func (s *group) waitAgreedMaster(harmed *server) *server {
 	s.t.Helper()
 	var master *server
-	s.eventually(s.Name+" has a master", soon, func(ctx context.Context) error {
+	s.eventually(s.Name+" has a master", waitLimit, func(ctx context.Context) error {
 		names := map[string]bool{}
 		for _, n := range s.Cluster.Running() {
 			m, err := n.Master(ctx, s.Name)
@@ -92,34 +92,34 @@ func (s *group) stands(harmed *server) *server {
 	return master
 }
 
-// frozen waits until a process has stopped.
-func (l *testLab) frozen(n *node) {
+// waitFrozen waits until a process has stopped.
+func (l *testLab) waitFrozen(n *node) {
 	l.t.Helper()
 	// The interval is short because the test's next step must happen while the writes of clients are paused.
-	wait.Poller{Limit: soon, Interval: 200 * time.Microsecond}.True(l.t, n.Name()+" reaches its failpoint", func() bool { return stopped(n.PID()) })
+	wait.Poller{Limit: waitLimit, Interval: 200 * time.Microsecond}.True(l.t, n.Name()+" reaches its failpoint", func() bool { return isStopped(n.PID()) })
 }
 
-// comesTo waits until a node has frozen, or died, at its point.
-func (l *testLab) comesTo(n *node, freeze bool) {
+// waitFailpoint waits until a node has frozen, or died, at its point.
+func (l *testLab) waitFailpoint(n *node, freeze bool) {
 	l.t.Helper()
 	if freeze {
-		l.frozen(n)
+		l.waitFrozen(n)
 	} else {
-		l.dies(n)
+		l.waitExit(n)
 	}
 }
 
-// goesOnAfter has a node that had frozen go on, with time for what it was about to do.
-func (l *testLab) goesOnAfter(n *node, freeze bool) {
+// thawIfFrozen has a node that had frozen go on, with time for what it was about to do.
+func (l *testLab) thawIfFrozen(n *node, freeze bool) {
 	l.t.Helper()
 	if freeze {
 		l.must(n.Thaw())
-		l.formed()
-		l.last(downAfter / 2)
+		l.waitFormed()
+		l.sleep(downAfter / 2)
 	}
 }
 
-func stopped(pid int) bool {
+func isStopped(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return false
@@ -128,8 +128,8 @@ func stopped(pid int) bool {
 	return strings.HasPrefix(rest, "T")
 }
 
-// awake returns the group as the nodes other than n see it.
-func (s *group) awake(n *node) *group {
+// withoutNode returns the group as the nodes other than n see it.
+func (s *group) withoutNode(n *node) *group {
 	return &group{&testLab{Cluster: s.Without(n), t: s.t, stage: s.stage}, s.Group}
 }
 
@@ -140,17 +140,17 @@ func TestSwitchoverUnderWrites(t *testing.T) {
 	s := l.newGroup("planned", groupOptions{})
 	w := s.newWatchingApp()
 	for n := range 3 {
-		from, id := s.stands(nil), fmt.Sprint("planned-", n)
+		from, id := s.waitAgreedMaster(nil), fmt.Sprint("planned-", n)
 		s.switchover(id, nil)
-		row := s.ended(id)
-		to := s.stands(nil)
+		row := s.waitSwitchoverEnd(id)
+		to := s.waitAgreedMaster(nil)
 		if row.GetSwitched() != (to != from) || !row.GetSwitched() && !strings.Contains(row.GetEndReason(), "Redis before 6.2") {
 			t.Errorf("%v, %s; the master was %s and is %s", row.GetOutcome(), row.GetEndReason(), from.Name(), to.Name())
 		}
 		t.Logf("%s: switched %v %s", id, row.GetSwitched(), row.GetEndReason())
-		w.goesOn()
-		s.settled(to)
-		w.kept(to)
+		w.waitProgress()
+		s.waitSettled(to)
+		w.checkNoLoss(to)
 	}
 }
 
@@ -175,7 +175,7 @@ func TestSwitchoverLosesItsLeader(t *testing.T) {
 					}
 				}
 			}
-			s.switches(2 * len(points))
+			s.checkSwitchCount(2 * len(points))
 		})
 	}
 }
@@ -184,24 +184,24 @@ func (s *group) losesLeader(w *app, n *node, point string) {
 	s.t.Helper()
 	began := time.Now()
 	s.arm(n, point)
-	awake := s.awake(n)
+	awake := s.withoutNode(n)
 	freeze := strings.HasSuffix(point, ":freeze")
 	ordered := make(chan struct{})
 	go func() {
 		defer close(ordered)
 		awake.switchover(point, nil)
 	}()
-	s.comesTo(n, freeze)
+	s.waitFailpoint(n, freeze)
 	<-ordered
-	row := awake.ended(point)
-	to := awake.stands(nil)
+	row := awake.waitSwitchoverEnd(point)
+	to := awake.waitAgreedMaster(nil)
 	if !row.GetSwitched() || to.At != client.HostPort(row.GetTo()) {
 		s.t.Errorf("%s: %v, %s; the master is %s", point, row.GetOutcome(), row.GetEndReason(), to.Name())
 	}
-	w.goesOn()
-	s.goesOnAfter(n, freeze)
-	awake.settled(to)
-	w.kept(to)
+	w.waitProgress()
+	s.thawIfFrozen(n, freeze)
+	awake.waitSettled(to)
+	w.checkNoLoss(to)
 	s.t.Logf("%s: %v to %s in %v", point, row.GetOutcome(), to.Name(), time.Since(began).Truncate(time.Millisecond))
 }
 
@@ -246,15 +246,15 @@ func (s *group) losesInstance(w *app, n *node, p executor.Point, master *server,
 		harmed = master
 	}
 	id := fmt.Sprintf("%s of %s, %v", p, harmed.Name(), freeze)
-	follower := s.awake(n)
+	follower := s.withoutNode(n)
 	ordered := make(chan struct{})
 	go func() {
 		defer close(ordered)
 		follower.switchover(id, lab.Address(candidate.At))
 	}()
-	s.frozen(n)
+	s.waitFrozen(n)
 	if old && p == executor.AfterPause {
-		s.level(master, candidate)
+		s.waitCaughtUp(master, candidate)
 	}
 	if freeze {
 		s.must(harmed.Freeze())
@@ -263,25 +263,25 @@ func (s *group) losesInstance(w *app, n *node, p executor.Point, master *server,
 	}
 	s.must(n.Thaw())
 	<-ordered
-	row := s.ended(id)
-	to := s.stands(harmed)
-	w.goesOn()
+	row := s.waitSwitchoverEnd(id)
+	to := s.waitAgreedMaster(harmed)
+	w.waitProgress()
 	if freeze {
 		s.must(harmed.Thaw())
 	} else {
 		s.must(harmed.Restart(s.t.Context()))
 	}
-	s.settled(to)
-	w.kept(to)
+	s.waitSettled(to)
+	w.checkNoLoss(to)
 	s.t.Logf("%s: %v (%s), the master is %s, in %v", id, row.GetOutcome(), row.GetEndReason(), to.Name(), time.Since(began).Truncate(time.Millisecond))
 	return to
 }
 
-// level waits until a replica has what its paused master has acknowledged. A Redis answers a writer before it sends the write on: one that
+// waitCaughtUp waits until a replica has what its paused master has acknowledged. A Redis answers a writer before it sends the write on: one that
 // crashes between the two loses it, with a switchover or without.
-func (s *group) level(master, replica *server) {
+func (s *group) waitCaughtUp(master, replica *server) {
 	s.t.Helper()
-	s.eventually(replica.Name()+" is level with "+master.Name(), soon, func(ctx context.Context) error {
+	s.eventually(replica.Name()+" is level with "+master.Name(), waitLimit, func(ctx context.Context) error {
 		whole, err := master.Client.InfoMap(ctx, "replication").Result()
 		if err != nil {
 			return err
@@ -319,27 +319,27 @@ func (s *group) losesLeaderOnTheWayBack(w *app, n *node, point string) {
 	began := time.Now()
 	master, candidate := s.Servers[0], s.Servers[1]
 	s.arm(n, string(executor.AfterStepDown)+":freeze,"+point)
-	awake := s.awake(n)
+	awake := s.withoutNode(n)
 	ordered := make(chan struct{})
 	go func() {
 		defer close(ordered)
 		awake.switchover(point, lab.Address(candidate.At))
 	}()
-	s.frozen(n)
+	s.waitFrozen(n)
 	s.must(candidate.Freeze())
 	s.must(n.Thaw())
 	<-ordered
 	freeze := strings.HasSuffix(point, ":freeze")
-	s.comesTo(n, freeze)
-	row := awake.ended(point)
-	if to := awake.stands(candidate); row.GetSwitched() || to != master {
+	s.waitFailpoint(n, freeze)
+	row := awake.waitSwitchoverEnd(point)
+	if to := awake.waitAgreedMaster(candidate); row.GetSwitched() || to != master {
 		s.t.Errorf("%s: %v, %s; the master is %s", point, row.GetOutcome(), row.GetEndReason(), to.Name())
 	}
-	w.goesOn()
+	w.waitProgress()
 	s.must(candidate.Thaw())
-	s.goesOnAfter(n, freeze)
-	awake.settled(master)
-	w.kept(master)
+	s.thawIfFrozen(n, freeze)
+	awake.waitSettled(master)
+	w.checkNoLoss(master)
 	s.t.Logf("%s: %v (%s), in %v", point, row.GetOutcome(), row.GetEndReason(), time.Since(began).Truncate(time.Millisecond))
 }
 
@@ -357,7 +357,7 @@ func TestCommandComesAfterTheRollback(t *testing.T) {
 			w := s.newWatchingApp()
 			master := s.Servers[0]
 			for _, still := range []time.Duration{600 * time.Millisecond, 1600 * time.Millisecond, 2500 * time.Millisecond} {
-				master = s.standsStill(w, l.Nodes[0], point, master, still)
+				master = s.freezeDuringSwitchover(w, l.Nodes[0], point, master, still)
 				if t.Failed() {
 					t.Fatalf("frozen for %s", still)
 				}
@@ -366,8 +366,8 @@ func TestCommandComesAfterTheRollback(t *testing.T) {
 	}
 }
 
-// standsStill stops an instance for a while just before it is told something in a switchover, and gives the master that is left.
-func (s *group) standsStill(w *app, n *node, p executor.Point, master *server, still time.Duration) *server {
+// freezeDuringSwitchover stops an instance for a while just before it is told something in a switchover, and gives the master that is left.
+func (s *group) freezeDuringSwitchover(w *app, n *node, p executor.Point, master *server, still time.Duration) *server {
 	s.t.Helper()
 	candidate := s.Servers[1]
 	if candidate == master {
@@ -378,21 +378,21 @@ func (s *group) standsStill(w *app, n *node, p executor.Point, master *server, s
 		v = candidate
 	}
 	s.arm(n, string(p)+":freeze")
-	s.settled(master)
+	s.waitSettled(master)
 	id := fmt.Sprintf("%s, %s", p, still)
 	ordered := make(chan struct{})
 	go func() {
 		defer close(ordered)
-		s.awake(n).switchover(id, lab.Address(candidate.At))
+		s.withoutNode(n).switchover(id, lab.Address(candidate.At))
 	}()
-	s.frozen(n)
+	s.waitFrozen(n)
 	s.must(v.Freeze())
 	s.must(n.Thaw())
-	s.last(still)
+	s.sleep(still)
 	s.must(v.Thaw())
 	began := time.Now()
 	<-ordered
-	row := s.ended(id)
+	row := s.waitSwitchoverEnd(id)
 	if row.GetSwitched() { // it went on early enough
 		master = candidate
 	}
@@ -406,9 +406,9 @@ func (s *group) standsStill(w *app, n *node, p executor.Point, master *server, s
 		return nil
 	})
 	took := time.Since(began)
-	s.settled(master)
-	w.goesOn()
-	w.kept(master)
+	s.waitSettled(master)
+	w.waitProgress()
+	w.checkNoLoss(master)
 	s.t.Logf("%s: %v (%s), right again after %v", id, row.GetOutcome(), row.GetEndReason(), took.Truncate(time.Millisecond))
 	return master
 }

@@ -19,18 +19,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// usual has the default down-after, so that it is probed as rarely as in production.
-var usual = groupOptions{replicas: 1, downAfter: 30 * time.Second}
+// defaultTiming has the default down-after, so that it is probed as rarely as in production.
+var defaultTiming = groupOptions{replicas: 1, downAfter: 30 * time.Second}
 
-// promised is how soon status must report that the clients of a master get errors.
-const promised = 15 * time.Second
+// reportLimit is how soon status must report that the clients of a master get errors.
+const reportLimit = 15 * time.Second
 
 // TestStatusReportsClientErrors: status reports each incident in time, without a run of doctor.
 func TestStatusReportsClientErrors(t *testing.T) {
 	tier.Extended(t)
-	alone(t)
+	runAlone(t)
 	l := newLab(t)
-	version, err := l.newServers("version", usual).Servers[0].Info(t.Context(), "server", "redis_version")
+	version, err := l.newServers("version", defaultTiming).Servers[0].Info(t.Context(), "server", "redis_version")
 	l.must(err)
 	on60 := []string{"maxclients", "new password", "two failovers", "resync", "application errors and queues"}
 	for name, incident := range map[string]func(*testLab){
@@ -58,32 +58,32 @@ func TestStatusReportsClientErrors(t *testing.T) {
 	}
 }
 
-// examined starts a group and waits for its first health check, which would find anything.
-func (l *testLab) examined(name string, o groupOptions) *group {
+// newCheckedGroup starts a group and waits for its first health check, which would find anything.
+func (l *testLab) newCheckedGroup(name string, o groupOptions) *group {
 	s := l.newGroup(name, o)
-	s.ends("not_examined")
+	s.waitFindingGone("not_examined")
 	return s
 }
 
-// application repeats a command as the client "shop", with a timeout, until the test ends.
-func (s *group) application(v *server, timeout time.Duration, command ...any) {
+// startApplication repeats a command as the client "shop", with a timeout, until the test ends.
+func (s *group) startApplication(v *server, timeout time.Duration, command ...any) {
 	o := lab.Plain(v.At)
 	o.ClientName, o.ReadTimeout = "shop", timeout
 	c := s.stage.Connect(o)
 	s.t.Cleanup(s.repeat(20*time.Millisecond, func(ctx context.Context) { c.Do(ctx, command...) }))
 }
 
-// writers starts clients that give up each write within two seconds, and then try again. Their
+// startWriters starts clients that give up each write within two seconds, and then try again. Their
 // timeouts differ, so that they do not all reconnect at the same moment.
-func (s *group) writers(v *server) {
+func (s *group) startWriters(v *server) {
 	for _, ms := range []time.Duration{1100, 1300, 1500, 1700, 1900} {
-		s.application(v, ms*time.Millisecond, "INCR", "orders")
+		s.startApplication(v, ms*time.Millisecond, "INCR", "orders")
 	}
 }
 
-// reports waits, from now, until every node has a finding with these words. The finding must not
+// waitReported waits, from now, until every node has a finding with these words. The finding must not
 // make the cluster unhealthy.
-func (s *group) reports(limit time.Duration, severity sentinelv1.Severity, code string, words ...string) (found *sentinelv1.Finding) {
+func (s *group) waitReported(limit time.Duration, severity sentinelv1.Severity, code string, words ...string) (found *sentinelv1.Finding) {
 	s.t.Helper()
 	began := time.Now()
 	s.eventually("status reports "+code, limit, func(ctx context.Context) error {
@@ -104,8 +104,8 @@ func (s *group) reports(limit time.Duration, severity sentinelv1.Severity, code 
 	return found
 }
 
-// absent fails the test if the group has a finding with one of these codes, or if it is unhealthy.
-func (s *group) absent(codes ...string) {
+// checkHealthyWithout fails the test if the group has a finding with one of these codes, or if it is unhealthy.
+func (s *group) checkHealthyWithout(codes ...string) {
 	s.t.Helper()
 	status, err := s.Nodes[0].Cluster.GetStatus(s.t.Context(), &sentinelv1.GetStatusRequest{Names: []string{s.Name}})
 	s.must(err)
@@ -125,9 +125,9 @@ const (
 )
 
 func reachesMaxmemory(l *testLab) {
-	o := usual
+	o := defaultTiming
 	o.config = []string{"maxmemory 6mb"}
-	s := l.examined("memory", o)
+	s := l.newCheckedGroup("memory", o)
 	master := s.Servers[0]
 	for n := 0; ; n++ {
 		err := master.Client.Set(l.t.Context(), fmt.Sprint("key", n), strings.Repeat("x", 10_000), 0).Err()
@@ -136,56 +136,56 @@ func reachesMaxmemory(l *testLab) {
 		}
 		l.must(err)
 	}
-	f := s.reports(promised, problem, "master_full", "OOM")
-	s.absent()
+	f := s.waitReported(reportLimit, problem, "master_full", "OOM")
+	s.checkHealthyWithout()
 	s.resolve(f)
 }
 
 // The user of the nodes may not read min-replicas-to-write, and one replica is still in sync.
 func lacksReplicas(l *testLab) {
-	s := l.examined("needs-two", usual)
+	s := l.newCheckedGroup("needs-two", defaultTiming)
 	master := s.Servers[0]
 	s.hideSettings(master)
 	s.configure(master, "min-replicas-to-write", "2")
-	s.application(master, time.Second, "SET", "key", "x")
-	f := s.reports(promised, problem, "min_replicas_unmet", "NOREPLICAS")
-	s.absent()
+	s.startApplication(master, time.Second, "SET", "key", "x")
+	f := s.waitReported(reportLimit, problem, "min_replicas_unmet", "NOREPLICAS")
+	s.checkHealthyWithout()
 	s.resolve(f)
 }
 
 func pauseIsNotLifted(l *testLab) {
-	s := l.examined("pause", usual)
+	s := l.newCheckedGroup("pause", defaultTiming)
 	master := s.Servers[0]
-	s.writers(master)
+	s.startWriters(master)
 	l.must(master.Client.Do(l.t.Context(), "CLIENT", "PAUSE", "600000", "WRITE").Err())
-	f := s.reports(promised, problem, "writes_blocked", "CLIENT PAUSE")
-	s.absent()
+	f := s.waitReported(reportLimit, problem, "writes_blocked", "CLIENT PAUSE")
+	s.checkHealthyWithout()
 	s.resolve(f)
 	l.must(master.Client.Set(l.t.Context(), "key", "new", 0).Err())
 }
 
 func pauseWithoutClientList(l *testLab) {
-	s := l.examined("pause-acl", usual)
+	s := l.newCheckedGroup("pause-acl", defaultTiming)
 	master := s.Servers[0]
 	l.must(master.Client.Do(l.t.Context(), "ACL", "SETUSER", "default",
 		"-pubsub", "-client", "+client|setname", "+client|kill", "+client|pause", "+client|unpause").Err())
-	s.writers(master)
+	s.startWriters(master)
 	l.must(master.Client.Do(l.t.Context(), "CLIENT", "PAUSE", "600000", "WRITE").Err())
-	s.resolve(s.reports(promised, problem, "writes_blocked", "CLIENT PAUSE"))
+	s.resolve(s.waitReported(reportLimit, problem, "writes_blocked", "CLIENT PAUSE"))
 }
 
 func failoverCommandIsStuck(l *testLab) {
-	s := l.examined("stuck", usual)
+	s := l.newCheckedGroup("stuck", defaultTiming)
 	master, replica := s.Servers[0], s.Servers[1]
 	l.must(replica.Freeze())
 	l.must(master.Client.Set(l.t.Context(), "key", "ahead", 0).Err())
 	l.must(master.Client.Do(l.t.Context(), "FAILOVER").Err())
-	s.resolve(s.reports(promised, problem, "writes_blocked", "FAILOVER command"))
+	s.resolve(s.waitReported(reportLimit, problem, "writes_blocked", "FAILOVER command"))
 	l.must(master.Client.Set(l.t.Context(), "key", "new", 0).Err())
 }
 
 func reachesMaxClients(l *testLab) {
-	s := l.examined("clients", usual)
+	s := l.newCheckedGroup("clients", defaultTiming)
 	master := s.Servers[0]
 	o := lab.Plain(master.At)
 	o.ClientName = "leaky"
@@ -196,28 +196,28 @@ func reachesMaxClients(l *testLab) {
 		leaked = append(leaked, c)
 	}
 	s.configure(master, "maxclients", "20")
-	s.application(master, time.Second, "PING")
-	s.reports(promised, problem, "max_clients", "max number of clients reached", "127.0.0.1 (2")
-	s.absent("master_silent", "master_down")
+	s.startApplication(master, time.Second, "PING")
+	s.waitReported(reportLimit, problem, "max_clients", "max number of clients reached", "127.0.0.1 (2")
+	s.checkHealthyWithout("master_silent", "master_down")
 	for _, c := range leaked {
 		l.must(c.Close())
 	}
-	s.ends("max_clients")
-	s.switches(0)
+	s.waitFindingGone("max_clients")
+	s.checkSwitchCount(0)
 }
 
 // The probes' connections stay authenticated, but every new connection is rejected.
 func getsPassword(l *testLab) {
-	s := l.examined("password", usual)
+	s := l.newCheckedGroup("password", defaultTiming)
 	s.configure(s.Servers[0], "requirepass", "hush")
-	s.reports(promised, problem, "login_rejected", s.Servers[0].At)
+	s.waitReported(reportLimit, problem, "login_rejected", s.Servers[0].At)
 }
 
 // The master restarts while the group is paused, so that it stays the master.
 func loadsSlowly(l *testLab) {
-	o := usual
+	o := defaultTiming
 	o.config = []string{"key-load-delay 20000", "loading-process-events-interval-bytes 1024", "rdbcompression no"}
-	s := l.examined("loading", o)
+	s := l.newCheckedGroup("loading", o)
 	ctx, master := l.t.Context(), s.Servers[0]
 	for n := range 1000 { // they take 20 s to load
 		l.must(master.Client.Set(ctx, fmt.Sprint("key", n), strings.Repeat("x", 200), 0).Err())
@@ -226,8 +226,8 @@ func loadsSlowly(l *testLab) {
 	l.must(master.Client.Save(ctx).Err())
 	l.must(master.Kill())
 	l.must(master.Start(ctx))
-	s.reports(promised, problem, "master_loading", "LOADING", "% done, about")
-	s.eventually("the replica has reconnected", 3*soon, func(ctx context.Context) error {
+	s.waitReported(reportLimit, problem, "master_loading", "LOADING", "% done, about")
+	s.eventually("the replica has reconnected", 3*waitLimit, func(ctx context.Context) error {
 		loading := master.Client.Ping(ctx).Err()
 		if state, _ := s.Servers[1].Info(ctx, "replication", "master_link_status"); loading == nil && state != "up" {
 			loading = fmt.Errorf("the link is %s", state)
@@ -237,19 +237,19 @@ func loadsSlowly(l *testLab) {
 		}
 		return loading
 	})
-	s.ends("master_loading")
+	s.waitFindingGone("master_loading")
 }
 
 func writesToReplica(l *testLab) {
-	s := l.examined("readonly", usual)
+	s := l.newCheckedGroup("readonly", defaultTiming)
 	// go-redis closes its connection after READONLY, so CLIENT LIST would not show it.
 	conn, err := new(net.Dialer).DialContext(l.t.Context(), "tcp", s.Servers[1].At)
 	l.must(err)
 	l.stage.Own(conn)
 	defer l.repeat(500*time.Millisecond, func(context.Context) { _, _ = io.WriteString(conn, "CLIENT SETNAME shop\r\nSET key x\r\n") })()
-	f := s.reports(2*promised, warning, "readonly_errors", s.Servers[1].At, "127.0.0.1 shop (SET)")
-	s.absent()
-	s.paste(f)
+	f := s.waitReported(2*reportLimit, warning, "readonly_errors", s.Servers[1].At, "127.0.0.1 shop (SET)")
+	s.checkHealthyWithout()
+	s.runCommands(f)
 }
 
 func failsOverTwice(l *testLab) {
@@ -257,12 +257,12 @@ func failsOverTwice(l *testLab) {
 	master := s.Servers[0]
 	for range 2 {
 		l.must(master.Kill())
-		next := s.switched(master)
+		next := s.waitNewMaster(master)
 		l.must(master.Start(l.t.Context()))
-		s.settled(next)
+		s.waitSettled(next)
 		master = next
 	}
-	s.paste(s.reports(promised, warning, "recent_failover", "2 times", " UTC from "+s.Servers[1].At, "refused connections", "data loss"))
+	s.runCommands(s.waitReported(reportLimit, warning, "recent_failover", "2 times", " UTC from "+s.Servers[1].At, "refused connections", "data loss"))
 }
 
 func cannotSaveAndExits(l *testLab) {
@@ -273,8 +273,8 @@ func cannotSaveAndExits(l *testLab) {
 	l.must(os.RemoveAll(file))
 	l.must(os.Mkdir(file, 0o700))
 	l.must(replica.Client.BgSave(l.t.Context()).Err())
-	s.reports(promised, problem, "saving_fails", replica.At)
-	s.eventually("the replica is down", soon, func(ctx context.Context) error {
+	s.waitReported(reportLimit, problem, "saving_fails", replica.At)
+	s.eventually("the replica is down", waitLimit, func(ctx context.Context) error {
 		m, err := l.leader().Master(ctx, s.Name)
 		if len(replica.In(m).GetVotes()) < len(l.Nodes) {
 			return fmt.Errorf("got %v, %w", replica.In(m), err)
@@ -282,21 +282,21 @@ func cannotSaveAndExits(l *testLab) {
 		return nil
 	})
 	l.must(replica.Kill())
-	f := s.reports(promised, problem, "instance_silent", replica.At, "connection refused")
+	f := s.waitReported(reportLimit, problem, "instance_silent", replica.At, "connection refused")
 	if !strings.Contains(f.GetAdvice(), "start Redis") {
 		l.t.Errorf("got the advice %q", f.GetAdvice())
 	}
-	s.absent("saving_fails")
+	s.checkHealthyWithout("saving_fails")
 }
 
 func onlyReplicaResyncs(l *testLab) {
-	s := l.examined("resync", usual)
+	s := l.newCheckedGroup("resync", defaultTiming)
 	master, replica := s.Servers[0], s.Servers[1]
 	l.must(replica.Kill())
 	l.must(os.RemoveAll(filepath.Join(replica.Dir(), "dump.rdb")))
 	s.configure(master, "repl-diskless-sync", "yes", "repl-diskless-sync-delay", "50")
 	l.must(replica.Start(l.t.Context()))
-	s.eventually("the first line mentions the replica", soon, func(ctx context.Context) error {
+	s.eventually("the first line mentions the replica", waitLimit, func(ctx context.Context) error {
 		v, err := s.verdict(ctx, l.Nodes[0])
 		if !strings.Contains(v.GetHeadline(), "no usable replica") || v.GetFindings()[0].GetCode() != "replica_syncing" {
 			return fmt.Errorf("got %v, %w", v, err)
@@ -307,17 +307,17 @@ func onlyReplicaResyncs(l *testLab) {
 
 // An idle queue has blocked clients and no writes, as a paused master has.
 func makesOwnMistakes(l *testLab) {
-	s := l.examined("mistakes", usual)
+	s := l.newCheckedGroup("mistakes", defaultTiming)
 	master := s.Servers[0]
-	s.application(master, time.Second, "LLEN", "key")
-	s.application(master, time.Second, "NOSUCHCOMMAND")
+	s.startApplication(master, time.Second, "LLEN", "key")
+	s.startApplication(master, time.Second, "NOSUCHCOMMAND")
 	o := lab.Plain(master.At)
 	o.ReadTimeout = -1
 	worker := l.stage.Connect(o)
 	stop := l.repeat(time.Second, func(ctx context.Context) { worker.BLPop(ctx, 0, "jobs") })
 	defer stop()
 	defer worker.Close()
-	for end := time.Now().Add(promised); time.Now().Before(end); l.last(500 * time.Millisecond) {
+	for end := time.Now().Add(reportLimit); time.Now().Before(end); l.sleep(500 * time.Millisecond) {
 		v, err := s.verdict(l.t.Context(), l.Nodes[0])
 		// The other incidents stop servers, which can cause findings about the nodes.
 		if err != nil || slices.ContainsFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool { return f.IsProblem() && f.GetMaster() == s.Name }) {

@@ -43,7 +43,7 @@ func TestUsersOfOneNode(t *testing.T) {
 	}
 	says := func(c *redis.Client, command, want string) {
 		t.Helper()
-		l.eventually(command, soon, func(context.Context) error {
+		l.eventually(command, waitLimit, func(context.Context) error {
 			if got := ask(c, command); !strings.HasPrefix(got, want) {
 				return fmt.Errorf("got %q, want %q", got, want)
 			}
@@ -78,7 +78,7 @@ func TestUsersOfOneNode(t *testing.T) {
 		t.Errorf("with another's password: %s; want WRONGPASS at its beginning", got)
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), soon)
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 	defer cancel()
 	events := least.Subscribe(ctx, "+switch-master")
 	defer func() { _ = events.Close() }()
@@ -87,7 +87,7 @@ func TestUsersOfOneNode(t *testing.T) {
 	l.must(s.Servers[0].Kill())
 	heard, err := events.ReceiveMessage(ctx)
 	l.must(err)
-	next := s.switched(s.Servers[0])
+	next := s.waitNewMaster(s.Servers[0])
 	if want := strings.NewReplacer(":", " ").Replace("m " + s.Servers[0].At + " " + next.At); heard.Payload != want {
 		t.Errorf("+switch-master %s, want %s", heard.Payload, want)
 	}
@@ -106,7 +106,7 @@ func TestDefaultUserKeepsItsPassword(t *testing.T) {
 	l := newLab(t)
 	n := l.Nodes[0]
 	var printed string
-	l.eventually("the feature level allows users", soon, func(context.Context) error {
+	l.eventually("the feature level allows users", waitLimit, func(context.Context) error {
 		var code int
 		if code, _, printed = execute(t, paths.ctl, "--endpoints", n.GRPCAddr(), "user", "set", "app", "off"); code != 0 {
 			return fmt.Errorf("exit %d: %s", code, printed)

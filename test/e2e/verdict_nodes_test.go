@@ -21,8 +21,8 @@ import (
 // TestVerdictOnNodes: a node is away where the quorum is all three; then another one's disk fills up.
 func TestVerdictOnNodes(t *testing.T) {
 	tier.Extended(t)
-	if os.Getenv(enclosed) == "" {
-		enclose(t)
+	if os.Getenv(namespaceEnv) == "" {
+		runInNamespaces(t)
 		return
 	}
 	run := func(args ...string) {
@@ -39,12 +39,12 @@ func TestVerdictOnNodes(t *testing.T) {
 	run("sh", "-ec", `mv "$0" "$0.disk"; mkdir "$0"; mount -t tmpfs -o size=160m,mode=700 none "$0"; cp -a "$0.disk/." "$0"`, data)
 	defer run("umount", "-l", data)
 	l.must(full.Start(t.Context()))
-	l.formed()
+	l.waitFormed()
 	s := l.newGroup("all", groupOptions{replicas: 1, quorum: 3, downAfter: steady.downAfter})
 	all := [][]string{{"status"}, {"doctor"}}
 	harmless := func(f *sentinelv1.Finding) {
 		t.Helper()
-		s.onScreens(l.Nodes[2], f)
+		s.waitOnScreens(l.Nodes[2], f)
 		for _, args := range all {
 			began := time.Now()
 			_, out, _ := execute(t, paths.ctl, args[0], "--endpoints", l.Nodes[2].GRPCAddr())
@@ -54,10 +54,10 @@ func TestVerdictOnNodes(t *testing.T) {
 		}
 	}
 
-	l.lead(l.Nodes[2])
+	l.makeLeader(l.Nodes[2])
 	l.must(away.Stop())
-	f := s.shows("quorum_unheard")
-	s.agree("quorum_unheard", all...)
+	f := s.waitFindingShown("quorum_unheard")
+	s.waitSurfacesAgree("quorum_unheard", all...)
 	harmless(f)
 	s.resolve(f)
 
@@ -69,24 +69,24 @@ func TestVerdictOnNodes(t *testing.T) {
 		_, _ = l.Nodes[2].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: s.Name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}})
 	})
 	defer stop()
-	f = s.finds("no_majority", "the disk is full on "+full.Name(), "down or unreachable: "+away.Name(), "start sentineld on "+away.Name())
+	f = s.waitFinding("no_majority", "the disk is full on "+full.Name(), "down or unreachable: "+away.Name(), "start sentineld on "+away.Name())
 	stop()
-	s.agree("no_majority", all...)
+	s.waitSurfacesAgree("no_majority", all...)
 	harmless(f)
 	if code, out, _ := execute(t, paths.ctl, "ckquorum", s.Name, "--endpoints", l.Nodes[2].GRPCAddr()); code == 0 {
 		t.Errorf("ckquorum says that a failover would succeed:\n%s", out)
 	}
 	l.must(away.Start(t.Context()))
-	s.ends("no_majority")
+	s.waitFindingGone("no_majority")
 	s.sentinelctl("set", s.Name, "parallel-syncs=2")
 }
 
 // TestVerdictOnACertificate: a node comes back with a certificate that has ended. The others say so, and the command that they print brings it back.
 func TestVerdictOnACertificate(t *testing.T) {
 	tier.Extended(t)
-	f := newFort(t, "yes")
-	f.healthy("a cluster")
-	f.order("tls", "init", "--dir", f.certs, "old.example")
+	f := newSecureLab(t, "yes")
+	f.waitHealthy("a cluster")
+	f.adminCtl("tls", "init", "--dir", f.certs, "old.example")
 	cert, key := f.file("old.example", "node.crt"), f.file("old.example", "node.key")
 	ca, err := tls.LoadX509KeyPair(f.file("ca.crt"), f.file("ca.key"))
 	f.must(err)
@@ -102,7 +102,7 @@ func TestVerdictOnACertificate(t *testing.T) {
 
 	const command = "sentinelctl tls init --renew"
 	for _, surface := range []string{"status", "doctor"} {
-		f.eventually(surface+" names the certificate", soon, func(context.Context) error {
+		f.eventually(surface+" names the certificate", waitLimit, func(context.Context) error {
 			out, _ := f.ctl("", "door", surface)
 			if !strings.HasPrefix(out, "1 problem needs attention\n") || !strings.Contains(out, command+"\n") ||
 				!strings.Contains(out, "node n3: its certificate expired on "+old.Leaf.NotAfter.UTC().Format("2006-01-02 15:04")) {
@@ -111,7 +111,7 @@ func TestVerdictOnACertificate(t *testing.T) {
 			return nil
 		})
 	}
-	f.eventually("masters counts it", soon, func(context.Context) error {
+	f.eventually("masters counts it", waitLimit, func(context.Context) error {
 		if out, _ := f.ctl("", "door", "masters"); !strings.HasPrefix(out, "1 problem needs attention; ") {
 			return fmt.Errorf("it says:\n%s", out)
 		}
@@ -120,12 +120,12 @@ func TestVerdictOnACertificate(t *testing.T) {
 	f.must(os.WriteFile(f.file("password"), []byte("door\n"), 0o600))
 	top := fmt.Sprintf("sentinelctl top --endpoints %s --password-file %s --cacert %s --cert %s --key %s",
 		f.endpoints[0], f.file("password"), f.file("ca.crt"), f.file("client", "client.crt"), f.file("client", "client.key"))
-	f.eventually("top has the command", soon, func(ctx context.Context) error { return f.atTerminal(ctx, top, command, "q") })
+	f.eventually("top has the command", waitLimit, func(ctx context.Context) error { return f.atTerminal(ctx, top, command, "q") })
 	renew := exec.CommandContext(t.Context(), paths.ctl, strings.Fields(command)[1:]...)
 	renew.Dir = t.TempDir()
 	f.must(os.Symlink(f.certs, filepath.Join(renew.Dir, "sentineld-tls")))
 	if out, err := renew.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v: %s", command, err, out)
 	}
-	f.healthy("the node is back")
+	f.waitHealthy("the node is back")
 }

@@ -23,15 +23,15 @@ var steady = groupOptions{replicas: 1, downAfter: 10 * time.Second}
 // TestVerdictOnGroups: the cluster finds each incident by itself, all surfaces say the same, and the commands that they print fix it.
 func TestVerdictOnGroups(t *testing.T) {
 	tier.Extended(t)
-	l, turn := newLab(t), turns(6)
+	l, turn := newLab(t), parallelLimiter(6)
 	for name, incident := range map[string]func(*testLab){
 		"dead master that kept nothing":       deadWithoutDisk,
 		"dead master with its data on disk":   deadWithDisk,
 		"dead master with an outdated RDB":    deadWithOldRDB,
 		"paused master dies":                  pausedMasterDies,
 		"client writes to a former master":    writesToFormerMaster,
-		"full copies never finish":            copiesNeverFinish,
-		"full copies time out":                copiesTimeOut,
+		"full copies never finish":            resyncsNeverFinish,
+		"full copies time out":                resyncsTimeOut,
 		"writable replica hides its settings": hiddenWritable,
 		"Sentinel has a password":             sentinelWithPassword,
 		"command blocks each master":          commandBlocksMasters,
@@ -78,19 +78,19 @@ func (l *testLab) repeat(every time.Duration, do func(context.Context)) (stop fu
 
 func deadWithoutDisk(l *testLab) {
 	s := l.newGroup("no-disk", groupOptions{replicas: 1, config: []string{"replica-priority 0"}})
-	s.knownFiles() // before Redis 7, INFO does not tell a full copy from a dump
+	s.waitNoPersistenceKnown() // before Redis 7, INFO does not tell a full copy from a dump
 	l.must(s.Servers[0].Kill())
-	s.resolve(s.shows("master_down", "do not start Redis on "+s.Servers[0].At, "priority"))
-	s.has(s.switched(s.Servers[0]), "key")
+	s.resolve(s.waitFindingShown("master_down", "do not start Redis on "+s.Servers[0].At, "priority"))
+	s.checkHasKey(s.waitNewMaster(s.Servers[0]), "key")
 }
 
 func deadWithDisk(l *testLab) {
 	s := l.newGroup("disk", groupOptions{replicas: 1, config: []string{"replica-priority 0", "appendonly yes", "appendfsync always"}})
 	l.must(s.Servers[0].Kill())
-	s.paste(s.shows("master_down", "start Redis on "+s.Servers[0].At+" first", "most recent data", s.Servers[1].At))
+	s.runCommands(s.waitFindingShown("master_down", "start Redis on "+s.Servers[0].At+" first", "most recent data", s.Servers[1].At))
 	l.must(s.Servers[0].Start(l.t.Context()))
-	s.ends("master_down")
-	s.has(s.Servers[0], "key")
+	s.waitFindingGone("master_down")
+	s.checkHasKey(s.Servers[0], "key")
 }
 
 // The master dies right after a write, so its last INFO usually shows no unsaved changes.
@@ -99,22 +99,22 @@ func deadWithOldRDB(l *testLab) {
 	ctx, master := l.t.Context(), s.Servers[0]
 	l.must(master.Client.Save(ctx).Err())
 	s.monitor(l.Nodes[0], groupOptions{})
-	s.settled(master)
+	s.waitSettled(master)
 	l.must(master.Client.Set(ctx, "newer", "x", 0).Err())
-	l.eventually("the replica has the write", soon, func(ctx context.Context) error {
+	l.eventually("the replica has the write", waitLimit, func(ctx context.Context) error {
 		return s.Servers[1].Client.Get(ctx, "newer").Err()
 	})
 	l.must(master.Kill())
-	s.resolve(s.finds("master_down", "only if it saved its data on shutdown", "replica-priority"))
-	s.has(s.switched(master), "newer")
+	s.resolve(s.waitFinding("master_down", "only if it saved its data on shutdown", "replica-priority"))
+	s.checkHasKey(s.waitNewMaster(master), "newer")
 }
 
 func pausedMasterDies(l *testLab) {
 	s := l.newGroup("$(touch${IFS}x)", groupOptions{replicas: 1})
 	s.sentinelctl("pause", s.Name, "--reason", "disks")
 	l.must(s.Servers[0].Kill())
-	s.resolve(s.shows("master_down", "then fails over to "+s.Servers[1].At+" immediately"))
-	s.settled(s.Servers[1])
+	s.resolve(s.waitFindingShown("master_down", "then fails over to "+s.Servers[1].At+" immediately"))
+	s.waitSettled(s.Servers[1])
 }
 
 func writesToFormerMaster(l *testLab) {
@@ -122,12 +122,12 @@ func writesToFormerMaster(l *testLab) {
 	former, master := s.Servers[0], s.Servers[1]
 	s.configure(former, "replica-read-only", "no")
 	s.sentinelctl("switchover", s.Name, "--to", s.Servers[1].At)
-	s.settled(master)
+	s.waitSettled(master)
 	stray := l.client(former.At, "")
 	l.must(stray.Do(l.t.Context(), "CLIENT", "SETNAME", "billing").Err())
 	l.must(stray.Set(l.t.Context(), "only-here", "secret", 0).Err())
-	s.resolve(s.shows("replica_written", former.At, "127.0.0.1 billing (SET)"))
-	s.has(master, "only-here")
+	s.resolve(s.waitFindingShown("replica_written", former.At, "127.0.0.1 billing (SET)"))
+	s.checkHasKey(master, "only-here")
 	if err := stray.Set(l.t.Context(), "more", "x", 0).Err(); err == nil {
 		l.t.Error("the former master still takes writes")
 	}
@@ -140,14 +140,14 @@ func (s *group) hideSettings(v *server) {
 }
 
 func hiddenWritable(l *testLab) {
-	s := l.spoiled("hidden", func(s *group, _, replica *server) {
+	s := l.newMisconfiguredGroup("hidden", func(s *group, _, replica *server) {
 		s.configure(replica, "replica-read-only", "no")
 		s.hideSettings(replica)
 	})
-	s.ends("not_examined")
+	s.waitFindingGone("not_examined")
 	l.must(l.client(s.Servers[1].At, "").Set(l.t.Context(), "only-here", "x", 0).Err())
-	s.resolve(s.shows("replica_written", s.Servers[1].At, "127.0.0.1 (SET)"))
-	s.has(s.Servers[0], "only-here")
+	s.resolve(s.waitFindingShown("replica_written", s.Servers[1].At, "127.0.0.1 (SET)"))
+	s.checkHasKey(s.Servers[0], "only-here")
 }
 
 // With a password, and made read-only before anything was saved: the first command asks for the password at a terminal.
@@ -159,18 +159,18 @@ func keysOfAReplica(l *testLab) {
 	l.must(s.Servers[1].Client.Set(l.t.Context(), "only-here", "x", 0).Err())
 	s.configure(s.Servers[1], "replica-read-only", "yes")
 	s.monitor(l.Nodes[0], o)
-	f := s.shows("replica_written", "1 key more than the master")
-	ctx, cancel := context.WithTimeout(l.t.Context(), soon)
+	f := s.waitFindingShown("replica_written", "1 key more than the master")
+	ctx, cancel := context.WithTimeout(l.t.Context(), waitLimit)
 	defer cancel()
 	l.must(s.atTerminal(ctx, f.GetCommands()[0], "Redis password:", "hush\n"))
-	s.has(s.Servers[0], "only-here")
-	s.ends("replica_written")
+	s.checkHasKey(s.Servers[0], "only-here")
+	s.waitFindingGone("replica_written")
 }
 
-func copiesNeverFinish(l *testLab) {
+func resyncsNeverFinish(l *testLab) {
 	s := l.newGroup("copies", steady)
 	master, replica := s.Servers[0], s.Servers[1]
-	s.sever(replica)
+	s.breakReplication(replica)
 	s.configure(master, "repl-backlog-size", "16kb", "client-output-buffer-limit", "replica 256kb 0 0", "rdb-key-save-delay", "999000")
 	big := strings.Repeat("x", 100_000)
 	for _, key := range []string{"a", "b", "c"} { // each takes a second to copy
@@ -178,25 +178,25 @@ func copiesNeverFinish(l *testLab) {
 	}
 	defer l.repeat(100*time.Millisecond, func(ctx context.Context) { master.Client.Set(ctx, "a", big, 0) })()
 	s.hideSettings(master)
-	s.join(replica)
-	s.paste(s.shows("copies_repeat", "full resyncs since", replica.At, "not allowed to read the master's limits"))
-	s.resolve(s.shows("copies_repeat", "full resyncs since", replica.At, "client-output-buffer-limit of 262144 bytes"))
-	s.settled(master)
+	s.restoreReplication(replica)
+	s.runCommands(s.waitFindingShown("copies_repeat", "full resyncs since", replica.At, "not allowed to read the master's limits"))
+	s.resolve(s.waitFindingShown("copies_repeat", "full resyncs since", replica.At, "client-output-buffer-limit of 262144 bytes"))
+	s.waitSettled(master)
 }
 
-func copiesTimeOut(l *testLab) {
+func resyncsTimeOut(l *testLab) {
 	s := l.newGroup("timeout", steady)
 	master, replica := s.Servers[0], s.Servers[1]
-	s.sever(replica)
+	s.breakReplication(replica)
 	s.configure(master, "repl-backlog-size", "16kb", "repl-diskless-sync", "yes", "rdb-key-save-delay", "999000")
 	s.configure(replica, "repl-timeout", "1")
 	for _, key := range []string{"a", "b", "c", "d"} { // each takes a second to copy, and nothing is sent before the last
 		l.must(master.Client.Set(l.t.Context(), key, strings.Repeat("x", 100_000), 0).Err())
 	}
-	s.join(replica)
-	f := s.shows("copies_repeat", "full resyncs since", "repl-timeout of "+replica.At+" is 1s")
+	s.restoreReplication(replica)
+	f := s.waitFindingShown("copies_repeat", "full resyncs since", "repl-timeout of "+replica.At+" is 1s")
 	s.resolve(f)
-	s.settled(master)
+	s.waitSettled(master)
 	s.survivesRestart(f)
 }
 
@@ -212,12 +212,12 @@ func commandBlocksMasters(l *testLab) {
 		c.Eval(begun, script, []string{"orders"}, "a-value")
 		cancel()
 		l.must(master.Freeze())
-		next := s.switched(master)
+		next := s.waitNewMaster(master)
 		l.must(master.Thaw())
-		s.settled(next)
+		s.waitSettled(next)
 		master = next
 	}
-	f := s.shows("failovers_repeat", "accepted connections but did not respond", `EVAL "orders" from client 127.0.0.1:`, "report took")
+	f := s.waitFindingShown("failovers_repeat", "accepted connections but did not respond", `EVAL "orders" from client 127.0.0.1:`, "report took")
 	if containsAny(f.String(), "a-value", "redis.call") {
 		l.t.Errorf("a value is shown: %v", f)
 	}
@@ -229,7 +229,7 @@ func newMasterIsSmaller(l *testLab) {
 	small := s.Servers[1]
 	s.configure(small, "maxmemory", "4mb", "maxmemory-policy", "allkeys-lru")
 	for _, args := range [][]string{{"explain", s.Name}, {"switchover", s.Name, "--dry-run"}} {
-		s.eventually(args[0]+" warns", soon, func(context.Context) error {
+		s.eventually(args[0]+" warns", waitLimit, func(context.Context) error {
 			if out := s.sentinelctl(args...); !strings.Contains(out, small.At+" has maxmemory 4.0 MiB") {
 				return errors.New(out)
 			}
@@ -237,17 +237,17 @@ func newMasterIsSmaller(l *testLab) {
 		})
 	}
 	s.sentinelctl("switchover", s.Name, "--to", s.Servers[1].At)
-	s.settled(small)
+	s.waitSettled(small)
 	c := l.client(small.At, "")
 	n := 0
 	defer l.repeat(20*time.Millisecond, func(ctx context.Context) {
 		n++
 		c.Set(ctx, fmt.Sprint("key", n%1000), strings.Repeat("x", 20_000), 0)
 	})()
-	s.finds("master_smaller")
+	s.waitFinding("master_smaller")
 	l.must(s.Servers[0].Stop()) // which is what the switchover was for
-	s.finds("instance_silent")
-	f := s.shows("master_smaller", small.At, "evicted", "allkeys-lru")
+	s.waitFinding("instance_silent")
+	f := s.waitFindingShown("master_smaller", small.At, "evicted", "allkeys-lru")
 	s.resolve(f)
 	s.survivesRestart(f)
 }
@@ -259,8 +259,8 @@ func sentinelWithPassword(l *testLab) { removeSentinel(l, "hush") }
 func removeSentinel(l *testLab, password string) {
 	s := l.newGroup("guarded"+password, steady)
 	s.sentinelctl("switchover", s.Name, "--to", s.Servers[1].At)
-	s.settled(s.Servers[1])
-	s.ends("not_examined")
+	s.waitSettled(s.Servers[1])
+	s.waitFindingGone("not_examined")
 	sentinel, err := l.stage.Sentinel(harness.SentinelOptions{Config: []string{
 		fmt.Sprintf("sentinel monitor old-name 127.0.0.1 %d 2", s.Servers[0].Port()),
 		fmt.Sprintf("requirepass %q", password),
@@ -268,19 +268,19 @@ func removeSentinel(l *testLab, password string) {
 	l.must(err)
 	l.must(sentinel.Start(l.t.Context()))
 	began := time.Now()
-	s.finds("sentinels_active")
+	s.waitFinding("sentinels_active")
 	if took := time.Since(began); took > 20*time.Second {
 		l.t.Errorf("found after %v, want 20 s at most", took)
 	}
-	f := s.shows("sentinels_active", sentinel.Addr())
-	ctx, cancel := context.WithTimeout(l.t.Context(), soon)
+	f := s.waitFindingShown("sentinels_active", sentinel.Addr())
+	ctx, cancel := context.WithTimeout(l.t.Context(), waitLimit)
 	defer cancel()
 	shown, typed := "OK", "" // without a password, there is no prompt
 	if password != "" {
 		shown, typed = "password:", password+"\r"
 	}
 	l.must(s.atTerminal(ctx, f.GetCommands()[0], shown, typed))
-	s.ends("sentinels_active")
+	s.waitFindingGone("sentinels_active")
 }
 
 // The only copy of the data is on a replica whose link is down, so redis-cli --rdb does not work.
@@ -289,29 +289,29 @@ func heldMasterIsEmpty(l *testLab) {
 	ctx, master, replica := l.t.Context(), s.Servers[0], s.Servers[1]
 	s.fill(master)
 	s.monitor(l.Nodes[0], steady)
-	s.settled(master)
-	s.set("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
-	l.eventually("the replica has the keys", soon, func(ctx context.Context) error { return holds(ctx, replica) })
+	s.waitSettled(master)
+	s.setOption("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
+	l.eventually("the replica has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, replica) })
 	l.must(master.Kill())
 	l.must(replica.Client.Do(ctx, "REPLICAOF", "127.0.0.1", "0").Err())
 	l.must(master.Start(ctx))
 	adopt := "sentinelctl resume " + s.Name + " --adopt " + replica.At
-	f := s.finds("held", "When BGSAVE has finished on "+replica.At, adopt)
+	f := s.waitFinding("held", "When BGSAVE has finished on "+replica.At, adopt)
 	file := filepath.Join(replica.Dir(), "dump.rdb")
 	l.must(os.RemoveAll(file))
-	s.paste(f)
-	l.eventually("the replica has saved its data", soon, func(context.Context) error {
+	s.runCommands(f)
+	l.eventually("the replica has saved its data", waitLimit, func(context.Context) error {
 		_, err := os.Stat(file)
 		return err
 	})
 	l.must(replica.Client.Do(ctx, "REPLICAOF", "NO", "ONE").Err())
 	s.sentinelctl("resume", s.Name, "--adopt", replica.At, "--yes")
-	s.settled(replica)
-	l.eventually("the former master has the keys", soon, func(ctx context.Context) error { return holds(ctx, master) })
+	s.waitSettled(replica)
+	l.eventually("the former master has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, master) })
 }
 
-// spoiled starts a group, has its replica spoiled, and only then watched: the first examination finds it.
-func (l *testLab) spoiled(name string, spoil func(s *group, master, replica *server)) *group {
+// newMisconfiguredGroup starts a group, has its replica spoiled, and only then watched: the first examination finds it.
+func (l *testLab) newMisconfiguredGroup(name string, spoil func(s *group, master, replica *server)) *group {
 	s := l.newServers(name, steady)
 	spoil(s, s.Servers[0], s.Servers[1])
 	s.monitor(l.Nodes[0], steady)
@@ -319,22 +319,22 @@ func (l *testLab) spoiled(name string, spoil func(s *group, master, replica *ser
 }
 
 func replicaDenies(l *testLab) {
-	s := l.spoiled("denies", func(_ *group, _, replica *server) {
+	s := l.newMisconfiguredGroup("denies", func(_ *group, _, replica *server) {
 		l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|get", "+config|set").Err())
 	})
-	s.resolve(s.shows("command_denied", s.Servers[1].At, "CONFIG REWRITE"))
+	s.resolve(s.waitFindingShown("command_denied", s.Servers[1].At, "CONFIG REWRITE"))
 }
 
 func replicaSavesNothing(l *testLab) {
-	s := l.spoiled("unsaved", func(s *group, master, _ *server) { s.configure(master, "save", "3600 1 300 100") })
-	f := s.shows("persistence_missing", s.Servers[1].At)
+	s := l.newMisconfiguredGroup("unsaved", func(s *group, master, _ *server) { s.configure(master, "save", "3600 1 300 100") })
+	f := s.waitFindingShown("persistence_missing", s.Servers[1].At)
 	s.resolve(f)
 	s.survivesRestart(f)
 }
 
 func noPriority(l *testLab) {
-	s := l.spoiled("barred", func(s *group, _, replica *server) { s.configure(replica, "replica-priority", "0") })
-	f := s.shows("no_promotable", "set replica-priority above 0 on "+s.Servers[1].At, "usually deliberate")
+	s := l.newMisconfiguredGroup("barred", func(s *group, _, replica *server) { s.configure(replica, "replica-priority", "0") })
+	f := s.waitFindingShown("no_promotable", "set replica-priority above 0 on "+s.Servers[1].At, "usually deliberate")
 	s.resolve(f)
 	s.survivesRestart(f)
 }
@@ -348,35 +348,35 @@ func brokenReplicaAndNoPriority(l *testLab) {
 	l.must(broken.Kill())
 	l.must(os.RemoveAll(filepath.Join(broken.Dir(), "dump.rdb")))
 	l.must(broken.Start(l.t.Context()))
-	s.paste(s.finds("no_promotable", "fix "+broken.At+" first", "last resort", barred.At))
+	s.runCommands(s.waitFinding("no_promotable", "fix "+broken.At+" first", "last resort", barred.At))
 	if got := barred.Client.ConfigGet(l.t.Context(), "replica-priority").Val()["replica-priority"]; got != "0" {
 		l.t.Errorf("replica-priority is %q, want 0 as before", got)
 	}
 	s.configure(broken, "masterauth", "")
-	s.ends("no_promotable")
+	s.waitFindingGone("no_promotable")
 }
 
 func masterNeedsReplica(l *testLab) {
 	s := l.newGroup("needs", steady)
 	s.configure(s.Servers[0], "min-replicas-to-write", "1")
 	l.must(s.Servers[1].Kill())
-	s.resolve(s.shows("min_replicas_unmet", s.Servers[0].At))
+	s.resolve(s.waitFindingShown("min_replicas_unmet", s.Servers[0].At))
 	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
 }
 
 func quorumAboveVoters(l *testLab) {
 	s := l.newGroup("four", steady)
-	s.set("quorum", &sentinelv1.MasterOptions{Quorum: new(int32(4))})
-	s.resolve(s.shows("quorum_unreachable"))
+	s.setOption("quorum", &sentinelv1.MasterOptions{Quorum: new(int32(4))})
+	s.resolve(s.waitFindingShown("quorum_unreachable"))
 }
 
 func masterIsFull(l *testLab) {
-	s := l.spoiled("full", func(s *group, master, replica *server) {
+	s := l.newMisconfiguredGroup("full", func(s *group, master, replica *server) {
 		l.must(master.Client.SetRange(l.t.Context(), "big", 8<<20, "x").Err())
 		s.configure(master, "maxmemory", "4mb")
 		s.configure(replica, "maxmemory", "4mb")
 	})
-	f := s.shows("master_full", s.Servers[0].At)
+	f := s.waitFindingShown("master_full", s.Servers[0].At)
 	s.resolve(f)
 	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
 	for _, v := range s.Servers {

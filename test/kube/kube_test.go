@@ -16,15 +16,15 @@ import (
 const downAfter = 5 * time.Second
 
 var (
-	installed = fault{name: "fresh install", bound: 15 * time.Second, fromLastPod: true, do: (*release).ready}
+	installed = fault{name: "fresh install", maxPause: 15 * time.Second, fromLastPod: true, do: (*release).waitReady}
 
-	masterDeleted = fault{name: "master's pod deleted", bound: 2 * time.Second, do: func(r *release) { r.run("kubectl delete pod " + r.master()) }}
+	masterDeleted = fault{name: "master's pod deleted", maxPause: 2 * time.Second, do: func(r *release) { r.run("kubectl delete pod " + r.master()) }}
 
-	upgraded = fault{name: "upgrade of every pod", bound: time.Second, do: func(r *release) {
-		uids := "kubectl get pods -o jsonpath={.items[*].metadata.uid}" + r.all()
+	upgraded = fault{name: "upgrade of every pod", maxPause: time.Second, do: func(r *release) {
+		uids := "kubectl get pods -o jsonpath={.items[*].metadata.uid}" + r.selector()
 		before := r.run(uids)
 		r.helm("redis.image=localhost/redis:8,nodes.config=proxy-wait 6")
-		r.ready()
+		r.waitReady()
 		for uid := range strings.FieldsSeq(r.run(uids)) {
 			if strings.Contains(before, uid) {
 				r.Errorf("pod %s was not restarted", uid)
@@ -35,25 +35,25 @@ var (
 		}
 	}}
 
-	hostDrained = fault{name: "master's host drained", bound: time.Second, do: func(r *release) {
+	hostDrained = fault{name: "master's host drained", maxPause: time.Second, do: func(r *release) {
 		host := r.run("kubectl get pod -o jsonpath={.spec.nodeName} " + r.master())
 		r.run("kubectl drain --delete-emptydir-data " + host)
-		r.resumed()
+		r.waitWriting()
 		r.run("kubectl uncordon " + host)
 	}}
 
-	hostLost = fault{name: "master's host lost", bound: downAfter + 2*time.Second, serviceExtra: 8 * time.Second, mayLose: 200, do: func(r *release) {
+	hostLost = fault{name: "master's host lost", maxPause: downAfter + 2*time.Second, serviceExtra: 8 * time.Second, mayLose: 200, do: func(r *release) {
 		master := r.master()
 		n := strings.TrimPrefix(r.run("kubectl get pod -o jsonpath={.spec.nodeName} "+master), "node")
 		// The worst case: the host takes the leader along, and the Sentinel that an application listens to.
 		sentinel := master + "." + r.name + "-redis"
 		if r.chart != usualChart {
-			node := r.run("kubectl get pods -o jsonpath={.items[0].metadata.name} --field-selector spec.nodeName=node" + n + r.all() + ",app.kubernetes.io/component=nodes")
+			node := r.run("kubectl get pods -o jsonpath={.items[0].metadata.name} --field-selector spec.nodeName=node" + n + r.selector() + ",app.kubernetes.io/component=nodes")
 			r.run(r.ctl("node transfer-leadership " + node))
 			sentinel = node + "." + r.name + "-nodes"
 		}
 		r.writeBySentinel(sentinel)
-		r.resumed()
+		r.waitWriting()
 		container := "kubectl get pod -o jsonpath={.status.containerStatuses[0].containerID} " + master
 		before := r.run(container)
 		r.run(*lab + "/bin/node.sh kill " + n)
@@ -62,24 +62,24 @@ var (
 			// Until its kubelet speaks, Kubernetes shows the pods as they were.
 			r.retry(container + " | grep -v " + before)
 		}()
-		r.resumed()
+		r.waitWriting()
 	}}
 
-	allDeleted = fault{name: "all pods deleted", bound: 15 * time.Second, fromLastPod: true, do: func(r *release) {
+	allDeleted = fault{name: "all pods deleted", maxPause: 15 * time.Second, fromLastPod: true, do: func(r *release) {
 		// No pod starts before the last one is gone: else the old nodes appoint a master while they stop.
-		r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.all() + " && kubectl uncordon node{1,2,3}")
+		r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.selector() + " && kubectl uncordon node{1,2,3}")
 	}}
 
-	allDeletedWithoutVolumes = fault{name: "all pods deleted without volumes", bound: allDeleted.bound, fromLastPod: true, mayLose: math.MaxInt, do: allDeleted.do}
+	allDeletedWithoutVolumes = fault{name: "all pods deleted without volumes", maxPause: allDeleted.maxPause, fromLastPod: true, mayLose: math.MaxInt, do: allDeleted.do}
 
-	volumeLost = fault{name: "all nodes deleted, one with its volume", bound: 15 * time.Second, fromLastPod: true, do: func(r *release) {
+	volumeLost = fault{name: "all nodes deleted, one with its volume", maxPause: 15 * time.Second, fromLastPod: true, do: func(r *release) {
 		r.run("kubectl delete pvc data-a-nodes-1 --wait=false")
-		r.run("kubectl delete pods" + r.all() + ",app.kubernetes.io/component=nodes")
+		r.run("kubectl delete pods" + r.selector() + ",app.kubernetes.io/component=nodes")
 	}}
 
-	scaled = fault{name: "scaled to five and back", bound: time.Second, do: func(r *release) {
+	scaled = fault{name: "scaled to five and back", maxPause: time.Second, do: func(r *release) {
 		r.helm("redis.replicas=5,nodes.replicas=5")
-		r.healthy()
+		r.waitHealthy()
 		// The master stops together with a replica. The nodes find a new pod by the master's next INFO.
 		r.retry(r.ctl("switchover mymaster --to " + r.host("a-redis-4") + ":6379"))
 		r.helm("redis.replicas=3,nodes.replicas=3")
@@ -96,8 +96,8 @@ func TestFaults(t *testing.T) {
 	r := newRelease(t, "a", "chart")
 	r.helm("redis.image=localhost/redis:6.2")
 	r.password = r.secret("a-sentineld", "password")
-	r.write()
-	r.bear(tier.Pick(
+	r.startWriters()
+	r.runFaults(tier.Pick(
 		[]fault{installed, masterDeleted, upgraded, hostLost},
 		[]fault{installed, masterDeleted, upgraded, hostDrained, hostLost, allDeleted, volumeLost, scaled},
 	)...)
@@ -118,10 +118,10 @@ func TestOtherValues(t *testing.T) {
 	r.tls.RootCAs.AppendCertsFromPEM([]byte(r.run(in + "cat tls.crt")))
 	r.helm("redis.image=localhost/valkey:8,redis.persistence.enabled=false,nodes.persistence.enabled=false,redis.antiAffinity=required," +
 		"existingSecret=b,tlsSecret=b-tls,users.app=~b* +@all -@admin,networkPolicy.enabled=true")
-	r.write()
-	r.bear(installed, masterDeleted)
+	r.startWriters()
+	r.runFaults(installed, masterDeleted)
 	if tier.Long() {
-		r.bear(allDeletedWithoutVolumes)
+		r.runFaults(allDeletedWithoutVolumes)
 	}
 	for addr, command := range map[string][]any{"b-master" + domain + ":6379": {"GET", "other"}, "b-sentinel" + domain + ":26379": {"SENTINEL", "REMOVE", "mymaster"}} {
 		c := r.client(addr)
@@ -146,14 +146,14 @@ func TestApart(t *testing.T) {
 		r.run("kubectl delete pod d-redis-0 --timeout 15s") // its hook may take 30 s
 		t.Logf("%s: the pod was gone after %d ms", why, time.Since(begun).Milliseconds())
 	}
-	r.ready()
+	r.waitReady()
 	if role := r.info("c-master"+domain, "Replication", "role"); role != "master" {
 		t.Errorf("the Service of the master leads to a %s", role)
 	}
 	stop("no replica")
-	r.ready()
+	r.waitReady()
 	r.master()
-	r.run("helm uninstall c && kubectl delete pods --now" + nodes.all())
+	r.run("helm uninstall c && kubectl delete pods --now" + nodes.selector())
 	stop("no node")
 }
 

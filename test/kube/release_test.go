@@ -22,8 +22,8 @@ var lab = flag.String("lab", "", "the folder of lab.sh, inside whose cluster the
 const (
 	domain    = ".default.svc.cluster.local"
 	byService = "by the Service"
-	// patience is how long anything is waited for. Bounds are compared afterwards.
-	patience = 150 * time.Second
+	// waitLimit is how long anything is waited for. Bounds are compared afterwards.
+	waitLimit = 150 * time.Second
 )
 
 // release is a release of a chart, and applications that write to it all the time.
@@ -47,17 +47,17 @@ func newRelease(t *testing.T, name, chart string) *release {
 			r.describe()
 		}
 		r.run("helm uninstall --ignore-not-found " + name)
-		r.run("kubectl delete pods --now --wait=false" + r.all())
+		r.run("kubectl delete pods --now --wait=false" + r.selector())
 	})
 	return r
 }
 
-// all selects what belongs to the release.
-func (r *release) all() string { return " -l app.kubernetes.io/instance=" + r.name }
+// selector selects what belongs to the release.
+func (r *release) selector() string { return " -l app.kubernetes.io/instance=" + r.name }
 
 // try runs a line of the shell.
 func try(line string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*waitLimit)
 	defer cancel()
 	var stderr strings.Builder
 	c := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", line)
@@ -86,7 +86,7 @@ func (r *release) retry(line string) {
 }
 
 // poll waits for the cluster. Its interval is long because most checks start kubectl.
-var poll = wait.Poller{Limit: patience, Interval: 500 * time.Millisecond}
+var poll = wait.Poller{Limit: waitLimit, Interval: 500 * time.Millisecond}
 
 // ctl is the line that runs sentinelctl on a node.
 func (r *release) ctl(args string) string {
@@ -95,7 +95,7 @@ func (r *release) ctl(args string) string {
 
 func (r *release) describe() {
 	for _, line := range []string{
-		"kubectl get pods -o wide", "kubectl events --types=Warning | tail -n 15", r.ctl("status"), r.ctl("history"), r.ctl("events | tail -n 80"), "kubectl logs --prefix --tail 20" + r.all(),
+		"kubectl get pods -o wide", "kubectl events --types=Warning | tail -n 15", r.ctl("status"), r.ctl("history"), r.ctl("events | tail -n 80"), "kubectl logs --prefix --tail 20" + r.selector(),
 	} {
 		out, _ := try(line + " 2>&1")
 		r.Logf("%s\n%s", line, strings.ReplaceAll(out, domain, ""))
@@ -113,16 +113,16 @@ func (r *release) secret(name, key string) string {
 	return r.run("kubectl get secret " + name + " -o jsonpath={.data." + key + "} | base64 -d")
 }
 
-// ready waits until all pods are as the chart wants them, and ready.
-func (r *release) ready() {
+// waitReady waits until all pods are as the chart wants them, and ready.
+func (r *release) waitReady() {
 	r.Helper()
-	r.run(fmt.Sprint("kubectl rollout status statefulset --timeout ", patience, r.all()))
+	r.run(fmt.Sprint("kubectl rollout status statefulset --timeout ", waitLimit, r.selector()))
 }
 
-// healthy waits until the next pod may stop, and wants exactly one master then.
-func (r *release) healthy() {
+// waitHealthy waits until the next pod may stop, and wants exactly one master then.
+func (r *release) waitHealthy() {
 	r.Helper()
-	r.ready()
+	r.waitReady()
 	if r.chart == usualChart {
 		poll.For(r.T, "the Sentinels agree", r.sentinelsAgree)
 	} else {
@@ -134,8 +134,8 @@ func (r *release) healthy() {
 // lastStart waits for all pods, and says when the last container was started. Kubernetes rounds that down to a second.
 func (r *release) lastStart() time.Time {
 	r.Helper()
-	r.ready()
-	all := strings.Fields(r.run("kubectl get pods -o jsonpath={..containerStatuses..running.startedAt}" + r.all()))
+	r.waitReady()
+	all := strings.Fields(r.run("kubectl get pods -o jsonpath={..containerStatuses..running.startedAt}" + r.selector()))
 	last, err := time.Parse(time.RFC3339, slices.Max(append(all, "")))
 	if err != nil {
 		r.Fatal(err)
@@ -150,7 +150,7 @@ func (r *release) host(pod string) string { return pod + "." + r.name + "-redis"
 func (r *release) master() string {
 	r.Helper()
 	var masters []string
-	for pod := range strings.FieldsSeq(r.run("kubectl get pods -o jsonpath={.items[*].metadata.name}" + r.all() + ",app.kubernetes.io/component=redis")) {
+	for pod := range strings.FieldsSeq(r.run("kubectl get pods -o jsonpath={.items[*].metadata.name}" + r.selector() + ",app.kubernetes.io/component=redis")) {
 		if r.info(r.host(pod), "Replication", "role") == "master" {
 			masters = append(masters, pod)
 		}
@@ -179,11 +179,11 @@ func (r *release) client(addr string) *redis.Client {
 	})
 }
 
-// write starts the applications.
-func (r *release) write() {
+// startWriters starts the applications.
+func (r *release) startWriters() {
 	r.writeBySentinel(r.name + "-sentinel")
 	if r.chart != usualChart {
-		r.writers = append(r.writers, write(r.T, byService, r.client(r.name+"-master"+domain+":6379")))
+		r.writers = append(r.writers, startApplication(r.T, byService, r.client(r.name+"-master"+domain+":6379")))
 	}
 }
 
@@ -195,17 +195,17 @@ func (r *release) writeBySentinel(host string) {
 	if r.tls != nil {
 		dial = (&tls.Dialer{NetDialer: dialer, Config: r.tls}).DialContext
 	}
-	r.writers = append(r.writers, write(r.T, "by Sentinel "+host, redis.NewFailoverClient(&redis.FailoverOptions{
+	r.writers = append(r.writers, startApplication(r.T, "by Sentinel "+host, redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: "mymaster", SentinelAddrs: []string{host + domain + ":26379"}, SentinelUsername: r.user, SentinelPassword: r.password,
 		Username: r.user, Password: r.password, Dialer: dial, ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1,
 	})))
 }
 
-// resumed waits until every application writes.
-func (r *release) resumed() {
+// waitWriting waits until every application writes.
+func (r *release) waitWriting() {
 	r.Helper()
 	for _, w := range r.writers {
-		w.resumed(r.T)
+		w.waitWriting(r.T)
 	}
 }
 
@@ -213,16 +213,16 @@ func (r *release) resumed() {
 type fault struct {
 	name string
 	do   func(r *release)
-	// bound is the longest pause of an application; one that goes by the Service may take serviceExtra more.
-	bound, serviceExtra time.Duration
+	// maxPause is the longest pause of an application; one that goes by the Service may take serviceExtra more.
+	maxPause, serviceExtra time.Duration
 	// fromLastPod: pauses count from the start of the last pod on.
 	fromLastPod bool
 	// mayLose is how many acknowledged writes of an application may be lost.
 	mayLose int
 }
 
-// bear goes through faults while the applications write. Redis Sentinel is measured, and held to no bound.
-func (r *release) bear(faults ...fault) {
+// runFaults goes through faults while the applications write. Redis Sentinel is measured, and held to no bound.
+func (r *release) runFaults(faults ...fault) {
 	for _, f := range faults {
 		if !r.Run(f.name, func(t *testing.T) { sub := *r; sub.T = t; sub.measure(f) }) {
 			r.FailNow()
@@ -234,19 +234,19 @@ func (r *release) measure(f fault) {
 	begun := time.Now()
 	since := begun
 	f.do(r)
-	r.resumed()
-	r.healthy()
-	r.resumed()
+	r.waitWriting()
+	r.waitHealthy()
+	r.waitWriting()
 	if f.fromLastPod {
 		since = r.lastStart()
 	}
 	for _, w := range r.writers {
-		pause, bound, lost := w.pause(since), f.bound, 0
+		pause, bound, lost := w.longestPause(since), f.maxPause, 0
 		if w.name == byService {
 			bound += f.serviceExtra
 		}
 		poll.For(r.T, "the writes are read back", func(ctx context.Context) (err error) { lost, err = w.lost(ctx); return err })
-		r.Logf("%s: longest pause %d ms, counted %d ms, bound %v; %d writes lost", w.name, w.pause(begun).Milliseconds(), pause.Milliseconds(), bound, lost)
+		r.Logf("%s: longest pause %d ms, counted %d ms, bound %v; %d writes lost", w.name, w.longestPause(begun).Milliseconds(), pause.Milliseconds(), bound, lost)
 		if r.chart != usualChart && (pause >= bound || lost > f.mayLose) {
 			r.Errorf("%s: beyond the bound", w.name)
 		}

@@ -46,14 +46,14 @@ func (r *release) sentinelsAgree(ctx context.Context) error {
 
 func TestUsual(t *testing.T) {
 	r := installUsual(t, "u", "volumes=true")
-	r.write()
-	r.bear(installed, masterDeleted, upgraded, hostDrained, hostLost, allDeleted)
+	r.startWriters()
+	r.runFaults(installed, masterDeleted, upgraded, hostDrained, hostLost, allDeleted)
 }
 
 func TestUsualWithoutVolumes(t *testing.T) {
 	r := installUsual(t, "v", "volumes=false")
-	r.write()
-	r.bear(installed, allDeletedWithoutVolumes)
+	r.startWriters()
+	r.runFaults(installed, allDeletedWithoutVolumes)
 }
 
 // TestMoveFromUsual types the steps of docs/guides/kubernetes.md.
@@ -62,20 +62,20 @@ func TestMoveFromUsual(t *testing.T) {
 	r.password = old.password
 	r.run("kubectl create secret generic moved --from-literal=password=usual --from-literal=cluster-secret=$(openssl rand -hex 24)")
 	r.helm("redis.enabled=false,existingSecret=moved,redis.image=localhost/redis:8")
-	old.healthy()
-	r.ready()
+	old.waitHealthy()
+	r.waitReady()
 	pods := []string{"old-redis-0", "old-redis-1", "old-redis-2"}
 	r.run("echo sentinel auth-pass mymaster usual | " + r.ctl(fmt.Sprintf("import --with - --sentinel-password-file /secret/password --from-sentinel %s:26379,%s:26379,%s:26379",
 		old.host(pods[0]), old.host(pods[1]), old.host(pods[2]))))
-	r.write()
-	r.resumed()
-	r.bear(fault{name: "moved", bound: time.Second, do: func(r *release) {
+	r.startWriters()
+	r.waitWriting()
+	r.runFaults(fault{name: "moved", maxPause: time.Second, do: func(r *release) {
 		for _, pod := range pods {
 			r.run("kubectl exec " + pod + " -c sentinel -- redis-cli -p 26379 sentinel remove mymaster")
 		}
 		r.run(r.ctl("resume mymaster"))
 		r.helm("redis.enabled=true")
-		r.ready()
+		r.waitReady()
 		r.retry(r.ctl("switchover mymaster --to " + r.host("new-redis-0") + ":6379"))
 		r.run("helm uninstall old --cascade foreground --wait")
 		for _, pod := range pods {

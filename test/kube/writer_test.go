@@ -27,7 +27,7 @@ type application struct {
 // applications numbers the key prefixes.
 var applications atomic.Int64
 
-func write(t *testing.T, name string, client redis.UniversalClient) *application {
+func startApplication(t *testing.T, name string, client redis.UniversalClient) *application {
 	t.Helper()
 	// The user of TestOtherValues may only write keys that begin with b.
 	o := writer.Options{Prefix: fmt.Sprint("b", applications.Add(1)), Interval: 5 * time.Millisecond}
@@ -39,14 +39,14 @@ func write(t *testing.T, name string, client redis.UniversalClient) *application
 	return a
 }
 
-// resumed waits until a write that is sent after this call has been acknowledged.
-func (a *application) resumed(t *testing.T) {
+// waitWriting waits until a write that is sent after this call has been acknowledged.
+func (a *application) waitWriting(t *testing.T) {
 	t.Helper()
-	wait.Poller{Limit: patience}.For(t, a.name+" writes", a.Progress(2))
+	wait.Poller{Limit: waitLimit}.For(t, a.name+" writes", a.Progress(2))
 }
 
-// pause returns the longest time without an acknowledged write since a moment.
-func (a *application) pause(since time.Time) time.Duration {
+// longestPause returns the longest time without an acknowledged write since a moment.
+func (a *application) longestPause(since time.Time) time.Duration {
 	return writer.LongestGap(a.Acknowledged(), since)
 }
 

@@ -30,8 +30,8 @@ type node struct {
 	*lab.Node
 	version string
 	begun   time.Time
-	// fileUser: its file has a user, and its version knows users.
-	fileUser atomic.Bool
+	// hasFileUser: its file has a user, and its version knows users.
+	hasFileUser atomic.Bool
 }
 
 // cluster is rolled from one version to another while its groups fail over.
@@ -44,7 +44,7 @@ type cluster struct {
 	apps    []*application
 	witness *witness
 	ids     []string // Raft ids of the members
-	turns   int      // how many masters were killed
+	kills   int      // how many masters were killed
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -81,8 +81,8 @@ func (c *cluster) start(n *node) {
 	}
 }
 
-// formed waits until all nodes are voters that have registered, and remembers them.
-func (c *cluster) formed() {
+// waitFormed waits until all nodes are voters that have registered, and remembers them.
+func (c *cluster) waitFormed() {
 	c.t.Helper()
 	lab.Poll.For(c.t, "all nodes vote", func(ctx context.Context) error {
 		err := c.all().Formed(ctx)
@@ -109,8 +109,8 @@ func (c *cluster) members(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
-// serve makes groups that the cluster watches, and applications that use them, until the test ends.
-func (c *cluster) serve(names ...string) {
+// startGroups makes groups that the cluster watches, and applications that use them, until the test ends.
+func (c *cluster) startGroups(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
 		g := must(c.lab.StartGroup(c.t.Context(), name, 2))(c.t)
@@ -134,7 +134,7 @@ func (c *cluster) serve(names ...string) {
 		c.apps = append(c.apps, app)
 		c.t.Cleanup(app.Stop)
 		work.Go(func() { c.witness.confirm(ctx, c.nodes, s) })
-		work.Go(func() { c.operate(ctx, s.Name) })
+		work.Go(func() { c.churnLog(ctx, s.Name) })
 	}
 	for _, n := range c.nodes {
 		work.Go(func() { c.witness.watch(ctx, n, c.groups) })
@@ -142,7 +142,7 @@ func (c *cluster) serve(names ...string) {
 	}
 	for _, s := range c.groups {
 		lab.Poll.For(c.t, "the replicas of "+s.Name+" are known", func(ctx context.Context) error {
-			m, err := ask(ctx, c.nodes[0], s.Name, linearizable)
+			m, err := getMaster(ctx, c.nodes[0], s.Name, linearizable)
 			if err != nil {
 				return err
 			}
@@ -151,8 +151,8 @@ func (c *cluster) serve(names ...string) {
 	}
 }
 
-// operate changes an option of a group all the while, so that the log grows and snapshots are made.
-func (c *cluster) operate(ctx context.Context, group string) {
+// churnLog changes an option of a group all the while, so that the log grows and snapshots are made.
+func (c *cluster) churnLog(ctx context.Context, group string) {
 	for i := int32(0); ctx.Err() == nil; i++ {
 		syncs := 1 + i%2
 		once, cancel := context.WithTimeout(ctx, time.Second)
@@ -164,27 +164,27 @@ func (c *cluster) operate(ctx context.Context, group string) {
 	}
 }
 
-// next is the group whose master is killed next.
-func (c *cluster) next() *group {
-	s := c.groups[c.turns%len(c.groups)]
-	c.turns++
+// nextGroup is the group whose master is killed next.
+func (c *cluster) nextGroup() *group {
+	s := c.groups[c.kills%len(c.groups)]
+	c.kills++
 	return s
 }
 
-// turn makes a node one of another version, as an operator does: it is stopped, the program is exchanged, it is started, and
+// rollNode makes a node one of another version, as an operator does: it is stopped, the program is exchanged, it is started, and
 // the next is not touched before the cluster is healthy. A master dies as the node is stopped, and one while it is away or as
 // it returns.
-func (c *cluster) turn(n *node, version string, level uint32) {
+func (c *cluster) rollNode(n *node, version string, level uint32) {
 	c.t.Helper()
 	begun, from := time.Now(), n.version
-	first, second := c.next(), c.next()
+	first, second := c.nextGroup(), c.nextGroup()
 	c.kill(first)
 	if err := n.Stop(); err != nil {
 		c.t.Fatal(err)
 	}
 	away := time.Now()
-	c.exchange(n, version)
-	atReturn := c.turns%4 == 0
+	c.setVersion(n, version)
+	atReturn := c.kills%4 == 0
 	if !atReturn {
 		c.kill(second)
 	}
@@ -202,36 +202,36 @@ func (c *cluster) turn(n *node, version string, level uint32) {
 		c.t.Fatal(err)
 	}
 	over := time.Now()
-	c.risen(level)
-	leader := c.healthy(level)
-	if knowsUsers(version) {
+	c.waitLevel(level)
+	leader := c.waitHealthy(level)
+	if supportsUsers(version) {
 		c.lookUpAs(n, fileUser)
 	}
-	c.users()
+	c.checkClusterUsers()
 	c.t.Logf("%s from %s to %s: %v in all: away %v, failovers over after %v, healthy %v later; %s leads, at level %d", n.Name(), from, version,
 		time.Since(begun).Round(time.Millisecond), back.Sub(away).Round(time.Millisecond), over.Sub(begun).Round(time.Millisecond),
 		time.Since(over).Round(time.Millisecond), leader, level)
 }
 
-// under has a node lead, whatever the versions of the others, and a master fail.
-func (c *cluster) under(n *node, level uint32) {
+// failOverUnder has a node lead, whatever the versions of the others, and a master fail.
+func (c *cluster) failOverUnder(n *node, level uint32) {
 	c.t.Helper()
 	begun := time.Now()
 	lab.Poll.For(c.t, n.Name()+" leads", func(context.Context) error {
 		if code, _, errs := c.ctl("node", "transfer-leadership", n.Name()); code != 0 {
 			return fmt.Errorf("exit %d: %s", code, errs)
 		}
-		if leader := c.healthy(level); leader != n.Name() {
+		if leader := c.waitHealthy(level); leader != n.Name() {
 			return fmt.Errorf("%s leads", leader)
 		}
 		return nil
 	})
-	s := c.next()
+	s := c.nextGroup()
 	c.kill(s)
 	if err := s.revive(c.t.Context()); err != nil {
 		c.t.Fatal(err)
 	}
-	leader := c.healthy(level)
+	leader := c.waitHealthy(level)
 	c.t.Logf("%s of %s was made to lead, and a master failed over, in %v; %s leads", n.Name(), n.version,
 		time.Since(begun).Round(time.Millisecond), leader)
 }
@@ -243,9 +243,9 @@ func (c *cluster) kill(s *group) {
 	}
 }
 
-// healthy asks sentinelctl whether it is safe to go on. When it is, every node knows the committed masters, over either
+// waitHealthy asks sentinelctl whether it is safe to go on. When it is, every node knows the committed masters, over either
 // protocol, no member is lost, and applications write.
-func (c *cluster) healthy(level uint32) (leader string) {
+func (c *cluster) waitHealthy(level uint32) (leader string) {
 	c.t.Helper()
 	code, out, errs := c.ctl("status", "--wait", "healthy", "--max-wait", "60s", "-o", "json")
 	if code != 0 {
@@ -257,7 +257,7 @@ func (c *cluster) healthy(level uint32) (leader string) {
 				c.t.Errorf("healthy, and %s names %s as the master of %s, %v; it is %s", n.Name(), at, s.Name, err, s.master().Addr())
 			}
 			for _, consistency := range []sentinelv1.Consistency{local, linearizable} {
-				if m, err := ask(c.t.Context(), n, s.Name, consistency); err != nil || client.HostPort(m.GetAddress()) != s.master().Addr() {
+				if m, err := getMaster(c.t.Context(), n, s.Name, consistency); err != nil || client.HostPort(m.GetAddress()) != s.master().Addr() {
 					c.t.Errorf("healthy, and %s knows %s as the master of %s, %v; it is %s", n.Name(), client.HostPort(m.GetAddress()), s.Name, err, s.master().Addr())
 				}
 			}
@@ -298,8 +298,8 @@ func (c *cluster) ctl(args ...string) (code int, stdout, stderr string) {
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
 
-// risen waits until every node is at the level.
-func (c *cluster) risen(level uint32) {
+// waitLevel waits until every node is at the level.
+func (c *cluster) waitLevel(level uint32) {
 	c.t.Helper()
 	lab.Poll.For(c.t, fmt.Sprintf("level %d", level), func(ctx context.Context) error {
 		for _, n := range c.nodes {
@@ -312,8 +312,8 @@ func (c *cluster) risen(level uint32) {
 	})
 }
 
-// level waits until the cluster is at the level that all its nodes support, and reports it.
-func (c *cluster) level() (level uint32) {
+// waitCommonLevel waits until the cluster is at the level that all its nodes support, and reports it.
+func (c *cluster) waitCommonLevel() (level uint32) {
 	c.t.Helper()
 	lab.Poll.For(c.t, "the level that all support", func(ctx context.Context) error {
 		r, err := c.nodes[0].Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: local})
@@ -333,8 +333,8 @@ func (c *cluster) level() (level uint32) {
 	return level
 }
 
-// snapshot waits until a node has written one since it was started: another version must read it.
-func (c *cluster) snapshot(n *node) {
+// waitSnapshot waits until a node has written one since it was started: another version must read it.
+func (c *cluster) waitSnapshot(n *node) {
 	c.t.Helper()
 	begun := time.Now()
 	poll := wait.Poller{Limit: 90 * time.Second, Interval: 200 * time.Millisecond}
@@ -396,8 +396,8 @@ func (c *cluster) verify() {
 		c.t.Error(f)
 	}
 	c.witness.mu.Unlock()
-	if failovers < c.turns {
-		c.t.Errorf("%d masters were killed, and %d failovers are on record", c.turns, failovers)
+	if failovers < c.kills {
+		c.t.Errorf("%d masters were killed, and %d failovers are on record", c.kills, failovers)
 	}
 	c.t.Logf("%d failovers, %d answers compared, %d writes acknowledged", failovers, asked, writes)
 }

@@ -29,8 +29,8 @@ func TestKeep(t *testing.T) {
 	n := c.add(*keep, harness.NodeOptions{Name: "kept", Config: []string{"cluster-name kept"}})
 	c.start(n)
 	c.nodes = []*node{n}
-	c.formed()
-	c.level()
+	c.waitFormed()
+	c.waitCommonLevel()
 	g := c.lab.NewGroup("mymaster")
 	master := must(g.Add(harness.RedisOptions{Port: 36001}))(t)
 	must(g.Add(harness.RedisOptions{Port: 36002, ReplicaOf: master.At}))(t)
@@ -57,13 +57,13 @@ func TestKeep(t *testing.T) {
 		t.Fatal(err)
 	}
 	lab.Poll.For(c.t, "the failover is over", func(ctx context.Context) error {
-		m, err := ask(ctx, n, "mymaster", linearizable)
+		m, err := getMaster(ctx, n, "mymaster", linearizable)
 		if err == nil && (m.GetAddress().GetPort() != 36002 || m.GetFailover() != nil) {
 			err = errors.New("it is not")
 		}
 		return err
 	})
-	if knowsUsers(*keep) {
+	if supportsUsers(*keep) {
 		if err := n.Client.Do(t.Context(), "ACL", "SETUSER", "ada", "on", ">"+password, "&*", "+@all").Err(); err != nil {
 			t.Fatal(err)
 		}
@@ -71,8 +71,8 @@ func TestKeep(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	done := make(chan struct{})
-	go func() { defer close(done); c.operate(ctx, "mymaster") }()
-	c.snapshot(n)
+	go func() { defer close(done); c.churnLog(ctx, "mymaster") }()
+	c.waitSnapshot(n)
 	stop()
 	<-done
 	file, err := filepath.Abs(filepath.Join(archives, *keep))

@@ -29,7 +29,7 @@ func TestFromTheOldest(t *testing.T) {
 	c.start(kept)
 	c.nodes = []*node{kept}
 	lab.Poll.For(c.t, "the node knows what it left", func(ctx context.Context) error {
-		m, err := ask(ctx, kept, "mymaster", linearizable)
+		m, err := getMaster(ctx, kept, "mymaster", linearizable)
 		if err == nil && (m.GetEpoch() != 1 || m.GetAddress().GetPort() != 36002) {
 			t.Fatalf("it has forgotten: %v", m)
 		}
@@ -42,31 +42,31 @@ func TestFromTheOldest(t *testing.T) {
 		c.start(n)
 		c.nodes = append(c.nodes, n)
 	}
-	c.formed()
+	c.waitFormed()
 	// Its servers are long gone.
 	lab.Poll.For(c.t, "the old group is removed", func(ctx context.Context) error {
 		_, err := kept.Admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: "mymaster", AllowMissing: true})
 		return err
 	})
-	c.serve("a", "b", "c", "d")
-	level := c.level()
-	c.healthy(level)
+	c.startGroups("a", "b", "c", "d")
+	level := c.waitCommonLevel()
+	c.waitHealthy(level)
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
-	c.turn(n1, present, level)
-	c.turn(n2, present, level)
+	c.rollNode(n1, present, level)
+	c.rollNode(n2, present, level)
 	if tier.Long() {
-		c.snapshot(n1)
-		c.snapshot(n2)
+		c.waitSnapshot(n1)
+		c.waitSnapshot(n2)
 	}
-	c.under(n2, level)
+	c.failOverUnder(n2, level)
 	if tier.Long() {
-		c.turn(n2, old, level)
-		c.under(n1, level)
-		c.turn(n1, old, level)
-		c.turn(n1, present, level)
-		c.turn(n2, present, level)
+		c.rollNode(n2, old, level)
+		c.failOverUnder(n1, level)
+		c.rollNode(n1, old, level)
+		c.rollNode(n1, present, level)
+		c.rollNode(n2, present, level)
 	}
-	c.last(n3, level)
+	c.upgradeLast(n3, level)
 }
 
 // TestFromTheNewest rolls a cluster of the last release to this build, one node back and forth.
@@ -84,31 +84,31 @@ func TestFromTheNewest(t *testing.T) {
 	if err := made.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.formed()
-	c.serve("a", "b", "c", "d")
-	level := c.level()
-	c.healthy(level)
+	c.waitFormed()
+	c.startGroups("a", "b", "c", "d")
+	level := c.waitCommonLevel()
+	c.waitHealthy(level)
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
-	c.turn(n3, present, level)
-	c.under(n3, level)
-	c.turn(n3, old, level)
-	c.turn(n3, present, level)
-	c.turn(n1, present, level)
-	c.last(n2, level)
+	c.rollNode(n3, present, level)
+	c.failOverUnder(n3, level)
+	c.rollNode(n3, old, level)
+	c.rollNode(n3, present, level)
+	c.rollNode(n1, present, level)
+	c.upgradeLast(n2, level)
 }
 
-// last makes the last node one of this build. The level rises from the one that it was, and from then on there is no way back:
+// upgradeLast makes the last node one of this build. The level rises from the one that it was, and from then on there is no way back:
 // the old program refuses to start as that node, and to join as a new one.
-func (c *cluster) last(n *node, before uint32) {
+func (c *cluster) upgradeLast(n *node, before uint32) {
 	c.t.Helper()
 	old := n.version
-	c.turn(n, present, raftfsm.Level)
+	c.rollNode(n, present, raftfsm.Level)
 	c.verify()
 	if before == raftfsm.Level {
 		c.t.Logf("%s knows this level: there is a way back to it", old)
 		return
 	}
-	c.refused(n, old)
+	c.checkDowngradeRefused(n, old)
 	blank := c.add(old, harness.NodeOptions{
 		Name: "blank", Peers: []string{n.GRPCAddr()}, Config: []string{"cluster-name " + c.name(), "bootstrap-expect 0"},
 	})
@@ -122,16 +122,16 @@ func (c *cluster) last(n *node, before uint32) {
 		}
 		return nil
 	})
-	c.healthy(raftfsm.Level)
+	c.waitHealthy(raftfsm.Level)
 }
 
-// refused starts the old program as a node whose log is beyond it: it ends and says why. The node is then back as it was.
-func (c *cluster) refused(n *node, old string) {
+// checkDowngradeRefused starts the old program as a node whose log is beyond it: it ends and says why. The node is then back as it was.
+func (c *cluster) checkDowngradeRefused(n *node, old string) {
 	c.t.Helper()
 	if err := n.Stop(); err != nil {
 		c.t.Fatal(err)
 	}
-	c.exchange(n, old)
+	c.setVersion(n, old)
 	said := len(n.Log(64 << 20))
 	if err := n.Launch(); err != nil {
 		c.t.Fatal(err)
@@ -149,9 +149,9 @@ func (c *cluster) refused(n *node, old string) {
 	if n.ExitCode() <= 0 || !strings.Contains(log, "written at a newer feature level") || !advised {
 		c.t.Errorf("%s ended with %d and did not say that a newer version wrote its log, and what to do:\n%s", old, n.ExitCode(), log)
 	}
-	c.exchange(n, present)
+	c.setVersion(n, present)
 	c.start(n)
-	c.healthy(raftfsm.Level)
+	c.waitHealthy(raftfsm.Level)
 }
 
 // name is the cluster's.

@@ -21,10 +21,10 @@ const (
 	fileUser     = "app"
 )
 
-func knowsUsers(version string) bool { return version != withoutUsers }
+func supportsUsers(version string) bool { return version != withoutUsers }
 
-// exchange gives a node that is stopped the program of another version, and a user in its own file where that version knows users.
-func (c *cluster) exchange(n *node, version string) {
+// setVersion gives a node that is stopped the program of another version, and a user in its own file where that version knows users.
+func (c *cluster) setVersion(n *node, version string) {
 	c.t.Helper()
 	path, err := program(version)
 	if err != nil {
@@ -37,45 +37,45 @@ func (c *cluster) exchange(n *node, version string) {
 	}
 	line := "user " + fileUser + " on >" + password + " +sentinel|get-master-addr-by-name\n"
 	text := strings.ReplaceAll(string(conf), line, "")
-	if knowsUsers(version) {
+	if supportsUsers(version) {
 		text += line
 	}
 	if err := n.WriteConfig([]byte(text)); err != nil {
 		c.t.Fatal(err)
 	}
 	n.version, n.begun = version, time.Now()
-	n.fileUser.Store(knowsUsers(version))
+	n.hasFileUser.Store(supportsUsers(version))
 }
 
 // logIn looks a master up all the while as the user of a node's file. One that starts refuses connections, but not this user.
 func (w *witness) logIn(ctx context.Context, n *node, client *redis.Client, s *group) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, 20*time.Millisecond) {
-		if !n.fileUser.Load() {
+		if !n.hasFileUser.Load() {
 			continue
 		}
 		_, err := lab.LookUp(ctx, client, s.Name)
-		if err != nil && n.fileUser.Load() && slices.ContainsFunc([]string{"WRONGPASS", "NOPERM", "NOAUTH"}, func(p string) bool { return strings.HasPrefix(err.Error(), p) }) {
+		if err != nil && n.hasFileUser.Load() && slices.ContainsFunc([]string{"WRONGPASS", "NOPERM", "NOAUTH"}, func(p string) bool { return strings.HasPrefix(err.Error(), p) }) {
 			w.fault("%s refuses the user of its file: %v", n.Name(), err)
 		}
 	}
 }
 
-// users tries to make a user of the cluster at each node that knows users. While another does not, that is refused and names it; from
+// checkClusterUsers tries to make a user of the cluster at each node that knows users. While another does not, that is refused and names it; from
 // then on the user may log in at every node. The users of files work all along.
-func (c *cluster) users() {
+func (c *cluster) checkClusterUsers() {
 	c.t.Helper()
 	var old []string
 	for _, n := range c.nodes {
-		if !knowsUsers(n.version) {
+		if !supportsUsers(n.version) {
 			old = append(old, n.Name())
 		}
 	}
 	refusal := "upgrade " + strings.Join(old, ", ") + " first"
 	for i, n := range c.nodes {
-		if !knowsUsers(n.version) {
+		if !supportsUsers(n.version) {
 			continue
 		}
-		user := fmt.Sprintf("ada-%d-%d", c.turns, i)
+		user := fmt.Sprintf("ada-%d-%d", c.kills, i)
 		err := n.Client.Do(c.t.Context(), "ACL", "SETUSER", user, "on", ">"+password, "+@all").Err()
 		code, _, errs := c.ctl("user", "set", user+"-ctl", "on", ">"+password, "+@all")
 		if len(old) > 0 {

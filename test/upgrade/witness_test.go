@@ -31,8 +31,8 @@ func newWitness() *witness { return &witness{agreed: map[string]map[uint64]strin
 func (w *witness) watch(ctx context.Context, n *node, groups []*group) {
 	for ctx.Err() == nil {
 		for _, s := range groups {
-			if m, err := ask(ctx, n, s.Name, local); err == nil {
-				w.note(n, m)
+			if m, err := getMaster(ctx, n, s.Name, local); err == nil {
+				w.record(n, m)
 			}
 		}
 		wait.Sleep(ctx, 20*time.Millisecond)
@@ -44,8 +44,8 @@ func (w *witness) confirm(ctx context.Context, nodes []*node, s *group) {
 	newest := uint64(0)
 	for i := 0; ctx.Err() == nil; i++ {
 		n := nodes[i%len(nodes)]
-		if m, err := ask(ctx, n, s.Name, linearizable); err == nil {
-			w.note(n, m)
+		if m, err := getMaster(ctx, n, s.Name, linearizable); err == nil {
+			w.record(n, m)
 			if m.GetEpoch() < newest {
 				w.fault("%s answered with epoch %d of %s after epoch %d", n.Name(), m.GetEpoch(), s.Name, newest)
 			}
@@ -55,7 +55,7 @@ func (w *witness) confirm(ctx context.Context, nodes []*node, s *group) {
 	}
 }
 
-func (w *witness) note(n *node, m *sentinelv1.Master) {
+func (w *witness) record(n *node, m *sentinelv1.Master) {
 	at := client.HostPort(m.GetAddress())
 	w.mu.Lock()
 	epochs := w.agreed[m.GetName()]
@@ -78,8 +78,8 @@ func (w *witness) fault(format string, args ...any) {
 	w.faults = append(w.faults, fmt.Sprintf(format, args...))
 }
 
-// ask gives a group as a node reports it.
-func ask(ctx context.Context, n *node, name string, c sentinelv1.Consistency) (*sentinelv1.Master, error) {
+// getMaster gives a group as a node reports it.
+func getMaster(ctx context.Context, n *node, name string, c sentinelv1.Consistency) (*sentinelv1.Master, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: c})
