@@ -26,10 +26,11 @@ var (
 	pictures = flag.String("pictures", "", "write a screenshot of each page to `DIR`")
 )
 
-// scenarioTimeout bounds one scenario.
+// scenarioTimeout limits the duration of one scenario.
 const scenarioTimeout = 2 * time.Minute
 
-// chromium returns the path of the browser. It skips the test if the browser or Playwright is missing.
+// chromium returns the path of the browser. It skips the test if the browser or Playwright is
+// missing.
 func chromium(t *testing.T) string {
 	t.Helper()
 	if *modules == "" {
@@ -47,7 +48,8 @@ func chromium(t *testing.T) string {
 	return ""
 }
 
-// runScenario runs a scenario of scenarios.mjs in the browser. What that asks of the test, by its name, is done by the commands.
+// runScenario runs a scenario of scenarios.mjs in the browser. The scenario calls commands by name,
+// over HTTP, to act on the cluster.
 func runScenario(t *testing.T, scenario, url string, commands map[string]func(context.Context) (string, error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), scenarioTimeout)
@@ -68,7 +70,8 @@ func runScenario(t *testing.T, scenario, url string, commands map[string]func(co
 	defer control.Close()
 	c := exec.CommandContext(ctx, "node", "scenarios.mjs", scenario, url, control.URL, *pictures)
 	c.Env = append(os.Environ(), "CHROMIUM="+chromium(t), "MODULES="+*modules, "ALL_SCHEMES="+tier.Pick("", "1"))
-	c.Cancel = func() error { return c.Process.Signal(os.Interrupt) } // which has Playwright end the browser
+	// On an interrupt, Playwright closes the browser.
+	c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
 	c.WaitDelay = 5 * time.Second
 	out, err := c.CombinedOutput()
 	t.Logf("%s", out)
@@ -77,7 +80,7 @@ func runScenario(t *testing.T, scenario, url string, commands map[string]func(co
 	}
 }
 
-// newGroup is a master with two replicas, watched by three nodes.
+// newGroup starts a master with two replicas, and three nodes that monitor it.
 func newGroup(t *testing.T, config ...string) (*lab.Lab, *lab.Site, *lab.Sentineld) {
 	t.Helper()
 	chromium(t)
@@ -110,7 +113,7 @@ func monitorAnother(t *testing.T, s *lab.Lab, nodes *lab.Sentineld, name string)
 	return g.Servers[0]
 }
 
-// TestReading: the page as everybody sees it who may read, through the crash of a master and of nodes.
+// TestReading checks the read-only dashboard while a master and nodes crash.
 func TestReading(t *testing.T) {
 	t.Parallel()
 	s, g, nodes := newGroup(t)
@@ -124,7 +127,7 @@ func TestReading(t *testing.T) {
 	runScenario(t, "reading", "http://"+first.HTTPAddr(), map[string]func(context.Context) (string, error){
 		"crash":   func(context.Context) (string, error) { return dead.Addr(), dead.Kill() },
 		"restart": func(ctx context.Context) (string, error) { return "", dead.Start(ctx) },
-		// When the last switch was committed.
+		// Returns the time at which the last switch was committed, in Unix milliseconds.
 		"switched": func(ctx context.Context) (string, error) {
 			all, err := nodes.Nodes[0].Admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: lab.MasterName})
 			if err != nil || len(all.GetFailovers()) == 0 {
@@ -147,7 +150,8 @@ func TestReading(t *testing.T) {
 	})
 }
 
-// TestOrders: a cluster with users, a login, a user without rights, and orders by click.
+// TestOrders checks the login, a read-only user, and the dashboard's actions in a cluster with
+// users.
 func TestOrders(t *testing.T) {
 	t.Parallel()
 	_, _, nodes := newGroup(t)
@@ -169,7 +173,8 @@ func TestOrders(t *testing.T) {
 	runScenario(t, "orders", "http://"+nodes.Nodes[1].HTTPAddr(), nil)
 }
 
-// TestValues: how the page shows what a node tells it. There is no node, and time is the test's.
+// TestValues checks how the page renders the data from a node. The scenario mocks the node and the
+// clock.
 func TestValues(t *testing.T) {
 	t.Parallel()
 	runScenario(t, "values", "http://dashboard.invalid", nil)

@@ -1,2 +1,3 @@
-// Package browser tests the dashboard in a real Chromium, with real nodes and Redis. `make test-browser` runs it.
+// Package browser tests the dashboard in a real Chromium, with real nodes and Redis. `make
+// test-browser` runs it.
 package browser

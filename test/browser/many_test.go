@@ -15,12 +15,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// masterCount masters, each with a replica.
+// masterCount is the number of masters. Each has one replica.
 const masterCount = 10_000
 
-// singleNode is a cluster of one without Redis: the real state machine behind the real API and port.
+// singleNode is a one-node cluster without Redis. It puts the real state machine behind the real
+// API and HTTP server.
 type singleNode struct {
-	api.Node // what is not asked here
+	api.Node // nil; the test calls none of the other methods
 	mu       sync.Mutex
 	st       *raftfsm.State
 	changed  chan struct{}
@@ -35,7 +36,7 @@ func (n *singleNode) apply(op *raftlogv1.Command) error {
 	return res.Err()
 }
 
-// set publishes a state; the caller holds mu.
+// set publishes a state. The caller must hold mu.
 func (n *singleNode) set(st *raftfsm.State) {
 	n.st = st
 	close(n.changed)
@@ -65,12 +66,12 @@ func (n *singleNode) Status() api.NodeStatus {
 	return api.NodeStatus{Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Peers: 1, Heard: []string{"a-1"}}
 }
 
-// alwaysReady says that every master could be failed over.
+// alwaysReady reports that every master can be failed over.
 type alwaysReady struct{ api.Failovers }
 
 func (alwaysReady) Ready(*raftfsm.State, *raftfsm.Master) api.Readiness { return api.Readiness{} }
 
-// TestTenThousand: scrolling, searching and updates of very many masters cost little.
+// TestTenThousand checks that scrolling, searching and updates stay fast with 10,000 masters.
 func TestTenThousand(t *testing.T) {
 	t.Parallel()
 	chromium(t)
@@ -122,7 +123,7 @@ func TestTenThousand(t *testing.T) {
 	})
 	downed := 0
 	runScenario(t, "many", "http://"+l.Addr().String(), map[string]func(context.Context) (string, error){
-		// The next master is objectively down.
+		// Marks the next master as objectively down.
 		"down": func(context.Context) (string, error) {
 			i := downed
 			downed++

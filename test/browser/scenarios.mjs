@@ -1,4 +1,5 @@
-// Drives a real Chromium through the dashboard: node scenarios.mjs SCENARIO URL CONTROL [PICTURES]. Any error ends it with status 1.
+// Runs one dashboard scenario in a real Chromium, and exits with status 1 on any error.
+// Usage: node scenarios.mjs SCENARIO URL CONTROL [PICTURES]
 import { createRequire } from "node:module"
 import { readFileSync } from "node:fs"
 import assert from "node:assert/strict"
@@ -8,7 +9,7 @@ const { chromium } = require("playwright-core")
 const axe = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8")
 const [, , scenario, url, control, pictures] = process.argv
 
-/** Has the test do something to the cluster. */
+/** Runs a command of the Go test, which acts on the cluster, and returns its result. */
 async function lab(command) {
   const r = await fetch(`${control}/${command}`)
   const text = await r.text()
@@ -23,20 +24,20 @@ const context = await browser.newContext({ viewport: { width: 1440, height: 900 
 const page = await context.newPage()
 page.setDefaultTimeout(15_000)
 const errors = []
-let expected = /^$/ // errors of the console that a scenario causes on purpose
+let expected = /^$/ // console errors that a scenario causes on purpose
 page.on("console", m => { if (m.type() === "error" && !expected.test(m.text())) errors.push(m.text()) })
 page.on("pageerror", e => errors.push(String(e)))
 
-const see = (text, options) => page.getByText(text, options).filter({ visible: true }).first().waitFor() // not in a warning that is folded away
+const see = (text, options) => page.getByText(text, options).filter({ visible: true }).first().waitFor() // ignores text in a collapsed warning
 const gone = text => page.getByText(text).first().waitFor({ state: "detached" })
 
-/** Has a tab believe that another one covers it, or none. Here each of them is in view. */
+/** Simulates that a tab is hidden or visible. In this browser, all tabs are visible. */
 const hide = (tab, hidden) => tab.evaluate(hidden => {
   Object.defineProperty(document, "hidden", { value: hidden, configurable: true })
   document.dispatchEvent(new Event("visibilitychange"))
 }, hidden)
 
-// Axe takes most of the time, so a short run checks the dark scheme on the first page of each scenario only.
+// Axe is slow, so a short run checks the dark scheme only on the first page of each scenario.
 let darkChecked = false
 
 /** Checks a page with axe, checks that it fits each width, and takes its screenshots. */
@@ -50,7 +51,7 @@ async function look(name) {
     assert.deepEqual(found.violations.map(v => `${v.id}: ${v.nodes.map(n => n.html + " " + n.failureSummary).join("; ")}`), [], `${name}, ${colorScheme}`)
     if (pictures && colorScheme === "dark") await page.screenshot({ path: `${pictures}/${name}-dark.png` })
   }
-  const fullPage = name !== "many" && await page.locator("dialog[open]").count() === 0 // the backdrop of a dialog covers what is in view
+  const fullPage = name !== "many" && await page.locator("dialog[open]").count() === 0 // a dialog's backdrop covers only the viewport
   for (const width of [390, 800, 1440]) {
     await page.setViewportSize({ width, height: width === 390 ? 844 : 900 })
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than ${width} pixels`)
@@ -65,7 +66,7 @@ const scenarios = {
     await see("leader", { exact: true })
     await look("front")
 
-    // By keyboard alone: search, and open what was found.
+    // Search and open the result with the keyboard only.
     await page.getByRole("searchbox").focus()
     await page.keyboard.type("nothing like it")
     await see("No masters match")
@@ -100,7 +101,7 @@ const scenarios = {
     await lab("restart")
     await down.waitFor({ state: "detached" })
 
-    // A browser has six connections to a host, and more tabs than that.
+    // A browser allows six connections per host, so open more tabs than that.
     const tabs = []
     for (let i = 0; i < 7; i++) {
       const tab = await context.newPage()
@@ -123,7 +124,7 @@ const scenarios = {
     await lab("start-other")
     await see("No problems found")
 
-    // So does the node whose page this is.
+    // The node that serves the page dies and returns.
     expected = /ERR_CONNECTION_REFUSED|ERR_INCOMPLETE_CHUNKED|ERR_CONNECTION_RESET|ERR_EMPTY_RESPONSE/
     await lab("kill-own")
     await see("Not connected")
@@ -133,7 +134,7 @@ const scenarios = {
     await gone("Not connected")
     await see("No problems found")
 
-    // Without a majority the page goes on with what its node knows, and says so.
+    // Without a majority, the page shows its node's local state, with a notice.
     expected = /^$/
     await lab("kill-others")
     await see(/^node \S+ cannot reach a leader$/)
@@ -142,7 +143,7 @@ const scenarios = {
     await look("no-leader")
     assert.equal(await page.getByText("Not connected").count(), 0)
 
-    // Nobody can commit then that a master is down. The page says so all the same.
+    // No node can now commit that a master is down, but the page still shows it.
     await lab("kill-orders")
     await page.locator(".rows .row", { hasText: "orders" }).getByText("down", { exact: true }).waitFor()
     await page.getByRole("link", { name: "orders" }).last().click()
@@ -176,7 +177,7 @@ const scenarios = {
     await see("Use your sentineld credentials")
     await login("ada", "orders")
 
-    // What it would do is said before, the steps are shown, and it is done.
+    // A switchover is previewed and executed, and its steps are shown.
     await see("Up and ready for failover")
     const before = await page.locator(".tree .root > .card b").innerText()
     await look("orders")
@@ -189,7 +190,7 @@ const scenarios = {
     await see("caught up")
     await page.locator(".failover .badge", { hasText: "completed" }).waitFor()
 
-    // A refusal is said, and nothing is done.
+    // A refusal is shown, and the action is disabled.
     expected = /409/
     await page.getByRole("button", { name: "Fail over" }).click()
     await see("force a failover, which may lose writes")
@@ -221,7 +222,7 @@ const scenarios = {
     await gone("Maintenance mode enabled by ada@127.0.0.1")
   },
 
-  /** What the page makes of values, without a node. */
+  /** Checks how the page renders data, with a mocked node. */
   async values() {
     await context.route("**/*", route => {
       const path = new URL(route.request().url()).pathname
@@ -259,7 +260,7 @@ const scenarios = {
     await overview([])
     await see("No problems found", { exact: true })
 
-    // The findings stand in the node's order, at once. A click selects a whole command.
+    // Findings appear immediately, in the node's order. A click selects a whole command.
     const command = `sentinelctl set '$(b)'\\''${"s".repeat(100)}' quorum=2`
     await overview([
       problem("failover_blocked", "b", "master b has quorum 5", { effect: "no client impact", advice: "lower the quorum", commands: [command] }),
@@ -284,7 +285,7 @@ const scenarios = {
     await texts(".nodes .badge", "no leader", "no leader", "no leader")
     await states("no leader", "no leader", "no leader")
 
-    // A master that one node alone sees as down is none of the healthy ones.
+    // A master that only this node considers down is not shown as healthy.
     const silent = problem("master_down", "b", "master b at 10.0.0.1:1 is down for node n1, which has no vote on it yet; it is not replaced: there is no leader")
     await overview([...lonely, silent], "")
     await states("down", "no leader", "no leader")
@@ -295,7 +296,7 @@ const scenarios = {
     await look("down-for-one")
     await page.getByLabel("Show").selectOption("All")
 
-    // Who looks elsewhere for long gives up the connection, and is told at once what has happened meanwhile.
+    // A tab that stays hidden closes its connection, and catches up when it becomes visible.
     const closed = () => page.evaluate(() => !!source.closed)
     await hide(page, true)
     await page.clock.fastForward(3000)
@@ -308,11 +309,11 @@ const scenarios = {
     assert.equal(await closed(), true)
     await page.clock.fastForward(3_600_000)
     assert.equal(await closed(), true)
-    await texts("h1", "Status unknown: this page is not connected") // before anybody looks again
+    await texts("h1", "Status unknown: this page is not connected") // while the tab is still hidden
     await page.waitForFunction(() => document.title === "? prod – sentineld")
     await hide(page, false)
     assert.match(await page.evaluate(() => source.url), /cluster=c&after=1$/)
-    await tell("masters", { cluster: "c", revision: 1, reset: false, synced: true, masters: null, removed: null }) // which says nothing of problems
+    await tell("masters", { cluster: "c", revision: 1, reset: false, synced: true, masters: null, removed: null }) // this event has no findings
     await page.clock.runFor(1000)
     await see("Not connected")
     await overview([silent])
@@ -326,7 +327,7 @@ const scenarios = {
     await states("failover stuck", "paused")
     await look("paused-and-stuck")
 
-    // A master's page says the same.
+    // A master's page shows the same states.
     const seen = more => ({ down: false, connected: true, auth_rejected: false, last_reply_age_ms: 10, info_age_ms: 10, version: "8.0.0", loading: false, follows: null, link_up: false, lag_bytes: 0, link_down_ms: 0, tls_error: "", ...more })
     const instance = (port, observation, votes = []) => ({ address: a(port), votes, observation: seen(observation), maintenance: null })
     const follows = port => ({ follows: a(port), link_up: true })
@@ -364,7 +365,7 @@ const scenarios = {
     await see("Seen as down by n1 (connection refused), n2 (connection refused).")
     await look("stuck")
 
-    // So does that of one which this node alone sees as down.
+    // The page of a master that only this node considers down.
     await open("e")
     await overview([...lonely, { ...silent, master: "e" }], "")
     await detail("e", { status: "MASTER_STATUS_SDOWN", instances: [instance(1, { down: true, connected: false, last_reply_age_ms: 20000 }), instance(2, { ...follows(1), link_up: false })] })
@@ -374,7 +375,7 @@ const scenarios = {
     assert.equal(await page.getByText(/failed now/).count(), 0)
     await look("down-for-one-master")
 
-    // By the option fence writes need a replica.
+    // With the fence option, writes require replicas.
     await overview([])
     await detail("e")
     await explain({ writes_need: [a(2), a(3)] })
@@ -387,7 +388,7 @@ const scenarios = {
     await texts(".card .badge", "up", "up", "auth failed")
     await look("writes-refused")
 
-    // Whom a replica followed before the last switch is no news.
+    // A replica's state from before the last switch is not shown as current.
     await open("a")
     const moved = {
       operation_id: "1", master: "a", epoch: 2, kind: "FAILOVER_KIND_PLANNED", from: a(2), to: a(1), reason: "ordered by ada", votes: [], candidates: [],
@@ -397,11 +398,11 @@ const scenarios = {
     const read = { ...follows(2), info_age_ms: 5000, lag_bytes: -1 }
     await detail("a", { instances: [instance(1, { info_age_ms: 0 }), instance(2, { ...follows(1), info_age_ms: 0 }), instance(3, read)] }, [moved])
     await see("replica, link status not known yet")
-    assert.match(await page.locator(".failover").innerText(), /14\sms from the decision to the new master/) // as by sentinelctl history
+    assert.match(await page.locator(".failover").innerText(), /14\sms from the decision to the new master/) // as in sentinelctl history
     assert.equal(await page.locator(".tree .root > ul > li").count(), 2)
     await look("switched")
 
-    // The committed master follows another one.
+    // The recorded master replicates from another instance.
     await open("d")
     await overview([problem("held", "d", "master d is held", { commands: ["sentinelctl resume d --adopt 10.0.0.1:2"] })])
     await detail("d", { hold: { ...ada, actor: "", reason: "10.0.0.1:2 reports that it is a master" }, instances: [instance(1, follows(2)), instance(2), instance(3, { down: true, connected: false }, [vote("n1")])] })
@@ -412,10 +413,10 @@ const scenarios = {
     await see("The master on record is 10.0.0.1:1, epoch 2")
     await look("held")
 
-    // An order without an answer.
+    // An action that gets no response.
     await open("a")
     await detail("a")
-    await context.route("**/dashboard/orders/*", route => { // the order itself waits for ever
+    await context.route("**/dashboard/orders/*", route => { // only the preview gets a response
       if (route.request().postDataJSON().validateOnly) return route.fulfill({ json: { changed: true, failover: { from: a(1), to: a(2) } } })
     })
     await page.getByRole("button", { name: "Switch over" }).click()
@@ -425,7 +426,7 @@ const scenarios = {
     await look("no-answer")
     await page.keyboard.press("Escape")
 
-    // The login ends while the page is open.
+    // The session expires while the page is open.
     await tell("refused", { reason: "LOGIN_REJECTED", error: "wrong password" })
     await see("The session of ada has expired")
     assert.ok(await page.getByLabel("Password").evaluate(e => e === document.activeElement))
@@ -434,9 +435,12 @@ const scenarios = {
 
   async many() {
     const devtools = await context.newCDPSession(page)
-    await devtools.send("Performance.enable", { timeDomain: "threadTicks" }) // processor time: others may use the machine
+    await devtools.send("Performance.enable", { timeDomain: "threadTicks" }) // CPU time, because the machine may be busy
     const script = async () => (await devtools.send("Performance.getMetrics")).metrics.find(m => m.name === "ScriptDuration").value * 1000
-    /** How long scripts of the page run for something that happens, five times. Nothing is looked for meanwhile: Playwright does that by scripts, too. */
+    /**
+     * Measures the page's script time for five runs of an event. The check runs after each
+     * measurement, because Playwright's queries are scripts too.
+     */
     const costs = async (what, happens, check) => {
       const each = []
       for (let i = 0; i < 5; i++) {

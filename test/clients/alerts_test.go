@@ -16,7 +16,8 @@ import (
 
 const deploy = "../../deploy/"
 
-// TestAlerts runs promtool on the alert rules, and checks that the metrics and finding codes in them exist.
+// TestAlerts runs promtool on the alert rules, and checks that the metrics and finding codes in
+// them exist.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	promtool(t, deploy+"prometheus", "test", "rules", "sentineld.tests.yml")
@@ -31,7 +32,8 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// releasedAnchors are the anchors that troubleshooting.md had in earlier releases. Deployed alert rules link to them, so none may be removed.
+// releasedAnchors are the anchors that troubleshooting.md had in earlier releases. Deployed alert
+// rules link to them, so none may be removed.
 var releasedAnchors = []string{
 	"sentinelctl-or-a-client-gets-no-answer", "no-cluster-or-no-leader", "an-alert-names-a-code", "prometheus-gets-no-metrics",
 	"a-master-is-down-and-nobody-takes-over", "a-master-is-held", "an-instance-is-quarantined", "a-master-rejects-the-password",
@@ -40,7 +42,8 @@ var releasedAnchors = []string{
 	"a-node-does-not-start", "nothing-of-this-helps",
 }
 
-// TestAlertLinks checks that every alert has a runbook, and that every link leads to an existing section of the docs.
+// TestAlertLinks checks that every alert has a runbook, and that every link leads to an existing
+// section of the docs.
 func TestAlertLinks(t *testing.T) {
 	t.Parallel()
 	rules := read(t, deploy+"prometheus/sentineld.rules.yml")
@@ -77,7 +80,8 @@ func anchors(t *testing.T, page string) (all []string) {
 	return all
 }
 
-// TestBoards: Prometheus understands what Grafana's boards ask it.
+// TestBoards checks that the queries in the Grafana dashboards are valid PromQL and use existing
+// metrics.
 func TestBoards(t *testing.T) {
 	t.Parallel()
 	paths, err := filepath.Glob(deploy + "grafana/*.json")
@@ -126,7 +130,7 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// checkMetricNames holds the names in a text against those that nodes have.
+// checkMetricNames checks that nodes export every sentineld metric that the text names.
 func checkMetricNames(t *testing.T, text string) {
 	t.Helper()
 	known := read(t, "../../api/web/testdata/metrics.golden")

@@ -16,7 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// TestRedisCLI has redis-cli ask one cluster for everything.
+// TestRedisCLI runs the Sentinel commands with redis-cli against one cluster.
 func TestRedisCLI(t *testing.T) {
 	t.Parallel()
 	s, l := newGroup(t)
@@ -34,7 +34,8 @@ func TestRedisCLI(t *testing.T) {
 	t.Run("shutdown", func(t *testing.T) { checkShutdown(t, l) })
 }
 
-// checkReadmeCommands runs every command of the README, against a cluster as the README sees it.
+// checkReadmeCommands runs every redis-cli command in the README, with the default ports replaced
+// by those of the lab.
 func checkReadmeCommands(t *testing.T, l *lab.Site) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
@@ -54,7 +55,7 @@ func checkReadmeCommands(t *testing.T, l *lab.Site) {
 				}
 			}
 		}
-		// With -e, an error of the node is one of redis-cli.
+		// With -e, redis-cli fails if the node replies with an error.
 		out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"), append([]string{"-e"}, args...)...).CombinedOutput()
 		if err != nil || len(out) == 0 {
 			t.Errorf("%s: got %v: %q; want an answer and no error", command, err, out)
@@ -70,7 +71,7 @@ func portOf(addr string) string {
 	return port
 }
 
-// redisCLI has redis-cli put one question, and gives what a person would see.
+// redisCLI runs one command with redis-cli and returns the output as a terminal would show it.
 func redisCLI(t *testing.T, addr string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"), append([]string{"--no-raw", "-p", portOf(addr)}, args...)...).Output()
@@ -80,7 +81,8 @@ func redisCLI(t *testing.T, addr string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Fields of an instance in the order that Redis has: clients go by names, people and scripts by places.
+// These are the fields of each reply, in the order that Redis Sentinel uses. Client libraries read
+// them by name, but people and scripts rely on their positions.
 const (
 	everyField    = "name ip port runid flags link-pending-commands link-refcount last-ping-sent last-ok-ping-reply last-ping-reply "
 	masterField   = everyField + "down-after-milliseconds info-refresh role-reported role-reported-time config-epoch num-slaves num-other-sentinels quorum failover-timeout parallel-syncs"
@@ -89,16 +91,17 @@ const (
 	debugField    = "INFO-PERIOD PING-PERIOD ASK-PERIOD PUBLISH-PERIOD DEFAULT-DOWN-AFTER DEFAULT-FAILOVER-TIMEOUT TILT-TRIGGER TILT-PERIOD SLAVE-RECONF-TIMEOUT MIN-LINK-RECONNECT-PERIOD ELECTION-TIMEOUT SCRIPT-MAX-RUNTIME SCRIPT-RETRY-DELAY"
 )
 
-// commandCase is a command and what redis-cli shows of the answer.
+// commandCase is a command and the expected output of redis-cli.
 type commandCase struct {
 	command string
-	// answer is a regular expression for all of it. In both, PORT stands for the master's port, OTHER for
-	// that of a server that nobody watches, SECOND and THIRD for those of the other nodes.
+	// answer is a regular expression for the whole output. In command and answer, PORT stands for
+	// the master's port, OTHER for the port of an unmonitored server, and SECOND and THIRD for the
+	// ports of the other nodes.
 	answer string
-	// maps is how many maps the answer is, fields the names in each.
+	// maps is the number of maps in the reply, and fields lists the keys of each.
 	maps   int
 	fields string
-	// sentineldOnly: Redis 7.0 does not know it.
+	// sentineldOnly is true if Redis Sentinel 7.0 does not have this behavior.
 	sentineldOnly bool
 }
 
@@ -108,7 +111,7 @@ const (
 	emptyArray = `\(empty array\)`
 )
 
-// commandCases are put in this order to one and the same node.
+// commandCases are sent to one node in this order.
 var commandCases = []commandCase{
 	{command: "PING", answer: `PONG`},
 	{command: "PING hello", answer: `"hello"`},
@@ -186,7 +189,7 @@ var commandCases = []commandCase{
 	{command: "QUIT", answer: `OK`, sentineldOnly: true},
 }
 
-// checkSubcommands puts every question that a Sentinel answers.
+// checkSubcommands runs [commandCases] and checks the replies.
 func checkSubcommands(t *testing.T, l *lab.Site, other *harness.Redis) {
 	t.Helper()
 	ports := strings.NewReplacer("PORT", portOf(l.Master.Addr()), "OTHER", portOf(other.Addr()),
@@ -208,7 +211,8 @@ func checkSubcommands(t *testing.T, l *lab.Site, other *harness.Redis) {
 	}
 }
 
-// fieldNamesOf are the names in flat maps, as redis-cli shows them: every odd element.
+// fieldNamesOf returns the keys of the flat maps in the output of redis-cli, which are the
+// odd-numbered elements.
 func fieldNamesOf(answer string) []string {
 	var out []string
 	for _, m := range regexp.MustCompile(`(?m)([0-9]*[13579])\) "([^"]*)"$`).FindAllStringSubmatch(answer, -1) {
@@ -217,7 +221,7 @@ func fieldNamesOf(answer string) []string {
 	return out
 }
 
-// checkRESP3Maps speaks RESP3, in which an instance is a map.
+// checkRESP3Maps checks that an instance is returned as a map in RESP3.
 func checkRESP3Maps(t *testing.T, l *lab.Site) {
 	t.Helper()
 	got := redisCLI(t, l.Addrs()[0], "-3", "SENTINEL", "MASTER", lab.MasterName)
@@ -226,7 +230,8 @@ func checkRESP3Maps(t *testing.T, l *lab.Site) {
 	}
 }
 
-// checkSubscriber waits for events on one node, while a group comes and goes on that node.
+// checkSubscriber checks that a subscriber receives the events when a master is added, changed and
+// removed.
 func checkSubscriber(t *testing.T, s *lab.Lab, l *lab.Site, other *harness.Redis) {
 	t.Helper()
 	node, port := l.Addrs()[0], portOf(other.Addr())
@@ -252,7 +257,7 @@ func checkSubscriber(t *testing.T, s *lab.Lab, l *lab.Site, other *harness.Redis
 	heard("pmessage\n*\n-monitor\nmaster other 127.0.0.1 " + port + "\n")
 }
 
-// checkShutdown ends a node.
+// checkShutdown checks that SHUTDOWN stops a node.
 func checkShutdown(t *testing.T, l *lab.Site) {
 	t.Helper()
 	last := l.Procs()[2]

@@ -22,24 +22,24 @@ import (
 // writeEvery is the pause between two writes of a client.
 const writeEvery = 5 * time.Millisecond
 
-// write is how one write of a client ended.
+// write is the outcome of one write of a client.
 type write struct {
 	n     int
 	at    time.Time
-	error string // empty: it was acknowledged
+	error string // empty if the write was acknowledged
 }
 
-// client writes the keys prefix:1, prefix:2 and so on, and goes on whatever happens.
+// client writes the keys prefix:1, prefix:2 and so on, and continues after errors.
 type client struct {
 	prefix string
-	// read gives what has been reported since the last call.
+	// read returns the outcomes that were reported since the last call.
 	read   func() ([]write, error)
 	writes []write
 }
 
 func (c *client) key(w write) string { return fmt.Sprintf("%s:%d", c.prefix, w.n) }
 
-// catchUp takes what the client has reported.
+// catchUp appends the newly reported outcomes to c.writes.
 func (c *client) catchUp() error {
 	more, err := c.read()
 	c.writes = append(c.writes, more...)
@@ -49,7 +49,7 @@ func (c *client) catchUp() error {
 	return nil
 }
 
-// acked are the acknowledged writes from a moment on.
+// acked returns the writes that were acknowledged at or after from.
 func (c *client) acked(from time.Time) []write {
 	var out []write
 	for _, w := range c.writes {
@@ -60,7 +60,8 @@ func (c *client) acked(from time.Time) []write {
 	return out
 }
 
-// outage is the longest time without an acknowledgement that ended between the two moments.
+// outage returns the longest gap between two acknowledgements that ended after from and no later
+// than to.
 func (c *client) outage(from, to time.Time) time.Duration {
 	var longest time.Duration
 	var last time.Time
@@ -73,13 +74,13 @@ func (c *client) outage(from, to time.Time) time.Duration {
 	return longest
 }
 
-// newClients starts all clients that there are.
+// newClients starts a writer with each Sentinel client library.
 func newClients(t *testing.T, s *lab.Lab, sentinels []string) []*client {
 	t.Helper()
 	return append(startScripts(t, s, sentinels), startGoRedis(t, s, sentinels))
 }
 
-// startScripts starts those that are no Go, with more in their environment.
+// startScripts starts the Python and Node.js clients with additional environment variables.
 func startScripts(t *testing.T, s *lab.Lab, sentinels []string, env ...string) []*client {
 	t.Helper()
 	return []*client{
@@ -89,7 +90,7 @@ func startScripts(t *testing.T, s *lab.Lab, sentinels []string, env ...string) [
 	}
 }
 
-// startScript starts one of the clients beside these tests.
+// startScript starts a client script from this package's directory.
 func startScript(t *testing.T, s *lab.Lab, name, program, file string, sentinels []string, env ...string) *client {
 	t.Helper()
 	here, err := os.Getwd()
@@ -111,13 +112,14 @@ func startScript(t *testing.T, s *lab.Lab, name, program, file string, sentinels
 	return &client{prefix: name, read: f.read}
 }
 
-// outputReader reads what a client's process writes, while it writes.
+// outputReader reads the output of a running client process incrementally.
 type outputReader struct {
 	process *harness.Process
 	offset  int64
 }
 
-// read gives the outcomes of whole lines; other lines are for people.
+// read parses the complete lines that are new since the last call. It skips lines that are not JSON
+// objects.
 func (f *outputReader) read() ([]write, error) {
 	if err := checkRunning(f.process); err != nil {
 		return nil, err
@@ -151,7 +153,7 @@ func (f *outputReader) read() ([]write, error) {
 	return out, nil
 }
 
-// startGoRedis writes from this process.
+// startGoRedis starts a go-redis writer in this process.
 func startGoRedis(t *testing.T, s *lab.Lab, sentinels []string) *client {
 	t.Helper()
 	const prefix = "go-redis"
@@ -160,7 +162,8 @@ func startGoRedis(t *testing.T, s *lab.Lab, sentinels []string) *client {
 	return startLoop(t, prefix, func(ctx context.Context, n int) error { return c.Set(ctx, fmt.Sprintf("%s:%d", prefix, n), n, 0).Err() })
 }
 
-// startLoop calls run repeatedly until the test ends, and reports each outcome in the same form as the scripts do.
+// startLoop calls run repeatedly until the test ends, and reports each outcome in the same form as
+// the scripts do.
 func startLoop(t *testing.T, prefix string, run func(ctx context.Context, n int) error) *client {
 	t.Helper()
 	var mu sync.Mutex

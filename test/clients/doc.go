@@ -1,3 +1,4 @@
-// Package clients has Redis's clients, redis-cli, redis_exporter and HAProxy work against sentineld, each as published and
-// unchanged: they write while the master is killed and while a failover is ordered, and go on by themselves.
+// Package clients tests sentineld with unmodified Redis client libraries, redis-cli, redis_exporter
+// and HAProxy. The clients write during crashes and manual failovers, and must recover
+// automatically.
 package clients

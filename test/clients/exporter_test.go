@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// TestExporter has redis_exporter scrape a node, as it scrapes a Sentinel.
+// TestExporter checks that redis_exporter can scrape a node as it scrapes a Sentinel.
 func TestExporter(t *testing.T) {
 	t.Parallel()
 	s, l := newGroup(t)

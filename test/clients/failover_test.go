@@ -11,23 +11,24 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// maxOutage is what a client may take, down-after included. Its own waits between tries are the most of it.
-// The tests that assert this limit do not run in parallel with others.
+// maxOutage is the longest outage that a client may see, including down-after. Most of it is the
+// client's own retry delay. The tests that assert this limit do not run in parallel with others.
 const maxOutage = 10 * time.Second
 
-// TestClientsGoOn has every client write through a crash of the master, a forced failover and one by SENTINEL FAILOVER.
+// TestClientsGoOn checks that every client keeps writing through a crash of the master, a forced
+// failover and SENTINEL FAILOVER.
 func TestClientsGoOn(t *testing.T) {
 	s, l := newGroup(t)
 	clients := newClients(t, s, l.Addrs())
-	checked := time.Time{} // up to when acknowledged writes were looked for
+	checked := time.Time{} // Writes before this time have been checked for loss.
 	for _, round := range []struct {
 		name string
 		harm func() error
-		// lossless: what was acknowledged before is there afterwards.
+		// lossless is true if no acknowledged write may be lost.
 		lossless bool
 	}{
-		// Replication is asynchronous, but a master that is killed has handed its replicas what it acknowledged, and the
-		// kernel of this machine, which lives on, delivers that.
+		// Replication is asynchronous, but a killed master has already passed its acknowledged
+		// writes to the kernel, which still delivers them to the replicas.
 		{"the master is killed", func() error { return l.Master.Kill() }, true},
 		{"a failover is forced", func() error { return l.Failover(t.Context()) }, false},
 		{"SENTINEL FAILOVER", func() error { return l.SentinelFailover(t.Context()) }, !*useRedisSentinel},
@@ -72,7 +73,8 @@ func TestClientsGoOn(t *testing.T) {
 	waitWriting(t, clients)
 }
 
-// TestCopyTakesLong has the former master copy all data for longer than clients may take to go on. node-redis uses no master that has the flag
+// TestCopyTakesLong checks that clients recover while the former master's full resync takes longer
+// than [maxOutage]. This matters because node-redis does not use a master that has the flag
 // failover_in_progress.
 func TestCopyTakesLong(t *testing.T) {
 	if *useRedisSentinel {
@@ -93,8 +95,9 @@ func TestCopyTakesLong(t *testing.T) {
 		}
 	}
 	old, begun := l.Master, time.Now()
-	// The master takes a write that no replica gets, so that it needs a full copy afterwards. The replicas are refused at their login: one that
-	// is refused only its SYNC says between two tries that it is getting a copy, and is no candidate then.
+	// The master accepts a write that no replica receives, so that it needs a full resync later.
+	// The replicas must fail at authentication. A replica that is denied only SYNC reports a resync
+	// in progress between attempts, and is then not a candidate.
 	for _, command := range [][]any{{"ACL", "SETUSER", "replica", "off"}, {"CLIENT", "KILL", "TYPE", "replica"}, {"INCR", "diverging"}} {
 		if err := old.Client.Do(t.Context(), command...).Err(); err != nil {
 			t.Fatal(err)
@@ -132,7 +135,7 @@ func TestCopyTakesLong(t *testing.T) {
 	}
 }
 
-// errorCounts counts those that a client had from a moment on.
+// errorCounts counts the client's errors at or after from, by message.
 func (c *client) errorCounts(from time.Time) map[string]int {
 	out := map[string]int{}
 	for _, w := range c.writes {
@@ -143,7 +146,8 @@ func (c *client) errorCounts(from time.Time) map[string]int {
 	return out
 }
 
-// TestWorkerGoesOn has a worker wait for jobs, as job queues do, while the master changes: it takes those that come afterwards.
+// TestWorkerGoesOn checks that a worker that blocks on a job queue still receives jobs after the
+// master has changed.
 func TestWorkerGoesOn(t *testing.T) {
 	t.Parallel()
 	s, l := newGroup(t)
@@ -178,7 +182,7 @@ func TestWorkerGoesOn(t *testing.T) {
 	}
 }
 
-// waitWriting waits until every client has had a hundred writes acknowledged from now on.
+// waitWriting waits until every client has 100 more acknowledged writes.
 func waitWriting(t *testing.T, clients []*client) {
 	t.Helper()
 	from := time.Now()
@@ -195,7 +199,7 @@ func waitWriting(t *testing.T, clients []*client) {
 	}
 }
 
-// last is what the client has reported last.
+// last returns the most recent outcome.
 func (c *client) last() write {
 	if len(c.writes) == 0 {
 		return write{error: "nothing"}
@@ -203,7 +207,8 @@ func (c *client) last() write {
 	return c.writes[len(c.writes)-1]
 }
 
-// waitWritesTo waits until the new master holds what the client wrote after it was one: nothing else can have brought that there.
+// waitWritesTo waits until the new master has a key that the client wrote after the promotion. Only
+// a direct write can have put the key there.
 func waitWritesTo(t *testing.T, l *lab.Site, c *client, master *lab.Server, since time.Time) {
 	t.Helper()
 	lab.Poll.For(t, c.prefix+" writes to the new master", func(context.Context) error {
@@ -222,7 +227,8 @@ func waitWritesTo(t *testing.T, l *lab.Site, c *client, master *lab.Server, sinc
 	})
 }
 
-// lost counts the writes that were acknowledged from a moment on, and those of them that the master does not hold.
+// lost returns the number of writes that were acknowledged at or after from, and how many of them
+// the master is missing.
 func (c *client) lost(t *testing.T, l *lab.Site, from time.Time) (total, lost int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), lab.Limit)

@@ -13,8 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// haproxyConfig checks each node as the charts for Kubernetes do, by commands in one line: that it lives, that it names the
-// master, and that it says farewell.
+// haproxyConfig checks each node with inline commands, as Kubernetes charts do: PING, the master's
+// address, and QUIT.
 const haproxyConfig = `global
 	maxconn 100
 	stats socket %[1]s mode 600
@@ -33,12 +33,12 @@ backend sentinels
 	tcp-check expect string 127.0.0.1
 %[3]s`
 
-// quitCheck is what Sentinel answered up to 6.2.
+// quitCheck expects the reply to QUIT that Sentinel sent up to version 6.2.
 const quitCheck = `	tcp-check send QUIT\r\n
 	tcp-check expect string +OK
 `
 
-// TestHAProxy has HAProxy check the nodes, one of which is killed and comes back.
+// TestHAProxy checks that HAProxy's health checks detect that a node is killed and restarted.
 func TestHAProxy(t *testing.T) {
 	t.Parallel()
 	s, l := newGroup(t)
@@ -68,7 +68,7 @@ func TestHAProxy(t *testing.T) {
 			return err
 		})
 	}
-	// A server counts as up until its first check has ended: this tells that it was checked.
+	// A server counts as up until its first check has finished, so also compare the check status.
 	const passed, failed = "UP L7OK", "DOWN L4CON"
 	states("all nodes are up", passed, passed, passed)
 	last := l.Procs()[2]
@@ -82,7 +82,7 @@ func TestHAProxy(t *testing.T) {
 	states("the node is back", passed, passed, passed)
 }
 
-// haproxyStates are status and last check of each server.
+// haproxyStates returns the status and the last check result of each server.
 func haproxyStates(socket string) ([]string, error) {
 	c, err := net.Dial("unix", socket)
 	if err != nil {

@@ -15,10 +15,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// securedWatcher is sentineld with a password, and nothing but TLS at the Sentinel port.
+// securedWatcher is a sentineld cluster that requires a password, and accepts only TLS on the
+// Sentinel port.
 type securedWatcher struct{ *lab.Sentineld }
 
-// Start implements [lab.Watcher]. Nobody waits for an answer without TLS.
+// Start implements [lab.Watcher]. It does not wait for the nodes, because they do not respond
+// without TLS.
 func (d securedWatcher) Start(context.Context) error {
 	for _, n := range d.Nodes {
 		if n.Running() {
@@ -31,7 +33,7 @@ func (d securedWatcher) Start(context.Context) error {
 	return nil
 }
 
-// appUser is the line of docs/guides/security.md that lets applications in.
+// appUser returns the user directive for applications from docs/guides/security.md.
 func appUser(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "security.md"))
@@ -65,7 +67,8 @@ func newSecuredWatcher(t *testing.T, s *lab.Lab, p pki) securedWatcher {
 	return securedWatcher{&lab.Sentineld{Cluster: c}}
 }
 
-// TestLoginByTLS: clients that log in at Sentinels by TLS, with the rights that the documentation gives to applications, find the master and follow a failover.
+// TestLoginByTLS checks that clients that authenticate over TLS, with the ACL permissions that the
+// documentation recommends for applications, find the master and follow a failover.
 func TestLoginByTLS(t *testing.T) {
 	t.Parallel()
 	s, p := newLab(t), newPKI(t)

@@ -15,7 +15,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// useRedisSentinel has everything run against redis-sentinel, from which the expectations of these tests come.
+// useRedisSentinel runs the tests against redis-sentinel, which is the source of their
+// expectations.
 var useRedisSentinel = flag.Bool("redis-sentinel", false, "run against three redis-sentinel instead of sentineld")
 
 func TestMain(m *testing.M) {
@@ -23,7 +24,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// clientsDir is the directory that "make clients" fills. It is absolute, because clients run in directories of their own.
+// clientsDir is the directory that "make clients" fills. It is absolute, because clients run in
+// directories of their own.
 var clientsDir = func() string {
 	dir, err := filepath.Abs(filepath.Join("..", "..", "bin", "clients"))
 	if err != nil {
@@ -32,7 +34,8 @@ var clientsDir = func() string {
 	return dir
 }()
 
-// needClients puts a test into the extended tier, and fails it if the clients are missing or outdated.
+// needClients puts a test into the extended tier, and fails it if the clients are missing or
+// outdated.
 func needClients(t *testing.T) {
 	t.Helper()
 	tier.Extended(t)
@@ -61,7 +64,7 @@ func newLab(t *testing.T) *lab.Lab {
 	return lab.ForTest(t)
 }
 
-// newGroup stages a group at rest with what watches it.
+// newGroup starts a group and the cluster that monitors it, and waits until they are settled.
 func newGroup(t *testing.T) (*lab.Lab, *lab.Site) {
 	t.Helper()
 	s := newLab(t)
@@ -78,7 +81,7 @@ func newGroup(t *testing.T) (*lab.Lab, *lab.Site) {
 	return s, startSite(t, s, w)
 }
 
-// startSite is a group at rest with a watcher.
+// startSite starts a group that w monitors, and waits until it is settled.
 func startSite(t *testing.T, s *lab.Lab, w lab.Watcher) *lab.Site {
 	t.Helper()
 	l, err := s.StartSite(t.Context(), w)
@@ -91,7 +94,7 @@ func startSite(t *testing.T, s *lab.Lab, w lab.Watcher) *lab.Site {
 	return l
 }
 
-// start starts one of the programs that are provided.
+// start launches a program from [clientsDir].
 func start(t *testing.T, s *lab.Lab, name string, args ...string) *harness.Process {
 	t.Helper()
 	p, err := s.Program(harness.ProgramOptions{Name: name, Path: filepath.Join(clientsDir, name), Args: args})
@@ -104,7 +107,7 @@ func start(t *testing.T, s *lab.Lab, name string, args ...string) *harness.Proce
 	return p
 }
 
-// checkRunning reports whether a process that should run has ended.
+// checkRunning returns an error with the end of the log if the process has exited.
 func checkRunning(p *harness.Process) error {
 	if p.Running() {
 		return nil

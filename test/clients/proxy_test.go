@@ -22,7 +22,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// newProxies is a group that three nodes watch, with a proxy at each of them.
+// newProxies starts a group and three nodes, each with a proxy. Its last result has the addresses
+// of the proxies.
 func newProxies(t *testing.T, lines ...string) (*lab.Lab, *lab.Site, []string) {
 	t.Helper()
 	s := newLab(t)
@@ -44,7 +45,8 @@ func newProxies(t *testing.T, lines ...string) (*lab.Lab, *lab.Site, []string) {
 	return s, startSite(t, s, d), at
 }
 
-// roleCheckConfig is HAProxy before Redis as charts and guides have it: each server is asked for its role.
+// roleCheckConfig is the usual HAProxy configuration for Redis in charts and guides, which checks
+// the role of each server.
 const roleCheckConfig = `global
 	maxconn 1000
 defaults
@@ -88,12 +90,12 @@ func newBalancer(t *testing.T, s *lab.Lab, name, config string, servers []string
 		t.Fatal(err)
 	}
 	p := start(t, s, name, "-db", "-f", path)
-	// Until its first checks have ended it takes every server for a good one.
+	// HAProxy considers every server healthy until its first checks have finished.
 	lab.Poll.For(t, name+" has found the master", func(context.Context) error {
 		if err := checkRunning(p); err != nil {
 			return err
 		}
-		for range 6 { // more than there are servers
+		for range 6 { // more attempts than there are servers
 			if err := runExpecting(t.Context(), "OK", "redis-cli", "-p", strconv.Itoa(port), "SET", "found", "x"); err != nil {
 				return err
 			}
@@ -103,22 +105,26 @@ func newBalancer(t *testing.T, s *lab.Lab, name, config string, servers []string
 	return fmt.Sprintf("127.0.0.1:%d", port)
 }
 
-// runExpecting is what a program says, as an error unless it is the word that is expected.
+// runExpecting runs a program from [clientsDir]. It returns the output as an error unless the
+// program succeeds and prints want.
 func runExpecting(ctx context.Context, want, name string, args ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, maxOutage) // redis-benchmark waits for ever for some answers
+	// redis-benchmark waits forever for some replies.
+	ctx, cancel := context.WithTimeout(ctx, maxOutage)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, filepath.Join(clientsDir, name), args...).CombinedOutput()
 	text := string(out)
 	if err == nil && strings.Contains(text, want) {
 		return nil
 	}
-	if i := strings.LastIndex(text, "Error"); i > 0 { // behind what redis-benchmark says of its progress
+	// Skip the progress output of redis-benchmark.
+	if i := strings.LastIndex(text, "Error"); i > 0 {
 		text = text[i:]
 	}
 	return errors.Join(errors.New(strings.TrimSpace(text)), err)
 }
 
-// startPlainClients are programs that know one address. Those that write keys come first.
+// startPlainClients starts programs that know only one address. It returns those that write keys
+// separately from the others. The name of each program starts with way.
 func startPlainClients(t *testing.T, s *lab.Lab, way, addr string) (writers, others []*client) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
@@ -144,7 +150,8 @@ func startPlainClients(t *testing.T, s *lab.Lab, way, addr string) (writers, oth
 	}
 }
 
-// feed publishes numbers to subscribers, and pushes them to those who pop, by a client that knows the master.
+// feed uses a Sentinel client to publish numbers to the subscribers, and to push them to the lists
+// of the other clients.
 func feed(t *testing.T, sentinels []string, to []*client) {
 	t.Helper()
 	c := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: lab.MasterName, SentinelAddrs: sentinels})
@@ -169,8 +176,8 @@ func feed(t *testing.T, sentinels []string, to []*client) {
 	})
 }
 
-// TestPlainPrograms has programs that know one address go through a crash, a switchover and a forced failover, by way of a node's proxy and, beside it, of
-// HAProxy, which is logged for comparison.
+// TestPlainPrograms runs programs without Sentinel support through a crash, a switchover and a
+// forced failover, using a node's proxy. It logs the results with HAProxy for comparison.
 func TestPlainPrograms(t *testing.T) {
 	s, l, at := newProxies(t)
 	writers, others := startPlainClients(t, s, "proxy:", at[2])
@@ -224,7 +231,7 @@ func TestPlainPrograms(t *testing.T) {
 	}
 }
 
-// waitProgress waits until each program has done so many steps from a moment on.
+// waitProgress waits until each client has completed the given number of steps at or after from.
 func waitProgress(t *testing.T, clients []*client, from time.Time, steps int) {
 	t.Helper()
 	for _, c := range clients {
@@ -240,7 +247,8 @@ func waitProgress(t *testing.T, clients []*client, from time.Time, steps int) {
 	}
 }
 
-// documentedConfig is the configuration of HAProxy in a page of the documentation, with these words for its own. Each port of the tests is another one.
+// documentedConfig returns the HAProxy configuration from a documentation page. words has pairs of
+// old and new strings, which put the ports of the test in place of the documented ones.
 func documentedConfig(t *testing.T, page string, words ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
@@ -260,7 +268,8 @@ func documentedConfig(t *testing.T, page string, words ...string) string {
 	return "global\n\tmaxconn 1000\ndefaults\n" + strings.NewReplacer(words...).Replace(sample)
 }
 
-// TestOneAddress has the same programs go on while nodes die and are restarted one after the other, by one address over the proxies of all, and without a majority.
+// TestOneAddress puts HAProxy in front of the proxies of all nodes. The programs must keep working
+// while nodes are killed and restarted one after the other, and without a majority.
 func TestOneAddress(t *testing.T) {
 	t.Parallel()
 	s, l, at := newProxies(t)
@@ -305,7 +314,7 @@ func TestOneAddress(t *testing.T) {
 	checkWithoutMajority(t, nodes, all)
 }
 
-// checkWithoutMajority kills all nodes but the last, and has programs go on.
+// checkWithoutMajority kills all nodes except the last, and checks that the clients keep working.
 func checkWithoutMajority(t *testing.T, nodes []*lab.Node, all []*client) {
 	t.Helper()
 	for _, n := range nodes[:len(nodes)-1] {
@@ -329,11 +338,12 @@ func checkWithoutMajority(t *testing.T, nodes []*lab.Node, all []*client) {
 	waitProgress(t, all, time.Now(), 5)
 }
 
-// TestBalancedRedis has HAProxy lead to Redis itself, as the nodes say who the master is, through a crash, and without a majority.
+// TestBalancedRedis checks that HAProxy can route directly to Redis by asking the nodes for the
+// master, through a crash and without a majority.
 func TestBalancedRedis(t *testing.T) {
 	t.Parallel()
 	s, l, _ := newProxies(t)
-	third := l.Group.Servers[2].Client // HAProxy has two
+	third := l.Group.Servers[2].Client // The HAProxy configuration has only the first two servers.
 	if err := third.ConfigSet(t.Context(), "replica-priority", "0").Err(); err != nil {
 		t.Fatal(err)
 	}

@@ -23,12 +23,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// caller is who looks a master up.
+// caller describes a client that looks up a master.
 type caller struct {
 	user, password string
-	// tls is how: without it, with a certificate, or with none of its own.
+	// tls selects plaintext, TLS with a client certificate, or TLS without one.
 	tls tlsMode
-	// usesSecondPort: it asks at 26380.
+	// usesSecondPort is true if the client connects to the file's port 26380 instead of 26379.
 	usesSecondPort bool
 }
 
@@ -40,8 +40,9 @@ const (
 	tlsWithoutCert
 )
 
-// samples are files as people write them for redis-sentinel, and who is let in by each. 26379 and 26380, /etc/redis and the master's address
-// 10.0.0.5 6379 are the only words that the test puts others for.
+// samples maps typical redis-sentinel configuration files to the clients that each must accept. The
+// test replaces only the ports 26379 and 26380, the path /etc/redis and the master's address
+// 10.0.0.5 6379.
 var samples = map[string][]caller{
 	"requirepass.conf":             {{password: "correct-horse-battery"}, {user: "default", password: "correct-horse-battery"}},
 	"quoted.conf":                  {{password: `tin & "copper" #9`}},
@@ -67,7 +68,7 @@ var samples = map[string][]caller{
 	"compose.conf":         {{}, {user: "admin", password: "compose"}},
 }
 
-// TestSamples starts a node with each file, and has go-redis and redis-cli look the master up.
+// TestSamples starts a node with each file, and looks up the master with go-redis and redis-cli.
 func TestSamples(t *testing.T) {
 	t.Parallel()
 	s := newLab(t)
@@ -83,7 +84,8 @@ func TestSamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Both serve plain text and TLS. The second one wants what files give by auth-pass.
+	// Both servers accept plaintext and TLS. The second requires the password that the files set
+	// with auth-pass.
 	open := pki.redis(t, s)
 	guarded := pki.redis(t, s, `requirepass "vault key"`, `user watcher on ">vault key" ~* &* +@all`)
 	for _, file := range files {
@@ -128,7 +130,8 @@ func TestSamples(t *testing.T) {
 	}
 }
 
-// startSample starts a node, or a redis-sentinel, with a file. What the file does not say, and what would reach out of the test, is given by flags.
+// startSample starts a node, or redis-sentinel, with a configuration file. Flags add the missing
+// settings, and override those that would reach outside the test.
 func startSample(t *testing.T, s *lab.Lab, name, conf string) *harness.Process {
 	t.Helper()
 	path, args := sentineld(t), []string{conf, "--grpc-port", freePort(t, s), "--raft-port", freePort(t, s), "--http-port", "0"}
@@ -160,7 +163,8 @@ func freePort(t *testing.T, s *lab.Lab) string {
 	return strconv.Itoa(p)
 }
 
-// pki is a directory with an authority, a certificate of 127.0.0.1, the same key with a password, and a client's certificate.
+// pki is a directory with a CA, a certificate for 127.0.0.1, an encrypted copy of its key, and a
+// client certificate.
 type pki struct{ dir string }
 
 func newPKI(t *testing.T) pki {
@@ -180,7 +184,7 @@ func newPKI(t *testing.T) pki {
 	return p
 }
 
-// encryptKey writes a key anew, encrypted.
+// encryptKey writes an encrypted copy of a private key.
 func (p pki) encryptKey(from, to, password string) error {
 	text, err := os.ReadFile(p.file(from))
 	if err != nil {
@@ -200,7 +204,7 @@ func (p pki) encryptKey(from, to, password string) error {
 
 func (p pki) file(name ...string) string { return filepath.Join(append([]string{p.dir}, name...)...) }
 
-// config is how a client dials; nil for without TLS.
+// config returns a client's TLS configuration, or nil for [noTLS].
 func (p pki) config(t *testing.T, how tlsMode) *tls.Config {
 	t.Helper()
 	if how == noTLS {
@@ -222,7 +226,7 @@ func (p pki) config(t *testing.T, how tlsMode) *tls.Config {
 	return c
 }
 
-// server is a Redis at two ports.
+// server has the plaintext and TLS addresses of a Redis server.
 type server struct{ plain, tls string }
 
 func (p pki) redis(t *testing.T, s *lab.Lab, config ...string) server {
@@ -239,7 +243,8 @@ func (p pki) redis(t *testing.T, s *lab.Lab, config ...string) server {
 	return server{r.Addr(), net.JoinHostPort("127.0.0.1", port)}
 }
 
-// checkLookup has both clients ask a node for the master, which is at a port of this machine. Who needs a password is refused without it.
+// checkLookup checks that go-redis and redis-cli get the master's local port from a node. If the
+// default user has a password, it also checks that a client without it is rejected.
 func (p pki) checkLookup(t *testing.T, node *harness.Process, at string, c caller, port string) {
 	t.Helper()
 	goRedis := func(user, password string) ([]string, error) {

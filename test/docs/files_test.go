@@ -11,7 +11,8 @@ import (
 
 var repository = os.DirFS("../..")
 
-// files returns the repository's files with one of the extensions, without test code, test data and build output.
+// files returns the repository's files with one of the extensions, without test code, test data and
+// build output.
 func files(t *testing.T, extensions ...string) []string {
 	t.Helper()
 	skipped := []string{".git", "bin", "dist", "node_modules", "testdata"}

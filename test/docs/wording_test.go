@@ -48,7 +48,8 @@ func checkWording(t *testing.T, source, text string) {
 	}
 }
 
-// TestWordingOfPages covers the help and the findings too, because their reference pages are generated.
+// TestWordingOfPages covers the help and the findings too, because their reference pages are
+// generated.
 func TestWordingOfPages(t *testing.T) {
 	for _, name := range files(t, ".md", ".yml", ".yaml", ".json", ".txt", ".8") {
 		if strings.HasPrefix(name, "docs/") || strings.HasPrefix(name, "deploy/") || name == "README.md" || name == "CHANGELOG.md" {

@@ -16,7 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestNobodyIsTheMaster: groups of which every instance says that it is a replica, or whose master is gone before anybody has seen it.
+// TestNobodyIsTheMaster covers groups in which every instance reports the replica role, and groups
+// whose master dies before any node has seen it.
 func TestNobodyIsTheMaster(t *testing.T) {
 	l := newLab(t, "failover-brake 0")
 	for name, try := range map[string]func(s *group){
@@ -33,7 +34,8 @@ func TestNobodyIsTheMaster(t *testing.T) {
 	}
 }
 
-// waitExplains waits until the leader says something of the group.
+// waitExplains waits until the leader's failover blockers or warnings for the group contain the
+// text.
 func (s *group) waitExplains(what string) {
 	s.t.Helper()
 	s.eventually("the leader says "+what, waitLimit, func(ctx context.Context) error {
@@ -45,7 +47,7 @@ func (s *group) waitExplains(what string) {
 	})
 }
 
-// unusedAddr is an address where nobody answers.
+// unusedAddr returns the address of a server that is never started.
 func (s *group) unusedAddr() string {
 	s.t.Helper()
 	r, err := s.stage.Redis(harness.RedisOptions{Name: s.Name + "-gone"})
@@ -53,7 +55,8 @@ func (s *group) unusedAddr() string {
 	return r.Addr()
 }
 
-// monitorWithReplicas has the cluster watch a group of whose servers none may have been seen yet: the first as the master, the others as its replicas.
+// monitorWithReplicas makes the cluster monitor the group, with the first server as the master and
+// the others as its replicas. The servers need not be running.
 func (s *group) monitorWithReplicas() {
 	s.t.Helper()
 	quorum, after := int32(2), downAfter.Milliseconds()
@@ -69,7 +72,8 @@ func (s *group) monitorWithReplicas() {
 	})
 }
 
-// freshInstallOfReplicas: every instance of a new installation is a replica of one that is gone.
+// freshInstallOfReplicas starts a new group in which every instance replicates from a master that
+// does not exist. The first instance must become the master.
 func freshInstallOfReplicas(s *group) {
 	gone := s.unusedAddr()
 	for n := range 3 {
@@ -79,14 +83,16 @@ func freshInstallOfReplicas(s *group) {
 	s.waitSettled(s.Servers[0])
 }
 
-// allRestartAsReplicas: the same with a group that is known, and that keeps nothing on disk.
+// allRestartAsReplicas restarts every instance of a monitored group without data, as a replica of a
+// master that does not exist. The former master must become the master again.
 func allRestartAsReplicas(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{}).Servers
 	s.restartAsReplicas(s.Servers...)
 	s.waitSettled(s.Servers[0])
 }
 
-// restartAsReplicas restarts servers without their files and with a configuration that names a master which is gone.
+// restartAsReplicas restarts servers without their files and with a configuration that names a
+// master which is gone.
 func (s *group) restartAsReplicas(servers ...*server) {
 	s.t.Helper()
 	gone := strings.Replace(s.unusedAddr(), ":", " ", 1)
@@ -102,7 +108,8 @@ func (s *group) restartAsReplicas(servers ...*server) {
 	}
 }
 
-// masterRestartsAsReplica: the master alone is restarted as a replica. The one with the data takes over, long before down-after.
+// masterRestartsAsReplica restarts only the master as an empty replica. The replica that has the
+// data must take over long before down-after.
 func masterRestartsAsReplica(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1, downAfter: time.Minute}).Servers
 	s.restartAsReplicas(s.Servers[0])
@@ -112,7 +119,8 @@ func masterRestartsAsReplica(s *group) {
 	s.checkHasKey(s.Servers[1], "key")
 }
 
-// oneInstanceStartsLate: one instance of a new installation has not started, and may have data. The empty one is appointed once both have answered.
+// oneInstanceStartsLate starts a new group of replicas, one of which is down and might have data.
+// The empty instance must be appointed only after both have responded.
 func oneInstanceStartsLate(s *group) {
 	gone := s.unusedAddr()
 	first := s.add(harness.RedisOptions{Name: "missing-0", ReplicaOf: gone})
@@ -120,7 +128,7 @@ func oneInstanceStartsLate(s *group) {
 	s.must(late.Kill())
 	s.monitorWithReplicas()
 	s.waitExplains("REPLICAOF NO ONE on " + first.At)
-	s.sleep(5 * time.Second) // it would be appointed after 4 s
+	s.sleep(5 * time.Second) // Without the missing instance, it would be appointed after 4 s.
 	if role, err := first.Role(s.t.Context()); err != nil || role == "master" {
 		s.t.Fatalf("%s says %q, %v; want a replica while the other one is missing", first.Name(), role, err)
 	}
@@ -128,7 +136,8 @@ func oneInstanceStartsLate(s *group) {
 	s.waitSettled(first)
 }
 
-// keylessGroupCrashes: nobody had a key, and the master may have saved some since. A replica that is back without its files takes over after failover-timeout.
+// keylessGroupCrashes crashes a group that had no keys, but whose master may have saved some since.
+// A replica that restarts without its files must take over only after failover-timeout.
 func keylessGroupCrashes(s *group) {
 	const timeout = 4 * time.Second
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1, config: []string{"save 3600 1"}}).Servers
@@ -145,9 +154,10 @@ func keylessGroupCrashes(s *group) {
 	}
 }
 
-// masterReplicatesForeignData: the master is told to follow one of somebody else. All have that one's data a moment later, and an operator says whose is served.
+// masterReplicatesForeignData points the master at a server outside the group. All instances soon
+// have the foreign data, so an operator must decide which instance is the master.
 func masterReplicatesForeignData(s *group) {
-	const patience = 5 * time.Second // more than the copies take
+	const patience = 5 * time.Second // Longer than the full resyncs take.
 	s.Servers = s.newGroup(s.Name, groupOptions{downAfter: patience}).Servers
 	master, other := s.Servers[0], s.emptyGroup("other")
 	x := other.add(harness.RedisOptions{Name: "other"})
@@ -168,7 +178,8 @@ func masterReplicatesForeignData(s *group) {
 	s.waitSettled(master)
 }
 
-// masterDiesAfterFirstStart: the master dies a moment after its first start.
+// masterDiesAfterFirstStart kills the master right after its first start. The replica must take
+// over.
 func masterDiesAfterFirstStart(s *group) {
 	follows := ""
 	for n := range 2 {
@@ -189,7 +200,9 @@ func masterDiesAfterFirstStart(s *group) {
 	s.must(replica.Client.Get(s.t.Context(), "key").Err())
 }
 
-// formerMasterReturnsWithData: nothing is kept on disk, and an empty replica takes over from a master that is gone. That one returns with data all the same, and keeps it.
+// formerMasterReturnsWithData lets an empty replica take over in a group without persistence. The
+// former master then returns with data after all. The group must be held, so that the data
+// survives.
 func formerMasterReturnsWithData(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1}).Servers
 	master, replica := s.Servers[0], s.Servers[1]
@@ -217,7 +230,8 @@ func formerMasterReturnsWithData(s *group) {
 	s.must(master.Client.Get(s.t.Context(), "old").Err())
 }
 
-// replicaAnnouncesOtherAddress: a replica has the configuration of another one, with the address that it announces.
+// replicaAnnouncesOtherAddress starts a replica with a copy of another replica's configuration,
+// including the announced address. The leader must report the conflict.
 func replicaAnnouncesOtherAddress(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1}).Servers
 	s.emptyGroup("twin").add(harness.RedisOptions{

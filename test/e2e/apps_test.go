@@ -19,7 +19,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
-// This file has the applications that write during a test. They share package writer, and differ only in how they find a server.
+// This file has the applications that write during a test. They share package writer, and differ
+// only in how they find a server.
 
 // busyInterval is the pause of an application that writes continuously.
 const busyInterval = 2 * time.Millisecond
@@ -56,7 +57,8 @@ func (a *app) waitProgress() {
 	a.group.eventually("writes to "+a.group.Name+" continue", waitLimit, a.Progress(a.progress))
 }
 
-// stopAndMeasureOutage stops the application and returns the longest time without an acknowledged write.
+// stopAndMeasureOutage stops the application and returns the longest time without an acknowledged
+// write.
 func (a *app) stopAndMeasureOutage() time.Duration {
 	a.Stop()
 	return writer.LongestGap(a.Acknowledged(), time.Time{})
@@ -97,13 +99,15 @@ type goredisApp struct {
 	rdb     *goredis.Client
 }
 
-// newApp starts an application with the client of package goredis. It tries the nodes in the given order.
+// newApp starts an application with the client of package goredis. It tries the nodes in the given
+// order.
 func (s *group) newApp(endpoints ...string) *goredisApp {
 	s.t.Helper()
 	cluster := s.dial(endpoints)
 	rdb := goredis.New(cluster, s.Name, &redis.Options{ClientName: "app", DialTimeout: waitLimit, ReadTimeout: time.Second})
 	s.t.Cleanup(func() { _ = rdb.Close() })
-	// Two applications of one test must not overwrite each other's keys, or the second would hide a loss.
+	// Two applications of one test must not overwrite each other's keys, or the second would hide a
+	// loss.
 	o := writer.Options{Prefix: fmt.Sprint("app-", time.Now().UnixNano()), Workers: appWorkers, Interval: appWorkers * busyInterval}
 	a := &goredisApp{&app{s.startWriter(o, writer.To(rdb)), s, 100}, cluster, rdb}
 	a.waitProgress()
@@ -116,7 +120,8 @@ func appConnections(ctx context.Context, v *server) (int, error) {
 	return strings.Count(list, " name=app "), err
 }
 
-// newWatchingApp starts an application that follows the gRPC watch itself, and never repeats a write.
+// newWatchingApp starts an application that follows the gRPC watch itself, and never repeats a
+// write.
 func (s *group) newWatchingApp() *app {
 	s.t.Helper()
 	watch := s.watchMaster()
@@ -128,14 +133,16 @@ func (s *group) newWatchingApp() *app {
 		}
 		w.Server = master.Name()
 		err := master.Client.Set(ctx, w.Key, w.Value(), 0).Err()
-		// A former master that was frozen responds when it continues, before it is demoted. The application has given up by then.
+		// A former master that was frozen responds when it continues, before it is demoted. The
+		// application has given up by then.
 		return cmp.Or(err, context.Cause(master.valid))
 	}), s, 2 * appWorkers}
 	a.waitProgress()
 	return a
 }
 
-// watchedMaster is a master that the watch has reported. Its context is cancelled shortly after the watch reports another.
+// watchedMaster is a master that the watch has reported. Its context is cancelled shortly after the
+// watch reports another.
 type watchedMaster struct {
 	*server
 	valid context.Context
@@ -171,7 +178,8 @@ func (s *group) watchMaster() *atomic.Pointer[watchedMaster] {
 	return &current
 }
 
-// transactionApp writes transactions to several databases of one server in turn, until a write fails.
+// transactionApp writes transactions to several databases of one server in turn, until a write
+// fails.
 type transactionApp struct {
 	*writer.Writer
 	databases []int
@@ -215,8 +223,9 @@ func (a *transactionApp) keys() map[string]bool {
 	return keys
 }
 
-// migratingApp finds its master at the addresses that Redis Sentinels had when it started. A write counts as
-// acknowledged only if every running replica has it. The application also watches for a split-brain.
+// migratingApp finds its master at the addresses that Redis Sentinels had when it started. A write
+// counts as acknowledged only if every running replica has it. The application also watches for a
+// split-brain.
 type migratingApp struct {
 	*app
 	stopWatching func()
@@ -255,7 +264,8 @@ func (s *group) newMigratingApp(addrs []string) *migratingApp {
 	})
 	a := &migratingApp{app: &app{w, s, 1}}
 	a.stopWatching = s.repeat(pollEvery, func(ctx context.Context) {
-		// The servers are asked one after the other, so two may report the role in turn. Only a repeated result counts.
+		// The servers are asked one after the other, so two may report the role in turn. Only a
+		// repeated result counts.
 		if first := s.masters(ctx); len(first) > 1 && slices.Equal(s.masters(ctx), first) {
 			a.splitBrains = append(a.splitBrains, fmt.Sprint(time.Now().Format("15:04:05.000 "), first))
 		}
@@ -269,7 +279,8 @@ func (a *migratingApp) stop() {
 	a.stopWatching()
 }
 
-// check fails the test if a write is lost, if there was a split-brain, or if there were too few writes to tell.
+// check fails the test if a write is lost, if there was a split-brain, or if there were too few
+// writes to tell.
 func (a *migratingApp) check(master *server) {
 	t := a.group.t
 	t.Helper()

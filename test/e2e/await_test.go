@@ -18,10 +18,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// disconnectDuration is for how long a replica gets nothing: more than may be lost without waiting, by the ten seconds between two readings.
+// disconnectDuration is how long a replica receives no writes. It exceeds the loss that a failover
+// accepts without waiting, plus the ten seconds between two INFO readings.
 const disconnectDuration = 21 * time.Second
 
-// immediateFailoverLimit bounds a failover that waits for nobody. One that waits takes [failoverTimeout], which is less than a cut.
+// immediateFailoverLimit is the time limit for a failover that does not wait for the master. A
+// failover that waits takes [failoverTimeout], which is less than [disconnectDuration].
 const immediateFailoverLimit = 12 * time.Second
 
 var (
@@ -29,7 +31,8 @@ var (
 	withoutPersistence = []string{"appendonly no", `save ""`, "repl-diskless-sync-delay 0"}
 )
 
-// TestReplicaThatLacksWrites: a replica lacks what clients wrote last, and then the master is gone. What a failover would lose is weighed against waiting.
+// TestReplicaThatLacksWrites kills a master whose replica is missing the latest writes. It checks
+// that the cluster weighs the data loss of a failover against waiting for the master.
 func TestReplicaThatLacksWrites(t *testing.T) {
 	l := newLab(t)
 	for i, r := range []struct {
@@ -55,7 +58,7 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 			s.waitReplacedBy(replica)
 		}},
 		{"idle for long", 2, slices.Concat(withPersistence, []string{"repl-ping-replica-period 1"}), func(s *group, master, replica *server) {
-			// The other one has the master send PINGs, which add to its offset.
+			// The other replica makes the master send PINGs, which advance its offset.
 			s.must(s.Servers[2].Client.ConfigSet(s.t.Context(), "replica-priority", "0").Err())
 			s.breakReplication(replica)
 			s.sleep(disconnectDuration)
@@ -118,7 +121,7 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 			s.startFullResync(master, replica, "master_sync_in_progress:1")
 			s.breakReplication(replica)
 			s.must(master.Client.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "replica").Err())
-			s.sleep(2 * time.Second) // the nodes read the replica meanwhile
+			s.sleep(2 * time.Second) // Let the nodes read the replica's state.
 			s.killAndWaitLateFailover(master, replica)
 			s.checkHasKey(replica, "key")
 		}},
@@ -134,23 +137,26 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 	}
 }
 
-// breakReplication breaks the replication of one replica, by a password that nobody accepts.
+// breakReplication disconnects a replica from its master by giving it a wrong password.
 func (s *group) breakReplication(replica *server) {
 	s.t.Helper()
 	s.configure(replica, "masteruser", "", "masterauth", "wrong")
 	s.must(replica.Client.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "master").Err())
 }
 
-// restoreReplication lets a replica replicate again: the default user accepts any password if AUTH names it.
+// restoreReplication lets a replica replicate again. The default user accepts any password if AUTH
+// names that user.
 //
-// Clearing masterauth would race with the replica's next handshake. If Redis has already sent AUTH, it takes that reply for the reply
-// to the next command, and abandons a full resync that the master has begun.
+// Clearing masterauth would race with the replica's next handshake. If Redis has already sent AUTH,
+// it takes that reply for the reply to the next command, and abandons a full resync that the master
+// has begun.
 func (s *group) restoreReplication(replica *server) {
 	s.t.Helper()
 	s.configure(replica, "masteruser", "default")
 }
 
-// writeForDisconnectDuration has clients write to a master for as long as a cut lasts. Its last key is "last".
+// writeForDisconnectDuration writes to a master for [disconnectDuration]. The last key that it
+// writes is "last".
 func (s *group) writeForDisconnectDuration(master *server) {
 	s.t.Helper()
 	for end := time.Now().Add(disconnectDuration); time.Now().Before(end); s.sleep(100 * time.Millisecond) {
@@ -160,14 +166,15 @@ func (s *group) writeForDisconnectDuration(master *server) {
 	s.must(master.Client.Wait(s.t.Context(), len(s.Servers)-2, time.Second).Err())
 }
 
-// makeReplicaLag has a replica lack what is written in the time of a cut.
+// makeReplicaLag disconnects a replica and then writes to the master for [disconnectDuration].
 func (s *group) makeReplicaLag(master, replica *server) {
 	s.t.Helper()
 	s.breakReplication(replica)
 	s.writeForDisconnectDuration(master)
 }
 
-// waitMasterAwaited waits until explain says that the master is waited for, and how not to.
+// waitMasterAwaited waits until explain prints the command that forces a failover instead of
+// waiting for the master.
 func (s *group) waitMasterAwaited() {
 	s.t.Helper()
 	s.eventually("the wait is explained", waitLimit, func(context.Context) error {
@@ -178,7 +185,8 @@ func (s *group) waitMasterAwaited() {
 	})
 }
 
-// restartAwaitedMaster has a master that was waited for come back with all it had.
+// restartAwaitedMaster restarts a master that the cluster is waiting for. It checks that there was
+// no failover and that every server has the last write.
 func (s *group) restartAwaitedMaster(master *server) {
 	s.t.Helper()
 	s.must(master.Restart(s.t.Context()))
@@ -189,13 +197,14 @@ func (s *group) restartAwaitedMaster(master *server) {
 	s.checkSwitchCount(0)
 }
 
-// waitReplacedBy waits until clients are sent to a replica, which nobody had to wait for.
+// waitReplacedBy waits until clients are sent to the given replica. That must happen within
+// [immediateFailoverLimit].
 func (s *group) waitReplacedBy(by *server) {
 	s.t.Helper()
 	s.eventually(by.Name()+" takes over at once", immediateFailoverLimit, func(ctx context.Context) error { return s.masterIs(ctx, by) })
 }
 
-// checkHasKey fails the test where a server lacks a key.
+// checkHasKey fails the test if the server does not have the key.
 func (s *group) checkHasKey(v *server, key string) {
 	s.t.Helper()
 	if n, err := v.Client.Exists(s.t.Context(), key).Result(); err != nil || n != 1 {
@@ -203,7 +212,8 @@ func (s *group) checkHasKey(v *server, key string) {
 	}
 }
 
-// killAndWaitLateFailover has a master be gone for good, which its replica waits for.
+// killAndWaitLateFailover kills the master permanently, and checks that the replica takes over only
+// after the cluster has waited for the master.
 func (s *group) killAndWaitLateFailover(master, by *server) {
 	s.t.Helper()
 	began := time.Now()
@@ -214,7 +224,8 @@ func (s *group) killAndWaitLateFailover(master, by *server) {
 	}
 }
 
-// startFullResync lets a replica ask for a full copy, and waits until one of the two says how far that is.
+// startFullResync reconnects a replica that needs a full resync, and waits until INFO replication
+// of the master or the replica contains state.
 func (s *group) startFullResync(master, replica *server, state string) {
 	s.t.Helper()
 	s.restoreReplication(replica)
@@ -228,7 +239,7 @@ func (s *group) startFullResync(master, replica *server, state string) {
 	})
 }
 
-// masterIs reports whether clients are sent to a server.
+// masterIs returns an error unless the first node reports v as the master.
 func (s *group) masterIs(ctx context.Context, v *server) error {
 	m, err := s.Nodes[0].Master(ctx, s.Name)
 	if err == nil && client.HostPort(m.GetAddress()) != v.At {
@@ -237,16 +248,18 @@ func (s *group) masterIs(ctx context.Context, v *server) error {
 	return err
 }
 
-// restartEmpty starts a server that was killed, without its files.
+// restartEmpty deletes the RDB file of a killed server and starts the server again.
 func (s *group) restartEmpty(v *server) {
 	s.t.Helper()
-	if err := os.Remove(filepath.Join(v.Dir(), "dump.rdb")); err != nil && !errors.Is(err, fs.ErrNotExist) { // a copy leaves one
+	// A full resync leaves an RDB file even without persistence.
+	if err := os.Remove(filepath.Join(v.Dir(), "dump.rdb")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.t.Fatal(err)
 	}
 	s.must(v.Restart(s.t.Context()))
 }
 
-// TestNobodyHasAnyData: nothing is kept on disk. Whoever is back alone is the master, empty as it is.
+// TestNobodyHasAnyData checks that, in a group without persistence, the only instance that comes
+// back becomes the master although it is empty.
 func TestNobodyHasAnyData(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -269,14 +282,15 @@ func TestNobodyHasAnyData(t *testing.T) {
 	l.eventually("the first master is the master again", waitLimit, func(ctx context.Context) error { return turns.masterIs(ctx, master) })
 }
 
-// TestWaitOutlivesLeaders: a master dies again and again while it loads, and other nodes lead, each started just now. It is waited for until the moment that
-// was said first.
+// TestWaitOutlivesLeaders repeatedly kills a master while it loads its data, each time under a new
+// leader that has just restarted. The cluster must keep the deadline that it announced first.
 func TestWaitOutlivesLeaders(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("loads", groupOptions{replicas: 1, config: withPersistence})
 	master, replica := s.Servers[0], s.Servers[1]
-	for range 50 { // it loads all of that for 20 s at least, and answers twice a second
+	// Loading these writes takes at least 20 s, during which the master responds twice a second.
+	for range 50 {
 		l.must(master.Client.Eval(t.Context(), "for i = 1, 1000 do redis.call('SET', i, '') end return 1", nil).Err())
 	}
 	s.makeReplicaLag(master, replica)
@@ -299,7 +313,7 @@ func TestWaitOutlivesLeaders(t *testing.T) {
 			}
 			return err
 		})
-		l.sleep(2 * time.Second) // the leader reads that it loads
+		l.sleep(2 * time.Second) // Let the leader see that the master is loading.
 		died = time.Now()
 		l.must(master.Kill())
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestCompare: the commands that are printed make the instances alike as they are pasted, also after a restart. They lose no key and no link.
+// TestCompare checks that the commands that diff prints remove the configuration drift when pasted,
+// also after a restart. They must lose no key and break no replication link.
 func TestCompare(t *testing.T) {
 	const password, appPassword, former = "open-sesame", "app-sesame", "former-sesame"
 	l := newLab(t)
@@ -64,7 +65,8 @@ func TestCompare(t *testing.T) {
 		}
 	}
 	paste(compare(5, "maxmemory-policy", "masterauth", "ACL SAVE"))
-	out := compare(5, "3 differences", "appendonly", "user app", "user left") // those with a risk
+	// The differences that are risky to fix remain.
+	out := compare(5, "3 differences", "appendonly", "user app", "user left")
 	paste(strings.ReplaceAll(out, "\n#   ", "\n"))
 	compare(0, "no configuration drift")
 
@@ -75,7 +77,8 @@ func TestCompare(t *testing.T) {
 	l.must(small.Restart(ctx))
 	s.waitSettled(master)
 	compare(0, "no configuration drift")
-	l.ctl(l.Nodes[0], 0, "switchover", s.Name, "--to", other.At) // the master needs its masterauth now
+	// After this switchover, the former master needs its masterauth.
+	l.ctl(l.Nodes[0], 0, "switchover", s.Name, "--to", other.At)
 	s.waitSettled(other)
 	for _, v := range s.Servers {
 		l.eventually(v.Name()+" has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, v) })

@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestMasterEnds: however a master ends, there is exactly one failover, and the old master becomes a replica when it is back. Its replicas refuse
-// most commands once it is gone.
+// TestMasterEnds checks that there is exactly one failover however the master fails, and that the
+// former master returns as a replica. The replicas reject most commands while their master is down.
 func TestMasterEnds(t *testing.T) {
 	l := newLab(t)
 	config := []string{"replica-serve-stale-data no"}
@@ -38,7 +38,8 @@ func TestMasterEnds(t *testing.T) {
 		{
 			"shutdown",
 			func(_ *group, m *server) error {
-				_ = m.Client.Do(t.Context(), "SHUTDOWN", "NOSAVE").Err() // it cannot answer any more
+				// The server exits without a reply.
+				_ = m.Client.Do(t.Context(), "SHUTDOWN", "NOSAVE").Err()
 				select {
 				case <-m.Ended():
 					return nil
@@ -51,7 +52,7 @@ func TestMasterEnds(t *testing.T) {
 		{
 			"sleep",
 			func(_ *group, m *server) error {
-				// It answers after 30 s.
+				// The server replies only after 30 s.
 				if err := m.Client.Do(t.Context(), "DEBUG", "SLEEP", "30").Err(); err != nil && !isTimeout(err) {
 					return err
 				}
@@ -72,7 +73,7 @@ func TestMasterEnds(t *testing.T) {
 			to := s.waitNewMaster(master)
 			s.waitReplicasListed(to)
 			if tt.name == "sleep" {
-				// Its connections are accepted and unanswered until the 30 s are over.
+				// The server accepts connections but does not respond for 30 s.
 				l.eventually("the sleeper wakes", time.Minute, func(ctx context.Context) error {
 					_, err := master.Role(ctx)
 					return err
@@ -85,8 +86,9 @@ func TestMasterEnds(t *testing.T) {
 	}
 }
 
-// TestFailoverIsCrossedByHand: somebody moves the master himself while the cluster does, and makes the new one a replica of the other. One of the two takes
-// writes again within two seconds, whatever down-after is.
+// TestFailoverIsCrossedByHand simulates an operator who interferes with a failover by making the
+// new master a replica of the other replica. One of the two must accept writes again within
+// seconds, regardless of down-after.
 func TestFailoverIsCrossedByHand(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)
@@ -121,7 +123,8 @@ func TestFailoverIsCrossedByHand(t *testing.T) {
 	}
 }
 
-// TestPortDropsPackets: the master's host is well and nothing gets through to its port.
+// TestPortDropsPackets checks the failover of a master that keeps running while all traffic to its
+// port is dropped.
 func TestPortDropsPackets(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -138,7 +141,7 @@ func TestPortDropsPackets(t *testing.T) {
 	s.checkSwitchCount(1)
 }
 
-// TestShortPause: a pause shorter than down-after is never a failover.
+// TestShortPause checks that a pause shorter than down-after causes no failover.
 func TestShortPause(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)
@@ -155,7 +158,8 @@ func TestShortPause(t *testing.T) {
 	s.checkNoFailover()
 }
 
-// TestLeaderAndMasterDieTogether is one failover like any other.
+// TestLeaderAndMasterDieTogether checks that losing the leader and the master at the same time
+// results in exactly one failover.
 func TestLeaderAndMasterDieTogether(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("both", groupOptions{})
@@ -169,7 +173,8 @@ func TestLeaderAndMasterDieTogether(t *testing.T) {
 	s.checkSwitchCount(1)
 }
 
-// TestCandidateDies: the replica that was promoted dies at once, and the other one becomes master under another epoch.
+// TestCandidateDies kills a replica as soon as it is promoted. The other replica must become the
+// master in a new epoch.
 func TestCandidateDies(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -215,7 +220,8 @@ func newest(epochs map[uint64]string) uint64 {
 	return n
 }
 
-// TestAllNodesDieWhenFailoverIsDue: the nodes return long after the master has recovered, and touch nothing.
+// TestAllNodesDieWhenFailoverIsDue kills all nodes at the start of a failover and restarts them
+// after the master has recovered. They must not replace the master.
 func TestAllNodesDieWhenFailoverIsDue(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -223,7 +229,8 @@ func TestAllNodesDieWhenFailoverIsDue(t *testing.T) {
 	master := s.Servers[0]
 	l.arm(l.leader(), "begin.after-commit")
 	l.must(master.Freeze())
-	// The leader dies with the failover committed; the others must not live to lead.
+	// The leader exits after committing the failover. The other nodes must be killed before they
+	// elect a new leader.
 	l.eventually("the leader dies in its failover", waitLimit, func(context.Context) error {
 		if len(l.Running()) == len(l.Nodes) {
 			return errors.New("all nodes live")
@@ -252,12 +259,13 @@ func TestAllNodesDieWhenFailoverIsDue(t *testing.T) {
 	}
 }
 
-// TestNeverSyncedReplica: a replica that still waits for its first copy of the data is not promoted; it would empty the group.
+// TestNeverSyncedReplica checks that a replica that still waits for its first full resync is not
+// promoted, because that would empty the group.
 func TestNeverSyncedReplica(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
 	s := l.emptyGroup("unsynced")
-	// The master lists its replica, and lets it wait for a minute.
+	// The master lists its replica, but delays the full resync by a minute.
 	master := s.add(redisOptions("unsynced-0", "", "repl-diskless-sync-delay 60"))
 	replica := s.add(redisOptions("unsynced-1", master.At))
 	l.must(master.Client.Set(t.Context(), "key", "value", 0).Err())

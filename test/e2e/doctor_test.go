@@ -29,7 +29,7 @@ type diagnosis struct {
 	} `json:"summary"`
 }
 
-// codes are those of the problems, each once.
+// codes returns the sorted, distinct codes of the problems.
 func (d diagnosis) codes() []string {
 	var out []string
 	for _, f := range d.Findings {
@@ -41,6 +41,7 @@ func (d diagnosis) codes() []string {
 	return slices.Compact(out)
 }
 
+// hasFinding reports whether a finding with the code has all the words in its subject or text.
 func (d diagnosis) hasFinding(code string, words ...string) bool {
 	return slices.ContainsFunc(d.Findings, func(f struct{ Severity, Code, Subject, What string }) bool {
 		return f.Code == code && !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(f.Subject+" "+f.What, w) })
@@ -58,7 +59,7 @@ func (l *testLab) doctor(n *node, args ...string) (diagnosis, int) {
 	return d, code
 }
 
-// waitDiagnosis waits until the doctor finds these problems and no others.
+// waitDiagnosis waits until doctor reports exactly the problems with the given codes.
 func (l *testLab) waitDiagnosis(n *node, want ...string) diagnosis {
 	l.t.Helper()
 	slices.Sort(want)
@@ -78,8 +79,9 @@ func (l *testLab) waitDiagnosis(n *node, want ...string) diagnosis {
 	return d
 }
 
-// TestDoctor: a lab that is well has no problem, and each thing that is broken is found and named, the leader's loss included. A
-// bundle shows every node, names the one that is missing, and holds no secret.
+// TestDoctor checks that doctor finds no problem in a healthy lab, and names each fault, including
+// the loss of the leader. It also checks that a debug bundle covers every running node, names the
+// missing node and contains no secret.
 func TestDoctor(t *testing.T) {
 	const password, clusterSecret, hookPath, hookToken, hookSecret = "geheim-password", "geheim-cluster-0123456789", "geheim-path",
 		"geheim-token", "geheim-hook-0123456789"
@@ -95,7 +97,7 @@ func TestDoctor(t *testing.T) {
 	asked, dead := l.leader(), l.follower()
 	l.waitDiagnosis(asked)
 
-	// In a file that was changed behind a node's back.
+	// Faults in a configuration file that was edited without a reload.
 	before, err := os.ReadFile(dead.ConfigPath())
 	l.must(err)
 	l.must(os.WriteFile(dead.ConfigPath(), append(bytes.Clone(before), "\nloglevel warning\nraft-timing lan\n"...), 0o600))
@@ -108,7 +110,7 @@ func TestDoctor(t *testing.T) {
 	}
 	l.must(os.WriteFile(dead.ConfigPath(), before, 0o600))
 
-	// At the instances.
+	// Faults in the instances.
 	restricted, small := s.Servers[1], s.Servers[2]
 	l.must(restricted.Client.Do(t.Context(), "ACL", "SETUSER", "default", "-config|rewrite", "-client|kill").Err())
 	l.must(small.Client.ConfigSet(t.Context(), "maxmemory", "100mb").Err())
@@ -125,7 +127,7 @@ func TestDoctor(t *testing.T) {
 	l.must(restricted.Client.Do(t.Context(), "ACL", "SETUSER", "default", "+@all").Err())
 	l.must(small.Client.ConfigSet(t.Context(), "maxmemory", "0").Err())
 
-	// In the cluster.
+	// Faults in the cluster.
 	quorum := func(n int32) {
 		l.eventually("another quorum", waitLimit, func(ctx context.Context) error {
 			_, err := asked.Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
@@ -149,7 +151,7 @@ func TestDoctor(t *testing.T) {
 	}
 	l.checkBundle(asked, dead, password, clusterSecret, hookPath, hookToken, hookSecret)
 
-	// Without a leader the asked node goes by what it knows.
+	// Without a leader, the queried node uses its local state.
 	for _, n := range l.Running() {
 		if n != asked {
 			l.must(n.Kill())
@@ -171,7 +173,7 @@ func TestDoctor(t *testing.T) {
 	l.waitDiagnosis(asked)
 }
 
-// checkBundle has a bundle written and looks through it.
+// checkBundle writes a debug bundle and checks its contents.
 func (l *testLab) checkBundle(asked, dead *node, secrets ...string) {
 	l.t.Helper()
 	file := filepath.Join(l.t.TempDir(), "bundle.tar.gz")
@@ -214,7 +216,7 @@ func (l *testLab) checkBundle(asked, dead *node, secrets ...string) {
 	}
 }
 
-// unpack gives the files of a bundle by their names below its one folder.
+// unpack returns the files of a bundle, keyed by their paths below its top directory.
 func unpack(t *testing.T, file string) map[string][]byte {
 	t.Helper()
 	f, err := os.Open(file)

@@ -29,7 +29,7 @@ type drillReport struct {
 	}
 }
 
-// report reads what a drill has printed, and fails the test where a client has written nothing or lost something.
+// report parses the output of a drill. It fails the test if a client wrote nothing or lost a write.
 func (r *runningCommand) report() (report drillReport) {
 	r.t.Helper()
 	if err := json.Unmarshal(r.stdout.Bytes(), &report); err != nil || len(report.Stages) == 0 {
@@ -55,7 +55,8 @@ func (s *group) withProxy(n *node, master *server) *proxyClient {
 	return f
 }
 
-// waitHealthy waits until nothing is wrong with a group, as a drill wants it.
+// waitHealthy waits until the group is settled and no node reports a problem, which a drill
+// requires.
 func (s *group) waitHealthy(master *server) {
 	s.t.Helper()
 	s.waitSettled(master)
@@ -70,7 +71,8 @@ func (s *group) waitHealthy(master *server) {
 	})
 }
 
-// TestDrill: a switchover and back, by a login that may do nothing but a drill's writes. A doubt, a wrong login and a proxy that leads elsewhere change nothing.
+// TestDrill runs a switchover and back as a Redis user that may only do the writes of a drill. A
+// failed precondition, wrong credentials or a proxy that routes elsewhere must change nothing.
 func TestDrill(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{
@@ -113,8 +115,9 @@ func TestDrill(t *testing.T) {
 	}
 }
 
-// TestDrillCrash: no acknowledged write is lost, no pause is left, and the outage that is reported is that of an application beside it. In every
-// fourth round, from the second on, the leader dies with the master. E2E_ROUNDS sets how many there are.
+// TestDrillCrash checks that a crash drill loses no acknowledged write, leaves no client pause
+// behind, and reports the outage that a separate application sees. In every fourth round, starting
+// with the second, the leader dies with the master. E2E_ROUNDS sets the number of rounds.
 func TestDrillCrash(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)
@@ -131,7 +134,8 @@ func TestDrillCrash(t *testing.T) {
 		}
 		front := s.withProxy(follower, master)
 		a := s.newApp(l.GRPCAddrs()...)
-		kill := "true $PORT; kill -KILL " + strings.Join(victims, " ") // $PORT: the replicas are on the same host
+		// The command must mention $PORT, because the replicas are on the same host.
+		kill := "true $PORT; kill -KILL " + strings.Join(victims, " ")
 		r := l.start("drill", "m", "--crash", kill, "--proxy", front.at, "--yes", "-o", "json").expectExit(0)
 		report := r.report()
 		a.waitProgress()
@@ -140,7 +144,7 @@ func TestDrillCrash(t *testing.T) {
 		a.Stop()
 		for _, c := range report.Stages[0].Clients {
 			t.Logf("round %d, %d killed: %s waited %d ms, the application %d ms", round+1, len(victims), c.Via, c.LongestWaitMs, outage.Milliseconds())
-			// A client may be up to one time-out later than another.
+			// One client may resume up to one timeout later than another.
 			if waited := time.Duration(c.LongestWaitMs) * time.Millisecond; waited < 2*time.Second || (waited-outage).Abs() > 1500*time.Millisecond {
 				t.Errorf("%s: got %v; want the application's outage of %v", c.Via, waited, outage)
 			}
@@ -156,7 +160,7 @@ func TestDrillCrash(t *testing.T) {
 		master = successor
 	}
 	s.waitSettled(master)
-	for _, v := range s.Servers { // a paused replica applies no write
+	for _, v := range s.Servers { // A paused replica would not apply the write.
 		l.must(master.Client.Set(t.Context(), "last", v.At, 0).Err())
 		l.eventually(v.Name()+" is not paused", time.Second, func(ctx context.Context) error {
 			if got := v.Client.Get(ctx, "last").Val(); got != v.At {
@@ -167,8 +171,9 @@ func TestDrillCrash(t *testing.T) {
 	}
 }
 
-// TestDrillWithoutFailover: the command fails, or leaves the process alone, or a service manager starts Redis again at once, which would load an old dump.
-// Each is reported as it was, writes go on, and none is lost.
+// TestDrillWithoutFailover covers crash commands that cause no failover: the command fails, the
+// process survives, or a service manager restarts Redis immediately, which would load an old RDB
+// file. The drill must report each case correctly, and writes must continue without loss.
 func TestDrillWithoutFailover(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)

@@ -18,22 +18,22 @@ import (
 )
 
 const (
-	// groupsPerLab is how many groups one lab has ports for, and groupsAtOnce how many of them live at a time: fewer than it takes
-	// for the nodes to doubt themselves because all are down together.
+	// groupsPerLab is the number of groups that one lab has ports for. groupsAtOnce is the number
+	// that run at a time. It is too small to trigger the failover brake if all are down together.
 	groupsPerLab = 40
 	groupsAtOnce = 6
 )
 
-// replicaFaults are what can be wrong with a replica when its group is explained.
+// replicaFaults are the faults that a replica can have when its group is explained.
 var replicaFaults = []struct {
 	name string
-	// cause is done to the replica while the group is written to.
+	// cause injects the fault into the replica while the group receives writes.
 	cause func(ctx context.Context, v *server) error
-	// silent: it answers nobody.
+	// silent is true if the replica stops responding.
 	silent bool
 }{
 	{name: "behind", cause: func(ctx context.Context, v *server) error {
-		// It cannot come back to its master, and lacks what is written from now on.
+		// The replica cannot reconnect to its master, so it misses all later writes.
 		return errors.Join(v.Client.ConfigSet(ctx, "masterauth", "wrong").Err(), v.Client.Do(ctx, "CLIENT", "KILL", "TYPE", "master").Err())
 	}},
 	{name: "dead", silent: true, cause: func(_ context.Context, v *server) error { return v.Kill() }},
@@ -46,8 +46,9 @@ var replicaFaults = []struct {
 	}},
 }
 
-// TestExplainNamesTheWinner: in random groups the replica that explain names is the one that is promoted when the master
-// dies, and none is where it names none. E2E_SETS sets how many there are.
+// TestExplainNamesTheWinner checks in random groups that the replica that explain names is promoted
+// when the master dies, and that no replica is promoted if explain names none. E2E_SETS sets the
+// number of groups.
 func TestExplainNamesTheWinner(t *testing.T) {
 	t.Parallel()
 	groups := envInt(t, "E2E_SETS", tier.Pick(groupsAtOnce, 200))
@@ -67,13 +68,15 @@ func TestExplainNamesTheWinner(t *testing.T) {
 	}
 }
 
-// checkExplainedWinner makes a random group, asks who would win, and kills its master.
+// checkExplainedWinner starts a random group, asks which replica would be promoted, kills the
+// master and compares the result.
 func (l *testLab) checkExplainedWinner(name string, r *rand.Rand) {
-	// No pings: the offsets of a group at rest are to stay what they are.
+	// Without replication PINGs, the offsets of an idle group stay constant.
 	s := l.newGroup(name, groupOptions{replicas: 2 + r.IntN(2), password: "hush", config: withoutReplPings()})
 	defer s.remove()
 	silent, what := s.injectReplicaFaults(r)
-	// Links that broke within two seconds broke together: what is told apart is to be so before and after.
+	// Links that broke within two seconds of each other count as having broken together. Wait, so
+	// that the replicas are classified the same way before and after the crash.
 	l.sleep(4 * downAfter)
 	leader := l.leader()
 	var x *sentinelv1.ExplainMasterResponse
@@ -102,7 +105,9 @@ func (l *testLab) checkExplainedWinner(name string, r *rand.Rand) {
 	}
 }
 
-// injectReplicaFaults gives every replica a priority and some of them a trouble, writes meanwhile, and says who is silent, and all of it.
+// injectReplicaFaults gives every replica a random priority and some replicas a fault, and writes
+// to the master in between. It returns the addresses of the unresponsive replicas and a description
+// of the setup.
 func (s *group) injectReplicaFaults(r *rand.Rand) (silent map[string]bool, what string) {
 	s.t.Helper()
 	ctx := s.t.Context()
@@ -124,7 +129,8 @@ func (s *group) injectReplicaFaults(r *rand.Rand) (silent map[string]bool, what 
 	return silent, what
 }
 
-// checkExplanationCurrent says why an explanation is not yet by what every replica says now.
+// checkExplanationCurrent returns an error unless the explanation comes from the leader and matches
+// the current state of every replica.
 func (s *group) checkExplanationCurrent(ctx context.Context, x *sentinelv1.ExplainMasterResponse, silent map[string]bool) error {
 	if !x.GetFromLeader() || len(x.GetCandidates()) != len(s.Servers)-1 {
 		return fmt.Errorf("from the leader: %v, %d candidates", x.GetFromLeader(), len(x.GetCandidates()))
@@ -155,7 +161,8 @@ func (s *group) checkExplanationCurrent(ctx context.Context, x *sentinelv1.Expla
 	return nil
 }
 
-// checkMasterUnchanged fails the test if anybody took over.
+// checkMasterUnchanged fails the test unless every running node still reports the first server as
+// the master.
 func (s *group) checkMasterUnchanged(what string) {
 	s.t.Helper()
 	for _, n := range s.Cluster.Running() {
@@ -166,7 +173,7 @@ func (s *group) checkMasterUnchanged(what string) {
 	}
 }
 
-// remove ends the group for good.
+// remove stops monitoring the group and kills its servers.
 func (s *group) remove() {
 	s.t.Helper()
 	s.eventually(s.Name+" is removed", waitLimit, func(ctx context.Context) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// arm has a node die, or freeze, at a point of its next failover as the leader, and makes it the leader.
+// arm restarts a node with a failpoint, at which it exits or freezes, and makes it the leader.
 func (l *testLab) arm(n *node, point string) {
 	l.t.Helper()
 	n.SetEnv("SENTINELD_FAILPOINT=" + point)
@@ -21,7 +21,7 @@ func (l *testLab) arm(n *node, point string) {
 	l.makeLeader(n)
 }
 
-// disarm lets a node that died at its point live again.
+// disarm restarts a node without its failpoint.
 func (l *testLab) disarm(n *node) {
 	l.t.Helper()
 	n.SetEnv()
@@ -29,7 +29,7 @@ func (l *testLab) disarm(n *node) {
 	l.waitFormed()
 }
 
-// waitExit waits until a node has died at its point.
+// waitExit waits until the process of a node has exited.
 func (l *testLab) waitExit(n *node) {
 	l.t.Helper()
 	l.eventually(n.Name()+" dies at its point", waitLimit, func(context.Context) error {
@@ -40,15 +40,16 @@ func (l *testLab) waitExit(n *node) {
 	})
 }
 
-// TestLeaderDiesAtEachPoint: the leader of a failover dies between two of its effects. Another finishes the work: one
-// master, everyone follows it, the failover is closed, and the master moved once.
+// TestLeaderDiesAtEachPoint kills the leader between each two effects of a failover. The next
+// leader must finish the failover: there is one master, all other servers replicate from it, and
+// the master has changed once.
 func TestLeaderDiesAtEachPoint(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
 	var points []executor.Point
 	for _, p := range executor.Points() {
-		// Adopting and reappointing are no steps of a crash's failover: see TestLeaderDiesWhileCorrecting. Nor are those of a switchover:
-		// see TestSwitchoverLosesItsLeader.
+		// The failover of a crash does not reach the points of adoption and reappointment (see
+		// TestLeaderDiesWhileCorrecting) or of a switchover (see TestSwitchoverLosesItsLeader).
 		switch name, _, _ := strings.Cut(string(p), "."); name {
 		case "adopt", "reappoint", "pause", "step-down", "check", "rollback", "move":
 		default:
@@ -72,7 +73,8 @@ func TestLeaderDiesAtEachPoint(t *testing.T) {
 	}
 }
 
-// leaderDiesAt goes through one failover, and gives the master that it made.
+// leaderDiesAt runs one failover in which the leader n exits at point p, and returns the new
+// master.
 func (s *group) leaderDiesAt(n *node, p executor.Point, master *server) *server {
 	s.t.Helper()
 	s.t.Logf("point %s, leader %s, master %s", p, n.Name(), master.Name())
@@ -98,8 +100,9 @@ func (s *group) leaderDiesAt(n *node, p executor.Point, master *server) *server 
 	return to
 }
 
-// TestLeaderDiesWhilePuttingBack: the leader dies with the candidate promoted and nothing switched, the old master is
-// back before another leads, and that one dies while it makes the candidate a replica again.
+// TestLeaderDiesWhilePuttingBack kills the leader after it has promoted the candidate but before
+// the switch. The old master returns before the next election, and the next leader dies while it
+// demotes the candidate.
 func TestLeaderDiesWhilePuttingBack(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -123,8 +126,8 @@ func TestLeaderDiesWhilePuttingBack(t *testing.T) {
 	s.checkSwitchCount(0)
 }
 
-// TestLeaderDiesWhileCorrecting: the group was changed by hand, and the leader dies while it makes the master a master again,
-// or adopts the new one.
+// TestLeaderDiesWhileCorrecting reconfigures the group manually, and kills the leader while it
+// reappoints the recorded master or adopts the new one.
 func TestLeaderDiesWhileCorrecting(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -132,12 +135,14 @@ func TestLeaderDiesWhileCorrecting(t *testing.T) {
 	master, other := s.Servers[0], s.Servers[1]
 	for _, p := range []executor.Point{executor.BeforeReappoint, executor.AfterReappoint} {
 		l.armAll(string(p))
-		// A replica of nobody: of one of its own replicas it would be in sync with itself.
+		// Use an address without a server. As a replica of one of its own replicas, the master
+		// would be in sync with itself.
 		l.must(master.Client.Do(t.Context(), "REPLICAOF", "127.0.0.1", "1").Err())
 		s.waitSettledDespiteCrashes(1, master)
 	}
 	for _, p := range []executor.Point{executor.BeforeAdopt, executor.AfterAdopt} {
-		// Without that, nothing would show that the new master was promoted from among the replicas, and the group would be held.
+		// Otherwise nothing would prove that the new master was one of the replicas, and the group
+		// would be held.
 		s.waitReplIDKnown(master)
 		for _, n := range l.Nodes {
 			l.must(n.Kill())
@@ -157,7 +162,7 @@ func TestLeaderDiesWhileCorrecting(t *testing.T) {
 	}
 }
 
-// waitReplIDKnown waits until every node knows the replication id that the master has by now.
+// waitReplIDKnown waits until every running node knows the master's current replication ID.
 func (s *group) waitReplIDKnown(master *server) {
 	s.t.Helper()
 	s.eventually("the history of "+s.Name, waitLimit, func(ctx context.Context) error {
@@ -180,7 +185,7 @@ func (s *group) waitReplIDKnown(master *server) {
 	})
 }
 
-// armAll has every node die at a point.
+// armAll restarts every node with the failpoint.
 func (l *testLab) armAll(point string) {
 	l.t.Helper()
 	for _, n := range l.Nodes {
@@ -190,8 +195,8 @@ func (l *testLab) armAll(point string) {
 	}
 }
 
-// waitSettledDespiteCrashes waits until the group is at rest although nodes die at their points: each lives again without its point.
-// At least as many must have died.
+// waitSettledDespiteCrashes waits until at least deaths nodes have exited at their failpoints and
+// the group is settled. It restarts each such node without its failpoint.
 func (s *group) waitSettledDespiteCrashes(deaths int, master *server) {
 	s.t.Helper()
 	died := 0
@@ -215,7 +220,8 @@ func (s *group) waitSettledDespiteCrashes(deaths int, master *server) {
 	})
 }
 
-// TestFrozenLeaderWakes: a leader stops between its check and its command, is overtaken, and wakes. Its command takes no effect.
+// TestFrozenLeaderWakes freezes a leader between its check and its command, and thaws it after
+// another leader has done the failover. The stale command must have no effect.
 func TestFrozenLeaderWakes(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("asleep", groupOptions{})

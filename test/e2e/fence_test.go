@@ -19,8 +19,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
-// TestFence: a master needs all of its replicas to take writes, and does without one that dies, at once. Whoever takes its place needs nobody at first.
-// Afterwards all have the settings that they had.
+// TestFence checks that a fenced master requires all of its replicas for writes, and promptly stops
+// requiring one that dies. A new master requires no replica at first. When the fence is turned off,
+// all instances get their original settings back.
 func TestFence(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("fence", groupOptions{config: []string{"min-replicas-max-lag 7"}})
@@ -71,14 +72,14 @@ func TestFence(t *testing.T) {
 	if _, err := s.Nodes[0].Admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: s.Name}); err != nil {
 		t.Fatal(err)
 	}
-	for _, v := range s.Servers { // nobody would change it any more
+	for _, v := range s.Servers { // No node would restore the setting after the removal.
 		if c, err := v.Client.ConfigGet(t.Context(), "min-replicas-to-write").Result(); err != nil || c["min-replicas-to-write"] != "0" {
 			t.Errorf("%s was left with %v, %v; want 0", v.Name(), c, err)
 		}
 	}
 }
 
-// setFence turns the option on or off, as soon as the cluster knows it.
+// setFence turns the fence option on or off. It retries until the feature level allows the option.
 func (s *group) setFence(on bool) {
 	s.t.Helper()
 	s.eventually("the fence is set", waitLimit, func(ctx context.Context) error {
@@ -89,7 +90,8 @@ func (s *group) setFence(on bool) {
 	})
 }
 
-// waitMinReplicas waits until a server has the given min-replicas-to-write and min-replicas-max-lag.
+// waitMinReplicas waits until a server has the given min-replicas-to-write and
+// min-replicas-max-lag.
 func (s *group) waitMinReplicas(v *server, want string) {
 	s.t.Helper()
 	s.eventually(v.Name()+" has the limits "+want, waitLimit, func(ctx context.Context) error {
@@ -101,8 +103,9 @@ func (s *group) waitMinReplicas(v *server, want string) {
 	})
 }
 
-// TestFenceInAPartition: the master is cut off, alone or with a replica, and applications write on both sides. With a fence it refuses writes soon after its
-// replicas are gone; without one it takes them until the partition ends, and they are lost.
+// TestFenceInAPartition partitions the master, alone or with a replica, while applications write on
+// both sides. With a fence, the master rejects writes soon after it loses its replicas. Without a
+// fence, it accepts writes until the partition ends, and they are lost.
 func TestFenceInAPartition(t *testing.T) {
 	tier.Extended(t)
 	if os.Getenv(namespaceEnv) == "" {
@@ -119,7 +122,7 @@ func TestFenceInAPartition(t *testing.T) {
 						replicas: 1, downAfter: 2 * time.Second, masterHost: hosts[0], replicaHost: hosts[1],
 					})
 					master, beside := s.Servers[0], hosts[0]
-					if replicas == 2 { // one on either side
+					if replicas == 2 { // One replica on each side of the partition.
 						beside = hosts[2]
 						s.add(harness.RedisOptions{Name: s.Name + "-beside", Host: beside, ReplicaOf: master.At})
 						s.waitSettled(master)
@@ -152,7 +155,8 @@ func TestFenceInAPartition(t *testing.T) {
 	}
 }
 
-// increment starts an application that writes a single key. A former master with many keys of its own would be quarantined.
+// increment starts an application that writes a single key. A former master with many keys of its
+// own would be quarantined.
 func (s *group) increment(v *server) *writer.Writer {
 	return s.startWriter(writer.Options{Interval: busyInterval}, func(ctx context.Context, _ *writer.Write) error {
 		return v.Client.Incr(ctx, "acknowledged").Err()

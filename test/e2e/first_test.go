@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 )
 
-// waitOutput waits until what ask returns has the wanted words.
+// waitOutput waits until the text that ask returns contains want.
 func (l *testLab) waitOutput(who, want string, ask func(context.Context) string) {
 	l.t.Helper()
 	l.eventually(who+" says "+want, waitLimit, func(ctx context.Context) error {
@@ -25,7 +25,7 @@ func (l *testLab) waitOutput(who, want string, ask func(context.Context) string)
 	})
 }
 
-// startAndWaitLog starts sentineld, and waits until it has written the wanted words.
+// startAndWaitLog starts sentineld and waits until its log contains want.
 func (l *testLab) startAndWaitLog(name, want string, args ...string) {
 	l.t.Helper()
 	p, err := l.stage.Program(harness.ProgramOptions{Name: name, Path: paths.node, Args: args})
@@ -34,7 +34,8 @@ func (l *testLab) startAndWaitLog(name, want string, args ...string) {
 	l.waitOutput(name, want, func(context.Context) string { return p.Log(64 << 10) })
 }
 
-// TestFirstMistakes: a node says what to do next, tells every client without TLS that it wants it, and names the cause where a master's port is wrong.
+// TestFirstMistakes checks the messages that a new user sees: a node prints the next step, reports
+// to every plaintext client that it requires TLS, and names the cause if a master's port is wrong.
 func TestFirstMistakes(t *testing.T) {
 	f := &secureLab{testLab: newEmptyLab(t), certs: t.TempDir()}
 	if code, _, stderr := execute(t, paths.ctl, "tls", "init", "--dir", f.certs, "node.example"); code != 0 {
@@ -68,7 +69,8 @@ func TestFirstMistakes(t *testing.T) {
 	}
 }
 
-// TestOneNodeWithAPassword: a proxy without a login is told its own flags, and one of a thing is no plural.
+// TestOneNodeWithAPassword checks that a standalone proxy without credentials suggests its own
+// flags, and that messages use the singular for a count of one.
 func TestOneNodeWithAPassword(t *testing.T) {
 	f := &secureLab{testLab: newEmptyLab(t)}
 	grpc, dir := fmt.Sprint(f.port()), t.TempDir()
@@ -93,7 +95,8 @@ func TestOneNodeWithAPassword(t *testing.T) {
 	}
 }
 
-// sendPlaintext sends a request without TLS, and returns the whole answer, or why the connection broke.
+// sendPlaintext sends a request without TLS, and returns the whole response or the text of the
+// connection error.
 func sendPlaintext(port int, request string) string {
 	c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 	if err != nil {

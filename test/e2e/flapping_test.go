@@ -13,14 +13,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// TestFlappingMasterWaits: two failovers of a master that crashes again and again are free, the third and the fourth come once
-// the cooldown is over, the fifth at once because a person orders it.
+// TestFlappingMasterWaits crashes a master five times. The first two failovers start immediately,
+// the third and fourth wait for the cooldown, and the fifth starts immediately because it is
+// manual.
 func TestFlappingMasterWaits(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("flapping", groupOptions{})
 	defer s.remove()
 	const cooldown = 12 * time.Second
-	s.eventually("the cooldown is set", waitLimit, func(ctx context.Context) error { // as soon as the cluster is at its level
+	// Retry until the feature level allows the option.
+	s.eventually("the cooldown is set", waitLimit, func(ctx context.Context) error {
 		ms := cooldown.Milliseconds()
 		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
 			Name: s.Name, Options: &sentinelv1.MasterOptions{FailoverCooldownMs: &ms},
@@ -53,7 +55,8 @@ func TestFlappingMasterWaits(t *testing.T) {
 	}
 }
 
-// crashAndRestart kills the master, does something meanwhile, has it come back, and gives the next master.
+// crashAndRestart kills the master, calls meanwhile, waits for the failover and restarts the former
+// master. It returns the new master.
 func (s *group) crashAndRestart(master *server, meanwhile func()) *server {
 	s.t.Helper()
 	s.must(master.Kill())
@@ -64,7 +67,7 @@ func (s *group) crashAndRestart(master *server, meanwhile func()) *server {
 	return to
 }
 
-// waitCooldownBlocks waits until the cooldown is all that stands in the way of a failover.
+// waitCooldownBlocks waits until the cooldown is the only failover blocker.
 func (s *group) waitCooldownBlocks() {
 	s.t.Helper()
 	s.waitODown()
@@ -80,7 +83,7 @@ func (s *group) waitCooldownBlocks() {
 	})
 }
 
-// failoverStartTimes are the moments at which the group's failovers began, in their order.
+// failoverStartTimes returns the start times of the group's failovers, oldest first.
 func (s *group) failoverStartTimes() []time.Time {
 	s.t.Helper()
 	var out []time.Time
@@ -90,12 +93,13 @@ func (s *group) failoverStartTimes() []time.Time {
 	return out
 }
 
-// TestNodesDoubtThemselves: where every instance of all masters falls silent at once, nothing is reported, and everybody is told
-// why. As soon as one of them answers, those that do not are down.
+// TestNodesDoubtThemselves checks the failover brake. If all instances of all masters stop
+// responding at the same time, none is reported down, and explain gives the reason. As soon as one
+// instance responds, the others count as down.
 func TestNodesDoubtThemselves(t *testing.T) {
 	l := newLab(t)
 	var groups []*group
-	for n := range 10 { // so many masters it takes at least
+	for n := range 10 { // The brake needs at least this many masters.
 		s := l.newGroup(fmt.Sprintf("silent-%d", n), groupOptions{replicas: 1})
 		defer s.remove()
 		groups = append(groups, s)

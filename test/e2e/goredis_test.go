@@ -13,7 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestGoRedisCrash: the application's outage is that of the cluster, no command fails, and nothing is lost.
+// TestGoRedisCrash checks that the application's outage lasts about as long as the failover, that
+// no command fails, and that no write is lost.
 func TestGoRedisCrash(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)
@@ -21,7 +22,8 @@ func TestGoRedisCrash(t *testing.T) {
 	s := l.newGroup("crash", groupOptions{})
 	a := s.newApp(l.GRPCAddrs()...)
 	master := s.Servers[0]
-	// Redis acknowledges a write before it replicates it, and a crash between the two loses the write whatever the cluster does.
+	// Redis acknowledges a write before it replicates it, and a crash between the two loses the
+	// write whatever the cluster does.
 	l.must(master.Client.Do(t.Context(), "CLIENT", "PAUSE", waitLimit.Milliseconds(), "WRITE").Err())
 	for _, replica := range s.Servers[1:] {
 		s.waitCaughtUp(master, replica)
@@ -38,7 +40,8 @@ func TestGoRedisCrash(t *testing.T) {
 	a.checkNoLoss(to)
 }
 
-// TestGoRedisForced: the master lives, and every connection leaves it, those too that wait for an answer.
+// TestGoRedisForced checks that all connections leave a running master after a forced failover,
+// including connections with a blocked command.
 func TestGoRedisForced(t *testing.T) {
 	runAlone(t)
 	l := newLab(t)
@@ -81,8 +84,9 @@ func TestGoRedisForced(t *testing.T) {
 	a.checkNoFailures()
 }
 
-// TestGoRedisWatchedNodeFreezes with the master, as where they share a host: the application asks another node. Commands
-// that wait for a frozen master end by their read timeout, which go-redis does not repeat.
+// TestGoRedisWatchedNodeFreezes freezes the master together with the node that the client watches,
+// as if they shared a host. The client must ask another node. Commands that wait for the frozen
+// master fail with a read timeout, which go-redis does not retry.
 func TestGoRedisWatchedNodeFreezes(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)
@@ -95,7 +99,8 @@ func TestGoRedisWatchedNodeFreezes(t *testing.T) {
 	a.waitProgress()
 	outage := a.stopAndMeasureOutage()
 	t.Logf("no write was acknowledged for %v", outage)
-	// Its read timeout, the pause before it asks, and what the frozen node lets pass of the question.
+	// The limit covers the read timeout, the delay before the client asks, and the time that the
+	// request waits for the frozen node.
 	if outage > 8*time.Second {
 		t.Errorf("no write was acknowledged for %v; want at most %v", outage, 8*time.Second)
 	}
@@ -104,8 +109,8 @@ func TestGoRedisWatchedNodeFreezes(t *testing.T) {
 	s.waitNewMaster(s.Servers[0])
 }
 
-// TestGoRedisWithoutLeader: of three nodes one is left. The application is told that nobody can vouch for the master, and
-// writes on.
+// TestGoRedisWithoutLeader kills two of three nodes. The client must report that the master's
+// address is stale, and the application must keep writing.
 func TestGoRedisWithoutLeader(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)

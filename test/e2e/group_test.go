@@ -24,24 +24,26 @@ type group struct {
 // emptyGroup returns a group to which the test adds servers itself.
 func (l *testLab) emptyGroup(name string) *group { return &group{l, l.stage.NewGroup(name)} }
 
-// groupOptions say what a group is like; the zero value is a master with two replicas.
+// groupOptions configure a group. The zero value is a master with two replicas.
 type groupOptions struct {
 	replicas  int
 	password  string
 	downAfter time.Duration
-	// defaultCrashAfter leaves a group with a long down-after the default of crash-after-milliseconds.
+	// defaultCrashAfter keeps the default of crash-after-milliseconds, which is otherwise set to 0
+	// in a group with a long down-after.
 	defaultCrashAfter bool
-	// quorum; 0: a majority of the nodes.
+	// quorum defaults to a majority of the nodes.
 	quorum int32
-	// masterHost and replicaHost are addresses of hosts where they run; empty: here.
+	// masterHost and replicaHost are the addresses of the hosts on which the servers run. Empty
+	// means the local host.
 	masterHost, replicaHost string
-	// config goes to every server.
+	// config has additional configuration lines for every server.
 	config []string
-	// proxied: everybody knows the master by the address that this gives.
+	// proxied, if set, maps the master's address to the address that the nodes and replicas use.
 	proxied func(addr string) string
 }
 
-// newGroup starts a group whose replicas are in sync, and watches it.
+// newGroup starts a group, monitors it, and waits until it is settled.
 func (l *testLab) newGroup(name string, o groupOptions) *group {
 	l.t.Helper()
 	s := l.newServers(name, o)
@@ -50,7 +52,8 @@ func (l *testLab) newGroup(name string, o groupOptions) *group {
 	return s
 }
 
-// newServers starts the servers alone.
+// newServers starts the servers of a group and waits until they are in sync, but does not monitor
+// them.
 func (l *testLab) newServers(name string, o groupOptions) *group {
 	l.t.Helper()
 	if o.replicas == 0 {
@@ -64,8 +67,9 @@ func (l *testLab) newServers(name string, o groupOptions) *group {
 	master := s.add(harness.RedisOptions{Name: name + "-0", Host: o.masterHost, Config: o.config})
 	if o.proxied != nil {
 		master.At = o.proxied(master.Addr())
-		// It names that address when it follows another. A second one would take the first one's place where a node still holds
-		// that down, and the record of the first would not be corrected.
+		// As a replica, the server must announce the same address. A second address would replace
+		// the first while a node still considers the first one down, and the record of the first
+		// would not be corrected.
 		_, port, err := net.SplitHostPort(master.At)
 		l.must(err)
 		l.must(master.Client.ConfigSet(l.t.Context(), "replica-announce-port", port).Err())
@@ -73,7 +77,8 @@ func (l *testLab) newServers(name string, o groupOptions) *group {
 	for i := range o.replicas {
 		s.add(harness.RedisOptions{Name: fmt.Sprintf("%s-%d", name, i+1), Host: o.replicaHost, ReplicaOf: master.At, Config: o.config})
 	}
-	// A group that nobody ever wrote to is judged more strictly: nothing tells its replicas from emptied ones.
+	// The rules are stricter for a group that has never had a write, because its replicas cannot be
+	// distinguished from replicas that lost their data.
 	l.eventually(name+"'s replicas are in sync", waitLimit, func(ctx context.Context) error {
 		if err := s.Replicating(ctx, master); err != nil {
 			return err
@@ -97,16 +102,17 @@ func (s *group) add(o harness.RedisOptions) *server {
 	return v
 }
 
-// monitor has one node watch the group.
+// monitor adds the group to the cluster through node n.
 func (s *group) monitor(n *node, o groupOptions) {
 	s.t.Helper()
 	if o.downAfter == 0 {
 		o.downAfter = downAfter
 	}
 	quorum, after, timeout := cmp.Or(o.quorum, int32(len(s.Nodes)/2+1)), o.downAfter.Milliseconds(), failoverTimeout.Milliseconds()
-	cooldown := int64(0) // what crashes again and again here is no flapping master
+	cooldown := int64(0) // Tests crash masters repeatedly, which must not count as flapping.
 	opts := &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after, FailoverTimeoutMs: &timeout, FailoverCooldownMs: &cooldown}
-	if o.downAfter > downAfter && !o.defaultCrashAfter { // a slow restart on a busy machine shall not count sooner
+	// A slow restart on a busy machine must not count as a crash.
+	if o.downAfter > downAfter && !o.defaultCrashAfter {
 		opts.CrashAfterMs = new(int64(0))
 	}
 	if s.Password != "" {
@@ -121,7 +127,7 @@ func (s *group) waitSettled(master *server) {
 	s.eventually(s.Name+" is settled with "+master.Name(), waitLimit, func(ctx context.Context) error { return s.Settled(ctx, s.Group, master) })
 }
 
-// waitNewMaster waits until every running node names another master than the given one, and gives it.
+// waitNewMaster waits until all running nodes agree on a master other than from, and returns it.
 func (s *group) waitNewMaster(from *server) *server {
 	s.t.Helper()
 	var to *server
@@ -147,7 +153,8 @@ func (s *group) waitNewMaster(from *server) *server {
 	return to
 }
 
-// waitReplicasListed waits until every running node names all servers but the master to Sentinel's clients as replicas, those too that are down.
+// waitReplicasListed waits until SENTINEL REPLICAS on every running node lists all servers except
+// the master, including those that are down.
 func (s *group) waitReplicasListed(master *server) {
 	s.t.Helper()
 	for _, n := range s.Cluster.Running() {
@@ -167,7 +174,7 @@ func (s *group) waitReplicasListed(master *server) {
 	}
 }
 
-// failovers are the group's, newest first.
+// failovers returns the group's failovers, newest first.
 func (s *group) failovers() []*sentinelv1.Failover {
 	s.t.Helper()
 	var out []*sentinelv1.Failover
@@ -186,7 +193,8 @@ func (s *group) failovers() []*sentinelv1.Failover {
 	return out
 }
 
-// checkSwitchCount fails the test unless the group was switched exactly n times and has no open failover.
+// checkSwitchCount fails the test unless the group was switched exactly n times and has no open
+// failover.
 func (s *group) checkSwitchCount(n int) {
 	s.t.Helper()
 	got := 0

@@ -18,13 +18,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// defaultResyncConfig is how a Redis 7.0 that nobody has configured gives replicas a full copy.
+// defaultResyncConfig has the default full resync settings of Redis 7.0.
 var defaultResyncConfig = []string{"repl-diskless-sync yes", "repl-diskless-sync-delay 5"}
 
-// TestEmptyRestart: a master without persistence is restarted at once and comes back empty, as its service manager would have it. A replica takes its
-// place before it has copied that.
+// TestEmptyRestart immediately restarts a master without persistence, as a service manager would,
+// so that it comes back empty. A replica must take over before it resyncs from the empty master.
 //
-// The cluster races with the replicas' full resync, so this test is not parallel: only its two subtests run together.
+// The cluster races with the replicas' full resync, so this test is not parallel: only its two
+// subtests run together.
 func TestEmptyRestart(t *testing.T) {
 	tier.Extended(t)
 	for _, c := range []struct {
@@ -43,7 +44,8 @@ func TestEmptyRestart(t *testing.T) {
 				dir, err := master.Client.ConfigGet(t.Context(), "dir").Result()
 				l.must(err)
 				l.must(master.Kill())
-				if err := os.Remove(filepath.Join(dir["dir"], "dump.rdb")); err != nil && !errors.Is(err, fs.ErrNotExist) { // a replica's copy leaves one
+				// A full resync leaves an RDB file even without persistence.
+				if err := os.Remove(filepath.Join(dir["dir"], "dump.rdb")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					t.Fatal(err)
 				}
 				began := time.Now()
@@ -66,7 +68,9 @@ func TestEmptyRestart(t *testing.T) {
 	}
 }
 
-// TestEmptyRestartBesideASilentReplica: a replica dies or hangs with the master, and is held down only long after the other one would have copied the loss.
+// TestEmptyRestartBesideASilentReplica kills or freezes one replica when the master restarts empty.
+// That replica counts as down only long after the other one would have resynced, so the failover
+// must not wait for it.
 func TestEmptyRestartBesideASilentReplica(t *testing.T) {
 	l := newLab(t)
 	for name, silence := range map[string]func(*server) error{"dies": (*server).Kill, "hangs": (*server).Freeze} {
@@ -81,7 +85,8 @@ func TestEmptyRestartBesideASilentReplica(t *testing.T) {
 	}
 }
 
-// TestEmptyRestartOfOneLargeKey: a client has written the master's only key anew before any node reads it, so that it has as many keys as its replica.
+// TestEmptyRestartOfOneLargeKey rewrites the only key of a restarted master before any node reads
+// the master. The loss must be detected although master and replica have the same key count.
 func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -97,7 +102,8 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 			return nil
 		})
 		s.waitDataKnown(s.Servers[0])
-		l.must(s.Servers[0].Client.ConfigSet(t.Context(), "repl-diskless-sync-delay", "60").Err()) // the nodes are frozen for a part of it
+		// The nodes are frozen for part of this delay.
+		l.must(s.Servers[0].Client.ConfigSet(t.Context(), "repl-diskless-sync-delay", "60").Err())
 		l.must(s.Servers[0].Client.ConfigRewrite(t.Context()).Err())
 		groups = append(groups, s)
 	}
@@ -124,7 +130,8 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 	}
 }
 
-// TestRestartWithTheLastDump: the master is killed and comes back with a dump that has every key, and lacks the last change of one.
+// TestRestartWithTheLastDump restarts the master from an RDB file that has every key but is missing
+// the last change to one of them.
 func TestRestartWithTheLastDump(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -148,7 +155,8 @@ func TestRestartWithTheLastDump(t *testing.T) {
 	}
 }
 
-// TestRestartWithAnOldFile: the master's file is from before the histories that its replicas know, two switchovers ago.
+// TestRestartWithAnOldFile restarts the master from an RDB file that is two switchovers old, and so
+// predates the replication histories that its replicas know.
 func TestRestartWithAnOldFile(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -169,8 +177,8 @@ func TestRestartWithAnOldFile(t *testing.T) {
 	l.eventually("the master of before has the keys again", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, master) })
 }
 
-// TestCrashCountsAtOnce: with crash-after-milliseconds a master whose process is gone is replaced long before down-after. One that is restarted within that
-// time, or hangs, keeps its place.
+// TestCrashCountsAtOnce checks that crash-after-milliseconds replaces a master whose process has
+// exited long before down-after. A master that only hangs stays the master.
 func TestCrashCountsAtOnce(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)
@@ -180,7 +188,7 @@ func TestCrashCountsAtOnce(t *testing.T) {
 	master := s.Servers[0]
 	for round := range rounds(t, 1) {
 		l.must(master.Freeze())
-		l.sleep(3 * time.Second) // a hang is shorter than down-after
+		l.sleep(3 * time.Second) // The hang is shorter than down-after.
 		l.must(master.Thaw())
 		s.waitSettled(master)
 		began := time.Now()
@@ -197,7 +205,8 @@ func TestCrashCountsAtOnce(t *testing.T) {
 	}
 }
 
-// TestCrashCountsByDefault: a master that is added to a new cluster with nothing said about crashes is replaced 2 s after one.
+// TestCrashCountsByDefault checks that, in a new cluster with default options, a master is replaced
+// 2 s after it crashes.
 func TestCrashCountsByDefault(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("usual", groupOptions{replicas: 1, downAfter: 30 * time.Second, defaultCrashAfter: true})
@@ -211,7 +220,9 @@ func TestCrashCountsByDefault(t *testing.T) {
 	}
 }
 
-// TestLeaderDiesInAQuickFailover: the verdict stands although a replica is the master by now, so that the next leader finishes what was begun.
+// TestLeaderDiesInAQuickFailover kills the leader after the promotion in a failover that
+// crash-after-milliseconds triggered. The master must still count as down, so that the next leader
+// finishes the failover.
 func TestLeaderDiesInAQuickFailover(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -231,13 +242,14 @@ func TestLeaderDiesInAQuickFailover(t *testing.T) {
 	s.waitSettled(to)
 }
 
-// setCrashAfter sets crash-after-milliseconds, as soon as the cluster knows it.
+// setCrashAfter sets crash-after-milliseconds.
 func (s *group) setCrashAfter(ms int64) {
 	s.t.Helper()
 	s.setOption("crash_after_ms", &sentinelv1.MasterOptions{CrashAfterMs: &ms})
 }
 
-// setOption changes one option. The cluster may have to come to the feature level first.
+// setOption changes the option with the given field mask path. It retries until the feature level
+// allows the option.
 func (s *group) setOption(path string, o *sentinelv1.MasterOptions) {
 	s.t.Helper()
 	s.eventually("the option is set", waitLimit, func(ctx context.Context) error {
@@ -248,7 +260,8 @@ func (s *group) setOption(path string, o *sentinelv1.MasterOptions) {
 	})
 }
 
-// TestHistoryTellsOfARestart: without restart-guard the replicas copy a master that is back empty. No failover tells of that loss, and history does.
+// TestHistoryTellsOfARestart turns restart-guard off, so that the replicas resync from a master
+// that restarts empty. No failover records that loss, but history must still report the restart.
 func TestHistoryTellsOfARestart(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)

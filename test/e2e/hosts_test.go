@@ -16,8 +16,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// newHosts is [newLab] with each node on a host with a network of its own, and with further hosts for Redis. The test itself reaches all of them, whatever
-// is cut. It runs by [runInNamespaces].
+// newHosts is like [newLab], but puts each node on a host with its own network, and creates further
+// hosts for Redis. The test can reach all hosts during any partition. The caller must run under
+// [runInNamespaces].
 func newHosts(t *testing.T, further int) (l *testLab, net *network.Network, nodes, hosts []string) {
 	t.Helper()
 	net, err := network.New()
@@ -38,7 +39,8 @@ func newHosts(t *testing.T, further int) (l *testLab, net *network.Network, node
 	return newLabOn(t, nodes, "protected-mode no", "cluster-secret-file "+secret), net, nodes, hosts[3:]
 }
 
-// runInNamespaces runs a test by itself in namespaces of its own, where it can make hosts and break their networks.
+// runInNamespaces runs the current test again in a child process with its own namespaces, in which
+// it can create hosts and partition them.
 func runInNamespaces(t *testing.T) {
 	t.Helper()
 	schedule(t)
@@ -64,7 +66,8 @@ func runInNamespaces(t *testing.T) {
 	}
 }
 
-// TestOwnAddress: a single node that listens on all addresses announces the one that other hosts can reach.
+// TestOwnAddress checks that a single node that listens on all addresses announces the address that
+// other hosts can reach.
 func TestOwnAddress(t *testing.T) {
 	tier.Extended(t)
 	if os.Getenv(namespaceEnv) == "" {

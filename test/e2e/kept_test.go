@@ -33,7 +33,8 @@ func TestKeptBackups(t *testing.T) {
 			}
 			return nil
 		})
-		if code, _, errs := execute(t, paths.ctl, "user", "remove", "ada", "--endpoints="+l.Nodes[0].GRPCAddr()); code != 0 && filepath.Base(file) >= "v0.6" { // the next one has her, too
+		// The next backup has the same user.
+		if code, _, errs := execute(t, paths.ctl, "user", "remove", "ada", "--endpoints="+l.Nodes[0].GRPCAddr()); code != 0 && filepath.Base(file) >= "v0.6" {
 			t.Fatalf("user ada is not removed: %s", errs)
 		}
 		r, err := l.Nodes[0].Masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "mymaster"})

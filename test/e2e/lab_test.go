@@ -21,11 +21,12 @@ import (
 )
 
 const (
-	// downAfter of every group, unless its test says otherwise.
+	// downAfter is the down-after of a group unless the test sets another.
 	downAfter = time.Second
-	// failoverTimeout of every group.
+	// failoverTimeout is the failover-timeout of every group.
 	failoverTimeout = 20 * time.Second
-	// waitLimit bounds everything that has no bound of its own: a failover with an election in it takes 3 s.
+	// waitLimit is the default time limit of a wait. For comparison, a failover that includes an
+	// election takes 3 s.
 	waitLimit = 30 * time.Second
 	pollEvery = 20 * time.Millisecond
 	callLimit = 3 * time.Second
@@ -36,21 +37,23 @@ type (
 	server = lab.Server
 )
 
-// testLab is the shared fixture as one test sees it: its methods wait for their condition, and fail the test instead of returning errors.
+// testLab is the shared fixture as one test sees it: its methods wait for their condition, and fail
+// the test instead of returning errors.
 type testLab struct {
 	*lab.Cluster
 	t     *testing.T
 	stage *lab.Lab
 }
 
-// newLab starts three nodes with additional configuration lines, and waits until they have formed a cluster.
-// The test runs in parallel with others, unless it has called [alone].
+// newLab starts three nodes with additional configuration lines, and waits until they have formed a
+// cluster. The test runs in parallel with others, unless it has called [runAlone].
 func newLab(t *testing.T, config ...string) *testLab {
 	t.Helper()
 	return newLabOn(t, nil, config...)
 }
 
-// newLabOn is [newLab] with each node at its own address: a loopback address, or a host of package network. Without hosts, all nodes use 127.0.0.1.
+// newLabOn is [newLab] with each node at its own address: a loopback address, or a host of package
+// network. Without hosts, all nodes use 127.0.0.1.
 func newLabOn(t *testing.T, hosts []string, config ...string) *testLab {
 	t.Helper()
 	l := newEmptyLab(t)
@@ -82,7 +85,7 @@ func (l *testLab) in(t *testing.T) *testLab {
 	return &testLab{Cluster: l.Cluster, t: t, stage: l.stage}
 }
 
-// dumpState shows what each node has to say about each group.
+// dumpState writes each running node's local view and explanation of each group to w.
 func (l *testLab) dumpState(w io.Writer) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
@@ -100,13 +103,14 @@ func (l *testLab) dumpState(w io.Writer) {
 	}
 }
 
-// eventually polls until check returns nil, and fails the test with the last error if the limit passes first.
+// eventually polls until check returns nil, and fails the test with the last error if the limit
+// passes first.
 func (l *testLab) eventually(what string, limit time.Duration, check func(ctx context.Context) error) {
 	l.t.Helper()
 	lab.Poll.Within(limit).For(l.t, what, check)
 }
 
-// sleep keeps a fault in place for a duration, or gives something that must not happen the time to happen.
+// sleep keeps a fault in place for a duration, or gives an unwanted event time to occur.
 func (l *testLab) sleep(d time.Duration) { wait.Sleep(l.t.Context(), d) }
 
 func (l *testLab) must(err error) {
@@ -116,13 +120,13 @@ func (l *testLab) must(err error) {
 	}
 }
 
-// waitFormed waits until every running node hears one and the same leader, and knows all voters by name.
+// waitFormed waits until all running nodes have the same leader and know all voters by name.
 func (l *testLab) waitFormed() {
 	l.t.Helper()
 	l.eventually("one cluster with a leader", waitLimit, l.Formed)
 }
 
-// leader waits until a running node says that it leads.
+// leader waits until a running node reports that it is the leader, and returns that node.
 func (l *testLab) leader() *node {
 	l.t.Helper()
 	var found *node
@@ -133,7 +137,7 @@ func (l *testLab) leader() *node {
 	return found
 }
 
-// follower is a running node that does not lead.
+// follower returns a running node that is not the leader.
 func (l *testLab) follower() *node {
 	l.t.Helper()
 	leader := l.leader()
@@ -146,7 +150,7 @@ func (l *testLab) follower() *node {
 	return nil
 }
 
-// makeLeader makes n the leader.
+// makeLeader transfers leadership to n and waits until n is the leader.
 func (l *testLab) makeLeader(n *node) {
 	l.t.Helper()
 	l.eventually(n.Name()+" leads", waitLimit, func(ctx context.Context) error {
@@ -158,7 +162,7 @@ func (l *testLab) makeLeader(n *node) {
 	})
 }
 
-// events are all that the cluster kept about a master, as a node that works reports them.
+// events returns the stored events of a master, from the first running node that responds.
 func (l *testLab) events(master string) []*sentinelv1.Event {
 	l.t.Helper()
 	var out []*sentinelv1.Event
@@ -177,7 +181,7 @@ func (l *testLab) events(master string) []*sentinelv1.Event {
 	return out
 }
 
-// countEvents counts events of a kind.
+// countEvents returns the number of events of a kind.
 func countEvents(events []*sentinelv1.Event, kind string) int {
 	n := 0
 	for _, e := range events {
@@ -188,7 +192,7 @@ func countEvents(events []*sentinelv1.Event, kind string) int {
 	return n
 }
 
-// formatEvents shows events in a failure.
+// formatEvents formats events for a failure message, one per line.
 func formatEvents(events []*sentinelv1.Event) string {
 	var b strings.Builder
 	for _, e := range events {
@@ -197,7 +201,7 @@ func formatEvents(events []*sentinelv1.Event) string {
 	return b.String()
 }
 
-// client speaks to one Redis, or to one node's Sentinel protocol, and does not try again by itself.
+// client returns a client without retries for a Redis server or the Sentinel port of a node.
 func (l *testLab) client(addr, password string) *redis.Client {
 	return l.stage.Login(addr, "", password)
 }

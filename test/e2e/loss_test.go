@@ -9,8 +9,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
-// TestLossIsTold: what history says was lost is to the byte what the new master lacks where the old master's process
-// survived and came back, and never more than that, nor exact, where it crashed. E2E_ROUNDS sets how often each is done.
+// TestLossIsTold checks the data loss that history reports. If the old master's process survives,
+// the number of bytes must be exact. If it crashes, the loss must be unknown or a lower bound.
+// E2E_ROUNDS sets how often each case runs.
 func TestLossIsTold(t *testing.T) {
 	l := newLab(t)
 	turn := parallelLimiter(2)
@@ -25,7 +26,8 @@ func TestLossIsTold(t *testing.T) {
 	}
 }
 
-// checkLossInPartition has a master go on alone with an application on its side of a partition, until another takes over.
+// checkLossInPartition partitions a master together with an application until a replica takes over.
+// The recorded loss must be exact.
 func (l *testLab) checkLossInPartition(name string) {
 	var p *faultProxy
 	s := l.newGroup(name, groupOptions{config: withoutReplPings(), proxied: func(addr string) string {
@@ -46,19 +48,21 @@ func (l *testLab) checkLossInPartition(name string) {
 		}
 		return nil
 	})
-	w.Stop() // it has written until the old master was demoted
+	w.Stop() // The application wrote until the old master was demoted.
 	want := s.missingBytes(w, to)
 	if want == 0 {
 		l.t.Fatalf("%s lacks nothing: the partition did not take effect", to.Name())
 	}
 	l.t.Logf("history shows %d bytes; the new master lacks %d", recorded.GetLossBytes(), want)
-	// The last write may have been executed, and its client's connection closed by the demotion before the answer was sent.
+	// The last write may have been executed, but the demotion closed the connection before the
+	// reply was sent.
 	if got := recorded.GetLossBytes(); got != want && got != want+failedWriteBytes(w) {
 		l.t.Errorf("history says that %d bytes are lost; %s lacks %d: %v", recorded.GetLossBytes(), to.Name(), want, recorded)
 	}
 }
 
-// checkLossInCrash kills a master under writes and has it come back.
+// checkLossInCrash kills a master under writes and restarts it. The recorded loss must be unknown
+// or a lower bound.
 func (l *testLab) checkLossInCrash(name string) {
 	s := l.newGroup(name, groupOptions{config: withoutReplPings()})
 	defer s.remove()
@@ -68,7 +72,7 @@ func (l *testLab) checkLossInCrash(name string) {
 	l.must(master.Kill())
 	to := s.waitNewMaster(master)
 	w.Stop()
-	// The write that was under way may have been executed.
+	// The write that was in flight may have been executed.
 	most := s.missingBytes(w, to) + failedWriteBytes(w)
 	l.must(master.Restart(l.t.Context()))
 	s.waitSettled(to)
@@ -82,12 +86,13 @@ func (l *testLab) checkLossInCrash(name string) {
 	}
 }
 
-// withoutReplPings has the replication stream carry writes alone.
+// withoutReplPings returns a configuration with which the replication stream contains only writes.
 func withoutReplPings() []string {
 	return []string{"repl-ping-replica-period 3600", "repl-timeout 3600"}
 }
 
-// missingBytes returns the size, in the replication stream, of the acknowledged writes that a server does not have.
+// missingBytes returns the size, in the replication stream, of the acknowledged writes that a
+// server does not have.
 func (s *group) missingBytes(w *writer.Writer, v *server) (bytes int64) {
 	s.t.Helper()
 	missing, err := writer.Missing(s.t.Context(), v.Client, w.Acknowledged())
@@ -98,7 +103,8 @@ func (s *group) missingBytes(w *writer.Writer, v *server) (bytes int64) {
 	return bytes
 }
 
-// failedWriteBytes returns the size of the write that failed, which the server may have executed all the same.
+// failedWriteBytes returns the size of the write that failed, which the server may have executed
+// all the same.
 func failedWriteBytes(w *writer.Writer) int64 {
 	n, first := w.Failures()
 	if n == 0 {

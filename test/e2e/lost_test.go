@@ -22,8 +22,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestLostWritesAreKept: what a master took alone on its side of a partition is in a file before it is demoted: exactly the writes that the new master lacks,
-// in their databases.
+// TestLostWritesAreKept checks that the writes that a partitioned master accepted are saved to a
+// file before it is demoted. The file must have exactly the writes that the new master is missing,
+// each in its database.
 func TestLostWritesAreKept(t *testing.T) {
 	runAlone(t) // if saving the writes takes more than a second, the old master is quarantined instead of demoted
 	l := newLab(t)
@@ -31,7 +32,8 @@ func TestLostWritesAreKept(t *testing.T) {
 	for n := range rounds(t, 2) {
 		name, databases := fmt.Sprintf("lost-%d", n+1), []int{0, 3, 11}
 		if n%2 == 1 {
-			databases = databases[1:2] // which Redis selects once, long before
+			// With a single database, the stream's only SELECT comes long before the lost writes.
+			databases = databases[1:2]
 		}
 		t.Run(name, func(t *testing.T) {
 			turn(t)
@@ -44,7 +46,7 @@ func TestLostWritesAreKept(t *testing.T) {
 	})
 }
 
-// checkKeepingRefused has the option refused where one instance does not let its writes be read.
+// checkKeepingRefused checks that keep-lost-writes cannot be enabled if an instance denies PSYNC.
 func (l *testLab) checkKeepingRefused(name string) {
 	s := l.newGroup(name, groupOptions{replicas: 1})
 	defer s.remove()
@@ -56,7 +58,7 @@ func (l *testLab) checkKeepingRefused(name string) {
 			l.t.Fatal("it is not")
 		}
 		if !strings.Contains(err.Error(), replica.At) || !strings.Contains(err.Error(), "+psync") {
-			return err // the cluster may have to come to the feature level first
+			return err // The feature level may not allow the option yet.
 		}
 		return nil
 	})
@@ -85,11 +87,12 @@ func (l *testLab) checkLostWritesKept(name string, databases []int) {
 	beside := s.newTransactionApp(to, "new", databases)
 	l.sleep(downAfter / 4)
 	p.block(noClients)
-	alone.Wait() // until the old master is demoted
+	alone.Wait() // The application stops when the old master is demoted.
 	s.waitSettled(to)
 	beside.Stop()
 
-	s.eventually("the old master has its own settings", waitLimit, func(ctx context.Context) error { // by which it refused writes, before Redis 6.2
+	// Before Redis 6.2, min-replicas-to-write is what made the old master reject writes.
+	s.eventually("the old master has its own settings", waitLimit, func(ctx context.Context) error {
 		if has, err := old.Client.ConfigGet(ctx, "min-replicas-to-write").Result(); err != nil || has["min-replicas-to-write"] != "0" {
 			return fmt.Errorf("%v, %w", has, err)
 		}
@@ -126,7 +129,8 @@ func (l *testLab) checkLostWritesKept(name string, databases []int) {
 	s.checkReplay(kept[3], to, want)
 }
 
-// checkReplay has sentinelctl bring the writes of a file to the master.
+// checkReplay replays a file of lost writes to the master with the commands that the finding
+// suggests, and checks the resulting keys.
 func (s *group) checkReplay(file string, master *server, want map[string]bool) {
 	n := s.Nodes[0]
 	waits := func() bool {
@@ -170,8 +174,9 @@ func (s *group) checkReplay(file string, master *server, want map[string]bool) {
 	}
 }
 
-// TestLateWritesAreKept: two nodes do not reach a master that takes writes, and the leader has it give way. Every write that was acknowledged is on the new
-// master, or in a file: before Redis 6.2 one may come between the last reading and the demotion.
+// TestLateWritesAreKept partitions two nodes from a master that still accepts writes, so that the
+// leader demotes it. Every acknowledged write must be on the new master or in a file. Before Redis
+// 6.2, a write can arrive between the last reading and the demotion.
 func TestLateWritesAreKept(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t) // see TestLostWritesAreKept
@@ -195,7 +200,7 @@ func TestLateWritesAreKept(t *testing.T) {
 		p.block(func(c net.Conn) bool { return blind[0](c) || blind[1](c) })
 		to := s.waitNewMaster(old)
 		p.block(noClients)
-		alone.Wait() // until it is demoted
+		alone.Wait() // The application stops when the old master is demoted.
 		s.waitSettled(to)
 		has, f := s.keys(to), s.failovers()[0]
 		kept := map[string]bool{}
@@ -211,7 +216,7 @@ func TestLateWritesAreKept(t *testing.T) {
 				t.Fatalf("round %d: key %q is on %s: %t; in the file: %t; history says %v", n, key, to.Name(), has[key], kept[key], f)
 			}
 		}
-		for key := range kept { // some that were not acknowledged any more
+		for key := range kept { // The file may also have writes that were never acknowledged.
 			if has[key] || !strings.HasPrefix(key, "0 old:") {
 				t.Errorf("round %d: key %q is in the file, and on %s: %t", n, key, to.Name(), has[key])
 			}
@@ -221,7 +226,7 @@ func TestLateWritesAreKept(t *testing.T) {
 	t.Logf("a write came late in %d rounds", late)
 }
 
-// keyDiff shows a few keys that only one of the two has.
+// keyDiff formats up to 20 keys that are in only one of the two sets.
 func keyDiff(got, want map[string]bool) string {
 	var out []string
 	for key := range got {
@@ -237,14 +242,14 @@ func keyDiff(got, want map[string]bool) string {
 	return strings.Join(out[:min(len(out), 20)], " ")
 }
 
-// inDatabase is a client of one database.
+// inDatabase returns a client that uses the given database.
 func (l *testLab) inDatabase(addr string, db int) *redis.Client {
 	o := lab.Plain(addr)
 	o.DB = db
 	return l.stage.Connect(o)
 }
 
-// keys are all of a server, as "database key".
+// keys returns all keys of a server, as "database key".
 func (s *group) keys(v *server) map[string]bool {
 	s.t.Helper()
 	out := map[string]bool{}
@@ -258,7 +263,8 @@ func (s *group) keys(v *server) map[string]bool {
 	return out
 }
 
-// keysAfterPipe are the keys that an empty server has after a file was played to it as people do.
+// keysAfterPipe sends a file to an empty server with redis-cli --pipe, and returns the resulting
+// keys.
 func (s *group) keysAfterPipe(file string) map[string]bool {
 	s.t.Helper()
 	r, err := s.stage.Redis(harness.RedisOptions{Name: s.Name + "-played"})

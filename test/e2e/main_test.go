@@ -20,7 +20,8 @@ var paths struct {
 	ctl  string // sentinelctl
 }
 
-// namespaceEnv is set for a test that runs in namespaces of its own. Its value is the list of the two paths.
+// namespaceEnv is set for a test that runs in namespaces of its own. Its value is the list of the
+// two paths.
 const namespaceEnv = "E2E_ENCLOSED"
 
 func TestMain(m *testing.M) {
@@ -34,8 +35,9 @@ func TestMain(m *testing.M) {
 func prepare() (err error) {
 	flag.Parse()
 	_ = os.Unsetenv("COLUMNS") // tests search the unwrapped output of sentinelctl
-	// The number of labs is limited by slots. The limit of package testing must exceed the number of tests: otherwise tests
-	// that wait for a slot would use it up, and the parallel subtests of a test that has a slot could not start.
+	// The number of labs is limited by slots. The limit of package testing must exceed the number
+	// of tests: otherwise tests that wait for a slot would use it up, and the parallel subtests of
+	// a test that has a slot could not start.
 	if err := flag.Set("test.parallel", "256"); err != nil {
 		return err
 	}

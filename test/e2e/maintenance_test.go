@@ -12,13 +12,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// TestMaintenance: nothing is reported of a replica in maintenance, it is not promoted and not repointed, whoever leads; when
-// the maintenance is over it follows.
+// TestMaintenance checks that a replica in maintenance mode is not reported down, promoted or
+// reconfigured, even after a leader change. When the maintenance ends, it must replicate from the
+// new master.
 func TestMaintenance(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("aside", groupOptions{})
 	master, aside, other := s.Servers[0], s.Servers[1], s.Servers[2]
-	l.eventually("maintenance begins", waitLimit, func(ctx context.Context) error { // as soon as the cluster is at its level
+	// Retry until the feature level allows maintenance mode.
+	l.eventually("maintenance begins", waitLimit, func(ctx context.Context) error {
 		_, err := l.follower().Admin.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{Instance: lab.Address(aside.At), Reason: "new memory"})
 		return err
 	})
@@ -72,7 +74,7 @@ func TestMaintenance(t *testing.T) {
 	s.checkSwitchCount(1)
 }
 
-// instance is one server of the group as a node knows it.
+// instance returns a node's view of one server of the group.
 func (s *group) instance(ctx context.Context, n *node, v *server) (*sentinelv1.Instance, error) {
 	m, err := n.Master(ctx, s.Name)
 	if err != nil {
@@ -84,8 +86,9 @@ func (s *group) instance(ctx context.Context, n *node, v *server) (*sentinelv1.I
 	return nil, fmt.Errorf("%s does not know %s", n.Name(), v.Name())
 }
 
-// TestHostDrain: the masters on a host go elsewhere and its instances into maintenance, though the leader dies in the midst of
-// it; the last replica of a group is left. Afterwards the host is taken into care again.
+// TestHostDrain checks that host drain moves the masters off a host and puts its instances into
+// maintenance mode, even if the leader dies meanwhile. The last replica of a group is refused. The
+// test then undrains the host.
 func TestHostDrain(t *testing.T) {
 	l := newLab(t)
 	const near, far = "127.0.0.1", "127.0.0.2"
@@ -120,7 +123,7 @@ func TestHostDrain(t *testing.T) {
 	})
 	dead := make(chan error, 1)
 	go func() {
-		// As soon as anything is drained.
+		// Kill the leader as soon as the first switchover begins.
 		for ctx := t.Context(); ; {
 			m, err := asked.Master(ctx, groups[0].Name)
 			if err == nil && m.GetFailover() != nil || m.GetEpoch() > 0 || ctx.Err() != nil {

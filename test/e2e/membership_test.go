@@ -16,7 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// ctl runs sentinelctl against a node, and wants its exit code.
+// ctl runs sentinelctl against a node, checks the exit code, and returns stdout followed by stderr.
 func (l *testLab) ctl(n *node, want int, args ...string) (output string) {
 	l.t.Helper()
 	code, stdout, stderr := execute(l.t, paths.ctl, append([]string{"--endpoints", n.GRPCAddr()}, args...)...)
@@ -26,7 +26,7 @@ func (l *testLab) ctl(n *node, want int, args ...string) (output string) {
 	return stdout + stderr
 }
 
-// wipe empties the dir of a node that does not run.
+// wipe empties the data directory of a stopped node.
 func (l *testLab) wipe(n *node) {
 	l.t.Helper()
 	data := dataDir(n)
@@ -34,7 +34,8 @@ func (l *testLab) wipe(n *node) {
 	l.must(os.Mkdir(data, 0o700))
 }
 
-// waitVoter waits until a node is a registered voter, by another Raft id than the one given.
+// waitVoter waits until a node is a registered voter with a Raft ID that differs from the given
+// one.
 func (l *testLab) waitVoter(n *node, but string) {
 	l.t.Helper()
 	l.eventually(n.Name()+" votes", waitLimit, func(ctx context.Context) error {
@@ -58,8 +59,8 @@ func (l *testLab) raftID(n *node) string {
 	return s.GetRaftId()
 }
 
-// TestDrainedNode: the leader is drained and another leads; it is no candidate while it is, restarted too, and is again once
-// it is undrained. Failovers go on meanwhile.
+// TestDrainedNode checks that a drained leader hands over leadership and is not elected again, even
+// after a restart, until it is undrained. Failovers continue meanwhile.
 func TestDrainedNode(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("drained", groupOptions{})
@@ -108,8 +109,9 @@ func TestDrainedNode(t *testing.T) {
 	s.checkSwitchCount(1)
 }
 
-// TestReplacedNode: a node whose disk is gone, and one that was removed and emptied, take the place of their former selves
-// without a command; a removed one refuses everything, restarted too.
+// TestReplacedNode checks that a node with an empty data directory automatically replaces its
+// former member, both after a disk loss and after a removal. A removed node rejects all requests,
+// even after a restart.
 func TestReplacedNode(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -149,7 +151,8 @@ func TestReplacedNode(t *testing.T) {
 	s.checkNoFailover()
 }
 
-// checkRemovedNodeRefuses waits until a removed node knows that it is one, and holds it to that on every port.
+// checkRemovedNodeRefuses waits until a node knows that it was removed, and checks that it rejects
+// requests on every port.
 func (l *testLab) checkRemovedNodeRefuses(n *node, s *group) {
 	l.t.Helper()
 	l.eventually(n.Name()+" knows that it was removed", waitLimit, func(ctx context.Context) error {
@@ -186,7 +189,7 @@ func (l *testLab) checkRemovedNodeRefuses(n *node, s *group) {
 	}
 }
 
-// httpStatus is the code that an address of HTTP answers.
+// httpStatus returns the status code of a GET request.
 func httpStatus(ctx context.Context, url string) (code int, err error) {
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

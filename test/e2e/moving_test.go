@@ -13,8 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// migration is a live system that moves from Redis Sentinel to this cluster: groups that are written to all the time, and the
-// Sentinels that guard them.
+// migration is a live system that moves from Redis Sentinel to sentineld. It has groups that
+// receive writes continuously, and the Sentinels that monitor them.
 type migration struct {
 	*testLab
 	groups    []*group
@@ -22,7 +22,7 @@ type migration struct {
 	writers   []*migratingApp
 }
 
-// newMigration starts three groups under three Sentinels, beside three nodes that know nothing of them.
+// newMigration starts three groups, three Sentinels that monitor them, and three nodes that do not.
 func newMigration(t *testing.T) *migration {
 	t.Helper()
 	m := &migration{testLab: newLab(t)}
@@ -68,7 +68,8 @@ func (m *migration) waitSentinelsKnow(s *group) {
 	})
 }
 
-// ctl runs sentinelctl and wants an exit status, and words in what it says.
+// ctl runs sentinelctl, and checks its exit code, that its output contains the given phrases, and
+// that it prints no password.
 func (m *migration) ctl(code int, says []string, args ...string) {
 	m.t.Helper()
 	got, stdout, stderr := execute(m.t, paths.ctl, append(args, "--endpoints="+m.Nodes[0].GRPCAddr())...)
@@ -85,7 +86,8 @@ func (m *migration) ctl(code int, says []string, args ...string) {
 	}
 }
 
-// takeOverPorts has every node take over the port of a Sentinel, or try to.
+// takeOverPorts configures every node with the port of a Sentinel and reloads it. The port may
+// still be in use.
 func (m *migration) takeOverPorts() {
 	m.t.Helper()
 	for i, n := range m.Nodes {
@@ -100,9 +102,9 @@ func (m *migration) takeOverPorts() {
 	}
 }
 
-// TestMovingALiveSystem: the way from Sentinels to this cluster, as docs/guides/migrate-from-sentinel.md has it, with masters that die while the
-// Sentinels guard, in the gap between the two, and afterwards. Nobody ever sees two masters, and no write is lost that
-// every replica had.
+// TestMovingALiveSystem follows docs/guides/migrate-from-sentinel.md. Masters die while the
+// Sentinels are in charge, during the handover, and afterwards. There must be no split-brain, and
+// no write that reached every replica may be lost.
 func TestMovingALiveSystem(t *testing.T) {
 	m := newMigration(t)
 	guarded, gap, after := m.groups[0], m.groups[1], m.groups[2]
@@ -112,7 +114,7 @@ func TestMovingALiveSystem(t *testing.T) {
 	}
 	importing := []string{"import", "--from-sentinel=" + strings.Join(from, ",")}
 
-	// Import: all paused, and what Sentinels do not tell is asked for.
+	// The import pauses all masters, and asks for the passwords, which Sentinels do not reveal.
 	m.ctl(5, []string{"create"}, append(importing, "--dry-run")...)
 	m.ctl(0, []string{"created", "sentinelctl set guarded auth-pass=-"}, importing...)
 	m.ctl(4, []string{"authentication failed on " + guarded.Servers[0].At, "sentinelctl set guarded auth-pass=-"}, "resume", "guarded")
@@ -135,7 +137,7 @@ func TestMovingALiveSystem(t *testing.T) {
 		s.waitMonitoredPaused()
 	}
 
-	// The Sentinels are in charge: they fail over, and the cluster looks on.
+	// The Sentinels are in charge. They fail over, and the cluster only observes.
 	m.must(guarded.Servers[0].Kill())
 	chosen := m.waitSentinelFailover(guarded)
 	if n, f := countEvents(guarded.events("guarded"), "+switch-master"), guarded.failovers(); n > 0 || len(f) > 0 {
@@ -143,7 +145,7 @@ func TestMovingALiveSystem(t *testing.T) {
 	}
 	m.must(lab.Each(m.sentinels, (*harness.Sentinel).Stop))
 
-	// The gap: nobody acts, and verdicts are counted.
+	// During the handover nothing fails over, but the nodes still vote.
 	m.must(gap.Servers[0].Kill())
 	gap.waitODown()
 	m.ctl(0, []string{"guarded was resumed", "gap was resumed", "after was resumed"}, "resume", "--all")
@@ -184,7 +186,8 @@ func TestMovingALiveSystem(t *testing.T) {
 	}
 }
 
-// waitMonitoredPaused waits until every node has a paused group's replicas and knows them in sync.
+// waitMonitoredPaused waits until every running node has the group as paused, with all replicas
+// known and in sync.
 func (s *group) waitMonitoredPaused() {
 	s.t.Helper()
 	s.eventually(s.Name+" is watched", waitLimit, func(ctx context.Context) error {
@@ -204,7 +207,8 @@ func (s *group) waitMonitoredPaused() {
 	})
 }
 
-// waitSentinelFailover waits until the Sentinels have another master for a group and all that run follow it.
+// waitSentinelFailover waits until the Sentinels report a new master and all running servers
+// replicate from it. It returns that master.
 func (m *migration) waitSentinelFailover(s *group) *server {
 	m.t.Helper()
 	var to *server

@@ -15,8 +15,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestNoCrash: with crash-after-milliseconds a master keeps its place as long as its process is there, or is back in time, whatever happens to hosts and
-// networks for less than down-after. One node's verdict would be enough here. With E2E_USUAL_CRASH_AFTER=1 the masters keep the option's default.
+// TestNoCrash checks that crash-after-milliseconds does not replace a master whose process keeps
+// running or restarts in time, during host and network faults shorter than down-after. The quorum
+// is 1, so a single wrong vote would fail the test. With E2E_USUAL_CRASH_AFTER=1, the masters keep
+// the option's default.
 func TestNoCrash(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)
@@ -24,7 +26,7 @@ func TestNoCrash(t *testing.T) {
 		runInNamespaces(t)
 		return
 	}
-	const masters = 8 // with 10, nodes begin to doubt themselves where all are silent
+	const masters = 8 // With 10 unresponsive masters, the failover brake would engage.
 	l, net, nodes, hosts := newHosts(t, 2)
 	masterHost, replicaHost := hosts[0], hosts[1]
 	usual := os.Getenv("E2E_USUAL_CRASH_AFTER") != ""
@@ -100,7 +102,8 @@ func TestNoCrash(t *testing.T) {
 			done := 0
 			for round := 0; done < rounds(t, 2*masters); round++ {
 				l.must(harm.begin(round))
-				l.sleep(1500 * time.Millisecond) // every node has asked every master
+				// Long enough for every node to probe every master.
+				l.sleep(1500 * time.Millisecond)
 				l.must(harm.end(round))
 				over := time.Now()
 				for _, s := range groups {
@@ -130,7 +133,8 @@ func TestNoCrash(t *testing.T) {
 	})
 }
 
-// waitPingReplies waits until the master has answered every node since a moment: harm after harm, without a pause, is one that lasts.
+// waitPingReplies waits until the master has replied to a PING from every node after since. Without
+// this wait, consecutive faults would count as one long outage.
 func (s *group) waitPingReplies(nodes []*redis.Client, since time.Time) {
 	s.t.Helper()
 	s.eventually(s.Name+" answers every node", waitLimit, func(ctx context.Context) error {

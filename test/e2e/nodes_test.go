@@ -13,8 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestFrozenNodes: nodes that were stopped for a while do not take their own absence for the master's. E2E_ROUNDS sets how
-// often one, two and all are frozen.
+// TestFrozenNodes checks that nodes that were frozen do not mistake their own pause for an outage
+// of the master. E2E_ROUNDS sets how often one, two and all nodes are frozen.
 func TestFrozenNodes(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -31,7 +31,8 @@ func TestFrozenNodes(t *testing.T) {
 	s.checkNoFailover()
 }
 
-// TestOneNodeIsCutOff: with quorum 2, one node that alone cannot reach the master causes its own +sdown and nothing else.
+// TestOneNodeIsCutOff checks that, with quorum 2, a single node that cannot reach the master causes
+// only its own +sdown.
 func TestOneNodeIsCutOff(t *testing.T) {
 	l := newLab(t)
 	var p *faultProxy
@@ -59,8 +60,9 @@ func TestOneNodeIsCutOff(t *testing.T) {
 	}
 }
 
-// TestMajorityIsGone: one of three nodes fails nothing over, and answers local reads no older than before, restarted too. When
-// the others return, the failover that is due happens.
+// TestMajorityIsGone checks that a single survivor of three nodes does no failover, and that its
+// local reads never go back in time, even after a restart. The failover happens when the other
+// nodes return.
 func TestMajorityIsGone(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("frozen", groupOptions{})
@@ -92,7 +94,8 @@ func TestMajorityIsGone(t *testing.T) {
 	s.checkSwitchCount(1)
 }
 
-// checkLocalRead waits until the node answers a local read, and checks what it says.
+// checkLocalRead waits until the node serves a local read, and checks that the result has the given
+// master and at least the given revision.
 func (l *testLab) checkLocalRead(n *node, s *group, master *server, revision uint64) {
 	l.t.Helper()
 	l.eventually(n.Name()+" answers local reads", waitLimit, func(ctx context.Context) error {
@@ -110,7 +113,8 @@ func (l *testLab) checkLocalRead(n *node, s *group, master *server, revision uin
 	})
 }
 
-// TestOrderlyStop: a leader that is asked to stop hands leadership over and ends with status 0, in less than 3 s.
+// TestOrderlyStop checks that a leader that is asked to stop hands over leadership and exits with
+// status 0 within 3 s.
 func TestOrderlyStop(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)
@@ -130,7 +134,7 @@ func TestOrderlyStop(t *testing.T) {
 	l.waitFormed()
 	s.waitSettled(s.Servers[0])
 
-	// One that does not lead, and then the whole cluster.
+	// Stop a follower, and then the whole cluster.
 	l.must(l.follower().Stop())
 	l.must(lab.Each(l.Running(), (*node).Stop))
 	for _, n := range l.Nodes {
@@ -141,7 +145,8 @@ func TestOrderlyStop(t *testing.T) {
 	s.checkNoFailover()
 }
 
-// TestWrongPassword: a password that is rejected fails nothing over, and every node says so.
+// TestWrongPassword checks that a rejected password causes no failover, and that every node reports
+// it.
 func TestWrongPassword(t *testing.T) {
 	const former, right, wrong = "opensesame", "swordfish", "tiddlywinks"
 	l := newLab(t)
@@ -149,7 +154,7 @@ func TestWrongPassword(t *testing.T) {
 	for _, v := range s.Servers {
 		l.must(v.Client.ConfigSet(t.Context(), "requirepass", right).Err())
 		l.must(v.Client.ConfigSet(t.Context(), "masterauth", right).Err())
-		// Who is connected already would not notice.
+		// Existing connections would stay authenticated.
 		l.must(v.Client.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
 		v.Client = l.client(v.Addr(), right)
 	}
@@ -177,7 +182,7 @@ func TestWrongPassword(t *testing.T) {
 	if countEvents(s.events(s.Name), "+auth-rejected") == 0 {
 		t.Errorf("no event shows it:%s", formatEvents(s.events(s.Name)))
 	}
-	// A wrong new password is refused, the right one heals.
+	// A wrong new password is refused, and the right one fixes the problem.
 	for _, tt := range []struct {
 		password string
 		ok       bool
@@ -198,7 +203,8 @@ func TestWrongPassword(t *testing.T) {
 	}
 }
 
-// TestAnyNodeTakesAnyChange: monitor, set and remove on any one node hold on all, and a restart of all forgets nothing.
+// TestAnyNodeTakesAnyChange checks that monitor, set and remove on any node take effect on all
+// nodes, and that changes survive a restart of all nodes.
 func TestAnyNodeTakesAnyChange(t *testing.T) {
 	l := newLab(t)
 	s := l.newServers("shared", groupOptions{})
@@ -222,7 +228,7 @@ func TestAnyNodeTakesAnyChange(t *testing.T) {
 		if err != nil || m.GetOptions().GetDownAfterMs() != after {
 			t.Errorf("%s: down-after %d, %v", n.Name(), m.GetOptions().GetDownAfterMs(), err)
 		}
-		// The Sentinel protocol says the same.
+		// The Sentinel protocol returns the same master.
 		addr, err := l.client(n.Addr(), "").Do(t.Context(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name).StringSlice()
 		if err != nil || len(addr) != 2 || addr[0]+":"+addr[1] != s.Servers[0].At {
 			t.Errorf("%s: GET-MASTER-ADDR-BY-NAME: %v, %v", n.Name(), addr, err)
@@ -240,7 +246,7 @@ func TestAnyNodeTakesAnyChange(t *testing.T) {
 	})
 }
 
-// waitODown waits until every running node holds the master objectively down.
+// waitODown waits until every running node considers the master objectively down.
 func (s *group) waitODown() {
 	s.t.Helper()
 	s.eventually(s.Name+" is objectively down", waitLimit, func(ctx context.Context) error {
@@ -253,7 +259,8 @@ func (s *group) waitODown() {
 	})
 }
 
-// waitReplicaRejected wants every node to say that the replica cannot be promoted, and why.
+// waitReplicaRejected waits until explain on every running node reports that no failover is
+// possible and does not accept the replica as a candidate.
 func (s *group) waitReplicaRejected(replica *server) {
 	s.t.Helper()
 	s.eventually("explain", waitLimit, func(ctx context.Context) error {

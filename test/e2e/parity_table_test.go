@@ -2,7 +2,7 @@ package e2e
 
 import "strings"
 
-// comparedBy are questions that are compared in one way, a command a line.
+// comparedBy returns a case for each line of commands. All of them use the same normalization.
 func comparedBy(how func(respReply) string, commands string) []parityCase {
 	var out []parityCase
 	for line := range strings.Lines(strings.TrimSpace(commands)) {
@@ -11,7 +11,8 @@ func comparedBy(how func(respReply) string, commands string) []parityCase {
 	return out
 }
 
-// parity is the conversation. One connection of each side has all of it, in this order.
+// parity lists the commands to compare. They are sent in this order over one connection to each
+// side.
 var parity = concat(
 	comparedBy(exact, `
 		PING
@@ -347,13 +348,14 @@ var sentinelParity = concat(
 		SENTINEL DEBUG SCRIPT-MAX-RUNTIME 60000 script-retry-delay 30000`),
 )
 
-// What newer Sentinels answer.
+// These are reasons that several differences share.
 const (
 	newer    = "a newer Sentinel answers so (Redis 7.2, Valkey 8 and 9)"
 	harmless = "it is kinder, and harmless"
 )
 
-// differences are what is answered otherwise than by Redis Sentinel 7.0, and why; ours is how the answer begins.
+// differences lists the commands to which sentineld deliberately replies differently from Redis
+// Sentinel 7.0.
 var differences = []difference{
 	{"QUIT", "+OK", "health checks of old send it: " + harmless},
 	{"RESET", "+RESET", "connection pools send it: " + harmless},

@@ -16,8 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// TestAnswersAsSentinel has the same conversation with a real Redis Sentinel and with sentineld, in both versions of the
-// protocol, and compares what they answer. differences says what is meant to differ, and why.
+// TestAnswersAsSentinel sends the same commands to a real Redis Sentinel and to sentineld, in RESP2
+// and RESP3, and compares the replies. [differences] lists the intended exceptions.
 func TestAnswersAsSentinel(t *testing.T) {
 	s := newEmptyLab(t).stage
 	ours, err := s.NewSentineld(paths.node)
@@ -68,7 +68,7 @@ func TestAnswersAsSentinel(t *testing.T) {
 	t.Run("failover of a master that is up", func(t *testing.T) {
 		const command = "SENTINEL FAILOVER mymaster"
 		want, got := dialRESP(t, addrs[0]).ask(command).String(), ""
-		// The switchover that is among the differences must be over.
+		// Retry until the switchover that the previous subtest started has finished.
 		err := lab.Poll.Until(t.Context(), func(context.Context) error {
 			if got = dialRESP(t, addrs[1]).ask(command).String(); strings.HasPrefix(got, "-INPROG ") {
 				return errors.New(got)
@@ -81,7 +81,7 @@ func TestAnswersAsSentinel(t *testing.T) {
 	})
 }
 
-// logFirstDifference shows where two texts part.
+// logFirstDifference logs both texts around the first byte in which they differ.
 func logFirstDifference(t *testing.T, want, got string) {
 	t.Helper()
 	i := 0
@@ -94,16 +94,17 @@ func logFirstDifference(t *testing.T, want, got string) {
 
 func clip(s string) string { return s[:min(len(s), 300)] }
 
-// parityCase is a command, and how its two answers are compared: by what how makes of each.
+// parityCase is a command whose two replies must be equal after normalization.
 type parityCase struct {
 	command   string
 	normalize func(respReply) string
 }
 
-// difference is a command that is answered otherwise, on purpose.
+// difference is a command with a deliberately different reply. The reply of sentineld starts with
+// ours.
 type difference struct{ command, ours, reason string }
 
-// respConn is a connection.
+// respConn is a raw RESP connection.
 type respConn struct {
 	t    *testing.T
 	conn net.Conn
@@ -120,7 +121,8 @@ func dialRESP(t *testing.T, addr string) *respConn {
 	return &respConn{t, conn, bufio.NewReader(conn)}
 }
 
-// ask sends a command, words without quotes; ” is an empty one.
+// ask sends a command and returns the reply. The command is split at spaces, without quoting,
+// except that two single quotes stand for an empty argument.
 func (c *respConn) ask(command string) respReply {
 	c.t.Helper()
 	words := strings.Fields(command)
@@ -145,7 +147,7 @@ func (c *respConn) ask(command string) respReply {
 	return a
 }
 
-// respReply is a reply as it came: its sign, its text, and what it holds.
+// respReply is a raw reply with its type byte, text and elements.
 type respReply struct {
 	kind  byte
 	text  string
@@ -205,10 +207,10 @@ func (a respReply) formatParts(how func(respReply) string, sep string) string {
 	return "[" + strings.Join(out, sep) + "]"
 }
 
-// exact compares every byte.
+// exact keeps the whole reply.
 func exact(a respReply) string { return a.String() }
 
-// typesOnly compares types, and how many there are of each.
+// typesOnly reduces a reply to the types of its elements.
 func typesOnly(a respReply) string {
 	switch {
 	case a.null:
@@ -219,8 +221,8 @@ func typesOnly(a respReply) string {
 	return string(a.kind)
 }
 
-// mapShape compares the keys of maps in their order, the types of their values, and in maps inside those likewise. In version 2 a
-// map is an array in which every other element is a key.
+// mapShape reduces a reply to the keys of its maps, in order, and the types of their values,
+// recursively. In RESP2, a map is an array of alternating keys and values.
 func mapShape(a respReply) string {
 	isMap := a.kind == '%' || a.kind == '*' && len(a.parts) > 0 && len(a.parts)%2 == 0 && a.parts[0].kind == '$'
 	if !isMap {
@@ -236,7 +238,7 @@ func mapShape(a respReply) string {
 	return string(a.kind) + "{" + strings.Join(out, " ") + "}"
 }
 
-// unordered compares the elements of an array in any order.
+// unordered formats the elements of an array in sorted order.
 func unordered(a respReply) string {
 	var out []string
 	for _, p := range a.parts {
@@ -246,12 +248,14 @@ func unordered(a respReply) string {
 	return string(a.kind) + strings.Join(out, "\n")
 }
 
-// sortSubcommands is exact where order matters not: the commands that one has subcommands of.
+// sortSubcommands is like [exact], but sorts the nested lists of a COMMAND INFO entry, such as its
+// subcommands.
 func sortSubcommands(a respReply) string {
 	if len(a.parts) == 0 {
 		return a.String()
 	}
-	if a.kind == '*' && len(a.parts) == 10 { // a command of COMMAND INFO; its last part are others
+	// This is an entry of COMMAND INFO. Its last element lists the subcommands.
+	if a.kind == '*' && len(a.parts) == 10 {
 		return a.formatParts(func(p respReply) string {
 			if len(p.parts) > 0 && p.parts[0].kind == '*' {
 				return unordered(p)
@@ -262,14 +266,15 @@ func sortSubcommands(a respReply) string {
 	return a.String()
 }
 
-// ignoredFields are fields of texts and of maps that a Sentinel 7.0 has not, or that are left out here.
+// ignoredFields are the fields that only one of Sentinel 7.0 and sentineld has.
 var ignoredFields = []string{
 	"lib-name", "lib-ver", "sentinel_total_tilt", // newer Sentinels have them
 	"sentineld_version",
 	"used_cpu_sys_main_thread", "used_cpu_user_main_thread", // a Go program has no main thread
 }
 
-// fieldNames compares the names of NAME:VALUE lines, or of NAME=VALUE words, in their order.
+// fieldNames reduces a reply to its section headings and the names in its NAME:VALUE lines or
+// NAME=VALUE words, in order.
 func fieldNames(a respReply) string {
 	out := []string{string(a.kind)}
 	for line := range strings.Lines(a.text) {
@@ -291,7 +296,8 @@ func fieldNames(a respReply) string {
 	return strings.Join(out, " ")
 }
 
-// helpText compares the frame of HELP, and the names of the subcommands in it: the sentences are our own.
+// helpText reduces a HELP reply to its first and last lines and the subcommand names, because
+// sentineld has its own descriptions.
 func helpText(a respReply) string {
 	var names []string
 	for _, p := range a.parts {

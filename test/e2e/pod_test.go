@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 )
 
-// TestPod: the steps of the chart's Redis pods, without Kubernetes. A master without a replica gives up, a new pod finds the master, and then takes over from it.
+// TestPod runs the hooks of the chart's Redis pods without Kubernetes. The stop hook of a master
+// without a replica gives up. A new pod finds the master and then takes over from it.
 func TestPod(t *testing.T) {
 	l := newLab(t)
 	s := l.emptyGroup("pods")

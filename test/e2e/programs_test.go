@@ -33,7 +33,8 @@ func redisOptions(name, replicaOf string, config ...string) harness.RedisOptions
 	return harness.RedisOptions{Name: name, ReplicaOf: replicaOf, Config: config}
 }
 
-// hasDebugDirective reports whether the server has a directive that allows DEBUG; before Redis 7 it is always allowed.
+// hasDebugDirective reports whether the server has a directive that allows DEBUG; before Redis 7 it
+// is always allowed.
 func (l *testLab) hasDebugDirective() bool {
 	r, err := l.stage.Redis(redisOptions("debug", "", "enable-debug-command yes"))
 	l.must(err)
@@ -44,7 +45,7 @@ func (l *testLab) hasDebugDirective() bool {
 	return true
 }
 
-// execute runs a program to its end, at most for 10 s.
+// execute runs a program until it exits, and fails the test if that takes more than 10 s.
 func execute(t *testing.T, path string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -60,7 +61,8 @@ func execute(t *testing.T, path string, args ...string) (code int, stdout, stder
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
 
-// TestConfigurationFaults: exit status 2, with every fault by its line, whether it starts or only checks.
+// TestConfigurationFaults checks that sentineld reports every configuration error with its line and
+// exits with status 2, both at startup and with --check-config.
 func TestConfigurationFaults(t *testing.T) {
 	t.Parallel()
 	conf := filepath.Join(t.TempDir(), "bad.conf")
@@ -96,7 +98,8 @@ func TestConfigurationFaults(t *testing.T) {
 	}
 }
 
-// TestWrongRequests: an error that names what and where, its exit status, and nothing changed.
+// TestWrongRequests checks that an invalid request gets a specific error and the right exit status,
+// and changes nothing.
 func TestWrongRequests(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("right", groupOptions{})
@@ -110,7 +113,7 @@ func TestWrongRequests(t *testing.T) {
 		name string
 		args []string
 		code int
-		want string // in what it says
+		want string // a substring of stderr
 	}{
 		{"unknown master", []string{"master", "nobody"}, 4, "nobody"},
 		{"remove an unknown master", []string{"remove", "nobody", "--yes"}, 4, "nobody"},

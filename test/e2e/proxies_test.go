@@ -21,7 +21,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// proxyClient is a client that knows one address, the port of a proxy.
+// proxyClient is a Redis client that knows only the address of a sentineld proxy.
 type proxyClient struct {
 	*testLab
 	at string
@@ -39,7 +39,7 @@ func (l *testLab) newProxyClient() *proxyClient {
 
 func (f *proxyClient) port() string { return strings.TrimPrefix(f.at, "127.0.0.1:") }
 
-// waitRoutesTo waits until the proxy leads to a server.
+// waitRoutesTo waits until the proxy routes to the server.
 func (f *proxyClient) waitRoutesTo(v *server) {
 	f.t.Helper()
 	f.eventually("the proxy at "+f.at+" leads to "+v.Addr(), waitLimit, func(ctx context.Context) error {
@@ -61,8 +61,8 @@ func readyz(n *node) (int, string) {
 	return r.StatusCode, fmt.Sprint(string(text), err)
 }
 
-// TestProxies: clients that know one address reach the present master and its replicas, by way of a node and of a proxy without one, while masters and
-// nodes die.
+// TestProxies checks that a node's proxy and a standalone proxy route clients to the current master
+// and its replicas while masters and nodes die.
 func TestProxies(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
@@ -95,7 +95,8 @@ func TestProxies(t *testing.T) {
 	l.must(s.Servers[0].Restart(t.Context()))
 	s.waitSettled(next)
 
-	// Without a majority the last known master is served, and balancers are told to prefer another node.
+	// Without a majority, the proxy routes to the last known master, and /readyz makes load
+	// balancers prefer another node.
 	l.must(harness.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
 	l.eventually("the node that is left is not ready", waitLimit, func(context.Context) error {
 		if code, text := readyz(last); code != http.StatusServiceUnavailable {
@@ -112,7 +113,8 @@ func TestProxies(t *testing.T) {
 	l.must(p.Stop())
 }
 
-// checkFrozenReplicaDisconnects freezes the replica that a silent reader was led to: the proxy closes its connection, so that it comes again.
+// checkFrozenReplicaDisconnects freezes the replica to which an idle reader is connected. The proxy
+// must close the connection, so that the reader reconnects.
 func (s *group) checkFrozenReplicaDisconnects(readers *proxyClient) {
 	s.t.Helper()
 	c, err := net.Dial("tcp", readers.at)
@@ -132,7 +134,8 @@ func (s *group) checkFrozenReplicaDisconnects(readers *proxyClient) {
 	s.must(s.Servers[i].Signal(syscall.SIGCONT))
 }
 
-// TestProxyFaults: a port that is taken, that of a Redis that is down, and a name that nobody knows keep no node from its work, and are found.
+// TestProxyFaults configures proxies with a port that is in use, the port of a stopped Redis, and
+// an unknown master name. The node must keep working, and doctor must report each fault.
 func TestProxyFaults(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -166,7 +169,8 @@ func TestProxyFaults(t *testing.T) {
 	if err := wrong.Ping(t.Context()).Err(); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a client of an unknown name got %v; want it held, and then closed", err)
 	}
-	l.ctl(n, 0, "monitor", "n", "127.0.0.1", wrong.port(), "2") // where it would lead to itself
+	// The proxy would now route to itself.
+	l.ctl(n, 0, "monitor", "n", "127.0.0.1", wrong.port(), "2")
 	l.eventually("the port is given up", waitLimit, func(context.Context) error {
 		if d, _ := l.doctor(n); !d.hasFinding("proxy_closed", "belongs to Redis instance "+wrong.at+" of n") {
 			return fmt.Errorf("it finds %+v", d.Findings)
@@ -175,7 +179,8 @@ func TestProxyFaults(t *testing.T) {
 	})
 }
 
-// TestProxiesOfTheCluster: one command opens a port on every node, also on one that was down, unless another program has it on any of them.
+// TestProxiesOfTheCluster checks that proxy add opens a port on every node, including a node that
+// was down, and is refused if the port belongs to a Redis instance on any node's host.
 func TestProxiesOfTheCluster(t *testing.T) {
 	tier.Extended(t)
 	if os.Getenv(namespaceEnv) == "" {
@@ -187,12 +192,14 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	down := l.Nodes[1]
 
 	taken := fmt.Sprint(s.Servers[1].Port())
-	l.must(s.Servers[1].Kill())                             // it will need its port again
-	for _, asked := range []*node{l.Nodes[0], l.Nodes[2]} { // from afar, and on the spot
+	l.must(s.Servers[1].Kill()) // The replica will need its port again.
+	// Ask a remote node, and the node on the replica's host.
+	for _, asked := range []*node{l.Nodes[0], l.Nodes[2]} {
 		want := "node " + l.Nodes[2].Name() + ": port " + taken + " belongs to Redis instance " + s.Servers[1].At + " of m"
 		l.eventually("it is refused, for its port", waitLimit, func(context.Context) error {
 			if out := l.ctl(asked, 4, "proxy", "add", "m", taken); !strings.Contains(out, want) {
-				return fmt.Errorf("got %q, want %q in it", out, want) // the cluster may have to come to the feature level first
+				// The feature level may not allow the command yet.
+				return fmt.Errorf("got %q, want %q in it", out, want)
 			}
 			return nil
 		})
@@ -213,7 +220,8 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	}
 	text, err := os.ReadFile(down.ConfigPath())
 	l.must(err)
-	l.must(os.WriteFile(down.ConfigPath(), append(text, "proxy m "+at+" replicas\n"...), 0o600)) // gives way to the cluster's
+	// The cluster's proxy takes precedence over this line.
+	l.must(os.WriteFile(down.ConfigPath(), append(text, "proxy m "+at+" replicas\n"...), 0o600))
 	l.must(down.Launch())
 	var fronts []*proxyClient
 	for _, host := range hosts {
@@ -238,7 +246,8 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	}
 }
 
-// TestProxyAdd: one command opens the same port on every node, and another closes it.
+// TestProxyAdd checks that proxy add opens the same port on every node, and that proxy remove
+// closes it.
 func TestProxyAdd(t *testing.T) {
 	hosts := []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}
 	l := newLabOn(t, hosts)

@@ -14,8 +14,9 @@ import (
 	"testing"
 )
 
-// faultProxy stands before a Redis server and can swallow what passes, in both directions, as a network that drops packets
-// does: connections stay open, and what was swallowed arrives once the way is free.
+// faultProxy is a TCP proxy in front of a Redis server that can hold back traffic in both
+// directions, like a network that drops packets. Connections stay open, and the data arrives when
+// the client is unblocked.
 type faultProxy struct {
 	listener net.Listener
 	target   string
@@ -47,13 +48,15 @@ func noClients(net.Conn) bool { return false }
 
 func allClients(net.Conn) bool { return true }
 
-// clientsOfProcess is the connections of one process of this machine, which takes Linux.
+// clientsOfProcess returns a predicate that matches the connections of a local process. It requires
+// Linux.
 func clientsOfProcess(t *testing.T, pid int) func(net.Conn) bool {
 	t.Helper()
 	if runtime.GOOS != "linux" {
 		t.Skip("whose connection it is stands in /proc")
 	}
-	var known sync.Map // by connection: with many sockets on a machine it takes long to find out
+	// Cache the result per connection, because the search is slow on a machine with many sockets.
+	var known sync.Map
 	find := func(client net.Conn) bool {
 		inode := inodeOf(client.RemoteAddr().(*net.TCPAddr).Port, client.LocalAddr().(*net.TCPAddr).Port)
 		links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
@@ -73,7 +76,7 @@ func clientsOfProcess(t *testing.T, pid int) func(net.Conn) bool {
 
 func (p *faultProxy) addr() string { return p.listener.Addr().String() }
 
-// block swallows the traffic of the clients that who tells, until the next call.
+// block holds back the traffic of the clients that match the predicate, until the next call.
 func (p *faultProxy) block(who func(client net.Conn) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,7 +109,8 @@ func (p *faultProxy) serve() {
 	}
 }
 
-// track remembers a connection for close, and closes it where that has been.
+// track records a connection so that close can close it. If the proxy is already closed, it closes
+// the connection and returns false.
 func (p *faultProxy) track(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -139,7 +143,8 @@ func (p *faultProxy) drop(c net.Conn) {
 	_ = c.Close()
 }
 
-// copy ends both connections, one of which is the client's, when one ends.
+// copy forwards data in one direction, pausing while client is blocked. It closes both connections
+// when either fails.
 func (p *faultProxy) copy(to, from, client net.Conn) {
 	buf := make([]byte, 32<<10)
 	for {
@@ -171,8 +176,9 @@ func (p *faultProxy) waitUnblocked(client net.Conn) {
 	}
 }
 
-// inodeOf finds the socket that is bound to one port and connected to another. The proxy's traffic waits meanwhile, and tests leave thousands of
-// closed sockets in the table: so only lines with both ports are split.
+// inodeOf returns the inode of the socket with the given local and remote ports, or "". It must be
+// fast, because the proxy's traffic waits meanwhile and tests leave thousands of closed sockets in
+// the table. It therefore splits only the lines that contain both ports.
 func inodeOf(local, remote int) string {
 	f, err := os.Open("/proc/net/tcp")
 	if err != nil {

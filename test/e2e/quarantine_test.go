@@ -13,10 +13,12 @@ import (
 
 const quarantinedKeys = 1000
 
-// TestQuarantine runs each of the three commands that the finding offers, as printed and at a terminal.
+// TestQuarantine runs each of the three commands that the finding offers, as printed and at a
+// terminal.
 func TestQuarantine(t *testing.T) {
 	l := newLab(t)
-	// This case comes first: each case leaves a group without a promotable replica, which is not healthy.
+	// This case comes first: each case leaves a group without a promotable replica, which is not
+	// healthy.
 	t.Run("discard", func(t *testing.T) {
 		s, f := l.in(t).newQuarantinedGroup("discard")
 		master, kept := s.Servers[0], s.Servers[1]
@@ -60,7 +62,9 @@ func TestQuarantine(t *testing.T) {
 	})
 }
 
-// newQuarantinedGroup restarts a master without persistence whose only replica has priority 0. The master then gets one new key.
+// newQuarantinedGroup causes a quarantine by restarting a master without persistence whose only
+// replica has priority 0. It then writes one new key to the master, and returns the group and the
+// finding.
 func (l *testLab) newQuarantinedGroup(name string) (*group, *sentinelv1.Finding) {
 	l.t.Helper()
 	ctx := l.t.Context()
@@ -83,7 +87,8 @@ func (l *testLab) newQuarantinedGroup(name string) (*group, *sentinelv1.Finding)
 	return s, f
 }
 
-// waitQuarantined waits until an instance is isolated with all of its data, and every node has it as quarantined.
+// waitQuarantined waits until an instance is isolated with all of its data, and every node has it
+// as quarantined.
 func (s *group) waitQuarantined(v *server) {
 	s.t.Helper()
 	s.eventually(v.Name()+" is quarantined with its data", waitLimit, func(ctx context.Context) error {
@@ -100,7 +105,8 @@ func (s *group) waitQuarantined(v *server) {
 	})
 }
 
-// checkServesNoClients checks that no client is sent to an instance, that it has no other finding, and that it is ready as a pod.
+// checkServesNoClients checks that no client is sent to an instance, that it has no other finding,
+// and that it is ready as a pod.
 func (s *group) checkServesNoClients(v *server) {
 	s.t.Helper()
 	ctx, n := s.t.Context(), s.leader()
@@ -135,7 +141,8 @@ func (s *group) runAndConfirm(command, warning string) {
 	}
 }
 
-// waitRecovered waits until the quarantine has ended, and every instance is in sync with the given master and key count.
+// waitRecovered waits until the quarantine has ended, and every instance is in sync with the given
+// master and key count.
 func (s *group) waitRecovered(master *server, keys int64) {
 	s.t.Helper()
 	s.waitSettled(master)

@@ -13,7 +13,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// recover runs sentineld recover with the node's own configuration and checks its status and what it says.
+// recover runs sentineld recover with the node's configuration file, and checks the exit status and
+// output.
 func (l *testLab) recover(n *node, status int, want string, args ...string) {
 	l.t.Helper()
 	code, stdout, stderr := execute(l.t, paths.node, append([]string{"recover", n.ConfigPath()}, args...)...)
@@ -22,14 +23,15 @@ func (l *testLab) recover(n *node, status int, want string, args ...string) {
 	}
 }
 
-// clusterID is what a node calls its cluster.
+// clusterID returns the cluster ID in a node's local state.
 func clusterID(ctx context.Context, n *node) (string, error) {
 	s, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	return s.GetClusterId(), err
 }
 
-// TestRecover: two of three nodes are lost for good, and the survivor missed the last failover. It goes on alone, and does not
-// undo that; two blank nodes join it, a master that dies is failed over, and a lost node that comes back is out.
+// TestRecover permanently loses two of three nodes after a switchover that the survivor missed. The
+// recovered survivor must not undo the switchover. Two empty nodes then join, a failover succeeds,
+// and a lost node that returns learns that it was removed.
 func TestRecover(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("kept", groupOptions{})
@@ -63,7 +65,8 @@ func TestRecover(t *testing.T) {
 	l.recover(survivor, 0, "cluster "+before+" was recovered as cluster ", "--force-new-cluster", "--yes")
 	l.recover(survivor, 0, "nothing was changed", "--force-new-cluster", "--yes")
 
-	// Alone it leads at once, and takes the master that the lost nodes had made for what it is.
+	// The single node becomes the leader immediately, and adopts the master that the lost nodes
+	// promoted.
 	l.must(survivor.Restart(t.Context()))
 	s.waitSettled(second)
 	if now, err := second.Info(t.Context(), "replication", "master_replid"); err != nil || now != replID {
@@ -119,8 +122,9 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestRestore: a backup that is older than the last failover is restored. Nothing is touched while the master is paused, and
-// when it is resumed the true one is adopted: it was never demoted, nor its replica repointed. A user of the cluster comes back with it.
+// TestRestore restores a backup that predates the last switchover. Nothing is reconfigured while
+// the master is paused. On resume, the actual master is adopted without a demotion or any change to
+// its replicas. The backup also restores a user.
 func TestRestore(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("old", groupOptions{password: "correct-horse-battery"})
@@ -128,7 +132,8 @@ func TestRestore(t *testing.T) {
 	l.ctl(l.Nodes[0], 0, "user", "set", "ada", "on", ">late", "+ping")
 	file := filepath.Join(t.TempDir(), "a.backup")
 	var stdout string
-	l.eventually("a backup", waitLimit, func(context.Context) error { // the cluster may be electing
+	// Retry, because an election may be in progress.
+	l.eventually("a backup", waitLimit, func(context.Context) error {
 		code, out, stderr := execute(t, paths.ctl, "backup", file, "--force", "--endpoints="+l.follower().GRPCAddr())
 		if code != 0 || stderr != "" {
 			return fmt.Errorf("status %d, %s", code, stderr)
@@ -142,7 +147,7 @@ func TestRestore(t *testing.T) {
 	if stdout = l.ctl(l.Nodes[0], 0, "inspect", file); !strings.Contains(stdout, first.At) || strings.Contains(stdout, s.Password) || !strings.Contains(stdout, "ada") {
 		t.Errorf("inspect says %s", stdout)
 	}
-	l.ctl(l.Nodes[0], 4, "restore", file, "--yes") // it has masters
+	l.ctl(l.Nodes[0], 4, "restore", file, "--yes") // The cluster still has masters.
 	l.ctl(l.follower(), 0, "switchover", s.Name, "--to", second.At)
 	s.waitSettled(second)
 	before, err := clusterID(t.Context(), l.Nodes[0])
@@ -163,7 +168,7 @@ func TestRestore(t *testing.T) {
 	seen := look()
 	l.ctl(l.Nodes[0], 0, "remove", s.Name, "--yes")
 	l.ctl(l.Nodes[0], 0, "user", "remove", "ada")
-	l.ctl(l.Nodes[1], 2, "restore", file) // nobody to ask
+	l.ctl(l.Nodes[1], 2, "restore", file) // There is no terminal to ask for confirmation.
 	if stdout = l.ctl(l.follower(), 0, "restore", file, "--yes"); !strings.HasPrefix(stdout, "restored: 1 master") {
 		t.Errorf("restore says %q; want \"restored: 1 master\" at its beginning", stdout)
 	}
@@ -199,7 +204,7 @@ func TestRestore(t *testing.T) {
 	if events := s.events(s.Name); countEvents(events, "+adopt-master") != 1 || countEvents(events, "+convert-to-slave") != 0 || countEvents(events, "+fix-slave-config") != 0 {
 		t.Errorf("events:%s", formatEvents(events))
 	}
-	// It is a group like any other.
+	// The restored group fails over normally.
 	l.must(second.Kill())
 	to := s.waitNewMaster(second)
 	l.must(second.Restart(t.Context()))

@@ -9,13 +9,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestWhatAMasterRejects: a master that is spoken to by TLS and speaks none is reported as such, and one that wants a password as that.
+// TestWhatAMasterRejects checks that sentinelctl masters distinguishes a master that does not
+// support TLS from a master that requires a password.
 func TestWhatAMasterRejects(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
 	plain := l.newServers("plain", groupOptions{replicas: 1})
 	locked := l.newServers("locked", groupOptions{replicas: 1, password: "sesame"})
-	locked.Password = "" // none is given to the cluster
+	locked.Password = "" // The cluster does not get the password.
 	plain.monitor(l.Nodes[0], groupOptions{})
 	locked.monitor(l.Nodes[0], groupOptions{})
 	l.ctl(l.Nodes[0], 0, "set", "plain", "tls=yes", "--force")

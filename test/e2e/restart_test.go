@@ -13,10 +13,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// filledKeys is how many keys the groups of these tests have.
+// filledKeys is the number of keys that [group.fill] writes.
 const filledKeys = 500
 
-// save has a server write its dump. Redis refuses that until it has reaped the process of a full copy, up to 0.1 s after the copy has ended.
+// save makes a server write its RDB file. It retries, because Redis rejects SAVE until it has
+// reaped the child process of a full resync, up to 0.1 s after the resync.
 func (s *group) save(v *server) {
 	s.t.Helper()
 	s.eventually(v.Name()+" has saved", waitLimit, func(ctx context.Context) error { return v.Client.Save(ctx).Err() })
@@ -48,7 +49,7 @@ func (s *group) fill(master *server) {
 	})
 }
 
-// checkFilled reports whether a server lacks any of the keys.
+// checkFilled returns an error unless the server has all keys that [group.fill] writes.
 func checkFilled(ctx context.Context, v *server) error {
 	var keys []string
 	for n := range filledKeys {
@@ -61,7 +62,8 @@ func checkFilled(ctx context.Context, v *server) error {
 	return err
 }
 
-// TestPowerLoss: all instances end at once, and the master's host does not come back. A replica takes over by what its append-only file kept.
+// TestPowerLoss kills all instances at the same time and restarts only the replicas. One of them
+// must take over with the data from its append-only file.
 func TestPowerLoss(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("power", groupOptions{config: []string{"appendonly yes"}})
@@ -82,8 +84,8 @@ func TestPowerLoss(t *testing.T) {
 	l.must(checkFilled(t.Context(), to))
 }
 
-// TestRestartWithoutRoles: replication was set at run time, and no instance can save its role. After all were restarted each says that it is a master;
-// the group is what it was, and nothing is lost.
+// TestRestartWithoutRoles restarts a group whose instances cannot save their roles, so that each
+// comes back as a master. The cluster must restore the previous roles without data loss.
 func TestRestartWithoutRoles(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -112,14 +114,16 @@ func TestRestartWithoutRoles(t *testing.T) {
 	}
 }
 
-// waitDataKnown waits until the group is at rest and every node has read every instance anew. The nodes then know which data the instances have.
+// waitDataKnown waits until the group is settled and every node has read every instance again. The
+// nodes then know which data the instances have.
 func (s *group) waitDataKnown(master *server) {
 	s.t.Helper()
 	s.waitSettled(master)
 	began := time.Now()
 	for _, n := range s.Nodes {
 		s.eventually(n.Name()+" has read the instances anew", waitLimit, func(ctx context.Context) error {
-			// A node reads the instances to explain their group. By itself it does so every 10 s.
+			// ExplainMaster makes the node read the instances now. Otherwise it reads them every 10
+			// s.
 			if _, err := n.Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL}); err != nil {
 				return err
 			}
@@ -135,7 +139,8 @@ func (s *group) waitDataKnown(master *server) {
 	}
 }
 
-// waitNoPersistenceKnown waits until every node knows that the instances save nothing. It asks that within a second.
+// waitNoPersistenceKnown waits until every node knows that the instances have no persistence. A
+// node checks that within a second.
 func (s *group) waitNoPersistenceKnown() {
 	s.t.Helper()
 	for _, n := range s.Nodes {

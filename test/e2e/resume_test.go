@@ -9,7 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestResumeOfADeadMaster: resume says where the master goes, or why it stays.
+// TestResumeOfADeadMaster checks that resuming a master that is down reports the target of the
+// failover, or why there is none.
 func TestResumeOfADeadMaster(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)

@@ -23,7 +23,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// serviceManager is the service manager of a lab. It returns a shell command that tells it what the variables expand to, and fails where do does.
+// serviceManager simulates a service manager. It returns a shell command that expands variables and
+// passes the result to do. The command fails if do returns an error.
 func (l *testLab) serviceManager(variables string, do func(told string) error) (command string) {
 	l.t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -51,7 +52,7 @@ func (l *testLab) serviceManager(variables string, do func(told string) error) (
 	return fmt.Sprintf(`bash -c 'exec 3<>/dev/tcp/%s; echo "%s" >&3; ! grep . <&3'`, strings.Replace(listener.Addr().String(), ":", "/", 1), variables)
 }
 
-// runningCommand is a sentinelctl that may take minutes.
+// runningCommand is a sentinelctl process that may run for minutes.
 type runningCommand struct {
 	*exec.Cmd
 	t              *testing.T
@@ -75,10 +76,11 @@ func (l *testLab) startProgram(path string, args ...string) *runningCommand {
 	return r
 }
 
-// expectExit waits for an exit status, and for words in what was printed.
+// expectExit waits for the command to exit, and checks its status and that its output contains the
+// words.
 func (r *runningCommand) expectExit(status int, words ...string) *runningCommand {
 	r.t.Helper()
-	_ = r.Wait() // the status says all
+	_ = r.Wait() // The exit status is checked below.
 	printed := r.stdout.String() + r.stderr.String()
 	if r.ProcessState.ExitCode() != status || slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(printed, w) }) {
 		r.t.Fatalf("%v: got exit %d; want %d and %q in\n%s", r.Args[1:], r.ProcessState.ExitCode(), status, words, printed)
@@ -86,7 +88,7 @@ func (r *runningCommand) expectExit(status int, words ...string) *runningCommand
 	return r
 }
 
-// resumeRoll runs the command that a roll has printed last, as it stands there.
+// resumeRoll runs the last "resume with" command that a roll printed, verbatim.
 func (l *testLab) resumeRoll(r *runningCommand) *runningCommand {
 	l.t.Helper()
 	lines := strings.Split(r.stderr.String(), "resume with: ")
@@ -94,7 +96,8 @@ func (l *testLab) resumeRoll(r *runningCommand) *runningCommand {
 	return l.startProgram("sh", "-c", "exec "+command)
 }
 
-// waitUptime waits until the servers are older than a roll that begins now can take them for.
+// waitUptime waits until the servers have run for 4 s, so that a roll that starts now cannot
+// mistake them for already restarted.
 func (s *group) waitUptime() {
 	s.t.Helper()
 	for _, v := range s.Servers {
@@ -108,7 +111,8 @@ func (s *group) waitUptime() {
 	}
 }
 
-// checkCleanRoll fails the test if anything of a roll is left, or a master was replaced otherwise than by a switchover.
+// checkCleanRoll fails the test if an instance is still in maintenance mode, or if any failover was
+// not a successful switchover.
 func (s *group) checkCleanRoll() {
 	s.t.Helper()
 	r, err := s.leader().Masters.GetMaster(s.t.Context(), &sentinelv1.GetMasterRequest{Name: s.Name})
@@ -125,8 +129,9 @@ func (s *group) checkCleanRoll() {
 	}
 }
 
-// TestRollHosts: three masters on three hosts, each host with a master and two replicas, are restarted by a command for the host while clients write.
-// E2E_NEWER names a server of a newer version, to which they are upgraded; make test-servers gives one.
+// TestRollHosts restarts three hosts, each with a master and two replicas, with one command per
+// host while clients write. If E2E_NEWER is the path of a newer server, the instances are upgraded
+// to it. "make test-servers" provides one.
 func TestRollHosts(t *testing.T) {
 	l := newLab(t)
 	hosts, newer := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, os.Getenv("E2E_NEWER")
@@ -199,7 +204,9 @@ func TestRollHosts(t *testing.T) {
 	l.start("roll", s.Name, "--exec", command).expectExit(5, "too old for a full resync from its master")
 }
 
-// restartCommand counts how often each server of a group is restarted. before is called first; its error is the command's.
+// restartCommand returns a command for roll --exec that restarts one replica, and a function that
+// returns the number of restarts of each server. The command calls before first, and fails if
+// before returns an error.
 func (s *group) restartCommand(before func(v *server) error) (command string, counts func() []int) {
 	var mu sync.Mutex
 	n := make([]int, len(s.Servers))
@@ -224,7 +231,8 @@ func (s *group) restartCommand(before func(v *server) error) (command string, co
 	}
 }
 
-// TestRollIsKilled between the switchover and the old master's restart. The printed command does what is left, and brings the first master back.
+// TestRollIsKilled kills roll between the switchover and the restart of the old master. The printed
+// command must finish the roll and switch back to the original master.
 func TestRollIsKilled(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -327,7 +335,8 @@ func TestRollKeepsOtherMaintenance(t *testing.T) {
 	}
 }
 
-// TestRollStops where the command fails or does nothing, and where a replica does not come back. It goes on once that is mended.
+// TestRollStops checks that roll stops if the command fails or does nothing, or if a replica does
+// not come back, and that it can be resumed after the fix.
 func TestRollStops(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -368,7 +377,8 @@ func TestRollStops(t *testing.T) {
 	a.checkNoLoss(master)
 }
 
-// TestRollPairs: a master with one replica wants --force. Two masters are rolled at the same time, one of them with a fence.
+// TestRollPairs checks that rolling a master with a single replica requires --force. It rolls two
+// masters in parallel, one of them with a fence.
 func TestRollPairs(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)

@@ -10,18 +10,19 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// slots limits the number of labs that run at a time. A lab is about a dozen processes that wait most of the time.
+// slots limits the number of labs that run at a time. A lab is about a dozen processes that wait
+// most of the time.
 var slots = make(chan struct{}, 3*runtime.GOMAXPROCS(0))
 
 // exclusiveTests has the tests that have called [runAlone].
 var exclusiveTests sync.Map
 
-// runAlone makes a test run while no other test does. It is for tests that overload the machine, and for tests that assert a real time
-// limit with less than a few seconds to spare.
+// runAlone makes a test run while no other test does. It is for tests that overload the machine,
+// and for tests that assert a real time limit with less than a few seconds to spare.
 func runAlone(t *testing.T) { exclusiveTests.Store(t, true) }
 
-// schedule makes a test parallel and waits for a free slot, unless the test runs [runAlone]. Package testing starts the
-// parallel tests only after all others have finished.
+// schedule makes a test parallel and waits for a free slot, unless the test runs [runAlone].
+// Package testing starts the parallel tests only after all others have finished.
 func schedule(t *testing.T) {
 	t.Helper()
 	if _, ok := exclusiveTests.Load(t); !ok {
@@ -29,7 +30,8 @@ func schedule(t *testing.T) {
 	}
 }
 
-// parallelLimiter returns a function that makes a subtest parallel, with at most n such subtests running at a time.
+// parallelLimiter returns a function that makes a subtest parallel, with at most n such subtests
+// running at a time.
 func parallelLimiter(n int) func(*testing.T) {
 	running := make(chan struct{}, n)
 	return func(t *testing.T) {
@@ -45,7 +47,8 @@ func acquireSlot(t *testing.T, running chan struct{}) {
 	t.Cleanup(func() { <-running })
 }
 
-// rounds returns the number of times that a test repeats its fault: E2E_ROUNDS if that is set, 20 in the long tier, and otherwise usual.
+// rounds returns the number of times that a test repeats its fault: E2E_ROUNDS if that is set, 20
+// in the long tier, and otherwise usual.
 func rounds(t *testing.T, usual int) int {
 	t.Helper()
 	return envInt(t, "E2E_ROUNDS", tier.Pick(usual, 20))

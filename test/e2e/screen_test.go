@@ -10,8 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestIncidentFitsScreen checks that status shows one incident within 24 lines of 80 columns. Each incident has its own
-// cluster, because status shows all masters.
+// TestIncidentFitsScreen checks that status shows one incident within 24 lines of 80 columns. Each
+// incident has its own cluster, because status shows all masters.
 func TestIncidentFitsScreen(t *testing.T) {
 	tier.Extended(t)
 	for name, incident := range map[string]func(*testLab){
@@ -25,7 +25,8 @@ func TestIncidentFitsScreen(t *testing.T) {
 	}
 }
 
-// An outdated RDB file gives the longest advice about persistence. A timeout adds a warning to it.
+// screenOfDeadMaster checks the output for a master that is down and cannot be replaced. An
+// outdated RDB file gives the longest advice about persistence. A timeout adds a warning to it.
 func screenOfDeadMaster(l *testLab, replicas int, fail func(*server) error) {
 	s := l.newServers("orders", groupOptions{replicas: replicas, config: []string{"replica-priority 0", "save 3600 1"}})
 	ctx, master := l.t.Context(), s.Servers[0]
@@ -86,7 +87,8 @@ func screenOfHeldGroup(l *testLab) {
 	s.onTerminal("explain orders")
 }
 
-// statusFits checks that the output of status has the phrases and at most 24 lines, and returns the output.
+// statusFits checks that the output of status has the phrases and at most 24 lines, and returns the
+// output.
 func (s *group) statusFits(phrases ...string) string {
 	s.t.Helper()
 	out := s.onTerminal("status")
@@ -101,7 +103,8 @@ func (s *group) statusFits(phrases ...string) string {
 	return out
 }
 
-// onTerminal runs a sentinelctl command on a terminal with 80 columns, and checks that every line fits.
+// onTerminal runs a sentinelctl command on a terminal with 80 columns, and checks that every line
+// fits.
 func (s *group) onTerminal(command string) string {
 	s.t.Helper()
 	endpoint := s.Cluster.Running()[0].GRPCAddr()

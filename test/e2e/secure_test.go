@@ -21,7 +21,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// secureLab is a cluster and its Redis servers that speak nothing but TLS, and let in who has a certificate and a password.
+// secureLab is a cluster and its Redis servers, which accept only TLS. The nodes require a client
+// certificate and a password.
 type secureLab struct {
 	*testLab
 	certs     string
@@ -30,15 +31,16 @@ type secureLab struct {
 	secret    string
 	nodes     [3]*harness.Process
 	configure func(i int, cluster string) // writes the configuration of a node
-	plain     bool                        // sentinelctl speaks no TLS
+	plain     bool                        // if true, sentinelctl connects without TLS
 }
 
-// file is one of the certificates' directory.
+// file returns a path in the certificate directory.
 func (f *secureLab) file(name ...string) string {
 	return filepath.Join(append([]string{f.certs}, name...)...)
 }
 
-// ctl runs sentinelctl with a certificate, as a user with a password; "" is the default user.
+// ctl runs sentinelctl with the client certificate and the given credentials. An empty user means
+// the default user.
 func (f *secureLab) ctl(user, password string, args ...string) (string, error) {
 	f.t.Helper()
 	secret := filepath.Join(f.t.TempDir(), "password")
@@ -63,7 +65,7 @@ func (f *secureLab) port() int {
 	return p
 }
 
-// newSecureLab starts three nodes that have a value of tls-cluster.
+// newSecureLab starts three nodes with the given value of tls-cluster.
 func newSecureLab(t *testing.T, cluster string) *secureLab {
 	t.Helper()
 	f := &secureLab{testLab: newEmptyLab(t), certs: t.TempDir()}
@@ -99,7 +101,7 @@ func newSecureLab(t *testing.T, cluster string) *secureLab {
 	return f
 }
 
-// waitHealthy waits until the cluster is.
+// waitHealthy waits until the cluster is healthy.
 func (f *secureLab) waitHealthy(what string) {
 	f.t.Helper()
 	f.eventually(what, waitLimit, func(context.Context) error {
@@ -111,7 +113,7 @@ func (f *secureLab) waitHealthy(what string) {
 	})
 }
 
-// tlsDirectives are lines that Redis and sentineld read alike.
+// tlsDirectives returns TLS configuration lines that both Redis and sentineld accept.
 func (f *secureLab) tlsDirectives(port int) []string {
 	return []string{
 		"port 0", fmt.Sprint("tls-port ", port), "tls-cert-file " + f.file("node.example", "node.crt"), "tls-key-file " + f.file("node.example", "node.key"),
@@ -119,7 +121,8 @@ func (f *secureLab) tlsDirectives(port int) []string {
 	}
 }
 
-// adminCtl has the administrator do something.
+// adminCtl runs sentinelctl as the default user and returns its output. It fails the test if the
+// command fails.
 func (f *secureLab) adminCtl(args ...string) string {
 	f.t.Helper()
 	out, err := f.ctl("", "door", args...)
@@ -129,7 +132,7 @@ func (f *secureLab) adminCtl(args ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// master is HOST:PORT of the master.
+// master returns the master's address as HOST:PORT.
 func (f *secureLab) master() string {
 	f.t.Helper()
 	return strings.ReplaceAll(f.adminCtl("get-master-addr", "m"), " ", ":")
@@ -139,7 +142,8 @@ func (f *secureLab) master() string {
 func (f *secureLab) waitFailoverReady() {
 	f.t.Helper()
 	f.eventually("a failover would succeed", waitLimit, func(context.Context) error {
-		out, err := f.ctl("", "door", "explain", "m") // ckquorum says nothing of a master without replicas, as long as none is known
+		// Use explain, because ckquorum does not report a master whose replicas are not known yet.
+		out, err := f.ctl("", "door", "explain", "m")
 		if err != nil {
 			err = fmt.Errorf("%w: %s", err, out)
 		}
@@ -147,7 +151,7 @@ func (f *secureLab) waitFailoverReady() {
 	})
 }
 
-// clientTLS is the certificate of an application, and the authority that it knows.
+// clientTLS returns the TLS configuration of an application, with its certificate and the CA.
 func (f *secureLab) clientTLS() *tls.Config {
 	f.t.Helper()
 	text, err := os.ReadFile(f.file("ca.crt"))
@@ -159,7 +163,7 @@ func (f *secureLab) clientTLS() *tls.Config {
 	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS12}
 }
 
-// connect speaks to one server.
+// connect returns a TLS client for one server.
 func (f *secureLab) connect(r *harness.Redis, password string) *redis.Client {
 	f.t.Helper()
 	c := redis.NewClient(&redis.Options{Addr: r.Addr(), Password: password, TLSConfig: f.clientTLS(), MaxRetries: -1})
@@ -193,7 +197,8 @@ func (f *secureLab) startServers(config ...string) []*harness.Redis {
 	return all
 }
 
-// TestSecureCluster: users and TLS on every port and every link, with real servers and a client that follows a crash.
+// TestSecureCluster runs a cluster with users and with TLS on every port and link, and checks that
+// a client follows a failover.
 func TestSecureCluster(t *testing.T) {
 	f := newSecureLab(t, "yes")
 	f.waitHealthy("the cluster is formed")
@@ -223,7 +228,8 @@ func TestSecureCluster(t *testing.T) {
 		})
 	}
 	write("before")
-	f.eventually("both replicas have it", waitLimit, func(ctx context.Context) error { // Redis sends nothing for up to a second after a copy
+	// Redis sends nothing for up to a second after a full resync.
+	f.eventually("both replicas have it", waitLimit, func(ctx context.Context) error {
 		n, err := app.Wait(ctx, 2, time.Second).Result()
 		if err == nil && n < 2 {
 			err = fmt.Errorf("%d have", n)
@@ -237,7 +243,7 @@ func TestSecureCluster(t *testing.T) {
 		t.Errorf("%d of 2 keys are there, %v; want both and no error", n, err)
 	}
 
-	// A user of the cluster may log in at every node, and is gone from every node.
+	// A cluster user can authenticate at every node, and its removal takes effect on every node.
 	f.adminCtl("user", "set", "ada", "on", ">late", "+@all")
 	everywhere := func(what string, in bool) {
 		t.Helper()
@@ -260,7 +266,8 @@ func TestSecureCluster(t *testing.T) {
 	everywhere("ada is nobody", false)
 }
 
-// TestToTLSAndBack: a running cluster goes to TLS node by node, by way of both, and back. Its leader is heard after every step.
+// TestToTLSAndBack moves a running cluster to TLS and back, node by node, through the mode
+// "optional". The cluster must be healthy after every step.
 func TestToTLSAndBack(t *testing.T) {
 	tier.Extended(t)
 	f := newSecureLab(t, "no")
@@ -268,7 +275,7 @@ func TestToTLSAndBack(t *testing.T) {
 	f.waitHealthy("the cluster is formed")
 	for _, step := range []struct {
 		mode string
-		// plain: sentinelctl speaks what every node speaks in this step.
+		// plain selects the transport of sentinelctl that every node accepts during this step.
 		plain bool
 	}{{"optional", true}, {"yes", false}, {"optional", false}, {"no", true}} {
 		f.plain = step.plain
@@ -281,7 +288,8 @@ func TestToTLSAndBack(t *testing.T) {
 	}
 }
 
-// TestRotation: certificates, the cluster's secret and the password of Redis are changed while the cluster runs. The master dies in the midst of each, and is replaced.
+// TestRotation rotates the certificates, the cluster secret and the Redis password while the
+// cluster runs. The master dies during each rotation and must be replaced.
 func TestRotation(t *testing.T) {
 	f := newSecureLab(t, "yes")
 	f.waitHealthy("the cluster is formed")

@@ -5,14 +5,15 @@ import (
 	"testing"
 )
 
-// ask puts one question to the node's Sentinel port.
+// askNode sends one command to the node's Sentinel port and returns the reply.
 func askNode(t *testing.T, n *node, command string) string {
 	t.Helper()
 	return dialRESP(t, n.Addr()).ask(command).String()
 }
 
-// TestSimulatedFailures: the leader ends with Sentinel's status at the point that SENTINEL SIMULATE-FAILURE named, and another
-// node finishes its work; SHUTDOWN ends a node as SIGTERM does.
+// TestSimulatedFailures checks that the leader exits with Sentinel's status 99 at the point that
+// SENTINEL SIMULATE-FAILURE selects, and that another node finishes the failover. It also checks
+// that SHUTDOWN stops a node as SIGTERM does.
 func TestSimulatedFailures(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("simulated", groupOptions{})

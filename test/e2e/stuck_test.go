@@ -9,7 +9,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestStuckFailover: a failover whose only candidate refuses to be promoted needs a person, who is told why.
+// TestStuckFailover checks that every node reports the reason if the only candidate rejects its
+// promotion, and that the failover succeeds after the fix.
 func TestStuckFailover(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{replicas: 1})

@@ -12,13 +12,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 )
 
-// notifySocket is where a service manager hears of its service, as sd_notify(3) has it.
+// notifySocket is the socket on which a service manager receives sd_notify(3) messages.
 type notifySocket struct {
 	t    *testing.T
 	conn *net.UnixConn
 }
 
-// waitFor reads until a message has an assignment that begins so, and gives the message.
+// waitFor returns the next message that has a line with the given prefix.
 func (s *notifySocket) waitFor(assignment string) string {
 	s.t.Helper()
 	if err := s.conn.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
@@ -36,8 +36,9 @@ func (s *notifySocket) waitFor(assignment string) string {
 	}
 }
 
-// A real process under a service manager's socket: it is up without being asked, shows life, reloads and refuses, stops; and
-// a crash, as a watchdog makes one, is never the exit status of a wrong configuration.
+// TestSupervised checks the sd_notify messages of a real process for startup, the watchdog, a
+// failed and a successful reload, and shutdown. It also checks that SIGABRT, which a watchdog
+// sends, never yields the exit status of a configuration error.
 func TestSupervised(t *testing.T) {
 	s := newEmptyLab(t).stage
 	path := filepath.Join(t.TempDir(), "notify")

@@ -16,13 +16,14 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// verdict asks a node what is wrong with the nodes and with this group.
+// verdict returns a node's findings about the nodes and this group.
 func (s *group) verdict(ctx context.Context, n *node) (*sentinelv1.Verdict, error) {
 	status, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Names: []string{s.Name}})
 	return status.GetVerdict(), err
 }
 
-// waitFinding waits until every running node has a problem of a code, with the words in its text or its advice. Nobody has asked the doctor.
+// waitFinding waits until every running node reports a problem with the code and with the words in
+// its text or advice, and returns the finding. It does not run doctor.
 func (s *group) waitFinding(code string, words ...string) *sentinelv1.Finding {
 	s.t.Helper()
 	var found *sentinelv1.Finding
@@ -43,7 +44,8 @@ func (s *group) waitFinding(code string, words ...string) *sentinelv1.Finding {
 	return found
 }
 
-// waitFindingShown is [group.waitFinding], and waits until every surface has the finding and the verdict's first line.
+// waitFindingShown is like [group.waitFinding], but also waits until the metrics, sentinelctl and
+// the dashboard show the finding and the headline.
 func (s *group) waitFindingShown(code string, words ...string) *sentinelv1.Finding {
 	s.t.Helper()
 	f := s.waitFinding(code, words...)
@@ -52,7 +54,8 @@ func (s *group) waitFindingShown(code string, words ...string) *sentinelv1.Findi
 	return f
 }
 
-// waitSurfacesAgree waits until the metrics have a code, and each command of sentinelctl begins with the verdict's headline and prints the code's commands.
+// waitSurfacesAgree waits until the metrics have the code, and each of the sentinelctl commands
+// starts with the verdict's headline and prints the finding's commands.
 func (s *group) waitSurfacesAgree(code string, commands ...[]string) {
 	s.t.Helper()
 	n := s.Cluster.Running()[0]
@@ -78,8 +81,9 @@ func (s *group) waitSurfacesAgree(code string, commands ...[]string) {
 	})
 }
 
-// waitOnScreens waits until each surface that shows the whole cluster has the headline of a node's verdict, while that has the finding. Other tests
-// may have incidents in the same cluster, so the verdict is asked for anew each time.
+// waitOnScreens waits until status, masters, top and the dashboard show the headline of a verdict
+// that has the finding. Other tests may cause incidents in the same cluster, so each attempt
+// fetches the verdict again.
 func (s *group) waitOnScreens(n *node, f *sentinelv1.Finding) {
 	s.t.Helper()
 	for name, screen := range map[string]func(context.Context, *node, string, *sentinelv1.Finding) error{
@@ -99,7 +103,8 @@ func (s *group) waitOnScreens(n *node, f *sentinelv1.Finding) {
 	}
 }
 
-// onStatus wants the finding with its commands, unless other problems fill the screen.
+// onStatus checks that status prints the finding and its commands, unless other problems fill the
+// screen.
 func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
 	_, out, errs := execute(s.t, paths.ctl, "status", "--endpoints", n.GRPCAddr())
 	lacks := func(line string) bool { return !strings.Contains(out, " "+line+"\n") }
@@ -110,7 +115,7 @@ func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentine
 	return nil
 }
 
-// onMasters wants a row that is not ok for the finding's master.
+// onMasters checks that masters prints the headline and does not show the finding's master as ok.
 func (s *group) onMasters(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
 	_, out, errs := execute(s.t, paths.ctl, "masters", "--endpoints", n.GRPCAddr())
 	row := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(s.Name) + ` +(\S+)`).FindStringSubmatch(out)
@@ -134,7 +139,7 @@ func onDashboard(ctx context.Context, n *node, headline string, f *sentinelv1.Fi
 	return readUntil(resp.Body, `"headline":"`+headline+`"`, `"code":"`+f.GetCode()+`"`)
 }
 
-// environment is that of an operator's shell.
+// environment returns the environment of an operator's shell.
 func (l *testLab) environment() []string {
 	env := append(os.Environ(), "PATH="+filepath.Dir(paths.ctl)+":"+os.Getenv("PATH"), "TERM=xterm", "SHELL=/bin/sh")
 	if running := l.Running(); len(running) > 0 {
@@ -143,7 +148,8 @@ func (l *testLab) environment() []string {
 	return env
 }
 
-// atTerminal runs a command at a terminal, waits until it shows the words, types the keys, and waits for its end.
+// atTerminal runs a command in a terminal, waits until it prints the words, types the keys, and
+// waits for it to exit.
 func (l *testLab) atTerminal(ctx context.Context, command, words, keys string) error {
 	cmd := exec.CommandContext(ctx, "script", "-qec", "stty cols 160 rows 50; exec "+command, os.DevNull)
 	cmd.Env = l.environment()
@@ -155,7 +161,7 @@ func (l *testLab) atTerminal(ctx context.Context, command, words, keys string) e
 	return errors.Join(err, cmd.Wait())
 }
 
-// readUntil reads a stream until it has brought the words.
+// readUntil reads a stream until all the words have appeared.
 func readUntil(r io.Reader, words ...string) error {
 	var all []byte
 	lacks := func(w string) bool { return !strings.Contains(string(all), w) }
@@ -168,7 +174,7 @@ func readUntil(r io.Reader, words ...string) error {
 	return nil
 }
 
-// metricsOf scrapes a node; "" where that fails.
+// metricsOf returns the metrics of a node, or "" if the request fails.
 func metricsOf(ctx context.Context, n *node) string {
 	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTPAddr()+"/metrics", nil)
 	resp, err := http.DefaultClient.Do(req)
@@ -180,7 +186,8 @@ func metricsOf(ctx context.Context, n *node) string {
 	return string(text)
 }
 
-// runCommands runs the commands of a finding in a shell, as they are printed. They must leave no file behind, as a name that the shell runs would.
+// runCommands runs the commands of a finding in a shell, exactly as printed. They must create no
+// file, which would mean that the shell executed a badly quoted name.
 func (s *group) runCommands(f *sentinelv1.Finding) {
 	s.t.Helper()
 	dir := s.t.TempDir()
@@ -192,7 +199,8 @@ func (s *group) runCommands(f *sentinelv1.Finding) {
 		sh.Dir, sh.Env = dir, s.environment()
 		out, err := sh.CombinedOutput()
 		s.t.Logf("%s\n%s\n$ %s\n%s", f.GetText(), f.GetAdvice(), command, out)
-		looks := strings.HasPrefix(command, "sentinelctl doctor") || strings.HasPrefix(command, "sentinelctl explain") // and ends with 5 for what it finds
+		// These commands exit with status 5 if they find a problem.
+		looks := strings.HasPrefix(command, "sentinelctl doctor") || strings.HasPrefix(command, "sentinelctl explain")
 		if err != nil && (!looks || sh.ProcessState.ExitCode() != 5) || strings.HasPrefix(string(out), "ERR") {
 			s.t.Fatalf("%s: %v", command, err)
 		}
@@ -202,7 +210,8 @@ func (s *group) runCommands(f *sentinelv1.Finding) {
 	}
 }
 
-// waitFindingGone waits until no running node has a finding of a code.
+// waitFindingGone waits until every running node has a complete verdict without a finding of the
+// code.
 func (s *group) waitFindingGone(code string) {
 	s.t.Helper()
 	s.eventually(code+" has ended", 2*waitLimit, func(ctx context.Context) error {
@@ -251,7 +260,7 @@ func (s *group) survivesRestart(f *sentinelv1.Finding) {
 	}
 }
 
-// sentinelctl gives an order until it succeeds, and returns all that was printed.
+// sentinelctl retries a command until it succeeds, and returns its output.
 func (s *group) sentinelctl(args ...string) (printed string) {
 	s.t.Helper()
 	s.eventually(strings.Join(args, " "), waitLimit, func(context.Context) error {

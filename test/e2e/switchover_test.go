@@ -17,7 +17,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// switchover orders one, to a replica or to the best, again and again with the same id until a node answers, and does not wait for its end.
+// switchover requests a switchover to the given replica, or to the best one if to is nil. It
+// retries with the same ID until a node responds, and does not wait for the switchover to finish.
 func (s *group) switchover(id string, to *sentinelv1.Address) {
 	s.t.Helper()
 	s.eventually("the switchover "+id+" is ordered", waitLimit, func(ctx context.Context) error {
@@ -38,7 +39,8 @@ func (s *group) switchover(id string, to *sentinelv1.Address) {
 	})
 }
 
-// waitSwitchoverEnd waits for the end of a switchover. There must be one alone.
+// waitSwitchoverEnd waits until the switchover with the ID has finished, and returns its record. It
+// fails the test if the ID has more than one record.
 func (s *group) waitSwitchoverEnd(id string) *sentinelv1.Failover {
 	s.t.Helper()
 	var found []*sentinelv1.Failover
@@ -60,8 +62,8 @@ func (s *group) waitSwitchoverEnd(id string) *sentinelv1.Failover {
 	return found[0]
 }
 
-// waitAgreedMaster waits until every running node names one and the same server, which is not the one that was harmed, is a master, and
-// is written to.
+// waitAgreedMaster waits until all running nodes report the same master with no switch pending, and
+// that server has the master role. It returns the server, which is never harmed.
 func (s *group) waitAgreedMaster(harmed *server) *server {
 	s.t.Helper()
 	var master *server
@@ -92,14 +94,15 @@ func (s *group) waitAgreedMaster(harmed *server) *server {
 	return master
 }
 
-// waitFrozen waits until a process has stopped.
+// waitFrozen waits until a node's process is stopped by a signal.
 func (l *testLab) waitFrozen(n *node) {
 	l.t.Helper()
-	// The interval is short because the test's next step must happen while the writes of clients are paused.
+	// The interval is short because the test's next step must happen while the writes of clients
+	// are paused.
 	wait.Poller{Limit: waitLimit, Interval: 200 * time.Microsecond}.True(l.t, n.Name()+" reaches its failpoint", func() bool { return isStopped(n.PID()) })
 }
 
-// waitFailpoint waits until a node has frozen, or died, at its point.
+// waitFailpoint waits until a node has frozen or exited at its failpoint.
 func (l *testLab) waitFailpoint(n *node, freeze bool) {
 	l.t.Helper()
 	if freeze {
@@ -109,7 +112,7 @@ func (l *testLab) waitFailpoint(n *node, freeze bool) {
 	}
 }
 
-// thawIfFrozen has a node that had frozen go on, with time for what it was about to do.
+// thawIfFrozen thaws the node if freeze is true, and gives it time to do what it was about to do.
 func (l *testLab) thawIfFrozen(n *node, freeze bool) {
 	l.t.Helper()
 	if freeze {
@@ -133,8 +136,9 @@ func (s *group) withoutNode(n *node) *group {
 	return &group{&testLab{Cluster: s.Without(n), t: s.t, stage: s.stage}, s.Group}
 }
 
-// TestSwitchoverUnderWrites: the master changes and nothing is lost that was acknowledged. Only a master that cannot have writes wait may stay
-// what it is, and the record says so.
+// TestSwitchoverUnderWrites checks that a switchover changes the master and loses no acknowledged
+// write. Only a master that cannot pause writes may stay the master, and the record must then give
+// that reason.
 func TestSwitchoverUnderWrites(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("planned", groupOptions{})
@@ -154,8 +158,9 @@ func TestSwitchoverUnderWrites(t *testing.T) {
 	}
 }
 
-// TestSwitchoverLosesItsLeader: the leader dies, or freezes, between two effects of a switchover that clients write through. The
-// next leader carries it to its end: one master, nothing lost that was acknowledged, moved once.
+// TestSwitchoverLosesItsLeader kills or freezes the leader between each two effects of a switchover
+// while clients write. The next leader must finish it, with one master, one switch and no loss of
+// acknowledged writes.
 func TestSwitchoverLosesItsLeader(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
@@ -205,9 +210,9 @@ func (s *group) losesLeader(w *app, n *node, point string) {
 	s.t.Logf("%s: %v to %s in %v", point, row.GetOutcome(), to.Name(), time.Since(began).Truncate(time.Millisecond))
 }
 
-// TestSwitchoverLosesAnInstance: the candidate, or the old master, dies or freezes at a step of a switchover that clients write
-// through. It ends, in one master that has all that was acknowledged. Before writes are paused an instance that is lost is a crash
-// like any other.
+// TestSwitchoverLosesAnInstance kills or freezes the candidate or the old master at each step of a
+// switchover while clients write. The result must be one master with all acknowledged writes.
+// Losing an instance before writes are paused is an ordinary crash, and is not tested here.
 func TestSwitchoverLosesAnInstance(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
@@ -232,7 +237,9 @@ func TestSwitchoverLosesAnInstance(t *testing.T) {
 	}
 }
 
-// losesInstance stops the leader at a point, harms an instance, and lets the leader go on: it has no time to lose leadership.
+// losesInstance freezes the leader at a point, kills or freezes an instance, and thaws the leader
+// before it can lose leadership. The instance is the old master if old is true, and otherwise the
+// candidate. It returns the resulting master.
 func (s *group) losesInstance(w *app, n *node, p executor.Point, master *server, old, freeze bool) *server {
 	s.t.Helper()
 	began := time.Now()
@@ -277,8 +284,9 @@ func (s *group) losesInstance(w *app, n *node, p executor.Point, master *server,
 	return to
 }
 
-// waitCaughtUp waits until a replica has what its paused master has acknowledged. A Redis answers a writer before it sends the write on: one that
-// crashes between the two loses it, with a switchover or without.
+// waitCaughtUp waits until a replica has reached the offset of its paused master. Redis
+// acknowledges a write before it replicates it, so a crash between the two loses the write with or
+// without a switchover.
 func (s *group) waitCaughtUp(master, replica *server) {
 	s.t.Helper()
 	s.eventually(replica.Name()+" is level with "+master.Name(), waitLimit, func(ctx context.Context) error {
@@ -297,8 +305,9 @@ func (s *group) waitCaughtUp(master, replica *server) {
 	})
 }
 
-// TestSwitchoverLosesItsLeaderInARollback: the candidate freezes after the old master has stepped down, and the leader dies, or
-// freezes, on the way back. The next one brings the old master back, which has all that was acknowledged.
+// TestSwitchoverLosesItsLeaderInARollback freezes the candidate after the old master has stepped
+// down, and kills or freezes the leader during the rollback. The next leader must restore the old
+// master with all acknowledged writes.
 func TestSwitchoverLosesItsLeaderInARollback(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -343,9 +352,9 @@ func (s *group) losesLeaderOnTheWayBack(w *app, n *node, point string) {
 	s.t.Logf("%s: %v (%s), in %v", point, row.GetOutcome(), row.GetEndReason(), time.Since(began).Truncate(time.Millisecond))
 }
 
-// TestCommandComesAfterTheRollback: a command that waited in the connection of an instance which stood still is executed after
-// the switchover was rolled back: the old master steps down, or the candidate becomes a master. That is put right at once, long
-// before the next reading is due or anybody counts as down.
+// TestCommandComesAfterTheRollback freezes an instance so that it executes a command only after the
+// switchover was rolled back: the old master steps down, or the candidate becomes a master. The
+// cluster must correct that immediately, long before the next regular reading or down-after.
 //
 // The test has a real time limit, so it is not parallel: only its two subtests run together.
 func TestCommandComesAfterTheRollback(t *testing.T) {
@@ -366,7 +375,8 @@ func TestCommandComesAfterTheRollback(t *testing.T) {
 	}
 }
 
-// freezeDuringSwitchover stops an instance for a while just before it is told something in a switchover, and gives the master that is left.
+// freezeDuringSwitchover freezes an instance for a duration, just before a switchover sends it a
+// command. It returns the resulting master.
 func (s *group) freezeDuringSwitchover(w *app, n *node, p executor.Point, master *server, still time.Duration) *server {
 	s.t.Helper()
 	candidate := s.Servers[1]
@@ -393,7 +403,7 @@ func (s *group) freezeDuringSwitchover(w *app, n *node, p executor.Point, master
 	began := time.Now()
 	<-ordered
 	row := s.waitSwitchoverEnd(id)
-	if row.GetSwitched() { // it went on early enough
+	if row.GetSwitched() { // The instance was thawed in time.
 		master = candidate
 	}
 	s.eventually("one master, which everybody names", 3*time.Second, func(ctx context.Context) error {

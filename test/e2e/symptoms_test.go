@@ -19,13 +19,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// defaultTiming has the default down-after, so that it is probed as rarely as in production.
+// defaultTiming has the default down-after, so that the group is probed as rarely as in production.
 var defaultTiming = groupOptions{replicas: 1, downAfter: 30 * time.Second}
 
 // reportLimit is how soon status must report that the clients of a master get errors.
 const reportLimit = 15 * time.Second
 
-// TestStatusReportsClientErrors: status reports each incident in time, without a run of doctor.
+// TestStatusReportsClientErrors checks that status reports each incident in time, without a run of
+// doctor.
 func TestStatusReportsClientErrors(t *testing.T) {
 	tier.Extended(t)
 	runAlone(t)
@@ -58,7 +59,8 @@ func TestStatusReportsClientErrors(t *testing.T) {
 	}
 }
 
-// newCheckedGroup starts a group and waits for its first health check, which would find anything.
+// newCheckedGroup starts a group and waits for its first health check, so that this check cannot be
+// what finds the incident.
 func (l *testLab) newCheckedGroup(name string, o groupOptions) *group {
 	s := l.newGroup(name, o)
 	s.waitFindingGone("not_examined")
@@ -81,8 +83,8 @@ func (s *group) startWriters(v *server) {
 	}
 }
 
-// waitReported waits, from now, until every node has a finding with these words. The finding must not
-// make the cluster unhealthy.
+// waitReported waits until every running node has a finding with the severity, the code and the
+// words, and returns it.
 func (s *group) waitReported(limit time.Duration, severity sentinelv1.Severity, code string, words ...string) (found *sentinelv1.Finding) {
 	s.t.Helper()
 	began := time.Now()
@@ -104,7 +106,8 @@ func (s *group) waitReported(limit time.Duration, severity sentinelv1.Severity, 
 	return found
 }
 
-// checkHealthyWithout fails the test if the group has a finding with one of these codes, or if it is unhealthy.
+// checkHealthyWithout fails the test if the group has a finding with one of these codes, or if it
+// is unhealthy.
 func (s *group) checkHealthyWithout(codes ...string) {
 	s.t.Helper()
 	status, err := s.Nodes[0].Cluster.GetStatus(s.t.Context(), &sentinelv1.GetStatusRequest{Names: []string{s.Name}})

@@ -14,13 +14,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestUsersOfOneNode: one node's file names users and turns the default one off. The least of them looks masters up, asks for the quorum,
-// and hears of a failover; the rest is refused to him, and everything to who does not log in. The other nodes let in whom they let in before.
+// TestUsersOfOneNode defines users in one node's file and disables its default user. The least
+// privileged user can look up masters, check the quorum and receive failover events, but nothing
+// else. Unauthenticated clients can do nothing. The other nodes are unaffected.
 func TestUsersOfOneNode(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
 	closed := l.Nodes[0]
-	l.Nodes = l.Nodes[1:] // those that the lab asks without a login
+	l.Nodes = l.Nodes[1:] // The lab can query only these nodes without credentials.
 	l.must(closed.AppendConfig("user default off",
 		"user least on >look &* +ping +subscribe +psubscribe +sentinel|get-master-addr-by-name +sentinel|ckquorum",
 		"user ada on >keep &* +@all"))

@@ -18,7 +18,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestVerdictOnNodes: a node is away where the quorum is all three; then another one's disk fills up.
+// TestVerdictOnNodes checks the findings when a node is down while the quorum is 3, and then when
+// another node's disk fills up.
 func TestVerdictOnNodes(t *testing.T) {
 	tier.Extended(t)
 	if os.Getenv(namespaceEnv) == "" {
@@ -61,7 +62,8 @@ func TestVerdictOnNodes(t *testing.T) {
 	harmless(f)
 	s.resolve(f)
 
-	// The log's file has room in reserve, within it and beyond its end. That is taken from it as months of entries would.
+	// The Raft log's file has reserved space, inside it and beyond its end. Take that space away,
+	// as months of entries would.
 	run("sh", "-c", `cat /dev/zero >>"$0/fill"; for i in 1 2; do truncate -s +0 "$0"/*.db; fallocate --dig-holes "$0"/*.db; cat /dev/zero >>"$0/fill"; done; true`, data)
 	timeout := failoverTimeout.Milliseconds()
 	stop := l.repeat(pollEvery, func(ctx context.Context) {
@@ -81,7 +83,8 @@ func TestVerdictOnNodes(t *testing.T) {
 	s.sentinelctl("set", s.Name, "parallel-syncs=2")
 }
 
-// TestVerdictOnACertificate: a node comes back with a certificate that has ended. The others say so, and the command that they print brings it back.
+// TestVerdictOnACertificate restarts a node with an expired certificate. The other nodes must
+// report it, and the command that they print must fix it.
 func TestVerdictOnACertificate(t *testing.T) {
 	tier.Extended(t)
 	f := newSecureLab(t, "yes")

@@ -17,10 +17,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// steady is a master with one replica that no busy machine fails over.
+// steady is a master with one replica and a down-after that is long enough to avoid failovers on a
+// busy machine.
 var steady = groupOptions{replicas: 1, downAfter: 10 * time.Second}
 
-// TestVerdictOnGroups: the cluster finds each incident by itself, all surfaces say the same, and the commands that they print fix it.
+// TestVerdictOnGroups checks that the cluster detects each incident automatically, that all user
+// interfaces report it consistently, and that the printed commands fix it.
 func TestVerdictOnGroups(t *testing.T) {
 	tier.Extended(t)
 	l, turn := newLab(t), parallelLimiter(6)
@@ -61,7 +63,8 @@ func (s *group) configure(v *server, setting ...string) {
 	}
 }
 
-// repeat has a client do something again and again, until it is stopped.
+// repeat calls do in a goroutine, with a pause between calls, until stop is called or the test
+// ends.
 func (l *testLab) repeat(every time.Duration, do func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	var client sync.WaitGroup
@@ -78,7 +81,8 @@ func (l *testLab) repeat(every time.Duration, do func(context.Context)) (stop fu
 
 func deadWithoutDisk(l *testLab) {
 	s := l.newGroup("no-disk", groupOptions{replicas: 1, config: []string{"replica-priority 0"}})
-	s.waitNoPersistenceKnown() // before Redis 7, INFO does not tell a full copy from a dump
+	// Before Redis 7, INFO does not distinguish a full resync from a save.
+	s.waitNoPersistenceKnown()
 	l.must(s.Servers[0].Kill())
 	s.resolve(s.waitFindingShown("master_down", "do not start Redis on "+s.Servers[0].At, "priority"))
 	s.checkHasKey(s.waitNewMaster(s.Servers[0]), "key")
@@ -133,7 +137,8 @@ func writesToFormerMaster(l *testLab) {
 	}
 }
 
-// hideSettings takes CONFIG GET from the user of the nodes, as the rights that Redis documents for Sentinel do.
+// hideSettings denies CONFIG GET to the user of the nodes, like the ACL that Redis documents for
+// Sentinel.
 func (s *group) hideSettings(v *server) {
 	s.t.Helper()
 	s.must(v.Client.Do(s.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|rewrite", "+config|set").Err())
@@ -150,7 +155,8 @@ func hiddenWritable(l *testLab) {
 	s.checkHasKey(s.Servers[0], "only-here")
 }
 
-// With a password, and made read-only before anything was saved: the first command asks for the password at a terminal.
+// keysOfAReplica writes a key to a replica and makes the replica read-only again before the group
+// is monitored. The group has a password, so the first suggested command prompts for it.
 func keysOfAReplica(l *testLab) {
 	o := steady
 	o.password = "hush"
@@ -173,7 +179,7 @@ func resyncsNeverFinish(l *testLab) {
 	s.breakReplication(replica)
 	s.configure(master, "repl-backlog-size", "16kb", "client-output-buffer-limit", "replica 256kb 0 0", "rdb-key-save-delay", "999000")
 	big := strings.Repeat("x", 100_000)
-	for _, key := range []string{"a", "b", "c"} { // each takes a second to copy
+	for _, key := range []string{"a", "b", "c"} { // Each key takes a second to transfer.
 		l.must(master.Client.Set(l.t.Context(), key, big, 0).Err())
 	}
 	defer l.repeat(100*time.Millisecond, func(ctx context.Context) { master.Client.Set(ctx, "a", big, 0) })()
@@ -190,7 +196,8 @@ func resyncsTimeOut(l *testLab) {
 	s.breakReplication(replica)
 	s.configure(master, "repl-backlog-size", "16kb", "repl-diskless-sync", "yes", "rdb-key-save-delay", "999000")
 	s.configure(replica, "repl-timeout", "1")
-	for _, key := range []string{"a", "b", "c", "d"} { // each takes a second to copy, and nothing is sent before the last
+	// Each key takes a second to save, and nothing is sent before the last.
+	for _, key := range []string{"a", "b", "c", "d"} {
 		l.must(master.Client.Set(l.t.Context(), key, strings.Repeat("x", 100_000), 0).Err())
 	}
 	s.restoreReplication(replica)
@@ -202,7 +209,7 @@ func resyncsTimeOut(l *testLab) {
 
 func commandBlocksMasters(l *testLab) {
 	s := l.newGroup("blocked", groupOptions{replicas: 1})
-	// The script stands still with its process, and takes no core from other tests.
+	// The script stops when its process is frozen, so it takes no CPU from other tests.
 	const script = "local t = redis.call('TIME')[1]; while redis.call('TIME')[1] - t < 2 do end; return ARGV[1]"
 	master := s.Servers[0]
 	for range 3 {
@@ -245,7 +252,7 @@ func newMasterIsSmaller(l *testLab) {
 		c.Set(ctx, fmt.Sprint("key", n%1000), strings.Repeat("x", 20_000), 0)
 	})()
 	s.waitFinding("master_smaller")
-	l.must(s.Servers[0].Stop()) // which is what the switchover was for
+	l.must(s.Servers[0].Stop()) // Stopping the former master is the purpose of such a switchover.
 	s.waitFinding("instance_silent")
 	f := s.waitFindingShown("master_smaller", small.At, "evicted", "allkeys-lru")
 	s.resolve(f)
@@ -310,7 +317,8 @@ func heldMasterIsEmpty(l *testLab) {
 	l.eventually("the former master has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, master) })
 }
 
-// newMisconfiguredGroup starts a group, has its replica spoiled, and only then watched: the first examination finds it.
+// newMisconfiguredGroup starts a group, calls spoil, and only then monitors the group, so that the
+// first health check finds the fault.
 func (l *testLab) newMisconfiguredGroup(name string, spoil func(s *group, master, replica *server)) *group {
 	s := l.newServers(name, steady)
 	spoil(s, s.Servers[0], s.Servers[1])

@@ -1,2 +1,3 @@
-// Package kube tries deploy/chart in a real Kubernetes, which lab.sh makes on this machine. The test runs inside: make test-kube.
+// Package kube tests deploy/chart in a real Kubernetes cluster, which lab.sh creates on this
+// machine. "make test-kube" runs the tests inside that cluster.
 package kube

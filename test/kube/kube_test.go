@@ -45,7 +45,8 @@ var (
 	hostLost = fault{name: "master's host lost", maxPause: downAfter + 2*time.Second, serviceExtra: 8 * time.Second, mayLose: 200, do: func(r *release) {
 		master := r.master()
 		n := strings.TrimPrefix(r.run("kubectl get pod -o jsonpath={.spec.nodeName} "+master), "node")
-		// The worst case: the host takes the leader along, and the Sentinel that an application listens to.
+		// In the worst case, the lost host also runs the leader and the Sentinel to which an
+		// application is subscribed.
 		sentinel := master + "." + r.name + "-redis"
 		if r.chart != usualChart {
 			node := r.run("kubectl get pods -o jsonpath={.items[0].metadata.name} --field-selector spec.nodeName=node" + n + r.selector() + ",app.kubernetes.io/component=nodes")
@@ -59,14 +60,15 @@ var (
 		r.run(*lab + "/bin/node.sh kill " + n)
 		defer func() {
 			r.run(*lab + "/bin/node.sh start " + n)
-			// Until its kubelet speaks, Kubernetes shows the pods as they were.
+			// Kubernetes shows the old state of the pods until the host's kubelet reports.
 			r.retry(container + " | grep -v " + before)
 		}()
 		r.waitWriting()
 	}}
 
 	allDeleted = fault{name: "all pods deleted", maxPause: 15 * time.Second, fromLastPod: true, do: func(r *release) {
-		// No pod starts before the last one is gone: else the old nodes appoint a master while they stop.
+		// No pod may start before the last one is gone. Otherwise the old nodes would appoint a
+		// master while they stop.
 		r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.selector() + " && kubectl uncordon node{1,2,3}")
 	}}
 
@@ -80,7 +82,8 @@ var (
 	scaled = fault{name: "scaled to five and back", maxPause: time.Second, do: func(r *release) {
 		r.helm("redis.replicas=5,nodes.replicas=5")
 		r.waitHealthy()
-		// The master stops together with a replica. The nodes find a new pod by the master's next INFO.
+		// The master stops together with a replica. The nodes discover a new pod in the master's
+		// next INFO.
 		r.retry(r.ctl("switchover mymaster --to " + r.host("a-redis-4") + ":6379"))
 		r.helm("redis.replicas=3,nodes.replicas=3")
 		r.run("kubectl wait --for=delete --timeout 90s pod/a-{redis,nodes}-{3,4}")
@@ -91,7 +94,7 @@ var (
 	}}
 )
 
-// TestFaults: the default values, from an image of Redis 6.2 that has no shell.
+// TestFaults runs the faults with the default values and a Redis 6.2 image that has no shell.
 func TestFaults(t *testing.T) {
 	r := newRelease(t, "a", "chart")
 	r.helm("redis.image=localhost/redis:6.2")
@@ -106,7 +109,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestOtherValues: Valkey without volumes, by TLS, with a user and a Secret that exists.
+// TestOtherValues runs Valkey without volumes, with TLS, an ACL user and an existing Secret.
 func TestOtherValues(t *testing.T) {
 	r := newRelease(t, "b", "chart")
 	names := "DNS:" + strings.Join([]string{"*.b-redis", "*.b-nodes", "b-sentinel", "b-master", "b-replicas"}, domain+",DNS:") + domain
@@ -132,10 +135,11 @@ func TestOtherValues(t *testing.T) {
 	}
 }
 
-// TestApart: one release has the nodes, another one Redis. A master that cannot be handed on stops without using up its grace period.
+// TestApart installs the nodes and Redis as separate releases. A master that cannot switch over
+// must stop without using up its grace period.
 func TestApart(t *testing.T) {
 	nodes, r := newRelease(t, "c", "chart"), newRelease(t, "d", "chart")
-	// A Redis whose name has no address must not keep the proxies from their ports.
+	// A master whose hostname does not resolve must not keep the proxies from opening their ports.
 	nodes.helm("redis.enabled=false,nodes.replicas=1,nodes.config=sentinel monitor other pending" + domain + " 6379 1")
 	r.helm("nodes.enabled=false,redis.replicas=1,redis.image=localhost/redis:8,redis.endpoints={c-sentinel:26479},existingSecret=c-sentineld")
 	r.password = r.secret("c-sentineld", "password")
@@ -157,7 +161,8 @@ func TestApart(t *testing.T) {
 	stop("no node")
 }
 
-// TestRendered: what this cluster cannot run is rendered, and wrong values are refused.
+// TestRendered renders the features that this cluster cannot run, and checks that invalid values
+// are rejected.
 func TestRendered(t *testing.T) {
 	r := newRelease(t, "e", "chart")
 	chart := *lab + "/bin/chart --set "

@@ -22,11 +22,11 @@ var lab = flag.String("lab", "", "the folder of lab.sh, inside whose cluster the
 const (
 	domain    = ".default.svc.cluster.local"
 	byService = "by the Service"
-	// waitLimit is how long anything is waited for. Bounds are compared afterwards.
+	// waitLimit is the time limit of every wait. The limits of a fault are checked afterwards.
 	waitLimit = 150 * time.Second
 )
 
-// release is a release of a chart, and applications that write to it all the time.
+// release is a Helm release and the applications that write to it continuously.
 type release struct {
 	*testing.T
 	name, chart    string
@@ -35,7 +35,7 @@ type release struct {
 	writers        []*application
 }
 
-// newRelease installs nothing yet. It removes what is installed when the test ends.
+// newRelease returns a release that is not installed yet. It is uninstalled when the test ends.
 func newRelease(t *testing.T, name, chart string) *release {
 	t.Helper()
 	if *lab == "" {
@@ -52,10 +52,10 @@ func newRelease(t *testing.T, name, chart string) *release {
 	return r
 }
 
-// selector selects what belongs to the release.
+// selector returns the kubectl flag that selects the release's objects.
 func (r *release) selector() string { return " -l app.kubernetes.io/instance=" + r.name }
 
-// try runs a line of the shell.
+// try runs a shell command and returns its output.
 func try(line string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*waitLimit)
 	defer cancel()
@@ -69,7 +69,7 @@ func try(line string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// run ends the test where the line fails.
+// run runs a shell command and returns its output. It fails the test if the command fails.
 func (r *release) run(line string) string {
 	r.Helper()
 	out, err := try(line)
@@ -79,7 +79,7 @@ func (r *release) run(line string) string {
 	return out
 }
 
-// retry runs a line until it succeeds.
+// retry runs a shell command until it succeeds.
 func (r *release) retry(line string) {
 	r.Helper()
 	poll.For(r.T, "the command succeeds", func(context.Context) error { _, err := try(line); return err })
@@ -88,7 +88,7 @@ func (r *release) retry(line string) {
 // poll waits for the cluster. Its interval is long because most checks start kubectl.
 var poll = wait.Poller{Limit: waitLimit, Interval: 500 * time.Millisecond}
 
-// ctl is the line that runs sentinelctl on a node.
+// ctl returns the shell command that runs sentinelctl in the first node's pod.
 func (r *release) ctl(args string) string {
 	return "kubectl exec -i " + r.name + "-nodes-0 -- sentinelctl " + args
 }
@@ -113,13 +113,14 @@ func (r *release) secret(name, key string) string {
 	return r.run("kubectl get secret " + name + " -o jsonpath={.data." + key + "} | base64 -d")
 }
 
-// waitReady waits until all pods are as the chart wants them, and ready.
+// waitReady waits until all pods are up to date and ready.
 func (r *release) waitReady() {
 	r.Helper()
 	r.run(fmt.Sprint("kubectl rollout status statefulset --timeout ", waitLimit, r.selector()))
 }
 
-// waitHealthy waits until the next pod may stop, and wants exactly one master then.
+// waitHealthy waits until it is safe to stop a pod, and then checks that there is exactly one
+// master.
 func (r *release) waitHealthy() {
 	r.Helper()
 	r.waitReady()
@@ -131,7 +132,8 @@ func (r *release) waitHealthy() {
 	r.master()
 }
 
-// lastStart waits for all pods, and says when the last container was started. Kubernetes rounds that down to a second.
+// lastStart waits for all pods, and returns the start time of the newest container. Kubernetes
+// rounds that time down to a second.
 func (r *release) lastStart() time.Time {
 	r.Helper()
 	r.waitReady()
@@ -143,10 +145,11 @@ func (r *release) lastStart() time.Time {
 	return last
 }
 
-// host is the name of a Redis pod in DNS.
+// host returns the DNS name of a Redis pod.
 func (r *release) host(pod string) string { return pod + "." + r.name + "-redis" + domain }
 
-// master is the one pod that says that it is the master.
+// master returns the pod that reports the master role. It fails the test unless there is exactly
+// one.
 func (r *release) master() string {
 	r.Helper()
 	var masters []string
@@ -187,9 +190,11 @@ func (r *release) startWriters() {
 	}
 }
 
-// writeBySentinel starts an application that asks one host, and learns of the other Sentinels there.
+// writeBySentinel starts an application that knows one Sentinel host, and discovers the other
+// Sentinels there.
 func (r *release) writeBySentinel(host string) {
-	// The second is the dialer's. DialTimeout covers the look-up too, and go-redis stays with a silent Sentinel that uses it up.
+	// Set the timeout on the dialer. DialTimeout also covers the master lookup, and go-redis stays
+	// with an unresponsive Sentinel that uses it up.
 	dialer := &net.Dialer{Timeout: time.Second}
 	dial := dialer.DialContext
 	if r.tls != nil {
@@ -213,15 +218,17 @@ func (r *release) waitWriting() {
 type fault struct {
 	name string
 	do   func(r *release)
-	// maxPause is the longest pause of an application; one that goes by the Service may take serviceExtra more.
+	// maxPause limits the longest pause of an application. An application that connects through the
+	// Service may take serviceExtra longer.
 	maxPause, serviceExtra time.Duration
-	// fromLastPod: pauses count from the start of the last pod on.
+	// fromLastPod is true if pauses count only from the start of the last pod.
 	fromLastPod bool
 	// mayLose is how many acknowledged writes of an application may be lost.
 	mayLose int
 }
 
-// runFaults goes through faults while the applications write. Redis Sentinel is measured, and held to no bound.
+// runFaults injects the faults in order while the applications write. With Redis Sentinel, the
+// results are logged but the limits do not apply.
 func (r *release) runFaults(faults ...fault) {
 	for _, f := range faults {
 		if !r.Run(f.name, func(t *testing.T) { sub := *r; sub.T = t; sub.measure(f) }) {

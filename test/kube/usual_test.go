@@ -25,7 +25,8 @@ func installUsual(t *testing.T, name, values string) *release {
 	return r
 }
 
-// sentinelsAgree is nil where each Sentinel knows the two others, and two replicas that are in sync.
+// sentinelsAgree returns an error unless each Sentinel knows the other two, and two replicas that
+// are in sync.
 func (r *release) sentinelsAgree(ctx context.Context) error {
 	for i := range 3 {
 		c := redis.NewSentinelClient(&redis.Options{Addr: r.host(fmt.Sprint(r.name, "-redis-", i)) + ":26379", Password: r.password})
@@ -56,7 +57,7 @@ func TestUsualWithoutVolumes(t *testing.T) {
 	r.runFaults(installed, allDeletedWithoutVolumes)
 }
 
-// TestMoveFromUsual types the steps of docs/guides/kubernetes.md.
+// TestMoveFromUsual follows the migration steps in docs/guides/kubernetes.md.
 func TestMoveFromUsual(t *testing.T) {
 	old, r := installUsual(t, "old", "volumes=false"), newRelease(t, "new", "chart")
 	r.password = old.password

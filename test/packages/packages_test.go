@@ -1,4 +1,4 @@
-// Package packages looks into what make dist makes.
+// Package packages checks the artifacts that "make dist" builds.
 package packages
 
 import (
@@ -24,19 +24,21 @@ import (
 	"testing"
 )
 
-// The version that is built, and as Debian and rpm spell it, so that it sorts before 9.8.7.
+// version is the version that the test builds. debVersion is its spelling for Debian and RPM, which
+// sorts before 9.8.7.
 const (
 	version    = "9.8.7-dev+c0ffee"
 	debVersion = "9.8.7~dev+c0ffee"
 )
 
-// file is what a package says of one; a directory has no content.
+// file is an entry of a package. A directory has no content.
 type file struct {
 	mode, owner string
 	content     []byte
 }
 
-// common are the files of both packages. Where the mode and owner are not "-rw-r--r-- root:root" they stand here.
+// common maps the files of both packages to their mode and owner. An empty value means "-rw-r--r--
+// root:root".
 var common = map[string]string{
 	"/usr/bin/sentineld":                                     "-rwxr-xr-x root:root",
 	"/usr/bin/sentinelctl":                                   "-rwxr-xr-x root:root",
@@ -59,7 +61,7 @@ var common = map[string]string{
 	"/usr/share/doc/sentineld/CHANGELOG.md":                  "",
 }
 
-// docs is where all of docs/ is.
+// docs is the directory in which docs/ is installed.
 const docs = "/usr/share/doc/sentineld/docs/"
 
 func TestPackages(t *testing.T) {
@@ -103,7 +105,7 @@ func run(t *testing.T, program string, args ...string) []byte {
 	return out
 }
 
-// untar gives the files of an archive by their absolute names.
+// untar returns the files of an archive, keyed by absolute path.
 func untar(t *testing.T, archive []byte) map[string]file {
 	t.Helper()
 	files := map[string]file{}
@@ -156,7 +158,8 @@ func testRPM(t *testing.T, rpm string) {
 	for line := range strings.Lines(query(`[%{FILEMODES:perms} %{FILEUSERNAME}:%{FILEGROUPNAME} %{FILENAMES} %{FILEFLAGS:fflags}\n]`)) {
 		words := strings.Fields(line)
 		files[words[2]] = file{mode: words[0], owner: words[1]}
-		// c: configuration; n: an upgrade does not replace what was changed
+		// The flag c marks a configuration file, and n keeps an upgrade from replacing local
+		// changes.
 		if isConf := words[2] == "/etc/sentineld/sentineld.conf"; isConf != (len(words) == 4 && words[3] == "cn") {
 			t.Errorf("a configuration file or not? %s", line)
 		}
@@ -180,7 +183,8 @@ func checkShell(t *testing.T, name string, script []byte) {
 	}
 }
 
-// testFiles compares names, modes and owners with the table and what else this kind of package has.
+// testFiles compares names, modes and owners with [common], the documentation, and the files that
+// only this package format has.
 func testFiles(t *testing.T, got map[string]file, others ...string) {
 	want := maps.Clone(common)
 	for _, name := range others {
@@ -219,7 +223,8 @@ func testFiles(t *testing.T, got map[string]file, others ...string) {
 	}
 }
 
-// testContents unpacks what can be tried without an installation.
+// testContents checks the programs, the configuration file and the man pages without installing
+// them.
 func testContents(t *testing.T, files map[string]file) {
 	dir := t.TempDir()
 	unpack := func(name string) string {
@@ -309,7 +314,7 @@ func testSBOM(t *testing.T, dist string) {
 	}
 }
 
-// sums are the checksums of the files of a directory.
+// sums returns the SHA-256 checksums of the files in a directory.
 func sums(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*"))
@@ -328,7 +333,7 @@ func sums(t *testing.T, dir string) map[string]string {
 	return sums
 }
 
-// testChecksums: SHA256SUMS has every file, and no other.
+// testChecksums checks that SHA256SUMS lists exactly the other files, with correct checksums.
 func testChecksums(t *testing.T, dist string) {
 	text, err := os.ReadFile(filepath.Join(dist, "SHA256SUMS"))
 	if err != nil {

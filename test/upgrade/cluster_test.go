@@ -25,12 +25,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// node is a sentineld, of changing versions, with a connection to it.
+// node is a sentineld process, whose version changes during a test, and a connection to it.
 type node struct {
 	*lab.Node
 	version string
 	begun   time.Time
-	// hasFileUser: its file has a user, and its version knows users.
+	// hasFileUser is true if the node's version supports users and its configuration file defines
+	// one.
 	hasFileUser atomic.Bool
 }
 
@@ -44,7 +45,7 @@ type cluster struct {
 	apps    []*application
 	witness *witness
 	ids     []string // Raft ids of the members
-	kills   int      // how many masters were killed
+	kills   int      // the number of masters that were killed
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -65,7 +66,7 @@ func (c *cluster) all() *lab.Cluster {
 	return all
 }
 
-// add makes a node of a version known to the test. It does not run yet.
+// add creates a node of the given version, but does not start it.
 func (c *cluster) add(version string, o harness.NodeOptions) *node {
 	c.t.Helper()
 	o.Config = append(o.Config, "loglevel debug")
@@ -81,7 +82,7 @@ func (c *cluster) start(n *node) {
 	}
 }
 
-// waitFormed waits until all nodes are voters that have registered, and remembers them.
+// waitFormed waits until all nodes are registered voters, and records their Raft IDs.
 func (c *cluster) waitFormed() {
 	c.t.Helper()
 	lab.Poll.For(c.t, "all nodes vote", func(ctx context.Context) error {
@@ -93,7 +94,7 @@ func (c *cluster) waitFormed() {
 	})
 }
 
-// members are the Raft ids of the voters that have registered, as every node that runs knows them.
+// members returns the Raft IDs of the registered voters, or an error if the nodes disagree.
 func (c *cluster) members(ctx context.Context) ([]string, error) {
 	var all []string
 	for i, n := range c.nodes {
@@ -109,7 +110,8 @@ func (c *cluster) members(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
-// startGroups makes groups that the cluster watches, and applications that use them, until the test ends.
+// startGroups starts and monitors a group for each name. It also starts the applications and the
+// witness, which run until the test ends.
 func (c *cluster) startGroups(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
@@ -151,7 +153,8 @@ func (c *cluster) startGroups(names ...string) {
 	}
 }
 
-// churnLog changes an option of a group all the while, so that the log grows and snapshots are made.
+// churnLog changes an option of a group repeatedly, so that the Raft log grows and nodes write
+// snapshots.
 func (c *cluster) churnLog(ctx context.Context, group string) {
 	for i := int32(0); ctx.Err() == nil; i++ {
 		syncs := 1 + i%2
@@ -164,16 +167,16 @@ func (c *cluster) churnLog(ctx context.Context, group string) {
 	}
 }
 
-// nextGroup is the group whose master is killed next.
+// nextGroup returns the group whose master is to be killed next, and counts the kill.
 func (c *cluster) nextGroup() *group {
 	s := c.groups[c.kills%len(c.groups)]
 	c.kills++
 	return s
 }
 
-// rollNode makes a node one of another version, as an operator does: it is stopped, the program is exchanged, it is started, and
-// the next is not touched before the cluster is healthy. A master dies as the node is stopped, and one while it is away or as
-// it returns.
+// rollNode moves a node to another version as an operator would: it stops the node, replaces the
+// program, starts the node, and waits until the cluster is healthy. It kills one master as the node
+// stops, and another while the node is down or starting.
 func (c *cluster) rollNode(n *node, version string, level uint32) {
 	c.t.Helper()
 	begun, from := time.Now(), n.version
@@ -213,7 +216,7 @@ func (c *cluster) rollNode(n *node, version string, level uint32) {
 		time.Since(over).Round(time.Millisecond), leader, level)
 }
 
-// failOverUnder has a node lead, whatever the versions of the others, and a master fail.
+// failOverUnder makes n the leader, regardless of the other nodes' versions, and runs one failover.
 func (c *cluster) failOverUnder(n *node, level uint32) {
 	c.t.Helper()
 	begun := time.Now()
@@ -243,8 +246,9 @@ func (c *cluster) kill(s *group) {
 	}
 }
 
-// waitHealthy asks sentinelctl whether it is safe to go on. When it is, every node knows the committed masters, over either
-// protocol, no member is lost, and applications write.
+// waitHealthy waits until sentinelctl reports a healthy cluster, and returns the leader's name. It
+// then checks that every node returns the current masters over both protocols and has the given
+// feature level, that no member was lost, and that the applications can write.
 func (c *cluster) waitHealthy(level uint32) (leader string) {
 	c.t.Helper()
 	code, out, errs := c.ctl("status", "--wait", "healthy", "--max-wait", "60s", "-o", "json")
@@ -284,7 +288,7 @@ func (c *cluster) waitHealthy(level uint32) (leader string) {
 	return status.Leader
 }
 
-// ctl runs this build's sentinelctl, which may ask any node.
+// ctl runs this build's sentinelctl with all nodes as endpoints.
 func (c *cluster) ctl(args ...string) (code int, stdout, stderr string) {
 	c.t.Helper()
 	at := c.all().GRPCAddrs()
@@ -298,7 +302,7 @@ func (c *cluster) ctl(args ...string) (code int, stdout, stderr string) {
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
 
-// waitLevel waits until every node is at the level.
+// waitLevel waits until every node is at the feature level.
 func (c *cluster) waitLevel(level uint32) {
 	c.t.Helper()
 	lab.Poll.For(c.t, fmt.Sprintf("level %d", level), func(ctx context.Context) error {
@@ -312,7 +316,8 @@ func (c *cluster) waitLevel(level uint32) {
 	})
 }
 
-// waitCommonLevel waits until the cluster is at the level that all its nodes support, and reports it.
+// waitCommonLevel waits until the cluster is at the highest feature level that all nodes support,
+// and returns that level.
 func (c *cluster) waitCommonLevel() (level uint32) {
 	c.t.Helper()
 	lab.Poll.For(c.t, "the level that all support", func(ctx context.Context) error {
@@ -333,7 +338,8 @@ func (c *cluster) waitCommonLevel() (level uint32) {
 	return level
 }
 
-// waitSnapshot waits until a node has written one since it was started: another version must read it.
+// waitSnapshot waits until a node has written a snapshot since its last start, so that another
+// version has to read one.
 func (c *cluster) waitSnapshot(n *node) {
 	c.t.Helper()
 	begun := time.Now()
@@ -347,8 +353,8 @@ func (c *cluster) waitSnapshot(n *node) {
 	c.t.Logf("%s of %s has made a snapshot, waited for %v", n.Name(), n.version, time.Since(begun).Round(time.Millisecond))
 }
 
-// verify compares what the cluster keeps with what was seen: every failover has its record, and nobody was given a master that
-// there never was.
+// verify compares the cluster's history with what the test observed. Every failover must have a
+// record, and no application may have been sent to a server that was never the master.
 func (c *cluster) verify() {
 	c.t.Helper()
 	asked, failovers, writes := 0, 0, 0

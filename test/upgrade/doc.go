@@ -1,2 +1,3 @@
-// Package upgrade rolls clusters of real released programs to this build, and back, while masters fail.
+// Package upgrade tests rolling upgrades from released versions to this build, and downgrades,
+// while masters fail.
 package upgrade

@@ -20,8 +20,8 @@ type group struct {
 // master returns the most recent master.
 func (s *group) master() *lab.Server { return s.masters[len(s.masters)-1] }
 
-// revive waits until a replica has replaced the killed master, restarts the old master, and waits until both other
-// servers replicate from the new one.
+// revive waits until a replica has replaced the killed master, restarts the old master, and waits
+// until both other servers replicate from the new one.
 func (s *group) revive(ctx context.Context) error {
 	var promoted *lab.Server
 	err := lab.Poll.Until(ctx, func(ctx context.Context) (err error) {
@@ -44,7 +44,8 @@ func (s *group) revive(ctx context.Context) error {
 	})
 }
 
-// application writes to a group. Once a second and after an error, it looks up the master at the next node.
+// application writes to a group. Once a second and after an error, it looks up the master at the
+// next node.
 type application struct {
 	*writer.Writer
 	group *group

@@ -14,13 +14,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// archives is where what releases left is kept: VERSION.tar.gz, a data directory, and VERSION.backup.
+// archives is the directory with the stored data of releases: VERSION.tar.gz, which is a data
+// directory, and VERSION.backup.
 var archives = filepath.Join("..", "..", "raftfsm", "node", "testdata")
 
 var keep = flag.String("keep", "", "the `VERSION` of which a data directory and a backup are written to raftfsm/node/testdata")
 
-// TestKeep writes what a release leaves: a master that has failed over once, a name that was removed, a user of the cluster where
-// the release knows users, a snapshot, and a log that goes on behind it.
+// TestKeep writes the data directory and a backup of a release to [archives]. The data has a master
+// that has failed over once, a removed master, a cluster user if the release supports users, a
+// snapshot, and log entries after the snapshot.
 func TestKeep(t *testing.T) {
 	if *keep == "" {
 		tier.Elsewhere(t, "nothing is to be kept: -args -keep VERSION writes what a release leaves")

@@ -18,7 +18,7 @@ import (
 // releases is where scripts/get-releases.sh has built the released programs.
 var releases = flag.String("releases", "", "the `directory` that holds VERSION/sentineld of each release; without it nothing is tried")
 
-// present is the version that this build goes by here.
+// present is the version name of this build in these tests.
 const present = "present"
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
@@ -33,7 +33,7 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// program of a version.
+// program returns the path of a version's sentineld.
 func program(version string) (string, error) {
 	if version == present {
 		return programs.Sentineld()
@@ -48,7 +48,7 @@ func program(version string) (string, error) {
 	return path, nil
 }
 
-// released are the versions that the file releases lists, oldest first.
+// released returns the versions in the file "releases", oldest first.
 func released() (versions []string, err error) {
 	f, err := os.Open("releases")
 	if err != nil {

@@ -16,8 +16,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestFromTheOldest starts the oldest release on the data directory that it left, grows that node to a cluster, and rolls it
-// to this build. In the long tier it also rolls two nodes back, after they have written snapshots, before it upgrades the last.
+// TestFromTheOldest starts the oldest release on the data directory that it left, grows that node
+// to a cluster, and rolls it to this build. In the long tier it also rolls two nodes back, after
+// they have written snapshots, before it upgrades the last.
 func TestFromTheOldest(t *testing.T) {
 	c := newCluster(t)
 	old := must(released())(t)[0]
@@ -43,7 +44,7 @@ func TestFromTheOldest(t *testing.T) {
 		c.nodes = append(c.nodes, n)
 	}
 	c.waitFormed()
-	// Its servers are long gone.
+	// The servers of the archived group no longer exist.
 	lab.Poll.For(c.t, "the old group is removed", func(ctx context.Context) error {
 		_, err := kept.Admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: "mymaster", AllowMissing: true})
 		return err
@@ -69,7 +70,8 @@ func TestFromTheOldest(t *testing.T) {
 	c.upgradeLast(n3, level)
 }
 
-// TestFromTheNewest rolls a cluster of the last release to this build, one node back and forth.
+// TestFromTheNewest upgrades a cluster of the latest release to this build, and downgrades one node
+// on the way.
 func TestFromTheNewest(t *testing.T) {
 	c := newCluster(t)
 	versions := must(released())(t)
@@ -97,8 +99,8 @@ func TestFromTheNewest(t *testing.T) {
 	c.upgradeLast(n2, level)
 }
 
-// upgradeLast makes the last node one of this build. The level rises from the one that it was, and from then on there is no way back:
-// the old program refuses to start as that node, and to join as a new one.
+// upgradeLast upgrades the last node. If that raises the feature level, it checks that a downgrade
+// is no longer possible: the old program can neither start as that node nor join as a new one.
 func (c *cluster) upgradeLast(n *node, before uint32) {
 	c.t.Helper()
 	old := n.version
@@ -125,7 +127,8 @@ func (c *cluster) upgradeLast(n *node, before uint32) {
 	c.waitHealthy(raftfsm.Level)
 }
 
-// checkDowngradeRefused starts the old program as a node whose log is beyond it: it ends and says why. The node is then back as it was.
+// checkDowngradeRefused starts the old program on a log with a newer feature level, and checks that
+// it exits with an explanation. It then restarts the node with this build.
 func (c *cluster) checkDowngradeRefused(n *node, old string) {
 	c.t.Helper()
 	if err := n.Stop(); err != nil {
@@ -142,8 +145,9 @@ func (c *cluster) checkDowngradeRefused(n *node, old string) {
 		c.t.Fatalf("%s runs on as %s at level %d", old, n.Name(), raftfsm.Level)
 	}
 	log := n.Log(64 << 20)[said:]
-	// It ends at the entry, or at a snapshot if the node has made one since.
-	// Releases up to v0.13.0 advise to "start the version that wrote the entry", later ones to "run" it.
+	// The program exits at the newer entry, or at a snapshot if the node has written one since.
+	// Releases up to v0.13.0 advise to "start the version that wrote the entry", later ones to
+	// "run" it.
 	advised := strings.Contains(log, "start the version that wrote the entry") || strings.Contains(log, "run the version that wrote the entry") ||
 		strings.Contains(log, "upgrade this node")
 	if n.ExitCode() <= 0 || !strings.Contains(log, "written at a newer feature level") || !advised {
@@ -154,7 +158,7 @@ func (c *cluster) checkDowngradeRefused(n *node, old string) {
 	c.waitHealthy(raftfsm.Level)
 }
 
-// name is the cluster's.
+// name returns the cluster's name.
 func (c *cluster) name() string {
 	c.t.Helper()
 	s, err := c.nodes[0].Cluster.GetStatus(c.t.Context(), &sentinelv1.GetStatusRequest{Consistency: local})

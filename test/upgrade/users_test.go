@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// withoutUsers is the last release that knows no users, and refuses to start with one in its file.
+	// withoutUsers is the last release without support for users. It refuses to start if its
+	// configuration file defines one.
 	withoutUsers = "v0.5.0"
 	password     = "a-long-secret"
 	fileUser     = "app"
@@ -23,7 +24,8 @@ const (
 
 func supportsUsers(version string) bool { return version != withoutUsers }
 
-// setVersion gives a node that is stopped the program of another version, and a user in its own file where that version knows users.
+// setVersion replaces the program of a stopped node. It adds a user to the node's configuration
+// file if the version supports users, and otherwise removes that user.
 func (c *cluster) setVersion(n *node, version string) {
 	c.t.Helper()
 	path, err := program(version)
@@ -47,7 +49,8 @@ func (c *cluster) setVersion(n *node, version string) {
 	n.hasFileUser.Store(supportsUsers(version))
 }
 
-// logIn looks a master up all the while as the user of a node's file. One that starts refuses connections, but not this user.
+// logIn repeatedly looks up a master as the user from a node's configuration file. A starting node
+// may refuse connections, but must never reject this user.
 func (w *witness) logIn(ctx context.Context, n *node, client *redis.Client, s *group) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, 20*time.Millisecond) {
 		if !n.hasFileUser.Load() {
@@ -60,8 +63,9 @@ func (w *witness) logIn(ctx context.Context, n *node, client *redis.Client, s *g
 	}
 }
 
-// checkClusterUsers tries to make a user of the cluster at each node that knows users. While another does not, that is refused and names it; from
-// then on the user may log in at every node. The users of files work all along.
+// checkClusterUsers tries to create cluster users at each node that supports users. While any node
+// lacks that support, the request must be refused with that node's name. Otherwise the users must
+// be able to authenticate at every node.
 func (c *cluster) checkClusterUsers() {
 	c.t.Helper()
 	var old []string
@@ -94,7 +98,7 @@ func (c *cluster) checkClusterUsers() {
 	}
 }
 
-// lookUpAs waits until a user may look masters up at a node.
+// lookUpAs waits until the user can look up a master at a node.
 func (c *cluster) lookUpAs(n *node, user string) {
 	c.t.Helper()
 	client := c.lab.Login(n.Addr(), user, password)

@@ -16,18 +16,18 @@ const (
 	linearizable = sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE
 )
 
-// witness asks every node all the while who is the master of each group, and keeps what contradicts what it answered before: an
-// epoch has one master, and who asks the cluster again gets no older one.
+// witness continuously asks every node for the master of each group, and records contradictions. An
+// epoch must have a single master, and linearizable reads must never return an older epoch.
 type witness struct {
 	mu     sync.Mutex
-	agreed map[string]map[uint64]string // group, epoch: the master
+	agreed map[string]map[uint64]string // the master, by group and epoch
 	asked  int
 	faults []string
 }
 
 func newWitness() *witness { return &witness{agreed: map[string]map[uint64]string{}} }
 
-// watch asks one node for what it knows.
+// watch polls the local state of one node.
 func (w *witness) watch(ctx context.Context, n *node, groups []*group) {
 	for ctx.Err() == nil {
 		for _, s := range groups {
@@ -39,7 +39,7 @@ func (w *witness) watch(ctx context.Context, n *node, groups []*group) {
 	}
 }
 
-// confirm asks the nodes in turn for what the cluster has committed.
+// confirm does linearizable reads at the nodes in turn, and checks that the epoch never decreases.
 func (w *witness) confirm(ctx context.Context, nodes []*node, s *group) {
 	newest := uint64(0)
 	for i := 0; ctx.Err() == nil; i++ {
@@ -78,7 +78,7 @@ func (w *witness) fault(format string, args ...any) {
 	w.faults = append(w.faults, fmt.Sprintf(format, args...))
 }
 
-// getMaster gives a group as a node reports it.
+// getMaster reads a master from a node with the given consistency.
 func getMaster(ctx context.Context, n *node, name string, c sentinelv1.Consistency) (*sentinelv1.Master, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

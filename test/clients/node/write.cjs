@@ -1,7 +1,8 @@
-// Writes one key after the other, and prints how each write ended.
+// Writes one key after the other, and prints the outcome of each write.
 //
-// With SENTINEL_USER, SENTINEL_PASSWORD and SENTINEL_TLS, a directory with ca.crt, client.crt and client.key, the Sentinels are spoken to
-// by TLS and with that login; the master is not.
+// If SENTINEL_TLS names a directory with ca.crt, client.crt and client.key, connections to the
+// Sentinels use TLS, SENTINEL_USER and SENTINEL_PASSWORD.
+// Connections to the master do not.
 'use strict';
 
 const fs = require('node:fs');
@@ -13,7 +14,8 @@ const { SENTINEL_USER: username, SENTINEL_PASSWORD: password, SENTINEL_TLS: dir 
 const read = (file) => fs.readFileSync(`${dir}/${file}`);
 const login = dir && { username, password, tls: { ca: read('ca.crt'), cert: read('client.crt'), key: read('client.key') } };
 
-// write calls open with the name of the master, the Sentinels and what they want for a login, if anything, and set with what that gave and each key and value.
+// write calls open with the master's name, the Sentinels and their credentials, if any. It then
+// calls set with the resulting client and each key and value.
 module.exports = async function write(open, set) {
   const [name, prefix, ...addresses] = process.argv.slice(2);
   const sentinels = addresses.map((a) => {
@@ -28,7 +30,7 @@ module.exports = async function write(open, set) {
     } catch (e) {
       outcome.error = `${e.name}: ${e.message}`;
     }
-    // A clock that runs evenly, and that can be compared with the test's.
+    // This clock is monotonic, and comparable with the test's clock.
     outcome.at = (performance.timeOrigin + performance.now()) / 1000;
     process.stdout.write(`${JSON.stringify(outcome)}\n`);
     await sleep(5);

@@ -1,5 +1,6 @@
-// Command box runs a command as root of new namespaces of its own. That root is user 100000 outside, so that the kernel refuses every change to the machine's
-// network, mounts and devices. When box ends, everything that was started inside ends with it.
+// Command box runs a command as root in new namespaces. That root is user 100000 outside, so the
+// kernel rejects every change to the machine's network, mounts and devices. When box exits, all
+// processes inside exit too.
 package main
 
 import (

@@ -1,8 +1,8 @@
-// Applylog applies logs that it reads, and writes the state that each comes to. It is built with the state machine of each release, to compare what they
-// make of the same entries.
+// Applylog applies the Raft logs on its standard input and writes the resulting state of each. It
+// is built with the state machine of each release, to compare their results for the same entries.
 //
-// A log is the number of its entries and the entries, each behind its length; the answer is a snapshot behind its length. All numbers are uvarints. Every log
-// begins with the servers a, b and c.
+// A log is an entry count followed by length-prefixed entries. The result is a length-prefixed
+// snapshot. All numbers are uvarints. Every log starts from a state with the servers a, b and c.
 package main
 
 import (
