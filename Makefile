@@ -24,21 +24,21 @@ build: ## bin/sentineld and bin/sentinelctl
 	$(GO) build -tags $(TAGS) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/sentineld ./cmd/sentinelctl
 
 .PHONY: packages
-packages: ## .deb and .rpm in dist/; VERSION, ARCHES and FORMATS say which
+packages: ## .deb and .rpm packages in dist/; VERSION, ARCHES and FORMATS select them
 	@DIST='$(DIST)' VERSION='$(VERSION)' TAGS='$(TAGS)' ARCHES='$(ARCHES)' FORMATS='$(FORMATS)' scripts/dist.sh packages
 
 .PHONY: dist
-dist: ## the same, tarballs, SBOMs and SHA256SUMS, and nothing of earlier versions
+dist: ## packages, tarballs, SBOMs and SHA256SUMS in an emptied dist/
 	@DIST='$(DIST)' VERSION='$(VERSION)' TAGS='$(TAGS)' ARCHES='$(ARCHES)' FORMATS='$(FORMATS)' scripts/dist.sh all
 
 .PHONY: image
 # Building the image does not need a Docker engine.
 IMAGE ?= sentineld
-image: ## an image for docker load in dist/; IMAGE names it, VERSION and ARCHES say which
+image: ## a container image for docker load in dist/; IMAGE, VERSION and ARCHES select it
 	@GO='$(GO)' DIST='$(DIST)' VERSION='$(VERSION)' TAGS='$(TAGS)' ARCHES='$(ARCHES)' NAME='$(IMAGE)' scripts/image.sh
 
 .PHONY: redis
-redis: ## a Redis server's program, without a service
+redis: ## installs the Redis server binary, without a service
 	@scripts/get-redis.sh
 
 .PHONY: cc
@@ -46,15 +46,15 @@ cc: ## a C compiler, for the race detector
 	@scripts/get-cc.sh
 
 .PHONY: nft
-nft: ## nft and ip, for root's tests with hosts that have a network of their own
+nft: ## installs nft and ip, for the tests that use network namespaces
 	@scripts/get-nft.sh
 
 .PHONY: tmux
-tmux: ## the terminal that sentinelctl top is tried in
+tmux: ## installs tmux, for the tests of sentinelctl top
 	@scripts/get-tmux.sh
 
 .PHONY: clients
-clients: ## real clients, HAProxy and redis_exporter, for the test with them
+clients: ## fetches real client libraries, HAProxy and redis_exporter for test-clients
 	@scripts/get-clients.sh
 
 .PHONY: demo
@@ -111,32 +111,32 @@ test-fresh: ## README.md's first commands on a minimal Debian with nothing but G
 	@scripts/try-fresh.sh '$(ONLY)'
 
 .PHONY: test-unpacked
-test-unpacked: clients ## starts each program that is unpacked from Debian's packages where nothing is installed; needs root
+test-unpacked: clients ## checks that the programs unpacked from Debian packages start on a minimal Debian; needs root
 	@scripts/get-servers.sh >/dev/null
 	@scripts/try-unpacked.sh
 
 .PHONY: test-browser
 # PICTURES=DIR writes a screenshot of every page to DIR.
-test-browser: redis runner ## the dashboard in a real Chromium, with real nodes and Redis; skips where no browser can be had
+test-browser: redis runner ## the dashboard in a real Chromium, with real nodes and Redis; skipped if no browser is available
 	@scripts/get-browser.sh
 	$(RUN) -timeout 5m ./test/browser -args -modules $(CURDIR)/bin/browser/node_modules -pictures '$(PICTURES)'
 
 .PHONY: pictures
-pictures: ## the screenshots of docs/images, by the same test
+pictures: ## regenerates the screenshots in docs/images
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && $(MAKE) --no-print-directory test-browser PICTURES="$$tmp" && mkdir -p docs/images && \
 	cp "$$tmp/node-lost-800.png" docs/images/dashboard.png && cp "$$tmp/crash-800.png" docs/images/master.png && \
 	cp "$$tmp/switchover-800.png" docs/images/switchover.png && \
 	cd api/web/dashboard/page && sha256sum * >$(CURDIR)/docs/images/page.sha256
 
 .PHONY: test-packages
-test-packages: runner ## builds everything that is handed out for this architecture, twice, and looks into it
+test-packages: runner ## builds all release artifacts for this architecture twice, and checks their contents
 	@scripts/get-rpm.sh
 	$(RUN) TEST_PACKAGES=1 -timeout 20m ./test/packages
 
 .PHONY: test-systemd
 # Boots three hosts, each with its own systemd. The two packages differ only in their version.
 LAB_ROOTFS ?= bookworm
-test-systemd: runner ## packages on hosts with a real systemd; needs root. LAB_ROOTFS=trixie for another one
+test-systemd: runner ## the packages on hosts with a real systemd; needs root. LAB_ROOTFS=trixie uses Debian 13
 	@scripts/get-rootfs.sh $(LAB_ROOTFS)
 	@rm -rf bin/lab && mkdir -p bin/lab
 	@for n in 1 2; do \
@@ -155,7 +155,7 @@ releases: ## bin/releases: sentineld of the oldest and of the last release, from
 	@GO=$(GO) scripts/get-releases.sh
 
 .PHONY: keep
-keep: redis ## a data directory and a backup that RELEASE leaves, into raftfsm/node/testdata
+keep: redis ## saves a data directory and a backup written by RELEASE to raftfsm/node/testdata
 	@GO=$(GO) scripts/get-releases.sh $(RELEASE)
 	$(GO) test -count 1 -v -run '^TestKeep$$' ./test/upgrade -args -releases $(CURDIR)/bin/releases -keep $(RELEASE)
 
@@ -166,13 +166,13 @@ test-upgrade: redis releases runner ## clusters of released programs, rolled to 
 
 .PHONY: soak
 SOAK ?= 2m
-soak: redis runner ## everything comes and goes that does so in years, and nothing may be left of it; SOAK=2h for longer than 2 minutes
+soak: redis runner ## checks for leaks while masters, clients and nodes are added and removed; SOAK=2h runs longer than 2 minutes
 	$(RUN) SOAK=$(SOAK) -v -timeout 0 ./test/soak
 
 .PHONY: simulate
 SCHEDULES ?= 200
 SEED      ?= 1
-simulate: ## whole clusters under random faults and orders, in virtual time; SCHEDULES=200 from SEED=1, and a history for every tenth
+simulate: ## whole clusters under random faults and commands, in virtual time; SCHEDULES=200 and SEED=1 by default
 	$(GO) test -C test/sim -timeout 0 -run '^Test(Schedules|Histories)$$' -seed $(SEED) -schedules $(SCHEDULES) -histories $$(( ($(SCHEDULES) + 9) / 10 ))
 
 .PHONY: chaos
@@ -182,12 +182,12 @@ chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minute
 	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -seed $(SEED) -only '$(ONLY)' $(if $(RS),-redis-sentinel) $$servers
 
 .PHONY: test-compose
-test-compose: ## deploy/compose by the real docker-compose; as root, on Debian, with micromamba
+test-compose: ## deploy/compose with docker-compose; needs root, Debian and micromamba
 	test/kube/lab.sh get
 	test/kube/lab.sh compose
 
 .PHONY: test-kube
-test-kube: ## deploy/chart in a real Kubernetes while clients write; as root, on Debian, with micromamba. USUAL=1 for Redis Sentinel, and the move from it
+test-kube: ## deploy/chart in a real Kubernetes while clients write; needs root, Debian and micromamba. USUAL=1 also tests Redis Sentinel and the migration from it
 	test/kube/lab.sh get
 	test/kube/lab.sh test $(if $(USUAL),-usual -test.run Usual,-test.skip Usual)
 
@@ -195,7 +195,7 @@ test-kube: ## deploy/chart in a real Kubernetes while clients write; as root, on
 # The tests in which server versions behave differently: crashes and recoveries, lost writes,
 # restarts of all servers, empty restarts, a forced failover, and switchovers under writes.
 HEART = ^TestMasterEnds$$/^(sigkill|shutdown)$$|^TestCandidateDies$$|^TestGoRedisForced$$|^TestSwitchoverUnderWrites$$|^TestPowerLoss$$|^TestRestartWithoutRoles$$|^TestEmptyRestart$$|^TestEmptyRestartOfOneLargeKey$$|^TestLostWritesAreKept$$|^TestLateWritesAreKept$$|^TestReplicaThatLacksWrites$$|^TestWaitOutlivesLeaders$$|^TestNobodyHasAnyData$$|^TestNobodyIsTheMaster$$|^TestStatusReportsClientErrors$$
-test-servers: runner ## the heart of e2e with real servers of five versions, which are fetched into bin/servers
+test-servers: runner ## the core of e2e with five Redis and Valkey versions, which are fetched into bin/servers
 	@set -e; servers=$$(scripts/get-servers.sh); for dir in $$servers; do \
 		$$dir/redis-server --version; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '$(HEART)' ./test/e2e; \
@@ -208,15 +208,15 @@ test-servers: runner ## the heart of e2e with real servers of five versions, whi
 	done
 
 .PHONY: bench
-bench: redis ## many masters, beside redis-sentinel, into docs/reference/benchmarks.md; RUNS=3 by default, ONLY names one experiment
+bench: redis ## measures many masters against redis-sentinel, for docs/reference/benchmarks.md; RUNS=3 by default, ONLY selects one experiment
 	$(GO) run ./test/bench -scale -rounds $(or $(RUNS),3) -only '$(ONLY)' -write docs/reference/benchmarks.md
 
 .PHONY: bench-failover
-bench-failover: redis ## the figures of docs/reference/benchmarks.md; ROUNDS=20 by default
+bench-failover: redis ## measures failover times, for docs/reference/benchmarks.md; ROUNDS=20 by default
 	$(GO) run ./test/bench -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-protocol
-bench-protocol: redis ## the Sentinel protocol's figures of docs/reference/benchmarks.md, beside redis-sentinel; ROUNDS=20 by default
+bench-protocol: redis ## measures the Sentinel protocol against redis-sentinel, for docs/reference/benchmarks.md; ROUNDS=20 by default
 	$(GO) run ./test/bench -protocol -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-crash
@@ -224,11 +224,11 @@ bench-crash: redis ## a writer's outage with crash-after-milliseconds, into docs
 	$(GO) run ./test/bench -crash -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-switchover
-bench-switchover: redis ## what planned switchovers cost those who write, into docs/reference/benchmarks.md; ROUNDS=20 by default
+bench-switchover: redis ## measures the write outage of switchovers, for docs/reference/benchmarks.md; ROUNDS=20 by default
 	$(GO) run ./test/bench -switchover -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-proxy
-bench-proxy: redis clients ## clients that know one address, through a proxy and through HAProxy, into docs/reference/benchmarks.md; ROUNDS=5 by default
+bench-proxy: redis clients ## measures the proxy against HAProxy, for docs/reference/benchmarks.md; ROUNDS=5 by default
 	$(GO) run ./test/bench -proxy -rounds $(or $(ROUNDS),5) -write docs/reference/benchmarks.md
 
 .PHONY: mutants
@@ -259,11 +259,11 @@ lint: ## Go, protobuf, shell and systemd units
 	@scripts/check-units.sh
 
 .PHONY: proto
-proto: ## the committed generated code
+proto: ## regenerates the committed protobuf code
 	$(BUF) generate
 
 .PHONY: proto-check
-proto-check: ## fails where the generated code is not current
+proto-check: ## fails if the generated code is outdated
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && $(BUF) generate -o "$$tmp" && \
 	for f in $$(cd "$$tmp" && find . -name '*.go'); do diff -u "$$f" "$$tmp/$$f" || exit 1; done && \
 	for f in $$(find ./proto -name '*.pb.go'); do \
@@ -271,21 +271,21 @@ proto-check: ## fails where the generated code is not current
 	done
 
 .PHONY: dashboard
-dashboard: ## the committed files of the dashboard, from their TypeScript; wants node and npm
+dashboard: ## builds the committed dashboard files from their TypeScript; needs node and npm
 	@scripts/build-dashboard.sh
 
 .PHONY: dashboard-check
-dashboard-check: ## fails where they, or the screenshots of the page, are not current
+dashboard-check: ## fails if the dashboard files or the screenshots are outdated
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && scripts/build-dashboard.sh "$$tmp" && \
 	diff -rq "$$tmp" api/web/dashboard/page || { echo "api/web/dashboard/page is not built from api/web/dashboard/ui as it is: make dashboard" >&2; exit 1; }
 	@cd api/web/dashboard/page && sha256sum --quiet -c $(CURDIR)/docs/images/page.sha256 || { echo "docs/images shows another page than api/web/dashboard/page: make pictures" >&2; exit 1; }
 
 .PHONY: api-check
-api-check: ## fails where a public Go package has lost or changed an exported name since v0.5.0
+api-check: ## fails if a public Go package has lost or changed an exported name since v0.5.0
 	@GO='$(GO)' scripts/check-api.sh
 
 .PHONY: tidy-check
-tidy-check: ## fails where go.mod or go.sum are not tidy
+tidy-check: ## fails if go.mod or go.sum is not tidy
 	$(GO) mod tidy -diff
 
 .PHONY: check
