@@ -26,73 +26,73 @@ type cause int
 
 const (
 	bySwitchover cause = iota
-	toldByHistory
-	toldAsRestart
-	untold
-	causes
+	reportedByFailover
+	reportedAsRestart
+	unreported
+	numCauses
 )
 
-// circumstances are what the harness knows of a step.
-type circumstances struct {
+// stepFacts are what the harness knows of a step.
+type stepFacts struct {
 	// planned: nothing happened to a server but switchovers.
 	planned bool
 	// restarted is a master that came back with less data where no guard promises to act; "" for none.
 	restarted string
 	// wiped: that master has lost its disk, too. Otherwise it has the writes of all earlier steps.
 	wiped bool
-	// keeps: the group has keep-lost-writes on.
-	keeps bool
+	// keepsLostWrites: the group has keep-lost-writes on.
+	keepsLostWrites bool
 }
 
 // losses are the lost writes of a group in one step.
 type losses struct {
-	by [causes]int
+	byCause [numCauses]int
 	// kept counts those in a file of keep-lost-writes.
-	kept   int
-	broken []violation
+	kept       int
+	violations []violation
 }
 
-// explain lays each lost write to a cause.
-func explain(lost []write, h history, c circumstances) losses {
+// attributeLosses lays each lost write to a cause.
+func attributeLosses(lost []write, h history, c stepFacts) losses {
 	var out losses
 	wrong := map[promise][]write{}
 	used := map[*sentinelv1.Failover]int64{}
 	for _, w := range lost {
-		f := h.covering(w, used)
+		f := h.findExplainingFailover(w, used)
 		switch {
 		case c.planned:
-			out.by[bySwitchover]++
+			out.byCause[bySwitchover]++
 			wrong[switchoverLost] = append(wrong[switchoverLost], w)
 		case f != nil && w.found == 0:
 			used[f] += w.Bytes()
-			out.by[toldByHistory]++
+			out.byCause[reportedByFailover]++
 			if h.kept[w.Key] {
 				out.kept++
-			} else if c.keeps && owesFile(f) {
+			} else if c.keepsLostWrites && requiresLostWritesFile(f) {
 				wrong[notKept] = append(wrong[notKept], w)
 			}
 		case c.restarted != "" && slices.Contains(h.restarted, c.restarted) && (c.wiped || w.found == 0):
-			out.by[toldAsRestart]++
+			out.byCause[reportedAsRestart]++
 		case f != nil:
-			out.by[toldByHistory]++
+			out.byCause[reportedByFailover]++
 			wrong[replicatedLost] = append(wrong[replicatedLost], w)
 		default:
-			out.by[untold]++
-			wrong[lostUntold] = append(wrong[lostUntold], w)
+			out.byCause[unreported]++
+			wrong[lossUnreported] = append(wrong[lossUnreported], w)
 		}
 	}
 	for _, p := range promises {
 		if ws := wrong[p]; len(ws) > 0 {
 			first, last := ws[0], ws[len(ws)-1]
-			out.broken = append(out.broken, violation{p, fmt.Sprintf("%d writes, from %s (%s at %s) to %s (%s at %s)%s",
-				len(ws), first.Key, first.Server, clock(first.Acked), last.Key, last.Server, clock(last.Acked), h)})
+			out.violations = append(out.violations, violation{p, fmt.Sprintf("%d writes, from %s (%s at %s) to %s (%s at %s)%s",
+				len(ws), first.Key, first.Server, formatTime(first.Acked), last.Key, last.Server, formatTime(last.Acked), h)})
 		}
 	}
 	return out
 }
 
-// covering returns the first failover that can have lost a write and whose loss has room for it beside the bytes that are used; nil for none.
-func (h history) covering(w write, used map[*sentinelv1.Failover]int64) *sentinelv1.Failover {
+// findExplainingFailover returns the first failover that can have lost a write and whose loss has room for it beside the bytes that are used; nil for none.
+func (h history) findExplainingFailover(w write, used map[*sentinelv1.Failover]int64) *sentinelv1.Failover {
 	// A write is lost by the failover that replaces the server which took it, or by a later one.
 	replaced := w.found > 0 || w.Server == ""
 	for i, f := range h.failovers {
@@ -123,8 +123,8 @@ func promotedBefore(failovers []*sentinelv1.Failover, server string, t time.Time
 	})
 }
 
-// owesFile reports whether the old master's process has survived, and history gives no reason why its writes are not kept.
-func owesFile(f *sentinelv1.Failover) bool {
+// requiresLostWritesFile reports whether the old master's process has survived, and history gives no reason why its writes are not kept.
+func requiresLostWritesFile(f *sentinelv1.Failover) bool {
 	kept := f.GetKeptWrites()
 	return f.GetLossKind() == sentinelv1.LossKind_LOSS_KIND_EXACT && (kept == "" || strings.HasSuffix(kept, ".resp"))
 }
@@ -132,7 +132,7 @@ func owesFile(f *sentinelv1.Failover) bool {
 func (h history) String() string {
 	var b strings.Builder
 	for _, f := range h.failovers {
-		fmt.Fprintf(&b, "\n\t%s epoch %d, %s, %s to %s, %s; lost: %s; kept: %s; %s", clock(f.GetBegunAt().AsTime()), f.GetEpoch(), render.Kind(f),
+		fmt.Fprintf(&b, "\n\t%s epoch %d, %s, %s to %s, %s; lost: %s; kept: %s; %s", formatTime(f.GetBegunAt().AsTime()), f.GetEpoch(), render.Kind(f),
 			client.HostPort(f.GetFrom()), client.HostPort(f.GetTo()), render.Outcome(f.GetOutcome()), render.Loss(f.GetLossKind(), f.GetLossBytes()),
 			f.GetKeptWrites(), f.GetReason())
 		for _, s := range f.GetSteps() {

@@ -40,44 +40,44 @@ func TestExplain(t *testing.T) {
 	for name, c := range map[string]struct {
 		lost    []write
 		history history
-		known   circumstances
-		by      [causes]int
+		known   stepFacts
+		by      [numCauses]int
 		broken  []promise
 	}{
-		"no failover":          {lost: []write{w}, by: [causes]int{untold: 1}, broken: []promise{lostUntold}},
-		"an unknown loss":      {lost: []write{w}, history: of(failover("a", "b", 11, unknown, 0)), by: [causes]int{toldByHistory: 1}},
-		"an aborted failover":  {lost: []write{w}, history: of(aborted), by: [causes]int{untold: 1}, broken: []promise{lostUntold}},
-		"another master's":     {lost: []write{w}, history: of(failover("b", "a", 9, unknown, 0)), by: [causes]int{untold: 1}, broken: []promise{lostUntold}},
-		"a later failover":     {lost: []write{w}, history: of(failover("a", "b", 11, exact, 0), failover("b", "c", 12, unknown, 0)), by: [causes]int{toldByHistory: 1}},
-		"a switchover":         {lost: []write{w}, history: of(planned), known: circumstances{planned: true}, by: [causes]int{bySwitchover: 1}, broken: []promise{switchoverLost}},
-		"what all servers had": {lost: []write{replicated}, history: of(failover("a", "b", 11, unknown, 0)), by: [causes]int{toldByHistory: 1}, broken: []promise{replicatedLost}},
+		"no failover":          {lost: []write{w}, by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported}},
+		"an unknown loss":      {lost: []write{w}, history: of(failover("a", "b", 11, unknown, 0)), by: [numCauses]int{reportedByFailover: 1}},
+		"an aborted failover":  {lost: []write{w}, history: of(aborted), by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported}},
+		"another master's":     {lost: []write{w}, history: of(failover("b", "a", 9, unknown, 0)), by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported}},
+		"a later failover":     {lost: []write{w}, history: of(failover("a", "b", 11, exact, 0), failover("b", "c", 12, unknown, 0)), by: [numCauses]int{reportedByFailover: 1}},
+		"a switchover":         {lost: []write{w}, history: of(planned), known: stepFacts{planned: true}, by: [numCauses]int{bySwitchover: 1}, broken: []promise{switchoverLost}},
+		"what all servers had": {lost: []write{replicated}, history: of(failover("a", "b", 11, unknown, 0)), by: [numCauses]int{reportedByFailover: 1}, broken: []promise{replicatedLost}},
 		"its master's earlier failover": {
-			lost: []write{w}, history: of(failover("a", "b", 8, unknown, 0), failover("b", "a", 9, unknown, 0)), by: [causes]int{untold: 1}, broken: []promise{lostUntold},
+			lost: []write{w}, history: of(failover("a", "b", 8, unknown, 0), failover("b", "a", 9, unknown, 0)), by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported},
 		},
 		"one byte too few": {
-			lost: []write{w, w}, history: of(failover("a", "b", 11, exact, 2*w.Bytes()-1)), by: [causes]int{toldByHistory: 1, untold: 1}, broken: []promise{lostUntold},
+			lost: []write{w, w}, history: of(failover("a", "b", 11, exact, 2*w.Bytes()-1)), by: [numCauses]int{reportedByFailover: 1, unreported: 1}, broken: []promise{lossUnreported},
 		},
 		"not in the file": {
-			lost: []write{w}, history: of(failover("a", "b", 11, exact, 99)), known: circumstances{keeps: true}, by: [causes]int{toldByHistory: 1}, broken: []promise{notKept},
+			lost: []write{w}, history: of(failover("a", "b", 11, exact, 99)), known: stepFacts{keepsLostWrites: true}, by: [numCauses]int{reportedByFailover: 1}, broken: []promise{notKept},
 		},
 		"a restart that is told": {
-			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}}, known: circumstances{restarted: "a:1", wiped: true}, by: [causes]int{toldAsRestart: 2},
+			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}}, known: stepFacts{restarted: "a:1", wiped: true}, by: [numCauses]int{reportedAsRestart: 2},
 		},
 		"a restart with a disk that had the write": {
-			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}}, known: circumstances{restarted: "a:1"},
-			by: [causes]int{toldAsRestart: 1, untold: 1}, broken: []promise{lostUntold},
+			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}}, known: stepFacts{restarted: "a:1"},
+			by: [numCauses]int{reportedAsRestart: 1, unreported: 1}, broken: []promise{lossUnreported},
 		},
 		"a failover in a step of switchovers": {
-			lost: []write{w}, history: of(failover("a", "b", 11, unknown, 0)), known: circumstances{planned: true},
-			by: [causes]int{bySwitchover: 1}, broken: []promise{switchoverLost},
+			lost: []write{w}, history: of(failover("a", "b", 11, unknown, 0)), known: stepFacts{planned: true},
+			by: [numCauses]int{bySwitchover: 1}, broken: []promise{switchoverLost},
 		},
-		"a restart that is not told": {lost: []write{w}, known: circumstances{restarted: "a:1"}, by: [causes]int{untold: 1}, broken: []promise{lostUntold}},
+		"a restart that is not told": {lost: []write{w}, known: stepFacts{restarted: "a:1"}, by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported}},
 		"a restart that a guard covers": {
-			lost: []write{w}, history: history{restarted: []string{"a:1"}}, by: [causes]int{untold: 1}, broken: []promise{lostUntold},
+			lost: []write{w}, history: history{restarted: []string{"a:1"}}, by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported},
 		},
 	} {
-		if got := explain(c.lost, c.history, c.known); got.by != c.by || !slices.Equal(broken(got.broken), c.broken) {
-			t.Errorf("%s: %v, %q; want %v, %q", name, got.by, broken(got.broken), c.by, c.broken)
+		if got := attributeLosses(c.lost, c.history, c.known); got.byCause != c.by || !slices.Equal(broken(got.violations), c.broken) {
+			t.Errorf("%s: %v, %q; want %v, %q", name, got.byCause, broken(got.violations), c.by, c.broken)
 		}
 	}
 }
@@ -85,21 +85,21 @@ func TestExplain(t *testing.T) {
 func TestNamed(t *testing.T) {
 	by := &node{}
 	for name, c := range map[string]struct {
-		do   func(n *named)
+		do   func(n *masterTracker)
 		want []promise
 	}{
-		"the master of its epoch":      {func(n *named) { n.led(arrival{"w", 1, "a"}) }, nil},
-		"the master of a later epoch":  {func(n *named) { n.led(arrival{"w", 1, "b"}) }, nil},
-		"a former master":              {func(n *named) { n.led(arrival{"w", 2, "a"}) }, []promise{misled}},
-		"a server that was not named":  {func(n *named) { n.led(arrival{"w", 0, "c"}) }, []promise{misled}},
-		"another master for one epoch": {func(n *named) { n.name("n2", 2, "c") }, []promise{twoMasters}},
-		"a node that goes back":        {func(n *named) { n.answered(by, answer{7, 2}); n.answered(by, answer{7, 1}) }, []promise{misled}},
+		"the master of its epoch":      {func(n *masterTracker) { n.recordArrival(arrival{"w", 1, "a"}) }, nil},
+		"the master of a later epoch":  {func(n *masterTracker) { n.recordArrival(arrival{"w", 1, "b"}) }, nil},
+		"a former master":              {func(n *masterTracker) { n.recordArrival(arrival{"w", 2, "a"}) }, []promise{misrouted}},
+		"a server that was not named":  {func(n *masterTracker) { n.recordArrival(arrival{"w", 0, "c"}) }, []promise{misrouted}},
+		"another master for one epoch": {func(n *masterTracker) { n.recordMaster("n2", 2, "c") }, []promise{twoMasters}},
+		"a node that goes back":        {func(n *masterTracker) { n.recordEpoch(by, epochReport{7, 2}); n.recordEpoch(by, epochReport{7, 1}) }, []promise{misrouted}},
 	} {
-		var n named
-		n.name("n1", 1, "a")
-		n.name("n1", 2, "b")
+		var n masterTracker
+		n.recordMaster("n1", 1, "a")
+		n.recordMaster("n1", 2, "b")
 		c.do(&n)
-		if got := broken(n.judge(n.takeArrivals(), 2)); !slices.Equal(got, c.want) {
+		if got := broken(n.takeViolations(n.takeArrivals(), 2)); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

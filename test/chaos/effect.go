@@ -47,8 +47,8 @@ func stop(ctx context.Context, victims ...*member) error {
 	})
 }
 
-// silent returns an error where one of the members accepts or refuses a connection from a host.
-func silent(ctx context.Context, from string, members []*member) error {
+// checkUnreachable returns an error where one of the members accepts or refuses a connection from a host.
+func checkUnreachable(ctx context.Context, from string, members []*member) error {
 	return lab.Each(members, func(m *member) error {
 		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		defer cancel()

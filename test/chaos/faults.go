@@ -19,8 +19,8 @@ type fault struct {
 	name string
 	// prepare comes before the writers write fast; nil for nothing.
 	prepare func(ctx context.Context, s *step) error
-	// strike brings it about, sees that it has taken effect, and returns when it is to end.
-	strike func(ctx context.Context, s *step) error
+	// inject brings it about, sees that it has taken effect, and returns when it is to end.
+	inject func(ctx context.Context, s *step) error
 	// planned: it does nothing to a server but switchovers, so no write may be lost.
 	planned bool
 	// inSync: it at most crashes a master whose replicas are in sync, so nothing may be quarantined.
@@ -28,66 +28,66 @@ type fault struct {
 }
 
 var faults = []fault{
-	{name: "kill: master", inSync: true, prepare: func(ctx context.Context, s *step) error { return s.setDownAfter(ctx, 10*patience) }, strike: killMasters},
-	{name: "kill: replica and node", inSync: true, strike: func(ctx context.Context, s *step) error {
+	{name: "kill: master", inSync: true, prepare: func(ctx context.Context, s *step) error { return s.setDownAfter(ctx, 10*waitLimit) }, inject: killMasters},
+	{name: "kill: replica and node", inSync: true, inject: func(ctx context.Context, s *step) error {
 		victims, which := []*member{&s.node.member}, s.rand.IntN(2)
 		for _, g := range s.groups {
 			victims = append(victims, &g.replicas()[which].member)
 		}
-		s.away = s.node
-		return errors.Join(kill(victims...), s.served(ctx, func(*group, string) bool { return true }))
+		s.downNode = s.node
+		return errors.Join(kill(victims...), s.awaitServed(ctx, func(*group, string) bool { return true }))
 	}},
-	{name: "kill: master, then leader", inSync: true, strike: func(ctx context.Context, s *step) error {
+	{name: "kill: master, then leader", inSync: true, inject: func(ctx context.Context, s *step) error {
 		err := kill(s.masters()...)
-		s.aroundFailover(ctx)
-		s.away = s.leader
-		return errors.Join(err, kill(&s.leader.member), s.replaced(ctx))
+		s.sleepIntoFailover(ctx)
+		s.downNode = s.leader
+		return errors.Join(err, kill(&s.leader.member), s.awaitNewMasters(ctx))
 	}},
-	{name: "kill: leader in a switchover", strike: killInSwitchover, planned: true},
-	{name: "kill: all nodes", inSync: true, strike: func(ctx context.Context, s *step) error {
+	{name: "kill: leader in a switchover", inject: killInSwitchover, planned: true},
+	{name: "kill: all nodes", inSync: true, inject: func(ctx context.Context, s *step) error {
 		err := lab.Each(s.nodes, func(n *node) error { return kill(&n.member) })
 		wait.Sleep(ctx, time.Second)
 		return err
 	}},
-	{name: "kill: host of master and node", strike: func(ctx context.Context, s *step) error {
+	{name: "kill: host of master and node", inject: func(ctx context.Context, s *step) error {
 		// A host without power says nothing, not even that its ports are closed.
 		victims := append(s.masters(), &s.node.member)
-		s.away = s.node
-		err := s.net.Part(hostsOf(victims), s.hostsBut(hostsOf(victims)))
-		return errors.Join(err, kill(victims...), silent(ctx, s.node.app, victims), s.replaced(ctx))
+		s.downNode = s.node
+		err := s.net.Part(hostsOf(victims), s.hostsExcept(hostsOf(victims)))
+		return errors.Join(err, kill(victims...), checkUnreachable(ctx, s.node.app, victims), s.awaitNewMasters(ctx))
 	}},
-	{name: "stop: master", strike: func(ctx context.Context, s *step) error {
-		return errors.Join(stop(ctx, s.masters()...), s.replaced(ctx))
+	{name: "stop: master", inject: func(ctx context.Context, s *step) error {
+		return errors.Join(stop(ctx, s.masters()...), s.awaitNewMasters(ctx))
 	}},
-	{name: "stop: leader, after master's kill", inSync: true, strike: func(ctx context.Context, s *step) error {
+	{name: "stop: leader, after master's kill", inSync: true, inject: func(ctx context.Context, s *step) error {
 		err := kill(s.masters()...)
-		s.aroundFailover(ctx)
-		s.away = s.leader
-		return errors.Join(err, stop(ctx, &s.leader.member), s.replaced(ctx))
+		s.sleepIntoFailover(ctx)
+		s.downNode = s.leader
+		return errors.Join(err, stop(ctx, &s.leader.member), s.awaitNewMasters(ctx))
 	}},
-	{name: "partition: master and writers", strike: func(ctx context.Context, s *step) error {
-		s.apart = s.node.app
+	{name: "partition: master and writers", inject: func(ctx context.Context, s *step) error {
+		s.isolatedHost = s.node.app
 		return s.cutOffMasters(ctx, s.node.app)
 	}},
-	{name: "partition: master, leader and writers", strike: func(ctx context.Context, s *step) error {
-		s.apart = s.leader.app
+	{name: "partition: master, leader and writers", inject: func(ctx context.Context, s *step) error {
+		s.isolatedHost = s.leader.app
 		return s.cutOffMasters(ctx, s.leader.app, s.leader.host)
 	}},
-	{name: "partition: master from nodes", strike: func(ctx context.Context, s *step) error {
+	{name: "partition: master from nodes", inject: func(ctx context.Context, s *step) error {
 		err := s.net.Part(hostsOf(s.masters()), []string{s.nodes[0].host, s.nodes[1].host, s.nodes[2].host})
-		return errors.Join(err, silent(ctx, s.node.host, s.masters()), s.replaced(ctx))
+		return errors.Join(err, checkUnreachable(ctx, s.node.host, s.masters()), s.awaitNewMasters(ctx))
 	}},
-	{name: "partition: replicas, then master's kill", prepare: prepareRestart, strike: killAheadOfReplicas},
-	{name: "full disk: all nodes, then master's kill", inSync: true, strike: func(ctx context.Context, s *step) error {
+	{name: "partition: replicas, then master's kill", prepare: prepareRestart, inject: killAheadOfReplicas},
+	{name: "full disk: all nodes, then master's kill", inSync: true, inject: func(ctx context.Context, s *step) error {
 		err := lab.Each(s.nodes, func(n *node) error { return n.disk.fill(ctx) })
-		return errors.Join(err, kill(s.masters()...), s.replaced(ctx))
+		return errors.Join(err, kill(s.masters()...), s.awaitNewMasters(ctx))
 	}},
-	{name: "full disk: master", strike: fillMasters},
-	{name: "restart: master, with its disk", prepare: prepareRestart, strike: func(ctx context.Context, s *step) error {
-		return s.each(func(g *group) error { return restart(ctx, g, false) })
+	{name: "full disk: master", inject: fillMasters},
+	{name: "restart: master, with its disk", prepare: prepareRestart, inject: func(ctx context.Context, s *step) error {
+		return s.forEachGroup(func(g *group) error { return restart(ctx, g, false) })
 	}},
-	{name: "restart: master, empty", prepare: prepareRestart, strike: func(ctx context.Context, s *step) error {
-		return s.each(func(g *group) error { return restart(ctx, g, true) })
+	{name: "restart: master, empty", prepare: prepareRestart, inject: func(ctx context.Context, s *step) error {
+		return s.forEachGroup(func(g *group) error { return restart(ctx, g, true) })
 	}},
 }
 
@@ -96,12 +96,12 @@ func killMasters(ctx context.Context, s *step) error {
 	if err := kill(s.masters()...); err != nil {
 		return err
 	}
-	err := s.each(func(g *group) error {
-		p := unserved
+	err := s.forEachGroup(func(g *group) error {
+		p := writesUnavailable
 		if g.guards.has(crashAfter) {
 			p = crashIgnored
 		}
-		s.hold(g, p, s.servedIn(ctx, g, successor))
+		s.reportIfError(g, p, s.awaitGroupServed(ctx, g, isNewMaster))
 		return context.Cause(ctx)
 	})
 	return errors.Join(err, s.setDownAfter(ctx, downAfter))
@@ -109,7 +109,7 @@ func killMasters(ctx context.Context, s *step) error {
 
 // setDownAfter sets down-after-milliseconds of the groups with crash-after-milliseconds.
 func (s *step) setDownAfter(ctx context.Context, d time.Duration) error {
-	return s.each(func(g *group) error {
+	return s.forEachGroup(func(g *group) error {
 		if !g.guards.has(crashAfter) {
 			return nil
 		}
@@ -119,21 +119,21 @@ func (s *step) setDownAfter(ctx context.Context, d time.Duration) error {
 	})
 }
 
-// aroundFailover waits for a moment at which some groups are likely to be in the midst of a failover.
-func (s *step) aroundFailover(ctx context.Context) {
+// sleepIntoFailover waits for a moment at which some groups are likely to be in the midst of a failover.
+func (s *step) sleepIntoFailover(ctx context.Context) {
 	wait.Sleep(ctx, time.Duration(s.rand.Int64N(int64(downAfter+downAfter/4))))
 }
 
 // cutOffMasters parts the masters and some hosts from all others, until the masters are replaced and those with a fence refuse writes.
 func (s *step) cutOffMasters(ctx context.Context, with ...string) error {
 	side := append(hostsOf(s.masters()), with...)
-	others := s.hostsBut(side)
-	if err := errors.Join(s.net.Part(side, others), silent(ctx, others[0], s.masters()), s.replaced(ctx)); err != nil {
+	others := s.hostsExcept(side)
+	if err := errors.Join(s.net.Part(side, others), checkUnreachable(ctx, others[0], s.masters()), s.awaitNewMasters(ctx)); err != nil {
 		return err
 	}
-	return s.each(func(g *group) error {
+	return s.forEachGroup(func(g *group) error {
 		if g.guards.has(fence) {
-			s.hold(g, unfenced, until(ctx, "the master that is cut off refuses writes", func() error {
+			s.reportIfError(g, unfenced, until(ctx, "the master that is cut off refuses writes", func() error {
 				if err := g.master.client.Set(ctx, "probe", value, 0).Err(); !redis.HasErrorPrefix(err, "NOREPLICAS") {
 					return errors.Join(errors.New("it does not say NOREPLICAS"), err)
 				}
@@ -148,14 +148,14 @@ func (s *step) cutOffMasters(ctx context.Context, with ...string) error {
 func killInSwitchover(ctx context.Context, s *step) error {
 	begun := make(chan error, len(s.groups))
 	for _, g := range s.groups {
-		go func() { begun <- s.watcher.switchover(ctx, s.leader, g) }()
+		go func() { begun <- s.system.switchover(ctx, s.leader, g) }()
 	}
 	delay := time.Duration(s.rand.Int64N(int64(20 * time.Millisecond)))
 	var killed time.Time
 	for range s.groups {
 		if err := <-begun; err == nil && killed.IsZero() {
 			wait.Sleep(ctx, delay)
-			killed, s.away = time.Now(), s.leader
+			killed, s.downNode = time.Now(), s.leader
 			if err := kill(&s.leader.member); err != nil {
 				return err
 			}
@@ -165,13 +165,13 @@ func killInSwitchover(ctx context.Context, s *step) error {
 		return errMissed
 	}
 	s.openAt = killed
-	return s.served(ctx, func(*group, string) bool { return true })
+	return s.awaitServed(ctx, func(*group, string) bool { return true })
 }
 
 // killAheadOfReplicas breaks replication for 2 s or more, and kills the masters. They stay down for twice down-after, and until those are replaced that no
 // guard protects. One with max-failover-loss-milliseconds must still be the master then.
 func killAheadOfReplicas(ctx context.Context, s *step) error {
-	err := s.each(func(g *group) error {
+	err := s.forEachGroup(func(g *group) error {
 		replicas := g.replicas()
 		if err := s.net.Refuse(g.master.host, false, replicas[0].host, replicas[1].host); err != nil {
 			return err
@@ -191,28 +191,28 @@ func killAheadOfReplicas(ctx context.Context, s *step) error {
 	}
 	wait.Sleep(ctx, 2*time.Second)
 	// The guard goes by what the nodes have read, and a busy machine may have kept them from it.
-	if err := s.each(func(g *group) error {
+	if err := s.forEachGroup(func(g *group) error {
 		if !g.guards.has(maxLoss) {
 			return nil
 		}
-		return until(ctx, "explain says that no replica may take over", func() error { return s.watcher.(*sentineld).forbidsFailover(ctx, g) })
+		return until(ctx, "explain says that no replica may take over", func() error { return s.system.(*sentineld).checkFailoverBlocked(ctx, g) })
 	}); err != nil {
 		return err
 	}
-	if err := errors.Join(kill(s.masters()...), s.each(func(g *group) error { return s.net.Admit(g.master.host) })); err != nil {
+	if err := errors.Join(kill(s.masters()...), s.forEachGroup(func(g *group) error { return s.net.Admit(g.master.host) })); err != nil {
 		return err
 	}
 	wait.Sleep(ctx, 2*downAfter)
-	_ = s.each(func(g *group) error {
+	_ = s.forEachGroup(func(g *group) error {
 		if !g.guards.has(maxLoss) && !g.guards.has(fence) { // a fence may have given both replicas up
-			s.hold(g, unserved, s.servedIn(ctx, g, successor))
+			s.reportIfError(g, writesUnavailable, s.awaitGroupServed(ctx, g, isNewMaster))
 		}
 		return nil
 	})
-	return s.each(func(g *group) error {
-		moved := g.named.agreed(s.nodes, g.master.addr)
+	return s.forEachGroup(func(g *group) error {
+		moved := g.tracker.checkAgreement(s.nodes, g.master.addr)
 		if g.guards.has(maxLoss) {
-			s.hold(g, lossAllowed, moved)
+			s.reportIfError(g, lossLimitExceeded, moved)
 		}
 		if moved == nil && g.losesByRestart(false) {
 			g.restart = g.master
@@ -230,8 +230,8 @@ func fillMasters(ctx context.Context, s *step) error {
 			damaged = append(damaged, g.master)
 		}
 	}
-	s.afterRest = func() error { return lab.Each(damaged, func(v *server) error { return v.rewriteLog(ctx) }) }
-	return errors.Join(s.each(func(g *group) error { return fillMaster(ctx, g) }), s.replaced(ctx))
+	s.afterRest = func() error { return lab.Each(damaged, func(v *server) error { return v.rewriteAOF(ctx) }) }
+	return errors.Join(s.forEachGroup(func(g *group) error { return fillMaster(ctx, g) }), s.awaitNewMasters(ctx))
 }
 
 // fillMaster fills a master's disk, and waits until it refuses writes for that.
@@ -260,9 +260,9 @@ func prepareRestart(ctx context.Context, s *step) error {
 	for _, g := range s.groups {
 		masters = append(masters, g.master)
 	}
-	s.afterRest = func() error { return lab.Each(masters, func(m *server) error { return delayCopies(ctx, m, "0") }) }
-	return s.each(func(g *group) error {
-		if err := delayCopies(ctx, g.master, "5"); err != nil || g.appendOnly {
+	s.afterRest = func() error { return lab.Each(masters, func(m *server) error { return setSyncDelay(ctx, m, "0") }) }
+	return s.forEachGroup(func(g *group) error {
+		if err := setSyncDelay(ctx, g.master, "5"); err != nil || g.appendOnly {
 			return err
 		}
 		return until(ctx, "the dump is written", func() error { return g.master.client.Save(ctx).Err() })
@@ -286,7 +286,7 @@ func restart(ctx context.Context, g *group, empty bool) error {
 	return m.Start(ctx)
 }
 
-func delayCopies(ctx context.Context, s *server, seconds string) error {
+func setSyncDelay(ctx context.Context, s *server, seconds string) error {
 	return until(ctx, "repl-diskless-sync-delay is set", func() error {
 		return errors.Join(s.client.ConfigSet(ctx, "repl-diskless-sync-delay", seconds).Err(), s.client.ConfigRewrite(ctx).Err())
 	})

@@ -18,7 +18,7 @@ import (
 // group is a master with two replicas, and its writers.
 type group struct {
 	*lab.Group
-	plan
+	groupConfig
 	proxyPort int
 	servers   []*server
 	writers   []*application
@@ -27,7 +27,7 @@ type group struct {
 
 	// carried are the writes of earlier steps that are checked again.
 	carried []write
-	named   named
+	tracker masterTracker
 	// restart is the step's restart of a master that no guard promises to cover; nil for none. wiped: it has lost its disk.
 	restart *server
 	wiped   bool
@@ -40,8 +40,8 @@ type server struct {
 	client *redis.Client
 }
 
-func (w *world) newGroup(ctx context.Context, place int, p plan) (*group, error) {
-	g := &group{Group: w.lab.NewGroup(fmt.Sprint("g", place+1)), plan: p, proxyPort: 6401 + place}
+func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group, error) {
+	g := &group{Group: w.lab.NewGroup(fmt.Sprint("g", place+1)), groupConfig: p, proxyPort: 6401 + place}
 	for i := range 3 {
 		s := &server{port: 7011 + 10*place + i}
 		var err error
@@ -97,8 +97,8 @@ func (s *server) replication(ctx context.Context) (map[string]string, error) {
 	return info["Replication"], err
 }
 
-// replicating returns the master if all three servers run, and two of them replicate from the third.
-func (g *group) replicating(ctx context.Context) (*server, error) {
+// intactMaster returns the master if all three servers run, and two of them replicate from the third.
+func (g *group) intactMaster(ctx context.Context) (*server, error) {
 	master, err := g.Intact(ctx)
 	if err != nil {
 		return nil, err
@@ -106,8 +106,8 @@ func (g *group) replicating(ctx context.Context) (*server, error) {
 	return g.servers[slices.Index(g.Servers, master)], nil
 }
 
-// fenced returns an error unless a master with a fence needs both replicas, and every other server needs none.
-func (g *group) fenced(ctx context.Context, master *server) error {
+// checkFence returns an error unless a master with a fence needs both replicas, and every other server needs none.
+func (g *group) checkFence(ctx context.Context, master *server) error {
 	for _, s := range g.servers {
 		want := "0"
 		if s == master && g.guards.has(fence) {
@@ -124,9 +124,9 @@ func (g *group) fenced(ctx context.Context, master *server) error {
 	return nil
 }
 
-// revive does what a full disk leaves to do. It starts a server that has ended, as a replica does that cannot write, and has one save again whose last dump
+// recoverFromFullDisk does what a full disk leaves to do. It starts a server that has ended, as a replica does that cannot write, and has one save again whose last dump
 // has failed, as its next save point would.
-func (s *server) revive(ctx context.Context) error {
+func (s *server) recoverFromFullDisk(ctx context.Context) error {
 	if !s.Running() {
 		if strings.Contains(s.Log(400), "Bad file format reading the append only file") { // see fillMasters
 			return errors.Join(s.disk.wipe(), s.Start(ctx))
@@ -139,8 +139,8 @@ func (s *server) revive(ctx context.Context) error {
 	return nil
 }
 
-// rewriteLog has a server write its append-only file anew, and waits for that.
-func (s *server) rewriteLog(ctx context.Context) error {
+// rewriteAOF has a server write its append-only file anew, and waits for that.
+func (s *server) rewriteAOF(ctx context.Context) error {
 	if err := until(ctx, "BGREWRITEAOF is taken", func() error { return s.client.BgRewriteAOF(ctx).Err() }); err != nil {
 		return err
 	}

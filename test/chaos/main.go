@@ -21,10 +21,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/programs"
 )
 
-// enclosed names the run's directory to the process that runs in namespaces of its own.
-const enclosed = "CHAOS_ENCLOSED"
+// enclosedDirEnv names the run's directory to the process that runs in namespaces of its own.
+const enclosedDirEnv = "CHAOS_ENCLOSED"
 
-const needs = "make chaos needs Linux and root, with the right to make network, mount and PID namespaces, and the programs ip, nft, nsenter and mount"
+const requirements = "make chaos needs Linux and root, with the right to make network, mount and PID namespaces, and the programs ip, nft, nsenter and mount"
 
 type options struct {
 	length        time.Duration
@@ -54,13 +54,13 @@ func main() {
 	_ = os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin") // it fails for a name that is not valid only
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	var err error
-	if dir := os.Getenv(enclosed); dir != "" && os.Getpid() == 1 { // else it would mount over the machine's own folders
+	if dir := os.Getenv(enclosedDirEnv); dir != "" && os.Getpid() == 1 { // else it would mount over the machine's own folders
 		logging.Disable()
 		if err = network.SettleIn(); err == nil {
 			err = run(ctx, os.Stdout, dir, o)
 		}
-	} else if err = lacking(); err == nil && !*check {
-		err = enclose(ctx, os.Stdout, o)
+	} else if err = checkRequirements(); err == nil && !*check {
+		err = runEnclosed(ctx, os.Stdout, o)
 	}
 	stop()
 	if err != nil {
@@ -69,22 +69,22 @@ func main() {
 	}
 }
 
-// lacking returns what this machine or user lacks for a run.
-func lacking() error {
+// checkRequirements returns what this machine or user lacks for a run.
+func checkRequirements() error {
 	if os.Geteuid() != 0 {
-		return errors.New(needs + "; this user is not root")
+		return errors.New(requirements + "; this user is not root")
 	}
 	for _, name := range []string{"ip", "nft", "nsenter", "mount"} {
 		if _, err := exec.LookPath(name); err != nil {
-			return fmt.Errorf("%s: %w", needs, err)
+			return fmt.Errorf("%s: %w", requirements, err)
 		}
 	}
 	return nil
 }
 
-// enclose runs this program again in namespaces of its own, with which all processes, mounts and networks end. It keeps the logs of a run that fails.
-func enclose(ctx context.Context, out io.Writer, o options) error {
-	args, err := withPrograms(o)
+// runEnclosed runs this program again in namespaces of its own, with which all processes, mounts and networks end. It keeps the logs of a run that fails.
+func runEnclosed(ctx context.Context, out io.Writer, o options) error {
+	args, err := enclosedArgs(o)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func enclose(ctx context.Context, out io.Writer, o options) error {
 	if err != nil {
 		return err
 	}
-	code, err := network.Enclose(ctx, out, out, args, enclosed+"="+dir)
+	code, err := network.Enclose(ctx, out, out, args, enclosedDirEnv+"="+dir)
 	if code != 0 {
 		return fmt.Errorf("the logs are in %s", dir)
 	}
@@ -101,13 +101,13 @@ func enclose(ctx context.Context, out io.Writer, o options) error {
 		return err
 	}
 	if errors.Is(err, os.ErrPermission) {
-		err = fmt.Errorf("%s: %w", needs, err)
+		err = fmt.Errorf("%s: %w", requirements, err)
 	}
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-// withPrograms returns the arguments for the enclosed run. It builds the programs that no flag names.
-func withPrograms(o options) (args []string, err error) {
+// enclosedArgs returns the arguments for the enclosed run. It builds the programs that no flag names.
+func enclosedArgs(o options) (args []string, err error) {
 	if o.node == "" {
 		if o.node, err = programs.Sentineld(); err != nil {
 			return nil, err

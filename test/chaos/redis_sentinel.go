@@ -64,7 +64,7 @@ func (r *redisSentinel) switchover(ctx context.Context, at *node, g *group) erro
 	return at.client.Do(ctx, "SENTINEL", "FAILOVER", g.Name).Err()
 }
 
-func (r *redisSentinel) rested(ctx context.Context, g *group, master *server) error {
+func (r *redisSentinel) checkStable(ctx context.Context, g *group, master *server) error {
 	for _, n := range r.nodes {
 		m := fieldsByName(n.client.Do(ctx, "SENTINEL", "MASTERS"))[g.Name]
 		if m["ip"] != master.host || m["flags"] != "master" || m["num-slaves"] != "2" || m["num-other-sentinels"] != "2" {

@@ -20,13 +20,13 @@ const (
 func (w *world) report(ctx context.Context, failure error) {
 	history, servers := []string{"history"}, []*server(nil)
 	other := func(string) bool { return false }
-	if b, ok := errors.AsType[*brokenError](failure); ok {
+	if b, ok := errors.AsType[*violationError](failure); ok {
 		history, servers = append(history, b.group.Name), b.group.servers
 		other = func(line string) bool {
 			return strings.Contains(line, " master=") && !strings.Contains(line, " master="+b.group.Name)
 		}
 	}
-	if d, ok := w.watcher.(*sentineld); ok {
+	if d, ok := w.system.(*sentineld); ok {
 		text, err := d.sentinelctl(ctx, history...)
 		if err != nil {
 			text = err.Error()

@@ -11,9 +11,9 @@ import (
 )
 
 // switchovers is the step between two faults. It orders one for every group.
-var switchovers = fault{name: "switchover", planned: true, strike: func(ctx context.Context, s *step) error {
-	return s.each(func(g *group) error {
-		return until(ctx, "a switchover begins", func() error { return s.watcher.switchover(ctx, s.node, g) })
+var switchovers = fault{name: "switchover", planned: true, inject: func(ctx context.Context, s *step) error {
+	return s.forEachGroup(func(g *group) error {
+		return until(ctx, "a switchover begins", func() error { return s.system.switchover(ctx, s.node, g) })
 	})
 }}
 
@@ -32,7 +32,7 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 	clients, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	for _, n := range w.nodes {
-		wg.Go(func() { w.ask(clients, n) })
+		wg.Go(func() { w.pollMasters(clients, n) })
 	}
 	for _, g := range w.groups {
 		for _, a := range g.writers {
@@ -40,7 +40,7 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 		}
 	}
 	r := &runner{world: w, options: o, checked: began}
-	err = r.play(ctx, kinds, began.Add(o.length))
+	err = r.runFaults(ctx, kinds, began.Add(o.length))
 	stop()
 	wg.Wait()
 	for _, g := range w.groups {
@@ -49,11 +49,11 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 		}
 	}
 	if err == nil { // the writes since the last checks are looked for, too
-		last := &step{world: w, fault: fault{name: "end"}, since: r.checked, struck: time.Now()}
-		err = errors.Join(w.each(func(g *group) error { return last.check(ctx, g) }), r.verdict(), w.tally.enough())
+		last := &step{world: w, fault: fault{name: "end"}, since: r.checked, injectedAt: time.Now()}
+		err = errors.Join(w.forEachGroup(func(g *group) error { return last.check(ctx, g) }), r.firstViolation(), w.tally.checkSwitchoverRate())
 	}
 	w.tally.write(out, o, time.Since(began))
-	if o.redisSentinel && w.tally.isBroken(restless) {
+	if o.redisSentinel && w.tally.isBroken(notStabilized) {
 		fmt.Fprintln(out, "\nThe run has ended early:", err)
 		return nil
 	}
@@ -71,17 +71,17 @@ type runner struct {
 	checked time.Time
 }
 
-// verdict returns the first broken promise. None fails a run of redis-sentinel.
-func (r *runner) verdict() error {
+// firstViolation returns the first broken promise. None fails a run of redis-sentinel.
+func (r *runner) firstViolation() error {
 	if r.redisSentinel {
 		return nil
 	}
-	return r.tally.verdict()
+	return r.tally.firstViolation()
 }
 
-// play brings all kinds of faults about in an order of the seed, and again in another, until the end has come and each has been there.
-func (r *runner) play(ctx context.Context, kinds []fault, end time.Time) error {
-	if err := (&step{world: r.world, fault: fault{name: "start"}}).rest(ctx); err != nil {
+// runFaults brings all kinds of faults about in an order of the seed, and again in another, until the end has come and each has been there.
+func (r *runner) runFaults(ctx context.Context, kinds []fault, end time.Time) error {
+	if err := (&step{world: r.world, fault: fault{name: "start"}}).awaitStable(ctx); err != nil {
 		return err
 	}
 	order := rand.New(rand.NewPCG(r.seed, 1))
@@ -96,7 +96,7 @@ func (r *runner) play(ctx context.Context, kinds []fault, end time.Time) error {
 					return err
 				}
 			}
-			if err := r.take(ctx, kinds[i]); err != nil {
+			if err := r.runStep(ctx, kinds[i]); err != nil {
 				return err
 			}
 		}
@@ -109,7 +109,7 @@ func (r *runner) switchOver(ctx context.Context) error {
 	for _, g := range r.groups {
 		before[g] = g.master
 	}
-	err := r.take(ctx, switchovers)
+	err := r.runStep(ctx, switchovers)
 	for _, g := range r.groups {
 		r.tally.ordered++
 		if g.master != before[g] {
@@ -119,15 +119,15 @@ func (r *runner) switchOver(ctx context.Context) error {
 	return err
 }
 
-// take takes a step, and takes it again where the fault has missed its moment.
-func (r *runner) take(ctx context.Context, f fault) (err error) {
+// runStep takes a step, and takes it again where the fault has missed its moment.
+func (r *runner) runStep(ctx context.Context, f fault) (err error) {
 	r.steps++
 	for try := range uint64(10) {
 		s := &step{world: r.world, fault: f, since: r.checked, rand: rand.New(rand.NewPCG(r.seed+try, 1+r.steps))}
 		began := time.Now()
-		r.checked, err = s.take(ctx)
-		fmt.Fprintf(r.out, "%s %-42s %5.1f s, %d writes lost\n", clock(began), f.name, time.Since(began).Seconds(), s.lost.Load())
-		if broken := r.verdict(); broken != nil {
+		r.checked, err = s.execute(ctx)
+		fmt.Fprintf(r.out, "%s %-42s %5.1f s, %d writes lost\n", formatTime(began), f.name, time.Since(began).Seconds(), s.lost.Load())
+		if broken := r.firstViolation(); broken != nil {
 			return errors.Join(broken, err)
 		}
 		if !errors.Is(err, errMissed) {

@@ -98,7 +98,7 @@ func (d *sentineld) switchover(ctx context.Context, at *node, g *group) error {
 	return err
 }
 
-func (d *sentineld) rested(ctx context.Context, g *group, master *server) error {
+func (d *sentineld) checkStable(ctx context.Context, g *group, master *server) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, n := range d.nodes {
@@ -123,9 +123,9 @@ func (d *sentineld) rested(ctx context.Context, g *group, master *server) error 
 	return err
 }
 
-// forbidsFailover has every node read the group anew, and returns an error unless each says that max-failover-loss-milliseconds or the fence would let no
+// checkFailoverBlocked has every node read the group anew, and returns an error unless each says that max-failover-loss-milliseconds or the fence would let no
 // replica take over. Any of them may lead when the master dies.
-func (d *sentineld) forbidsFailover(ctx context.Context, g *group) error {
+func (d *sentineld) checkFailoverBlocked(ctx context.Context, g *group) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return lab.Each(d.nodes, func(n *node) error {
@@ -192,12 +192,12 @@ func (d *sentineld) history(ctx context.Context, g *group, since time.Time) (his
 			return h, err
 		}
 	}
-	h.kept, err = d.kept(g, since)
+	h.kept, err = d.readKeptKeys(g, since)
 	return h, err
 }
 
-// kept returns the keys in the files of lost writes that the nodes have written since then.
-func (d *sentineld) kept(g *group, since time.Time) (map[string]bool, error) {
+// readKeptKeys returns the keys in the files of lost writes that the nodes have written since then.
+func (d *sentineld) readKeptKeys(g *group, since time.Time) (map[string]bool, error) {
 	kept := map[string]bool{}
 	for _, n := range d.nodes {
 		files, err := filepath.Glob(filepath.Join(string(n.disk), lostwrites.Dir, g.Name+"-*.resp"))

@@ -22,14 +22,14 @@ type step struct {
 	// node is the one that the seed has chosen.
 	node, leader *node
 	// since is when the last step began its checks, and struck when this one's fault began.
-	since, struck time.Time
+	since, injectedAt time.Time
 
-	// away is a node that the fault has taken, and apart a host of writers that it has cut off. Nothing is owed to their writers until it ends.
-	away  *node
-	apart string
+	// downNode is a node that the fault has taken, and apart a host of writers that it has cut off. Nothing is owed to their writers until it ends.
+	downNode     *node
+	isolatedHost string
 	// openAt is when a switchover must have been open for the fault to count; zero for no such need.
-	openAt time.Time
-	hit    atomic.Bool
+	openAt        time.Time
+	hitSwitchover atomic.Bool
 	// afterRest undoes what the fault has set up; nil for nothing.
 	afterRest func() error
 	lost      atomic.Int64
@@ -38,10 +38,10 @@ type step struct {
 // leadIn is how many writes each writer must have acknowledged right before a fault.
 const leadIn = 5
 
-// take carries the step out, and returns when its checks began.
-func (s *step) take(ctx context.Context) (checked time.Time, err error) {
+// execute carries the step out, and returns when its checks began.
+func (s *step) execute(ctx context.Context) (checked time.Time, err error) {
 	s.node = s.nodes[s.rand.IntN(len(s.nodes))]
-	if err := until(ctx, "a node leads", func() (err error) { s.leader, err = s.watcher.leader(ctx, s.node); return err }); err != nil {
+	if err := until(ctx, "a node leads", func() (err error) { s.leader, err = s.system.leader(ctx, s.node); return err }); err != nil {
 		return checked, err
 	}
 	if s.fault.prepare != nil {
@@ -50,17 +50,17 @@ func (s *step) take(ctx context.Context) (checked time.Time, err error) {
 		}
 	}
 	s.busy.Store(true)
-	if err := s.each(func(g *group) error { return writing(ctx, g) }); err != nil {
+	if err := s.forEachGroup(func(g *group) error { return awaitWrites(ctx, g) }); err != nil {
 		return checked, err
 	}
-	s.struck = time.Now()
+	s.injectedAt = time.Now()
 	calm := time.AfterFunc(500*time.Millisecond, func() { s.busy.Store(false) })
 	defer func() { calm.Stop(); s.busy.Store(false) }()
-	struck := s.fault.strike(ctx, s)
+	struck := s.fault.inject(ctx, s)
 	if struck != nil && !errors.Is(struck, errMissed) {
 		return checked, struck
 	}
-	if err := errors.Join(s.heal(ctx), s.rest(ctx)); err != nil {
+	if err := errors.Join(s.heal(ctx), s.awaitStable(ctx)); err != nil {
 		return checked, err
 	}
 	if s.afterRest != nil {
@@ -69,17 +69,17 @@ func (s *step) take(ctx context.Context) (checked time.Time, err error) {
 		}
 	}
 	checked = time.Now()
-	if err := s.each(func(g *group) error { return s.check(ctx, g) }); err != nil {
+	if err := s.forEachGroup(func(g *group) error { return s.check(ctx, g) }); err != nil {
 		return checked, err
 	}
-	if _, hasHistory := s.watcher.(*sentineld); hasHistory && !s.openAt.IsZero() && !s.hit.Load() {
+	if _, hasHistory := s.system.(*sentineld); hasHistory && !s.openAt.IsZero() && !s.hitSwitchover.Load() {
 		return checked, errMissed
 	}
 	return checked, struck
 }
 
-// writing waits until every writer of a group has had further writes acknowledged.
-func writing(ctx context.Context, g *group) error {
+// awaitWrites waits until every writer of a group has had further writes acknowledged.
+func awaitWrites(ctx context.Context, g *group) error {
 	return lab.Each(g.writers, func(w *application) error {
 		progress := w.Progress(leadIn)
 		return until(ctx, w.String()+" writes", func() error { return progress(ctx) })
@@ -94,28 +94,28 @@ func (s *step) masters() []*member {
 	return out
 }
 
-// replaced waits until the writers have writes acknowledged by another server than the former master.
-func (s *step) replaced(ctx context.Context) error { return s.served(ctx, successor) }
+// awaitNewMasters waits until the writers have writes acknowledged by another server than the former master.
+func (s *step) awaitNewMasters(ctx context.Context) error { return s.awaitServed(ctx, isNewMaster) }
 
-func successor(g *group, server string) bool { return server != g.master.addr }
+func isNewMaster(g *group, server string) bool { return server != g.master.addr }
 
-// served waits until every writer that the fault leaves a way has a new write acknowledged by a server that is wanted.
-func (s *step) served(ctx context.Context, wanted func(g *group, server string) bool) error {
-	return s.each(func(g *group) error {
-		s.hold(g, unserved, s.servedIn(ctx, g, wanted))
+// awaitServed waits until every writer that the fault leaves a way has a new write acknowledged by a server that is wanted.
+func (s *step) awaitServed(ctx context.Context, wanted func(g *group, server string) bool) error {
+	return s.forEachGroup(func(g *group) error {
+		s.reportIfError(g, writesUnavailable, s.awaitGroupServed(ctx, g, wanted))
 		return context.Cause(ctx)
 	})
 }
 
-// servedIn is that wait for one group.
-func (s *step) servedIn(ctx context.Context, g *group, wanted func(g *group, server string) bool) error {
+// awaitGroupServed is that wait for one group.
+func (s *step) awaitGroupServed(ctx context.Context, g *group, wanted func(g *group, server string) bool) error {
 	since := time.Now()
 	return until(ctx, "writes go on while the fault lasts", func() error {
 		for _, w := range g.writers {
-			if w.node.app == s.apart || w.route == byProxy && w.node == s.away {
+			if w.node.app == s.isolatedHost || w.route == byProxy && w.node == s.downNode {
 				continue
 			}
-			if err := w.served(since, func(server string) bool { return wanted(g, server) }); err != nil {
+			if err := w.checkServed(since, func(server string) bool { return wanted(g, server) }); err != nil {
 				return err
 			}
 		}
@@ -123,21 +123,21 @@ func (s *step) servedIn(ctx context.Context, g *group, wanted func(g *group, ser
 	})
 }
 
-// hold records an error as a broken promise.
-func (s *step) hold(g *group, p promise, err error) {
+// reportIfError records an error as a broken promise.
+func (s *step) reportIfError(g *group, p promise, err error) {
 	if err != nil {
-		s.broke(g, violation{p, err.Error()})
+		s.reportViolations(g, violation{p, err.Error()})
 	}
 }
 
-func (s *step) broke(g *group, all ...violation) {
+func (s *step) reportViolations(g *group, all ...violation) {
 	for _, v := range all {
-		b := &brokenError{v, g, s.fault.name}
-		s.tally.broke(b)
-		if _, expected := s.watcher.(*redisSentinel); expected && (v.promise == switchoverLost || v.promise == lostUntold) {
+		b := &violationError{v, g, s.fault.name}
+		s.tally.addViolation(b)
+		if _, expected := s.system.(*redisSentinel); expected && (v.promise == switchoverLost || v.promise == lossUnreported) {
 			continue // the tables have them
 		}
-		fmt.Fprintln(s.out, clock(time.Now()), b)
+		fmt.Fprintln(s.out, formatTime(time.Now()), b)
 	}
 }
 
@@ -159,13 +159,13 @@ func (s *step) heal(ctx context.Context) error {
 	return err
 }
 
-// rest waits until every group is whole, all nodes name its master, and that takes the writes of all writers.
-func (s *step) rest(ctx context.Context) error {
+// awaitStable waits until every group is whole, all nodes name its master, and that takes the writes of all writers.
+func (s *step) awaitStable(ctx context.Context) error {
 	since := time.Now()
-	return s.each(func(g *group) error {
+	return s.forEachGroup(func(g *group) error {
 		err := until(ctx, "the group is at rest", func() error {
 			// A master that is back with less data while its replica is promoted leaves the choice to a person. No other hold is expected.
-			if d, ok := s.watcher.(*sentineld); ok && g.restart != nil && d.endHold(ctx, g) {
+			if d, ok := s.system.(*sentineld); ok && g.restart != nil && d.endHold(ctx, g) {
 				s.tally.holds.Add(1)
 			}
 			s.discardQuarantined(ctx, g)
@@ -174,26 +174,26 @@ func (s *step) rest(ctx context.Context) error {
 					return fmt.Errorf("%s does not run:\n%s", n.Name(), n.Log(2000))
 				}
 			}
-			master, err := g.replicating(ctx)
+			master, err := g.intactMaster(ctx)
 			if err != nil {
-				return errors.Join(err, lab.Each(g.servers, func(v *server) error { return v.revive(ctx) }))
+				return errors.Join(err, lab.Each(g.servers, func(v *server) error { return v.recoverFromFullDisk(ctx) }))
 			}
 			for _, w := range g.writers {
-				if err := w.served(since, func(server string) bool { return server == master.addr }); err != nil {
+				if err := w.checkServed(since, func(server string) bool { return server == master.addr }); err != nil {
 					return err
 				}
 			}
-			if err := errors.Join(g.named.agreed(s.nodes, master.addr), g.fenced(ctx, master)); err != nil {
+			if err := errors.Join(g.tracker.checkAgreement(s.nodes, master.addr), g.checkFence(ctx, master)); err != nil {
 				return err
 			}
-			if err := s.watcher.rested(ctx, g, master); err != nil {
+			if err := s.system.checkStable(ctx, g, master); err != nil {
 				return err
 			}
 			g.master = master
 			return nil
 		})
 		if ctx.Err() == nil {
-			s.hold(g, restless, err)
+			s.reportIfError(g, notStabilized, err)
 		}
 		return err
 	})
@@ -201,48 +201,48 @@ func (s *step) rest(ctx context.Context) error {
 
 // discardQuarantined counts the quarantined instances of a group and discards their data, so that the group can come to rest.
 func (s *step) discardQuarantined(ctx context.Context, g *group) {
-	d, ok := s.watcher.(*sentineld)
+	d, ok := s.system.(*sentineld)
 	if !ok {
 		return
 	}
 	for _, in := range d.discardQuarantined(ctx, g) {
 		s.tally.quarantined(s.fault.name, g.guards)
 		if s.fault.inSync || s.fault.planned {
-			s.hold(g, needless, fmt.Errorf("%s: %v", client.HostPort(in.GetAddress()), in.GetQuarantine()))
+			s.reportIfError(g, needlessQuarantine, fmt.Errorf("%s: %v", client.HostPort(in.GetAddress()), in.GetQuarantine()))
 		}
 	}
 }
 
 // check looks for the group's writes, and judges what was lost and where writers were led.
 func (s *step) check(ctx context.Context, g *group) error {
-	writes, arrivals := g.takeWrites(), g.named.takeArrivals()
+	writes, arrivals := g.takeWrites(), g.tracker.takeArrivals()
 	var found, lost []write
-	if err := until(ctx, "all servers have the same writes", func() (err error) { found, lost, err = g.lookFor(ctx, writes); return err }); err != nil {
+	if err := until(ctx, "all servers have the same writes", func() (err error) { found, lost, err = g.verifyWrites(ctx, writes); return err }); err != nil {
 		return err
 	}
 	var h history
-	if err := until(ctx, "history is read", func() (err error) { h, err = s.watcher.history(ctx, g, s.since); return err }); err != nil {
+	if err := until(ctx, "history is read", func() (err error) { h, err = s.system.history(ctx, g, s.since); return err }); err != nil {
 		return err
 	}
 	for _, f := range h.failovers {
 		if f.GetSwitched() {
-			g.named.name("history", f.GetEpoch(), client.HostPort(f.GetTo()))
+			g.tracker.recordMaster("history", f.GetEpoch(), client.HostPort(f.GetTo()))
 		}
 	}
 	if slices.ContainsFunc(h.failovers, func(f *sentinelv1.Failover) bool {
 		return f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED && f.GetEndedAt().AsTime().After(s.openAt)
 	}) {
-		s.hit.Store(true)
+		s.hitSwitchover.Store(true)
 	}
-	c := circumstances{planned: s.fault.planned, keeps: g.guards.has(keepLost)}
+	c := stepFacts{planned: s.fault.planned, keepsLostWrites: g.guards.has(keepLost)}
 	if g.restart != nil {
 		c.restarted, c.wiped, g.restart, g.wiped = g.restart.addr, g.wiped, nil, false
 	}
-	l := explain(lost, h, c)
-	s.broke(g, l.broken...)
-	s.broke(g, g.named.judge(arrivals, g.named.epochAt(s.nodes[0]))...)
+	l := attributeLosses(lost, h, c)
+	s.reportViolations(g, l.violations...)
+	s.reportViolations(g, g.tracker.takeViolations(arrivals, g.tracker.epochAt(s.nodes[0]))...)
 	s.lost.Add(int64(len(lost)))
-	s.tally.add(s.fault.name, g.guards, writes, l, [routes]time.Duration{longestGap(found, bySentinel, s.struck), longestGap(found, byProxy, s.struck)})
-	g.keep(ctx, found)
+	s.tally.add(s.fault.name, g.guards, writes, l, [numRoutes]time.Duration{longestGap(found, bySentinel, s.injectedAt), longestGap(found, byProxy, s.injectedAt)})
+	g.carryOver(ctx, found)
 	return nil
 }

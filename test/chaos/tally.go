@@ -18,13 +18,13 @@ type tally struct {
 	holds atomic.Int64
 
 	mu     sync.Mutex
-	cells  map[place]*cell
+	cells  map[cellKey]*cell
 	broken map[promise]int
 	// first is the promise that was broken first; nil for none.
-	first *brokenError
+	first *violationError
 }
 
-type place struct {
+type cellKey struct {
 	fault  string
 	guards guards
 }
@@ -34,8 +34,8 @@ type cell struct {
 	// checks counts steps times groups.
 	checks, acked, kept int
 	quarantines         int
-	lost                [causes]int
-	gap                 [routes]time.Duration
+	lost                [numCauses]int
+	gap                 [numRoutes]time.Duration
 }
 
 func (c *cell) add(o cell) {
@@ -52,22 +52,24 @@ func (c *cell) add(o cell) {
 }
 
 func newTally() *tally {
-	return &tally{taken: map[string]int{}, cells: map[place]*cell{}, broken: map[promise]int{}}
+	return &tally{taken: map[string]int{}, cells: map[cellKey]*cell{}, broken: map[promise]int{}}
 }
 
-func (t *tally) add(fault string, g guards, writes []write, l losses, gap [routes]time.Duration) {
-	c := cell{checks: 1, kept: l.kept, lost: l.by, gap: gap}
+func (t *tally) add(fault string, g guards, writes []write, l losses, gap [numRoutes]time.Duration) {
+	c := cell{checks: 1, kept: l.kept, lost: l.byCause, gap: gap}
 	for _, w := range writes {
 		if w.found == 0 {
 			c.acked++
 		}
 	}
-	t.addCell(place{fault, g}, c)
+	t.addCell(cellKey{fault, g}, c)
 }
 
-func (t *tally) quarantined(fault string, g guards) { t.addCell(place{fault, g}, cell{quarantines: 1}) }
+func (t *tally) quarantined(fault string, g guards) {
+	t.addCell(cellKey{fault, g}, cell{quarantines: 1})
+}
 
-func (t *tally) addCell(p place, c cell) {
+func (t *tally) addCell(p cellKey, c cell) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.cells[p] == nil {
@@ -76,7 +78,7 @@ func (t *tally) addCell(p place, c cell) {
 	t.cells[p].add(c)
 }
 
-func (t *tally) broke(b *brokenError) {
+func (t *tally) addViolation(b *violationError) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.broken[b.promise]++
@@ -85,8 +87,8 @@ func (t *tally) broke(b *brokenError) {
 	}
 }
 
-// verdict returns the promise that was broken first; nil for none.
-func (t *tally) verdict() error {
+// firstViolation returns the promise that was broken first; nil for none.
+func (t *tally) firstViolation() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.first == nil {
@@ -109,8 +111,8 @@ func (t *tally) faults() int {
 	return n
 }
 
-// enough returns an error where most switchovers moved no master, so that the run says little about them.
-func (t *tally) enough() error {
+// checkSwitchoverRate returns an error where most switchovers moved no master, so that the run says little about them.
+func (t *tally) checkSwitchoverRate() error {
 	if 2*t.switched < t.ordered {
 		return fmt.Errorf("only %d of %d switchovers moved the master", t.switched, t.ordered)
 	}
@@ -142,10 +144,10 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		}
 	}
 
-	head(out, "fault, in all groups at once", "times", "acknowledged writes", "lost by switchovers", "lost by a failover, told by history", "of these kept in a file",
+	writeTableHeader(out, "fault, in all groups at once", "times", "acknowledged writes", "lost by switchovers", "lost by a failover, told by history", "of these kept in a file",
 		"lost by a restart, told by "+tellsRestart, "lost, not told", "quarantines")
 	writes := func(name string, times int, c cell) {
-		row(out, name, times, c.acked, c.lost[bySwitchover], c.lost[toldByHistory], c.kept, c.lost[toldAsRestart], c.lost[untold], c.quarantines)
+		writeTableRow(out, name, times, c.acked, c.lost[bySwitchover], c.lost[reportedByFailover], c.kept, c.lost[reportedAsRestart], c.lost[unreported], c.quarantines)
 	}
 	for _, name := range names {
 		writes(name, t.taken[name], t.sum(name))
@@ -157,13 +159,13 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		for _, g := range columns {
 			titles = append(titles, g)
 		}
-		head(out, titles...)
+		writeTableHeader(out, titles...)
 		for _, name := range names {
 			cells := []any{name}
 			for _, g := range columns {
-				cells = append(cells, show(t.cells[place{name, g}]))
+				cells = append(cells, show(t.cells[cellKey{name, g}]))
 			}
-			row(out, cells...)
+			writeTableRow(out, cells...)
 		}
 	}
 	if o.redisSentinel {
@@ -173,23 +175,23 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 			return fmt.Sprintf("%.1f / %.1f", c.gap[bySentinel].Seconds(), c.gap[byProxy].Seconds())
 		})
 		byGuards("writes that one fault lost in one group, on average; guards:", func(c *cell) string {
-			return fmt.Sprintf("%.0f", float64(c.lost[bySwitchover]+c.lost[toldByHistory]+c.lost[toldAsRestart]+c.lost[untold])/float64(c.checks))
+			return fmt.Sprintf("%.0f", float64(c.lost[bySwitchover]+c.lost[reportedByFailover]+c.lost[reportedAsRestart]+c.lost[unreported])/float64(c.checks))
 		})
 	}
 
-	head(out, "what must not happen", "times, in one group")
+	writeTableHeader(out, "what must not happen", "times, in one group")
 	for _, p := range promises {
-		row(out, p, t.broken[p])
+		writeTableRow(out, p, t.broken[p])
 	}
 }
 
-func head(out io.Writer, titles ...any) {
+func writeTableHeader(out io.Writer, titles ...any) {
 	fmt.Fprintln(out)
-	row(out, titles...)
+	writeTableRow(out, titles...)
 	fmt.Fprintln(out, "|"+strings.Repeat("---|", len(titles)))
 }
 
-func row(out io.Writer, cells ...any) {
+func writeTableRow(out io.Writer, cells ...any) {
 	for _, c := range cells {
 		fmt.Fprint(out, "| ", c, " ")
 	}

@@ -20,8 +20,8 @@ import (
 const (
 	downAfter       = 2 * time.Second
 	failoverTimeout = 10 * time.Second
-	// patience bounds every wait. It is no promise of the product: what takes longer is taken for stuck.
-	patience = 90 * time.Second
+	// waitLimit bounds every wait. It is no promise of the product: what takes longer is taken for stuck.
+	waitLimit = 90 * time.Second
 )
 
 // world is everything that runs. Every node, server and application has a host of its own, so that a fault can take any of them together.
@@ -31,9 +31,9 @@ type world struct {
 	net   *network.Network
 	hosts []string
 
-	watcher watcher
-	nodes   []*node
-	groups  []*group
+	system monitorSystem
+	nodes  []*node
+	groups []*group
 	// busy has the writers write fast, as they do when a fault or a switchover begins.
 	busy atomic.Bool
 
@@ -56,15 +56,15 @@ type node struct {
 	app string
 }
 
-// watcher is what sentineld and redis-sentinel do differently.
-type watcher interface {
+// monitorSystem is what sentineld and redis-sentinel do differently.
+type monitorSystem interface {
 	monitor(ctx context.Context, g *group) error
 	// leader returns the node that leads, or the given one where there is no such thing.
 	leader(ctx context.Context, otherwise *node) (*node, error)
 	// switchover orders one at a node and returns once it has begun.
 	switchover(ctx context.Context, at *node, g *group) error
-	// rested returns why the nodes are not done with a group that has this master.
-	rested(ctx context.Context, g *group, master *server) error
+	// checkStable returns why the nodes are not done with a group that has this master.
+	checkStable(ctx context.Context, g *group, master *server) error
 	// history returns what the nodes tell of a group since then.
 	history(ctx context.Context, g *group, since time.Time) (history, error)
 }
@@ -80,7 +80,7 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 		return nil, err
 	}
 	if w.net, err = network.New(); err != nil {
-		return nil, fmt.Errorf("%s: %w", needs, err)
+		return nil, fmt.Errorf("%s: %w", requirements, err)
 	}
 	for range 3 {
 		n := &node{}
@@ -92,7 +92,7 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 		}
 		w.nodes = append(w.nodes, n)
 	}
-	for i, p := range plans(rand.New(rand.NewPCG(o.seed, 0)), redises, valkeys) {
+	for i, p := range groupConfigs(rand.New(rand.NewPCG(o.seed, 0)), redises, valkeys) {
 		if o.redisSentinel {
 			p.guards = noGuard
 		}
@@ -104,9 +104,9 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 		w.groups = append(w.groups, g)
 	}
 	if o.redisSentinel {
-		w.watcher, err = newRedisSentinel(ctx, w, redises[len(redises)-1])
+		w.system, err = newRedisSentinel(ctx, w, redises[len(redises)-1])
 	} else {
-		w.watcher, err = newSentineld(ctx, w, o.node, o.ctl)
+		w.system, err = newSentineld(ctx, w, o.node, o.ctl)
 	}
 	if err != nil {
 		return nil, err
@@ -114,12 +114,12 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 	if err := w.start(ctx); err != nil {
 		return nil, err
 	}
-	return w, w.each(func(g *group) error {
+	return w, w.forEachGroup(func(g *group) error {
 		return until(ctx, "the master is watched", func() error {
 			if _, err := g.Intact(ctx); err != nil {
 				return err
 			}
-			return w.watcher.monitor(ctx, g)
+			return w.system.monitor(ctx, g)
 		})
 	})
 }
@@ -162,13 +162,13 @@ func (w *world) start(ctx context.Context) error {
 	})
 }
 
-// hostsBut returns all hosts except the given ones.
-func (w *world) hostsBut(hosts []string) []string {
+// hostsExcept returns all hosts except the given ones.
+func (w *world) hostsExcept(hosts []string) []string {
 	return slices.DeleteFunc(slices.Clone(w.hosts), func(h string) bool { return slices.Contains(hosts, h) })
 }
 
-// each does something for all groups side by side.
-func (w *world) each(do func(*group) error) error {
+// forEachGroup does something for all groups side by side.
+func (w *world) forEachGroup(do func(*group) error) error {
 	return lab.Each(w.groups, func(g *group) error {
 		if err := do(g); err != nil {
 			return fmt.Errorf("%s: %w", g.Name, err)
@@ -179,7 +179,7 @@ func (w *world) each(do func(*group) error) error {
 
 // until polls a check for up to patience. If the run is interrupted, it returns the cause alone.
 func until(ctx context.Context, what string, check func() error) error {
-	err := wait.Poller{Limit: patience, Interval: 100 * time.Millisecond}.Until(ctx, func(context.Context) error { return check() })
+	err := wait.Poller{Limit: waitLimit, Interval: 100 * time.Millisecond}.Until(ctx, func(context.Context) error { return check() })
 	switch {
 	case err == nil:
 		return nil

@@ -16,7 +16,7 @@ import (
 
 // The pauses of a writer between two writes.
 const (
-	calmPause = 150 * time.Millisecond
+	idlePause = 150 * time.Millisecond
 	busyPause = 10 * time.Millisecond
 )
 
@@ -26,7 +26,7 @@ type route int
 const (
 	bySentinel route = iota
 	byProxy
-	routes
+	numRoutes
 )
 
 func (r route) String() string { return [...]string{"by Sentinel", "through a proxy"}[r] }
@@ -83,15 +83,15 @@ func (w *application) start(ctx context.Context, in *world) {
 		if in.busy.Load() && !w.failed {
 			return busyPause
 		}
-		return calmPause
+		return idlePause
 	}
-	w.epoch, w.client = w.group.named.epochAt(w.node), w.connect(in.nodes)
+	w.epoch, w.client = w.group.tracker.epochAt(w.node), w.connect(in.nodes)
 	w.Writer = writer.Start(ctx, writer.Options{Prefix: w.name, Pause: pause}, func(ctx context.Context, next *writer.Write) error {
 		if w.route == bySentinel {
-			w.epoch = w.group.named.epochAtRest()
+			w.epoch = w.group.tracker.epochAtRest()
 		} else if w.failed || next.Seq%50 == 0 {
 			_ = w.client.Close()
-			w.epoch, w.client = w.group.named.epochAt(w.node), w.connect(in.nodes)
+			w.epoch, w.client = w.group.tracker.epochAt(w.node), w.connect(in.nodes)
 		}
 		return w.send(ctx, next)
 	})
@@ -110,7 +110,7 @@ func (w *application) send(ctx context.Context, next *writer.Write) error {
 	w.failed = err != nil
 	if port.Val()["port"] != "" {
 		next.Server = w.group.addrOf(port.Val()["port"])
-		w.group.named.led(arrival{w.String(), w.epoch, next.Server})
+		w.group.tracker.recordArrival(arrival{w.String(), w.epoch, next.Server})
 	}
 	if set.Val() != "OK" {
 		return errors.Join(errNotAcknowledged, err)
@@ -120,17 +120,17 @@ func (w *application) send(ctx context.Context, next *writer.Write) error {
 
 var errNotAcknowledged = errors.New("SET was not acknowledged")
 
-// served returns an error unless the last acknowledged write was sent since then, and went to a server that is wanted.
-func (w *application) served(since time.Time, wanted func(server string) bool) error {
+// checkServed returns an error unless the last acknowledged write was sent since then, and went to a server that is wanted.
+func (w *application) checkServed(since time.Time, wanted func(server string) bool) error {
 	last, failure := w.Latest()
 	if last.Sent.After(since) && last.Server != "" && wanted(last.Server) {
 		return nil
 	}
-	err := fmt.Errorf("%s had its last write acknowledged at %s by %s", w, clock(last.Acked), last.Server)
+	err := fmt.Errorf("%s had its last write acknowledged at %s by %s", w, formatTime(last.Acked), last.Server)
 	if failure.Sent.After(last.Sent) {
 		return errors.Join(err, failure.Err)
 	}
 	return err
 }
 
-func clock(t time.Time) string { return t.UTC().Format("15:04:05.000") }
+func formatTime(t time.Time) string { return t.UTC().Format("15:04:05.000") }

@@ -21,8 +21,8 @@ func protoAddr(a raftfsm.Addr) *sentinelv1.Address {
 	return &sentinelv1.Address{Host: a.Host, Port: uint32(a.Port)}
 }
 
-// inMaster returns whether a state has a master, and shows holds for it.
-func inMaster(name string, shows func(*raftfsm.Master) bool) func(*raftfsm.State) bool {
+// masterMatches returns whether a state has a master, and shows holds for it.
+func masterMatches(name string, shows func(*raftfsm.Master) bool) func(*raftfsm.State) bool {
 	return func(s *raftfsm.State) bool {
 		m, ok := s.Master(name)
 		return ok && shows(m)
@@ -38,13 +38,13 @@ func failoversOf(m *raftfsm.Master) []*raftfsm.Failover {
 }
 
 func hasOperation(name, id string) func(*raftfsm.State) bool {
-	return inMaster(name, func(m *raftfsm.Master) bool {
+	return masterMatches(name, func(m *raftfsm.Master) bool {
 		return slices.ContainsFunc(failoversOf(m), func(f *raftfsm.Failover) bool { return f.OperationID == id })
 	})
 }
 
-func switchover(name, id string) *order {
-	return &order{kind: "switchover", subject: name + " " + id, shows: hasOperation(name, id), send: func(ctx context.Context, s services) (revisioned, error) {
+func switchover(name, id string) *command {
+	return &command{kind: "switchover", subject: name + " " + id, isApplied: hasOperation(name, id), send: func(ctx context.Context, s services) (revisioned, error) {
 		stream, err := s.SwitchoverMaster(ctx, &sentinelv1.SwitchoverMasterRequest{Name: name, RequestId: id})
 		if err != nil {
 			return nil, err
@@ -53,16 +53,16 @@ func switchover(name, id string) *order {
 	}}
 }
 
-func forceFailover(name, id string) *order {
-	return &order{kind: "forced failover", subject: name + " " + id, shows: hasOperation(name, id), send: func(ctx context.Context, s services) (revisioned, error) {
+func forceFailover(name, id string) *command {
+	return &command{kind: "forced failover", subject: name + " " + id, isApplied: hasOperation(name, id), send: func(ctx context.Context, s services) (revisioned, error) {
 		return s.FailoverMaster(ctx, &sentinelv1.FailoverMasterRequest{Name: name, RequestId: id, Force: true})
 	}}
 }
 
-func setTimeout(name string, d time.Duration) *order {
-	return &order{
+func setTimeout(name string, d time.Duration) *command {
+	return &command{
 		kind: "set", subject: "failover-timeout of " + name,
-		shows: inMaster(name, func(m *raftfsm.Master) bool { return m.Options.FailoverTimeout == d }),
+		isApplied: masterMatches(name, func(m *raftfsm.Master) bool { return m.Options.FailoverTimeout == d }),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: new(d.Milliseconds())}})
 		},
@@ -76,40 +76,40 @@ func hasSpare(want bool) func(*raftfsm.State) bool {
 	}
 }
 
-func monitorSpare() *order {
-	return &order{kind: "monitor", subject: spare, shows: hasSpare(true), send: func(ctx context.Context, s services) (revisioned, error) {
+func monitorSpare() *command {
+	return &command{kind: "monitor", subject: spare, isApplied: hasSpare(true), send: func(ctx context.Context, s services) (revisioned, error) {
 		return s.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{Name: spare, Address: protoAddr(spareAddr), Options: &sentinelv1.MasterOptions{Quorum: new(int32(2))}})
 	}}
 }
 
-func removeSpare() *order {
-	return &order{kind: "remove", subject: spare, shows: hasSpare(false), send: func(ctx context.Context, s services) (revisioned, error) {
+func removeSpare() *command {
+	return &command{kind: "remove", subject: spare, isApplied: hasSpare(false), send: func(ctx context.Context, s services) (revisioned, error) {
 		return s.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: spare})
 	}}
 }
 
-func pauseGroup(name, reason string) *order {
-	return &order{
+func pauseGroup(name, reason string) *command {
+	return &command{
 		kind: "pause", subject: "pause of " + name,
-		shows: inMaster(name, func(m *raftfsm.Master) bool { return m.Pause != nil && m.Pause.Reason == reason }),
+		isApplied: masterMatches(name, func(m *raftfsm.Master) bool { return m.Pause != nil && m.Pause.Reason == reason }),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.PauseMaster(ctx, &sentinelv1.PauseMasterRequest{Name: name, Reason: reason})
 		},
 	}
 }
 
-func resumeGroup(name string) *order {
-	return &order{
+func resumeGroup(name string) *command {
+	return &command{
 		kind: "resume", subject: "pause of " + name,
-		shows: inMaster(name, func(m *raftfsm.Master) bool { return m.Pause == nil }),
+		isApplied: masterMatches(name, func(m *raftfsm.Master) bool { return m.Pause == nil }),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{Name: name})
 		},
 	}
 }
 
-// settle has the instances of a held group follow the committed master. It ends a pause too.
-func settle(name string) *order {
+// resolveHold has the instances of a held group follow the committed master. It ends a pause too.
+func resolveHold(name string) *command {
 	o := resumeGroup(name)
 	o.kind = "settle a hold"
 	o.send = func(ctx context.Context, s services) (revisioned, error) {
@@ -118,31 +118,31 @@ func settle(name string) *order {
 	return o
 }
 
-func startMaintenance(name string, a raftfsm.Addr, reason string) *order {
-	return &order{
+func startMaintenance(name string, a raftfsm.Addr, reason string) *command {
+	return &command{
 		kind: "start maintenance", subject: "maintenance of " + a.String(),
-		shows: inMaster(name, func(m *raftfsm.Master) bool { return m.InMaintenance(a) }),
+		isApplied: masterMatches(name, func(m *raftfsm.Master) bool { return m.InMaintenance(a) }),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{Instance: protoAddr(a), Reason: reason})
 		},
 	}
 }
 
-func endMaintenance(name string, a raftfsm.Addr) *order {
-	return &order{
+func endMaintenance(name string, a raftfsm.Addr) *command {
+	return &command{
 		kind: "end maintenance", subject: "maintenance of " + a.String(),
-		shows: inMaster(name, func(m *raftfsm.Master) bool { return !m.InMaintenance(a) }),
+		isApplied: masterMatches(name, func(m *raftfsm.Master) bool { return !m.InMaintenance(a) }),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: protoAddr(a)})
 		},
 	}
 }
 
-// discard gives up the data of a quarantined instance. The instance may be quarantined again later, which is another quarantine.
-func discard(name string, in raftfsm.Instance) *order {
-	return &order{
+// discardQuarantine gives up the data of a quarantined instance. The instance may be quarantined again later, which is another quarantine.
+func discardQuarantine(name string, in raftfsm.Instance) *command {
+	return &command{
 		kind: "discard quarantine", subject: fmt.Sprint("quarantine of ", in.Addr, " since ", in.Quarantine.SinceMs),
-		shows: inMaster(name, func(m *raftfsm.Master) bool {
+		isApplied: masterMatches(name, func(m *raftfsm.Master) bool {
 			return !m.Quarantined(in.Addr) || m.InstanceRef(in.Addr).Quarantine.SinceMs != in.Quarantine.SinceMs
 		}),
 		send: func(ctx context.Context, s services) (revisioned, error) {
@@ -155,38 +155,38 @@ func isMember(s *raftfsm.State, raftID string) bool {
 	return slices.ContainsFunc(s.Servers(), func(v raftfsm.Server) bool { return v.ID == raftID })
 }
 
-func drain(raftID string) *order {
-	return &order{
+func drain(raftID string) *command {
+	return &command{
 		kind: "drain node", subject: "drain of " + raftID,
-		shows: func(s *raftfsm.State) bool { return s.Drained(raftID) || !isMember(s, raftID) },
+		isApplied: func(s *raftfsm.State) bool { return s.Drained(raftID) || !isMember(s, raftID) },
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.DrainNode(ctx, &sentinelv1.DrainNodeRequest{Node: raftID})
 		},
 	}
 }
 
-func undrain(raftID string) *order {
-	return &order{
+func undrain(raftID string) *command {
+	return &command{
 		kind: "undrain node", subject: "drain of " + raftID,
-		shows: func(s *raftfsm.State) bool { return !s.Drained(raftID) },
+		isApplied: func(s *raftfsm.State) bool { return !s.Drained(raftID) },
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.UndrainNode(ctx, &sentinelv1.UndrainNodeRequest{Node: raftID})
 		},
 	}
 }
 
-func removeMember(raftID string) *order {
-	return &order{
+func removeMember(raftID string) *command {
+	return &command{
 		kind: "remove node", subject: "member " + raftID,
-		shows: func(s *raftfsm.State) bool { return !isMember(s, raftID) },
+		isApplied: func(s *raftfsm.State) bool { return !isMember(s, raftID) },
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.RemoveNode(ctx, &sentinelv1.RemoveNodeRequest{Node: raftID})
 		},
 	}
 }
 
-func transferLeadership() *order {
-	return &order{kind: "transfer leadership", subject: "leadership", send: func(ctx context.Context, s services) (revisioned, error) {
+func transferLeadership() *command {
+	return &command{kind: "transfer leadership", subject: "leadership", send: func(ctx context.Context, s services) (revisioned, error) {
 		return s.TransferLeadership(ctx, &sentinelv1.TransferLeadershipRequest{})
 	}}
 }

@@ -17,12 +17,12 @@ var invariants = []struct {
 	breach string
 	check  func(*harness) string
 }{
-	{"acknowledged changes lost", (*harness).keepsChanges},
-	{"two masters for one epoch", (*harness).oneMasterPerEpoch},
-	{"two states at one index", (*harness).sameStateAtSameIndex},
-	{"commands of a former leader obeyed", (*harness).termsRise},
-	{"switchovers that lost writes", (*harness).switchoversLoseNothing},
-	{"masters replaced that answered and had more data", (*harness).keepsData},
+	{"acknowledged changes lost", (*harness).checkAcknowledgedChanges},
+	{"two masters for one epoch", (*harness).checkOneMasterPerEpoch},
+	{"two states at one index", (*harness).checkSnapshotsMatch},
+	{"commands of a former leader obeyed", (*harness).checkTermOrder},
+	{"switchovers that lost writes", (*harness).checkSwitchoversLossless},
+	{"masters replaced that answered and had more data", (*harness).checkHealthyMasterKept},
 }
 
 // checker holds what the invariants need of earlier looks.
@@ -41,8 +41,8 @@ type checker struct {
 	terms    map[raftfsm.Addr]uint64
 	// steppedDown is the last REPLICAOF of each instance by which it followed another.
 	steppedDown map[raftfsm.Addr]fakeredis.Command
-	// answering is since when each node has had answers from each instance that was a master all the time, by the node's host.
-	answering map[way]time.Time
+	// reachableSince is since when each node has had answers from each instance that was a master all the time, by the node's host.
+	reachableSince map[direction]time.Time
 	// broken is the first invariant that did not hold.
 	broken string
 }
@@ -60,12 +60,12 @@ type nodeGroup struct {
 func newChecker() checker {
 	return checker{
 		masters: map[groupEpoch]raftfsm.Addr{}, epochs: map[nodeGroup]uint64{}, states: map[uint64][sha256.Size]byte{}, hashed: map[*simNode]*raftfsm.State{},
-		terms: map[raftfsm.Addr]uint64{}, steppedDown: map[raftfsm.Addr]fakeredis.Command{}, answering: map[way]time.Time{},
+		terms: map[raftfsm.Addr]uint64{}, steppedDown: map[raftfsm.Addr]fakeredis.Command{}, reachableSince: map[direction]time.Time{},
 	}
 }
 
-// look checks all invariants now. It reports the first violation alone.
-func (w *harness) look() {
+// checkInvariants checks all invariants now. It reports the first violation alone.
+func (w *harness) checkInvariants() {
 	w.t.Helper()
 	c := &w.checker
 	if c.broken != "" {
@@ -91,23 +91,23 @@ func changesRole(cmd fakeredis.Command) bool {
 // isPromotion reports whether a REPLICAOF is REPLICAOF NO ONE.
 func isPromotion(cmd fakeredis.Command) bool { return strings.EqualFold(cmd.Args[1], "no") }
 
-// keepsChanges checks that each node has every change that was acknowledged, once it has the revision of the answer.
-func (w *harness) keepsChanges() string {
+// checkAcknowledgedChanges checks that each node has every change that was acknowledged, once it has the revision of the answer.
+func (w *harness) checkAcknowledgedChanges() string {
 	for _, n := range w.alive() {
 		s := n.State()
-		if o := w.orders.lost(s); o != nil {
+		if o := w.commands.findLost(s); o != nil {
 			return fmt.Sprintf("%v lacks at index %d what was acknowledged at %d: %s, %s", n, s.Index(), o.revision, o.kind, o.subject)
 		}
 	}
 	return ""
 }
 
-// oneMasterPerEpoch checks that all nodes and their histories have the same master for an epoch, and that no node's epoch falls.
-func (w *harness) oneMasterPerEpoch() string {
+// checkOneMasterPerEpoch checks that all nodes and their histories have the same master for an epoch, and that no node's epoch falls.
+func (w *harness) checkOneMasterPerEpoch() string {
 	for _, n := range w.alive() {
 		for _, g := range w.groups {
 			if m, ok := n.State().Master(g.name); ok {
-				if wrong := w.checker.epochsOf(n, m); wrong != "" {
+				if wrong := w.checker.checkEpochs(n, m); wrong != "" {
 					return fmt.Sprintf("%v, %s: %s", n, g.name, wrong)
 				}
 			}
@@ -116,7 +116,7 @@ func (w *harness) oneMasterPerEpoch() string {
 	return ""
 }
 
-func (c *checker) epochsOf(n *simNode, m *raftfsm.Master) string {
+func (c *checker) checkEpochs(n *simNode, m *raftfsm.Master) string {
 	// A node that is loading answers nothing: after a restart its log may be behind the leader's state that it had answered with.
 	was := c.epochs[nodeGroup{n, m.Name}]
 	if m.Epoch < was && !n.Status().Loading {
@@ -148,8 +148,8 @@ func (c *checker) epochsOf(n *simNode, m *raftfsm.Master) string {
 	return ""
 }
 
-// sameStateAtSameIndex compares snapshots about once a second, with all that were taken before.
-func (w *harness) sameStateAtSameIndex() string {
+// checkSnapshotsMatch compares snapshots about once a second, with all that were taken before.
+func (w *harness) checkSnapshotsMatch() string {
 	c := &w.checker
 	if time.Since(c.compared) < time.Second {
 		return ""
@@ -174,8 +174,8 @@ func (w *harness) sameStateAtSameIndex() string {
 	return ""
 }
 
-// termsRise checks that no earlier term changes a role at an instance once a later one has.
-func (w *harness) termsRise() string {
+// checkTermOrder checks that no earlier term changes a role at an instance once a later one has.
+func (w *harness) checkTermOrder() string {
 	c := &w.checker
 	for _, cmd := range c.commands {
 		parts := strings.Split(cmd.Client, ":")
@@ -194,8 +194,8 @@ func (w *harness) termsRise() string {
 	return ""
 }
 
-// promotes returns the failover for which a command has promoted its instance; nil where it is no promotion, or for none.
-func (w *harness) promotes(cmd fakeredis.Command) *raftfsm.Failover {
+// failoverOfPromotion returns the failover for which a command has promoted its instance; nil where it is no promotion, or for none.
+func (w *harness) failoverOfPromotion(cmd fakeredis.Command) *raftfsm.Failover {
 	m, ok := w.state().Owner(cmd.Instance)
 	if !ok || !isPromotion(cmd) {
 		return nil
@@ -208,14 +208,14 @@ func (w *harness) promotes(cmd fakeredis.Command) *raftfsm.Failover {
 	return nil
 }
 
-// switchoversLoseNothing checks that the candidate of a switchover is promoted after the old master has stepped down, and with all that this one had then.
-func (w *harness) switchoversLoseNothing() string {
+// checkSwitchoversLossless checks that the candidate of a switchover is promoted after the old master has stepped down, and with all that this one had then.
+func (w *harness) checkSwitchoversLossless() string {
 	c := &w.checker
 	for _, cmd := range c.commands {
 		if !isPromotion(cmd) {
 			c.steppedDown[cmd.Instance] = cmd
 		}
-		f := w.promotes(cmd)
+		f := w.failoverOfPromotion(cmd)
 		if f == nil || f.Kind != raftfsm.KindPlanned {
 			continue
 		}
@@ -226,18 +226,18 @@ func (w *harness) switchoversLoseNothing() string {
 	return ""
 }
 
-// keepsData checks that no replica is promoted without an order that has less data than the committed master, where that has answered whoever promotes it for a while,
+// checkHealthyMasterKept checks that no replica is promoted without an order that has less data than the committed master, where that has answered whoever promotes it for a while,
 // and so many nodes that the others are no quorum.
-func (w *harness) keepsData() string {
+func (w *harness) checkHealthyMasterKept() string {
 	c := &w.checker
 	for _, cmd := range c.commands {
-		f := w.promotes(cmd)
+		f := w.failoverOfPromotion(cmd)
 		if f == nil || f.Kind != raftfsm.KindAutomatic {
 			continue
 		}
 		promoted, held := w.redis.Instance(cmd.Instance).State(), w.redis.Instance(f.From).State()
 		answered := func(host string) bool {
-			since, ok := c.answering[way{f.From.Host, host}]
+			since, ok := c.reachableSince[direction{f.From.Host, host}]
 			return ok && cmd.At.Sub(since) > 2*downAfter
 		}
 		m, _ := w.state().Owner(f.From)
@@ -251,10 +251,10 @@ func (w *harness) keepsData() string {
 			a, master := in.Addr(), in.State().Master
 			for _, n := range w.nodes {
 				m, known := n.State().Master(g.name)
-				if !known || m.Address != a || !master || !w.redis.Reaches(n.host, a) || !w.links.sound(n.host, a.Host) || n.process.isPaused() {
-					delete(c.answering, way{a.Host, n.host})
-				} else if c.answering[way{a.Host, n.host}].IsZero() {
-					c.answering[way{a.Host, n.host}] = time.Now()
+				if !known || m.Address != a || !master || !w.redis.Reaches(n.host, a) || !w.links.isHealthy(n.host, a.Host) || n.process.isPaused() {
+					delete(c.reachableSince, direction{a.Host, n.host})
+				} else if c.reachableSince[direction{a.Host, n.host}].IsZero() {
+					c.reachableSince[direction{a.Host, n.host}] = time.Now()
 				}
 			}
 		}

@@ -16,14 +16,14 @@ type disk struct{ fault atomic.Pointer[diskFault] }
 
 // diskFault has each write wait, or fail with err. over is closed when it ends.
 type diskFault struct {
-	wait time.Duration
-	err  error
-	over chan struct{}
-	hits atomic.Int64
+	wait  time.Duration
+	err   error
+	ended chan struct{}
+	hits  atomic.Int64
 }
 
-// under returns what puts the disk under the stores of a process.
-func (d *disk) under(p *process) node.WrapStores {
+// wrapStores returns what puts the disk under the stores of a process.
+func (d *disk) wrapStores(p *process) node.WrapStores {
 	return func(logs raft.LogStore, stable raft.StableStore) (raft.LogStore, raft.StableStore) {
 		s := faultyStores{logs, stable, d, p}
 		return s, s
@@ -33,27 +33,27 @@ func (d *disk) under(p *process) node.WrapStores {
 type faultyStores struct {
 	raft.LogStore
 	raft.StableStore
-	disk *disk
-	of   *process
+	disk    *disk
+	process *process
 }
 
 // write does a write where the disk and the process allow it.
 func (s faultyStores) write(do func() error) error {
-	s.of.await(nil)
+	s.process.waitWhilePaused(nil)
 	if f := s.disk.fault.Load(); f != nil {
 		f.hits.Add(1)
-		if f.err != nil && !isClosed(s.of.dead) {
+		if f.err != nil && !isClosed(s.process.dead) {
 			return f.err
 		}
 		if f.wait > 0 {
 			select {
 			case <-time.After(f.wait):
-			case <-f.over:
-			case <-s.of.dead:
+			case <-f.ended:
+			case <-s.process.dead:
 			}
 		}
 	}
-	if isClosed(s.of.dead) {
+	if isClosed(s.process.dead) {
 		return syscall.ENOSPC // the only error that a node can stop after
 	}
 	return do()

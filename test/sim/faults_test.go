@@ -14,24 +14,24 @@ import (
 type fault struct {
 	name string
 	// begin makes it happen. mend ends it, and reports whether it took effect; it is nil where the fault cannot happen now.
-	begin func(w *harness, at target) (mend func() bool)
-	// alone says how the time without a master is measured for it.
-	alone alone
+	begin func(w *harness, at target) (stop func() bool)
+	// solo says how the time without a master is measured for it.
+	solo soloMode
 }
 
 // target is whom a fault is aimed at. dice choose the rest.
 type target struct {
 	node     *simNode
 	instance *fakeredis.Instance
-	dice     dice
+	rng      rng
 }
 
-// alone says how a fault is tried in a cluster that has no other.
-type alone int
+// soloMode says how a fault is tried in a cluster that has no other.
+type soloMode int
 
 const (
-	// never: it may leave no majority that reaches a replica.
-	never alone = iota
+	// notSolo: it may leave no majority that reaches a replica.
+	notSolo soloMode = iota
 	// atMaster: it is aimed at a master.
 	atMaster
 	// atLeader: it is aimed at the leader, and a master crashes at the same moment.
@@ -42,19 +42,19 @@ var faults = []fault{
 	{"Redis crashes", crashRedis, atMaster},
 	{"Redis hangs", hangRedis, atMaster},
 	{"Redis is cut off", isolateRedis, atMaster},
-	{"Redis restarts without data", emptyRedis, atMaster},
+	{"Redis restarts without data", restartRedisEmpty, atMaster},
 	{"node crashes", crashNode, atLeader},
 	{"node stops", stopNode, atLeader},
 	{"node pauses", pauseNode, atLeader},
-	{"node restarts without data", emptyNode, atLeader},
+	{"node restarts without data", restartNodeEmpty, atLeader},
 	{"node is replaced at another address", replaceNode, atLeader},
 	{"member is added, another removed", addNode, atLeader},
-	{"all nodes crash", crashAll, never},
+	{"all nodes crash", crashAll, notSolo},
 	{"node is cut off", isolateNode, atLeader},
-	{"node is cut off one way", deafenNode, atLeader},
-	{"node reaches no Redis", blindNode, atLeader},
-	{"hosts are split in two", splitHosts, never},
-	{"random links are cut one way", cutAtRandom, never},
+	{"node is cut off one way", isolateNodeOneWay, atLeader},
+	{"node reaches no Redis", isolateNodeFromRedis, atLeader},
+	{"hosts are split in two", splitHosts, notSolo},
+	{"random links are cut one way", cutAtRandom, notSolo},
 	{"links are slow", slowLinks, atLeader},
 	{"links lose packets", lossyLinks, atLeader},
 	{"disk is slow", slowDisk, atLeader},
@@ -63,8 +63,8 @@ var faults = []fault{
 	{"disk fails writes", failDisk(syscall.EIO), atLeader},
 }
 
-// ranked returns the nodes, with the one first that leads in the highest term. Faults are aimed by this order, because a seed does not fix who is elected.
-func (w *harness) ranked() []*simNode {
+// nodesLeaderFirst returns the nodes, with the one first that leads in the highest term. Faults are aimed by this order, because a seed does not fix who is elected.
+func (w *harness) nodesLeaderFirst() []*simNode {
 	first, term := 0, uint64(0)
 	for i, n := range w.nodes {
 		if st := n.Status(); n.up && st.Role == api.RoleLeader && st.Term > term {
@@ -74,10 +74,10 @@ func (w *harness) ranked() []*simNode {
 	return slices.Concat(w.nodes[first:], w.nodes[:first])
 }
 
-// aim chooses a node and an instance: the leader and a master in half of the cases at least.
-func (w *harness) aim(r dice) target {
+// randomTarget chooses a node and an instance: the leader and a master in half of the cases at least.
+func (w *harness) randomTarget(r rng) target {
 	g := w.groups[r.IntN(len(w.groups))]
-	at := target{node: w.ranked()[r.IntN(2)*r.IntN(len(w.nodes))], instance: g.instances[r.IntN(len(g.instances))], dice: r}
+	at := target{node: w.nodesLeaderFirst()[r.IntN(2)*r.IntN(len(w.nodes))], instance: g.instances[r.IntN(len(g.instances))], rng: r}
 	if r.IntN(2) == 0 {
 		at.instance = w.masterOf(g)
 	}
@@ -94,10 +94,10 @@ func (w *harness) masterOf(g *group) *fakeredis.Instance {
 	return w.redis.Instance(m.Address)
 }
 
-// tookEffect returns a mend for a fault that takes effect as it begins.
-func tookEffect(mend func()) func() bool {
+// alwaysEffective returns a mend for a fault that takes effect as it begins.
+func alwaysEffective(stop func()) func() bool {
 	return func() bool {
-		mend()
+		stop()
 		return true
 	}
 }
@@ -107,7 +107,7 @@ func crashRedis(_ *harness, at target) func() bool {
 		return nil
 	}
 	at.instance.Crash()
-	return tookEffect(func() { at.instance.Restart(false) })
+	return alwaysEffective(func() { at.instance.Restart(false) })
 }
 
 func hangRedis(w *harness, at target) func() bool {
@@ -115,19 +115,19 @@ func hangRedis(w *harness, at target) func() bool {
 		return nil
 	}
 	at.instance.Hang()
-	return tookEffect(at.instance.Resume)
+	return alwaysEffective(at.instance.Resume)
 }
 
-func emptyRedis(_ *harness, at target) func() bool {
+func restartRedisEmpty(_ *harness, at target) func() bool {
 	if s := at.instance.State(); !s.Running || s.Empty {
 		return nil
 	}
 	at.instance.Restart(true)
-	return tookEffect(func() {})
+	return alwaysEffective(func() {})
 }
 
 func isolateRedis(w *harness, at target) func() bool {
-	return w.cut(waysBetween([]string{at.instance.Addr().Host}, w.allHosts()))
+	return w.cut(directionsBetween([]string{at.instance.Addr().Host}, w.allHosts()))
 }
 
 func crashNode(w *harness, at target) func() bool {
@@ -135,7 +135,7 @@ func crashNode(w *harness, at target) func() bool {
 		return nil
 	}
 	at.node.crash()
-	return tookEffect(func() { w.revive(at.node) })
+	return alwaysEffective(func() { w.revive(at.node) })
 }
 
 func stopNode(w *harness, at target) func() bool {
@@ -143,7 +143,7 @@ func stopNode(w *harness, at target) func() bool {
 		return nil
 	}
 	at.node.halt()
-	return tookEffect(func() { w.revive(at.node) })
+	return alwaysEffective(func() { w.revive(at.node) })
 }
 
 func crashAll(w *harness, _ target) func() bool {
@@ -157,7 +157,7 @@ func crashAll(w *harness, _ target) func() bool {
 	for _, n := range all {
 		n.halt()
 	}
-	return tookEffect(func() { w.revive(all...) })
+	return alwaysEffective(func() { w.revive(all...) })
 }
 
 // revive starts the nodes that were not replaced or removed meanwhile.
@@ -176,46 +176,46 @@ func pauseNode(_ *harness, at target) func() bool {
 	return at.node.process.pause()
 }
 
-func (w *harness) cut(ways map[way]bool) func() bool {
-	return w.breakLinks(&linkFault{ways: ways, cut: true})
+func (w *harness) cut(ways map[direction]bool) func() bool {
+	return w.breakLinks(&linkFault{directions: ways, cut: true})
 }
 
 // isolateNode cuts a node off from the other nodes, and in half of the cases from the instances too.
 func isolateNode(w *harness, at target) func() bool {
 	from := w.nodeHosts()
-	if at.dice.IntN(2) == 0 {
+	if at.rng.IntN(2) == 0 {
 		from = w.allHosts()
 	}
-	return w.cut(waysBetween([]string{at.node.host}, from))
+	return w.cut(directionsBetween([]string{at.node.host}, from))
 }
 
-// deafenNode has a node hear no other, or no other hear it.
-func deafenNode(w *harness, at target) func() bool {
-	ways, inward := waysBetween([]string{at.node.host}, w.nodeHosts()), at.dice.IntN(2) == 0
-	maps.DeleteFunc(ways, func(way way, _ bool) bool { return (way.from == at.node.host) == inward })
+// isolateNodeOneWay has a node hear no other, or no other hear it.
+func isolateNodeOneWay(w *harness, at target) func() bool {
+	ways, inward := directionsBetween([]string{at.node.host}, w.nodeHosts()), at.rng.IntN(2) == 0
+	maps.DeleteFunc(ways, func(way direction, _ bool) bool { return (way.from == at.node.host) == inward })
 	return w.cut(ways)
 }
 
-func blindNode(w *harness, at target) func() bool {
-	return w.cut(waysBetween([]string{at.node.host}, w.allHosts()[len(w.nodes):]))
+func isolateNodeFromRedis(w *harness, at target) func() bool {
+	return w.cut(directionsBetween([]string{at.node.host}, w.allHosts()[len(w.nodes):]))
 }
 
 func splitHosts(w *harness, at target) func() bool {
 	var sides [2][]string
 	for _, host := range w.allHosts() {
-		side := at.dice.IntN(2)
+		side := at.rng.IntN(2)
 		sides[side] = append(sides[side], host)
 	}
-	return w.cut(waysBetween(sides[0], sides[1]))
+	return w.cut(directionsBetween(sides[0], sides[1]))
 }
 
 // cutAtRandom cuts each way by itself, which makes partitions of any shape.
 func cutAtRandom(w *harness, at target) func() bool {
-	ways, share, hosts := map[way]bool{}, 0.05+0.3*at.dice.Float64(), w.allHosts()
+	ways, share, hosts := map[direction]bool{}, 0.05+0.3*at.rng.Float64(), w.allHosts()
 	for _, from := range hosts {
 		for _, to := range hosts {
-			if at.dice.Float64() < share && from != to {
-				ways[way{from, to}] = true
+			if at.rng.Float64() < share && from != to {
+				ways[direction{from, to}] = true
 			}
 		}
 	}
@@ -224,18 +224,18 @@ func cutAtRandom(w *harness, at target) func() bool {
 
 // slowLinks has the packets from and to a node take 10 to 600 ms.
 func slowLinks(w *harness, at target) func() bool {
-	latency := 10*time.Millisecond + at.dice.Duration(590*time.Millisecond)
-	return w.breakLinks(&linkFault{ways: waysBetween([]string{at.node.host}, w.allHosts()), latency: latency})
+	latency := 10*time.Millisecond + at.rng.Duration(590*time.Millisecond)
+	return w.breakLinks(&linkFault{directions: directionsBetween([]string{at.node.host}, w.allHosts()), latency: latency})
 }
 
 // lossyLinks loses 5 to 40 % of the packets from and to a node.
 func lossyLinks(w *harness, at target) func() bool {
-	return w.breakLinks(&linkFault{ways: waysBetween([]string{at.node.host}, w.allHosts()), loss: 0.05 + 0.35*at.dice.Float64(), dice: at.dice})
+	return w.breakLinks(&linkFault{directions: directionsBetween([]string{at.node.host}, w.allHosts()), loss: 0.05 + 0.35*at.rng.Float64(), rng: at.rng})
 }
 
 // slowDisk has each write take 20 to 800 ms.
 func slowDisk(_ *harness, at target) func() bool {
-	return breakDisk(at.node, &diskFault{wait: 20*time.Millisecond + at.dice.Duration(780*time.Millisecond)})
+	return breakDisk(at.node, &diskFault{wait: 20*time.Millisecond + at.rng.Duration(780*time.Millisecond)})
 }
 
 func hangDisk(_ *harness, at target) func() bool {
@@ -247,13 +247,13 @@ func failDisk(err error) func(*harness, target) func() bool {
 }
 
 func breakDisk(n *simNode, f *diskFault) func() bool {
-	f.over = make(chan struct{})
+	f.ended = make(chan struct{})
 	if !n.disk.fault.CompareAndSwap(nil, f) {
 		return nil
 	}
 	return func() bool {
 		n.disk.fault.Store(nil)
-		close(f.over)
+		close(f.ended)
 		return f.hits.Load() > 0
 	}
 }

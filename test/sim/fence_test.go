@@ -21,13 +21,13 @@ func TestFenceInAPartition(t *testing.T) {
 			}
 			for _, leads := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s, %d replicas, with the leader %t", option, replicas, leads), func(t *testing.T) {
-					play(t, 3, func(t *testing.T, w *harness) {
+					simulate(t, 3, func(t *testing.T, w *harness) {
 						w.start()
 						w.addRedis(replicas)
 						if replicas == 4 { // the one that stays with the master is never promoted, and answers it
 							w.instances[1].SetPriority(0)
 						}
-						w.watch(2, "fence", option)
+						w.monitorDefaultGroup(2, "fence", option)
 						with := w.leader()
 						if !leads {
 							with = w.others(with)[0]
@@ -36,8 +36,8 @@ func TestFenceInAPartition(t *testing.T) {
 						w.partition(with, beside, true)
 						began, both := time.Now(), time.Duration(0)
 						for time.Since(began) < 20*time.Second {
-							w.pass(20 * time.Millisecond)
-							if w.taking() > 1 {
+							w.advance(20 * time.Millisecond)
+							if w.countWritable() > 1 {
 								both += 20 * time.Millisecond
 							}
 						}
@@ -60,8 +60,8 @@ func TestFenceInAPartition(t *testing.T) {
 	}
 }
 
-// taking counts the instances that take writes.
-func (w *harness) taking() int {
+// countWritable counts the instances that take writes.
+func (w *harness) countWritable() int {
 	n := 0
 	for _, in := range w.instances {
 		if in.State().TakesWrites {

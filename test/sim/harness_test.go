@@ -42,7 +42,7 @@ type harness struct {
 	net   *Network
 	redis *fakeredis.Net
 	links links
-	log   *journal
+	log   *logBuffer
 	dir   string
 	// nodes are the members, and those that are to become one. The cluster was founded by as many as size says.
 	nodes []*simNode
@@ -57,13 +57,13 @@ type harness struct {
 	instances []*fakeredis.Instance
 	newest    *raftfsm.State
 	checker   checker
-	orders    orders
-	figures   figures
+	commands  commandLog
+	stats     stats
 	// holds are those that operators had to settle.
 	holds map[groupEpoch]bool
-	// visited: clients go to the nodes' proxies; visits counts those that reached an instance.
-	visited bool
-	visits  atomic.Int64
+	// useProxies: clients go to the nodes' proxies; visits counts those that reached an instance.
+	useProxies bool
+	proxyHits  atomic.Int64
 	// brief: a failure is reported without the state of everything.
 	brief bool
 }
@@ -74,13 +74,13 @@ type group struct {
 	instances []*fakeredis.Instance
 }
 
-// journal takes the logs of all nodes.
-type journal struct {
+// logBuffer takes the logs of all nodes.
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (j *journal) Write(p []byte) (int, error) {
+func (j *logBuffer) Write(p []byte) (int, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.buf.Len() > 64<<20 {
@@ -100,8 +100,8 @@ func (p prefixed) Write(b []byte) (int, error) {
 	return len(b), err
 }
 
-// play runs a test in virtual time. SIM_LOG names a directory that takes the logs of each test that fails.
-func play(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
+// simulate runs a test in virtual time. SIM_LOG names a directory that takes the logs of each test that fails.
+func simulate(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 	t.Helper()
 	base := "/dev/shm"
 	if _, err := os.Stat(base); err != nil {
@@ -116,7 +116,7 @@ func play(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		w := &harness{t: t, net: NewNetwork(200 * time.Microsecond), redis: fakeredis.NewNet(), log: &journal{}, dir: dir, size: nodes, holds: map[groupEpoch]bool{}}
+		w := &harness{t: t, net: NewNetwork(200 * time.Microsecond), redis: fakeredis.NewNet(), log: &logBuffer{}, dir: dir, size: nodes, holds: map[groupEpoch]bool{}}
 		w.net.SetDelay(w.links.delay)
 		w.redis.SetDelay(w.links.delay)
 		w.checker = newChecker()
@@ -150,7 +150,7 @@ func (w *harness) close() {
 			n.halt()
 		}
 	}
-	w.orders.running.Wait()
+	w.commands.running.Wait()
 	w.redis.Close()
 	time.Sleep(time.Minute) // raft's last calls run into their time limits
 	synctest.Wait()
@@ -200,8 +200,8 @@ func (w *harness) addGroup(name string, replicas int) *group {
 	return g
 }
 
-// watch has the cluster monitor the group "m" and waits until all of it is known everywhere.
-func (w *harness) watch(quorum int, kv ...string) {
+// monitorDefaultGroup has the cluster monitor the group "m" and waits until all of it is known everywhere.
+func (w *harness) monitorDefaultGroup(quorum int, kv ...string) {
 	w.t.Helper()
 	w.monitor(w.groups[0], quorum, kv...)
 	w.awaitGroups()
@@ -211,8 +211,8 @@ func (w *harness) watch(quorum int, kv ...string) {
 func (w *harness) monitor(g *group, quorum int, kv ...string) {
 	w.t.Helper()
 	via := w.nodes[0]
-	w.must(via, "SENTINEL", "MONITOR", g.name, g.instances[0].Addr().Host, "6379", strconv.Itoa(quorum))
-	w.must(via, append([]string{
+	w.mustSendCommand(via, "SENTINEL", "MONITOR", g.name, g.instances[0].Addr().Host, "6379", strconv.Itoa(quorum))
+	w.mustSendCommand(via, append([]string{
 		"SENTINEL", "SET", g.name, "down-after-milliseconds", strconv.Itoa(int(downAfter.Milliseconds())),
 		"failover-timeout", "60000",
 	}, kv...)...)
@@ -237,7 +237,7 @@ func (w *harness) awaitGroups() {
 			return true
 		})
 	}
-	w.rest(12 * time.Second) // each node has read INFO
+	w.advanceCoarsely(12 * time.Second) // each node has read INFO
 }
 
 // allInstances returns the instances of all groups.
@@ -251,16 +251,16 @@ func (w *harness) allInstances() (all []*fakeredis.Instance) {
 // threeNodes runs a test with three nodes that watch a master with two replicas, quorum 2.
 func threeNodes(t *testing.T, test func(t *testing.T, w *harness)) {
 	t.Helper()
-	play(t, 3, func(t *testing.T, w *harness) {
+	simulate(t, 3, func(t *testing.T, w *harness) {
 		w.start()
 		w.addRedis(2)
-		w.watch(2)
+		w.monitorDefaultGroup(2)
 		test(t, w)
 	})
 }
 
-// ask sends one command to the Sentinel port of a node.
-func (w *harness) ask(n *simNode, args ...string) (any, error) {
+// sendCommand sends one command to the Sentinel port of a node.
+func (w *harness) sendCommand(n *simNode, args ...string) (any, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	d := redisconn.Dialer{DialContext: w.net.From("10.2.0.1")}
@@ -272,9 +272,9 @@ func (w *harness) ask(n *simNode, args ...string) (any, error) {
 	return c.Do(ctx, args...)
 }
 
-func (w *harness) must(n *simNode, args ...string) any {
+func (w *harness) mustSendCommand(n *simNode, args ...string) any {
 	w.t.Helper()
-	r, err := w.ask(n, args...)
+	r, err := w.sendCommand(n, args...)
 	if err != nil {
 		w.t.Fatalf("n%d: %v: %v", n.number, args, err)
 	}
@@ -286,7 +286,7 @@ func (w *harness) lookup(n *simNode) (raftfsm.Addr, error) { return w.lookupOf(n
 
 // lookupOf is get-master-addr-by-name on one node.
 func (w *harness) lookupOf(n *simNode, name string) (raftfsm.Addr, error) {
-	r, err := w.ask(n, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
+	r, err := w.sendCommand(n, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
 	if err != nil {
 		return raftfsm.Addr{}, err
 	}
@@ -297,27 +297,27 @@ func (w *harness) lookupOf(n *simNode, name string) (raftfsm.Addr, error) {
 	return raftfsm.ParseAddr(net.JoinHostPort(fmt.Sprint(pair[0]), fmt.Sprint(pair[1])))
 }
 
-// pass lets virtual time pass, and has the checker look every 20 ms of it.
-func (w *harness) pass(d time.Duration) {
+// advance lets virtual time pass, and has the checker look every 20 ms of it.
+func (w *harness) advance(d time.Duration) {
 	w.t.Helper()
 	for d > 0 {
 		step := min(d, 20*time.Millisecond)
 		time.Sleep(step)
 		d -= step
 		synctest.Wait()
-		w.look()
+		w.checkInvariants()
 	}
 }
 
-// rest lets virtual time pass in long steps.
-func (w *harness) rest(d time.Duration) {
+// advanceCoarsely lets virtual time pass in long steps.
+func (w *harness) advanceCoarsely(d time.Duration) {
 	w.t.Helper()
 	for d > 0 {
 		step := min(d, time.Second)
 		time.Sleep(step)
 		d -= step
 		synctest.Wait()
-		w.look()
+		w.checkInvariants()
 	}
 }
 
@@ -335,7 +335,7 @@ func (w *harness) poll(p wait.Poller, what string, check func() error) {
 func (w *harness) until(what string, limit time.Duration, cond func() bool) {
 	w.t.Helper()
 	w.poll(wait.Poller{Limit: limit, Interval: 5 * time.Millisecond}, what, func() error {
-		if w.look(); !cond() {
+		if w.checkInvariants(); !cond() {
 			return errNotYet
 		}
 		return nil
@@ -424,19 +424,19 @@ func (w *harness) between(a, b []*simNode, f func(from, to string)) {
 	}
 }
 
-// converged says what is missing until every group is whole; "" for nothing.
-func (w *harness) converged() string {
+// convergenceProblem says what is missing until every group is whole; "" for nothing.
+func (w *harness) convergenceProblem() string {
 	for _, g := range w.groups {
-		if missing := w.whole(g); missing != "" {
+		if missing := w.groupProblem(g); missing != "" {
 			return g.name + ": " + missing
 		}
 	}
 	return ""
 }
 
-// whole says what is missing until exactly one instance of a group is master and takes writes, it is the committed one on every node, everybody
+// groupProblem says what is missing until exactly one instance of a group is master and takes writes, it is the committed one on every node, everybody
 // who runs follows it, and no failover is open; "" for nothing.
-func (w *harness) whole(g *group) string {
+func (w *harness) groupProblem(g *group) string {
 	var at raftfsm.Addr
 	for _, n := range w.alive() {
 		m, ok := n.State().Master(g.name)
@@ -475,16 +475,16 @@ func (w *harness) whole(g *group) string {
 func (w *harness) converge(limit time.Duration) {
 	w.t.Helper()
 	w.poll(wait.Poller{Limit: max(limit, time.Nanosecond), Interval: 20 * time.Millisecond}, "convergence", func() error {
-		w.look()
-		if missing := w.converged(); missing != "" {
+		w.checkInvariants()
+		if missing := w.convergenceProblem(); missing != "" {
 			return errors.New(missing)
 		}
 		return nil
 	})
 }
 
-// controls are the commands that changed a role or would have, since the entry number from.
-func (w *harness) controls(from int) (out []fakeredis.Command) {
+// controlCommands are the commands that changed a role or would have, since the entry number from.
+func (w *harness) controlCommands(from int) (out []fakeredis.Command) {
 	for _, c := range w.redis.LogFrom(from) {
 		switch strings.ToLower(c.Args[0]) {
 		case "replicaof", "slaveof", "failover", "debug", "shutdown", "config":
@@ -513,7 +513,7 @@ func (w *harness) restingGoroutines() int {
 	w.t.Helper()
 	lowest := math.MaxInt
 	for range 60 {
-		w.pass(time.Second)
+		w.advance(time.Second)
 		lowest = min(lowest, runtime.NumGoroutine())
 	}
 	return lowest
@@ -548,7 +548,7 @@ func (w *harness) describe() string {
 			fmt.Fprintf(&b, "%s truth %+v\n", in.Addr(), in.State())
 		}
 	}
-	all := w.controls(0)
+	all := w.controlCommands(0)
 	for _, c := range all[max(0, len(all)-30):] {
 		fmt.Fprintf(&b, "%s %s %s: %v %s\n", c.At.Format("15:04:05.000"), c.Client, c.Instance, c.Args, c.Err)
 	}
@@ -556,13 +556,13 @@ func (w *harness) describe() string {
 	return b.String()
 }
 
-// note writes a line among the logs of the nodes.
-func (w *harness) note(format string, args ...any) {
+// logf writes a line among the logs of the nodes.
+func (w *harness) logf(format string, args ...any) {
 	fmt.Fprintf(w.log, "sim %s %s\n", time.Now().Format("15:04:05.000000"), fmt.Sprintf(format, args...))
 }
 
-// catch waits in steps shorter than a message takes, for what lasts no longer.
-func (w *harness) catch(what string, limit time.Duration, cond func() bool) {
+// untilTransient waits in steps shorter than a message takes, for what lasts no longer.
+func (w *harness) untilTransient(what string, limit time.Duration, cond func() bool) {
 	w.t.Helper()
 	w.poll(wait.Poller{Limit: limit, Interval: 50 * time.Microsecond}, what, func() error {
 		if !cond() {
@@ -582,8 +582,8 @@ func (w *harness) killAll() {
 	}
 }
 
-// lostTo cuts an instance off from a node, or lets it back.
-func (w *harness) lostTo(n *simNode, a raftfsm.Addr, lost bool) {
+// setUnreachable cuts an instance off from a node, or lets it back.
+func (w *harness) setUnreachable(n *simNode, a raftfsm.Addr, lost bool) {
 	if lost {
 		w.redis.Drop(n.host, a)
 	} else {

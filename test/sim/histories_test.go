@@ -25,19 +25,19 @@ import (
 // Operators change and look up masters at any node, and watch the events, under the faults and orders of TestSchedules. What they were answered is
 // linearizable, and each watch has every event once and in order.
 func TestHistories(t *testing.T) {
-	var sum figures
+	var sum stats
 	defer func() { sum.printHistories(os.Stdout) }()
-	playSeeds(t, "TestHistories", *firstSeed, *histories, &sum, playHistory)
+	runSeeds(t, "TestHistories", *firstSeed, *histories, &sum, runHistory)
 }
 
-func playHistory(t *testing.T, seed int, brief bool, sum *figures) {
+func runHistory(t *testing.T, seed int, brief bool, sum *stats) {
 	t.Helper()
 	h := &history{}
-	play(t, nodesFor(seed), func(t *testing.T, w *harness) {
+	simulate(t, nodesFor(seed), func(t *testing.T, w *harness) {
 		w.brief = brief
 		began := time.Now()
 		defer func() { sum.addSchedule(w, time.Since(began), true) }()
-		r := random(uint64(seed)).fork() // other faults than those of the schedule with this seed
+		r := newRNG(uint64(seed)).fork() // other faults than those of the schedule with this seed
 		w.setUp(r)
 		ctx, stop := context.WithCancel(t.Context())
 		var operators sync.WaitGroup
@@ -52,7 +52,7 @@ func playHistory(t *testing.T, seed int, brief bool, sum *figures) {
 		}
 		races := r.fork()
 		operators.Go(func() { h.race(ctx, w, races) })
-		w.trouble(r)
+		w.runFaultPhase(r)
 		h.events = watched.check()
 	})
 	h.check(t, brief, sum) // outside of the bubble, for its limit is in real time
@@ -134,7 +134,7 @@ type history struct {
 }
 
 // operate makes one call after the other, each at one node and only once.
-func (h *history) operate(ctx context.Context, w *harness, id int, r dice) {
+func (h *history) operate(ctx context.Context, w *harness, id int, r rng) {
 	var conns []*grpc.ClientConn
 	for i := range w.size + spareHosts {
 		conn, err := w.connect(nodeHost(i + 1))
@@ -159,11 +159,11 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r dice) {
 			c.name = "m"
 		}
 		o := porcupine.Operation{ClientId: id, Input: c, Call: int64(time.Since(h.began))}
-		a, err := ask(ctx, conn, c)
+		a, err := sendCall(ctx, conn, c)
 		o.Return = int64(time.Since(h.began))
 		switch reason := apierror.ReasonOf(err); {
 		case err == nil, reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, reason == sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER:
-		case c.verb == "get" || c.verb == "epoch" || slices.Contains(unchanged, reason):
+		case c.verb == "get" || c.verb == "epoch" || slices.Contains(noChangeReasons, reason):
 			continue
 		default:
 			a, o.Return = answer{unknown: true}, math.MaxInt64
@@ -175,13 +175,13 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r dice) {
 	}
 }
 
-// unchanged are the errors that promise that nothing was changed. They are left out of the history, where a change that was made nevertheless shows.
-var unchanged = []sentinelv1.ErrorReason{
+// noChangeReasons are the errors that promise that nothing was changed. They are left out of the history, where a change that was made nevertheless shows.
+var noChangeReasons = []sentinelv1.ErrorReason{
 	sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_LOADING, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT,
 	sentinelv1.ErrorReason_ERROR_REASON_CONFLICT, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
 }
 
-func ask(ctx context.Context, conn *grpc.ClientConn, c call) (answer, error) {
+func sendCall(ctx context.Context, conn *grpc.ClientConn, c call) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	admin, options := sentinelv1.NewAdminServiceClient(conn), &sentinelv1.MasterOptions{FailoverTimeoutMs: &c.value}
@@ -206,8 +206,8 @@ func ask(ctx context.Context, conn *grpc.ClientConn, c call) (answer, error) {
 	return answer{value: r.GetMaster().GetOptions().GetFailoverTimeoutMs()}, err
 }
 
-// withoutUnseen leaves out each "set" of unknown outcome whose value nobody has read. It fits at the end of any order, and would double those that are tried.
-func withoutUnseen(all []porcupine.Operation) []porcupine.Operation {
+// dropUnobservedSets leaves out each "set" of unknown outcome whose value nobody has read. It fits at the end of any order, and would double those that are tried.
+func dropUnobservedSets(all []porcupine.Operation) []porcupine.Operation {
 	read := map[int64]bool{}
 	for _, o := range all {
 		if o.Input.(call).verb == "get" {
@@ -223,7 +223,7 @@ func withoutUnseen(all []porcupine.Operation) []porcupine.Operation {
 const notLinearizable = "not linearizable"
 
 // check has Porcupine find an order for the operations, and adds them to sum.
-func (h *history) check(t *testing.T, brief bool, sum *figures) {
+func (h *history) check(t *testing.T, brief bool, sum *stats) {
 	t.Helper()
 	changes, unknown := 0, 0
 	for _, o := range h.all {
@@ -238,7 +238,7 @@ func (h *history) check(t *testing.T, brief bool, sum *figures) {
 		t.Errorf("%d changes were acknowledged; want many", changes)
 	}
 	linearizable := true
-	for _, part := range model.Partition(withoutUnseen(h.all)) {
+	for _, part := range model.Partition(dropUnobservedSets(h.all)) {
 		if result := porcupine.CheckOperationsTimeout(model, part, time.Minute); result != porcupine.Ok {
 			linearizable = false
 			t.Errorf("got %v; want a linearizable history", result)

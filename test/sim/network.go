@@ -18,7 +18,7 @@ type Network struct {
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*listener
 	conns     map[*conn]struct{}
-	cuts      map[way]bool
+	cuts      map[direction]bool
 	down      map[string]bool
 	healed    chan struct{} // closed and replaced when a cut ends
 	latency   time.Duration
@@ -26,13 +26,13 @@ type Network struct {
 	ports     uint16
 }
 
-// way is a direction between two hosts.
-type way struct{ from, to string }
+// direction is a direction between two hosts.
+type direction struct{ from, to string }
 
 // NewNetwork makes a network without hosts, on which bytes take latency.
 func NewNetwork(latency time.Duration) *Network {
 	return &Network{
-		listeners: map[netip.AddrPort]*listener{}, conns: map[*conn]struct{}{}, cuts: map[way]bool{}, down: map[string]bool{},
+		listeners: map[netip.AddrPort]*listener{}, conns: map[*conn]struct{}{}, cuts: map[direction]bool{}, down: map[string]bool{},
 		healed: make(chan struct{}), latency: latency, ports: 40000,
 	}
 }
@@ -107,14 +107,14 @@ func (n *Network) tryDial(host string, to netip.AddrPort) (net.Conn, <-chan stru
 	switch {
 	case n.down[host]:
 		return nil, nil, os.NewSyscallError("connect", syscall.ENETUNREACH)
-	case n.cuts[way{host, peer}] || n.cuts[way{peer, host}]:
+	case n.cuts[direction{host, peer}] || n.cuts[direction{peer, host}]:
 		return nil, n.healed, nil
 	case n.listeners[to] == nil || n.down[peer]:
 		return nil, nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
 	}
 	n.ports = max(40000, n.ports+1)
 	from := netip.AddrPortFrom(netip.MustParseAddr(host), n.ports)
-	there, back := newStream(way{host, peer}), newStream(way{peer, host})
+	there, back := newStream(direction{host, peer}), newStream(direction{peer, host})
 	client := &conn{net: n, local: from, remote: to, out: there, in: back}
 	server := &conn{net: n, local: to, remote: from, out: back, in: there}
 	select {
@@ -130,7 +130,7 @@ func (n *Network) tryDial(host string, to netip.AddrPort) (net.Conn, <-chan stru
 func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cuts[way{from, to}] = true
+	n.cuts[direction{from, to}] = true
 	n.wakeAll()
 }
 
@@ -139,14 +139,14 @@ func (n *Network) Cut(from, to string) {
 func (n *Network) Heal(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w := way{from, to}
+	w := direction{from, to}
 	if !n.cuts[w] {
 		return
 	}
 	delete(n.cuts, w)
 	now := time.Now()
 	for c := range n.conns {
-		if s := c.out; s.way == w && !s.lost.IsZero() {
+		if s := c.out; s.direction == w && !s.lost.IsZero() {
 			s.stall, s.lost = nextRetry(s.lost, now), time.Time{}
 		}
 	}
@@ -245,10 +245,10 @@ func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
 
 // stream is one direction of a connection.
 type stream struct {
-	way    way
-	chunks []chunk
-	eof    bool
-	reset  bool
+	direction direction
+	chunks    []chunk
+	eof       bool
+	reset     bool
 	// lost is when the first bytes of those that a cut holds back were written; stall, when they are sent again.
 	lost, stall time.Time
 	changed     chan struct{}
@@ -259,7 +259,7 @@ type chunk struct {
 	data []byte
 }
 
-func newStream(w way) *stream { return &stream{way: w, changed: make(chan struct{})} }
+func newStream(w direction) *stream { return &stream{direction: w, changed: make(chan struct{})} }
 
 func (s *stream) wake() {
 	close(s.changed)
@@ -267,11 +267,11 @@ func (s *stream) wake() {
 }
 
 type conn struct {
-	net           *Network
-	local, remote netip.AddrPort
-	in, out       *stream
-	closed        bool
-	read, write   time.Time // deadlines
+	net                         *Network
+	local, remote               netip.AddrPort
+	in, out                     *stream
+	closed                      bool
+	readDeadline, writeDeadline time.Time // deadlines
 }
 
 func (c *conn) Read(b []byte) (int, error) {
@@ -302,15 +302,15 @@ func (c *conn) tryRead(b []byte) (n int, until time.Time, err error) {
 	in := c.in
 	switch {
 	case c.closed:
-		return 0, until, c.fault("read", net.ErrClosed)
-	case !c.read.IsZero() && !now.Before(c.read):
-		return 0, until, c.fault("read", os.ErrDeadlineExceeded)
-	case c.net.cuts[in.way]:
-		until = c.read
+		return 0, until, c.opError("read", net.ErrClosed)
+	case !c.readDeadline.IsZero() && !now.Before(c.readDeadline):
+		return 0, until, c.opError("read", os.ErrDeadlineExceeded)
+	case c.net.cuts[in.direction]:
+		until = c.readDeadline
 	case now.Before(in.stall):
-		until = sooner(in.stall, c.read)
+		until = capAtDeadline(in.stall, c.readDeadline)
 	case len(in.chunks) > 0 && now.Before(in.chunks[0].at):
-		until = sooner(in.chunks[0].at, c.read)
+		until = capAtDeadline(in.chunks[0].at, c.readDeadline)
 	case len(in.chunks) > 0:
 		n = copy(b, in.chunks[0].data)
 		if in.chunks[0].data = in.chunks[0].data[n:]; len(in.chunks[0].data) == 0 {
@@ -318,16 +318,16 @@ func (c *conn) tryRead(b []byte) (n int, until time.Time, err error) {
 		}
 		return n, until, nil
 	case in.reset:
-		return 0, until, c.fault("read", os.NewSyscallError("read", syscall.ECONNRESET))
+		return 0, until, c.opError("read", os.NewSyscallError("read", syscall.ECONNRESET))
 	case in.eof:
 		return 0, until, io.EOF
 	default:
-		until = c.read
+		until = c.readDeadline
 	}
 	return 0, until, nil
 }
 
-func sooner(a, b time.Time) time.Time {
+func capAtDeadline(a, b time.Time) time.Time {
 	if b.IsZero() || a.Before(b) {
 		return a
 	}
@@ -338,15 +338,15 @@ func (c *conn) Write(b []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	now := time.Now()
-	cut := c.net.cuts[c.out.way]
-	gone := (c.in.eof || c.in.reset) && c.arrived(now)
+	cut := c.net.cuts[c.out.direction]
+	gone := (c.in.eof || c.in.reset) && c.allDataArrived(now)
 	switch {
 	case c.closed:
-		return 0, c.fault("write", net.ErrClosed)
-	case !c.write.IsZero() && !now.Before(c.write):
-		return 0, c.fault("write", os.ErrDeadlineExceeded)
+		return 0, c.opError("write", net.ErrClosed)
+	case !c.writeDeadline.IsZero() && !now.Before(c.writeDeadline):
+		return 0, c.opError("write", os.ErrDeadlineExceeded)
 	case gone:
-		return 0, c.fault("write", os.NewSyscallError("write", syscall.EPIPE))
+		return 0, c.opError("write", os.NewSyscallError("write", syscall.EPIPE))
 	case len(b) == 0:
 		return 0, nil
 	}
@@ -355,7 +355,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 	at := now.Add(c.net.latency)
 	if c.net.delay != nil {
-		at = at.Add(c.net.delay(c.out.way.from, c.out.way.to))
+		at = at.Add(c.net.delay(c.out.direction.from, c.out.direction.to))
 	}
 	if before := c.out.chunks; len(before) > 0 && at.Before(before[len(before)-1].at) {
 		at = before[len(before)-1].at
@@ -365,18 +365,18 @@ func (c *conn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// arrived reports whether all that the other end sent is here, its end included. Before that nobody can know that it has gone: gRPC would send on such a
+// allDataArrived reports whether all that the other end sent is here, its end included. Before that nobody can know that it has gone: gRPC would send on such a
 // connection again and again, and in virtual time for ever.
-func (c *conn) arrived(now time.Time) bool {
+func (c *conn) allDataArrived(now time.Time) bool {
 	in := c.in
-	return !c.net.cuts[in.way] && !now.Before(in.stall) && (len(in.chunks) == 0 || !now.Before(in.chunks[len(in.chunks)-1].at))
+	return !c.net.cuts[in.direction] && !now.Before(in.stall) && (len(in.chunks) == 0 || !now.Before(in.chunks[len(in.chunks)-1].at))
 }
 
 func (c *conn) Close() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	if c.closed {
-		return c.fault("close", net.ErrClosed)
+		return c.opError("close", net.ErrClosed)
 	}
 	c.closed, c.out.eof = true, true
 	delete(c.net.conns, c)
@@ -389,22 +389,26 @@ func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
 func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
 
 func (c *conn) SetDeadline(t time.Time) error {
-	return c.arm(func() { c.read, c.write = t, t })
+	return c.updateDeadlines(func() { c.readDeadline, c.writeDeadline = t, t })
 }
-func (c *conn) SetReadDeadline(t time.Time) error  { return c.arm(func() { c.read = t }) }
-func (c *conn) SetWriteDeadline(t time.Time) error { return c.arm(func() { c.write = t }) }
+func (c *conn) SetReadDeadline(t time.Time) error {
+	return c.updateDeadlines(func() { c.readDeadline = t })
+}
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	return c.updateDeadlines(func() { c.writeDeadline = t })
+}
 
-func (c *conn) arm(set func()) error {
+func (c *conn) updateDeadlines(set func()) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	if c.closed {
-		return c.fault("set", net.ErrClosed)
+		return c.opError("set", net.ErrClosed)
 	}
 	set()
 	c.in.wake()
 	return nil
 }
 
-func (c *conn) fault(op string, err error) error {
+func (c *conn) opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }

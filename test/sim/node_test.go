@@ -63,7 +63,7 @@ func (n *simNode) config() *conf.Config {
 		"cluster-peers " + strings.Join(peers, " "), fmt.Sprint("bootstrap-expect ", n.expect), "protected-mode no",
 		"loglevel debug", "cluster-secret-file " + filepath.Join(n.w.dir, "secret"),
 	}
-	if n.w.visited {
+	if n.w.useProxies {
 		lines = append(lines, fmt.Sprint("proxy m ", proxyPort))
 	}
 	config, _, err := conf.Parse(conf.Input{
@@ -84,7 +84,7 @@ func (n *simNode) start() {
 	n.w.net.Revive(n.host)
 	d, err := daemon.New(daemon.Options{
 		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + " "}, Dialer: redisconn.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
-		Listen: p.listen(n.w.net), DialContext: p.dialer(n.w.net.From(n.host)), WrapStores: n.disk.under(p),
+		Listen: p.listen(n.w.net), DialContext: p.dialer(n.w.net.From(n.host)), WrapStores: n.disk.wrapStores(p),
 	})
 	if err != nil {
 		n.w.t.Fatalf("%v: %v", n, err)
@@ -92,8 +92,8 @@ func (n *simNode) start() {
 	ctx, stop := context.WithCancel(context.Background())
 	n.Daemon, n.process, n.stop, n.done, n.up = d, p, stop, make(chan error, 1), true
 	go func() { n.done <- d.Run(ctx) }()
-	if n.w.visited {
-		go n.w.visit(ctx, n.host, d)
+	if n.w.useProxies {
+		go n.w.runProxyClient(ctx, n.host, d)
 	}
 }
 
@@ -141,8 +141,8 @@ func (n *simNode) restart() {
 	n.start()
 }
 
-// size is what a node's dir holds, bytes.
-func (n *simNode) size() (total int64) {
+// dirSize is what a node's dir holds, bytes.
+func (n *simNode) dirSize() (total int64) {
 	_ = filepath.WalkDir(n.dir, func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err

@@ -13,8 +13,8 @@ import (
 
 const (
 	failoverTimeout = 20 * time.Second
-	// troubleLasts is for how long faults begin and orders are given.
-	troubleLasts = 30 * time.Second
+	// faultPhaseDuration is for how long faults begin and orders are given.
+	faultPhaseDuration = 30 * time.Second
 	// healLimit is how long a cluster may take to be whole after the last fault. TCP sends again only after as long as a cut has lasted.
 	healLimit = 2 * time.Minute
 )
@@ -28,9 +28,9 @@ func nodesFor(seed int) int {
 }
 
 // setUp starts the cluster, and has it watch two or three groups with options by dice.
-func (w *harness) setUp(r dice) {
+func (w *harness) setUp(r rng) {
 	w.t.Helper()
-	w.visited = true
+	w.useProxies = true
 	w.start()
 	w.redis.Add(spareAddr.String())
 	w.addRedis(2)
@@ -53,7 +53,7 @@ func (w *harness) fillLog() {
 	for i := range 50 {
 		each.Go(func() {
 			for k := range 45 {
-				if _, err := w.ask(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs", strconv.Itoa(2+45*i+k)); err != nil {
+				if _, err := w.sendCommand(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs", strconv.Itoa(2+45*i+k)); err != nil {
 					w.t.Error(err)
 					return
 				}
@@ -61,8 +61,8 @@ func (w *harness) fillLog() {
 		})
 	}
 	each.Wait()
-	w.must(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs", "1")
-	w.rest(8 * time.Second) // with the time of awaitGroups each node has written its snapshot
+	w.mustSendCommand(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs", "1")
+	w.advanceCoarsely(8 * time.Second) // with the time of awaitGroups each node has written its snapshot
 }
 
 // step is what happens at one time of a plan.
@@ -73,15 +73,15 @@ type step struct {
 
 // plan returns faults, their ends and orders, in the order of their times. It depends on the dice alone, and each step has dice of its own: a step that cannot
 // be taken changes no other.
-func (w *harness) plan(r dice) (steps []step) {
-	add := func(f fault, at, lasts time.Duration, aim func(dice) target) {
-		own, mend := r.fork(), func() {}
-		steps = append(steps, step{at, func() { mend = w.begin(f, aim(own)) }}, step{min(at+lasts, troubleLasts), func() { mend() }})
+func (w *harness) plan(r rng) (steps []step) {
+	add := func(f fault, at, lasts time.Duration, aim func(rng) target) {
+		own, stop := r.fork(), func() {}
+		steps = append(steps, step{at, func() { stop = w.injectFault(f, aim(own)) }}, step{min(at+lasts, faultPhaseDuration), func() { stop() }})
 	}
 	// One fault takes a master away for long enough.
-	add(faults[r.IntN(3)], r.Duration(troubleLasts*2/3), 3*downAfter+r.Duration(7*time.Second), w.aimAtMaster)
-	for at := r.Duration(time.Second); at < troubleLasts-time.Second; at += r.gap(5 * time.Second) {
-		add(faults[r.IntN(len(faults))], at, 100*time.Millisecond+r.Duration(8*time.Second), w.aim)
+	add(faults[r.IntN(3)], r.Duration(faultPhaseDuration*2/3), 3*downAfter+r.Duration(7*time.Second), w.masterTarget)
+	for at := r.Duration(time.Second); at < faultPhaseDuration-time.Second; at += r.gap(5 * time.Second) {
+		add(faults[r.IntN(len(faults))], at, 100*time.Millisecond+r.Duration(8*time.Second), w.randomTarget)
 	}
 	// Orders come at any time, and just before faults.
 	times := []time.Duration{}
@@ -90,57 +90,59 @@ func (w *harness) plan(r dice) (steps []step) {
 			times = append(times, max(0, steps[i].at-r.Duration(3*time.Millisecond)))
 		}
 	}
-	for at := r.Duration(time.Second); at < troubleLasts; at += r.gap(3 * time.Second) {
+	for at := r.Duration(time.Second); at < faultPhaseDuration; at += r.gap(3 * time.Second) {
 		times = append(times, at)
 	}
 	for _, at := range times {
 		own := r.fork()
-		steps = append(steps, step{at, func() { w.give(w.randomOrder(own, len(w.orders.all)+1), w.ranked()[own.IntN(len(w.nodes))]) }})
+		steps = append(steps, step{at, func() {
+			w.submit(w.randomCommand(own, len(w.commands.all)+1), w.nodesLeaderFirst()[own.IntN(len(w.nodes))])
+		}})
 	}
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 	return steps
 }
 
-// aimAtMaster chooses the leader and a master.
-func (w *harness) aimAtMaster(r dice) target {
-	return target{node: w.ranked()[0], instance: w.masterOf(w.groups[r.IntN(len(w.groups))]), dice: r}
+// masterTarget chooses the leader and a master.
+func (w *harness) masterTarget(r rng) target {
+	return target{node: w.nodesLeaderFirst()[0], instance: w.masterOf(w.groups[r.IntN(len(w.groups))]), rng: r}
 }
 
-// begin makes a fault happen where it can. mend ends it, and counts it if it took effect.
-func (w *harness) begin(f fault, at target) (mend func()) {
-	w.changingMembers()
+// injectFault makes a fault happen where it can. mend ends it, and counts it if it took effect.
+func (w *harness) injectFault(f fault, at target) (stop func()) {
+	w.membershipProblem()
 	if !slices.Contains(w.nodes, at.node) { // it was removed
 		at.node = w.nodes[0]
 	}
-	w.note("fault: %s (%v, %v)", f.name, at.node, at.instance.Addr())
+	w.logf("fault: %s (%v, %v)", f.name, at.node, at.instance.Addr())
 	end := f.begin(w, at)
 	if end == nil {
-		w.note("it cannot happen now")
+		w.logf("it cannot happen now")
 		return func() {}
 	}
 	return func() {
-		w.note("mend: %s (%v, %v)", f.name, at.node, at.instance.Addr())
+		w.logf("mend: %s (%v, %v)", f.name, at.node, at.instance.Addr())
 		if end() {
-			count(&w.figures.faults, f.name, 1)
+			count(&w.stats.faults, f.name, 1)
 		}
 	}
 }
 
-// trouble plays a plan, and waits until everything is whole. It reports whether three faults took effect and a failover was due.
-func (w *harness) trouble(r dice) (counts bool) {
+// runFaultPhase plays a plan, and waits until everything is whole. It reports whether three faults took effect and a failover was due.
+func (w *harness) runFaultPhase(r rng) (counts bool) {
 	w.t.Helper()
-	began, before := time.Now(), total(w.figures.faults)
-	due := dueWatch{since: map[raftfsm.Addr]time.Time{}}
+	began, before := time.Now(), total(w.stats.faults)
+	due := failoverDueTracker{since: map[raftfsm.Addr]time.Time{}}
 	for _, s := range w.plan(r) {
 		for time.Since(began) < s.at {
-			w.pass(min(s.at-time.Since(began), 100*time.Millisecond))
+			w.advance(min(s.at-time.Since(began), 100*time.Millisecond))
 			w.directClients()
-			due.look(w)
+			due.update(w)
 		}
 		s.do()
 	}
 	w.heal(r)
-	return total(w.figures.faults)-before >= 3 && due.was
+	return total(w.stats.faults)-before >= 3 && due.wasDue
 }
 
 // directClients has clients write to each instance that a running node names as the master, and to no other.
@@ -148,7 +150,7 @@ func (w *harness) directClients() {
 	for _, g := range w.groups {
 		for _, in := range g.instances {
 			rate := int64(0)
-			if w.naming(g, in) > 0 {
+			if w.countNodesReporting(g, in) > 0 {
 				rate = 100
 			}
 			in.SetWriteRate(rate)
@@ -156,8 +158,8 @@ func (w *harness) directClients() {
 	}
 }
 
-// naming counts the running nodes that have an instance as the master of its group.
-func (w *harness) naming(g *group, in *fakeredis.Instance) (nodes int) {
+// countNodesReporting counts the running nodes that have an instance as the master of its group.
+func (w *harness) countNodesReporting(g *group, in *fakeredis.Instance) (nodes int) {
 	for _, n := range w.alive() {
 		if m, ok := n.State().Master(g.name); ok && m.Address == in.Addr() {
 			nodes++
@@ -166,14 +168,14 @@ func (w *harness) naming(g *group, in *fakeredis.Instance) (nodes int) {
 	return nodes
 }
 
-// dueWatch finds out whether a failover was due, whatever the cluster did about it: a master with a running replica stopped to answer a quorum of running
+// failoverDueTracker finds out whether a failover was due, whatever the cluster did about it: a master with a running replica stopped to answer a quorum of running
 // nodes, and stayed so for down-after or crash-after, while its group was not paused.
-type dueWatch struct {
-	since map[raftfsm.Addr]time.Time
-	was   bool
+type failoverDueTracker struct {
+	since  map[raftfsm.Addr]time.Time
+	wasDue bool
 }
 
-func (d *dueWatch) look(w *harness) {
+func (d *failoverDueTracker) update(w *harness) {
 	for _, g := range w.groups {
 		m, _ := w.state().Master(g.name)
 		hasReplica := slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
@@ -190,7 +192,7 @@ func (d *dueWatch) look(w *harness) {
 			case len(unanswered) < m.Options.Quorum || m.Pause != nil:
 				delete(d.since, a)
 			case away:
-				d.was = d.was || time.Since(since) >= limit
+				d.wasDue = d.wasDue || time.Since(since) >= limit
 			case a == m.Address && hasReplica:
 				d.since[a] = time.Now()
 			}
@@ -199,20 +201,20 @@ func (d *dueWatch) look(w *harness) {
 }
 
 // heal has operators give their outstanding orders, and waits until members and groups have been whole for three seconds, and all nodes have the same state.
-func (w *harness) heal(r dice) {
+func (w *harness) heal(r rng) {
 	w.t.Helper()
 	r = r.fork()
-	w.note("all is mended")
+	w.logf("all is mended")
 	began := time.Now()
-	for whole := began; ; w.pass(250 * time.Millisecond) {
+	for whole := began; ; w.advance(250 * time.Millisecond) {
 		w.directClients()
-		missing := w.changingMembers()
-		for _, o := range w.outstanding() {
-			w.give(o, w.nodes[r.IntN(len(w.nodes))])
+		missing := w.membershipProblem()
+		for _, o := range w.pendingCommands() {
+			w.submit(o, w.nodes[r.IntN(len(w.nodes))])
 			missing = o.kind + " is outstanding"
 		}
 		if missing == "" {
-			missing = w.converged()
+			missing = w.convergenceProblem()
 		}
 		switch {
 		case missing != "" && time.Since(began) > healLimit:
@@ -220,18 +222,18 @@ func (w *harness) heal(r dice) {
 		case missing != "":
 			whole = time.Now()
 		case time.Since(whole) >= 3*time.Second:
-			w.orders.running.Wait()
-			w.checkRest()
+			w.commands.running.Wait()
+			w.checkFinalState()
 			return
 		}
 	}
 }
 
-// checkRest checks that all nodes come to the same state, and that it is as new as every revision that was acknowledged.
-func (w *harness) checkRest() {
+// checkFinalState checks that all nodes come to the same state, and that it is as new as every revision that was acknowledged.
+func (w *harness) checkFinalState() {
 	w.t.Helper()
 	newest := uint64(0)
-	for _, o := range w.orders.all {
+	for _, o := range w.commands.all {
 		newest = max(newest, o.revision)
 	}
 	w.until("all nodes have applied the same, and all that was acknowledged", 10*time.Second, func() bool {
@@ -239,27 +241,27 @@ func (w *harness) checkRest() {
 		return index >= newest && !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return n.State().Index() != index })
 	})
 	w.checker.compared = time.Time{}
-	w.look()
+	w.checkInvariants()
 }
 
-// outage makes one fault in a cluster that has no other, and measures how long a group is without a master: until most nodes name one that they reach,
+// measureOutage makes one fault in a cluster that has no other, and measures how long a group is without a master: until most nodes name one that they reach,
 // that takes writes, and that has the data.
-func (w *harness) outage(f fault, r dice) {
+func (w *harness) measureOutage(f fault, r rng) {
 	w.t.Helper()
 	g := w.groups[r.IntN(len(w.groups))]
-	at := target{node: w.ranked()[0], instance: w.masterOf(g), dice: r.fork()}
-	w.pass(r.Duration(time.Second))
+	at := target{node: w.nodesLeaderFirst()[0], instance: w.masterOf(g), rng: r.fork()}
+	w.advance(r.Duration(time.Second))
 	began, keys := time.Now(), at.instance.State().Keys
-	if f.alone == atLeader {
+	if f.solo == atLeader {
 		defer crashRedis(w, at)()
 	}
-	mend := w.begin(f, at)
+	stop := w.injectFault(f, at)
 	w.until("a master after: "+f.name, time.Minute, func() bool {
 		return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
 			s := in.State()
-			return in != at.instance && s.TakesWrites && s.Keys >= keys && w.naming(g, in) > len(w.nodes)/2
+			return in != at.instance && s.TakesWrites && s.Keys >= keys && w.countNodesReporting(g, in) > len(w.nodes)/2
 		})
 	})
-	w.figures.outages = map[string][]time.Duration{f.name: {time.Since(began)}}
-	mend()
+	w.stats.outages = map[string][]time.Duration{f.name: {time.Since(began)}}
+	stop()
 }

@@ -17,9 +17,9 @@ type process struct {
 	mu    sync.Mutex
 	open  map[net.Conn]bool
 	// resumed is closed when the pause ends; nil while there is none. held counts the calls that it has held up, and put off are the writes and closes among them.
-	resumed chan struct{}
-	held    int
-	putOff  []func()
+	resumed  chan struct{}
+	held     int
+	deferred []func()
 }
 
 func newProcess(host string, links *links) *process {
@@ -34,11 +34,11 @@ func (p *process) pause() (resume func() bool) {
 	return func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		for _, do := range p.putOff {
+		for _, do := range p.deferred {
 			do()
 		}
 		close(p.resumed)
-		p.resumed, p.putOff = nil, nil
+		p.resumed, p.deferred = nil, nil
 		return p.held > 0
 	}
 }
@@ -49,8 +49,8 @@ func (p *process) isPaused() bool {
 	return p.resumed != nil
 }
 
-// await returns once the process is not paused, or done is closed.
-func (p *process) await(done <-chan struct{}) {
+// waitWhilePaused returns once the process is not paused, or done is closed.
+func (p *process) waitWhilePaused(done <-chan struct{}) {
 	p.mu.Lock()
 	resumed := p.resumed
 	p.held++
@@ -64,16 +64,16 @@ func (p *process) await(done <-chan struct{}) {
 	}
 }
 
-// putsOff reports whether the process is paused, and has do run at the end of that. A write or close must not wait: gRPC waits for them with a mutex held, and to
+// deferIfPaused reports whether the process is paused, and has do run at the end of that. A write or close must not wait: gRPC waits for them with a mutex held, and to
 // wait for a mutex stops virtual time.
-func (p *process) putsOff(do func()) bool {
+func (p *process) deferIfPaused(do func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.resumed == nil || isClosed(p.dead) {
 		return false
 	}
 	p.held++
-	p.putOff = append(p.putOff, do)
+	p.deferred = append(p.deferred, do)
 	return true
 }
 
@@ -96,14 +96,14 @@ func (p *process) kill() {
 	close(p.dead)
 }
 
-// own makes a connection one of the process.
-func (p *process) own(c net.Conn) net.Conn {
+// track makes a connection one of the process.
+func (p *process) track(c net.Conn) net.Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.open[c] = true; isClosed(p.dead) {
 		_ = c.Close()
 	}
-	return &ownConn{Conn: c, of: p, closed: make(chan struct{})}
+	return &processConn{Conn: c, process: p, closed: make(chan struct{})}
 }
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -111,7 +111,7 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // dialer returns dial as the process uses it. The handshake takes the delay of the link.
 func (p *process) dialer(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		p.await(ctx.Done())
+		p.waitWhilePaused(ctx.Done())
 		peer, _, _ := net.SplitHostPort(address)
 		if d := p.links.delay(p.host, peer) + p.links.delay(peer, p.host); d > 0 {
 			select {
@@ -129,7 +129,7 @@ func (p *process) dialer(dial dialFunc) dialFunc {
 		if err != nil {
 			return nil, err
 		}
-		return p.own(c), nil
+		return p.track(c), nil
 	}
 }
 
@@ -140,47 +140,47 @@ func (p *process) listen(n *Network) func(ctx context.Context, network, address 
 		if err != nil {
 			return nil, err
 		}
-		return ownListener{l, p}, nil
+		return processListener{l, p}, nil
 	}
 }
 
-type ownListener struct {
+type processListener struct {
 	net.Listener
-	of *process
+	process *process
 }
 
-func (l ownListener) Accept() (net.Conn, error) {
+func (l processListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return l.of.own(c), nil
+	return l.process.track(c), nil
 }
 
-type ownConn struct {
+type processConn struct {
 	net.Conn
-	of     *process
-	closed chan struct{}
-	once   sync.Once
+	process *process
+	closed  chan struct{}
+	once    sync.Once
 }
 
-func (c *ownConn) Read(b []byte) (n int, err error) {
+func (c *processConn) Read(b []byte) (n int, err error) {
 	if !isClosed(c.closed) {
 		n, err = c.Conn.Read(b)
 	}
-	if c.of.await(c.closed); isClosed(c.closed) {
+	if c.process.waitWhilePaused(c.closed); isClosed(c.closed) {
 		return 0, &net.OpError{Op: "read", Net: "tcp", Err: net.ErrClosed}
 	}
 	return n, err
 }
 
 // Write sends after a pause whatever the deadline says by then, as a process does that is stopped just before its system call.
-func (c *ownConn) Write(b []byte) (int, error) {
+func (c *processConn) Write(b []byte) (int, error) {
 	if isClosed(c.closed) {
 		return 0, &net.OpError{Op: "write", Net: "tcp", Err: net.ErrClosed}
 	}
 	data := slices.Clone(b)
-	if c.of.putsOff(func() {
+	if c.process.deferIfPaused(func() {
 		_ = c.SetWriteDeadline(time.Time{})
 		_, _ = c.Conn.Write(data)
 	}) {
@@ -189,13 +189,13 @@ func (c *ownConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func (c *ownConn) Close() error {
+func (c *processConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
-	if c.of.putsOff(func() { _ = c.Conn.Close() }) {
+	if c.process.deferIfPaused(func() { _ = c.Conn.Close() }) {
 		return c.SetReadDeadline(time.Now())
 	}
-	c.of.mu.Lock()
-	delete(c.of.open, c.Conn)
-	c.of.mu.Unlock()
+	c.process.mu.Lock()
+	delete(c.process.open, c.Conn)
+	c.process.mu.Unlock()
 	return c.Conn.Close()
 }

@@ -12,9 +12,9 @@ import (
 // proxyPort is that of each node's proxy of the group "m".
 const proxyPort = 6390
 
-// visit is a client that connects to a node's proxy again and again until ctx ends. Whom it reaches must be the master in the state that the node had
+// runProxyClient is a client that connects to a node's proxy again and again until ctx ends. Whom it reaches must be the master in the state that the node had
 // applied while it was handed over. It counts the visits that reached anybody.
-func (w *harness) visit(ctx context.Context, host string, d *daemon.Daemon) {
+func (w *harness) runProxyClient(ctx context.Context, host string, d *daemon.Daemon) {
 	client := redisconn.Dialer{DialContext: w.net.From("10.2.0.1")}
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 		before, known := d.State().Master("m")
@@ -26,7 +26,7 @@ func (w *harness) visit(ctx context.Context, host string, d *daemon.Daemon) {
 		if err != nil || !known || after.Epoch > before.Epoch+1 {
 			continue // it was held in vain, or the connection broke
 		}
-		w.visits.Add(1)
+		w.proxyHits.Add(1)
 		for _, in := range after.Instances {
 			if in.Addr != before.Address && in.Addr != after.Address && w.redis.Instance(in.Addr).State().RunID == reached {
 				w.t.Errorf("the proxy of %s led to %s, and the master was %s before and %s after", host, in.Addr, before.Address, after.Address)

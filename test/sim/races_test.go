@@ -132,7 +132,7 @@ var races = map[string]func(*racer, context.Context){
 }
 
 // race runs one race after the other until ctx is done.
-func (h *history) race(ctx context.Context, w *harness, r dice) {
+func (h *history) race(ctx context.Context, w *harness, r rng) {
 	kinds, unsettled := slices.Sorted(maps.Keys(races)), map[string]bool{}
 	for id := 0; ctx.Err() == nil; id++ {
 		x := &racer{
@@ -148,7 +148,7 @@ func (h *history) race(ctx context.Context, w *harness, r dice) {
 	}
 }
 
-func (x *racer) start(ctx context.Context, r dice) error {
+func (x *racer) start(ctx context.Context, r rng) error {
 	for i := range x.hosts {
 		x.hosts[i] = nodeHost(1 + r.IntN(x.w.size))
 		conn, err := x.w.connect(x.hosts[i])
@@ -164,7 +164,7 @@ func (x *racer) start(ctx context.Context, r dice) error {
 }
 
 // checkRaces checks that the history of each race is linearizable.
-func (h *history) checkRaces(t *testing.T, sum *figures) {
+func (h *history) checkRaces(t *testing.T, sum *stats) {
 	t.Helper()
 	complete, linearizable := map[string]int{}, true
 	for _, rec := range h.races {

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// dice are the random choices of a test.
-type dice struct{ *rand.Rand }
+// rng are the random choices of a test.
+type rng struct{ *rand.Rand }
 
-// random returns the dice of a seed.
-func random(seed uint64) dice { return dice{rand.New(rand.NewPCG(seed, seed))} }
+// newRNG returns the dice of a seed.
+func newRNG(seed uint64) rng { return rng{rand.New(rand.NewPCG(seed, seed))} }
 
 // fork returns dice whose use does not change what d gives next.
-func (d dice) fork() dice { return random(d.Uint64()) }
+func (d rng) fork() rng { return newRNG(d.Uint64()) }
 
 // Duration is between 0 and most.
-func (d dice) Duration(most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most))) }
+func (d rng) Duration(most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most))) }
 
 // gap returns the time until the next event. A third of the gaps are about down-after, so that the next event meets the failover that the last has caused.
-func (d dice) gap(most time.Duration) time.Duration {
+func (d rng) gap(most time.Duration) time.Duration {
 	if d.IntN(3) == 0 {
 		return downAfter + d.Duration(100*time.Millisecond)
 	}

@@ -14,12 +14,12 @@ import (
 // A crashed master is replaced exactly once, by the replica that was selected, and follows when it returns.
 func TestCrashFailover(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
-		play(t, nodes, func(t *testing.T, w *harness) {
+		simulate(t, nodes, func(t *testing.T, w *harness) {
 			w.start()
 			w.addRedis(2)
-			w.watch(nodes/2 + 1)
+			w.monitorDefaultGroup(nodes/2 + 1)
 			w.instances[1].SetLag(500)
-			w.pass(11 * time.Second)
+			w.advance(11 * time.Second)
 			began := time.Now()
 			w.instances[0].Crash()
 			w.until("every node answers the new master", 5*time.Second, func() bool {
@@ -36,14 +36,14 @@ func TestCrashFailover(t *testing.T) {
 			w.converge(20 * time.Second)
 			w.instances[0].Restart(false)
 			w.converge(20 * time.Second)
-			w.rest(time.Minute)
+			w.advanceCoarsely(time.Minute)
 			w.converge(0)
 			m := w.master(w.nodes[0])
 			if len(m.History) != 1 || m.History[0].Outcome != raftfsm.OutcomeCompleted || m.History[0].To != address(3) || m.Epoch != 1 {
 				t.Errorf("%d nodes:\n%s", nodes, w.describe())
 			}
 			promotions := 0
-			for _, c := range w.controls(0) {
+			for _, c := range w.controlCommands(0) {
 				if len(c.Args) == 3 && c.Args[1] == "NO" {
 					promotions++
 				}
@@ -68,13 +68,13 @@ func TestNodesDieInsideAFailover(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			threeNodes(t, func(t *testing.T, w *harness) {
 				w.instances[0].Hang()
-				w.pass(downAfter / 2)
+				w.advance(downAfter / 2)
 				if c.opened { // or the candidate would be promoted in the moment in which its failover begins
-					w.pass(downAfter/2 - 20*time.Millisecond)
+					w.advance(downAfter/2 - 20*time.Millisecond)
 					w.instances[1].Hang()
 					w.instances[2].Hang()
 				}
-				w.catch(c.name, 5*time.Second, func() bool {
+				w.untilTransient(c.name, 5*time.Second, func() bool {
 					for _, n := range w.nodes {
 						if c.when(w.master(n)) {
 							return true
@@ -92,7 +92,7 @@ func TestNodesDieInsideAFailover(t *testing.T) {
 				}
 				w.leader()
 				w.converge(time.Minute)
-				w.rest(time.Minute)
+				w.advanceCoarsely(time.Minute)
 				w.converge(0)
 				m := w.master(w.nodes[0])
 				if m.Address != address(1) || m.Epoch != 0 {
@@ -106,7 +106,7 @@ func TestNodesDieInsideAFailover(t *testing.T) {
 						t.Errorf("the failover ended as %v:\n%s\nwant %v", f.Outcome, w.describe(), raftfsm.OutcomeAborted)
 					}
 				}
-				if got := w.controls(0); len(got) != 0 {
+				if got := w.controlCommands(0); len(got) != 0 {
 					t.Errorf("commands: %v; want none", got)
 				}
 			})
@@ -123,8 +123,8 @@ func TestOneNodeCannotReachTheMaster(t *testing.T) {
 			if !leads {
 				blind = w.others(leader)[0]
 			}
-			w.lostTo(blind, address(1), true)
-			w.pass(downAfter + 500*time.Millisecond)
+			w.setUnreachable(blind, address(1), true)
+			w.advance(downAfter + 500*time.Millisecond)
 			for _, n := range w.nodes {
 				if votes := w.master(n).VotesAgainst(address(1)); len(votes) != 1 || votes[0].Node != blind.Status().RaftID {
 					t.Errorf("leads %v: n%d has votes %+v", leads, n.number, votes)
@@ -132,7 +132,7 @@ func TestOneNodeCannotReachTheMaster(t *testing.T) {
 			}
 			changes, term := 0, leader.Status().Term
 			for range 120 {
-				w.rest(time.Second)
+				w.advanceCoarsely(time.Second)
 				if now := w.freshest().Status().Term; now != term {
 					changes, term = changes+1, now
 				}
@@ -149,7 +149,7 @@ func TestOneNodeCannotReachTheMaster(t *testing.T) {
 			w.instances[0].Crash()
 			w.until("a failover", 5*time.Second, func() bool { return w.master(leader).Address != address(1) })
 			w.instances[0].Restart(false)
-			w.lostTo(blind, address(1), false)
+			w.setUnreachable(blind, address(1), false)
 			w.converge(time.Minute)
 		})
 	}
@@ -180,7 +180,7 @@ func TestTwoOfThreeNodesDead(t *testing.T) {
 			})
 		}
 		for range tier.Pick(7, 60) {
-			w.rest(10 * time.Second)
+			w.advanceCoarsely(10 * time.Second)
 			knows("alone")
 		}
 		index := survivor.State().Index()
@@ -189,11 +189,11 @@ func TestTwoOfThreeNodesDead(t *testing.T) {
 		if now := survivor.State().Index(); now < index {
 			t.Errorf("after a restart it has index %d, it had %d before", now, index)
 		}
-		w.rest(time.Minute)
-		if got := w.controls(quiet); len(got) != 0 {
+		w.advanceCoarsely(time.Minute)
+		if got := w.controlCommands(quiet); len(got) != 0 {
 			t.Errorf("without a majority: %v; want none", got)
 		}
-		if _, err := w.ask(survivor, "SENTINEL", "SET", "m", "quorum", "1"); err == nil {
+		if _, err := w.sendCommand(survivor, "SENTINEL", "SET", "m", "quorum", "1"); err == nil {
 			t.Error("a change was accepted without a majority")
 		}
 		for _, n := range w.others(survivor) {
@@ -212,19 +212,19 @@ func TestLeaderIsolatedWithTheMaster(t *testing.T) {
 		rest := w.others(old)
 		w.separate([]*simNode{old}, rest)
 		for _, n := range rest {
-			w.lostTo(n, address(1), true)
+			w.setUnreachable(n, address(1), true)
 		}
 		for _, in := range w.instances[1:] {
-			w.lostTo(old, in.Addr(), true)
+			w.setUnreachable(old, in.Addr(), true)
 			w.redis.Drop(in.Addr().Host, address(1))
 		}
 		before := len(w.redis.Log())
 		w.until("the majority fails over", 15*time.Second, func() bool { return w.master(rest[0]).Address != address(1) })
-		if _, err := w.ask(old, "SENTINEL", "SET", "m", "parallel-syncs", "2"); err == nil {
+		if _, err := w.sendCommand(old, "SENTINEL", "SET", "m", "parallel-syncs", "2"); err == nil {
 			t.Error("the minority accepted a change")
 		}
-		w.rest(tier.Pick(70*time.Second, 3*time.Minute)) // longer than failover-timeout
-		for _, c := range w.controls(before) {
+		w.advanceCoarsely(tier.Pick(70*time.Second, 3*time.Minute)) // longer than failover-timeout
+		for _, c := range w.controlCommands(before) {
 			if c.Host == old.host {
 				t.Errorf("the minority's leader sent %v to %s", c.Args, c.Instance)
 			}
@@ -234,10 +234,10 @@ func TestLeaderIsolatedWithTheMaster(t *testing.T) {
 		}
 		w.rejoin([]*simNode{old}, rest)
 		for _, n := range rest {
-			w.lostTo(n, address(1), false)
+			w.setUnreachable(n, address(1), false)
 		}
 		for _, in := range w.instances[1:] {
-			w.lostTo(old, in.Addr(), false)
+			w.setUnreachable(old, in.Addr(), false)
 			w.redis.Heal(in.Addr().Host, address(1))
 		}
 		w.discardOldMaster(w.instances[0])
@@ -251,16 +251,16 @@ func TestLeaderIsolatedWithTheMaster(t *testing.T) {
 // A link that comes and goes is no failure while each pause is shorter than down-after.
 func TestFlappingLink(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
-		r := random(6)
-		w.must(w.nodes[0], "SENTINEL", "SET", "m", "down-after-milliseconds", "3200")
+		r := newRNG(6)
+		w.mustSendCommand(w.nodes[0], "SENTINEL", "SET", "m", "down-after-milliseconds", "3200")
 		before := w.restingGoroutines()
 		index := w.nodes[0].State().Index()
 		limit := time.Duration(minutes(tier.Pick(1, 3))) * time.Minute
 		for began := time.Now(); time.Since(began) < limit; {
 			w.redis.Drop("*", address(1))
-			w.rest(300*time.Millisecond + r.Duration(2700*time.Millisecond))
+			w.advanceCoarsely(300*time.Millisecond + r.Duration(2700*time.Millisecond))
 			w.redis.Heal("*", address(1))
-			w.rest(300*time.Millisecond + r.Duration(2700*time.Millisecond))
+			w.advanceCoarsely(300*time.Millisecond + r.Duration(2700*time.Millisecond))
 		}
 		after := w.restingGoroutines()
 		if n := len(w.events(w.nodes[0], raftfsm.EventSDown)); n != 0 || w.master(w.nodes[0]).Address != address(1) {
@@ -280,7 +280,7 @@ func TestFlappingLink(t *testing.T) {
 // and what is kept of them is bounded.
 func TestFlappingBeyondDownAfter(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
-		r := random(61)
+		r := newRNG(61)
 		before, outages := w.restingGoroutines(), 0
 		limit := time.Duration(minutes(tier.Pick(1, 2))) * time.Minute
 		for began := time.Now(); time.Since(began) < limit; {
@@ -290,12 +290,12 @@ func TestFlappingBeyondDownAfter(t *testing.T) {
 				outages++
 			}
 			w.redis.Drop("*", at)
-			w.rest(away)
+			w.advanceCoarsely(away)
 			w.redis.Heal("*", at)
-			w.rest(300*time.Millisecond + r.Duration(2700*time.Millisecond))
+			w.advanceCoarsely(300*time.Millisecond + r.Duration(2700*time.Millisecond))
 		}
 		w.converge(time.Minute)
-		w.pass(15 * time.Second)
+		w.advance(15 * time.Second)
 		if failovers := int(w.master(w.nodes[0]).Epoch); failovers > outages || failovers == 0 {
 			t.Errorf("%d failovers for %d outages", failovers, outages)
 		}
@@ -303,7 +303,7 @@ func TestFlappingBeyondDownAfter(t *testing.T) {
 			t.Errorf("%d goroutines before, %d after", before, after)
 		}
 		for _, n := range w.nodes {
-			if size := n.size(); size > 32<<20 {
+			if size := n.dirSize(); size > 32<<20 {
 				t.Errorf("n%d: dir holds %d bytes; want at most %v", n.number, size, 32<<20)
 			}
 			if events := len(w.events(n, "")); events > raftfsm.RingSize {
@@ -321,7 +321,7 @@ func TestWrongPassword(t *testing.T) {
 			in.Restart(false)
 		}
 		before := len(w.redis.Log())
-		w.rest(time.Minute)
+		w.advanceCoarsely(time.Minute)
 		for _, n := range w.nodes {
 			m := w.master(n)
 			if m.IsODown() || m.Failover != nil || m.Epoch != 0 {
@@ -337,7 +337,7 @@ func TestWrongPassword(t *testing.T) {
 				}
 			}
 			fields := map[string]string{}
-			reply := w.must(n, "SENTINEL", "MASTER", "m").([]any)
+			reply := w.mustSendCommand(n, "SENTINEL", "MASTER", "m").([]any)
 			for i := 0; i+1 < len(reply); i += 2 {
 				fields[fmt.Sprint(reply[i])] = fmt.Sprint(reply[i+1])
 			}
@@ -345,12 +345,12 @@ func TestWrongPassword(t *testing.T) {
 				t.Errorf("n%d: flags %s", n.number, flags)
 			}
 		}
-		if got := w.controls(before); len(got) != 0 {
+		if got := w.controlCommands(before); len(got) != 0 {
 			t.Errorf("commands: %v; want none", got)
 		}
-		w.must(w.nodes[0], "SENTINEL", "SET", "m", "auth-pass", "right")
+		w.mustSendCommand(w.nodes[0], "SENTINEL", "SET", "m", "auth-pass", "right")
 		w.until("all is well", 30*time.Second, func() bool { return len(w.master(w.nodes[0]).Votes) == 0 })
-		w.pass(15 * time.Second)
+		w.advance(15 * time.Second)
 		w.instances[0].Crash()
 		w.until("a failover", 5*time.Second, func() bool { return w.master(w.nodes[0]).Address != address(1) })
 		w.instances[0].Restart(false)
@@ -365,14 +365,14 @@ func TestReturningNodeCatchesUp(t *testing.T) {
 			leader := w.leader()
 			one, other := w.others(leader)[0], w.others(leader)[1]
 			one.crash()
-			w.pass(time.Second)
-			w.must(leader, "SENTINEL", "SET", "m", "parallel-syncs", "2")
-			w.rest(away)
+			w.advance(time.Second)
+			w.mustSendCommand(leader, "SENTINEL", "SET", "m", "parallel-syncs", "2")
+			w.advanceCoarsely(away)
 			one.start()
 			w.until("it has what it missed", 1500*time.Millisecond, func() bool { return one.State().Index() >= leader.State().Index() })
 			other.crash()
 			began := time.Now()
-			w.must(leader, "SENTINEL", "SET", "m", "parallel-syncs", "3")
+			w.mustSendCommand(leader, "SENTINEL", "SET", "m", "parallel-syncs", "3")
 			if took := time.Since(began); took > time.Second {
 				t.Errorf("away for %s: a change took %s; want at most %v", away, took, time.Second)
 			}
@@ -398,17 +398,17 @@ func TestOldMasterIsNoSuccessor(t *testing.T) {
 		first, _ := failOver((*fakeredis.Instance).Crash)
 		first.Restart(false)
 		w.converge(time.Minute)
-		w.pass(15 * time.Second)
+		w.advance(15 * time.Second)
 		frozen, present := failOver((*fakeredis.Instance).Hang)
-		w.pass(10 * time.Second)
+		w.advance(10 * time.Second)
 		for _, in := range w.instances {
 			if in != frozen {
 				in.Crash()
 			}
 		}
-		w.pass(2 * downAfter)
+		w.advance(2 * downAfter)
 		frozen.Resume()
-		w.rest(40 * time.Second) // of the 60 since the switch
+		w.advanceCoarsely(40 * time.Second) // of the 60 since the switch
 		if m := w.master(w.nodes[0]); m.Address != present.Addr() {
 			t.Fatalf("%s is the master, which was replaced by %s:\n%s", m.Address, present.Addr(), w.describe())
 		}

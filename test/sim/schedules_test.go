@@ -22,45 +22,45 @@ const replayedSeeds = 3
 
 // Nodes, their disks, their links and Redis fail while operators give orders. The checker's invariants hold at every moment, and everything is whole in the end.
 func TestSchedules(t *testing.T) {
-	var sum figures
+	var sum stats
 	defer func() { sum.print(os.Stdout) }()
 	for next := *firstSeed; sum.counted < *schedules && !t.Failed(); {
 		if sum.uncounted > 10+*schedules {
 			t.Fatalf("%d schedules did not count; want few", sum.uncounted)
 		}
 		more := *schedules - sum.counted
-		playSeeds(t, "TestSchedules", next, more, &sum, playSchedule)
+		runSeeds(t, "TestSchedules", next, more, &sum, runSchedule)
 		next += more
 	}
 }
 
-// playSchedule plays one fault alone, then many with orders, and then none.
-func playSchedule(t *testing.T, seed int, brief bool, sum *figures) {
+// runSchedule plays one fault alone, then many with orders, and then none.
+func runSchedule(t *testing.T, seed int, brief bool, sum *stats) {
 	t.Helper()
-	play(t, nodesFor(seed), func(t *testing.T, w *harness) {
+	simulate(t, nodesFor(seed), func(t *testing.T, w *harness) {
 		w.brief = brief
 		began, counts := time.Now(), false
 		defer func() { sum.addSchedule(w, time.Since(began), counts) }()
-		r := random(uint64(seed))
+		r := newRNG(uint64(seed))
 		w.setUp(r)
-		lone := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.alone == never })
-		w.outage(lone[seed%len(lone)], r)
-		counts = w.trouble(r)
-		if w.visits.Load() == 0 {
+		lone := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.solo == notSolo })
+		w.measureOutage(lone[seed%len(lone)], r)
+		counts = w.runFaultPhase(r)
+		if w.proxyHits.Load() == 0 {
 			t.Error("no client reached a master through a proxy; want many")
 		}
 	})
 }
 
 // seedTest plays one seed, and adds its figures to sum. brief leaves the state of everything out of a failure.
-type seedTest func(t *testing.T, seed int, brief bool, sum *figures)
+type seedTest func(t *testing.T, seed int, brief bool, sum *stats)
 
-// playSeeds plays seeds side by side. It plays those again that fail, and reports how often they do: a seed does not fix the order of goroutines.
-func playSeeds(t *testing.T, name string, first, count int, sum *figures, test seedTest) {
+// runSeeds plays seeds side by side. It plays those again that fail, and reports how often they do: a seed does not fix the order of goroutines.
+func runSeeds(t *testing.T, name string, first, count int, sum *stats, test seedTest) {
 	t.Helper()
-	failed := sideBySide(t, "seed", first, count, func(t *testing.T, seed int) { test(t, seed, false, sum) })
+	failed := runParallel(t, "seed", first, count, func(t *testing.T, seed int) { test(t, seed, false, sum) })
 	for _, seed := range failed[:min(len(failed), replayedSeeds)] {
-		again := sideBySide(t, fmt.Sprint("replay of ", seed), 1, *replays, func(t *testing.T, _ int) { test(t, seed, true, new(figures)) })
+		again := runParallel(t, fmt.Sprint("replay of ", seed), 1, *replays, func(t *testing.T, _ int) { test(t, seed, true, new(stats)) })
 		t.Errorf("seed %d fails in %d of %d more runs: go test ./test/sim -run %s -seed %[1]d -schedules 1 -histories 1", seed, len(again), *replays, name)
 	}
 	if len(failed) > 0 {
@@ -68,8 +68,8 @@ func playSeeds(t *testing.T, name string, first, count int, sum *figures, test s
 	}
 }
 
-// sideBySide runs a test for each of some numbers, as many at a time as -parallel allows, and returns those for which it failed.
-func sideBySide(t *testing.T, name string, first, count int, test func(t *testing.T, number int)) (failed []int) {
+// runParallel runs a test for each of some numbers, as many at a time as -parallel allows, and returns those for which it failed.
+func runParallel(t *testing.T, name string, first, count int, test func(t *testing.T, number int)) (failed []int) {
 	t.Helper()
 	var mu sync.Mutex
 	t.Run(name, func(t *testing.T) {

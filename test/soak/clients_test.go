@@ -11,8 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// clients of every port vanish: after a question, in the middle of one, of an answer, of a watch.
-func clients(ctx context.Context, l *life) (int, error) {
+// churnClients of every port vanish: after a question, in the middle of one, of an answer, of a watch.
+func churnClients(ctx context.Context, l *fixture) (int, error) {
 	visits := []func(ctx context.Context, n *node) error{
 		sentinelPort("PING\r\n"),
 		sentinelPort("*3\r\n$8\r\nSENTINEL\r\n$7\r\nmas"),
@@ -26,23 +26,23 @@ func clients(ctx context.Context, l *life) (int, error) {
 		watchMasters,
 	}
 	const rounds = 10
-	return rounds * len(visits), each(rounds*len(visits), func(i int) error {
+	return rounds * len(visits), runConcurrently(rounds*len(visits), func(i int) error {
 		ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 		defer cancel()
-		return visits[i%len(visits)](ctx, l.any())
+		return visits[i%len(visits)](ctx, l.nextNode())
 	})
 }
 
 func sentinelPort(text string) func(context.Context, *node) error {
-	return func(ctx context.Context, n *node) error { return vanish(ctx, n.Addr(), text) }
+	return func(ctx context.Context, n *node) error { return sendAndReset(ctx, n.Addr(), text) }
 }
 
 func httpPort(text string) func(context.Context, *node) error {
-	return func(ctx context.Context, n *node) error { return vanish(ctx, n.HTTPAddr(), text) }
+	return func(ctx context.Context, n *node) error { return sendAndReset(ctx, n.HTTPAddr(), text) }
 }
 
-// vanish says something, reads a little of the answer where one comes, and resets the connection.
-func vanish(ctx context.Context, addr, text string) error {
+// sendAndReset says something, reads a little of the answer where one comes, and resets the connection.
+func sendAndReset(ctx context.Context, addr, text string) error {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return err

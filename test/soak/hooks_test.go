@@ -14,8 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// hooks come with a reload, are told of changes, and go again: a script on every node, and a webhook that hangs up on every tenth event.
-func hooks(ctx context.Context, l *life) (int, error) {
+// churnHooks come with a reload, are told of changes, and go again: a script on every node, and a webhook that hangs up on every tenth event.
+func churnHooks(ctx context.Context, l *fixture) (int, error) {
 	const n = 20
 	var posted atomic.Int64
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -58,11 +58,11 @@ func hooks(ctx context.Context, l *life) (int, error) {
 
 // writeHooks writes the script and the webhook's secret, once for all rounds: nodes still start the script of one round as the next begins, and
 // a file cannot be written while it is being executed (ETXTBSY).
-func (l *life) writeHooks() error {
+func (l *fixture) writeHooks() error {
 	return errors.Join(
 		os.WriteFile(l.file("script"), fmt.Appendf(nil, "#!/bin/sh\necho >>%s\n", l.file("ran")), 0o700),
 		os.WriteFile(l.file("secret"), []byte("0123456789abcdef0123456789abcdef"), 0o600),
 	)
 }
 
-func (l *life) file(name string) string { return filepath.Join(l.lab.Dir(), name) }
+func (l *fixture) file(name string) string { return filepath.Join(l.lab.Dir(), name) }

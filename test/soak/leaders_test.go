@@ -10,15 +10,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// leaders hand over to each node in turn, and the last of them is killed. The first node lives on: it shows what is left.
-func leaders(ctx context.Context, l *life) (int, error) {
+// churnLeaders hand over to each node in turn, and the last of them is killed. The first node lives on: it shows what is left.
+func churnLeaders(ctx context.Context, l *fixture) (int, error) {
 	for _, n := range l.nodes {
-		if err := l.lead(ctx, n); err != nil {
+		if err := l.makeLeader(ctx, n); err != nil {
 			return 0, err
 		}
 	}
 	last := l.nodes[1+l.next()%2]
-	if err := l.lead(ctx, last); err != nil {
+	if err := l.makeLeader(ctx, last); err != nil {
 		return 0, err
 	}
 	if err := last.Kill(); err != nil {
@@ -27,7 +27,7 @@ func leaders(ctx context.Context, l *life) (int, error) {
 	if err := lab.Poll.Until(ctx, func(ctx context.Context) error { _, err := l.cluster.Leader(ctx); return err }); err != nil {
 		return 0, err
 	}
-	if err := os.Remove(profiles(last)); err != nil {
+	if err := os.Remove(profileSocket(last)); err != nil {
 		return 0, err
 	}
 	if err := last.Start(ctx); err != nil {
@@ -37,10 +37,10 @@ func leaders(ctx context.Context, l *life) (int, error) {
 	return len(l.nodes) + 2, lab.Poll.Until(ctx, l.cluster.Formed)
 }
 
-// lead has a node lead.
-func (l *life) lead(ctx context.Context, n *node) error {
+// makeLeader has a node lead.
+func (l *fixture) makeLeader(ctx context.Context, n *node) error {
 	return lab.Poll.Until(ctx, func(ctx context.Context) error {
-		_, err := l.any().Cluster.TransferLeadership(ctx, &sentinelv1.TransferLeadershipRequest{Node: n.Name()})
+		_, err := l.nextNode().Cluster.TransferLeadership(ctx, &sentinelv1.TransferLeadershipRequest{Node: n.Name()})
 		if leader, err := l.cluster.Leader(ctx); err == nil && leader == n.Node {
 			return nil
 		}

@@ -10,12 +10,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// masters are watched and removed again: some are well, some accept connections and say nothing, some are down.
-func masters(ctx context.Context, l *life) (int, error) {
+// churnMasters are watched and removed again: some are well, some accept connections and say nothing, some are down.
+func churnMasters(ctx context.Context, l *fixture) (int, error) {
 	const n = 30
-	net := l.fakes()
+	net := l.newFakeNet()
 	defer net.Close()
-	return n, each(n, func(i int) error {
+	return n, runConcurrently(n, func(i int) error {
 		k := l.next()
 		r := net.Add(address(6, k) + ":6379")
 		if i%3 > 0 {
@@ -35,20 +35,20 @@ func masters(ctx context.Context, l *life) (int, error) {
 	})
 }
 
-// fakes are servers that are no others' under another address.
-func (l *life) fakes() *fakeredis.Net { return fakeredis.NewNetNamed(fmt.Sprint(l.next())) }
+// newFakeNet are servers that are no others' under another address.
+func (l *fixture) newFakeNet() *fakeredis.Net { return fakeredis.NewNetNamed(fmt.Sprint(l.next())) }
 
 // monitor watches a master at port 6379 of a host.
-func (l *life) monitor(ctx context.Context, name, host string) error {
+func (l *fixture) monitor(ctx context.Context, name, host string) error {
 	quorum, after := int32(2), int64(300)
-	_, err := l.any().Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
+	_, err := l.nextNode().Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
 		Name: name, Address: &sentinelv1.Address{Host: host, Port: 6379}, Options: &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after}, Force: true,
 	})
 	return err
 }
 
-func (l *life) remove(ctx context.Context, name string) error {
-	_, err := l.any().Admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: name})
+func (l *fixture) remove(ctx context.Context, name string) error {
+	_, err := l.nextNode().Admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: name})
 	return err
 }
 

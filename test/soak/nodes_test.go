@@ -10,8 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// nodes join, at an address and with a name of their own, and are removed: pods that are replaced.
-func nodes(ctx context.Context, l *life) (_ int, err error) {
+// churnNodes join, at an address and with a name of their own, and are removed: pods that are replaced.
+func churnNodes(ctx context.Context, l *fixture) (_ int, err error) {
 	s, err := lab.New("")
 	if err != nil {
 		return 0, err
@@ -29,7 +29,7 @@ func nodes(ctx context.Context, l *life) (_ int, err error) {
 		return 0, err
 	}
 	if err := lab.Poll.Until(ctx, func(ctx context.Context) error {
-		r, err := l.any().Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{})
+		r, err := l.nextNode().Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{})
 		for _, m := range r.GetNodes() {
 			if m.GetNodeId() == x.Name() && m.GetVoter() {
 				return nil
@@ -40,7 +40,7 @@ func nodes(ctx context.Context, l *life) (_ int, err error) {
 		return 0, err
 	}
 	return 1, lab.Poll.Until(ctx, func(ctx context.Context) error {
-		_, err := l.any().Cluster.RemoveNode(ctx, &sentinelv1.RemoveNodeRequest{Node: x.Name(), AllowMissing: true})
+		_, err := l.nextNode().Cluster.RemoveNode(ctx, &sentinelv1.RemoveNodeRequest{Node: x.Name(), AllowMissing: true})
 		return err
 	})
 }

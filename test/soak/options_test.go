@@ -10,10 +10,10 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// options are set and go back to their defaults, and masters are reset, which are down: each time their probes begin anew.
-func options(ctx context.Context, l *life) (int, error) {
+// churnOptions are set and go back to their defaults, and masters are reset, which are down: each time their probes begin anew.
+func churnOptions(ctx context.Context, l *fixture) (int, error) {
 	const masters, changes = 20, 5
-	return masters * changes, each(masters, func(int) error {
+	return masters * changes, runConcurrently(masters, func(int) error {
 		k := l.next()
 		name := fmt.Sprintf("changed%d", k)
 		if err := l.monitor(ctx, name, address(7, k)); err != nil {
@@ -21,9 +21,9 @@ func options(ctx context.Context, l *life) (int, error) {
 		}
 		for range changes {
 			after := int64(600)
-			_, set := l.any().Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{DownAfterMs: &after}})
-			_, unset := l.any().Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"down_after_ms"}}})
-			_, reset := l.any().Admin.ResetMasters(ctx, &sentinelv1.ResetMastersRequest{Pattern: name})
+			_, set := l.nextNode().Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{DownAfterMs: &after}})
+			_, unset := l.nextNode().Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"down_after_ms"}}})
+			_, reset := l.nextNode().Admin.ResetMasters(ctx, &sentinelv1.ResetMastersRequest{Pattern: name})
 			if err := errors.Join(set, unset, reset); err != nil {
 				return err
 			}

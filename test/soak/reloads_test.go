@@ -10,12 +10,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// reloads move the Sentinel port of every node away and back again.
-func reloads(ctx context.Context, l *life) (int, error) {
-	return 2 * len(l.nodes), each(len(l.nodes), func(i int) error {
+// churnReloads move the Sentinel port of every node away and back again.
+func churnReloads(ctx context.Context, l *fixture) (int, error) {
+	return 2 * len(l.nodes), runConcurrently(len(l.nodes), func(i int) error {
 		n := l.nodes[i]
 		for _, change := range []struct{ line, addr string }{
-			{fmt.Sprintf("port %d", l.spare), fmt.Sprintf("%s:%d", hosts[i], l.spare)},
+			{fmt.Sprintf("port %d", l.sparePort), fmt.Sprintf("%s:%d", hosts[i], l.sparePort)},
 			{"", n.Addr()},
 		} {
 			if err := n.configure(change.line); err != nil {

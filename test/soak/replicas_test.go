@@ -17,26 +17,26 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// replicas of the master come, each at an address of its own, and go without a word: pods.
-func replicas(ctx context.Context, l *life) (int, error) {
+// churnReplicas of the master come, each at an address of its own, and go without a word: pods.
+func churnReplicas(ctx context.Context, l *fixture) (int, error) {
 	const n = 30
-	return n, l.replicate(ctx, n, false, func(ctx context.Context, addrs []string) error { return l.lists(ctx, addrs) })
+	return n, l.withFakeReplicas(ctx, n, false, func(ctx context.Context, addrs []string) error { return l.checkReplicasKnown(ctx, addrs) })
 }
 
-// fencedReplicas do so while the option fence is on: the master's writes depend on them as long as they are there.
-func fencedReplicas(ctx context.Context, l *life) (int, error) {
+// churnFencedReplicas do so while the option fence is on: the master's writes depend on them as long as they are there.
+func churnFencedReplicas(ctx context.Context, l *fixture) (int, error) {
 	const n = 30
-	return n, l.replicate(ctx, n, true, func(ctx context.Context, addrs []string) error {
+	return n, l.withFakeReplicas(ctx, n, true, func(ctx context.Context, addrs []string) error {
 		settings, err := l.Master.Client.ConfigGet(ctx, "min-replicas-to-write").Result()
 		if want := fmt.Sprint(n + 2); err != nil || settings["min-replicas-to-write"] != want {
-			return fmt.Errorf("min-replicas-to-write of the master is %q, want %s, %w", settings["min-replicas-to-write"], want, errors.Join(err, l.lists(ctx, addrs)))
+			return fmt.Errorf("min-replicas-to-write of the master is %q, want %s, %w", settings["min-replicas-to-write"], want, errors.Join(err, l.checkReplicasKnown(ctx, addrs)))
 		}
 		return nil
 	})
 }
 
-// replicate has n replicas follow the master until they are taken in.
-func (l *life) replicate(ctx context.Context, n int, fence bool, taken func(ctx context.Context, addrs []string) error) error {
+// withFakeReplicas has n replicas follow the master until they are taken in.
+func (l *fixture) withFakeReplicas(ctx context.Context, n int, fence bool, taken func(ctx context.Context, addrs []string) error) error {
 	if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{Fence: &fence}); err != nil {
 		return err
 	}
@@ -49,26 +49,26 @@ func (l *life) replicate(ctx context.Context, n int, fence bool, taken func(ctx 
 	if err != nil {
 		return err
 	}
-	fakes := l.fakes()
+	fakes := l.newFakeNet()
 	defer fakes.Close()
 	master := fakes.Add(l.Master.Addr()) // what the others say that they follow
 	master.Adopt(history, offset)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	addrs := make([]string, n)
-	if err := each(n, func(i int) error {
+	if err := runConcurrently(n, func(i int) error {
 		addrs[i] = address(3, l.next()) + ":6379"
 		r := fakes.Add(addrs[i])
 		r.Replicate(master.Addr())
-		return errors.Join(r.ListenHere(), follow(ctx, l.Master.Addr(), r.Addr().Host, history, offset))
+		return errors.Join(r.ListenHere(), connectAsReplica(ctx, l.Master.Addr(), r.Addr().Host, history, offset))
 	}); err != nil {
 		return err
 	}
 	return lab.Poll.Until(ctx, func(ctx context.Context) error { return taken(ctx, addrs) })
 }
 
-// follow is a replica's connection to its master, which lists it until ctx ends. The replica says that it has what the master has, so that nothing is copied.
-func follow(ctx context.Context, master, host, history string, offset int64) error {
+// connectAsReplica is a replica's connection to its master, which lists it until ctx ends. The replica says that it has what the master has, so that nothing is copied.
+func connectAsReplica(ctx context.Context, master, host, history string, offset int64) error {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", master)
 	if err != nil {
 		return err
@@ -95,30 +95,30 @@ func follow(ctx context.Context, master, host, history string, offset int64) err
 	return nil
 }
 
-// forget has an operator forget all replicas that are gone.
-func (l *life) forget(ctx context.Context) error {
-	r, err := l.any().Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: lab.MasterName})
+// forgetDeadReplicas has an operator forget all replicas that are gone.
+func (l *fixture) forgetDeadReplicas(ctx context.Context) error {
+	r, err := l.nextNode().Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: lab.MasterName})
 	if err != nil {
 		return err
 	}
 	known := r.GetMaster().GetInstances()
-	return each(len(known), func(i int) error {
+	return runConcurrently(len(known), func(i int) error {
 		if slices.Contains(l.Group.Addrs(), client.HostPort(known[i].GetAddress())) {
 			return nil
 		}
 		return lab.Poll.Until(ctx, func(ctx context.Context) error {
-			_, err := l.any().Admin.ForgetReplica(ctx, &sentinelv1.ForgetReplicaRequest{Address: known[i].GetAddress()})
+			_, err := l.nextNode().Admin.ForgetReplica(ctx, &sentinelv1.ForgetReplicaRequest{Address: known[i].GetAddress()})
 			return err
 		})
 	})
 }
 
-// lists says which of the addresses are not known as replicas of the master. It has the leader read what the master says.
-func (l *life) lists(ctx context.Context, addrs []string) error {
-	if _, err := l.any().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: lab.MasterName}); err != nil {
+// checkReplicasKnown says which of the addresses are not known as replicas of the master. It has the leader read what the master says.
+func (l *fixture) checkReplicasKnown(ctx context.Context, addrs []string) error {
+	if _, err := l.nextNode().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: lab.MasterName}); err != nil {
 		return err
 	}
-	r, err := l.any().Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: lab.MasterName})
+	r, err := l.nextNode().Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: lab.MasterName})
 	if err != nil {
 		return err
 	}

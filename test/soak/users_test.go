@@ -11,15 +11,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// users are made, log in and subscribe, and are removed while they are connected.
-func users(ctx context.Context, l *life) (int, error) {
+// churnUsers are made, log in and subscribe, and are removed while they are connected.
+func churnUsers(ctx context.Context, l *fixture) (int, error) {
 	const n = 20
-	return n, each(n, func(int) error {
+	return n, runConcurrently(n, func(int) error {
 		name := fmt.Sprintf("user%d", l.next())
-		if _, err := l.any().Admin.SetUser(ctx, &sentinelv1.SetUserRequest{Name: name, Rules: []string{"on", ">secret", "+@all", "&*"}}); err != nil {
+		if _, err := l.nextNode().Admin.SetUser(ctx, &sentinelv1.SetUserRequest{Name: name, Rules: []string{"on", ">secret", "+@all", "&*"}}); err != nil {
 			return err
 		}
-		o := lab.Plain(l.any().Addr())
+		o := lab.Plain(l.nextNode().Addr())
 		o.Username, o.Password = name, "secret"
 		c := redis.NewClient(o)
 		defer func() { _ = c.Close() }()
@@ -29,7 +29,7 @@ func users(ctx context.Context, l *life) (int, error) {
 		s := c.Subscribe(ctx, "*")
 		defer func() { _ = s.Close() }()
 		_, err := s.Receive(ctx)
-		_, removed := l.any().Admin.RemoveUser(ctx, &sentinelv1.RemoveUserRequest{Name: name})
+		_, removed := l.nextNode().Admin.RemoveUser(ctx, &sentinelv1.RemoveUserRequest{Name: name})
 		return errors.Join(err, removed)
 	})
 }

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// rebooted is nspawn's exit status where the system inside has asked for a reboot.
-	rebooted = 133
+	// rebootExitCode is nspawn's exit status where the system inside has asked for a reboot.
+	rebootExitCode = 133
 	// bootLimit bounds a boot, and an orderly shutdown.
 	bootLimit = 60 * time.Second
 	// commandLimit bounds one command on a host.
@@ -60,20 +60,20 @@ func newHost(n *network.Network, place int) (*host, error) {
 			return nil, err
 		}
 	}
-	return h, h.blank()
+	return h, h.resetDisk()
 }
 
 // cgroups are the host's own. nspawn makes the rest below the one that it is started in.
 func (h *host) cgroups() []string {
 	var out []string
 	for _, dir := range hierarchies() {
-		out = append(out, filepath.Join(dir, os.Getenv(inside), h.name))
+		out = append(out, filepath.Join(dir, os.Getenv(cgroupEnv), h.name))
 	}
 	return out
 }
 
-// blank gives a host whose power is off a new disk: the root file system, and nothing written to it yet.
-func (h *host) blank() error {
+// resetDisk gives a host whose power is off a new disk: the root file system, and nothing written to it yet.
+func (h *host) resetDisk() error {
 	root := h.path("/")
 	if err := syscall.Unmount(root, 0); err != nil && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, syscall.ENOENT) {
 		return fmt.Errorf("%s: take its disk away: %w", h.name, err)
@@ -133,8 +133,8 @@ func (h *host) boot(ctx context.Context) error {
 	if err := h.spawn(); err != nil {
 		return err
 	}
-	go h.power(off)
-	return h.up(ctx)
+	go h.superviseReboots(off)
+	return h.awaitBoot(ctx)
 }
 
 // spawn starts nspawn in the host's cgroups.
@@ -164,8 +164,8 @@ func (h *host) spawn() error {
 	return nil
 }
 
-// power starts the host again for as long as it ends to reboot.
-func (h *host) power(off chan struct{}) {
+// superviseReboots starts the host again for as long as it ends to reboot.
+func (h *host) superviseReboots(off chan struct{}) {
 	defer close(off)
 	for {
 		h.mu.Lock()
@@ -175,14 +175,14 @@ func (h *host) power(off chan struct{}) {
 		h.mu.Lock()
 		h.nspawn = nil
 		h.mu.Unlock()
-		if cmd.ProcessState.ExitCode() != rebooted || h.spawn() != nil {
+		if cmd.ProcessState.ExitCode() != rebootExitCode || h.spawn() != nil {
 			return
 		}
 	}
 }
 
-// up waits until systemd has started everything, and nothing has failed.
-func (h *host) up(ctx context.Context) error {
+// awaitBoot waits until systemd has started everything, and nothing has failed.
+func (h *host) awaitBoot(ctx context.Context) error {
 	return poll.Within(bootLimit).Until(ctx, func(ctx context.Context) error {
 		out, err := h.run(ctx, "systemctl", "is-system-running", "--wait")
 		if err == nil {
@@ -247,30 +247,30 @@ func (h *host) run(ctx context.Context, args ...string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var out, complaint bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaint
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		return out.String(), &failed{h.name, args, cmd.ProcessState.ExitCode(), strings.TrimSpace(complaint.String()), err}
+		return out.String(), &commandError{h.name, args, cmd.ProcessState.ExitCode(), strings.TrimSpace(stderr.String()), err}
 	}
 	return out.String(), nil
 }
 
-// failed is a command that did not end with status 0.
-type failed struct {
-	host      string
-	args      []string
-	code      int
-	complaint string
-	err       error
+// commandError is a command that did not end with status 0.
+type commandError struct {
+	host   string
+	args   []string
+	code   int
+	stderr string
+	err    error
 }
 
 // Error reports the command, how it ended, and what it complained of.
-func (f *failed) Error() string {
-	return fmt.Sprintf("%s: %s: %v: %s", f.host, strings.Join(f.args, " "), f.err, f.complaint)
+func (f *commandError) Error() string {
+	return fmt.Sprintf("%s: %s: %v: %s", f.host, strings.Join(f.args, " "), f.err, f.stderr)
 }
 
 // Unwrap is how it ended.
-func (f *failed) Unwrap() error { return f.err }
+func (f *commandError) Unwrap() error { return f.err }
 
 // reboot has systemd reboot the host, and returns when it is up again.
 func (h *host) reboot(ctx context.Context) error {
@@ -291,7 +291,7 @@ func (h *host) reboot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return h.up(ctx)
+	return h.awaitBoot(ctx)
 }
 
 // crash takes the power away at once. What was written to the disk stays.

@@ -46,17 +46,17 @@ func install(t *testing.T, l *lab) {
 	for _, h := range l.hosts {
 		begun := time.Now()
 		dpkg(t, h, *deb)
-		l.say(t, "%s: dpkg -i, %.1f s", h.name, time.Since(begun).Seconds())
-		unitIs(t, h, sentineld, "LoadState=loaded", "ActiveState=inactive", "UnitFileState=disabled")
+		l.logf(t, "%s: dpkg -i, %.1f s", h.name, time.Since(begun).Seconds())
+		checkUnit(t, h, sentineld, "LoadState=loaded", "ActiveState=inactive", "UnitFileState=disabled")
 	}
 	h := l.hosts[0]
-	l.say(t, "%s: %s, and nothing was started", h.name, sh(t, h, "sentineld", "--version"))
+	l.logf(t, "%s: %s, and nothing was started", h.name, sh(t, h, "sentineld", "--version"))
 	// systemd 253 and later wait for the end of a reload.
 	kind := "notify"
 	if _, err := h.run(t.Context(), "sh", "-c", "test $(systemctl --version | awk 'NR == 1 {print int($2)}') -ge 253"); err == nil {
 		kind = "notify-reload"
 	}
-	unitIs(t, h, sentineld, "Type="+kind)
+	checkUnit(t, h, sentineld, "Type="+kind)
 	sh(t, h, "getent", "passwd", "sentineld")
 	for path, want := range map[string]string{
 		"/usr/bin/sentineld":                        "755 root root",
@@ -78,26 +78,26 @@ func install(t *testing.T, l *lab) {
 	if err != nil {
 		t.Errorf("%s: want at most 1.5", exposure)
 	}
-	l.say(t, "%s: systemd-analyze verify has nothing against %d units; %s", h.name, len(units), exposure)
+	l.logf(t, "%s: systemd-analyze verify has nothing against %d units; %s", h.name, len(units), exposure)
 }
 
 // unconfigured: a node that nobody has configured is passed over, at each boot too, and says what is missing.
 func unconfigured(t *testing.T, l *lab) {
 	h := l.hosts[1]
-	since := mark(t, h)
+	since := journalCursor(t, h)
 	sh(t, h, "systemctl", "start", sentineld)
-	unitIs(t, h, sentineld, "ActiveState=inactive")
-	l.say(t, "%s: %s", h.name, journalLine(t, h, sentineld, since, "^not configured"))
+	checkUnit(t, h, sentineld, "ActiveState=inactive")
+	l.logf(t, "%s: %s", h.name, journalLine(t, h, sentineld, since, "^not configured"))
 }
 
 // badConfiguration: a node with a fault in its configuration says where, and is not started again and again.
 func badConfiguration(t *testing.T, l *lab) {
 	h := l.hosts[0]
-	since := mark(t, h)
+	since := journalCursor(t, h)
 	configure(t, h, "bind *\nbootstrap-expect many\n")
-	f := fails(t, h, "systemctl", "start", sentineld)
-	unitIs(t, h, sentineld, "ActiveState=failed", "SubState=failed", "ExecMainStatus=2", "NRestarts=0")
-	l.say(t, "%s: systemctl start ends with %d; %s", h.name, f.code, journalLine(t, h, sentineld, since, regexp.QuoteMeta(configFile)+":2:"))
+	f := mustFail(t, h, "systemctl", "start", sentineld)
+	checkUnit(t, h, sentineld, "ActiveState=failed", "SubState=failed", "ExecMainStatus=2", "NRestarts=0")
+	l.logf(t, "%s: systemctl start ends with %d; %s", h.name, f.code, journalLine(t, h, sentineld, since, regexp.QuoteMeta(configFile)+":2:"))
 	sh(t, h, "systemctl", "reset-failed", sentineld)
 }
 
@@ -105,12 +105,12 @@ func badConfiguration(t *testing.T, l *lab) {
 // once, and no master is moved.
 func upgrade(t *testing.T, l *lab) {
 	leader := l.leader(t)
-	before := l.picture(t, leader)
+	before := l.groupState(t, leader)
 	for _, h := range append(l.others(leader), leader) {
 		was, err := h.api.status(t.Context())
 		must(t, err)
 		configured := sh(t, h, "md5sum", configFile)
-		since := mark(t, h)
+		since := journalCursor(t, h)
 		begun := time.Now()
 		dpkg(t, h, *newer)
 		var is *sentinelv1.GetStatusResponse
@@ -123,25 +123,25 @@ func upgrade(t *testing.T, l *lab) {
 		if is.GetRaftId() != was.GetRaftId() || is.GetClusterId() != was.GetClusterId() || sh(t, h, "md5sum", configFile) != configured {
 			t.Fatalf("%s is another node: %v, before it %v", h.name, is, was)
 		}
-		unitIs(t, h, sentineld, "ActiveState=active", "UnitFileState=enabled", "NRestarts=0")
-		if n := count(t, h, sentineld, since, "^Started "); n != 1 {
+		checkUnit(t, h, sentineld, "ActiveState=active", "UnitFileState=enabled", "NRestarts=0")
+		if n := countJournalLines(t, h, sentineld, since, "^Started "); n != 1 {
 			t.Errorf("%s was started %d times; want 1", h.name, n)
 		}
-		l.say(t, "%s: dpkg -i, %s to %s, %.1f s", h.name, was.GetVersion(), is.GetVersion(), time.Since(begun).Seconds())
-		l.healthy(t, h)
+		l.logf(t, "%s: dpkg -i, %s to %s, %.1f s", h.name, was.GetVersion(), is.GetVersion(), time.Since(begun).Seconds())
+		l.awaitHealthy(t, h)
 	}
-	l.unmoved(t, leader, before)
+	l.checkNoFailover(t, leader, before)
 }
 
 // purge: a node is taken out, and of its package nothing stays.
 func purge(t *testing.T, l *lab) {
 	leader := l.leader(t)
-	before := l.picture(t, leader)
+	before := l.groupState(t, leader)
 	gone := l.others(leader)[0]
 	sh(t, leader, "sentinelctl", "node", "remove", gone.name, "--yes")
-	since := mark(t, gone)
+	since := journalCursor(t, gone)
 	sh(t, gone, "dpkg", "--remove", "sentineld")
-	l.say(t, "%s: dpkg -r; %s", gone.name, journalLine(t, gone, sentineld, since, "^Stopped "))
+	l.logf(t, "%s: dpkg -r; %s", gone.name, journalLine(t, gone, sentineld, since, "^Stopped "))
 	sh(t, gone, "test", "-e", configFile, "-a", "-d", stateDir)
 	sh(t, gone, "dpkg", "--purge", "sentineld")
 	left := sh(t, gone, "sh", "-c", "ls -d /etc/sentineld "+stateDir+
@@ -150,6 +150,6 @@ func purge(t *testing.T, l *lab) {
 		t.Errorf("%s: dpkg -P leaves %s; want none", gone.name, left)
 	}
 	sh(t, leader, "sentinelctl", "status", "--wait", "healthy")
-	l.say(t, "%s: purged; two nodes are healthy", gone.name)
-	l.unmoved(t, leader, before)
+	l.logf(t, "%s: purged; two nodes are healthy", gone.name)
+	l.checkNoFailover(t, leader, before)
 }

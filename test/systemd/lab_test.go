@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// soon bounds what takes a moment, patience what waits for a time-out of somebody's.
-	soon  = 30 * time.Second
-	limit = 90 * time.Second
+	// shortTimeout bounds what takes a moment, patience what waits for a time-out of somebody's.
+	shortTimeout = 30 * time.Second
+	longTimeout  = 90 * time.Second
 )
 
 // lab is three hosts that see each other.
@@ -53,10 +53,10 @@ func newLab(t *testing.T) *lab {
 		}
 	})
 	for _, h := range l.hosts {
-		must(t, l.naming(h, l.hosts))
+		must(t, l.writeHostsFile(h, l.hosts))
 	}
 	boot(t, l.hosts)
-	l.say(t, "three hosts are up, %s", strings.TrimSpace(firstLine(sh(t, l.hosts[0], "systemctl", "--version"))))
+	l.logf(t, "three hosts are up, %s", strings.TrimSpace(firstLine(sh(t, l.hosts[0], "systemctl", "--version"))))
 	return l
 }
 
@@ -66,8 +66,8 @@ func boot(t *testing.T, hosts []*host) {
 	must(t, fixture.Each(hosts, func(h *host) error { return h.boot(t.Context()) }))
 }
 
-// naming has one host know the names of others, and its own.
-func (l *lab) naming(h *host, others []*host) error {
+// writeHostsFile has one host know the names of others, and its own.
+func (l *lab) writeHostsFile(h *host, others []*host) error {
 	text := "127.0.0.1 localhost\n" + h.addr + " " + h.name + "\n"
 	for _, o := range others {
 		if o != h {
@@ -77,8 +77,8 @@ func (l *lab) naming(h *host, others []*host) error {
 	return h.write("/etc/hosts", text, 0o644)
 }
 
-// say says what was seen, and when.
-func (l *lab) say(t *testing.T, format string, args ...any) {
+// logf says what was seen, and when.
+func (l *lab) logf(t *testing.T, format string, args ...any) {
 	t.Helper()
 	t.Logf("%6.1f s  %s", time.Since(l.begun).Seconds(), fmt.Sprintf(format, args...))
 }
@@ -86,7 +86,7 @@ func (l *lab) say(t *testing.T, format string, args ...any) {
 // dump reports the last of what every host's journal has.
 func (l *lab) dump(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), soon)
+	ctx, cancel := context.WithTimeout(context.Background(), shortTimeout)
 	defer cancel()
 	for _, h := range l.hosts {
 		out, err := h.run(ctx, "journalctl", "--no-pager", "--lines=80", "--output=short-precise")
@@ -98,7 +98,7 @@ func (l *lab) dump(t *testing.T) {
 }
 
 // poll waits for a condition on the hosts.
-var poll = wait.Poller{Limit: soon, Interval: 50 * time.Millisecond}
+var poll = wait.Poller{Limit: shortTimeout, Interval: 50 * time.Millisecond}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -117,11 +117,11 @@ func sh(t *testing.T, h *host, args ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// fails runs a command that must fail on a host, and gives how.
-func fails(t *testing.T, h *host, args ...string) *failed {
+// mustFail runs a command that must fail on a host, and gives how.
+func mustFail(t *testing.T, h *host, args ...string) *commandError {
 	t.Helper()
 	out, err := h.run(t.Context(), args...)
-	f, ok := errors.AsType[*failed](err)
+	f, ok := errors.AsType[*commandError](err)
 	if !ok {
 		t.Fatalf("%s: %s ends with %v\n%s", h.name, strings.Join(args, " "), err, out)
 	}
@@ -184,8 +184,8 @@ func (l *lab) others(not ...*host) []*host {
 	return out
 }
 
-// healthy waits as operators do until nothing is wrong, with every host a voter.
-func (l *lab) healthy(t *testing.T, asked *host) {
+// awaitHealthy waits as operators do until nothing is wrong, with every host a voter.
+func (l *lab) awaitHealthy(t *testing.T, asked *host) {
 	t.Helper()
 	begun := time.Now()
 	sh(t, asked, "sentinelctl", "status", "--wait", "healthy", "--max-wait", "80s")
@@ -201,9 +201,9 @@ func (l *lab) healthy(t *testing.T, asked *host) {
 		}
 		return nil
 	})
-	l.say(t, "%s: sentinelctl status --wait healthy, after %.1f s", asked.name, time.Since(begun).Seconds())
+	l.logf(t, "%s: sentinelctl status --wait healthy, after %.1f s", asked.name, time.Since(begun).Seconds())
 }
 
-func text(a *sentinelv1.Address) string {
+func formatAddr(a *sentinelv1.Address) string {
 	return net.JoinHostPort(a.GetHost(), strconv.Itoa(int(a.GetPort())))
 }

@@ -28,8 +28,8 @@ var (
 	newer  = flag.String("newer", "", "a package of a later version, to upgrade to")
 )
 
-// inside names to the process in the lab's namespaces the lab's cgroup.
-const inside = "SENTINELD_LAB_CGROUP"
+// cgroupEnv names to the process in the lab's namespaces the lab's cgroup.
+const cgroupEnv = "SENTINELD_LAB_CGROUP"
 
 // cgroupPrefix begins the names of the labs' cgroups; the id of the process that made it follows.
 const cgroupPrefix = "sentineld-lab-"
@@ -41,7 +41,7 @@ func run(m *testing.M) int {
 	switch {
 	case *rootfs == "": // The test itself tells that it is skipped, and why.
 		return m.Run()
-	case os.Getenv(inside) != "":
+	case os.Getenv(cgroupEnv) != "":
 		if err := network.SettleIn(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
@@ -49,11 +49,11 @@ func run(m *testing.M) int {
 		logging.Disable()
 		return m.Run()
 	}
-	if err := gate(); err != nil {
+	if err := checkRequirements(); err != nil {
 		fmt.Fprintf(os.Stderr, "no hosts can be booted here:\n%v\n", err)
 		return 1
 	}
-	code, err := enclosed()
+	code, err := runEnclosed()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -61,8 +61,8 @@ func run(m *testing.M) int {
 	return code
 }
 
-// gate reports everything that is missing to boot hosts.
-func gate() error {
+// checkRequirements reports everything that is missing to boot hosts.
+func checkRequirements() error {
 	var errs []error
 	if os.Geteuid() != 0 {
 		errs = append(errs, errors.New("only root boots them"))
@@ -95,9 +95,9 @@ func hierarchies() []string {
 	return nil
 }
 
-// enclosed runs this program once more in namespaces of its own, and stays to clean up when an interrupt ends that one.
-func enclosed() (int, error) {
-	forgetCgroups()
+// runEnclosed runs this program once more in namespaces of its own, and stays to clean up when an interrupt ends that one.
+func runEnclosed() (int, error) {
+	removeStaleCgroups()
 	cgroup := cgroupPrefix + strconv.Itoa(os.Getpid())
 	defer func() {
 		if err := removeCgroup(cgroup); err != nil {
@@ -106,11 +106,11 @@ func enclosed() (int, error) {
 	}()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	return network.Enclose(ctx, os.Stdout, os.Stderr, os.Args[1:], inside+"="+cgroup)
+	return network.Enclose(ctx, os.Stdout, os.Stderr, os.Args[1:], cgroupEnv+"="+cgroup)
 }
 
-// forgetCgroups removes what labs have left that were killed.
-func forgetCgroups() {
+// removeStaleCgroups removes what labs have left that were killed.
+func removeStaleCgroups() {
 	for _, dir := range hierarchies() {
 		left, _ := filepath.Glob(filepath.Join(dir, cgroupPrefix+"*"))
 		for _, path := range left {

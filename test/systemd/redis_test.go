@@ -63,18 +63,18 @@ func startRedis(t *testing.T, h, master *host) {
 	sh(t, h, "systemctl", "enable", "--now", redisUnit)
 }
 
-// picture is what must stay as it is where no master is moved.
-type picture struct {
+// groupState is what must stay as it is where no master is moved.
+type groupState struct {
 	master *host
 	epoch  uint64
 	// failovers is how many the history shows.
 	failovers int
 }
 
-// picture is how the group stands.
-func (l *lab) picture(t *testing.T, asked *host) picture {
+// groupState is how the group stands.
+func (l *lab) groupState(t *testing.T, asked *host) groupState {
 	t.Helper()
-	var p picture
+	var p groupState
 	poll.For(t, asked.name+" shows the master", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
@@ -86,9 +86,9 @@ func (l *lab) picture(t *testing.T, asked *host) picture {
 		if err != nil {
 			return err
 		}
-		p = picture{epoch: m.GetMaster().GetEpoch(), failovers: len(f.GetFailovers())}
+		p = groupState{epoch: m.GetMaster().GetEpoch(), failovers: len(f.GetFailovers())}
 		for _, h := range l.hosts {
-			if text(m.GetMaster().GetAddress()) == h.redis() {
+			if formatAddr(m.GetMaster().GetAddress()) == h.redis() {
 				p.master = h
 				return nil
 			}
@@ -98,10 +98,10 @@ func (l *lab) picture(t *testing.T, asked *host) picture {
 	return p
 }
 
-// inSync waits until every node knows that the replicas have the history that the master has now: without that none takes its place.
-func (l *lab) inSync(t *testing.T, master *host) {
+// awaitInSync waits until every node knows that the replicas have the history that the master has now: without that none takes its place.
+func (l *lab) awaitInSync(t *testing.T, master *host) {
 	t.Helper()
-	poll.Within(limit).For(t, "every node knows the replicas in sync", func(ctx context.Context) error {
+	poll.Within(longTimeout).For(t, "every node knows the replicas in sync", func(ctx context.Context) error {
 		for _, h := range l.hosts {
 			r, err := h.api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
 			if err != nil {
@@ -109,14 +109,14 @@ func (l *lab) inSync(t *testing.T, master *host) {
 			}
 			history := ""
 			for _, in := range r.GetMaster().GetInstances() {
-				if text(in.GetAddress()) == master.redis() {
+				if formatAddr(in.GetAddress()) == master.redis() {
 					history = in.GetReplId()
 				}
 			}
 			for _, in := range r.GetMaster().GetInstances() {
-				if text(in.GetAddress()) != master.redis() && (history == "" || in.GetSyncedReplId() != history) {
+				if formatAddr(in.GetAddress()) != master.redis() && (history == "" || in.GetSyncedReplId() != history) {
 					return fmt.Errorf("%s: %s is known in sync under %q, and its master's history is %q",
-						h.name, text(in.GetAddress()), in.GetSyncedReplId(), history)
+						h.name, formatAddr(in.GetAddress()), in.GetSyncedReplId(), history)
 				}
 			}
 		}
@@ -124,10 +124,10 @@ func (l *lab) inSync(t *testing.T, master *host) {
 	})
 }
 
-// unmoved checks that no master was moved since, nor was it tried.
-func (l *lab) unmoved(t *testing.T, asked *host, before picture) {
+// checkNoFailover checks that no master was moved since, nor was it tried.
+func (l *lab) checkNoFailover(t *testing.T, asked *host, before groupState) {
 	t.Helper()
-	if now := l.picture(t, asked); now != before {
+	if now := l.groupState(t, asked); now != before {
 		t.Fatalf("the master is %s of epoch %d after %d failovers; it was %s of %d after %d", now.master.name, now.epoch, now.failovers,
 			before.master.name, before.epoch, before.failovers)
 	}
@@ -136,14 +136,14 @@ func (l *lab) unmoved(t *testing.T, asked *host, before picture) {
 // redis is the address of the host's Redis.
 func (h *host) redis() string { return net.JoinHostPort(h.addr, redisPort) }
 
-// switched waits until all the nodes name another master than before, over the Sentinel protocol, and gives it.
-func (l *lab) switched(t *testing.T, before *host, nodes ...*host) *host {
+// awaitNewMaster waits until all the nodes name another master than before, over the Sentinel protocol, and gives it.
+func (l *lab) awaitNewMaster(t *testing.T, before *host, nodes ...*host) *host {
 	t.Helper()
 	var master *host
 	poll.For(t, "every node names the same new master", func(ctx context.Context) error {
 		master = nil
 		for _, n := range nodes {
-			named, err := l.named(ctx, n)
+			named, err := l.lookupMaster(ctx, n)
 			if err != nil {
 				return err
 			}
@@ -157,8 +157,8 @@ func (l *lab) switched(t *testing.T, before *host, nodes ...*host) *host {
 	return master
 }
 
-// named is the host of the master that a node names over the Sentinel protocol.
-func (l *lab) named(ctx context.Context, node *host) (*host, error) {
+// lookupMaster is the host of the master that a node names over the Sentinel protocol.
+func (l *lab) lookupMaster(ctx context.Context, node *host) (*host, error) {
 	c := redis.NewSentinelClient(&redis.Options{Addr: net.JoinHostPort(node.addr, "26379"), MaxRetries: -1})
 	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -175,11 +175,11 @@ func (l *lab) named(ctx context.Context, node *host) (*host, error) {
 	return nil, fmt.Errorf("%s names %v", node.name, addr)
 }
 
-// following waits until every other Redis follows the master and has what the master had, by what they say themselves.
-func (l *lab) following(t *testing.T, master *host) {
+// awaitReplication waits until every other Redis follows the master and has what the master had, by what they say themselves.
+func (l *lab) awaitReplication(t *testing.T, master *host) {
 	t.Helper()
 	had := int64(-1)
-	poll.Within(limit).For(t, "every Redis follows "+master.name, func(ctx context.Context) error {
+	poll.Within(longTimeout).For(t, "every Redis follows "+master.name, func(ctx context.Context) error {
 		role, err := master.role(ctx)
 		if err != nil {
 			return err
@@ -218,20 +218,20 @@ func (h *host) role(ctx context.Context) (role, error) {
 	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	said, err := c.Do(ctx, "ROLE").Slice()
+	reply, err := c.Do(ctx, "ROLE").Slice()
 	if err != nil {
 		return role{}, fmt.Errorf("%s: %w", h.name, err)
 	}
 	var out role
 	switch {
-	case len(said) == 3 && said[0] == "master":
+	case len(reply) == 3 && reply[0] == "master":
 		out.name = "master"
-		out.offset, _ = said[1].(int64)
-	case len(said) == 5 && said[0] == "slave":
-		out.name, out.follows, out.link = "slave", fmt.Sprint(said[1]), fmt.Sprint(said[3])
-		out.offset, _ = said[4].(int64)
+		out.offset, _ = reply[1].(int64)
+	case len(reply) == 5 && reply[0] == "slave":
+		out.name, out.follows, out.link = "slave", fmt.Sprint(reply[1]), fmt.Sprint(reply[3])
+		out.offset, _ = reply[4].(int64)
 	default:
-		return role{}, fmt.Errorf("%s says %v", h.name, said)
+		return role{}, fmt.Errorf("%s says %v", h.name, reply)
 	}
 	return out, nil
 }
@@ -255,8 +255,8 @@ func (l *lab) startWriter(t *testing.T) *writer.Writer {
 	return w
 }
 
-// missing returns the number of writes that the host's Redis does not have.
-func (h *host) missing(t *testing.T, writes []writer.Write) int {
+// countMissing returns the number of writes that the host's Redis does not have.
+func (h *host) countMissing(t *testing.T, writes []writer.Write) int {
 	t.Helper()
 	c := redis.NewClient(&redis.Options{Addr: h.redis()})
 	defer func() { _ = c.Close() }()

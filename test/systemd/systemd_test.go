@@ -23,7 +23,7 @@ func TestSystemd(t *testing.T) {
 		{"form", form},
 		{"form by names", formByNames},
 		{"failover", failover},
-		{"examine", examine},
+		{"examine", doctor},
 		{"back up", backUp},
 		{"kill", kill},
 		{"freeze", freeze},
@@ -36,12 +36,12 @@ func TestSystemd(t *testing.T) {
 		{"partition", partition},
 		{"replace", replace},
 		{"upgrade", upgrade},
-		{"journals", journals},
+		{"journals", checkJournals},
 		{"purge", purge},
 	} {
 		begun := time.Now()
 		out := t.Run(chapter.name, func(t *testing.T) { chapter.run(t, l) })
-		l.say(t, "%s: %.1f s", chapter.name, time.Since(begun).Seconds())
+		l.logf(t, "%s: %.1f s", chapter.name, time.Since(begun).Seconds())
 		if !out {
 			t.FailNow()
 		}

@@ -20,8 +20,8 @@ func property(ctx context.Context, h *host, unit, name string) (string, error) {
 	return strings.TrimSpace(out), err
 }
 
-// unitIs checks properties of a unit at this moment: NAME=VALUE each.
-func unitIs(t *testing.T, h *host, unit string, want ...string) {
+// checkUnit checks properties of a unit at this moment: NAME=VALUE each.
+func checkUnit(t *testing.T, h *host, unit string, want ...string) {
 	t.Helper()
 	for _, w := range want {
 		name, value, _ := strings.Cut(w, "=")
@@ -33,10 +33,10 @@ func unitIs(t *testing.T, h *host, unit string, want ...string) {
 	}
 }
 
-// unitBecomes waits for properties of a unit: NAME=VALUE each.
-func unitBecomes(t *testing.T, h *host, unit string, want ...string) {
+// awaitUnit waits for properties of a unit: NAME=VALUE each.
+func awaitUnit(t *testing.T, h *host, unit string, want ...string) {
 	t.Helper()
-	poll.Within(limit).For(t, h.name+": "+unit, func(ctx context.Context) error {
+	poll.Within(longTimeout).For(t, h.name+": "+unit, func(ctx context.Context) error {
 		for _, w := range want {
 			name, value, _ := strings.Cut(w, "=")
 			got, err := property(ctx, h, unit, name)
@@ -51,8 +51,8 @@ func unitBecomes(t *testing.T, h *host, unit string, want ...string) {
 	})
 }
 
-// statusTells waits until a node tells systemd in its STATUS something that matches, and gives it.
-func statusTells(t *testing.T, h *host, pattern string) string {
+// awaitStatus waits until a node tells systemd in its STATUS something that matches, and gives it.
+func awaitStatus(t *testing.T, h *host, pattern string) string {
 	t.Helper()
 	var out string
 	poll.For(t, h.name+" tells systemd how it is", func(ctx context.Context) (err error) {
@@ -64,8 +64,8 @@ func statusTells(t *testing.T, h *host, pattern string) string {
 	return out
 }
 
-// restarts is how often systemd has started the host's node again by itself.
-func restarts(t *testing.T, h *host) int {
+// restartCount is how often systemd has started the host's node again by itself.
+func restartCount(t *testing.T, h *host) int {
 	t.Helper()
 	value, err := property(t.Context(), h, sentineld, "NRestarts")
 	must(t, err)
@@ -74,14 +74,14 @@ func restarts(t *testing.T, h *host) int {
 	return n
 }
 
-// revived waits until systemd has started the host's node again.
-func revived(t *testing.T, h *host, before int) {
+// awaitRestart waits until systemd has started the host's node again.
+func awaitRestart(t *testing.T, h *host, before int) {
 	t.Helper()
-	unitBecomes(t, h, sentineld, "ActiveState=active", "NRestarts="+strconv.Itoa(before+1))
+	awaitUnit(t, h, sentineld, "ActiveState=active", "NRestarts="+strconv.Itoa(before+1))
 }
 
-// mark is a place in a host's journal.
-func mark(t *testing.T, h *host) string {
+// journalCursor is a place in a host's journal.
+func journalCursor(t *testing.T, h *host) string {
 	t.Helper()
 	out := sh(t, h, "journalctl", "--quiet", "--lines=0", "--show-cursor")
 	cursor, ok := strings.CutPrefix(out, "-- cursor: ")
@@ -117,8 +117,8 @@ func journalLine(t *testing.T, h *host, unit, since, pattern string) string {
 	return found
 }
 
-// count is how many lines of a unit since a mark match.
-func count(t *testing.T, h *host, unit, since, pattern string) int {
+// countJournalLines is how many lines of a unit since a mark match.
+func countJournalLines(t *testing.T, h *host, unit, since, pattern string) int {
 	t.Helper()
 	out, err := journal(t.Context(), h, unit, since)
 	must(t, err)

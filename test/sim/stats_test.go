@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// figures are what happened in one run, or in many.
-type figures struct {
+// stats are what happened in one run, or in many.
+type stats struct {
 	mu                         sync.Mutex
 	counted, uncounted, failed int
 	// sizes counts the runs by their number of nodes.
@@ -24,19 +24,19 @@ type figures struct {
 	outages map[string][]time.Duration
 	// switched counts the failovers that have changed the master, and givenUp the others.
 	switched map[raftfsm.FailoverKind]int
-	givenUp  int
+	aborted  int
 	// holds counts the times that a group was held until an operator settled it.
 	holds int
-	// orders counts by kind and outcome, and changes those that were acknowledged and are checked in the state.
-	orders  map[orderCount]int
-	changes int
+	// commands counts by kind and outcome, and changes those that were acknowledged and are checked in the state.
+	commands map[commandKey]int
+	changes  int
 	// broken counts the runs that broke an invariant, by its name.
 	broken map[string]int
 	// These count the operations of histories: all, the acknowledged changes, and the changes of unknown outcome; and the events that watches were checked for.
 	operations, changed, unknown, events int
 }
 
-type orderCount struct {
+type commandKey struct {
 	kind    string
 	outcome outcome
 }
@@ -56,8 +56,8 @@ func total[K comparable](m map[K]int) (sum int) {
 }
 
 // addSchedule adds what happened in a run.
-func (f *figures) addSchedule(w *harness, virtual time.Duration, counts bool) {
-	w.orders.running.Wait()
+func (f *stats) addSchedule(w *harness, virtual time.Duration, counts bool) {
+	w.commands.running.Wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
@@ -71,10 +71,10 @@ func (f *figures) addSchedule(w *harness, virtual time.Duration, counts bool) {
 	count(&f.sizes, w.size, 1)
 	f.virtual += virtual
 	f.holds += len(w.holds)
-	for name, n := range w.figures.faults {
+	for name, n := range w.stats.faults {
 		count(&f.faults, name, n)
 	}
-	for name, times := range w.figures.outages {
+	for name, times := range w.stats.outages {
 		if f.outages == nil {
 			f.outages = map[string][]time.Duration{}
 		}
@@ -85,13 +85,13 @@ func (f *figures) addSchedule(w *harness, virtual time.Duration, counts bool) {
 			if past.Switched {
 				count(&f.switched, past.Kind, 1)
 			} else {
-				f.givenUp++
+				f.aborted++
 			}
 		}
 	}
-	for _, o := range w.orders.all {
-		count(&f.orders, orderCount{o.kind, o.outcome}, 1)
-		if o.outcome == acknowledged && o.shows != nil {
+	for _, o := range w.commands.all {
+		count(&f.commands, commandKey{o.kind, o.outcome}, 1)
+		if o.outcome == acknowledged && o.isApplied != nil {
 			f.changes++
 		}
 	}
@@ -101,7 +101,7 @@ func (f *figures) addSchedule(w *harness, virtual time.Duration, counts bool) {
 }
 
 // print writes the summary of TestSchedules.
-func (f *figures) print(to io.Writer) {
+func (f *stats) print(to io.Writer) {
 	out := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
 	defer func() { _ = out.Flush() }()
 	fmt.Fprintf(out, "schedules\t%d counted, %d not counted, %d failed; seeds %d to %d; %d with 3 nodes, %d with 5\n",
@@ -109,9 +109,9 @@ func (f *figures) print(to io.Writer) {
 	fmt.Fprintf(out, "virtual time\t%.2f hours\n", f.virtual.Hours())
 	fmt.Fprintf(out, "faults that took effect\t%d\n", total(f.faults))
 	fmt.Fprintf(out, "failovers\t%d automatic, %d forced, %d switchovers; %d more were given up\n",
-		f.switched[raftfsm.KindAutomatic], f.switched[raftfsm.KindForced], f.switched[raftfsm.KindPlanned], f.givenUp)
+		f.switched[raftfsm.KindAutomatic], f.switched[raftfsm.KindForced], f.switched[raftfsm.KindPlanned], f.aborted)
 	fmt.Fprintf(out, "groups held until an operator settled them\t%d\n", f.holds)
-	fmt.Fprintf(out, "orders\t%d\n", total(f.orders))
+	fmt.Fprintf(out, "orders\t%d\n", total(f.commands))
 	fmt.Fprintf(out, "acknowledged changes\t%d\n", f.changes)
 	for _, i := range invariants {
 		fmt.Fprintf(out, "%s\t%d\n", i.breach, f.broken[i.breach])
@@ -131,17 +131,17 @@ func (f *figures) print(to io.Writer) {
 
 	fmt.Fprint(out, "\norder\tacknowledged\trefused\tunknown outcome\n")
 	kinds := map[string]bool{}
-	for o := range f.orders {
+	for o := range f.commands {
 		kinds[o.kind] = true
 	}
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
-		fmt.Fprintf(out, "%s\t%d\t%d\t%d\n", kind, f.orders[orderCount{kind, acknowledged}], f.orders[orderCount{kind, refused}], f.orders[orderCount{kind, unknown}])
+		fmt.Fprintf(out, "%s\t%d\t%d\t%d\n", kind, f.commands[commandKey{kind, acknowledged}], f.commands[commandKey{kind, refused}], f.commands[commandKey{kind, unknown}])
 	}
 	fmt.Fprintln(out)
 }
 
 // printHistories writes the summary of TestHistories.
-func (f *figures) printHistories(to io.Writer) {
+func (f *stats) printHistories(to io.Writer) {
 	out := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
 	defer func() { _ = out.Flush() }()
 	fmt.Fprintf(out, "histories\t%d; seeds from %d; %.2f virtual hours, %d faults that took effect\n", total(f.sizes), *firstSeed, f.virtual.Hours(), total(f.faults))

@@ -31,15 +31,15 @@ func (g guards) has(one guards) bool { return g == one || g == allGuards }
 // program is a server's program.
 type program struct{ path, version string }
 
-// plan says how a group is set up.
-type plan struct {
+// groupConfig says how a group is set up.
+type groupConfig struct {
 	guards  guards
 	program program
 	// appendOnly: the servers have an append-only file. Otherwise they have a dump.
 	appendOnly bool
 }
 
-func (p plan) String() string {
+func (p groupConfig) String() string {
 	keeps := "a dump"
 	if p.appendOnly {
 		keeps = "an append-only file"
@@ -48,21 +48,21 @@ func (p plan) String() string {
 }
 
 // losesByRestart reports whether the documents allow that the replicas copy a master which is back with less data: empty, or from its disk.
-func (p plan) losesByRestart(empty bool) bool {
+func (p groupConfig) losesByRestart(empty bool) bool {
 	if empty {
 		return !p.guards.has(restartGuard)
 	}
 	return !p.appendOnly && (!p.guards.has(restartGuard) || strings.HasPrefix(p.program.version, "Redis 6"))
 }
 
-// plans returns a group without guards and one with all for both Redis and Valkey, and one for each guard alone.
-func plans(r *rand.Rand, redises, valkeys []program) []plan {
-	var out []plan
+// groupConfigs returns a group without guards and one with all for both Redis and Valkey, and one for each guard alone.
+func groupConfigs(r *rand.Rand, redises, valkeys []program) []groupConfig {
+	var out []groupConfig
 	families := [][]program{redises, valkeys}
 	family, appendOnly := r.IntN(2), r.IntN(2)
 	for i, g := range slices.Concat([]guards{noGuard}, everyGuard, []guards{allGuards}) {
 		of := families[(family+i)%2]
-		out = append(out, plan{g, of[r.IntN(len(of))], (appendOnly+(i+1)/2+i/8)%2 == 0})
+		out = append(out, groupConfig{g, of[r.IntN(len(of))], (appendOnly+(i+1)/2+i/8)%2 == 0})
 	}
 	return out
 }

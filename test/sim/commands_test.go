@@ -17,14 +17,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// order is what an operator asks of one node, once.
-type order struct {
+// command is what an operator asks of one node, once.
+type command struct {
 	kind string
 	// subject is what it changes. Of the orders for one subject the last one counts, and one at a time is under way.
 	subject string
 	send    func(context.Context, services) (revisioned, error)
-	// shows reports whether a state has the change; nil where the order leaves nothing there.
-	shows func(*raftfsm.State) bool
+	// isApplied reports whether a state has the change; nil where the order leaves nothing there.
+	isApplied func(*raftfsm.State) bool
 
 	outcome  outcome
 	revision uint64
@@ -46,15 +46,15 @@ const (
 	unknown
 )
 
-// orders are all that were given.
-type orders struct {
+// commandLog are all that were given.
+type commandLog struct {
 	running sync.WaitGroup
 	mu      sync.Mutex
-	all     []*order
+	all     []*command
 }
 
-// notRefusals are the reasons of errors after which a change may have been made.
-var notRefusals = []sentinelv1.ErrorReason{
+// ambiguousReasons are the reasons of errors after which a change may have been made.
+var ambiguousReasons = []sentinelv1.ErrorReason{
 	sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME,
 }
 
@@ -67,13 +67,13 @@ func (w *harness) connect(host string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+host+":26479", w.dialOption(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 }
 
-// give sends an order to a node that runs, unless another for its subject is under way. It does not wait for the answer.
-func (w *harness) give(o *order, via *simNode) {
+// submit sends an order to a node that runs, unless another for its subject is under way. It does not wait for the answer.
+func (w *harness) submit(o *command, via *simNode) {
 	w.t.Helper()
-	s := &w.orders
+	s := &w.commands
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !via.up || slices.ContainsFunc(s.all, func(p *order) bool { return p.subject == o.subject && p.outcome == pending }) {
+	if !via.up || slices.ContainsFunc(s.all, func(p *command) bool { return p.subject == o.subject && p.outcome == pending }) {
 		return
 	}
 	conn, err := w.connect(via.host)
@@ -81,7 +81,7 @@ func (w *harness) give(o *order, via *simNode) {
 		w.t.Fatal(err)
 	}
 	s.all = append(s.all, o)
-	w.note("order at %v: %s, %s", via, o.kind, o.subject)
+	w.logf("order at %v: %s, %s", via, o.kind, o.subject)
 	s.running.Go(func() {
 		defer conn.Close()
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
@@ -92,27 +92,27 @@ func (w *harness) give(o *order, via *simNode) {
 		switch {
 		case err == nil:
 			o.outcome, o.revision = acknowledged, r.GetRevision()
-		case slices.Contains(notRefusals, apierror.ReasonOf(err)):
+		case slices.Contains(ambiguousReasons, apierror.ReasonOf(err)):
 			o.outcome = unknown
 		default:
 			o.outcome = refused
 		}
-		w.note("answer of %v: %s, %s: revision %d, error %v", via, o.kind, o.subject, o.revision, err)
+		w.logf("answer of %v: %s, %s: revision %d, error %v", via, o.kind, o.subject, o.revision, err)
 	})
 }
 
-// lost returns an acknowledged order that a state at or after its revision does not show, or nil. An order may be undone by a later one that was not
+// findLost returns an acknowledged order that a state at or after its revision does not show, or nil. An order may be undone by a later one that was not
 // refused, and by any whose outcome is unknown.
-func (s *orders) lost(state *raftfsm.State) *order {
+func (s *commandLog) findLost(state *raftfsm.State) *command {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 next:
 	for i, o := range s.all {
-		if o.outcome != acknowledged || o.shows == nil || state.Index() < o.revision || o.shows(state) {
+		if o.outcome != acknowledged || o.isApplied == nil || state.Index() < o.revision || o.isApplied(state) {
 			continue
 		}
 		for k, p := range s.all {
-			if p.subject == o.subject && (p.outcome == unknown || k > i && p.outcome != refused) && p.shows(state) {
+			if p.subject == o.subject && (p.outcome == unknown || k > i && p.outcome != refused) && p.isApplied(state) {
 				continue next
 			}
 		}
@@ -121,9 +121,9 @@ next:
 	return nil
 }
 
-// randomOrder chooses an order. id is a number that no other order has.
-func (w *harness) randomOrder(r dice, id int) *order {
-	g, n := w.groups[r.IntN(len(w.groups))], w.ranked()[r.IntN(len(w.nodes))]
+// randomCommand chooses an order. id is a number that no other order has.
+func (w *harness) randomCommand(r rng, id int) *command {
+	g, n := w.groups[r.IntN(len(w.groups))], w.nodesLeaderFirst()[r.IntN(len(w.nodes))]
 	in := g.instances[r.IntN(len(g.instances))].Addr()
 	text := fmt.Sprint("order-", id)
 	switch r.IntN(16) {
@@ -147,17 +147,17 @@ func (w *harness) randomOrder(r dice, id int) *order {
 	case 13:
 		return transferLeadership()
 	}
-	if open := w.outstanding(); len(open) > 0 {
+	if open := w.pendingCommands(); len(open) > 0 {
 		return open[r.IntN(len(open))]
 	}
 	return switchover(g.name, text)
 }
 
-// outstanding returns the orders that operators have yet to give: they end each pause, maintenance, quarantine and drain, settle the holds that may occur, and remove the
+// pendingCommands returns the orders that operators have yet to give: they end each pause, maintenance, quarantine and drain, settle the holds that may occur, and remove the
 // member that is to leave.
-func (w *harness) outstanding() (open []*order) {
+func (w *harness) pendingCommands() (open []*command) {
 	s := w.state()
-	if w.leaving != nil && !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return !w.votes(n) }) {
+	if w.leaving != nil && !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return !w.isVoter(n) }) {
 		open = append(open, removeMember(w.leaving.Status().RaftID))
 	}
 	for _, g := range w.groups {
@@ -165,7 +165,7 @@ func (w *harness) outstanding() (open []*order) {
 		switch {
 		case m.Hold != nil && g.mayBeHeld(m):
 			w.holds[groupEpoch{m.Name, m.Epoch}] = true
-			open = append(open, settle(m.Name))
+			open = append(open, resolveHold(m.Name))
 		case m.Hold == nil && m.Pause != nil:
 			open = append(open, resumeGroup(m.Name))
 		}
@@ -174,7 +174,7 @@ func (w *harness) outstanding() (open []*order) {
 				open = append(open, endMaintenance(m.Name, in.Addr))
 			}
 			if in.Quarantine != nil {
-				open = append(open, discard(m.Name, in))
+				open = append(open, discardQuarantine(m.Name, in))
 			}
 		}
 	}
@@ -191,12 +191,12 @@ func (w *harness) discardOldMaster(old *fakeredis.Instance) {
 	w.t.Helper()
 	keys := old.State().Keys
 	w.until("the old master is quarantined", time.Minute, func() bool { return old.State().Follows == raftfsm.QuarantineAddr })
-	w.pass(10 * time.Second)
+	w.advance(10 * time.Second)
 	m := w.master(w.leader())
 	if !m.Quarantined(old.Addr()) || old.State().Keys < keys {
 		w.t.Fatalf("%s does not keep its %d keys:\n%s", old.Addr(), keys, w.describe())
 	}
-	w.give(discard(m.Name, *m.InstanceRef(old.Addr())), w.leader())
+	w.submit(discardQuarantine(m.Name, *m.InstanceRef(old.Addr())), w.leader())
 }
 
 // mayBeHeld reports whether the candidate of a failover that was given up is a master, and was written to since its promotion. Both masters have writes of

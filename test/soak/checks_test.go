@@ -17,16 +17,16 @@ import (
 )
 
 // check sees that the cluster does its work, and that it holds no more than before.
-func (l *life) check(t *testing.T, when string) {
+func (l *fixture) check(t *testing.T, when string) {
 	t.Helper()
 	began := time.Now()
 	for _, duty := range []struct {
 		name string
 		do   func(context.Context) error
 	}{
-		{"a broken connection to a master is mended", l.mends},
-		{"a change commits", l.commits},
-		{"a master that crashes is replaced, and subscribers hear of it", l.replaces},
+		{"a broken connection to a master is mended", l.checkReconnect},
+		{"a change commits", l.checkCommit},
+		{"a master that crashes is replaced, and subscribers hear of it", l.checkFailover},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		err := duty.do(ctx)
@@ -35,14 +35,14 @@ func (l *life) check(t *testing.T, when string) {
 			t.Fatalf("%s it does not hold that %s: %v", when, duty.name, err)
 		}
 	}
-	must(t, l.lead(t.Context(), l.nodes[0])) // which holds more than one that follows
-	l.rest(t, when)
-	l.hold(t, when)
-	l.checked = time.Since(began)
+	must(t, l.makeLeader(t.Context(), l.nodes[0])) // which holds more than one that follows
+	l.checkIdle(t, when)
+	l.checkResourceUsage(t, when)
+	l.checkDuration = time.Since(began)
 }
 
-// mends breaks all connections to the master, which is well and stays the master.
-func (l *life) mends(ctx context.Context) error {
+// checkReconnect breaks all connections to the master, which is well and stays the master.
+func (l *fixture) checkReconnect(ctx context.Context) error {
 	if err := l.Master.Client.Do(ctx, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes").Err(); err != nil {
 		return err
 	}
@@ -67,8 +67,8 @@ func (l *life) mends(ctx context.Context) error {
 	})
 }
 
-// commits changes an option by one node, and sees it on all.
-func (l *life) commits(ctx context.Context) error {
+// checkCommit changes an option by one node, and sees it on all.
+func (l *fixture) checkCommit(ctx context.Context) error {
 	timeout := int64(200000 + l.next())
 	if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}); err != nil {
 		return err
@@ -84,8 +84,8 @@ func (l *life) commits(ctx context.Context) error {
 	})
 }
 
-// replaces kills the master. A replica takes its place, which the subscribers of every node hear, and all is well again once it has come back.
-func (l *life) replaces(ctx context.Context) error {
+// checkFailover kills the master. A replica takes its place, which the subscribers of every node hear, and all is well again once it has come back.
+func (l *fixture) checkFailover(ctx context.Context) error {
 	var heard []<-chan *redis.Message
 	for _, n := range l.nodes {
 		c := redis.NewClient(lab.Plain(n.Addr()))
@@ -114,14 +114,14 @@ func (l *life) replaces(ctx context.Context) error {
 			return errors.New("subscribers of " + l.nodes[i].Name() + " heard nothing")
 		}
 	}
-	if err := l.forget(ctx); err != nil {
+	if err := l.forgetDeadReplicas(ctx); err != nil {
 		return err
 	}
 	return l.Settle(ctx)
 }
 
-// rest sees that the cluster does nothing where nothing happens.
-func (l *life) rest(t *testing.T, when string) {
+// checkIdle sees that the cluster does nothing where nothing happens.
+func (l *fixture) checkIdle(t *testing.T, when string) {
 	t.Helper()
 	const (
 		window  = 2 * time.Second
@@ -133,18 +133,18 @@ func (l *life) rest(t *testing.T, when string) {
 		must(t, err)
 		return int(s.GetRevision())
 	}
-	from, logged := revision(), l.logged(t)
+	from, logged := revision(), l.maxLogSize(t)
 	time.Sleep(window)
 	if n := revision() - from; n > entries {
 		t.Errorf("%s: %d log entries in %v at rest; want %d at most", when, n, window, entries)
 	}
-	if n := l.logged(t) - logged; n > bytes {
+	if n := l.maxLogSize(t) - logged; n > bytes {
 		t.Errorf("%s: a node logs %d bytes in %v at rest; want %d at most", when, n, window, bytes)
 	}
 }
 
-// logged is how long the longest log is.
-func (l *life) logged(t *testing.T) int {
+// maxLogSize is how long the longest log is.
+func (l *fixture) maxLogSize(t *testing.T) int {
 	t.Helper()
 	longest := 0
 	for _, n := range l.nodes {

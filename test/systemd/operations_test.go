@@ -16,8 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
-// examine: the doctor finds nothing, and then a cut cable, from both ends.
-func examine(t *testing.T, l *lab) {
+// doctor: the doctor finds nothing, and then a cut cable, from both ends.
+func doctor(t *testing.T, l *lab) {
 	a, b, c := l.hosts[0], l.hosts[1], l.hosts[2]
 	var out string
 	poll.For(t, "the doctor finds no problem", func(ctx context.Context) (err error) {
@@ -27,10 +27,10 @@ func examine(t *testing.T, l *lab) {
 		}
 		return err
 	})
-	l.say(t, "%s: sentinelctl doctor: %s", a.name, lastLine(out))
+	l.logf(t, "%s: sentinelctl doctor: %s", a.name, lastLine(out))
 	must(t, l.network.CutOff(b.name, c.name))
 	out, err := a.run(t.Context(), "sentinelctl", "doctor")
-	f, ok := errors.AsType[*failed](err)
+	f, ok := errors.AsType[*commandError](err)
 	if !ok || f.code != 5 {
 		t.Fatalf("the doctor with a cut cable: %v\n%s", err, out)
 	}
@@ -40,8 +40,8 @@ func examine(t *testing.T, l *lab) {
 		}
 	}
 	must(t, l.network.Heal())
-	l.say(t, "%s: with a cable cut between %s and %s: exit 5, %s", a.name, b.name, c.name, lastLine(out))
-	l.healthy(t, a)
+	l.logf(t, "%s: with a cable cut between %s and %s: exit 5, %s", a.name, b.name, c.name, lastLine(out))
+	l.awaitHealthy(t, a)
 }
 
 // backUp: the timer's service writes backups, and keeps as many as it is told.
@@ -67,8 +67,8 @@ func backUp(t *testing.T, l *lab) {
 		t.Errorf("the backup does not hold %s:\n%s", masterName, out)
 	}
 	sh(t, h, "systemctl", "enable", "--now", "sentineld-backup.timer")
-	unitIs(t, h, "sentineld-backup.timer", "ActiveState=active", "SubState=waiting")
-	l.say(t, "%s: %s, mode and owner %s, holds %s", h.name, file, rest, masterName)
+	checkUnit(t, h, "sentineld-backup.timer", "ActiveState=active", "SubState=waiting")
+	l.logf(t, "%s: %s, mode and owner %s, holds %s", h.name, file, rest, masterName)
 }
 
 // reload: a good file is taken over, a bad one is refused and the node runs on.
@@ -78,62 +78,62 @@ func reload(t *testing.T, l *lab) {
 	pid, err := property(t.Context(), h, sentineld, "MainPID")
 	must(t, err)
 
-	since := mark(t, h)
+	since := journalCursor(t, h)
 	configure(t, h, good+"loglevel debug\n")
 	sh(t, h, "systemctl", "reload", sentineld)
 	if level := sh(t, h, "redis-cli", "-p", "26379", "SENTINEL", "CONFIG", "GET", "loglevel"); level != "loglevel\ndebug" {
 		t.Fatalf("%s: it has the log level %q; want %q", h.name, level, "loglevel\ndebug")
 	}
-	l.say(t, "%s: reloaded; %s", h.name, journalLine(t, h, sentineld, since, "configuration reloaded"))
+	l.logf(t, "%s: reloaded; %s", h.name, journalLine(t, h, sentineld, since, "configuration reloaded"))
 
-	since = mark(t, h)
+	since = journalCursor(t, h)
 	configure(t, h, good+"loglevel deafening\n")
-	f := fails(t, h, "systemctl", "reload", sentineld)
-	unitIs(t, h, sentineld, "ActiveState=active", "SubState=running", "MainPID="+pid)
-	l.say(t, "%s: a bad file, systemctl reload ends with %d; %s", h.name, f.code, journalLine(t, h, sentineld, since, regexp.QuoteMeta(configFile)+":6:"))
+	f := mustFail(t, h, "systemctl", "reload", sentineld)
+	checkUnit(t, h, sentineld, "ActiveState=active", "SubState=running", "MainPID="+pid)
+	l.logf(t, "%s: a bad file, systemctl reload ends with %d; %s", h.name, f.code, journalLine(t, h, sentineld, since, regexp.QuoteMeta(configFile)+":6:"))
 
 	configure(t, h, good)
 	sh(t, h, "systemctl", "reload", sentineld)
-	unitIs(t, h, sentineld, "ActiveState=active", "MainPID="+pid)
-	l.healthy(t, h)
+	checkUnit(t, h, sentineld, "ActiveState=active", "MainPID="+pid)
+	l.awaitHealthy(t, h)
 }
 
 // restartLeader: leadership is handed on, and no master is moved.
 func restartLeader(t *testing.T, l *lab) {
-	before := l.picture(t, l.hosts[0])
+	before := l.groupState(t, l.hosts[0])
 	leader := l.leader(t)
 	begun := time.Now()
 	sh(t, leader, "systemctl", "restart", sentineld)
 	next := l.leader(t)
-	l.say(t, "%s: restarted in %.1f s, %s leads", leader.name, time.Since(begun).Seconds(), next.name)
+	l.logf(t, "%s: restarted in %.1f s, %s leads", leader.name, time.Since(begun).Seconds(), next.name)
 	if next == leader {
 		t.Fatalf("%s leads again at once", leader.name)
 	}
-	l.healthy(t, leader)
-	l.unmoved(t, leader, before)
+	l.awaitHealthy(t, leader)
+	l.checkNoFailover(t, leader, before)
 }
 
 // drainNode: a drained node hands leadership on, and takes none while it is drained.
 func drainNode(t *testing.T, l *lab) {
 	drained := l.leader(t)
-	before := l.picture(t, drained)
+	before := l.groupState(t, drained)
 	sh(t, drained, "sentinelctl", "node", "drain", drained.name, "--reason", "a new disk")
 	next := l.leader(t, l.others(drained)...)
-	l.say(t, "%s: drained, %s leads", drained.name, next.name)
+	l.logf(t, "%s: drained, %s leads", drained.name, next.name)
 	sh(t, next, "systemctl", "restart", sentineld)
 	last := l.leader(t)
 	if last == next || last == drained {
 		t.Fatalf("%s was restarted, and %s leads", next.name, last.name)
 	}
-	l.say(t, "%s: restarted, %s leads and not the drained %s", next.name, last.name, drained.name)
+	l.logf(t, "%s: restarted, %s leads and not the drained %s", next.name, last.name, drained.name)
 	sh(t, next, "sentinelctl", "node", "undrain", drained.name)
-	l.healthy(t, next)
+	l.awaitHealthy(t, next)
 	sh(t, drained, "sentinelctl", "node", "transfer-leadership", drained.name)
 	if leader := l.leader(t); leader != drained {
 		t.Fatalf("%s leads, and %s does not although it is undrained", leader.name, drained.name)
 	}
-	l.say(t, "%s: undrained, and leads again when told to", drained.name)
-	l.unmoved(t, drained, before)
+	l.logf(t, "%s: undrained, and leads again when told to", drained.name)
+	l.checkNoFailover(t, drained, before)
 }
 
 const (
@@ -144,19 +144,19 @@ const (
 // reboot: the host of the master is rebooted while a client writes. The master is switched over before Redis is stopped, no write
 // is lost, and after the boot the host is given back by itself.
 func reboot(t *testing.T, l *lab) {
-	before := l.picture(t, l.hosts[0])
+	before := l.groupState(t, l.hosts[0])
 	h := before.master
 	must(t, h.write("/etc/default/sentineld-host-drain", "HOST="+h.addr+"\n", 0o644))
 	sh(t, h, "systemctl", "enable", "--now", drainUnit)
-	unitIs(t, h, undrainUnit, "UnitFileState=enabled")
+	checkUnit(t, h, undrainUnit, "UnitFileState=enabled")
 
 	// Whatever is restarted without the host going down drains nothing.
 	sh(t, h, "systemctl", "restart", redisUnit, sentineld, drainUnit)
-	l.following(t, h)
-	l.healthy(t, h)
-	l.unmoved(t, h, before)
-	must(t, l.givenBack(t.Context(), h))
-	l.say(t, "%s: Redis, sentineld and the drain's unit are restarted, and nothing is moved", h.name)
+	l.awaitReplication(t, h)
+	l.awaitHealthy(t, h)
+	l.checkNoFailover(t, h, before)
+	must(t, l.checkUndrained(t.Context(), h))
+	l.logf(t, "%s: Redis, sentineld and the drain's unit are restarted, and nothing is moved", h.name)
 	// Redis began a new history when it was restarted; the cluster soon knows who has it.
 	poll.For(t, h.name+" can be drained", func(ctx context.Context) error {
 		_, err := h.run(ctx, "sentinelctl", "host", "drain", h.addr, "--dry-run")
@@ -165,7 +165,7 @@ func reboot(t *testing.T, l *lab) {
 
 	w := l.startWriter(t)
 	poll.For(t, "the writer writes", w.Progress(1))
-	l.following(t, h)
+	l.awaitReplication(t, h)
 	begun := time.Now()
 	must(t, h.reboot(t.Context()))
 	booted := time.Since(begun)
@@ -174,20 +174,20 @@ func reboot(t *testing.T, l *lab) {
 	if drained == "" {
 		t.Errorf("%s: the journal before the boot does not show a drain:\n%s", h.name, out)
 	}
-	l.say(t, "%s: the journal before the boot: %s", h.name, drained)
-	next := l.switched(t, h, l.hosts...)
-	l.following(t, next)
-	l.healthy(t, h)
+	l.logf(t, "%s: the journal before the boot: %s", h.name, drained)
+	next := l.awaitNewMaster(t, h, l.hosts...)
+	l.awaitReplication(t, next)
+	l.awaitHealthy(t, h)
 	w.Stop()
 	acked := w.Acknowledged()
-	lost := next.missing(t, acked)
-	l.say(t, "%s: rebooted in %.1f s; the master is %s; of %d acknowledged writes %d are lost, the longest pause was %d ms", h.name,
+	lost := next.countMissing(t, acked)
+	l.logf(t, "%s: rebooted in %.1f s; the master is %s; of %d acknowledged writes %d are lost, the longest pause was %d ms", h.name,
 		booted.Seconds(), next.name, len(acked), lost, writer.LongestGap(acked, time.Time{}).Milliseconds())
 	if lost > 0 {
 		t.Errorf("%d writes are lost; want none", lost)
 	}
-	poll.Within(limit).For(t, h.name+" is given back", func(ctx context.Context) error { return l.givenBack(ctx, h) })
-	l.say(t, "%s: undrained after %.1f s", h.name, time.Since(begun).Seconds())
+	poll.Within(longTimeout).For(t, h.name+" is given back", func(ctx context.Context) error { return l.checkUndrained(ctx, h) })
+	l.logf(t, "%s: undrained after %.1f s", h.name, time.Since(begun).Seconds())
 	f, err := h.api.Admin.ListFailovers(t.Context(), &sentinelv1.ListFailoversRequest{Name: masterName})
 	must(t, err)
 	planned := 0
@@ -201,8 +201,8 @@ func reboot(t *testing.T, l *lab) {
 	}
 }
 
-// givenBack says why a host is not undrained.
-func (l *lab) givenBack(ctx context.Context, h *host) error {
+// checkUndrained says why a host is not undrained.
+func (l *lab) checkUndrained(ctx context.Context, h *host) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	r, err := h.api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
@@ -211,7 +211,7 @@ func (l *lab) givenBack(ctx context.Context, h *host) error {
 	}
 	for _, in := range r.GetMaster().GetInstances() {
 		if m := in.GetMaintenance(); m != nil {
-			return fmt.Errorf("%s is in maintenance: %v", text(in.GetAddress()), m)
+			return fmt.Errorf("%s is in maintenance: %v", formatAddr(in.GetAddress()), m)
 		}
 	}
 	if len(r.GetMaster().GetInstances()) != len(l.hosts) {
@@ -220,13 +220,13 @@ func (l *lab) givenBack(ctx context.Context, h *host) error {
 	return nil
 }
 
-// journals: what every host has written since it was installed, all boots, tells no secret.
-func journals(t *testing.T, l *lab) {
+// checkJournals: what every host has written since it was installed, all boots, tells no secret.
+func checkJournals(t *testing.T, l *lab) {
 	for _, h := range l.hosts {
 		all := sh(t, h, "journalctl", "--quiet", "--no-pager", "--merge", "--output=cat")
 		if strings.Contains(all, secret) {
 			t.Errorf("%s: the journal shows the cluster's secret", h.name)
 		}
-		l.say(t, "%s: %d lines in the journal, none of them shows the secret", h.name, strings.Count(all, "\n"))
+		l.logf(t, "%s: %d lines in the journal, none of them shows the secret", h.name, strings.Count(all, "\n"))
 	}
 }

@@ -13,18 +13,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// named holds whom the nodes have named as a group's master, and where writers have arrived.
-type named struct {
-	mu       sync.Mutex
-	masters  map[uint64]string
-	newest   map[*node]answer
-	atRest   uint64
-	arrivals map[arrival]bool
-	broken   []violation
+// masterTracker holds whom the nodes have named as a group's master, and where writers have arrived.
+type masterTracker struct {
+	mu         sync.Mutex
+	masters    map[uint64]string
+	newest     map[*node]epochReport
+	atRest     uint64
+	arrivals   map[arrival]bool
+	violations []violation
 }
 
-// answer is the epoch that one process of a node has told.
-type answer struct {
+// epochReport is the epoch that one process of a node has told.
+type epochReport struct {
 	pid   int
 	epoch uint64
 }
@@ -36,48 +36,48 @@ type arrival struct {
 	server string
 }
 
-// name records that somebody has named the master of an epoch.
-func (n *named) name(who string, epoch uint64, master string) {
+// recordMaster records that somebody has named the master of an epoch.
+func (n *masterTracker) recordMaster(who string, epoch uint64, master string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.masters == nil {
 		n.masters = map[uint64]string{}
 	}
 	if other, ok := n.masters[epoch]; ok && other != master {
-		n.broken = append(n.broken, violation{twoMasters, fmt.Sprintf("%s names %s for epoch %d, which had %s", who, master, epoch, other)})
+		n.violations = append(n.violations, violation{twoMasters, fmt.Sprintf("%s names %s for epoch %d, which had %s", who, master, epoch, other)})
 	}
 	n.masters[epoch] = master
 }
 
-// answered records the epoch that a node has told.
-func (n *named) answered(by *node, a answer) {
+// recordEpoch records the epoch that a node has told.
+func (n *masterTracker) recordEpoch(by *node, a epochReport) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.newest == nil {
-		n.newest = map[*node]answer{}
+		n.newest = map[*node]epochReport{}
 	}
 	if before := n.newest[by]; before.pid == a.pid && before.epoch > a.epoch {
-		n.broken = append(n.broken, violation{misled, fmt.Sprintf("%s tells epoch %d after %d", by.addr, a.epoch, before.epoch)})
+		n.violations = append(n.violations, violation{misrouted, fmt.Sprintf("%s tells epoch %d after %d", by.addr, a.epoch, before.epoch)})
 	}
 	n.newest[by] = a
 }
 
 // epochAt returns the epoch that a node has told last.
-func (n *named) epochAt(by *node) uint64 {
+func (n *masterTracker) epochAt(by *node) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.newest[by].epoch
 }
 
 // epochAtRest returns the epoch that all nodes had told when the group was last at rest.
-func (n *named) epochAtRest() uint64 {
+func (n *masterTracker) epochAtRest() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.atRest
 }
 
-// agreed returns an error unless all nodes have last named this master, for one epoch.
-func (n *named) agreed(nodes []*node, master string) error {
+// checkAgreement returns an error unless all nodes have last named this master, for one epoch.
+func (n *masterTracker) checkAgreement(nodes []*node, master string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	first := n.newest[nodes[0]].epoch
@@ -89,7 +89,7 @@ func (n *named) agreed(nodes []*node, master string) error {
 	return nil
 }
 
-func (n *named) led(a arrival) {
+func (n *masterTracker) recordArrival(a arrival) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.arrivals == nil {
@@ -99,7 +99,7 @@ func (n *named) led(a arrival) {
 }
 
 // takeArrivals returns those since it was last called.
-func (n *named) takeArrivals() map[arrival]bool {
+func (n *masterTracker) takeArrivals() map[arrival]bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	arrivals := n.arrivals
@@ -107,26 +107,26 @@ func (n *named) takeArrivals() map[arrival]bool {
 	return arrivals
 }
 
-// judge returns what was wrong with the nodes' answers since it was last called, and with the arrivals. The group is at rest in that epoch.
-func (n *named) judge(arrivals map[arrival]bool, epoch uint64) []violation {
+// takeViolations returns what was wrong with the nodes' answers since it was last called, and with the arrivals. The group is at rest in that epoch.
+func (n *masterTracker) takeViolations(arrivals map[arrival]bool, epoch uint64) []violation {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	broken := n.broken
-	n.broken, n.atRest = nil, epoch
+	broken := n.violations
+	n.violations, n.atRest = nil, epoch
 	for a := range arrivals {
 		right := false
 		for e, master := range n.masters {
 			right = right || e >= a.epoch && master == a.server
 		}
 		if !right {
-			broken = append(broken, violation{misled, fmt.Sprintf("%s arrived at %s, which is not the master of epoch %d or of a later one", a.writer, a.server, a.epoch)})
+			broken = append(broken, violation{misrouted, fmt.Sprintf("%s arrived at %s, which is not the master of epoch %d or of a later one", a.writer, a.server, a.epoch)})
 		}
 	}
 	return broken
 }
 
-// ask asks a node for all masters by the Sentinel protocol, again and again until the context ends.
-func (w *world) ask(ctx context.Context, n *node) {
+// pollMasters asks a node for all masters by the Sentinel protocol, again and again until the context ends.
+func (w *world) pollMasters(ctx context.Context, n *node) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, 150*time.Millisecond) {
 		// The answer that clients use has no epoch, so that is asked for before and after it.
 		pid, p := n.PID(), n.client.Pipeline()
@@ -144,8 +144,8 @@ func (w *world) ask(ctx context.Context, n *node) {
 			addr, _ := addrs[i].StringSlice()
 			epoch, err := strconv.ParseUint(first[g.Name]["config-epoch"], 10, 64)
 			if err == nil && len(addr) == 2 && first[g.Name]["config-epoch"] == second[g.Name]["config-epoch"] {
-				g.named.name(n.addr, epoch, net.JoinHostPort(addr[0], addr[1]))
-				g.named.answered(n, answer{pid, epoch})
+				g.tracker.recordMaster(n.addr, epoch, net.JoinHostPort(addr[0], addr[1]))
+				g.tracker.recordEpoch(n, epochReport{pid, epoch})
 			}
 		}
 	}

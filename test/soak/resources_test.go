@@ -21,15 +21,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// figures are what a node holds, and how much more of it there may be at rest than before.
-var figures = []struct {
+// resources are what a node holds, and how much more of it there may be at rest than before.
+var resources = []struct {
 	name  string
 	slack int
 	read  func(ctx context.Context, n *node) (int, error)
 }{
 	// Probes and connections between nodes come and go at rest, too.
 	{"goroutines", 5, func(ctx context.Context, n *node) (int, error) {
-		return profiled(ctx, n, "goroutine?debug=1", `^goroutine profile: total (\d+)`)
+		return readProfileNumber(ctx, n, "goroutine?debug=1", `^goroutine profile: total (\d+)`)
 	}},
 	{"descriptors", 5, func(_ context.Context, n *node) (int, error) {
 		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.PID()))
@@ -37,33 +37,33 @@ var figures = []struct {
 	}},
 	// The events that are kept differ in length, and a first snapshot makes tables that stay.
 	{"KiB of heap", 1024, func(ctx context.Context, n *node) (int, error) {
-		size, err := profiled(ctx, n, "heap?gc=1&debug=1", `(?m)^# HeapAlloc = (\d+)`)
+		size, err := readProfileNumber(ctx, n, "heap?gc=1&debug=1", `(?m)^# HeapAlloc = (\d+)`)
 		return size >> 10, err
 	}},
 	// A first snapshot is a few.
 	{"files", 6, func(_ context.Context, n *node) (int, error) {
-		files, _, err := disk(n)
+		files, _, err := diskUsage(n)
 		return files, err
 	}},
 	// The log's file has room for what was ever written between two snapshots.
 	{"KiB of disk", 8192, func(_ context.Context, n *node) (int, error) {
-		_, size, err := disk(n)
+		_, size, err := diskUsage(n)
 		return size >> 10, err
 	}},
 }
 
-// holding is what one node holds.
-type holding struct {
-	figures []int
+// resourceUsage is what one node holds.
+type resourceUsage struct {
+	values []int
 	// profiles are by kind.
 	profiles map[string][]byte
 }
 
-// profiles is the socket where a node serves them.
-func profiles(n *node) string { return filepath.Join(n.Dir(), "pprof") }
+// profileSocket is the socket where a node serves them.
+func profileSocket(n *node) string { return filepath.Join(n.Dir(), "pprof") }
 
-// profiled reads a number from a profile.
-func profiled(ctx context.Context, n *node, profile, number string) (int, error) {
+// readProfileNumber reads a number from a profile.
+func readProfileNumber(ctx context.Context, n *node, profile, number string) (int, error) {
 	text, err := getProfile(ctx, n, profile)
 	if err != nil {
 		return 0, err
@@ -77,7 +77,7 @@ func profiled(ctx context.Context, n *node, profile, number string) (int, error)
 
 func getProfile(ctx context.Context, n *node, profile string) ([]byte, error) {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", profiles(n))
+		return new(net.Dialer).DialContext(ctx, "unix", profileSocket(n))
 	}}}
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node/debug/pprof/"+profile, nil)
 	if err != nil {
@@ -91,8 +91,8 @@ func getProfile(ctx context.Context, n *node, profile string) ([]byte, error) {
 	return io.ReadAll(r.Body)
 }
 
-// disk is what lies in a node's directory, its log aside.
-func disk(n *node) (files, size int, err error) {
+// diskUsage is what lies in a node's directory, its log aside.
+func diskUsage(n *node) (files, size int, err error) {
 	err = filepath.WalkDir(n.Dir(), func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) || path == n.LogPath() {
 			return nil // a snapshot that was replaced meanwhile
@@ -109,41 +109,41 @@ func disk(n *node) (files, size int, err error) {
 	return files, size, err
 }
 
-// hold waits until every node holds no more than before, for up to 30 s, and keeps what it holds then.
-func (l *life) hold(t *testing.T, when string) {
+// checkResourceUsage waits until every node holds no more than before, for up to 30 s, and keeps what it holds then.
+func (l *fixture) checkResourceUsage(t *testing.T, when string) {
 	t.Helper()
-	before, node := l.held, 0
+	before, node := l.usage, 0
 	err := wait.Poller{Limit: 30 * time.Second, Interval: 200 * time.Millisecond}.Until(t.Context(), func(context.Context) error {
 		for _, n := range l.nodes { // so that connections between nodes, which end after a while, are there each time
 			_, err := n.Cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
 			must(t, err)
 		}
-		l.held = nil
+		l.usage = nil
 		for _, n := range l.nodes {
-			h, err := holds(t.Context(), n)
+			h, err := measureUsage(t.Context(), n)
 			must(t, err)
-			l.held = append(l.held, h)
+			l.usage = append(l.usage, h)
 		}
 		var more []string
-		if more, node = l.more(before); len(more) > 0 {
+		if more, node = l.findGrowth(before); len(more) > 0 {
 			return errors.New(strings.Join(more, "; "))
 		}
 		return nil
 	})
 	if err != nil {
 		t.Errorf("%s: %v", when, err)
-		compare(t, before[node], l.held[node])
+		logProfileDiff(t, before[node], l.usage[node])
 	}
 }
 
-func holds(ctx context.Context, n *node) (holding, error) {
-	h := holding{profiles: map[string][]byte{}}
-	for _, f := range figures {
+func measureUsage(ctx context.Context, n *node) (resourceUsage, error) {
+	h := resourceUsage{profiles: map[string][]byte{}}
+	for _, f := range resources {
 		v, err := f.read(ctx, n)
 		if err != nil {
 			return h, err
 		}
-		h.figures = append(h.figures, v)
+		h.values = append(h.values, v)
 	}
 	for _, kind := range []string{"goroutine", "heap"} {
 		p, err := getProfile(ctx, n, kind)
@@ -155,11 +155,11 @@ func holds(ctx context.Context, n *node) (holding, error) {
 	return h, nil
 }
 
-// more says what nodes hold more of than before, and which of them does.
-func (l *life) more(before []holding) (what []string, node int) {
+// findGrowth says what nodes hold more of than before, and which of them does.
+func (l *fixture) findGrowth(before []resourceUsage) (what []string, node int) {
 	for i := range before {
-		for k, f := range figures {
-			if now, then := l.held[i].figures[k], before[i].figures[k]; now > then+f.slack {
+		for k, f := range resources {
+			if now, then := l.usage[i].values[k], before[i].values[k]; now > then+f.slack {
 				what, node = append(what, fmt.Sprintf("%s has %d %s, %d more than before", l.nodes[i].Name(), now, f.name, now-then)), i
 			}
 		}
@@ -167,8 +167,8 @@ func (l *life) more(before []holding) (what []string, node int) {
 	return what, node
 }
 
-// compare shows where a node has more goroutines and memory than before.
-func compare(t *testing.T, before, after holding) {
+// logProfileDiff shows where a node has more goroutines and memory than before.
+func logProfileDiff(t *testing.T, before, after resourceUsage) {
 	t.Helper()
 	for kind, order := range map[string]string{"goroutine": "-cum", "heap": "-flat"} {
 		dir := t.TempDir()

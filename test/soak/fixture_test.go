@@ -19,20 +19,20 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// life is a cluster of three nodes that watches a master with two replicas, all of them real.
-type life struct {
+// fixture is a cluster of three nodes that watches a master with two replicas, all of them real.
+type fixture struct {
 	*lab.Site
 	lab     *lab.Lab
 	cluster *lab.Cluster
 	nodes   []*node
-	// held is what each node held when everything was last at rest.
-	held []holding
-	// checked is how long it took to see that all is well.
-	checked time.Duration
-	given   atomic.Int64
-	binary  string
-	// spare is a port that is free on all hosts.
-	spare int
+	// usage is what each node held when everything was last at rest.
+	usage []resourceUsage
+	// checkDuration is how long it took to see that all is well.
+	checkDuration time.Duration
+	counter       atomic.Int64
+	binary        string
+	// sparePort is a port that is free on all hosts.
+	sparePort int
 }
 
 type node struct {
@@ -43,14 +43,14 @@ type node struct {
 // hosts are the nodes', each with an address of its own: a proxy of the cluster has the same port on all of them.
 var hosts = []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}
 
-// begin starts it.
-func (l *life) begin(t *testing.T, binary string) {
+// start starts it.
+func (l *fixture) start(t *testing.T, binary string) {
 	t.Helper()
 	s, err := lab.New("")
 	must(t, err)
 	l.lab, l.binary = s, binary
 	must(t, l.writeHooks())
-	l.spare, err = s.Port()
+	l.sparePort, err = s.Port()
 	must(t, err)
 	l.cluster, err = s.NewCluster(len(hosts), harness.ClusterOptions{Binary: binary, Hosts: hosts, Config: []string{"failover-brake 0", "scripts-dir " + s.Dir(), "deny-scripts-reconfig no"}})
 	must(t, err)
@@ -58,25 +58,25 @@ func (l *life) begin(t *testing.T, binary string) {
 		text, err := os.ReadFile(member.ConfigPath())
 		must(t, err)
 		n := &node{member, text}
-		n.SetEnv("SENTINELD_PPROF="+profiles(n), "TMPDIR="+n.Dir(), "GODEBUG=memprofilerate=4096")
+		n.SetEnv("SENTINELD_PPROF="+profileSocket(n), "TMPDIR="+n.Dir(), "GODEBUG=memprofilerate=4096")
 		l.nodes = append(l.nodes, n)
 	}
 	l.Site, err = s.StartSite(t.Context(), &lab.Sentineld{Cluster: l.cluster})
 	must(t, err)
 	must(t, l.Settle(t.Context()))
-	must(t, l.age(t.Context()))
+	must(t, l.warmUp(t.Context()))
 	l.check(t, "at the beginning")
 }
 
-// age has one round of everything come and go, since much is made at its first use, and fills what has bounds: the events that are kept.
-func (l *life) age(ctx context.Context) error {
-	for _, k := range kinds {
+// warmUp has one round of everything come and go, since much is made at its first use, and fills what has bounds: the events that are kept.
+func (l *fixture) warmUp(ctx context.Context) error {
+	for _, k := range workloads {
 		if _, err := k.round(ctx, l); err != nil {
 			return fmt.Errorf("the first %s: %w", k.name, err)
 		}
 	}
 	for events := 0; events < raftfsm.RingSize; {
-		n, err := options(ctx, l)
+		n, err := churnOptions(ctx, l)
 		if err != nil {
 			return err
 		}
@@ -85,14 +85,14 @@ func (l *life) age(ctx context.Context) error {
 	return nil
 }
 
-func (l *life) set(ctx context.Context, master string, o *sentinelv1.MasterOptions) error {
-	_, err := l.any().Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: master, Options: o})
+func (l *fixture) set(ctx context.Context, master string, o *sentinelv1.MasterOptions) error {
+	_, err := l.nextNode().Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: master, Options: o})
 	return err
 }
 
 // configure has every node read its file anew, with more lines or without them again.
-func (l *life) configure(lines ...string) error {
-	return each(len(l.nodes), func(i int) error { return l.nodes[i].configure(lines...) })
+func (l *fixture) configure(lines ...string) error {
+	return runConcurrently(len(l.nodes), func(i int) error { return l.nodes[i].configure(lines...) })
 }
 
 // configure reloads the node with its initial configuration and additional lines.
@@ -101,7 +101,7 @@ func (n *node) configure(lines ...string) error {
 }
 
 // close ends all that was started. A nil life has ended.
-func (l *life) close(t *testing.T) {
+func (l *fixture) close(t *testing.T) {
 	t.Helper()
 	if l == nil || l.lab == nil {
 		return
@@ -110,15 +110,15 @@ func (l *life) close(t *testing.T) {
 }
 
 // next is a number that was never given before.
-func (l *life) next() int {
-	return int(l.given.Add(1))
+func (l *fixture) next() int {
+	return int(l.counter.Add(1))
 }
 
-// any is one node after the other.
-func (l *life) any() *node { return l.nodes[l.next()%len(l.nodes)] }
+// nextNode is one node after the other.
+func (l *fixture) nextNode() *node { return l.nodes[l.next()%len(l.nodes)] }
 
-// each does something n times, some at a time, and gives the first error.
-func each(n int, do func(i int) error) error {
+// runConcurrently does something n times, some at a time, and gives the first error.
+func runConcurrently(n int, do func(i int) error) error {
 	errs := make([]error, n)
 	var wg sync.WaitGroup
 	turn := make(chan struct{}, 32)

@@ -12,8 +12,8 @@ import (
 // value is what probes write.
 const value = "x"
 
-// looks is after how many steps a write is looked for. Then its key is deleted, so that a full copy takes as long in the last hour as in the first minute.
-const looks = 4
+// checksPerWrite is after how many steps a write is looked for. Then its key is deleted, so that a full copy takes as long in the last hour as in the first minute.
+const checksPerWrite = 4
 
 // write is one that was acknowledged.
 type write struct {
@@ -38,11 +38,11 @@ func (g *group) takeWrites() []write {
 	return append(carried, fresh...)
 }
 
-// lookFor returns the writes that all servers have and those that none has. It returns an error if the servers differ.
-func (g *group) lookFor(ctx context.Context, writes []write) (found, lost []write, err error) {
+// verifyWrites returns the writes that all servers have and those that none has. It returns an error if the servers differ.
+func (g *group) verifyWrites(ctx context.Context, writes []write) (found, lost []write, err error) {
 	missingOn := map[string]int{}
 	for _, s := range g.servers {
-		missing, err := writer.Missing(ctx, s.client, plain(writes))
+		missing, err := writer.Missing(ctx, s.client, baseWrites(writes))
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", s.addr, err)
 		}
@@ -57,28 +57,28 @@ func (g *group) lookFor(ctx context.Context, writes []write) (found, lost []writ
 		case len(g.servers):
 			lost = append(lost, w)
 		default:
-			return nil, nil, fmt.Errorf("%d of the servers are missing %s, which %s acknowledged at %s", missingOn[w.Key], w.Key, w.Server, clock(w.Acked))
+			return nil, nil, fmt.Errorf("%d of the servers are missing %s, which %s acknowledged at %s", missingOn[w.Key], w.Key, w.Server, formatTime(w.Acked))
 		}
 	}
 	return found, lost, nil
 }
 
-// keep carries the writes that were found over to the next step, and deletes those that were found often enough.
-func (g *group) keep(ctx context.Context, found []write) {
+// carryOver carries the writes that were found over to the next step, and deletes those that were found often enough.
+func (g *group) carryOver(ctx context.Context, found []write) {
 	var done []write
 	for _, w := range found {
-		if w.found++; w.found < looks {
+		if w.found++; w.found < checksPerWrite {
 			g.carried = append(g.carried, w)
 		} else {
 			done = append(done, w)
 		}
 	}
 	for part := range slices.Chunk(done, 1000) {
-		g.master.client.Del(ctx, writer.Keys(plain(part))...) // a key that stays does no harm
+		g.master.client.Del(ctx, writer.Keys(baseWrites(part))...) // a key that stays does no harm
 	}
 }
 
-func plain(writes []write) []writer.Write {
+func baseWrites(writes []write) []writer.Write {
 	out := make([]writer.Write, len(writes))
 	for i, w := range writes {
 		out[i] = w.Write
@@ -88,5 +88,5 @@ func plain(writes []write) []writer.Write {
 
 // longestGap returns the longest time since then in which no writer of that route had one of the writes acknowledged.
 func longestGap(writes []write, r route, since time.Time) time.Duration {
-	return writer.LongestGap(plain(slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.route != r })), since)
+	return writer.LongestGap(baseWrites(slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.route != r })), since)
 }
