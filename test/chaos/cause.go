@@ -11,17 +11,17 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// history is what the nodes tell of a group in one step.
+// history is what the nodes report about one group during one step.
 type history struct {
-	// failovers are in the order of their epochs.
+	// failovers is sorted by epoch.
 	failovers []*sentinelv1.Failover
-	// restarted has the masters whose restart is told.
+	// restarted lists the addresses of the masters whose restart was reported.
 	restarted []string
-	// kept has the keys in the files of keep-lost-writes.
+	// kept is the set of keys in the files that keep-lost-writes wrote.
 	kept map[string]bool
 }
 
-// cause is what a lost write is laid to.
+// cause is the reason to which a lost write is attributed.
 type cause int
 
 const (
@@ -32,27 +32,30 @@ const (
 	numCauses
 )
 
-// stepFacts are what the harness knows of a step.
+// stepFacts is what the harness itself knows about a step, independent of the nodes' reports.
 type stepFacts struct {
-	// planned: nothing happened to a server but switchovers.
+	// planned is true if the step did nothing to the servers except switchovers.
 	planned bool
-	// restarted is a master that came back with less data where no guard promises to act; "" for none.
+	// restarted is the address of a master that restarted with less data in a case that no guard
+	// covers. It is empty if there is no such master.
 	restarted string
-	// wiped: that master has lost its disk, too. Otherwise it has the writes of all earlier steps.
+	// wiped is true if the restarted master also lost its disk. Otherwise it still has the writes
+	// of all earlier steps.
 	wiped bool
-	// keepsLostWrites: the group has keep-lost-writes on.
+	// keepsLostWrites is true if the group has keep-lost-writes enabled.
 	keepsLostWrites bool
 }
 
-// losses are the lost writes of a group in one step.
+// losses summarizes the lost writes of one group in one step.
 type losses struct {
 	byCause [numCauses]int
-	// kept counts those in a file of keep-lost-writes.
+	// kept counts the lost writes that were saved by keep-lost-writes.
 	kept       int
 	violations []violation
 }
 
-// attributeLosses lays each lost write to a cause.
+// attributeLosses assigns a cause to each lost write, and records a violation for the losses that
+// the documented guarantees do not allow.
 func attributeLosses(lost []write, h history, c stepFacts) losses {
 	var out losses
 	wrong := map[promise][]write{}
@@ -91,9 +94,11 @@ func attributeLosses(lost []write, h history, c stepFacts) losses {
 	return out
 }
 
-// findExplainingFailover returns the first failover that can have lost a write and whose loss has room for it beside the bytes that are used; nil for none.
+// findExplainingFailover returns the first failover that could have lost w and whose reported loss
+// is large enough to include it, or nil. used holds the bytes already attributed to each failover.
 func (h history) findExplainingFailover(w write, used map[*sentinelv1.Failover]int64) *sentinelv1.Failover {
-	// A write is lost by the failover that replaces the server which took it, or by a later one.
+	// A write can be lost by the failover that replaces the server that accepted it, or by a later
+	// failover.
 	replaced := w.found > 0 || w.Server == ""
 	for i, f := range h.failovers {
 		if !f.GetSwitched() {
@@ -116,14 +121,15 @@ func (h history) findExplainingFailover(w write, used map[*sentinelv1.Failover]i
 	return nil
 }
 
-// promotedBefore reports whether one of the failovers had made a server the master by then.
+// promotedBefore reports whether one of the failovers made server the master before t.
 func promotedBefore(failovers []*sentinelv1.Failover, server string, t time.Time) bool {
 	return slices.ContainsFunc(failovers, func(f *sentinelv1.Failover) bool {
 		return f.GetSwitched() && client.HostPort(f.GetTo()) == server && f.GetSwitchedAt().AsTime().Before(t)
 	})
 }
 
-// requiresLostWritesFile reports whether the old master's process has survived, and history gives no reason why its writes are not kept.
+// requiresLostWritesFile reports whether the writes lost in f must be in a file. They must if the
+// old master's process survived and the history gives no reason why they were not kept.
 func requiresLostWritesFile(f *sentinelv1.Failover) bool {
 	kept := f.GetKeptWrites()
 	return f.GetLossKind() == sentinelv1.LossKind_LOSS_KIND_EXACT && (kept == "" || strings.HasSuffix(kept, ".resp"))

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// guards says which options of docs/concepts/data-loss.md a group has on: none, one or all.
+// guards selects which options from docs/concepts/data-loss.md a group enables: none, one or all.
 type guards string
 
 const (
@@ -28,14 +28,14 @@ var everyGuard = []guards{noGuard, crashAfter, restartGuard, maxLoss, fence, kee
 
 func (g guards) has(one guards) bool { return g == one || g == allGuards }
 
-// program is a server's program.
+// program is a Redis or Valkey binary.
 type program struct{ path, version string }
 
-// groupConfig says how a group is set up.
+// groupConfig describes how a group is set up.
 type groupConfig struct {
 	guards  guards
 	program program
-	// appendOnly: the servers have an append-only file. Otherwise they have a dump.
+	// appendOnly is true if the servers use an append-only file instead of an RDB file.
 	appendOnly bool
 }
 
@@ -47,7 +47,8 @@ func (p groupConfig) String() string {
 	return fmt.Sprintf("%s with %s; guards: %s", p.program.version, keeps, p.guards)
 }
 
-// losesByRestart reports whether the documents allow that the replicas copy a master which is back with less data: empty, or from its disk.
+// losesByRestart reports whether the documentation allows the replicas to resync from a master that
+// restarted with less data. empty selects between a restart without data and a restart from disk.
 func (p groupConfig) losesByRestart(empty bool) bool {
 	if empty {
 		return !p.guards.has(restartGuard)
@@ -55,7 +56,8 @@ func (p groupConfig) losesByRestart(empty bool) bool {
 	return !p.appendOnly && (!p.guards.has(restartGuard) || strings.HasPrefix(p.program.version, "Redis 6"))
 }
 
-// groupConfigs returns a group without guards and one with all for both Redis and Valkey, and one for each guard alone.
+// groupConfigs returns the groups of a run. Redis and Valkey each get one group without guards and
+// one with all guards, and each guard gets one group of its own.
 func groupConfigs(r *rand.Rand, redises, valkeys []program) []groupConfig {
 	var out []groupConfig
 	families := [][]program{redises, valkeys}
@@ -67,7 +69,7 @@ func groupConfigs(r *rand.Rand, redises, valkeys []program) []groupConfig {
 	return out
 }
 
-// findPrograms returns the servers in the directories, in their order.
+// findPrograms returns the Redis and Valkey binaries in dirs, in the order of dirs.
 func findPrograms(ctx context.Context, dirs []string) (redises, valkeys []program, err error) {
 	for _, dir := range dirs {
 		path, err := filepath.Abs(filepath.Join(dir, "redis-server"))

@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// disk is the directory of a small file system.
+// disk is the mount point of a small tmpfs.
 type disk string
 
 func newDisk(ctx context.Context, dir string) (disk, error) {
@@ -20,7 +20,8 @@ func newDisk(ctx context.Context, dir string) (disk, error) {
 	return disk(dir), mount(ctx, "-t", "tmpfs", "-o", "size=256m,mode=700", "disk", dir)
 }
 
-// fill shrinks the disk to what it holds, and returns an error unless it refuses a write then.
+// fill shrinks the disk to its current usage. It returns an error unless a write then fails with
+// ENOSPC.
 func (d disk) fill(ctx context.Context) error {
 	err := until(ctx, "the disk shrinks", func() error {
 		var s syscall.Statfs_t
@@ -41,12 +42,12 @@ func (d disk) fill(ctx context.Context) error {
 // free undoes fill.
 func (d disk) free(ctx context.Context) error {
 	if os.Remove(d.filler()) != nil {
-		return nil // it was not filled
+		return nil // The disk was not filled.
 	}
 	return mount(ctx, "-o", "remount,size=256m", string(d))
 }
 
-// wipe replaces the disk by an empty one.
+// wipe deletes everything on the disk.
 func (d disk) wipe() error {
 	entries, err := os.ReadDir(string(d))
 	for _, e := range entries {

@@ -15,11 +15,12 @@ import (
 
 var (
 	errNoEffect = errors.New("the fault did not take effect")
-	// errMissed is of a fault that has to hit a short moment. It is tried again.
+	// errMissed means that a fault missed the short window that it has to hit. The step is retried.
 	errMissed = fmt.Errorf("%w: no switchover was open", errNoEffect)
 )
 
-// kill kills processes at once, and returns an error unless they ran before and are gone now.
+// kill kills the processes simultaneously. It returns an error unless all of them were running and
+// have now exited.
 func kill(victims ...*member) error {
 	var procs []*harness.Process
 	for _, m := range victims {
@@ -31,7 +32,7 @@ func kill(victims ...*member) error {
 	return harness.KillAll(procs...)
 }
 
-// stop sends SIGSTOP, and waits until the kernel says that the processes are stopped.
+// stop sends SIGSTOP and waits until the kernel reports the processes as stopped.
 func stop(ctx context.Context, victims ...*member) error {
 	return lab.Each(victims, func(m *member) error {
 		if err := m.Freeze(); err != nil {
@@ -47,7 +48,8 @@ func stop(ctx context.Context, victims ...*member) error {
 	})
 }
 
-// checkUnreachable returns an error where one of the members accepts or refuses a connection from a host.
+// checkUnreachable returns an error unless connections from the given host to all members time out.
+// A refused connection counts as reachable.
 func checkUnreachable(ctx context.Context, from string, members []*member) error {
 	return lab.Each(members, func(m *member) error {
 		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)

@@ -14,16 +14,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// fault is one kind of fault. It strikes all groups at once.
+// fault is one kind of fault. It affects all groups at the same time.
 type fault struct {
 	name string
-	// prepare comes before the writers write fast; nil for nothing.
+	// prepare, if not nil, runs before the writers speed up.
 	prepare func(ctx context.Context, s *step) error
-	// inject brings it about, sees that it has taken effect, and returns when it is to end.
+	// inject causes the fault, verifies that it took effect, and returns when the fault should end.
 	inject func(ctx context.Context, s *step) error
-	// planned: it does nothing to a server but switchovers, so no write may be lost.
+	// planned is true if the fault does nothing to the servers except switchovers. No write may be
+	// lost.
 	planned bool
-	// inSync: it at most crashes a master whose replicas are in sync, so nothing may be quarantined.
+	// inSync is true if the fault at most crashes a master whose replicas are in sync. No instance
+	// may be quarantined.
 	inSync bool
 }
 
@@ -50,7 +52,7 @@ var faults = []fault{
 		return err
 	}},
 	{name: "kill: host of master and node", inject: func(ctx context.Context, s *step) error {
-		// A host without power says nothing, not even that its ports are closed.
+		// A host without power sends nothing, not even a reset for its closed ports.
 		victims := append(s.masters(), &s.node.member)
 		s.downNode = s.node
 		err := s.net.Part(hostsOf(victims), s.hostsExcept(hostsOf(victims)))
@@ -91,7 +93,8 @@ var faults = []fault{
 	}},
 }
 
-// killMasters kills the masters. Those with crash-after-milliseconds have a down-after that no wait outlasts, so that only their crash can count.
+// killMasters kills the masters and waits for the failovers. Groups with crash-after-milliseconds
+// have a down-after longer than any wait, so only crash detection can trigger their failover.
 func killMasters(ctx context.Context, s *step) error {
 	if err := kill(s.masters()...); err != nil {
 		return err
@@ -119,12 +122,14 @@ func (s *step) setDownAfter(ctx context.Context, d time.Duration) error {
 	})
 }
 
-// sleepIntoFailover waits for a moment at which some groups are likely to be in the midst of a failover.
+// sleepIntoFailover sleeps for a random time, after which some groups are likely to be in the
+// middle of a failover.
 func (s *step) sleepIntoFailover(ctx context.Context) {
 	wait.Sleep(ctx, time.Duration(s.rand.Int64N(int64(downAfter+downAfter/4))))
 }
 
-// cutOffMasters parts the masters and some hosts from all others, until the masters are replaced and those with a fence refuse writes.
+// cutOffMasters partitions the masters and the given hosts from all other hosts. It waits until the
+// masters have been replaced and the old masters with a fence reject writes.
 func (s *step) cutOffMasters(ctx context.Context, with ...string) error {
 	side := append(hostsOf(s.masters()), with...)
 	others := s.hostsExcept(side)
@@ -144,7 +149,8 @@ func (s *step) cutOffMasters(ctx context.Context, with ...string) error {
 	})
 }
 
-// killInSwitchover orders a switchover of every group, and kills the leader as soon as one has begun.
+// killInSwitchover requests a switchover of every group, and kills the leader as soon as one has
+// begun.
 func killInSwitchover(ctx context.Context, s *step) error {
 	begun := make(chan error, len(s.groups))
 	for _, g := range s.groups {
@@ -168,8 +174,9 @@ func killInSwitchover(ctx context.Context, s *step) error {
 	return s.awaitServed(ctx, func(*group, string) bool { return true })
 }
 
-// killAheadOfReplicas breaks replication for 2 s or more, and kills the masters. They stay down for twice down-after, and until those are replaced that no
-// guard protects. One with max-failover-loss-milliseconds must still be the master then.
+// killAheadOfReplicas breaks replication for at least 2 s and then kills the masters. They stay
+// down for twice down-after, and until the groups that no guard protects have been failed over. A
+// group with max-failover-loss-milliseconds must still have its old master at that point.
 func killAheadOfReplicas(ctx context.Context, s *step) error {
 	err := s.forEachGroup(func(g *group) error {
 		replicas := g.replicas()
@@ -190,7 +197,7 @@ func killAheadOfReplicas(ctx context.Context, s *step) error {
 		return err
 	}
 	wait.Sleep(ctx, 2*time.Second)
-	// The guard goes by what the nodes have read, and a busy machine may have kept them from it.
+	// The guard relies on the nodes' latest probes, which may be delayed on a busy machine.
 	if err := s.forEachGroup(func(g *group) error {
 		if !g.guards.has(maxLoss) {
 			return nil
@@ -204,7 +211,8 @@ func killAheadOfReplicas(ctx context.Context, s *step) error {
 	}
 	wait.Sleep(ctx, 2*downAfter)
 	_ = s.forEachGroup(func(g *group) error {
-		if !g.guards.has(maxLoss) && !g.guards.has(fence) { // a fence may have given both replicas up
+		// The fence may have dropped both replicas.
+		if !g.guards.has(maxLoss) && !g.guards.has(fence) {
 			s.reportIfError(g, writesUnavailable, s.awaitGroupServed(ctx, g, isNewMaster))
 		}
 		return nil
@@ -221,8 +229,9 @@ func killAheadOfReplicas(ctx context.Context, s *step) error {
 	})
 }
 
-// fillMasters fills the masters' disks until they are replaced. Afterwards their append-only files are written anew: Redis 7.0 and Valkey 8.1 can
-// leave one behind that they do not start from.
+// fillMasters fills the masters' disks and waits until the masters are replaced. Their append-only
+// files are rewritten afterwards, because Redis 7.0 and Valkey 8.1 can leave a file that they
+// cannot start from.
 func fillMasters(ctx context.Context, s *step) error {
 	var damaged []*server
 	for _, g := range s.groups {
@@ -234,14 +243,15 @@ func fillMasters(ctx context.Context, s *step) error {
 	return errors.Join(s.forEachGroup(func(g *group) error { return fillMaster(ctx, g) }), s.awaitNewMasters(ctx))
 }
 
-// fillMaster fills a master's disk, and waits until it refuses writes for that.
+// fillMaster fills a master's disk and waits until the master rejects writes or exits.
 func fillMaster(ctx context.Context, g *group) error {
 	m := g.master
 	if err := m.disk.fill(ctx); err != nil {
 		return err
 	}
 	return until(ctx, "the master finds its disk full", func() error {
-		// The last page of a file has some room left, and a dump is written only now and then.
+		// The last page of a file still has some room, and an RDB file is written only
+		// occasionally.
 		if !m.Running() || redis.HasErrorPrefix(m.client.Set(ctx, "probe", make([]byte, 8<<10), 0).Err(), "MISCONF") ||
 			redis.HasErrorPrefix(m.client.Ping(ctx).Err(), "MISCONF") {
 			return nil
@@ -253,8 +263,9 @@ func fillMaster(ctx context.Context, g *group) error {
 	})
 }
 
-// prepareRestart has the masters write their dumps, as at a save point. Their replicas will copy them after Redis's default delay, which is the time that
-// restart-guard has. Otherwise copies have no delay here.
+// prepareRestart makes the masters without an append-only file write an RDB file, as at a save
+// point. It also sets repl-diskless-sync-delay, which is otherwise 0 here, to Redis's default for
+// this step. That delay is the time that restart-guard has to act.
 func prepareRestart(ctx context.Context, s *step) error {
 	var masters []*server
 	for _, g := range s.groups {
@@ -269,7 +280,8 @@ func prepareRestart(ctx context.Context, s *step) error {
 	})
 }
 
-// restart kills a master and starts it at once, as a service manager does.
+// restart kills a master and starts it again immediately, as a service manager does. If empty is
+// true, the master's disk is wiped in between.
 func restart(ctx context.Context, g *group, empty bool) error {
 	m := g.master
 	if err := kill(&m.member); err != nil {
@@ -286,13 +298,14 @@ func restart(ctx context.Context, g *group, empty bool) error {
 	return m.Start(ctx)
 }
 
+// setSyncDelay sets repl-diskless-sync-delay and saves it, so that it survives a restart.
 func setSyncDelay(ctx context.Context, s *server, seconds string) error {
 	return until(ctx, "repl-diskless-sync-delay is set", func() error {
 		return errors.Join(s.client.ConfigSet(ctx, "repl-diskless-sync-delay", seconds).Err(), s.client.ConfigRewrite(ctx).Err())
 	})
 }
 
-// faultsNamed returns the faults whose names have the text.
+// faultsNamed returns the faults whose names contain text.
 func faultsNamed(text string) ([]fault, error) {
 	some := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !strings.Contains(f.name, text) })
 	if len(some) == 0 {

@@ -22,24 +22,28 @@ type group struct {
 	proxyPort int
 	servers   []*server
 	writers   []*application
-	// master is who it was when the group was last at rest.
+	// master is the server that was the master when the group was last stable.
 	master *server
 
-	// carried are the writes of earlier steps that are checked again.
+	// carried holds the writes of earlier steps that are to be verified again.
 	carried []write
 	tracker masterTracker
-	// restart is the step's restart of a master that no guard promises to cover; nil for none. wiped: it has lost its disk.
+	// restart is the master that this step restarted in a case that no guard covers, or nil. wiped
+	// is true if that master lost its disk.
 	restart *server
 	wiped   bool
 }
 
-// server is one Redis. Its port is unique in the run, so that a writer can tell who has answered.
+// server is one Redis instance. Its port is unique in the run, so that a writer can identify the
+// server that responded.
 type server struct {
 	member
 	port   int
 	client *redis.Client
 }
 
+// newGroup creates the three servers of a group without starting them. place is the index of the
+// group, and determines its name and ports.
 func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group, error) {
 	g := &group{Group: w.lab.NewGroup(fmt.Sprint("g", place+1)), groupConfig: p, proxyPort: 6401 + place}
 	for i := range 3 {
@@ -71,7 +75,7 @@ func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group,
 	return g, nil
 }
 
-// replicas returns the servers that were replicas when the group was last at rest.
+// replicas returns the servers that were replicas when the group was last stable.
 func (g *group) replicas() []*server {
 	var out []*server
 	for _, s := range g.servers {
@@ -97,7 +101,8 @@ func (s *server) replication(ctx context.Context) (map[string]string, error) {
 	return info["Replication"], err
 }
 
-// intactMaster returns the master if all three servers run, and two of them replicate from the third.
+// intactMaster returns the master if all three servers are running and two of them replicate from
+// the third.
 func (g *group) intactMaster(ctx context.Context) (*server, error) {
 	master, err := g.Intact(ctx)
 	if err != nil {
@@ -106,7 +111,8 @@ func (g *group) intactMaster(ctx context.Context) (*server, error) {
 	return g.servers[slices.Index(g.Servers, master)], nil
 }
 
-// checkFence returns an error unless a master with a fence needs both replicas, and every other server needs none.
+// checkFence returns an error unless min-replicas-to-write is 2 on a master with a fence, and 0 on
+// every other server.
 func (g *group) checkFence(ctx context.Context, master *server) error {
 	for _, s := range g.servers {
 		want := "0"
@@ -124,22 +130,24 @@ func (g *group) checkFence(ctx context.Context, master *server) error {
 	return nil
 }
 
-// recoverFromFullDisk does what a full disk leaves to do. It starts a server that has ended, as a replica does that cannot write, and has one save again whose last dump
-// has failed, as its next save point would.
+// recoverFromFullDisk repairs a server after its disk was full. It restarts a server that has
+// exited, as a replica does when it cannot write. If the last RDB save failed, it triggers another,
+// as the next save point would.
 func (s *server) recoverFromFullDisk(ctx context.Context) error {
 	if !s.Running() {
-		if strings.Contains(s.Log(400), "Bad file format reading the append only file") { // see fillMasters
+		// See fillMasters.
+		if strings.Contains(s.Log(400), "Bad file format reading the append only file") {
 			return errors.Join(s.disk.wipe(), s.Start(ctx))
 		}
 		return s.Start(ctx)
 	}
 	if redis.HasErrorPrefix(s.client.Ping(ctx).Err(), "MISCONF") {
-		s.client.BgSave(ctx) // refused while it saves
+		s.client.BgSave(ctx) // This fails while a save is running.
 	}
 	return nil
 }
 
-// rewriteAOF has a server write its append-only file anew, and waits for that.
+// rewriteAOF runs BGREWRITEAOF and waits until the rewrite has finished.
 func (s *server) rewriteAOF(ctx context.Context) error {
 	if err := until(ctx, "BGREWRITEAOF is taken", func() error { return s.client.BgRewriteAOF(ctx).Err() }); err != nil {
 		return err

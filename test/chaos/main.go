@@ -1,5 +1,5 @@
-// Command chaos puts real nodes, Redis servers and writers through faults, and checks what the documents promise. DESIGN.md says what is checked;
-// make chaos runs it.
+// Command chaos injects faults into real nodes and Redis servers under write load, and checks the
+// documented guarantees. DESIGN.md lists the checks. Run it with make chaos.
 package main
 
 import (
@@ -21,7 +21,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/programs"
 )
 
-// enclosedDirEnv names the run's directory to the process that runs in namespaces of its own.
+// enclosedDirEnv is the environment variable that passes the run's directory to the child process,
+// which runs in its own namespaces.
 const enclosedDirEnv = "CHAOS_ENCLOSED"
 
 const requirements = "make chaos needs Linux and root, with the right to make network, mount and PID namespaces, and the programs ip, nft, nsenter and mount"
@@ -47,14 +48,16 @@ func main() {
 	flag.BoolVar(&o.keep, "keep", false, "keep the logs of a run that passes, too")
 	check := flag.Bool("check", false, "only say whether this machine can run it")
 	flag.Parse()
-	o.servers = flag.Args() // directories with a program redis-server
+	o.servers = flag.Args() // Each directory contains a redis-server binary.
 	if o.seed == 0 {
 		o.seed = 1 + rand.Uint64N(1e9)
 	}
-	_ = os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin") // it fails for a name that is not valid only
+	// Setenv fails only if the name is invalid.
+	_ = os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	var err error
-	if dir := os.Getenv(enclosedDirEnv); dir != "" && os.Getpid() == 1 { // else it would mount over the machine's own folders
+	// Outside the namespaces, SettleIn would mount over the machine's own directories.
+	if dir := os.Getenv(enclosedDirEnv); dir != "" && os.Getpid() == 1 {
 		logging.Disable()
 		if err = network.SettleIn(); err == nil {
 			err = run(ctx, os.Stdout, dir, o)
@@ -69,7 +72,7 @@ func main() {
 	}
 }
 
-// checkRequirements returns what this machine or user lacks for a run.
+// checkRequirements returns an error if the user is not root or a required program is missing.
 func checkRequirements() error {
 	if os.Geteuid() != 0 {
 		return errors.New(requirements + "; this user is not root")
@@ -82,7 +85,8 @@ func checkRequirements() error {
 	return nil
 }
 
-// runEnclosed runs this program again in namespaces of its own, with which all processes, mounts and networks end. It keeps the logs of a run that fails.
+// runEnclosed runs this program again in new namespaces, so that all processes, mounts and networks
+// disappear when it exits. It keeps the logs of a failed run.
 func runEnclosed(ctx context.Context, out io.Writer, o options) error {
 	args, err := enclosedArgs(o)
 	if err != nil {
@@ -106,7 +110,8 @@ func runEnclosed(ctx context.Context, out io.Writer, o options) error {
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-// enclosedArgs returns the arguments for the enclosed run. It builds the programs that no flag names.
+// enclosedArgs returns the arguments for the child process. It builds sentineld and sentinelctl
+// unless flags specify them.
 func enclosedArgs(o options) (args []string, err error) {
 	if o.node == "" {
 		if o.node, err = programs.Sentineld(); err != nil {

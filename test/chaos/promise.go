@@ -2,7 +2,7 @@ package main
 
 import "fmt"
 
-// promise is named by what breaks it.
+// promise is a guarantee that the run checks. Its text describes a violation.
 type promise string
 
 const (
@@ -22,13 +22,13 @@ const (
 
 var promises = []promise{switchoverLost, lossUnreported, replicatedLost, notKept, unfenced, lossLimitExceeded, crashIgnored, twoMasters, misrouted, writesUnavailable, needlessQuarantine, notStabilized}
 
-// violation is a promise that was broken, and how.
+// violation is a broken promise with its details.
 type violation struct {
 	promise promise
 	detail  string
 }
 
-// violationError is a violation with its group and its fault.
+// violationError is a violation together with the group and the fault in which it occurred.
 type violationError struct {
 	violation
 	group *group

@@ -16,7 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// redisSentinel is three processes of Redis Sentinel. They have no proxy, no guards and no history.
+// redisSentinel is a monitorSystem of three Redis Sentinel processes. It has no proxy, guards or
+// failover history.
 type redisSentinel struct{ nodes []*node }
 
 func newRedisSentinel(ctx context.Context, w *world, server program) (*redisSentinel, error) {
@@ -82,7 +83,8 @@ func (r *redisSentinel) checkStable(ctx context.Context, g *group, master *serve
 	return nil
 }
 
-// history returns the event +reboot of a restarted master. A Sentinel notices a restart by its next INFO, which it sends every 10 s.
+// history reports a restarted master if a Sentinel has logged +reboot for it. A Sentinel notices a
+// restart with its next INFO, which it sends every 10 s.
 func (r *redisSentinel) history(ctx context.Context, g *group, since time.Time) (history, error) {
 	if g.restart == nil {
 		return history{}, nil
@@ -99,7 +101,7 @@ func (r *redisSentinel) history(ctx context.Context, g *group, since time.Time) 
 	return h, nil
 }
 
-// logsReboot reports whether a Sentinel has logged the restart of a server since then.
+// logsReboot reports whether the Sentinel n has logged a restart of s after since.
 func logsReboot(n *node, s *server, since time.Time) bool {
 	for line := range strings.Lines(n.Log(1 << 20)) {
 		// 7:X 02 Jan 2026 15:04:05.000 * +reboot master g1 10.77.0.7 7011

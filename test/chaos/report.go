@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// How much of a text a report has.
+// These constants limit the size of a report.
 const (
 	historyLines = 30
 	nodeLines    = 25
@@ -16,7 +16,8 @@ const (
 	logBytes     = 1 << 20
 )
 
-// report writes what is needed to understand a failure without the files of the run, which CI does not keep. Of a broken promise it has that group alone.
+// report prints enough to diagnose a failure without the run's files, which CI does not keep. If
+// the failure is a violation, the report covers only the affected group.
 func (w *world) report(ctx context.Context, failure error) {
 	history, servers := []string{"history"}, []*server(nil)
 	other := func(string) bool { return false }
@@ -32,7 +33,8 @@ func (w *world) report(ctx context.Context, failure error) {
 			text = err.Error()
 		}
 		var shown []string
-		for i, line := range lines(text) { // the newest failovers first, and at the end a few restarts
+		// The output lists the newest failovers first, and ends with a few restarts.
+		for i, line := range lines(text) {
 			if i < historyLines || strings.HasPrefix(line, "sentinelctl:") {
 				shown = append(shown, line)
 			}

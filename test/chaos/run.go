@@ -10,14 +10,15 @@ import (
 	"time"
 )
 
-// switchovers is the step between two faults. It orders one for every group.
+// switchovers is the step that runs between faults. It requests a switchover of every group.
 var switchovers = fault{name: "switchover", planned: true, inject: func(ctx context.Context, s *step) error {
 	return s.forEachGroup(func(g *group) error {
 		return until(ctx, "a switchover begins", func() error { return s.system.switchover(ctx, s.node, g) })
 	})
 }}
 
-// run makes one run and writes its tables. The end of its namespaces ends its processes.
+// run performs one run and prints its tables. It does not stop the processes, which exit with the
+// namespaces.
 func run(ctx context.Context, out io.Writer, dir string, o options) error {
 	kinds, err := faultsNamed(o.only)
 	if err != nil {
@@ -48,7 +49,7 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 			a.stop()
 		}
 	}
-	if err == nil { // the writes since the last checks are looked for, too
+	if err == nil { // Also verify the writes made since the last checks.
 		last := &step{world: w, fault: fault{name: "end"}, since: r.checked, injectedAt: time.Now()}
 		err = errors.Join(w.forEachGroup(func(g *group) error { return last.check(ctx, g) }), r.firstViolation(), w.tally.checkSwitchoverRate())
 	}
@@ -63,7 +64,7 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 	return err
 }
 
-// runner takes one step after the other.
+// runner executes the steps in sequence.
 type runner struct {
 	*world
 	options
@@ -71,7 +72,8 @@ type runner struct {
 	checked time.Time
 }
 
-// firstViolation returns the first broken promise. None fails a run of redis-sentinel.
+// firstViolation returns the first violation, or nil. Violations do not fail a run against
+// redis-sentinel.
 func (r *runner) firstViolation() error {
 	if r.redisSentinel {
 		return nil
@@ -79,7 +81,8 @@ func (r *runner) firstViolation() error {
 	return r.tally.firstViolation()
 }
 
-// runFaults brings all kinds of faults about in an order of the seed, and again in another, until the end has come and each has been there.
+// runFaults injects all kinds of faults in rounds, each in an order that the seed determines. It
+// returns once end has passed and the first round is complete.
 func (r *runner) runFaults(ctx context.Context, kinds []fault, end time.Time) error {
 	if err := (&step{world: r.world, fault: fault{name: "start"}}).awaitStable(ctx); err != nil {
 		return err
@@ -90,7 +93,8 @@ func (r *runner) runFaults(ctx context.Context, kinds []fault, end time.Time) er
 			if !first && time.Now().After(end) {
 				return nil
 			}
-			// Every second fault meets a group as the last fault has left it.
+			// Every second fault directly follows the previous fault, without switchovers in
+			// between.
 			if r.tally.faults()%2 == 0 {
 				if err := r.switchOver(ctx); err != nil {
 					return err
@@ -103,7 +107,7 @@ func (r *runner) runFaults(ctx context.Context, kinds []fault, end time.Time) er
 	}
 }
 
-// switchOver takes the step of switchovers, and counts those that have moved the master.
+// switchOver runs the switchover step and counts the switchovers that changed the master.
 func (r *runner) switchOver(ctx context.Context) error {
 	before := map[*group]*server{}
 	for _, g := range r.groups {
@@ -119,7 +123,7 @@ func (r *runner) switchOver(ctx context.Context) error {
 	return err
 }
 
-// runStep takes a step, and takes it again where the fault has missed its moment.
+// runStep runs one step. If the fault misses its window, runStep tries up to ten times.
 func (r *runner) runStep(ctx context.Context, f fault) (err error) {
 	r.steps++
 	for try := range uint64(10) {

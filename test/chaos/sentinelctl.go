@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// sentinelctl returns what a person reads who runs it.
+// sentinelctl runs sentinelctl and returns its human-readable output.
 func (d *sentineld) sentinelctl(ctx context.Context, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, d.ctl, append([]string{"--endpoints", d.endpoints, "--output", "table"}, args...)...).CombinedOutput()
 	if err != nil {
@@ -21,7 +21,8 @@ func (d *sentineld) sentinelctl(ctx context.Context, args ...string) (string, er
 
 var restartLine = regexp.MustCompile(`(\S+): master \S+ at (\S+) restarted and remained the master; .* lost`)
 
-// restartsIn returns the masters of which the text of sentinelctl history says that they were restarted since then. Its JSON has no restarts.
+// restartsIn returns the masters that restarted after since, according to the text output of
+// sentinelctl history. The JSON output does not include restarts.
 func restartsIn(text string, since time.Time) ([]string, error) {
 	if strings.Contains(text, "master restarts are not shown") {
 		return nil, errors.New(text)

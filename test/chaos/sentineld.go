@@ -16,15 +16,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// callTimeout bounds one call to a node.
+// callTimeout limits one call to a node.
 const callTimeout = 5 * time.Second
 
-// sentineld is three nodes, each with a proxy for every group.
+// sentineld is a monitorSystem of three nodes, each with a proxy for every group.
 type sentineld struct {
 	nodes   []*node
 	cluster *lab.Cluster
 	api     map[*node]*lab.Node
-	// ctl is the program sentinelctl, and endpoints are the nodes as it takes them.
+	// ctl is the path of sentinelctl, and endpoints is the value of its --endpoints flag.
 	ctl, endpoints string
 }
 
@@ -70,7 +70,8 @@ func (d *sentineld) monitor(ctx context.Context, g *group) error {
 		Name: g.Name, Address: lab.Address(g.master.addr),
 		Options: &sentinelv1.MasterOptions{
 			Quorum: new(int32(2)), DownAfterMs: new(downAfter.Milliseconds()), FailoverTimeoutMs: new(failoverTimeout.Milliseconds()),
-			FailoverCooldownMs: new(int64(0)), // a master that fails every few seconds would count as flapping
+			// Otherwise a master that fails every few seconds would count as flapping.
+			FailoverCooldownMs: new(int64(0)),
 			CrashAfterMs:       milliseconds(crashAfter, 500), MaxFailoverLossMs: milliseconds(maxLoss, 1000),
 			RestartGuard: new(g.guards.has(restartGuard)), Fence: new(g.guards.has(fence)), KeepLostWrites: new(g.guards.has(keepLost)),
 		},
@@ -123,8 +124,9 @@ func (d *sentineld) checkStable(ctx context.Context, g *group, master *server) e
 	return err
 }
 
-// checkFailoverBlocked has every node read the group anew, and returns an error unless each says that max-failover-loss-milliseconds or the fence would let no
-// replica take over. Any of them may lead when the master dies.
+// checkFailoverBlocked makes every node probe the group again. It returns an error unless each node
+// reports that max-failover-loss-milliseconds or the fence blocks a failover. All nodes are checked
+// because any of them may be the leader when the master dies.
 func (d *sentineld) checkFailoverBlocked(ctx context.Context, g *group) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -139,12 +141,14 @@ func (d *sentineld) checkFailoverBlocked(ctx context.Context, g *group) error {
 	})
 }
 
-// endHold makes the instances of a group follow its committed master if it is held for a second master, and reports whether it was.
+// endHold resumes the group with Enforce if it is held because of a second master, so that its
+// instances replicate from the recorded master. It reports whether it ended a hold.
 func (d *sentineld) endHold(ctx context.Context, g *group) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	api := d.api[d.nodes[0]]
-	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name}) // without an answer there is no reason
+	// After an error, the reason is empty.
+	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name})
 	if why := m.GetMaster().GetHold().GetReason(); !strings.Contains(why, "both report that they are masters") {
 		return false
 	}
@@ -152,12 +156,14 @@ func (d *sentineld) endHold(ctx context.Context, g *group) bool {
 	return err == nil && r.GetChanged()
 }
 
-// discardQuarantined discards the data of the quarantined instances of a group, and returns those for which that succeeded.
+// discardQuarantined discards the data of the quarantined instances of a group, and returns those
+// for which that succeeded.
 func (d *sentineld) discardQuarantined(ctx context.Context, g *group) (discarded []*sentinelv1.Instance) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	api := d.api[d.nodes[0]]
-	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name}) // without an answer there are no instances
+	// After an error, there are no instances.
+	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name})
 	for _, in := range m.GetMaster().GetInstances() {
 		if in.GetQuarantine() == nil {
 			continue
@@ -196,7 +202,7 @@ func (d *sentineld) history(ctx context.Context, g *group, since time.Time) (his
 	return h, err
 }
 
-// readKeptKeys returns the keys in the files of lost writes that the nodes have written since then.
+// readKeptKeys returns the keys in the lost-writes files that the nodes wrote after since.
 func (d *sentineld) readKeptKeys(g *group, since time.Time) (map[string]bool, error) {
 	kept := map[string]bool{}
 	for _, n := range d.nodes {

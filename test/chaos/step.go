@@ -14,31 +14,35 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// step is one fault or one set of switchovers: from rest, under fast writes, back to rest and through all checks.
+// step is one fault or one set of switchovers. It starts with stable groups, injects the fault
+// under fast writes, waits until the groups are stable again, and runs all checks.
 type step struct {
 	*world
 	fault fault
 	rand  *rand.Rand
-	// node is the one that the seed has chosen.
+	// node is a node chosen by the seed, and leader is the leader at the start of the step.
 	node, leader *node
-	// since is when the last step began its checks, and struck when this one's fault began.
+	// since is when the previous step began its checks. injectedAt is when this step's fault began.
 	since, injectedAt time.Time
 
-	// downNode is a node that the fault has taken, and apart a host of writers that it has cut off. Nothing is owed to their writers until it ends.
+	// downNode is a node that the fault has killed or stopped, and isolatedHost is a writer host
+	// that it has partitioned. Writers that depend on either need not be served until the fault
+	// ends.
 	downNode     *node
 	isolatedHost string
-	// openAt is when a switchover must have been open for the fault to count; zero for no such need.
+	// openAt, if not zero, is a time at which a switchover must have been in progress for the fault
+	// to count.
 	openAt        time.Time
 	hitSwitchover atomic.Bool
-	// afterRest undoes what the fault has set up; nil for nothing.
+	// afterRest, if not nil, undoes the fault's setup once the groups are stable.
 	afterRest func() error
 	lost      atomic.Int64
 }
 
-// leadIn is how many writes each writer must have acknowledged right before a fault.
+// leadIn is the number of acknowledged writes that each writer must make right before a fault.
 const leadIn = 5
 
-// execute carries the step out, and returns when its checks began.
+// execute runs the step and returns the time at which its checks began.
 func (s *step) execute(ctx context.Context) (checked time.Time, err error) {
 	s.node = s.nodes[s.rand.IntN(len(s.nodes))]
 	if err := until(ctx, "a node leads", func() (err error) { s.leader, err = s.system.leader(ctx, s.node); return err }); err != nil {
@@ -78,7 +82,7 @@ func (s *step) execute(ctx context.Context) (checked time.Time, err error) {
 	return checked, struck
 }
 
-// awaitWrites waits until every writer of a group has had further writes acknowledged.
+// awaitWrites waits until every writer of a group has made leadIn more acknowledged writes.
 func awaitWrites(ctx context.Context, g *group) error {
 	return lab.Each(g.writers, func(w *application) error {
 		progress := w.Progress(leadIn)
@@ -94,12 +98,13 @@ func (s *step) masters() []*member {
 	return out
 }
 
-// awaitNewMasters waits until the writers have writes acknowledged by another server than the former master.
+// awaitNewMasters waits until the writers' writes are acknowledged by a server other than the
+// former master.
 func (s *step) awaitNewMasters(ctx context.Context) error { return s.awaitServed(ctx, isNewMaster) }
 
 func isNewMaster(g *group, server string) bool { return server != g.master.addr }
 
-// awaitServed waits until every writer that the fault leaves a way has a new write acknowledged by a server that is wanted.
+// awaitServed calls awaitGroupServed for all groups, and reports each timeout as a violation.
 func (s *step) awaitServed(ctx context.Context, wanted func(g *group, server string) bool) error {
 	return s.forEachGroup(func(g *group) error {
 		s.reportIfError(g, writesUnavailable, s.awaitGroupServed(ctx, g, wanted))
@@ -107,7 +112,8 @@ func (s *step) awaitServed(ctx context.Context, wanted func(g *group, server str
 	})
 }
 
-// awaitGroupServed is that wait for one group.
+// awaitGroupServed waits until every writer of g has a new write acknowledged by a server that
+// wanted accepts. It skips the writers that the fault has cut off or whose proxy is down.
 func (s *step) awaitGroupServed(ctx context.Context, g *group, wanted func(g *group, server string) bool) error {
 	since := time.Now()
 	return until(ctx, "writes go on while the fault lasts", func() error {
@@ -123,29 +129,31 @@ func (s *step) awaitGroupServed(ctx context.Context, g *group, wanted func(g *gr
 	})
 }
 
-// reportIfError records an error as a broken promise.
+// reportIfError records err, if it is not nil, as a violation of p.
 func (s *step) reportIfError(g *group, p promise, err error) {
 	if err != nil {
 		s.reportViolations(g, violation{p, err.Error()})
 	}
 }
 
+// reportViolations counts and prints violations. It does not print the losses that are expected of
+// redis-sentinel.
 func (s *step) reportViolations(g *group, all ...violation) {
 	for _, v := range all {
 		b := &violationError{v, g, s.fault.name}
 		s.tally.addViolation(b)
 		if _, expected := s.system.(*redisSentinel); expected && (v.promise == switchoverLost || v.promise == lossUnreported) {
-			continue // the tables have them
+			continue // The tables show these losses.
 		}
 		fmt.Fprintln(s.out, formatTime(time.Now()), b)
 	}
 }
 
-// heal ends every fault.
+// heal ends all faults and restarts the processes that are not running.
 func (s *step) heal(ctx context.Context) error {
 	err := lab.Each(s.members(), func(m *member) error {
 		if m.Running() {
-			_ = m.Thaw() // it may just have ended
+			_ = m.Thaw() // The process may just have exited.
 		}
 		return m.disk.free(ctx)
 	})
@@ -155,16 +163,18 @@ func (s *step) heal(ctx context.Context) error {
 		}
 	}
 	err = errors.Join(err, s.net.Heal())
-	_ = s.start(ctx) // rest says which process does not run, and why
+	_ = s.start(ctx) // awaitStable reports which process is not running, and why.
 	return err
 }
 
-// awaitStable waits until every group is whole, all nodes name its master, and that takes the writes of all writers.
+// awaitStable waits until every group is intact, all nodes report its master, and that master
+// accepts the writes of all writers.
 func (s *step) awaitStable(ctx context.Context) error {
 	since := time.Now()
 	return s.forEachGroup(func(g *group) error {
 		err := until(ctx, "the group is at rest", func() error {
-			// A master that is back with less data while its replica is promoted leaves the choice to a person. No other hold is expected.
+			// If a master restarts with less data while its replica is being promoted, the group is
+			// held until an operator decides. No other hold is expected.
 			if d, ok := s.system.(*sentineld); ok && g.restart != nil && d.endHold(ctx, g) {
 				s.tally.holds.Add(1)
 			}
@@ -199,7 +209,8 @@ func (s *step) awaitStable(ctx context.Context) error {
 	})
 }
 
-// discardQuarantined counts the quarantined instances of a group and discards their data, so that the group can come to rest.
+// discardQuarantined counts the quarantined instances of a group and discards their data, so that
+// the group can become stable.
 func (s *step) discardQuarantined(ctx context.Context, g *group) {
 	d, ok := s.system.(*sentineld)
 	if !ok {
@@ -213,7 +224,8 @@ func (s *step) discardQuarantined(ctx context.Context, g *group) {
 	}
 }
 
-// check looks for the group's writes, and judges what was lost and where writers were led.
+// check verifies the group's writes, attributes the losses, and checks that the writers reached the
+// right servers.
 func (s *step) check(ctx context.Context, g *group) error {
 	writes, arrivals := g.takeWrites(), g.tracker.takeArrivals()
 	var found, lost []write

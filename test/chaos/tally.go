@@ -9,18 +9,19 @@ import (
 	"time"
 )
 
-// tally holds the figures of a run.
+// tally holds the statistics of a run.
 type tally struct {
-	// taken counts the steps by their names, ordered the switchovers, and switched those that moved a master. The runner alone writes these.
+	// taken counts the steps by name. ordered counts the requested switchovers, and switched counts
+	// those that changed the master. Only the runner writes these fields.
 	taken             map[string]int
 	ordered, switched int
-	// holds counts the groups that were held until the harness decided.
+	// holds counts the holds that the harness resolved.
 	holds atomic.Int64
 
 	mu     sync.Mutex
 	cells  map[cellKey]*cell
 	broken map[promise]int
-	// first is the promise that was broken first; nil for none.
+	// first is the first violation, or nil.
 	first *violationError
 }
 
@@ -29,9 +30,9 @@ type cellKey struct {
 	guards guards
 }
 
-// cell holds the figures of one kind of fault with one set of guards.
+// cell holds the statistics of one kind of fault with one set of guards.
 type cell struct {
-	// checks counts steps times groups.
+	// checks counts one check for each group in each step.
 	checks, acked, kept int
 	quarantines         int
 	lost                [numCauses]int
@@ -87,7 +88,7 @@ func (t *tally) addViolation(b *violationError) {
 	}
 }
 
-// firstViolation returns the promise that was broken first; nil for none.
+// firstViolation returns the first violation, or nil.
 func (t *tally) firstViolation() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -103,6 +104,7 @@ func (t *tally) isBroken(p promise) bool {
 	return t.broken[p] > 0
 }
 
+// faults returns the number of completed fault steps, excluding switchover steps.
 func (t *tally) faults() int {
 	n := 0
 	for _, f := range faults {
@@ -111,7 +113,8 @@ func (t *tally) faults() int {
 	return n
 }
 
-// checkSwitchoverRate returns an error where most switchovers moved no master, so that the run says little about them.
+// checkSwitchoverRate returns an error if most switchovers did not change the master, because such
+// a run proves little about switchovers.
 func (t *tally) checkSwitchoverRate() error {
 	if 2*t.switched < t.ordered {
 		return fmt.Errorf("only %d of %d switchovers moved the master", t.switched, t.ordered)
@@ -119,7 +122,7 @@ func (t *tally) checkSwitchoverRate() error {
 	return nil
 }
 
-// sum returns the figures of a fault, or of all faults for "".
+// sum returns the statistics of one fault, or of all faults if fault is empty.
 func (t *tally) sum(fault string) (c cell) {
 	for p, one := range t.cells {
 		if fault == "" || p.fault == fault {

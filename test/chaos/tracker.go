@@ -13,7 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// masterTracker holds whom the nodes have named as a group's master, and where writers have arrived.
+// masterTracker records which master the nodes have reported for each epoch of a group, and which
+// servers the writers have reached.
 type masterTracker struct {
 	mu         sync.Mutex
 	masters    map[uint64]string
@@ -23,20 +24,22 @@ type masterTracker struct {
 	violations []violation
 }
 
-// epochReport is the epoch that one process of a node has told.
+// epochReport is an epoch that one process of a node has reported.
 type epochReport struct {
 	pid   int
 	epoch uint64
 }
 
-// arrival says that a server has answered a writer who was owed the master of that epoch or of a later one.
+// arrival records that a server responded to a writer. The writer should have reached the master of
+// that epoch or of a later epoch.
 type arrival struct {
 	writer string
 	epoch  uint64
 	server string
 }
 
-// recordMaster records that somebody has named the master of an epoch.
+// recordMaster records that a source reported master for epoch. A second master for the same epoch
+// is a violation.
 func (n *masterTracker) recordMaster(who string, epoch uint64, master string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -49,7 +52,8 @@ func (n *masterTracker) recordMaster(who string, epoch uint64, master string) {
 	n.masters[epoch] = master
 }
 
-// recordEpoch records the epoch that a node has told.
+// recordEpoch records the epoch that a node reported. It is a violation if the same process
+// reported a higher epoch before.
 func (n *masterTracker) recordEpoch(by *node, a epochReport) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -62,21 +66,21 @@ func (n *masterTracker) recordEpoch(by *node, a epochReport) {
 	n.newest[by] = a
 }
 
-// epochAt returns the epoch that a node has told last.
+// epochAt returns the epoch that a node reported last.
 func (n *masterTracker) epochAt(by *node) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.newest[by].epoch
 }
 
-// epochAtRest returns the epoch that all nodes had told when the group was last at rest.
+// epochAtRest returns the epoch that all nodes reported when the group was last stable.
 func (n *masterTracker) epochAtRest() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.atRest
 }
 
-// checkAgreement returns an error unless all nodes have last named this master, for one epoch.
+// checkAgreement returns an error unless all nodes last reported this master, with the same epoch.
 func (n *masterTracker) checkAgreement(nodes []*node, master string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -89,6 +93,7 @@ func (n *masterTracker) checkAgreement(nodes []*node, master string) error {
 	return nil
 }
 
+// recordArrival records that a writer reached a server.
 func (n *masterTracker) recordArrival(a arrival) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -98,7 +103,7 @@ func (n *masterTracker) recordArrival(a arrival) {
 	n.arrivals[a] = true
 }
 
-// takeArrivals returns those since it was last called.
+// takeArrivals returns the arrivals recorded since the previous call.
 func (n *masterTracker) takeArrivals() map[arrival]bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -107,7 +112,8 @@ func (n *masterTracker) takeArrivals() map[arrival]bool {
 	return arrivals
 }
 
-// takeViolations returns what was wrong with the nodes' answers since it was last called, and with the arrivals. The group is at rest in that epoch.
+// takeViolations returns the violations recorded since the previous call, plus one for each arrival
+// at a wrong server. It also records epoch as the epoch in which the group is stable.
 func (n *masterTracker) takeViolations(arrivals map[arrival]bool, epoch uint64) []violation {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -125,10 +131,11 @@ func (n *masterTracker) takeViolations(arrivals map[arrival]bool, epoch uint64) 
 	return broken
 }
 
-// pollMasters asks a node for all masters by the Sentinel protocol, again and again until the context ends.
+// pollMasters repeatedly queries a node for all masters over the Sentinel protocol, and records the
+// replies, until ctx is done.
 func (w *world) pollMasters(ctx context.Context, n *node) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, 150*time.Millisecond) {
-		// The answer that clients use has no epoch, so that is asked for before and after it.
+		// The reply that clients use has no epoch, so the epoch is read before and after it.
 		pid, p := n.PID(), n.client.Pipeline()
 		before := p.Do(ctx, "SENTINEL", "MASTERS")
 		var addrs []*redis.Cmd
@@ -151,7 +158,8 @@ func (w *world) pollMasters(ctx context.Context, n *node) {
 	}
 }
 
-// fieldsByName returns the entries of SENTINEL MASTERS or SENTINEL REPLICAS.
+// fieldsByName parses a reply to SENTINEL MASTERS or SENTINEL REPLICAS into the fields of each
+// entry, keyed by the entry's name.
 func fieldsByName(c *redis.Cmd) map[string]map[string]string {
 	out := map[string]map[string]string{}
 	entries, _ := c.Slice()

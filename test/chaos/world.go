@@ -20,11 +20,13 @@ import (
 const (
 	downAfter       = 2 * time.Second
 	failoverTimeout = 10 * time.Second
-	// waitLimit bounds every wait. It is no promise of the product: what takes longer is taken for stuck.
+	// waitLimit limits every wait. It is not a guarantee of the product: anything slower is assumed
+	// to be stuck.
 	waitLimit = 90 * time.Second
 )
 
-// world is everything that runs. Every node, server and application has a host of its own, so that a fault can take any of them together.
+// world holds everything that a run starts. Nodes, servers and writers are on separate hosts, so
+// that a fault can affect any combination of them.
 type world struct {
 	out   io.Writer
 	lab   *lab.Lab
@@ -34,13 +36,13 @@ type world struct {
 	system monitorSystem
 	nodes  []*node
 	groups []*group
-	// busy has the writers write fast, as they do when a fault or a switchover begins.
+	// busy makes the writers write fast. It is set when a fault or switchover begins.
 	busy atomic.Bool
 
 	tally *tally
 }
 
-// member is a process with a host and a disk of its own.
+// member is a process with its own host and disk.
 type member struct {
 	*harness.Process
 	host string
@@ -48,7 +50,7 @@ type member struct {
 	disk disk
 }
 
-// node is a sentineld or a redis-sentinel.
+// node is a sentineld or redis-sentinel process.
 type node struct {
 	member
 	client *redis.Client
@@ -56,20 +58,20 @@ type node struct {
 	app string
 }
 
-// monitorSystem is what sentineld and redis-sentinel do differently.
+// monitorSystem abstracts the differences between sentineld and redis-sentinel.
 type monitorSystem interface {
 	monitor(ctx context.Context, g *group) error
-	// leader returns the node that leads, or the given one where there is no such thing.
+	// leader returns the leader, or otherwise if the system has no permanent leader.
 	leader(ctx context.Context, otherwise *node) (*node, error)
-	// switchover orders one at a node and returns once it has begun.
+	// switchover requests a switchover at a node and returns once it has begun.
 	switchover(ctx context.Context, at *node, g *group) error
-	// checkStable returns why the nodes are not done with a group that has this master.
+	// checkStable returns an error unless all nodes consider the group stable with this master.
 	checkStable(ctx context.Context, g *group, master *server) error
-	// history returns what the nodes tell of a group since then.
+	// history returns what the nodes report about the group for the time after since.
 	history(ctx context.Context, g *group, since time.Time) (history, error)
 }
 
-// newWorld starts nodes and servers, and has the nodes watch them.
+// newWorld starts the nodes and servers, and makes the nodes monitor every group.
 func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world, error) {
 	w := &world{out: out, tally: newTally()}
 	redises, valkeys, err := findPrograms(ctx, o.servers)
@@ -132,7 +134,7 @@ func (w *world) newHost() (string, error) {
 	return host, w.net.Join(host, place)
 }
 
-// attach makes a process the member, and mounts its disk.
+// attach binds a process to the member and mounts the member's disk at dir.
 func (m *member) attach(ctx context.Context, p *harness.Process, addr, dir string) (err error) {
 	m.Process, m.addr = p, addr
 	m.disk, err = newDisk(ctx, dir)
@@ -152,7 +154,7 @@ func (w *world) members() []*member {
 	return all
 }
 
-// start starts every process that does not run.
+// start starts every process that is not running.
 func (w *world) start(ctx context.Context) error {
 	return lab.Each(w.members(), func(m *member) error {
 		if m.Running() {
@@ -162,12 +164,11 @@ func (w *world) start(ctx context.Context) error {
 	})
 }
 
-// hostsExcept returns all hosts except the given ones.
 func (w *world) hostsExcept(hosts []string) []string {
 	return slices.DeleteFunc(slices.Clone(w.hosts), func(h string) bool { return slices.Contains(hosts, h) })
 }
 
-// forEachGroup does something for all groups side by side.
+// forEachGroup calls do for all groups concurrently.
 func (w *world) forEachGroup(do func(*group) error) error {
 	return lab.Each(w.groups, func(g *group) error {
 		if err := do(g); err != nil {
@@ -177,7 +178,8 @@ func (w *world) forEachGroup(do func(*group) error) error {
 	})
 }
 
-// until polls a check for up to patience. If the run is interrupted, it returns the cause alone.
+// until polls check for up to waitLimit. If the run is interrupted, it returns only the cause of
+// the interruption.
 func until(ctx context.Context, what string, check func() error) error {
 	err := wait.Poller{Limit: waitLimit, Interval: 100 * time.Millisecond}.Until(ctx, func(context.Context) error { return check() })
 	switch {

@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
-// The pauses of a writer between two writes.
+// These are the pauses between two writes of a writer.
 const (
 	idlePause = 150 * time.Millisecond
 	busyPause = 10 * time.Millisecond
@@ -31,19 +31,19 @@ const (
 
 func (r route) String() string { return [...]string{"by Sentinel", "through a proxy"}[r] }
 
-// application is a writer on a host of its own. It records which server responds to each write.
+// application is a writer that records which server responds to each write.
 type application struct {
 	*writer.Writer
 	name  string
 	group *group
 	route route
-	// node is the one whose proxy it uses. The writer runs on that node's app host.
+	// node is the node whose proxy the writer uses. The writer runs on that node's app host.
 	node *node
 
 	// These fields belong to the writer's goroutine.
 	client *redis.Client
-	epoch  uint64 // the oldest epoch whose master it may reach
-	failed bool   // whether the last pipeline failed
+	epoch  uint64 // epoch is the oldest epoch whose master the writer may reach.
+	failed bool   // failed is true if the last pipeline failed.
 }
 
 func (w *world) addWriters(g *group, r route) {
@@ -66,7 +66,8 @@ func (w *application) connect(nodes []*node) *redis.Client {
 		o.Dialer, o.ReadTimeout, o.PoolSize, o.PipelinePoolSize = w.dial, 2*downAfter, 1, -1
 		return redis.NewClient(o)
 	}
-	// DialTimeout includes the look-up. It is long enough for go-redis to give a silent node up and to ask the others.
+	// DialTimeout includes the master lookup. It is long enough for go-redis to give up on an
+	// unresponsive node and query the others.
 	o := &redis.FailoverOptions{
 		MasterName: w.group.Name, Dialer: w.dial, Protocol: 2, DisableIdentity: true, MaxRetries: -1, DialerRetries: 1,
 		PoolSize: lab.Plain("").PoolSize, PipelinePoolSize: -1, DialTimeout: 3 * time.Second, ReadTimeout: 500 * time.Millisecond,
@@ -77,7 +78,8 @@ func (w *application) connect(nodes []*node) *redis.Client {
 	return redis.NewFailoverClient(o)
 }
 
-// start starts to write. A writer by Sentinel keeps its client. A writer through a proxy reconnects after an error and after 50 writes.
+// start starts writing. A writer that uses the Sentinel protocol keeps its client. A writer that
+// uses a proxy reconnects after an error and after every 50 writes.
 func (w *application) start(ctx context.Context, in *world) {
 	pause := func() time.Duration {
 		if in.busy.Load() && !w.failed {
@@ -120,7 +122,8 @@ func (w *application) send(ctx context.Context, next *writer.Write) error {
 
 var errNotAcknowledged = errors.New("SET was not acknowledged")
 
-// checkServed returns an error unless the last acknowledged write was sent since then, and went to a server that is wanted.
+// checkServed returns an error unless the last acknowledged write was sent after since, to a server
+// that wanted accepts.
 func (w *application) checkServed(since time.Time, wanted func(server string) bool) error {
 	last, failure := w.Latest()
 	if last.Sent.After(since) && last.Server != "" && wanted(last.Server) {

@@ -9,22 +9,24 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
-// value is what probes write.
+// value is the value that probe writes set.
 const value = "x"
 
-// checksPerWrite is after how many steps a write is looked for. Then its key is deleted, so that a full copy takes as long in the last hour as in the first minute.
+// checksPerWrite is the number of steps after which a write is verified. Its key is then deleted,
+// so that full resyncs do not get slower during a long run.
 const checksPerWrite = 4
 
-// write is one that was acknowledged.
+// write is an acknowledged write.
 type write struct {
 	// Server is empty if the connection broke before the server identified itself.
 	writer.Write
 	route route
-	// found counts the steps after which all three servers had it.
+	// found counts the steps after which all three servers had the write.
 	found int
 }
 
-// takeWrites returns the writes to check in this step: those carried over, and then the new ones in the order of their acknowledgements.
+// takeWrites returns the writes to verify in this step: first those carried over, then the new ones
+// in order of acknowledgement.
 func (g *group) takeWrites() []write {
 	var fresh []write
 	for _, a := range g.writers {
@@ -38,7 +40,8 @@ func (g *group) takeWrites() []write {
 	return append(carried, fresh...)
 }
 
-// verifyWrites returns the writes that all servers have and those that none has. It returns an error if the servers differ.
+// verifyWrites splits writes into those that all servers have and those that no server has. It
+// returns an error if the servers differ.
 func (g *group) verifyWrites(ctx context.Context, writes []write) (found, lost []write, err error) {
 	missingOn := map[string]int{}
 	for _, s := range g.servers {
@@ -63,7 +66,8 @@ func (g *group) verifyWrites(ctx context.Context, writes []write) (found, lost [
 	return found, lost, nil
 }
 
-// carryOver carries the writes that were found over to the next step, and deletes those that were found often enough.
+// carryOver keeps the found writes for the next step, and deletes the keys that have been verified
+// checksPerWrite times.
 func (g *group) carryOver(ctx context.Context, found []write) {
 	var done []write
 	for _, w := range found {
@@ -74,7 +78,7 @@ func (g *group) carryOver(ctx context.Context, found []write) {
 		}
 	}
 	for part := range slices.Chunk(done, 1000) {
-		g.master.client.Del(ctx, writer.Keys(baseWrites(part))...) // a key that stays does no harm
+		g.master.client.Del(ctx, writer.Keys(baseWrites(part))...) // A leftover key is harmless.
 	}
 }
 
@@ -86,7 +90,8 @@ func baseWrites(writes []write) []writer.Write {
 	return out
 }
 
-// longestGap returns the longest time since then in which no writer of that route had one of the writes acknowledged.
+// longestGap returns the longest interval after since in which none of the writes on route r was
+// acknowledged.
 func longestGap(writes []write, r route, since time.Time) time.Duration {
 	return writer.LongestGap(baseWrites(slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.route != r })), since)
 }

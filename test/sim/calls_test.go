@@ -10,9 +10,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// The functions of this file return one order each: its call, and what the state shows afterwards.
+// This file defines the operator commands. Each consists of an RPC and a predicate that recognizes
+// its effect in the state.
 
-// spare names the master that operators add and remove. No fault is aimed at its instance.
+// spare is the name of the master that operators add and remove. No fault targets its instance.
 const spare = "spare"
 
 var spareAddr = raftfsm.Addr{Host: "10.7.0.1", Port: 6379}
@@ -21,7 +22,8 @@ func protoAddr(a raftfsm.Addr) *sentinelv1.Address {
 	return &sentinelv1.Address{Host: a.Host, Port: uint32(a.Port)}
 }
 
-// masterMatches returns whether a state has a master, and shows holds for it.
+// masterMatches returns a predicate that is true if a state has the named master and shows is true
+// for it.
 func masterMatches(name string, shows func(*raftfsm.Master) bool) func(*raftfsm.State) bool {
 	return func(s *raftfsm.State) bool {
 		m, ok := s.Master(name)
@@ -29,7 +31,7 @@ func masterMatches(name string, shows func(*raftfsm.Master) bool) func(*raftfsm.
 	}
 }
 
-// failoversOf returns the failovers of a master, the open one last.
+// failoversOf returns the past failovers of a master, followed by the one in progress, if any.
 func failoversOf(m *raftfsm.Master) []*raftfsm.Failover {
 	if m.Failover == nil {
 		return m.History
@@ -108,7 +110,8 @@ func resumeGroup(name string) *command {
 	}
 }
 
-// resolveHold has the instances of a held group follow the committed master. It ends a pause too.
+// resolveHold returns a command that makes the instances of a held group replicate from the
+// recorded master. The command also ends a pause.
 func resolveHold(name string) *command {
 	o := resumeGroup(name)
 	o.kind = "settle a hold"
@@ -138,7 +141,8 @@ func endMaintenance(name string, a raftfsm.Addr) *command {
 	}
 }
 
-// discardQuarantine gives up the data of a quarantined instance. The instance may be quarantined again later, which is another quarantine.
+// discardQuarantine returns a command that discards the data of a quarantined instance. A later
+// quarantine of the same instance is a different subject.
 func discardQuarantine(name string, in raftfsm.Instance) *command {
 	return &command{
 		kind: "discard quarantine", subject: fmt.Sprint("quarantine of ", in.Addr, " since ", in.Quarantine.SinceMs),

@@ -12,7 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// invariants hold at every moment of every run. A check returns what is wrong, or "".
+// invariants must be true at every moment of every run. A check returns a description of the
+// violation, or "".
 var invariants = []struct {
 	breach string
 	check  func(*harness) string
@@ -25,25 +26,28 @@ var invariants = []struct {
 	{"masters replaced that answered and had more data", (*harness).checkHealthyMasterKept},
 }
 
-// checker holds what the invariants need of earlier looks.
+// checker holds the data that the invariants keep between checks.
 type checker struct {
-	// masters is the one committed master of each epoch of each group.
+	// masters is the recorded master of each epoch of each group.
 	masters map[groupEpoch]raftfsm.Addr
-	// epochs is the highest that each node has shown of each group.
+	// epochs is the highest epoch that each node has had for each group.
 	epochs map[nodeGroup]uint64
-	// states are hashes of snapshots by index, of any node; hashed is the last state of each.
+	// states holds the snapshot hash for each log index, from any node. hashed is the state that
+	// was last hashed for each node.
 	states   map[uint64][sha256.Size]byte
 	hashed   map[*simNode]*raftfsm.State
 	compared time.Time
-	// commands are the REPLICAOF commands that instances have obeyed since the last look, and logged is the length of their log.
+	// commands holds the successful REPLICAOF commands since the previous check. logged is the
+	// number of entries of the Redis command log that have been read.
 	commands []fakeredis.Command
 	logged   int
 	terms    map[raftfsm.Addr]uint64
-	// steppedDown is the last REPLICAOF of each instance by which it followed another.
+	// steppedDown is the last REPLICAOF that pointed each instance at a master.
 	steppedDown map[raftfsm.Addr]fakeredis.Command
-	// reachableSince is since when each node has had answers from each instance that was a master all the time, by the node's host.
+	// reachableSince maps a master's host and a node's host to the time since which the instance
+	// has continuously been the master and reachable from that node.
 	reachableSince map[direction]time.Time
-	// broken is the first invariant that did not hold.
+	// broken is the name of the first invariant that was violated.
 	broken string
 }
 
@@ -64,7 +68,7 @@ func newChecker() checker {
 	}
 }
 
-// checkInvariants checks all invariants now. It reports the first violation alone.
+// checkInvariants checks all invariants. Only the first violation of a run is reported.
 func (w *harness) checkInvariants() {
 	w.t.Helper()
 	c := &w.checker
@@ -83,7 +87,7 @@ func (w *harness) checkInvariants() {
 	}
 }
 
-// changesRole reports whether a command is a REPLICAOF that was obeyed.
+// changesRole reports whether cmd is a successful REPLICAOF.
 func changesRole(cmd fakeredis.Command) bool {
 	return cmd.Err == "" && (strings.EqualFold(cmd.Args[0], "replicaof") || strings.EqualFold(cmd.Args[0], "slaveof"))
 }
@@ -91,7 +95,8 @@ func changesRole(cmd fakeredis.Command) bool {
 // isPromotion reports whether a REPLICAOF is REPLICAOF NO ONE.
 func isPromotion(cmd fakeredis.Command) bool { return strings.EqualFold(cmd.Args[1], "no") }
 
-// checkAcknowledgedChanges checks that each node has every change that was acknowledged, once it has the revision of the answer.
+// checkAcknowledgedChanges checks that a node has every acknowledged change once it has applied the
+// revision in the response.
 func (w *harness) checkAcknowledgedChanges() string {
 	for _, n := range w.alive() {
 		s := n.State()
@@ -102,7 +107,8 @@ func (w *harness) checkAcknowledgedChanges() string {
 	return ""
 }
 
-// checkOneMasterPerEpoch checks that all nodes and their histories have the same master for an epoch, and that no node's epoch falls.
+// checkOneMasterPerEpoch checks that all nodes and their histories agree on the master of each
+// epoch, and that no node's epoch decreases.
 func (w *harness) checkOneMasterPerEpoch() string {
 	for _, n := range w.alive() {
 		for _, g := range w.groups {
@@ -116,8 +122,10 @@ func (w *harness) checkOneMasterPerEpoch() string {
 	return ""
 }
 
+// checkEpochs checks one node's view of a master against all earlier observations, and records it.
 func (c *checker) checkEpochs(n *simNode, m *raftfsm.Master) string {
-	// A node that is loading answers nothing: after a restart its log may be behind the leader's state that it had answered with.
+	// A loading node serves no requests. After a restart, its log may be behind the leader's state
+	// that it served earlier.
 	was := c.epochs[nodeGroup{n, m.Name}]
 	if m.Epoch < was && !n.Status().Loading {
 		return fmt.Sprintf("epoch fell from %d to %d", was, m.Epoch)
@@ -148,7 +156,8 @@ func (c *checker) checkEpochs(n *simNode, m *raftfsm.Master) string {
 	return ""
 }
 
-// checkSnapshotsMatch compares snapshots about once a second, with all that were taken before.
+// checkSnapshotsMatch checks that all snapshots at the same log index are identical, including
+// those from earlier checks. It runs at most once a second.
 func (w *harness) checkSnapshotsMatch() string {
 	c := &w.checker
 	if time.Since(c.compared) < time.Second {
@@ -174,7 +183,8 @@ func (w *harness) checkSnapshotsMatch() string {
 	return ""
 }
 
-// checkTermOrder checks that no earlier term changes a role at an instance once a later one has.
+// checkTermOrder checks that an instance never accepts a role change from an earlier Raft term
+// after one from a later term.
 func (w *harness) checkTermOrder() string {
 	c := &w.checker
 	for _, cmd := range c.commands {
@@ -194,7 +204,8 @@ func (w *harness) checkTermOrder() string {
 	return ""
 }
 
-// failoverOfPromotion returns the failover for which a command has promoted its instance; nil where it is no promotion, or for none.
+// failoverOfPromotion returns the failover for which cmd promoted its instance. It returns nil if
+// cmd is not a promotion or belongs to no failover.
 func (w *harness) failoverOfPromotion(cmd fakeredis.Command) *raftfsm.Failover {
 	m, ok := w.state().Owner(cmd.Instance)
 	if !ok || !isPromotion(cmd) {
@@ -208,7 +219,8 @@ func (w *harness) failoverOfPromotion(cmd fakeredis.Command) *raftfsm.Failover {
 	return nil
 }
 
-// checkSwitchoversLossless checks that the candidate of a switchover is promoted after the old master has stepped down, and with all that this one had then.
+// checkSwitchoversLossless checks that a switchover promotes its candidate only after the old
+// master has been demoted, and only if the candidate has all of the old master's data.
 func (w *harness) checkSwitchoversLossless() string {
 	c := &w.checker
 	for _, cmd := range c.commands {
@@ -226,8 +238,9 @@ func (w *harness) checkSwitchoversLossless() string {
 	return ""
 }
 
-// checkHealthyMasterKept checks that no replica is promoted without an order that has less data than the committed master, where that has answered whoever promotes it for a while,
-// and so many nodes that the others are no quorum.
+// checkHealthyMasterKept checks that no automatic failover replaces a healthy master with a replica
+// that has less data. A master is healthy if, for twice down-after, it has been reachable from the
+// promoting node and from so many nodes that the rest are not a quorum.
 func (w *harness) checkHealthyMasterKept() string {
 	c := &w.checker
 	for _, cmd := range c.commands {

@@ -17,13 +17,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// command is what an operator asks of one node, once.
+// command is an operator's request. It is sent once, to one node.
 type command struct {
 	kind string
-	// subject is what it changes. Of the orders for one subject the last one counts, and one at a time is under way.
+	// subject identifies what the command changes. Only one command per subject is pending at a
+	// time, and the latest one wins.
 	subject string
 	send    func(context.Context, services) (revisioned, error)
-	// isApplied reports whether a state has the change; nil where the order leaves nothing there.
+	// isApplied reports whether a state contains the change. It is nil if the command leaves no
+	// trace in the state.
 	isApplied func(*raftfsm.State) bool
 
 	outcome  outcome
@@ -46,14 +48,14 @@ const (
 	unknown
 )
 
-// commandLog are all that were given.
+// commandLog records all submitted commands.
 type commandLog struct {
 	running sync.WaitGroup
 	mu      sync.Mutex
 	all     []*command
 }
 
-// ambiguousReasons are the reasons of errors after which a change may have been made.
+// ambiguousReasons lists the errors after which the change may or may not have been made.
 var ambiguousReasons = []sentinelv1.ErrorReason{
 	sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME,
 }
@@ -67,7 +69,8 @@ func (w *harness) connect(host string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+host+":26479", w.dialOption(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 }
 
-// submit sends an order to a node that runs, unless another for its subject is under way. It does not wait for the answer.
+// submit sends a command to a node without waiting for the response. It does nothing if the node is
+// down or another command for the same subject is pending.
 func (w *harness) submit(o *command, via *simNode) {
 	w.t.Helper()
 	s := &w.commands
@@ -101,8 +104,9 @@ func (w *harness) submit(o *command, via *simNode) {
 	})
 }
 
-// findLost returns an acknowledged order that a state at or after its revision does not show, or nil. An order may be undone by a later one that was not
-// refused, and by any whose outcome is unknown.
+// findLost returns an acknowledged command that is missing from state although state has reached
+// its revision, or nil. A command may have been overridden by a later command that was not refused,
+// or by any command with an unknown outcome.
 func (s *commandLog) findLost(state *raftfsm.State) *command {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +125,7 @@ next:
 	return nil
 }
 
-// randomCommand chooses an order. id is a number that no other order has.
+// randomCommand returns a random command. id must be unique.
 func (w *harness) randomCommand(r rng, id int) *command {
 	g, n := w.groups[r.IntN(len(w.groups))], w.nodesLeaderFirst()[r.IntN(len(w.nodes))]
 	in := g.instances[r.IntN(len(g.instances))].Addr()
@@ -153,8 +157,9 @@ func (w *harness) randomCommand(r rng, id int) *command {
 	return switchover(g.name, text)
 }
 
-// pendingCommands returns the orders that operators have yet to give: they end each pause, maintenance, quarantine and drain, settle the holds that may occur, and remove the
-// member that is to leave.
+// pendingCommands returns the commands that operators still need to submit to clean up. They end
+// each pause, maintenance, quarantine and drain, resolve the permitted holds, and remove the
+// leaving member.
 func (w *harness) pendingCommands() (open []*command) {
 	s := w.state()
 	if w.leaving != nil && !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return !w.isVoter(n) }) {
@@ -186,7 +191,8 @@ func (w *harness) pendingCommands() (open []*command) {
 	return open
 }
 
-// discardOldMaster waits until an old master with significant writes of its own is quarantined, and discards its data.
+// discardOldMaster waits until an old master with significant writes of its own is quarantined, and
+// discards its data.
 func (w *harness) discardOldMaster(old *fakeredis.Instance) {
 	w.t.Helper()
 	keys := old.State().Keys
@@ -199,8 +205,9 @@ func (w *harness) discardOldMaster(old *fakeredis.Instance) {
 	w.submit(discardQuarantine(m.Name, *m.InstanceRef(old.Addr())), w.leader())
 }
 
-// mayBeHeld reports whether the candidate of a failover that was given up is a master, and was written to since its promotion. Both masters have writes of
-// their own then, between which the cluster has a person choose.
+// mayBeHeld reports whether the candidate of an aborted failover is a master and has been written
+// to since its promotion. Both masters then have their own writes, and the cluster leaves the
+// choice to an operator.
 func (g *group) mayBeHeld(m *raftfsm.Master) bool {
 	return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
 		is := in.State()

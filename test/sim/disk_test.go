@@ -11,10 +11,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
-// disk is what a node writes Raft's log, term and vote to. A fault of it outlasts a restart.
+// disk is the simulated storage for a node's Raft log, term and vote. A disk fault persists across
+// restarts.
 type disk struct{ fault atomic.Pointer[diskFault] }
 
-// diskFault has each write wait, or fail with err. over is closed when it ends.
+// diskFault delays each write by wait, or fails it with err. ended is closed when the fault ends.
 type diskFault struct {
 	wait  time.Duration
 	err   error
@@ -22,7 +23,7 @@ type diskFault struct {
 	hits  atomic.Int64
 }
 
-// wrapStores returns what puts the disk under the stores of a process.
+// wrapStores returns a hook that subjects the Raft stores of process p to the disk's faults.
 func (d *disk) wrapStores(p *process) node.WrapStores {
 	return func(logs raft.LogStore, stable raft.StableStore) (raft.LogStore, raft.StableStore) {
 		s := faultyStores{logs, stable, d, p}
@@ -37,7 +38,8 @@ type faultyStores struct {
 	process *process
 }
 
-// write does a write where the disk and the process allow it.
+// write calls do after any pause or disk delay. It returns an error instead if the disk fails
+// writes or the process has been killed.
 func (s faultyStores) write(do func() error) error {
 	s.process.waitWhilePaused(nil)
 	if f := s.disk.fault.Load(); f != nil {
@@ -54,7 +56,7 @@ func (s faultyStores) write(do func() error) error {
 		}
 	}
 	if isClosed(s.process.dead) {
-		return syscall.ENOSPC // the only error that a node can stop after
+		return syscall.ENOSPC // This is the only error after which a node can still shut down.
 	}
 	return do()
 }
@@ -73,7 +75,8 @@ func (s faultyStores) Set(key, value []byte) error {
 	return s.write(func() error { return s.StableStore.Set(key, value) })
 }
 
-// SetUint64 is spared EIO: hashicorp/raft panics where it cannot write its term, which would end the test and not the node.
+// SetUint64 never returns EIO. hashicorp/raft panics if it cannot write its term, which would crash
+// the whole test instead of one node.
 func (s faultyStores) SetUint64(key []byte, value uint64) error {
 	do := func() error { return s.StableStore.SetUint64(key, value) }
 	if err := s.write(do); !errors.Is(err, syscall.EIO) {

@@ -1,3 +1,4 @@
-// Package sim runs clusters of whole nodes in one process and in virtual time: the daemons as they are, over a network in
-// memory whose links can be cut, and the simulated Redis instances of test/fakeredis. Hours pass in seconds.
+// Package sim runs clusters of complete nodes in one process and in virtual time. The unmodified
+// daemons communicate over an in-memory network whose links can be cut, and monitor the simulated
+// Redis instances of test/fakeredis. Hours of virtual time pass in seconds.
 package sim

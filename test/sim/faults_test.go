@@ -10,31 +10,33 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// fault is one kind of thing that goes wrong.
+// fault is one kind of failure that the simulation can inject.
 type fault struct {
 	name string
-	// begin makes it happen. mend ends it, and reports whether it took effect; it is nil where the fault cannot happen now.
+	// begin injects the fault. The returned function ends the fault and reports whether it took
+	// effect. begin returns nil if the fault cannot be injected now.
 	begin func(w *harness, at target) (stop func() bool)
-	// solo says how the time without a master is measured for it.
+	// solo selects how the fault is injected when its outage is measured.
 	solo soloMode
 }
 
-// target is whom a fault is aimed at. dice choose the rest.
+// target is the node and the instance that a fault is aimed at. rng makes the fault's other random
+// choices.
 type target struct {
 	node     *simNode
 	instance *fakeredis.Instance
 	rng      rng
 }
 
-// soloMode says how a fault is tried in a cluster that has no other.
+// soloMode selects how a fault is injected into a cluster that has no other fault.
 type soloMode int
 
 const (
-	// notSolo: it may leave no majority that reaches a replica.
+	// notSolo excludes a fault, because it may leave no majority that can reach a replica.
 	notSolo soloMode = iota
-	// atMaster: it is aimed at a master.
+	// atMaster aims the fault at a master.
 	atMaster
-	// atLeader: it is aimed at the leader, and a master crashes at the same moment.
+	// atLeader aims the fault at the leader and crashes a master at the same moment.
 	atLeader
 )
 
@@ -63,7 +65,8 @@ var faults = []fault{
 	{"disk fails writes", failDisk(syscall.EIO), atLeader},
 }
 
-// nodesLeaderFirst returns the nodes, with the one first that leads in the highest term. Faults are aimed by this order, because a seed does not fix who is elected.
+// nodesLeaderFirst returns the nodes, starting with the leader that has the highest term. Faults
+// select their target by this order, because a seed does not determine which node is elected.
 func (w *harness) nodesLeaderFirst() []*simNode {
 	first, term := 0, uint64(0)
 	for i, n := range w.nodes {
@@ -74,7 +77,8 @@ func (w *harness) nodesLeaderFirst() []*simNode {
 	return slices.Concat(w.nodes[first:], w.nodes[:first])
 }
 
-// randomTarget chooses a node and an instance: the leader and a master in half of the cases at least.
+// randomTarget chooses a node and an instance. The node is the leader, and the instance a master,
+// each with a probability of at least one half.
 func (w *harness) randomTarget(r rng) target {
 	g := w.groups[r.IntN(len(w.groups))]
 	at := target{node: w.nodesLeaderFirst()[r.IntN(2)*r.IntN(len(w.nodes))], instance: g.instances[r.IntN(len(g.instances))], rng: r}
@@ -84,7 +88,7 @@ func (w *harness) randomTarget(r rng) target {
 	return at
 }
 
-// masterOf returns the committed master of a group.
+// masterOf returns the recorded master of a group.
 func (w *harness) masterOf(g *group) *fakeredis.Instance {
 	w.t.Helper()
 	m, ok := w.state().Master(g.name)
@@ -94,7 +98,8 @@ func (w *harness) masterOf(g *group) *fakeredis.Instance {
 	return w.redis.Instance(m.Address)
 }
 
-// alwaysEffective returns a mend for a fault that takes effect as it begins.
+// alwaysEffective wraps the function that ends a fault, for faults that take effect as soon as they
+// begin.
 func alwaysEffective(stop func()) func() bool {
 	return func() bool {
 		stop()
@@ -160,7 +165,7 @@ func crashAll(w *harness, _ target) func() bool {
 	return alwaysEffective(func() { w.revive(all...) })
 }
 
-// revive starts the nodes that were not replaced or removed meanwhile.
+// revive starts the given nodes, except those that have since been replaced or removed.
 func (w *harness) revive(nodes ...*simNode) {
 	for _, n := range nodes {
 		if slices.Contains(w.nodes, n) {
@@ -180,7 +185,8 @@ func (w *harness) cut(ways map[direction]bool) func() bool {
 	return w.breakLinks(&linkFault{directions: ways, cut: true})
 }
 
-// isolateNode cuts a node off from the other nodes, and in half of the cases from the instances too.
+// isolateNode partitions a node from the other nodes and, in half of the cases, from the instances
+// too.
 func isolateNode(w *harness, at target) func() bool {
 	from := w.nodeHosts()
 	if at.rng.IntN(2) == 0 {
@@ -189,7 +195,8 @@ func isolateNode(w *harness, at target) func() bool {
 	return w.cut(directionsBetween([]string{at.node.host}, from))
 }
 
-// isolateNodeOneWay has a node hear no other, or no other hear it.
+// isolateNodeOneWay drops either all packets from the other nodes to a node, or all packets in the
+// opposite direction.
 func isolateNodeOneWay(w *harness, at target) func() bool {
 	ways, inward := directionsBetween([]string{at.node.host}, w.nodeHosts()), at.rng.IntN(2) == 0
 	maps.DeleteFunc(ways, func(way direction, _ bool) bool { return (way.from == at.node.host) == inward })
@@ -209,7 +216,8 @@ func splitHosts(w *harness, at target) func() bool {
 	return w.cut(directionsBetween(sides[0], sides[1]))
 }
 
-// cutAtRandom cuts each way by itself, which makes partitions of any shape.
+// cutAtRandom cuts each direction of each link independently, which creates partitions of any
+// shape.
 func cutAtRandom(w *harness, at target) func() bool {
 	ways, share, hosts := map[direction]bool{}, 0.05+0.3*at.rng.Float64(), w.allHosts()
 	for _, from := range hosts {
@@ -222,18 +230,18 @@ func cutAtRandom(w *harness, at target) func() bool {
 	return w.cut(ways)
 }
 
-// slowLinks has the packets from and to a node take 10 to 600 ms.
+// slowLinks delays the packets to and from a node by 10 to 600 ms.
 func slowLinks(w *harness, at target) func() bool {
 	latency := 10*time.Millisecond + at.rng.Duration(590*time.Millisecond)
 	return w.breakLinks(&linkFault{directions: directionsBetween([]string{at.node.host}, w.allHosts()), latency: latency})
 }
 
-// lossyLinks loses 5 to 40 % of the packets from and to a node.
+// lossyLinks drops 5 to 40% of the packets to and from a node.
 func lossyLinks(w *harness, at target) func() bool {
 	return w.breakLinks(&linkFault{directions: directionsBetween([]string{at.node.host}, w.allHosts()), loss: 0.05 + 0.35*at.rng.Float64(), rng: at.rng})
 }
 
-// slowDisk has each write take 20 to 800 ms.
+// slowDisk delays each write by 20 to 800 ms.
 func slowDisk(_ *harness, at target) func() bool {
 	return breakDisk(at.node, &diskFault{wait: 20*time.Millisecond + at.rng.Duration(780*time.Millisecond)})
 }
@@ -246,6 +254,7 @@ func failDisk(err error) func(*harness, target) func() bool {
 	return func(_ *harness, at target) func() bool { return breakDisk(at.node, &diskFault{err: err}) }
 }
 
+// breakDisk injects a disk fault. It returns nil if the disk already has one.
 func breakDisk(n *simNode, f *diskFault) func() bool {
 	f.ended = make(chan struct{})
 	if !n.disk.fault.CompareAndSwap(nil, f) {

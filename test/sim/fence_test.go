@@ -11,8 +11,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// A master is cut off with one node, and perhaps with a replica. With a fence it stops to take writes soon after its replicas are gone; without one, two
-// masters take them until the partition ends.
+// A master is partitioned together with one node, and possibly a replica. With a fence, it stops
+// accepting writes soon after it loses its replicas. Without a fence, the split-brain lasts until
+// the partition ends.
 func TestFenceInAPartition(t *testing.T) {
 	for _, option := range []string{"on", "off"} {
 		for _, replicas := range []int{1, 2, 3, 4} {
@@ -24,7 +25,9 @@ func TestFenceInAPartition(t *testing.T) {
 					simulate(t, 3, func(t *testing.T, w *harness) {
 						w.start()
 						w.addRedis(replicas)
-						if replicas == 4 { // the one that stays with the master is never promoted, and answers it
+						// The replica that stays with the master keeps acknowledging it, and is
+						// never promoted.
+						if replicas == 4 {
 							w.instances[1].SetPriority(0)
 						}
 						w.monitorDefaultGroup(2, "fence", option)
@@ -60,7 +63,7 @@ func TestFenceInAPartition(t *testing.T) {
 	}
 }
 
-// countWritable counts the instances that take writes.
+// countWritable returns the number of instances that accept writes.
 func (w *harness) countWritable() int {
 	n := 0
 	for _, in := range w.instances {
@@ -71,7 +74,8 @@ func (w *harness) countWritable() int {
 	return n
 }
 
-// partition cuts a node and some instances off from all others, or lets them back.
+// partition isolates a node and some instances from all others if on is true, and reconnects them
+// otherwise.
 func (w *harness) partition(n *simNode, some []*fakeredis.Instance, on bool) {
 	inside := map[raftfsm.Addr]bool{}
 	for _, in := range some {

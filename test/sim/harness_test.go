@@ -30,13 +30,13 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The runtime's goroutine for signals must not be born in a bubble.
+	// Start the runtime's signal goroutine now, because it must not start inside a synctest bubble.
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
 	os.Exit(m.Run())
 }
 
-// harness is a cluster of whole nodes and the Redis instances that they watch.
+// harness is a cluster of complete nodes and the Redis instances that they monitor.
 type harness struct {
 	t     *testing.T
 	net   *Network
@@ -44,27 +44,29 @@ type harness struct {
 	links links
 	log   *logBuffer
 	dir   string
-	// nodes are the members, and those that are to become one. The cluster was founded by as many as size says.
+	// nodes holds the members and the nodes that are joining. size is the initial number of nodes.
 	nodes []*simNode
 	size  int
-	// leaving is the member that operators are to remove; removed are the nodes that they have removed.
+	// leaving is the member that operators are about to remove. removed holds the nodes that they
+	// have removed.
 	leaving *simNode
 	removed []*simNode
-	// hosts counts the hosts that nodes were given.
+	// hosts counts the host addresses assigned to nodes.
 	hosts  int
 	groups []*group
-	// instances of the group "m", 10.9.0.1 first.
+	// instances holds the instances of the default group "m", starting with 10.9.0.1.
 	instances []*fakeredis.Instance
 	newest    *raftfsm.State
 	checker   checker
 	commands  commandLog
 	stats     stats
-	// holds are those that operators had to settle.
+	// holds is the set of holds that operators had to resolve.
 	holds map[groupEpoch]bool
-	// useProxies: clients go to the nodes' proxies; visits counts those that reached an instance.
+	// useProxies gives each node a proxy and a client for it. proxyHits counts the client
+	// connections that reached an instance.
 	useProxies bool
 	proxyHits  atomic.Int64
-	// brief: a failure is reported without the state of everything.
+	// brief omits the cluster dump from failure messages.
 	brief bool
 }
 
@@ -74,7 +76,7 @@ type group struct {
 	instances []*fakeredis.Instance
 }
 
-// logBuffer takes the logs of all nodes.
+// logBuffer collects the logs of all nodes. It is cleared when it exceeds 64 MiB.
 type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -89,7 +91,7 @@ func (j *logBuffer) Write(p []byte) (int, error) {
 	return j.buf.Write(p)
 }
 
-// prefixed marks the lines of one node.
+// prefixed is a writer that adds a node's prefix to each write.
 type prefixed struct {
 	to   io.Writer
 	text string
@@ -100,14 +102,15 @@ func (p prefixed) Write(b []byte) (int, error) {
 	return len(b), err
 }
 
-// simulate runs a test in virtual time. SIM_LOG names a directory that takes the logs of each test that fails.
+// simulate runs a test in virtual time, with nodes that have not been started yet. If SIM_LOG names
+// a directory, the logs of a failed test are written there.
 func simulate(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 	t.Helper()
 	base := "/dev/shm"
 	if _, err := os.Stat(base); err != nil {
 		base = ""
 	}
-	dir, err := os.MkdirTemp(base, "sim") //nolint:usetesting // in memory where there is such a place: the disk is no part of virtual time
+	dir, err := os.MkdirTemp(base, "sim") //nolint:usetesting // prefer tmpfs, because real disk I/O only slows the simulation
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +138,8 @@ func simulate(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 	})
 }
 
-// close ends every node, and shows goroutines that remain by the bubble's own check.
+// close stops every node and checks that no connection remains open. The synctest bubble itself
+// detects leaked goroutines.
 func (w *harness) close() {
 	w.log.mu.Lock()
 	if dir := os.Getenv("SIM_LOG"); dir != "" && w.t.Failed() {
@@ -152,14 +156,14 @@ func (w *harness) close() {
 	}
 	w.commands.running.Wait()
 	w.redis.Close()
-	time.Sleep(time.Minute) // raft's last calls run into their time limits
+	time.Sleep(time.Minute) // Let Raft's last calls time out.
 	synctest.Wait()
 	if c := w.net.Conns(); c != 0 && !w.t.Failed() {
 		w.t.Errorf("%d connections are open after the end", c)
 	}
 }
 
-// start starts all nodes and waits for a cluster in which each is registered and votes.
+// start starts all nodes and waits until each is a registered voter and knows the leader.
 func (w *harness) start() {
 	w.t.Helper()
 	for _, n := range w.nodes {
@@ -177,13 +181,13 @@ func (w *harness) start() {
 
 const downAfter = time.Second
 
-// address is that of the instance number i of the group "m", from 1.
+// address returns the address of instance i of the group "m", counting from 1.
 func address(i int) raftfsm.Addr { return raftfsm.Addr{Host: fmt.Sprintf("10.9.0.%d", i), Port: 6379} }
 
-// addRedis makes the group "m".
+// addRedis creates the default group "m".
 func (w *harness) addRedis(replicas int) { w.instances = w.addGroup("m", replicas).instances }
 
-// addGroup makes a master and replicas, each on a host of its own.
+// addGroup creates a master and its replicas, each on its own host.
 func (w *harness) addGroup(name string, replicas int) *group {
 	g := &group{name: name}
 	for i := range 1 + replicas {
@@ -200,14 +204,15 @@ func (w *harness) addGroup(name string, replicas int) *group {
 	return g
 }
 
-// monitorDefaultGroup has the cluster monitor the group "m" and waits until all of it is known everywhere.
+// monitorDefaultGroup makes the cluster monitor the group "m", and waits until all nodes know its
+// instances.
 func (w *harness) monitorDefaultGroup(quorum int, kv ...string) {
 	w.t.Helper()
 	w.monitor(w.groups[0], quorum, kv...)
 	w.awaitGroups()
 }
 
-// monitor has the cluster monitor a group with these options.
+// monitor makes the cluster monitor a group. kv holds additional option names and values.
 func (w *harness) monitor(g *group, quorum int, kv ...string) {
 	w.t.Helper()
 	via := w.nodes[0]
@@ -218,7 +223,7 @@ func (w *harness) monitor(g *group, quorum int, kv ...string) {
 	}, kv...)...)
 }
 
-// awaitGroups waits until every node knows all instances.
+// awaitGroups waits until every node knows all instances and has seen each replica in sync.
 func (w *harness) awaitGroups() {
 	w.t.Helper()
 	for _, g := range w.groups {
@@ -237,7 +242,7 @@ func (w *harness) awaitGroups() {
 			return true
 		})
 	}
-	w.advanceCoarsely(12 * time.Second) // each node has read INFO
+	w.advanceCoarsely(12 * time.Second) // Let each node read INFO.
 }
 
 // allInstances returns the instances of all groups.
@@ -248,7 +253,8 @@ func (w *harness) allInstances() (all []*fakeredis.Instance) {
 	return all
 }
 
-// threeNodes runs a test with three nodes that watch a master with two replicas, quorum 2.
+// threeNodes runs a test with three nodes that monitor a master and two replicas, with a quorum of
+// 2.
 func threeNodes(t *testing.T, test func(t *testing.T, w *harness)) {
 	t.Helper()
 	simulate(t, 3, func(t *testing.T, w *harness) {
@@ -281,10 +287,10 @@ func (w *harness) mustSendCommand(n *simNode, args ...string) any {
 	return r
 }
 
-// lookup asks one node for the master of the group "m".
+// lookup queries one node for the master of the group "m".
 func (w *harness) lookup(n *simNode) (raftfsm.Addr, error) { return w.lookupOf(n, "m") }
 
-// lookupOf is get-master-addr-by-name on one node.
+// lookupOf sends SENTINEL GET-MASTER-ADDR-BY-NAME to one node.
 func (w *harness) lookupOf(n *simNode, name string) (raftfsm.Addr, error) {
 	r, err := w.sendCommand(n, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
 	if err != nil {
@@ -297,7 +303,7 @@ func (w *harness) lookupOf(n *simNode, name string) (raftfsm.Addr, error) {
 	return raftfsm.ParseAddr(net.JoinHostPort(fmt.Sprint(pair[0]), fmt.Sprint(pair[1])))
 }
 
-// advance lets virtual time pass, and has the checker look every 20 ms of it.
+// advance advances virtual time by d and checks the invariants every 20 ms.
 func (w *harness) advance(d time.Duration) {
 	w.t.Helper()
 	for d > 0 {
@@ -309,7 +315,7 @@ func (w *harness) advance(d time.Duration) {
 	}
 }
 
-// advanceCoarsely lets virtual time pass in long steps.
+// advanceCoarsely advances virtual time by d and checks the invariants only once a second.
 func (w *harness) advanceCoarsely(d time.Duration) {
 	w.t.Helper()
 	for d > 0 {
@@ -323,7 +329,8 @@ func (w *harness) advanceCoarsely(d time.Duration) {
 
 var errNotYet = errors.New("the condition is false")
 
-// poll calls check whenever the cluster has settled, and fails the test with a dump of the cluster if the limit passes first.
+// poll calls check whenever the cluster has settled, and fails the test with a dump of the cluster
+// if the limit passes first.
 func (w *harness) poll(p wait.Poller, what string, check func() error) {
 	w.t.Helper()
 	if err := p.Until(w.t.Context(), func(context.Context) error { synctest.Wait(); return check() }); err != nil {
@@ -342,7 +349,7 @@ func (w *harness) until(what string, limit time.Duration, cond func() bool) {
 	})
 }
 
-// alive are the nodes that run.
+// alive returns the running nodes.
 func (w *harness) alive() (out []*simNode) {
 	for _, n := range w.nodes {
 		if n.up {
@@ -352,7 +359,8 @@ func (w *harness) alive() (out []*simNode) {
 	return out
 }
 
-// leader waits for the one among the nodes that leads with the highest term.
+// leader waits until one of the given nodes, by default the running nodes, is a leader. It returns
+// the leader with the highest term.
 func (w *harness) leader(among ...*simNode) (leader *simNode) {
 	w.t.Helper()
 	if len(among) == 0 {
@@ -379,7 +387,7 @@ func (w *harness) others(n ...*simNode) (out []*simNode) {
 	return out
 }
 
-// master is the group as a node that runs has it.
+// master returns the group "m" from the state of n.
 func (w *harness) master(n *simNode) *raftfsm.Master {
 	w.t.Helper()
 	m, ok := n.State().Master("m")
@@ -389,7 +397,7 @@ func (w *harness) master(n *simNode) *raftfsm.Master {
 	return m
 }
 
-// freshest is the running node that has applied most.
+// freshest returns the running node with the highest applied index.
 func (w *harness) freshest() (best *simNode) {
 	for _, n := range w.alive() {
 		if best == nil || n.State().Index() > best.State().Index() {
@@ -399,7 +407,7 @@ func (w *harness) freshest() (best *simNode) {
 	return best
 }
 
-// state returns the newest state that any node was seen to have.
+// state returns the newest state that has been observed on any node.
 func (w *harness) state() *raftfsm.State {
 	for _, n := range w.nodes {
 		if s := n.State(); w.newest == nil || s.Index() > w.newest.Index() {
@@ -409,7 +417,7 @@ func (w *harness) state() *raftfsm.State {
 	return w.newest
 }
 
-// separate cuts two groups of nodes from each other, both ways.
+// separate cuts the links between two sets of nodes in both directions.
 func (w *harness) separate(a, b []*simNode) { w.between(a, b, w.net.Cut) }
 
 // rejoin undoes separate.
@@ -424,7 +432,7 @@ func (w *harness) between(a, b []*simNode, f func(from, to string)) {
 	}
 }
 
-// convergenceProblem says what is missing until every group is whole; "" for nothing.
+// convergenceProblem returns the first problem of any group, or "" if all groups have converged.
 func (w *harness) convergenceProblem() string {
 	for _, g := range w.groups {
 		if missing := w.groupProblem(g); missing != "" {
@@ -434,8 +442,10 @@ func (w *harness) convergenceProblem() string {
 	return ""
 }
 
-// groupProblem says what is missing until exactly one instance of a group is master and takes writes, it is the committed one on every node, everybody
-// who runs follows it, and no failover is open; "" for nothing.
+// groupProblem describes why a group has not converged, or returns "". A group has converged if all
+// running nodes record and return the same master, that master accepts writes, and all other
+// running instances replicate from it. There must also be no failover in progress, no hold and no
+// ODOWN.
 func (w *harness) groupProblem(g *group) string {
 	var at raftfsm.Addr
 	for _, n := range w.alive() {
@@ -483,7 +493,8 @@ func (w *harness) converge(limit time.Duration) {
 	})
 }
 
-// controlCommands are the commands that changed a role or would have, since the entry number from.
+// controlCommands returns the commands that changed or could have changed a role, starting at index
+// from of the Redis command log.
 func (w *harness) controlCommands(from int) (out []fakeredis.Command) {
 	for _, c := range w.redis.LogFrom(from) {
 		switch strings.ToLower(c.Args[0]) {
@@ -496,7 +507,7 @@ func (w *harness) controlCommands(from int) (out []fakeredis.Command) {
 	return out
 }
 
-// events of one kind in a node's ring, or all for "".
+// events returns the events of one kind in a node's event ring, or all events if kind is empty.
 func (w *harness) events(n *simNode, kind string) (out []raftfsm.Event) {
 	seq, _ := n.State().EventsSince(raftfsm.Cursor{})
 	for e := range seq {
@@ -507,8 +518,9 @@ func (w *harness) events(n *simNode, kind string) (out []raftfsm.Event) {
 	return out
 }
 
-// restingGoroutines passes a minute and returns the lowest goroutine count of the process in that time. The leader connects
-// to the other nodes once a minute and closes those connections when they are idle, so a single count would depend on its moment.
+// restingGoroutines passes a minute and returns the lowest goroutine count of the process in that
+// time. The leader connects to the other nodes once a minute and closes those connections when they
+// are idle, so a single count would depend on its moment.
 func (w *harness) restingGoroutines() int {
 	w.t.Helper()
 	lowest := math.MaxInt
@@ -519,7 +531,8 @@ func (w *harness) restingGoroutines() int {
 	return lowest
 }
 
-// describe returns the state of the nodes, what they have of each group, and what its instances are and were told.
+// describe returns a dump of the nodes, the groups, the instances and the latest control commands.
+// It returns "" if brief is set.
 func (w *harness) describe() string {
 	if w.brief {
 		return ""
@@ -556,12 +569,13 @@ func (w *harness) describe() string {
 	return b.String()
 }
 
-// logf writes a line among the logs of the nodes.
+// logf adds a line with the prefix "sim" to the nodes' logs.
 func (w *harness) logf(format string, args ...any) {
 	fmt.Fprintf(w.log, "sim %s %s\n", time.Now().Format("15:04:05.000000"), fmt.Sprintf(format, args...))
 }
 
-// untilTransient waits in steps shorter than a message takes, for what lasts no longer.
+// untilTransient waits for a short-lived condition. It polls at an interval shorter than the
+// network latency, and does not check the invariants.
 func (w *harness) untilTransient(what string, limit time.Duration, cond func() bool) {
 	w.t.Helper()
 	w.poll(wait.Poller{Limit: limit, Interval: 50 * time.Microsecond}, what, func() error {
@@ -572,7 +586,7 @@ func (w *harness) untilTransient(what string, limit time.Duration, cond func() b
 	})
 }
 
-// killAll ends every node at the same moment.
+// killAll crashes all nodes at the same moment.
 func (w *harness) killAll() {
 	for _, n := range w.nodes {
 		n.kill()
@@ -582,7 +596,8 @@ func (w *harness) killAll() {
 	}
 }
 
-// setUnreachable cuts an instance off from a node, or lets it back.
+// setUnreachable cuts the link between a node and an instance if lost is true, and restores it
+// otherwise.
 func (w *harness) setUnreachable(n *simNode, a raftfsm.Addr, lost bool) {
 	if lost {
 		w.redis.Drop(n.host, a)

@@ -22,8 +22,9 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Operators change and look up masters at any node, and watch the events, under the faults and orders of TestSchedules. What they were answered is
-// linearizable, and each watch has every event once and in order.
+// Operators change and read masters through any node, and watch events, under the faults and
+// commands of TestSchedules. The responses must be linearizable, and each watch must deliver every
+// event once and in order.
 func TestHistories(t *testing.T) {
 	var sum stats
 	defer func() { sum.printHistories(os.Stdout) }()
@@ -37,7 +38,8 @@ func runHistory(t *testing.T, seed int, brief bool, sum *stats) {
 		w.brief = brief
 		began := time.Now()
 		defer func() { sum.addSchedule(w, time.Since(began), true) }()
-		r := newRNG(uint64(seed)).fork() // other faults than those of the schedule with this seed
+		// Forking yields different faults than the schedule with the same seed.
+		r := newRNG(uint64(seed)).fork()
 		w.setUp(r)
 		ctx, stop := context.WithCancel(t.Context())
 		var operators sync.WaitGroup
@@ -55,23 +57,26 @@ func runHistory(t *testing.T, seed int, brief bool, sum *stats) {
 		w.runFaultPhase(r)
 		h.events = watched.check()
 	})
-	h.check(t, brief, sum) // outside of the bubble, for its limit is in real time
+	h.check(t, brief, sum) // This runs outside the bubble because its timeout is in real time.
 	h.checkRaces(t, sum)
 }
 
-// call is what an operator asks for. The value of a master is its failover-timeout, which no two calls give alike; 0 stands for no master.
+// call is an operator's request. The value of a master is its failover-timeout, which is unique for
+// each call. The value 0 means that the master does not exist.
 type call struct {
 	verb, name string
 	value      int64
 }
 
-// answer is what an operator is told: the value or epoch that was read, and whether a change was made. unknown: it may be made, now or at any later time.
+// answer is the response to a call: the value or epoch that was read, and whether a change was
+// made. If unknown is true, the change may take effect at any later time, or never.
 type answer struct {
 	value            int64
 	changed, unknown bool
 }
 
-// model is one master: its value, or for "m" the highest epoch that was told.
+// model is the sequential specification of one master. Its state is the master's value or, for "m",
+// the highest epoch returned so far.
 var model = porcupine.Model{
 	Partition: func(all []porcupine.Operation) [][]porcupine.Operation {
 		of := map[string][]porcupine.Operation{}
@@ -98,7 +103,7 @@ var model = porcupine.Model{
 	},
 }
 
-// The model has to refuse what the test is there to find.
+// The model must reject the anomalies that TestHistories is meant to detect.
 func TestModel(t *testing.T) {
 	monitor := porcupine.Operation{Input: call{"monitor", "a", 7}, Output: answer{changed: true}, Call: 1, Return: 2}
 	for name, tt := range map[string]struct {
@@ -121,7 +126,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// history is all that was asked and answered.
+// history records all calls and their responses.
 type history struct {
 	began  time.Time
 	values atomic.Int64
@@ -129,11 +134,11 @@ type history struct {
 	all    []porcupine.Operation
 	// races has one history for each record that was edited concurrently.
 	races []*record
-	// events counts those that the watches were checked for.
+	// events counts the events checked in the watches.
 	events int
 }
 
-// operate makes one call after the other, each at one node and only once.
+// operate makes random calls until ctx is done. Each call goes to one node and is not retried.
 func (h *history) operate(ctx context.Context, w *harness, id int, r rng) {
 	var conns []*grpc.ClientConn
 	for i := range w.size + spareHosts {
@@ -153,7 +158,8 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r rng) {
 			conn.ResetConnectBackoff()
 			continue
 		}
-		// The names change, so that the calls of unknown outcome do not add up for one master: each doubles the orders that have to be tried.
+		// The name changes every 5 s, so that calls with an unknown outcome do not accumulate for
+		// one master. Each such call doubles the orderings that Porcupine must try.
 		c := call{verbs[r.IntN(len(verbs))], fmt.Sprint("h", int(time.Since(h.began)/(5*time.Second))), 1000 + h.values.Add(1)}
 		if c.verb == "epoch" {
 			c.name = "m"
@@ -175,7 +181,8 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r rng) {
 	}
 }
 
-// noChangeReasons are the errors that promise that nothing was changed. They are left out of the history, where a change that was made nevertheless shows.
+// noChangeReasons lists the errors that guarantee that nothing was changed. Such calls are omitted
+// from the history, so a change that was made anyway shows up as a violation.
 var noChangeReasons = []sentinelv1.ErrorReason{
 	sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_LOADING, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT,
 	sentinelv1.ErrorReason_ERROR_REASON_CONFLICT, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
@@ -206,7 +213,8 @@ func sendCall(ctx context.Context, conn *grpc.ClientConn, c call) (answer, error
 	return answer{value: r.GetMaster().GetOptions().GetFailoverTimeoutMs()}, err
 }
 
-// dropUnobservedSets leaves out each "set" of unknown outcome whose value nobody has read. It fits at the end of any order, and would double those that are tried.
+// dropUnobservedSets removes each "set" with an unknown outcome whose value was never read. Such a
+// call fits at the end of any ordering, and would only double the search.
 func dropUnobservedSets(all []porcupine.Operation) []porcupine.Operation {
 	read := map[int64]bool{}
 	for _, o := range all {
@@ -222,7 +230,7 @@ func dropUnobservedSets(all []porcupine.Operation) []porcupine.Operation {
 
 const notLinearizable = "not linearizable"
 
-// check has Porcupine find an order for the operations, and adds them to sum.
+// check verifies with Porcupine that the history is linearizable, and adds its statistics to sum.
 func (h *history) check(t *testing.T, brief bool, sum *stats) {
 	t.Helper()
 	changes, unknown := 0, 0
@@ -258,7 +266,8 @@ func (h *history) check(t *testing.T, brief bool, sum *stats) {
 	}
 }
 
-// watches are one watch of all events for each node, which begins there and moves by itself.
+// watches holds one event watch per node. Each watch starts at its node and reconnects to other
+// nodes automatically.
 type watches struct {
 	w    *harness
 	stop func()
@@ -294,7 +303,8 @@ func (w *harness) watchEvents(ctx context.Context) *watches {
 	return s
 }
 
-// check holds each watch against the events that the state keeps now, and returns how many it has compared.
+// check compares each watch with the events that the state currently retains, and returns the
+// number of comparisons.
 func (s *watches) check() int {
 	s.w.t.Helper()
 	kept := s.w.events(s.w.freshest(), "")

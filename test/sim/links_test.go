@@ -6,25 +6,26 @@ import (
 	"time"
 )
 
-// links are the faults of the ways between hosts, be they nodes or instances.
+// links holds the active network faults between hosts, both of nodes and of instances.
 type links struct {
 	mu     sync.Mutex
 	faults []*linkFault
 }
 
-// linkFault cuts some ways, or makes them slow or lossy.
+// linkFault cuts a set of directions, or makes them slow or lossy.
 type linkFault struct {
 	directions map[direction]bool
 	cut        bool
 	latency    time.Duration
-	// loss is the share of the packets that are lost, by dice.
+	// loss is the probability that a packet is lost.
 	loss float64
 	rng  rng
-	// hits counts the writes and dials that were held up.
+	// hits counts the writes and dials that the fault has delayed.
 	hits int
 }
 
-// delay returns how much longer a packet takes now. One that is lost is sent again as TCP does it, after 200 ms and then twice as long each time.
+// delay returns the extra delay of a packet that is sent now. A lost packet is retransmitted as in
+// TCP: after 200 ms, and then with doubling intervals.
 func (l *links) delay(from, to string) (d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -43,7 +44,7 @@ func (l *links) delay(from, to string) (d time.Duration) {
 	return d
 }
 
-// has reports whether a way has a fault for which is holds.
+// has reports whether direction w has a fault that satisfies the predicate is.
 func (l *links) has(w direction, is func(*linkFault) bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,13 +55,14 @@ func (l *links) isCut(from, to string) bool {
 	return l.has(direction{from, to}, func(f *linkFault) bool { return f.cut })
 }
 
-// isHealthy reports whether neither way between two hosts has a fault.
+// isHealthy reports whether both directions between two hosts are free of faults.
 func (l *links) isHealthy(a, b string) bool {
 	all := func(*linkFault) bool { return true }
 	return !l.has(direction{a, b}, all) && !l.has(direction{b, a}, all)
 }
 
-// breakLinks begins a fault. mend ends it, and reports whether it has held anything up. A way stays cut until the last of its cuts is mended.
+// breakLinks injects a link fault. The returned function ends it and reports whether it delayed
+// anything. A direction stays cut until all faults that cut it have ended.
 func (w *harness) breakLinks(f *linkFault) (stop func() bool) {
 	l := &w.links
 	l.mu.Lock()
@@ -76,7 +78,8 @@ func (w *harness) breakLinks(f *linkFault) (stop func() bool) {
 	}
 }
 
-// applyCuts has both networks cut or heal these ways, as the faults say. A connection to an instance is cut in both directions where one is.
+// applyCuts cuts or heals the given directions in both simulated networks to match the active
+// faults. A link to an instance is cut in both directions if either direction is cut.
 func (w *harness) applyCuts(ways map[direction]bool) {
 	for way := range ways {
 		if w.links.isCut(way.from, way.to) {
@@ -99,7 +102,7 @@ func (w *harness) applyCuts(ways map[direction]bool) {
 	}
 }
 
-// directionsBetween returns the ways from each of some hosts to each of others, and back.
+// directionsBetween returns both directions between each host in some and each host in others.
 func directionsBetween(some, others []string) map[direction]bool {
 	ways := map[direction]bool{}
 	for _, a := range some {

@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// spareHosts is how many hosts there are for nodes beside those of the founders.
+// spareHosts is the number of hosts available for nodes beyond the initial ones.
 const spareHosts = 2
 
-// restartNodeEmpty crashes a node, and starts it at the same address with an empty directory.
+// restartNodeEmpty crashes a node. When the fault ends, the node starts at the same address with an
+// empty directory.
 func restartNodeEmpty(w *harness, at target) func() bool {
 	if w.membershipProblem() != "" {
 		return nil
@@ -16,7 +17,8 @@ func restartNodeEmpty(w *harness, at target) func() bool {
 	return w.replaceWithEmpty(at.node, at.node.host)
 }
 
-// replaceNode crashes a node for good, and starts one of the same name on a new host.
+// replaceNode crashes a node permanently. When the fault ends, a node with the same name starts on
+// a new host.
 func replaceNode(w *harness, at target) func() bool {
 	if w.membershipProblem() != "" || w.hosts == w.size+spareHosts {
 		return nil
@@ -24,18 +26,18 @@ func replaceNode(w *harness, at target) func() bool {
 	return w.replaceWithEmpty(at.node, w.newHost())
 }
 
-// replaceWithEmpty crashes a node; mend starts one without data in its place.
+// replaceWithEmpty crashes a node. The returned function starts a replacement without data on host.
 func (w *harness) replaceWithEmpty(old *simNode, host string) (stop func() bool) {
 	if old.up {
 		old.crash()
 	}
 	n := w.newNode(old.number, host)
-	n.Daemon, n.process = old.Daemon, old.process // until it is started
+	n.Daemon, n.process = old.Daemon, old.process // These are placeholders until the node starts.
 	w.nodes[slices.Index(w.nodes, old)] = n
 	return alwaysEffective(n.start)
 }
 
-// addNode starts a node with a new name, and has operators remove the target once the new one votes.
+// addNode starts a node with a new name. Operators remove the target once the new node is a voter.
 func addNode(w *harness, at target) func() bool {
 	if w.membershipProblem() != "" || w.hosts == w.size+spareHosts {
 		return nil
@@ -48,13 +50,17 @@ func addNode(w *harness, at target) func() bool {
 	return alwaysEffective(func() {})
 }
 
-// isVoter reports whether a node has been started with its present directory, and is a voter.
+// isVoter reports whether a node has been started with its current directory and is a voter.
 func (w *harness) isVoter(n *simNode) bool {
 	return n.done != nil && w.state().IsVoter(n.Status().RaftID)
 }
 
-// membershipProblem says what is missing until the nodes are the voters, and nobody else is a member; "" for nothing. One change waits for the last, because
-// a majority that has lost its data is a case for `sentineld recover`.
+// membershipProblem returns "" if all nodes are voters and there are no other members, and
+// otherwise describes what is pending. It also moves the leaving node to removed once that node is
+// no longer a voter.
+//
+// Each membership fault waits for the previous one, because a majority that has lost its data needs
+// `sentineld recover`.
 func (w *harness) membershipProblem() string {
 	if n := w.leaving; n != nil {
 		if w.isVoter(n) {

@@ -12,24 +12,25 @@ import (
 	"time"
 )
 
-// Network joins hosts in memory. An address is IP:port, and a host is an IP. One lock guards all of it; nothing waits
-// while holding it, and every wait is on a channel or a timer.
+// Network is an in-memory TCP network. A host is an IP address, and an address has the form
+// IP:port. One mutex guards all state. Nothing blocks while holding it, and every wait is on a
+// channel or a timer.
 type Network struct {
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*listener
 	conns     map[*conn]struct{}
 	cuts      map[direction]bool
 	down      map[string]bool
-	healed    chan struct{} // closed and replaced when a cut ends
+	healed    chan struct{} // healed is closed and replaced when a cut ends.
 	latency   time.Duration
 	delay     func(from, to string) time.Duration
 	ports     uint16
 }
 
-// direction is a direction between two hosts.
+// direction is one direction of the link between two hosts.
 type direction struct{ from, to string }
 
-// NewNetwork makes a network without hosts, on which bytes take latency.
+// NewNetwork returns an empty network that delivers each write after the given latency.
 func NewNetwork(latency time.Duration) *Network {
 	return &Network{
 		listeners: map[netip.AddrPort]*listener{}, conns: map[*conn]struct{}{}, cuts: map[direction]bool{}, down: map[string]bool{},
@@ -37,14 +38,15 @@ func NewNetwork(latency time.Duration) *Network {
 	}
 }
 
-// SetDelay has each write take longer by what delay returns for its two hosts. Writes keep their order. delay must not call the Network.
+// SetDelay adds the result of delay to the latency of each write. Writes stay in order. delay must
+// not call methods of the Network.
 func (n *Network) SetDelay(delay func(from, to string) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay = delay
 }
 
-// Listen opens a port.
+// Listen opens a listener at address, which must have the form IP:port.
 func (n *Network) Listen(_ context.Context, network, address string) (net.Listener, error) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -60,7 +62,7 @@ func (n *Network) Listen(_ context.Context, network, address string) (net.Listen
 	return l, nil
 }
 
-// Listening lists the open ports of a host.
+// Listening returns the sorted ports on which a host is listening.
 func (n *Network) Listening(host string) []int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -74,7 +76,7 @@ func (n *Network) Listening(host string) []int {
 	return ports
 }
 
-// From gives the dial function of a host.
+// From returns a dial function for connections that originate at host.
 func (n *Network) From(host string) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		to, err := netip.ParseAddrPort(address)
@@ -99,7 +101,8 @@ func (n *Network) From(host string) func(ctx context.Context, network, address s
 	}
 }
 
-// tryDial gives a connection, an error, or what to wait for.
+// tryDial returns a connection or an error. If the link is cut, it instead returns a channel that
+// is closed when the dial should be retried.
 func (n *Network) tryDial(host string, to netip.AddrPort) (net.Conn, <-chan struct{}, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -126,7 +129,8 @@ func (n *Network) tryDial(host string, to netip.AddrPort) (net.Conn, <-chan stru
 	return client, nil, nil
 }
 
-// Cut loses every packet from one host to another, until Heal. Nobody is told: dials hang, and what is written waits.
+// Cut silently drops all packets from one host to another until Heal is called. Dials hang, and
+// written data is held back.
 func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -134,8 +138,8 @@ func (n *Network) Cut(from, to string) {
 	n.wakeAll()
 }
 
-// Heal ends a Cut. What was written meanwhile arrives when TCP would send it again: after waits that double from 200 ms to
-// two minutes, counted from the first loss.
+// Heal ends a Cut. Data written during the cut arrives with the next TCP retransmission. The
+// retransmission intervals start at the first loss, and double from 200 ms up to two minutes.
 func (n *Network) Heal(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -153,7 +157,8 @@ func (n *Network) Heal(from, to string) {
 	n.wakeAll()
 }
 
-// nextRetry is the first time at or after now at which TCP sends again what it first sent at lost.
+// nextRetry returns the first time, at or after now, at which TCP retransmits data that it first
+// sent at lost.
 func nextRetry(lost, now time.Time) time.Time {
 	at, wait := lost.Add(200*time.Millisecond), 400*time.Millisecond
 	for at.Before(now) {
@@ -162,7 +167,8 @@ func nextRetry(lost, now time.Time) time.Time {
 	return at
 }
 
-// Crash ends a host's connections as the death of its process does, and refuses new ones until Revive.
+// Crash resets a host's connections as if its process had died, and refuses new connections until
+// Revive is called.
 func (n *Network) Crash(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -178,20 +184,21 @@ func (n *Network) Crash(host string) {
 	n.wakeAll()
 }
 
-// Revive lets a host take part again.
+// Revive allows connections to and from a crashed host again.
 func (n *Network) Revive(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.down, host)
 }
 
-// Conns counts the open ends of connections.
+// Conns returns the number of open connection endpoints.
 func (n *Network) Conns() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.conns)
 }
 
+// wakeAll wakes all blocked reads and dials. The caller must hold n.mu.
 func (n *Network) wakeAll() {
 	for c := range n.conns {
 		c.in.wake()
@@ -249,7 +256,8 @@ type stream struct {
 	chunks    []chunk
 	eof       bool
 	reset     bool
-	// lost is when the first bytes of those that a cut holds back were written; stall, when they are sent again.
+	// lost is when the first data held back by a cut was written. stall is when that data is
+	// retransmitted.
 	lost, stall time.Time
 	changed     chan struct{}
 }
@@ -271,7 +279,7 @@ type conn struct {
 	local, remote               netip.AddrPort
 	in, out                     *stream
 	closed                      bool
-	readDeadline, writeDeadline time.Time // deadlines
+	readDeadline, writeDeadline time.Time
 }
 
 func (c *conn) Read(b []byte) (int, error) {
@@ -296,7 +304,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-// tryRead gives bytes, an error, or until when nothing will come by itself; zero for ever.
+// tryRead returns data or an error without blocking. If there is neither, it returns the time at
+// which to try again. The zero time means that the caller must wait until the stream changes.
 func (c *conn) tryRead(b []byte) (n int, until time.Time, err error) {
 	now := time.Now()
 	in := c.in
@@ -327,6 +336,7 @@ func (c *conn) tryRead(b []byte) (n int, until time.Time, err error) {
 	return 0, until, nil
 }
 
+// capAtDeadline returns the earlier of a and the deadline b. A zero b means no deadline.
 func capAtDeadline(a, b time.Time) time.Time {
 	if b.IsZero() || a.Before(b) {
 		return a
@@ -365,8 +375,9 @@ func (c *conn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// allDataArrived reports whether all that the other end sent is here, its end included. Before that nobody can know that it has gone: gRPC would send on such a
-// connection again and again, and in virtual time for ever.
+// allDataArrived reports whether everything that the peer sent has arrived, including its close.
+// Until then, a write must not reveal that the peer is gone. Otherwise gRPC would keep retrying on
+// this connection, which never ends in virtual time.
 func (c *conn) allDataArrived(now time.Time) bool {
 	in := c.in
 	return !c.net.cuts[in.direction] && !now.Before(in.stall) && (len(in.chunks) == 0 || !now.Before(in.chunks[len(in.chunks)-1].at))
@@ -398,6 +409,8 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return c.updateDeadlines(func() { c.writeDeadline = t })
 }
 
+// updateDeadlines calls set under the lock, and wakes a blocked Read so that it sees the new
+// deadline.
 func (c *conn) updateDeadlines(set func()) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()

@@ -14,16 +14,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 )
 
-// simNode is one node with its host and its data directory. A node that has lost its data is another simNode.
+// simNode is a node with its host and data directory. A node that has lost its data is represented
+// by a new simNode.
 type simNode struct {
 	w      *harness
 	number int
 	host   string
 	dir    string
-	// expect is its bootstrap-expect.
+	// expect is the node's bootstrap-expect setting.
 	expect int
 	disk   disk
-	// Daemon and process are those of the last start.
+	// Daemon and process belong to the latest start.
 	*daemon.Daemon
 	process *process
 	up      bool
@@ -31,16 +32,16 @@ type simNode struct {
 	done    chan error
 }
 
-// nodeHost returns the address of the host number i, from 1.
+// nodeHost returns the address of host i, counting from 1.
 func nodeHost(i int) string { return fmt.Sprintf("10.1.0.%d", i) }
 
-// newHost returns an address that no node has had.
+// newHost returns an address that no node has used.
 func (w *harness) newHost() string {
 	w.hosts++
 	return nodeHost(w.hosts)
 }
 
-// newNode makes a node with an empty directory, and does not start it.
+// newNode creates a node with an empty directory, but does not start it.
 func (w *harness) newNode(number int, host string) *simNode {
 	w.t.Helper()
 	dir, err := os.MkdirTemp(w.dir, fmt.Sprint("n", number, "-"))
@@ -97,12 +98,14 @@ func (n *simNode) start() {
 	}
 }
 
-// impaired reports whether the node is paused or its disk is faulty. It cannot stop in time then.
+// impaired reports whether the node is paused or has a disk fault. Such a node cannot shut down in
+// time.
 func (n *simNode) impaired() bool {
 	return n.process.isPaused() || n.disk.fault.Load() != nil
 }
 
-// halt stops a node as SIGTERM does.
+// halt stops a node as SIGTERM does, and checks that it exits cleanly within 3 s and closes its
+// ports.
 func (n *simNode) halt() {
 	n.w.t.Helper()
 	began := time.Now()
@@ -120,13 +123,14 @@ func (n *simNode) halt() {
 	}
 }
 
-// kill resets a node's connections before it learns anything. What its process still does reaches neither another host nor its log.
+// kill resets a node's connections without notifying the node. The daemon keeps running until halt,
+// but can no longer reach other hosts or write its Raft log.
 func (n *simNode) kill() {
 	n.w.net.Crash(n.host)
 	n.process.kill()
 }
 
-// crash ends a node as SIGKILL does, as far as anybody else can tell.
+// crash stops a node in a way that other hosts cannot distinguish from SIGKILL.
 func (n *simNode) crash() {
 	n.w.t.Helper()
 	n.kill()
@@ -141,7 +145,7 @@ func (n *simNode) restart() {
 	n.start()
 }
 
-// dirSize is what a node's dir holds, bytes.
+// dirSize returns the total size in bytes of the files in the node's directory.
 func (n *simNode) dirSize() (total int64) {
 	_ = filepath.WalkDir(n.dir, func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {

@@ -13,13 +13,14 @@ import (
 
 const (
 	failoverTimeout = 20 * time.Second
-	// faultPhaseDuration is for how long faults begin and orders are given.
+	// faultPhaseDuration is the period during which faults begin and commands are submitted.
 	faultPhaseDuration = 30 * time.Second
-	// healLimit is how long a cluster may take to be whole after the last fault. TCP sends again only after as long as a cut has lasted.
+	// healLimit is how long a cluster may take to converge after the last fault. After a cut, TCP
+	// can take as long to retransmit as the cut lasted.
 	healLimit = 2 * time.Minute
 )
 
-// nodesFor returns the size of the cluster of a seed.
+// nodesFor returns the cluster size for a seed.
 func nodesFor(seed int) int {
 	if seed%3 == 0 {
 		return 5
@@ -27,7 +28,7 @@ func nodesFor(seed int) int {
 	return 3
 }
 
-// setUp starts the cluster, and has it watch two or three groups with options by dice.
+// setUp starts the cluster and makes it monitor two or three groups with random options.
 func (w *harness) setUp(r rng) {
 	w.t.Helper()
 	w.useProxies = true
@@ -47,7 +48,8 @@ func (w *harness) setUp(r rng) {
 	w.awaitGroups()
 }
 
-// fillLog makes more entries than Raft keeps. Nodes restart from a snapshot then, and new members are sent one.
+// fillLog writes more log entries than Raft retains, so that nodes restart from a snapshot and new
+// members receive one.
 func (w *harness) fillLog() {
 	var each sync.WaitGroup
 	for i := range 50 {
@@ -62,28 +64,30 @@ func (w *harness) fillLog() {
 	}
 	each.Wait()
 	w.mustSendCommand(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs", "1")
-	w.advanceCoarsely(8 * time.Second) // with the time of awaitGroups each node has written its snapshot
+	// Together with awaitGroups, this gives each node time to write its snapshot.
+	w.advanceCoarsely(8 * time.Second)
 }
 
-// step is what happens at one time of a plan.
+// step is an action of a plan, at an offset from the plan's start.
 type step struct {
 	at time.Duration
 	do func()
 }
 
-// plan returns faults, their ends and orders, in the order of their times. It depends on the dice alone, and each step has dice of its own: a step that cannot
-// be taken changes no other.
+// plan returns the steps that begin faults, end faults and submit commands, sorted by time. The
+// plan depends only on r. Each step has its own generator, so a step that cannot run does not
+// affect the others.
 func (w *harness) plan(r rng) (steps []step) {
 	add := func(f fault, at, lasts time.Duration, aim func(rng) target) {
 		own, stop := r.fork(), func() {}
 		steps = append(steps, step{at, func() { stop = w.injectFault(f, aim(own)) }}, step{min(at+lasts, faultPhaseDuration), func() { stop() }})
 	}
-	// One fault takes a master away for long enough.
+	// The first fault takes a master down for long enough to require a failover.
 	add(faults[r.IntN(3)], r.Duration(faultPhaseDuration*2/3), 3*downAfter+r.Duration(7*time.Second), w.masterTarget)
 	for at := r.Duration(time.Second); at < faultPhaseDuration-time.Second; at += r.gap(5 * time.Second) {
 		add(faults[r.IntN(len(faults))], at, 100*time.Millisecond+r.Duration(8*time.Second), w.randomTarget)
 	}
-	// Orders come at any time, and just before faults.
+	// Commands are submitted at random times, and also just before faults.
 	times := []time.Duration{}
 	for i := 0; i < len(steps); i += 2 {
 		if r.IntN(2) == 0 {
@@ -103,15 +107,16 @@ func (w *harness) plan(r rng) (steps []step) {
 	return steps
 }
 
-// masterTarget chooses the leader and a master.
+// masterTarget returns the leader and the master of a random group.
 func (w *harness) masterTarget(r rng) target {
 	return target{node: w.nodesLeaderFirst()[0], instance: w.masterOf(w.groups[r.IntN(len(w.groups))]), rng: r}
 }
 
-// injectFault makes a fault happen where it can. mend ends it, and counts it if it took effect.
+// injectFault injects a fault if that is currently possible. The returned function ends the fault,
+// and counts it if it took effect.
 func (w *harness) injectFault(f fault, at target) (stop func()) {
 	w.membershipProblem()
-	if !slices.Contains(w.nodes, at.node) { // it was removed
+	if !slices.Contains(w.nodes, at.node) { // The target has been removed.
 		at.node = w.nodes[0]
 	}
 	w.logf("fault: %s (%v, %v)", f.name, at.node, at.instance.Addr())
@@ -128,7 +133,8 @@ func (w *harness) injectFault(f fault, at target) (stop func()) {
 	}
 }
 
-// runFaultPhase plays a plan, and waits until everything is whole. It reports whether three faults took effect and a failover was due.
+// runFaultPhase executes a random plan and waits until the cluster has recovered. It reports
+// whether the schedule qualifies: at least three faults took effect and a failover was due.
 func (w *harness) runFaultPhase(r rng) (counts bool) {
 	w.t.Helper()
 	began, before := time.Now(), total(w.stats.faults)
@@ -145,7 +151,8 @@ func (w *harness) runFaultPhase(r rng) (counts bool) {
 	return total(w.stats.faults)-before >= 3 && due.wasDue
 }
 
-// directClients has clients write to each instance that a running node names as the master, and to no other.
+// directClients makes clients write to exactly those instances that some running node considers a
+// master.
 func (w *harness) directClients() {
 	for _, g := range w.groups {
 		for _, in := range g.instances {
@@ -158,7 +165,8 @@ func (w *harness) directClients() {
 	}
 }
 
-// countNodesReporting counts the running nodes that have an instance as the master of its group.
+// countNodesReporting returns the number of running nodes that have the instance as the master of
+// g.
 func (w *harness) countNodesReporting(g *group, in *fakeredis.Instance) (nodes int) {
 	for _, n := range w.alive() {
 		if m, ok := n.State().Master(g.name); ok && m.Address == in.Addr() {
@@ -168,8 +176,9 @@ func (w *harness) countNodesReporting(g *group, in *fakeredis.Instance) (nodes i
 	return nodes
 }
 
-// failoverDueTracker finds out whether a failover was due, whatever the cluster did about it: a master with a running replica stopped to answer a quorum of running
-// nodes, and stayed so for down-after or crash-after, while its group was not paused.
+// failoverDueTracker determines whether a failover was due, regardless of what the cluster did. A
+// failover is due if a master with a running replica is unreachable from a quorum of running nodes
+// for down-after or crash-after, while its group is not paused.
 type failoverDueTracker struct {
 	since  map[raftfsm.Addr]time.Time
 	wasDue bool
@@ -200,7 +209,8 @@ func (d *failoverDueTracker) update(w *harness) {
 	}
 }
 
-// heal has operators give their outstanding orders, and waits until members and groups have been whole for three seconds, and all nodes have the same state.
+// heal submits the pending commands, and waits until the membership and all groups have been
+// healthy for three seconds and all nodes have the same state.
 func (w *harness) heal(r rng) {
 	w.t.Helper()
 	r = r.fork()
@@ -229,7 +239,8 @@ func (w *harness) heal(r rng) {
 	}
 }
 
-// checkFinalState checks that all nodes come to the same state, and that it is as new as every revision that was acknowledged.
+// checkFinalState checks that all nodes reach the same state, and that this state includes every
+// acknowledged revision.
 func (w *harness) checkFinalState() {
 	w.t.Helper()
 	newest := uint64(0)
@@ -244,8 +255,9 @@ func (w *harness) checkFinalState() {
 	w.checkInvariants()
 }
 
-// measureOutage makes one fault in a cluster that has no other, and measures how long a group is without a master: until most nodes name one that they reach,
-// that takes writes, and that has the data.
+// measureOutage injects one fault into a healthy cluster and measures how long a group has no
+// master. The outage ends when a majority of the nodes report a new master that accepts writes and
+// has the data.
 func (w *harness) measureOutage(f fault, r rng) {
 	w.t.Helper()
 	g := w.groups[r.IntN(len(w.groups))]

@@ -9,14 +9,17 @@ import (
 	"time"
 )
 
-// process stands between one run of a node and the network. Its connections die with it, and stand still while it is paused.
+// process simulates the OS process of one run of a node. Its connections close when it is killed,
+// and stall while it is paused.
 type process struct {
 	host  string
 	links *links
 	dead  chan struct{}
 	mu    sync.Mutex
 	open  map[net.Conn]bool
-	// resumed is closed when the pause ends; nil while there is none. held counts the calls that it has held up, and put off are the writes and closes among them.
+	// resumed is closed when the pause ends, and is nil if the process is not paused. held counts
+	// the calls that the pause has delayed. deferred holds the writes and closes to run when it
+	// ends.
 	resumed  chan struct{}
 	held     int
 	deferred []func()
@@ -26,7 +29,8 @@ func newProcess(host string, links *links) *process {
 	return &process{host: host, links: links, dead: make(chan struct{}), open: map[net.Conn]bool{}}
 }
 
-// pause holds up the process's reads, dials and writes to its disk, and puts off what it sends. resume reports whether there were any.
+// pause blocks the process's reads, dials and disk writes, and defers its network writes. The
+// returned function ends the pause and reports whether any call was delayed.
 func (p *process) pause() (resume func() bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,7 +53,7 @@ func (p *process) isPaused() bool {
 	return p.resumed != nil
 }
 
-// waitWhilePaused returns once the process is not paused, or done is closed.
+// waitWhilePaused blocks until the process is resumed or killed, or done is closed.
 func (p *process) waitWhilePaused(done <-chan struct{}) {
 	p.mu.Lock()
 	resumed := p.resumed
@@ -64,8 +68,9 @@ func (p *process) waitWhilePaused(done <-chan struct{}) {
 	}
 }
 
-// deferIfPaused reports whether the process is paused, and has do run at the end of that. A write or close must not wait: gRPC waits for them with a mutex held, and to
-// wait for a mutex stops virtual time.
+// deferIfPaused reports whether the process is paused and, if so, schedules do for the end of the
+// pause. Writes and closes must not block: gRPC waits for them while holding a mutex, and waiting
+// for a mutex stops virtual time.
 func (p *process) deferIfPaused(do func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,7 +91,7 @@ func isClosed(c chan struct{}) bool {
 	}
 }
 
-// kill closes all connections, and then lets the calls go on that a pause holds up.
+// kill closes all connections, and then releases the calls that a pause is blocking.
 func (p *process) kill() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,7 +101,7 @@ func (p *process) kill() {
 	close(p.dead)
 }
 
-// track makes a connection one of the process.
+// track wraps a connection so that pausing or killing the process affects it.
 func (p *process) track(c net.Conn) net.Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -108,7 +113,8 @@ func (p *process) track(c net.Conn) net.Conn {
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// dialer returns dial as the process uses it. The handshake takes the delay of the link.
+// dialer wraps dial for use by the process. The handshake incurs the link's delay in both
+// directions.
 func (p *process) dialer(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		p.waitWhilePaused(ctx.Done())
@@ -133,7 +139,7 @@ func (p *process) dialer(dial dialFunc) dialFunc {
 	}
 }
 
-// listen returns the function by which the process opens ports.
+// listen returns the function with which the process opens listeners.
 func (p *process) listen(n *Network) func(ctx context.Context, network, address string) (net.Listener, error) {
 	return func(ctx context.Context, network, address string) (net.Listener, error) {
 		l, err := n.Listen(ctx, network, address)
@@ -174,7 +180,8 @@ func (c *processConn) Read(b []byte) (n int, err error) {
 	return n, err
 }
 
-// Write sends after a pause whatever the deadline says by then, as a process does that is stopped just before its system call.
+// Write defers the data while the process is paused. It then sends the data even if the deadline
+// has passed, like a process that was stopped just before the system call.
 func (c *processConn) Write(b []byte) (int, error) {
 	if isClosed(c.closed) {
 		return 0, &net.OpError{Op: "write", Net: "tcp", Err: net.ErrClosed}

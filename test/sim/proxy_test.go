@@ -9,11 +9,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// proxyPort is that of each node's proxy of the group "m".
+// proxyPort is the port of each node's proxy for the group "m".
 const proxyPort = 6390
 
-// runProxyClient is a client that connects to a node's proxy again and again until ctx ends. Whom it reaches must be the master in the state that the node had
-// applied while it was handed over. It counts the visits that reached anybody.
+// runProxyClient repeatedly connects to a node's proxy until ctx is done. Each connection must
+// reach the instance that the node's state had as the master just before or just after the
+// connection. Connections that reach an instance are counted in proxyHits.
 func (w *harness) runProxyClient(ctx context.Context, host string, d *daemon.Daemon) {
 	client := redisconn.Dialer{DialContext: w.net.From("10.2.0.1")}
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
@@ -24,7 +25,8 @@ func (w *harness) runProxyClient(ctx context.Context, host string, d *daemon.Dae
 		reached, err := askRunID(ctx, &client, raftfsm.Addr{Host: host, Port: proxyPort})
 		after, known := d.State().Master("m")
 		if err != nil || !known || after.Epoch > before.Epoch+1 {
-			continue // it was held in vain, or the connection broke
+			// The proxy found no master in time, the connection broke, or the result is ambiguous.
+			continue
 		}
 		w.proxyHits.Add(1)
 		for _, in := range after.Instances {
@@ -35,7 +37,7 @@ func (w *harness) runProxyClient(ctx context.Context, host string, d *daemon.Dae
 	}
 }
 
-// askRunID connects and asks the instance there who it is.
+// askRunID connects to an address and returns the run ID of the instance that responds.
 func askRunID(ctx context.Context, d *redisconn.Dialer, at raftfsm.Addr) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 6*time.Second)
 	defer cancel()

@@ -34,7 +34,8 @@ type edit struct {
 // failed is the output of an edit that returned an error. The edit may take effect at any time.
 type failed struct{}
 
-// editModel accepts a history of edits and of reads. A read has no input, and its output is the value.
+// editModel accepts a history of edits and of reads. A read has no input, and its output is the
+// value.
 var editModel = porcupine.Model{
 	Init: func() any { return "" },
 	Step: func(state, input, output any) (bool, any) {
@@ -294,7 +295,8 @@ func (x *racer) pause(ctx context.Context) {
 	})
 }
 
-// The value of a maintenance is its reason. The edits with rollReason are the requests of sentinelctl roll.
+// The value of a maintenance is its reason. The edits with rollReason are the requests of
+// sentinelctl roll.
 const rollReason = "roll"
 
 func (x *racer) maintain(via int, reason string) edit {

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// A crashed master is replaced exactly once, by the replica that was selected, and follows when it returns.
+// A crashed master is replaced exactly once, by the selected replica, and becomes a replica when it
+// returns.
 func TestCrashFailover(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		simulate(t, nodes, func(t *testing.T, w *harness) {
@@ -55,7 +56,8 @@ func TestCrashFailover(t *testing.T) {
 	}
 }
 
-// When all nodes die before the candidate was promoted and come back to a master that lives, nothing is promoted.
+// If all nodes die before the candidate is promoted, and the master is healthy when they return, no
+// replica is promoted.
 func TestNodesDieInsideAFailover(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -69,7 +71,9 @@ func TestNodesDieInsideAFailover(t *testing.T) {
 			threeNodes(t, func(t *testing.T, w *harness) {
 				w.instances[0].Hang()
 				w.advance(downAfter / 2)
-				if c.opened { // or the candidate would be promoted in the moment in which its failover begins
+				// Hang the replicas, or the candidate would be promoted as soon as the failover
+				// begins.
+				if c.opened {
 					w.advance(downAfter/2 - 20*time.Millisecond)
 					w.instances[1].Hang()
 					w.instances[2].Hang()
@@ -114,7 +118,8 @@ func TestNodesDieInsideAFailover(t *testing.T) {
 	}
 }
 
-// What one node alone cannot reach is that node's business, and leadership moves away from it at a bounded rate.
+// A master that only one node cannot reach is not failed over. Leadership moves away from that
+// node, at a limited rate.
 func TestOneNodeCannotReachTheMaster(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		threeNodes(t, func(t *testing.T, w *harness) {
@@ -155,7 +160,8 @@ func TestOneNodeCannotReachTheMaster(t *testing.T) {
 	}
 }
 
-// A node without a majority changes nothing and says what it knew, also after a restart of its own.
+// A node without a majority changes nothing and keeps returning the last known master, even after
+// it restarts.
 func TestTwoOfThreeNodesDead(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		w.instances[0].Crash()
@@ -205,7 +211,8 @@ func TestTwoOfThreeNodesDead(t *testing.T) {
 	})
 }
 
-// A leader on the master's side of a partition, without a majority, touches no Redis; the others fail over.
+// A leader on the master's side of a partition, without a majority, reconfigures no instance. The
+// other nodes perform a failover.
 func TestLeaderIsolatedWithTheMaster(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		old := w.leader()
@@ -248,7 +255,7 @@ func TestLeaderIsolatedWithTheMaster(t *testing.T) {
 	})
 }
 
-// A link that comes and goes is no failure while each pause is shorter than down-after.
+// A flapping link is not a failure as long as each outage is shorter than down-after.
 func TestFlappingLink(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		r := newRNG(6)
@@ -276,8 +283,8 @@ func TestFlappingLink(t *testing.T) {
 	})
 }
 
-// A master that is really away again and again makes one failover for each time it was away for down-after, none beside,
-// and what is kept of them is bounded.
+// A flapping master causes at most one failover for each outage that lasts for down-after.
+// Goroutines, disk usage and retained events stay bounded.
 func TestFlappingBeyondDownAfter(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		r := newRNG(61)
@@ -313,7 +320,8 @@ func TestFlappingBeyondDownAfter(t *testing.T) {
 	})
 }
 
-// A password that every instance rejects is no failure of Redis: it is reported everywhere, and nothing is done.
+// A password that every instance rejects is not a Redis failure. All nodes report it, and none
+// reconfigures an instance.
 func TestWrongPassword(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		for _, in := range w.instances {
@@ -358,7 +366,8 @@ func TestWrongPassword(t *testing.T) {
 	})
 }
 
-// A node that was away for minutes has what it missed within a second of its return, and counts for a majority again.
+// A node that was down for minutes catches up within 1.5 s of its return, and counts toward a
+// majority again.
 func TestReturningNodeCatchesUp(t *testing.T) {
 	for _, away := range []time.Duration{45 * time.Second, tier.Pick(2*time.Minute, 4*time.Minute)} {
 		threeNodes(t, func(t *testing.T, w *harness) {
@@ -382,8 +391,8 @@ func TestReturningNodeCatchesUp(t *testing.T) {
 	}
 }
 
-// An old master that was frozen and comes back while the present one is down is not made the master again within failover-timeout:
-// that would undo a committed switch, and lose what was written since.
+// If a frozen old master returns while the current master is down, it is not promoted within
+// failover-timeout. Promoting it would undo a committed failover and lose the writes made since.
 func TestOldMasterIsNoSuccessor(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		failOver := func(down func(*fakeredis.Instance)) (from, to *fakeredis.Instance) {
@@ -408,7 +417,7 @@ func TestOldMasterIsNoSuccessor(t *testing.T) {
 		}
 		w.advance(2 * downAfter)
 		frozen.Resume()
-		w.advanceCoarsely(40 * time.Second) // of the 60 since the switch
+		w.advanceCoarsely(40 * time.Second) // Stay within the 60 s failover-timeout.
 		if m := w.master(w.nodes[0]); m.Address != present.Addr() {
 			t.Fatalf("%s is the master, which was replaced by %s:\n%s", m.Address, present.Addr(), w.describe())
 		}

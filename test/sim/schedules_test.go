@@ -17,10 +17,11 @@ var (
 	replays   = flag.Int("replays", 20, "how often a seed that has failed is played again")
 )
 
-// replayedSeeds is how many of the seeds that have failed are played again.
+// replayedSeeds is the maximum number of failed seeds that are run again.
 const replayedSeeds = 3
 
-// Nodes, their disks, their links and Redis fail while operators give orders. The checker's invariants hold at every moment, and everything is whole in the end.
+// Nodes, disks, links and Redis instances fail while operators submit commands. The invariants must
+// be true at every moment, and the cluster must recover in the end.
 func TestSchedules(t *testing.T) {
 	var sum stats
 	defer func() { sum.print(os.Stdout) }()
@@ -34,7 +35,8 @@ func TestSchedules(t *testing.T) {
 	}
 }
 
-// runSchedule plays one fault alone, then many with orders, and then none.
+// runSchedule injects a single fault, then overlapping faults and commands, and then lets the
+// cluster recover.
 func runSchedule(t *testing.T, seed int, brief bool, sum *stats) {
 	t.Helper()
 	simulate(t, nodesFor(seed), func(t *testing.T, w *harness) {
@@ -52,10 +54,12 @@ func runSchedule(t *testing.T, seed int, brief bool, sum *stats) {
 	})
 }
 
-// seedTest plays one seed, and adds its figures to sum. brief leaves the state of everything out of a failure.
+// seedTest runs one seed and adds its statistics to sum. If brief is true, failures omit the
+// cluster dump.
 type seedTest func(t *testing.T, seed int, brief bool, sum *stats)
 
-// runSeeds plays seeds side by side. It plays those again that fail, and reports how often they do: a seed does not fix the order of goroutines.
+// runSeeds runs seeds in parallel. It reruns the first failed seeds and reports how often they
+// fail, because a seed does not determine goroutine scheduling.
 func runSeeds(t *testing.T, name string, first, count int, sum *stats, test seedTest) {
 	t.Helper()
 	failed := runParallel(t, "seed", first, count, func(t *testing.T, seed int) { test(t, seed, false, sum) })
@@ -68,7 +72,8 @@ func runSeeds(t *testing.T, name string, first, count int, sum *stats, test seed
 	}
 }
 
-// runParallel runs a test for each of some numbers, as many at a time as -parallel allows, and returns those for which it failed.
+// runParallel runs a subtest for each of count numbers starting at first, as many at a time as
+// -parallel allows. It returns the numbers that failed.
 func runParallel(t *testing.T, name string, first, count int, test func(t *testing.T, number int)) (failed []int) {
 	t.Helper()
 	var mu sync.Mutex

@@ -12,27 +12,30 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// stats are what happened in one run, or in many.
+// stats holds the statistics of one or more runs.
 type stats struct {
 	mu                         sync.Mutex
 	counted, uncounted, failed int
 	// sizes counts the runs by their number of nodes.
 	sizes   map[int]int
 	virtual time.Duration
-	// faults counts those that took effect, and outages are the times without a master, both by the name of the fault.
+	// faults counts the faults that took effect, and outages holds the times without a master. Both
+	// are keyed by the name of the fault.
 	faults  map[string]int
 	outages map[string][]time.Duration
-	// switched counts the failovers that have changed the master, and givenUp the others.
+	// switched counts the failovers that changed the master, and aborted counts the others.
 	switched map[raftfsm.FailoverKind]int
 	aborted  int
-	// holds counts the times that a group was held until an operator settled it.
+	// holds counts the holds that an operator resolved.
 	holds int
-	// commands counts by kind and outcome, and changes those that were acknowledged and are checked in the state.
+	// commands counts the operator commands by kind and outcome. changes counts the acknowledged
+	// commands whose effect is checked in the state.
 	commands map[commandKey]int
 	changes  int
-	// broken counts the runs that broke an invariant, by its name.
+	// broken counts the runs that violated each invariant.
 	broken map[string]int
-	// These count the operations of histories: all, the acknowledged changes, and the changes of unknown outcome; and the events that watches were checked for.
+	// These fields belong to TestHistories. They count all operations, the acknowledged changes,
+	// the changes with an unknown outcome, and the events checked in watches.
 	operations, changed, unknown, events int
 }
 
@@ -55,7 +58,7 @@ func total[K comparable](m map[K]int) (sum int) {
 	return sum
 }
 
-// addSchedule adds what happened in a run.
+// addSchedule adds the statistics of one run.
 func (f *stats) addSchedule(w *harness, virtual time.Duration, counts bool) {
 	w.commands.running.Wait()
 	f.mu.Lock()

@@ -16,7 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// check sees that the cluster does its work, and that it holds no more than before.
+// check verifies that the cluster still works and uses no more resources than before.
 func (l *fixture) check(t *testing.T, when string) {
 	t.Helper()
 	began := time.Now()
@@ -35,13 +35,16 @@ func (l *fixture) check(t *testing.T, when string) {
 			t.Fatalf("%s it does not hold that %s: %v", when, duty.name, err)
 		}
 	}
-	must(t, l.makeLeader(t.Context(), l.nodes[0])) // which holds more than one that follows
+	// A leader uses more resources than a follower, so the same node must lead in every
+	// measurement.
+	must(t, l.makeLeader(t.Context(), l.nodes[0]))
 	l.checkIdle(t, when)
 	l.checkResourceUsage(t, when)
 	l.checkDuration = time.Since(began)
 }
 
-// checkReconnect breaks all connections to the master, which is well and stays the master.
+// checkReconnect kills all client connections to the healthy master. All nodes must reconnect, and
+// the master must not change.
 func (l *fixture) checkReconnect(ctx context.Context) error {
 	if err := l.Master.Client.Do(ctx, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes").Err(); err != nil {
 		return err
@@ -67,7 +70,7 @@ func (l *fixture) checkReconnect(ctx context.Context) error {
 	})
 }
 
-// checkCommit changes an option by one node, and sees it on all.
+// checkCommit changes an option through one node and waits until all nodes have the change.
 func (l *fixture) checkCommit(ctx context.Context) error {
 	timeout := int64(200000 + l.next())
 	if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}); err != nil {
@@ -84,7 +87,8 @@ func (l *fixture) checkCommit(ctx context.Context) error {
 	})
 }
 
-// checkFailover kills the master. A replica takes its place, which the subscribers of every node hear, and all is well again once it has come back.
+// checkFailover kills the master. A replica must take over, subscribers on every node must receive
+// +switch-master, and the group must recover once the old master has restarted.
 func (l *fixture) checkFailover(ctx context.Context) error {
 	var heard []<-chan *redis.Message
 	for _, n := range l.nodes {
@@ -120,7 +124,7 @@ func (l *fixture) checkFailover(ctx context.Context) error {
 	return l.Settle(ctx)
 }
 
-// checkIdle sees that the cluster does nothing where nothing happens.
+// checkIdle verifies that an idle cluster writes almost no Raft entries or log output.
 func (l *fixture) checkIdle(t *testing.T, when string) {
 	t.Helper()
 	const (
@@ -143,7 +147,7 @@ func (l *fixture) checkIdle(t *testing.T, when string) {
 	}
 }
 
-// maxLogSize is how long the longest log is.
+// maxLogSize returns the size in bytes of the largest log file of any node.
 func (l *fixture) maxLogSize(t *testing.T) int {
 	t.Helper()
 	longest := 0

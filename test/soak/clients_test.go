@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// churnClients of every port vanish: after a question, in the middle of one, of an answer, of a watch.
+// churnClients connects to every port and disconnects abruptly: after a request, or in the middle
+// of a request, a reply or a watch.
 func churnClients(ctx context.Context, l *fixture) (int, error) {
 	visits := []func(ctx context.Context, n *node) error{
 		sentinelPort("PING\r\n"),
@@ -41,7 +42,8 @@ func httpPort(text string) func(context.Context, *node) error {
 	return func(ctx context.Context, n *node) error { return sendAndReset(ctx, n.HTTPAddr(), text) }
 }
 
-// sendAndReset says something, reads a little of the answer where one comes, and resets the connection.
+// sendAndReset sends text, reads a few bytes of the reply if there is one, and resets the
+// connection.
 func sendAndReset(ctx context.Context, addr, text string) error {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -79,7 +81,7 @@ func watchMasters(ctx context.Context, n *node) error {
 	})
 }
 
-// watch begins a watch over a connection of its own, and closes the connection.
+// watch starts a watch on a new connection and then closes the connection.
 func watch(n *node, begin func(lab.API) error) error {
 	api, err := lab.DialAddr(n.GRPCAddr())
 	if err != nil {

@@ -1,3 +1,3 @@
-// Package soak has everything come and go that does so in the life of a cluster, thousands of times, and sees that nothing of it is left and that the
-// cluster does its work as before.
+// Package soak repeatedly creates and removes everything that comes and goes during the life of a
+// cluster. It checks that the nodes leak no resources and that the cluster still works afterwards.
 package soak

@@ -19,15 +19,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// fixture is a cluster of three nodes that watches a master with two replicas, all of them real.
+// fixture is a real three-node cluster that monitors a real master with two replicas.
 type fixture struct {
 	*lab.Site
 	lab     *lab.Lab
 	cluster *lab.Cluster
 	nodes   []*node
-	// usage is what each node held when everything was last at rest.
+	// usage is the latest measurement of each node.
 	usage []resourceUsage
-	// checkDuration is how long it took to see that all is well.
+	// checkDuration is how long the latest check took.
 	checkDuration time.Duration
 	counter       atomic.Int64
 	binary        string
@@ -40,10 +40,11 @@ type node struct {
 	config []byte
 }
 
-// hosts are the nodes', each with an address of its own: a proxy of the cluster has the same port on all of them.
+// hosts gives each node its own address, because a cluster-wide proxy uses the same port on all
+// nodes.
 var hosts = []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}
 
-// start starts it.
+// start starts the cluster and Redis, warms them up, and takes the first measurement.
 func (l *fixture) start(t *testing.T, binary string) {
 	t.Helper()
 	s, err := lab.New("")
@@ -68,7 +69,8 @@ func (l *fixture) start(t *testing.T, binary string) {
 	l.check(t, "at the beginning")
 }
 
-// warmUp has one round of everything come and go, since much is made at its first use, and fills what has bounds: the events that are kept.
+// warmUp runs one round of every workload, because much is allocated on first use. It then fills
+// the event ring to its limit.
 func (l *fixture) warmUp(ctx context.Context) error {
 	for _, k := range workloads {
 		if _, err := k.round(ctx, l); err != nil {
@@ -80,7 +82,7 @@ func (l *fixture) warmUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		events += 3 * n // each change is undone and followed by a reset
+		events += 3 * n // Each change is undone and followed by a reset.
 	}
 	return nil
 }
@@ -90,7 +92,7 @@ func (l *fixture) set(ctx context.Context, master string, o *sentinelv1.MasterOp
 	return err
 }
 
-// configure has every node read its file anew, with more lines or without them again.
+// configure reloads every node with its initial configuration and the additional lines.
 func (l *fixture) configure(lines ...string) error {
 	return runConcurrently(len(l.nodes), func(i int) error { return l.nodes[i].configure(lines...) })
 }
@@ -100,7 +102,7 @@ func (n *node) configure(lines ...string) error {
 	return errors.Join(n.WriteConfig([]byte(string(n.config)+strings.Join(lines, "\n")+"\n")), n.Reload())
 }
 
-// close ends all that was started. A nil life has ended.
+// close stops everything that was started. It does nothing if l is nil.
 func (l *fixture) close(t *testing.T) {
 	t.Helper()
 	if l == nil || l.lab == nil {
@@ -109,15 +111,16 @@ func (l *fixture) close(t *testing.T) {
 	must(t, l.lab.Close())
 }
 
-// next is a number that was never given before.
+// next returns a unique number.
 func (l *fixture) next() int {
 	return int(l.counter.Add(1))
 }
 
-// nextNode is one node after the other.
+// nextNode returns a node, cycling through all of them.
 func (l *fixture) nextNode() *node { return l.nodes[l.next()%len(l.nodes)] }
 
-// runConcurrently does something n times, some at a time, and gives the first error.
+// runConcurrently calls do for 0 to n-1, at most 32 at a time, and returns the error with the
+// lowest index.
 func runConcurrently(n int, do func(i int) error) error {
 	errs := make([]error, n)
 	var wg sync.WaitGroup

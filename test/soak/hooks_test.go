@@ -14,7 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// churnHooks come with a reload, are told of changes, and go again: a script on every node, and a webhook that hangs up on every tenth event.
+// churnHooks enables a notification script and a webhook on every node, triggers events, and
+// disables both again. The webhook server aborts every tenth request.
 func churnHooks(ctx context.Context, l *fixture) (int, error) {
 	const n = 20
 	var posted atomic.Int64
@@ -38,7 +39,7 @@ func churnHooks(ctx context.Context, l *fixture) (int, error) {
 		return 0, err
 	}
 	script, none := l.file("script"), ""
-	// One change for each poll: so the nodes log no more in a round on a faster machine.
+	// Each poll makes one change, so that the nodes do not log more per round on a faster machine.
 	err = lab.Poll.Until(ctx, func(ctx context.Context) error {
 		timeout := int64(300000 + l.next())
 		if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{NotificationScript: &script, FailoverTimeoutMs: &timeout}); err != nil {
@@ -56,8 +57,9 @@ func churnHooks(ctx context.Context, l *fixture) (int, error) {
 	return n, errors.Join(err, l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{NotificationScript: &none}), l.configure())
 }
 
-// writeHooks writes the script and the webhook's secret, once for all rounds: nodes still start the script of one round as the next begins, and
-// a file cannot be written while it is being executed (ETXTBSY).
+// writeHooks writes the script and the webhook secret once for all rounds. Nodes may still be
+// starting the script when the next round begins, and a file cannot be written while it is being
+// executed (ETXTBSY).
 func (l *fixture) writeHooks() error {
 	return errors.Join(
 		os.WriteFile(l.file("script"), fmt.Appendf(nil, "#!/bin/sh\necho >>%s\n", l.file("ran")), 0o700),

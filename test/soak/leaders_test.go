@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// churnLeaders hand over to each node in turn, and the last of them is killed. The first node lives on: it shows what is left.
+// churnLeaders transfers leadership to each node in turn, and then kills and restarts a leader. The
+// first node is never killed, so that its leaks stay visible.
 func churnLeaders(ctx context.Context, l *fixture) (int, error) {
 	for _, n := range l.nodes {
 		if err := l.makeLeader(ctx, n); err != nil {
@@ -33,11 +34,12 @@ func churnLeaders(ctx context.Context, l *fixture) (int, error) {
 	if err := last.Start(ctx); err != nil {
 		return 0, err
 	}
-	// Formed also waits for the test's own connection, which gRPC restores up to 0.2 s after the node listens again.
+	// Formed also waits for the test's own connection, which gRPC restores up to 0.2 s after the
+	// node listens again.
 	return len(l.nodes) + 2, lab.Poll.Until(ctx, l.cluster.Formed)
 }
 
-// makeLeader has a node lead.
+// makeLeader transfers leadership to n and waits until n is the leader.
 func (l *fixture) makeLeader(ctx context.Context, n *node) error {
 	return lab.Poll.Until(ctx, func(ctx context.Context) error {
 		_, err := l.nextNode().Cluster.TransferLeadership(ctx, &sentinelv1.TransferLeadershipRequest{Node: n.Name()})

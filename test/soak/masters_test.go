@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// churnMasters are watched and removed again: some are well, some accept connections and say nothing, some are down.
+// churnMasters adds and removes masters. Some are healthy, some accept connections but never
+// respond, and some are down.
 func churnMasters(ctx context.Context, l *fixture) (int, error) {
 	const n = 30
 	net := l.newFakeNet()
@@ -30,15 +31,17 @@ func churnMasters(ctx context.Context, l *fixture) (int, error) {
 		if err := l.monitor(ctx, name, r.Addr().Host); err != nil {
 			return err
 		}
-		time.Sleep(rand.N(700 * time.Millisecond)) // with a probe at any stage
+		// Remove the master at a random stage of a probe.
+		time.Sleep(rand.N(700 * time.Millisecond))
 		return l.remove(ctx, name)
 	})
 }
 
-// newFakeNet are servers that are no others' under another address.
+// newFakeNet returns a uniquely named network of fake servers, so that they are not mistaken for
+// earlier servers at a new address.
 func (l *fixture) newFakeNet() *fakeredis.Net { return fakeredis.NewNetNamed(fmt.Sprint(l.next())) }
 
-// monitor watches a master at port 6379 of a host.
+// monitor starts monitoring a master at port 6379 of host.
 func (l *fixture) monitor(ctx context.Context, name, host string) error {
 	quorum, after := int32(2), int64(300)
 	_, err := l.nextNode().Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
@@ -52,7 +55,8 @@ func (l *fixture) remove(ctx context.Context, name string) error {
 	return err
 }
 
-// address is one of 62,500 of a loopback network, each a machine of its own.
+// address returns one of 62,500 addresses in 127.network.0.0/16. Each address stands for a separate
+// machine.
 func address(network, n int) string {
 	return fmt.Sprintf("127.%d.%d.%d", network, n/250%250, n%250+1)
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// churnNodes join, at an address and with a name of their own, and are removed: pods that are replaced.
+// churnNodes joins a node with a new name and address and removes it again, as when a pod is
+// replaced.
 func churnNodes(ctx context.Context, l *fixture) (_ int, err error) {
 	s, err := lab.New("")
 	if err != nil {

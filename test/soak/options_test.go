@@ -10,7 +10,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// churnOptions are set and go back to their defaults, and masters are reset, which are down: each time their probes begin anew.
+// churnOptions sets an option, restores its default and resets the master, for several masters that
+// are down. Each change restarts their probes.
 func churnOptions(ctx context.Context, l *fixture) (int, error) {
 	const masters, changes = 20, 5
 	return masters * changes, runConcurrently(masters, func(int) error {

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// churnProxies of all nodes are opened, lead clients to the master, and are closed while those are connected.
+// churnProxies adds a proxy on all nodes, writes through it, and removes it while the clients are
+// connected.
 func churnProxies(ctx context.Context, l *fixture) (int, error) {
 	const n = 9
 	clients := make([]*redis.Client, n)

@@ -10,7 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// churnReloads move the Sentinel port of every node away and back again.
+// churnReloads moves the Sentinel port of every node to another port and back.
 func churnReloads(ctx context.Context, l *fixture) (int, error) {
 	return 2 * len(l.nodes), runConcurrently(len(l.nodes), func(i int) error {
 		n := l.nodes[i]

@@ -17,13 +17,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// churnReplicas of the master come, each at an address of its own, and go without a word: pods.
+// churnReplicas attaches replicas with new addresses, which then disappear without notice, as pods
+// do.
 func churnReplicas(ctx context.Context, l *fixture) (int, error) {
 	const n = 30
 	return n, l.withFakeReplicas(ctx, n, false, func(ctx context.Context, addrs []string) error { return l.checkReplicasKnown(ctx, addrs) })
 }
 
-// churnFencedReplicas do so while the option fence is on: the master's writes depend on them as long as they are there.
+// churnFencedReplicas is like churnReplicas with the fence enabled, so the master's writes depend
+// on the replicas while they are attached.
 func churnFencedReplicas(ctx context.Context, l *fixture) (int, error) {
 	const n = 30
 	return n, l.withFakeReplicas(ctx, n, true, func(ctx context.Context, addrs []string) error {
@@ -35,7 +37,8 @@ func churnFencedReplicas(ctx context.Context, l *fixture) (int, error) {
 	})
 }
 
-// withFakeReplicas has n replicas follow the master until they are taken in.
+// withFakeReplicas attaches n fake replicas to the master, polls taken until it succeeds, and then
+// disconnects the replicas.
 func (l *fixture) withFakeReplicas(ctx context.Context, n int, fence bool, taken func(ctx context.Context, addrs []string) error) error {
 	if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{Fence: &fence}); err != nil {
 		return err
@@ -51,7 +54,7 @@ func (l *fixture) withFakeReplicas(ctx context.Context, n int, fence bool, taken
 	}
 	fakes := l.newFakeNet()
 	defer fakes.Close()
-	master := fakes.Add(l.Master.Addr()) // what the others say that they follow
+	master := fakes.Add(l.Master.Addr()) // The fake replicas report this instance as their master.
 	master.Adopt(history, offset)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -67,7 +70,8 @@ func (l *fixture) withFakeReplicas(ctx context.Context, n int, fence bool, taken
 	return lab.Poll.Until(ctx, func(ctx context.Context) error { return taken(ctx, addrs) })
 }
 
-// connectAsReplica is a replica's connection to its master, which lists it until ctx ends. The replica says that it has what the master has, so that nothing is copied.
+// connectAsReplica opens a replication connection, so that the master lists host as a replica until
+// ctx is done. It claims the master's own offset to avoid a full resync.
 func connectAsReplica(ctx context.Context, master, host, history string, offset int64) error {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", master)
 	if err != nil {
@@ -95,7 +99,7 @@ func connectAsReplica(ctx context.Context, master, host, history string, offset 
 	return nil
 }
 
-// forgetDeadReplicas has an operator forget all replicas that are gone.
+// forgetDeadReplicas makes the cluster forget every instance that is not one of the real servers.
 func (l *fixture) forgetDeadReplicas(ctx context.Context) error {
 	r, err := l.nextNode().Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: lab.MasterName})
 	if err != nil {
@@ -113,7 +117,8 @@ func (l *fixture) forgetDeadReplicas(ctx context.Context) error {
 	})
 }
 
-// checkReplicasKnown says which of the addresses are not known as replicas of the master. It has the leader read what the master says.
+// checkReplicasKnown returns an error unless all addrs are known instances of the group. It first
+// calls ExplainMaster, which makes the leader query the master.
 func (l *fixture) checkReplicasKnown(ctx context.Context, addrs []string) error {
 	if _, err := l.nextNode().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: lab.MasterName}); err != nil {
 		return err

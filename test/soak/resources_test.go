@@ -21,13 +21,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// resources are what a node holds, and how much more of it there may be at rest than before.
+// resources lists the resources that are measured on each node. slack is the growth that is allowed
+// between two measurements.
 var resources = []struct {
 	name  string
 	slack int
 	read  func(ctx context.Context, n *node) (int, error)
 }{
-	// Probes and connections between nodes come and go at rest, too.
+	// Probes and connections between nodes come and go even in an idle cluster.
 	{"goroutines", 5, func(ctx context.Context, n *node) (int, error) {
 		return readProfileNumber(ctx, n, "goroutine?debug=1", `^goroutine profile: total (\d+)`)
 	}},
@@ -35,34 +36,34 @@ var resources = []struct {
 		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.PID()))
 		return len(open), err
 	}},
-	// The events that are kept differ in length, and a first snapshot makes tables that stay.
+	// Retained events differ in size, and the first snapshot allocates tables that stay in memory.
 	{"KiB of heap", 1024, func(ctx context.Context, n *node) (int, error) {
 		size, err := readProfileNumber(ctx, n, "heap?gc=1&debug=1", `(?m)^# HeapAlloc = (\d+)`)
 		return size >> 10, err
 	}},
-	// A first snapshot is a few.
+	// The first snapshot adds a few files.
 	{"files", 6, func(_ context.Context, n *node) (int, error) {
 		files, _, err := diskUsage(n)
 		return files, err
 	}},
-	// The log's file has room for what was ever written between two snapshots.
+	// The Raft log file keeps the largest size that it has reached between two snapshots.
 	{"KiB of disk", 8192, func(_ context.Context, n *node) (int, error) {
 		_, size, err := diskUsage(n)
 		return size >> 10, err
 	}},
 }
 
-// resourceUsage is what one node holds.
+// resourceUsage is one measurement of a node. values is indexed like resources.
 type resourceUsage struct {
 	values []int
-	// profiles are by kind.
+	// profiles holds the pprof profiles by kind.
 	profiles map[string][]byte
 }
 
-// profileSocket is the socket where a node serves them.
+// profileSocket returns the path of the Unix socket on which a node serves its profiles.
 func profileSocket(n *node) string { return filepath.Join(n.Dir(), "pprof") }
 
-// readProfileNumber reads a number from a profile.
+// readProfileNumber fetches a profile and returns the number that the regular expression captures.
 func readProfileNumber(ctx context.Context, n *node, profile, number string) (int, error) {
 	text, err := getProfile(ctx, n, profile)
 	if err != nil {
@@ -91,11 +92,12 @@ func getProfile(ctx context.Context, n *node, profile string) ([]byte, error) {
 	return io.ReadAll(r.Body)
 }
 
-// diskUsage is what lies in a node's directory, its log aside.
+// diskUsage returns the number of entries in a node's directory and the bytes allocated to them,
+// excluding the node's log file.
 func diskUsage(n *node) (files, size int, err error) {
 	err = filepath.WalkDir(n.Dir(), func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) || path == n.LogPath() {
-			return nil // a snapshot that was replaced meanwhile
+			return nil // A snapshot may be replaced during the walk.
 		}
 		if err != nil {
 			return err
@@ -109,12 +111,14 @@ func diskUsage(n *node) (files, size int, err error) {
 	return files, size, err
 }
 
-// checkResourceUsage waits until every node holds no more than before, for up to 30 s, and keeps what it holds then.
+// checkResourceUsage waits up to 30 s until no node uses more resources than in the previous
+// measurement, and stores the new measurement.
 func (l *fixture) checkResourceUsage(t *testing.T, when string) {
 	t.Helper()
 	before, node := l.usage, 0
 	err := wait.Poller{Limit: 30 * time.Second, Interval: 200 * time.Millisecond}.Until(t.Context(), func(context.Context) error {
-		for _, n := range l.nodes { // so that connections between nodes, which end after a while, are there each time
+		// Connections between nodes close when idle. ListNodes opens them for every measurement.
+		for _, n := range l.nodes {
 			_, err := n.Cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
 			must(t, err)
 		}
@@ -155,7 +159,8 @@ func measureUsage(ctx context.Context, n *node) (resourceUsage, error) {
 	return h, nil
 }
 
-// findGrowth says what nodes hold more of than before, and which of them does.
+// findGrowth describes each resource that has grown by more than its slack. It also returns the
+// index of the last node with such growth.
 func (l *fixture) findGrowth(before []resourceUsage) (what []string, node int) {
 	for i := range before {
 		for k, f := range resources {
@@ -167,7 +172,7 @@ func (l *fixture) findGrowth(before []resourceUsage) (what []string, node int) {
 	return what, node
 }
 
-// logProfileDiff shows where a node has more goroutines and memory than before.
+// logProfileDiff logs the differences between the goroutine and heap profiles of two measurements.
 func logProfileDiff(t *testing.T, before, after resourceUsage) {
 	t.Helper()
 	for kind, order := range map[string]string{"goroutine": "-cum", "heap": "-flat"} {

@@ -12,19 +12,21 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/programs"
 )
 
-// workload is a sort of thing that comes and goes.
+// workload creates and removes items of one kind, such as masters or clients.
 type workload struct {
 	name string
-	// round has some of them come and go, and says how many.
+	// round creates and removes some items and returns their number.
 	round func(ctx context.Context, l *fixture) (int, error)
-	// minCount is how many have to, so that what each leaves is told from what is always there.
+	// minCount is the number of items needed to distinguish a leak from normal variation.
 	minCount int
-	// maxLogBytes is how many bytes a node may log about one of them.
+	// maxLogBytes is how much a node may log per item.
 	maxLogBytes int
 }
 
 var workloads = []workload{
-	{"options", churnOptions, 300, 1000}, // the first, for its events are the longest, and as many are kept as there were in the beginning
+	// This workload is first because its events are the longest, and the warm-up fills the event
+	// ring with them.
+	{"options", churnOptions, 300, 1000},
 	{"masters", churnMasters, 300, 500},
 	{"fenced replicas", churnFencedReplicas, 300, 500},
 	{"replicas", churnReplicas, 300, 500},
@@ -37,7 +39,7 @@ var workloads = []workload{
 	{"hooks", churnHooks, 100, 400},
 }
 
-// TestSoak takes SOAK, such as 2m or 8h, in equal parts for the kinds.
+// TestSoak runs for the duration in SOAK, such as 2m or 8h, divided equally among the workloads.
 func TestSoak(t *testing.T) {
 	text := os.Getenv("SOAK")
 	if text == "" {
@@ -68,7 +70,7 @@ func TestSoak(t *testing.T) {
 			r := &result{kind: k.name}
 			results = append(results, r)
 			l.soak(t, k, end, r)
-		}) { // what it left must not be taken for the next one's
+		}) { // Start a new cluster, so that a leak is not attributed to the next workload.
 			l.close(t)
 			l = nil
 		}
@@ -76,7 +78,8 @@ func TestSoak(t *testing.T) {
 	t.Logf("left at the node that holds most, for each that came and went:\n%s", table(results))
 }
 
-// soak has things of one kind come and go until there is just time to see what is left of them.
+// soak runs rounds of a workload until just enough time is left before end for the check, and then
+// runs the check. It creates at least minCount items.
 func (l *fixture) soak(t *testing.T, k workload, end time.Time, r *result) {
 	t.Helper()
 	ctx := t.Context()

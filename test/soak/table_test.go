@@ -7,15 +7,16 @@ import (
 	"text/tabwriter"
 )
 
-// result is what things of one kind left.
+// result holds the measurements of one workload.
 type result struct {
 	kind          string
-	n             int // that came and went
+	n             int // n is the number of items created and removed.
 	before, after []resourceUsage
 	logged        int
 }
 
-// table shows what each thing left at the node that holds most, as far as that is known.
+// table formats the resource growth per item, on the node with the most growth. Missing
+// measurements appear as "?".
 func table(results []*result) string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
@@ -35,6 +36,8 @@ func table(results []*result) string {
 	return b.String()
 }
 
+// growthPerItem formats the largest growth of one resource on any node, divided by the number of
+// items.
 func (r *result) growthPerItem(figure int) string {
 	if r.after == nil {
 		return "?"

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// churnUsers are made, log in and subscribe, and are removed while they are connected.
+// churnUsers creates users, authenticates and subscribes as each, and removes them while they are
+// connected.
 func churnUsers(ctx context.Context, l *fixture) (int, error) {
 	const n = 20
 	return n, runConcurrently(n, func(int) error {

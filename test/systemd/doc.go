@@ -1,3 +1,4 @@
-// Package systemd installs the packages on hosts with a real systemd and addresses of their own, and does to them what
-// operators and accidents do. DESIGN.md says how the lab works; make test-systemd runs it.
+// Package systemd installs the Debian packages on hosts that have a real systemd and their own
+// addresses, and tests routine operations and failures there. DESIGN.md describes the lab. Run it
+// with make test-systemd.
 package systemd

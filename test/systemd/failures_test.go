@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// failover: the master's process is killed.
+// failover sets up the Redis group, kills the master's process, and expects exactly one failover.
 func failover(t *testing.T, l *lab) {
 	master := l.hosts[0]
 	startRedis(t, master, nil)
@@ -46,7 +46,7 @@ func failover(t *testing.T, l *lab) {
 	l.logf(t, "%s: sentinelctl history: %s", master.name, out)
 }
 
-// kill: a process that is killed is started again; no master is moved.
+// kill checks that systemd restarts a killed leader and that the master does not change.
 func kill(t *testing.T, l *lab) {
 	before := l.groupState(t, l.hosts[0])
 	leader := l.leader(t)
@@ -58,7 +58,8 @@ func kill(t *testing.T, l *lab) {
 	l.checkNoFailover(t, leader, before)
 }
 
-// freeze: a process that is stopped is found by the watchdog, and the others go on without it.
+// freeze checks that the watchdog restarts a leader that was sent SIGSTOP, and that the other nodes
+// keep working meanwhile.
 func freeze(t *testing.T, l *lab) {
 	if !tier.Long() {
 		tier.Elsewhere(t, "it waits for the watchdog's time limit: set TEST_LONG=1 to run it")
@@ -80,8 +81,9 @@ func freeze(t *testing.T, l *lab) {
 	l.checkNoFailover(t, leader, before)
 }
 
-// stall: a whole host stands still for a while, as virtual machines do. The others go on; when it goes on itself, it takes its own
-// absence for nobody else's, and its watchdog does not take the stall for a stuck process.
+// stall freezes the leader's whole host for a while, as can happen to a virtual machine. The other
+// nodes keep working. When the host resumes, its node must not mistake the stall for a failure of
+// others, and the watchdog must not restart the node.
 func stall(t *testing.T, l *lab) {
 	before := l.groupState(t, l.hosts[0])
 	h := l.others(before.master)[0]
@@ -123,8 +125,8 @@ func stall(t *testing.T, l *lab) {
 	l.checkNoFailover(t, h, before)
 }
 
-// powerCut: all hosts lose their power at once. The one that comes back first is ready for systemd, says what it lacks, and names the
-// master that it knew; it touches nothing until a majority is back.
+// powerCut crashes all hosts. The first node to return must report readiness to systemd, state that
+// it is waiting for a leader, and return the master that it knew. The master must not change.
 func powerCut(t *testing.T, l *lab) {
 	before := l.groupState(t, l.hosts[0])
 	for _, h := range l.hosts {
@@ -153,7 +155,8 @@ func powerCut(t *testing.T, l *lab) {
 	l.checkNoFailover(t, first, before)
 }
 
-// partition: the host of leader and master together is cut off. It loses both, and joins again as a follower and a replica.
+// partition isolates a host that runs both the leader and the master. The host loses both roles,
+// and rejoins as a follower and a replica.
 func partition(t *testing.T, l *lab) {
 	alone := l.groupState(t, l.hosts[0]).master
 	poll.For(t, alone.name+" leads", func(ctx context.Context) error {

@@ -11,7 +11,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// form: each host is ready for systemd as soon as it serves what it has, and the cluster forms with the last one.
+// form starts the nodes one by one. Each must report readiness to systemd without waiting for the
+// others, and the cluster forms when the last one starts.
 func form(t *testing.T, l *lab) {
 	for i, h := range l.hosts {
 		configure(t, h, config(l.hosts[0].addr, l.hosts[1].addr, l.hosts[2].addr))
@@ -23,7 +24,7 @@ func form(t *testing.T, l *lab) {
 	l.awaitHealthy(t, l.hosts[0])
 }
 
-// startNode starts and enables a node; systemctl returns when it is ready.
+// startNode enables and starts a node. systemctl returns when the node is ready.
 func (l *lab) startNode(t *testing.T, h *host) {
 	t.Helper()
 	begun := time.Now()
@@ -32,7 +33,8 @@ func (l *lab) startNode(t *testing.T, h *host) {
 	l.logf(t, "%s: systemctl enable --now, ready after %.2f s", h.name, time.Since(begun).Seconds())
 }
 
-// checkWaitingForCluster checks that a node is no member of a cluster and tells systemd what it waits for.
+// checkWaitingForCluster checks that a node has no leader and reports to systemd that it is waiting
+// for a cluster.
 func (l *lab) checkWaitingForCluster(t *testing.T, h *host) {
 	t.Helper()
 	l.logf(t, "%s: STATUS=%s", h.name, awaitStatus(t, h, "waiting for a cluster"))
@@ -41,7 +43,8 @@ func (l *lab) checkWaitingForCluster(t *testing.T, h *host) {
 	}
 }
 
-// formByNames: a new cluster, whose nodes know each other by names that the first to start cannot resolve yet.
+// formByNames forms a new cluster from host names that the first node cannot resolve when it
+// starts.
 func formByNames(t *testing.T, l *lab) {
 	for _, h := range l.hosts {
 		sh(t, h, "systemctl", "disable", "--now", sentineld)
@@ -61,7 +64,8 @@ func formByNames(t *testing.T, l *lab) {
 	checkUnit(t, first, sentineld, "NRestarts=0")
 }
 
-// replace: a host is lost with its disk, and a blank one of the same name and address takes its place.
+// replace destroys a host and its disk, and checks that a fresh host with the same name and address
+// takes its place.
 func replace(t *testing.T, l *lab) {
 	before := l.groupState(t, l.hosts[0])
 	lost := l.others(before.master)[0]
@@ -94,7 +98,8 @@ func replace(t *testing.T, l *lab) {
 	l.checkNoFailover(t, lost, before)
 }
 
-// member is the one member of that name.
+// member returns the member with the given name, or nil. It fails the test if the name is not
+// unique.
 func (l *lab) member(t *testing.T, asked *host, name string) *sentinelv1.Node {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)

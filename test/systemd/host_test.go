@@ -22,15 +22,15 @@ import (
 )
 
 const (
-	// rebootExitCode is nspawn's exit status where the system inside has asked for a reboot.
+	// rebootExitCode is nspawn's exit status if the system inside has requested a reboot.
 	rebootExitCode = 133
-	// bootLimit bounds a boot, and an orderly shutdown.
+	// bootLimit limits a boot or an orderly shutdown.
 	bootLimit = 60 * time.Second
-	// commandLimit bounds one command on a host.
+	// commandLimit limits one command on a host.
 	commandLimit = 90 * time.Second
 )
 
-// host is a machine with a systemd, a disk, a name and an address of its own.
+// host is a container with its own systemd, disk, name and address.
 type host struct {
 	name  string
 	addr  string
@@ -44,7 +44,7 @@ type host struct {
 	boots  int
 }
 
-// newHost connects a host to the network; its disk is blank and its power off.
+// newHost creates a powered-off host with a fresh disk, and connects it to the network.
 func newHost(n *network.Network, place int) (*host, error) {
 	h := &host{name: "n" + strconv.Itoa(place), addr: network.Subnet + strconv.Itoa(place), place: place}
 	h.dir = filepath.Join("/run/hosts", h.name)
@@ -63,7 +63,8 @@ func newHost(n *network.Network, place int) (*host, error) {
 	return h, h.resetDisk()
 }
 
-// cgroups are the host's own. nspawn makes the rest below the one that it is started in.
+// cgroups returns the host's cgroup directories. nspawn creates further cgroups below the one that
+// it is started in.
 func (h *host) cgroups() []string {
 	var out []string
 	for _, dir := range hierarchies() {
@@ -72,7 +73,7 @@ func (h *host) cgroups() []string {
 	return out
 }
 
-// resetDisk gives a host whose power is off a new disk: the root file system, and nothing written to it yet.
+// resetDisk gives a powered-off host a fresh overlay of the root file system.
 func (h *host) resetDisk() error {
 	root := h.path("/")
 	if err := syscall.Unmount(root, 0); err != nil && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, syscall.ENOENT) {
@@ -96,12 +97,13 @@ func (h *host) resetDisk() error {
 	return errors.Join(
 		h.write("/etc/hostname", h.name+"\n", 0o644),
 		h.write("/etc/machine-id", hex.EncodeToString(id)+"\n", 0o444),
-		// The journal outlives a reboot where this folder is.
+		// The journal survives a reboot only if this directory exists.
 		os.MkdirAll(h.path("/var/log/journal"), 0o755),
 	)
 }
 
-// path is where a file of the host's disk is seen from here. What is under /run and /tmp there is not on its disk.
+// path returns the path at which the test can access a file on the host's disk. The host's /run and
+// /tmp are not on its disk.
 func (h *host) path(name string) string { return filepath.Join(h.dir, "root", name) }
 
 func (h *host) write(name, text string, mode os.FileMode) error {
@@ -115,7 +117,7 @@ func (h *host) write(name, text string, mode os.FileMode) error {
 	return os.Chmod(path, mode)
 }
 
-// copyIn copies a file from here to the host's disk.
+// copyIn copies a local file to the host's disk.
 func (h *host) copyIn(from, to string) error {
 	data, err := os.ReadFile(from)
 	if err != nil {
@@ -124,7 +126,7 @@ func (h *host) copyIn(from, to string) error {
 	return h.write(to, string(data), 0o644)
 }
 
-// boot puts the power on, and returns when systemd has started everything.
+// boot powers the host on and returns when systemd has started all units.
 func (h *host) boot(ctx context.Context) error {
 	off := make(chan struct{})
 	h.mu.Lock()
@@ -146,10 +148,10 @@ func (h *host) spawn() error {
 	defer func() { _ = console.Close() }()
 	const script = `for dir in $CGROUPS; do echo $$ >"$dir/cgroup.procs" || exit; done; exec systemd-nspawn "$@"`
 	cmd := exec.Command("sh", "-c", script, "nspawn",
-		// No systemd and no machined of this machine has a part in it.
+		// The outer machine's systemd and machined are not involved.
 		"--quiet", "--boot", "--register=no", "--keep-unit", "--console=pipe",
 		"--directory="+h.path("/"), "--machine="+h.name, "--network-namespace-path=/run/netns/"+h.name,
-		// For IPAddressDeny and DevicePolicy, which would silently not hold.
+		// Without these options, IPAddressDeny and DevicePolicy would silently have no effect.
 		"--capability=CAP_BPF,CAP_NET_ADMIN,CAP_PERFMON", "--system-call-filter=bpf")
 	cmd.Env = append(os.Environ(), "CGROUPS="+strings.Join(h.cgroups(), " "), "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1")
 	cmd.Stdout, cmd.Stderr = console, console
@@ -164,14 +166,15 @@ func (h *host) spawn() error {
 	return nil
 }
 
-// superviseReboots starts the host again for as long as it ends to reboot.
+// superviseReboots restarts nspawn each time it exits for a reboot. It closes off when nspawn exits
+// for another reason or cannot be restarted.
 func (h *host) superviseReboots(off chan struct{}) {
 	defer close(off)
 	for {
 		h.mu.Lock()
 		cmd := h.nspawn
 		h.mu.Unlock()
-		_ = cmd.Wait() // Its exit status is looked at.
+		_ = cmd.Wait() // The exit status is checked below.
 		h.mu.Lock()
 		h.nspawn = nil
 		h.mu.Unlock()
@@ -181,7 +184,7 @@ func (h *host) superviseReboots(off chan struct{}) {
 	}
 }
 
-// awaitBoot waits until systemd has started everything, and nothing has failed.
+// awaitBoot waits until systemd has started all units and none has failed.
 func (h *host) awaitBoot(ctx context.Context) error {
 	return poll.Within(bootLimit).Until(ctx, func(ctx context.Context) error {
 		out, err := h.run(ctx, "systemctl", "is-system-running", "--wait")
@@ -196,7 +199,7 @@ func (h *host) awaitBoot(ctx context.Context) error {
 	})
 }
 
-// consoleTail is the last of what the host has printed to its console.
+// consoleTail returns the end of the host's console output.
 func (h *host) consoleTail() string {
 	out, err := os.ReadFile(filepath.Join(h.dir, "console"))
 	if err != nil {
@@ -205,7 +208,7 @@ func (h *host) consoleTail() string {
 	return string(out[max(0, len(out)-4<<10):])
 }
 
-// pid is the host's first process, as this namespace numbers it.
+// pid returns the ID of the host's init process in the test's PID namespace.
 func (h *host) pid() (int, error) {
 	h.mu.Lock()
 	cmd := h.nspawn
@@ -226,7 +229,7 @@ func (h *host) pid() (int, error) {
 	return pid, nil
 }
 
-// command is one that runs as root on the host, outside of its services.
+// command returns a command that runs as root on the host, outside of any service.
 func (h *host) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	pid, err := h.pid()
 	if err != nil {
@@ -239,7 +242,7 @@ func (h *host) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	return exec.CommandContext(ctx, "nsenter", append(enter, args...)...), nil
 }
 
-// run runs a command on the host and gives what it has printed.
+// run runs a command on the host and returns its standard output.
 func (h *host) run(ctx context.Context, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandLimit)
 	defer cancel()
@@ -255,7 +258,7 @@ func (h *host) run(ctx context.Context, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// commandError is a command that did not end with status 0.
+// commandError describes a command that did not exit with status 0.
 type commandError struct {
 	host   string
 	args   []string
@@ -264,15 +267,15 @@ type commandError struct {
 	err    error
 }
 
-// Error reports the command, how it ended, and what it complained of.
+// Error returns the command, its exit status and its standard error.
 func (f *commandError) Error() string {
 	return fmt.Sprintf("%s: %s: %v: %s", f.host, strings.Join(f.args, " "), f.err, f.stderr)
 }
 
-// Unwrap is how it ended.
+// Unwrap returns the error from running the command.
 func (f *commandError) Unwrap() error { return f.err }
 
-// reboot has systemd reboot the host, and returns when it is up again.
+// reboot runs systemctl reboot and returns when the host is up again.
 func (h *host) reboot(ctx context.Context) error {
 	h.mu.Lock()
 	before := h.boots
@@ -294,7 +297,7 @@ func (h *host) reboot(ctx context.Context) error {
 	return h.awaitBoot(ctx)
 }
 
-// crash takes the power away at once. What was written to the disk stays.
+// crash powers the host off immediately. Data written to the disk is preserved.
 func (h *host) crash(ctx context.Context) error {
 	pid, err := h.pid()
 	if err != nil {
@@ -316,7 +319,7 @@ func (h *host) crash(ctx context.Context) error {
 	}
 }
 
-// freeze has everything on the host stand still, or go on.
+// freeze suspends or resumes all processes on the host.
 func (h *host) freeze(still bool) error {
 	state := "0"
 	if still {

@@ -21,13 +21,14 @@ const (
 	secret     = "correct horse battery staple"
 )
 
-// config is the same on every host.
+// config returns the node configuration, which is the same on every host.
 func config(peers ...string) string {
 	return "bind *\nprotected-mode no\ncluster-peers " + strings.Join(peers, " ") + "\nbootstrap-expect 3\n" +
 		"cluster-secret-file " + secretFile + "\n"
 }
 
-// configure gives a host its configuration and a secret, which the service's user can read.
+// configure writes a host's configuration and secret, and makes both readable by the service's
+// user.
 func configure(t *testing.T, h *host, config string) {
 	t.Helper()
 	must(t, errors.Join(h.write(configFile, config, 0o640), h.write(secretFile, secret+"\n", 0o640)))
@@ -41,7 +42,7 @@ func dpkg(t *testing.T, h *host, file string) {
 	sh(t, h, "dpkg", "--install", "/root/sentineld.deb")
 }
 
-// install: the package brings everything and starts nothing.
+// install checks that the package installs all its files and starts nothing.
 func install(t *testing.T, l *lab) {
 	for _, h := range l.hosts {
 		begun := time.Now()
@@ -51,7 +52,7 @@ func install(t *testing.T, l *lab) {
 	}
 	h := l.hosts[0]
 	l.logf(t, "%s: %s, and nothing was started", h.name, sh(t, h, "sentineld", "--version"))
-	// systemd 253 and later wait for the end of a reload.
+	// systemd 253 and later can wait until a reload has finished.
 	kind := "notify"
 	if _, err := h.run(t.Context(), "sh", "-c", "test $(systemctl --version | awk 'NR == 1 {print int($2)}') -ge 253"); err == nil {
 		kind = "notify-reload"
@@ -81,7 +82,8 @@ func install(t *testing.T, l *lab) {
 	l.logf(t, "%s: systemd-analyze verify has nothing against %d units; %s", h.name, len(units), exposure)
 }
 
-// unconfigured: a node that nobody has configured is passed over, at each boot too, and says what is missing.
+// unconfigured checks that systemd skips a node that has not been configured, and that the journal
+// explains why.
 func unconfigured(t *testing.T, l *lab) {
 	h := l.hosts[1]
 	since := journalCursor(t, h)
@@ -90,7 +92,8 @@ func unconfigured(t *testing.T, l *lab) {
 	l.logf(t, "%s: %s", h.name, journalLine(t, h, sentineld, since, "^not configured"))
 }
 
-// badConfiguration: a node with a fault in its configuration says where, and is not started again and again.
+// badConfiguration checks that a node with an invalid configuration reports the line and is not
+// restarted in a loop.
 func badConfiguration(t *testing.T, l *lab) {
 	h := l.hosts[0]
 	since := journalCursor(t, h)
@@ -101,8 +104,8 @@ func badConfiguration(t *testing.T, l *lab) {
 	sh(t, h, "systemctl", "reset-failed", sentineld)
 }
 
-// upgrade: one node after the other gets a newer package, the leader last. Configuration and state stay, each node is restarted
-// once, and no master is moved.
+// upgrade installs a newer package on each node in turn, the leader last. Configuration and state
+// must be preserved, each node must restart once, and the master must not change.
 func upgrade(t *testing.T, l *lab) {
 	leader := l.leader(t)
 	before := l.groupState(t, leader)
@@ -133,7 +136,7 @@ func upgrade(t *testing.T, l *lab) {
 	l.checkNoFailover(t, leader, before)
 }
 
-// purge: a node is taken out, and of its package nothing stays.
+// purge removes a node from the cluster and checks that purging its package leaves no files behind.
 func purge(t *testing.T, l *lab) {
 	leader := l.leader(t)
 	before := l.groupState(t, leader)

@@ -20,19 +20,20 @@ import (
 )
 
 const (
-	// shortTimeout bounds what takes a moment, patience what waits for a time-out of somebody's.
+	// shortTimeout limits waits that should be brief. longTimeout limits waits that depend on
+	// another component's timeout.
 	shortTimeout = 30 * time.Second
 	longTimeout  = 90 * time.Second
 )
 
-// lab is three hosts that see each other.
+// lab is three hosts on one network.
 type lab struct {
 	network *network.Network
 	hosts   []*host
 	begun   time.Time
 }
 
-// newLab boots the hosts, which know each other's names.
+// newLab boots the hosts, which can resolve each other's names.
 func newLab(t *testing.T) *lab {
 	t.Helper()
 	l := &lab{begun: time.Now()}
@@ -66,7 +67,7 @@ func boot(t *testing.T, hosts []*host) {
 	must(t, fixture.Each(hosts, func(h *host) error { return h.boot(t.Context()) }))
 }
 
-// writeHostsFile has one host know the names of others, and its own.
+// writeHostsFile writes an /etc/hosts on h that lists h and others.
 func (l *lab) writeHostsFile(h *host, others []*host) error {
 	text := "127.0.0.1 localhost\n" + h.addr + " " + h.name + "\n"
 	for _, o := range others {
@@ -77,13 +78,13 @@ func (l *lab) writeHostsFile(h *host, others []*host) error {
 	return h.write("/etc/hosts", text, 0o644)
 }
 
-// logf says what was seen, and when.
+// logf logs a message with the time since the lab was created.
 func (l *lab) logf(t *testing.T, format string, args ...any) {
 	t.Helper()
 	t.Logf("%6.1f s  %s", time.Since(l.begun).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// dump reports the last of what every host's journal has.
+// dump logs the end of every host's journal.
 func (l *lab) dump(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), shortTimeout)
@@ -107,7 +108,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// sh runs a command that must succeed on a host, and gives what it has printed.
+// sh runs a command on a host and returns its trimmed output. It fails the test if the command
+// fails.
 func sh(t *testing.T, h *host, args ...string) string {
 	t.Helper()
 	out, err := h.run(t.Context(), args...)
@@ -117,7 +119,8 @@ func sh(t *testing.T, h *host, args ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// mustFail runs a command that must fail on a host, and gives how.
+// mustFail runs a command on a host and returns its error. It fails the test unless the command
+// fails.
 func mustFail(t *testing.T, h *host, args ...string) *commandError {
 	t.Helper()
 	out, err := h.run(t.Context(), args...)
@@ -146,14 +149,15 @@ func newAPI(addr string) (*api, error) {
 	return &api{conn}, err
 }
 
-// status is the node's own account.
+// status returns the node's local view of its status.
 func (a *api) status(ctx context.Context) (*sentinelv1.GetStatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	return a.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 }
 
-// leader waits until one of the hosts leads, and gives it.
+// leader waits until one of the given hosts, by default any host, is the leader, and returns that
+// host.
 func (l *lab) leader(t *testing.T, among ...*host) *host {
 	t.Helper()
 	if len(among) == 0 {
@@ -173,7 +177,7 @@ func (l *lab) leader(t *testing.T, among ...*host) *host {
 	return leader
 }
 
-// others are the hosts but those.
+// others returns all hosts except the given ones.
 func (l *lab) others(not ...*host) []*host {
 	var out []*host
 	for _, h := range l.hosts {
@@ -184,7 +188,8 @@ func (l *lab) others(not ...*host) []*host {
 	return out
 }
 
-// awaitHealthy waits as operators do until nothing is wrong, with every host a voter.
+// awaitHealthy runs sentinelctl status --wait healthy, as an operator would, and then waits until
+// every host is a voter and knows the leader.
 func (l *lab) awaitHealthy(t *testing.T, asked *host) {
 	t.Helper()
 	begun := time.Now()

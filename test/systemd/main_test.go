@@ -28,10 +28,11 @@ var (
 	newer  = flag.String("newer", "", "a package of a later version, to upgrade to")
 )
 
-// cgroupEnv names to the process in the lab's namespaces the lab's cgroup.
+// cgroupEnv is the environment variable that passes the name of the lab's cgroup to the child
+// process, which runs in the lab's namespaces.
 const cgroupEnv = "SENTINELD_LAB_CGROUP"
 
-// cgroupPrefix begins the names of the labs' cgroups; the id of the process that made it follows.
+// cgroupPrefix is the prefix of the labs' cgroup names. The ID of the creating process follows it.
 const cgroupPrefix = "sentineld-lab-"
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
@@ -39,7 +40,7 @@ func TestMain(m *testing.M) { os.Exit(run(m)) }
 func run(m *testing.M) int {
 	flag.Parse()
 	switch {
-	case *rootfs == "": // The test itself tells that it is skipped, and why.
+	case *rootfs == "": // The test itself reports why it is skipped.
 		return m.Run()
 	case os.Getenv(cgroupEnv) != "":
 		if err := network.SettleIn(); err != nil {
@@ -61,7 +62,7 @@ func run(m *testing.M) int {
 	return code
 }
 
-// checkRequirements reports everything that is missing to boot hosts.
+// checkRequirements returns an error that lists everything that is missing to boot hosts.
 func checkRequirements() error {
 	var errs []error
 	if os.Geteuid() != 0 {
@@ -83,7 +84,8 @@ func checkRequirements() error {
 	return errors.Join(errs...)
 }
 
-// hierarchies are where a host needs a cgroup of its own: cgroup2, and on a machine with both versions systemd's of version 1.
+// hierarchies returns the cgroup hierarchies in which a host needs its own cgroup: cgroup2 and, if
+// the machine has both versions, systemd's version 1 hierarchy.
 func hierarchies() []string {
 	const cgroup2 = 0x63677270
 	for _, dirs := range [][]string{{"/sys/fs/cgroup"}, {"/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd"}} {
@@ -95,7 +97,8 @@ func hierarchies() []string {
 	return nil
 }
 
-// runEnclosed runs this program once more in namespaces of its own, and stays to clean up when an interrupt ends that one.
+// runEnclosed runs this program again in new namespaces and returns its exit status. It removes the
+// cgroups afterwards, even after an interrupt.
 func runEnclosed() (int, error) {
 	removeStaleCgroups()
 	cgroup := cgroupPrefix + strconv.Itoa(os.Getpid())
@@ -109,7 +112,7 @@ func runEnclosed() (int, error) {
 	return network.Enclose(ctx, os.Stdout, os.Stderr, os.Args[1:], cgroupEnv+"="+cgroup)
 }
 
-// removeStaleCgroups removes what labs have left that were killed.
+// removeStaleCgroups removes the cgroups left behind by runs that were killed.
 func removeStaleCgroups() {
 	for _, dir := range hierarchies() {
 		left, _ := filepath.Glob(filepath.Join(dir, cgroupPrefix+"*"))
@@ -122,7 +125,7 @@ func removeStaleCgroups() {
 	}
 }
 
-// removeCgroup removes a cgroup whose last process has ended, everywhere.
+// removeCgroup removes a cgroup from all hierarchies. Its processes must have exited.
 func removeCgroup(name string) error {
 	var errs []error
 	for _, dir := range hierarchies() {
@@ -131,8 +134,9 @@ func removeCgroup(name string) error {
 	return errors.Join(errs...)
 }
 
-// removeTree removes folders of a cgroup file system, whose files cannot be removed. A process that has just ended may still
-// count for a moment.
+// removeTree removes a directory tree of a cgroup file system, whose files cannot be removed
+// individually. It retries on EBUSY, because a process that has just exited may briefly remain in
+// its cgroup.
 func removeTree(path string) error {
 	var err error
 	for range 50 {

@@ -16,7 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
-// doctor: the doctor finds nothing, and then a cut cable, from both ends.
+// doctor checks that sentinelctl doctor finds no problem in a healthy cluster, and reports a cut
+// link from both ends.
 func doctor(t *testing.T, l *lab) {
 	a, b, c := l.hosts[0], l.hosts[1], l.hosts[2]
 	var out string
@@ -44,7 +45,7 @@ func doctor(t *testing.T, l *lab) {
 	l.awaitHealthy(t, a)
 }
 
-// backUp: the timer's service writes backups, and keeps as many as it is told.
+// backUp checks that the backup service writes backups and keeps only the configured number.
 func backUp(t *testing.T, l *lab) {
 	const unit = "sentineld-backup.service"
 	h := l.hosts[1]
@@ -52,7 +53,7 @@ func backUp(t *testing.T, l *lab) {
 	list := func() string { return sh(t, h, "sh", "-c", "stat --format='%n %a %U' /var/lib/sentineld-backup/*") }
 	sh(t, h, "systemctl", "start", unit)
 	first := list()
-	// Its name tells the second.
+	// Backup names have a resolution of one second.
 	wait.Sleep(t.Context(), time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	sh(t, h, "systemctl", "start", unit)
 	second := list()
@@ -71,7 +72,8 @@ func backUp(t *testing.T, l *lab) {
 	l.logf(t, "%s: %s, mode and owner %s, holds %s", h.name, file, rest, masterName)
 }
 
-// reload: a good file is taken over, a bad one is refused and the node runs on.
+// reload checks that a valid configuration is applied, and that an invalid one is rejected while
+// the node keeps running.
 func reload(t *testing.T, l *lab) {
 	h := l.hosts[2]
 	good := config("n1", "n2", "n3")
@@ -98,7 +100,8 @@ func reload(t *testing.T, l *lab) {
 	l.awaitHealthy(t, h)
 }
 
-// restartLeader: leadership is handed on, and no master is moved.
+// restartLeader checks that restarting the leader transfers leadership and does not change the
+// master.
 func restartLeader(t *testing.T, l *lab) {
 	before := l.groupState(t, l.hosts[0])
 	leader := l.leader(t)
@@ -113,7 +116,7 @@ func restartLeader(t *testing.T, l *lab) {
 	l.checkNoFailover(t, leader, before)
 }
 
-// drainNode: a drained node hands leadership on, and takes none while it is drained.
+// drainNode checks that a drained node gives up leadership and does not regain it while drained.
 func drainNode(t *testing.T, l *lab) {
 	drained := l.leader(t)
 	before := l.groupState(t, drained)
@@ -141,8 +144,8 @@ const (
 	undrainUnit = "sentineld-host-undrain.service"
 )
 
-// reboot: the host of the master is rebooted while a client writes. The master is switched over before Redis is stopped, no write
-// is lost, and after the boot the host is given back by itself.
+// reboot reboots the master's host while a client writes. A switchover must happen before Redis
+// stops, no write may be lost, and the host must be undrained automatically after the boot.
 func reboot(t *testing.T, l *lab) {
 	before := l.groupState(t, l.hosts[0])
 	h := before.master
@@ -150,14 +153,15 @@ func reboot(t *testing.T, l *lab) {
 	sh(t, h, "systemctl", "enable", "--now", drainUnit)
 	checkUnit(t, h, undrainUnit, "UnitFileState=enabled")
 
-	// Whatever is restarted without the host going down drains nothing.
+	// Restarting services without shutting the host down must not drain it.
 	sh(t, h, "systemctl", "restart", redisUnit, sentineld, drainUnit)
 	l.awaitReplication(t, h)
 	l.awaitHealthy(t, h)
 	l.checkNoFailover(t, h, before)
 	must(t, l.checkUndrained(t.Context(), h))
 	l.logf(t, "%s: Redis, sentineld and the drain's unit are restarted, and nothing is moved", h.name)
-	// Redis began a new history when it was restarted; the cluster soon knows who has it.
+	// The restart gave Redis a new replication ID. Wait until the cluster knows which replicas have
+	// it.
 	poll.For(t, h.name+" can be drained", func(ctx context.Context) error {
 		_, err := h.run(ctx, "sentinelctl", "host", "drain", h.addr, "--dry-run")
 		return err
@@ -201,7 +205,7 @@ func reboot(t *testing.T, l *lab) {
 	}
 }
 
-// checkUndrained says why a host is not undrained.
+// checkUndrained returns an error if an instance is missing or still in maintenance mode.
 func (l *lab) checkUndrained(ctx context.Context, h *host) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -220,7 +224,7 @@ func (l *lab) checkUndrained(ctx context.Context, h *host) error {
 	return nil
 }
 
-// checkJournals: what every host has written since it was installed, all boots, tells no secret.
+// checkJournals checks that no host's journal, across all boots, contains the cluster secret.
 func checkJournals(t *testing.T, l *lab) {
 	for _, h := range l.hosts {
 		all := sh(t, h, "journalctl", "--quiet", "--no-pager", "--merge", "--output=cat")

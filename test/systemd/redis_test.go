@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	// masterName is the group's: a Redis on each host, one of them the master.
+	// masterName is the name of the group, which has one Redis instance on each host.
 	masterName = "mymaster"
 	redisPort  = "6379"
 	redisUnit  = "redis-server.service"
-	// downAfter leaves room for two processors that boot hosts and unpack packages meanwhile.
+	// downAfter is long enough for a two-core machine that is also booting hosts and unpacking
+	// packages.
 	downAfter = 2 * time.Second
 )
 
-// redisService is like Debian's, but that what was killed stays down.
+// redisService is like Debian's unit, except that it does not restart a killed server.
 const redisService = `[Unit]
 Description=Redis
 After=network.target
@@ -48,7 +49,8 @@ appendonly yes
 repl-diskless-sync-delay 0
 `
 
-// startRedis makes a Redis of the host that follows another, or none, and starts it now and at each boot.
+// startRedis configures, enables and starts Redis on h. If master is not nil, the instance
+// replicates from it.
 func startRedis(t *testing.T, h, master *host) {
 	t.Helper()
 	config := redisConf
@@ -63,15 +65,15 @@ func startRedis(t *testing.T, h, master *host) {
 	sh(t, h, "systemctl", "enable", "--now", redisUnit)
 }
 
-// groupState is what must stay as it is where no master is moved.
+// groupState is the part of a group's state that changes only if a failover is attempted.
 type groupState struct {
 	master *host
 	epoch  uint64
-	// failovers is how many the history shows.
+	// failovers is the number of failovers in the history.
 	failovers int
 }
 
-// groupState is how the group stands.
+// groupState returns the state of the group as reported by the node on asked.
 func (l *lab) groupState(t *testing.T, asked *host) groupState {
 	t.Helper()
 	var p groupState
@@ -98,7 +100,8 @@ func (l *lab) groupState(t *testing.T, asked *host) groupState {
 	return p
 }
 
-// awaitInSync waits until every node knows that the replicas have the history that the master has now: without that none takes its place.
+// awaitInSync waits until every node knows that the replicas have the master's current replication
+// ID. Until then, no replica can replace the master.
 func (l *lab) awaitInSync(t *testing.T, master *host) {
 	t.Helper()
 	poll.Within(longTimeout).For(t, "every node knows the replicas in sync", func(ctx context.Context) error {
@@ -124,7 +127,7 @@ func (l *lab) awaitInSync(t *testing.T, master *host) {
 	})
 }
 
-// checkNoFailover checks that no master was moved since, nor was it tried.
+// checkNoFailover checks that no failover has happened or been attempted since before was read.
 func (l *lab) checkNoFailover(t *testing.T, asked *host, before groupState) {
 	t.Helper()
 	if now := l.groupState(t, asked); now != before {
@@ -133,10 +136,11 @@ func (l *lab) checkNoFailover(t *testing.T, asked *host, before groupState) {
 	}
 }
 
-// redis is the address of the host's Redis.
+// redis returns the address of the host's Redis instance.
 func (h *host) redis() string { return net.JoinHostPort(h.addr, redisPort) }
 
-// awaitNewMaster waits until all the nodes name another master than before, over the Sentinel protocol, and gives it.
+// awaitNewMaster waits until all the given nodes return the same master, other than before, over
+// the Sentinel protocol. It returns that master's host.
 func (l *lab) awaitNewMaster(t *testing.T, before *host, nodes ...*host) *host {
 	t.Helper()
 	var master *host
@@ -157,7 +161,7 @@ func (l *lab) awaitNewMaster(t *testing.T, before *host, nodes ...*host) *host {
 	return master
 }
 
-// lookupMaster is the host of the master that a node names over the Sentinel protocol.
+// lookupMaster returns the host of the master that a node returns over the Sentinel protocol.
 func (l *lab) lookupMaster(ctx context.Context, node *host) (*host, error) {
 	c := redis.NewSentinelClient(&redis.Options{Addr: net.JoinHostPort(node.addr, "26379"), MaxRetries: -1})
 	defer func() { _ = c.Close() }()
@@ -175,7 +179,8 @@ func (l *lab) lookupMaster(ctx context.Context, node *host) (*host, error) {
 	return nil, fmt.Errorf("%s names %v", node.name, addr)
 }
 
-// awaitReplication waits until every other Redis follows the master and has what the master had, by what they say themselves.
+// awaitReplication waits until, according to ROLE, every other instance replicates from master and
+// has reached the offset that master had at the start.
 func (l *lab) awaitReplication(t *testing.T, master *host) {
 	t.Helper()
 	had := int64(-1)
@@ -203,16 +208,16 @@ func (l *lab) awaitReplication(t *testing.T, master *host) {
 	})
 }
 
-// role is what a Redis says of itself.
+// role is a parsed reply to ROLE.
 type role struct {
-	name string // master or slave
-	// Whom it follows, and how its link is; of a replica.
+	name string // name is "master" or "slave".
+	// follows and link are the master's host and the link state. Only a replica has them.
 	follows, link string
-	// Replication offset.
+	// offset is the replication offset.
 	offset int64
 }
 
-// role asks the host's Redis.
+// role sends ROLE to the host's Redis instance.
 func (h *host) role(ctx context.Context) (role, error) {
 	c := redis.NewClient(&redis.Options{Addr: h.redis(), MaxRetries: -1})
 	defer func() { _ = c.Close() }()
@@ -236,7 +241,8 @@ func (h *host) role(ctx context.Context) (role, error) {
 	return out, nil
 }
 
-// startWriter starts a client that finds the master through the Sentinel protocol and writes every 5 ms.
+// startWriter starts a client that finds the master through the Sentinel protocol and writes every
+// 5 ms.
 func (l *lab) startWriter(t *testing.T) *writer.Writer {
 	t.Helper()
 	var sentinels []string

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestSystemd is the life of a cluster, from the installation to the removal. Each chapter begins where the last one ended.
+// TestSystemd covers the life of a cluster from installation to removal. Each chapter starts from
+// the state that the previous chapter left.
 func TestSystemd(t *testing.T) {
 	if *rootfs == "" {
 		t.Skip("no hosts are booted: make test-systemd, as root, gives this test a root file system and packages")

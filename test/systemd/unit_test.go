@@ -11,16 +11,16 @@ import (
 	"testing"
 )
 
-// sentineld is the unit's name.
+// sentineld is the name of the systemd unit.
 const sentineld = "sentineld.service"
 
-// property is one of a unit's, as systemd has it.
+// property returns the value of a unit's property.
 func property(ctx context.Context, h *host, unit, name string) (string, error) {
 	out, err := h.run(ctx, "systemctl", "show", "--property="+name, "--value", unit)
 	return strings.TrimSpace(out), err
 }
 
-// checkUnit checks properties of a unit at this moment: NAME=VALUE each.
+// checkUnit checks the current properties of a unit. Each element of want has the form NAME=VALUE.
 func checkUnit(t *testing.T, h *host, unit string, want ...string) {
 	t.Helper()
 	for _, w := range want {
@@ -33,7 +33,8 @@ func checkUnit(t *testing.T, h *host, unit string, want ...string) {
 	}
 }
 
-// awaitUnit waits for properties of a unit: NAME=VALUE each.
+// awaitUnit waits until a unit has the given properties. Each element of want has the form
+// NAME=VALUE.
 func awaitUnit(t *testing.T, h *host, unit string, want ...string) {
 	t.Helper()
 	poll.Within(longTimeout).For(t, h.name+": "+unit, func(ctx context.Context) error {
@@ -51,7 +52,7 @@ func awaitUnit(t *testing.T, h *host, unit string, want ...string) {
 	})
 }
 
-// awaitStatus waits until a node tells systemd in its STATUS something that matches, and gives it.
+// awaitStatus waits until the STATUS that a node sends to systemd matches pattern, and returns it.
 func awaitStatus(t *testing.T, h *host, pattern string) string {
 	t.Helper()
 	var out string
@@ -64,7 +65,7 @@ func awaitStatus(t *testing.T, h *host, pattern string) string {
 	return out
 }
 
-// restartCount is how often systemd has started the host's node again by itself.
+// restartCount returns how many times systemd has automatically restarted the host's node.
 func restartCount(t *testing.T, h *host) int {
 	t.Helper()
 	value, err := property(t.Context(), h, sentineld, "NRestarts")
@@ -74,13 +75,13 @@ func restartCount(t *testing.T, h *host) int {
 	return n
 }
 
-// awaitRestart waits until systemd has started the host's node again.
+// awaitRestart waits until the node is active and its restart count is before+1.
 func awaitRestart(t *testing.T, h *host, before int) {
 	t.Helper()
 	awaitUnit(t, h, sentineld, "ActiveState=active", "NRestarts="+strconv.Itoa(before+1))
 }
 
-// journalCursor is a place in a host's journal.
+// journalCursor returns a cursor for the current end of a host's journal.
 func journalCursor(t *testing.T, h *host) string {
 	t.Helper()
 	out := sh(t, h, "journalctl", "--quiet", "--lines=0", "--show-cursor")
@@ -91,12 +92,12 @@ func journalCursor(t *testing.T, h *host) string {
 	return cursor
 }
 
-// journal is what a unit, and systemd of it, have written since a mark.
+// journal returns the messages from and about a unit after the cursor since.
 func journal(ctx context.Context, h *host, unit, since string) (string, error) {
 	return h.run(ctx, "journalctl", "--quiet", "--no-pager", "--output=cat", "--unit="+unit, "--after-cursor="+since)
 }
 
-// journalLine waits until the journal has a line of a unit that matches, and gives it.
+// journalLine waits for a line that matches pattern in a unit's journal, and returns it.
 func journalLine(t *testing.T, h *host, unit, since, pattern string) string {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
@@ -117,7 +118,8 @@ func journalLine(t *testing.T, h *host, unit, since, pattern string) string {
 	return found
 }
 
-// countJournalLines is how many lines of a unit since a mark match.
+// countJournalLines returns the number of lines after the cursor since in a unit's journal that
+// match pattern.
 func countJournalLines(t *testing.T, h *host, unit, since, pattern string) int {
 	t.Helper()
 	out, err := journal(t.Context(), h, unit, since)
