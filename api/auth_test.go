@@ -24,7 +24,8 @@ import (
 // TestEachCallWantsARight calls every RPC without credentials, as a user that may only look up
 // masters, and as an administrator.
 func TestEachCallWantsARight(t *testing.T) {
-	// The gate delays each failed login after the tenth by a second, so the test runs in virtual time.
+	// The gate delays each failed login after the tenth by a second, so the test runs in virtual
+	// time.
 	synctest.Test(t, func(t *testing.T) {
 		users, err := acl.Parse("user default on >door\nuser app on >sesame +sentinel|get-master-addr-by-name +subscribe &+switch-master\nuser ada on >hush &* +@all")
 		if err != nil {

@@ -65,7 +65,8 @@ func TestFailoverMaster(t *testing.T) {
 	r.monitor(t, "other", "10.0.1.1")
 	_, err = call(func(q *sentinelv1.FailoverMasterRequest) { q.Name = "other" })
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
-	// The failover stays in the history, so that a repeated request is still recognized after its end.
+	// The failover stays in the history, so that a repeated request is still recognized after its
+	// end.
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
 		Master: "m", Epoch: first.GetEpoch(), Outcome: raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, Reason: "test",
 	}}})

@@ -49,15 +49,16 @@ func classify(err error) Failure {
 	return FailureOther
 }
 
-// testNode is node a, the leader of a cluster of a, b and c. It adds the Raft operations that only this package calls.
-// A test may access the fields only while no call is in progress.
+// testNode is node a, the leader of a cluster of a, b and c. It adds the Raft operations that only
+// this package calls. A test may access the fields only while no call is in progress.
 type testNode struct {
 	*fakenode.Node[Contact]
 	// setupCommands is the length of the log when the test begins.
 	setupCommands int
 	// afterCommitErr is returned by Propose although the command is committed.
 	afterCommitErr error
-	// removed and transferred are the Raft IDs that RemoveNode and TransferLeadership have accepted.
+	// removed and transferred are the Raft IDs that RemoveNode and TransferLeadership have
+	// accepted.
 	removed, transferred []string
 	// raftErr makes RemoveNode and TransferLeadership fail.
 	raftErr error

@@ -30,7 +30,8 @@ type willing struct {
 	refuse chan error
 	// rollBack ends every switchover without a switch.
 	rollBack bool
-	// explained is called with the number of each explanation, after it is made and before it is returned.
+	// explained is called with the number of each explanation, after it is made and before it is
+	// returned.
 	explained func(n int32)
 	explains  atomic.Int32
 }

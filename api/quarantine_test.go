@@ -17,7 +17,8 @@ import (
 
 var quarantinedAddr = raftfsm.Addr{Host: "10.0.0.2", Port: 6379}
 
-// quarantineHarness has the master m at 10.0.0.1, a quarantined instance at 10.0.0.2 and a replica at 10.0.0.3.
+// quarantineHarness has the master m at 10.0.0.1, a quarantined instance at 10.0.0.2 and a replica
+// at 10.0.0.3.
 func quarantineHarness(t *testing.T) (*harness, *raftfsm.Master) {
 	t.Helper()
 	r, _ := drainHarness(t, map[string][]string{"m": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}})

@@ -16,8 +16,8 @@ type stateReader struct {
 	node  Node
 	fleet Fleet
 	errs  *errorMapper
-	// createdAt is when the server was created. A node that has never had contact with a leader counts
-	// its time without a leader from here.
+	// createdAt is when the server was created. A node that has never had contact with a leader
+	// counts its time without a leader from here.
 	createdAt time.Time
 }
 

@@ -69,7 +69,8 @@ var guides = map[string][]string{
 	"[ACL permissions](acl-permissions.md)":                               {"command_denied", "switchover_limited", "settings_unknown"},
 }
 
-// TestFindingsReference checks that the findings reference matches the catalogue; -update writes it.
+// TestFindingsReference checks that the findings reference matches the catalogue; -update writes
+// it.
 func TestFindingsReference(t *testing.T) {
 	got := reference()
 	if *update {
@@ -107,7 +108,8 @@ func TestEveryCodeIsDescribed(t *testing.T) {
 	}
 }
 
-// reference renders the catalogue as Markdown. Each heading is a code, so that the code is also the anchor.
+// reference renders the catalogue as Markdown. Each heading is a code, so that the code is also the
+// anchor.
 func reference() string {
 	var b strings.Builder
 	b.WriteString(strings.ReplaceAll(referenceIntro, "~", "`"))

@@ -9,7 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestRestartAdvice checks that an RDB file is called current only if no replica can be ahead of it.
+// TestRestartAdvice checks that an RDB file is called current only if no replica can be ahead of
+// it.
 func TestRestartAdvice(t *testing.T) {
 	const start, unknown = "start Redis on r1:6379 first", "may be missing writes that r2:6379 received"
 	for name, c := range map[string]struct {

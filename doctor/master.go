@@ -219,8 +219,8 @@ func (w MasterView) failoverOverdue() bool {
 // milliseconds on the clock of the node that proposed it.
 func elapsedSince(atMs int64, now time.Time) time.Duration { return now.Sub(time.UnixMilli(atMs)) }
 
-// checkProbedInstances reports the faults that the probes show on instances, and the warnings of the
-// readiness check, whether or not they block a failover.
+// checkProbedInstances reports the faults that the probes show on instances, and the warnings of
+// the readiness check, whether or not they block a failover.
 func checkProbedInstances(rep *reporter, w MasterView) {
 	m := w.Master
 	if w.Seen(m.Address).Refusal == detector.ReplyMisconf {

@@ -13,8 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// findingCase holds the findings of one test case. want lists each finding as code/unhealthy, with ~ if
-// it resolves automatically. says is part of the first finding's text.
+// findingCase holds the findings of one test case. want lists each finding as code/unhealthy, with
+// ~ if it resolves automatically. says is part of the first finding's text.
 type findingCase struct {
 	name       string
 	found      []Finding
@@ -37,7 +37,8 @@ func TestWithoutExamination(t *testing.T) {
 	}
 }
 
-// stateWithVoters returns a state with the voters a, b and c, of which the named ones have registered.
+// stateWithVoters returns a state with the voters a, b and c, of which the named ones have
+// registered.
 func stateWithVoters(registered ...string) *raftfsm.State {
 	st := raftfsm.New()
 	apply := func(c *raftlogv1.Command) {
@@ -239,7 +240,8 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestOrderIgnoresWording checks that findings from a node that words its effects differently are ranked by their codes.
+// TestOrderIgnoresWording checks that findings from a node that words its effects differently are
+// ranked by their codes.
 func TestOrderIgnoresWording(t *testing.T) {
 	var l List
 	for _, code := range []string{"disk_full", "no_promotable", "lost_writes", "master_full"} {

@@ -50,7 +50,8 @@ func TestAwait(t *testing.T) {
 	}
 }
 
-// All versions must compute the same state, so the wording of the event depends on the feature level.
+// All versions must compute the same state, so the wording of the event depends on the feature
+// level.
 func TestAwaitEventAtBothLevels(t *testing.T) {
 	for level, want := range map[uint32]string{
 		raftfsm.TypedReasonsLevel - 1: "10.0.0.1:2 lacks the writes of the last 20s, and is promoted at 1970-01-01T00:01:00Z",

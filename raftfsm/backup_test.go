@@ -508,8 +508,8 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-// backupWithChecksum builds a backup with a valid checksum and backup metadata from the frames in data. It
-// stops at the first invalid frame or trailer.
+// backupWithChecksum builds a backup with a valid checksum and backup metadata from the frames in
+// data. It stops at the first invalid frame or trailer.
 func backupWithChecksum(data []byte) []byte {
 	out := []byte("sentineld backup 1\n")
 	var head raftlogv1.SnapshotHeader

@@ -149,8 +149,8 @@ func TestFormerMastersLimitsMakeRoom(t *testing.T) {
 	}
 }
 
-// groupWithAlias returns a log with the master m at port 1, whose replica at port 2 is also listed at port
-// 5.
+// groupWithAlias returns a log with the master m at port 1, whose replica at port 2 is also listed
+// at port 5.
 func groupWithAlias(t *testing.T) *log {
 	t.Helper()
 	l := level9(t)

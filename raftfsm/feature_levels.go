@@ -114,7 +114,8 @@ const (
 const (
 	// FenceLevel adds the fence option and the Fence command.
 	FenceLevel = 7
-	// keepLostWritesLevel adds the keep-lost-writes option, and records where the writes were saved.
+	// keepLostWritesLevel adds the keep-lost-writes option, and records where the writes were
+	// saved.
 	keepLostWritesLevel = 7
 )
 

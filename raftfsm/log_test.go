@@ -203,8 +203,8 @@ func (l *log) reportOf(node string, r *raftlogv1.Report) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: r}}
 }
 
-// applyUnchecked applies a command that must succeed, but skips the checks of ok, which are too slow for
-// thousands of masters.
+// applyUnchecked applies a command that must succeed, but skips the checks of ok, which are too
+// slow for thousands of masters.
 func (l *log) applyUnchecked(c *raftlogv1.Command) raftfsm.Result {
 	l.t.Helper()
 	c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c)}

@@ -45,7 +45,8 @@ func (l *log) branch(name, id string) *raftlogv1.Command {
 	}}}
 }
 
-// quarantinedGroup has master 1 with history h1. Instances 2 and 3 have another history, and 2 is quarantined.
+// quarantinedGroup has master 1 with history h1. Instances 2 and 3 have another history, and 2 is
+// quarantined.
 func quarantinedGroup(t *testing.T) *log {
 	l := newLog(t)
 	l.ok(raise(raftfsm.QuarantineLevel))

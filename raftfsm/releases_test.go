@@ -50,8 +50,8 @@ func TestReleasesApplyAlike(t *testing.T) {
 	}
 }
 
-// failoverVerbs lists the commands that make up failovers and correct their records. Long histories would
-// rarely occur by chance alone.
+// failoverVerbs lists the commands that make up failovers and correct their records. Long histories
+// would rarely occur by chance alone.
 var failoverVerbs = []byte{0, 1, 7, 8, 8, 10, 18, 18}
 
 // randomLog returns a plausible log for a cluster between two feature levels, and the state after

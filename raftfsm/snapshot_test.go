@@ -51,8 +51,8 @@ func TestSnapshotIsTheState(t *testing.T) {
 	}
 }
 
-// damageOffsets returns the offsets at which a test damages data: every offset near the beginning and the
-// end, and regular intervals in between. Trying all offsets would take quadratic time.
+// damageOffsets returns the offsets at which a test damages data: every offset near the beginning
+// and the end, and regular intervals in between. Trying all offsets would take quadratic time.
 func damageOffsets(data []byte) []int {
 	stride := tier.Pick(61, 7)
 	var out []int

@@ -32,8 +32,8 @@ const (
 	slowConnectThreshold = 100 * time.Millisecond
 )
 
-// Client talks to a cluster through any working node. It implements [grpc.ClientConnInterface], so it can be used with
-// every sentinel.v1 service. It is safe for concurrent use.
+// Client talks to a cluster through any working node. It implements [grpc.ClientConnInterface], so
+// it can be used with every sentinel.v1 service. It is safe for concurrent use.
 type Client struct {
 	endpoints []string
 	conns     []*grpc.ClientConn
@@ -43,8 +43,8 @@ type Client struct {
 	preferredIndex int
 }
 
-// Dial creates a client for the nodes at endpoints. Each endpoint is HOST:PORT, or HOST to use [DefaultPort]. Dial does
-// not connect; the first call does. The options apply to every connection.
+// Dial creates a client for the nodes at endpoints. Each endpoint is HOST:PORT, or HOST to use
+// [DefaultPort]. Dial does not connect; the first call does. The options apply to every connection.
 func Dial(endpoints []string, opts ...grpc.DialOption) (*Client, error) {
 	if len(endpoints) == 0 {
 		return nil, errNoEndpoints
@@ -102,16 +102,17 @@ func (c *Client) Close() error {
 // Endpoints returns the client's endpoints in the order given to [Dial].
 func (c *Client) Endpoints() []string { return slices.Clone(c.endpoints) }
 
-// Invoke makes a unary call on the first working node. It tries the next node if a node is unreachable or reports that
-// it is unavailable. All sentinel.v1 changes are idempotent, so it is safe to retry an interrupted call.
+// Invoke makes a unary call on the first working node. It tries the next node if a node is
+// unreachable or reports that it is unavailable. All sentinel.v1 changes are idempotent, so it is
+// safe to retry an interrupted call.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	return c.tryNodes(ctx, func(ctx context.Context, i int) error {
 		return c.conns[i].Invoke(ctx, method, args, reply, opts...)
 	})
 }
 
-// NewStream opens a stream on the first working node. The caller must handle later failures of the stream. See
-// [Client.Watch] for a stream that reconnects automatically.
+// NewStream opens a stream on the first working node. The caller must handle later failures of the
+// stream. See [Client.Watch] for a stream that reconnects automatically.
 func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return (&opener{Client: c}).NewStream(ctx, desc, method, opts...)
 }
@@ -309,8 +310,8 @@ func speaksTLS(ctx context.Context, endpoint string) bool {
 	speaks := false
 	d := tls.Dialer{Config: &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // nothing is sent
-		// Receiving the node's certificate is enough. With TLS 1.2, the handshake then fails because we send no client
-		// certificate.
+		// Receiving the node's certificate is enough. With TLS 1.2, the handshake then fails
+		// because we send no client certificate.
 		VerifyConnection: func(tls.ConnectionState) error {
 			speaks = true
 			return nil

@@ -8,8 +8,9 @@ import (
 	"google.golang.org/grpc"
 )
 
-// WithLogin authenticates every call as a user of the cluster. An empty user means the default user. The password is
-// sent in plain text, so use transport credentials, such as [WithTLS], on an untrusted network.
+// WithLogin authenticates every call as a user of the cluster. An empty user means the default
+// user. The password is sent in plain text, so use transport credentials, such as [WithTLS], on an
+// untrusted network.
 func WithLogin(user, password string) grpc.DialOption {
 	user = cmp.Or(user, "default")
 	return grpc.WithPerRPCCredentials(login("Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))))

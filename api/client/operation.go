@@ -9,9 +9,10 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Switchover requests a switchover on the first working node and returns the first response, which reports that the
-// switchover has started or gives its current state. Set a request ID, so that a retry cannot start a second switchover
-// and [Client.WatchOperation] can report the remaining progress.
+// Switchover requests a switchover on the first working node and returns the first response, which
+// reports that the switchover has started or gives its current state. Set a request ID, so that a
+// retry cannot start a second switchover and [Client.WatchOperation] can report the remaining
+// progress.
 func (c *Client) Switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
 	var first *sentinelv1.SwitchoverMasterResponse
 	err := c.tryNodes(ctx, func(ctx context.Context, i int) error {
@@ -27,8 +28,9 @@ func (c *Client) Switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterR
 	return first, err
 }
 
-// WatchOperation streams the progress of a failover or switchover, starting from its current state. The last message
-// has the outcome. The stream moves to another node automatically if needed, and may deliver the same state twice.
+// WatchOperation streams the progress of a failover or switchover, starting from its current state.
+// The last message has the outcome. The stream moves to another node automatically if needed, and
+// may deliver the same state twice.
 func (c *Client) WatchOperation(ctx context.Context, id string) iter.Seq2[*sentinelv1.WatchOperationResponse, error] {
 	all := skipDisconnects(follow(ctx, c, feed[sentinelv1.WatchOperationResponse]{
 		open: func(ctx context.Context, cc grpc.ClientConnInterface) (grpc.ServerStreamingClient[sentinelv1.WatchOperationResponse], error) {

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// WithTLS connects to the nodes over TLS. If c has no ServerName, each node's certificate is verified against the host
-// of its endpoint.
+// WithTLS connects to the nodes over TLS. If c has no ServerName, each node's certificate is
+// verified against the host of its endpoint.
 func WithTLS(c *tls.Config) grpc.DialOption {
 	return grpc.WithTransportCredentials(credentials.NewTLS(c))
 }

@@ -35,22 +35,23 @@ type Master struct {
 	Name string
 	// Addr is HOST:PORT, as the cluster announces it to clients.
 	Addr string
-	// Cluster is the ID of the cluster that reported this value. Epoch and Revision are comparable only within one
-	// cluster.
+	// Cluster is the ID of the cluster that reported this value. Epoch and Revision are comparable
+	// only within one cluster.
 	Cluster string
 	// Epoch is the epoch of the failover that made Addr the master. A higher epoch is newer.
 	Epoch uint64
 	// Revision is the revision of the last change to the master or its replicas.
 	Revision uint64
-	// Leaving is true if a failover to another instance is in progress, so Addr is about to be replaced.
+	// Leaving is true if a failover to another instance is in progress, so Addr is about to be
+	// replaced.
 	Leaving bool
 	// TLS is the master's tls option: "yes", "no", or "" for the nodes' default.
 	TLS string
-	// Stale is true if no leader has confirmed this value. It is the latest value known to one node, and a failover may
-	// have happened since.
+	// Stale is true if no leader has confirmed this value. It is the latest value known to one
+	// node, and a failover may have happened since.
 	Stale bool
-	// Age is the time since the last known contact with a leader, if Stale is true. It is negative if there has been no
-	// contact.
+	// Age is the time since the last known contact with a leader, if Stale is true. It is negative
+	// if there has been no contact.
 	Age time.Duration
 }
 
@@ -138,26 +139,26 @@ func isStale(age time.Duration) bool { return age < 0 || age > staleAfter }
 
 // Update is one message of a watch.
 type Update struct {
-	// Master is the latest value. For a removed master, only the name is set. If the name is empty and Synced is false,
-	// the update only reports that Stale has changed.
+	// Master is the latest value. For a removed master, only the name is set. If the name is empty
+	// and Synced is false, the update only reports that Stale has changed.
 	Master  Master
 	Removed bool
 	// Synced is true once the initial state of every master has been sent.
 	Synced bool
-	// Stale is true if, for 2 s, the watched node has had no contact with a leader or no node could be watched. The
-	// values already delivered are the latest known, and the watch continues. Stale and Age are set on every update and
-	// have the same meaning as in Master.
+	// Stale is true if, for 2 s, the watched node has had no contact with a leader or no node could
+	// be watched. The values already delivered are the latest known, and the watch continues. Stale
+	// and Age are set on every update and have the same meaning as in Master.
 	Stale bool
 	Age   time.Duration
 }
 
-// Watch streams the addresses of the named masters, or of all masters if no names are given. It first delivers every
-// existing master, then an update with Synced set, and then the latest value after each change. It never delivers a
-// value that is older than a previous one.
+// Watch streams the addresses of the named masters, or of all masters if no names are given. It
+// first delivers every existing master, then an update with Synced set, and then the latest value
+// after each change. It never delivers a value that is older than a previous one.
 //
-// The watch does not need a leader. It reports one node's view, and signals when that view becomes stale and when it is
-// current again. It moves to another node automatically if its node fails, or if its node has no contact with a leader
-// and another node does.
+// The watch does not need a leader. It reports one node's view, and signals when that view becomes
+// stale and when it is current again. It moves to another node automatically if its node fails, or
+// if its node has no contact with a leader and another node does.
 //
 // The watch ends when ctx is done, or on an error that any other node would also return.
 func (c *Client) Watch(ctx context.Context, names ...string) iter.Seq2[Update, error] {
@@ -273,9 +274,9 @@ func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
 	}
 }
 
-// WatchEvents streams the events after a cursor, without gaps as far back as the cluster retains them. Pass a nil
-// cursor for new events only, or index 0 for all retained events. An empty master selects all masters. Like
-// [Client.Watch], it moves to another node automatically.
+// WatchEvents streams the events after a cursor, without gaps as far back as the cluster retains
+// them. Pass a nil cursor for new events only, or index 0 for all retained events. An empty master
+// selects all masters. Like [Client.Watch], it moves to another node automatically.
 func (c *Client) WatchEvents(ctx context.Context, after *sentinelv1.EventCursor, master string) iter.Seq2[*sentinelv1.WatchEventsResponse, error] {
 	q := &sentinelv1.WatchEventsRequest{After: after, Master: master}
 	return skipDisconnects(follow(ctx, c, feed[sentinelv1.WatchEventsResponse]{

@@ -131,7 +131,8 @@ func (c *findingCache) startDueChecks(st *raftfsm.State, now time.Time, symptoms
 		symptoms := symptomsChanged(m, g.checkedAt)
 		due := changed || symptoms || now.Sub(g.checkedAt) >= checkInterval
 		if due && !g.busy && !replacing {
-			// A lasting incident goes first only every other second, so that it cannot starve the rest.
+			// A lasting incident goes first only every other second, so that it cannot starve the
+			// rest.
 			symptoms = symptoms || now.Unix()%2 == 0 && doctor.HurtsClients(g.last.findings)
 			all = append(all, groupCheck{master: m, state: g, changed: changed, symptoms: symptoms})
 		}

@@ -18,7 +18,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// webhookHarness runs Webhooks and their endpoints in virtual time. Its events are changes of a master "m", each with a number.
+// webhookHarness runs Webhooks and their endpoints in virtual time. Its events are changes of a
+// master "m", each with a number.
 type webhookHarness struct {
 	t     *testing.T
 	node  *testNode

@@ -14,7 +14,8 @@ import (
 )
 
 func TestRules(t *testing.T) {
-	// The cluster has the voters a, b and c, of which c is drained, and a master with a quorum of 3.
+	// The cluster has the voters a, b and c, of which c is drained, and a master with a quorum of
+	// 3.
 	n := fakenode.New[struct{}](t, "sentineld", fakenode.Behavior{Status: doctor.NodeStatus{RaftID: "a", ClusterID: "c1"}})
 	n.SetVoters("a", "b", "c")
 	for _, id := range []string{"a", "b", "c"} {

@@ -13,7 +13,8 @@ import (
 const (
 	// InspectTimeout limits the time that one check waits for the Redis instances.
 	InspectTimeout = time.Second
-	// MaxReason is the maximum length, in bytes, of a reason that is stored in the replicated state.
+	// MaxReason is the maximum length, in bytes, of a reason that is stored in the replicated
+	// state.
 	MaxReason = 512
 )
 

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// helloTimeout limits how long a node listens for the addresses of Redis Sentinels. Each Sentinel
-	// publishes its address every two seconds.
+	// helloTimeout limits how long a node listens for the addresses of Redis Sentinels. Each
+	// Sentinel publishes its address every two seconds.
 	helloTimeout = 2200 * time.Millisecond
 	// maxSentinels limits the number of Redis Sentinels to listen for.
 	maxSentinels = 64

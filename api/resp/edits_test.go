@@ -13,7 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// racingAPI commits a change after the server has read its local state and before the API is called.
+// racingAPI commits a change after the server has read its local state and before the API is
+// called.
 type racingAPI struct {
 	grpc.ClientConnInterface
 	first func()

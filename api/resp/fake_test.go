@@ -49,7 +49,8 @@ type testNode struct {
 	*fakenode.Node[api.Contact]
 	// begun counts the calls of Begin.
 	begun int
-	// beginning, if set, is called by Begin before it commits the failover, when the real policy would probe the instances.
+	// beginning, if set, is called by Begin before it commits the failover, when the real policy
+	// would probe the instances.
 	beginning func()
 }
 
@@ -59,8 +60,8 @@ func newTestNode(t *testing.T) *testNode {
 		Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Term: 3, CommitIndex: 9, AppliedIndex: 9,
 		Peers: 3, Heard: []string{"a-1", "b-1", "c-1"},
 	}})}
-	// Raising the feature level requires registered members, so a does it alone. Emptying the configuration then drops
-	// a's registration, and each test registers the members that it needs.
+	// Raising the feature level requires registered members, so a does it alone. Emptying the
+	// configuration then drops a's registration, and each test registers the members that it needs.
 	n.SetVoters("a-1")
 	n.register(t, "a", "10.1.1.1")
 	n.SetFeatureLevel(t, raftfsm.Level)
@@ -133,7 +134,8 @@ func (n *testNode) Explain(context.Context, *raftfsm.State, *raftfsm.Master) (x 
 	return
 }
 
-// lookup resolves every name but those of the domain "nowhere", which do not exist, and "slow", which time out.
+// lookup resolves every name but those of the domain "nowhere", which do not exist, and "slow",
+// which time out.
 func lookup(_ context.Context, host string) ([]string, error) {
 	switch {
 	case strings.HasSuffix(host, ".nowhere"):

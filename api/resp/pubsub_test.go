@@ -378,7 +378,8 @@ func TestTooManySubscriptions(t *testing.T) {
 	}
 }
 
-// slowToStart is a node whose first call of Local is delayed, as if the scheduler had not run the caller yet.
+// slowToStart is a node whose first call of Local is delayed, as if the scheduler had not run the
+// caller yet.
 type slowToStart struct {
 	*testNode
 	started atomic.Bool

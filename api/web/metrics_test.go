@@ -55,7 +55,8 @@ func exposed(t *testing.T) (*testNode, Options) {
 	return n, o
 }
 
-// scrapeText returns what Prometheus reads, without comments and without the metrics of Go and the process.
+// scrapeText returns what Prometheus reads, without comments and without the metrics of Go and the
+// process.
 func scrapeText(t testing.TB, s http.Handler) (samples map[string]string, text string) {
 	t.Helper()
 	w := ask(s, http.MethodGet, "/metrics")

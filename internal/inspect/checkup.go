@@ -150,8 +150,8 @@ func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) err
 	return err
 }
 
-// rejection returns err if it shows that the instance rejects new connections as a whole, and nil if
-// only one command failed. Without a password, the first command is the first sign of that.
+// rejection returns err if it shows that the instance rejects new connections as a whole, and nil
+// if only one command failed. Without a password, the first command is the first sign of that.
 func rejection(err error) error {
 	if reply, ok := errors.AsType[redisconn.ReplyError](err); ok && strings.HasPrefix(reply.Text, "NOAUTH") || redisconn.AtMaxClients(err) {
 		return err

@@ -107,7 +107,8 @@ func (c *checkUp) collectAtMaxClients(ctx context.Context) {
 	defer giveBack()
 	conn.CacheRefusals(c.visit.Refused)
 	defer conn.CacheRefusals(nil)
-	// If the exchange were cancelled, the probe would lose its connection and could not get another.
+	// If the exchange were cancelled, the probe would lose its connection and could not get
+	// another.
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), checkUpTimeout)
 	defer cancel()
 	list, _ := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })

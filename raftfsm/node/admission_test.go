@@ -91,7 +91,8 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// Nodes form a cluster in any order, a fourth one joins it, and one of the first returns with an empty disk.
+// Nodes form a cluster in any order, a fourth one joins it, and one of the first returns with an
+// empty disk.
 func TestFormJoinAndReplace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &harness{t: t, cut: map[[2]string]bool{}}
@@ -308,8 +309,9 @@ func TestRemovalKeepsTheQuorum(t *testing.T) {
 	})
 }
 
-// haltingTransport holds back entries that change the members. The removed member must not get them either: it still counts until Raft uses the new
-// configuration, a moment after it has sent the entry.
+// haltingTransport holds back entries that change the members. The removed member must not get them
+// either: it still counts until Raft uses the new configuration, a moment after it has sent the
+// entry.
 type haltingTransport struct {
 	raftTransport
 	on *atomic.Bool
@@ -484,7 +486,8 @@ func TestFailedDutyRestartsAll(t *testing.T) {
 	})
 }
 
-// A node that was admitted and never ran is removed after ten minutes. One that has registered stays.
+// A node that was admitted and never ran is removed after ten minutes. One that has registered
+// stays.
 func TestLostNonVoterIsRemoved(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -513,7 +516,8 @@ func TestLostNonVoterIsRemoved(t *testing.T) {
 	})
 }
 
-// A removal emits an event with the time of the removal, not that of the command before it, and the same on all nodes.
+// A removal emits an event with the time of the removal, not that of the command before it, and the
+// same on all nodes.
 func TestRemovalIsAnEvent(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()
@@ -570,7 +574,8 @@ func TestOnlyTheLeaderRefusesAMember(t *testing.T) {
 	})
 }
 
-// Two clusters with the same name stay apart: the leader of one refuses members of the other, and both log it.
+// Two clusters with the same name stay apart: the leader of one refuses members of the other, and
+// both log it.
 func TestTwoClustersMeet(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()
@@ -662,7 +667,8 @@ func TestFindLeaderLooksNamesUpAgain(t *testing.T) {
 	})
 }
 
-// A member whose registration is refused waits before it tries again: the refusal is an entry itself, and must not cause the next attempt.
+// A member whose registration is refused waits before it tries again: the refusal is an entry
+// itself, and must not cause the next attempt.
 func TestRefusedRegistrationIsNotRepeatedAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()

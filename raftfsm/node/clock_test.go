@@ -9,7 +9,8 @@ import (
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 )
 
-// A node whose clock is hours off is not admitted until its clock is right. Both sides log both times.
+// A node whose clock is hours off is not admitted until its clock is right. Both sides log both
+// times.
 func TestAdmissionNeedsRightClock(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()

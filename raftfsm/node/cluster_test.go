@@ -199,7 +199,8 @@ func TestLinearizableReadsAreNeverStale(t *testing.T) {
 	})
 }
 
-// A non-voter's acknowledgement must not confirm a leader: hashicorp/raft's own VerifyLeader counts it.
+// A non-voter's acknowledgement must not confirm a leader: hashicorp/raft's own VerifyLeader counts
+// it.
 func TestNonVotersConfirmNothing(t *testing.T) {
 	b := newAckTracker()
 	config := raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d", Suffrage: raft.Nonvoter}}}
@@ -379,7 +380,8 @@ func TestTransferWaitsForDuties(t *testing.T) {
 	}
 }
 
-// A leader that stops transfers leadership first, so that the others need not wait for an election timeout.
+// A leader that stops transfers leadership first, so that the others need not wait for an election
+// timeout.
 func TestStoppingTransfersLeadership(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// The leader has contacts with all members, also just after it was elected. A follower has none, and a node without a leader asks the members.
+// The leader has contacts with all members, also just after it was elected. A follower has none,
+// and a node without a leader asks the members.
 func TestContacts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t, 5)

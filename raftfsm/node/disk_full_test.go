@@ -113,7 +113,8 @@ func TestAdmittedNodeOnFullDisk(t *testing.T) {
 	})
 }
 
-// A heartbeat writes a new term outside of Raft's main loop, and waits there while the disk is full. A node that stops closes its stores after that write.
+// A heartbeat writes a new term outside of Raft's main loop, and waits there while the disk is
+// full. A node that stops closes its stores after that write.
 func TestStopAwaitsWriteOfTerm(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.others(h.leader())[0]

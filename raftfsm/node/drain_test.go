@@ -23,7 +23,8 @@ func (h *harness) drained(m *member) {
 	h.mustPropose(h.leader(), drain(m, false))
 }
 
-// A drained leader transfers leadership, without an election timeout, and does not lead again until it is undrained.
+// A drained leader transfers leadership, without an election timeout, and does not lead again until
+// it is undrained.
 func TestDrainedNodeDoesNotLead(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.leader()

@@ -9,7 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader whose cluster-peers name nodes of another cluster reports them, and neither cluster admits nodes of the other.
+// A leader whose cluster-peers name nodes of another cluster reports them, and neither cluster
+// admits nodes of the other.
 func TestForeignNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()

@@ -156,7 +156,8 @@ func TestTransferToANodeThatIsBehind(t *testing.T) {
 	})
 }
 
-// A node that was isolated for a while gets the latest entries as soon as it is back, because the next failure may make it necessary for a majority.
+// A node that was isolated for a while gets the latest entries as soon as it is back, because the
+// next failure may make it necessary for a majority.
 func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 	for _, away := range []time.Duration{30 * time.Second, 10 * time.Minute} {
 		t.Run(away.String(), func(t *testing.T) {

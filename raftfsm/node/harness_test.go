@@ -30,7 +30,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// harness runs nodes in virtual time, with raft's in-memory transport, stores that survive a restart, and direct calls instead of gRPC.
+// harness runs nodes in virtual time, with raft's in-memory transport, stores that survive a
+// restart, and direct calls instead of gRPC.
 type harness struct {
 	t       *testing.T
 	members []*member

@@ -15,7 +15,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestKeptDataDirectories starts a node on the data directory of each release: log, snapshot and identity.
+// TestKeptDataDirectories starts a node on the data directory of each release: log, snapshot and
+// identity.
 func TestKeptDataDirectories(t *testing.T) {
 	t.Parallel()
 	archives, err := filepath.Glob("testdata/v*.tar.gz")

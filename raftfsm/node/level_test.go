@@ -32,7 +32,8 @@ func (h *harness) level() uint32 {
 	return level
 }
 
-// The level rises once the last voter supports it. A voter that has not registered, or has registered as an older version, holds it back.
+// The level rises once the last voter supports it. A voter that has not registered, or has
+// registered as an older version, holds it back.
 func TestLevelRisesWithTheLastVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t, 3)

@@ -46,8 +46,8 @@ func TestMemberMoves(t *testing.T) {
 	})
 }
 
-// A node restarts at the address of a dead member and leads. Its address cannot be committed before that member is removed. Its other duties run
-// meanwhile, so that the member can be removed.
+// A node restarts at the address of a dead member and leads. Its address cannot be committed before
+// that member is removed. Its other duties run meanwhile, so that the member can be removed.
 func TestLeaderMovesToAMembersAddress(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()
@@ -82,7 +82,8 @@ func TestLeaderMovesToAMembersAddress(t *testing.T) {
 	})
 }
 
-// A node that runs with a copy of a running member's dir is refused, because each of the two could vote in one term.
+// A node that runs with a copy of a running member's dir is refused, because each of the two could
+// vote in one term.
 func TestCopiedMemberIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()

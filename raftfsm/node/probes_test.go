@@ -9,7 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// Every leader knows which voters would not notice the death of a master, also while nothing is committed.
+// Every leader knows which voters would not notice the death of a master, also while nothing is
+// committed.
 func TestNotProbing(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()

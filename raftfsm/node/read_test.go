@@ -52,7 +52,8 @@ func TestConfirmerSharesRounds(t *testing.T) {
 	})
 }
 
-// Reads on a follower during a call to the leader share the next call, and each returns what was committed before it began.
+// Reads on a follower during a call to the leader share the next call, and each returns what was
+// committed before it began.
 func TestReadsOfAFollowerShareCalls(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()

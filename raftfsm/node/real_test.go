@@ -100,8 +100,9 @@ func (p *process) mustMonitor(number int) {
 	})
 }
 
-// startProcesses starts three nodes, and stops them when the test finishes. Their ports are reserved for the whole test
-// and lie outside the ephemeral range, so no other socket can take one while its node is stopped.
+// startProcesses starts three nodes, and stops them when the test finishes. Their ports are
+// reserved for the whole test and lie outside the ephemeral range, so no other socket can take one
+// while its node is stopped.
 func startProcesses(t *testing.T) []*process {
 	t.Helper()
 	ports, err := fixture.New(t.TempDir())

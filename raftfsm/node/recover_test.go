@@ -114,7 +114,8 @@ func TestRecoverOnOneSurvivor(t *testing.T) {
 	}
 	procs[2].mustMonitor(4)
 
-	// A lost node that returns with its old data learns that it was removed, and still knows it after a restart.
+	// A lost node that returns with its old data learns that it was removed, and still knows it
+	// after a restart.
 	procs[1].end()
 	old.start()
 	defer old.end()

@@ -16,7 +16,8 @@ func (deadEnd) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntr
 	return errors.New("unreachable")
 }
 
-// A request to a follower that cannot be reached returns as soon as leadership or membership has ended.
+// A request to a follower that cannot be reached returns as soon as leadership or membership has
+// ended.
 func TestRetriesEndWithLeadership(t *testing.T) {
 	entry := &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1}
 	for name, send := range map[string]func(retryTransport) error{

@@ -15,8 +15,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// gatedStore is a log store whose writes hang while its gate is shut. The gate is a channel: waiting for a mutex would
-// stop the virtual clock.
+// gatedStore is a log store whose writes hang while its gate is shut. The gate is a channel:
+// waiting for a mutex would stop the virtual clock.
 type gatedStore struct {
 	*raft.InmemStore
 	gate chan error

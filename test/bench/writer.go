@@ -15,13 +15,14 @@ import (
 )
 
 const (
-	// workers is the number of concurrent writes of one application. Each worker writes once per millisecond.
+	// workers is the number of concurrent writes of one application. Each worker writes once per
+	// millisecond.
 	workers   = 2
 	valueSize = 1 << 10
 )
 
-// applications are two clients that follow the watch stream. The first has the defaults of goredis.New, and the second
-// has go-redis's own backoff before it retries a command.
+// applications are two clients that follow the watch stream. The first has the defaults of
+// goredis.New, and the second has go-redis's own backoff before it retries a command.
 type applications struct {
 	clients [2]*goredis.Client
 	writers [2]*writer.Writer
@@ -62,8 +63,9 @@ func (a *applications) writes() (acked []writer.Write, refused int) {
 	return acked, refused
 }
 
-// workerOutage returns the longest time between two acknowledgements of one worker, of which the later came after since.
-// The end of the run counts as an acknowledgement, so a worker that never recovers has an outage until then.
+// workerOutage returns the longest time between two acknowledgements of one worker, of which the
+// later came after since. The end of the run counts as an acknowledgement, so a worker that never
+// recovers has an outage until then.
 func workerOutage(writes []writer.Write, since, ended time.Time) (longest time.Duration, err error) {
 	var last [workers]time.Time
 	var resumed [workers]bool

@@ -7,8 +7,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// The methods in this file are shortcuts for the commands that the tests of several packages need. Each fails the test
-// if its command is refused.
+// The methods in this file are shortcuts for the commands that the tests of several packages need.
+// Each fails the test if its command is refused.
 
 // SetVoters replaces the Raft configuration with one in which all members vote.
 func (n *Node[Contact]) SetVoters(raftIDs ...string) {
@@ -19,7 +19,8 @@ func (n *Node[Contact]) SetVoters(raftIDs ...string) {
 	n.SetServers(servers...)
 }
 
-// Register records the name and addresses of a member. The member supports the feature level of this build.
+// Register records the name and addresses of a member. The member supports the feature level of
+// this build.
 func (n *Node[Contact]) Register(t testing.TB, member *raftlogv1.RegisterNode) {
 	t.Helper()
 	member.MaxLevel = raftfsm.Level
@@ -42,7 +43,8 @@ func (n *Node[Contact]) Master(t testing.TB, name string) *raftfsm.Master {
 	return m
 }
 
-// ReportInstance records the role and run ID of an instance of a master, and adds the instance if it is new.
+// ReportInstance records the role and run ID of an instance of a master, and adds the instance if
+// it is new.
 func (n *Node[Contact]) ReportInstance(t testing.TB, master string, instance raftfsm.Addr, role raftfsm.Role, runID string) {
 	t.Helper()
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
@@ -70,7 +72,8 @@ func (n *Node[Contact]) RecordStep(t testing.TB, master string, step *raftlogv1.
 	}}})
 }
 
-// SwitchMaster makes the candidate of the failover in progress the master, and records the given steps.
+// SwitchMaster makes the candidate of the failover in progress the master, and records the given
+// steps.
 func (n *Node[Contact]) SwitchMaster(t testing.TB, master string, steps ...*raftlogv1.Step) {
 	t.Helper()
 	f := n.Master(t, master).Failover

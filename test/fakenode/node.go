@@ -1,9 +1,9 @@
 // Package fakenode is an in-memory cluster member for the tests of package api and its subpackages.
 //
-// A [Node] has no Raft log, network or goroutines: it applies each command to the real state machine immediately. It
-// therefore also works in the virtual time of testing/synctest. A test builds the replicated state by committing
-// commands, and simulates the role of the node and its failures with [Node.Set]. For any other behavior, embed the Node
-// and override a method.
+// A [Node] has no Raft log, network or goroutines: it applies each command to the real state
+// machine immediately. It therefore also works in the virtual time of testing/synctest. A test
+// builds the replicated state by committing commands, and simulates the role of the node and its
+// failures with [Node.Set]. For any other behavior, embed the Node and override a method.
 package fakenode
 
 import (
@@ -35,7 +35,8 @@ type Behavior struct {
 	Age time.Duration
 	// BlockReads makes Read wait until its context is done, as on a node without a quorum.
 	BlockReads bool
-	// LocalErr, ReadErr and ProposeErr make Local, Read and Propose fail. A failed proposal is not committed.
+	// LocalErr, ReadErr and ProposeErr make Local, Read and Propose fail. A failed proposal is not
+	// committed.
 	LocalErr, ReadErr, ProposeErr error
 	// Leader is returned by LeaderConn.
 	Leader *grpc.ClientConn
@@ -43,8 +44,8 @@ type Behavior struct {
 	Peers map[string]*grpc.ClientConn
 }
 
-// Node implements api.Node if Contact is api.Contact. The type is a parameter because this package cannot import api,
-// whose own tests import this package. All methods are safe for concurrent use.
+// Node implements api.Node if Contact is api.Contact. The type is a parameter because this package
+// cannot import api, whose own tests import this package. All methods are safe for concurrent use.
 type Node[Contact any] struct {
 	mu       sync.Mutex
 	state    *raftfsm.State
@@ -54,8 +55,9 @@ type Node[Contact any] struct {
 	contacts map[string]Contact
 }
 
-// New returns a node that has founded the cluster b.Status.ClusterID. The cluster has no members yet and is at the lowest
-// feature level: see [Node.SetVoters], [Node.Register] and [Node.SetFeatureLevel].
+// New returns a node that has founded the cluster b.Status.ClusterID. The cluster has no members
+// yet and is at the lowest feature level: see [Node.SetVoters], [Node.Register] and
+// [Node.SetFeatureLevel].
 func New[Contact any](t testing.TB, clusterName string, b Behavior) *Node[Contact] {
 	t.Helper()
 	n := &Node[Contact]{state: raftfsm.New(), changed: make(chan struct{}), behavior: b}
@@ -65,8 +67,8 @@ func New[Contact any](t testing.TB, clusterName string, b Behavior) *Node[Contac
 	return n
 }
 
-// Set changes the behavior of the node. It does not wake the callers of Changed; [Node.Publish] does. The function runs
-// with the node locked, so it must not call the node's methods.
+// Set changes the behavior of the node. It does not wake the callers of Changed; [Node.Publish]
+// does. The function runs with the node locked, so it must not call the node's methods.
 func (n *Node[Contact]) Set(change func(*Behavior)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -87,7 +89,8 @@ func (n *Node[Contact]) SetServers(servers ...raftfsm.Server) {
 	n.publish(raftfsm.ApplyServers(n.state, n.state.Index()+1, servers))
 }
 
-// Publish replaces the state and wakes the callers of Changed, as if the node had installed a snapshot.
+// Publish replaces the state and wakes the callers of Changed, as if the node had installed a
+// snapshot.
 func (n *Node[Contact]) Publish(st *raftfsm.State) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -100,8 +103,8 @@ func (n *Node[Contact]) publish(st *raftfsm.State) {
 	n.changed = make(chan struct{})
 }
 
-// Commit applies a command regardless of ProposeErr. If the state machine refuses the command, the refusal is in the
-// result, not in the error.
+// Commit applies a command regardless of ProposeErr. If the state machine refuses the command, the
+// refusal is in the result, not in the error.
 func (n *Node[Contact]) Commit(c *raftlogv1.Command) (raftfsm.Result, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -132,8 +135,9 @@ func (n *Node[Contact]) Log() []*raftlogv1.Command {
 	return slices.Clone(n.log)
 }
 
-// Apply returns the state after a command of the given proposer, and fails the test if the command is refused. No node
-// changes. With [Node.Publish], a test can make many commands visible in one step.
+// Apply returns the state after a command of the given proposer, and fails the test if the command
+// is refused. No node changes. With [Node.Publish], a test can make many commands visible in one
+// step.
 func Apply(t testing.TB, st *raftfsm.State, proposer string, c *raftlogv1.Command) *raftfsm.State {
 	t.Helper()
 	c, err := logEntry(proposer, c)
@@ -147,8 +151,8 @@ func Apply(t testing.TB, st *raftfsm.State, proposer string, c *raftlogv1.Comman
 	return st
 }
 
-// logEntry returns a copy of the command as the state machine would read it from the Raft log: with a complete header,
-// encoded and decoded.
+// logEntry returns a copy of the command as the state machine would read it from the Raft log: with
+// a complete header, encoded and decoded.
 func logEntry(proposer string, c *raftlogv1.Command) (*raftlogv1.Command, error) {
 	c = proto.CloneOf(c)
 	if c.GetHeader() == nil {

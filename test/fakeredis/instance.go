@@ -319,7 +319,8 @@ func (i *Instance) SetAnnounced(on bool) { i.change(func() { i.unannounced = !on
 // lists this replica.
 func (i *Instance) Announce(a raftfsm.Addr) { i.change(func() { i.announced = a }) }
 
-// UseDualChannel enables dual-channel replication as in Valkey 8.1: during a full resync, the master lists this replica by its source IP address.
+// UseDualChannel enables dual-channel replication as in Valkey 8.1: during a full resync, the
+// master lists this replica by its source IP address.
 func (i *Instance) UseDualChannel() { i.change(func() { i.dualChannel = true }) }
 
 // SetModules sets the names of the modules that INFO lists.

@@ -34,7 +34,8 @@ func (l *Lab) NewCluster(size int, o harness.ClusterOptions) (*Cluster, error) {
 	return c, nil
 }
 
-// Start starts the nodes that do not run, and waits until each responds. It does not wait for a leader.
+// Start starts the nodes that do not run, and waits until each responds. It does not wait for a
+// leader.
 func (c *Cluster) Start(ctx context.Context) error {
 	return Each(c.Nodes, func(n *Node) error {
 		if n.Running() {
@@ -68,7 +69,8 @@ func (c *Cluster) list(addr func(*Node) string) []string {
 	return addrs
 }
 
-// Formed checks that every running node has the same leader, and knows all nodes as registered voters.
+// Formed checks that every running node has the same leader, and knows all nodes as registered
+// voters.
 func (c *Cluster) Formed(ctx context.Context) error {
 	running := c.Running()
 	if len(running) == 0 {
@@ -119,7 +121,8 @@ func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
 	return nil, errors.New("no node is the leader")
 }
 
-// Monitor adds a group to the cluster through this node, with the group's first server as its master. It waits until the cluster accepts changes.
+// Monitor adds a group to the cluster through this node, with the group's first server as its
+// master. It waits until the cluster accepts changes.
 func (n *Node) Monitor(ctx context.Context, g *Group, options *sentinelv1.MasterOptions) error {
 	return Poll.Until(ctx, func(ctx context.Context) error {
 		_, err := n.Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{Name: g.Name, Address: Address(g.Servers[0].At), Options: options})
@@ -127,8 +130,9 @@ func (n *Node) Monitor(ctx context.Context, g *Group, options *sentinelv1.Master
 	})
 }
 
-// Settled checks that a group is stable with the given master. Every running node reports that master and no open
-// failover, hold or pause; every running server is up and known to be in sync; and the servers themselves agree.
+// Settled checks that a group is stable with the given master. Every running node reports that
+// master and no open failover, hold or pause; every running server is up and known to be in sync;
+// and the servers themselves agree.
 func (c *Cluster) Settled(ctx context.Context, g *Group, master *Server) error {
 	for _, n := range c.Running() {
 		if err := n.Settled(ctx, g, master); err != nil {
@@ -150,7 +154,8 @@ func (n *Node) Settled(ctx context.Context, g *Group, master *Server) error {
 	return nil
 }
 
-// Address converts HOST:PORT to its form in the API. It panics on an invalid address, which is a mistake in the test.
+// Address converts HOST:PORT to its form in the API. It panics on an invalid address, which is a
+// mistake in the test.
 func Address(hostport string) *sentinelv1.Address {
 	host, port, err := net.SplitHostPort(hostport)
 	number, portErr := strconv.ParseUint(port, 10, 16)

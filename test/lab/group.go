@@ -18,7 +18,8 @@ import (
 // Server is a Redis process with a connection to it.
 type Server struct {
 	*harness.Redis
-	// At is the address that the cluster knows the server by: its own, unless a test puts a proxy in front of it.
+	// At is the address that the cluster knows the server by: its own, unless a test puts a proxy
+	// in front of it.
 	At     string
 	Client *redis.Client
 }
@@ -61,7 +62,8 @@ func (s *Server) ReplicaOf(ctx context.Context, master *Server) error {
 	return s.Client.Do(ctx, "REPLICAOF", host, port).Err()
 }
 
-// Group is a Redis master with its replicas. The first server is the initial master. Checks ignore servers that do not run.
+// Group is a Redis master with its replicas. The first server is the initial master. Checks ignore
+// servers that do not run.
 type Group struct {
 	Name string
 	// Password is used by the clients of the servers that are added next.
@@ -74,7 +76,8 @@ type Group struct {
 // NewGroup returns a group without servers.
 func (l *Lab) NewGroup(name string) *Group { return &Group{Name: name, lab: l} }
 
-// StartGroup starts a master and its replicas with the same configuration lines, and waits until they replicate.
+// StartGroup starts a master and its replicas with the same configuration lines, and waits until
+// they replicate.
 func (l *Lab) StartGroup(ctx context.Context, name string, replicas int, config ...string) (*Group, error) {
 	g := l.NewGroup(name)
 	for i := range 1 + replicas {
@@ -144,7 +147,8 @@ func (g *Group) Server(at string) *Server {
 	return nil
 }
 
-// Promoted returns a running server other than former that reports the master role. Former may be nil.
+// Promoted returns a running server other than former that reports the master role. Former may be
+// nil.
 func (g *Group) Promoted(ctx context.Context, former *Server) (*Server, error) {
 	for _, s := range g.Running() {
 		if s == former {
@@ -157,7 +161,8 @@ func (g *Group) Promoted(ctx context.Context, former *Server) (*Server, error) {
 	return nil, errors.New("no server is promoted")
 }
 
-// Replicating checks that the given server reports the master role, and that all other running servers are connected to it.
+// Replicating checks that the given server reports the master role, and that all other running
+// servers are connected to it.
 func (g *Group) Replicating(ctx context.Context, master *Server) error {
 	for _, s := range g.Running() {
 		role, err := s.Role(ctx)
@@ -175,7 +180,8 @@ func (g *Group) Replicating(ctx context.Context, master *Server) error {
 	return nil
 }
 
-// Intact checks that all servers run and that they are one master with its connected replicas. It returns the master.
+// Intact checks that all servers run and that they are one master with its connected replicas. It
+// returns the master.
 func (g *Group) Intact(ctx context.Context) (*Server, error) {
 	master, err := g.Promoted(ctx, nil)
 	if err != nil {
@@ -192,7 +198,8 @@ func (g *Group) Intact(ctx context.Context) (*Server, error) {
 	return master, nil
 }
 
-// Stable checks a node's record of the group: it has the given master, no open failover, hold or pause, and is [Group.InSync].
+// Stable checks a node's record of the group: it has the given master, no open failover, hold or
+// pause, and is [Group.InSync].
 func (g *Group) Stable(m *sentinelv1.Master, master *Server) error {
 	switch {
 	case client.HostPort(m.GetAddress()) != master.At:
@@ -213,8 +220,9 @@ func (g *Group) Complete(m *sentinelv1.Master) error {
 	return nil
 }
 
-// InSync checks a node's record of the group: no running server has a down vote, and every running replica is known to be
-// in sync with the master. Until that is committed, the replica could not take over.
+// InSync checks a node's record of the group: no running server has a down vote, and every running
+// replica is known to be in sync with the master. Until that is committed, the replica could not
+// take over.
 func (g *Group) InSync(m *sentinelv1.Master, master *Server) error {
 	history := master.In(m).GetReplId()
 	for _, s := range g.Running() {

@@ -19,7 +19,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// Limit is how long [Poll] waits. It is not a promise of the product: anything slower is considered stuck.
+// Limit is how long [Poll] waits. It is not a promise of the product: anything slower is considered
+// stuck.
 const Limit = 60 * time.Second
 
 // Poll waits for a condition of real processes.
@@ -33,8 +34,8 @@ type Lab struct {
 	owned []io.Closer
 }
 
-// New creates an empty lab with a directory under parent, or under the temporary directory if parent is empty.
-// The caller closes it.
+// New creates an empty lab with a directory under parent, or under the temporary directory if
+// parent is empty. The caller closes it.
 func New(parent string) (*Lab, error) {
 	h, err := harness.New(parent)
 	if err != nil {
@@ -43,7 +44,8 @@ func New(parent string) (*Lab, error) {
 	return &Lab{Harness: h}, nil
 }
 
-// ForTest creates an empty lab that is closed when the test ends. If the test fails, the logs of all processes are kept.
+// ForTest creates an empty lab that is closed when the test ends. If the test fails, the logs of
+// all processes are kept.
 func ForTest(t testing.TB) *Lab {
 	t.Helper()
 	l, err := New("")
@@ -61,7 +63,8 @@ func ForTest(t testing.TB) *Lab {
 	return l
 }
 
-// KeepLogs copies every file named *.log or log into a new directory under $TEST_LOGS, which the test runner sets.
+// KeepLogs copies every file named *.log or log into a new directory under $TEST_LOGS, which the
+// test runner sets.
 func (l *Lab) KeepLogs(t testing.TB) {
 	t.Helper()
 	//nolint:usetesting // the logs must outlive the test
@@ -92,7 +95,8 @@ func (l *Lab) Own(c io.Closer) {
 	l.owned = append(l.owned, c)
 }
 
-// Close closes all connections, kills all processes and removes the directory. It may be called more than once.
+// Close closes all connections, kills all processes and removes the directory. It may be called
+// more than once.
 func (l *Lab) Close() error {
 	l.mu.Lock()
 	owned := l.owned
@@ -113,8 +117,8 @@ func Plain(addr string) *redis.Options {
 	}
 }
 
-// neverFull is a pool size for go-redis. After that many failed dials in a row, go-redis dials only once a second,
-// which would make a server that is back look dead.
+// neverFull is a pool size for go-redis. After that many failed dials in a row, go-redis dials only
+// once a second, which would make a server that is back look dead.
 const neverFull = 1000
 
 // Connect returns a Redis client that the lab closes.
@@ -124,7 +128,8 @@ func (l *Lab) Connect(o *redis.Options) *redis.Client {
 	return c
 }
 
-// Login returns a [Plain] client of a Redis server, a proxy or the Sentinel port of a node. The credentials may be empty.
+// Login returns a [Plain] client of a Redis server, a proxy or the Sentinel port of a node. The
+// credentials may be empty.
 func (l *Lab) Login(addr, user, password string) *redis.Client {
 	o := Plain(addr)
 	o.Username, o.Password = user, password

@@ -92,7 +92,8 @@ func (n *Node) AppendConfig(lines ...string) error {
 	return n.WriteConfig(append(text, strings.Join(lines, "\n")+"\n"...))
 }
 
-// WriteConfig replaces the configuration file atomically, because a running node may read it at any time.
+// WriteConfig replaces the configuration file atomically, because a running node may read it at any
+// time.
 func (n *Node) WriteConfig(text []byte) error {
 	next := n.ConfigPath() + ".next"
 	if err := os.WriteFile(next, text, 0o600); err != nil {

@@ -86,7 +86,8 @@ func (r *RedisSentinel) Monitor(ctx context.Context, g *Group) error {
 	return nil
 }
 
-// LeaderIndex implements [Watcher]. Any Sentinel will do, because they elect a leader for each failover.
+// LeaderIndex implements [Watcher]. Any Sentinel will do, because they elect a leader for each
+// failover.
 func (r *RedisSentinel) LeaderIndex(context.Context) (int, error) { return 0, nil }
 
 // Failover implements [Watcher].

@@ -34,7 +34,8 @@ func (d *Sentineld) Procs() []*harness.Process {
 	return procs
 }
 
-// Monitor implements [Watcher]. It disables the cooldown, because a master that crashes in every round would count as flapping.
+// Monitor implements [Watcher]. It disables the cooldown, because a master that crashes in every
+// round would count as flapping.
 func (d *Sentineld) Monitor(ctx context.Context, g *Group) error {
 	return d.Nodes[0].Monitor(ctx, g, &sentinelv1.MasterOptions{
 		Quorum: new(int32(2)), DownAfterMs: new(DownAfter.Milliseconds()), FailoverCooldownMs: new(int64(0)),

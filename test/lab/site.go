@@ -17,7 +17,8 @@ const (
 	DownAfter = time.Second
 )
 
-// Watcher monitors a group. It is either [Sentineld] or [RedisSentinel], so that the two can be compared.
+// Watcher monitors a group. It is either [Sentineld] or [RedisSentinel], so that the two can be
+// compared.
 type Watcher interface {
 	// Name returns the name of the program.
 	Name() string
@@ -33,7 +34,8 @@ type Watcher interface {
 	LeaderIndex(ctx context.Context) (int, error)
 	// Failover forces a failover of [MasterName] although the master is up.
 	Failover(ctx context.Context) error
-	// Settled checks that every process reports the given master, exactly the group's replicas, and no open failover.
+	// Settled checks that every process reports the given master, exactly the group's replicas, and
+	// no open failover.
 	Settled(ctx context.Context, g *Group, master *Server) error
 }
 
@@ -45,7 +47,8 @@ type Site struct {
 	Master *Server
 }
 
-// StartSite starts the watcher and a group named [MasterName], and makes the watcher monitor the group.
+// StartSite starts the watcher and a group named [MasterName], and makes the watcher monitor the
+// group.
 func (l *Lab) StartSite(ctx context.Context, w Watcher) (*Site, error) {
 	if err := w.Start(ctx); err != nil {
 		return nil, err
@@ -63,7 +66,8 @@ func (s *Site) SentinelFailover(ctx context.Context) error {
 	return errors.Join(c.Failover(ctx, MasterName).Err(), c.Close())
 }
 
-// Settle restarts the processes that have exited, waits until the site is stable, and updates Master.
+// Settle restarts the processes that have exited, waits until the site is stable, and updates
+// Master.
 func (s *Site) Settle(ctx context.Context) error {
 	if err := s.Start(ctx); err != nil {
 		return err

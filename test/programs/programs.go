@@ -1,7 +1,8 @@
 // Package programs builds sentineld and sentinelctl for the tests that run them as real processes.
 //
-// The programs are kept in bin/test, which all test packages share. The go command relinks a program only if its sources
-// have changed, so a test run builds each program at most once and never uses a stale one.
+// The programs are kept in bin/test, which all test packages share. The go command relinks a
+// program only if its sources have changed, so a test run builds each program at most once and
+// never uses a stale one.
 package programs
 
 import (
@@ -15,7 +16,8 @@ import (
 	"syscall"
 )
 
-// raceVariable makes the tests run programs that are built with the race detector, if it is not empty.
+// raceVariable makes the tests run programs that are built with the race detector, if it is not
+// empty.
 const raceVariable = "E2E_RACE"
 
 // Sentineld returns the path of sentineld, built with the given build tags.
@@ -27,7 +29,8 @@ func Sentinelctl() (string, error) { return Build("cmd/sentinelctl") }
 // built has the paths that this process has already brought up to date.
 var built sync.Map
 
-// Build returns the path of the program in a package, which is given relative to the root of the module.
+// Build returns the path of the program in a package, which is given relative to the root of the
+// module.
 func Build(pkg string, tags ...string) (string, error) {
 	root, err := moduleRoot()
 	if err != nil {

@@ -47,7 +47,8 @@ func parseCommand(environ, args []string) command {
 	return c
 }
 
-// arguments returns the arguments of the go command. Results are never cached: the cache does not know the programs that tests start.
+// arguments returns the arguments of the go command. Results are never cached: the cache does not
+// know the programs that tests start.
 func (c command) arguments() []string {
 	return slices.Concat([]string{"test", "-json", "-count", "1"}, c.flags, c.packages, c.testArgs)
 }

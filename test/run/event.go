@@ -19,7 +19,8 @@ type event struct {
 	Elapsed float64
 	// Key names an attribute that a test has set.
 	Key string
-	// ImportPath identifies the build that printed Output, and FailedBuild the build that made a package fail.
+	// ImportPath identifies the build that printed Output, and FailedBuild the build that made a
+	// package fail.
 	ImportPath  string
 	FailedBuild string
 }
@@ -27,7 +28,8 @@ type event struct {
 // dir returns the package as an argument for go test.
 func (e event) dir() string { return "." + strings.TrimPrefix(e.Package, module) }
 
-// readEvents sends every line as an event. A line that is not JSON becomes output that belongs to no package.
+// readEvents sends every line as an event. A line that is not JSON becomes output that belongs to
+// no package.
 func readEvents(r io.Reader, events chan<- event) error {
 	for lines := bufio.NewReader(r); ; {
 		line, err := lines.ReadBytes('\n')

@@ -39,7 +39,8 @@ type result struct {
 	output []string
 	// paused is set while a parallel test waits to start.
 	paused bool
-	// crashed is set if the test program exited during the test. Any test that ran at the same time may be the cause.
+	// crashed is set if the test program exited during the test. Any test that ran at the same time
+	// may be the cause.
 	crashed bool
 	// elsewhere is set if the test is skipped because it belongs to another run.
 	elsewhere bool
@@ -117,9 +118,11 @@ func (r *report) finish(t *result, e event) {
 	}
 }
 
-// fail records a failure. A test or package that only fails because one of its parts has failed is not listed again.
+// fail records a failure. A test or package that only fails because one of its parts has failed is
+// not listed again.
 func (r *report) fail(t *result) {
-	// If the test program crashes or times out, tests are left without a result, and one of them has the stack trace.
+	// If the test program crashes or times out, tests are left without a result, and one of them
+	// has the stack trace.
 	for _, id := range r.unfinished() {
 		if open := r.running[id]; t.test == "" && t.contains(id) {
 			delete(r.running, id)
@@ -157,7 +160,8 @@ func (r *report) progress() {
 	r.printf("      %v: %d passed, %d failed; %s\n", r.elapsed(), r.passed, len(r.failed), doing)
 }
 
-// summarize prints the result, and saves the output of failed tests in logs. It returns errFailed if there are any.
+// summarize prints the result, and saves the output of failed tests in logs. It returns errFailed
+// if there are any.
 func (r *report) summarize(logs string) error {
 	for _, t := range r.skipped {
 		reason := "no reason given"
@@ -191,7 +195,8 @@ func (r *report) summarize(logs string) error {
 	return errFailed
 }
 
-// excerpt keeps the beginning of the output, where a panic has its message, and the end, where a test has its last one.
+// excerpt keeps the beginning of the output, where a panic has its message, and the end, where a
+// test has its last one.
 func excerpt(output string) string {
 	lines := slices.Collect(strings.Lines(output))
 	if omitted := len(lines) - headLines - tailLines; omitted > 1 {

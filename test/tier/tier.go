@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// SkipAttribute marks a test that is skipped because it belongs to another run. The test runner counts these tests
-// separately from those that are skipped because something is missing.
+// SkipAttribute marks a test that is skipped because it belongs to another run. The test runner
+// counts these tests separately from those that are skipped because something is missing.
 const SkipAttribute = "skipped-tier"
 
 // Extended skips the test unless the extended or the long tier is selected.

@@ -1,5 +1,5 @@
-// Package wait polls for a condition. Tests use it in place of sleeping, in real time and in the virtual time of
-// testing/synctest.
+// Package wait polls for a condition. Tests use it in place of sleeping, in real time and in the
+// virtual time of testing/synctest.
 package wait
 
 import (
@@ -24,11 +24,11 @@ type Poller struct {
 	Limit time.Duration
 	// Interval is the pause between two checks.
 	Interval time.Duration
-	// MaxInterval lets the pause grow after a slow check, up to this duration, so that polling does not take the CPU
-	// from the processes that it waits for. Zero means a constant pause.
+	// MaxInterval lets the pause grow after a slow check, up to this duration, so that polling does
+	// not take the CPU from the processes that it waits for. Zero means a constant pause.
 	MaxInterval time.Duration
-	// CheckLimit is the deadline of a single check, so that one call to a frozen process does not use up Limit.
-	// Zero means no deadline other than Limit.
+	// CheckLimit is the deadline of a single check, so that one call to a frozen process does not
+	// use up Limit. Zero means no deadline other than Limit.
 	CheckLimit time.Duration
 }
 
@@ -38,8 +38,8 @@ func (p Poller) Within(limit time.Duration) Poller {
 	return p
 }
 
-// Until calls check until it returns nil. If the limit passes or ctx is cancelled first, Until returns the error of the
-// last check that ran to completion.
+// Until calls check until it returns nil. If the limit passes or ctx is cancelled first, Until
+// returns the error of the last check that ran to completion.
 func (p Poller) Until(ctx context.Context, check func(context.Context) error) error {
 	limit := cmp.Or(p.Limit, defaultLimit)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not within %v", limit))
@@ -51,7 +51,8 @@ func (p Poller) Until(ctx context.Context, check func(context.Context) error) er
 		if err == nil {
 			return nil
 		}
-		// A check that the deadline interrupted only reports "deadline exceeded", which explains nothing.
+		// A check that the deadline interrupted only reports "deadline exceeded", which explains
+		// nothing.
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
@@ -78,7 +79,8 @@ func (p Poller) once(ctx context.Context, check func(context.Context) error) err
 	return check(ctx)
 }
 
-// For calls check until it returns nil, and fails the test if the limit passes first. What describes the expected state.
+// For calls check until it returns nil, and fails the test if the limit passes first. What
+// describes the expected state.
 func (p Poller) For(t testing.TB, what string, check func(context.Context) error) {
 	t.Helper()
 	if err := p.Until(t.Context(), check); err != nil {
@@ -109,7 +111,8 @@ func True(t testing.TB, what string, condition func() bool) {
 	Poller{}.True(t, what, condition)
 }
 
-// Sleep pauses for d, or until ctx is cancelled. It paces a loop or keeps a fault in place; to wait for a result, poll.
+// Sleep pauses for d, or until ctx is cancelled. It paces a loop or keeps a fault in place; to wait
+// for a result, poll.
 func Sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():

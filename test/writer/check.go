@@ -37,7 +37,8 @@ func Keys(writes []Write) []string {
 	return keys
 }
 
-// LongestGap returns the longest time without an acknowledgement, from since to the last write. If since is zero, it counts from the first write.
+// LongestGap returns the longest time without an acknowledgement, from since to the last write. If
+// since is zero, it counts from the first write.
 func LongestGap(writes []Write, since time.Time) time.Duration {
 	var times []time.Time
 	if !since.IsZero() {

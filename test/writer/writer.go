@@ -1,7 +1,8 @@
-// Package writer is the test client that writes continuously and tracks which writes were acknowledged.
+// Package writer is the test client that writes continuously and tracks which writes were
+// acknowledged.
 //
-// Every write has a key of its own and is sent once. Afterwards, [Missing] finds the acknowledged writes that a server
-// has lost, and [LongestGap] measures the outage that the client saw.
+// Every write has a key of its own and is sent once. Afterwards, [Missing] finds the acknowledged
+// writes that a server has lost, and [LongestGap] measures the outage that the client saw.
 package writer
 
 import (
@@ -39,10 +40,12 @@ func (w Write) Bytes() int64 {
 	return int64(len(fmt.Sprintf("*3\r\n$3\r\nset\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(w.Key), w.Key, len(value), value)))
 }
 
-// Send sends one write, and returns nil if it was acknowledged. The context is cancelled when the writer stops.
+// Send sends one write, and returns nil if it was acknowledged. The context is cancelled when the
+// writer stops.
 type Send func(ctx context.Context, w *Write) error
 
-// To sends writes through a client. A write in progress completes even if the writer stops, so its outcome is known.
+// To sends writes through a client. A write in progress completes even if the writer stops, so its
+// outcome is known.
 func To(c redis.StringCmdable) Send {
 	return func(ctx context.Context, w *Write) error {
 		return c.Set(context.WithoutCancel(ctx), w.Key, w.Value(), 0).Err()
@@ -57,9 +60,11 @@ type Options struct {
 	Workers int
 	// Interval is each worker's pause between two writes.
 	Interval time.Duration
-	// Pause replaces Interval if it is not nil. It is called after each write, and returns the pause before the next one.
+	// Pause replaces Interval if it is not nil. It is called after each write, and returns the
+	// pause before the next one.
 	Pause func() time.Duration
-	// Period makes each worker write at a fixed rate instead: the time that a write takes counts towards the period.
+	// Period makes each worker write at a fixed rate instead: the time that a write takes counts
+	// towards the period.
 	Period time.Duration
 	// ValueSize is the minimum length of a value.
 	ValueSize int
@@ -170,7 +175,8 @@ func (w *Writer) Acknowledged() []Write {
 	return slices.Clip(w.acked)
 }
 
-// Take is like [Writer.Acknowledged], but also forgets the writes, so that a long run needs constant memory.
+// Take is like [Writer.Acknowledged], but also forgets the writes, so that a long run needs
+// constant memory.
 func (w *Writer) Take() []Write {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -179,7 +185,8 @@ func (w *Writer) Take() []Write {
 	return taken
 }
 
-// Latest returns the most recent acknowledged write and the most recent failure. Each is zero if there was none.
+// Latest returns the most recent acknowledged write and the most recent failure. Each is zero if
+// there was none.
 func (w *Writer) Latest() (Write, Failure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -200,7 +207,8 @@ func (w *Writer) Failures() (n int, first Failure) {
 	return w.failures, w.first
 }
 
-// Progress returns a check, for a poller, that n more writes have been acknowledged since this call.
+// Progress returns a check, for a poller, that n more writes have been acknowledged since this
+// call.
 func (w *Writer) Progress(n int) func(context.Context) error {
 	before := w.Count()
 	return func(context.Context) error {

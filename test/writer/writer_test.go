@@ -63,7 +63,8 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// Every data-loss test relies on Missing, so it must notice a deleted key and a changed value on a real server.
+// Every data-loss test relies on Missing, so it must notice a deleted key and a changed value on a
+// real server.
 func TestMissingFindsLostWrites(t *testing.T) {
 	ctx := t.Context()
 	g, err := lab.ForTest(t).StartGroup(ctx, "m", 0)

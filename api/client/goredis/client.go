@@ -23,28 +23,30 @@ const (
 	maxRetries      = 10
 )
 
-// Client is a [redis.Client] that tracks one master. It supports all go-redis features. Use the embedded Client field
-// if you need a *redis.Client.
+// Client is a [redis.Client] that tracks one master. It supports all go-redis features. Use the
+// embedded Client field if you need a *redis.Client.
 type Client struct {
 	*redis.Client
 	tracker *masterTracker
 }
 
-// New returns a client for the named master and tracks that master until [Client.Close] is called. New does not block.
-// The first command waits until the cluster has reported the master's address. A nil opt is treated as the zero value.
+// New returns a client for the named master and tracks that master until [Client.Close] is called.
+// New does not block. The first command waits until the cluster has reported the master's address.
+// A nil opt is treated as the zero value.
 //
-// All options in opt apply, except those that select the server. Network and Addr are ignored, and Dialer is called
-// with the master's address. Maintenance notifications, which a server uses to redirect its clients, are disabled.
+// All options in opt apply, except those that select the server. Network and Addr are ignored, and
+// Dialer is called with the master's address. Maintenance notifications, which a server uses to
+// redirect its clients, are disabled.
 //
-// A command that needs a connection waits up to DialTimeout for a master to accept it, even during an outage or a
-// failover. go-redis retries this up to MaxRetries times. Set DialTimeout higher than the master's
-// down-after-milliseconds, and use contexts to limit individual commands.
+// A command that needs a connection waits up to DialTimeout for a master to accept it, even during
+// an outage or a failover. go-redis retries this up to MaxRetries times. Set DialTimeout higher
+// than the master's down-after-milliseconds, and use contexts to limit individual commands.
 //
-// DialerRetries defaults to 1, because the dialer does its own retrying. MinRetryBackoff defaults to 1 ms and
-// MaxRetries to 10, so that commands wait no longer than a switchover takes.
+// DialerRetries defaults to 1, because the dialer does its own retrying. MinRetryBackoff defaults
+// to 1 ms and MaxRetries to 10, so that commands wait no longer than a switchover takes.
 //
-// The client keeps using the last known master if the cluster has no leader, is unreachable, or no longer monitors the
-// master.
+// The client keeps using the last known master if the cluster has no leader, is unreachable, or no
+// longer monitors the master.
 func New(cluster *client.Client, master string, opt *redis.Options) *Client {
 	var o redis.Options
 	if opt != nil {
@@ -71,7 +73,8 @@ func New(cluster *client.Client, master string, opt *redis.Options) *Client {
 	return c
 }
 
-// Close closes the connections and stops the watch. It does not close the [client.Client], which belongs to the caller.
+// Close closes the connections and stops the watch. It does not close the [client.Client], which
+// belongs to the caller.
 func (c *Client) Close() error {
 	err := c.Client.Close()
 	c.tracker.stop()

@@ -45,8 +45,8 @@ func (c *conn) SetDeadline(t time.Time) error { return c.wrapError(c.Conn.SetDea
 
 func (c *conn) SetReadDeadline(t time.Time) error { return c.wrapError(c.Conn.SetReadDeadline(t)) }
 
-// SetWriteDeadline lets the next write report a dropped connection. Only the write can distinguish the handshake from
-// the application's first command, which must be retried.
+// SetWriteDeadline lets the next write report a dropped connection. Only the write can distinguish
+// the handshake from the application's first command, which must be retried.
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	if err := c.Conn.SetWriteDeadline(t); err != nil && c.dropped.Load() == nil {
 		return c.wrapError(err)
@@ -92,8 +92,8 @@ func (c *conn) drop(why error) {
 	_ = raw.Close()
 }
 
-// SyscallConn lets go-redis detect that an idle connection was dropped before using it. This is the only check that
-// go-redis makes.
+// SyscallConn lets go-redis detect that an idle connection was dropped before using it. This is the
+// only check that go-redis makes.
 func (c *conn) SyscallConn() (syscall.RawConn, error) {
 	if plain, ok := c.Conn.(syscall.Conn); ok {
 		return plain.SyscallConn()

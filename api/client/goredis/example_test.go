@@ -11,8 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client/goredis"
 )
 
-// The master crashes between two commands, and the second one waits for the new master. This runs against real servers
-// and three nodes that watch them.
+// The master crashes between two commands, and the second one waits for the new master. This runs
+// against real servers and three nodes that watch them.
 func Example() {
 	endpoints := startLab() // HOST:PORT of the nodes' gRPC
 	cluster, err := client.Dial(endpoints)

@@ -53,8 +53,8 @@ func endLab() error {
 	return fixture.lab.Close()
 }
 
-// startLab starts a master with replicas and three nodes that monitor it as mymaster. It returns the nodes' gRPC addresses
-// once a failover is possible. Without them, the example fails.
+// startLab starts a master with replicas and three nodes that monitor it as mymaster. It returns
+// the nodes' gRPC addresses once a failover is possible. Without them, the example fails.
 func startLab() []string {
 	endpoints, err := setUp(context.Background())
 	if err != nil {

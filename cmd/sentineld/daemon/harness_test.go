@@ -59,7 +59,8 @@ func simulate(t *testing.T, test func(t *testing.T, w *harness)) {
 	})
 }
 
-// sentinel opens the two connections of a Redis Sentinel, one for commands and one for subscriptions.
+// sentinel opens the two connections of a Redis Sentinel, one for commands and one for
+// subscriptions.
 func (w *harness) sentinel(host string, at raftfsm.Addr, name string) {
 	w.t.Helper()
 	d := redisconn.Dialer{DialContext: w.redis.From(host)}

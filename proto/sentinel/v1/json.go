@@ -1,4 +1,5 @@
-// Package sentinelv1 is the public API: the code generated from the .proto files in this directory, and its JSON encoding.
+// Package sentinelv1 is the public API: the code generated from the .proto files in this directory,
+// and its JSON encoding.
 package sentinelv1
 
 import (
@@ -18,10 +19,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// JSON encodes a message the way sentinelctl and the HTTP port do. Keys are the snake_case field names, in declaration order.
-// No key is omitted: unset fields are null. Numbers are JSON numbers, and times are RFC 3339 in UTC. Durations are
-// milliseconds, possibly fractional, under a key that ends in _ms.
-// In contrast, protojson writes 64-bit integers as strings and omits the unset members of a oneof.
+// JSON encodes a message the way sentinelctl and the HTTP port do. Keys are the snake_case field
+// names, in declaration order. No key is omitted: unset fields are null. Numbers are JSON numbers,
+// and times are RFC 3339 in UTC. Durations are milliseconds, possibly fractional, under a key that
+// ends in _ms. In contrast, protojson writes 64-bit integers as strings and omits the unset members
+// of a oneof.
 func JSON(m proto.Message) []byte {
 	return appendMessage(nil, m.ProtoReflect())
 }

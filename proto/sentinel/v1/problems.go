@@ -2,7 +2,8 @@ package sentinelv1
 
 import "strconv"
 
-// ProblemsOf returns the problems in a status response. Nodes running v0.8.0 or older report only the text of each problem.
+// ProblemsOf returns the problems in a status response. Nodes running v0.8.0 or older report only
+// the text of each problem.
 func ProblemsOf(s *GetStatusResponse) []*Problem {
 	if len(s.GetProblemDetails()) > 0 {
 		return s.GetProblemDetails()
@@ -14,7 +15,8 @@ func ProblemsOf(s *GetStatusResponse) []*Problem {
 	return out
 }
 
-// VerdictOf returns the verdict in a status response. For nodes running v0.10.0 or older, it builds one from the problems and warnings.
+// VerdictOf returns the verdict in a status response. For nodes running v0.10.0 or older, it builds
+// one from the problems and warnings.
 func VerdictOf(s *GetStatusResponse) *Verdict {
 	if s.GetVerdict() != nil || s == nil {
 		return s.GetVerdict()

@@ -7,10 +7,12 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// maxStatus is the size limit, in bytes, for a status with all findings. With 10,000 masters, it can exceed gRPC's default of 4 MiB.
+// maxStatus is the size limit, in bytes, for a status with all findings. With 10,000 masters, it
+// can exceed gRPC's default of 4 MiB.
 const maxStatus = 128 << 20
 
-// StatusWithAllProblems requests the status. If the verdict omits any problems, it repeats the request with all findings included.
+// StatusWithAllProblems requests the status. If the verdict omits any problems, it repeats the
+// request with all findings included.
 func StatusWithAllProblems(ctx context.Context, c ClusterServiceClient, q *GetStatusRequest) (*GetStatusResponse, error) {
 	s, err := c.GetStatus(ctx, q)
 	var listed uint32

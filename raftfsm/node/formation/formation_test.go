@@ -30,7 +30,8 @@ import (
 type harness struct {
 	t  *testing.T
 	mu sync.Mutex
-	// cut reports whether a call from one node to another is lost. It and after are called with mu held.
+	// cut reports whether a call from one node to another is lost. It and after are called with mu
+	// held.
 	cut func(from, to *testNode) bool
 	// after is called between handling a call and responding to it. If it returns an error, the
 	// response is lost.
@@ -468,8 +469,8 @@ func TestFormationJoinsExistingCluster(t *testing.T) {
 			n.start()
 		}
 		time.Sleep(10 * time.Second)
-		// Two nodes with lower names come later: one only joins, and one has another bootstrap-expect. The second cannot
-		// reach the founder, only a member that names it.
+		// Two nodes with lower names come later: one only joins, and one has another
+		// bootstrap-expect. The second cannot reach the founder, only a member that names it.
 		all[0].expect, all[1].expect = 0, 2
 		founder := all[2]
 		h.mu.Lock()
@@ -550,7 +551,8 @@ func TestFormationBetweenTwoClusters(t *testing.T) {
 	})
 }
 
-// Two of three nodes suffice: one whose clock is hours off takes no part in the founding. It joins once its clock is right.
+// Two of three nodes suffice: one whose clock is hours off takes no part in the founding. It joins
+// once its clock is right.
 func TestFormationExcludesWrongClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, all := newHarness(t, 3, 2)
@@ -656,7 +658,8 @@ func TestFormationFounderCrashesAfterFounding(t *testing.T) {
 		if got := founder.Missing(); got != nil {
 			t.Errorf("missing after its admission: got %v, want none", got)
 		}
-		// The two others are as many as bootstrap-expect asks for, but one of them is bound to the founder.
+		// The two others are as many as bootstrap-expect asks for, but one of them is bound to the
+		// founder.
 		all[0].crash()
 		time.Sleep(10 * time.Minute)
 		synctest.Wait()

@@ -59,7 +59,8 @@ func (c *tapConn) RemoteAddr() net.Addr {
 
 func admitAll(helloMsg) error { return nil }
 
-// handshake connects two nodes in memory and returns the acceptor's connection and the error of either.
+// handshake connects two nodes in memory and returns the acceptor's connection and the error of
+// either.
 func handshake(t *testing.T, dialler, acceptor Auth, hello helloMsg, purpose string, remote net.Addr) (tap *tapConn, derr, aerr error) {
 	t.Helper()
 	near, far := net.Pipe()
