@@ -122,7 +122,11 @@ formatters:
   enable:
     - gofumpt
     - goimports
+    - golines
   settings:
+    golines:
+      max-len: 120
+      reformat-tags: false
     goimports:
       local-prefixes: [github.com/raftsentinel/raftsentinel]
   exclusions:
