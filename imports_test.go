@@ -17,16 +17,27 @@ const module = "github.com/raftsentinel/raftsentinel/"
 // allowed defines the layers: for each package, the packages of this module that it may import in
 // addition to internal/text. DESIGN.md has a diagram.
 var allowed = map[string][]string{
-	"cmd/sentineld/logging":     {"internal/conf"},
-	"cmd/sentineld/ports":       {"api/access", "cmd/sentineld/setup", "internal/certs", "internal/conf", "proxy", "raftfsm"},
-	"cmd/sentineld/setup":       {"api/notify", "internal/certs", "internal/conf", "proxy", "raftfsm"},
-	"cmd/sentineld/standalone":  {"api/access", "api/client", "api/web", "cmd/sentineld/logging", "cmd/sentineld/ports", "cmd/sentineld/setup", "internal/certs", "internal/conf", "internal/version", "proxy", "proxy/source"},
-	"cmd/sentineld/systemd":     {"internal/text"},
-	"internal/diskusage":        {"doctor"},
-	"internal/inspect":          {"api/preflight", "api", "api/diagnosis", "detector", "doctor", "failover/executor", "failover/lineage", "internal/redisconn", "raftfsm"},
+	"cmd/sentineld/logging": {"internal/conf"},
+	"cmd/sentineld/ports": {
+		"api/access", "cmd/sentineld/setup", "internal/certs", "internal/conf", "proxy", "raftfsm",
+	},
+	"cmd/sentineld/setup": {"api/notify", "internal/certs", "internal/conf", "proxy", "raftfsm"},
+	"cmd/sentineld/standalone": {
+		"api/access", "api/client", "api/web", "cmd/sentineld/logging", "cmd/sentineld/ports", "cmd/sentineld/setup",
+		"internal/certs", "internal/conf", "internal/version", "proxy", "proxy/source",
+	},
+	"cmd/sentineld/systemd": {"internal/text"},
+	"internal/diskusage":    {"doctor"},
+	"internal/inspect": {
+		"api/preflight", "api", "api/diagnosis", "detector", "doctor", "failover/executor", "failover/lineage",
+		"internal/redisconn", "raftfsm",
+	},
 	"internal/lostwrites/store": {"internal/atomicfile", "internal/diskusage", "internal/lostwrites"},
-	"internal/seeding":          {"api/preflight", "api", "internal/conf", "internal/inspect", "internal/text", "proto/raftlog/v1", "raftfsm", "raftfsm/node"},
-	"proxy/source":              {"api", "api/client", "internal/conf", "proto/sentinel/v1", "proxy", "raftfsm"},
+	"internal/seeding": {
+		"api/preflight", "api", "internal/conf", "internal/inspect", "internal/text", "proto/raftlog/v1", "raftfsm",
+		"raftfsm/node",
+	},
+	"proxy/source": {"api", "api/client", "internal/conf", "proto/sentinel/v1", "proxy", "raftfsm"},
 
 	"proto/sentinel/v1":   {},
 	"proto/raftlog/v1":    {},
@@ -45,27 +56,41 @@ var allowed = map[string][]string{
 	"failover/lineage":    {"raftfsm", "detector", "failover/observed"},
 	"failover/candidates": {"raftfsm", "detector", "failover/observed", "failover/lineage"},
 	"failover/topology":   {"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage"},
-	"failover/fence":      {"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/topology"},
+	"failover/fence": {
+		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/topology",
+	},
 	"failover": {
-		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence",
+		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates",
+		"failover/topology", "failover/fence",
 	},
 	"doctor":             {"raftfsm", "detector", "failover", "internal/text"},
 	"internal/redisconn": {"raftfsm", "detector", "internal/text"},
 	"detector/probe":     {"raftfsm", "detector", "internal/redisconn", "internal/watchdog", "proto/raftlog/v1"},
 	"failover/executor": {
-		"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence",
+		"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage",
+		"failover/candidates", "failover/topology", "failover/fence",
 		"internal/redisconn", "internal/watchdog", "proto/raftlog/v1",
 	},
-	"internal/acl":        {},
-	"internal/certs":      {"internal/atomicfile"},
-	"api/access":          {"internal/acl"},
-	"api":                 {"proxy", "raftfsm", "detector", "doctor", "failover", "failover/observed", "failover/candidates", "internal/acl", "api/access", "api/apierror", "api/drain", "api/policy", "api/preflight", "proto/sentinel/v1", "proto/raftlog/v1", "internal/options", "internal/text"},
-	"api/apierror":        {"proto/sentinel/v1"},
-	"api/preflight":       {"api/apierror", "raftfsm", "detector", "proto/sentinel/v1", "proto/raftlog/v1"},
-	"api/drain":           {"api/apierror", "api/policy", "raftfsm", "detector", "doctor", "proto/sentinel/v1"},
-	"api/policy":          {"api/apierror", "raftfsm", "proto/sentinel/v1"},
-	"api/diagnosis":       {"api", "doctor", "raftfsm", "detector", "internal/redisconn", "proto/sentinel/v1", "proto/raftlog/v1", "internal/text"},
-	"api/resp":            {"api/apierror", "internal/options", "internal/redisargs", "internal/socket", "api", "api/access", "raftfsm", "internal/acl", "proto/sentinel/v1"},
+	"internal/acl":   {},
+	"internal/certs": {"internal/atomicfile"},
+	"api/access":     {"internal/acl"},
+	"api": {
+		"proxy", "raftfsm", "detector", "doctor", "failover", "failover/observed", "failover/candidates",
+		"internal/acl", "api/access", "api/apierror", "api/drain", "api/policy", "api/preflight", "proto/sentinel/v1",
+		"proto/raftlog/v1", "internal/options", "internal/text",
+	},
+	"api/apierror":  {"proto/sentinel/v1"},
+	"api/preflight": {"api/apierror", "raftfsm", "detector", "proto/sentinel/v1", "proto/raftlog/v1"},
+	"api/drain":     {"api/apierror", "api/policy", "raftfsm", "detector", "doctor", "proto/sentinel/v1"},
+	"api/policy":    {"api/apierror", "raftfsm", "proto/sentinel/v1"},
+	"api/diagnosis": {
+		"api", "doctor", "raftfsm", "detector", "internal/redisconn", "proto/sentinel/v1", "proto/raftlog/v1",
+		"internal/text",
+	},
+	"api/resp": {
+		"api/apierror", "internal/options", "internal/redisargs", "internal/socket", "api", "api/access", "raftfsm",
+		"internal/acl", "proto/sentinel/v1",
+	},
 	"api/notify":          {"api", "raftfsm", "proto/sentinel/v1", "internal/atomicfile", "internal/text"},
 	"api/web":             {"api", "api/access", "api/web/dashboard", "raftfsm", "proto/sentinel/v1", "proxy"},
 	"api/web/dashboard":   {"api/apierror", "api", "api/access", "internal/options", "proto/sentinel/v1"},
@@ -92,7 +117,11 @@ var allowed = map[string][]string{
 		"raftfsm/node",
 	},
 	"cmd/sentinelctl": {"internal/ctl"},
-	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "cmd/sentineld/setup", "cmd/sentineld/standalone", "cmd/sentineld/systemd", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
+	"cmd/sentineld": {
+		"api/client", "cmd/sentineld/daemon", "cmd/sentineld/setup", "cmd/sentineld/standalone",
+		"cmd/sentineld/systemd", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text",
+		"internal/version",
+	},
 
 	"internal/ctl/exit": {"api/client"},
 	"internal/ctl/console": {
@@ -163,10 +192,14 @@ var allowed = map[string][]string{
 	"internal/ctl/replay": {"internal/lostwrites"},
 
 	"raftfsm/node": {
-		"raftfsm", "raftfsm/node/formation", "raftfsm/node/identity", "raftfsm/node/link", "raftfsm/node/sparselog", "internal/watchdog",
+		"raftfsm", "raftfsm/node/formation", "raftfsm/node/identity", "raftfsm/node/link", "raftfsm/node/sparselog",
+		"internal/watchdog",
 		"proto/raftlog/v1", "proto/peer/v1",
 	},
-	"raftfsm/node/formation": {"raftfsm", "raftfsm/node/identity", "raftfsm/node/link", "raftfsm/node/sparselog", "proto/raftlog/v1", "proto/peer/v1"},
+	"raftfsm/node/formation": {
+		"raftfsm", "raftfsm/node/identity", "raftfsm/node/link", "raftfsm/node/sparselog", "proto/raftlog/v1",
+		"proto/peer/v1",
+	},
 	"raftfsm/node/identity":  {"internal/atomicfile"},
 	"raftfsm/node/link":      {"raftfsm", "raftfsm/node/sparselog", "proto/peer/v1"},
 	"raftfsm/node/sparselog": {"internal/text"},
@@ -174,9 +207,15 @@ var allowed = map[string][]string{
 
 // The pure packages only make decisions, so they must not import anything with side effects.
 var (
-	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence", "doctor", "api/policy", "internal/acl", "internal/conf", "internal/redisargs", "internal/options", "internal/ctl/plan", "internal/ctl/roll", "internal/text", "internal/frozen"}
+	pure = []string{
+		"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage",
+		"failover/candidates", "failover/topology", "failover/fence", "doctor", "api/policy", "internal/acl",
+		"internal/conf", "internal/redisargs", "internal/options", "internal/ctl/plan", "internal/ctl/roll",
+		"internal/text", "internal/frozen",
+	}
 	withEffects = []string{
-		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec", "runtime", "sync",
+		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec",
+		"runtime", "sync",
 		"sync/atomic", "syscall", "github.com/hashicorp/raft",
 	}
 )

@@ -54,7 +54,10 @@ type adminService struct {
 
 // MonitorMaster starts monitoring a master. Repeating the request with the same options changes
 // nothing.
-func (s *adminService) MonitorMaster(ctx context.Context, req *sentinelv1.MonitorMasterRequest) (*sentinelv1.MonitorMasterResponse, error) {
+func (s *adminService) MonitorMaster(
+	ctx context.Context,
+	req *sentinelv1.MonitorMasterRequest,
+) (*sentinelv1.MonitorMasterResponse, error) {
 	monitor, opts, err := parseMonitorRequest(req)
 	if err != nil {
 		return nil, err
@@ -86,7 +89,8 @@ func (s *adminService) MonitorMaster(ctx context.Context, req *sentinelv1.Monito
 	}
 	s.committer.logChange(ctx, "monitor", name, out, req.GetValidateOnly())
 	return &sentinelv1.MonitorMasterResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, name),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Master:   s.committer.masterAfter(out, name),
 		Warnings: append(report.Warnings, quorumWarning(out.st, name)...),
 	}, nil
 }
@@ -96,7 +100,8 @@ func (s *adminService) MonitorMaster(ctx context.Context, req *sentinelv1.Monito
 func parseMonitorRequest(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfsm.Options, error) {
 	none, name := raftfsm.Options{}, req.GetName()
 	if len(name) > apierror.MaxEcho {
-		return nil, none, apierror.Invalid("master name %s is %d bytes long; the limit is %d", apierror.Echo(name), len(name), apierror.MaxEcho)
+		return nil, none, apierror.Invalid("master name %s is %d bytes long; the limit is %d", apierror.Echo(name),
+			len(name), apierror.MaxEcho)
 	}
 	if err := raftfsm.CheckNewName(name); err != nil {
 		return nil, none, apierror.Invalid("%v", err)
@@ -106,7 +111,8 @@ func parseMonitorRequest(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monit
 		return nil, none, err
 	}
 	m := &raftlogv1.Monitor{
-		Name: name, Address: addr.Proto(), Options: monitorOptionValues(req.GetOptions()), PausedReason: req.GetPausedReason(), Epoch: req.GetEpoch(),
+		Name: name, Address: addr.Proto(), Options: monitorOptionValues(req.GetOptions()),
+		PausedReason: req.GetPausedReason(), Epoch: req.GetEpoch(),
 	}
 	opts, err := raftfsm.DefaultOptions().With(m.GetOptions())
 	switch {
@@ -120,7 +126,8 @@ func parseMonitorRequest(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monit
 	}
 	if until := req.GetPausedUntil(); until != nil {
 		if m.GetPausedReason() == "" || until.AsTime().UnixMilli() <= 0 || time.Until(until.AsTime()) > maxPause {
-			return nil, none, apierror.Invalid("paused_until: requires a paused_reason and a time within the next ten years")
+			return nil, none,
+				apierror.Invalid("paused_until: requires a paused_reason and a time within the next ten years")
 		}
 		m.PausedUntilMs = until.AsTime().UnixMilli()
 	}
@@ -155,7 +162,8 @@ func checkSameOptions(m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.Opt
 		return nil
 	}
 	return apierror.New(codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER,
-		"master %s already exists with different options (%s); use set to change them", m.Name, describeOptionDiff(m.Options, wanted))
+		"master %s already exists with different options (%s); use set to change them", m.Name,
+		describeOptionDiff(m.Options, wanted))
 }
 
 // describeOptionDiff lists the options that differ, with both values unless the option is secret.
@@ -183,7 +191,10 @@ func describeOptionDiff(have, want raftfsm.Options) string {
 }
 
 // UpdateMaster changes the options of a master.
-func (s *adminService) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateMasterRequest) (*sentinelv1.UpdateMasterResponse, error) {
+func (s *adminService) UpdateMaster(
+	ctx context.Context,
+	req *sentinelv1.UpdateMasterRequest,
+) (*sentinelv1.UpdateMasterResponse, error) {
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
@@ -219,14 +230,19 @@ func (s *adminService) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateM
 	}
 	s.committer.logChange(ctx, "set", m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.UpdateMasterResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, m.Name),
-		Warnings: slices.Concat(report.Warnings, quorumWarning(out.st, m.Name), crashAfterWarning(m, wanted, values), discardWarnings(m, wanted)),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Master: s.committer.masterAfter(out, m.Name),
+		Warnings: slices.Concat(report.Warnings, quorumWarning(out.st, m.Name), crashAfterWarning(m, wanted, values),
+			discardWarnings(m, wanted)),
 	}, nil
 }
 
 // RemoveMaster stops monitoring a master. Removing a master that was already removed is not an
 // error.
-func (s *adminService) RemoveMaster(ctx context.Context, req *sentinelv1.RemoveMasterRequest) (*sentinelv1.RemoveMasterResponse, error) {
+func (s *adminService) RemoveMaster(
+	ctx context.Context,
+	req *sentinelv1.RemoveMasterRequest,
+) (*sentinelv1.RemoveMasterResponse, error) {
 	name := req.GetName()
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
@@ -254,7 +270,9 @@ func (s *adminService) RemoveMaster(ctx context.Context, req *sentinelv1.RemoveM
 		return nil, err
 	}
 	s.committer.logChange(ctx, "remove", name, out, req.GetValidateOnly())
-	return &sentinelv1.RemoveMasterResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings}, nil
+	return &sentinelv1.RemoveMasterResponse{
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings,
+	}, nil
 }
 
 // revisionAfterUnfence returns the revision to expect after [awaitUnfenced]. Restoring the
@@ -286,7 +304,12 @@ func awaitUnfenced(ctx context.Context, node Node, name string) (warnings []stri
 		case <-changed:
 		case <-ctx.Done():
 			for _, l := range m.OwnLimits {
-				warnings = append(warnings, fmt.Sprintf("%s still has the min-replicas-to-write value set by fencing and may reject writes; set it to %d on that instance", l.Addr, l.ToWrite))
+				warnings = append(warnings,
+					fmt.Sprintf(
+						"%s still has the min-replicas-to-write value set by fencing and may reject writes; set it to %d on that instance",
+						l.Addr,
+						l.ToWrite,
+					))
 			}
 			return warnings
 		}
@@ -294,7 +317,10 @@ func awaitUnfenced(ctx context.Context, node Node, name string) (warnings []stri
 }
 
 // ResetMasters discards the discovered state of the masters whose names match a glob pattern.
-func (s *adminService) ResetMasters(ctx context.Context, req *sentinelv1.ResetMastersRequest) (*sentinelv1.ResetMastersResponse, error) {
+func (s *adminService) ResetMasters(
+	ctx context.Context,
+	req *sentinelv1.ResetMastersRequest,
+) (*sentinelv1.ResetMastersResponse, error) {
 	pattern := req.GetPattern()
 	if pattern == "" {
 		return nil, apierror.Invalid("pattern: must not be empty; * matches every name")
@@ -332,7 +358,10 @@ func (s *adminService) ResetMasters(ctx context.Context, req *sentinelv1.ResetMa
 }
 
 // ForgetReplica removes a replica from the records of its master.
-func (s *adminService) ForgetReplica(ctx context.Context, req *sentinelv1.ForgetReplicaRequest) (*sentinelv1.ForgetReplicaResponse, error) {
+func (s *adminService) ForgetReplica(
+	ctx context.Context,
+	req *sentinelv1.ForgetReplicaRequest,
+) (*sentinelv1.ForgetReplicaResponse, error) {
 	addr, err := parseAddress("replica", req.GetAddress())
 	if err != nil {
 		return nil, err
@@ -350,15 +379,18 @@ func (s *adminService) ForgetReplica(ctx context.Context, req *sentinelv1.Forget
 		name = owner.Name
 	}
 	out, err := s.committer.commit(ctx, base, change{
-		command: &raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: name, Address: addr.Proto()}}},
-		master:  name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
+		command: &raftlogv1.Command{
+			Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: name, Address: addr.Proto()}},
+		},
+		master: name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	s.committer.logChange(ctx, "forget", name, out, req.GetValidateOnly())
 	resp := &sentinelv1.ForgetReplicaResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, name),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Master: s.committer.masterAfter(out, name),
 	}
 	if m, ok := base.Master(name); ok && m.Quarantined(addr) {
 		resp.Quarantine = quarantineMessage(m.InstanceRef(addr).Quarantine)
@@ -369,17 +401,25 @@ func (s *adminService) ForgetReplica(ctx context.Context, req *sentinelv1.Forget
 // PauseMaster pauses a master: the cluster still monitors it, but does not fail it over or
 // reconfigure it. A request with a different expiry or reason replaces an existing pause, except
 // that an indefinite pause cannot be replaced by a timed one.
-func (s *adminService) PauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
+func (s *adminService) PauseMaster(
+	ctx context.Context,
+	req *sentinelv1.PauseMasterRequest,
+) (*sentinelv1.PauseMasterResponse, error) {
 	return RetryStale(func() (*sentinelv1.PauseMasterResponse, error) { return s.pauseMaster(ctx, req) })
 }
 
 // pauseMaster makes one attempt at PauseMaster.
-func (s *adminService) pauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
+func (s *adminService) pauseMaster(
+	ctx context.Context,
+	req *sentinelv1.PauseMasterRequest,
+) (*sentinelv1.PauseMasterResponse, error) {
 	if err := checkText("reason", req.GetReason(), maxReason); err != nil {
 		return nil, err
 	}
 	if req.GetDurationMs() < 0 || req.GetDurationMs() > maxPause.Milliseconds() {
-		return nil, apierror.Invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 to pause until resumed", req.GetDurationMs())
+		return nil,
+			apierror.Invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 to pause until resumed",
+				req.GetDurationMs())
 	}
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
@@ -398,9 +438,14 @@ func (s *adminService) pauseMaster(ctx context.Context, req *sentinelv1.PauseMas
 	if m, ok := base.Master(p.GetName()); ok && m.Pause != nil && m.Pause.UntilMs == 0 && p.GetUntilMs() != 0 {
 		// A timed pause expires without safety checks, and the reason for the indefinite pause may
 		// still apply then.
-		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED,
+		return nil, apierror.New(
+			codes.FailedPrecondition,
+			sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED,
 			"master %s is paused indefinitely (%s), and a timed pause would resume it automatically without safety checks; nothing was changed. "+
-				"Resume it first, or pause it without a duration", m.Name, text.Shorten(m.Pause.Reason, maxReason))
+				"Resume it first, or pause it without a duration",
+			m.Name,
+			text.Shorten(m.Pause.Reason, maxReason),
+		)
 	}
 	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: p}},
@@ -411,7 +456,8 @@ func (s *adminService) pauseMaster(ctx context.Context, req *sentinelv1.PauseMas
 	}
 	s.committer.logChange(ctx, "pause", p.GetName(), out, req.GetValidateOnly())
 	return &sentinelv1.PauseMasterResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, p.GetName()),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Master: s.committer.masterAfter(out, p.GetName()),
 	}, nil
 }
 
@@ -420,7 +466,10 @@ func hasSamePause(m *raftfsm.Master, p *raftlogv1.Pause) bool {
 }
 
 // ResumeMaster ends the pause or the hold of a master.
-func (s *adminService) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeMasterRequest) (*sentinelv1.ResumeMasterResponse, error) {
+func (s *adminService) ResumeMaster(
+	ctx context.Context,
+	req *sentinelv1.ResumeMasterRequest,
+) (*sentinelv1.ResumeMasterResponse, error) {
 	r := &raftlogv1.Resume{Name: req.GetName(), Enforce: req.GetEnforce()}
 	if req.GetAdopt() != nil {
 		addr, err := parseAddress("adopt", req.GetAdopt())
@@ -449,7 +498,8 @@ func (s *adminService) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeM
 	}
 	s.committer.logChange(ctx, "resume", r.GetName(), out, req.GetValidateOnly())
 	return &sentinelv1.ResumeMasterResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, r.GetName()),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Master:   s.committer.masterAfter(out, r.GetName()),
 		Warnings: report.Warnings, MasterUnresponsive: report.MasterUnresponsive,
 	}, nil
 }
@@ -460,6 +510,8 @@ func quorumWarning(st *raftfsm.State, name string) []string {
 	if !ok || m.Options.Quorum <= st.Voters() {
 		return nil
 	}
-	return []string{fmt.Sprintf("the quorum of %s is %d, but the cluster has only %s, so the quorum can never be reached",
-		name, m.Options.Quorum, text.Count(st.Voters(), "voter"))}
+	return []string{
+		fmt.Sprintf("the quorum of %s is %d, but the cluster has only %s, so the quorum can never be reached",
+			name, m.Options.Quorum, text.Count(st.Voters(), "voter")),
+	}
 }

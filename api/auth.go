@@ -95,7 +95,8 @@ var requiredChannels = map[string]string{
 // name.
 func IsAllowed(user acl.User, method string) bool {
 	channel, needsChannel := requiredChannels[method]
-	return user.May(requiredCommands[method]) && (!needsChannel || user.MaySubscribe(channel, channel == "*", raftfsm.Glob))
+	return user.May(requiredCommands[method]) &&
+		(!needsChannel || user.MaySubscribe(channel, channel == "*", raftfsm.Glob))
 }
 
 // authorizer authenticates callers and checks their ACL permissions.
@@ -133,7 +134,8 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 				return ctx, usersNotLoadedError()
 			}
 			return ctx, apierror.New(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REJECTED,
-				"authentication failed for user %s: wrong password, or the user does not exist or is disabled", apierror.Echo(name))
+				"authentication failed for user %s: wrong password, or the user does not exist or is disabled",
+				apierror.Echo(name))
 		}
 	case !user.Open():
 		return ctx, apierror.New(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REQUIRED,
@@ -175,7 +177,8 @@ func (au *authorizer) reauthorize(ctx context.Context, method string) error {
 	if user, known := au.access.Users().Get(name); known && IsAllowed(user, method) {
 		return nil
 	}
-	return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED, "user %s no longer has permission for this request", apierror.Echo(name))
+	return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED,
+		"user %s no longer has permission for this request", apierror.Echo(name))
 }
 
 // checkProtectedMode refuses non-loopback clients in protected mode. Protected mode applies only
@@ -188,7 +191,8 @@ func (au *authorizer) checkProtectedMode(a net.Addr) error {
 	return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_PROTECTED_MODE,
 		"protected mode is on and the default user has no password, so the non-loopback address %s is refused. "+
 			"Connect from the node's own machine, or set a password for the default user (requirepass). "+
-			"Set protected-mode no only if every host that can reach this port is trusted to change the cluster", tcp.IP)
+			"Set protected-mode no only if every host that can reach this port is trusted to change the cluster",
+		tcp.IP)
 }
 
 // Actor formats a caller as events and the failover history show it: "user@host", or only the host
@@ -225,7 +229,8 @@ func basicCredentials(ctx context.Context) (user, password string, given bool) {
 // actor returns the caller to record for a request. For a request that another node forwarded, this
 // is the original caller as reported by that node.
 func (au *authorizer) actor(ctx context.Context) string {
-	if named := metadata.ValueFromIncomingContext(ctx, actorKey); len(named) == 1 && au.fromNode != nil && au.fromNode(ctx) {
+	if named := metadata.ValueFromIncomingContext(ctx, actorKey); len(named) == 1 && au.fromNode != nil &&
+		au.fromNode(ctx) {
 		return named[0]
 	}
 	if named, ok := ctx.Value(actorContextKey{}).(string); ok {

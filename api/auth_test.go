@@ -27,7 +27,9 @@ func TestEachCallWantsARight(t *testing.T) {
 	// The gate delays each failed login after the tenth by a second, so the test runs in virtual
 	// time.
 	synctest.Test(t, func(t *testing.T) {
-		users, err := acl.Parse("user default on >door\nuser app on >sesame +sentinel|get-master-addr-by-name +subscribe &+switch-master\nuser ada on >hush &* +@all")
+		users, err := acl.Parse(
+			"user default on >door\nuser app on >sesame +sentinel|get-master-addr-by-name +subscribe &+switch-master\nuser ada on >hush &* +@all",
+		)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,14 +43,17 @@ func TestEachCallWantsARight(t *testing.T) {
 			if login == "" {
 				return ctx
 			}
-			return metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login))))
+			return metadata.NewIncomingContext(ctx,
+				metadata.Pairs("authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login))))
 		}
 		mayLookUp := map[string]bool{
-			sentinelv1.SentinelService_GetMaster_FullMethodName: true, sentinelv1.SentinelService_WatchMasters_FullMethodName: true,
+			sentinelv1.SentinelService_GetMaster_FullMethodName:    true,
+			sentinelv1.SentinelService_WatchMasters_FullMethodName: true,
 		}
 		g := grpc.NewServer()
 		r.server.Register(g)
-		sentinelv1.RegisterDiagnoseServiceServer(g, sentinelv1.UnimplementedDiagnoseServiceServer{}) // served by package diagnosis
+		// served by package diagnosis
+		sentinelv1.RegisterDiagnoseServiceServer(g, sentinelv1.UnimplementedDiagnoseServiceServer{})
 		n := 0
 		for service, info := range g.GetServiceInfo() {
 			for _, m := range info.Methods {
@@ -59,7 +64,10 @@ func TestEachCallWantsARight(t *testing.T) {
 					continue
 				}
 				n++
-				for login, want := range map[string]codes.Code{"": codes.Unauthenticated, "ada:wrong": codes.Unauthenticated, "app:sesame": codes.PermissionDenied, "ada:hush": codes.OK} {
+				for login, want := range map[string]codes.Code{
+					"": codes.Unauthenticated, "ada:wrong": codes.Unauthenticated, "app:sesame": codes.PermissionDenied,
+					"ada:hush": codes.OK,
+				} {
 					if right == noPermission || login == "app:sesame" && mayLookUp[method] {
 						want = codes.OK
 					}
@@ -88,11 +96,16 @@ func TestEachCallWantsARight(t *testing.T) {
 func TestUnreadableUser(t *testing.T) {
 	r := newHarness(t)
 	r.node.SetFeatureLevel(t, raftfsm.Level)
-	for name, line := range map[string]string{"default": "user default on >door +later", "ada": "user ada on >hush +@all", "bob": "user eve on nopass +@all"} {
-		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: line}}})
+	for name, line := range map[string]string{
+		"default": "user default on >door +later", "ada": "user ada on >hush +@all", "bob": "user eve on nopass +@all",
+	} {
+		r.node.MustCommit(t, &raftlogv1.Command{
+			Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: line}},
+		})
 	}
 	users := clusterUsers(r.node.State())
-	if got := strings.Join(users.Lines(), "\n"); users.Default().Open() || strings.Contains(got, "eve") || strings.Count(got, " off ") != 2 {
+	if got := strings.Join(users.Lines(), "\n"); users.Default().Open() || strings.Contains(got, "eve") ||
+		strings.Count(got, " off ") != 2 {
 		t.Errorf("got\n%s; want open false, no %q in it", got, "eve")
 	}
 }
@@ -123,7 +136,8 @@ func TestWatchOfAFormerUser(t *testing.T) {
 				}
 			}
 			set([]string{"on", ">hush", "+subscribe", "&+switch-*"})
-			login := metadata.AppendToOutgoingContext(t.Context(), "authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte("ada:hush")))
+			login := metadata.AppendToOutgoingContext(t.Context(), "authorization",
+				"Basic "+base64.StdEncoding.EncodeToString([]byte("ada:hush")))
 			w, err := r.app.WatchMasters(login, &sentinelv1.WatchMastersRequest{})
 			if err == nil {
 				_, err = w.Recv()
@@ -156,7 +170,8 @@ func TestChannelsCountInAWatch(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		masters, events := IsAllowed(user, sentinelv1.SentinelService_WatchMasters_FullMethodName), IsAllowed(user, sentinelv1.SentinelService_WatchEvents_FullMethodName)
+		masters, events := IsAllowed(user, sentinelv1.SentinelService_WatchMasters_FullMethodName),
+			IsAllowed(user, sentinelv1.SentinelService_WatchEvents_FullMethodName)
 		if masters != tt.masters || events != tt.events {
 			t.Errorf("got %s: masters %v, events %v; want %v, %v", tt.channels, masters, events, tt.masters, tt.events)
 		}

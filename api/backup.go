@@ -32,13 +32,18 @@ const (
 )
 
 // CreateBackup streams a backup of the replicated state.
-func (s *clusterService) CreateBackup(req *sentinelv1.CreateBackupRequest, stream grpc.ServerStreamingServer[sentinelv1.CreateBackupResponse]) error {
+func (s *clusterService) CreateBackup(
+	req *sentinelv1.CreateBackupRequest,
+	stream grpc.ServerStreamingServer[sentinelv1.CreateBackupResponse],
+) error {
 	st, age, err := s.reader.read(stream.Context(), req.GetConsistency())
 	if err != nil {
 		return err
 	}
 	out := &chunkWriter{send: func(data []byte) error {
-		return stream.Send(&sentinelv1.CreateBackupResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Data: data})
+		return stream.Send(&sentinelv1.CreateBackupResponse{
+			ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Data: data,
+		})
 	}}
 	err = raftfsm.WriteBackup(out, &raftfsm.Backup{
 		State: st, TakenAtMs: time.Now().UnixMilli(), Node: s.node.Status().NodeID, Version: s.version,
@@ -50,7 +55,8 @@ func (s *clusterService) CreateBackup(req *sentinelv1.CreateBackupRequest, strea
 	if err != nil {
 		return s.errs.readError(err)
 	}
-	s.log.Info("backup created", "actor", s.auth.actor(stream.Context()), "index", st.Index(), "masters", st.MasterCount())
+	s.log.Info("backup created", "actor", s.auth.actor(stream.Context()), "index", st.Index(), "masters",
+		st.MasterCount())
 	return nil
 }
 
@@ -79,7 +85,9 @@ func (p *chunkWriter) flush() error {
 
 // RestoreBackup replaces the state with a backup. A follower forwards the request instead of
 // proposing the command itself, because a backup can exceed the size limit of forwarded commands.
-func (s *clusterService) RestoreBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) error {
+func (s *clusterService) RestoreBackup(
+	stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse],
+) error {
 	req, err := receiveBackup(stream)
 	if err != nil {
 		return err
@@ -99,7 +107,9 @@ func (s *clusterService) RestoreBackup(stream grpc.ClientStreamingServer[sentine
 
 // receiveBackup reads the whole stream. It returns the first message with the data of all messages
 // concatenated.
-func receiveBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) (*sentinelv1.RestoreBackupRequest, error) {
+func receiveBackup(
+	stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse],
+) (*sentinelv1.RestoreBackupRequest, error) {
 	var req *sentinelv1.RestoreBackupRequest
 	for {
 		part, err := stream.Recv()
@@ -111,20 +121,25 @@ func receiveBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupReq
 		case err != nil:
 			return nil, err
 		case len(part.GetData()) > maxChunkSize:
-			return nil, apierror.Invalid("data: a chunk is %d bytes long; the limit is %d", len(part.GetData()), maxChunkSize)
+			return nil,
+				apierror.Invalid("data: a chunk is %d bytes long; the limit is %d", len(part.GetData()), maxChunkSize)
 		case req == nil:
 			req = part
 		default:
 			req.Data = append(req.GetData(), part.GetData()...)
 		}
 		if len(req.GetData()) > raftfsm.MaxBackupBytes {
-			return nil, apierror.Invalid("data: a backup of more than %d bytes cannot be restored", raftfsm.MaxBackupBytes)
+			return nil,
+				apierror.Invalid("data: a backup of more than %d bytes cannot be restored", raftfsm.MaxBackupBytes)
 		}
 	}
 }
 
 // forwardRestore streams a restore request to the leader and returns the leader's response.
-func (s *clusterService) forwardRestore(ctx context.Context, req *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
+func (s *clusterService) forwardRestore(
+	ctx context.Context,
+	req *sentinelv1.RestoreBackupRequest,
+) (*sentinelv1.RestoreBackupResponse, error) {
 	conn, out, err := s.forwarder.connectToLeader(ctx, true)
 	if err != nil {
 		return nil, err
@@ -134,7 +149,9 @@ func (s *clusterService) forwardRestore(ctx context.Context, req *sentinelv1.Res
 		return nil, s.forwarder.forwardError(err, true)
 	}
 	for part := range slices.Chunk(req.GetData(), backupChunkSize) {
-		err := stream.Send(&sentinelv1.RestoreBackupRequest{Replace: req.GetReplace(), ValidateOnly: req.GetValidateOnly(), Data: part})
+		err := stream.Send(&sentinelv1.RestoreBackupRequest{
+			Replace: req.GetReplace(), ValidateOnly: req.GetValidateOnly(), Data: part,
+		})
 		if err != nil {
 			break // CloseAndRecv returns the cause.
 		}
@@ -148,7 +165,10 @@ func (s *clusterService) forwardRestore(ctx context.Context, req *sentinelv1.Res
 
 // restoreAsLeader validates a backup and commits its restore. Unless the request asks to replace
 // the state, repeating a restore that has already been applied changes nothing.
-func (s *clusterService) restoreAsLeader(ctx context.Context, req *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
+func (s *clusterService) restoreAsLeader(
+	ctx context.Context,
+	req *sentinelv1.RestoreBackupRequest,
+) (*sentinelv1.RestoreBackupResponse, error) {
 	b, err := raftfsm.ReadBackup(bytes.NewReader(req.GetData()))
 	if errors.Is(err, raftfsm.ErrTooNew) {
 		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL, "%v", err)
@@ -211,8 +231,13 @@ func awaitUnfencedForRestore(ctx context.Context, node Node, now, backup *raftfs
 			continue
 		}
 		if left := awaitUnfenced(ctx, node, m.Name); len(left) > 0 {
-			return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-				"%s; sentineld cannot reset this value after the restore. Retry when the instance responds, or remove master %s first", text.JoinFirstFew(left, "; "), m.Name)
+			return apierror.New(
+				codes.FailedPrecondition,
+				sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+				"%s; sentineld cannot reset this value after the restore. Retry when the instance responds, or remove master %s first",
+				text.JoinFirstFew(left, "; "),
+				m.Name,
+			)
 		}
 	}
 	return nil

@@ -44,7 +44,8 @@ func (r *harness) backup(t *testing.T, c sentinelv1.Consistency) (data []byte, p
 			return nil, 0, err
 		}
 		if part.GetClusterId() != r.node.State().Cluster().PublicID || part.GetRevision() != r.node.State().Index() {
-			t.Errorf("a piece of cluster %s at %d; want %v, %v", part.GetClusterId(), part.GetRevision(), r.node.State().Cluster().PublicID, r.node.State().Index())
+			t.Errorf("a piece of cluster %s at %d; want %v, %v", part.GetClusterId(), part.GetRevision(),
+				r.node.State().Cluster().PublicID, r.node.State().Index())
 		}
 		data = append(data, part.GetData()...)
 		pieces++
@@ -52,7 +53,12 @@ func (r *harness) backup(t *testing.T, c sentinelv1.Consistency) (data []byte, p
 }
 
 // restore sends a backup in chunks. Only the first message has the options.
-func (r *harness) restore(ctx context.Context, t *testing.T, data []byte, how *sentinelv1.RestoreBackupRequest) (*sentinelv1.RestoreBackupResponse, error) {
+func (r *harness) restore(
+	ctx context.Context,
+	t *testing.T,
+	data []byte,
+	how *sentinelv1.RestoreBackupRequest,
+) (*sentinelv1.RestoreBackupResponse, error) {
 	t.Helper()
 	stream, err := r.cluster.RestoreBackup(ctx)
 	if err != nil {
@@ -72,7 +78,8 @@ func TestBackup(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Version = "1.2.3" })
 	for i := range 1500 {
 		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-			Name: fmt.Sprintf("m%04d", i), Address: &raftlogv1.Address{Host: fmt.Sprintf("10.%d.%d.1", i/250, i%250), Port: 6379},
+			Name:    fmt.Sprintf("m%04d", i),
+			Address: &raftlogv1.Address{Host: fmt.Sprintf("10.%d.%d.1", i/250, i%250), Port: 6379},
 			Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}, {Name: "auth-pass", Value: "secret"}},
 		}}})
 	}
@@ -87,7 +94,8 @@ func TestBackup(t *testing.T) {
 	if m, _ := b.State.Master("m0000"); b.State.MasterCount() != 1500 || m.Options.AuthPass.Reveal() != "secret" {
 		t.Errorf("got %d masters, %+v; want 1500, password secret", b.State.MasterCount(), m)
 	}
-	if b.Node != "a" || b.Version != "1.2.3" || b.Local || b.AgeMs != 0 || time.Since(time.UnixMilli(b.TakenAtMs)) > time.Minute {
+	if b.Node != "a" || b.Version != "1.2.3" || b.Local || b.AgeMs != 0 ||
+		time.Since(time.UnixMilli(b.TakenAtMs)) > time.Minute {
 		t.Errorf("got %+v; want node a, version 1.2.3, local false, age ms 0", b)
 	}
 	// Without a leader, the backup is of the node's local state and is marked as such.
@@ -98,7 +106,8 @@ func TestBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, err = raftfsm.ReadBackup(bytes.NewReader(data)); err != nil || !b.Local || b.AgeMs != 7 || b.State.MasterCount() != 1500 {
+	if b, err = raftfsm.ReadBackup(bytes.NewReader(data)); err != nil || !b.Local || b.AgeMs != 7 ||
+		b.State.MasterCount() != 1500 {
 		t.Errorf("got %+v, %v; want no error, local true, age ms 7, master count 1500", b, err)
 	}
 }
@@ -115,34 +124,43 @@ func TestRestore(t *testing.T) {
 	same := func() *sentinelv1.RestoreBackupRequest { return &sentinelv1.RestoreBackupRequest{} }
 	before := r.node.State()
 	dry, err := r.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{ValidateOnly: true})
-	if err != nil || !dry.GetChanged() || dry.GetMasters() != 2 || dry.GetClusterId() != "c1" || r.node.State() != before {
-		t.Fatalf("validate only: got %v, %v; want no error, changed true, masters 2, cluster id c1, state %v", dry, err, before)
+	if err != nil || !dry.GetChanged() || dry.GetMasters() != 2 || dry.GetClusterId() != "c1" ||
+		r.node.State() != before {
+		t.Fatalf("validate only: got %v, %v; want no error, changed true, masters 2, cluster id c1, state %v",
+			dry, err, before)
 	}
 	done, err := r.restore(t.Context(), t, data, same())
 	if err != nil || !done.GetChanged() || done.GetMasters() != 2 || done.GetEpoch() <= from.node.State().Epoch() {
-		t.Fatalf("got %v, %v; want no error, changed true, masters 2, epoch more than %v", done, err, from.node.State().Epoch())
+		t.Fatalf("got %v, %v; want no error, changed true, masters 2, epoch more than %v", done, err,
+			from.node.State().Epoch())
 	}
 	if got := r.node.State().Cluster(); got.ID != "c1" || got.PublicID == "c1" || got.PublicID != done.GetClusterId() {
 		t.Errorf("got %+v, %v; want id c1, public id not c1, public id %v", got, done, done.GetClusterId())
 	}
 	resp, err := r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "a"})
-	if err != nil || resp.GetClusterId() != done.GetClusterId() || !strings.HasPrefix(resp.GetMaster().GetPause().GetReason(), "restored from a backup of ") {
-		t.Errorf("got %v, %v; want no error, cluster id %v, %q at the beginning", resp, err, done.GetClusterId(), "restored from a backup of ")
+	if err != nil || resp.GetClusterId() != done.GetClusterId() ||
+		!strings.HasPrefix(resp.GetMaster().GetPause().GetReason(), "restored from a backup of ") {
+		t.Errorf("got %v, %v; want no error, cluster id %v, %q at the beginning", resp, err, done.GetClusterId(),
+			"restored from a backup of ")
 	}
 	// A caller can repeat a restore whose outcome is unknown.
 	proposed := r.node.proposed()
 	again, err := r.restore(t.Context(), t, data, same())
-	if err != nil || again.GetChanged() || again.GetClusterId() != done.GetClusterId() || r.node.proposed() != proposed {
-		t.Errorf("got %v, %v; want no error, changed false, cluster id %v, proposed %v", again, err, done.GetClusterId(), proposed)
+	if err != nil || again.GetChanged() || again.GetClusterId() != done.GetClusterId() ||
+		r.node.proposed() != proposed {
+		t.Errorf("got %v, %v; want no error, changed false, cluster id %v, proposed %v", again, err,
+			done.GetClusterId(), proposed)
 	}
 	r.remove(t, "a")
 	_, err = r.restore(t.Context(), t, data, same())
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	r.monitor(t, "c", "10.0.0.3")
 	replaced, err := r.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{Replace: true})
-	if err != nil || !replaced.GetChanged() || !slices.Equal(replaced.GetRemoved(), []string{"c"}) || replaced.GetEpoch() <= done.GetEpoch() ||
+	if err != nil || !replaced.GetChanged() || !slices.Equal(replaced.GetRemoved(), []string{"c"}) ||
+		replaced.GetEpoch() <= done.GetEpoch() ||
 		replaced.GetClusterId() == done.GetClusterId() {
-		t.Errorf("got %v, %v; want no error, changed true, epoch more than %v, cluster id not %v", replaced, err, done.GetEpoch(), done.GetClusterId())
+		t.Errorf("got %v, %v; want no error, changed true, epoch more than %v, cluster id not %v", replaced, err,
+			done.GetEpoch(), done.GetClusterId())
 	}
 	// The same backup can be restored again after the masters have been removed.
 	r.remove(t, "a")
@@ -165,7 +183,9 @@ func TestRestoreRefuses(t *testing.T) {
 	r := newHarness(t).level4(t)
 	flipped := bytes.Clone(data)
 	flipped[len(data)/2] ^= 1
-	for name, bad := range map[string][]byte{"nothing": nil, "cut": data[:len(data)-1], "flipped": flipped, "text": []byte("hello")} {
+	for name, bad := range map[string][]byte{
+		"nothing": nil, "cut": data[:len(data)-1], "flipped": flipped, "text": []byte("hello"),
+	} {
 		before := r.node.proposed()
 		_, err := r.restore(t.Context(), t, bad, &sentinelv1.RestoreBackupRequest{})
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
@@ -197,7 +217,8 @@ func TestRestoreAtAFollower(t *testing.T) {
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 	follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
 	done, err := follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
-	if err != nil || !done.GetChanged() || leader.node.State().MasterCount() != 1 || follower.node.State().MasterCount() != 0 {
+	if err != nil || !done.GetChanged() || leader.node.State().MasterCount() != 1 ||
+		follower.node.State().MasterCount() != 0 {
 		t.Fatalf("got %v, %v; want no error, changed true, one master at the leader", done, err)
 	}
 	_, err = follower.restore(t.Context(), t, data[:40], &sentinelv1.RestoreBackupRequest{})
@@ -237,9 +258,16 @@ func TestWatchesHearOfARestore(t *testing.T) {
 		want(t, masters, "d quorum 2")
 		want(t, events, "+monitor d")
 		// A watcher that was disconnected detects the restore by its cursor.
-		want(t, r.watch(t, &sentinelv1.WatchMastersRequest{AfterClusterId: "c1", AfterRevision: seen}), "reset", "a quorum 2", "b quorum 2", "d quorum 2", "synced")
-		want(t, r.events(t, &sentinelv1.WatchEventsRequest{Master: "d", After: &sentinelv1.EventCursor{ClusterId: "c1", Index: seen}}), "reset", "+monitor d", "synced")
-		want(t, r.events(t, &sentinelv1.WatchEventsRequest{Master: "d", After: &sentinelv1.EventCursor{ClusterId: done.GetClusterId(), Index: done.GetRevision()}}),
+		want(t, r.watch(t, &sentinelv1.WatchMastersRequest{AfterClusterId: "c1", AfterRevision: seen}), "reset",
+			"a quorum 2", "b quorum 2", "d quorum 2", "synced")
+		want(t,
+			r.events(t, &sentinelv1.WatchEventsRequest{
+				Master: "d", After: &sentinelv1.EventCursor{ClusterId: "c1", Index: seen},
+			}), "reset", "+monitor d", "synced")
+		want(t,
+			r.events(t, &sentinelv1.WatchEventsRequest{
+				Master: "d", After: &sentinelv1.EventCursor{ClusterId: done.GetClusterId(), Index: done.GetRevision()},
+			}),
 			"+monitor d", "synced")
 	})
 }
@@ -277,10 +305,14 @@ func TestARestoreLeavesNoFenceBehind(t *testing.T) {
 				}
 				limits(&raftlogv1.Fence{Found: []*raftlogv1.WriteLimits{{Instance: at, ToWrite: 1, MaxLag: 10}}})
 				if c.back {
-					time.AfterFunc(preflight.InspectTimeout/2, func() { limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{at}}) })
+					time.AfterFunc(preflight.InspectTimeout/2, func() {
+						limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{at}})
+					})
 				}
 				err := awaitUnfencedForRestore(t.Context(), n, n.State(), backup)
-				if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "10.0.0.1:6379 still has the min-replicas-to-write value set by fencing") {
+				if (err != nil) != c.refused ||
+					err != nil && !strings.Contains(err.Error(),
+						"10.0.0.1:6379 still has the min-replicas-to-write value set by fencing") {
 					t.Errorf("got %v; want it refused: %t", err, c.refused)
 				}
 			})

@@ -44,7 +44,8 @@ func (b *bundleWriter) BundleFiles() []BundleFile {
 
 // writeList writes a JSON object that has the items as an array under key, one item per line.
 func writeList(w io.Writer, st *raftfsm.State, key string, items iter.Seq[proto.Message]) error {
-	if _, err := fmt.Fprintf(w, "{\"cluster_id\":%q,\"revision\":%d,%q:[", st.Cluster().PublicID, st.Index(), key); err != nil {
+	if _, err := fmt.Fprintf(w, "{\"cluster_id\":%q,\"revision\":%d,%q:[", st.Cluster().PublicID, st.Index(),
+		key); err != nil {
 		return err
 	}
 	between := "\n"
@@ -82,9 +83,10 @@ func (b *bundleWriter) writeMasters(w io.Writer, st *raftfsm.State) error {
 
 func (b *bundleWriter) writeHistory(w io.Writer, st *raftfsm.State) error {
 	v := b.reader.view(st)
-	return writeList(w, st, "failovers", asMessages(slices.Values(findFailovers(st, "", "")), func(r namedFailover) *sentinelv1.Failover {
-		return v.failover(r.master, r.f)
-	}))
+	return writeList(w, st, "failovers",
+		asMessages(slices.Values(findFailovers(st, "", "")), func(r namedFailover) *sentinelv1.Failover {
+			return v.failover(r.master, r.f)
+		}))
 }
 
 func (b *bundleWriter) writeEvents(w io.Writer, st *raftfsm.State) error {

@@ -53,12 +53,14 @@ func TestFailoverMaster(t *testing.T) {
 		t.Fatalf("validate only: got %v, %v; want no error, host 10.0.0.2, begun %v", dry, err, before)
 	}
 	first, err := call(same)
-	if err != nil || !first.GetChanged() || first.GetEpoch() == 0 || first.GetFailover().GetTo().GetHost() != "10.0.0.2" {
+	if err != nil || !first.GetChanged() || first.GetEpoch() == 0 ||
+		first.GetFailover().GetTo().GetHost() != "10.0.0.2" {
 		t.Fatalf("got %v, %v; want no error, changed true, epoch not 0, host 10.0.0.2", first, err)
 	}
 	again, err := call(same)
 	if err != nil || again.GetChanged() || again.GetEpoch() != first.GetEpoch() || r.policy.begun != before+1 {
-		t.Fatalf("repeated: got %v, %v; want no error, changed false, epoch %v, begun %v", again, err, first.GetEpoch(), before+1)
+		t.Fatalf("repeated: got %v, %v; want no error, changed false, epoch %v, begun %v", again, err,
+			first.GetEpoch(), before+1)
 	}
 	_, err = call(func(q *sentinelv1.FailoverMasterRequest) { q.RequestId = "op-2" })
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS)
@@ -68,11 +70,14 @@ func TestFailoverMaster(t *testing.T) {
 	// The failover stays in the history, so that a repeated request is still recognized after its
 	// end.
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
-		Master: "m", Epoch: first.GetEpoch(), Outcome: raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, Reason: "test",
+		Master: "m", Epoch: first.GetEpoch(), Outcome: raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED,
+		Reason: "test",
 	}}})
 	again, err = call(same)
-	if err != nil || again.GetChanged() || again.GetFailover().GetOutcome() != sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED {
-		t.Fatalf("repeated after its end: got %v, %v; want no error, changed false, outcome %v", again, err, sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED)
+	if err != nil || again.GetChanged() ||
+		again.GetFailover().GetOutcome() != sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED {
+		t.Fatalf("repeated after its end: got %v, %v; want no error, changed false, outcome %v", again, err,
+			sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED)
 	}
 }
 
@@ -113,19 +118,26 @@ func TestExplain(t *testing.T) {
 		}
 		return x
 	}
-	if x := explain(); x.GetCanFailover() || x.GetCanSwitchover() || x.GetWinner() != nil || x.GetFailoverBlockers()[0].GetCode() != "no_replica" {
-		t.Errorf("without a replica: got %v; want can failover false, can switchover false, no winner, code no_replica", x)
+	if x := explain(); x.GetCanFailover() || x.GetCanSwitchover() || x.GetWinner() != nil ||
+		x.GetFailoverBlockers()[0].GetCode() != "no_replica" {
+		t.Errorf("without a replica: got %v; want can failover false, can switchover false, no winner, code no_replica",
+			x)
 	}
 	r.replica(t, "10.0.0.2")
-	if x := explain(); !x.GetCanFailover() || !x.GetCanSwitchover() || x.GetWinner() == nil || len(x.GetFailoverBlockers()) != 0 {
+	if x := explain(); !x.GetCanFailover() || !x.GetCanSwitchover() || x.GetWinner() == nil ||
+		len(x.GetFailoverBlockers()) != 0 {
 		t.Errorf("ready: got %v; want both possible, with a winner and without blockers", x)
 	}
 	r.replica(t, "10.0.0.3")
-	if x := explain(); x.GetWinner().GetHost() != "10.0.0.2" || x.GetPlannedWinner().GetHost() != "10.0.0.3" || !x.GetPlannedCandidates()[0].GetChosen() {
+	if x := explain(); x.GetWinner().GetHost() != "10.0.0.2" || x.GetPlannedWinner().GetHost() != "10.0.0.3" ||
+		!x.GetPlannedCandidates()[0].GetChosen() {
 		t.Errorf("a switchover would take another: got %v; want host 10.0.0.2, host 10.0.0.3, chosen true", x)
 	}
-	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}})
-	if x := explain(); x.GetCanFailover() || !x.GetCanSwitchover() || x.GetWinner() == nil || x.GetObstacles()[0] != "disks" {
+	r.node.MustCommit(t, &raftlogv1.Command{
+		Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}},
+	})
+	if x := explain(); x.GetCanFailover() || !x.GetCanSwitchover() || x.GetWinner() == nil ||
+		x.GetObstacles()[0] != "disks" {
 		t.Errorf("paused: got %v; want a switchover possible, and a failover blocked by disks", x)
 	}
 }
@@ -171,15 +183,18 @@ func TestForwarding(t *testing.T) {
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 	follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
 	x, err := follower.admin.ExplainMaster(t.Context(), explain)
-	if !x.GetCanSwitchover() || x.GetPredictedLossKind() != sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND || x.GetPredictedLossBytes() != 12 || x.GetMasterAgeMs() != 7 {
-		t.Errorf("got %v; want can switchover true, predicted loss kind %v, predicted loss bytes 12, master age ms 7", x, sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND)
+	if !x.GetCanSwitchover() || x.GetPredictedLossKind() != sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND ||
+		x.GetPredictedLossBytes() != 12 || x.GetMasterAgeMs() != 7 {
+		t.Errorf("got %v; want can switchover true, predicted loss kind %v, predicted loss bytes 12, master age ms 7",
+			x, sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND)
 	}
 	if err != nil || !x.GetFromLeader() || x.GetWinner().GetHost() != "10.0.0.2" {
 		t.Fatalf("got %v, %v; want no error, from leader true, host 10.0.0.2", x, err)
 	}
 	_, err = follower.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY)
-	if _, err := follower.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"}); err != nil || leader.node.removed[0] != "c-1" {
+	if _, err := follower.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"}); err != nil ||
+		leader.node.removed[0] != "c-1" {
 		t.Errorf("removed %v, %v; want no error, removed c-1", leader.node.removed, err)
 	}
 	// A LOCAL read is not forwarded.
@@ -211,7 +226,8 @@ func TestProtectedMode(t *testing.T) {
 		return peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.ParseIP(ip), Port: 1}})
 	}
 	for _, ip := range []string{"127.0.0.1", "::1", "127.9.9.9", "::ffff:127.0.0.1"} {
-		if _, err := r.server.auth.authorize(from(ip), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
+		if _, err := r.server.auth.authorize(from(ip),
+			sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
 			t.Errorf("%s: got %v; want no error", ip, err)
 		}
 	}
@@ -224,7 +240,8 @@ func TestProtectedMode(t *testing.T) {
 		t.Error("an unknown address was let in")
 	}
 	node = true
-	if _, err := r.server.auth.authorize(from("192.0.2.1"), sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
+	if _, err := r.server.auth.authorize(from("192.0.2.1"),
+		sentinelv1.SentinelService_GetMaster_FullMethodName); err != nil {
 		t.Errorf("a node: got %v; want no error", err)
 	}
 }
@@ -234,7 +251,8 @@ func TestProtectedMode(t *testing.T) {
 func TestActor(t *testing.T) {
 	node := false
 	r := newHarness(t, func(o *Options) { o.FromNode = func(context.Context) bool { return node } })
-	ctx := metadata.NewIncomingContext(peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 9)}}),
+	ctx := metadata.NewIncomingContext(peer.NewContext(t.Context(),
+		&peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 9)}}),
 		metadata.Pairs(actorKey, "root"))
 	if got := r.server.auth.actor(ctx); got != "10.0.0.9" {
 		t.Errorf("a client is %q; want 10.0.0.9", got)
@@ -303,7 +321,8 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if err != nil || st.GetHealthy() || st.GetMastersUnknown() != 1 || !strings.Contains(st.GetProblems()[0], "never been reached") {
+	if err != nil || st.GetHealthy() || st.GetMastersUnknown() != 1 ||
+		!strings.Contains(st.GetProblems()[0], "never been reached") {
 		t.Errorf("before the master was reached: got %v, %v; want one unknown master", st, err)
 	}
 	r.reached(t, "run1")
@@ -320,10 +339,12 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 	doubting := newHarness(t, func(o *Options) { o.Fleet = braked{} })
 	if st, _ = doubting.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); st.GetHealthy() ||
 		!strings.Contains(st.GetProblems()[0], "node a is withholding its down votes: 12 of 12 masters") {
-		t.Errorf("problems %q; want healthy false, %q in it", st.GetProblems(), "node a is withholding its down votes: 12 of 12 masters")
+		t.Errorf("problems %q; want healthy false, %q in it", st.GetProblems(),
+			"node a is withholding its down votes: 12 of 12 masters")
 	}
 	nodes, err := r.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
-	if err != nil || len(nodes.GetNodes()) != 3 || !nodes.GetNodes()[0].GetSelf() || !nodes.GetNodes()[0].GetLeader() || nodes.GetNodes()[1].GetVotes() != 1 {
+	if err != nil || len(nodes.GetNodes()) != 3 || !nodes.GetNodes()[0].GetSelf() || !nodes.GetNodes()[0].GetLeader() ||
+		nodes.GetNodes()[1].GetVotes() != 1 {
 		t.Errorf("got %v, %v; want no error, number of nodes 3, self true, leader true, votes 1", nodes, err)
 	}
 	check := func(heard ...string) *sentinelv1.CheckQuorumResponse {
@@ -337,12 +358,19 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 		}
 		return q
 	}
-	if q := check("a-1", "b-1", "c-1"); !q.GetOk() || q.GetMessage() != "3 usable Sentinels. Quorum and failover authorization can be reached" {
-		t.Errorf("got %v; want ok true, message 3 usable Sentinels. Quorum and failover authorization can be reached", q)
+	if q := check("a-1", "b-1", "c-1"); !q.GetOk() ||
+		q.GetMessage() != "3 usable Sentinels. Quorum and failover authorization can be reached" {
+		t.Errorf("got %v; want ok true, message 3 usable Sentinels. Quorum and failover authorization can be reached",
+			q)
 	}
-	if q := check("a-1", "unknown"); q.GetOk() || q.GetUsable() != 1 || q.GetMessage() != "1 usable Sentinels. Not enough available Sentinels "+
-		"to reach the specified quorum for this master. Not enough available Sentinels to reach the majority and authorize a failover" {
-		t.Errorf("got %v; want ok false, usable 1, message %v", q, "1 usable Sentinels. Not enough available Sentinels "+"to reach the specified quorum for this master. Not enough available Sentinels to reach the majority and authorize a failover")
+	if q := check("a-1", "unknown"); q.GetOk() || q.GetUsable() != 1 ||
+		q.GetMessage() != "1 usable Sentinels. Not enough available Sentinels "+
+			"to reach the specified quorum for this master. Not enough available Sentinels to reach the majority and authorize a failover" {
+		t.Errorf(
+			"got %v; want ok false, usable 1, message %v",
+			q,
+			"1 usable Sentinels. Not enough available Sentinels "+"to reach the specified quorum for this master. Not enough available Sentinels to reach the majority and authorize a failover",
+		)
 	}
 	r.node.SetVoters("a-1")
 	_, err = r.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "a"})
@@ -356,9 +384,15 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 func TestObservations(t *testing.T) {
 	fleet := fakeFleet{
 		"10.0.0.1:6379": {Connected: true, Info: &detector.Info{Role: raftfsm.RoleMaster, ReplID: "r", Offset: 100}},
-		"10.0.0.2:6379": {Connected: true, LastReply: time.Now().Add(-time.Second), PingTime: time.Millisecond, Info: &detector.Info{
-			Role: raftfsm.RoleReplica, ReplID: "r", Offset: 90, MasterHost: "10.0.0.1", MasterPort: 6379, MasterLinkUp: true,
-		}},
+		"10.0.0.2:6379": {
+			Connected: true,
+			LastReply: time.Now().Add(-time.Second),
+			PingTime:  time.Millisecond,
+			Info: &detector.Info{
+				Role: raftfsm.RoleReplica, ReplID: "r", Offset: 90, MasterHost: "10.0.0.1", MasterPort: 6379,
+				MasterLinkUp: true,
+			},
+		},
 	}
 	r := newHarness(t, func(o *Options) { o.Fleet = fleet })
 	r.monitor(t, "m", "10.0.0.1")
@@ -368,14 +402,19 @@ func TestObservations(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := resp.GetReplicas()[0].GetObservation()
-	if o.GetLagBytes() != 10 || o.GetLastReplyAgeMs() < 1000 || o.GetPingMs() != 1 || o.GetPingPendingMs() != -1 || !o.GetLinkUp() {
-		t.Errorf("got %v; want lag bytes 10, last reply age ms at least 1000, ping ms 1, ping pending ms -1, link up true", o)
+	if o.GetLagBytes() != 10 || o.GetLastReplyAgeMs() < 1000 || o.GetPingMs() != 1 || o.GetPingPendingMs() != -1 ||
+		!o.GetLinkUp() {
+		t.Errorf(
+			"got %v; want lag bytes 10, last reply age ms at least 1000, ping ms 1, ping pending ms -1, link up true",
+			o,
+		)
 	}
 	st := r.node.State()
 	m, _ := st.Master("m")
 	f, _ := encodeMaster(st, m)
 	var msg sentinelv1.WatchMastersResponse
-	if err := proto.Unmarshal(f[0].ReadOnlyData(), &msg); err != nil || msg.GetMaster().GetInstances()[0].GetObservation() != nil {
+	if err := proto.Unmarshal(f[0].ReadOnlyData(), &msg); err != nil ||
+		msg.GetMaster().GetInstances()[0].GetObservation() != nil {
 		t.Errorf("got %v, %v; want no error, no observation", &msg, err)
 	}
 }
@@ -392,9 +431,11 @@ func TestGetMaster(t *testing.T) {
 	}{{sentinelv1.Consistency_CONSISTENCY_LOCAL, 7}, {sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE, 0}} {
 		r.quorum(t, "m", 3+i)
 		resp, err := r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "m", Consistency: c.consistency})
-		if err != nil || resp.GetClusterId() != "c1" || resp.GetRevision() != r.node.State().Index() || resp.GetAgeMs() != c.ageMs ||
+		if err != nil || resp.GetClusterId() != "c1" || resp.GetRevision() != r.node.State().Index() ||
+			resp.GetAgeMs() != c.ageMs ||
 			resp.GetMaster().GetName() != "m" || resp.GetMaster().GetOptions().GetQuorum() != int32(3+i) {
-			t.Errorf("%v: got %v, %v; want no error, cluster id c1, revision %v, age ms %v, name m, quorum %v", c.consistency, resp, err, r.node.State().Index(), c.ageMs, int32(3+i))
+			t.Errorf("%v: got %v, %v; want no error, cluster id c1, revision %v, age ms %v, name m, quorum %v",
+				c.consistency, resp, err, r.node.State().Index(), c.ageMs, int32(3+i))
 		}
 		_, err = r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "none", Consistency: c.consistency})
 		wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND)
@@ -413,7 +454,8 @@ func TestHealth(t *testing.T) {
 			return resp.GetStatus()
 		}
 		synctest.Wait()
-		if check("") != healthv1.HealthCheckResponse_SERVING || check(adminHealthService) != healthv1.HealthCheckResponse_SERVING {
+		if check("") != healthv1.HealthCheckResponse_SERVING ||
+			check(adminHealthService) != healthv1.HealthCheckResponse_SERVING {
 			t.Error("not serving")
 		}
 		r.node.Set(func(b *fakenode.Behavior) {
@@ -421,7 +463,8 @@ func TestHealth(t *testing.T) {
 		})
 		time.Sleep(healthInterval + 1)
 		synctest.Wait()
-		if check("") != healthv1.HealthCheckResponse_SERVING || check(adminHealthService) != healthv1.HealthCheckResponse_NOT_SERVING {
+		if check("") != healthv1.HealthCheckResponse_SERVING ||
+			check(adminHealthService) != healthv1.HealthCheckResponse_NOT_SERVING {
 			t.Error("without a leader, local reads are served and changes are not")
 		}
 	})

@@ -80,7 +80,8 @@ func (cm *committer) commit(ctx context.Context, base *raftfsm.State, c change) 
 	// The precondition is added to a copy, because resolveFailedProposal tries the command on a
 	// later state.
 	res, err := cm.node.Propose(ctx, &raftlogv1.Command{
-		Header: c.command.GetHeader(), Op: c.command.GetOp(), Precondition: base.PreconditionFor(c.command, c.master, c.expectedRevision),
+		Header: c.command.GetHeader(), Op: c.command.GetOp(),
+		Precondition: base.PreconditionFor(c.command, c.master, c.expectedRevision),
 	})
 	if err != nil {
 		return cm.resolveFailedProposal(ctx, c, err)
@@ -160,7 +161,9 @@ func checkText(field, value string, limit int) error {
 	if len(value) > limit {
 		return apierror.Invalid("%s: the value is %d bytes long; the limit is %d", field, len(value), limit)
 	}
-	if i := strings.IndexFunc(value, func(r rune) bool { return unicode.IsControl(r) || text.SetsDirection(r) }); i >= 0 {
+	if i := strings.IndexFunc(value, func(r rune) bool {
+		return unicode.IsControl(r) || text.SetsDirection(r)
+	}); i >= 0 {
 		return apierror.Invalid("%s: control characters are not allowed (byte %d)", field, i)
 	}
 	return nil

@@ -30,7 +30,8 @@ func TestBadArgumentsNameWhatAndWhere(t *testing.T) {
 	quorum := func(n int32) *sentinelv1.MasterOptions { return &sentinelv1.MasterOptions{Quorum: new(n)} }
 	monitor := func(name string, a *sentinelv1.Address, o *sentinelv1.MasterOptions) func() error {
 		return func() error {
-			_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{Name: name, Address: a, Options: o})
+			_, err := r.admin.MonitorMaster(t.Context(),
+				&sentinelv1.MonitorMasterRequest{Name: name, Address: a, Options: o})
 			return err
 		}
 	}
@@ -46,19 +47,25 @@ func TestBadArgumentsNameWhatAndWhere(t *testing.T) {
 		call  func() error
 		words []string
 	}{
-		"quorum 0":           {monitor("m", addr("10.0.0.1", 6379), quorum(0)), []string{"master m", "quorum", "1 or greater"}},
-		"no quorum":          {monitor("m", addr("10.0.0.1", 6379), nil), []string{"master m", "quorum"}},
-		"control characters": {monitor("m\n2", addr("10.0.0.1", 6379), quorum(1)), []string{`m\n2`, "control characters"}},
-		"empty name":         {monitor("", addr("10.0.0.1", 6379), quorum(1)), []string{"name"}},
-		"bad host":           {monitor("m", addr("10.0.0.1 x", 6379), quorum(1)), []string{"master m", "10.0.0.1 x"}},
-		"no address":         {monitor("m", nil, quorum(1)), []string{"master m", "address"}},
-		"port 0":             {monitor("m", addr("10.0.0.1", 0), quorum(1)), []string{"master m", "port 0"}},
-		"port 70000":         {monitor("m", addr("10.0.0.1", 70000), quorum(1)), []string{"master m", "70000"}},
-		"port over 32 bits":  {monitor("m", addr("10.0.0.1", 1<<32-1), quorum(1)), []string{"master m", "port"}},
-		"unknown path":       {update(nil, "down_after"), []string{"down_after", "down_after_ms"}},
-		"nothing to set":     {update(nil), []string{"nothing to set"}},
-		"no default":         {update(nil, "quorum"), []string{"quorum"}},
-		"negative":           {update(&sentinelv1.MasterOptions{DownAfterMs: proto.Int64(-1)}), []string{"down-after-milliseconds", "-1"}},
+		"quorum 0": {
+			monitor("m", addr("10.0.0.1", 6379), quorum(0)), []string{"master m", "quorum", "1 or greater"},
+		},
+		"no quorum": {monitor("m", addr("10.0.0.1", 6379), nil), []string{"master m", "quorum"}},
+		"control characters": {
+			monitor("m\n2", addr("10.0.0.1", 6379), quorum(1)), []string{`m\n2`, "control characters"},
+		},
+		"empty name":        {monitor("", addr("10.0.0.1", 6379), quorum(1)), []string{"name"}},
+		"bad host":          {monitor("m", addr("10.0.0.1 x", 6379), quorum(1)), []string{"master m", "10.0.0.1 x"}},
+		"no address":        {monitor("m", nil, quorum(1)), []string{"master m", "address"}},
+		"port 0":            {monitor("m", addr("10.0.0.1", 0), quorum(1)), []string{"master m", "port 0"}},
+		"port 70000":        {monitor("m", addr("10.0.0.1", 70000), quorum(1)), []string{"master m", "70000"}},
+		"port over 32 bits": {monitor("m", addr("10.0.0.1", 1<<32-1), quorum(1)), []string{"master m", "port"}},
+		"unknown path":      {update(nil, "down_after"), []string{"down_after", "down_after_ms"}},
+		"nothing to set":    {update(nil), []string{"nothing to set"}},
+		"no default":        {update(nil, "quorum"), []string{"quorum"}},
+		"negative": {
+			update(&sentinelv1.MasterOptions{DownAfterMs: proto.Int64(-1)}), []string{"down-after-milliseconds", "-1"},
+		},
 		"script with newline": {
 			update(&sentinelv1.MasterOptions{NotificationScript: new("/a\nb")}),
 			[]string{"notification-script", "control characters"},
@@ -76,9 +83,12 @@ func TestBadArgumentsNameWhatAndWhere(t *testing.T) {
 			_, err := r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "known", Reason: "a\x00b"})
 			return err
 		}, []string{"reason", "control characters"}},
-		"name that turns its line round": {monitor("r\u202etl", addr("10.0.0.1", 6379), quorum(1)), []string{"master name", "control characters"}},
+		"name that turns its line round": {
+			monitor("r\u202etl", addr("10.0.0.1", 6379), quorum(1)), []string{"master name", "control characters"},
+		},
 		"reason that does": {func() error {
-			_, err := r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "known", Reason: "r\u202etl"})
+			_, err := r.admin.PauseMaster(t.Context(),
+				&sentinelv1.PauseMasterRequest{Name: "known", Reason: "r\u202etl"})
 			return err
 		}, []string{"reason", "control characters"}},
 		"pattern": {func() error {
@@ -126,9 +136,11 @@ func TestRepeatedChangesChangeNothing(t *testing.T) {
 			})
 		}},
 		{"update", func() (change, error) {
-			return r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{
-				DownAfterMs: proto.Int64(1000), AuthPass: new("geheim"), RenameCommand: map[string]string{"CONFIG": "abc"},
-			}})
+			return r.admin.UpdateMaster(t.Context(),
+				&sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{
+					DownAfterMs: proto.Int64(1000), AuthPass: new("geheim"),
+					RenameCommand: map[string]string{"CONFIG": "abc"},
+				}})
 		}},
 		{"pause", func() (change, error) {
 			return r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m", Reason: "upgrade"})
@@ -137,7 +149,8 @@ func TestRepeatedChangesChangeNothing(t *testing.T) {
 			return r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"})
 		}},
 		{"forget", func() (change, error) {
-			if _, known := r.node.State().Owner(raftfsm.Addr{Host: "10.0.0.2", Port: 6379}); !known && r.node.proposed() < 5 {
+			if _, known := r.node.State().Owner(raftfsm.Addr{Host: "10.0.0.2", Port: 6379}); !known &&
+				r.node.proposed() < 5 {
 				r.replica(t, "10.0.0.2")
 			}
 			return r.admin.ForgetReplica(t.Context(), &sentinelv1.ForgetReplicaRequest{Address: addr("10.0.0.2", 6379)})
@@ -153,7 +166,8 @@ func TestRepeatedChangesChangeNothing(t *testing.T) {
 		proposed := r.node.proposed()
 		second, err := step.call()
 		if err != nil || second.GetChanged() || r.node.proposed() != proposed {
-			t.Fatalf("got %s again: changed %v, %d entries, %v; want no error, changed false, proposed %v", step.name, second.GetChanged(), r.node.proposed()-proposed, err, proposed)
+			t.Fatalf("got %s again: changed %v, %d entries, %v; want no error, changed false, proposed %v", step.name,
+				second.GetChanged(), r.node.proposed()-proposed, err, proposed)
 		}
 	}
 	_, err := r.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "never"})
@@ -169,7 +183,8 @@ func TestMonitorAgain(t *testing.T) {
 			Name: name, Address: addr(host, 6379), Options: &sentinelv1.MasterOptions{Quorum: new(quorum)},
 		})
 	}
-	if resp, err := monitor("m", "10.0.0.2", 2); err != nil || resp.GetChanged() || resp.GetMaster().GetAddress().GetHost() != "10.0.0.1" {
+	if resp, err := monitor("m", "10.0.0.2", 2); err != nil || resp.GetChanged() ||
+		resp.GetMaster().GetAddress().GetHost() != "10.0.0.1" {
 		t.Errorf("by a replica's address: got %v, %v; want no error, changed false, host 10.0.0.1", resp, err)
 	}
 	_, err := monitor("m", "10.0.0.3", 2)
@@ -200,15 +215,19 @@ func TestUpdateMask(t *testing.T) {
 		DownAfterMs: proto.Int64(500), ParallelSyncs: proto.Int32(3), Tls: sentinelv1.TlsMode_TLS_MODE_YES.Enum(),
 		RenameCommand: map[string]string{"CONFIG": "x", "SLAVEOF": "y"},
 	})
-	if o.GetDownAfterMs() != 500 || o.GetParallelSyncs() != 3 || o.GetTls() != sentinelv1.TlsMode_TLS_MODE_YES || len(o.GetRenameCommand()) != 2 {
-		t.Errorf("set fields: got %v; want down after ms 500, parallel syncs 3, tls %v, number of rename command 2", o, sentinelv1.TlsMode_TLS_MODE_YES)
+	if o.GetDownAfterMs() != 500 || o.GetParallelSyncs() != 3 || o.GetTls() != sentinelv1.TlsMode_TLS_MODE_YES ||
+		len(o.GetRenameCommand()) != 2 {
+		t.Errorf("set fields: got %v; want down after ms 500, parallel syncs 3, tls %v, number of rename command 2", o,
+			sentinelv1.TlsMode_TLS_MODE_YES)
 	}
 	o = update(&sentinelv1.MasterOptions{DownAfterMs: proto.Int64(600), ParallelSyncs: proto.Int32(9)}, "down_after_ms")
 	if o.GetDownAfterMs() != 600 || o.GetParallelSyncs() != 3 {
 		t.Errorf("got options %v, want only those that the mask names changed", o)
 	}
-	o = update(&sentinelv1.MasterOptions{RenameCommand: map[string]string{"CONFIG": "z"}}, "down_after_ms", "rename_command", "tls")
-	if o.GetDownAfterMs() != 30000 || o.GetRenameCommand()["config"] != "z" || len(o.GetRenameCommand()) != 1 || o.GetTls() != 0 {
+	o = update(&sentinelv1.MasterOptions{RenameCommand: map[string]string{"CONFIG": "z"}}, "down_after_ms",
+		"rename_command", "tls")
+	if o.GetDownAfterMs() != 30000 || o.GetRenameCommand()["config"] != "z" || len(o.GetRenameCommand()) != 1 ||
+		o.GetTls() != 0 {
 		t.Errorf("got options %v, want the defaults and the whole new map", o)
 	}
 }
@@ -223,12 +242,15 @@ func TestExpectedRevisionAndValidateOnly(t *testing.T) {
 	if err != nil || !up.GetChanged() || up.GetMaster().GetOptions().GetQuorum() != 7 || len(up.GetWarnings()) != 1 {
 		t.Errorf("validate only: got %v, %v; want no error, changed true, quorum 7, number of warnings 1", up, err)
 	}
-	_, err = r.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: m.GetRevision() + 1})
+	_, err = r.admin.RemoveMaster(t.Context(),
+		&sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: m.GetRevision() + 1})
 	wantError(t, err, codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH)
 	if r.node.State() != before {
 		t.Fatal("the state changed")
 	}
-	if resp, err := r.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: m.GetRevision()}); err != nil || !resp.GetChanged() {
+	if resp, err := r.admin.RemoveMaster(t.Context(),
+		&sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: m.GetRevision()}); err != nil ||
+		!resp.GetChanged() {
 		t.Errorf("at the right revision: got %v, %v; want no error, changed true", resp, err)
 	}
 }
@@ -255,9 +277,11 @@ func TestPreflight(t *testing.T) {
 		reason sentinelv1.ErrorReason
 		warns  bool
 	}{
-		"a master":               {host: "10.0.0.1"},
-		"a replica":              {host: "10.0.0.2", reason: sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER},
-		"wrong password":         {host: "10.0.0.3", pass: "geheim", reason: sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED},
+		"a master":  {host: "10.0.0.1"},
+		"a replica": {host: "10.0.0.2", reason: sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER},
+		"wrong password": {
+			host: "10.0.0.3", pass: "geheim", reason: sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
+		},
 		"password comes later":   {host: "10.0.0.3", warns: true},
 		"silent":                 {host: "10.0.0.9", warns: true},
 		"loopback, remote":       {host: "127.0.0.1", reason: sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER},
@@ -266,7 +290,8 @@ func TestPreflight(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newHarness(t, func(o *Options) { o.Inspector = inspector })
 			req := &sentinelv1.MonitorMasterRequest{
-				Name: "m", Address: addr(c.host, max(c.port, 6379)), Options: &sentinelv1.MasterOptions{Quorum: proto.Int32(2)},
+				Name: "m", Address: addr(c.host, max(c.port, 6379)),
+				Options: &sentinelv1.MasterOptions{Quorum: proto.Int32(2)},
 			}
 			if c.pass != "" {
 				req.Options.AuthPass = &c.pass
@@ -327,7 +352,8 @@ func (p plainInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.O
 		return preflight.Inspection{}, ctx.Err()
 	}
 	if o.RenameCommand["ping"] != "" {
-		return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, MissingCommands: []string{"ping"}}, nil
+		return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, MissingCommands: []string{"ping"}},
+			nil
 	}
 	return p.fakeInspector.Inspect(ctx, a, o)
 }
@@ -339,11 +365,14 @@ func TestOptionThatSilencesAHealthyMaster(t *testing.T) {
 		inspector := plainInspector{fakeInspector{"10.0.0.1:6379": {Info: &detector.Info{Role: raftfsm.RoleMaster}}}}
 		r := newHarness(t, func(o *Options) { o.Inspector = inspector })
 		_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
-			Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: new(int32(1)), Tls: sentinelv1.TlsMode_TLS_MODE_YES.Enum()},
+			Name: "m", Address: addr("10.0.0.1", 6379),
+			Options: &sentinelv1.MasterOptions{Quorum: new(int32(1)), Tls: sentinelv1.TlsMode_TLS_MODE_YES.Enum()},
 		})
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 		r.monitor(t, "m", "10.0.0.1")
-		req := &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{Tls: sentinelv1.TlsMode_TLS_MODE_YES.Enum()}}
+		req := &sentinelv1.UpdateMasterRequest{
+			Name: "m", Options: &sentinelv1.MasterOptions{Tls: sentinelv1.TlsMode_TLS_MODE_YES.Enum()},
+		}
 		_, err = r.admin.UpdateMaster(t.Context(), req)
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 		if m, _ := r.node.State().Master("m"); m.Options.TLS != "" || !strings.Contains(err.Error(), "10.0.0.1:6379") {
@@ -389,11 +418,14 @@ func TestLoginInTwoSteps(t *testing.T) {
 		return resp
 	}
 	set(&sentinelv1.MasterOptions{AuthUser: new("a"), AuthPass: new("one")})
-	for _, o := range []*sentinelv1.MasterOptions{{AuthUser: new("b")}, {AuthPass: new("tow")}, {AuthPass: new("two")}} {
+	for _, o := range []*sentinelv1.MasterOptions{
+		{AuthUser: new("b")}, {AuthPass: new("tow")}, {AuthPass: new("two")},
+	} {
 		if w := set(o).GetWarnings(); len(w) != 1 || !strings.Contains(w[0], "not accepted yet by 10.0.0.1:6379") {
 			t.Errorf("got %v: warnings %q; want length 1, %q in it", o, w, "not accepted yet by 10.0.0.1:6379")
 		}
-		if m, _ := r.node.State().Master("m"); m.Options.FormerAuthUser != "a" || m.Options.FormerAuthPass.Reveal() != "one" {
+		if m, _ := r.node.State().Master("m"); m.Options.FormerAuthUser != "a" ||
+			m.Options.FormerAuthPass.Reveal() != "one" {
 			t.Fatalf("got %v: the nodes fall back to user %q; want a, password one", o, m.Options.FormerAuthUser)
 		}
 	}
@@ -401,7 +433,8 @@ func TestLoginInTwoSteps(t *testing.T) {
 	if w := set(&sentinelv1.MasterOptions{AuthPass: new("three")}).GetWarnings(); len(w) != 1 {
 		t.Errorf("warnings %q; want length 1", w)
 	}
-	if m, _ := r.node.State().Master("m"); m.Options.FormerAuthUser != "b" || m.Options.FormerAuthPass.Reveal() != "two" {
+	if m, _ := r.node.State().Master("m"); m.Options.FormerAuthUser != "b" ||
+		m.Options.FormerAuthPass.Reveal() != "two" {
 		t.Errorf("the nodes fall back to user %q, want the login that was accepted last", m.Options.FormerAuthUser)
 	}
 }
@@ -430,7 +463,8 @@ func TestPasswordRotationWithSlowInstances(t *testing.T) {
 		r.monitor(t, "m", "10.0.0.1")
 		r.replica(t, "10.0.0.2")
 		r.replica(t, "10.0.0.3")
-		_, err := r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new("next")}})
+		_, err := r.admin.UpdateMaster(t.Context(),
+			&sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new("next")}})
 		if err != nil {
 			t.Error(err)
 		}
@@ -532,12 +566,14 @@ func TestLostAnswer(t *testing.T) {
 	r.node.afterCommitErr = errUnknown
 	set := func(quorum int32) (*sentinelv1.UpdateMasterResponse, error) {
 		return r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
-			Name: "m", Options: &sentinelv1.MasterOptions{Quorum: &quorum}, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"quorum"}},
+			Name: "m", Options: &sentinelv1.MasterOptions{Quorum: &quorum},
+			UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"quorum"}},
 		})
 	}
 	before := r.node.State().Index()
 	got, err := set(3)
-	if err != nil || !got.GetChanged() || got.GetMaster().GetOptions().GetQuorum() != 3 || r.node.State().Index() != before+1 {
+	if err != nil || !got.GetChanged() || got.GetMaster().GetOptions().GetQuorum() != 3 ||
+		r.node.State().Index() != before+1 {
 		t.Errorf("made: got %v, %v; want no error, changed true, quorum 3, index %v", got, err, before+1)
 	}
 	r.node.afterCommitErr = nil

@@ -48,13 +48,15 @@ func (s *clusterService) leaderContacts(ctx context.Context, c sentinelv1.Consis
 	if c == sentinelv1.Consistency_CONSISTENCY_LOCAL {
 		return nil
 	}
-	return queryLeader(ctx, s.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) map[string]Contact {
-		nodes, err := leader.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
-		if err != nil {
-			return nil
-		}
-		return ContactsFromNodes(nodes.GetNodes(), time.Now())
-	})
+	return queryLeader(ctx,
+		s.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) map[string]Contact {
+			nodes, err := leader.ListNodes(ctx,
+				&sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+			if err != nil {
+				return nil
+			}
+			return ContactsFromNodes(nodes.GetNodes(), time.Now())
+		})
 }
 
 // ContactsFromNodes extracts the contacts, by Raft ID, from the leader's ListNodes response. It
@@ -88,11 +90,15 @@ func findMember(st *raftfsm.State, name string) (raftfsm.Server, bool) {
 }
 
 func nodeNotFound(name string) *apierror.Error {
-	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_NODE_NOT_FOUND, "no member named %s", apierror.Echo(name))
+	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_NODE_NOT_FOUND, "no member named %s",
+		apierror.Echo(name))
 }
 
 // RemoveNode removes a member from the cluster. It runs on the leader.
-func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveNodeRequest) (*sentinelv1.RemoveNodeResponse, error) {
+func (s *clusterService) RemoveNode(
+	ctx context.Context,
+	req *sentinelv1.RemoveNodeRequest,
+) (*sentinelv1.RemoveNodeResponse, error) {
 	if req.GetNode() == "" {
 		return nil, apierror.Invalid("node: a node id or Raft id is required")
 	}
@@ -130,7 +136,10 @@ func (s *clusterService) RemoveNode(ctx context.Context, req *sentinelv1.RemoveN
 
 // TransferLeadership transfers leadership to the named voter, or to any suitable voter if none is
 // named. Naming the current leader changes nothing.
-func (s *clusterService) TransferLeadership(ctx context.Context, req *sentinelv1.TransferLeadershipRequest) (*sentinelv1.TransferLeadershipResponse, error) {
+func (s *clusterService) TransferLeadership(
+	ctx context.Context,
+	req *sentinelv1.TransferLeadershipRequest,
+) (*sentinelv1.TransferLeadershipResponse, error) {
 	st, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err

@@ -40,7 +40,8 @@ func parseAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 		return raftfsm.Addr{}, apierror.Invalid("%s: port %d: must be 1 to 65535", what, a.GetPort())
 	}
 	if n := len(a.GetHost()); n > 253 {
-		return raftfsm.Addr{}, apierror.Invalid("%s: host %s is %d characters long; the limit is 253", what, apierror.Echo(a.GetHost()), n)
+		return raftfsm.Addr{},
+			apierror.Invalid("%s: host %s is %d characters long; the limit is 253", what, apierror.Echo(a.GetHost()), n)
 	}
 	addr, err := raftfsm.NewAddr(a.GetHost(), int(a.GetPort()))
 	if err != nil {
@@ -68,7 +69,8 @@ func ageMs(now, at time.Time) int64 {
 func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 	down := v.st.DownVotes(m, m.Address)
 	out := &sentinelv1.Master{
-		Name: m.Name, Address: addressMessage(m.Address), Announced: addressMessage(v.st.Announced(m.Address)), Epoch: m.Epoch,
+		Name: m.Name, Address: addressMessage(m.Address), Announced: addressMessage(v.st.Announced(m.Address)),
+		Epoch:    m.Epoch,
 		Revision: m.Revision, Generation: m.Generation,
 		Status: v.status(m), Options: optionsMessage(m.Options),
 		DownVotes: uint32(down), Voters: uint32(v.st.Voters()), OdownAt: timestampMessage(m.ODownAtMs),
@@ -82,7 +84,8 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 		out.Instances = append(out.Instances, v.instance(m, in))
 	}
 	for _, c := range m.Disputed() {
-		out.Conflicts = append(out.Conflicts, &sentinelv1.AddressConflict{Address: addressMessage(c.Addr), Owner: c.Other})
+		out.Conflicts = append(out.Conflicts,
+			&sentinelv1.AddressConflict{Address: addressMessage(c.Addr), Owner: c.Other})
 	}
 	return out
 }
@@ -117,14 +120,18 @@ func (v view) observe(a raftfsm.Addr) Observation {
 
 // hasAuthVote reports whether any node has reported an authentication failure on the instance.
 func hasAuthVote(m *raftfsm.Master, a raftfsm.Addr) bool {
-	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == a && v.Cause == raftfsm.CauseAuth })
+	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool {
+		return v.Instance == a && v.Cause == raftfsm.CauseAuth
+	})
 }
 
 func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Instance {
 	out := &sentinelv1.Instance{
-		Address: addressMessage(in.Addr), Announced: addressMessage(v.st.Announced(in.Addr)), Role: sentinelv1.Role_ROLE_REPLICA, ReportedRole: sentinelv1.Role(in.Role), RunId: in.RunID,
+		Address: addressMessage(in.Addr), Announced: addressMessage(v.st.Announced(in.Addr)),
+		Role: sentinelv1.Role_ROLE_REPLICA, ReportedRole: sentinelv1.Role(in.Role), RunId: in.RunID,
 		ReplId: in.ReplID, ReplId2: in.ReplID2, SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID,
-		Unconfirmed: in.Unconfirmed, Maintenance: pauseMessage(in.Maintenance), ResolvedIp: in.IP, Quarantine: quarantineMessage(in.Quarantine),
+		Unconfirmed: in.Unconfirmed, Maintenance: pauseMessage(in.Maintenance), ResolvedIp: in.IP,
+		Quarantine: quarantineMessage(in.Quarantine),
 	}
 	if in.Addr == m.Address {
 		out.Role = sentinelv1.Role_ROLE_MASTER
@@ -132,8 +139,9 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 	for _, vote := range m.VotesAgainst(in.Addr) {
 		out.Votes = append(out.Votes, &sentinelv1.Vote{
 			NodeId: v.st.NodeName(vote.Node), RaftId: vote.Node, Cause: sentinelv1.Cause(vote.Cause),
-			Since: timestampMessage(vote.SinceMs), ReportedAt: timestampMessage(vote.ReportedAtMs), Instance: addressMessage(in.Addr),
-			Counts: raftfsm.CountsAsDown(vote.Cause) && v.st.IsVoter(vote.Node),
+			Since: timestampMessage(vote.SinceMs), ReportedAt: timestampMessage(vote.ReportedAtMs),
+			Instance: addressMessage(in.Addr),
+			Counts:   raftfsm.CountsAsDown(vote.Cause) && v.st.IsVoter(vote.Node),
 		})
 	}
 	out.Observation = v.observation(m, in.Addr)
@@ -153,7 +161,8 @@ func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observa
 	out := &sentinelv1.Observation{
 		Down: o.Down, Connected: o.Connected, AuthRejected: o.AuthRejected, LastReplyAgeMs: ageMs(v.now, o.LastReply),
 		PingMs: float64(o.PingTime) / float64(time.Millisecond), InfoAgeMs: ageMs(v.now, o.InfoAt),
-		PingPendingMs: ageMs(v.now, o.LastPingSent), LagBytes: -1, TlsError: o.TLSError, LastError: o.Fault, SavesNothing: o.SavesNothing,
+		PingPendingMs: ageMs(v.now, o.LastPingSent), LagBytes: -1, TlsError: o.TLSError, LastError: o.Fault,
+		SavesNothing: o.SavesNothing,
 	}
 	if o.Down {
 		out.Cause, out.DownSince = sentinelv1.Cause(o.CurrentCause()), timestamppb.New(o.DownSince)
@@ -200,22 +209,28 @@ func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover 
 	out := &sentinelv1.Failover{
 		OperationId: f.OperationID, Master: master, Epoch: f.Epoch, Kind: sentinelv1.FailoverKind(f.Kind),
 		From: addressMessage(f.From), To: addressMessage(f.To), Switched: f.Switched, Reason: f.Reason,
-		Candidates: candidateMessages(f.Candidates), Outcome: sentinelv1.FailoverOutcome(f.Outcome), EndReason: f.EndReason,
-		LossKind: sentinelv1.LossKind(f.Loss.Kind), LossBytes: lossBytes(f.Loss), LeaderNodeId: v.st.NodeName(f.Leader),
-		Replaces: f.Replaces, OdownAt: timestampMessage(f.ODownAtMs), BegunAt: timestampMessage(f.BegunAtMs), SwitchedAt: timestampMessage(f.SwitchedAtMs),
-		EndedAt: timestampMessage(f.EndedAtMs), BegunRevision: f.BegunIndex, SwitchedRevision: f.SwitchedIndex, EndedRevision: f.EndedIndex,
-		Actor: v.st.NodeName(f.Actor), MaxWaitMs: f.MaxWaitMs, KeptWrites: f.Kept, Drill: f.Drill,
+		Candidates: candidateMessages(f.Candidates), Outcome: sentinelv1.FailoverOutcome(f.Outcome),
+		EndReason: f.EndReason,
+		LossKind:  sentinelv1.LossKind(f.Loss.Kind), LossBytes: lossBytes(f.Loss),
+		LeaderNodeId: v.st.NodeName(f.Leader),
+		Replaces:     f.Replaces, OdownAt: timestampMessage(f.ODownAtMs), BegunAt: timestampMessage(f.BegunAtMs),
+		SwitchedAt: timestampMessage(f.SwitchedAtMs),
+		EndedAt:    timestampMessage(f.EndedAtMs), BegunRevision: f.BegunIndex, SwitchedRevision: f.SwitchedIndex,
+		EndedRevision: f.EndedIndex,
+		Actor:         v.st.NodeName(f.Actor), MaxWaitMs: f.MaxWaitMs, KeptWrites: f.Kept, Drill: f.Drill,
 		KeptFiles: f.KeptFiles.Paths, KeptDatabaseUnknown: f.KeptFiles.DatabaseUnknown,
 	}
 	for _, vote := range f.Votes {
 		out.Votes = append(out.Votes, &sentinelv1.FailoverVote{
-			NodeId: v.st.NodeName(vote.Node), Cause: sentinelv1.Cause(vote.Cause), Since: timestampMessage(vote.SinceMs),
+			NodeId: v.st.NodeName(vote.Node), Cause: sentinelv1.Cause(vote.Cause),
+			Since:      timestampMessage(vote.SinceMs),
 			ReportedAt: timestampMessage(vote.ReportedAtMs),
 		})
 	}
 	for _, step := range f.Steps {
 		out.Steps = append(out.Steps, &sentinelv1.Step{
-			Name: step.Name, Instance: addressMessage(step.Instance), AtMs: step.AtMs, TookMs: step.TookMs, Detail: step.Detail,
+			Name: step.Name, Instance: addressMessage(step.Instance), AtMs: step.AtMs, TookMs: step.TookMs,
+			Detail: step.Detail,
 		})
 	}
 	return out
@@ -234,8 +249,10 @@ func candidateMessages(in []raftfsm.Candidate) []*sentinelv1.Candidate {
 	var out []*sentinelv1.Candidate
 	for _, c := range in {
 		out = append(out, &sentinelv1.Candidate{
-			Address: addressMessage(c.Addr), Chosen: c.Chosen, Rejection: c.Rejection, Detail: c.Detail, OffsetBytes: c.Offset,
-			Priority: int32(c.Priority), RunId: c.RunID, AgeMs: c.AgeMs, BehindBytes: c.BehindBytes, BehindMs: c.BehindMs,
+			Address: addressMessage(c.Addr), Chosen: c.Chosen, Rejection: c.Rejection, Detail: c.Detail,
+			OffsetBytes: c.Offset,
+			Priority:    int32(c.Priority), RunId: c.RunID, AgeMs: c.AgeMs, BehindBytes: c.BehindBytes,
+			BehindMs: c.BehindMs,
 		})
 	}
 	return out
@@ -245,14 +262,18 @@ func pauseMessage(p *raftfsm.Pause) *sentinelv1.Pause {
 	if p == nil {
 		return nil
 	}
-	return &sentinelv1.Pause{Actor: p.Actor, Reason: p.Reason, Since: timestampMessage(p.SinceMs), Until: timestampMessage(p.UntilMs)}
+	return &sentinelv1.Pause{
+		Actor: p.Actor, Reason: p.Reason, Since: timestampMessage(p.SinceMs), Until: timestampMessage(p.UntilMs),
+	}
 }
 
 func (v view) event(e raftfsm.Event) *sentinelv1.Event {
 	return &sentinelv1.Event{
-		Cursor: v.cursor(e.Cursor), Kind: e.Kind, At: timestampMessage(e.AtMs), Master: e.Master, Instance: addressMessage(e.Instance),
-		Role: sentinelv1.Role(e.Role), MasterAddress: addressMessage(e.MasterAddr), NodeId: v.st.NodeName(e.Node),
-		Actor: cmp.Or(e.By, v.st.NodeName(e.Actor)), Epoch: e.Epoch, From: addressMessage(e.From), To: addressMessage(e.To),
+		Cursor: v.cursor(e.Cursor), Kind: e.Kind, At: timestampMessage(e.AtMs), Master: e.Master,
+		Instance: addressMessage(e.Instance),
+		Role:     sentinelv1.Role(e.Role), MasterAddress: addressMessage(e.MasterAddr), NodeId: v.st.NodeName(e.Node),
+		Actor: cmp.Or(e.By, v.st.NodeName(e.Actor)), Epoch: e.Epoch, From: addressMessage(e.From),
+		To:    addressMessage(e.To),
 		Cause: sentinelv1.Cause(e.Cause), Detail: e.Detail, OffsetMs: e.OffsetMs, Payload: Payload(e),
 	}
 }
@@ -287,7 +308,9 @@ func (v view) node(s raftfsm.Server, status NodeStatus, contacts map[string]Cont
 	if !ok {
 		return out
 	}
-	out.Registered, out.NodeId, out.Version, out.FeatureLevel, out.Drain = true, n.NodeID, n.Version, n.MaxLevel, pauseMessage(n.Drain)
-	out.Raft, out.Grpc, out.Resp, out.Http = addressMessage(n.Raft), addressMessage(n.GRPC), addressMessage(n.RESP), addressMessage(n.HTTP)
+	out.Registered, out.NodeId, out.Version, out.FeatureLevel, out.Drain = true, n.NodeID, n.Version, n.MaxLevel,
+		pauseMessage(n.Drain)
+	out.Raft, out.Grpc, out.Resp, out.Http = addressMessage(n.Raft), addressMessage(n.GRPC), addressMessage(n.RESP),
+		addressMessage(n.HTTP)
 	return out
 }

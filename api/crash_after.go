@@ -17,7 +17,12 @@ func isCrashAfter(v *raftlogv1.OptionValue) bool { return v.GetName() == raftfsm
 // and returns the state on which to try the command. No default is added if the cluster does not
 // support the option, or if the master has an epoch or replicas, which means that it is imported
 // from another control plane.
-func (s *adminService) applyDefaultCrashAfter(ctx context.Context, st *raftfsm.State, m *raftlogv1.Monitor, o raftfsm.Options) *raftfsm.State {
+func (s *adminService) applyDefaultCrashAfter(
+	ctx context.Context,
+	st *raftfsm.State,
+	m *raftlogv1.Monitor,
+	o raftfsm.Options,
+) *raftfsm.State {
 	named := slices.ContainsFunc(m.GetOptions(), isCrashAfter)
 	// At this level the option is unsupported and always 0.
 	if named && o.CrashAfter == 0 && st.FeatureLevel() < raftfsm.CrashAfterLevel {
@@ -30,7 +35,8 @@ func (s *adminService) applyDefaultCrashAfter(ctx context.Context, st *raftfsm.S
 	}
 	st = s.awaitLevel(ctx, st, raftfsm.CrashAfterLevel)
 	if _, known := st.Master(m.GetName()); !known && st.FeatureLevel() >= raftfsm.CrashAfterLevel {
-		m.Options = append(m.Options, raftfsm.OptionValue(raftfsm.CrashAfterOption, strconv.FormatInt(after.Milliseconds(), 10)))
+		m.Options = append(m.Options,
+			raftfsm.OptionValue(raftfsm.CrashAfterOption, strconv.FormatInt(after.Milliseconds(), 10)))
 	}
 	return st
 }
@@ -66,6 +72,12 @@ func crashAfterWarning(m *raftfsm.Master, wanted raftfsm.Options, values []*raft
 	if !raised || !crashIsFaster || slices.ContainsFunc(values, isCrashAfter) {
 		return nil
 	}
-	return []string{fmt.Sprintf("if %s crashes, it is still considered down after only %d ms; to apply down-after-milliseconds to crashes too, run: sentinelctl set %s",
-		m.Name, wanted.CrashAfter.Milliseconds(), text.Args(m.Name, raftfsm.CrashAfterOption+"=0"))}
+	return []string{
+		fmt.Sprintf(
+			"if %s crashes, it is still considered down after only %d ms; to apply down-after-milliseconds to crashes too, run: sentinelctl set %s",
+			m.Name,
+			wanted.CrashAfter.Milliseconds(),
+			text.Args(m.Name, raftfsm.CrashAfterOption+"=0"),
+		),
+	}
 }

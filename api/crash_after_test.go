@@ -45,7 +45,8 @@ func TestCrashAfterOfANewMaster(t *testing.T) {
 					r.raiseTo(t, 7)
 				}
 				answer, err := r.admin.MonitorMaster(t.Context(), q)
-				if got := answer.GetMaster().GetOptions().GetCrashAfterMs(); err != nil || got != c.want || answer.GetChanged() != (i == 0) {
+				if got := answer.GetMaster().GetOptions().GetCrashAfterMs(); err != nil || got != c.want ||
+					answer.GetChanged() != (i == 0) {
 					t.Errorf("call %d: got %d, changed %v, %v; want %d", i+1, got, answer.GetChanged(), err, c.want)
 				}
 			}
@@ -74,11 +75,17 @@ func TestALongDownAfterWarnsOfCrashAfter(t *testing.T) {
 		want []string
 	}{
 		{5000, nil},
-		{60000, []string{"if m crashes, it is still considered down after only 2000 ms; to apply down-after-milliseconds to crashes too, run: sentinelctl set m 'crash-after-milliseconds=0'"}},
+		{
+			60000, []string{
+				"if m crashes, it is still considered down after only 2000 ms; to apply down-after-milliseconds to crashes too, run: sentinelctl set m 'crash-after-milliseconds=0'",
+			},
+		},
 		{70000, nil},
 	} {
-		answer, err := r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{DownAfterMs: &c.down}})
-		if err != nil || !slices.Equal(answer.GetWarnings(), c.want) || answer.GetMaster().GetOptions().GetCrashAfterMs() != 2000 {
+		answer, err := r.admin.UpdateMaster(t.Context(),
+			&sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{DownAfterMs: &c.down}})
+		if err != nil || !slices.Equal(answer.GetWarnings(), c.want) ||
+			answer.GetMaster().GetOptions().GetCrashAfterMs() != 2000 {
 			t.Errorf("%d: got %v, %v; want 2000 and the warnings %q", c.down, answer, err, c.want)
 		}
 	}

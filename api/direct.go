@@ -69,7 +69,12 @@ func (d directConn) invoke(ctx context.Context, impl any, m grpc.MethodDesc, arg
 
 // NewStream returns a stream for a server-streaming method. The method runs in a goroutine that
 // CloseSend starts and that exits when ctx ends.
-func (d directConn) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+func (d directConn) NewStream(
+	ctx context.Context,
+	_ *grpc.StreamDesc,
+	method string,
+	_ ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	for _, desc := range d.services() {
 		for _, m := range desc.Streams {

@@ -30,7 +30,8 @@ func TestDirectStream(t *testing.T) {
 		r.server.auth.access.SetFileUsers(users)
 		app := sentinelv1.NewSentinelServiceClient(r.server.Direct())
 		watch := func(authorization string) (next func() string, cancel func()) {
-			ctx, cancel := context.WithCancel(peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1}}))
+			ctx, cancel := context.WithCancel(peer.NewContext(t.Context(),
+				&peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1}}))
 			t.Cleanup(cancel)
 			if authorization != "" {
 				ctx = metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", authorization))
@@ -64,7 +65,8 @@ func TestDirectStream(t *testing.T) {
 		want(t, next, "m", "synced")
 		r.server.auth.access.SetFileUsers(acl.Users{})
 		want(t, next, "error "+codes.PermissionDenied.String())
-		if _, err := sentinelv1.NewClusterServiceClient(r.server.Direct()).RestoreBackup(t.Context()); status.Code(err) != codes.Unimplemented {
+		if _, err := sentinelv1.NewClusterServiceClient(r.server.Direct()).
+			RestoreBackup(t.Context()); status.Code(err) != codes.Unimplemented {
 			t.Errorf("a stream of questions: got %v, want %v", err, codes.Unimplemented)
 		}
 	})

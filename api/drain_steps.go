@@ -37,7 +37,10 @@ type drainSteps struct {
 func (d *drainSteps) Observe(a raftfsm.Addr) Observation { return d.reader.observe(a) }
 
 // BeginSwitchover implements [drain.Cluster].
-func (d *drainSteps) BeginSwitchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (first *sentinelv1.SwitchoverMasterResponse, err error) {
+func (d *drainSteps) BeginSwitchover(
+	ctx context.Context,
+	req *sentinelv1.SwitchoverMasterRequest,
+) (first *sentinelv1.SwitchoverMasterResponse, err error) {
 	err = d.retry(ctx, func(ctx context.Context) (err error) {
 		first, err = d.starter.Switchover(ctx, req)
 		return err
@@ -46,7 +49,10 @@ func (d *drainSteps) BeginSwitchover(ctx context.Context, req *sentinelv1.Switch
 }
 
 // ExtendMaintenance implements [drain.Cluster]. All attempts use the same expiry time.
-func (d *drainSteps) ExtendMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error) {
+func (d *drainSteps) ExtendMaintenance(
+	ctx context.Context,
+	req *sentinelv1.StartMaintenanceRequest,
+) (*sentinelv1.StartMaintenanceResponse, error) {
 	until, err := maintenanceExpiry(req.GetReason(), req.GetDurationMs())
 	if err != nil {
 		return nil, err
@@ -82,7 +88,11 @@ func (d *drainSteps) Group(ctx context.Context, name string) (*raftfsm.Master, [
 // AwaitSwitchover implements [drain.Cluster]. It waits until the switchover has finished, but at
 // most drainReconfigureTimeout after the master has switched. By then the switchover is only
 // waiting for instances that are down.
-func (d *drainSteps) AwaitSwitchover(ctx context.Context, name string, first *sentinelv1.SwitchoverMasterResponse) (*sentinelv1.Failover, error) {
+func (d *drainSteps) AwaitSwitchover(
+	ctx context.Context,
+	name string,
+	first *sentinelv1.SwitchoverMasterResponse,
+) (*sentinelv1.Failover, error) {
 	last := first.GetFailover()
 	var overdue <-chan time.Time
 	for {
@@ -108,8 +118,11 @@ func (d *drainSteps) AwaitSwitchover(ctx context.Context, name string, first *se
 		case <-ctx.Done():
 			return nil, d.errs.readError(ctx.Err())
 		case <-d.closing:
-			return nil, apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_STOPPING,
-				"this node is shutting down; repeat the drain through another node (operations that have already started will continue)")
+			return nil, apierror.New(
+				codes.Unavailable,
+				sentinelv1.ErrorReason_ERROR_REASON_NODE_STOPPING,
+				"this node is shutting down; repeat the drain through another node (operations that have already started will continue)",
+			)
 		}
 	}
 }

@@ -18,7 +18,8 @@ import (
 func ShortenReason(s string) string { return text.Shorten(s, maxReason) }
 
 func masterNotFound(name string) *apierror.Error {
-	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "no master named %s", apierror.Echo(name))
+	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "no master named %s",
+		apierror.Echo(name))
 }
 
 // refusalCodes maps the refusal codes of the state machine to gRPC codes and API reasons.
@@ -91,7 +92,8 @@ func (em *errorMapper) noChangeError(err error, hint string) error {
 	case FailureRemoved:
 		return nodeRemovedError()
 	case FailureRefused:
-		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT, "%v: nothing was changed", err)
+		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+			"%v: nothing was changed", err)
 	case FailureUnknownOutcome, FailureOther:
 	}
 	switch {
@@ -99,7 +101,8 @@ func (em *errorMapper) noChangeError(err error, hint string) error {
 		return apierror.New(codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT,
 			"a majority of the nodes did not respond in time; nothing was changed. Try again%s", hint)
 	case errors.Is(err, context.Canceled):
-		return apierror.New(codes.Canceled, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT, "the client canceled the request; nothing was changed")
+		return apierror.New(codes.Canceled, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT,
+			"the client canceled the request; nothing was changed")
 	case isStatusError(err):
 		return err
 	}
@@ -108,7 +111,8 @@ func (em *errorMapper) noChangeError(err error, hint string) error {
 }
 
 func nodeRemovedError() error {
-	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_REMOVED, "this node was removed from its cluster; try another node")
+	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_REMOVED,
+		"this node was removed from its cluster; try another node")
 }
 
 // changeError converts the error of a change whose command may have been sent. A timeout or

@@ -32,7 +32,10 @@ type failoverStarter struct {
 
 // FailoverMaster starts a manual failover. Unless the request is forced, the master must be
 // objectively down. The interceptor has already forwarded the request to the leader.
-func (s *adminService) FailoverMaster(ctx context.Context, req *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
+func (s *adminService) FailoverMaster(
+	ctx context.Context,
+	req *sentinelv1.FailoverMasterRequest,
+) (*sentinelv1.FailoverMasterResponse, error) {
 	order, err := s.starter.parseOrder(ctx, raftfsm.KindForced, req)
 	if err != nil {
 		return nil, err
@@ -44,18 +47,24 @@ func (s *adminService) FailoverMaster(ctx context.Context, req *sentinelv1.Failo
 }
 
 // MarkDrill records that a failover was caused by a drill.
-func (s *adminService) MarkDrill(ctx context.Context, req *sentinelv1.MarkDrillRequest) (*sentinelv1.MarkDrillResponse, error) {
+func (s *adminService) MarkDrill(
+	ctx context.Context,
+	req *sentinelv1.MarkDrillRequest,
+) (*sentinelv1.MarkDrillResponse, error) {
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
 	}
 	mark := &raftlogv1.MarkDrill{Master: req.GetName(), Epoch: req.GetEpoch()}
-	out, err := s.committer.commit(ctx, base, change{command: &raftlogv1.Command{Op: &raftlogv1.Command_MarkDrill{MarkDrill: mark}}, master: req.GetName()})
+	out, err := s.committer.commit(ctx, base,
+		change{command: &raftlogv1.Command{Op: &raftlogv1.Command_MarkDrill{MarkDrill: mark}}, master: req.GetName()})
 	if err != nil {
 		return nil, err
 	}
 	s.committer.logChange(ctx, "mark of a drill", req.GetName(), out, false)
-	return &sentinelv1.MarkDrillResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
+	return &sentinelv1.MarkDrillResponse{
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+	}, nil
 }
 
 // orderRequest has the fields that failover and switchover requests share.
@@ -90,7 +99,11 @@ type orderConditions struct {
 
 // start validates an order and returns as soon as its failover is committed. If the operation ID
 // has been used for this master before, it returns the existing failover instead.
-func (fs *failoverStarter) start(ctx context.Context, order Order, t orderConditions) (*sentinelv1.FailoverMasterResponse, error) {
+func (fs *failoverStarter) start(
+	ctx context.Context,
+	order Order,
+	t orderConditions,
+) (*sentinelv1.FailoverMasterResponse, error) {
 	st, err := fs.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
@@ -107,7 +120,9 @@ func (fs *failoverStarter) start(ctx context.Context, order Order, t orderCondit
 	}
 	if order.To == m.Address {
 		// The requested instance is already the master.
-		return &sentinelv1.FailoverMasterResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), Epoch: m.Epoch}, nil
+		return &sentinelv1.FailoverMasterResponse{
+			ClusterId: st.Cluster().PublicID, Revision: st.Index(), Epoch: m.Epoch,
+		}, nil
 	}
 	if err := t.check(m); err != nil {
 		return nil, err
@@ -169,9 +184,11 @@ func (fs *failoverStarter) commit(ctx context.Context, order Order) (*sentinelv1
 	if err := res.Err(); err != nil {
 		return nil, fs.errs.readError(err)
 	}
-	fs.committer.logChange(ctx, orderLogNames[order.Kind], order.Master, commitResult{st: st, index: res.Index, changed: res.Changed}, false)
+	fs.committer.logChange(ctx, orderLogNames[order.Kind], order.Master,
+		commitResult{st: st, index: res.Index, changed: res.Changed}, false)
 	resp := &sentinelv1.FailoverMasterResponse{
-		ClusterId: st.Cluster().PublicID, Revision: res.Index, Changed: res.Changed, OperationId: order.OperationID, Epoch: res.Epoch,
+		ClusterId: st.Cluster().PublicID, Revision: res.Index, Changed: res.Changed, OperationId: order.OperationID,
+		Epoch: res.Epoch,
 	}
 	for _, r := range findFailovers(st, order.Master, order.OperationID) {
 		resp.Failover = fs.reader.view(st).failover(r.master, r.f)
@@ -200,7 +217,11 @@ func (fs *failoverStarter) findExisting(st *raftfsm.State, order Order) (*sentin
 }
 
 // dryRun returns the failover that an order would start, without changing anything.
-func (fs *failoverStarter) dryRun(ctx context.Context, st *raftfsm.State, order Order) (*sentinelv1.FailoverMasterResponse, error) {
+func (fs *failoverStarter) dryRun(
+	ctx context.Context,
+	st *raftfsm.State,
+	order Order,
+) (*sentinelv1.FailoverMasterResponse, error) {
 	predicted, err := fs.failovers.DryRun(ctx, order)
 	if err != nil {
 		return nil, fs.errs.readError(err)

@@ -74,7 +74,9 @@ func newTestNode(t *testing.T) *testNode {
 	})
 	n.SetVoters("a-1", "b-1", "c-1")
 	for _, id := range []string{"a", "b", "c"} {
-		n.Register(t, &raftlogv1.RegisterNode{RaftId: id + "-1", NodeId: id, Raft: &raftlogv1.Address{Host: "127.0.0.1", Port: 26579}})
+		n.Register(t, &raftlogv1.RegisterNode{
+			RaftId: id + "-1", NodeId: id, Raft: &raftlogv1.Address{Host: "127.0.0.1", Port: 26579},
+		})
 	}
 	return &testNode{Node: n, setupCommands: len(n.Log())}
 }
@@ -157,8 +159,9 @@ func (p *fakePolicy) command(o Order) (*raftlogv1.Command, error) {
 		to = m.Replicas()[0].Addr
 	}
 	return &raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
-		Master: m.Name, Generation: m.Generation, OperationId: o.OperationID, Kind: o.Kind, MaxWaitMs: o.MaxWait.Milliseconds(),
-		From: m.Address.Proto(), Candidate: to.Proto(), OldOffset: -1, Reason: "ordered",
+		Master: m.Name, Generation: m.Generation, OperationId: o.OperationID, Kind: o.Kind,
+		MaxWaitMs: o.MaxWait.Milliseconds(),
+		From:      m.Address.Proto(), Candidate: to.Proto(), OldOffset: -1, Reason: "ordered",
 	}}}, nil
 }
 
@@ -193,7 +196,8 @@ func readiness(n *testNode, st *raftfsm.State, m *raftfsm.Master, x Explanation)
 	status := n.Status()
 	heard := failover.ReachableVoters(st, status.RaftID, status.LeaderID, status.Heard)
 	return Readiness{
-		Blockers: x.Failover, Warnings: x.Warnings, Quorum: failover.CheckQuorum(heard, heard, st.Voters(), m.Options.Quorum),
+		Blockers: x.Failover, Warnings: x.Warnings,
+		Quorum: failover.CheckQuorum(heard, heard, st.Voters(), m.Options.Quorum),
 	}
 }
 
@@ -209,11 +213,20 @@ func (f fakeInspector) Inspect(_ context.Context, a raftfsm.Addr, _ raftfsm.Opti
 
 // ListenForSentinels returns the hello messages of two of the Sentinels in watched, and of one
 // Sentinel whose connection was not seen.
-func (f fakeInspector) ListenForSentinels(_ context.Context, a raftfsm.Addr, _ raftfsm.Options, _ int) []preflight.ActiveSentinel {
+func (f fakeInspector) ListenForSentinels(
+	_ context.Context,
+	a raftfsm.Addr,
+	_ raftfsm.Options,
+	_ int,
+) []preflight.ActiveSentinel {
 	if a.Host != "10.0.0.2" {
 		return nil
 	}
-	return []preflight.ActiveSentinel{{Host: "10.0.0.8", Port: 26379, ID: "aa11"}, {Host: "10.9.0.9", Port: 26380, ID: "bb22"}, {Host: "10.0.0.7", Port: 26379, ID: "dd"}}
+	return []preflight.ActiveSentinel{
+		{Host: "10.0.0.8", Port: 26379, ID: "aa11"},
+		{Host: "10.9.0.9", Port: 26380, ID: "bb22"},
+		{Host: "10.0.0.7", Port: 26379, ID: "dd"},
+	}
 }
 
 type fakeFleet map[string]detector.Observation

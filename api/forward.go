@@ -125,18 +125,24 @@ func newReply(method string) (proto.Message, error) {
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
 	m, ok := d.(protoreflect.MethodDescriptor)
 	if err != nil || !ok {
-		return nil, apierror.New(codes.Unimplemented, sentinelv1.ErrorReason_ERROR_REASON_INTERNAL, "unknown method %s", method)
+		return nil,
+			apierror.New(codes.Unimplemented, sentinelv1.ErrorReason_ERROR_REASON_INTERNAL, "unknown method %s", method)
 	}
 	t, err := protoregistry.GlobalTypes.FindMessageByName(m.Output().FullName())
 	if err != nil {
-		return nil, apierror.New(codes.Internal, sentinelv1.ErrorReason_ERROR_REASON_INTERNAL, "method %s: %v", method, err)
+		return nil,
+			apierror.New(codes.Internal, sentinelv1.ErrorReason_ERROR_REASON_INTERNAL, "method %s: %v", method, err)
 	}
 	return t.New().Interface(), nil
 }
 
 // queryLeader runs query against the leader, with leaderQueryTimeout. It returns the zero value if
 // no leader is reachable or the current request was itself forwarded.
-func queryLeader[T any](ctx context.Context, f *forwarder, query func(context.Context, sentinelv1.ClusterServiceClient) T) (none T) {
+func queryLeader[T any](
+	ctx context.Context,
+	f *forwarder,
+	query func(context.Context, sentinelv1.ClusterServiceClient) T,
+) (none T) {
 	if _, lost := f.reader.timeWithoutLeader(); lost || isForwarded(ctx) {
 		return none
 	}
@@ -154,7 +160,8 @@ func queryLeader[T any](ctx context.Context, f *forwarder, query func(context.Co
 // by node ID. For a forwarded request it calls no member, because the forwarding node does so
 // itself.
 func (f *forwarder) callOtherMembers(
-	ctx context.Context, st *raftfsm.State, within time.Duration, call func(context.Context, *raftfsm.Node, *grpc.ClientConn) error,
+	ctx context.Context, st *raftfsm.State, within time.Duration,
+	call func(context.Context, *raftfsm.Node, *grpc.ClientConn) error,
 ) map[string]error {
 	out := map[string]error{}
 	if isForwarded(ctx) {

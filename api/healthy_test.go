@@ -46,10 +46,13 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 			})
 			for _, r := range []*harness{leader, follower} {
 				st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-				if err != nil || st.GetHealthy() != c.well || !c.well && !slices.Contains(st.GetProblems(), "master m has no up-to-date replica: "+stands.Detail) {
-					t.Errorf("status of %s: got %t, %q, %v; want no error, %v", st.GetNodeId(), st.GetHealthy(), st.GetProblems(), err, c.well)
+				if err != nil || st.GetHealthy() != c.well || !c.well &&
+					!slices.Contains(st.GetProblems(), "master m has no up-to-date replica: "+stands.Detail) {
+					t.Errorf("status of %s: got %t, %q, %v; want no error, %v", st.GetNodeId(), st.GetHealthy(),
+						st.GetProblems(), err, c.well)
 				}
-				if got := st.GetWarnings(); len(got) != len(c.warnings) || len(got) > 0 && got[0] != "master m: "+stands.Detail {
+				if got := st.GetWarnings(); len(got) != len(c.warnings) ||
+					len(got) > 0 && got[0] != "master m: "+stands.Detail {
 					t.Errorf("status of %s warns: got %q; want length %v", st.GetNodeId(), got, len(c.warnings))
 				}
 				if got := st.GetMastersWithoutReplica(); (got == 1) != c.alone {
@@ -64,13 +67,18 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 			if err != nil || e.GetCanFailover() != (c.well && !c.alone) || len(e.GetWarnings()) != len(c.warnings) {
 				t.Errorf("got %v, %v; want no error, number of warnings %v", e, err, len(c.warnings))
 			}
-			all, err := leader.admin.CheckFailovers(t.Context(), &sentinelv1.CheckFailoversRequest{Names: []string{"m", "none"}})
-			if err != nil || !all.GetFromLeader() || len(all.GetMasters()) != min(1, len(c.blockers)+len(c.warnings)+len(e.GetFailoverBlockers())) {
-				t.Fatalf("got %v, %v; want no error, from leader true, number of masters %v", all, err, min(1, len(c.blockers)+len(c.warnings)+len(e.GetFailoverBlockers())))
+			all, err := leader.admin.CheckFailovers(t.Context(),
+				&sentinelv1.CheckFailoversRequest{Names: []string{"m", "none"}})
+			if err != nil || !all.GetFromLeader() ||
+				len(all.GetMasters()) != min(1, len(c.blockers)+len(c.warnings)+len(e.GetFailoverBlockers())) {
+				t.Fatalf("got %v, %v; want no error, from leader true, number of masters %v", all, err,
+					min(1, len(c.blockers)+len(c.warnings)+len(e.GetFailoverBlockers())))
 			}
 			for _, m := range all.GetMasters() {
-				if m.GetName() != "m" || len(m.GetBlockers()) != len(e.GetFailoverBlockers()) || len(m.GetWarnings()) != len(c.warnings) {
-					t.Errorf("got %v; want name m, number of blockers %v, number of warnings %v", m, len(e.GetFailoverBlockers()), len(c.warnings))
+				if m.GetName() != "m" || len(m.GetBlockers()) != len(e.GetFailoverBlockers()) ||
+					len(m.GetWarnings()) != len(c.warnings) {
+					t.Errorf("got %v; want name m, number of blockers %v, number of warnings %v", m,
+						len(e.GetFailoverBlockers()), len(c.warnings))
 				}
 			}
 		})
@@ -86,8 +94,10 @@ func TestAMasterThatRefusesWritesIsNotHealthy(t *testing.T) {
 	r.reached(t, "run1")
 	r.policy.warnings = []Blocker{{Code: "writes_refused", Detail: "it rejects all writes"}}
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if err != nil || st.GetHealthy() || !slices.Contains(st.GetProblems(), "master m: it rejects all writes") || len(st.GetWarnings()) > 0 {
-		t.Errorf("got healthy %t, %q, warnings %q, %v; want the problem alone", st.GetHealthy(), st.GetProblems(), st.GetWarnings(), err)
+	if err != nil || st.GetHealthy() || !slices.Contains(st.GetProblems(), "master m: it rejects all writes") ||
+		len(st.GetWarnings()) > 0 {
+		t.Errorf("got healthy %t, %q, warnings %q, %v; want the problem alone", st.GetHealthy(), st.GetProblems(),
+			st.GetWarnings(), err)
 	}
 	q, err := r.admin.CheckQuorum(t.Context(), &sentinelv1.CheckQuorumRequest{Name: "m"})
 	if err != nil || !q.GetOk() {
@@ -102,16 +112,20 @@ func TestAPausedMasterIsNotHealthy(t *testing.T) {
 	r.monitor(t, "m", "10.0.0.1")
 	r.replica(t, "10.0.0.2")
 	r.reached(t, "run1")
-	if _, err := r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m", Reason: "disks"}); err != nil {
+	if _, err := r.admin.PauseMaster(t.Context(),
+		&sentinelv1.PauseMasterRequest{Name: "m", Reason: "disks"}); err != nil {
 		t.Fatal(err)
 	}
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if err != nil || st.GetHealthy() || !strings.Contains(strings.Join(st.GetProblems(), "; "), "disks") {
-		t.Errorf("got %t %q, %v; want no error, healthy false, %q in it", st.GetHealthy(), st.GetProblems(), err, "disks")
+		t.Errorf("got %t %q, %v; want no error, healthy false, %q in it", st.GetHealthy(),
+			st.GetProblems(), err, "disks")
 	}
 	q, err := r.admin.CheckQuorum(t.Context(), &sentinelv1.CheckQuorumRequest{Name: "m"})
-	if err != nil || q.GetOk() || !q.GetQuorumReachable() || len(q.GetBlockers()) != 1 || q.GetBlockers()[0].GetCode() != "paused" {
-		t.Errorf("got %v, %v; want no error, ok false, quorum reachable true, number of blockers 1, code paused", q, err)
+	if err != nil || q.GetOk() || !q.GetQuorumReachable() || len(q.GetBlockers()) != 1 ||
+		q.GetBlockers()[0].GetCode() != "paused" {
+		t.Errorf("got %v, %v; want no error, ok false, quorum reachable true, number of blockers 1, code paused", q,
+			err)
 	}
 	_, err = r.admin.CheckQuorum(t.Context(), &sentinelv1.CheckQuorumRequest{Name: "none"})
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND)
@@ -129,7 +143,9 @@ func TestANodeThatDoesNotProbeIsAProblem(t *testing.T) {
 	asked.node.Set(func(b *fakenode.Behavior) {
 		b.Status.Heard, b.Peers = []string{"a-1", "b-1"}, map[string]*grpc.ClientConn{"b-1": blind.conn}
 	})
-	blind.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", "b-1", "b" })
+	blind.node.Set(func(b *fakenode.Behavior) {
+		b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", "b-1", "b"
+	})
 	st, err := asked.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	const want = "node b has no response yet from 1 of 1 masters, and would not detect their failure"
 	if err != nil || st.GetHealthy() || !slices.Equal(st.GetProblems(), []string{want}) {

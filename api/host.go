@@ -24,7 +24,10 @@ const resolveTimeout = time.Second
 // DrainHost moves all masters off a host and puts its instances into maintenance mode. It streams
 // one result per instance. The node that receives the request runs the drain. Every step is
 // idempotent, so a drain survives the loss of the leader, and an interrupted drain can be repeated.
-func (s *adminService) DrainHost(req *sentinelv1.DrainHostRequest, stream grpc.ServerStreamingServer[sentinelv1.DrainHostResponse]) error {
+func (s *adminService) DrainHost(
+	req *sentinelv1.DrainHostRequest,
+	stream grpc.ServerStreamingServer[sentinelv1.DrainHostResponse],
+) error {
 	if err := validateDrainRequest(req); err != nil {
 		return err
 	}
@@ -90,7 +93,10 @@ func validateDrainRequest(req *sentinelv1.DrainHostRequest) error {
 
 // UndrainHost ends the maintenance of every instance on a host. If the request has a reason, only
 // maintenances with that reason end.
-func (s *adminService) UndrainHost(ctx context.Context, req *sentinelv1.UndrainHostRequest) (*sentinelv1.UndrainHostResponse, error) {
+func (s *adminService) UndrainHost(
+	ctx context.Context,
+	req *sentinelv1.UndrainHostRequest,
+) (*sentinelv1.UndrainHostResponse, error) {
 	st, on, err := s.resolveHost(ctx, req.GetHost())
 	if err != nil {
 		return nil, err
@@ -133,7 +139,8 @@ func noInstancesOnHost(name string) *apierror.Error {
 // the name resolves to. A failed lookup is not an error, because instances can still match by name.
 func (s *adminService) resolveHost(ctx context.Context, name string) (*raftfsm.State, drain.Host, error) {
 	if _, err := raftfsm.NewAddr(name, 1); err != nil {
-		return nil, nil, apierror.Invalid("host: %s: expected an IP address or a host name, without a port", apierror.Echo(name))
+		return nil, nil,
+			apierror.Invalid("host: %s: expected an IP address or a host name, without a port", apierror.Echo(name))
 	}
 	ctx, cancel := withCallDeadline(ctx)
 	defer cancel()

@@ -24,7 +24,12 @@ type interceptor struct {
 
 // unary authorizes a unary RPC, sets its deadline, and either handles it or forwards it to the
 // leader.
-func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+func (i *interceptor) unary(
+	ctx context.Context,
+	req any,
+	info *grpc.UnaryServerInfo,
+	handle grpc.UnaryHandler,
+) (any, error) {
 	ctx, err := i.auth.authorize(ctx, info.FullMethod)
 	if err != nil {
 		return nil, err
@@ -40,7 +45,12 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 
 // stream authorizes a streaming RPC and enforces the stream limit of its connection. A server
 // stream ends when its user loses the permission for it.
-func (i *interceptor) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+func (i *interceptor) stream(
+	srv any,
+	ss grpc.ServerStream,
+	info *grpc.StreamServerInfo,
+	handle grpc.StreamHandler,
+) error {
 	ctx, err := i.auth.authorize(ss.Context(), info.FullMethod)
 	if err != nil {
 		return err

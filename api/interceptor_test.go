@@ -19,7 +19,8 @@ func TestLargeAnswerOfTheLeader(t *testing.T) {
 	leader.replica(t, "10.0.0.2")
 	leader.policy.blockers = []Blocker{{Code: "paused", Detail: strings.Repeat("x", 10_000*maxReason)}}
 	follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", leader.conn })
-	got, err := follower.admin.CheckFailovers(t.Context(), &sentinelv1.CheckFailoversRequest{}, grpc.MaxCallRecvMsgSize(maxForwardedBytes))
+	got, err := follower.admin.CheckFailovers(t.Context(), &sentinelv1.CheckFailoversRequest{},
+		grpc.MaxCallRecvMsgSize(maxForwardedBytes))
 	if size := proto.Size(got); err != nil || size <= maxMessageBytes {
 		t.Errorf("got %d bytes, %v; want more than %d", size, err, maxMessageBytes)
 	}

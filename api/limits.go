@@ -89,7 +89,8 @@ func (d *limitedCredentials) ServerHandshake(raw net.Conn) (net.Conn, transport.
 	if err != nil {
 		return conn, info, err
 	}
-	node := limiter.fromNode != nil && limiter.fromNode(peer.NewContext(context.Background(), &peer.Peer{Addr: raw.RemoteAddr(), AuthInfo: info}))
+	node := limiter.fromNode != nil &&
+		limiter.fromNode(peer.NewContext(context.Background(), &peer.Peer{Addr: raw.RemoteAddr(), AuthInfo: info}))
 	switch {
 	case node:
 		limiter.clients.remove(raw)
@@ -229,7 +230,8 @@ func (s *streamCounter) acquire(from string) (leave func(), err error) {
 	defer s.mu.Unlock()
 	if s.byAddr[from] >= maxStreams {
 		return nil, apierror.New(codes.ResourceExhausted, sentinelv1.ErrorReason_ERROR_REASON_TOO_MANY,
-			"this connection has reached its limit of %d watches and other streams; open another connection", maxStreams)
+			"this connection has reached its limit of %d watches and other streams; open another connection",
+			maxStreams)
 	}
 	s.byAddr[from]++
 	return func() {

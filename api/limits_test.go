@@ -61,7 +61,8 @@ func TestBoundsOfGRPC(t *testing.T) {
 				for range places {
 					r.server.conns.clients.add(&fakeConn{})
 				}
-			}, listMasters, codes.Unavailable, "this node has reached its limit of 3 connections; nothing was changed. Try another node",
+			}, listMasters, codes.Unavailable,
+			"this node has reached its limit of 3 connections; nothing was changed. Try another node",
 		},
 		"one connection less": {
 			func(_ *testing.T, r *harness) {
@@ -70,7 +71,10 @@ func TestBoundsOfGRPC(t *testing.T) {
 				}
 			}, listMasters, codes.OK, "",
 		},
-		"streams":                  {watchTimes(maxStreams), watchOnce, codes.ResourceExhausted, "this connection has reached its limit of 1000 watches and other streams; open another connection"},
+		"streams": {
+			watchTimes(maxStreams), watchOnce, codes.ResourceExhausted,
+			"this connection has reached its limit of 1000 watches and other streams; open another connection",
+		},
 		"one stream less":          {watchTimes(maxStreams - 1), watchOnce, codes.OK, ""},
 		"a look-up beside streams": {watchTimes(maxStreams), listMasters, codes.OK, ""},
 		"message": {nil, func(ctx context.Context, r *harness) error {
@@ -174,7 +178,8 @@ func TestNodesAreAlwaysLetIn(t *testing.T) {
 			}
 			_, info, err := s.Credentials(insecure.NewCredentials()).ServerHandshake(conn)
 			if _, beyond := info.(overLimitInfo); err != nil || beyond != (most == 0 && !node) {
-				t.Errorf("node %v, %d places: got %T, %v; want the surplus mark for a client without a place alone", node, most, info, err)
+				t.Errorf("node %v, %d places: got %T, %v; want the surplus mark for a client without a place alone",
+					node, most, info, err)
 			}
 			if n := s.Connections(); (n == 1) != (most == 1 && !node) {
 				t.Errorf("node %v, %d places: %d connections of callers are counted", node, most, n)
@@ -221,7 +226,8 @@ func TestFewWithoutAPlace(t *testing.T) {
 		time.Sleep(overLimitGrace)
 		synctest.Wait()
 		if !first[0].(*fakeConn).gone || s.conns.overLimit.rejecting != 0 || len(s.conns.overLimit.handshaking) != 0 {
-			t.Errorf("after %v: closed %v, %d told, %d greeting; want it closed and none", overLimitGrace, first[0].(*fakeConn).gone, s.conns.overLimit.rejecting, len(s.conns.overLimit.handshaking))
+			t.Errorf("after %v: closed %v, %d told, %d greeting; want it closed and none", overLimitGrace,
+				first[0].(*fakeConn).gone, s.conns.overLimit.rejecting, len(s.conns.overLimit.handshaking))
 		}
 	})
 }

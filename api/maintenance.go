@@ -25,7 +25,10 @@ type maintenanceManager struct {
 
 // StartMaintenance puts a replica into maintenance mode. A request with the same reason and expiry
 // as the existing maintenance changes nothing, regardless of the caller.
-func (s *adminService) StartMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error) {
+func (s *adminService) StartMaintenance(
+	ctx context.Context,
+	req *sentinelv1.StartMaintenanceRequest,
+) (*sentinelv1.StartMaintenanceResponse, error) {
 	until, err := maintenanceExpiry(req.GetReason(), req.GetDurationMs())
 	if err != nil {
 		return nil, err
@@ -54,9 +57,14 @@ func (mm *maintenanceManager) start(
 		return nil, err
 	}
 	if in.Addr == m.Address {
-		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
+		return nil, apierror.New(
+			codes.FailedPrecondition,
+			sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
 			"%s is the master of %s and would not be monitored in maintenance mode; nothing was changed. Switch over first: sentinelctl switchover %s",
-			in.Addr, m.Name, text.Args(m.Name))
+			in.Addr,
+			m.Name,
+			text.Args(m.Name),
+		)
 	}
 	wanted := maintenanceTerms{req.GetReason(), until}
 	if p := in.Maintenance; p != nil {
@@ -90,7 +98,8 @@ func (mm *maintenanceManager) start(
 	}
 	mm.committer.logChange(ctx, "maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.StartMaintenanceResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: mm.committer.masterAfter(out, m.Name),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Master: mm.committer.masterAfter(out, m.Name),
 	}, nil
 }
 
@@ -115,12 +124,18 @@ func extendExisting(existing, requested maintenanceTerms) maintenanceTerms {
 
 // EndMaintenance takes an instance out of maintenance mode. If the request has a reason, a
 // maintenance with a different reason is not changed.
-func (s *adminService) EndMaintenance(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
+func (s *adminService) EndMaintenance(
+	ctx context.Context,
+	req *sentinelv1.EndMaintenanceRequest,
+) (*sentinelv1.EndMaintenanceResponse, error) {
 	return RetryStale(func() (*sentinelv1.EndMaintenanceResponse, error) { return s.maintenance.end(ctx, req) })
 }
 
 // end makes one attempt at EndMaintenance.
-func (mm *maintenanceManager) end(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
+func (mm *maintenanceManager) end(
+	ctx context.Context,
+	req *sentinelv1.EndMaintenanceRequest,
+) (*sentinelv1.EndMaintenanceResponse, error) {
 	base, m, in, err := mm.reader.findInstance(ctx, req.GetInstance())
 	if err != nil {
 		return nil, err
@@ -138,7 +153,8 @@ func (mm *maintenanceManager) end(ctx context.Context, req *sentinelv1.EndMainte
 	}
 	mm.committer.logChange(ctx, "end of maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.EndMaintenanceResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: mm.committer.masterAfter(out, m.Name),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Master: mm.committer.masterAfter(out, m.Name),
 	}, nil
 }
 
@@ -156,7 +172,8 @@ func maintenanceExpiry(reason string, durationMs int64) (int64, error) {
 	}
 	switch {
 	case durationMs < 0 || durationMs > maxPause.Milliseconds():
-		return 0, apierror.Invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 for no time limit", durationMs)
+		return 0, apierror.Invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 for no time limit",
+			durationMs)
 	case durationMs == 0:
 		return 0, nil
 	}

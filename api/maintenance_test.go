@@ -80,17 +80,21 @@ func (p *willing) Begin(_ context.Context, o Order) (raftfsm.Result, error) {
 	default:
 	}
 	m, _ := p.n.State().Master(o.Master)
-	res, err := p.n.Commit(&raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
-		Master: m.Name, Generation: m.Generation, OperationId: o.OperationID, Kind: o.Kind, MaxWaitMs: o.MaxWait.Milliseconds(),
-		From: m.Address.Proto(), Candidate: o.To.Proto(), OldOffset: -1, Reason: "ordered",
-	}}})
+	res, err := p.n.Commit(
+		&raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
+			Master: m.Name, Generation: m.Generation, OperationId: o.OperationID, Kind: o.Kind,
+			MaxWaitMs: o.MaxWait.Milliseconds(),
+			From:      m.Address.Proto(), Candidate: o.To.Proto(), OldOffset: -1, Reason: "ordered",
+		}}},
+	)
 	if err != nil || res.Err() != nil {
 		return res, err
 	}
 	end := &raftlogv1.EndFailover{Master: m.Name, Epoch: res.Epoch, Outcome: raftfsm.OutcomeCompleted}
 	if p.rollBack {
 		end.Outcome, end.Reason = raftfsm.OutcomeAborted, "the candidate stood still"
-	} else if _, err := p.n.Commit(&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
+	} else if _,
+		err := p.n.Commit(&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
 		Master: m.Name, Epoch: res.Epoch, From: m.Address.Proto(), To: o.To.Proto(),
 	}}}); err != nil {
 		return res, err
@@ -113,7 +117,8 @@ func drainHarness(t *testing.T, groups map[string][]string, alter ...func(*Optio
 	r.node.SetFeatureLevel(t, raftfsm.Level)
 	for name, hosts := range groups {
 		_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
-			Name: name, Address: addr(hosts[0], portOf(name)), Options: &sentinelv1.MasterOptions{Quorum: new(int32(2))},
+			Name: name, Address: addr(hosts[0], portOf(name)),
+			Options: &sentinelv1.MasterOptions{Quorum: new(int32(2))},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -122,7 +127,8 @@ func drainHarness(t *testing.T, groups map[string][]string, alter ...func(*Optio
 		for _, h := range hosts[1:] {
 			r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 				Master: name, Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{
-					Address: &raftlogv1.Address{Host: h, Port: portOf(name)}, Role: raftfsm.RoleReplica, RunId: name + h,
+					Address: &raftlogv1.Address{Host: h, Port: portOf(name)}, Role: raftfsm.RoleReplica,
+					RunId: name + h,
 				}},
 			}}})
 		}
@@ -141,7 +147,9 @@ func (r *harness) maintained(name, host string) *raftfsm.Pause {
 
 func TestStartMaintenance(t *testing.T) {
 	r, policy := drainHarness(t, map[string][]string{"m": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}})
-	start := func(host string, alter func(*sentinelv1.StartMaintenanceRequest)) (*sentinelv1.StartMaintenanceResponse, error) {
+	start := func(host string, alter func(*sentinelv1.StartMaintenanceRequest)) (*sentinelv1.StartMaintenanceResponse,
+		error,
+	) {
 		q := &sentinelv1.StartMaintenanceRequest{Instance: addr(host, 6379), Reason: "new memory"}
 		if alter != nil {
 			alter(q)
@@ -156,9 +164,15 @@ func TestStartMaintenance(t *testing.T) {
 	}{
 		{"10.0.0.9", nil, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND},
 		{"10.0.0.1", nil, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA},
-		{"10.0.0.1", func(q *sentinelv1.StartMaintenanceRequest) { q.Force = true }, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA},
-		{"10.0.0.2", func(q *sentinelv1.StartMaintenanceRequest) { q.DurationMs = -1 }, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT},
-		{"10.0.0.2", func(q *sentinelv1.StartMaintenanceRequest) { q.Reason = "a\nb" }, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT},
+		{"10.0.0.1", func(q *sentinelv1.StartMaintenanceRequest) {
+			q.Force = true
+		}, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA},
+		{"10.0.0.2", func(q *sentinelv1.StartMaintenanceRequest) {
+			q.DurationMs = -1
+		}, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT},
+		{"10.0.0.2", func(q *sentinelv1.StartMaintenanceRequest) {
+			q.Reason = "a\nb"
+		}, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT},
 		{"", nil, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT},
 	} {
 		_, err := start(c.host, c.alter)
@@ -173,18 +187,22 @@ func TestStartMaintenance(t *testing.T) {
 		t.Fatalf("got %v, %v; want no error, changed true", first, err)
 	}
 	p := r.maintained("m", "10.0.0.2")
-	if p == nil || p.Actor == "" || p.Reason != "new memory" || time.Until(time.UnixMilli(p.UntilMs)).Round(time.Minute) != time.Minute {
+	if p == nil || p.Actor == "" || p.Reason != "new memory" ||
+		time.Until(time.UnixMilli(p.UntilMs)).Round(time.Minute) != time.Minute {
 		t.Errorf("got %+v; want one with actor not empty, reason new memory", p)
 	}
 	result := first.GetMaster().GetInstances()[1].GetMaintenance()
-	if result.GetReason() != "new memory" || result.GetActor() != p.Actor || result.GetUntil() == nil || result.GetSince() == nil {
+	if result.GetReason() != "new memory" || result.GetActor() != p.Actor || result.GetUntil() == nil ||
+		result.GetSince() == nil {
 		t.Errorf("got maintenance %v, want reason, actor, begin and end", result)
 	}
-	if more, err := start("10.0.0.2", nil); err != nil || !more.GetChanged() || r.maintained("m", "10.0.0.2").UntilMs != 0 {
+	if more, err := start("10.0.0.2", nil); err != nil || !more.GetChanged() ||
+		r.maintained("m", "10.0.0.2").UntilMs != 0 {
 		t.Errorf("without an end: got %v, %v; want no error, changed true, until ms 0", more, err)
 	}
 	proposed := r.node.proposed()
-	if again, err := start("10.0.0.2", nil); err != nil || again.GetChanged() || again.GetMaster() == nil || r.node.proposed() != proposed {
+	if again, err := start("10.0.0.2", nil); err != nil || again.GetChanged() || again.GetMaster() == nil ||
+		r.node.proposed() != proposed {
 		t.Errorf("again: got %v, %v; want no error, changed false, master, proposed %v", again, err, proposed)
 	}
 	_, err = start("10.0.0.3", nil)
@@ -195,7 +213,8 @@ func TestStartMaintenance(t *testing.T) {
 	}
 	policy.sick["10.0.0.3"] = false
 	end := &sentinelv1.EndMaintenanceRequest{Instance: addr("10.0.0.3", 6379)}
-	if done, err := r.admin.EndMaintenance(t.Context(), end); err != nil || !done.GetChanged() || r.maintained("m", "10.0.0.3") != nil {
+	if done, err := r.admin.EndMaintenance(t.Context(), end); err != nil || !done.GetChanged() ||
+		r.maintained("m", "10.0.0.3") != nil {
 		t.Errorf("got %v, %v; want no error, changed true", done, err)
 	}
 	if done, err := r.admin.EndMaintenance(t.Context(), end); err != nil || done.GetChanged() {
@@ -213,7 +232,13 @@ func TestStartMaintenance(t *testing.T) {
 // concurrent host drains.
 func TestTheLastReplicaIsNotTakenTwice(t *testing.T) {
 	group := map[string][]string{"m": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}}
-	other := &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: &raftlogv1.Address{Host: "10.0.0.3", Port: 6379}, Reason: "another's"}}}
+	other := &raftlogv1.Command{
+		Op: &raftlogv1.Command_Maintain{
+			Maintain: &raftlogv1.Maintain{
+				Instance: &raftlogv1.Address{Host: "10.0.0.3", Port: 6379}, Reason: "another's",
+			},
+		},
+	}
 	t.Run("one by one", func(t *testing.T) {
 		r, p := drainHarness(t, group)
 		p.explained = func(n int32) {
@@ -245,7 +270,9 @@ func TestTheLastReplicaIsNotTakenTwice(t *testing.T) {
 		r, p := drainHarness(t, group)
 		p.explained = func(n int32) {
 			if n < maxAttempts {
-				r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: fmt.Sprint(n)}}})
+				r.node.MustCommit(t, &raftlogv1.Command{
+					Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: fmt.Sprint(n)}},
+				})
 			}
 		}
 		q := &sentinelv1.StartMaintenanceRequest{Instance: addr("10.0.0.2", 6379), Reason: "new memory"}
@@ -325,7 +352,8 @@ func TestDrainHost(t *testing.T) {
 			t.Errorf("the master of %s is on the drained host, want it elsewhere", m.Name)
 		}
 	}
-	if m, _ := r.node.State().Master("here"); m.History[0].OperationID != "d1-here" || m.History[0].Kind != raftfsm.KindPlanned {
+	if m, _ := r.node.State().Master("here"); m.History[0].OperationID != "d1-here" ||
+		m.History[0].Kind != raftfsm.KindPlanned {
 		t.Errorf("got %+v; want operation id d1-here, kind %v", m.History[0], raftfsm.KindPlanned)
 	}
 	if p := r.maintained("here", "10.0.0.1"); p == nil || p.Reason != "kernel" {
@@ -333,11 +361,13 @@ func TestDrainHost(t *testing.T) {
 	}
 	orders := policy.orders.Load()
 	got, err = r.drained(t, q)
-	if err != nil || policy.orders.Load() != orders || slices.ContainsFunc(got, func(l string) bool { return strings.HasSuffix(l, "changed") }) {
+	if err != nil || policy.orders.Load() != orders ||
+		slices.ContainsFunc(got, func(l string) bool { return strings.HasSuffix(l, "changed") }) {
 		t.Errorf("again: got %v, %v; want no error, load %v", got, err, orders)
 	}
 	other := &sentinelv1.UndrainHostRequest{Host: "10.0.0.1", Reason: new("host shutdown")}
-	if resp, err := r.admin.UndrainHost(t.Context(), other); err != nil || resp.GetChanged() || r.maintained("here", "10.0.0.1") == nil {
+	if resp, err := r.admin.UndrainHost(t.Context(), other); err != nil || resp.GetChanged() ||
+		r.maintained("here", "10.0.0.1") == nil {
 		t.Errorf("undrained for another reason: got %v, %v; want no error, changed false", resp, err)
 	}
 	un := &sentinelv1.UndrainHostRequest{Host: "10.0.0.1", Reason: new("kernel")}
@@ -369,15 +399,27 @@ func TestDrainKeepsAnExistingMaintenance(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, _ := drainHarness(t, map[string][]string{"m": {"10.0.0.2", "10.0.0.1", "10.0.0.3"}})
-			r.node.MustCommit(t, &raftlogv1.Command{Header: &raftlogv1.Header{Actor: "bob"}, Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
-				Instance: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}, Reason: "new memory", UntilMs: c.until,
-			}}})
+			r.node.MustCommit(
+				t,
+				&raftlogv1.Command{
+					Header: &raftlogv1.Header{Actor: "bob"},
+					Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
+						Instance: &raftlogv1.Address{
+							Host: "10.0.0.1",
+							Port: 6379,
+						},
+						Reason:  "new memory",
+						UntilMs: c.until,
+					}},
+				},
+			)
 			was := *r.maintained("m", "10.0.0.1")
 			want := "m 10.0.0.1 in maintenance"
 			if !c.stands {
 				want += " changed"
 			}
-			got, err := r.drained(t, &sentinelv1.DrainHostRequest{Host: "10.0.0.1", Reason: "kernel", DurationMs: c.duration})
+			got, err := r.drained(t,
+				&sentinelv1.DrainHostRequest{Host: "10.0.0.1", Reason: "kernel", DurationMs: c.duration})
 			if err != nil || !slices.Equal(got, []string{want}) {
 				t.Errorf("%q, %v; want %q", got, err, want)
 			}
@@ -421,7 +463,9 @@ func TestDrainHostRefusals(t *testing.T) {
 		}, []string{"m 10.0.0.1: best..."}},
 		// The host's name resolves to two instances of m, the best replica among them.
 		{"host-1.example", map[string][]string{"m": {"10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4"}}, func(r *harness, _ *willing) {
-			r.server.admin.lookupHost = func(context.Context, string) ([]string, error) { return []string{"10.0.0.1", "::ffff:10.0.0.2"}, nil }
+			r.server.admin.lookupHost = func(context.Context, string) ([]string, error) {
+				return []string{"10.0.0.1", "::ffff:10.0.0.2"}, nil
+			}
 		}, []string{"m 10.0.0.1 to 10.0.0.3 in maintenance changed", "m 10.0.0.2 in maintenance changed"}},
 		{"nobody elsewhere", map[string][]string{"m": {"10.0.0.1"}}, nil, []string{"m 10.0.0.1: no..."}},
 	} {
@@ -446,18 +490,34 @@ func TestDrainHostRefusals(t *testing.T) {
 		code   codes.Code
 		reason sentinelv1.ErrorReason
 	}{
-		{&sentinelv1.DrainHostRequest{Host: "10.9.9.9"}, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND},
-		{&sentinelv1.DrainHostRequest{Host: ""}, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT},
-		{&sentinelv1.DrainHostRequest{Host: "10.0.0.1:6379"}, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT},
-		{&sentinelv1.DrainHostRequest{Host: "10.0.0.1", RequestId: strings.Repeat("x", 65)}, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT},
-		{&sentinelv1.DrainHostRequest{Host: "10.0.0.1", MaxWaitMs: 1}, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT},
+		{
+			&sentinelv1.DrainHostRequest{Host: "10.9.9.9"}, codes.NotFound,
+			sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
+		},
+		{
+			&sentinelv1.DrainHostRequest{Host: ""}, codes.InvalidArgument,
+			sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+		},
+		{
+			&sentinelv1.DrainHostRequest{Host: "10.0.0.1:6379"}, codes.InvalidArgument,
+			sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+		},
+		{
+			&sentinelv1.DrainHostRequest{Host: "10.0.0.1", RequestId: strings.Repeat("x", 65)}, codes.InvalidArgument,
+			sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+		},
+		{
+			&sentinelv1.DrainHostRequest{Host: "10.0.0.1", MaxWaitMs: 1}, codes.InvalidArgument,
+			sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+		},
 	} {
 		_, err := r.drained(t, c.q)
 		wantError(t, err, c.code, c.reason)
 	}
 	_, err := r.admin.UndrainHost(t.Context(), &sentinelv1.UndrainHostRequest{Host: "10.9.9.9"})
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND)
-	if a, b := drain.OperationID("r", strings.Repeat("n", 128)), drain.OperationID("r", strings.Repeat("n", 127)+"m"); a == b || len(a) > 128 {
+	if a, b := drain.OperationID("r", strings.Repeat("n", 128)), drain.OperationID("r",
+		strings.Repeat("n", 127)+"m"); a == b || len(a) > 128 {
 		t.Errorf("got %q and %q; want at most 128 bytes each", a, b)
 	}
 }

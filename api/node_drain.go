@@ -16,18 +16,24 @@ const handoverTimeout = 2 * time.Second
 
 // DrainNode makes a member give up leadership and stay a follower. Another voter that can become
 // the leader must be reachable.
-func (s *clusterService) DrainNode(ctx context.Context, req *sentinelv1.DrainNodeRequest) (*sentinelv1.DrainNodeResponse, error) {
+func (s *clusterService) DrainNode(
+	ctx context.Context,
+	req *sentinelv1.DrainNodeRequest,
+) (*sentinelv1.DrainNodeResponse, error) {
 	if err := checkText("reason", req.GetReason(), maxReason); err != nil {
 		return nil, err
 	}
-	out, v, err := s.commitNodeDrain(ctx, req.GetNode(), &raftlogv1.DrainNode{Reason: req.GetReason()}, req.GetValidateOnly())
+	out, v, err := s.commitNodeDrain(ctx, req.GetNode(), &raftlogv1.DrainNode{Reason: req.GetReason()},
+		req.GetValidateOnly())
 	if err != nil {
 		return nil, err
 	}
 	if !req.GetValidateOnly() {
 		s.awaitHandover(ctx, v.ID)
 	}
-	resp := &sentinelv1.DrainNodeResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}
+	resp := &sentinelv1.DrainNodeResponse{
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+	}
 	if leader := s.node.Status().LeaderID; leader != "" {
 		resp.LeaderNodeId = out.st.NodeName(leader)
 	}
@@ -35,17 +41,27 @@ func (s *clusterService) DrainNode(ctx context.Context, req *sentinelv1.DrainNod
 }
 
 // UndrainNode allows a member to become the leader again.
-func (s *clusterService) UndrainNode(ctx context.Context, req *sentinelv1.UndrainNodeRequest) (*sentinelv1.UndrainNodeResponse, error) {
+func (s *clusterService) UndrainNode(
+	ctx context.Context,
+	req *sentinelv1.UndrainNodeRequest,
+) (*sentinelv1.UndrainNodeResponse, error) {
 	out, _, err := s.commitNodeDrain(ctx, req.GetNode(), &raftlogv1.DrainNode{End: true}, req.GetValidateOnly())
 	if err != nil {
 		return nil, err
 	}
-	return &sentinelv1.UndrainNodeResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
+	return &sentinelv1.UndrainNodeResponse{
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+	}, nil
 }
 
 // commitNodeDrain commits c, which starts or ends a drain, for the named member. It also returns
 // that member.
-func (s *clusterService) commitNodeDrain(ctx context.Context, name string, c *raftlogv1.DrainNode, validate bool) (commitResult, raftfsm.Server, error) {
+func (s *clusterService) commitNodeDrain(
+	ctx context.Context,
+	name string,
+	c *raftlogv1.DrainNode,
+	validate bool,
+) (commitResult, raftfsm.Server, error) {
 	if name == "" {
 		return commitResult{}, raftfsm.Server{}, apierror.Invalid("node: a node id or Raft id is required")
 	}

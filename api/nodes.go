@@ -19,7 +19,10 @@ const memberStatusTimeout = 500 * time.Millisecond
 
 // ListNodes lists the members in Raft ID order, each with the status that it currently reports.
 // With LOCAL consistency it works without a leader.
-func (s *clusterService) ListNodes(ctx context.Context, req *sentinelv1.ListNodesRequest) (*sentinelv1.ListNodesResponse, error) {
+func (s *clusterService) ListNodes(
+	ctx context.Context,
+	req *sentinelv1.ListNodesRequest,
+) (*sentinelv1.ListNodesResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
@@ -28,7 +31,8 @@ func (s *clusterService) ListNodes(ctx context.Context, req *sentinelv1.ListNode
 	var wg sync.WaitGroup
 	var contacts map[string]Contact
 	wg.Go(func() { contacts = s.leaderContacts(ctx, req.GetConsistency()) })
-	statuses, _ := s.reporter.memberStatuses(ctx, st, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	statuses, _ := s.reporter.memberStatuses(ctx, st,
+		&sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	own, _ := s.reporter.localStatus(false, nil)
 	statuses[own.GetRaftId()] = own
 	wg.Wait()

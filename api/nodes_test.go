@@ -27,33 +27,49 @@ func (r *harness) at(t *testing.T, id string, port uint32) {
 // omits the status of a member that is unreachable or responds with another identity.
 func TestNodesSayWhatEachAloneKnows(t *testing.T) {
 	leader := newHarness(t, func(o *Options) { o.Fleet = fakeFleet{"10.0.0.1:6379": {}, "10.0.0.2:6379": {}} })
-	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Term, b.Status.CommitIndex, b.Status.AppliedIndex = 7, 1000, 998 })
+	leader.node.Set(func(b *fakenode.Behavior) {
+		b.Status.Term, b.Status.CommitIndex, b.Status.AppliedIndex = 7, 1000, 998
+	})
 	other := newHarness(t)
-	other.node.Set(func(b *fakenode.Behavior) { b.Status.RaftID, b.Status.NodeID, b.Status.Role = "z-1", "z", "follower" })
+	other.node.Set(func(b *fakenode.Behavior) {
+		b.Status.RaftID, b.Status.NodeID, b.Status.Role = "z-1", "z", "follower"
+	})
 	asked := newHarness(t)
 	asked.at(t, "a", 1)
 	asked.at(t, "c", 3)
 	asked.node.Set(func(b *fakenode.Behavior) {
-		b.Status.RaftID, b.Status.NodeID, b.Status.Role, b.Status.LeaderID, b.Status.LastContact = "b-1", "b", "follower", "", -1
+		b.Status.RaftID, b.Status.NodeID, b.Status.Role, b.Status.LeaderID, b.Status.LastContact = "b-1", "b",
+			"follower", "", -1
 		b.Status.Term, b.Status.CommitIndex, b.Status.AppliedIndex = 6, 900, 900
 		b.Peers = map[string]*grpc.ClientConn{"a-1": leader.conn, "c-1": other.conn}
 	})
 	asked.server.reader.createdAt = time.Now().Add(-time.Minute)
-	resp, err := asked.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	resp, err := asked.cluster.ListNodes(t.Context(),
+		&sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil || len(resp.GetNodes()) != 3 {
 		t.Fatalf("got %v, %v; want no error, number of nodes 3", resp, err)
 	}
 	na, nb, nc := resp.GetNodes()[0], resp.GetNodes()[1], resp.GetNodes()[2]
-	if na.GetRole() != sentinelv1.NodeRole_NODE_ROLE_LEADER || na.GetTerm() != 7 || na.GetAppliedIndex() != 998 || na.LagEntries == nil ||
+	if na.GetRole() != sentinelv1.NodeRole_NODE_ROLE_LEADER || na.GetTerm() != 7 || na.GetAppliedIndex() != 998 ||
+		na.LagEntries == nil ||
 		na.GetLagEntries() != 2 || na.GetInstancesProbed() != 2 || na.UptimeMs == nil || na.GetUptimeMs() > 30000 {
-		t.Errorf("a: got %v; want role %v, term 7, applied index 998, lag entries, lag entries 2, instances probed 2, uptime ms, uptime ms at most 30000", na, sentinelv1.NodeRole_NODE_ROLE_LEADER)
+		t.Errorf(
+			"a: got %v; want role %v, term 7, applied index 998, lag entries, lag entries 2, instances probed 2, uptime ms, uptime ms at most 30000",
+			na,
+			sentinelv1.NodeRole_NODE_ROLE_LEADER,
+		)
 	}
-	if nb.GetRole() != sentinelv1.NodeRole_NODE_ROLE_FOLLOWER || nb.GetTerm() != 6 || nb.GetLagEntries() != 100 || nb.InstancesProbed == nil ||
+	if nb.GetRole() != sentinelv1.NodeRole_NODE_ROLE_FOLLOWER || nb.GetTerm() != 6 || nb.GetLagEntries() != 100 ||
+		nb.InstancesProbed == nil ||
 		nb.GetUptimeMs() < 60000 {
 		t.Errorf("b: got %v, want what it reports itself", nb)
 	}
-	if nc.Role != nil || nc.Term != nil || nc.AppliedIndex != nil || nc.LagEntries != nil || nc.UptimeMs != nil || nc.InstancesProbed != nil {
-		t.Errorf("c, in whose place another answers: got %v; want no role, no term, no applied index, no lag entries, no uptime ms, no instances probed", nc)
+	if nc.Role != nil || nc.Term != nil || nc.AppliedIndex != nil || nc.LagEntries != nil || nc.UptimeMs != nil ||
+		nc.InstancesProbed != nil {
+		t.Errorf(
+			"c, in whose place another answers: got %v; want no role, no term, no applied index, no lag entries, no uptime ms, no instances probed",
+			nc,
+		)
 	}
 }
 
@@ -87,7 +103,8 @@ func TestDrainNode(t *testing.T) {
 		t.Fatalf("a dry run: got %v, %v; want no error, changed true, proposed %v", resp, err, before)
 	}
 	for _, changed := range []bool{true, false} {
-		if resp, err = r.drain(t, "b", "new disk"); err != nil || resp.GetChanged() != changed || resp.GetLeaderNodeId() != "a" {
+		if resp, err = r.drain(t, "b", "new disk"); err != nil || resp.GetChanged() != changed ||
+			resp.GetLeaderNodeId() != "a" {
 			t.Fatalf("%v, %v; want changed %v", resp, err, changed)
 		}
 	}
@@ -105,7 +122,8 @@ func TestDrainNode(t *testing.T) {
 	hears("a-1", "b-1")
 	_, err = r.drain(t, "a", "")
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
-	if want := "no voter other than node a is reachable and able to become the leader"; !strings.Contains(err.Error(), want) {
+	if want := "no voter other than node a is reachable and able to become the leader"; !strings.Contains(err.Error(),
+		want) {
 		t.Errorf("got %v; want %q in it", err, want)
 	}
 	hears("a-1", "b-1", "c-1")
@@ -148,14 +166,18 @@ func TestRemoveNodeKeepsQuorumsReachable(t *testing.T) {
 	}
 	err := remove(false)
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
-	if !strings.Contains(err.Error(), "2 voters would remain after removing node c, which is below the failover quorum of these masters: wide, wider, x and 1 more; nothing was changed") {
+	if !strings.Contains(
+		err.Error(),
+		"2 voters would remain after removing node c, which is below the failover quorum of these masters: wide, wider, x and 1 more; nothing was changed",
+	) {
 		t.Error(err)
 	}
 	r.node.raftErr = errRefused
 	err = remove(true)
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "lose its quorum: nothing was changed") {
-		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed, "lose its quorum: nothing was changed")
+		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed,
+			"lose its quorum: nothing was changed")
 	}
 	r.node.raftErr = nil
 	if err := remove(true); err != nil || len(r.node.removed) != 1 || r.node.removed[0] != "c-1" {
@@ -171,7 +193,8 @@ func TestRemoveNodeBesideAnother(t *testing.T) {
 	_, err := r.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "1 voter would remain after removing node c") {
-		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed, "1 voter would remain after removing node c")
+		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed,
+			"1 voter would remain after removing node c")
 	}
 }
 
@@ -198,7 +221,8 @@ func TestTransferLeadership(t *testing.T) {
 func (r *harness) monitorAt(t *testing.T, name string, quorum int32) {
 	t.Helper()
 	_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
-		Name: name, Address: addr(name+".example", 6379), Options: &sentinelv1.MasterOptions{Quorum: &quorum}, Force: true,
+		Name: name, Address: addr(name+".example", 6379),
+		Options: &sentinelv1.MasterOptions{Quorum: &quorum}, Force: true,
 	})
 	if err != nil {
 		t.Fatal(err)

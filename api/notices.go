@@ -35,9 +35,12 @@ type Notice struct {
 // SDOWN or authentication event is published only by the node that reported it.
 func Notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	out := translateEvent(st, self, e.Announced())
-	if m, ok := st.Master(e.Master); ok && (m.Quarantined(e.Instance) || e.Kind == raftfsm.EventQuarantineEnd && m.InMaintenance(e.Instance)) {
+	if m, ok := st.Master(e.Master); ok &&
+		(m.Quarantined(e.Instance) || e.Kind == raftfsm.EventQuarantineEnd && m.InMaintenance(e.Instance)) {
 		// These messages would make clients read from a replica that is out of service.
-		out = slices.DeleteFunc(out, func(n Notice) bool { return n.Channel == raftfsm.EventSDownEnd || n.Channel == raftfsm.EventSlave })
+		out = slices.DeleteFunc(out, func(n Notice) bool {
+			return n.Channel == raftfsm.EventSDownEnd || n.Channel == raftfsm.EventSlave
+		})
 	}
 	return out
 }
@@ -47,7 +50,9 @@ func Notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 func translateEvent(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	var out []Notice
 	add := func(channel, payload string) {
-		out = append(out, Notice{Channel: channel, Payload: payload, Master: e.Master, Warning: !nonWarningChannels[channel]})
+		out = append(out, Notice{
+			Channel: channel, Payload: payload, Master: e.Master, Warning: !nonWarningChannels[channel],
+		})
 	}
 	switch e.Kind {
 	case raftfsm.EventSDown, raftfsm.EventSDownEnd, raftfsm.EventAuth, raftfsm.EventAuthEnd:
@@ -84,14 +89,17 @@ func translateEvent(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	case raftfsm.EventSwitch:
 		// A Sentinel that did not run the failover learns of it from the one that did.
 		if by, known := st.Node(e.Actor); known && e.Actor != self {
-			add("+config-update-from", joinFields("sentinel", SentinelID(by.NodeID), hostPort(by.RESP), "@", e.Master, hostPort(e.From)))
+			add("+config-update-from",
+				joinFields("sentinel", SentinelID(by.NodeID), hostPort(by.RESP), "@", e.Master, hostPort(e.From)))
 		}
 		add(e.Kind, Payload(e))
 	case raftfsm.EventMaintenance, raftfsm.EventMaintenanceEnd:
 		add(e.Kind, Payload(e))
 		// Clients stop reading from a replica at +sdown and resume at -sdown. Maintenance is
 		// intentional, so these messages run no script.
-		down := map[string]string{raftfsm.EventMaintenance: raftfsm.EventSDown, raftfsm.EventMaintenanceEnd: raftfsm.EventSDownEnd}
+		down := map[string]string{
+			raftfsm.EventMaintenance: raftfsm.EventSDown, raftfsm.EventMaintenanceEnd: raftfsm.EventSDownEnd,
+		}
 		out = append(out, Notice{Channel: down[e.Kind], Payload: instanceDetails(e), Master: e.Master})
 	case raftfsm.EventQuarantine:
 		add(e.Kind, Payload(e))
@@ -121,7 +129,9 @@ func abortChannel(st *raftfsm.State, e raftfsm.Event) string {
 	switch {
 	case !watched:
 		return ""
-	case slices.ContainsFunc(m.History, func(f *raftfsm.Failover) bool { return f.Epoch == e.Epoch && f.Kind == raftfsm.KindPlanned }):
+	case slices.ContainsFunc(m.History, func(f *raftfsm.Failover) bool {
+		return f.Epoch == e.Epoch && f.Kind == raftfsm.KindPlanned
+	}):
 		return "-failover-abort-master-timeout"
 	}
 	return "-failover-abort-slave-timeout"
@@ -137,7 +147,8 @@ func nodeNotices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	for m := range st.Masters() {
 		out = append(out, Notice{
 			Channel: e.Kind, Master: m.Name,
-			Payload: joinFields("sentinel", SentinelID(e.Detail), hostPort(e.Instance), "@", m.Name, hostPort(st.Announced(m.Address))),
+			Payload: joinFields("sentinel", SentinelID(e.Detail), hostPort(e.Instance), "@", m.Name,
+				hostPort(st.Announced(m.Address))),
 		})
 	}
 	return out
@@ -145,9 +156,12 @@ func nodeNotices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 
 // nonWarningChannels has the channels whose messages do not run notification scripts.
 var nonWarningChannels = map[string]bool{
-	"+slave": true, "-slave": true, "+sentinel": true, "-sentinel": true, "+reboot": true, "+failover-state-send-slaveof-noone": true,
-	"+failover-state-wait-promotion": true, "+slave-reconf-sent": true, "+slave-reconf-inprog": true, "+slave-reconf-done": true,
-	"+convert-to-slave": true, "+fix-slave-config": true, "+role-change": true, "-role-change": true, "+failover-step": true,
+	"+slave": true, "-slave": true, "+sentinel": true, "-sentinel": true, "+reboot": true,
+	"+failover-state-send-slaveof-noone": true,
+	"+failover-state-wait-promotion":     true, "+slave-reconf-sent": true, "+slave-reconf-inprog": true,
+	"+slave-reconf-done": true,
+	"+convert-to-slave":  true, "+fix-slave-config": true, "+role-change": true, "-role-change": true,
+	"+failover-step": true,
 	"+feature-level": true, "+founded": true,
 }
 
@@ -170,7 +184,8 @@ func Payload(e raftfsm.Event) string {
 		return joinFields(instanceDetails(e), e.Detail)
 	case raftfsm.EventSDown, raftfsm.EventSDownEnd, raftfsm.EventODownEnd, raftfsm.EventUnmonitor, raftfsm.EventReset,
 		raftfsm.EventSlave, raftfsm.EventReboot, raftfsm.EventTryFailover, raftfsm.EventSelected, raftfsm.EventPromoted,
-		raftfsm.EventReconfDone, raftfsm.EventConvert, raftfsm.EventFix, raftfsm.EventFailoverEnd, raftfsm.EventFailoverTimeout:
+		raftfsm.EventReconfDone, raftfsm.EventConvert, raftfsm.EventFix, raftfsm.EventFailoverEnd,
+		raftfsm.EventFailoverTimeout:
 		// Clients parse these by position, so they would read a detail as part of an address.
 		return instanceDetails(e)
 	}

@@ -16,7 +16,10 @@ import (
 
 // WatchOperation streams the progress of a failover or switchover from this node's state, until the
 // operation finishes.
-func (s *adminService) WatchOperation(req *sentinelv1.WatchOperationRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchOperationResponse]) error {
+func (s *adminService) WatchOperation(
+	req *sentinelv1.WatchOperationRequest,
+	stream grpc.ServerStreamingServer[sentinelv1.WatchOperationResponse],
+) error {
 	id := req.GetOperationId()
 	if id == "" {
 		return apierror.Invalid("operation_id: a value is required")

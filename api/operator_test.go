@@ -23,7 +23,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-func (r *harness) tryMonitor(ctx context.Context, name, host string, force bool) (*sentinelv1.MonitorMasterResponse, error) {
+func (r *harness) tryMonitor(
+	ctx context.Context,
+	name, host string,
+	force bool,
+) (*sentinelv1.MonitorMasterResponse, error) {
 	return r.admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
 		Name: name, Address: addr(host, 6379), Options: &sentinelv1.MasterOptions{Quorum: proto.Int32(2)}, Force: force,
 	})
@@ -33,7 +37,9 @@ func (r *harness) tryMonitor(ctx context.Context, name, host string, force bool)
 // regardless of how its address is spelled.
 func TestOneInstanceInOneGroup(t *testing.T) {
 	master := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster, RunID: "run1"}}
-	replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica, RunID: "10.0.0.2", MasterHost: "10.0.0.1", MasterPort: 6379}}
+	replica := preflight.Inspection{
+		Info: &detector.Info{Role: raftfsm.RoleReplica, RunID: "10.0.0.2", MasterHost: "10.0.0.1", MasterPort: 6379},
+	}
 	r := newHarness(t, func(o *Options) {
 		o.Inspector = fakeInspector{"10.0.0.1:6379": master, "LOCALHOST:6379": master, "again:6379": replica}
 	})
@@ -61,7 +67,9 @@ func TestOneInstanceInOneGroup(t *testing.T) {
 // before any other check.
 func TestHostsThatNameNoMachine(t *testing.T) {
 	r := newHarness(t)
-	for _, host := range []string{"0.0.0.0", "::", "::ffff:0.0.0.0", "300.1.1.1", "127.1", "127.1.", "10.0.0.1.5", "1234"} {
+	for _, host := range []string{
+		"0.0.0.0", "::", "::ffff:0.0.0.0", "300.1.1.1", "127.1", "127.1.", "10.0.0.1.5", "1234",
+	} {
 		_, err := r.tryMonitor(t.Context(), "m", host, true)
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 		if !strings.Contains(err.Error(), host) {
@@ -94,12 +102,14 @@ func TestForcedLogin(t *testing.T) {
 	if err == nil || !strings.HasSuffix(err.Error(), ": nothing was changed"+apierror.ForceHint) {
 		t.Errorf("refused: got %v; want an error, %q at the end", err, ": nothing was changed"+apierror.ForceHint)
 	}
-	if got := apierror.MetaOf(err, apierror.WithoutHintKey); err != nil && got+apierror.ForceHint != status.Convert(err).Message() {
+	if got := apierror.MetaOf(err, apierror.WithoutHintKey); err != nil &&
+		got+apierror.ForceHint != status.Convert(err).Message() {
 		t.Errorf("refused: got metadata %q; want the message of %q without the hint", got, err)
 	}
 	req.Force = true
 	resp, err := r.admin.UpdateMaster(t.Context(), req)
-	if err != nil || !resp.GetChanged() || strings.Contains(strings.Join(resp.GetWarnings(), ""), "nothing was changed") {
+	if err != nil || !resp.GetChanged() ||
+		strings.Contains(strings.Join(resp.GetWarnings(), ""), "nothing was changed") {
 		t.Errorf("forced: got %v, %v; want no error, changed true, no %q in it", resp, err, "nothing was changed")
 	}
 }
@@ -116,11 +126,14 @@ func TestStatusOfAMaster(t *testing.T) {
 		want  sentinelv1.MasterStatus
 		says  string
 	}{
-		"well":             {seen: up, want: sentinelv1.MasterStatus_MASTER_STATUS_OK},
-		"never reached":    {fresh: true, want: sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN, says: "has never been reached"},
+		"well": {seen: up, want: sentinelv1.MasterStatus_MASTER_STATUS_OK},
+		"never reached": {
+			fresh: true, want: sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN, says: "has never been reached",
+		},
 		"reached just now": {fresh: true, seen: up, want: sentinelv1.MasterStatus_MASTER_STATUS_OK},
 		"down for this node": {
-			seen: detector.Observation{Down: true, Cause: raftfsm.CauseTimeout}, want: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN,
+			seen: detector.Observation{Down: true, Cause: raftfsm.CauseTimeout},
+			want: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN,
 			says: "appears down to node a",
 		},
 		"rejects this node": {
@@ -129,12 +142,17 @@ func TestStatusOfAMaster(t *testing.T) {
 		},
 		"fails by TLS": {
 			seen: detector.Observation{AuthRejected: true, TLSError: "it ended"},
-			want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, says: "fails the TLS handshake with node a: it ended",
+			want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED,
+			says: "fails the TLS handshake with node a: it ended",
 		},
 		"rejects another node": {
-			seen: up, vote: raftfsm.CauseAuth, want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, says: "rejects the credentials or the TLS handshake of node b",
+			seen: up, vote: raftfsm.CauseAuth, want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED,
+			says: "rejects the credentials or the TLS handshake of node b",
 		},
-		"down for another node": {seen: up, vote: raftfsm.CauseTimeout, want: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN, says: "1 vote, quorum 2"},
+		"down for another node": {
+			seen: up, vote: raftfsm.CauseTimeout, want: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN,
+			says: "1 vote, quorum 2",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newHarness(t, func(o *Options) { o.Fleet = fakeFleet{at: c.seen} })
@@ -150,7 +168,8 @@ func TestStatusOfAMaster(t *testing.T) {
 				t.Errorf("%v, %v; want %v", got.GetMaster().GetStatus(), err, c.want)
 			}
 			st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-			if err != nil || st.GetHealthy() != (c.says == "") || !strings.Contains(strings.Join(st.GetProblems(), "; "), c.says) {
+			if err != nil || st.GetHealthy() != (c.says == "") ||
+				!strings.Contains(strings.Join(st.GetProblems(), "; "), c.says) {
 				t.Errorf("healthy %t, %q, %v; want %q", st.GetHealthy(), st.GetProblems(), err, c.says)
 			}
 		})
@@ -165,10 +184,14 @@ func TestConflictsAreProblems(t *testing.T) {
 	r.replica(t, "10.0.0.5") // The master of m lists an instance of the other master.
 	m, _ := r.node.State().Master("m")
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-		Master: "m", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{Address: &raftlogv1.Address{Host: "redis-0", Port: 6379}, RunId: "run1"}},
+		Master: "m", Generation: m.Generation,
+		Instances: []*raftlogv1.InstanceFacts{
+			{Address: &raftlogv1.Address{Host: "redis-0", Port: 6379}, RunId: "run1"},
+		},
 	}}}) // It also lists itself by its host name.
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if want := "10.0.0.5:6379 is listed as a replica of m, but belongs to master other"; err != nil || !slices.Contains(st.GetProblems(), want) || strings.Contains(strings.Join(st.GetProblems(), ""), "redis-0") {
+	if want := "10.0.0.5:6379 is listed as a replica of m, but belongs to master other"; err != nil ||
+		!slices.Contains(st.GetProblems(), want) || strings.Contains(strings.Join(st.GetProblems(), ""), "redis-0") {
 		t.Errorf("got %q, %v; want no error, no %q in it", st.GetProblems(), err, "redis-0")
 	}
 	if m, _ := r.node.State().Master("m"); len(m.Conflicts) != 2 {
@@ -185,18 +208,35 @@ func TestWhatForbidsToGoOn(t *testing.T) {
 		begin         raftlogv1.FailoverKind
 		says          string
 	}{
-		"nothing":           {},
-		"one is loading":    {third: func(s *NodeStatus) { s.Loading = true }, says: "node c has not caught up since it started"},
-		"one hears nobody":  {third: func(s *NodeStatus) { s.LeaderID = "" }, says: "node c knows of no leader"},
-		"one is deaf":       {deaf: true, says: "node c does not respond at 127.0.0.1:3"},
-		"one is away":       {status: func(s *NodeStatus) { s.Heard = all[:2]; s.Lagging = all[2:] }, says: "node c is unreachable"},
-		"one lags":          {status: func(s *NodeStatus) { s.Lagging = all[2:] }, says: "node c has not caught up with the leader's log"},
-		"one is to vote":    {status: func(s *NodeStatus) { s.Joining = all[2:] }, says: "node c is not a voter yet"},
-		"one is to come":    {status: func(s *NodeStatus) { s.Awaited = []string{"d"} }, says: "node d agreed to join the new cluster, but has not joined yet"},
-		"two clusters meet": {status: func(s *NodeStatus) { s.ForeignNodes = []string{"d (h:1), of cluster c2"} }, says: "cluster-peers lists a node of another cluster: d (h:1), of cluster c2"},
-		"a clock is wrong":  {status: func(s *NodeStatus) { s.SkewedClocks = map[string]time.Duration{"b-1": -2 * time.Hour} }, says: "the clocks of node b and the leader a differ by 2h0m0s"},
-		"a failover":        {begin: raftlogv1.FailoverKind_FAILOVER_KIND_FORCED, says: "failover 1 of master m is still in progress"},
-		"a switchover":      {begin: raftlogv1.FailoverKind_FAILOVER_KIND_PLANNED, says: "switchover 1 of master m is still in progress"},
+		"nothing": {},
+		"one is loading": {
+			third: func(s *NodeStatus) { s.Loading = true }, says: "node c has not caught up since it started",
+		},
+		"one hears nobody": {third: func(s *NodeStatus) { s.LeaderID = "" }, says: "node c knows of no leader"},
+		"one is deaf":      {deaf: true, says: "node c does not respond at 127.0.0.1:3"},
+		"one is away": {status: func(s *NodeStatus) {
+			s.Heard = all[:2]
+			s.Lagging = all[2:]
+		}, says: "node c is unreachable"},
+		"one lags": {
+			status: func(s *NodeStatus) { s.Lagging = all[2:] }, says: "node c has not caught up with the leader's log",
+		},
+		"one is to vote": {status: func(s *NodeStatus) { s.Joining = all[2:] }, says: "node c is not a voter yet"},
+		"one is to come": {status: func(s *NodeStatus) {
+			s.Awaited = []string{"d"}
+		}, says: "node d agreed to join the new cluster, but has not joined yet"},
+		"two clusters meet": {status: func(s *NodeStatus) {
+			s.ForeignNodes = []string{"d (h:1), of cluster c2"}
+		}, says: "cluster-peers lists a node of another cluster: d (h:1), of cluster c2"},
+		"a clock is wrong": {status: func(s *NodeStatus) {
+			s.SkewedClocks = map[string]time.Duration{"b-1": -2 * time.Hour}
+		}, says: "the clocks of node b and the leader a differ by 2h0m0s"},
+		"a failover": {
+			begin: raftlogv1.FailoverKind_FAILOVER_KIND_FORCED, says: "failover 1 of master m is still in progress",
+		},
+		"a switchover": {
+			begin: raftlogv1.FailoverKind_FAILOVER_KIND_PLANNED, says: "switchover 1 of master m is still in progress",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			leader, follower, third := newHarness(t), newHarness(t), newHarness(t)
@@ -231,7 +271,9 @@ func TestWhatForbidsToGoOn(t *testing.T) {
 				}
 			})
 			if c.begin != 0 {
-				begin, err := leader.policy.command(Order{Master: "m", Kind: c.begin, MaxWait: time.Minute, OperationID: "op"})
+				begin, err := leader.policy.command(Order{
+					Master: "m", Kind: c.begin, MaxWait: time.Minute, OperationID: "op",
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -239,7 +281,8 @@ func TestWhatForbidsToGoOn(t *testing.T) {
 			}
 			for _, r := range []*harness{leader, follower} {
 				st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-				if got := strings.Join(st.GetProblems(), "; "); err != nil || got != c.says || st.GetHealthy() != (c.says == "") {
+				if got := strings.Join(st.GetProblems(), "; "); err != nil || got != c.says ||
+					st.GetHealthy() != (c.says == "") {
 					t.Errorf("node %s: %v, %q, %v; want %q", st.GetNodeId(), st.GetHealthy(), got, err, c.says)
 				}
 			}
@@ -252,9 +295,10 @@ func TestWhatForbidsToGoOn(t *testing.T) {
 func TestStatusListsVersions(t *testing.T) {
 	r := newHarness(t)
 	register := func(id, version string, level uint32) {
-		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-			RaftId: id + "-1", NodeId: id, Version: version, MaxLevel: level,
-		}}})
+		r.node.MustCommit(t,
+			&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
+				RaftId: id + "-1", NodeId: id, Version: version, MaxLevel: level,
+			}}})
 	}
 	versions := func() string {
 		st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
@@ -285,26 +329,39 @@ func TestStatusListsVersions(t *testing.T) {
 func TestEveryNodeAnswersTheSame(t *testing.T) {
 	leader, follower := newHarness(t), newHarness(t)
 	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Heard = []string{"a-1", "b-1"} })
-	leader.node.SetContacts(map[string]Contact{"a-1": {true, time.Now()}, "b-1": {true, time.Now()}, "c-1": {false, time.Now().Add(-time.Hour)}, "d-1": {}})
+	leader.node.SetContacts(map[string]Contact{
+		"a-1": {true, time.Now()}, "b-1": {true, time.Now()}, "c-1": {false, time.Now().Add(-time.Hour)}, "d-1": {},
+	})
 	leader.node.SetVoters("a-1", "b-1", "c-1", "d-1")
 	follower.node.SetVoters("a-1", "b-1", "c-1", "d-1")
 	follower.node.Set(func(b *fakenode.Behavior) {
 		b.Status.Role, b.Status.RaftID, b.Status.NodeID, b.Leader = "follower", "b-1", "b", leader.conn
 	})
 	st, err := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if err != nil || st.GetHealthy() || st.GetLocal() || st.GetNodeId() != "b" || !slices.Contains(st.GetProblems(), "node c is unreachable") {
+	if err != nil || st.GetHealthy() || st.GetLocal() || st.GetNodeId() != "b" ||
+		!slices.Contains(st.GetProblems(), "node c is unreachable") {
 		t.Errorf("got %v, %v; want no error, healthy false, local false, node id b", st, err)
 	}
 	nodes, err := follower.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
-	if err != nil || !nodes.GetNodes()[1].GetHeard() || nodes.GetNodes()[2].Heard == nil || nodes.GetNodes()[2].GetHeard() {
+	if err != nil || !nodes.GetNodes()[1].GetHeard() || nodes.GetNodes()[2].Heard == nil ||
+		nodes.GetNodes()[2].GetHeard() {
 		t.Errorf("got %v, %v; want no error, a and b heard, c not", nodes, err)
 	}
 	const hour = int64(time.Hour / time.Millisecond)
-	if b, c, d := nodes.GetNodes()[1], nodes.GetNodes()[2], nodes.GetNodes()[3]; b.LastContactMs == nil || b.GetLastContactMs() > hour/2 ||
-		c.GetLastContactMs() < hour-1000 || c.GetLastContactMs() > hour*3/2 || d.Heard == nil || d.LastContactMs != nil {
-		t.Errorf("last contacts: got %v; want last contact ms, last contact ms at most %v, last contact ms at least %v, last contact ms at most %v, heard, no last contact ms", nodes, hour/2, hour-1000, hour*3/2)
+	if b, c, d := nodes.GetNodes()[1], nodes.GetNodes()[2], nodes.GetNodes()[3]; b.LastContactMs == nil ||
+		b.GetLastContactMs() > hour/2 ||
+		c.GetLastContactMs() < hour-1000 || c.GetLastContactMs() > hour*3/2 || d.Heard == nil ||
+		d.LastContactMs != nil {
+		t.Errorf(
+			"last contacts: got %v; want last contact ms, last contact ms at most %v, last contact ms at least %v, last contact ms at most %v, heard, no last contact ms",
+			nodes,
+			hour/2,
+			hour-1000,
+			hour*3/2,
+		)
 	}
-	local, err := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	local, err := follower.cluster.GetStatus(t.Context(),
+		&sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil || !local.GetLocal() || !local.GetHealthy() {
 		t.Errorf("local: got %v, %v; want no error, local true, healthy true", local, err)
 	}
@@ -313,7 +370,9 @@ func TestEveryNodeAnswersTheSame(t *testing.T) {
 	for i, id := range []string{"c", "d"} {
 		r := newHarness(t)
 		r.node.SetVoters("a-1", "b-1", "c-1", "d-1")
-		r.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", id+"-1", id })
+		r.node.Set(func(b *fakenode.Behavior) {
+			b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", id+"-1", id
+		})
 		follower.at(t, id, uint32(i+1))
 		follower.node.Set(func(b *fakenode.Behavior) { b.Peers[id+"-1"] = r.conn })
 	}
@@ -321,7 +380,8 @@ func TestEveryNodeAnswersTheSame(t *testing.T) {
 		t.Errorf("all heard: got %v; want healthy true", st)
 	}
 	follower.node.Set(func(b *fakenode.Behavior) { b.Leader = nil })
-	if st, _ := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); st.GetHealthy() || !st.GetLocal() {
+	if st, _ := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); st.GetHealthy() ||
+		!st.GetLocal() {
 		t.Errorf("without an answer from the leader: got %v, want an unhealthy local status", st)
 	}
 	nodes, err = follower.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
@@ -403,7 +463,8 @@ func TestMonitorAgainSaysWhatDiffers(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
 	_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
-		Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: new(int32(3)), AuthPass: new("geheim")},
+		Name: "m", Address: addr("10.0.0.1", 6379),
+		Options: &sentinelv1.MasterOptions{Quorum: new(int32(3)), AuthPass: new("geheim")},
 	})
 	wantError(t, err, codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER)
 	if !strings.Contains(err.Error(), `quorum is "2", not "3"; auth-pass)`) || strings.Contains(err.Error(), "geheim") {
@@ -429,7 +490,8 @@ func TestAStepSaysWhatItWas(t *testing.T) {
 	}
 	before := r.node.State().Index()
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
-		Master: "m", Epoch: f.GetEpoch(), Step: &raftlogv1.Step{Name: raftfsm.StepFence, Instance: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}},
+		Master: "m", Epoch: f.GetEpoch(),
+		Step: &raftlogv1.Step{Name: raftfsm.StepFence, Instance: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}},
 	}}})
 	events, _ := r.node.State().EventsSince(cursorAfterEntry(before))
 	for e := range events {
@@ -443,14 +505,19 @@ func TestAStepSaysWhatItWas(t *testing.T) {
 // another instance.
 func TestLagIsBehindTheMasterAlone(t *testing.T) {
 	follows := func(host string) detector.Observation {
-		return detector.Observation{Info: &detector.Info{Role: raftfsm.RoleReplica, ReplID: "r", Offset: 90, MasterHost: host, MasterPort: 6379}}
+		return detector.Observation{
+			Info: &detector.Info{
+				Role: raftfsm.RoleReplica, ReplID: "r", Offset: 90, MasterHost: host, MasterPort: 6379,
+			},
+		}
 	}
 	ahead := follows("10.0.0.1") // Its offset is newer than that of the master.
 	ahead.Info.Offset = 110
 	r := newHarness(t, func(o *Options) {
 		o.Fleet = fakeFleet{
 			"10.0.0.1:6379": {Info: &detector.Info{Role: raftfsm.RoleMaster, ReplID: "r", Offset: 100}},
-			"10.0.0.2:6379": follows("10.0.0.1"), "10.0.0.3:6379": follows("10.0.0.2"), "10.0.0.4:6379": follows("the-master"),
+			"10.0.0.2:6379": follows("10.0.0.1"), "10.0.0.3:6379": follows("10.0.0.2"),
+			"10.0.0.4:6379": follows("the-master"),
 			"10.0.0.5:6379": ahead,
 		}
 	})
@@ -477,7 +544,8 @@ func TestMemberThatRaftDoesNotReach(t *testing.T) {
 	r := newHarness(t)
 	r.node.SetVoters("a-1", "new-1")
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if want := "no firewall blocks its raft-port, 127.0.0.1:26579"; err != nil || !strings.Contains(strings.Join(st.GetProblems(), "\n"), want) {
+	if want := "no firewall blocks its raft-port, 127.0.0.1:26579"; err != nil ||
+		!strings.Contains(strings.Join(st.GetProblems(), "\n"), want) {
 		t.Errorf("got %q, %v; want %q", st.GetProblems(), err, want)
 	}
 }

@@ -34,7 +34,11 @@ func monitorOptionValues(o *sentinelv1.MasterOptions) []*raftlogv1.OptionValue {
 // listed fields, and resets a listed field that is not set to its default. Without a mask it
 // converts the fields that are set. needsRevision is true if the values were computed from the
 // current options, which therefore must not change before the command is applied.
-func updateOptionValues(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (out []*raftlogv1.OptionValue, needsRevision bool, err error) {
+func updateOptionValues(
+	now raftfsm.Options,
+	o *sentinelv1.MasterOptions,
+	mask []string,
+) (out []*raftlogv1.OptionValue, needsRevision bool, err error) {
 	var paths []string
 	for _, opt := range scalarOptions {
 		paths = append(paths, opt.Field)
@@ -49,7 +53,8 @@ func updateOptionValues(now raftfsm.Options, o *sentinelv1.MasterOptions, mask [
 			}
 			renamed = append(renamed, raftfsm.OptionValue(options.Rename, command+" "+name))
 		} else if !slices.Contains(paths, path) {
-			return nil, false, apierror.Invalid("update_mask: unknown path %q; valid paths are %s", path, strings.Join(paths, ", "))
+			return nil, false,
+				apierror.Invalid("update_mask: unknown path %q; valid paths are %s", path, strings.Join(paths, ", "))
 		}
 	}
 	for _, opt := range scalarOptions {
@@ -58,7 +63,8 @@ func updateOptionValues(now raftfsm.Options, o *sentinelv1.MasterOptions, mask [
 		case len(mask) > 0 && !named, len(mask) == 0 && !set:
 			continue
 		case !set && opt.Name == "quorum":
-			return nil, false, apierror.Invalid("%s: listed in update_mask but has no default; specify a value", opt.Field)
+			return nil, false,
+				apierror.Invalid("%s: listed in update_mask but has no default; specify a value", opt.Field)
 		case !set:
 			v = opt.Default
 		}

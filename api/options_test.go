@@ -15,22 +15,30 @@ import (
 // keep-lost-writes is refused if the Redis user cannot read lost writes, both when the option is
 // set and when the user is changed later.
 func TestKeepLostWritesNeedsPsync(t *testing.T) {
-	master, replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica}}
+	master, replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}},
+		preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica}}
 	denied := replica
-	denied.MissingPermissions = []preflight.MissingPermission{{Option: "keep-lost-writes", Permission: "+psync", Text: "NOPERM this user has no permissions to run the 'psync' command"}}
+	denied.MissingPermissions = []preflight.MissingPermission{
+		{
+			Option: "keep-lost-writes", Permission: "+psync",
+			Text: "NOPERM this user has no permissions to run the 'psync' command",
+		},
+	}
 	inspector := fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": denied, "10.0.0.3:6379": denied}
 	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
 	r.node.SetFeatureLevel(t, raftfsm.Level)
 	r.monitor(t, "m", "10.0.0.1")
 	r.replica(t, "10.0.0.2")
 	set := func(o *sentinelv1.MasterOptions, force bool) ([]string, error) {
-		resp, err := r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: "m", Options: o, Force: force})
+		resp, err := r.admin.UpdateMaster(t.Context(),
+			&sentinelv1.UpdateMasterRequest{Name: "m", Options: o, Force: force})
 		return resp.GetWarnings(), err
 	}
 	refused := func(err error, at string) {
 		t.Helper()
 		wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING)
-		if !strings.Contains(err.Error(), "+psync") || !strings.Contains(err.Error(), at) || strings.Contains(err.Error(), "10.0.0.1:6379") {
+		if !strings.Contains(err.Error(), "+psync") || !strings.Contains(err.Error(), at) ||
+			strings.Contains(err.Error(), "10.0.0.1:6379") {
 			t.Errorf("got %q; want the right that is missing, and %s alone", err, at)
 		}
 	}
@@ -51,7 +59,8 @@ func TestKeepLostWritesNeedsPsync(t *testing.T) {
 		t.Errorf("turned off: got %q, %v; want no warning and no error", w, err)
 	}
 	_, err = r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
-		Name: "n", Address: addr("10.0.0.3", 6379), Options: &sentinelv1.MasterOptions{Quorum: new(int32(2)), KeepLostWrites: new(true)},
+		Name: "n", Address: addr("10.0.0.3", 6379),
+		Options: &sentinelv1.MasterOptions{Quorum: new(int32(2)), KeepLostWrites: new(true)},
 	})
 	refused(err, "10.0.0.3:6379")
 }

@@ -24,7 +24,8 @@ func paginate[In any, Out proto.Message](items iter.Seq[In], size int32, token s
 	after func(item In, key string) bool, key func(In) string, convert func(In) Out,
 ) (out []Out, next string, err error) {
 	if size < 0 || size > maxPageSize {
-		return nil, "", apierror.Invalid("page_size: %d is not allowed; expected 1 to %d, or 0 for the default of %d", size, maxPageSize, defaultPageSize)
+		return nil, "", apierror.Invalid("page_size: %d is not allowed; expected 1 to %d, or 0 for the default of %d",
+			size, maxPageSize, defaultPageSize)
 	}
 	if size == 0 {
 		size = defaultPageSize

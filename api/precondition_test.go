@@ -131,7 +131,8 @@ func TestConcurrentMaintenanceIsKept(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, n := racingHarness(t)
 			start := func(reason string) {
-				if _, err := r.server.admin.StartMaintenance(t.Context(), &sentinelv1.StartMaintenanceRequest{Instance: at, Reason: reason}); err != nil {
+				if _, err := r.server.admin.StartMaintenance(t.Context(),
+					&sentinelv1.StartMaintenanceRequest{Instance: at, Reason: reason}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -154,7 +155,8 @@ func TestExpectedRevisionIsCheckedAtCommit(t *testing.T) {
 	r, n := racingHarness(t)
 	seen := r.node.Master(t, "m").Revision
 	n.first = func() { r.replica(t, "10.0.0.4") }
-	_, err := r.server.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: seen})
+	_, err := r.server.admin.RemoveMaster(t.Context(),
+		&sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: seen})
 	wantError(t, err, codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH)
 }
 
@@ -167,7 +169,9 @@ func TestRemoveMasterWithRevisionWaitsForLimits(t *testing.T) {
 				f.Master, f.Generation = "m", m.Generation
 				r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Fence{Fence: f}})
 			}
-			limits(&raftlogv1.Fence{Found: []*raftlogv1.WriteLimits{{Instance: m.Address.Proto(), ToWrite: 1, MaxLag: 10}}})
+			limits(&raftlogv1.Fence{
+				Found: []*raftlogv1.WriteLimits{{Instance: m.Address.Proto(), ToWrite: 1, MaxLag: 10}},
+			})
 			n.waiting = func() {
 				limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{m.Address.Proto()}})
 				if conflict {

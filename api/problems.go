@@ -34,7 +34,9 @@ var outageCodes = []string{"master_down", "master_sdown", "failover_stuck", "hel
 func (f *problemList) addFindings(found []doctor.Finding) {
 	for _, x := range found {
 		if x.Unhealthy != "" {
-			f.add(&sentinelv1.Problem{Code: x.Unhealthy, Master: x.Subject.Master, Node: x.Subject.Node, Text: x.Text, Settling: x.Settling})
+			f.add(&sentinelv1.Problem{
+				Code: x.Unhealthy, Master: x.Subject.Master, Node: x.Subject.Node, Text: x.Text, Settling: x.Settling,
+			})
 		}
 	}
 }

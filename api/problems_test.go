@@ -18,7 +18,10 @@ func problem(code, master, node, format string, args ...any) *sentinelv1.Problem
 func TestVerdictCountsWhatItOmits(t *testing.T) {
 	var found []doctor.Finding
 	for i := range 200 {
-		found = append(found, doctor.Finding{Severity: doctor.Problem, Code: "master_down", Subject: doctor.Subject{Master: fmt.Sprint(i)}, Settling: i >= 60})
+		found = append(found, doctor.Finding{
+			Severity: doctor.Problem, Code: "master_down", Subject: doctor.Subject{Master: fmt.Sprint(i)},
+			Settling: i >= 60,
+		})
 	}
 	leader := &doctor.List{}
 	leader.Add(found)
@@ -26,7 +29,8 @@ func TestVerdictCountsWhatItOmits(t *testing.T) {
 	other := findingsFromStatus(&sentinelv1.GetStatusResponse{Verdict: verdictMessage(leader, false)})
 	other.Add(found[150:])
 	other.Truncate()
-	if v := verdictMessage(other, false); v.GetHeadline() != "200 problems, 60 need attention" || len(v.GetFindings()) != doctor.MaxFindingsPerCode {
+	if v := verdictMessage(other, false); v.GetHeadline() != "200 problems, 60 need attention" ||
+		len(v.GetFindings()) != doctor.MaxFindingsPerCode {
 		t.Errorf("got %q with %d findings", v.GetHeadline(), len(v.GetFindings()))
 	}
 }
@@ -41,7 +45,8 @@ func TestFindings(t *testing.T) {
 	f.add(problem("master_down", "z", "", "z is down, and here is why"), problem("master_down", "z", "", "z is down"))
 	var out sentinelv1.GetStatusResponse
 	f.writeTo(&out)
-	if got := out.GetProblems(); len(got) != maxProblems || got[0] != "z is down, and here is why" || got[1] != "a0 rejects the password" || out.GetHealthy() {
+	if got := out.GetProblems(); len(got) != maxProblems || got[0] != "z is down, and here is why" ||
+		got[1] != "a0 rejects the password" || out.GetHealthy() {
 		t.Errorf("got %d: %q, healthy %t", len(got), got, out.GetHealthy())
 	}
 	for _, led := range []bool{true, false} {

@@ -30,16 +30,22 @@ type proxyChecker struct {
 }
 
 // ListProxies lists the proxies of this node.
-func (s *adminService) ListProxies(context.Context, *sentinelv1.ListProxiesRequest) (*sentinelv1.ListProxiesResponse, error) {
+func (s *adminService) ListProxies(
+	context.Context,
+	*sentinelv1.ListProxiesRequest,
+) (*sentinelv1.ListProxiesResponse, error) {
 	st := s.node.State()
-	out := &sentinelv1.ListProxiesResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), NodeId: s.node.Status().NodeID}
+	out := &sentinelv1.ListProxiesResponse{
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), NodeId: s.node.Status().NodeID,
+	}
 	if s.proxies == nil {
 		return out, nil
 	}
 	for _, p := range s.proxies.Status() {
 		of := raftfsm.Proxy(p.Service)
 		out.Proxies = append(out.Proxies, &sentinelv1.Proxy{
-			Name: of.Name, Host: of.Host, Port: uint32(of.Port), To: of.To, FromFile: s.proxies.IsFromFile(of), Error: p.ListenError, Connections: p.Open,
+			Name: of.Name, Host: of.Host, Port: uint32(of.Port), To: of.To, FromFile: s.proxies.IsFromFile(of),
+			Error: p.ListenError, Connections: p.Open,
 		})
 	}
 	return out, nil
@@ -47,9 +53,14 @@ func (s *adminService) ListProxies(context.Context, *sentinelv1.ListProxiesReque
 
 // AddProxy opens a proxy port on every node. It first checks that every reachable node can open the
 // port.
-func (s *adminService) AddProxy(ctx context.Context, req *sentinelv1.AddProxyRequest) (*sentinelv1.AddProxyResponse, error) {
+func (s *adminService) AddProxy(
+	ctx context.Context,
+	req *sentinelv1.AddProxyRequest,
+) (*sentinelv1.AddProxyResponse, error) {
 	in := req.GetProxy()
-	p := raftfsm.Proxy{Name: in.GetName(), Host: in.GetHost(), Port: int(in.GetPort()), To: cmp.Or(in.GetTo(), raftfsm.ProxyMaster)}
+	p := raftfsm.Proxy{
+		Name: in.GetName(), Host: in.GetHost(), Port: int(in.GetPort()), To: cmp.Or(in.GetTo(), raftfsm.ProxyMaster),
+	}
 	if p.Host != "" {
 		if _, err := raftfsm.NewAddr(p.Host, 1); err != nil {
 			return nil, apierror.Invalid("host %s: %v", apierror.Echo(p.Host), err)
@@ -72,7 +83,9 @@ func (s *adminService) AddProxy(ctx context.Context, req *sentinelv1.AddProxyReq
 		return nil, err
 	}
 	s.committer.logChange(ctx, "add proxy "+p.ListenAddr(), p.Name, out, req.GetValidateOnly())
-	return &sentinelv1.AddProxyResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings}, nil
+	return &sentinelv1.AddProxyResponse{
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings,
+	}, nil
 }
 
 // checkDistinctHosts refuses a cluster-wide proxy if two nodes have the same host address, because
@@ -81,8 +94,14 @@ func checkDistinctHosts(st *raftfsm.State) error {
 	hosts := map[string]string{}
 	for n := range st.Nodes() {
 		if other, known := hosts[n.GRPC.Host]; known && n.GRPC.Host != "" {
-			return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
-				"nodes %s and %s share the address %s, so only one of them could open the port; instead, add a proxy line with a different port to each node's configuration file", other, n.NodeID, n.GRPC.Host)
+			return apierror.New(
+				codes.FailedPrecondition,
+				sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+				"nodes %s and %s share the address %s, so only one of them could open the port; instead, add a proxy line with a different port to each node's configuration file",
+				other,
+				n.NodeID,
+				n.GRPC.Host,
+			)
 		}
 		hosts[n.GRPC.Host] = n.NodeID
 	}
@@ -91,25 +110,39 @@ func checkDistinctHosts(st *raftfsm.State) error {
 
 // checkAdd refuses a proxy if this node or any reachable node cannot open its port. It returns a
 // warning for each node that could not be checked.
-func (pc *proxyChecker) checkAdd(ctx context.Context, st *raftfsm.State, p raftfsm.Proxy) (warnings []string, err error) {
+func (pc *proxyChecker) checkAdd(
+	ctx context.Context,
+	st *raftfsm.State,
+	p raftfsm.Proxy,
+) (warnings []string, err error) {
 	if err := checkDistinctHosts(st); err != nil {
 		return nil, err
 	}
 	if pc.proxies != nil {
 		if err := pc.proxies.CheckPort(ctx, p); err != nil {
-			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "node %s: %v; nothing was changed", pc.node.Status().NodeID, err)
+			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+				"node %s: %v; nothing was changed", pc.node.Status().NodeID, err)
 		}
 	}
-	req := &sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To}, ValidateOnly: true}
-	for name, err := range pc.forwarder.callOtherMembers(ctx, st, portCheckTimeout, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
-		_, err := sentinelv1.NewAdminServiceClient(conn).AddProxy(ctx, req)
-		return err
-	}) {
+	req := &sentinelv1.AddProxyRequest{
+		Proxy: &sentinelv1.Proxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To}, ValidateOnly: true,
+	}
+	for name, err := range pc.forwarder.callOtherMembers(ctx, st,
+		portCheckTimeout, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
+			_, err := sentinelv1.NewAdminServiceClient(conn).AddProxy(ctx, req)
+			return err
+		}) {
 		switch {
 		case status.Code(err) == codes.FailedPrecondition:
-			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "%s", status.Convert(err).Message())
+			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "%s",
+				status.Convert(err).Message())
 		case err != nil:
-			warnings = append(warnings, fmt.Sprintf("could not check whether node %s can open port %s; run sentinelctl doctor when the node is reachable again", name, p.ListenAddr()))
+			warnings = append(warnings,
+				fmt.Sprintf(
+					"could not check whether node %s can open port %s; run sentinelctl doctor when the node is reachable again",
+					name,
+					p.ListenAddr(),
+				))
 		}
 	}
 	slices.Sort(warnings)
@@ -117,7 +150,10 @@ func (pc *proxyChecker) checkAdd(ctx context.Context, st *raftfsm.State, p raftf
 }
 
 // RemoveProxy closes a proxy port on every node. It is not an error if the proxy does not exist.
-func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemoveProxyRequest) (*sentinelv1.RemoveProxyResponse, error) {
+func (s *adminService) RemoveProxy(
+	ctx context.Context,
+	req *sentinelv1.RemoveProxyRequest,
+) (*sentinelv1.RemoveProxyResponse, error) {
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
 		return nil, err
@@ -129,18 +165,21 @@ func (s *adminService) RemoveProxy(ctx context.Context, req *sentinelv1.RemovePr
 			p.Name = known.Name
 		case p.Host == "" && known.Port == p.Port:
 			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
-				"the proxy on port %d listens only on %s, so nothing was changed. To remove it, specify %s", known.Port, known.Host, text.Shell(known.ListenAddr()))
+				"the proxy on port %d listens only on %s, so nothing was changed. To remove it, specify %s", known.Port,
+				known.Host, text.Shell(known.ListenAddr()))
 		}
 	}
 	out, err := s.committer.commit(ctx, base, change{
-		command: &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: p.Command()}}, validateOnly: req.GetValidateOnly(),
+		command:      &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: p.Command()}},
+		validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	s.committer.logChange(ctx, "remove proxy "+p.ListenAddr(), p.Name, out, req.GetValidateOnly())
 	return &sentinelv1.RemoveProxyResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: s.proxyChecker.removalWarnings(ctx, out.st, p),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Warnings: s.proxyChecker.removalWarnings(ctx, out.st, p),
 	}, nil
 }
 
@@ -150,20 +189,29 @@ func (pc *proxyChecker) removalWarnings(ctx context.Context, st *raftfsm.State, 
 	if pc.proxies != nil {
 		for _, here := range pc.proxies.Status() {
 			if of := raftfsm.Proxy(here.Service); of.Overlaps(p) && pc.proxies.IsFromFile(of) {
-				warnings = append(warnings, fmt.Sprintf("node %s still serves port %s; remove the line proxy %s from its configuration file and reload the node", pc.node.Status().NodeID, of.ListenAddr(), of))
+				warnings = append(warnings,
+					fmt.Sprintf(
+						"node %s still serves port %s; remove the line proxy %s from its configuration file and reload the node",
+						pc.node.Status().NodeID,
+						of.ListenAddr(),
+						of,
+					))
 			}
 		}
 	}
 	var mu sync.Mutex
-	for name, err := range pc.forwarder.callOtherMembers(ctx, st, portCheckTimeout, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
-		theirs, err := sentinelv1.NewAdminServiceClient(conn).RemoveProxy(ctx, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port), ValidateOnly: true})
-		mu.Lock()
-		defer mu.Unlock()
-		warnings = append(warnings, theirs.GetWarnings()...)
-		return err
-	}) {
+	for name, err := range pc.forwarder.callOtherMembers(ctx, st,
+		portCheckTimeout, func(ctx context.Context, _ *raftfsm.Node, conn *grpc.ClientConn) error {
+			theirs, err := sentinelv1.NewAdminServiceClient(conn).RemoveProxy(ctx,
+				&sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port), ValidateOnly: true})
+			mu.Lock()
+			defer mu.Unlock()
+			warnings = append(warnings, theirs.GetWarnings()...)
+			return err
+		}) {
 		if err != nil {
-			warnings = append(warnings, fmt.Sprintf("could not check whether the configuration file of node %s also defines this port", name))
+			warnings = append(warnings,
+				fmt.Sprintf("could not check whether the configuration file of node %s also defines this port", name))
 		}
 	}
 	slices.Sort(warnings)

@@ -37,7 +37,8 @@ func TestProxies(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Proxies = oneOfFile{} })
 	r.node.SetFeatureLevel(t, raftfsm.Level)
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-		Name: "m", Address: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}, Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
+		Name: "m", Address: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379},
+		Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
 	}}})
 	for _, tt := range []struct {
 		name, host string
@@ -57,25 +58,34 @@ func TestProxies(t *testing.T) {
 		out, err := r.server.admin.AddProxy(t.Context(), &sentinelv1.AddProxyRequest{
 			Proxy: &sentinelv1.Proxy{Name: tt.name, Host: tt.host, Port: tt.port}, ValidateOnly: tt.validate,
 		})
-		if status.Code(err) != tt.code || !strings.Contains(status.Convert(err).Message(), tt.says) || out.GetChanged() != tt.changed {
+		if status.Code(err) != tt.code || !strings.Contains(status.Convert(err).Message(), tt.says) ||
+			out.GetChanged() != tt.changed {
 			t.Errorf("%+v: got %v, %v", tt, out, err)
 		}
 	}
-	if got, want := r.node.State().Proxies(), []raftfsm.Proxy{{Name: "m", Port: 5001, To: "master"}}; !slices.Equal(got, want) {
+	if got, want := r.node.State().Proxies(), []raftfsm.Proxy{
+		{Name: "m", Port: 5001, To: "master"},
+	}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if _, err := r.server.admin.AddProxy(t.Context(), &sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: "m", Host: "10.0.0.1", Port: 5002}}); err != nil {
+	if _, err := r.server.admin.AddProxy(t.Context(),
+		&sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: "m", Host: "10.0.0.1", Port: 5002}}); err != nil {
 		t.Fatal(err)
 	}
-	for port, want := range map[uint32]string{6000: "remove the line proxy m 6000 master from its configuration file", 7000: "", 5001: "", 5002: "To remove it, specify 10.0.0.1:5002"} {
+	for port, want := range map[uint32]string{
+		6000: "remove the line proxy m 6000 master from its configuration file", 7000: "", 5001: "",
+		5002: "To remove it, specify 10.0.0.1:5002",
+	} {
 		out, err := r.server.admin.RemoveProxy(t.Context(), &sentinelv1.RemoveProxyRequest{Port: port})
 		got := strings.Join(out.GetWarnings(), " ") + status.Convert(err).Message()
-		if !strings.Contains(got, want) || want == "" && strings.Contains(got, "remove") || out.GetChanged() != (port == 5001) {
+		if !strings.Contains(got, want) || want == "" && strings.Contains(got, "remove") ||
+			out.GetChanged() != (port == 5001) {
 			t.Errorf("port %d: got %v, %v; want %q", port, out, err, want)
 		}
 	}
 	all, err := r.server.admin.ListProxies(t.Context(), &sentinelv1.ListProxiesRequest{})
-	if err != nil || len(all.GetProxies()) != 1 || !all.GetProxies()[0].GetFromFile() || all.GetProxies()[0].GetConnections() != 3 {
+	if err != nil || len(all.GetProxies()) != 1 || !all.GetProxies()[0].GetFromFile() ||
+		all.GetProxies()[0].GetConnections() != 3 {
 		t.Errorf("got %v, %v; want the proxy of the file with 3 clients", all, err)
 	}
 }

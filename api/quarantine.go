@@ -12,7 +12,10 @@ import (
 
 // DiscardQuarantine ends the quarantine of an instance, so that the leader resyncs it from the
 // master.
-func (s *adminService) DiscardQuarantine(ctx context.Context, req *sentinelv1.DiscardQuarantineRequest) (*sentinelv1.DiscardQuarantineResponse, error) {
+func (s *adminService) DiscardQuarantine(
+	ctx context.Context,
+	req *sentinelv1.DiscardQuarantineRequest,
+) (*sentinelv1.DiscardQuarantineResponse, error) {
 	base, m, in, err := s.reader.findInstance(ctx, req.GetInstance())
 	if err != nil {
 		return nil, err
@@ -20,7 +23,9 @@ func (s *adminService) DiscardQuarantine(ctx context.Context, req *sentinelv1.Di
 	if err := policy.CheckDiscard(m, s.reader.view(base).status(m), in, req); err != nil {
 		return nil, err
 	}
-	end := &raftlogv1.EndQuarantine{Master: m.Name, Generation: m.Generation, Instance: in.Addr.Proto(), Reason: raftfsm.EndDiscarded}
+	end := &raftlogv1.EndQuarantine{
+		Master: m.Name, Generation: m.Generation, Instance: in.Addr.Proto(), Reason: raftfsm.EndDiscarded,
+	}
 	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_EndQuarantine{EndQuarantine: end}},
 		master:  m.Name, validateOnly: req.GetValidateOnly(),
@@ -30,7 +35,8 @@ func (s *adminService) DiscardQuarantine(ctx context.Context, req *sentinelv1.Di
 	}
 	s.committer.logChange(ctx, "discard of quarantined "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.DiscardQuarantineResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.committer.masterAfter(out, m.Name),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Master: s.committer.masterAfter(out, m.Name),
 	}, nil
 }
 
@@ -39,7 +45,11 @@ func (s *adminService) DiscardQuarantine(ctx context.Context, req *sentinelv1.Di
 func discardWarnings(m *raftfsm.Master, wanted raftfsm.Options) (warnings []string) {
 	for _, in := range m.Instances {
 		if in.Quarantine != nil && !wanted.Quarantine {
-			warnings = append(warnings, fmt.Sprintf("the quarantine of %s ends; it will resync from the master, which deletes any data that exists only on this instance", in.Addr))
+			warnings = append(warnings,
+				fmt.Sprintf(
+					"the quarantine of %s ends; it will resync from the master, which deletes any data that exists only on this instance",
+					in.Addr,
+				))
 		}
 	}
 	return warnings
@@ -50,6 +60,7 @@ func quarantineMessage(q *raftfsm.Quarantine) *sentinelv1.Quarantine {
 		return nil
 	}
 	return &sentinelv1.Quarantine{
-		Cause: sentinelv1.QuarantineCause(q.Cause), Keys: q.Keys, MasterKeys: q.MasterKeys, DroppedMs: q.Dropped.Milliseconds(), Since: timestampMessage(q.SinceMs),
+		Cause: sentinelv1.QuarantineCause(q.Cause), Keys: q.Keys, MasterKeys: q.MasterKeys,
+		DroppedMs: q.Dropped.Milliseconds(), Since: timestampMessage(q.SinceMs),
 	}
 }

@@ -24,7 +24,10 @@ func quarantineHarness(t *testing.T) (*harness, *raftfsm.Master) {
 	r, _ := drainHarness(t, map[string][]string{"m": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}})
 	m, _ := r.node.State().Master("m")
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-		Master: "m", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{Address: quarantinedAddr.Proto(), Role: raftfsm.RoleReplica, ReplId: "diverged"}},
+		Master: "m", Generation: m.Generation,
+		Instances: []*raftlogv1.InstanceFacts{
+			{Address: quarantinedAddr.Proto(), Role: raftfsm.RoleReplica, ReplId: "diverged"},
+		},
 	}}})
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Quarantine{Quarantine: &raftlogv1.Quarantine{
 		Master: "m", Generation: m.Generation, Instance: quarantinedAddr.Proto(),
@@ -48,21 +51,29 @@ func TestDiscardQuarantine(t *testing.T) {
 		{"other", "10.0.0.2", 0, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND},
 		{"m", "10.0.0.2", m.Generation + 1, codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH},
 	} {
-		_, err := r.admin.DiscardQuarantine(t.Context(), &sentinelv1.DiscardQuarantineRequest{Name: c.name, Instance: addr(c.host, 6379), ExpectedGeneration: c.generation})
+		_, err := r.admin.DiscardQuarantine(t.Context(),
+			&sentinelv1.DiscardQuarantineRequest{
+				Name: c.name, Instance: addr(c.host, 6379), ExpectedGeneration: c.generation,
+			})
 		wantError(t, err, c.code, c.reason)
 	}
 
-	q := &sentinelv1.DiscardQuarantineRequest{Name: "m", Instance: addressMessage(quarantinedAddr), ExpectedGeneration: m.Generation}
+	q := &sentinelv1.DiscardQuarantineRequest{
+		Name: "m", Instance: addressMessage(quarantinedAddr), ExpectedGeneration: m.Generation,
+	}
 	down := *m
 	down.ODown = 1
 	downStatus := view{st: r.node.State()}.status(&down)
-	if err := policy.CheckDiscard(&down, downStatus, *m.InstanceRef(quarantinedAddr), q); apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
+	if err := policy.CheckDiscard(&down, downStatus, *m.InstanceRef(quarantinedAddr),
+		q); apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN {
 		t.Errorf("master down: got %v, want MASTER_DOWN", err)
 	}
 	for _, q.ValidateOnly = range []bool{true, false} {
 		answer, err := r.admin.DiscardQuarantine(t.Context(), q)
-		if m, _ = r.node.State().Master("m"); err != nil || !answer.GetChanged() || m.Quarantined(quarantinedAddr) != q.GetValidateOnly() {
-			t.Fatalf("validate_only %t: got %v, %v, quarantined %t", q.GetValidateOnly(), answer, err, m.Quarantined(quarantinedAddr))
+		if m, _ = r.node.State().Master("m"); err != nil || !answer.GetChanged() ||
+			m.Quarantined(quarantinedAddr) != q.GetValidateOnly() {
+			t.Fatalf("validate_only %t: got %v, %v, quarantined %t", q.GetValidateOnly(), answer, err,
+				m.Quarantined(quarantinedAddr))
 		}
 	}
 	if got := m.InstanceRef(quarantinedAddr).Waiver; got != raftfsm.WaiverDiscarded {
@@ -72,11 +83,15 @@ func TestDiscardQuarantine(t *testing.T) {
 
 func TestChangesReportTheQuarantineThatTheyEnd(t *testing.T) {
 	r, _ := quarantineHarness(t)
-	forgotten, err := r.admin.ForgetReplica(t.Context(), &sentinelv1.ForgetReplicaRequest{Address: addressMessage(quarantinedAddr), ValidateOnly: true})
-	if q := forgotten.GetQuarantine(); err != nil || q.GetCause() != sentinelv1.QuarantineCause_QUARANTINE_CAUSE_MORE_KEYS || q.GetKeys() != 1000 || q.GetMasterKeys() != 7 {
+	forgotten, err := r.admin.ForgetReplica(t.Context(),
+		&sentinelv1.ForgetReplicaRequest{Address: addressMessage(quarantinedAddr), ValidateOnly: true})
+	if q := forgotten.GetQuarantine(); err != nil ||
+		q.GetCause() != sentinelv1.QuarantineCause_QUARANTINE_CAUSE_MORE_KEYS || q.GetKeys() != 1000 ||
+		q.GetMasterKeys() != 7 {
 		t.Errorf("forget: got %v, %v; want the quarantine with its key counts", q, err)
 	}
-	set, err := r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{Quarantine: new(false)}})
+	set, err := r.admin.UpdateMaster(t.Context(),
+		&sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{Quarantine: new(false)}})
 	if err != nil || !strings.Contains(strings.Join(set.GetWarnings(), "\n"), "the quarantine of 10.0.0.2:6379 ends") {
 		t.Errorf("set: got %q, %v; want a warning", set.GetWarnings(), err)
 	}
@@ -93,7 +108,8 @@ func TestQuarantineCausesMatchTheLog(t *testing.T) {
 func TestQuarantinedInstanceGetsNoClients(t *testing.T) {
 	r, m := quarantineHarness(t)
 	st := r.node.State()
-	if err := CheckReadable(nil, st, m, *m.InstanceRef(quarantinedAddr), -1, time.Now()); err == nil || err.Error() != "is quarantined" {
+	if err := CheckReadable(nil, st, m, *m.InstanceRef(quarantinedAddr), -1, time.Now()); err == nil ||
+		err.Error() != "is quarantined" {
 		t.Errorf("Readable: got %v, want is quarantined", err)
 	}
 	replica := raftfsm.Addr{Host: "10.0.0.3", Port: 6379}
@@ -109,7 +125,11 @@ func TestQuarantinedInstanceGetsNoClients(t *testing.T) {
 		{raftfsm.EventQuarantineEnd, replica, []string{"-quarantine!", "-sdown"}},
 	} {
 		var got []string
-		for _, n := range Notices(st, "a", raftfsm.Event{Kind: c.kind, Node: "a", Master: "m", MasterAddr: m.Address, Instance: c.instance, Role: raftfsm.RoleReplica}) {
+		for _, n := range Notices(st, "a",
+			raftfsm.Event{
+				Kind: c.kind, Node: "a", Master: "m", MasterAddr: m.Address, Instance: c.instance,
+				Role: raftfsm.RoleReplica,
+			}) {
 			got = append(got, n.Channel+map[bool]string{true: "!"}[n.Warning])
 		}
 		if !slices.Equal(got, c.want) {

@@ -20,7 +20,10 @@ type namedFailover struct {
 }
 
 // ListFailovers returns a page of failovers, newest first.
-func (s *adminService) ListFailovers(ctx context.Context, req *sentinelv1.ListFailoversRequest) (*sentinelv1.ListFailoversResponse, error) {
+func (s *adminService) ListFailovers(
+	ctx context.Context,
+	req *sentinelv1.ListFailoversRequest,
+) (*sentinelv1.ListFailoversResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
@@ -100,7 +103,10 @@ func oneMaster(st *raftfsm.State, name string) iter.Seq[*raftfsm.Master] {
 // CheckQuorum reports whether a failover would succeed, and counts the voters that could agree to
 // it. With LOCAL consistency a follower can only estimate the count: a majority if it has contact
 // with the leader, and otherwise only itself.
-func (s *adminService) CheckQuorum(ctx context.Context, req *sentinelv1.CheckQuorumRequest) (*sentinelv1.CheckQuorumResponse, error) {
+func (s *adminService) CheckQuorum(
+	ctx context.Context,
+	req *sentinelv1.CheckQuorumRequest,
+) (*sentinelv1.CheckQuorumResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
@@ -121,14 +127,18 @@ func (s *adminService) CheckQuorum(ctx context.Context, req *sentinelv1.CheckQuo
 
 // CheckFailovers returns the failover blockers and warnings of the named masters, or of all
 // masters. Masters that have neither are omitted.
-func (s *adminService) CheckFailovers(ctx context.Context, req *sentinelv1.CheckFailoversRequest) (*sentinelv1.CheckFailoversResponse, error) {
+func (s *adminService) CheckFailovers(
+	ctx context.Context,
+	req *sentinelv1.CheckFailoversRequest,
+) (*sentinelv1.CheckFailoversResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
 	}
 	status := s.node.Status()
 	out := &sentinelv1.CheckFailoversResponse{
-		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, NodeId: status.NodeID, FromLeader: status.Role == RoleLeader,
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, NodeId: status.NodeID,
+		FromLeader: status.Role == RoleLeader,
 	}
 	masters, _ := MastersNamed(st, req.GetNames()) // Unknown names are ignored.
 	for _, m := range masters {
@@ -143,7 +153,10 @@ func (s *adminService) CheckFailovers(ctx context.Context, req *sentinelv1.Check
 
 // ExplainMaster reports what a failover and a switchover of a master would do now, and what blocks
 // them.
-func (s *adminService) ExplainMaster(ctx context.Context, req *sentinelv1.ExplainMasterRequest) (*sentinelv1.ExplainMasterResponse, error) {
+func (s *adminService) ExplainMaster(
+	ctx context.Context,
+	req *sentinelv1.ExplainMasterRequest,
+) (*sentinelv1.ExplainMasterResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
@@ -167,18 +180,27 @@ func (s *adminService) ExplainMaster(ctx context.Context, req *sentinelv1.Explai
 		x.Switchover = append(x.Switchover, Blocker{Code: "sentinels_active", Detail: err.Text})
 	}
 	if fault := s.reader.view(st).observe(m.Address).Fault; fault != "" {
-		x.Warnings = append(x.Warnings, Blocker{Code: failover.BlockMasterUnseen, Detail: fmt.Sprintf("master %s does not return a valid reply to node %s: %s", m.Address, status.NodeID, fault)})
+		x.Warnings = append(x.Warnings,
+			Blocker{
+				Code: failover.BlockMasterUnseen,
+				Detail: fmt.Sprintf("master %s does not return a valid reply to node %s: %s", m.Address,
+					status.NodeID, fault),
+			})
 	}
 	if x.Planned.OK {
 		x.Warnings = append(x.Warnings, s.starter.successorWarnings(ctx, m, x.Planned.Best)...)
 	}
 	return &sentinelv1.ExplainMasterResponse{
-		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, CanFailover: len(x.Failover) == 0, Winner: addressMessage(x.Choice.Best),
-		Candidates: candidateMessages(x.Choice.Candidates), Obstacles: blockerDetails(x.Failover), NodeId: status.NodeID,
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, CanFailover: len(x.Failover) == 0,
+		Winner:     addressMessage(x.Choice.Best),
+		Candidates: candidateMessages(x.Choice.Candidates), Obstacles: blockerDetails(x.Failover),
+		NodeId:     status.NodeID,
 		FromLeader: status.Role == RoleLeader, CanSwitchover: len(x.Switchover) == 0,
 		FailoverBlockers: blockerMessages(x.Failover), SwitchoverBlockers: blockerMessages(x.Switchover),
-		PredictedLossKind: sentinelv1.LossKind(x.Loss.Kind), PredictedLossBytes: lossBytes(x.Loss), MasterAgeMs: x.MasterAgeMs,
-		PlannedWinner: addressMessage(x.Planned.Best), PlannedCandidates: candidateMessages(x.Planned.Candidates), Warnings: blockerMessages(x.Warnings),
+		PredictedLossKind: sentinelv1.LossKind(x.Loss.Kind), PredictedLossBytes: lossBytes(x.Loss),
+		MasterAgeMs:   x.MasterAgeMs,
+		PlannedWinner: addressMessage(x.Planned.Best), PlannedCandidates: candidateMessages(x.Planned.Candidates),
+		Warnings:   blockerMessages(x.Warnings),
 		WritesNeed: needed,
 	}, nil
 }

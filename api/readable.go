@@ -11,7 +11,14 @@ import (
 // CheckReadable returns nil if the instance is a replica of m that clients can read from, and
 // otherwise an error with the reason. maxLag is the maximum replication lag in bytes, or -1 for no
 // limit. f is nil on an observer, which considers no replica readable.
-func CheckReadable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance, maxLag int64, now time.Time) error {
+func CheckReadable(
+	f Fleet,
+	st *raftfsm.State,
+	m *raftfsm.Master,
+	in raftfsm.Instance,
+	maxLag int64,
+	now time.Time,
+) error {
 	switch {
 	case in.Addr == m.Address:
 		return errors.New("is the master")
@@ -58,7 +65,8 @@ func checkLag(a raftfsm.Addr, master, o Observation, maxLag int64, now time.Time
 	age := max(now.Sub(master.InfoAt), now.Sub(o.InfoAt)).Milliseconds()
 	switch {
 	case !known:
-		return fmt.Errorf("replication lag is unknown (measurements are up to %d ms old); the limit is %d bytes", age, maxLag)
+		return fmt.Errorf("replication lag is unknown (measurements are up to %d ms old); the limit is %d bytes", age,
+			maxLag)
 	case bytes > maxLag:
 		return fmt.Errorf("replication lag is %d bytes, measured %d ms ago; the limit is %d bytes", bytes, age, maxLag)
 	}

@@ -56,7 +56,10 @@ func (r *stateReader) readForChange(ctx context.Context) (*raftfsm.State, error)
 
 // FreshestState returns the state that a leader confirms within leaderLostAfter, or else this
 // node's own state, in which case local is true. It never fails.
-func (r *stateReader) FreshestState(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
+func (r *stateReader) FreshestState(
+	ctx context.Context,
+	c sentinelv1.Consistency,
+) (st *raftfsm.State, ageMs int64, local bool) {
 	if c != sentinelv1.Consistency_CONSISTENCY_LOCAL {
 		ctx, cancel := context.WithTimeout(ctx, leaderLostAfter)
 		defer cancel()
@@ -83,8 +86,12 @@ func (r *stateReader) noLeaderError(elapsed time.Duration) error {
 	if r.node.Status().Role == roleRemoved {
 		return nodeRemovedError()
 	}
-	return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
-		"this node has had no contact with a leader for %v; nothing was changed. Try again, or read with LOCAL consistency", elapsed.Round(100*time.Millisecond))
+	return apierror.New(
+		codes.Unavailable,
+		sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
+		"this node has had no contact with a leader for %v; nothing was changed. Try again, or read with LOCAL consistency",
+		elapsed.Round(100*time.Millisecond),
+	)
 }
 
 // contactAgeMs converts the time since the last leader contact to milliseconds. It returns -1 if
@@ -103,7 +110,10 @@ func (r *stateReader) view(st *raftfsm.State) view {
 
 // findInstance reads the state for a change, and finds an instance by its recorded or its announced
 // address.
-func (r *stateReader) findInstance(ctx context.Context, a *sentinelv1.Address) (*raftfsm.State, *raftfsm.Master, raftfsm.Instance, error) {
+func (r *stateReader) findInstance(
+	ctx context.Context,
+	a *sentinelv1.Address,
+) (*raftfsm.State, *raftfsm.Master, raftfsm.Instance, error) {
 	addr, err := parseAddress("instance", a)
 	if err != nil {
 		return nil, nil, raftfsm.Instance{}, err
@@ -123,8 +133,9 @@ func (r *stateReader) findInstance(ctx context.Context, a *sentinelv1.Address) (
 			}
 		}
 	}
-	return nil, nil, raftfsm.Instance{}, apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
-		"no monitored master has an instance at %s", addr)
+	return nil, nil, raftfsm.Instance{},
+		apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
+			"no monitored master has an instance at %s", addr)
 }
 
 // observe returns this node's latest observation of an instance, or the zero value if the node does

@@ -20,8 +20,12 @@ func (s *adminService) checkScriptChanges(now, wanted raftfsm.Options) error {
 		case o.was == o.is:
 			continue
 		case !s.scriptsReconfig:
-			return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_SCRIPTS_DENIED,
-				"%s cannot be changed at runtime; nothing was changed. To allow it, add this line to the node's configuration file: sentinel deny-scripts-reconfig no", o.name)
+			return apierror.New(
+				codes.PermissionDenied,
+				sentinelv1.ErrorReason_ERROR_REASON_SCRIPTS_DENIED,
+				"%s cannot be changed at runtime; nothing was changed. To allow it, add this line to the node's configuration file: sentinel deny-scripts-reconfig no",
+				o.name,
+			)
 		case o.is == "" || s.checkScript == nil:
 			continue
 		}

@@ -21,7 +21,10 @@ type sentinelService struct {
 }
 
 // GetMaster returns one master with its replicas.
-func (s *sentinelService) GetMaster(ctx context.Context, req *sentinelv1.GetMasterRequest) (*sentinelv1.GetMasterResponse, error) {
+func (s *sentinelService) GetMaster(
+	ctx context.Context,
+	req *sentinelv1.GetMasterRequest,
+) (*sentinelv1.GetMasterResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
@@ -30,11 +33,16 @@ func (s *sentinelService) GetMaster(ctx context.Context, req *sentinelv1.GetMast
 	if !ok {
 		return nil, masterNotFound(req.GetName())
 	}
-	return &sentinelv1.GetMasterResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Master: s.reader.view(st).master(m)}, nil
+	return &sentinelv1.GetMasterResponse{
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Master: s.reader.view(st).master(m),
+	}, nil
 }
 
 // ListMasters returns a page of masters with their replicas.
-func (s *sentinelService) ListMasters(ctx context.Context, req *sentinelv1.ListMastersRequest) (*sentinelv1.ListMastersResponse, error) {
+func (s *sentinelService) ListMasters(
+	ctx context.Context,
+	req *sentinelv1.ListMastersRequest,
+) (*sentinelv1.ListMastersResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
@@ -52,7 +60,10 @@ func (s *sentinelService) ListMasters(ctx context.Context, req *sentinelv1.ListM
 }
 
 // ListReplicas returns a page of the replicas of one master.
-func (s *sentinelService) ListReplicas(ctx context.Context, req *sentinelv1.ListReplicasRequest) (*sentinelv1.ListReplicasResponse, error) {
+func (s *sentinelService) ListReplicas(
+	ctx context.Context,
+	req *sentinelv1.ListReplicasRequest,
+) (*sentinelv1.ListReplicasResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
@@ -73,26 +84,34 @@ func (s *sentinelService) ListReplicas(ctx context.Context, req *sentinelv1.List
 		return nil, err
 	}
 	return &sentinelv1.ListReplicasResponse{
-		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Replicas: replicas, NextPageToken: more, Epoch: m.Epoch,
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Replicas: replicas, NextPageToken: more,
+		Epoch: m.Epoch,
 	}, nil
 }
 
 // WatchMasters streams the masters that have changed since the caller's revision, and then every
 // later change.
-func (s *sentinelService) WatchMasters(req *sentinelv1.WatchMastersRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchMastersResponse]) error {
+func (s *sentinelService) WatchMasters(
+	req *sentinelv1.WatchMastersRequest,
+	stream grpc.ServerStreamingServer[sentinelv1.WatchMastersResponse],
+) error {
 	for _, name := range req.GetNames() {
 		if err := raftfsm.CheckName(name); err != nil {
 			return apierror.Invalid("names: %v", err)
 		}
 	}
 	return s.watchLoop.run(stream.Context(), &masterWatch{
-		hub: s.hub, stream: stream, names: req.GetNames(), cluster: req.GetAfterClusterId(), sent: req.GetAfterRevision(),
+		hub: s.hub, stream: stream, names: req.GetNames(), cluster: req.GetAfterClusterId(),
+		sent: req.GetAfterRevision(),
 	})
 }
 
 // WatchEvents streams the events after the caller's cursor, or only new events if the request has
 // no cursor.
-func (s *sentinelService) WatchEvents(req *sentinelv1.WatchEventsRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchEventsResponse]) error {
+func (s *sentinelService) WatchEvents(
+	req *sentinelv1.WatchEventsRequest,
+	stream grpc.ServerStreamingServer[sentinelv1.WatchEventsResponse],
+) error {
 	w := &eventWatch{hub: s.hub, stream: stream, master: req.GetMaster()}
 	if after := req.GetAfter(); after != nil {
 		w.hasCursor = true

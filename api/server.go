@@ -176,8 +176,11 @@ func (s *Server) GRPCOptions() []grpc.ServerOption {
 		grpc.ForceServerCodecV2(frameCodec{}),
 		// Keepalives detect watchers whose host is gone. Clients may ping as often as every 5 s.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
-		grpc.MaxConcurrentStreams(maxCalls), grpc.MaxRecvMsgSize(maxMessageBytes), grpc.MaxHeaderListSize(maxHeaderBytes),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime: 5 * time.Second, PermitWithoutStream: true,
+		}),
+		grpc.MaxConcurrentStreams(maxCalls), grpc.MaxRecvMsgSize(maxMessageBytes),
+		grpc.MaxHeaderListSize(maxHeaderBytes),
 	}
 }
 
@@ -230,18 +233,27 @@ func (s *Server) setServing(service string, yes bool) {
 
 // FreshestState returns the state that a leader confirms within two seconds, or else this node's
 // own state, in which case local is true. It never fails.
-func (s *Server) FreshestState(ctx context.Context, c sentinelv1.Consistency) (st *raftfsm.State, ageMs int64, local bool) {
+func (s *Server) FreshestState(
+	ctx context.Context,
+	c sentinelv1.Consistency,
+) (st *raftfsm.State, ageMs int64, local bool) {
 	return s.reader.FreshestState(ctx, c)
 }
 
 // Findings returns the status without its Verdict field, and the unsorted findings for that field.
-func (s *Server) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, *doctor.List) {
+func (s *Server) Findings(
+	ctx context.Context,
+	req *sentinelv1.GetStatusRequest,
+) (*sentinelv1.GetStatusResponse, *doctor.List) {
 	return s.reporter.Findings(ctx, req)
 }
 
 // Switchover starts a switchover and returns as soon as it is committed. The result is the first
 // response of the SwitchoverMaster RPC. Switchover does not check the caller's permissions.
-func (s *Server) Switchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
+func (s *Server) Switchover(
+	ctx context.Context,
+	req *sentinelv1.SwitchoverMasterRequest,
+) (*sentinelv1.SwitchoverMasterResponse, error) {
 	return s.starter.Switchover(ctx, req)
 }
 

@@ -11,7 +11,10 @@ import (
 )
 
 // GetSettings returns the cluster-wide settings.
-func (s *adminService) GetSettings(ctx context.Context, req *sentinelv1.GetSettingsRequest) (*sentinelv1.GetSettingsResponse, error) {
+func (s *adminService) GetSettings(
+	ctx context.Context,
+	req *sentinelv1.GetSettingsRequest,
+) (*sentinelv1.GetSettingsResponse, error) {
 	st, age, err := s.reader.read(ctx, req.GetConsistency())
 	if err != nil {
 		return nil, err
@@ -23,19 +26,26 @@ func (s *adminService) GetSettings(ctx context.Context, req *sentinelv1.GetSetti
 
 func settingsMessage(s raftfsm.Settings) *sentinelv1.Settings {
 	return &sentinelv1.Settings{
-		ResolveHostnames: &s.ResolveHostnames, AnnounceHostnames: &s.AnnounceHostnames, FailoverBrakePercent: new(int32(s.BrakePercent)),
+		ResolveHostnames: &s.ResolveHostnames, AnnounceHostnames: &s.AnnounceHostnames,
+		FailoverBrakePercent:   new(int32(s.BrakePercent)),
 		RemoveDeadNodesAfterMs: new(int64(s.RemoveDeadAfter) * 1000),
 	}
 }
 
 // UpdateSettings changes the cluster-wide settings that are set in the request.
-func (s *adminService) UpdateSettings(ctx context.Context, req *sentinelv1.UpdateSettingsRequest) (*sentinelv1.UpdateSettingsResponse, error) {
+func (s *adminService) UpdateSettings(
+	ctx context.Context,
+	req *sentinelv1.UpdateSettingsRequest,
+) (*sentinelv1.UpdateSettingsResponse, error) {
 	configure, wanted := &raftlogv1.Configure{}, req.GetSettings()
 	if wanted == nil {
 		wanted = &sentinelv1.Settings{}
 	}
 	if ms := wanted.GetRemoveDeadNodesAfterMs(); ms%1000 != 0 {
-		return nil, apierror.Invalid("settings: remove_dead_nodes_after_ms: %d is not allowed; expected a whole number of seconds", ms)
+		return nil,
+			apierror.Invalid(
+				"settings: remove_dead_nodes_after_ms: %d is not allowed; expected a whole number of seconds", ms,
+			)
 	}
 	values := options.SettingValues(wanted)
 	for _, f := range []struct {
@@ -52,7 +62,10 @@ func (s *adminService) UpdateSettings(ctx context.Context, req *sentinelv1.Updat
 		}
 	}
 	if len(configure.GetSettings()) == 0 {
-		return nil, apierror.Invalid("settings: nothing to set; valid fields are resolve_hostnames, announce_hostnames, failover_brake_percent, remove_dead_nodes_after_ms")
+		return nil,
+			apierror.Invalid(
+				"settings: nothing to set; valid fields are resolve_hostnames, announce_hostnames, failover_brake_percent, remove_dead_nodes_after_ms",
+			)
 	}
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
@@ -67,6 +80,7 @@ func (s *adminService) UpdateSettings(ctx context.Context, req *sentinelv1.Updat
 	}
 	s.committer.logChange(ctx, "configure", "", out, req.GetValidateOnly())
 	return &sentinelv1.UpdateSettingsResponse{
-		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Settings: settingsMessage(out.st.Settings()),
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+		Settings: settingsMessage(out.st.Settings()),
 	}, nil
 }

@@ -19,7 +19,8 @@ func TestSettings(t *testing.T) {
 	r := newHarness(t)
 	update := func(resolve, announce *bool, validate bool) (*sentinelv1.UpdateSettingsResponse, error) {
 		return r.admin.UpdateSettings(t.Context(), &sentinelv1.UpdateSettingsRequest{
-			Settings: &sentinelv1.Settings{ResolveHostnames: resolve, AnnounceHostnames: announce}, ValidateOnly: validate,
+			Settings:     &sentinelv1.Settings{ResolveHostnames: resolve, AnnounceHostnames: announce},
+			ValidateOnly: validate,
 		})
 	}
 	hostnames := func() [2]bool {
@@ -54,7 +55,8 @@ func TestSettings(t *testing.T) {
 		}
 		answer := [2]bool{resp.GetSettings().GetResolveHostnames(), resp.GetSettings().GetAnnounceHostnames()}
 		if resp.GetChanged() != c.changed || answer != c.answer || hostnames() != c.holds {
-			t.Errorf("got %+v: changed %t, answers %v, holds %v; want %v, %v, %v", c, resp.GetChanged(), answer, hostnames(), c.changed, c.answer, c.holds)
+			t.Errorf("got %+v: changed %t, answers %v, holds %v; want %v, %v, %v", c, resp.GetChanged(), answer,
+				hostnames(), c.changed, c.answer, c.holds)
 		}
 	}
 }
@@ -69,9 +71,11 @@ func TestBrake(t *testing.T) {
 		want    int32
 	}{{nil, false, 50}, {new(int32(70)), true, 70}, {new(int32(0)), true, 0}, {new(int32(0)), false, 0}} {
 		if c.set != nil {
-			resp, err := r.admin.UpdateSettings(t.Context(), &sentinelv1.UpdateSettingsRequest{Settings: &sentinelv1.Settings{FailoverBrakePercent: c.set}})
+			resp, err := r.admin.UpdateSettings(t.Context(),
+				&sentinelv1.UpdateSettingsRequest{Settings: &sentinelv1.Settings{FailoverBrakePercent: c.set}})
 			if err != nil || resp.GetChanged() != c.changed || resp.GetSettings().GetFailoverBrakePercent() != c.want {
-				t.Errorf("set %d: got %v, %v; want no error, changed %v, failover brake percent %v", *c.set, resp, err, c.changed, c.want)
+				t.Errorf("set %d: got %v, %v; want no error, changed %v, failover brake percent %v", *c.set, resp, err,
+					c.changed, c.want)
 			}
 		}
 		resp, err := r.admin.GetSettings(t.Context(), &sentinelv1.GetSettingsRequest{})
@@ -79,7 +83,8 @@ func TestBrake(t *testing.T) {
 			t.Errorf("want %d: %v, %v", c.want, resp, err)
 		}
 	}
-	_, err := r.admin.UpdateSettings(t.Context(), &sentinelv1.UpdateSettingsRequest{Settings: &sentinelv1.Settings{FailoverBrakePercent: new(int32(101))}})
+	_, err := r.admin.UpdateSettings(t.Context(),
+		&sentinelv1.UpdateSettingsRequest{Settings: &sentinelv1.Settings{FailoverBrakePercent: new(int32(101))}})
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 }
 
@@ -89,7 +94,8 @@ func TestImport(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Inspector = fakeInspector{"10.0.0.1:6379": watched()} })
 	quorum := int32(2)
 	q := &sentinelv1.MonitorMasterRequest{
-		Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: &quorum}, PausedReason: "imported", Epoch: 7,
+		Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: &quorum},
+		PausedReason: "imported", Epoch: 7,
 		Replicas: []*sentinelv1.Address{addr("10.0.0.2", 6379), addr("10.0.0.1", 6379)},
 	}
 	_, err := r.admin.MonitorMaster(t.Context(), q)
@@ -98,8 +104,10 @@ func TestImport(t *testing.T) {
 	for _, changed := range []bool{true, false} {
 		resp, err := r.admin.MonitorMaster(t.Context(), q)
 		m := resp.GetMaster()
-		if err != nil || resp.GetChanged() != changed || m.GetEpoch() != 7 || m.GetReplicaCount() != 1 || m.GetPause().GetReason() != "imported" {
-			t.Errorf("got %v, %v; want no error, changed %v, epoch 7, replica count 1, reason imported", resp, err, changed)
+		if err != nil || resp.GetChanged() != changed || m.GetEpoch() != 7 || m.GetReplicaCount() != 1 ||
+			m.GetPause().GetReason() != "imported" {
+			t.Errorf("got %v, %v; want no error, changed %v, epoch 7, replica count 1, reason imported",
+				resp, err, changed)
 		}
 	}
 }
@@ -108,7 +116,8 @@ func TestRemoveDeadNodesAfter(t *testing.T) {
 	r := newHarness(t)
 	r.raise(t)
 	update := func(ms int64) (*sentinelv1.UpdateSettingsResponse, error) {
-		return r.admin.UpdateSettings(t.Context(), &sentinelv1.UpdateSettingsRequest{Settings: &sentinelv1.Settings{RemoveDeadNodesAfterMs: &ms}})
+		return r.admin.UpdateSettings(t.Context(),
+			&sentinelv1.UpdateSettingsRequest{Settings: &sentinelv1.Settings{RemoveDeadNodesAfterMs: &ms}})
 	}
 	for _, ms := range []int64{-1000, 59_000, 60_001, 366 * 24 * 3600 * 1000} {
 		_, err := update(ms)

@@ -33,7 +33,10 @@ type statusReporter struct {
 
 // GetStatus returns this node's status, including the problems that the leader and the other
 // members report. It never fails, even without a leader.
-func (s *clusterService) GetStatus(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
+func (s *clusterService) GetStatus(
+	ctx context.Context,
+	req *sentinelv1.GetStatusRequest,
+) (*sentinelv1.GetStatusResponse, error) {
 	out, list := s.reporter.Findings(ctx, req)
 	// Order drops findings whose cause is also listed. A node that requests all findings needs
 	// them, because it may check the cause again and drop it.
@@ -53,7 +56,10 @@ func (s *clusterService) GetStatus(ctx context.Context, req *sentinelv1.GetStatu
 // Findings returns the status without its Verdict field, and the unsorted findings for that field.
 // Unless the consistency is LOCAL, it queries the other members and merges their findings with this
 // node's.
-func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, *doctor.List) {
+func (r *statusReporter) Findings(
+	ctx context.Context,
+	req *sentinelv1.GetStatusRequest,
+) (*sentinelv1.GetStatusResponse, *doctor.List) {
 	here := r.node.Status()
 	leads := here.Role == RoleLeader
 	local := req.GetConsistency() == sentinelv1.Consistency_CONSISTENCY_LOCAL
@@ -65,7 +71,9 @@ func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatus
 		out.Local, list.Partial = !leads, !leads
 		return out, list
 	}
-	query := &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, Names: req.GetNames(), AllFindings: req.GetAllFindings()}
+	query := &sentinelv1.GetStatusRequest{
+		Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, Names: req.GetNames(), AllFindings: req.GetAllFindings(),
+	}
 	st, leader := r.node.State(), out
 	var wg sync.WaitGroup
 	if !leads {
@@ -98,7 +106,10 @@ func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatus
 	}
 	out.Local, out.Heard = leader == nil, leader.GetHeard()
 	out.Warnings, out.MastersWithoutReplica = leader.GetWarnings(), leader.GetMastersWithoutReplica()
-	unanswered := doctor.CheckResponses(doctor.Responses{State: st, Asker: here, Leader: leader != nil, Heard: out.GetHeard(), Silent: unreachable, Findings: list.Findings})
+	unanswered := doctor.CheckResponses(doctor.Responses{
+		State: st, Asker: here, Leader: leader != nil, Heard: out.GetHeard(), Silent: unreachable,
+		Findings: list.Findings,
+	})
 	list.Add(unanswered)
 	all.addFindings(unanswered)
 	all.writeTo(out)
@@ -107,14 +118,18 @@ func (r *statusReporter) Findings(ctx context.Context, req *sentinelv1.GetStatus
 }
 
 // leaderStatus returns the leader's status, or nil if no leader responds in time.
-func (r *statusReporter) leaderStatus(ctx context.Context, query *sentinelv1.GetStatusRequest) *sentinelv1.GetStatusResponse {
-	return queryLeader(ctx, r.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) *sentinelv1.GetStatusResponse {
-		out, err := leader.GetStatus(ctx, query, grpc.MaxCallRecvMsgSize(maxStatusBytes))
-		if err != nil || out.GetRole() != sentinelv1.NodeRole_NODE_ROLE_LEADER {
-			return nil
-		}
-		return out
-	})
+func (r *statusReporter) leaderStatus(
+	ctx context.Context,
+	query *sentinelv1.GetStatusRequest,
+) *sentinelv1.GetStatusResponse {
+	return queryLeader(ctx,
+		r.forwarder, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) *sentinelv1.GetStatusResponse {
+			out, err := leader.GetStatus(ctx, query, grpc.MaxCallRecvMsgSize(maxStatusBytes))
+			if err != nil || out.GetRole() != sentinelv1.NodeRole_NODE_ROLE_LEADER {
+				return nil
+			}
+			return out
+		})
 }
 
 // localStatus returns the status and findings that this node knows without querying other nodes. If
@@ -123,17 +138,22 @@ func (r *statusReporter) leaderStatus(ctx context.Context, query *sentinelv1.Get
 // checkReadiness adds whether each failover would succeed. The leader normally checks this, because
 // it knows which voters are reachable. Another node checks it only if the leader's result is not
 // used.
-func (r *statusReporter) localStatus(checkReadiness bool, names []string) (*sentinelv1.GetStatusResponse, *doctor.List) {
+func (r *statusReporter) localStatus(
+	checkReadiness bool,
+	names []string,
+) (*sentinelv1.GetStatusResponse, *doctor.List) {
 	st, status := r.node.State(), r.node.Status()
 	masters, _ := MastersNamed(st, names) // Unknown names are ignored.
 	out := &sentinelv1.GetStatusResponse{
-		ClusterId: status.ClusterID, Revision: st.Index(), AgeMs: contactAgeMs(status.LastContact), ClusterName: st.Cluster().Name,
-		NodeId: status.NodeID, RaftId: status.RaftID, Role: RoleMessage(status), LeaderRaftId: status.LeaderID,
+		ClusterId: status.ClusterID, Revision: st.Index(), AgeMs: contactAgeMs(status.LastContact),
+		ClusterName: st.Cluster().Name,
+		NodeId:      status.NodeID, RaftId: status.RaftID, Role: RoleMessage(status), LeaderRaftId: status.LeaderID,
 		Term: status.Term, CommitIndex: status.CommitIndex, AppliedIndex: status.AppliedIndex,
 		Members: uint32(len(st.Servers())), Voters: uint32(st.Voters()), Loading: status.Loading, Version: r.version,
 		FeatureLevel: st.FeatureLevel(), FsyncP50Ms: float64(status.FsyncP50) / float64(time.Millisecond),
-		Masters: uint32(len(masters)), Epoch: st.Epoch(), Heard: status.Heard, UptimeMs: time.Since(r.reader.createdAt).Milliseconds(),
-		Drained: st.DrainedNodes(), Versions: runningVersions(st),
+		Masters: uint32(len(masters)), Epoch: st.Epoch(), Heard: status.Heard,
+		UptimeMs: time.Since(r.reader.createdAt).Milliseconds(),
+		Drained:  st.DrainedNodes(), Versions: runningVersions(st),
 	}
 	if r.fleet != nil {
 		out.InstancesProbed = uint32(r.fleet.Probed())
@@ -245,15 +265,17 @@ func (r *statusReporter) memberStatuses(
 ) (statuses map[string]*sentinelv1.GetStatusResponse, unreachable map[string]string) {
 	statuses, unreachable = map[string]*sentinelv1.GetStatusResponse{}, map[string]string{}
 	var mu sync.Mutex
-	errs := r.forwarder.callOtherMembers(ctx, st, memberStatusTimeout, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
-		member, err := sentinelv1.NewClusterServiceClient(conn).GetStatus(ctx, query, grpc.MaxCallRecvMsgSize(maxStatusBytes))
-		if err == nil && member.GetRaftId() == n.RaftID {
-			mu.Lock()
-			defer mu.Unlock()
-			statuses[n.RaftID] = member
-		}
-		return err
-	})
+	errs := r.forwarder.callOtherMembers(ctx, st,
+		memberStatusTimeout, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
+			member, err := sentinelv1.NewClusterServiceClient(conn).GetStatus(ctx, query,
+				grpc.MaxCallRecvMsgSize(maxStatusBytes))
+			if err == nil && member.GetRaftId() == n.RaftID {
+				mu.Lock()
+				defer mu.Unlock()
+				statuses[n.RaftID] = member
+			}
+			return err
+		})
 	for n := range st.Nodes() {
 		switch err, asked := errs[n.NodeID]; {
 		case !asked || statuses[n.RaftID] != nil || n.RaftID == r.node.Status().RaftID:

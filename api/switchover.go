@@ -22,7 +22,10 @@ const (
 
 // SwitchoverMaster starts a switchover and streams its progress from this node's state. The stream
 // therefore continues if the leader is lost and the next leader takes over the switchover.
-func (s *adminService) SwitchoverMaster(req *sentinelv1.SwitchoverMasterRequest, stream grpc.ServerStreamingServer[sentinelv1.SwitchoverMasterResponse]) error {
+func (s *adminService) SwitchoverMaster(
+	req *sentinelv1.SwitchoverMasterRequest,
+	stream grpc.ServerStreamingServer[sentinelv1.SwitchoverMasterResponse],
+) error {
 	ctx := stream.Context()
 	first, err := s.starter.Switchover(ctx, req)
 	if err != nil {
@@ -40,8 +43,9 @@ func (s *adminService) SwitchoverMaster(req *sentinelv1.SwitchoverMasterRequest,
 		master: req.GetName(), operation: first.GetOperationId(), minRevision: first.GetRevision(), last: begun,
 		send: func(cluster string, revision uint64, f *sentinelv1.Failover) error {
 			return stream.Send(&sentinelv1.SwitchoverMasterResponse{
-				ClusterId: cluster, Revision: revision, Changed: first.GetChanged(), OperationId: first.GetOperationId(),
-				Epoch: first.GetEpoch(), Failover: f,
+				ClusterId: cluster, Revision: revision, Changed: first.GetChanged(),
+				OperationId: first.GetOperationId(),
+				Epoch:       first.GetEpoch(), Failover: f,
 			})
 		},
 	})
@@ -49,7 +53,10 @@ func (s *adminService) SwitchoverMaster(req *sentinelv1.SwitchoverMasterRequest,
 
 // Switchover starts a switchover and returns as soon as it is committed. A follower forwards the
 // request to the leader.
-func (fs *failoverStarter) Switchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
+func (fs *failoverStarter) Switchover(
+	ctx context.Context,
+	req *sentinelv1.SwitchoverMasterRequest,
+) (*sentinelv1.SwitchoverMasterResponse, error) {
 	ctx, cancel := withCallDeadline(ctx)
 	defer cancel()
 	if fs.node.Status().Role != RoleLeader {
@@ -84,7 +91,10 @@ func (fs *failoverStarter) Switchover(ctx context.Context, req *sentinelv1.Switc
 
 // forwardSwitchover sends a switchover request to the leader and returns its first response. The
 // leader sends no further responses to a forwarded request.
-func (fs *failoverStarter) forwardSwitchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
+func (fs *failoverStarter) forwardSwitchover(
+	ctx context.Context,
+	req *sentinelv1.SwitchoverMasterRequest,
+) (*sentinelv1.SwitchoverMasterResponse, error) {
 	conn, out, err := fs.forwarder.connectToLeader(ctx, true)
 	if err != nil {
 		return nil, err
@@ -106,7 +116,8 @@ func parseMaxWait(ms int64) (time.Duration, error) {
 	case ms == 0:
 		return defaultSwitchoverWait, nil
 	case ms < minSwitchoverWait.Milliseconds() || ms > maxSwitchoverWait.Milliseconds():
-		return 0, apierror.Invalid("max_wait_ms: %d is not allowed; expected %d to %d, or 0 for the default of %d", ms, minSwitchoverWait.Milliseconds(),
+		return 0, apierror.Invalid("max_wait_ms: %d is not allowed; expected %d to %d, or 0 for the default of %d", ms,
+			minSwitchoverWait.Milliseconds(),
 			maxSwitchoverWait.Milliseconds(), defaultSwitchoverWait.Milliseconds())
 	}
 	return time.Duration(ms) * time.Millisecond, nil
@@ -114,7 +125,11 @@ func parseMaxWait(ms int64) (time.Duration, error) {
 
 // successorWarnings returns the problems that clients would have if replica became the master. If
 // replica is zero, it checks every replica of m.
-func (fs *failoverStarter) successorWarnings(ctx context.Context, m *raftfsm.Master, replica raftfsm.Addr) (out []Blocker) {
+func (fs *failoverStarter) successorWarnings(
+	ctx context.Context,
+	m *raftfsm.Master,
+	replica raftfsm.Addr,
+) (out []Blocker) {
 	if fs.examiner == nil {
 		return nil
 	}
@@ -126,7 +141,10 @@ func (fs *failoverStarter) successorWarnings(ctx context.Context, m *raftfsm.Mas
 		}
 	}
 	for _, f := range fs.examiner.CheckCandidates(ctx, m, replicas) {
-		out = append(out, Blocker{Code: f.Code, Detail: fmt.Sprintf("%s: %s; %s: %s", f.What, f.Why, f.Advice, strings.Join(f.Commands, " && "))})
+		out = append(out, Blocker{
+			Code:   f.Code,
+			Detail: fmt.Sprintf("%s: %s; %s: %s", f.What, f.Why, f.Advice, strings.Join(f.Commands, " && ")),
+		})
 	}
 	return out
 }

@@ -49,7 +49,8 @@ func (n *testNode) ended(t *testing.T, outcome raftfsm.FailoverOutcome) {
 
 // progressOf formats a failover as one line.
 func progressOf(f *sentinelv1.Failover) string {
-	return fmt.Sprintf("%s>%s steps %d switched %t %s", f.GetFrom().GetHost(), f.GetTo().GetHost(), len(f.GetSteps()), f.GetSwitched(),
+	return fmt.Sprintf("%s>%s steps %d switched %t %s", f.GetFrom().GetHost(), f.GetTo().GetHost(), len(f.GetSteps()),
+		f.GetSwitched(),
 		strings.ToLower(strings.TrimPrefix(f.GetOutcome().String(), "FAILOVER_OUTCOME_")))
 }
 
@@ -70,7 +71,10 @@ func messages[T interface{ GetFailover() *sentinelv1.Failover }](recv func() (T,
 
 // switchover starts a switchover. It returns the first response, and a function that reads the
 // later messages.
-func (r *harness) switchover(t *testing.T, alter ...func(*sentinelv1.SwitchoverMasterRequest)) (*sentinelv1.SwitchoverMasterResponse, func() string, error) {
+func (r *harness) switchover(
+	t *testing.T,
+	alter ...func(*sentinelv1.SwitchoverMasterRequest),
+) (*sentinelv1.SwitchoverMasterResponse, func() string, error) {
 	t.Helper()
 	req := &sentinelv1.SwitchoverMasterRequest{Name: "m", RequestId: "op-1"}
 	for _, f := range alter {
@@ -102,7 +106,8 @@ func TestSwitchoverReportsItsSteps(t *testing.T) {
 		first, next, err := r.switchover(t)
 		if err != nil || !first.GetChanged() || first.GetOperationId() != "op-1" || first.GetEpoch() != 1 ||
 			first.GetFailover().GetKind() != sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED {
-			t.Fatalf("got %v, %v; want no error, changed true, operation id op-1, epoch 1, kind %v", first, err, sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED)
+			t.Fatalf("got %v, %v; want no error, changed true, operation id op-1, epoch 1, kind %v", first, err,
+				sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED)
 		}
 		if m, _ := r.node.State().Master("m"); m.Failover.Kind != raftfsm.KindPlanned || m.Failover.MaxWaitMs != 5000 {
 			t.Errorf("got failover %+v, want a planned one with 5 s", m.Failover)
@@ -120,24 +125,31 @@ func TestSwitchoverReportsItsSteps(t *testing.T) {
 			want string
 		}{
 			{func() { r.node.took(t, "pause") }, "10.0.0.1>10.0.0.2 steps 1 switched false unspecified"},
-			{func() { r.quorum(t, "m", 1); r.node.took(t, "equal") }, "10.0.0.1>10.0.0.2 steps 2 switched false unspecified"},
+			{func() {
+				r.quorum(t, "m", 1)
+				r.node.took(t, "equal")
+			}, "10.0.0.1>10.0.0.2 steps 2 switched false unspecified"},
 			{func() { r.node.switched(t) }, "10.0.0.1>10.0.0.2 steps 3 switched true unspecified"},
 			{func() { r.node.ended(t, raftfsm.OutcomeCompleted) }, "10.0.0.1>10.0.0.2 steps 3 switched true completed"},
 			{func() {}, "end"},
 		} {
 			synctest.Wait()
 			step.do()
-			for who, next := range map[string]func() string{"the first": next, "the repeat": again, "the watch": watch} {
+			for who, next := range map[string]func() string{
+				"the first": next, "the repeat": again, "the watch": watch,
+			} {
 				if got := next(); got != step.want {
 					t.Errorf("%s: %s, want %s", who, got, step.want)
 				}
 			}
 		}
 		late, next, err := r.switchover(t)
-		if err != nil || late.GetChanged() || progressOf(late.GetFailover()) != "10.0.0.1>10.0.0.2 steps 3 switched true completed" || next() != "end" {
+		if err != nil || late.GetChanged() ||
+			progressOf(late.GetFailover()) != "10.0.0.1>10.0.0.2 steps 3 switched true completed" || next() != "end" {
 			t.Errorf("repeated after its end: got %v, %v; want no error, changed false, next end", late, err)
 		}
-		if watch := r.operation(t, "op-1"); watch() != "10.0.0.1>10.0.0.2 steps 3 switched true completed" || watch() != "end" {
+		if watch := r.operation(t, "op-1"); watch() != "10.0.0.1>10.0.0.2 steps 3 switched true completed" ||
+			watch() != "end" {
 			t.Error("watched after its end")
 		}
 	})
@@ -160,12 +172,22 @@ func TestSwitchoverRefused(t *testing.T) {
 		reason sentinelv1.ErrorReason
 		says   string
 	}{
-		{"too short", nil, func(q *request) { q.MaxWaitMs = 99 }, codes.InvalidArgument, invalidArgument, "100 to 60000"},
-		{"too long", nil, func(q *request) { q.MaxWaitMs = 60_001 }, codes.InvalidArgument, invalidArgument, "100 to 60000"},
-		{"bad id", nil, func(q *request) { q.RequestId = "a\nb" }, codes.InvalidArgument, invalidArgument, "request_id"},
+		{"too short", nil, func(q *request) {
+			q.MaxWaitMs = 99
+		}, codes.InvalidArgument, invalidArgument, "100 to 60000"},
+		{"too long", nil, func(q *request) {
+			q.MaxWaitMs = 60_001
+		}, codes.InvalidArgument, invalidArgument, "100 to 60000"},
+		{"bad id", nil, func(q *request) {
+			q.RequestId = "a\nb"
+		}, codes.InvalidArgument, invalidArgument, "request_id"},
 		{"bad address", nil, func(q *request) { q.To = addr("h", 0) }, codes.InvalidArgument, invalidArgument, "to"},
-		{"unknown", nil, func(q *request) { q.Name = "x" }, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "x"},
-		{"not a replica", nil, func(q *request) { q.To = addr("10.0.0.9", 6379) }, codes.FailedPrecondition, noGoodReplica, "is not a replica of m"},
+		{"unknown", nil, func(q *request) {
+			q.Name = "x"
+		}, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "x"},
+		{"not a replica", nil, func(q *request) {
+			q.To = addr("10.0.0.9", 6379)
+		}, codes.FailedPrecondition, noGoodReplica, "is not a replica of m"},
 		{
 			"revision", nil, func(q *request) { q.ExpectedRevision = 1 },
 			codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH, "revision",
@@ -201,30 +223,43 @@ func TestSwitchoverRefused(t *testing.T) {
 		{
 			"in progress",
 			func(t *testing.T, r *harness, _ fakeFleet) {
-				if _, err := r.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m", Force: true}); err != nil {
+				if _, err := r.admin.FailoverMaster(t.Context(),
+					&sentinelv1.FailoverMasterRequest{Name: "m", Force: true}); err != nil {
 					t.Fatal(err)
 				}
-			}, nil, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS, "is in progress",
+			}, nil, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS,
+			"is in progress",
 		},
 		{
 			"in maintenance",
 			func(t *testing.T, r *harness, _ fakeFleet) { r.maintain(t, "10.0.0.2") },
-			func(q *request) { q.To = addr("10.0.0.2", 6379) }, codes.FailedPrecondition, noGoodReplica, "in maintenance",
+			func(q *request) {
+				q.To = addr("10.0.0.2", 6379)
+			}, codes.FailedPrecondition, noGoodReplica, "in maintenance",
 		},
 		{
 			"in maintenance, only asked",
 			func(t *testing.T, r *harness, _ fakeFleet) { r.maintain(t, "10.0.0.2") },
-			func(q *request) { q.To, q.ValidateOnly = addr("10.0.0.2", 6379), true }, codes.FailedPrecondition, noGoodReplica, "in maintenance",
+			func(q *request) {
+				q.To, q.ValidateOnly = addr("10.0.0.2", 6379), true
+			}, codes.FailedPrecondition, noGoodReplica, "in maintenance",
 		},
 		{
 			"cannot be promoted, only asked", nil,
-			func(q *request) { q.To, q.ValidateOnly = addr("10.0.0.3", 6379), true }, codes.FailedPrecondition, noGoodReplica, "it is loading its data",
+			func(q *request) {
+				q.To, q.ValidateOnly = addr("10.0.0.3", 6379), true
+			}, codes.FailedPrecondition, noGoodReplica, "it is loading its data",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fleet := fakeFleet{}
 			r := movable(t, func(o *Options) { o.Fleet = fleet })
-			r.policy.rejected = []raftfsm.Candidate{{Addr: raftfsm.Addr{Host: "10.0.0.3", Port: 6379}, Rejection: "loading", Detail: "it is loading its data"}}
+			r.policy.rejected = []raftfsm.Candidate{
+				{
+					Addr: raftfsm.Addr{Host: "10.0.0.3", Port: 6379}, Rejection: "loading",
+					Detail: "it is loading its data",
+				},
+			}
 			if c.with != nil {
 				c.with(t, r, fleet)
 			}
@@ -272,11 +307,19 @@ func TestSwitchoverThatNeedsNothing(t *testing.T) {
 		t.Errorf("to the master: got %v, %v; want no error, changed false, no failover, next end", first, err)
 	}
 	m, _ := r.node.State().Master("m")
-	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: m.Name, Reason: "update"}}})
-	dry, next, err := r.switchover(t, func(q *sentinelv1.SwitchoverMasterRequest) { q.ValidateOnly, q.MaxWaitMs = true, 700 })
-	if err != nil || !dry.GetChanged() || dry.GetFailover().GetTo().GetHost() != "10.0.0.2" || dry.GetFailover().GetMaxWaitMs() != 700 ||
+	r.node.MustCommit(t, &raftlogv1.Command{
+		Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: m.Name, Reason: "update"}},
+	})
+	dry, next, err := r.switchover(t, func(q *sentinelv1.SwitchoverMasterRequest) {
+		q.ValidateOnly, q.MaxWaitMs = true, 700
+	})
+	if err != nil || !dry.GetChanged() || dry.GetFailover().GetTo().GetHost() != "10.0.0.2" ||
+		dry.GetFailover().GetMaxWaitMs() != 700 ||
 		next() != "end" || r.policy.begun != 0 {
-		t.Errorf("only asked: got %v, %v; want no error, changed true, host 10.0.0.2, max wait ms 700, next end, begun 0", dry, err)
+		t.Errorf(
+			"only asked: got %v, %v; want no error, changed true, host 10.0.0.2, max wait ms 700, next end, begun 0",
+			dry, err,
+		)
 	}
 	if len(dry.GetWarnings()) != 1 || !strings.Contains(dry.GetWarnings()[0], "6.0.16") {
 		t.Errorf("warnings %q; want number of warnings 1, %q in it", dry.GetWarnings(), "6.0.16")
@@ -298,11 +341,14 @@ func TestSwitchoverThroughAFollower(t *testing.T) {
 		_, _, err := follower.switchover(t)
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 		follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
-		_, _, err = follower.switchover(t, func(q *sentinelv1.SwitchoverMasterRequest) { q.To = addr("10.0.0.9", 6379) })
+		_, _, err = follower.switchover(t, func(q *sentinelv1.SwitchoverMasterRequest) {
+			q.To = addr("10.0.0.9", 6379)
+		})
 		wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA)
 		behind := leader.node.State()
 		first, next, err := follower.switchover(t)
-		if err != nil || !first.GetChanged() || progressOf(first.GetFailover()) != "10.0.0.1>10.0.0.2 steps 0 switched false unspecified" {
+		if err != nil || !first.GetChanged() ||
+			progressOf(first.GetFailover()) != "10.0.0.1>10.0.0.2 steps 0 switched false unspecified" {
 			t.Fatalf("got %v, %v; want no error, changed true", first, err)
 		}
 		follower.node.Publish(behind) // The watch wakes up, but is still behind.

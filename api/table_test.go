@@ -18,8 +18,10 @@ func TestEveryRefusalHasItsReason(t *testing.T) {
 			t.Errorf("code %d is not in the table", c)
 		}
 		err := refusalError(raftfsm.Refusal{Code: c, Detail: "why"})
-		if r := apierror.ReasonOf(err); r == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED || r == sentinelv1.ErrorReason_ERROR_REASON_INTERNAL {
-			t.Errorf("code %d: reason %v; want not %v, not %v", c, r, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, sentinelv1.ErrorReason_ERROR_REASON_INTERNAL)
+		if r := apierror.ReasonOf(err); r == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED ||
+			r == sentinelv1.ErrorReason_ERROR_REASON_INTERNAL {
+			t.Errorf("code %d: reason %v; want not %v, not %v", c, r, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+				sentinelv1.ErrorReason_ERROR_REASON_INTERNAL)
 		}
 	}
 }
@@ -38,12 +40,14 @@ func TestEnumsAreAlike(t *testing.T) {
 		{raftlogv1.LossKind(0).Descriptor(), sentinelv1.LossKind(0).Descriptor(), "", ""},
 	} {
 		if pair.log.Values().Len() != pair.api.Values().Len() {
-			t.Errorf("%s and %s have different numbers of values, want the same", pair.log.FullName(), pair.api.FullName())
+			t.Errorf("%s and %s have different numbers of values, want the same", pair.log.FullName(),
+				pair.api.FullName())
 		}
 		for i := range pair.log.Values().Len() {
 			v := pair.log.Values().Get(i)
 			w := pair.api.Values().ByNumber(v.Number())
-			if w == nil || strings.TrimPrefix(string(v.Name()), pair.logPre) != strings.TrimPrefix(string(w.Name()), pair.apiPre) {
+			if w == nil ||
+				strings.TrimPrefix(string(v.Name()), pair.logPre) != strings.TrimPrefix(string(w.Name()), pair.apiPre) {
 				t.Errorf("%s = %d has no counterpart in %s", v.Name(), v.Number(), pair.api.FullName())
 			}
 		}
@@ -57,7 +61,9 @@ func TestPayload(t *testing.T) {
 		if a == m {
 			role = raftfsm.RoleMaster
 		}
-		return raftfsm.Event{Kind: kind, Master: "mymaster", Instance: a, Role: role, MasterAddr: m, Detail: detail, Node: "a-1"}
+		return raftfsm.Event{
+			Kind: kind, Master: "mymaster", Instance: a, Role: role, MasterAddr: m, Detail: detail, Node: "a-1",
+		}
 	}
 	for _, c := range []struct {
 		event raftfsm.Event
@@ -75,11 +81,20 @@ func TestPayload(t *testing.T) {
 			"slave [fd00::2]:6380 fd00::2 6380 @ mymaster 10.0.0.1 6379 new reported role is master",
 		},
 		{on(raftfsm.EventPause, m, "upgrade"), "master mymaster 10.0.0.1 6379 upgrade"},
-		{on(raftfsm.EventMaintenance, r, "new memory"), "slave [fd00::2]:6380 fd00::2 6380 @ mymaster 10.0.0.1 6379 new memory"},
+		{
+			on(raftfsm.EventMaintenance, r, "new memory"),
+			"slave [fd00::2]:6380 fd00::2 6380 @ mymaster 10.0.0.1 6379 new memory",
+		},
 		{on(raftfsm.EventMaintenanceEnd, r, ""), "slave [fd00::2]:6380 fd00::2 6380 @ mymaster 10.0.0.1 6379"},
 		{raftfsm.Event{Kind: raftfsm.EventNewEpoch, Epoch: 7, Master: "mymaster", Instance: m}, "7"},
-		{raftfsm.Event{Kind: raftfsm.EventSwitch, Master: "mymaster", From: m, To: r}, "mymaster 10.0.0.1 6379 fd00::2 6380"},
-		{raftfsm.Event{Kind: raftfsm.EventDrain, Node: "b-1", Detail: "b new disk", Instance: m}, "sentinel b new disk"},
+		{
+			raftfsm.Event{Kind: raftfsm.EventSwitch, Master: "mymaster", From: m, To: r},
+			"mymaster 10.0.0.1 6379 fd00::2 6380",
+		},
+		{
+			raftfsm.Event{Kind: raftfsm.EventDrain, Node: "b-1", Detail: "b new disk", Instance: m},
+			"sentinel b new disk",
+		},
 		{raftfsm.Event{Kind: raftfsm.EventNode, Node: "b-1", Detail: "b", Instance: m}, "sentinel b 10.0.0.1 6379"},
 		{raftfsm.Event{Kind: raftfsm.EventFounded, Detail: "c1"}, "c1"},
 	} {

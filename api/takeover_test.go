@@ -24,9 +24,16 @@ import (
 // watched is the inspection of an instance that three Sentinels monitor, two of them from the same
 // host.
 func watched() preflight.Inspection {
-	return preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster, RunID: "run1"}, Sentinels: []preflight.ActiveSentinel{
-		{Host: "10.0.0.9", ID: "bb"}, {Host: "10.0.0.8", ID: "aa"}, {Host: "10.0.0.9", ID: "bb"}, {Host: "10.0.0.9", ID: "cc"}, {Host: "10.0.0.8", ID: "aa"},
-	}}
+	return preflight.Inspection{
+		Info: &detector.Info{Role: raftfsm.RoleMaster, RunID: "run1"},
+		Sentinels: []preflight.ActiveSentinel{
+			{Host: "10.0.0.9", ID: "bb"},
+			{Host: "10.0.0.8", ID: "aa"},
+			{Host: "10.0.0.9", ID: "bb"},
+			{Host: "10.0.0.9", ID: "cc"},
+			{Host: "10.0.0.8", ID: "aa"},
+		},
+	}
 }
 
 // TestSentinelsActive checks that a new master that Sentinels monitor is paused. The reason names
@@ -41,13 +48,19 @@ func TestSentinelsActive(t *testing.T) {
 		warns  string
 	}{
 		{"nobody", preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, "", "", ""},
-		{"three", watched(), "", "Redis Sentinels are still monitoring this master: " + who + "; stop them, then resume", "m was added in the paused state: Redis Sentinels"},
+		{
+			"three", watched(), "", "Redis Sentinels are still monitoring this master: " + who +
+				"; stop them, then resume", "m was added in the paused state: Redis Sentinels",
+		},
 		{"a reason of its own", watched(), "imported", "imported", ""},
 		{
 			"no address",
-			preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, Sentinels: []preflight.ActiveSentinel{{}}},
+			preflight.Inspection{
+				Info: &detector.Info{Role: raftfsm.RoleMaster}, Sentinels: []preflight.ActiveSentinel{{}},
+			},
 			"",
-			"Redis Sentinels are still monitoring this master: one at an unknown address; stop them, then resume", "was added in the paused state",
+			"Redis Sentinels are still monitoring this master: one at an unknown address; stop them, then resume",
+			"was added in the paused state",
 		},
 		{
 			"no right to ask",
@@ -59,7 +72,8 @@ func TestSentinelsActive(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := newHarness(t, func(o *Options) { o.Inspector = fakeInspector{"10.0.0.1:6379": c.seen} })
 			req := &sentinelv1.MonitorMasterRequest{
-				Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: proto.Int32(2)}, PausedReason: c.given,
+				Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: proto.Int32(2)},
+				PausedReason: c.given,
 				ValidateOnly: true,
 			}
 			for range 2 {
@@ -70,7 +84,8 @@ func TestSentinelsActive(t *testing.T) {
 				if got := resp.GetMaster().GetPause().GetReason(); got != c.reason {
 					t.Errorf("validate_only %t: paused %q, want %q", req.GetValidateOnly(), got, c.reason)
 				}
-				if w := strings.Join(resp.GetWarnings(), "; "); (w == "") != (c.warns == "") || !strings.Contains(w, c.warns) {
+				if w := strings.Join(resp.GetWarnings(), "; "); (w == "") != (c.warns == "") ||
+					!strings.Contains(w, c.warns) {
 					t.Errorf("warnings %q, want %q", w, c.warns)
 				}
 				req.ValidateOnly = false
@@ -92,11 +107,19 @@ func TestImportedWords(t *testing.T) {
 		want  string
 	}{
 		{func(q *sentinelv1.MonitorMasterRequest) { q.PausedReason = "a\nb" }, "paused_reason: control characters"},
-		{func(q *sentinelv1.MonitorMasterRequest) { q.PausedReason = strings.Repeat("a", 513) }, "paused_reason: the value is 513 bytes long"},
-		{func(q *sentinelv1.MonitorMasterRequest) { q.Replicas = []*sentinelv1.Address{addr("h", 0)} }, "replica of m: port 0"},
-		{func(q *sentinelv1.MonitorMasterRequest) { q.Replicas = []*sentinelv1.Address{addr("0.0.0.0", 1)} }, "replica of m: 0.0.0.0 is the unspecified address"},
+		{func(q *sentinelv1.MonitorMasterRequest) {
+			q.PausedReason = strings.Repeat("a", 513)
+		}, "paused_reason: the value is 513 bytes long"},
+		{func(q *sentinelv1.MonitorMasterRequest) {
+			q.Replicas = []*sentinelv1.Address{addr("h", 0)}
+		}, "replica of m: port 0"},
+		{func(q *sentinelv1.MonitorMasterRequest) {
+			q.Replicas = []*sentinelv1.Address{addr("0.0.0.0", 1)}
+		}, "replica of m: 0.0.0.0 is the unspecified address"},
 	} {
-		q := &sentinelv1.MonitorMasterRequest{Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: proto.Int32(2)}}
+		q := &sentinelv1.MonitorMasterRequest{
+			Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: proto.Int32(2)},
+		}
 		c.spoil(q)
 		_, err := r.admin.MonitorMaster(t.Context(), q)
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
@@ -138,16 +161,22 @@ func TestResumeIsVisited(t *testing.T) {
 	}{
 		{name: "well", master: good, replica: good},
 		{
-			name: "Sentinels on a replica alone", master: good, replica: watched(), reason: sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
-			force: true,
-			says:  []string{"Redis Sentinels are still monitoring m: 10.0.0.7:26379, 10.0.0.8:26379, 10.0.0.9 (cc), 10.9.0.9:26380; stop them first"},
-			end:   both + apierror.ForceHint,
+			name: "Sentinels on a replica alone", master: good, replica: watched(),
+			reason: sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
+			force:  true,
+			says: []string{
+				"Redis Sentinels are still monitoring m: 10.0.0.7:26379, 10.0.0.8:26379, 10.0.0.9 (cc), 10.9.0.9:26380; stop them first",
+			},
+			end: both + apierror.ForceHint,
 		},
 		{
-			name: "login", master: locked("NOAUTH"), replica: good, reason: sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
+			name: "login", master: locked("NOAUTH"), replica: good,
+			reason:     sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
 			incomplete: true,
-			says:       []string{"authentication failed on 10.0.0.1:6379 (NOAUTH); set the password first: sentinelctl set m auth-pass=-"},
-			end:        both + preflight.IncompleteHint,
+			says: []string{
+				"authentication failed on 10.0.0.1:6379 (NOAUTH); set the password first: sentinelctl set m auth-pass=-",
+			},
+			end: both + preflight.IncompleteHint,
 		},
 		{
 			name: "login at all that answer", master: locked("NOAUTH"), replica: locked("WRONGPASS"),
@@ -155,16 +184,23 @@ func TestResumeIsVisited(t *testing.T) {
 			says: []string{"10.0.0.1:6379 (NOAUTH), 10.0.0.2:6379 (WRONGPASS)"}, end: both,
 		},
 		{
-			name: "commands", master: good, replica: up(func(i *preflight.Inspection) { i.MissingCommands = []string{"config", "role"} }),
+			name: "commands", master: good, replica: up(func(i *preflight.Inspection) {
+				i.MissingCommands = []string{"config", "role"}
+			}),
 			reason: sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING, incomplete: true,
-			says: []string{"10.0.0.2:6379 (config, role)", "sentinelctl set m rename-command="}, end: both + preflight.IncompleteHint,
+			says: []string{"10.0.0.2:6379 (config, role)", "sentinelctl set m rename-command="},
+			end:  both + preflight.IncompleteHint,
 		},
 		{
-			name: "everything", master: locked("WRONGPASS"), replica: watched(), reason: sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
-			force: true, incomplete: true, says: []string{"10.0.0.8:26379", "authentication failed on 10.0.0.1:6379"}, end: both,
+			name: "everything", master: locked("WRONGPASS"), replica: watched(),
+			reason: sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
+			force:  true, incomplete: true,
+			says: []string{"10.0.0.8:26379", "authentication failed on 10.0.0.1:6379"}, end: both,
 		},
 		{
-			name: "no rights", master: good, replica: up(func(i *preflight.Inspection) { i.SentinelsUnknown, i.CommandsUnknown = "NOPERM a", "NOPERM b" }),
+			name: "no rights", master: good, replica: up(func(i *preflight.Inspection) {
+				i.SentinelsUnknown, i.CommandsUnknown = "NOPERM a", "NOPERM b"
+			}),
 			says: []string{"NOPERM a", "NOPERM b"},
 		},
 	} {
@@ -174,16 +210,20 @@ func TestResumeIsVisited(t *testing.T) {
 			r.raise(t)
 			r.monitor(t, "m", "10.0.0.1")
 			r.replica(t, "10.0.0.2")
-			if resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"}); err != nil || len(resp.GetWarnings()) > 0 {
+			if resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"}); err != nil ||
+				len(resp.GetWarnings()) > 0 {
 				t.Fatalf("a master that is not paused was visited: %v, %v", resp, err)
 			}
 			if _, err := r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m"}); err != nil {
 				t.Fatal(err)
 			}
 			seen["10.0.0.1:6379"], seen["10.0.0.2:6379"] = c.master, c.replica
-			for _, q := range []struct{ force, incomplete bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+			for _, q := range []struct{ force, incomplete bool }{
+				{false, false}, {true, false}, {false, true}, {true, true},
+			} {
 				enough := !c.never && (q.force || !c.force) && (q.incomplete || !c.incomplete)
-				resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m", Force: q.force, Incomplete: q.incomplete})
+				resp, err := r.admin.ResumeMaster(t.Context(),
+					&sentinelv1.ResumeMasterRequest{Name: "m", Force: q.force, Incomplete: q.incomplete})
 				if enough {
 					if err != nil || !resp.GetChanged() || resp.GetMaster().GetPause() != nil {
 						t.Fatalf("%+v: got %v, %v; want no error, changed true, no pause", q, resp, err)
@@ -203,7 +243,8 @@ func TestResumeIsVisited(t *testing.T) {
 						t.Errorf("got error %q, want %q in it, and %q at the end", err, w, c.end)
 					}
 				}
-				if at := metaOf(err)["sentinels"]; c.force && at != "10.0.0.7:26379,10.0.0.8:26379,10.0.0.9,10.9.0.9:26380" {
+				if at := metaOf(err)["sentinels"]; c.force &&
+					at != "10.0.0.7:26379,10.0.0.8:26379,10.0.0.9,10.9.0.9:26380" {
 					t.Errorf("got addresses %q in the metadata, want those of the Sentinels", at)
 				}
 			}
@@ -247,7 +288,8 @@ func TestResumeOfADownMaster(t *testing.T) {
 		t.Fatal(err)
 	}
 	resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"})
-	if err != nil || !resp.GetChanged() || !resp.GetMasterUnresponsive() || !strings.Contains(strings.Join(resp.GetWarnings(), ""), "10.0.0.1:6379 does not answer") {
+	if err != nil || !resp.GetChanged() || !resp.GetMasterUnresponsive() ||
+		!strings.Contains(strings.Join(resp.GetWarnings(), ""), "10.0.0.1:6379 does not answer") {
 		t.Errorf("got %v, %v; want no error, changed true, %q in it", resp, err, "10.0.0.1:6379 does not answer")
 	}
 }
@@ -266,7 +308,8 @@ func TestScripts(t *testing.T) {
 		return err
 	}
 	update := func(r *harness, path string) error {
-		_, err := r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: "m", Options: withScript(path)})
+		_, err := r.admin.UpdateMaster(t.Context(),
+			&sentinelv1.UpdateMasterRequest{Name: "m", Options: withScript(path)})
 		return err
 	}
 	check := func(path string) error {
@@ -293,7 +336,8 @@ func TestScripts(t *testing.T) {
 	}
 	for _, err := range []error{monitor(r, "n", "10.0.0.2", "/none"), update(r, "/none")} {
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
-		if !strings.Contains(err.Error(), "notification-script: /none: no such file") || metaOf(err)["script"] != "notification-script" {
+		if !strings.Contains(err.Error(), "notification-script: /none: no such file") ||
+			metaOf(err)["script"] != "notification-script" {
 			t.Errorf("got %v, %v; want %q in it", err, metaOf(err), "notification-script: /none: no such file")
 		}
 	}
@@ -310,7 +354,8 @@ func TestNoTimeForAPauseWithoutEnd(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
 	pause := func(why string, ms int64) error {
-		_, err := r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m", Reason: why, DurationMs: ms})
+		_, err := r.admin.PauseMaster(t.Context(),
+			&sentinelv1.PauseMasterRequest{Name: "m", Reason: why, DurationMs: ms})
 		return err
 	}
 	for _, c := range []struct {
@@ -332,7 +377,8 @@ func TestNoTimeForAPauseWithoutEnd(t *testing.T) {
 			continue
 		}
 		wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED)
-		if m, _ := r.node.State().Master("m"); m.Pause.UntilMs != 0 || !strings.Contains(err.Error(), "Resume it first") {
+		if m, _ := r.node.State().Master("m"); m.Pause.UntilMs != 0 ||
+			!strings.Contains(err.Error(), "Resume it first") {
 			t.Errorf("got %v, until %d; want 0, %q in it", err, m.Pause.UntilMs, "Resume it first")
 		}
 	}
@@ -343,15 +389,18 @@ func TestNoTimeForAPauseWithoutEnd(t *testing.T) {
 func TestResumeBlind(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Inspector = fakeInspector{} })
 	r.monitor(t, "m", "10.0.0.1")
-	if _, err := r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m", Reason: "imported"}); err != nil {
+	if _, err := r.admin.PauseMaster(t.Context(),
+		&sentinelv1.PauseMasterRequest{Name: "m", Reason: "imported"}); err != nil {
 		t.Fatal(err)
 	}
 	_, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE)
-	if !strings.Contains(err.Error(), "could not check on any instance of m") || !strings.Contains(err.Error(), "connection refused") {
+	if !strings.Contains(err.Error(), "could not check on any instance of m") ||
+		!strings.Contains(err.Error(), "connection refused") {
 		t.Error(err)
 	}
-	if resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m", Force: true}); err != nil || !resp.GetChanged() {
+	if resp, err := r.admin.ResumeMaster(t.Context(),
+		&sentinelv1.ResumeMasterRequest{Name: "m", Force: true}); err != nil || !resp.GetChanged() {
 		t.Errorf("forced: got %v, %v; want no error, changed true", resp, err)
 	}
 }
@@ -400,11 +449,14 @@ func TestPasswordShowsSentinels(t *testing.T) {
 // TestOrdersWhileSentinelsAreActive checks that every failover and switchover of a paused master is
 // refused while Sentinels monitor it, even with force.
 func TestOrdersWhileSentinelsAreActive(t *testing.T) {
-	seen := fakeInspector{"10.0.0.1:6379": watched(), "10.0.0.2:6379": {Info: &detector.Info{Role: raftfsm.RoleReplica}}}
+	seen := fakeInspector{
+		"10.0.0.1:6379": watched(), "10.0.0.2:6379": {Info: &detector.Info{Role: raftfsm.RoleReplica}},
+	}
 	fleet := fakeFleet{}
 	r := movable(t, func(o *Options) { o.Inspector, o.Fleet = seen, fleet })
 	pause := func() {
-		if _, err := r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m", Reason: "imported"}); err != nil {
+		if _, err := r.admin.PauseMaster(t.Context(),
+			&sentinelv1.PauseMasterRequest{Name: "m", Reason: "imported"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -428,16 +480,23 @@ func TestOrdersWhileSentinelsAreActive(t *testing.T) {
 		}
 	}
 	x, err := r.admin.ExplainMaster(t.Context(), &sentinelv1.ExplainMasterRequest{Name: "m"})
-	if err != nil || x.GetCanSwitchover() || !slices.ContainsFunc(x.GetSwitchoverBlockers(), func(b *sentinelv1.Blocker) bool { return b.GetCode() == "sentinels_active" }) {
+	if err != nil || x.GetCanSwitchover() ||
+		!slices.ContainsFunc(x.GetSwitchoverBlockers(), func(b *sentinelv1.Blocker) bool {
+			return b.GetCode() == "sentinels_active"
+		}) {
 		t.Errorf("explain: got %v, %v; want what a switchover says", x, err)
 	}
-	hosts, policy := drainHarness(t, map[string][]string{"m": {"10.0.0.1", "10.0.0.2"}}, func(o *Options) { o.Inspector = seen })
-	if got, err := hosts.drained(t, &sentinelv1.DrainHostRequest{Host: "10.0.0.1"}); err != nil || len(got) != 1 || got[0] != "m 10.0.0.1: Redis..." || policy.orders.Load() != 0 {
-		t.Errorf("drain of the host: got %q, %d orders, %v; want no error, length 1, m 10.0.0.1: Redis..., 0", got, policy.orders.Load(), err)
+	hosts, policy := drainHarness(t,
+		map[string][]string{"m": {"10.0.0.1", "10.0.0.2"}}, func(o *Options) { o.Inspector = seen })
+	if got, err := hosts.drained(t, &sentinelv1.DrainHostRequest{Host: "10.0.0.1"}); err != nil || len(got) != 1 ||
+		got[0] != "m 10.0.0.1: Redis..." || policy.orders.Load() != 0 {
+		t.Errorf("drain of the host: got %q, %d orders, %v; want no error, length 1, m 10.0.0.1: Redis..., 0", got,
+			policy.orders.Load(), err)
 	}
 	// The check does not wait for an unresponsive instance.
 	fleet["10.0.0.1:6379"] = detector.Observation{Down: true}
-	if _, err := r.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m", Force: true}); err != nil {
+	if _, err := r.admin.FailoverMaster(t.Context(),
+		&sentinelv1.FailoverMasterRequest{Name: "m", Force: true}); err != nil {
 		t.Errorf("the one that they are active on is down: got %v; want no error", err)
 	}
 }
@@ -445,7 +504,9 @@ func TestOrdersWhileSentinelsAreActive(t *testing.T) {
 // TestOnlyAMasterIsAdopted checks that a replica cannot be adopted, because clients could not write
 // to it.
 func TestOnlyAMasterIsAdopted(t *testing.T) {
-	replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica, MasterHost: "10.0.0.1", MasterPort: 6379}}
+	replica := preflight.Inspection{
+		Info: &detector.Info{Role: raftfsm.RoleReplica, MasterHost: "10.0.0.1", MasterPort: 6379},
+	}
 	master := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}
 	for _, c := range []struct {
 		name   string
@@ -455,10 +516,22 @@ func TestOnlyAMasterIsAdopted(t *testing.T) {
 	}{
 		{"a master", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": master}, ""},
 		{"the committed one", "10.0.0.1", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": master}, ""},
-		{"a replica", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": replica}, "10.0.0.2:6379 is a replica of 10.0.0.1:6379"},
-		{"the committed one, a replica by now", "10.0.0.1", fakeInspector{"10.0.0.1:6379": replica, "10.0.0.2:6379": master}, "10.0.0.1:6379 is a replica"},
+		{
+			"a replica", "10.0.0.2",
+			fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": replica},
+			"10.0.0.2:6379 is a replica of 10.0.0.1:6379",
+		},
+		{
+			"the committed one, a replica by now", "10.0.0.1",
+			fakeInspector{"10.0.0.1:6379": replica, "10.0.0.2:6379": master},
+			"10.0.0.1:6379 is a replica",
+		},
 		{"one that is down", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master}, "10.0.0.2:6379 does not respond"},
-		{"one that rejects the login", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": {AuthRejected: "NOAUTH"}}, "rejects the credentials (NOAUTH)"},
+		{
+			"one that rejects the login", "10.0.0.2",
+			fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": {AuthRejected: "NOAUTH"}},
+			"rejects the credentials (NOAUTH)",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			seen := fakeInspector{"10.0.0.1:6379": master}
@@ -467,10 +540,16 @@ func TestOnlyAMasterIsAdopted(t *testing.T) {
 			maps.Copy(seen, c.seen)
 			r.replica(t, "10.0.0.2")
 			m, _ := r.node.State().Master("m")
-			r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: m.Generation, Reason: "two masters"}}})
-			resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m", Adopt: addr(c.adopt, 6379)})
+			r.node.MustCommit(t, &raftlogv1.Command{
+				Op: &raftlogv1.Command_Hold{
+					Hold: &raftlogv1.Hold{Name: "m", Generation: m.Generation, Reason: "two masters"},
+				},
+			})
+			resp, err := r.admin.ResumeMaster(t.Context(),
+				&sentinelv1.ResumeMasterRequest{Name: "m", Adopt: addr(c.adopt, 6379)})
 			if c.reason == "" {
-				if err != nil || resp.GetMaster().GetAddress().GetHost() != c.adopt || resp.GetMaster().GetHold() != nil {
+				if err != nil || resp.GetMaster().GetAddress().GetHost() != c.adopt ||
+					resp.GetMaster().GetHold() != nil {
 					t.Errorf("got %v, %v; want no error, host %v, no hold", resp, err, c.adopt)
 				}
 				return

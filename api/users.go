@@ -59,16 +59,24 @@ func (s *adminService) ListUsers(context.Context, *sentinelv1.ListUsersRequest) 
 }
 
 func (um *userManager) userMessage(u acl.User) *sentinelv1.User {
-	return &sentinelv1.User{Name: u.Name, Rules: strings.TrimPrefix(u.String(), "user "+u.Name+" "), FromFile: um.access.IsFileUser(u.Name)}
+	return &sentinelv1.User{
+		Name: u.Name, Rules: strings.TrimPrefix(u.String(), "user "+u.Name+" "), FromFile: um.access.IsFileUser(u.Name),
+	}
 }
 
 // SetUser creates a cluster user, or applies ACL rules to an existing one.
-func (s *adminService) SetUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
+func (s *adminService) SetUser(
+	ctx context.Context,
+	req *sentinelv1.SetUserRequest,
+) (*sentinelv1.SetUserResponse, error) {
 	return RetryStale(func() (*sentinelv1.SetUserResponse, error) { return s.users.setUser(ctx, req) })
 }
 
 // setUser makes one attempt at SetUser.
-func (um *userManager) setUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
+func (um *userManager) setUser(
+	ctx context.Context,
+	req *sentinelv1.SetUserRequest,
+) (*sentinelv1.SetUserResponse, error) {
 	name := req.GetName()
 	if err := acl.CheckName(name); err != nil {
 		return nil, apierror.Invalid("%v", err)
@@ -90,7 +98,9 @@ func (um *userManager) setUser(ctx context.Context, req *sentinelv1.SetUserReque
 		return nil, apierror.Invalid("%v", err)
 	}
 	out, err := um.committer.commit(ctx, base, change{
-		command:      &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: next.String()}}},
+		command: &raftlogv1.Command{
+			Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: next.String()}},
+		},
 		validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
@@ -104,7 +114,10 @@ func (um *userManager) setUser(ctx context.Context, req *sentinelv1.SetUserReque
 }
 
 // RemoveUser removes a cluster user. An unknown name is not an error.
-func (s *adminService) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
+func (s *adminService) RemoveUser(
+	ctx context.Context,
+	req *sentinelv1.RemoveUserRequest,
+) (*sentinelv1.RemoveUserResponse, error) {
 	if req.GetName() == acl.DefaultUser {
 		return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
 			"the default user cannot be removed, because the cluster would then accept clients without a password; "+
@@ -114,7 +127,10 @@ func (s *adminService) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUse
 }
 
 // removeUser makes one attempt at RemoveUser.
-func (um *userManager) removeUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
+func (um *userManager) removeUser(
+	ctx context.Context,
+	req *sentinelv1.RemoveUserRequest,
+) (*sentinelv1.RemoveUserResponse, error) {
 	if err := um.checkNotFileUser(req.GetName()); err != nil {
 		return nil, err
 	}
@@ -123,7 +139,9 @@ func (um *userManager) removeUser(ctx context.Context, req *sentinelv1.RemoveUse
 		return nil, err
 	}
 	out, err := um.committer.commit(ctx, base, change{
-		command:      &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: req.GetName()}}},
+		command: &raftlogv1.Command{
+			Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: req.GetName()}},
+		},
 		validateOnly: req.GetValidateOnly(),
 	})
 	if err != nil {
@@ -131,7 +149,9 @@ func (um *userManager) removeUser(ctx context.Context, req *sentinelv1.RemoveUse
 	}
 	um.SyncUsers()
 	um.committer.logChange(ctx, "remove user "+req.GetName(), "", out, req.GetValidateOnly())
-	return &sentinelv1.RemoveUserResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
+	return &sentinelv1.RemoveUserResponse{
+		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
+	}, nil
 }
 
 // SyncUsers passes the users in the node's current state to the gate. It is called after every

@@ -41,11 +41,13 @@ func TestTwoChangesOfUsersAtOnce(t *testing.T) {
 	r := newHarness(t, func(o *Options) { n.Node, o.Node, o.Access = o.Node, n, access.New(o.Log) })
 	r.node.SetFeatureLevel(t, raftfsm.Level)
 	n.meanwhile = func() {
-		if out, err := r.server.admin.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "ada"}); !out.GetChanged() {
+		if out, err := r.server.admin.RemoveUser(t.Context(),
+			&sentinelv1.RemoveUserRequest{Name: "ada"}); !out.GetChanged() {
 			t.Errorf("ada was not removed: %v", err)
 		}
 	}
-	if _, err := r.server.admin.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "ada", Rules: []string{"on", ">hush", "+@all"}}); err != nil {
+	if _, err := r.server.admin.SetUser(t.Context(),
+		&sentinelv1.SetUserRequest{Name: "ada", Rules: []string{"on", ">hush", "+@all"}}); err != nil {
 		t.Fatal(err)
 	}
 	if r.server.auth.access.Users().Defines("ada") {
@@ -56,7 +58,8 @@ func TestTwoChangesOfUsersAtOnce(t *testing.T) {
 func TestDefaultUserCannotBeRemoved(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Access = access.New(o.Log) })
 	r.node.SetFeatureLevel(t, raftfsm.Level)
-	if _, err := r.server.admin.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "default", Rules: []string{">hush"}}); err != nil {
+	if _, err := r.server.admin.SetUser(t.Context(),
+		&sentinelv1.SetUserRequest{Name: "default", Rules: []string{">hush"}}); err != nil {
 		t.Fatal(err)
 	}
 	_, err := r.server.admin.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "default"})

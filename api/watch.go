@@ -172,7 +172,9 @@ func (w *masterWatch) resetIfClusterChanged(st *raftfsm.State) error {
 func (w *masterWatch) sendProgress(_ *raftfsm.State, age time.Duration) error {
 	return w.stream.SendMsg(&sentinelv1.WatchMastersResponse{
 		ClusterId: w.cluster, Revision: w.sent,
-		Update: &sentinelv1.WatchMastersResponse_Progress{Progress: &sentinelv1.WatchProgress{AgeMs: contactAgeMs(age)}},
+		Update: &sentinelv1.WatchMastersResponse_Progress{
+			Progress: &sentinelv1.WatchProgress{AgeMs: contactAgeMs(age)},
+		},
 	})
 }
 
@@ -266,7 +268,8 @@ func (w *eventWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	// A synced watch keeps its cursor, because this node's log continues after a restore.
 	if !w.synced {
 		w.after, w.hasCursor = raftfsm.Cursor{}, true
-		reason = "the cursor belongs to cluster " + was + ", but this is cluster " + id + "; resuming from the oldest retained event"
+		reason = "the cursor belongs to cluster " + was + ", but this is cluster " + id +
+			"; resuming from the oldest retained event"
 	}
 	w.synced = false
 	return w.stream.SendMsg(&sentinelv1.WatchEventsResponse{

@@ -144,7 +144,9 @@ func TestWatchResumes(t *testing.T) {
 		want(t, r.watch(t, &sentinelv1.WatchMastersRequest{AfterClusterId: "other", AfterRevision: seen}),
 			"reset", "a quorum 2", "c quorum 2", "synced")
 		// A watcher that has seen a newer revision elsewhere waits until this node has caught up.
-		ahead := r.watch(t, &sentinelv1.WatchMastersRequest{AfterClusterId: "c1", AfterRevision: r.node.State().Index() + 2})
+		ahead := r.watch(t, &sentinelv1.WatchMastersRequest{
+			AfterClusterId: "c1", AfterRevision: r.node.State().Index() + 2,
+		})
 		synctest.Wait()
 		r.quorum(t, "a", 1)
 		r.quorum(t, "c", 1)
@@ -174,7 +176,9 @@ func TestWatchReportsTheLeader(t *testing.T) {
 		}
 		// A new watch receives this before the values. So does a watch that is ahead of this node.
 		want(t, r.watch(t, &sentinelv1.WatchMastersRequest{}), "no leader for 3000", "a quorum 2", "synced")
-		ahead := r.watch(t, &sentinelv1.WatchMastersRequest{AfterClusterId: "c1", AfterRevision: r.node.State().Index() + 1})
+		ahead := r.watch(t, &sentinelv1.WatchMastersRequest{
+			AfterClusterId: "c1", AfterRevision: r.node.State().Index() + 1,
+		})
 		want(t, ahead, "no leader for 3000")
 		began = time.Now()
 		age(time.Millisecond)
@@ -278,8 +282,11 @@ func TestWatchEvents(t *testing.T) {
 		want(t, all, "+founded", "+sentinel", "+sentinel", "+sentinel", "+monitor a", "+monitor b", "synced")
 		fresh := r.events(t, &sentinelv1.WatchEventsRequest{})
 		synctest.Wait()
-		onlyB := r.events(t, &sentinelv1.WatchEventsRequest{Master: "b", After: &sentinelv1.EventCursor{ClusterId: "c1", Index: seen - 1}})
-		foreign := r.events(t, &sentinelv1.WatchEventsRequest{Master: "a", After: &sentinelv1.EventCursor{ClusterId: "c0", Index: seen}})
+		onlyB := r.events(t, &sentinelv1.WatchEventsRequest{
+			Master: "b", After: &sentinelv1.EventCursor{ClusterId: "c1", Index: seen - 1},
+		})
+		foreign := r.events(t,
+			&sentinelv1.WatchEventsRequest{Master: "a", After: &sentinelv1.EventCursor{ClusterId: "c0", Index: seen}})
 		want(t, fresh, "synced")
 		want(t, onlyB, "+monitor b", "synced")
 		want(t, foreign, "reset", "+monitor a", "synced")
@@ -301,7 +308,9 @@ func TestWatchEventsCompacted(t *testing.T) {
 		for i := range raftfsm.RingSize {
 			r.quorum(t, "a", 1+(i+1)%2)
 		}
-		next := r.events(t, &sentinelv1.WatchEventsRequest{After: &sentinelv1.EventCursor{ClusterId: "c1", Index: seen}})
+		next := r.events(t, &sentinelv1.WatchEventsRequest{
+			After: &sentinelv1.EventCursor{ClusterId: "c1", Index: seen},
+		})
 		want(t, next, "compacted", "+set a")
 		for range raftfsm.RingSize - 1 {
 			if got := next(); got != "+set a" {
@@ -321,7 +330,8 @@ func TestResumeInsideAnEntry(t *testing.T) {
 		r.monitor(t, "b", "10.0.0.2")
 		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "*"}}})
 		at := r.node.State().Index()
-		want(t, r.events(t, &sentinelv1.WatchEventsRequest{After: &sentinelv1.EventCursor{Index: at}}), "+reset-master b", "synced")
+		want(t, r.events(t, &sentinelv1.WatchEventsRequest{After: &sentinelv1.EventCursor{Index: at}}),
+			"+reset-master b", "synced")
 		want(t, r.events(t, &sentinelv1.WatchEventsRequest{After: &sentinelv1.EventCursor{Index: at - 1, Ordinal: 9}}),
 			"+reset-master a, +reset-master b", "synced")
 	})
@@ -353,7 +363,8 @@ func TestNewsIsShared(t *testing.T) {
 			if gone := m.GetRemoved(); gone != nil {
 				lines = append(lines, fmt.Sprintf("%s removed at %d", gone.GetName(), m.GetRevision()-old.Index()))
 			} else {
-				lines = append(lines, fmt.Sprintf("%s %d", m.GetMaster().GetName(), m.GetMaster().GetOptions().GetQuorum()))
+				lines = append(lines,
+					fmt.Sprintf("%s %d", m.GetMaster().GetName(), m.GetMaster().GetOptions().GetQuorum()))
 			}
 		}
 		return frames, strings.Join(lines, ", ")

@@ -13,7 +13,11 @@ func TestBrake(t *testing.T) {
 		want    bool
 	}{
 		{"nothing answers", Census{Masters: 400, Silent: 400}, 50, true},
-		{"a rack with most of the masters: their replicas answer", Census{Masters: 400, Silent: 300, Reached: true}, 50, false},
+		{
+			"a rack with most of the masters: their replicas answer",
+			Census{Masters: 400, Silent: 300, Reached: true},
+			50, false,
+		},
 		{"half", Census{Masters: 20, Silent: 10}, 50, false},
 		{"more than half", Census{Masters: 20, Silent: 11}, 50, true},
 		{"few", Census{Masters: 9, Silent: 9}, 50, false},

@@ -29,7 +29,8 @@ func TestCurrentCause(t *testing.T) {
 		}
 		fail(&track, now.Add(2*time.Second))
 		o := track.Observation(raftfsm.Addr{})
-		if o.CurrentCause() != want || o.DownReason() != raftfsm.CauseName(want) || o.Refusal != ReplyNone || o.Cause != raftfsm.CauseError {
+		if o.CurrentCause() != want || o.DownReason() != raftfsm.CauseName(want) || o.Refusal != ReplyNone ||
+			o.Cause != raftfsm.CauseError {
 			t.Errorf("got %+v (%s), want the current cause %v, and the SDOWN cause unchanged", o, o.DownReason(), want)
 		}
 	}

@@ -114,18 +114,28 @@ func TestPromotable(t *testing.T) {
 		{"a master", with(func(i *Info) { i.Role = raftfsm.RoleMaster }), "a", 500, false, false},
 		{"loading", with(func(i *Info) { i.Loading = true }), "a", 500, false, false},
 		{"loading beside", with(func(i *Info) { i.AsyncLoading = true }), "a", 500, false, false},
-		{"being copied to", with(func(i *Info) { i.MasterLinkUp, i.SyncInProgress = false, true }), "a", 500, false, false},
+		{"being copied to", with(func(i *Info) {
+			i.MasterLinkUp, i.SyncInProgress = false, true
+		}), "a", 500, false, false},
 		{"no id", with(func(i *Info) { i.ReplID = "" }), "", 500, false, false},
 		{"master died, was in sync", down, "a", 600, true, false},
-		{"was in sync before it was promoted once", with(func(i *Info) { i.MasterLinkUp, i.ReplID, i.ReplID2 = false, "b", "a" }), "a", 600, true, false},
+		{"was in sync before it was promoted once", with(func(i *Info) {
+			i.MasterLinkUp, i.ReplID, i.ReplID2 = false, "b", "a"
+		}), "a", 600, true, false},
 		{"master died, never seen in sync", down, "", 600, false, false},
 		{"data of another group", down, "z", 600, false, false},
 		{"first copy never came", with(func(i *Info) {
 			i.ReplID, i.Offset, i.MasterLinkUp, i.MasterLinkDown = "own", 0, false, -1
 		}), "", 600, false, false},
-		{"copy broke off and left it empty", with(func(i *Info) { i.Offset, i.MasterLinkUp, i.MasterLinkDown = 1, false, 1 }), "a", 600, false, false},
-		{"the same, how far the group came is unknown", with(func(i *Info) { i.Offset, i.MasterLinkUp, i.MasterLinkDown = 1, false, 1 }), "a", -1, false, false},
-		{"master died before the first write", with(func(i *Info) { i.Offset, i.MasterLinkUp, i.MasterLinkDown = 0, false, 1 }), "a", 0, true, false},
+		{"copy broke off and left it empty", with(func(i *Info) {
+			i.Offset, i.MasterLinkUp, i.MasterLinkDown = 1, false, 1
+		}), "a", 600, false, false},
+		{"the same, how far the group came is unknown", with(func(i *Info) {
+			i.Offset, i.MasterLinkUp, i.MasterLinkDown = 1, false, 1
+		}), "a", -1, false, false},
+		{"master died before the first write", with(func(i *Info) {
+			i.Offset, i.MasterLinkUp, i.MasterLinkDown = 0, false, 1
+		}), "a", 0, true, false},
 	} {
 		if got := c.info.Promotable(c.syncedID, c.reached); got != c.want {
 			t.Errorf("%s: promotable %v; want %v", c.name, got, c.want)

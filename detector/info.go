@@ -140,7 +140,9 @@ func (i *Info) Differs(j *Info) bool {
 // HasLaggingReplica reports whether a master lists an online replica that has not acknowledged
 // anything for more than two seconds. Replicas normally acknowledge every second.
 func (i *Info) HasLaggingReplica() bool {
-	return slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" && r.Lag > 2*time.Second })
+	return slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool {
+		return r.State == "online" && r.Lag > 2*time.Second
+	})
 }
 
 // setField stores one INFO field in i. Unknown fields are ignored.
@@ -277,7 +279,8 @@ func (i *Info) setReplicationOrKeyspaceField(name, value []byte) {
 	case "replica_announced":
 		i.Unannounced = string(value) == "0"
 	default:
-		if n, found := bytes.CutPrefix(name, []byte("db")); found && len(n) > 0 && len(bytes.Trim(n, "0123456789")) == 0 {
+		if n, found := bytes.CutPrefix(name, []byte("db")); found && len(n) > 0 &&
+			len(bytes.Trim(n, "0123456789")) == 0 {
 			if i.Database = 0; i.Keys <= 0 {
 				i.Database = int(parseNumber(n, 0))
 			}

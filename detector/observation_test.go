@@ -12,8 +12,16 @@ func TestSilence(t *testing.T) {
 		o    Observation
 		want time.Duration
 	}{
-		{"it has answered all, and is asked rarely", Observation{Connected: true, LastAnyReply: now.Add(-9 * time.Second)}, 0},
-		{"it owes an answer", Observation{Connected: true, LastAnyReply: now.Add(-9 * time.Second), LastPingSent: now.Add(-7 * time.Second)}, 7 * time.Second},
+		{
+			"it has answered all, and is asked rarely",
+			Observation{Connected: true, LastAnyReply: now.Add(-9 * time.Second)},
+			0,
+		},
+		{
+			"it owes an answer", Observation{
+				Connected: true, LastAnyReply: now.Add(-9 * time.Second), LastPingSent: now.Add(-7 * time.Second),
+			}, 7 * time.Second,
+		},
 		{"it cannot be reached any more", Observation{LastAnyReply: now.Add(-9 * time.Second)}, 9 * time.Second},
 		{"it was never reached", Observation{}, 0},
 	} {

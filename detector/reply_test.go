@@ -31,7 +31,8 @@ func TestClassifyReply(t *testing.T) {
 		{"", ReplyNone, false},
 	} {
 		if got := ClassifyReply(c.text); got != c.want || got.Acceptable() != c.acceptable {
-			t.Errorf("%q: got %v, acceptable %v; want %v, acceptable %v", c.text, got, got.Acceptable(), c.want, c.acceptable)
+			t.Errorf("%q: got %v, acceptable %v; want %v, acceptable %v", c.text, got, got.Acceptable(),
+				c.want, c.acceptable)
 		}
 	}
 }
@@ -39,7 +40,8 @@ func TestClassifyReply(t *testing.T) {
 // The reason for an SDOWN names the error that the instance returns instead of PONG.
 func TestWhy(t *testing.T) {
 	for answer, want := range map[string]string{
-		"MISCONF Redis is configured to save RDB snapshots": "MISCONF: ", "DENIED Redis is running in protected mode": "protected mode: ", "BUSY a script": "busy: ",
+		"MISCONF Redis is configured to save RDB snapshots": "MISCONF: ",
+		"DENIED Redis is running in protected mode":         "protected mode: ", "BUSY a script": "busy: ",
 	} {
 		o := Observation{Down: true, Cause: raftfsm.CauseError, LastReplyClass: ClassifyReply(answer)}
 		if got := o.DownReason(); !strings.HasPrefix(got, want) {

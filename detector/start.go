@@ -80,7 +80,8 @@ func (o Observation) nextStart(i *Info, at time.Time) *Start {
 			began = o.Outage.Last
 		}
 		return s.withFirstReading(i, began, at)
-	case i.Role == raftfsm.RoleMaster && (o.Info.Role != raftfsm.RoleMaster || isValidReplID(i.ReplID2) && i.ReplID2 != o.Info.ReplID2):
+	case i.Role == raftfsm.RoleMaster &&
+		(o.Info.Role != raftfsm.RoleMaster || isValidReplID(i.ReplID2) && i.ReplID2 != o.Info.ReplID2):
 		return s.afterPromotion(o.Info, i, at)
 	}
 	return s
@@ -155,7 +156,9 @@ func sourceOf(i *Info) Source {
 
 // afterPromotion returns the start of a replica that has become a master between two readings.
 func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
-	next := &Start{RunID: s.RunID, At: at, Promoted: true, Loaded: i.Dataset(), Source: SourceOffsets, Parent: i.parentPosition()}
+	next := &Start{
+		RunID: s.RunID, At: at, Promoted: true, Loaded: i.Dataset(), Source: SourceOffsets, Parent: i.parentPosition(),
+	}
 	// Clients may have written since the promotion, so the lower of the two counts is the safe one.
 	next.Keys = raftfsm.KeyCount{Total: max(i.Keys, 0), Expiring: i.Expiring}
 	if !was.Loading && was.Keys >= 0 && was.Keys < i.Keys {
@@ -204,7 +207,9 @@ func (o Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
 	if !servingMaster || !isValidReplID(i.ReplID) || i.ReplID == last.ReplID {
 		return raftfsm.Branch{}, false
 	}
-	b := raftfsm.Branch{ReplID: i.ReplID, Master: o.Addr, RunID: i.RunID, Parent: s.Parent, Estimated: s.Estimated, Keys: s.Keys}
+	b := raftfsm.Branch{
+		ReplID: i.ReplID, Master: o.Addr, RunID: i.RunID, Parent: s.Parent, Estimated: s.Estimated, Keys: s.Keys,
+	}
 	b.Dropped.Known = s.Estimated && !s.Promoted
 	if last.RunID == i.RunID && !isValidReplID(i.ReplID2) {
 		// Redis changes its replication ID whenever it creates or frees the backlog. The data is

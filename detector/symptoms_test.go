@@ -52,7 +52,8 @@ func TestErrorEpisodes(t *testing.T) {
 		} {
 			check := r.read(step.after, step.fields)
 			e := r.symptoms.Of(kind)
-			if check != step.check || e.Open() != step.open || e.Confirmed() != step.confirmed || e.Count != step.count ||
+			if check != step.check || e.Open() != step.open || e.Confirmed() != step.confirmed ||
+				e.Count != step.count ||
 				r.symptoms.Unsettled() != step.open {
 				t.Errorf("%s reading %d: got %+v and check %v, want %+v", field, i, e, check, step)
 			}
@@ -71,7 +72,9 @@ func TestApplicationErrorsAreNoSymptoms(t *testing.T) {
 }
 
 func TestReportedPause(t *testing.T) {
-	for _, field := range []string{"paused_actions:write", "master_failover_state:waiting-for-sync", "master_failover_state:failover-in-progress"} {
+	for _, field := range []string{
+		"paused_actions:write", "master_failover_state:waiting-for-sync", "master_failover_state:failover-in-progress",
+	} {
 		r := newReadings(t)
 		if r.read(0, field); r.symptoms.Of(WritesPaused).Confirmed() || !r.symptoms.Unsettled() {
 			t.Errorf("%s: got %+v after one reading, want it read again first", field, r.symptoms)

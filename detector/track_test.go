@@ -67,7 +67,9 @@ func TestTrack(t *testing.T) {
 			{at: 201, do: pong, want: "up"},
 		}},
 		{name: "an answered probe ends the silence", steps: []step{
-			{at: 0, do: sent, want: "unknown", due: 1000}, {at: 1, do: pong, want: "up"}, {at: 5000, do: nothing, want: "up"},
+			{at: 0, do: sent, want: "unknown", due: 1000},
+			{at: 1, do: pong, want: "up"},
+			{at: 5000, do: nothing, want: "up"},
 		}},
 		{name: "a hang counts from the first unanswered probe, not from the last answer", steps: []step{
 			{at: 0, do: sent, want: "unknown", due: 1000},
@@ -78,7 +80,9 @@ func TestTrack(t *testing.T) {
 			{at: 1100, do: nothing, want: "down timeout since 100"},
 		}},
 		{name: "an answer in the last millisecond counts", steps: []step{
-			{at: 100, do: sent, want: "unknown", due: 1100}, {at: 1099, do: pong, want: "up"}, {at: 1101, do: nothing, want: "up"},
+			{at: 100, do: sent, want: "unknown", due: 1100},
+			{at: 1099, do: pong, want: "up"},
+			{at: 1101, do: nothing, want: "up"},
 		}},
 		{name: "a crash counts from the break, and the cause is the last evidence", steps: []step{
 			{at: 0, do: sent, want: "unknown", due: 1000},
@@ -280,7 +284,8 @@ func describe(t *Track) string {
 	o := t.Observation(raftfsm.Addr{})
 	switch {
 	case o.Down:
-		return "down " + raftfsm.CauseName(o.Cause) + " since " + strconv.FormatInt(o.DownSince.Sub(moment(0)).Milliseconds(), 10)
+		return "down " + raftfsm.CauseName(o.Cause) + " since " +
+			strconv.FormatInt(o.DownSince.Sub(moment(0)).Milliseconds(), 10)
 	case o.LocalError != "":
 		return "unseen"
 	case o.AuthRejected:

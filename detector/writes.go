@@ -63,7 +63,8 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	saved := i.RunID == w.runID && i.LastSave != w.lastSave
 	w.runID, w.lastSave = i.RunID, i.LastSave
 	if i.ReplID != w.replID {
-		if len(w.marks) > 0 && !slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" }) {
+		if len(w.marks) > 0 &&
+			!slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" }) {
 			// The master restarted, or freed its backlog because it had no replicas. Its former
 			// replicas are missing all writes from now on.
 			if w.divergedAt.IsZero() {
@@ -84,7 +85,9 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 		for first < len(w.marks) && (now.Sub(w.marks[first].readAt) > keep || len(w.marks)-first >= maxMarks) {
 			first++
 		}
-		m := writeMark{readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed)}
+		m := writeMark{
+			readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed),
+		}
 		if !w.readAt.IsZero() {
 			m.writtenAt = w.readAt.Add(elapsed / 2)
 			if wrote {
@@ -122,7 +125,8 @@ func (w Writes) OldestMissingWrite(h History, read time.Time) (first time.Time, 
 		if m.readAt.After(read) {
 			return time.Time{}, true
 		}
-		if lacks := m.offset - h.Offset; lacks > 0 && (h.Offset <= m.previousOffset || lacks%pingSize != 0 || lacks/pingSize > m.maxPings) {
+		if lacks := m.offset - h.Offset; lacks > 0 &&
+			(h.Offset <= m.previousOffset || lacks%pingSize != 0 || lacks/pingSize > m.maxPings) {
 			return m.writtenAt, true
 		}
 	}

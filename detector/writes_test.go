@@ -30,34 +30,89 @@ func TestWrites(t *testing.T) {
 		{name: "nothing was read", id: "a", offset: 5, first: -1},
 		{name: "another history", readings: []reading{{1, "b", 100, nil}}, id: "a", offset: 5, first: -1},
 		{name: "it has all", readings: []reading{{1, "a", 100, nil}, {11, "a", 200, nil}}, id: "a", offset: 200},
-		{name: "the first write that is missing counts", readings: []reading{{1, "a", 100, nil}, {11, "a", 200, nil}, {21, "a", 300, nil}}, id: "a", offset: 150, first: 6},
 		{
-			name: "from before the master was promoted", readings: []reading{{1, "b", 200, func(i *Info) { i.ReplID2, i.SecondOffset = "a", 201 }}, {11, "b", 300, func(i *Info) { i.ReplID2, i.SecondOffset = "a", 201 }}},
+			name:     "the first write that is missing counts",
+			readings: []reading{{1, "a", 100, nil}, {11, "a", 200, nil}, {21, "a", 300, nil}}, id: "a",
+			offset: 150, first: 6,
+		},
+		{
+			name: "from before the master was promoted",
+			readings: []reading{{1, "b", 200, func(i *Info) {
+				i.ReplID2, i.SecondOffset = "a", 201
+			}}, {11, "b", 300, func(i *Info) { i.ReplID2, i.SecondOffset = "a", 201 }}},
 			id: "a", offset: 200, first: 6,
 		},
 		{
-			name: "it went on beside the promoted one", readings: []reading{{1, "b", 200, func(i *Info) { i.ReplID2, i.SecondOffset = "a", 201 }}},
-			id: "a", offset: 250, first: -1,
+			name:     "it went on beside the promoted one",
+			readings: []reading{{1, "b", 200, func(i *Info) { i.ReplID2, i.SecondOffset = "a", 201 }}},
+			id:       "a", offset: 250, first: -1,
 		},
-		{name: "it was read before the master was", readings: []reading{{1, "a", 100, nil}, {11, "a", 200, nil}}, id: "a", offset: 100, read: 8},
-		{name: "PINGs are no writes", readings: []reading{{1, "a", 100, nil}, {11, "a", 114, nil}, {21, "a", 142, nil}, {3601, "a", 156, nil}}, id: "a", offset: 100},
-		{name: "PINGs behind the last write", readings: []reading{{1, "a", 100, nil}, {11, "a", 150 + 14, nil}}, id: "a", offset: 150},
-		{name: "a write as long as a PING", readings: []reading{{1, "a", 100, nil}, {11, "a", 128, func(i *Info) { i.Written = 1 }}, {12, "a", 500, nil}}, id: "a", offset: 90, first: 1},
-		{name: "a single write as long as two PINGs", readings: []reading{{1, "a", 100, nil}, {11, "a", 128, func(i *Info) { i.Written = 1 }}}, id: "a", offset: 100, first: 6},
 		{
-			name: "PINGs and a dump", readings: []reading{{1, "a", 100, func(i *Info) { i.Written = 5 }}, {11, "a", 114, func(i *Info) { i.LastSave = 9 }}},
+			name: "it was read before the master was", readings: []reading{{1, "a", 100, nil}, {11, "a", 200, nil}},
+			id: "a", offset: 100, read: 8,
+		},
+		{
+			name:     "PINGs are no writes",
+			readings: []reading{{1, "a", 100, nil}, {11, "a", 114, nil}, {21, "a", 142, nil}, {3601, "a", 156, nil}},
+			id:       "a", offset: 100,
+		},
+		{
+			name: "PINGs behind the last write", readings: []reading{{1, "a", 100, nil}, {11, "a", 150 + 14, nil}},
+			id: "a", offset: 150,
+		},
+		{
+			name: "a write as long as a PING",
+			readings: []reading{
+				{1, "a", 100, nil}, {11, "a", 128, func(i *Info) { i.Written = 1 }}, {12, "a", 500, nil},
+			}, id: "a", offset: 90, first: 1,
+		},
+		{
+			name:     "a single write as long as two PINGs",
+			readings: []reading{{1, "a", 100, nil}, {11, "a", 128, func(i *Info) { i.Written = 1 }}}, id: "a",
+			offset: 100, first: 6,
+		},
+		{
+			name: "PINGs and a dump",
+			readings: []reading{
+				{1, "a", 100, func(i *Info) { i.Written = 5 }}, {11, "a", 114, func(i *Info) { i.LastSave = 9 }},
+			},
 			id: "a", offset: 100,
 		},
-		{name: "what it loads is no news", readings: []reading{{1, "a", 100, nil}, {11, "b", 0, func(i *Info) { i.Loading = true }}}, id: "a", offset: 100},
 		{
-			name:     "restarted with its data, and nobody follows",
-			readings: []reading{{1, "a", 100, nil}, {11, "b", 0, func(i *Info) { i.Replicas, i.RunID = nil, "2" }}, {21, "b", 90, func(i *Info) { i.Replicas, i.RunID = nil, "2" }}},
-			id:       "a", offset: 100, first: 11,
+			name:     "what it loads is no news",
+			readings: []reading{{1, "a", 100, nil}, {11, "b", 0, func(i *Info) { i.Loading = true }}},
+			id:       "a", offset: 100,
 		},
-		{name: "restarted, and followed", readings: []reading{{1, "a", 100, nil}, {11, "b", 0, nil}}, id: "a", offset: 100, first: -1},
-		{name: "a replica is promoted", readings: []reading{{1, "a", 100, func(i *Info) { i.Role = raftfsm.RoleReplica }}}, id: "a", offset: 50, first: -1},
-		{name: "its dump holds them", readings: []reading{{1, "a", 100, nil}, {11, "a", 200, nil}, {21, "a", 300, func(i *Info) { i.LastSave = 15 }}}, id: "a", offset: 150, first: 6, dumped: true},
-		{name: "its dump is older", readings: []reading{{1, "a", 100, nil}, {2, "a", 101, func(i *Info) { i.LastSave = 2 }}, {12, "a", 200, func(i *Info) { i.LastSave = 2 }}}, id: "a", offset: 150, first: 7},
+		{
+			name: "restarted with its data, and nobody follows",
+			readings: []reading{{1, "a", 100, nil}, {11, "b", 0, func(i *Info) {
+				i.Replicas, i.RunID = nil, "2"
+			}}, {21, "b", 90, func(i *Info) { i.Replicas, i.RunID = nil, "2" }}},
+			id: "a", offset: 100, first: 11,
+		},
+		{
+			name: "restarted, and followed", readings: []reading{{1, "a", 100, nil}, {11, "b", 0, nil}}, id: "a",
+			offset: 100, first: -1,
+		},
+		{
+			name:     "a replica is promoted",
+			readings: []reading{{1, "a", 100, func(i *Info) { i.Role = raftfsm.RoleReplica }}}, id: "a",
+			offset: 50, first: -1,
+		},
+		{
+			name: "its dump holds them",
+			readings: []reading{
+				{1, "a", 100, nil}, {11, "a", 200, nil}, {21, "a", 300, func(i *Info) { i.LastSave = 15 }},
+			}, id: "a", offset: 150, first: 6, dumped: true,
+		},
+		{
+			name: "its dump is older",
+			readings: []reading{
+				{1, "a", 100, nil},
+				{2, "a", 101, func(i *Info) { i.LastSave = 2 }},
+				{12, "a", 200, func(i *Info) { i.LastSave = 2 }},
+			}, id: "a", offset: 150, first: 7,
+		},
 	} {
 		var w Writes
 		for _, r := range tc.readings {
@@ -74,7 +129,8 @@ func TestWrites(t *testing.T) {
 			want = at(tc.first)
 		}
 		if ok != (tc.first >= 0) || !first.Equal(want) || w.RDBIsAheadOf(h) != tc.dumped {
-			t.Errorf("%s: lacks since %v, known %t, dumped %t; want second %d, dumped %t", tc.name, first, ok, w.RDBIsAheadOf(h), tc.first, tc.dumped)
+			t.Errorf("%s: lacks since %v, known %t, dumped %t; want second %d, dumped %t", tc.name, first, ok,
+				w.RDBIsAheadOf(h), tc.first, tc.dumped)
 		}
 	}
 }
@@ -84,12 +140,14 @@ func TestWritesAreBounded(t *testing.T) {
 	var w Writes
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for i := range 3 * maxMarks {
-		w = w.Add(now.Add(time.Duration(i)*time.Second), &Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: int64(1000 * i)}, time.Hour)
+		w = w.Add(now.Add(time.Duration(i)*time.Second),
+			&Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: int64(1000 * i)}, time.Hour)
 	}
 	if len(w.marks) != maxMarks {
 		t.Errorf("%d marks are kept; want %d", len(w.marks), maxMarks)
 	}
-	if w = w.Add(now.Add(3*time.Hour), &Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: 1e9}, time.Hour); len(w.marks) != 1 {
+	if w = w.Add(now.Add(3*time.Hour), &Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: 1e9},
+		time.Hour); len(w.marks) != 1 {
 		t.Errorf("%d marks are kept after hours; want 1", len(w.marks))
 	}
 }

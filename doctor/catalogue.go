@@ -28,7 +28,10 @@ const (
 )
 
 // effects lists the constants above.
-var effects = []string{effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor, effectAfterFailover, effectNone}
+var effects = []string{
+	effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor,
+	effectAfterFailover, effectNone,
+}
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration
 // file.
@@ -86,7 +89,8 @@ var Catalogue = map[string]Entry{
 		Commands:  run("sentinelctl --local nodes"),
 	},
 	"no_majority": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity: Problem,
+		Effect:   effectNoFailover,
 		Condition: "At least one voter has a full disk, and cannot write to its Raft log. The remaining running " +
 			"voters are too few to form a majority.",
 		Why:      "the cluster cannot commit anything, so it cannot fail over a master or accept changes",
@@ -94,14 +98,16 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl --local nodes"),
 	},
 	"not_examined": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The leader has not yet checked the instances of some masters. This is normal after a leader change, after a failover, and after a master is added.",
 		Why:       "problems with the settings or ACL permissions of these instances may be missing from the list of findings",
 		Advice:    "wait, or run the checks now",
 		Commands:  run("sentinelctl doctor"),
 	},
 	"voters_one": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The cluster has only one voter.",
 		Why:       "if the only voter goes down, the masters are not monitored. That node's disk also has the only copy of the cluster state",
 		Advice:    "run three nodes, on hosts that fail independently",
@@ -114,7 +120,8 @@ var Catalogue = map[string]Entry{
 		Advice: "add or remove one voter",
 	},
 	"member_missing": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "`cluster-peers` lists more nodes than the cluster has members.",
 		Why:       "an expected node has not joined, so the cluster tolerates fewer failures than you planned for",
 		Advice:    "check the log of the missing node. If that node is not meant to be a member, remove it from cluster-peers",
@@ -126,7 +133,8 @@ var Catalogue = map[string]Entry{
 		Advice:    "finish the upgrade, one node at a time",
 	},
 	"level_too_low": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "A node runs a version of sentineld that is too old for the cluster's feature level (the set of features that the cluster has enabled).",
 		Why:       "the node cannot apply the log entries that the other nodes write, and will stop",
 		Advice:    "upgrade node {node} to the version that the other nodes run",
@@ -147,7 +155,8 @@ var Catalogue = map[string]Entry{
 		Commands:  run("sentinelctl nodes"),
 	},
 	"bootstrap_expect_differs": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "`bootstrap-expect` is not the same on all nodes. Nodes with the value 0, which only join a cluster, are ignored.",
 		Why:       "nodes with different nonzero values refuse to form a cluster together",
 		Advice:    "set the same bootstrap-expect on every node. The change takes effect after a restart",
@@ -171,7 +180,8 @@ var Catalogue = map[string]Entry{
 
 	// These findings are about a node.
 	"node_silent": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "A member does not respond on its gRPC port.",
 		Why:       "the node still counts as a voter but cannot vote, so the cluster tolerates fewer failures",
 		Advice: "start sentineld on the host of node {node}. If sentineld is already running, open its gRPC port in the firewall. " +
@@ -205,7 +215,8 @@ var Catalogue = map[string]Entry{
 		Advice:    "wait. If this persists, check the log of node {node}",
 	},
 	"foreign_node": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "An address in `cluster-peers` belongs to a node of a different sentineld cluster.",
 		Why:       "two sentineld clusters may be managing the same masters. If so, they may promote different replicas in the next failover",
 		Advice: "remove the other cluster's node from cluster-peers. If you want that node to join this cluster " +
@@ -214,14 +225,16 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl nodes"),
 	},
 	"leader_unanswered": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "The queried node requested the leader's findings, and the leader did not respond within half a second.",
 		Why:       "the list of findings is incomplete. It omits the leader's checks of the Redis instances, and does not show whether the masters can be failed over",
 		Advice:    "try again. If this persists, check the gRPC port of node {node}",
 		Commands:  run("sentinelctl nodes"),
 	},
 	"node_not_examined": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "A node runs a version of sentineld that has no health checks.",
 		Why:       "problems on this node may be missing from the list of findings, because the node's version has no health checks",
 		Advice:    "upgrade node {node}, then run the checks again",
@@ -241,14 +254,16 @@ var Catalogue = map[string]Entry{
 		Commands:  run("journalctl -u sentineld -n 50"),
 	},
 	"node_removed": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity:  Problem,
+		Effect:    effectSomeClients,
 		Condition: "A node was removed from the cluster, and is still running.",
 		Why:       "the node monitors no masters and rejects master lookups",
 		Advice:    "stop sentineld on the host of node {node}. If you restart it with an empty data directory, it joins as a new member",
 		Commands:  run("systemctl stop sentineld"),
 	},
 	"node_no_leader": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity:  Problem,
+		Effect:    effectSomeClients,
 		Condition: "A node does not know which node is the leader, or has had no contact with the leader for more than 3 seconds.",
 		Why:       "the node may return stale master addresses. If it detects that a master is down, its vote does not count toward the quorum",
 		Advice:    "check the node's connections to the Raft ports of the other nodes",
@@ -274,7 +289,8 @@ var Catalogue = map[string]Entry{
 		Advice:    "wait. If this persists, check the node's connection to the leader's Raft port",
 	},
 	"verdicts_withheld": {
-		Severity: Problem, Effect: effectNone,
+		Severity: Problem,
+		Effect:   effectNone,
 		Condition: "A node suspects a fault on its own host or network, so it does not vote that unresponsive " +
 			"instances are down. If many masters become unresponsive at the same time, the node assumes that " +
 			"it is partitioned (see `failover-brake`), and withholds its votes for all masters. If the node " +
@@ -286,7 +302,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl masters"),
 	},
 	"node_not_probing": {
-		Severity: Problem, Effect: effectNone,
+		Severity: Problem,
+		Effect:   effectNone,
 		Condition: "A node is still waiting for the results of its first probes of some masters, so it does not know " +
 			"yet whether those masters are up.",
 		Why:      "if one of these masters fails, the node does not detect the failure, and does not count toward the quorum for a failover",
@@ -301,46 +318,53 @@ var Catalogue = map[string]Entry{
 		Commands:  run("sentineld --check-config {value}"),
 	},
 	"config_warning": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The configuration file on a node's disk causes a warning, for example because a directive appears twice.",
 		Why:       "the effective configuration may differ from what you intended",
 		Advice: "correct the reported line of the configuration file, or ignore this warning if the line is " +
 			"intentional",
 	},
 	"proxy_closed": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity:  Problem,
+		Effect:    effectSomeClients,
 		Condition: "A node cannot listen on the port that is configured for one of its built-in proxies.",
 		Why:       "clients of the proxy cannot connect, or they reach another program that listens on that port",
 		Advice:    "on the host of node {node}, find the process that uses the port and stop it, or move the proxy to another port. The node retries automatically",
 		Commands:  run("ss -ltnp"),
 	},
 	"proxy_unknown": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity:  Problem,
+		Effect:    effectSomeClients,
 		Condition: "A proxy routes to a master name that the cluster does not monitor.",
 		Why:       "clients of the proxy wait for a master that does not exist",
 		Advice:    "start monitoring the master, or remove the proxy. The proxy is defined either cluster-wide or in the node's configuration file",
 		Commands:  run("sentinelctl proxy list"),
 	},
 	"reload_pending": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The configuration file of a node has changes that take effect at the next reload.",
 		Why:       "the configuration file differs from the running configuration, so the next reload may change the node's behavior unexpectedly",
 		Advice:    "reload the node (SIGHUP), or revert the change",
 	},
 	"restart_pending": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The configuration file of a node has changes that take effect only after a restart.",
 		Why:       "the configuration file differs from the running configuration, so the next restart may change the node's behavior unexpectedly",
 		Advice:    "restart node {node} at a convenient time, or revert the change",
 	},
 	"clock_differs": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The clock of a node differs from the clock of the queried node by 1 second or more, after allowing for network delay.",
 		Why:       "timestamps in events and histories are inconsistent, and timed pauses expire early or late",
 		Advice:    "check time synchronization on the node's host",
 	},
 	"clock_wrong": {
-		Severity: Problem, Effect: effectNone,
+		Severity: Problem,
+		Effect:   effectNone,
 		Condition: "The clock of a node differs from the clock of the queried node by 1 minute or more, after " +
 			"allowing for network delay. Clocks are normally compared during health checks. The leader also " +
 			"reports this finding between health checks if a node's clock is more than 5 minutes off its own.",
@@ -349,7 +373,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("timedatectl"),
 	},
 	"port_unreachable": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity:  Problem,
+		Effect:    effectSomeClients,
 		Condition: "A node cannot connect to the Sentinel, gRPC, Raft or HTTP port of another node that is running.",
 		Why: "the port is unreachable from the node that reports this finding, and probably also from clients " +
 			"in the same part of the network",
@@ -365,7 +390,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("getent hosts {value}"),
 	},
 	"misses_instance": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "A node cannot reach a Redis instance that other nodes can reach.",
 		Why: "the node considers the instance down, although it is running. " +
 			"If a quorum of nodes cannot reach a running master, the master is failed over unnecessarily",
@@ -397,7 +423,8 @@ var Catalogue = map[string]Entry{
 		Advice:    "free disk space, or move the data directory (dir) to a larger file system",
 	},
 	"disk_full": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "The file system of a node's data directory has less than 64 MiB free.",
 		Why:       "if the disk fills up, the node cannot write to its Raft log until space is freed",
 		Advice:    "free disk space on the host of node {node} now, or move its data directory (dir) to a larger file system. Do not delete files in the data directory",
@@ -410,7 +437,8 @@ var Catalogue = map[string]Entry{
 		Advice:    "delete unneeded files from the file system that contains the data directory (dir)",
 	},
 	"inodes_out": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "The file system of a node's data directory has fewer than 50 free inodes.",
 		Why:       "the node needs free inodes to write a Raft snapshot",
 		Advice: "on the host of node {node}, delete unneeded files now from the file system that contains the data directory (dir). " +
@@ -418,13 +446,15 @@ var Catalogue = map[string]Entry{
 		Commands: run("df -i {value}"),
 	},
 	"fsync_slow": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The median fsync time in a node's data directory is 20 ms or more.",
 		Why:       "slow disks delay failovers and configuration changes, because each one waits for a disk write on a majority of the nodes",
 		Advice:    "move the data directory (dir) to a dedicated or faster disk",
 	},
 	"fsync_too_slow": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "The median fsync time in a node's data directory is 250 ms or more.",
 		Why:       "slow fsync can trigger unnecessary Raft leader elections. It also makes each election and each failover take seconds",
 		Advice:    "move the data directory (dir) of node {node} to a dedicated or faster disk",
@@ -440,7 +470,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl tls init --renew"),
 	},
 	"lost_writes": {
-		Severity: Problem, Effect: effectLostWrites,
+		Severity:  Problem,
+		Effect:    effectLostWrites,
 		Condition: "Writes were lost in a failover, and a node saved them to a file (see the `keep-lost-writes` option). The file has not been replayed or marked as done yet.",
 		Why:       "these writes were acknowledged to clients, but are missing from the master",
 		Advice: "on the host of node {node}, review the writes, then replay them. If a key has changed since the failover, replaying overwrites its newer value. " +
@@ -457,7 +488,8 @@ var Catalogue = map[string]Entry{
 		Commands:  run("sentinelctl set {master} quorum={value}"),
 	},
 	"quorum_unheard": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity: Problem,
+		Effect:   effectNoFailover,
 		Condition: "A majority of the voters is reachable, but a master's quorum requires more. For example, the " +
 			"quorum is 3, and only two of three voters are reachable.",
 		Why:      "until more voters are reachable, the master cannot be marked objectively down (ODOWN) or failed over",
@@ -472,7 +504,8 @@ var Catalogue = map[string]Entry{
 		Commands:  run("sentinelctl set {master} quorum={value}"),
 	},
 	"held": {
-		Severity: Problem, Effect: effectLostWrites,
+		Severity: Problem,
+		Effect:   effectLostWrites,
 		Condition: "The actual roles or data of a group's instances conflict with what the cluster has recorded. " +
 			"For example, two instances accept writes as masters (split-brain). " +
 			"The cluster puts the group into the `held` state, and stops reconfiguring the instances until an operator chooses the master. " +
@@ -483,13 +516,16 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl explain {master}"),
 	},
 	"quarantined": {
-		Severity: Problem, Effect: effectLostWrites,
+		Severity: Problem,
+		Effect:   effectLostWrites,
 		Condition: "An instance has significant data that the master never had. A resync would delete that data, so " +
 			"the cluster has isolated the instance instead.",
 		Why: "the master is missing data that this instance has. The instance gets no client traffic and is not promoted automatically",
 		Advice: "choose one of these commands: copy the missing keys to the master, make this instance the master, or discard its data. " +
 			"Each command shows which data it would destroy, and asks for confirmation",
-		Commands: run("sentinelctl lost-writes copy {master} {instance}", "sentinelctl failover {master} --force --to {instance}", "sentinelctl quarantine discard {master} {instance}"),
+		Commands: run("sentinelctl lost-writes copy {master} {instance}",
+			"sentinelctl failover {master} --force --to {instance}",
+			"sentinelctl quarantine discard {master} {instance}"),
 	},
 	"paused": {
 		Severity: Problem, Effect: effectNoFailover,
@@ -499,7 +535,8 @@ var Catalogue = map[string]Entry{
 		Commands:  run("sentinelctl resume {master}"),
 	},
 	"master_down": {
-		Severity: Problem, Effect: effectNoWrites,
+		Severity:  Problem,
+		Effect:    effectNoWrites,
 		Condition: "A master is considered down by at least one node (SDOWN), or by a quorum of nodes (ODOWN). If the failover is blocked, the finding gives the reason.",
 		Why:       "the group accepts no writes until the master recovers or is failed over",
 		Advice:    "check what is blocking the failover",
@@ -540,7 +577,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl history --steps {master}"),
 	},
 	"address_conflict": {
-		Severity: Problem, Effect: effectAfterFailover,
+		Severity:  Problem,
+		Effect:    effectAfterFailover,
 		Condition: "A master reports a replica, but sentineld already monitors the same address as part of another master's group.",
 		Why:       "an instance that belongs to two groups would receive conflicting commands",
 		Advice: "decide which group the instance belongs to by checking which master it replicates from. Then remove the instance from the wrong group. " +
@@ -548,7 +586,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("{redis-cli} ROLE"),
 	},
 	"sentinels_active": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity:  Problem,
+		Effect:    effectNoFailover,
 		Condition: "Redis Sentinel is monitoring a master or replica that sentineld also manages. This finding does not appear while the group is paused or held.",
 		Why:       "two systems manage the same master. They undo each other's failovers, and writes are lost",
 		Advice:    "stop Redis Sentinel on the hosts that the finding names. Check first whether these Sentinels monitor other masters, because those masters will lose Sentinel monitoring too",
@@ -566,7 +605,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("{redis-cli} INFO replication"),
 	},
 	"replica_taken": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "Twice within an hour, a replica was reconfigured to replicate from a master outside its group. The cluster has put the replica into maintenance mode.",
 		Why:       "another sentineld or Redis Sentinel deployment probably manages this replica too. If both deployments kept reconfiguring the replica, each change would cause a full resync",
 		Advice: "remove the replica from the other sentineld or Redis Sentinel deployment that manages it. Then " +
@@ -575,13 +615,15 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl maintenance end {instance}"),
 	},
 	"no_replica": {
-		Severity: Warning, Effect: effectNoFailover,
+		Severity:  Warning,
+		Effect:    effectNoFailover,
 		Condition: "A master has no replicas.",
 		Why:       "there is no replica to fail over to",
 		Advice:    "start another Redis instance, and run REPLICAOF on it. The cluster discovers the new replica automatically",
 	},
 	"no_promotable": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity: Problem,
+		Effect:   effectNoFailover,
 		Condition: "A master has replicas, but none is eligible for promotion. " +
 			"For example, they are down, have `replica-priority 0`, or have a different replication history.",
 		Why:      "there is no eligible replica to fail over to",
@@ -589,7 +631,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl explain {master}"),
 	},
 	"failover_blocked": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity: Problem,
+		Effect:   effectNoFailover,
 		Condition: "A master is up, but something currently prevents a failover, such as a cooldown after recent failovers. " +
 			"This code is used only if no more specific finding code applies. " +
 			"The finding names the reason.",
@@ -614,7 +657,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("{redis-cli} INFO replication"),
 	},
 	"replication_down": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity: Problem,
+		Effect:   effectNoFailover,
 		Condition: "No replica is keeping up with the master. " +
 			"On each replica, either the replication link has been down for more than 10 seconds, or the replication lag is too high. " +
 			"The lag limit is 10 seconds or `max-failover-loss-milliseconds`, whichever is lower.",
@@ -623,7 +667,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl replicas {master}"),
 	},
 	"module_missing": {
-		Severity: Problem, Effect: effectAfterFailover,
+		Severity:  Problem,
+		Effect:    effectAfterFailover,
 		Condition: "A replica has not loaded a module that the master has loaded.",
 		Why:       "the replica discards replicated commands that belong to a missing module, so promoting the replica would lose data",
 		Advice: "add the master's loadmodule lines to the replica's configuration. Then, while the master is up, " +
@@ -632,14 +677,16 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl diff {master}"),
 	},
 	"replica_link_down": {
-		Severity: Warning, Effect: effectNone,
+		Severity: Warning,
+		Effect:   effectNone,
 		Condition: "A replica's replication link has been down for more than 10 seconds, or its replication lag is too high. " +
 			"The lag limit is 10 seconds or `max-failover-loss-milliseconds`, whichever is lower. Another replica can still take over.",
 		Why:    "the replica is missing recent writes, so a failover would have to promote a different replica",
 		Advice: "check the replica's log. The replica must be able to reach its master's address, and to authenticate with its masterauth and masteruser",
 	},
 	"masterauth_wrong": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity:  Problem,
+		Effect:    effectNoFailover,
 		Condition: "A replica's replication link is down, and its `masterauth` differs from the master's `requirepass`. Replicas that set `masteruser` are not checked.",
 		Why:       "the replica cannot authenticate with the master, so it receives no data",
 		Advice: "set masterauth on the replica to the master's password, and update its configuration file. " +
@@ -647,7 +694,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl diff {master}", "sentinelctl replicas {master}"),
 	},
 	"maxmemory_smaller": {
-		Severity: Problem, Effect: effectAfterFailover,
+		Severity:  Problem,
+		Effect:    effectAfterFailover,
 		Condition: "A replica has a lower `maxmemory` than the master, or has a limit although the master has none.",
 		Why:       "if promoted, the replica may reject writes or evict keys, although the current master has room for the data",
 		Advice:    "if the replica's host has enough memory, set maxmemory to the master's value" + persistAdvice,
@@ -671,7 +719,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("{redis-cli} CLIENT UNPAUSE"),
 	},
 	"max_clients": {
-		Severity: Problem, Effect: effectNoConnections,
+		Severity:  Problem,
+		Effect:    effectNoConnections,
 		Condition: "The master has reached `maxclients`, and rejects new connections.",
 		Why:       "existing connections keep working, but new and restarted clients get errors, and replicas cannot reconnect",
 		Advice:    freeConnectionsAdvice,
@@ -685,14 +734,16 @@ var Catalogue = map[string]Entry{
 		Commands:  run(listConnectionsCommand),
 	},
 	"master_loading": {
-		Severity: Problem, Effect: effectNoWrites,
+		Severity:  Problem,
+		Effect:    effectNoWrites,
 		Condition: "The master is loading its data from disk. The finding shows Redis's estimate of the progress and of the remaining time.",
 		Why:       "the master rejects reads and writes (LOADING) until it has loaded all its data",
 		Advice:    "wait until loading has finished. Do not restart Redis, because loading would start again from the beginning",
 		Commands:  run("{redis-cli} INFO persistence"),
 	},
 	"readonly_errors": {
-		Severity: Warning, Effect: effectSomeClients,
+		Severity: Warning,
+		Effect:   effectSomeClients,
 		Condition: "A replica keeps rejecting writes with `READONLY`. These errors are not reported in the first minute " +
 			"after a failover or a switchover.",
 		Why: "an application treats this replica as the master, so its writes fail",
@@ -701,7 +752,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl get-master-addr {master}"),
 	},
 	"recent_failover": {
-		Severity: Warning, Effect: effectNone,
+		Severity: Warning,
+		Effect:   effectNone,
 		Condition: "The master was failed over automatically within the last hour. The finding shows the time, the cause " +
 			"and the lost writes of each failover. Drills are not reported.",
 		Why:      "the fault may happen again, and the failover may have lost acknowledged writes",
@@ -728,33 +780,38 @@ var Catalogue = map[string]Entry{
 		Advice: "set the same maxmemory on all instances of {master}",
 	},
 	"eviction_worse": {
-		Severity: Problem, Effect: effectAfterFailover,
+		Severity:  Problem,
+		Effect:    effectAfterFailover,
 		Condition: "The master uses `maxmemory-policy noeviction`, and a replica uses another policy.",
 		Why:       "if the replica is promoted and reaches maxmemory, it deletes keys to free memory. The current master would keep all keys and reject writes instead",
 		Advice:    "set the replica's maxmemory-policy to the master's value" + persistAdvice,
 		Commands:  run("{redis-cli} CONFIG SET maxmemory-policy noeviction", configRewriteCommand),
 	},
 	"eviction_differs": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The master uses an eviction policy other than `noeviction`, and a replica has a different `maxmemory-policy`.",
 		Why:       "if the replica is promoted and reaches maxmemory, it may evict keys that the current master would keep, or reject writes",
 		Advice:    "set the same maxmemory-policy on all instances of {master}",
 	},
 	"persistence_missing": {
-		Severity: Problem, Effect: effectAfterFailover,
+		Severity:  Problem,
+		Effect:    effectAfterFailover,
 		Condition: "The master has persistence enabled, and a replica has neither `appendonly` nor `save` enabled.",
 		Why:       "if the replica is promoted and later restarts, it comes back empty. The other instances then resync from it, and lose their data too",
 		Advice:    "enable the same persistence as on the master" + persistAdvice,
 		Commands:  run("{redis-cli} CONFIG SET {value}", configRewriteCommand),
 	},
 	"persistence_differs": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "A replica has persistence enabled, but does not use the same methods (`appendonly`, `save`) as the master.",
 		Why:       "if promoted, the replica may lose more data in a crash than the current master would, or it may cause more disk I/O",
 		Advice:    "use the same appendonly and save settings on all instances of {master}",
 	},
 	"restart_unsafe": {
-		Severity: Warning, Effect: effectNone,
+		Severity: Warning,
+		Effect:   effectNone,
 		Condition: "A master has replicas but no persistence, and is configured to start a full resync as soon as a replica requests one. " +
 			"Redis starts the resync without delay if `repl-diskless-sync` is `no`, if `repl-diskless-sync-delay` is 0, or if the number of waiting replicas reaches " +
 			"`repl-diskless-sync-max-replicas`.",
@@ -784,7 +841,8 @@ var Catalogue = map[string]Entry{
 		Why:       "writes to the replica never reach the master, and are lost at the next full resync",
 		Advice: "if any keys exist only on the replica, copy them to the master. Then make the replica read-only" +
 			persistAdvice,
-		Commands: run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes", configRewriteCommand),
+		Commands: run("sentinelctl lost-writes copy {master} {instance}",
+			"{redis-cli} CONFIG SET replica-read-only yes", configRewriteCommand),
 	},
 	"replica_written": {
 		Severity: Problem, Effect: effectLostWrites,
@@ -794,7 +852,8 @@ var Catalogue = map[string]Entry{
 		Advice: "first copy the replica's extra keys to the master; the copy does not overwrite existing keys. " +
 			"Next, make the replica read-only, and repeat the copy to include keys written in the meantime. " +
 			"Finally, reconfigure the clients to write to the master" + persistAdvice,
-		Commands: run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes", configRewriteCommand,
+		Commands: run("sentinelctl lost-writes copy {master} {instance}",
+			"{redis-cli} CONFIG SET replica-read-only yes", configRewriteCommand,
 			"sentinelctl lost-writes copy {master} {instance}"),
 	},
 	"min_replicas_unmet": {
@@ -809,13 +868,15 @@ var Catalogue = map[string]Entry{
 		Commands: run("{redis-cli} CONFIG SET min-replicas-to-write 0"),
 	},
 	"min_replicas_at_risk": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The master has `min-replicas-to-write` enabled, and some of its replicas are not in sync.",
 		Why:       "if the number of replicas in sync falls below min-replicas-to-write, the master rejects writes (NOREPLICAS)",
 		Advice:    "start or reconnect the replicas that are not in sync",
 	},
 	"min_replicas_after_failover": {
-		Severity: Warning, Effect: effectNone,
+		Severity: Warning,
+		Effect:   effectNone,
 		Condition: "An instance's `min-replicas-to-write` can be met only while every other instance in the group is " +
 			"up. An example is the value 2 in a group of three instances. Groups with the `fence` option are " +
 			"not checked.",
@@ -823,7 +884,8 @@ var Catalogue = map[string]Entry{
 		Advice: "lower min-replicas-to-write by one, or add a replica",
 	},
 	"masterauth_missing": {
-		Severity: Problem, Effect: effectAfterFailover,
+		Severity: Problem,
+		Effect:   effectAfterFailover,
 		Condition: "An instance has no `masterauth`, although at least one instance in its group has `requirepass` " +
 			"set. The current master is checked too, because it becomes a replica after a failover.",
 		Why: "the instance cannot replicate from a master that requires a password, so it cannot rejoin the group as a replica after a failover",
@@ -842,7 +904,8 @@ var Catalogue = map[string]Entry{
 		Commands: run("{redis-cli} PING", "sentinelctl explain {master}"),
 	},
 	"instance_silent": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "A replica that is not in maintenance mode is down, or did not respond to a health check.",
 		Why:       "the instance cannot be monitored or promoted",
 		Advice:    "start Redis at that address, or fix the network. If the instance is permanently gone, remove it with sentinelctl forget {instance}",
@@ -856,34 +919,39 @@ var Catalogue = map[string]Entry{
 		Commands:  run("sentinelctl maintenance end {instance}"),
 	},
 	"instance_unvisited": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "`sentinelctl doctor` reached its time limit before it could check an instance.",
 		Why:       "problems on this instance may be missing from the list of findings, because the time limit was reached",
 		Advice:    "check fewer masters at a time, or raise --max-wait",
 		Commands:  run("sentinelctl doctor {master}"),
 	},
 	"login_rejected": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity:  Problem,
+		Effect:    effectNoFailover,
 		Condition: "An instance rejects sentineld's credentials. The finding also appears if the instance requires a password, but no password is configured in sentineld for the group.",
 		Why:       "the nodes can tell that the instance is running, but cannot promote or reconfigure it",
 		Advice:    "correct the ACL user on the instance, or update auth-pass with the command below, which reads the password from standard input",
 		Commands:  run("sentinelctl set {master} auth-pass=-"),
 	},
 	"tls_refused": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity:  Problem,
+		Effect:    effectNoFailover,
 		Condition: "An instance accepts connections, but the TLS handshake with it fails.",
 		Why:       "the nodes can tell that the instance is running, but cannot promote or reconfigure it",
 		Advice:    "give the instance a certificate signed by the CA in tls-ca-cert-file. If the instance does not use TLS, run sentinelctl set {master} tls=no",
 		Commands:  run("{redis-cli} PING"),
 	},
 	"copied_address": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "A replica announces another instance's address as its own, for example because its configuration file was copied from that instance.",
 		Why:       "the replica is not monitored, and is never promoted",
 		Advice:    "correct replica-announce-ip and replica-announce-port on the replica",
 	},
 	"former_login": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "An instance rejects the credentials that are currently configured for its group, so the nodes still connect with the previous credentials.",
 		Why:       "once the previous credentials are removed, sentineld cannot authenticate with the instance, and cannot promote or reconfigure it",
 		Advice:    "update the credentials on the Redis instance, or update auth-pass with the command below, which reads the password from standard input",
@@ -897,14 +965,16 @@ var Catalogue = map[string]Entry{
 		Commands:  run("sentinelctl forget {instance}"),
 	},
 	"command_denied": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity:  Problem,
+		Effect:    effectNoFailover,
 		Condition: "The ACL user of sentineld is not permitted to run a required command on an instance.",
 		Why:       "monitoring, failovers or switchovers fail without this command",
 		Advice:    "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",
 		Commands:  run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
 	"fence_denied": {
-		Severity: Problem, Effect: effectNone,
+		Severity:  Problem,
+		Effect:    effectNone,
 		Condition: "The `fence` option is enabled, and the ACL user of sentineld is not permitted to run a command that the option needs.",
 		Why: "the fence option does not work on this instance. If the option has already raised " +
 			"min-replicas-to-write on the master, sentineld cannot lower it again. The master then rejects " +
@@ -913,14 +983,16 @@ var Catalogue = map[string]Entry{
 		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
 	"switchover_limited": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "A command that only switchovers use, such as `CLIENT PAUSE`, is denied, renamed or disabled on an instance.",
 		Why:       "during the next switchover, writes will fail briefly instead of being paused, and all clients will be disconnected at the same time. Failovers are not affected",
 		Advice:    "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",
 		Commands:  run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
 	"command_missing": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity:  Problem,
+		Effect:    effectNoFailover,
 		Condition: "An instance does not recognize a required command, because the command is renamed or disabled.",
 		Why:       "monitoring, failovers or switchovers fail without this command",
 		Advice: "if the command is renamed, set the rename-command option for this master in sentineld. If the command is disabled, enable it on the instance. " +
@@ -935,13 +1007,15 @@ var Catalogue = map[string]Entry{
 		Commands:  run("{redis-cli} INFO persistence"),
 	},
 	"rights_unknown": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "The ACL permissions on an instance could not be checked, for example because it is loading or busy.",
 		Why:       "it is unknown whether sentineld has the ACL permissions that a failover needs",
 		Advice:    "run the checks again when the instance is not loading or busy",
 	},
 	"settings_unknown": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "sentineld cannot read some settings of an instance, usually because `CONFIG GET` is not permitted.",
 		Why:       "sentineld cannot check whether the instance's settings would cause problems after a promotion",
 		Advice:    "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",

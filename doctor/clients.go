@@ -63,7 +63,8 @@ func checkWritePause(rep *reporter, m *raftfsm.Master, in Instance) {
 			advice = "cancel the FAILOVER command. Its target has already been asked to take over, " +
 				"so stop that replica first. Otherwise, both instances may become masters (split-brain)"
 		}
-		rep.addForInstance(in.Addr, "writes_blocked", "blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).
+		rep.addForInstance(in.Addr, "writes_blocked",
+			"blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).
 			setAdvice(advice, rep.expand(in.Addr, "{redis-cli} FAILOVER ABORT"))
 		return
 	}
@@ -89,14 +90,16 @@ func checkReadOnlyErrors(rep *reporter, m *raftfsm.Master, in Instance) {
 	if !errors.Confirmed() || m.Failover != nil {
 		return
 	}
-	if all := switchedFailovers(m); len(all) > 0 && elapsedSince(all[0].SwitchedAtMs, errors.Last) < readOnlyGracePeriod {
+	if all := switchedFailovers(m); len(all) > 0 &&
+		elapsedSince(all[0].SwitchedAtMs, errors.Last) < readOnlyGracePeriod {
 		return
 	}
 	from := ""
 	if len(in.Writers) > 0 {
 		from = "; writing clients: " + describeCallers(in.Writers)
 	}
-	rep.addForInstance(in.Addr, "readonly_errors", "is a replica, and has rejected %s with READONLY%s", text.Count(errors.Count, "write"), from)
+	rep.addForInstance(in.Addr, "readonly_errors", "is a replica, and has rejected %s with READONLY%s",
+		text.Count(errors.Count, "write"), from)
 }
 
 // checkMaxClients reports an instance that rejects new connections. If a slot was free during the
@@ -138,7 +141,8 @@ func checkLoading(rep *reporter, w MasterView) {
 	if o.Info.LoadedPercent > 0 { // before that, the estimate means nothing
 		progress += fmt.Sprintf(", about %v left", max(time.Second, o.Info.LoadingLeft))
 	}
-	f := rep.addVerbatim(m.Address, "master_loading", "", "master %s at %s is loading its data (%s), and rejects commands with LOADING",
+	f := rep.addVerbatim(m.Address, "master_loading", "",
+		"master %s at %s is loading its data (%s), and rejects commands with LOADING",
 		m.Name, m.Address, progress)
 	f.Settling = o.Info.Uptime < usualFailoverTime
 }
@@ -157,7 +161,8 @@ func IsOutdated(f Finding, m *raftfsm.Master, seen func(raftfsm.Addr) detector.O
 		return false
 	}
 	cause := seen(f.Instance).LatestCause
-	return raftfsm.CountsAsDown(cause) && cause != raftfsm.CauseError || f.Code == "writes_blocked" && isSwitchPending(m)
+	return raftfsm.CountsAsDown(cause) && cause != raftfsm.CauseError ||
+		f.Code == "writes_blocked" && isSwitchPending(m)
 }
 
 // HurtsClients reports whether any finding is a problem that clients notice now.

@@ -41,7 +41,9 @@ func clientCases() []clientCase {
 	}
 	type master = *raftfsm.Master
 	return []clientCase{
-		{"a write stays blocked", "writes_blocked", "10.0.0.9 shop (SET)", func(_ master, in, _ *Instance) { in.Blocked = blocked(2 * time.Second) }},
+		{"a write stays blocked", "writes_blocked", "10.0.0.9 shop (SET)", func(_ master, in, _ *Instance) {
+			in.Blocked = blocked(2 * time.Second)
+		}},
 		{"a brief pause", "", "", func(_ master, in, _ *Instance) { in.Blocked = blocked(0) }},
 		{"clients time out and retry", "writes_blocked", "CLIENT UNPAUSE", func(_ master, in, _ *Instance) {
 			in.Blocked, in.Symptoms = blocked(0), seenTwice(detector.ClientsWaiting)
@@ -53,22 +55,41 @@ func clientCases() []clientCase {
 		{"FAILOVER is stuck", "writes_blocked", "FAILOVER ABORT", func(_ master, in, _ *Instance) {
 			in.AwaitsFailover, in.Symptoms = true, seenTwice(detector.WritesPaused)
 		}},
-		{"a switchover pauses writes", "", "", func(m master, in, _ *Instance) { in.Blocked, m.Failover = blocked(time.Minute), &raftfsm.Failover{} }},
-		{"a drill pauses writes", "", "", func(_ master, in, _ *Instance) { in.Blocked, in.Drill = blocked(time.Minute), true }},
-		{"no free slot", "max_clients", "maxclients 20, and rejects new connections (ERR max number of clients reached); " +
-			"clients with the most connections: 10.0.0.9 shop (15)", func(_ master, in, _ *Instance) {
-			*in = Instance{Addr: in.Addr, AtMaxClients: true, Clients: detector.Clients{Max: 20}, ClientHosts: []ClientHost{{"10.0.0.9 shop", 15}}}
+		{"a switchover pauses writes", "", "", func(m master, in, _ *Instance) {
+			in.Blocked, m.Failover = blocked(time.Minute), &raftfsm.Failover{}
 		}},
+		{"a drill pauses writes", "", "", func(_ master, in, _ *Instance) {
+			in.Blocked, in.Drill = blocked(time.Minute), true
+		}},
+		{
+			"no free slot",
+			"max_clients",
+			"maxclients 20, and rejects new connections (ERR max number of clients reached); " +
+				"clients with the most connections: 10.0.0.9 shop (15)",
+			func(_ master, in, _ *Instance) {
+				*in = Instance{
+					Addr: in.Addr, AtMaxClients: true, Clients: detector.Clients{Max: 20},
+					ClientHosts: []ClientHost{{"10.0.0.9 shop", 15}},
+				}
+			},
+		},
 		{"a slot is free now and then", "max_clients", "", func(_ master, in, _ *Instance) {
 			in.Clients, in.Symptoms = detector.Clients{Connected: 97, Max: 100}, seenTwice(detector.RejectedConnections)
 		}},
 		{"protected mode rejects a stranger", "", "", func(_ master, in, _ *Instance) {
 			in.Clients, in.Symptoms = detector.Clients{Connected: 7, Max: 100}, seenTwice(detector.RejectedConnections)
 		}},
-		{"a replica has no free slot", "replica_max_clients", "", func(_ master, _, in *Instance) { *in = Instance{Addr: in.Addr, AtMaxClients: true} }},
-		{"writes to a replica", "readonly_errors", "10 writes with READONLY; writing clients: 10.0.0.9 shop (SET)", func(m master, _, in *Instance) {
-			m.History, in.Writers, in.Symptoms = switched(61*time.Second), blocked(0), seenTwice(detector.ReadOnly)
+		{"a replica has no free slot", "replica_max_clients", "", func(_ master, _, in *Instance) {
+			*in = Instance{Addr: in.Addr, AtMaxClients: true}
 		}},
+		{
+			"writes to a replica",
+			"readonly_errors",
+			"10 writes with READONLY; writing clients: 10.0.0.9 shop (SET)",
+			func(m master, _, in *Instance) {
+				m.History, in.Writers, in.Symptoms = switched(61*time.Second), blocked(0), seenTwice(detector.ReadOnly)
+			},
+		},
 		{"writes to a replica just after a switch", "", "", func(m master, _, in *Instance) {
 			m.History, in.Symptoms = switched(59*time.Second), seenTwice(detector.ReadOnly)
 		}},
@@ -105,7 +126,9 @@ func TestOutdated(t *testing.T) {
 	f, m := Finding{Code: "saving_fails", Instance: at("r2")}, &raftfsm.Master{}
 	for _, cause := range []raftfsm.Cause{0, raftfsm.CauseError, raftfsm.CauseRefused, raftfsm.CauseTimeout} {
 		want := cause == raftfsm.CauseRefused || cause == raftfsm.CauseTimeout
-		if got := IsOutdated(f, m, func(raftfsm.Addr) detector.Observation { return detector.Observation{LatestCause: cause} }); got != want {
+		if got := IsOutdated(f, m, func(raftfsm.Addr) detector.Observation {
+			return detector.Observation{LatestCause: cause}
+		}); got != want {
 			t.Errorf("%v: got %v, want %v", cause, got, want)
 		}
 	}
@@ -119,7 +142,9 @@ func TestHeadlineMentionsWarnings(t *testing.T) {
 		"No problems found; 1 warning": {warning("recent_failover")},
 		"No problems found so far; 1 warning (some Redis instances not checked yet)": {NotExamined(3)},
 		"No problems found so far; 2 warnings (no usable replica for 1 master)":      {warning("voters_even"), syncing},
-		"1 problem needs attention; 1 warning":                                       {{Severity: Problem, Code: "max_clients"}, syncing},
+		"1 problem needs attention; 1 warning": {
+			{Severity: Problem, Code: "max_clients"}, syncing,
+		},
 	} {
 		l := List{Findings: found}
 		l.PruneAndSort()

@@ -50,19 +50,26 @@ func Compare(g Group, cli string) Comparison {
 	var inspected []Instance
 	for _, in := range g.Instances {
 		if g.Master.Quarantined(in.Addr) {
-			c.addNote("%s is quarantined and is not compared, because a change of its settings or a restart could delete its data", in.Addr)
+			c.addNote(
+				"%s is quarantined and is not compared, because a change of its settings or a restart could delete its data",
+				in.Addr,
+			)
 			continue
 		}
 		if !in.inspected() {
-			c.addDifference(in, "answer", "none: "+cmp.Or(in.ConnectError, in.AuthError, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "the time limit was reached"), "")
+			c.addDifference(in, "answer",
+				"none: "+cmp.Or(in.ConnectError, in.AuthError, map[bool]string{true: "it is a Sentinel"}[in.Sentinel],
+					"the time limit was reached"), "")
 			continue
 		}
 		inspected = append(inspected, in)
 		if in.SettingsUnknown != "" {
-			c.addNote("most settings of %s are not compared, because sentineld's user needs +config|get: %s", in.Addr, in.SettingsUnknown)
+			c.addNote("most settings of %s are not compared, because sentineld's user needs +config|get: %s", in.Addr,
+				in.SettingsUnknown)
 		}
 		if in.Setup.Users == nil {
-			c.addNote("the ACL users of %s are not compared, because sentineld's user needs +acl|list: %s", in.Addr, cmp.Or(in.Setup.UsersUnknown, "INFO is denied"))
+			c.addNote("the ACL users of %s are not compared, because sentineld's user needs +acl|list: %s", in.Addr,
+				cmp.Or(in.Setup.UsersUnknown, "INFO is denied"))
 		}
 	}
 	if !c.master.inspected() {
@@ -112,7 +119,8 @@ func (c *comparer) cliCommand(in Instance, words ...string) string {
 
 // addStep adds a step that runs a Redis command on an instance.
 func (c *comparer) addStep(in Instance, risk, command string, args ...string) {
-	c.Steps = append(c.Steps, Step{in.Addr, c.cliCommand(in, append([]string{c.commandName(command)}, args...)...), risk})
+	c.Steps = append(c.Steps,
+		Step{in.Addr, c.cliCommand(in, append([]string{c.commandName(command)}, args...)...), risk})
 }
 
 // addPipedStep adds a step that copies a secret to an instance inside the user's shell, so that the
@@ -137,7 +145,10 @@ func (c *comparer) addPersistSteps(in Instance) {
 	case in.Setup.File:
 		c.addStep(in, "", "CONFIG", "REWRITE")
 	default:
-		c.addNote("%s has no configuration file: the changes are lost when it restarts, unless you also change its command line", in.Addr)
+		c.addNote(
+			"%s has no configuration file: the changes are lost when it restarts, unless you also change its command line",
+			in.Addr,
+		)
 	}
 }
 
@@ -171,10 +182,15 @@ var comparedSettings = []struct {
 	{"maxmemory", never, ""}, // see memoryRisk
 	{"maxmemory-policy", never, ""},
 	{"replica-ignore-maxmemory", becomes("no"), "the replica may evict keys that the master still has"},
-	{"appendfsync", func(has, wants string) bool { return has == "always" || wants == "no" }, "a power failure loses more writes"},
+	{"appendfsync", func(has, wants string) bool {
+		return has == "always" || wants == "no"
+	}, "a power failure loses more writes"},
 	{"appendonly", becomes("no"), "the instance stops writing its AOF"},
 	{"save", becomes(""), "the instance stops saving RDB files"},
-	{"stop-writes-on-bgsave-error", becomes("no"), "as a master, the instance accepts writes even if it cannot save them"},
+	{
+		"stop-writes-on-bgsave-error", becomes("no"),
+		"as a master, the instance accepts writes even if it cannot save them",
+	},
 	{"maxclients", lowersLimit, "the instance rejects clients above the new limit"},
 	{"maxmemory-clients", lowersLimit, riskDisconnect},
 	{"client-output-buffer-limit", lowersLimit, riskDisconnect},
@@ -187,7 +203,10 @@ var comparedSettings = []struct {
 	{"tcp-keepalive", never, ""},
 	{"lua-time-limit", never, ""},
 	{"notify-keyspace-events", func(has, _ string) bool { return has != "" }, "subscribers may miss keyspace events"},
-	{"replica-read-only", always, "with yes, client writes are rejected; with no, they are accepted but lost at the next full resync"},
+	{
+		"replica-read-only", always,
+		"with yes, client writes are rejected; with no, they are accepted but lost at the next full resync",
+	},
 	{"protected-mode", always, "if no password is set, yes rejects remote clients, and no allows access from any host"},
 	{"databases", nil, ""},
 	{"tls-replication", nil, ""},
@@ -269,7 +288,8 @@ func memoryRisk(in Instance, name, wants string, limit int64) string {
 	reached := func(limit int64) bool { return limit != 0 && limit-limit/10 < used }
 	switch to := intOrZero(wants); {
 	case name == "maxmemory" && reached(to) && (limit == 0 || to < limit):
-		return "the instance already uses " + formatBytes(used) + ", so it will evict keys or reject writes, now or when it is promoted"
+		return "the instance already uses " + formatBytes(used) +
+			", so it will evict keys or reject writes, now or when it is promoted"
 	case name == "maxmemory" && to == 0:
 		return "the instance no longer has a memory limit"
 	case name == "maxmemory" && host != 0 && to > host && limit != 0:

@@ -34,7 +34,8 @@ func describePasswords(has, wants bool) (string, string) {
 // of the instance to, without showing the value.
 func (c *comparer) copyPassword(from Instance, source string, to Instance, name, risk string) {
 	config := c.commandName("CONFIG")
-	c.addPipedStep(c.cliCommand(from, "--csv", config, "GET", source), to, risk, `"`+source+`",`, config+" SET "+name+" ")
+	c.addPipedStep(c.cliCommand(from, "--csv", config, "GET", source), to, risk, `"`+source+`",`,
+		config+" SET "+name+" ")
 }
 
 // masterMayAccept reports whether nothing shows that the master rejects the credentials of a
@@ -76,7 +77,9 @@ func (c *comparer) masterAccepts(user string, pass raftfsm.Secret) bool {
 // masterauth is not used as the reference, because it is unused and often missing.
 func (c *comparer) compareReplicationCredentials(all []Instance) {
 	from, source, user, pass := c.master, "requirepass", "", c.master.Requirepass
-	if i := slices.IndexFunc(all, func(in Instance) bool { return in.Role == raftfsm.RoleReplica && !in.LinkDown && c.masterMayAccept(in) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(in Instance) bool {
+		return in.Role == raftfsm.RoleReplica && !in.LinkDown && c.masterMayAccept(in)
+	}); i >= 0 {
 		from, source, user, pass = all[i], "masterauth", all[i].Masteruser, all[i].Masterauth
 	}
 	if _, known := from.Settings[source]; !known {
@@ -99,7 +102,8 @@ func (c *comparer) compareReplicationCredentials(all []Instance) {
 				why = "sentineld's user needs +acl|list to check which credentials the master accepts"
 			}
 			c.addNote("no command is suggested for masterauth of %s, because %s. "+
-				"The password that diff expects may be outdated: test it with AUTH on the master before you copy it", in.Addr, why)
+				"The password that diff expects may be outdated: test it with AUTH on the master before you copy it",
+				in.Addr, why)
 			continue
 		}
 		if in.Masterauth != pass {
@@ -132,7 +136,8 @@ func normalizeACLRules(user raftfsm.Secret, all bool) (passwords, rules string) 
 			case command && all:
 				categories += strings.Count(word, "@")
 				r = append(r, fmt.Sprint(categories, word))
-			case word == "on" || word == "off" || word[0] == '~' || word[0] == '%' || all && !strings.HasSuffix(word, "sanitize-payload"):
+			case word == "on" || word == "off" || word[0] == '~' || word[0] == '%' ||
+				all && !strings.HasSuffix(word, "sanitize-payload"):
 				r = append(r, word)
 			}
 		}
@@ -162,11 +167,15 @@ func (c *comparer) compareUsers(in Instance) {
 	pass := c.master.Requirepass
 	requirepassDiffers := known && knownToo && in.Requirepass != pass
 	required := requirepassDiffers &&
-		(!both || passwords(masters["default"]) == passwordRule(pass) && passwords(own["default"]) != passwordRule(pass))
+		(!both || passwords(masters["default"]) == passwordRule(pass) &&
+			passwords(own["default"]) != passwordRule(pass))
 	if required {
 		has, wants := describePasswords(!in.Requirepass.IsZero(), !pass.IsZero())
 		c.addDifference(in, "requirepass", has, wants)
-		risk := map[bool]string{true: "anyone can then connect without a password", false: "clients, and the remaining commands, then need the master's password"}[pass.IsZero()]
+		risk := map[bool]string{
+			true:  "anyone can then connect without a password",
+			false: "clients, and the remaining commands, then need the master's password",
+		}[pass.IsZero()]
 		c.changedUsersOn = append(c.changedUsersOn, in.Addr)
 		c.copyPassword(c.master, "requirepass", in, "requirepass", risk)
 	}
@@ -174,7 +183,10 @@ func (c *comparer) compareUsers(in Instance) {
 		return
 	}
 	if !same {
-		c.addNote("only the passwords and key patterns of the ACL users of %s are compared, because its version formats channel and command rules differently", in.Addr)
+		c.addNote(
+			"only the passwords and key patterns of the ACL users of %s are compared, because its version formats channel and command rules differently",
+			in.Addr,
+		)
 	}
 	names := maps.Clone(own)
 	maps.Copy(names, masters)
@@ -184,7 +196,8 @@ func (c *comparer) compareUsers(in Instance) {
 		risk := riskLockout
 		switch {
 		case has == "" || wants == "":
-			c.addDifference(in, "user "+name, map[bool]string{true: "present"}[has != ""], map[bool]string{true: "present"}[wants != ""])
+			c.addDifference(in, "user "+name, map[bool]string{true: "present"}[has != ""],
+				map[bool]string{true: "present"}[wants != ""])
 		case has != wants:
 			c.addDifference(in, "user "+name, has, wants)
 		case hasPass != wantsPass && (name != "default" || !required):
@@ -204,11 +217,14 @@ func (c *comparer) compareUsers(in Instance) {
 		c.changedUsersOn = append(c.changedUsersOn, in.Addr)
 		switch {
 		case wants == "":
-			c.addStep(in, "this deletes user "+name+" and its password, and disconnects its clients", "ACL", "DELUSER", name)
+			c.addStep(in, "this deletes user "+name+" and its password, and disconnects its clients", "ACL",
+				"DELUSER", name)
 		case !plainName.MatchString(name) || strings.ContainsAny(masters[name].Reveal(), `"'`):
-			c.addNote("no command is suggested for user %s of %s, because redis-cli would misread its name or rules", name, in.Addr)
+			c.addNote("no command is suggested for user %s of %s, because redis-cli would misread its name or rules",
+				name, in.Addr)
 		default:
-			c.addPipedStep(c.cliCommand(c.master, "--raw", c.commandName("ACL"), "LIST"), in, risk, "user "+name+" ", c.commandName("ACL")+" SETUSER "+name+" reset ")
+			c.addPipedStep(c.cliCommand(c.master, "--raw", c.commandName("ACL"), "LIST"), in, risk, "user "+name+" ",
+				c.commandName("ACL")+" SETUSER "+name+" reset ")
 		}
 	}
 }

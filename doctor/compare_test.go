@@ -19,7 +19,10 @@ func identicalGroup() Group {
 			Addr: raftfsm.Addr{Host: host, Port: 1}, Role: role, Version: "8.0.2", Requirepass: pass, Masterauth: pass,
 			Settings:   map[string]string{"requirepass": "set", "masterauth": "set"},
 			InfoValues: map[string]int64{"used_memory": 1 << 20, "total_system_memory": 1 << 30},
-			Setup:      detector.Setup{File: true, Settings: map[string]string{}, Users: map[string]raftfsm.Secret{"default": userWith("sesame", "~* &* +@all")}},
+			Setup: detector.Setup{
+				File: true, Settings: map[string]string{},
+				Users: map[string]raftfsm.Secret{"default": userWith("sesame", "~* &* +@all")},
+			},
 		})
 	}
 	slices.SortFunc(g.Instances, func(a, b Instance) int { return strings.Compare(a.Addr.Host, b.Addr.Host) })
@@ -54,77 +57,125 @@ func TestCompare(t *testing.T) {
 		{"alike", values(), "", nil, ""},
 		{"on purpose", values("replica-priority", "100", "0", "min-replicas-to-write", "1", "0"), "", nil, ""},
 		{"flags in another order", values("notify-keyspace-events", "xE", "Ex"), "", nil, ""},
-		{"a setting that one version lacks", func(m, _ *Instance) { m.Setup.Settings["maxmemory-clients"] = "5" }, "", nil, ""},
+		{"a setting that one version lacks", func(m, _ *Instance) {
+			m.Setup.Settings["maxmemory-clients"] = "5"
+		}, "", nil, ""},
 		{
-			"the limit is raised before keys may be evicted", values("maxmemory-policy", "allkeys-lru", "noeviction", "maxmemory", "9000000", "1000"), "maxmemory maxmemory-policy",
+			"the limit is raised before keys may be evicted",
+			values("maxmemory-policy", "allkeys-lru", "noeviction", "maxmemory", "9000000", "1000"),
+			"maxmemory maxmemory-policy",
 			[]string{"r CONFIG SET maxmemory 9000000", "r CONFIG SET maxmemory-policy allkeys-lru", keep},
 			"",
 		},
 		{
-			"a limit below what is used comes last", values("maxmemory", "1000", "0", "maxmemory-policy", "noeviction", "allkeys-lru"), "maxmemory maxmemory-policy",
+			"a limit below what is used comes last",
+			values("maxmemory", "1000", "0", "maxmemory-policy", "noeviction", "allkeys-lru"),
+			"maxmemory maxmemory-policy",
 			[]string{"r CONFIG SET maxmemory-policy noeviction", "!r CONFIG SET maxmemory 1000", keep},
 			"",
 		},
 		{
-			"eviction at a limit that stays", values("maxmemory", "0", "1000", "maxmemory-policy", "allkeys-lru", "noeviction"), "maxmemory maxmemory-policy",
+			"eviction at a limit that stays",
+			values("maxmemory", "0", "1000", "maxmemory-policy", "allkeys-lru", "noeviction"),
+			"maxmemory maxmemory-policy",
 			[]string{"!r CONFIG SET maxmemory 0", "!r CONFIG SET maxmemory-policy allkeys-lru", keep},
 			"",
 		},
-		{"more than the host has", values("maxmemory", "9000000000", "9000000"), "maxmemory", []string{"!r CONFIG SET maxmemory 9000000000", keep}, ""},
 		{
-			"one way to save begins before the other ends", values("appendonly", "no", "yes", "save", "60 1", ""), "appendonly save",
+			"more than the host has", values("maxmemory", "9000000000", "9000000"), "maxmemory",
+			[]string{"!r CONFIG SET maxmemory 9000000000", keep},
+			"",
+		},
+		{
+			"one way to save begins before the other ends", values("appendonly", "no", "yes", "save", "60 1", ""),
+			"appendonly save",
 			[]string{"r CONFIG SET save '60 1'", "!r CONFIG SET appendonly no", keep},
 			"",
 		},
 		{
-			"limits up and down", values("maxclients", "10", "20", "timeout", "0", "5", "client-output-buffer-limit", "normal 0 0 0 slave 9 5 60", "normal 0 0 0 slave 8 0 60"),
+			"limits up and down", values("maxclients", "10", "20", "timeout", "0", "5", "client-output-buffer-limit",
+				"normal 0 0 0 slave 9 5 60", "normal 0 0 0 slave 8 0 60"),
 			"maxclients client-output-buffer-limit timeout",
-			[]string{"r CONFIG SET timeout 0", "!r CONFIG SET maxclients 10", "!r CONFIG SET client-output-buffer-limit 'normal 0 0 0 slave 9 5 60'", keep},
+			[]string{
+				"r CONFIG SET timeout 0", "!r CONFIG SET maxclients 10",
+				"!r CONFIG SET client-output-buffer-limit 'normal 0 0 0 slave 9 5 60'", keep,
+			},
 			"",
 		},
-		{"not at run time", values("databases", "32", "16"), "databases", nil, "change databases in the configuration file of r:1"},
-		{"no file", func(m, r *Instance) { values("timeout", "0", "5")(m, r); r.Setup.File = false }, "timeout", []string{"r CONFIG SET timeout 0"}, "r:1 has no configuration file"},
+		{
+			"not at run time", values("databases", "32", "16"), "databases", nil,
+			"change databases in the configuration file of r:1",
+		},
+		{"no file", func(m, r *Instance) {
+			values("timeout", "0", "5")(m, r)
+			r.Setup.File = false
+		}, "timeout", []string{"r CONFIG SET timeout 0"}, "r:1 has no configuration file"},
 		{"a silent replica", func(_, r *Instance) { r.ConnectError = "refused" }, "answer", nil, ""},
-		{"a silent master", func(m, r *Instance) { m.ConnectError, r.Version = "refused", "7.0.0" }, "answer", nil, "nothing is compared, because the master"},
+		{"a silent master", func(m, r *Instance) {
+			m.ConnectError, r.Version = "refused", "7.0.0"
+		}, "answer", nil, "nothing is compared, because the master"},
 		{"no rights", func(m, r *Instance) {
-			*r = Instance{Addr: r.Addr, Version: r.Version, SettingsUnknown: "NOPERM", Settings: map[string]string{"appendonly": "no"}, Setup: detector.Setup{File: true}}
+			*r = Instance{
+				Addr: r.Addr, Version: r.Version, SettingsUnknown: "NOPERM",
+				Settings: map[string]string{"appendonly": "no"}, Setup: detector.Setup{File: true},
+			}
 			m.Setup.Settings["appendonly"] = "yes"
 		}, "appendonly", []string{"r CONFIG SET appendonly yes", keep}, "+config|get"},
 		{"versions and modules", func(m, r *Instance) {
-			r.Valkey, m.Setup.Modules, r.Setup.Users["default"] = "8.0.2", []string{"search 1"}, userWith("sesame", "~* alldbs +@all")
+			r.Valkey, m.Setup.Modules, r.Setup.Users["default"] = "8.0.2", []string{"search 1"},
+				userWith("sesame", "~* alldbs +@all")
 		}, "version modules", nil, "only the passwords and key patterns"},
 		{
 			"the master has no masterauth", func(m, _ *Instance) { m.Masterauth = raftfsm.Secret{} }, "masterauth",
-			[]string{`r --csv CONFIG GET masterauth | sed -n 's/^"masterauth",/CONFIG SET masterauth /p' | m`, "m CONFIG REWRITE"},
+			[]string{
+				`r --csv CONFIG GET masterauth | sed -n 's/^"masterauth",/CONFIG SET masterauth /p' | m`,
+				"m CONFIG REWRITE",
+			},
 			"",
 		},
-		{"a link from before the password", func(_, r *Instance) {
-			r.Masterauth, r.Requirepass, r.Setup.Users["default"] = raftfsm.NewSecret("former"), raftfsm.NewSecret("former"), userWith("former", "~* &* +@all")
-		}, "masterauth requirepass", []string{masterauth, "!" + strings.Replace(masterauth, "SET masterauth", "SET requirepass", 1), keep}, ""},
+		{
+			"a link from before the password", func(_, r *Instance) {
+				r.Masterauth, r.Requirepass, r.Setup.Users["default"] = raftfsm.NewSecret("former"),
+					raftfsm.NewSecret("former"), userWith("former", "~* &* +@all")
+			}, "masterauth requirepass",
+			[]string{masterauth, "!" + strings.Replace(masterauth, "SET masterauth", "SET requirepass", 1), keep},
+			"",
+		},
 		{"no password is known to work", func(m, r *Instance) {
-			m.Setup.Users["default"], r.Setup.Users["default"], r.Masterauth = userWith("newer", ""), userWith("newer", ""), raftfsm.Secret{}
+			m.Setup.Users["default"], r.Setup.Users["default"], r.Masterauth = userWith("newer", ""),
+				userWith("newer", ""), raftfsm.Secret{}
 		}, "masterauth", nil, "no command is suggested for masterauth of r:1"},
 		{"rules in another order", func(m, r *Instance) {
-			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "+get +set"), userWith("secret", "sanitize-payload +set +get")
+			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "+get +set"),
+				userWith("secret", "sanitize-payload +set +get")
 		}, "", nil, ""},
 		{"a command before the category that takes it away", func(m, r *Instance) {
-			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "+@all -@write +set"), userWith("secret", "+@all +set -@write")
+			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "+@all -@write +set"),
+				userWith("secret", "+@all +set -@write")
 		}, "user app", []string{"!" + copyApp, keep}, ""},
 		{"selectors that have swapped their commands", func(m, r *Instance) {
-			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "(~a +get) (~b +set)"), userWith("secret", "(~a +set) (~b +get)")
+			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "(~a +get) (~b +set)"),
+				userWith("secret", "(~a +set) (~b +get)")
 		}, "user app", []string{"!" + copyApp, keep}, ""},
 		{"selectors in another order", func(m, r *Instance) {
-			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "(~a +get) (~b +set)"), userWith("secret", "(~b +set) (~a +get)")
+			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "(~a +get) (~b +set)"),
+				userWith("secret", "(~b +set) (~a +get)")
 		}, "", nil, ""},
 		{"a user is missing", func(m, r *Instance) {
 			m.Setup.Users["app"], r.Setup.Settings["aclfile"] = userWith("secret", "+get"), "users.acl"
 		}, "user app", []string{copyApp, "r ACL SAVE", keep}, ""},
-		{"a user without a password is missing", func(m, _ *Instance) { m.Setup.Users["app"] = userWith("", "+get") }, "user app", []string{"!" + copyApp, keep}, ""},
+		{"a user without a password is missing", func(m, _ *Instance) {
+			m.Setup.Users["app"] = userWith("", "+get")
+		}, "user app", []string{"!" + copyApp, keep}, ""},
 		{"a user has another password", func(m, r *Instance) {
 			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "+get"), userWith("former", "+get")
 		}, "user app", []string{"!" + copyApp, keep}, ""},
-		{"a user too many", func(_, r *Instance) { r.Setup.Users["app"] = userWith("secret", "+get") }, "user app", []string{"!r ACL DELUSER app", keep}, ""},
-		{"a name that sed would read", func(m, _ *Instance) { m.Setup.Users["a/*"] = userWith("secret", "+get") }, "user a/*", nil, "no command is suggested"},
+		{"a user too many", func(_, r *Instance) {
+			r.Setup.Users["app"] = userWith("secret", "+get")
+		}, "user app", []string{"!r ACL DELUSER app", keep}, ""},
+		{"a name that sed would read", func(m, _ *Instance) {
+			m.Setup.Users["a/*"] = userWith("secret", "+get")
+		}, "user a/*", nil, "no command is suggested"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := identicalGroup()
@@ -135,14 +186,17 @@ func TestCompare(t *testing.T) {
 				names = append(names, d.Name)
 			}
 			for _, s := range got.Steps {
-				steps = append(steps, strings.Repeat("!", min(len(s.Risk), 1))+strings.NewReplacer("cli -h ", "", " -p 1", "").Replace(s.Command))
+				steps = append(steps, strings.Repeat("!", min(len(s.Risk), 1))+strings.NewReplacer("cli -h ", "",
+					" -p 1", "").Replace(s.Command))
 			}
 			notes := strings.Join(got.Notes, "\n")
-			if strings.Join(names, " ") != c.differs || !slices.Equal(steps, c.steps) || !strings.Contains(notes, c.note) || (notes == "") != (c.note == "") {
+			if strings.Join(names, " ") != c.differs || !slices.Equal(steps, c.steps) ||
+				!strings.Contains(notes, c.note) || (notes == "") != (c.note == "") {
 				t.Errorf("got %q, %q, %q\nwant %q, %q, %q", names, steps, notes, c.differs, c.steps, c.note)
 			}
 			for _, pass := range []string{"sesame", "former", "secret", "newer"} {
-				if all := fmt.Sprint(got); strings.Contains(all, pass) || strings.Contains(all, passwordRule(raftfsm.NewSecret(pass))[1:9]) {
+				if all := fmt.Sprint(got); strings.Contains(all, pass) ||
+					strings.Contains(all, passwordRule(raftfsm.NewSecret(pass))[1:9]) {
 					t.Errorf("the password %s or its hash is in %s", pass, all)
 				}
 			}

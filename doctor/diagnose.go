@@ -100,29 +100,36 @@ func (f *Facts) newReport() *report {
 // checkCluster runs the checks about the cluster as a whole.
 func checkCluster(r *report, f Facts) {
 	var subject Subject
-	r.runCheck(subject, "leader", "node "+f.Leader+" is the leader", func(rep *reporter) { rep.skipped = f.Leader == "" })
-	r.runCheck(subject, "voters", fmt.Sprintf("the cluster has %s and tolerates %s", text.Count(f.Voters, "voter"), text.Count((f.Voters-1)/2, "node failure")), func(rep *reporter) {
-		rep.skipped = f.Voters == 0
-		switch {
-		case f.Voters == 1:
-			rep.add("voters_one", "the cluster has only one voter")
-		case f.Voters > 0 && f.Voters%2 == 0:
-			rep.add("voters_even", "the cluster has an even number of voters (%d)", f.Voters)
-		}
-	})
-	r.runCheck(subject, "members", fmt.Sprintf("the cluster has %d members, at least as many as cluster-peers lists", len(f.Nodes)), func(rep *reporter) {
-		peers := f.node(f.QueriedNode).Config.Peers
-		rep.skipped = len(peers) == 0 || f.Leader == ""
-		if !rep.skipped && len(peers) > len(f.Nodes) {
-			rep.add("member_missing", "cluster-peers lists %d nodes, but the member count is %d", len(peers), len(f.Nodes))
-		}
-	})
+	r.runCheck(subject, "leader",
+		"node "+f.Leader+" is the leader", func(rep *reporter) { rep.skipped = f.Leader == "" })
+	r.runCheck(subject, "voters",
+		fmt.Sprintf("the cluster has %s and tolerates %s", text.Count(f.Voters, "voter"),
+			text.Count((f.Voters-1)/2, "node failure")), func(rep *reporter) {
+			rep.skipped = f.Voters == 0
+			switch {
+			case f.Voters == 1:
+				rep.add("voters_one", "the cluster has only one voter")
+			case f.Voters > 0 && f.Voters%2 == 0:
+				rep.add("voters_even", "the cluster has an even number of voters (%d)", f.Voters)
+			}
+		})
+	r.runCheck(subject, "members",
+		fmt.Sprintf("the cluster has %d members, at least as many as cluster-peers lists", len(f.Nodes)),
+		func(rep *reporter) {
+			peers := f.node(f.QueriedNode).Config.Peers
+			rep.skipped = len(peers) == 0 || f.Leader == ""
+			if !rep.skipped && len(peers) > len(f.Nodes) {
+				rep.add("member_missing", "cluster-peers lists %d nodes, but the member count is %d",
+					len(peers), len(f.Nodes))
+			}
+		})
 	r.runCheck(subject, "versions", "all nodes run the same version", func(rep *reporter) {
 		if by := groupNodesBy(f.Nodes, func(n Node) string { return n.Version }); len(by) > 1 {
 			rep.add("versions_differ", "nodes run different versions: %s", describeValueGroups(by))
 		}
 	})
-	r.runCheck(subject, "configurations", "the settings that must match are the same on all nodes", func(rep *reporter) { checkSharedSettings(rep, f.Nodes) })
+	r.runCheck(subject, "configurations", "the settings that must match are the same on all nodes",
+		func(rep *reporter) { checkSharedSettings(rep, f.Nodes) })
 	r.runCheck(subject, "certificates", "no node certificate expires soon", func(rep *reporter) {
 		for _, n := range f.Nodes {
 			switch end := n.Config.CertificateExpiry; {
@@ -205,7 +212,10 @@ func describeValueGroups(by []valueGroup) string {
 // omits passed checks, and the findings that every status request determines again.
 func FindingsToRemember(found []Finding) (out []Finding) {
 	for _, f := range found {
-		if f.Severity != OK && !slices.Contains([]string{"node_silent", "node_unregistered", "node_other_leader", "disk_full", "disk_low", "instance_unvisited"}, f.Code) {
+		if f.Severity != OK &&
+			!slices.Contains([]string{
+				"node_silent", "node_unregistered", "node_other_leader", "disk_full", "disk_low", "instance_unvisited",
+			}, f.Code) {
 			out = append(out, f)
 		}
 	}
@@ -217,7 +227,8 @@ func FindingsToRemember(found []Finding) (out []Finding) {
 func NeedsEarlyRecheck(found []Finding) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool {
 		return f.Severity == Problem || slices.Contains([]string{
-			"replica_writable", "maxmemory_differs", "eviction_differs", "rights_unknown", "readonly_errors", "replica_max_clients",
+			"replica_writable", "maxmemory_differs", "eviction_differs", "rights_unknown", "readonly_errors",
+			"replica_max_clients",
 		}, f.Code)
 	})
 }

@@ -52,21 +52,35 @@ var placeholders = map[string][]string{
 
 // guides maps links to the codes whose sections end with them.
 var guides = map[string][]string{
-	"[Disaster recovery](../guides/disaster-recovery.md)":                 {"no_leader", "no_majority"},
-	"[Adding and removing nodes](../guides/add-remove-nodes.md)":          {"voters_one", "voters_even", "member_missing", "foreign_node", "node_removed"},
-	"[Upgrading sentineld](../guides/upgrade.md)":                         {"versions_differ", "level_too_low", "node_not_examined"},
-	"[Security](../guides/security.md)":                                   {"node_certificate_ends", "node_certificate_expired", "tls_refused", "login_rejected", "former_login"},
-	"[Client errors](../guides/health-checks.md#client-errors)":           {"writes_blocked", "max_clients", "master_loading", "readonly_errors", "master_full"},
-	"[Proxy](../guides/proxy.md)":                                         {"proxy_closed", "proxy_unknown"},
-	"[Lost writes](../guides/lost-writes.md)":                             {"lost_writes", "replica_written"},
-	"[Quarantine](../guides/quarantine.md)":                               {"quarantined"},
-	"[Split-brain](../concepts/split-brain.md)":                           {"held", "fence_denied"},
-	"[Failure detection](../concepts/failure-detection.md)":               {"master_down", "failovers_repeat", "verdicts_withheld"},
+	"[Disaster recovery](../guides/disaster-recovery.md)": {"no_leader", "no_majority"},
+	"[Adding and removing nodes](../guides/add-remove-nodes.md)": {
+		"voters_one", "voters_even", "member_missing", "foreign_node", "node_removed",
+	},
+	"[Upgrading sentineld](../guides/upgrade.md)": {
+		"versions_differ", "level_too_low", "node_not_examined",
+	},
+	"[Security](../guides/security.md)": {
+		"node_certificate_ends", "node_certificate_expired", "tls_refused", "login_rejected", "former_login",
+	},
+	"[Client errors](../guides/health-checks.md#client-errors)": {
+		"writes_blocked", "max_clients", "master_loading", "readonly_errors", "master_full",
+	},
+	"[Proxy](../guides/proxy.md)":               {"proxy_closed", "proxy_unknown"},
+	"[Lost writes](../guides/lost-writes.md)":   {"lost_writes", "replica_written"},
+	"[Quarantine](../guides/quarantine.md)":     {"quarantined"},
+	"[Split-brain](../concepts/split-brain.md)": {"held", "fence_denied"},
+	"[Failure detection](../concepts/failure-detection.md)": {
+		"master_down", "failovers_repeat", "verdicts_withheld",
+	},
 	"[Replica selection](../concepts/replica-selection.md)":               {"no_promotable"},
 	"[Restart without data](../concepts/restart-without-data.md)":         {"restart_unsafe"},
 	"[Migrating from Redis Sentinel](../guides/migrate-from-sentinel.md)": {"sentinels_active"},
-	"[Configuration drift](../guides/config-drift.md)":                    {"module_missing", "maxmemory_smaller", "eviction_worse", "persistence_missing"},
-	"[ACL permissions](acl-permissions.md)":                               {"command_denied", "switchover_limited", "settings_unknown"},
+	"[Configuration drift](../guides/config-drift.md)": {
+		"module_missing", "maxmemory_smaller", "eviction_worse", "persistence_missing",
+	},
+	"[ACL permissions](acl-permissions.md)": {
+		"command_denied", "switchover_limited", "settings_unknown",
+	},
 }
 
 // TestFindingsReference checks that the findings reference matches the catalogue; -update writes
@@ -127,7 +141,8 @@ func reference() string {
 	for _, code := range codes {
 		e := Catalogue[code]
 		fill := strings.NewReplacer(
-			"{master}", "NAME", "{node}", "NODE", "{instance}", "HOST:PORT", "{redis-cli}", "redis-cli -h HOST -p PORT", "{value}", keyOf(placeholders, code),
+			"{master}", "NAME", "{node}", "NODE", "{instance}", "HOST:PORT", "{redis-cli}", "redis-cli -h HOST -p PORT",
+			"{value}", keyOf(placeholders, code),
 		).Replace
 		fmt.Fprintf(&b, "\n## %s\n\n", code)
 		item := func(label, text string) { fmt.Fprintln(&b, wrap("- **"+label+":** "+text, "  ")) }

@@ -17,8 +17,13 @@ func at(host string) raftfsm.Addr { return raftfsm.Addr{Host: host, Port: 6379} 
 func node(id string) Node {
 	n := Node{
 		ID: id, RaftID: id + "-1", Version: "0.4.0", MaxLevel: 4, Role: "follower", Leader: "a", Probes: true,
-		Config: Config{ClusterName: "prod", RaftTiming: "default", BootstrapExpect: 3, Peers: []string{"a:1", "b:1", "c:1"}},
-		Disk:   Disk{Dir: "/var/lib/sentineld", Free: 10 << 30, Size: 20 << 30, FreeInodes: 1 << 20, Inodes: 2 << 20, FsyncP50: time.Millisecond},
+		Config: Config{
+			ClusterName: "prod", RaftTiming: "default", BootstrapExpect: 3, Peers: []string{"a:1", "b:1", "c:1"},
+		},
+		Disk: Disk{
+			Dir: "/var/lib/sentineld", Free: 10 << 30, Size: 20 << 30, FreeInodes: 1 << 20, Inodes: 2 << 20,
+			FsyncP50: time.Millisecond,
+		},
 	}
 	for _, of := range []string{"a", "b", "c"} {
 		if of != id {
@@ -32,7 +37,8 @@ func instance(host string, role raftfsm.Role) Instance {
 	return Instance{
 		Addr: at(host), Role: role, Version: "7.2.4", Priority: 100,
 		Settings: map[string]string{
-			"maxmemory": "1000000000", "maxmemory-policy": "noeviction", "appendonly": "yes", "save": "3600 1", "replica-read-only": "yes",
+			"maxmemory": "1000000000", "maxmemory-policy": "noeviction", "appendonly": "yes", "save": "3600 1",
+			"replica-read-only":     "yes",
 			"min-replicas-to-write": "0", "requirepass": "set", "masterauth": "set",
 		},
 	}
@@ -52,7 +58,10 @@ func healthyFacts() Facts {
 		}
 		s.Instances = append(s.Instances, instance(h, role))
 	}
-	return Facts{Now: now, QueriedNode: "a", Leader: "a", Level: 4, Voters: 3, Nodes: []Node{node("a"), node("b"), node("c")}, Groups: []Group{s}}
+	return Facts{
+		Now: now, QueriedNode: "a", Leader: "a", Level: 4, Voters: 3, Nodes: []Node{node("a"), node("b"), node("c")},
+		Groups: []Group{s},
+	}
 }
 
 func TestWell(t *testing.T) {
@@ -97,14 +106,18 @@ func TestFindings(t *testing.T) {
 			}
 		}},
 		{"versions_differ", "cluster", "0.4.0 on a, c; 0.5.0 on b", func(f *Facts) { f.Nodes[1].Version = "0.5.0" }},
-		{"cluster_name_differs", "cluster", "prod on a, b; test on c", func(f *Facts) { f.Nodes[2].Config.ClusterName = "test" }},
+		{"cluster_name_differs", "cluster", "prod on a, b; test on c", func(f *Facts) {
+			f.Nodes[2].Config.ClusterName = "test"
+		}},
 		{"raft_timing_differs", "cluster", "lan on b", func(f *Facts) { f.Nodes[1].Config.RaftTiming = "lan" }},
 		{"bootstrap_expect_differs", "cluster", "2 on b", func(f *Facts) { f.Nodes[1].Config.BootstrapExpect = 2 }},
 		{"cluster_peers_differ", "cluster", "none on c", func(f *Facts) {
 			f.Nodes[1].Config.Peers = []string{"c:1", "b:1", "a:1"} // the order does not matter
 			f.Nodes[2].Config.Peers = nil
 		}},
-		{"level_too_low", "node b", "up to 3, but the cluster is at level 4", func(f *Facts) { f.Nodes[1].MaxLevel = 3 }},
+		{"level_too_low", "node b", "up to 3, but the cluster is at level 4", func(f *Facts) {
+			f.Nodes[1].MaxLevel = 3
+		}},
 
 		{"node_silent", "node b", "no route; no node can reach any", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", RequestError: "no route"}
@@ -116,12 +129,20 @@ func TestFindings(t *testing.T) {
 		{"node_not_examined", "node b", "has no doctor", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b", Version: "0.4.0", CheckError: "its version has no doctor"}
 		}},
-		{"node_unregistered", "node b-1", "not registered", func(f *Facts) { f.Nodes[1] = Node{ID: "b-1", Unregistered: true} }},
+		{"node_unregistered", "node b-1", "not registered", func(f *Facts) {
+			f.Nodes[1] = Node{ID: "b-1", Unregistered: true}
+		}},
 		{"node_other_leader", "node b", "reports c as the leader", func(f *Facts) { f.Nodes[1].Leader = "c" }},
 		{"node_drained", "node b", "is drained by eve: disks", func(f *Facts) { f.Nodes[1].Drain = &hour }},
-		{"config_fault", "node b", "x.conf:3", func(f *Facts) { f.Nodes[1].Config.Faults = []string{"x.conf:3: unknown"} }},
-		{"config_warning", "node b", "x.conf:4", func(f *Facts) { f.Nodes[1].Config.Warnings = []string{"x.conf:4: given again"} }},
-		{"reload_pending", "node b", "loglevel, port", func(f *Facts) { f.Nodes[1].Config.ReloadPending = []string{"loglevel", "port"} }},
+		{"config_fault", "node b", "x.conf:3", func(f *Facts) {
+			f.Nodes[1].Config.Faults = []string{"x.conf:3: unknown"}
+		}},
+		{"config_warning", "node b", "x.conf:4", func(f *Facts) {
+			f.Nodes[1].Config.Warnings = []string{"x.conf:4: given again"}
+		}},
+		{"reload_pending", "node b", "loglevel, port", func(f *Facts) {
+			f.Nodes[1].Config.ReloadPending = []string{"loglevel", "port"}
+		}},
 		{"restart_pending", "node b", "dir", func(f *Facts) { f.Nodes[1].Config.RestartPending = []string{"dir"} }},
 		{"proxy_closed", "node b", "the proxy for m on port 6379: in use", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "m", Port: "6379", ListenError: "in use"}}
@@ -129,17 +150,28 @@ func TestFindings(t *testing.T) {
 		{"proxy_unknown", "node b", "a proxy on port 6379 for n", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "n", Port: "6379", Unknown: true}}
 		}},
-		{"clock_differs", "node b", "2s ahead of", func(f *Facts) { f.Nodes[1].Clock = Clock{2 * time.Second, 3 * time.Millisecond} }},
-		{"clock_wrong", "node b", "1h0m0s behind", func(f *Facts) { f.Nodes[1].Clock = Clock{-time.Hour, 3 * time.Millisecond} }},
-		{"port_unreachable", "node c", "raft port of node b at b:26579: refused", func(f *Facts) { f.Nodes[2].Ports[1].DialError = "refused" }},
-		{"name_unresolved", "node c", "redis-7 of master m", func(f *Facts) { f.Nodes[2].Unresolved = []UnresolvedHost{{"redis-7", "m", "no such host"}} }},
-		{"name_unresolved", "node c", "peer-7 in cluster-peers", func(f *Facts) { f.Nodes[2].Unresolved = []UnresolvedHost{{"peer-7", "", "no such host"}} }},
+		{"clock_differs", "node b", "2s ahead of", func(f *Facts) {
+			f.Nodes[1].Clock = Clock{2 * time.Second, 3 * time.Millisecond}
+		}},
+		{"clock_wrong", "node b", "1h0m0s behind", func(f *Facts) {
+			f.Nodes[1].Clock = Clock{-time.Hour, 3 * time.Millisecond}
+		}},
+		{"port_unreachable", "node c", "raft port of node b at b:26579: refused", func(f *Facts) {
+			f.Nodes[2].Ports[1].DialError = "refused"
+		}},
+		{"name_unresolved", "node c", "redis-7 of master m", func(f *Facts) {
+			f.Nodes[2].Unresolved = []UnresolvedHost{{"redis-7", "m", "no such host"}}
+		}},
+		{"name_unresolved", "node c", "peer-7 in cluster-peers", func(f *Facts) {
+			f.Nodes[2].Unresolved = []UnresolvedHost{{"peer-7", "", "no such host"}}
+		}},
 		{"misses_instance", "node c", "r2:6379 of master m is reachable from a, b, but not from this node: timeout", func(f *Facts) {
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r2"), Reason: "timeout"}}
 		}},
 		{"misses_instance", "node c", "r0:6379 of master m and 6 other instances are reachable from other nodes", func(f *Facts) {
 			for i := range 7 {
-				f.Nodes[2].Unreached = append(f.Nodes[2].Unreached, Unreached{Master: "m", Addr: at(fmt.Sprint("r", i)), Reason: "timeout"})
+				f.Nodes[2].Unreached = append(f.Nodes[2].Unreached,
+					Unreached{Master: "m", Addr: at(fmt.Sprint("r", i)), Reason: "timeout"})
 			}
 		}},
 		{"dir_none", "node b", "no data directory", func(f *Facts) { f.Nodes[1].Disk = Disk{} }},
@@ -162,7 +194,9 @@ func TestFindings(t *testing.T) {
 			// Its link is up, because the master's user has two passwords.
 			f.Groups[0].Instances[2].Masterauth = raftfsm.NewSecret("c")
 		}},
-		{"replica_foreign", "master m", "r2:6379 is listed as a replica, but is a master", func(f *Facts) { f.Groups[0].Instances[1].Role = raftfsm.RoleMaster }},
+		{"replica_foreign", "master m", "r2:6379 is listed as a replica, but is a master", func(f *Facts) {
+			f.Groups[0].Instances[1].Role = raftfsm.RoleMaster
+		}},
 		{"replica_foreign", "master m", "r3:6379 is ignored by the cluster: the master lists it", func(f *Facts) {
 			f.Groups[0].Master.Instances[2].Maintenance = &raftfsm.Pause{Reason: "the master lists it"}
 		}},
@@ -186,20 +220,28 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), ConnectError: "refused"}
 			f.Groups[0].Master.Instances[2].Maintenance = &hour
 		}},
-		{"instance_unvisited", "master m", "r3:6379", func(f *Facts) { f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Unvisited: true} }},
+		{"instance_unvisited", "master m", "r3:6379", func(f *Facts) {
+			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Unvisited: true}
+		}},
 		{"login_rejected", "master m", "WRONGPASS", func(f *Facts) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), AuthError: "WRONGPASS"}
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Rejected: true}}
 		}},
 		{"tls_refused", "master m", "unknown authority", func(f *Facts) {
-			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), AuthError: "instance r3:6379: TLS handshake: tls: unknown authority", TLSFailed: true}
+			f.Groups[0].Instances[2] = Instance{
+				Addr: at("r3"), AuthError: "instance r3:6379: TLS handshake: tls: unknown authority", TLSFailed: true,
+			}
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Rejected: true}}
 		}},
-		{"not_redis", "master m", "r3:6379 is a Sentinel", func(f *Facts) { f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Sentinel: true} }},
+		{"not_redis", "master m", "r3:6379 is a Sentinel", func(f *Facts) {
+			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Sentinel: true}
+		}},
 		{"command_denied", "master m", "r2:6379 does not allow sentineld to run CONFIG REWRITE", func(f *Facts) {
 			f.Groups[0].Instances[1].Denied = []string{"config rewrite"}
 		}},
-		{"command_missing", "master m", "r2:6379 does not recognize the command REPLICAOF", func(f *Facts) { f.Groups[0].Instances[1].Missing = []string{"replicaof"} }},
+		{"command_missing", "master m", "r2:6379 does not recognize the command REPLICAOF", func(f *Facts) {
+			f.Groups[0].Instances[1].Missing = []string{"replicaof"}
+		}},
 		{"fence_denied", "master m", "r2:6379 does not allow sentineld to run CONFIG SET", func(f *Facts) {
 			f.Groups[0].Master.Options.Fence = true
 			f.Groups[0].Instances[1].Options = []string{"config set"}
@@ -207,7 +249,9 @@ func TestFindings(t *testing.T) {
 		{"switchover_limited", "master m", "r2:6379 does not allow sentineld to run CLIENT LIST, CLIENT PAUSE", func(f *Facts) {
 			f.Groups[0].Instances[1].Switchover = []string{"client list", "client pause"}
 		}},
-		{"rights_unknown", "master m", "LOADING", func(f *Facts) { f.Groups[0].Instances[1].RightsUnknown = "LOADING" }},
+		{"rights_unknown", "master m", "LOADING", func(f *Facts) {
+			f.Groups[0].Instances[1].RightsUnknown = "LOADING"
+		}},
 		{"node_certificate_ends", "cluster", "of node b expires on 2026-12-08 12:00 UTC", func(f *Facts) {
 			f.Nodes[1].Config.CertificateExpiry = now.Add(10 * 24 * time.Hour)
 		}},
@@ -227,8 +271,12 @@ func TestFindings(t *testing.T) {
 		{"maxmemory_smaller", "master m", "r2:6379 has maxmemory 953.7 MiB, but the master has 0 (no limit)", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["maxmemory"], f.Groups[0].Instances[2].Settings["maxmemory"] = "0", "0"
 		}},
-		{"maxmemory_smaller", "master m", "r3:6379 has maxmemory 1000 bytes", func(f *Facts) { f.Groups[0].Instances[2].Settings["maxmemory"] = "1000" }},
-		{"maxmemory_differs", "master m", "r3:6379 has maxmemory 0 (no limit)", func(f *Facts) { f.Groups[0].Instances[2].Settings["maxmemory"] = "0" }},
+		{"maxmemory_smaller", "master m", "r3:6379 has maxmemory 1000 bytes", func(f *Facts) {
+			f.Groups[0].Instances[2].Settings["maxmemory"] = "1000"
+		}},
+		{"maxmemory_differs", "master m", "r3:6379 has maxmemory 0 (no limit)", func(f *Facts) {
+			f.Groups[0].Instances[2].Settings["maxmemory"] = "0"
+		}},
 		{"eviction_worse", "master m", "allkeys-lru, but the master has noeviction", func(f *Facts) {
 			f.Groups[0].Instances[2].Settings["maxmemory-policy"] = "allkeys-lru"
 		}},
@@ -256,10 +304,18 @@ func TestFindings(t *testing.T) {
 				in.Settings["repl-diskless-sync-max-replicas"] = "2"
 			}
 		}},
-		{"saving_fails", "master m", "r2:6379 cannot save its data", func(f *Facts) { f.Groups[0].Instances[1].RightsUnknown = "MISCONF Redis is configured to save" }},
-		{"version_older", "master m", "r3:6379 runs Redis 6.2.14, but the master runs 7.2.4", func(f *Facts) { f.Groups[0].Instances[2].Version = "6.2.14" }},
-		{"version_mixed", "master m", "r3:6379 runs Redis 8.0.0-rc1", func(f *Facts) { f.Groups[0].Instances[2].Version = "8.0.0-rc1" }},
-		{"version_mixed", "master m", "r3:6379 runs Redis 7.2.3", func(f *Facts) { f.Groups[0].Instances[2].Version = "7.2.3" }},
+		{"saving_fails", "master m", "r2:6379 cannot save its data", func(f *Facts) {
+			f.Groups[0].Instances[1].RightsUnknown = "MISCONF Redis is configured to save"
+		}},
+		{"version_older", "master m", "r3:6379 runs Redis 6.2.14, but the master runs 7.2.4", func(f *Facts) {
+			f.Groups[0].Instances[2].Version = "6.2.14"
+		}},
+		{"version_mixed", "master m", "r3:6379 runs Redis 8.0.0-rc1", func(f *Facts) {
+			f.Groups[0].Instances[2].Version = "8.0.0-rc1"
+		}},
+		{"version_mixed", "master m", "r3:6379 runs Redis 7.2.3", func(f *Facts) {
+			f.Groups[0].Instances[2].Version = "7.2.3"
+		}},
 		{"replica_writable", "master m", "r3:6379 has replica-read-only no", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["replica-read-only"] = "no" // irrelevant on a master
 			f.Groups[0].Instances[2].Settings["replica-read-only"] = "no"
@@ -276,7 +332,8 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Instances[2].Settings["min-replicas-to-write"] = "2"
 		}},
 		{"sentinels_active", "master m", "this group: 10.0.0.8:26379", func(f *Facts) {
-			f.Groups[0].Master.Instances[1].Member, f.Groups[0].Instances[1].Sentinels = true, []Sentinel{{Description: "10.0.0.8:26379"}}
+			f.Groups[0].Master.Instances[1].Member, f.Groups[0].Instances[1].Sentinels = true,
+				[]Sentinel{{Description: "10.0.0.8:26379"}}
 		}},
 		{"replica_written", "master m", "clients are writing to it: a (SET), b (SET), c (SET) and 1 more", func(f *Facts) {
 			in := &f.Groups[0].Instances[1]
@@ -301,18 +358,26 @@ func TestFindings(t *testing.T) {
 		{"maxmemory_differs", "master m", "but the master has 1000 bytes", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
-			g.Instances[0].Settings["maxmemory"], g.Instances[0].InfoValues = "1000", map[string]int64{"used_memory": 10, "evicted_keys": 7}
+			g.Instances[0].Settings["maxmemory"], g.Instances[0].InfoValues = "1000",
+				map[string]int64{"used_memory": 10, "evicted_keys": 7}
 		}},
-		{"master_full", "master m", "r1:6379 has reached maxmemory", func(f *Facts) { f.Groups[0].Instances[0].OutOfMemory = true }},
-		{"replica_written", "master m", "1 key more", func(f *Facts) { f.Groups[0].Instances[1].Keys = 1 }}, // it was made read-only too early
+		{"master_full", "master m", "r1:6379 has reached maxmemory", func(f *Facts) {
+			f.Groups[0].Instances[0].OutOfMemory = true
+		}},
+		// it was made read-only too early
+		{"replica_written", "master m", "1 key more", func(f *Facts) { f.Groups[0].Instances[1].Keys = 1 }},
 		{"failovers_repeat", "master m", `3 automatic failovers within 40s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: EVAL "k" from client c took 9s, KEYS from client d took 3s`, func(f *Facts) {
 			f.Groups[0].Master.History = threeRecentFailovers()
-			f.Groups[0].Instances[1].Slow = []Call{{"KEYS", "", "d", 3 * time.Second}, {"EVAL", `"k"`, "c", 9 * time.Second}}
+			f.Groups[0].Instances[1].Slow = []Call{
+				{"KEYS", "", "d", 3 * time.Second}, {"EVAL", `"k"`, "c", 9 * time.Second},
+			}
 		}},
 		{"copies_repeat", "master m", "4 full resyncs since 2026-11-28 11:56:00 UTC, but replication is still down on r2:6379; each attempt takes 1m0s, and the repl-timeout of r1:6379 is 1m0s", func(f *Facts) {
 			g := &f.Groups[0]
-			g.Resyncs, g.Instances[1].LinkDown = ResyncCounter{Since: now.Add(-4 * time.Minute), First: 2, Last: 6}, true
-			g.Instances[0].Settings["repl-timeout"], g.Instances[0].Settings["client-output-buffer-limit"] = "60", "normal 0 0 0 slave 2000 1000 60"
+			g.Resyncs, g.Instances[1].LinkDown = ResyncCounter{Since: now.Add(-4 * time.Minute), First: 2, Last: 6},
+				true
+			g.Instances[0].Settings["repl-timeout"], g.Instances[0].Settings["client-output-buffer-limit"] = "60",
+				"normal 0 0 0 slave 2000 1000 60"
 		}},
 		{"copies_repeat", "master m", "each attempt takes 15s, and the repl-timeout of r2:6379 is 10s", func(f *Facts) {
 			g := &f.Groups[0]
@@ -324,7 +389,9 @@ func TestFindings(t *testing.T) {
 			g := &f.Groups[0]
 			g.Resyncs, g.Instances[1].LinkDown = ResyncCounter{Since: now.Add(-time.Minute), First: 2, Last: 6}, true
 		}},
-		{"masterauth_missing", "master m", "r1:6379 has no masterauth", func(f *Facts) { f.Groups[0].Instances[0].Settings["masterauth"] = "" }},
+		{"masterauth_missing", "master m", "r1:6379 has no masterauth", func(f *Facts) {
+			f.Groups[0].Instances[0].Settings["masterauth"] = ""
+		}},
 	} {
 		tried[c.code] = true
 		f := healthyFacts()
@@ -341,8 +408,10 @@ func TestFindings(t *testing.T) {
 			}
 			entry := Catalogue[x.Code]
 			hit = hit || x.Subject.String() == c.subject && strings.Contains(x.What, c.what)
-			if entry.Severity == 0 || x.Severity != entry.Severity || x.Why != entry.Why || x.Advice == "" || strings.ContainsAny(x.Advice, "{}") {
-				t.Errorf("%s: got %+v; want severity %v, because %q, and advice without gaps", c.code, x, entry.Severity, entry.Why)
+			if entry.Severity == 0 || x.Severity != entry.Severity || x.Why != entry.Why || x.Advice == "" ||
+				strings.ContainsAny(x.Advice, "{}") {
+				t.Errorf("%s: got %+v; want severity %v, because %q, and advice without gaps", c.code, x,
+					entry.Severity, entry.Why)
 			}
 			if !hit {
 				t.Errorf("%s: of %s: %s; want %q in it", c.code, x.Subject, x.What, c.what)
@@ -388,7 +457,8 @@ func TestUnmade(t *testing.T) {
 	}
 	f.Nodes[1] = Node{ID: "b", RequestError: "refused"}
 	for _, x := range Diagnose(f).Findings {
-		if x.Severity == OK && (x.Subject.Node == "b" || slices.Contains([]string{"commands", "settings", "replicas", "tls"}, x.Code)) {
+		if x.Severity == OK &&
+			(x.Subject.Node == "b" || slices.Contains([]string{"commands", "settings", "replicas", "tls"}, x.Code)) {
 			t.Errorf("got %s of %s passed (%s), want it not passed", x.Code, x.Subject, x.What)
 		}
 	}

@@ -22,12 +22,15 @@ func checkMasterDown(rep *reporter, w MasterView, blockers []failover.Blocker) b
 	if !m.IsODown() && votes == 0 && (!seen.Down || !raftfsm.CountsAsDown(seen.Cause)) {
 		known, _ := m.Instance(m.Address)
 		switch {
-		case slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == m.Address && v.Cause == raftfsm.CauseAuth }):
+		case slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool {
+			return v.Instance == m.Address && v.Cause == raftfsm.CauseAuth
+		}):
 			// The caller reports each of these votes.
 		case seen.AuthRejected:
 			reportAuthRejection(rep, w, m.Address, w.Node)
 		case known.Role == raftfsm.RoleUnknown && (seen.Info == nil || seen.Info.Role == raftfsm.RoleUnknown):
-			rep.addVerbatim(m.Address, "master_unseen", "master_unseen", "master %s at %s has never been reached%s", m.Name, m.Address, faultSuffix(seen))
+			rep.addVerbatim(m.Address, "master_unseen", "master_unseen", "master %s at %s has never been reached%s",
+				m.Name, m.Address, faultSuffix(seen))
 		}
 		return false
 	}
@@ -45,7 +48,8 @@ func checkMasterDown(rep *reporter, w MasterView, blockers []failover.Blocker) b
 		f.What, f.Text = f.What+why, f.Text+why
 	}
 	noLastingBlocker := len(blockers) == 0 || isTransient(blockers[0])
-	f.Settling = m.IsODown() && !m.PausedOrHeld() && noLastingBlocker && elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
+	f.Settling = m.IsODown() && !m.PausedOrHeld() && noLastingBlocker &&
+		elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
 	adviseOnDown(f, rep, w, blockers)
 	return true
 }
@@ -59,8 +63,10 @@ func checkMasterUnresponsive(rep *reporter, w MasterView, o detector.Observation
 		silence = w.Now.Sub(o.LastReply)
 	}
 	if !o.Down && !o.AuthRejected && silence > detector.UnresponsiveAfter {
-		rep.addVerbatim(m.Address, "master_silent", "master_silent", "master %s at %s has sent no valid reply for %v%s; it is considered down after %v",
-			m.Name, m.Address, silence.Truncate(time.Second), faultSuffix(o), m.Options.DownAfter).Settling = !m.PausedOrHeld()
+		rep.addVerbatim(m.Address, "master_silent", "master_silent",
+			"master %s at %s has sent no valid reply for %v%s; it is considered down after %v",
+			m.Name, m.Address, silence.Truncate(time.Second), faultSuffix(o),
+			m.Options.DownAfter).Settling = !m.PausedOrHeld()
 	}
 }
 
@@ -91,19 +97,23 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 		f.Effect = "clients on the same side of the network as those nodes cannot write"
 	case has(failover.BlockNoReplica):
 		aboutRestart = true
-		f.setAdvice("start Redis on "+m.Address.String()+", because there is no replica to promote", rep.expand(m.Address, "{redis-cli} PING"))
+		f.setAdvice("start Redis on "+m.Address.String()+", because there is no replica to promote",
+			rep.expand(m.Address, "{redis-cli} PING"))
 	case has(failover.BlockNoGoodReplica, failover.BlockHistory, failover.BlockSyncing):
 		aboutRestart = true
 		adviseWithoutSuccessor(f, rep, w)
 	case has(failover.BlockPaused) && len(blockers) == 1:
-		f.setAdvice("resume automatic failover. The master then fails over to "+w.Successor().String()+" immediately", resume)
+		f.setAdvice("resume automatic failover. The master then fails over to "+w.Successor().String()+" immediately",
+			resume)
 		return
 	}
-	if cause := w.Seen(m.Address).CurrentCause(); aboutRestart && (cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
+	if cause := w.Seen(m.Address).CurrentCause(); aboutRestart &&
+		(cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
 		f.Advice = "the Redis process may still be running with all its data. If so, do not kill it: unblock it or fix the network. If the process is gone, " + f.Advice
 	}
 	if has(failover.BlockPaused) {
-		f.setAdvice(f.Advice+". Automatic failover is paused, so you must also resume it", append(slices.Clone(f.Commands), resume)...)
+		f.setAdvice(f.Advice+". Automatic failover is paused, so you must also resume it",
+			append(slices.Clone(f.Commands), resume)...)
 	}
 }
 
@@ -139,12 +149,22 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 	}
 	switch o := w.Seen(at); {
 	case o.Info == nil:
-		f.setAdvice(fmt.Sprintf("start Redis on %s only if it has an AOF or a recent RDB file, because the replicas resync from the data that it loads. "+
-			"This node does not know which files exist on that host. If Redis has neither file, %s",
-			at, instead), commands...)
+		f.setAdvice(
+			fmt.Sprintf(
+				"start Redis on %s only if it has an AOF or a recent RDB file, because the replicas resync from the data that it loads. "+
+					"This node does not know which files exist on that host. If Redis has neither file, %s",
+				at,
+				instead,
+			),
+			commands...)
 	case o.Info.AOF && !o.Info.AOFComplete:
-		f.setAdvice(fmt.Sprintf("do not start Redis on %s. Its AOF was being rewritten or could not be written, so the replicas could resync from incomplete data. Instead, %s",
-			at, instead), commands...)
+		f.setAdvice(
+			fmt.Sprintf(
+				"do not start Redis on %s. Its AOF was being rewritten or could not be written, so the replicas could resync from incomplete data. Instead, %s",
+				at,
+				instead,
+			),
+			commands...)
 		return
 	case o.Info.AOF:
 		f.Advice = start + fixReplicas + ". " +
@@ -163,7 +183,14 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 			"If Redis did not save its data, %s",
 			at, gap, instead), commands...)
 	default:
-		f.setAdvice(fmt.Sprintf("do not start Redis on %s. It has no known AOF or RDB file with its data, so the replicas would resync from it and lose their data. Instead, %s", at, instead), commands...)
+		f.setAdvice(
+			fmt.Sprintf(
+				"do not start Redis on %s. It has no known AOF or RDB file with its data, so the replicas would resync from it and lose their data. Instead, %s",
+				at,
+				instead,
+			),
+			commands...,
+		)
 		return
 	}
 	backUpFirst(f, rep, w, uncompared)
@@ -181,9 +208,11 @@ func backUpFirst(f *Finding, rep *reporter, w MasterView, replicas []raftfsm.Ins
 		b.add(rep, w, in)
 		names = append(names, in.Addr.String())
 	}
-	f.setAdvice(fmt.Sprintf("back up %s first. A replica whose replication offset cannot be compared with the master's "+
-		"may have newer keys, which a resync would delete%s. After the backup, %s",
-		text.JoinFirstFew(names, ", "), b.advice(), f.Advice), b.commands...)
+	f.setAdvice(
+		fmt.Sprintf("back up %s first. A replica whose replication offset cannot be compared with the master's "+
+			"may have newer keys, which a resync would delete%s. After the backup, %s",
+			text.JoinFirstFew(names, ", "), b.advice(), f.Advice),
+		b.commands...)
 }
 
 // uncomparedReplicas returns the replicas that may have keys, and whose offsets belong to another

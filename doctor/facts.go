@@ -230,4 +230,7 @@ type Instance struct {
 }
 
 // InfoFields lists the numeric INFO fields that the checks read.
-var InfoFields = []string{"used_memory", "mem_not_counted_for_evict", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full", bufferDisconnectsField}
+var InfoFields = []string{
+	"used_memory", "mem_not_counted_for_evict", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full",
+	bufferDisconnectsField,
+}

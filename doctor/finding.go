@@ -148,7 +148,8 @@ func (rep *reporter) addForInstance(a raftfsm.Addr, code, format string, args ..
 func (rep *reporter) addVerbatim(a raftfsm.Addr, code, unhealthy, format string, args ...any) *Finding {
 	entry, what := Catalogue[code], fmt.Sprintf(format, args...)
 	f := Finding{
-		Severity: entry.Severity, Code: code, Subject: rep.subject, Instance: a, What: what, Text: what, Effect: entry.Effect, Why: entry.Why,
+		Severity: entry.Severity, Code: code, Subject: rep.subject, Instance: a, What: what, Text: what,
+		Effect: entry.Effect, Why: entry.Why,
 		Advice: rep.expand(a, entry.Advice), Unhealthy: unhealthy,
 	}
 	f.Commands = rep.expandCommands(a, entry.Commands...)

@@ -23,15 +23,19 @@ func checkGroup(r *report, f Facts, g Group) {
 	check("quorum", fmt.Sprintf("quorum %d of %d voters", m.Options.Quorum, f.Voters), func(rep *reporter) {
 		rep.skipped = m.Options.Quorum > f.Voters
 		if m.Options.Quorum == f.Voters && f.Voters > 1 {
-			rep.withValue(majorityArg(max(3, f.Voters))).add("quorum_all", "the quorum is %d, which requires all voters", m.Options.Quorum)
+			rep.withValue(majorityArg(max(3, f.Voters))).add("quorum_all",
+				"the quorum is %d, which requires all voters", m.Options.Quorum)
 		}
 	})
-	check("watched", "the master is up, and automatic failover is active", func(rep *reporter) { checkMonitoring(rep, f, g) })
-	check("reached", fmt.Sprintf("all %d instances respond and accept the credentials", len(g.Instances)), func(rep *reporter) {
-		for _, in := range g.Instances {
-			checkReachable(rep, f, m, in)
-		}
+	check("watched", "the master is up, and automatic failover is active", func(rep *reporter) {
+		checkMonitoring(rep, f, g)
 	})
+	check("reached", fmt.Sprintf("all %d instances respond and accept the credentials", len(g.Instances)),
+		func(rep *reporter) {
+			for _, in := range g.Instances {
+				checkReachable(rep, f, m, in)
+			}
+		})
 	check("clients", "no instance is blocking writes or rejecting connections", func(rep *reporter) {
 		rep.skipped = !g.master().inspected()
 		rep.skipIfKnown("writes_blocked", "max_clients", "readonly_errors", "master_loading")
@@ -46,21 +50,26 @@ func checkGroup(r *report, f Facts, g Group) {
 			readable++
 		}
 	}
-	check("commands", fmt.Sprintf("every command that sentineld needs is allowed on %d of %d instances", inspected, len(g.Instances)), func(rep *reporter) {
+	check("commands", fmt.Sprintf("every command that sentineld needs is allowed on %d of %d instances", inspected,
+		len(g.Instances)), func(rep *reporter) {
 		rep.skipped = inspected == 0
 		for _, in := range g.Instances {
 			checkPermissions(rep, g, in)
 		}
 	})
-	check("replicas", "at least one replica is eligible for promotion", func(rep *reporter) { checkPromotableReplica(rep, g) })
+	check("replicas", "at least one replica is eligible for promotion", func(rep *reporter) {
+		checkPromotableReplica(rep, g)
+	})
 	check("failover", "a failover would succeed now", func(rep *reporter) {
 		rep.skipped = f.Leader == "" || f.failoverUnconfirmed || allReplicasQuarantined(m)
-		rep.skipIfKnown("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked", "failover_stuck", "no_replica", "no_promotable",
+		rep.skipIfKnown("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked",
+			"failover_stuck", "no_replica", "no_promotable",
 			"replica_syncing", "replication_down", "command_denied")
 		checkMasterauth(rep, g)
 		checkResyncLoop(rep, g, f.Now)
 	})
-	check("settings", fmt.Sprintf("the settings are suitable for a master (%d of %d instances checked)", readable, len(g.Instances)), func(rep *reporter) {
+	check("settings", fmt.Sprintf("the settings are suitable for a master (%d of %d instances checked)", readable,
+		len(g.Instances)), func(rep *reporter) {
 		rep.skipped = readable == 0
 		checkSettings(rep, g)
 	})
@@ -93,7 +102,8 @@ func (g Group) Sentinels() (all []Sentinel, who string) {
 	var words []string
 	for _, in := range g.Instances {
 		for _, one := range in.Sentinels {
-			if !g.Master.PausedOrHeld() && !g.Master.Unverified && g.Master.IsMember(in.Addr) && !slices.Contains(all, one) {
+			if !g.Master.PausedOrHeld() && !g.Master.Unverified && g.Master.IsMember(in.Addr) &&
+				!slices.Contains(all, one) {
 				all, words = append(all, one), append(words, one.Description)
 			}
 		}
@@ -178,7 +188,8 @@ func checkForeignReplica(rep *reporter, m *raftfsm.Master, in Instance) {
 	case !m.IsMember(in.Addr) && autoMaintenance:
 		rep.addForInstance(in.Addr, "replica_foreign", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	case !m.IsMember(in.Addr) && in.Role == raftfsm.RoleMaster:
-		rep.addForInstance(in.Addr, "replica_foreign", "is listed as a replica, but is a master and has never been seen with data of %s", m.Name)
+		rep.addForInstance(in.Addr, "replica_foreign",
+			"is listed as a replica, but is a master and has never been seen with data of %s", m.Name)
 	case autoMaintenance:
 		rep.addForInstance(in.Addr, "replica_taken", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	}
@@ -202,7 +213,9 @@ func checkReachable(rep *reporter, f Facts, m *raftfsm.Master, in Instance) {
 		rep.addForInstance(in.Addr, "instance_silent_maintained", "does not respond: %s", in.ConnectError)
 	case in.ConnectError != "":
 		why := in.ConnectError
-		if others := slices.DeleteFunc(f.nodesReaching(in.Addr), func(n string) bool { return n == f.QueriedNode }); len(others) > 0 {
+		if others := slices.DeleteFunc(f.nodesReaching(in.Addr), func(n string) bool {
+			return n == f.QueriedNode
+		}); len(others) > 0 {
 			why += "; it is reachable from " + strings.Join(others, ", ")
 		}
 		code := "instance_silent"
@@ -241,16 +254,19 @@ func checkPermissions(rep *reporter, g Group, in Instance) {
 		return
 	}
 	for _, c := range in.Denied {
-		rep.withACLRules(c).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(c))
+		rep.withACLRules(c).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s",
+			strings.ToUpper(c))
 	}
 	for _, c := range in.Missing {
 		rep.addForInstance(in.Addr, "command_missing", "does not recognize the command %s", strings.ToUpper(c))
 	}
 	if len(in.Switchover) > 0 {
-		rep.withACLRules(in.Switchover...).addForInstance(in.Addr, "switchover_limited", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Switchover, ", ")))
+		rep.withACLRules(in.Switchover...).addForInstance(in.Addr, "switchover_limited",
+			"does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Switchover, ", ")))
 	}
 	if len(in.Options) > 0 && g.Master.Options.Fence {
-		rep.withACLRules(in.Options...).addForInstance(in.Addr, "fence_denied", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Options, ", ")))
+		rep.withACLRules(in.Options...).addForInstance(in.Addr, "fence_denied", "does not allow sentineld to run %s",
+			strings.ToUpper(strings.Join(in.Options, ", ")))
 	}
 	// Redis returns the same error for every command, so the first line is enough.
 	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); {
@@ -263,7 +279,8 @@ func checkPermissions(rep *reporter, g Group, in Instance) {
 
 // reportSaveFailure reports an instance that replies with MISCONF.
 func reportSaveFailure(rep *reporter, a raftfsm.Addr) {
-	if f := rep.addForInstance(a, "saving_fails", "cannot save its data and rejects writes (MISCONF)"); a != rep.master.Address {
+	if f := rep.addForInstance(a, "saving_fails",
+		"cannot save its data and rejects writes (MISCONF)"); a != rep.master.Address {
 		f.Effect = effectAfterFailover
 	}
 }
@@ -282,12 +299,15 @@ func checkCertificate(rep *reporter, f Facts, in Instance) {
 	left := in.CertificateExpiry.Sub(f.Now)
 	switch {
 	case in.Expired:
-		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s", in.ConnectError)
+		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s",
+			in.ConnectError)
 	case in.CertificateExpiry.IsZero():
 	case left <= 0:
-		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that expired on %s", formatDate(in.CertificateExpiry))
+		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that expired on %s",
+			formatDate(in.CertificateExpiry))
 	case left < certificateWarn:
-		rep.addForInstance(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days", formatDate(in.CertificateExpiry), int(left.Hours()/24))
+		rep.addForInstance(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days",
+			formatDate(in.CertificateExpiry), int(left.Hours()/24))
 	}
 }
 
@@ -301,7 +321,9 @@ func checkMasterauth(rep *reporter, g Group) {
 	for _, in := range g.Instances {
 		passwordsDiffer := !wanted.IsZero() && !in.Masterauth.IsZero() && in.Masterauth != wanted
 		if g.linkBroken(in) && in.Masteruser == "" && passwordsDiffer {
-			rep.addForInstance(in.Addr, "masterauth_wrong", "has a masterauth that differs from the requirepass of master %s, and its replication link is down", g.Master.Address)
+			rep.addForInstance(in.Addr, "masterauth_wrong",
+				"has a masterauth that differs from the requirepass of master %s, and its replication link is down",
+				g.Master.Address)
 		}
 	}
 }

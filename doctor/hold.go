@@ -28,7 +28,8 @@ func reportHold(rep *reporter, w MasterView) {
 		case w.isMaster(in):
 			choices = append(choices, fmt.Sprintf("to keep %s instead, run: %s", in.Addr, adopt))
 		case atStake && !o.Down && o.Info != nil && in.Quarantine == nil:
-			choices = append(choices, fmt.Sprintf("to keep %s instead, run REPLICAOF NO ONE on it, and then: %s", in.Addr, adopt))
+			choices = append(choices,
+				fmt.Sprintf("to keep %s instead, run REPLICAOF NO ONE on it, and then: %s", in.Addr, adopt))
 		}
 	}
 	f.setAdvice(f.Advice+b.advice()+strings.Join(choices, "; "), append(f.Commands, b.commands...)...)

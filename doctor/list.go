@@ -60,7 +60,9 @@ func indexFindings(all []Finding) map[findingKey]bool {
 func (l *List) PruneAndSort() {
 	found := indexFindings(l.Findings)
 	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
-		return slices.ContainsFunc(supersededBy[f.Code], func(code string) bool { return found[findingKey{code, f.Subject}] || found[findingKey{code: code}] })
+		return slices.ContainsFunc(supersededBy[f.Code], func(code string) bool {
+			return found[findingKey{code, f.Subject}] || found[findingKey{code: code}]
+		})
 	})
 	slices.SortStableFunc(l.Findings, func(a, b Finding) int { return cmp.Compare(a.rank(), b.rank()) })
 }
@@ -100,7 +102,9 @@ func (f *Finding) leavesNoReplica() bool { return slices.Contains(noReplicaCodes
 // UseFrozenEffects replaces the effect texts with the wording that older nodes need in order to
 // sort the list.
 func (l *List) UseFrozenEffects() {
-	former := map[string]string{effectNoWrites: frozen.EffectNoWrites, effectLostWrites: frozen.EffectLostWrites, effectNone: frozen.EffectNone}
+	former := map[string]string{
+		effectNoWrites: frozen.EffectNoWrites, effectLostWrites: frozen.EffectLostWrites, effectNone: frozen.EffectNone,
+	}
 	for i, f := range l.Findings {
 		l.Findings[i].Effect = cmp.Or(former[f.Effect], f.Effect)
 	}

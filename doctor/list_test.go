@@ -13,7 +13,8 @@ func TestFrozenEffectsKeepTheOrder(t *testing.T) {
 	}
 	l.UseFrozenEffects()
 	l.PruneAndSort()
-	if first, second := l.Findings[0].Effect, l.Findings[1].Effect; first != frozen.EffectLostWrites || second != frozen.EffectNone {
+	if first, second := l.Findings[0].Effect, l.Findings[1].Effect; first != frozen.EffectLostWrites ||
+		second != frozen.EffectNone {
 		t.Errorf("got the effects %q and %q; want %q and %q", first, second, frozen.EffectLostWrites, frozen.EffectNone)
 	}
 }

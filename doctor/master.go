@@ -55,7 +55,9 @@ func CheckMaster(w MasterView) []Finding {
 	}
 	checkOpenFailover(rep, w, blockers)
 	if voters := w.State.Voters(); m.Options.Quorum > voters {
-		rep.withValue(majorityArg(voters)).addVerbatim(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d, but the cluster has only %s", m.Name, m.Options.Quorum, text.Count(voters, "voter"))
+		rep.withValue(majorityArg(voters)).addVerbatim(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible",
+			"master %s has quorum %d, but the cluster has only %s", m.Name, m.Options.Quorum,
+			text.Count(voters, "voter"))
 	}
 	for _, vote := range m.Votes {
 		if vote.Cause == raftfsm.CauseAuth {
@@ -64,21 +66,25 @@ func CheckMaster(w MasterView) []Finding {
 	}
 	for _, b := range blockers {
 		switch {
-		case b.Code == failover.BlockNoGoodReplica && allReplicasQuarantined(m): // the finding of the quarantine reports it
+		case b.Code == failover.BlockNoGoodReplica && allReplicasQuarantined(m):
+			// the finding of the quarantine reports it
 		case !down:
 			reportBlocker(rep, w, b)
 		case b.Code == failover.BlockNoGoodReplica, b.Code == failover.BlockHistory:
-			rep.add("no_promotable", "%s", b.Detail).Advice = "follow the advice of the master_down finding first, then check each replica"
+			rep.add("no_promotable", "%s", b.Detail).
+				Advice = "follow the advice of the master_down finding first, then check each replica"
 		case b.Code == failover.BlockNoReplica:
 			reportBlocker(rep, w, b)
 		}
 	}
 	for _, c := range m.Disputed() {
-		rep.addVerbatim(c.Addr, "address_conflict", "address_conflict", "%s is listed as a replica of %s, but belongs to master %s", c.Addr, m.Name, c.Other)
+		rep.addVerbatim(c.Addr, "address_conflict", "address_conflict",
+			"%s is listed as a replica of %s, but belongs to master %s", c.Addr, m.Name, c.Other)
 	}
 	if w.Ready != nil {
 		if p := m.Pause; p != nil {
-			rep.addVerbatim(raftfsm.Addr{}, "paused", "", "master %s is paused by %s: %s", m.Name, cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
+			rep.addVerbatim(raftfsm.Addr{}, "paused", "", "master %s is paused by %s: %s", m.Name,
+				cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
 		}
 		checkProbedInstances(rep, w)
 	}
@@ -104,7 +110,8 @@ func (w MasterView) blockers() []failover.Blocker {
 	var lasting, passing []failover.Blocker
 	for _, b := range w.Ready.Blockers {
 		switch {
-		case b.Code == failover.BlockVotersUnheard && !w.IsLeader, b.Code == failover.BlockInProgress && !w.failoverOverdue():
+		case b.Code == failover.BlockVotersUnheard && !w.IsLeader, b.Code == failover.BlockInProgress &&
+			!w.failoverOverdue():
 		case isTransient(b):
 			passing = append(passing, b)
 		default:
@@ -117,7 +124,8 @@ func (w MasterView) blockers() []failover.Blocker {
 // isTransient reports whether a blocker goes away without an operator's help.
 func isTransient(b failover.Blocker) bool {
 	return slices.Contains([]string{
-		failover.BlockCooldown, failover.BlockBackoff, failover.BlockWaiting, failover.BlockVotesUnconfirmed, failover.BlockSaving, failover.BlockSyncing,
+		failover.BlockCooldown, failover.BlockBackoff, failover.BlockWaiting, failover.BlockVotesUnconfirmed,
+		failover.BlockSaving, failover.BlockSyncing,
 	}, b.Code)
 }
 
@@ -127,7 +135,8 @@ func isTransient(b failover.Blocker) bool {
 func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 	m, code, format := w.Master, "failover_blocked", "master %s is not ready for a failover: %s"
 	switch b.Code {
-	case failover.BlockHeld, failover.BlockInProgress, failover.BlockQuorumImpossible, failover.BlockNoLeader, failover.BlockBrake:
+	case failover.BlockHeld, failover.BlockInProgress, failover.BlockQuorumImpossible, failover.BlockNoLeader,
+		failover.BlockBrake:
 		return // each has a finding of its own
 	case failover.BlockNoReplica:
 		rep.addVerbatim(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
@@ -149,7 +158,8 @@ func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 	case failover.BlockReplication:
 		code, format = "replication_down", "master %s has no up-to-date replica: %s"
 	}
-	f := rep.withValue(majorityArg(w.State.Voters())).addVerbatim(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
+	f := rep.withValue(majorityArg(w.State.Voters())).addVerbatim(raftfsm.Addr{}, code, "failover_blocked", format,
+		m.Name, b.Detail)
 	f.Settling = isTransient(b)
 	if b.Code == failover.BlockMasterRole {
 		f.Effect = effectNoWrites
@@ -176,9 +186,11 @@ func adviseOnPriority(f *Finding, rep *reporter, w MasterView, excluded raftfsm.
 			rep.expandCommands(excluded, setPriorityCommand, configRewriteCommand)...)
 		return
 	}
-	f.setAdvice(fmt.Sprintf("fix %s first: the replica must be running, reach the master, and have the right masterauth. "+
-		"Only as a last resort, %s", text.JoinFirstFew(broken, ", "), overridePriorityAdvice(excluded)),
-		rep.expand(excluded, "sentinelctl doctor {master}"))
+	f.setAdvice(
+		fmt.Sprintf("fix %s first: the replica must be running, reach the master, and have the right masterauth. "+
+			"Only as a last resort, %s", text.JoinFirstFew(broken, ", "), overridePriorityAdvice(excluded)),
+		rep.expand(excluded, "sentinelctl doctor {master}"),
+	)
 }
 
 // majorityArg returns the smallest majority of the given number of voters, as a command argument.
@@ -192,7 +204,8 @@ func checkOpenFailover(rep *reporter, w MasterView, blockers []failover.Blocker)
 	}
 	for _, b := range blockers {
 		if b.Code == failover.BlockInProgress {
-			rep.addVerbatim(raftfsm.Addr{}, "failover_stuck", "failover_stuck", "master %s has still not been replaced: %s", m.Name, b.Detail)
+			rep.addVerbatim(raftfsm.Addr{}, "failover_stuck", "failover_stuck",
+				"master %s has still not been replaced: %s", m.Name, b.Detail)
 		}
 	}
 	what, code := "failover", "failover_open"
@@ -234,19 +247,22 @@ func checkProbedInstances(rep *reporter, w MasterView) {
 		case o.Down && o.Refusal == detector.ReplyMisconf:
 			reportSaveFailure(rep, in.Addr)
 		case o.Down && raftfsm.CountsAsDown(o.Cause):
-			f := rep.addVerbatim(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.DownReason())
+			f := rep.addVerbatim(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr,
+				o.DownReason())
 			if o.CurrentCause() == raftfsm.CauseError {
 				f.Advice = "the replica is running, but replies with an error. Fix the cause of that error"
 			}
 		case len(o.Denied) > 0:
-			rep.withACLRules(o.Denied...).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(text.JoinFirstFew(o.Denied, ", ")))
+			rep.withACLRules(o.Denied...).addForInstance(in.Addr, "command_denied",
+				"does not allow sentineld to run %s", strings.ToUpper(text.JoinFirstFew(o.Denied, ", ")))
 		}
 	}
 	for _, b := range w.Ready.Warnings {
 		switch b.Code {
 		case failover.BlockWritesRefused:
 			// With a fence, the leader resolves this by removing the lost replica from the fence.
-			rep.addVerbatim(m.Address, "min_replicas_unmet", b.Code, "master %s: %s", m.Name, b.Detail).Settling = m.Options.Fence && m.Pause == nil
+			rep.addVerbatim(m.Address, "min_replicas_unmet", b.Code, "master %s: %s", m.Name, b.Detail).
+				Settling = m.Options.Fence && m.Pause == nil
 		case failover.BlockWritesLimited:
 			rep.add("min_replicas_at_risk", "%s", b.Detail)
 		case failover.BlockReplication:
@@ -265,7 +281,8 @@ func reportAuthRejection(rep *reporter, w MasterView, a raftfsm.Addr, node strin
 	case seen.TLSError != "":
 		code, why = "tls_refused", fmt.Sprintf("fails the TLS handshake with node %s: %s", node, seen.TLSError)
 	case !seen.AuthRejected:
-		why = fmt.Sprintf("rejects the credentials or the TLS handshake of node %s; that node's log has the details", node)
+		why = fmt.Sprintf("rejects the credentials or the TLS handshake of node %s; that node's log has the details",
+			node)
 	case w.Master.Options.AuthPass.IsZero():
 		why = fmt.Sprintf("requires a password from node %s, but none is configured", node)
 	}

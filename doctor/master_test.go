@@ -30,7 +30,8 @@ func TestWithoutExamination(t *testing.T) {
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %v, want %s", c.name, got, c.want)
 		} else if c.says != "" {
-			if all := fmt.Sprintf("%s; %s; %s", c.found[0].Text, c.found[0].Advice, strings.Join(c.found[0].Commands, "; ")); !strings.Contains(all, c.says) {
+			if all := fmt.Sprintf("%s; %s; %s", c.found[0].Text, c.found[0].Advice,
+				strings.Join(c.found[0].Commands, "; ")); !strings.Contains(all, c.says) {
 				t.Errorf("%s: got %q, want %q in it", c.name, all, c.says)
 			}
 		}
@@ -45,8 +46,13 @@ func stateWithVoters(registered ...string) *raftfsm.State {
 		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a"}
 		st, _ = raftfsm.Apply(st, st.Index()+1, c)
 	}
-	apply(&raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1", ClusterName: "prod"}}})
-	st = raftfsm.ApplyServers(st, st.Index()+1, []raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}})
+	apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_FoundCluster{
+			FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1", ClusterName: "prod"},
+		},
+	})
+	st = raftfsm.ApplyServers(st, st.Index()+1,
+		[]raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}})
 	for _, id := range registered {
 		apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
 			RaftId: id, NodeId: id, MaxLevel: raftfsm.Level, Raft: at(id).Proto(), Grpc: at(id).Proto(),
@@ -60,7 +66,9 @@ func ago(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
 // threeRecentFailovers returns three automatic failovers from the last minute.
 func threeRecentFailovers() (all []*raftfsm.Failover) {
 	for _, s := range []time.Duration{50, 30, 10} {
-		all = append(all, &raftfsm.Failover{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(s * time.Second)})
+		all = append(all, &raftfsm.Failover{
+			Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(s * time.Second),
+		})
 	}
 	return all
 }
@@ -74,8 +82,12 @@ type scene struct {
 
 func masterFindings(changes ...func(*scene)) []Finding {
 	s := &scene{
-		Master: &raftfsm.Master{Name: "m", Address: at("r1"), Options: raftfsm.DefaultOptions(), Instances: []raftfsm.Instance{{Addr: at("r1")}, {Addr: at("r2")}}},
-		master: detector.Observation{Info: &detector.Info{Role: raftfsm.RoleMaster}}, replica: detector.Observation{Info: &detector.Info{Role: raftfsm.RoleReplica}},
+		Master: &raftfsm.Master{
+			Name: "m", Address: at("r1"), Options: raftfsm.DefaultOptions(),
+			Instances: []raftfsm.Instance{{Addr: at("r1")}, {Addr: at("r2")}},
+		},
+		master:  detector.Observation{Info: &detector.Info{Role: raftfsm.RoleMaster}},
+		replica: detector.Observation{Info: &detector.Info{Role: raftfsm.RoleReplica}},
 	}
 	s.Options.Quorum, s.ready.Quorum.MajorityOK = 2, true
 	for _, change := range changes {
@@ -84,7 +96,8 @@ func masterFindings(changes ...func(*scene)) []Finding {
 	seen := map[raftfsm.Addr]detector.Observation{at("r1"): s.master, at("r2"): s.replica}
 	return CheckMaster(MasterView{
 		Now: now, State: stateWithVoters(), Master: s.Master, Node: "a", IsLeader: true, Ready: &s.ready,
-		Seen: func(a raftfsm.Addr) detector.Observation { return seen[a] }, Successor: func() raftfsm.Addr { return at("r2") },
+		Seen:      func(a raftfsm.Addr) detector.Observation { return seen[a] },
+		Successor: func() raftfsm.Addr { return at("r2") },
 	})
 }
 
@@ -110,60 +123,144 @@ func masterCases() []findingCase {
 		{"well", masterFindings(), "", ""},
 		{"loading", masterFindings(func(s *scene) {
 			s.master.Connected = true
-			s.master.Info = &detector.Info{Role: raftfsm.RoleMaster, Loading: true, LoadedPercent: 40, LoadingLeft: 30 * time.Second, Uptime: 20 * time.Second}
-		}), "master_loading/", "(40% done, about 30s left), and rejects commands with LOADING"},
-		{"a master that cannot save", masterFindings(func(s *scene) { s.master.Refusal = detector.ReplyMisconf }), "saving_fails/", "MISCONF"},
-		{"died while loading", masterFindings(down(time.Minute), func(s *scene) { s.master.Info.Loading = true }), dead, ""},
-		{"failed over", masterFindings(func(s *scene) {
-			s.History = []*raftfsm.Failover{
-				{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(61 * time.Minute)},
-				{Kind: raftfsm.KindPlanned, Switched: true, SwitchedAtMs: ago(40 * time.Minute)},
-				{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(30 * time.Minute), Drill: true},
-				{
-					Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(time.Minute), From: at("r2"),
-					Votes: []raftfsm.Vote{{Cause: raftfsm.CauseTimeout}}, Loss: raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: 300},
-				},
+			s.master.Info = &detector.Info{
+				Role: raftfsm.RoleMaster, Loading: true, LoadedPercent: 40, LoadingLeft: 30 * time.Second,
+				Uptime: 20 * time.Second,
 			}
-		}), "recent_failover/", "master m failed over at 11:59:00 UTC from r2:6379 (it did not respond; 300 bytes of writes lost);"},
+		}), "master_loading/", "(40% done, about 30s left), and rejects commands with LOADING"},
+		{"a master that cannot save", masterFindings(func(s *scene) {
+			s.master.Refusal = detector.ReplyMisconf
+		}), "saving_fails/", "MISCONF"},
+		{
+			"died while loading", masterFindings(down(time.Minute), func(s *scene) { s.master.Info.Loading = true }),
+			dead, "",
+		},
+		{
+			"failed over", masterFindings(func(s *scene) {
+				s.History = []*raftfsm.Failover{
+					{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(61 * time.Minute)},
+					{Kind: raftfsm.KindPlanned, Switched: true, SwitchedAtMs: ago(40 * time.Minute)},
+					{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(30 * time.Minute), Drill: true},
+					{
+						Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(time.Minute), From: at("r2"),
+						Votes: []raftfsm.Vote{{Cause: raftfsm.CauseTimeout}},
+						Loss:  raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: 300},
+					},
+				}
+			}), "recent_failover/",
+			"master m failed over at 11:59:00 UTC from r2:6379 (it did not respond; 300 bytes of writes lost);",
+		},
 		{"just down", masterFindings(down(time.Second)), dead + "~", ""},
-		{"just down, and no replica", masterFindings(down(time.Second), by("no_replica")), dead + " no_replica/", "start Redis on r1:6379"},
+		{
+			"just down, and no replica", masterFindings(down(time.Second), by("no_replica")), dead + " no_replica/",
+			"start Redis on r1:6379",
+		},
 		{"just down, and an instance is waited for", masterFindings(down(time.Second), by("waiting")), dead + "~", ""},
 		{"long down", masterFindings(down(time.Minute)), dead, "sentinelctl explain m"},
-		{"what lasts goes before a cooldown", masterFindings(down(time.Second), by("cooldown"), by("lineage")), dead + " no_promotable/", "failover is blocked: lineage"},
-		{"dead with an append-only file", kept(&detector.Info{AOF: true, AOFComplete: true}), dead, "start Redis on r1:6379 first"},
+		{
+			"what lasts goes before a cooldown", masterFindings(down(time.Second), by("cooldown"), by("lineage")),
+			dead + " no_promotable/", "failover is blocked: lineage",
+		},
+		{
+			"dead with an append-only file", kept(&detector.Info{AOF: true, AOFComplete: true}), dead,
+			"start Redis on r1:6379 first",
+		},
 		{"dead in its first rewrite", kept(&detector.Info{AOF: true}), dead, "do not start Redis"},
-		{"hung", masterFindings(down(time.Second), by("no_replica"), func(s *scene) { s.master.Cause = raftfsm.CauseTimeout })[:1], dead, "do not kill it"},
-		{"a replica that cannot save", masterFindings(func(s *scene) { s.replica.Down, s.replica.Refusal = true, detector.ReplyMisconf }), "saving_fails/", ""},
-		{"dead with an old dump", kept(&detector.Info{HasRDB: true, Written: 7}), dead, "only if it saved its data on shutdown"},
-		{"and what that lacks", kept(&detector.Info{HasRDB: true, Written: 7}), dead, "the RDB file is missing at least 7 changes"},
-		{"dead with nothing", kept(&detector.Info{}), dead, "lose their data. Instead, set replica-priority above 0 on r2:6379 so that it can be promoted. This overrides a setting that is usually deliberate"},
+		{"hung", masterFindings(down(time.Second), by("no_replica"), func(s *scene) {
+			s.master.Cause = raftfsm.CauseTimeout
+		})[:1], dead, "do not kill it"},
+		{"a replica that cannot save", masterFindings(func(s *scene) {
+			s.replica.Down, s.replica.Refusal = true, detector.ReplyMisconf
+		}), "saving_fails/", ""},
+		{
+			"dead with an old dump", kept(&detector.Info{HasRDB: true, Written: 7}), dead,
+			"only if it saved its data on shutdown",
+		},
+		{
+			"and what that lacks", kept(&detector.Info{HasRDB: true, Written: 7}), dead,
+			"the RDB file is missing at least 7 changes",
+		},
+		{
+			"dead with nothing",
+			kept(&detector.Info{}),
+			dead,
+			"lose their data. Instead, set replica-priority above 0 on r2:6379 so that it can be promoted. This overrides a setting that is usually deliberate",
+		},
 		{"dead before this node started", kept(nil), dead, "start Redis on r1:6379 only if it has an AOF"},
-		{"dead and paused", masterFindings(down(time.Second), paused, by("paused")), dead + " paused/", "fails over to r2:6379 immediately; sentinelctl resume '$(x){node}'"},
-		{"a name that reads as a flag", masterFindings(down(time.Minute), func(s *scene) { s.Name = "--all" }), dead, "sentinelctl explain -- --all"},
+		{
+			"dead and paused", masterFindings(down(time.Second), paused, by("paused")), dead + " paused/",
+			"fails over to r2:6379 immediately; sentinelctl resume '$(x){node}'",
+		},
+		{
+			"a name that reads as a flag", masterFindings(down(time.Minute), func(s *scene) { s.Name = "--all" }), dead,
+			"sentinelctl explain -- --all",
+		},
 		{"paused", masterFindings(paused, by("paused")), "/failover_blocked paused/", ""},
-		{"held", masterFindings(func(s *scene) {
-			s.Hold, s.replica.Info = &raftfsm.Pause{}, &detector.Info{Role: raftfsm.RoleMaster, Keys: 1}
-		}, by("held")), "held/held", "resume m --adopt r2:6379; sentinelctl explain m; redis-cli -h r2 -p 6379 --rdb r2-6379.rdb"},
+		{
+			"held", masterFindings(func(s *scene) {
+				s.Hold, s.replica.Info = &raftfsm.Pause{}, &detector.Info{Role: raftfsm.RoleMaster, Keys: 1}
+			}, by("held")), "held/held",
+			"resume m --adopt r2:6379; sentinelctl explain m; redis-cli -h r2 -p 6379 --rdb r2-6379.rdb",
+		},
 		{"never reached", masterFindings(func(s *scene) { s.master.Info = nil }), "master_unseen/master_unseen", ""},
-		{"nobody to promote", masterFindings(by("no_good_replica")), "no_promotable/failover_blocked", "replica-priority 100"},
+		{
+			"nobody to promote", masterFindings(by("no_good_replica")), "no_promotable/failover_blocked",
+			"replica-priority 100",
+		},
 		{"no replica", masterFindings(by("no_replica")), "no_replica/", ""},
 		{"a replica is missing a module", masterFindings(beside("module_missing")), "module_missing/", "loadmodule"},
 		{"first copy", masterFindings(by("syncing")), "replica_syncing/failover_blocked~", ""},
-		{"not replicated", masterFindings(by("replication")), "replication_down/failover_blocked", "has no up-to-date replica"},
-		{"failed over just now", masterFindings(by("cooldown")), "failover_blocked/failover_blocked~", ""},
-		{"a cooldown is not the fault where failovers repeat", masterFindings(by("cooldown"), func(s *scene) { s.History = threeRecentFailovers() }), "recent_failover/ /failover_blocked~", ""},
-		{"a node of the quorum is away", masterFindings(by("voters_unheard")), "quorum_unheard/failover_blocked", "sentinelctl set m quorum=2"},
-		{"quorum above the voters", masterFindings(func(s *scene) { s.Options.Quorum = 4 }), "quorum_unreachable/quorum_impossible", "quorum=2"},
-		{"young failover", masterFindings(down(2*time.Second), open(raftfsm.Failover{BegunAtMs: ago(time.Second)})), dead + "~ failover_open/failover_open~", ""},
-		{"stuck failover", masterFindings(down(time.Minute), open(raftfsm.Failover{BegunAtMs: ago(time.Minute)})), dead + " failover_stuck/failover_open", ""},
-		{"a switchover may take its time", masterFindings(open(raftfsm.Failover{BegunAtMs: ago(time.Minute), MaxWaitMs: 60_000})), "failover_open/failover_open~", ""},
-		{"replicas are yet to follow", masterFindings(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Minute)})), "failover_open/failover_open~", ""},
-		{"a replica does not follow", masterFindings(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Hour)})), "failover_stuck/failover_open", ""},
-		{"a dead replica", masterFindings(func(s *scene) { s.replica.Down, s.replica.Cause = true, raftfsm.CauseRefused }), "instance_silent/", "redis-cli -h r2 -p 6379 PING"},
-		{"another master's", masterFindings(func(s *scene) { s.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "n"}} }), "address_conflict/address_conflict", "r9:6379 is listed"},
 		{
-			"what does not stand in the way", masterFindings(beside("replication"), beside("former_login"), beside("copied_address"), beside("writes_limited"), beside("writes_refused")),
-			"replica_link_down/ former_login/ copied_address/ min_replicas_at_risk/ min_replicas_unmet/writes_refused", "",
+			"not replicated", masterFindings(by("replication")), "replication_down/failover_blocked",
+			"has no up-to-date replica",
+		},
+		{"failed over just now", masterFindings(by("cooldown")), "failover_blocked/failover_blocked~", ""},
+		{"a cooldown is not the fault where failovers repeat", masterFindings(by("cooldown"), func(s *scene) {
+			s.History = threeRecentFailovers()
+		}), "recent_failover/ /failover_blocked~", ""},
+		{
+			"a node of the quorum is away", masterFindings(by("voters_unheard")), "quorum_unheard/failover_blocked",
+			"sentinelctl set m quorum=2",
+		},
+		{
+			"quorum above the voters", masterFindings(func(s *scene) { s.Options.Quorum = 4 }),
+			"quorum_unreachable/quorum_impossible", "quorum=2",
+		},
+		{
+			"young failover", masterFindings(down(2*time.Second), open(raftfsm.Failover{BegunAtMs: ago(time.Second)})),
+			dead + "~ failover_open/failover_open~", "",
+		},
+		{
+			"stuck failover", masterFindings(down(time.Minute), open(raftfsm.Failover{BegunAtMs: ago(time.Minute)})),
+			dead + " failover_stuck/failover_open", "",
+		},
+		{
+			"a switchover may take its time",
+			masterFindings(open(raftfsm.Failover{BegunAtMs: ago(time.Minute), MaxWaitMs: 60_000})),
+			"failover_open/failover_open~", "",
+		},
+		{
+			"replicas are yet to follow",
+			masterFindings(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Minute)})),
+			"failover_open/failover_open~", "",
+		},
+		{
+			"a replica does not follow",
+			masterFindings(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Hour)})),
+			"failover_stuck/failover_open", "",
+		},
+		{"a dead replica", masterFindings(func(s *scene) {
+			s.replica.Down, s.replica.Cause = true, raftfsm.CauseRefused
+		}), "instance_silent/", "redis-cli -h r2 -p 6379 PING"},
+		{"another master's", masterFindings(func(s *scene) {
+			s.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "n"}}
+		}), "address_conflict/address_conflict", "r9:6379 is listed"},
+		{
+			"what does not stand in the way",
+			masterFindings(beside("replication"), beside("former_login"), beside("copied_address"),
+				beside("writes_limited"), beside("writes_refused")),
+			"replica_link_down/ former_login/ copied_address/ min_replicas_at_risk/ min_replicas_unmet/writes_refused",
+			"",
 		},
 	}...)
 }
@@ -177,31 +274,60 @@ func memberCases() []findingCase {
 	return []findingCase{
 		{"no leader", member(NodeStatus{}), "node_no_leader/node_no_leader no_leader/", ""},
 		{"others do not help one that is out", member(NodeStatus{Role: "removed"}), "node_removed/node_removed", ""},
-		{"nor one without a cluster", member(NodeStatus{Waiting: "1 of 3"}), "node_no_cluster/node_no_cluster", "1 of 3"},
+		{
+			"nor one without a cluster", member(NodeStatus{Waiting: "1 of 3"}),
+			"node_no_cluster/node_no_cluster", "1 of 3",
+		},
 		{"loading", member(NodeStatus{Loading: true, LeaderID: "a"}), "node_loading/node_loading", ""},
 		{
-			"what the leader knows", member(NodeStatus{
-				Role: "leader", LeaderID: "a", Heard: []string{"a", "b"}, Joining: []string{"a"}, Lagging: []string{"b"}, Awaited: []string{"d"}, ForeignNodes: []string{"x"},
+			"what the leader knows",
+			member(NodeStatus{
+				Role: "leader", LeaderID: "a", Heard: []string{"a", "b"}, Joining: []string{"a"},
+				Lagging: []string{"b"}, Awaited: []string{"d"}, ForeignNodes: []string{"x"},
 			}),
-			"node_awaited/node_awaited foreign_node/foreign_node node_joining/node_joining node_lagging/node_lagging node_unheard/node_unheard", "",
+			"node_awaited/node_awaited foreign_node/foreign_node node_joining/node_joining node_lagging/node_lagging node_unheard/node_unheard",
+			"",
 		},
-		{"probes", CheckProbes("a", 3, 9, "12 of 12"), "node_not_probing/masters_unjudged verdicts_withheld/verdicts_withheld", "3 of 9"},
-		{"an older version", FindingsFromOlderNode("masters_unjudged", "b", "no answer yet"), "node_not_probing/masters_unjudged", "sentinelctl masters"},
-		{"not examined", []Finding{NotExamined(2)}, "not_examined/~", "2 masters"},
-		{"lost writes", CheckFiles("b", Files{Disk: roomy, LostWrites: []string{"/my dir/m"}}, now), "lost_writes/", "lost-writes replay '/my dir/m'"},
-		{"its own certificate", CheckFiles("b", Files{Disk: roomy, CertificateExpiry: now}, now), "node_certificate_expired/", "expired on 2026-11-28 12:00 UTC"},
 		{
-			"its certificate files", CheckFiles("b", Files{Disk: roomy, CertificateExpiry: now, Certificates: []string{"/b.crt"}}, now),
+			"probes", CheckProbes("a", 3, 9, "12 of 12"),
+			"node_not_probing/masters_unjudged verdicts_withheld/verdicts_withheld", "3 of 9",
+		},
+		{
+			"an older version", FindingsFromOlderNode("masters_unjudged", "b", "no answer yet"),
+			"node_not_probing/masters_unjudged", "sentinelctl masters",
+		},
+		{"not examined", []Finding{NotExamined(2)}, "not_examined/~", "2 masters"},
+		{
+			"lost writes", CheckFiles("b", Files{Disk: roomy, LostWrites: []string{"/my dir/m"}}, now), "lost_writes/",
+			"lost-writes replay '/my dir/m'",
+		},
+		{
+			"its own certificate", CheckFiles("b", Files{Disk: roomy, CertificateExpiry: now}, now),
+			"node_certificate_expired/", "expired on 2026-11-28 12:00 UTC",
+		},
+		{
+			"its certificate files",
+			CheckFiles("b", Files{Disk: roomy, CertificateExpiry: now, Certificates: []string{"/b.crt"}}, now),
 			"node_certificate_expired/", "Node b reads /b.crt",
 		},
-		{"another's certificate", CheckResponses(Responses{State: st, Silent: map[string]string{"b": expired}})[1:], "node_certificate_expired/", "expired on 2026-11-27 10:00 UTC"},
-		{"the leader is silent", CheckResponses(Responses{State: st, Asker: NodeStatus{LeaderID: "a"}}), "leader_unanswered/leader_unanswered", ""},
 		{
-			"one is away, one is full", CheckResponses(Responses{State: st, Silent: map[string]string{"a": "refused"}, Findings: full})[1:],
+			"another's certificate", CheckResponses(Responses{State: st, Silent: map[string]string{"b": expired}})[1:],
+			"node_certificate_expired/", "expired on 2026-11-27 10:00 UTC",
+		},
+		{
+			"the leader is silent", CheckResponses(Responses{State: st, Asker: NodeStatus{LeaderID: "a"}}),
+			"leader_unanswered/leader_unanswered", "",
+		},
+		{
+			"one is away, one is full",
+			CheckResponses(Responses{State: st, Silent: map[string]string{"a": "refused"}, Findings: full})[1:],
 			"no_majority/", "the disk is full on b; down or unreachable: a; start sentineld on a,",
 		},
 		{
-			"the full one still writes", CheckResponses(Responses{State: st, Heard: []string{"b", "c"}, Silent: map[string]string{"a": "refused"}, Findings: full}),
+			"the full one still writes",
+			CheckResponses(Responses{
+				State: st, Heard: []string{"b", "c"}, Silent: map[string]string{"a": "refused"}, Findings: full,
+			}),
 			"node_silent/", "systemctl start sentineld",
 		},
 	}
@@ -225,7 +351,8 @@ func TestBrokenReplicaBeforePriority(t *testing.T) {
 func TestOrder(t *testing.T) {
 	var l List
 	l.Add(masterFindings(func(s *scene) {
-		s.ODown, s.Pause, s.ready.Blockers = 1, &raftfsm.Pause{}, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
+		s.ODown, s.Pause, s.ready.Blockers = 1, &raftfsm.Pause{},
+			[]failover.Blocker{{Code: failover.BlockNoGoodReplica}}
 	}))
 	l.Add(CheckLeader(NodeStatus{}))
 	l.PruneAndSort()
@@ -279,7 +406,8 @@ func TestRoomForAFullMaster(t *testing.T) {
 	for _, used := range []int64{12_490_608, 12_552_592} {
 		f := healthyFacts()
 		master := &f.Groups[0].Instances[0]
-		master.Settings["maxmemory"], master.OutOfMemory, master.InfoValues = "4194304", true, map[string]int64{"used_memory": used}
+		master.Settings["maxmemory"], master.OutOfMemory, master.InfoValues = "4194304", true,
+			map[string]int64{"used_memory": used}
 		found := CheckGroups(f)
 		got := found[slices.IndexFunc(found, func(x Finding) bool { return x.Code == "master_full" })].Commands
 		if want := "redis-cli -h r1 -p 6379 CONFIG SET maxmemory 15mb"; got[0] != want {
@@ -305,8 +433,10 @@ func TestFullByItsFigures(t *testing.T) {
 		{"0", "noeviction", 0, 0, false},
 	} {
 		in := Instance{
-			Settings:   map[string]string{"maxmemory": c.limit, "maxmemory-policy": c.policy},
-			InfoValues: map[string]int64{"used_memory": 1100, "mem_not_counted_for_evict": c.uncounted, "evicted_keys": c.evicted},
+			Settings: map[string]string{"maxmemory": c.limit, "maxmemory-policy": c.policy},
+			InfoValues: map[string]int64{
+				"used_memory": 1100, "mem_not_counted_for_evict": c.uncounted, "evicted_keys": c.evicted,
+			},
 		}
 		if in.atMaxMemory() != c.want {
 			t.Errorf("%+v: got %t", c, !c.want)
@@ -336,7 +466,9 @@ func TestCopies(t *testing.T) {
 		{7, false, false, 0},
 	} {
 		g := healthyFacts().Groups[0]
-		g.Instances[0].InfoValues, g.Instances[1].LinkDown, g.Instances[1].Resyncing = map[string]int64{"sync_full": step.full}, step.unlinked, step.copying
+		g.Instances[0].InfoValues, g.Instances[1].LinkDown, g.Instances[1].Resyncing = map[string]int64{
+			"sync_full": step.full,
+		}, step.unlinked, step.copying
 		if c = c.Next(g, now.Add(time.Duration(i)*10*time.Second)); c.Last-c.First != step.want {
 			t.Errorf("visit %d: got %+v, want %d copies", i, c, step.want)
 		}

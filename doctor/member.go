@@ -81,7 +81,8 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 	case status.LeaderID == "":
 		r.addForNode(self, "node_no_leader", "node_no_leader", "node %s knows of no leader", self)
 	case status.LastContact < 0 || status.LastContact > StaleContact:
-		r.addForNode(self, "node_no_leader", "leader_unheard", "node %s has had no recent contact with the leader %s", self, st.NodeName(status.LeaderID))
+		r.addForNode(self, "node_no_leader", "leader_unheard", "node %s has had no recent contact with the leader %s",
+			self, st.NodeName(status.LeaderID))
 	}
 	if status.Role == "leader" {
 		checkFollowers(&r, st, status)
@@ -93,7 +94,8 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 // joining or lagging, or whose clocks are wrong.
 func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 	for _, name := range status.Awaited {
-		r.addForNode(name, "node_awaited", "node_awaited", "node %s agreed to join the new cluster, but has not joined yet", name)
+		r.addForNode(name, "node_awaited", "node_awaited",
+			"node %s agreed to join the new cluster, but has not joined yet", name)
 	}
 	for _, who := range status.ForeignNodes {
 		r.addForNode(who, "foreign_node", "foreign_node", "cluster-peers lists a node of another cluster: %s", who)
@@ -109,7 +111,8 @@ func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 			r.addForNode(name, "node_lagging", "node_lagging", "node %s has not caught up with the leader's log", name)
 		}
 		if ahead, skewed := status.SkewedClocks[v.ID]; skewed {
-			r.addForNode(name, "clock_wrong", "clock_differs", "the clocks of node %s and the leader %s differ by %v", name, status.NodeID, ahead.Abs().Round(time.Second))
+			r.addForNode(name, "clock_wrong", "clock_differs", "the clocks of node %s and the leader %s differ by %v",
+				name, status.NodeID, ahead.Abs().Round(time.Second))
 		}
 	}
 }
@@ -118,7 +121,9 @@ func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 // to a finding.
 func FindingsFromOlderNode(unhealthy, node, words string) []Finding {
 	var r report
-	other := map[string]string{"leader_unheard": "node_no_leader", "masters_unjudged": "node_not_probing", "clock_differs": "clock_wrong"}
+	other := map[string]string{
+		"leader_unheard": "node_no_leader", "masters_unjudged": "node_not_probing", "clock_differs": "clock_wrong",
+	}
 	r.addForNode(node, cmp.Or(other[unhealthy], unhealthy), unhealthy, "%s", words)
 	return r.findings
 }
@@ -128,10 +133,13 @@ func FindingsFromOlderNode(unhealthy, node, words string) []Finding {
 func CheckProbes(node string, unjudged, all int, withheld string) []Finding {
 	var r report
 	if unjudged > 0 {
-		r.addForNode(node, "node_not_probing", "masters_unjudged", "node %s has no response yet from %d of %d masters, and would not detect their failure", node, unjudged, all)
+		r.addForNode(node, "node_not_probing", "masters_unjudged",
+			"node %s has no response yet from %d of %d masters, and would not detect their failure", node,
+			unjudged, all)
 	}
 	if withheld != "" {
-		r.addForNode(node, "verdicts_withheld", "verdicts_withheld", "node %s is withholding its down votes: %s", node, withheld)
+		r.addForNode(node, "verdicts_withheld", "verdicts_withheld", "node %s is withholding its down votes: %s",
+			node, withheld)
 	}
 	return r.findings
 }
@@ -168,7 +176,9 @@ func CheckFiles(node string, f Files, now time.Time) []Finding {
 // NotExamined returns the finding that the leader has not yet inspected the instances of the given
 // number of masters.
 func NotExamined(masters int) Finding {
-	f := new(report).addForCluster("not_examined", "the leader has not yet checked the Redis settings, ACL permissions and client errors of %s", text.Count(masters, "master"))
+	f := new(report).addForCluster("not_examined",
+		"the leader has not yet checked the Redis settings, ACL permissions and client errors of %s",
+		text.Count(masters, "master"))
 	f.Settling = true
 	return *f
 }
@@ -204,21 +214,25 @@ func CheckResponses(a Responses) []Finding {
 	st := a.State
 	if !a.Leader && a.Asker.LeaderID != "" {
 		leader := st.NodeName(a.Asker.LeaderID)
-		r.addForNode(leader, "leader_unanswered", "leader_unanswered", "the leader %s did not respond to a status request from node %s", leader, a.Asker.NodeID)
+		r.addForNode(leader, "leader_unanswered", "leader_unanswered",
+			"the leader %s did not respond to a status request from node %s", leader, a.Asker.NodeID)
 	}
 	for _, v := range st.Servers() {
 		n, registered := st.Node(v.ID)
 		why, silent := a.Silent[v.ID]
 		switch {
 		case !registered:
-			r.addForNode(v.ID, "node_unregistered", "node_unregistered", "node %s has not registered yet; if it is running, check that no firewall blocks its raft-port, %s", v.ID, v.Address)
+			r.addForNode(v.ID, "node_unregistered", "node_unregistered",
+				"node %s has not registered yet; if it is running, check that no firewall blocks its raft-port, %s",
+				v.ID, v.Address)
 		case silent && slices.Contains(a.Heard, v.ID):
 			r.addForNode(n.NodeID, "node_silent", "node_silent", "node %s does not respond at %s", n.NodeID, n.GRPC)
 		case silent:
 			r.addForNode(n.NodeID, "node_silent", "", "node %s is unreachable at %s: %s", n.NodeID, n.GRPC, why)
 		}
 		if end, expired := parseCertificateExpiry(why); expired {
-			r.addForNode(n.NodeID, "node_certificate_expired", "", "node %s: its certificate expired on %s", n.NodeID, formatDate(end))
+			r.addForNode(n.NodeID, "node_certificate_expired", "", "node %s: its certificate expired on %s", n.NodeID,
+				formatDate(end))
 		}
 	}
 	checkWritableMajority(&r, a)
@@ -259,6 +273,7 @@ func checkWritableMajority(r *report, a Responses) {
 		return
 	}
 	r.addForCluster("no_majority", "%s; down or unreachable: %s", what, text.JoinFirstFew(away, ", ")).setAdvice(
-		fmt.Sprintf("start sentineld on %s, and free disk space on %s. The cluster then resumes with its state intact", text.JoinFirstFew(away, ", "), text.JoinFirstFew(full, ", ")),
+		fmt.Sprintf("start sentineld on %s, and free disk space on %s. The cluster then resumes with its state intact",
+			text.JoinFirstFew(away, ", "), text.JoinFirstFew(full, ", ")),
 		Catalogue["node_silent"].Commands...)
 }

@@ -18,7 +18,8 @@ func checkNode(r *report, f Facts, n Node) {
 		case n.Unregistered:
 			rep.add("node_unregistered", "is a member, but has not registered yet")
 		case n.RequestError != "" && f.isDead(n):
-			rep.add("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.QueriedNode, n.RequestError)
+			rep.add("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.QueriedNode,
+				n.RequestError)
 		case n.RequestError != "":
 			rep.add("node_silent", "does not respond to node %s: %s", f.QueriedNode, n.RequestError)
 		case n.CheckError != "":
@@ -28,7 +29,8 @@ func checkNode(r *report, f Facts, n Node) {
 	if n.Unregistered || n.RequestError != "" || n.CheckError != "" {
 		return
 	}
-	r.runCheck(subject, "membership", "is a cluster member with the role "+n.Role, func(rep *reporter) { checkMembership(rep, f, n) })
+	r.runCheck(subject, "membership",
+		"is a cluster member with the role "+n.Role, func(rep *reporter) { checkMembership(rep, f, n) })
 	r.runCheck(subject, "config", configPassedText(n.Config), func(rep *reporter) { checkConfig(rep, n.Config) })
 	r.runCheck(subject, "clock", "its clock agrees with the clock of the queried node", func(rep *reporter) {
 		rep.skipped = n.ID == f.QueriedNode
@@ -43,7 +45,8 @@ func checkNode(r *report, f Facts, n Node) {
 			case p.DialError == "":
 				rep.skipped = false
 			default:
-				rep.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Node, p.Addr, p.DialError)
+				rep.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Node,
+					p.Addr, p.DialError)
 			}
 		}
 	})
@@ -53,14 +56,19 @@ func checkNode(r *report, f Facts, n Node) {
 			if u.Master != "" {
 				whose = "of master " + u.Master
 			}
-			rep.withValue(u.Host).add("name_unresolved", "cannot resolve the host name %s %s: %s", u.Host, whose, u.Error)
+			rep.withValue(u.Host).add("name_unresolved", "cannot resolve the host name %s %s: %s", u.Host,
+				whose, u.Error)
 		}
 	})
 	if !n.Probes {
 		return
 	}
-	r.runCheck(subject, "probes", "would detect the failure of any master", func(rep *reporter) { rep.skipIfKnown("node_not_probing") })
-	r.runCheck(subject, "instances", "can reach every instance that other nodes can reach", func(rep *reporter) { checkInstanceReachability(rep, f, n) })
+	r.runCheck(subject, "probes", "would detect the failure of any master", func(rep *reporter) {
+		rep.skipIfKnown("node_not_probing")
+	})
+	r.runCheck(subject, "instances", "can reach every instance that other nodes can reach", func(rep *reporter) {
+		checkInstanceReachability(rep, f, n)
+	})
 }
 
 // maxListedUnreachable is how many instances that a node cannot reach are reported individually.
@@ -77,12 +85,14 @@ func checkInstanceReachability(rep *reporter, f Facts, n Node) {
 	}
 	if len(missed) > maxListedUnreachable {
 		u := missed[0]
-		rep.addForInstance(u.Addr, "misses_instance", "of master %s and %d other instances are reachable from other nodes, but not from this node: %s", u.Master,
+		rep.addForInstance(u.Addr, "misses_instance",
+			"of master %s and %d other instances are reachable from other nodes, but not from this node: %s", u.Master,
 			len(missed)-1, u.Reason)
 		return
 	}
 	for _, u := range missed {
-		rep.addForInstance(u.Addr, "misses_instance", "of master %s is reachable from %s, but not from this node: %s", u.Master,
+		rep.addForInstance(u.Addr, "misses_instance",
+			"of master %s is reachable from %s, but not from this node: %s", u.Master,
 			strings.Join(f.nodesReaching(u.Addr), ", "), u.Reason)
 	}
 }
@@ -90,15 +100,19 @@ func checkInstanceReachability(rep *reporter, f Facts, n Node) {
 // checkMembership reports a node that names a different leader, is drained, or does not support the
 // cluster's feature level.
 func checkMembership(rep *reporter, f Facts, n Node) {
-	rep.skipIfKnown("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging", "verdicts_withheld")
+	rep.skipIfKnown("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging",
+		"verdicts_withheld")
 	if n.Leader != f.Leader && n.Leader != "" && f.Leader != "" {
-		rep.add("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader, f.QueriedNode, f.Leader)
+		rep.add("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader,
+			f.QueriedNode, f.Leader)
 	}
 	if n.Drain != nil {
-		rep.add("node_drained", "is drained by %s: %s", cmp.Or(n.Drain.Actor, "the cluster"), cmp.Or(n.Drain.Reason, noReason))
+		rep.add("node_drained", "is drained by %s: %s", cmp.Or(n.Drain.Actor, "the cluster"),
+			cmp.Or(n.Drain.Reason, noReason))
 	}
 	if n.MaxLevel < f.Level {
-		rep.add("level_too_low", "supports feature levels up to %d, but the cluster is at level %d", n.MaxLevel, f.Level)
+		rep.add("level_too_low", "supports feature levels up to %d, but the cluster is at level %d",
+			n.MaxLevel, f.Level)
 	}
 }
 
@@ -129,10 +143,12 @@ func checkConfig(rep *reporter, c Config) {
 		}
 	}
 	if len(c.ReloadPending) > 0 {
-		rep.add("reload_pending", "configuration changes are waiting for a reload: %s", strings.Join(c.ReloadPending, ", "))
+		rep.add("reload_pending", "configuration changes are waiting for a reload: %s",
+			strings.Join(c.ReloadPending, ", "))
 	}
 	if len(c.RestartPending) > 0 {
-		rep.add("restart_pending", "configuration changes are waiting for a restart: %s", strings.Join(c.RestartPending, ", "))
+		rep.add("restart_pending", "configuration changes are waiting for a restart: %s",
+			strings.Join(c.RestartPending, ", "))
 	}
 }
 
@@ -153,7 +169,8 @@ func checkClock(rep *reporter, c Clock, asked string) {
 	if c.Ahead < 0 {
 		side = "behind"
 	}
-	rep.add(code, "its clock is %v %s the clock of node %s (margin of error %v)", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
+	rep.add(code, "its clock is %v %s the clock of node %s (margin of error %v)",
+		max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
 		c.Margin.Round(time.Millisecond))
 }
 

@@ -17,7 +17,9 @@ func UnsavedData(i *detector.Info) bool {
 
 // allReplicasQuarantined reports whether a master has replicas, and all of them are quarantined.
 func allReplicasQuarantined(m *raftfsm.Master) bool {
-	return len(m.Instances) > 1 && !slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool { return in.Addr != m.Address && in.Quarantine == nil })
+	return len(m.Instances) > 1 && !slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool {
+		return in.Addr != m.Address && in.Quarantine == nil
+	})
 }
 
 // reportQuarantine reports a quarantined instance. The finding leaves the cluster healthy, because
@@ -36,9 +38,14 @@ func reportQuarantine(rep *reporter, w MasterView, in raftfsm.Instance) {
 		} else {
 			facts += ". This copy exists only in memory"
 		}
-		f.Advice = rep.expand(in.Addr, "first save the copy with {redis-cli} BGSAVE (redis-cli --rdb does not work on a quarantined instance). Then ") + f.Advice
+		f.Advice = rep.expand(
+			in.Addr,
+			"first save the copy with {redis-cli} BGSAVE (redis-cli --rdb does not work on a quarantined instance). Then ",
+		) + f.Advice
 	}
-	if w.Ready != nil && slices.ContainsFunc(w.Ready.Warnings, func(b failover.Blocker) bool { return b.Code == failover.BlockWritesRefused }) {
+	if w.Ready != nil && slices.ContainsFunc(w.Ready.Warnings, func(b failover.Blocker) bool {
+		return b.Code == failover.BlockWritesRefused
+	}) {
 		facts += ". The master rejects writes (NOREPLICAS), because min-replicas-to-write needs this replica"
 		f.Effect = effectNoWrites
 	}

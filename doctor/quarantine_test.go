@@ -12,7 +12,9 @@ import (
 func quarantineCases() []findingCase {
 	quarantined := func(i detector.Info) func(*scene) {
 		return func(s *scene) {
-			s.Instances[1].Quarantine = &raftfsm.Quarantine{Cause: raftfsm.QuarantineMoreKeys, Keys: 1000, MasterKeys: 7}
+			s.Instances[1].Quarantine = &raftfsm.Quarantine{
+				Cause: raftfsm.QuarantineMoreKeys, Keys: 1000, MasterKeys: 7,
+			}
 			i.Role, i.Keys = raftfsm.RoleReplica, 1000
 			s.replica.Info, s.master.Info.Keys = &i, 7
 		}
@@ -21,19 +23,45 @@ func quarantineCases() []findingCase {
 	noCandidate := func(s *scene) { s.ready.Blockers = []failover.Blocker{{Code: failover.BlockNoGoodReplica}} }
 	another := func(s *scene) { s.Instances = append(s.Instances, raftfsm.Instance{Addr: at("r3")}) }
 	return []findingCase{
-		{"quarantined and saved", masterFindings(saved, another), "quarantined/", "(key count 1000, master 7); choose one"},
-		{"quarantined with an AOF", masterFindings(quarantined(detector.Info{AOF: true, AOFComplete: true, Written: 5}), another), "quarantined/", "master 7); choose one"},
-		{"quarantined in memory", masterFindings(quarantined(detector.Info{}), another), "quarantined/", "This copy exists only in memory; first save the copy with redis-cli -h r2 -p 6379 BGSAVE"},
-		{"quarantined with an old RDB file", masterFindings(quarantined(detector.Info{HasRDB: true, Written: 5})), "quarantined/", "The latest writes of this copy exist only in memory"},
-		{"the master has grown since", masterFindings(saved, func(s *scene) { s.master.Info.Keys = 50 }), "quarantined/", "The master now has 50 keys"},
-		{"the only replica is quarantined", masterFindings(saved, noCandidate), "quarantined/", "no replica can take over automatically"},
-		{"another replica cannot be promoted either", masterFindings(saved, another, noCandidate), "quarantined/ no_promotable/failover_blocked", ""},
 		{
-			"the master needs the quarantined replica", masterFindings(saved, func(s *scene) { s.ready.Warnings = []failover.Blocker{{Code: failover.BlockWritesRefused}} }),
+			"quarantined and saved", masterFindings(saved, another), "quarantined/",
+			"(key count 1000, master 7); choose one",
+		},
+		{
+			"quarantined with an AOF",
+			masterFindings(quarantined(detector.Info{AOF: true, AOFComplete: true, Written: 5}), another),
+			"quarantined/", "master 7); choose one",
+		},
+		{
+			"quarantined in memory", masterFindings(quarantined(detector.Info{}), another), "quarantined/",
+			"This copy exists only in memory; first save the copy with redis-cli -h r2 -p 6379 BGSAVE",
+		},
+		{
+			"quarantined with an old RDB file", masterFindings(quarantined(detector.Info{HasRDB: true, Written: 5})),
+			"quarantined/", "The latest writes of this copy exist only in memory",
+		},
+		{
+			"the master has grown since", masterFindings(saved, func(s *scene) { s.master.Info.Keys = 50 }),
+			"quarantined/", "The master now has 50 keys",
+		},
+		{
+			"the only replica is quarantined", masterFindings(saved, noCandidate), "quarantined/",
+			"no replica can take over automatically",
+		},
+		{
+			"another replica cannot be promoted either", masterFindings(saved, another, noCandidate),
+			"quarantined/ no_promotable/failover_blocked", "",
+		},
+		{
+			"the master needs the quarantined replica", masterFindings(saved, func(s *scene) {
+				s.ready.Warnings = []failover.Blocker{{Code: failover.BlockWritesRefused}}
+			}),
 			"quarantined/ min_replicas_unmet/" + failover.BlockWritesRefused, "The master rejects writes",
 		},
 		{
-			"a quarantine under a name that looks like a flag", masterFindings(saved, func(s *scene) { s.Name = "-m" }), "quarantined/",
+			"a quarantine under a name that looks like a flag",
+			masterFindings(saved, func(s *scene) { s.Name = "-m" }),
+			"quarantined/",
 			"sentinelctl lost-writes copy -- -m r2:6379; sentinelctl failover --force --to r2:6379 -- -m; sentinelctl quarantine discard -- -m r2:6379",
 		},
 	}
@@ -44,10 +72,14 @@ func TestExaminationSkipsAQuarantinedInstance(t *testing.T) {
 		{Addr: at("r1")}, {Addr: at("r2"), Member: true, Quarantine: &raftfsm.Quarantine{}},
 	}}
 	g := Group{Master: m, Resyncs: ResyncCounter{Since: now, Last: 9}, Instances: []Instance{
-		{Addr: at("r1"), Role: raftfsm.RoleMaster, Requirepass: raftfsm.NewSecret("a"), Settings: map[string]string{"maxmemory": "0"}},
 		{
-			Addr: at("r2"), Role: raftfsm.RoleReplica, Priority: 100, LinkDown: true, Keys: 1000, Masterauth: raftfsm.NewSecret("b"),
-			Settings: map[string]string{"maxmemory": "1", "replica-read-only": "no"},
+			Addr: at("r1"), Role: raftfsm.RoleMaster, Requirepass: raftfsm.NewSecret("a"),
+			Settings: map[string]string{"maxmemory": "0"},
+		},
+		{
+			Addr: at("r2"), Role: raftfsm.RoleReplica, Priority: 100, LinkDown: true, Keys: 1000,
+			Masterauth: raftfsm.NewSecret("b"),
+			Settings:   map[string]string{"maxmemory": "1", "replica-read-only": "no"},
 		},
 	}}
 	r := &report{}
@@ -57,7 +89,8 @@ func TestExaminationSkipsAQuarantinedInstance(t *testing.T) {
 			t.Errorf("got %s: %s", f.Code, f.What)
 		}
 	}
-	if c := Compare(g, "redis-cli"); len(c.Steps)+len(c.Differences) > 0 || !strings.Contains(strings.Join(c.Notes, "\n"), "r2:6379 is quarantined") {
+	if c := Compare(g, "redis-cli"); len(c.Steps)+len(c.Differences) > 0 ||
+		!strings.Contains(strings.Join(c.Notes, "\n"), "r2:6379 is quarantined") {
 		t.Errorf("got comparison %+v, want only a note", c)
 	}
 }

@@ -18,13 +18,15 @@ func checkRecentFailovers(rep *reporter, w MasterView) {
 	var each []string
 	for _, f := range all {
 		at := time.UnixMilli(f.SwitchedAtMs).UTC().Format("15:04:05 UTC")
-		each = append(each, fmt.Sprintf("at %s from %s (%s; %s)", at, f.From, describeFailoverCause(f), describeLoss(f)))
+		each = append(each,
+			fmt.Sprintf("at %s from %s (%s; %s)", at, f.From, describeFailoverCause(f), describeLoss(f)))
 	}
 	times := ""
 	if len(all) > 1 {
 		times = fmt.Sprintf(" %d times:", len(all))
 	}
-	rep.addVerbatim(raftfsm.Addr{}, "recent_failover", "", "master %s failed over%s %s", w.Master.Name, times, text.JoinFirstFew(each, ", "))
+	rep.addVerbatim(raftfsm.Addr{}, "recent_failover", "", "master %s failed over%s %s", w.Master.Name, times,
+		text.JoinFirstFew(each, ", "))
 }
 
 // describeFailoverCause describes the fault of the former master.

@@ -59,7 +59,8 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 	if all == nil {
 		return
 	}
-	what := fmt.Sprintf("%d automatic failovers within %v", len(all), (time.Duration(all[0].SwitchedAtMs-all[len(all)-1].SwitchedAtMs) * time.Millisecond).Round(time.Second))
+	what := fmt.Sprintf("%d automatic failovers within %v", len(all),
+		(time.Duration(all[0].SwitchedAtMs-all[len(all)-1].SwitchedAtMs) * time.Millisecond).Round(time.Second))
 	slow = slices.DeleteFunc(slow, func(c Call) bool { return c.Took < m.Options.DownAfter/2 })
 	if len(slow) == 0 {
 		if votes := all[0].Votes; len(votes) > 0 {
@@ -71,10 +72,13 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 	slices.SortStableFunc(slow, func(a, b Call) int { return cmp.Compare(b.Took, a.Took) })
 	var calls []string
 	for _, c := range slow {
-		calls = append(calls, fmt.Sprintf("%s from client %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client, c.Took.Round(time.Millisecond)))
+		calls = append(calls, fmt.Sprintf("%s from client %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client,
+			c.Took.Round(time.Millisecond)))
 	}
 	downAfter := (2*slow[0].Took + time.Second).Truncate(time.Second)
-	rep.add("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s", what, text.JoinFirstFew(calls, ", ")).setAdvice(
+	rep.add("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s",
+		what, text.JoinFirstFew(calls, ", ")).setAdvice(
 		"stop that client, or make its command faster. Until then, raise down-after-milliseconds, which also delays the failover after a real failure",
-		rep.withValue(strconv.FormatInt(downAfter.Milliseconds(), 10)).expand(m.Address, "sentinelctl set {master} down-after-milliseconds={value}"))
+		rep.withValue(strconv.FormatInt(downAfter.Milliseconds(), 10)).expand(m.Address,
+			"sentinelctl set {master} down-after-milliseconds={value}"))
 }

@@ -10,7 +10,11 @@ import (
 func TestDrillsAreNoRepeats(t *testing.T) {
 	now, m := time.UnixMilli(1_000_000), &raftfsm.Master{}
 	for i := range uint64(minRepeatedFailovers) {
-		m.History = append(m.History, &raftfsm.Failover{Kind: raftfsm.KindAutomatic, Epoch: i + 1, Switched: true, SwitchedAtMs: now.UnixMilli(), SwitchedIndex: i + 1})
+		m.History = append(m.History,
+			&raftfsm.Failover{
+				Kind: raftfsm.KindAutomatic, Epoch: i + 1, Switched: true, SwitchedAtMs: now.UnixMilli(),
+				SwitchedIndex: i + 1,
+			})
 	}
 	if got := RepeatedFailovers(m, now); len(got) != minRepeatedFailovers {
 		t.Fatalf("got %d failovers that repeat; want %d", len(got), minRepeatedFailovers)

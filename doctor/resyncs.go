@@ -38,13 +38,18 @@ func (c ResyncCounter) Next(g Group, now time.Time) ResyncCounter {
 	switch {
 	case !known:
 		return c
-	case !c.Since.IsZero() && (full > c.Last || full == c.Last && slices.ContainsFunc(g.Instances, func(in Instance) bool { return in.Resyncing })):
+	case !c.Since.IsZero() &&
+		(full > c.Last || full == c.Last &&
+			slices.ContainsFunc(g.Instances, func(in Instance) bool { return in.Resyncing })):
 		c.Last, c.Active = full, now
 		return c
 	case unlinked && full == c.Last && now.Sub(c.Active) < maxResyncGap:
 		return c
 	case unlinked:
-		return ResyncCounter{Since: now, First: full, Last: full, Offset: master.Offset, Disconnects: master.InfoValues[bufferDisconnectsField]}
+		return ResyncCounter{
+			Since: now, First: full, Last: full, Offset: master.Offset,
+			Disconnects: master.InfoValues[bufferDisconnectsField],
+		}
 	}
 	return ResyncCounter{}
 }
@@ -67,7 +72,8 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 	if n < int64(len(g.Instances)) || len(g.disconnectedReplicas()) == 0 {
 		return
 	}
-	what := fmt.Sprintf("has started %d full resyncs since %s, but replication is still down on %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.JoinFirstFew(g.disconnectedReplicas(), ", "))
+	what := fmt.Sprintf("has started %d full resyncs since %s, but replication is still down on %s", n,
+		c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.JoinFirstFew(g.disconnectedReplicas(), ", "))
 	_, readable := master.Settings["client-output-buffer-limit"]
 	limit, peers := replicaBufferLimit(master), g.resyncPeersByTimeout()
 	disconnects, counted := master.InfoValues[bufferDisconnectsField]
@@ -75,11 +81,14 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 	written, took := (master.Offset-c.Offset)/n, now.Sub(c.Since)/time.Duration(n)
 	switch {
 	case !readable:
-		rep.addForInstance(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits", what).setAdvice(
+		rep.addForInstance(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits",
+			what).setAdvice(
 			"check the master's log to see why each full resync fails. If you grant CONFIG GET to sentineld's user, sentinelctl status shows which limit to raise, and how",
-			rep.withACLRules("config get").expand(master.Addr, "{redis-cli} ACL SETUSER {value}"), rep.expand(master.Addr, "sentinelctl doctor {master}"))
+			rep.withACLRules("config get").expand(master.Addr, "{redis-cli} ACL SETUSER {value}"),
+			rep.expand(master.Addr, "sentinelctl doctor {master}"))
 	case limit > 0 && (disconnects > c.Disconnects || !counted && written >= limit/2):
-		f := rep.addForInstance(master.Addr, "copies_repeat", "%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, formatBytes(limit))
+		f := rep.addForInstance(master.Addr, "copies_repeat",
+			"%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, formatBytes(limit))
 		free := master.InfoValues["total_system_memory"] - master.InfoValues["used_memory_rss"]
 		want := min(max(4*limit, 4*written, 256<<20), free/2) // the fork needs memory, too
 		if want <= limit {
@@ -95,18 +104,22 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 		}
 		f.setAdvice(fmt.Sprintf("raise client-output-buffer-limit for replicas to %s. "+
 			"The master's host has %s of memory that Redis does not use. "+
-			"Less may be available because of other programs or a container limit", formatBytes(want), formatBytes(free))+persistAdvice, commands...)
+			"Less may be available because of other programs or a container limit", formatBytes(want),
+			formatBytes(free))+persistAdvice, commands...)
 	case len(peers) > 0 && took >= replTimeout(peers[0])/2:
 		timeout := replTimeout(peers[0])
 		want := max(10*timeout, time.Minute)
 		var commands []string
 		for _, in := range g.instancesToConfigure() {
 			if own := replTimeout(in); own > 0 && own < want {
-				commands = append(commands, rep.configSetCommands(in.Addr, "repl-timeout", strconv.Itoa(int(want.Seconds())))...)
+				commands = append(commands,
+					rep.configSetCommands(in.Addr, "repl-timeout", strconv.Itoa(int(want.Seconds())))...)
 			}
 		}
-		rep.addForInstance(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), peers[0].Addr, timeout).
-			setAdvice("raise repl-timeout. Redis then takes longer to detect a dead replication link"+persistAdvice, commands...)
+		rep.addForInstance(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v",
+			what, took.Round(time.Second), peers[0].Addr, timeout).
+			setAdvice("raise repl-timeout. Redis then takes longer to detect a dead replication link"+persistAdvice,
+				commands...)
 	default:
 		rep.addForInstance(master.Addr, "copies_repeat", "%s", what)
 	}

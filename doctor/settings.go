@@ -21,7 +21,8 @@ func checkSettings(rep *reporter, g Group) {
 			continue
 		}
 		if in.SettingsUnknown != "" {
-			rep.withACLRules("config get").addForInstance(in.Addr, "settings_unknown", "does not let sentineld read some of its settings: %s", in.SettingsUnknown)
+			rep.withACLRules("config get").addForInstance(in.Addr, "settings_unknown",
+				"does not let sentineld read some of its settings: %s", in.SettingsUnknown)
 		}
 		if v, known := in.Settings["masterauth"]; known && v == "" && passwords {
 			rep.addForInstance(in.Addr, "masterauth_missing", "has no masterauth, but the group uses requirepass")
@@ -62,7 +63,8 @@ func checkRestartSafety(rep *reporter, g Group, master Instance) {
 	if delayEndsEarly {
 		delay += ", but repl-diskless-sync-max-replicas " + waiting + " ends that delay early"
 	}
-	rep.addForInstance(master.Addr, "restart_unsafe", "has no persistence, and uses repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
+	rep.addForInstance(master.Addr, "restart_unsafe",
+		"has no persistence, and uses repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
 }
 
 // checkWritableReplica reports a replica that accepts writes or has been written to. Keys that were
@@ -72,12 +74,15 @@ func checkWritableReplica(rep *reporter, master, in Instance) {
 	// between took at least this many bytes of the replication stream.
 	const leastBytes = 7
 	more := in.Keys - master.Keys
-	surplus := master.inspected() && in.Role == raftfsm.RoleReplica && !in.LinkDown && more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
+	surplus := master.inspected() && in.Role == raftfsm.RoleReplica && !in.LinkDown &&
+		more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
 	switch writable := in.Settings["replica-read-only"] == "no"; {
 	case writable && len(in.Writers) > 0:
-		rep.addForInstance(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients are writing to it: %s", describeCallers(in.Writers))
+		rep.addForInstance(in.Addr, "replica_written",
+			"is a replica with replica-read-only no, and clients are writing to it: %s", describeCallers(in.Writers))
 	case surplus && (writable || in.Offset >= master.Offset):
-		rep.addForInstance(in.Addr, "replica_written", "is a replica, but has %s more than the master; no writing client is connected now",
+		rep.addForInstance(in.Addr, "replica_written",
+			"is a replica, but has %s more than the master; no writing client is connected now",
 			text.Count(more, "key"))
 	case writable:
 		rep.addForInstance(in.Addr, "replica_writable", "has replica-read-only no")
@@ -97,7 +102,8 @@ func (in Instance) atMaxMemory() bool {
 	oom := in.Symptoms.Of(detector.OutOfMemory) // a single error may come from one oversized write
 	failsNearLimit := oom.Confirmed() && used > limit/10*9 && !strings.HasPrefix(policy, "allkeys")
 	failsAtLimit := oom.Open() && used > limit-writeBuffers && policy == "noeviction"
-	evictsNothing := policy == "noeviction" || strings.HasPrefix(policy, "volatile") && in.InfoValues["evicted_keys"] == 0
+	evictsNothing := policy == "noeviction" ||
+		strings.HasPrefix(policy, "volatile") && in.InfoValues["evicted_keys"] == 0
 	overLimit := used > limit && (evictsNothing || oom.Confirmed())
 	return limit > 0 && (overLimit || failsNearLimit || failsAtLimit) || in.OutOfMemory
 }
@@ -111,7 +117,8 @@ func checkMaxMemory(rep *reporter, g Group, master Instance) {
 	limit := intOrZero(master.Settings["maxmemory"])
 	megabytes := (max(limit, master.InfoValues["used_memory"])/4*5)>>20 + 1
 	more := strconv.FormatInt(megabytes, 10) + "mb"
-	f := rep.withValue(more).addForInstance(master.Addr, "master_full", "has reached maxmemory %s (policy %s), and rejects writes (OOM command not allowed)",
+	f := rep.withValue(more).addForInstance(master.Addr, "master_full",
+		"has reached maxmemory %s (policy %s), and rejects writes (OOM command not allowed)",
 		formatMemoryLimit(limit), master.Settings["maxmemory-policy"])
 	for _, in := range g.instancesToConfigure()[1:] {
 		if in.maxMemoryBelow(megabytes << 20) {
@@ -157,8 +164,10 @@ func checkSmallerMaster(rep *reporter, g Group, master Instance) {
 	for _, in := range g.instancesToConfigure() {
 		commands = append(commands, fix(in)...)
 	}
-	f := rep.addForInstance(master.Addr, "master_smaller", "has reached maxmemory %s (policy %s) and evicted %s; the former master %s has maxmemory %s (policy %s)",
-		formatMemoryLimit(limit), policy, text.Count(evicted, "key"), former.Addr, formatMemoryLimit(intOrZero(had)), hadPolicy)
+	f := rep.addForInstance(master.Addr, "master_smaller",
+		"has reached maxmemory %s (policy %s) and evicted %s; the former master %s has maxmemory %s (policy %s)",
+		formatMemoryLimit(limit), policy, text.Count(evicted, "key"), former.Addr,
+		formatMemoryLimit(intOrZero(had)), hadPolicy)
 	f.Commands = commands
 	if master.atMaxMemory() {
 		f.Effect = effectNoWrites
@@ -184,9 +193,11 @@ func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
 	if a, b := parseVersion(master.Version), parseVersion(in.Version); a != nil && b != nil {
 		switch order := slices.Compare(b[:2], a[:2]); {
 		case order < 0:
-			rep.addForInstance(in.Addr, "version_older", "runs Redis %s, but the master runs %s", in.Version, master.Version)
+			rep.addForInstance(in.Addr, "version_older", "runs Redis %s, but the master runs %s", in.Version,
+				master.Version)
 		case order > 0 || slices.Compare(b, a) != 0:
-			rep.addForInstance(in.Addr, "version_mixed", "runs Redis %s, but the master runs %s", in.Version, master.Version)
+			rep.addForInstance(in.Addr, "version_mixed", "runs Redis %s, but the master runs %s", in.Version,
+				master.Version)
 		}
 	}
 	had, has, known := settingOfBoth(master, in, "maxmemory")
@@ -195,7 +206,8 @@ func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
 		if limit != 0 && (most == 0 || limit < most) {
 			code = "maxmemory_smaller"
 		}
-		rep.withValue(had).addForInstance(in.Addr, code, "has maxmemory %s, but the master has %s", formatMemoryLimit(limit), formatMemoryLimit(most))
+		rep.withValue(had).addForInstance(in.Addr, code, "has maxmemory %s, but the master has %s",
+			formatMemoryLimit(limit), formatMemoryLimit(most))
 	}
 	if had, has, known = settingOfBoth(master, in, "maxmemory-policy"); known && had != has {
 		code := "eviction_differs"
@@ -223,7 +235,8 @@ func checkPersistence(rep *reporter, master, in Instance) {
 	if hadLog == "yes" {
 		setting = []string{"appendonly", "yes"}
 	}
-	rep.withValue(setting...).addForInstance(in.Addr, code, "has appendonly %s and save %q, but the master has appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
+	rep.withValue(setting...).addForInstance(in.Addr, code,
+		"has appendonly %s and save %q, but the master has appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
 }
 
 // checkMinReplicas reports a min-replicas-to-write that is not met now, or that would not be met
@@ -242,16 +255,19 @@ func checkMinReplicas(rep *reporter, g Group, in Instance) {
 		if err == nil {
 			required = fmt.Sprintf(" (%d)", least)
 		}
-		rep.addForInstance(in.Addr, "min_replicas_unmet", "rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires%s",
+		rep.addForInstance(in.Addr, "min_replicas_unmet",
+			"rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires%s",
 			text.Count(in.GoodReplicas, "replica"), required)
 	case err != nil || least == 0:
 	case least > others:
-		f := rep.addForInstance(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, but the group has only %s", least, text.Count(others, "other instance"))
+		f := rep.addForInstance(in.Addr, "min_replicas_unmet",
+			"has min-replicas-to-write %d, but the group has only %s", least, text.Count(others, "other instance"))
 		if in.Addr != g.Master.Address {
 			f.Effect = effectAfterFailover
 		}
 	case least > others-1:
-		rep.addForInstance(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, but after a failover the new master would have only %s",
+		rep.addForInstance(in.Addr, "min_replicas_after_failover",
+			"has min-replicas-to-write %d, but after a failover the new master would have only %s",
 			least, text.Count(others-1, "replica"))
 	}
 }

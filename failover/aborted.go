@@ -59,7 +59,10 @@ func recheckAfterAbort(v observed.View) steps.Step {
 	if len(out) == 0 {
 		return nil
 	}
-	return steps.Measure{Instances: out, Reason: "re-checking the instances that an aborted failover may have changed", For: v.ProbePeriod()}
+	return steps.Measure{
+		Instances: out, Reason: "re-checking the instances that an aborted failover may have changed",
+		For: v.ProbePeriod(),
+	}
 }
 
 // rememberLastFailover records when each of [instancesToRecheck] was first read after the failover
@@ -92,7 +95,8 @@ func undoStepDown(v observed.View) steps.Step {
 	master, fresh := v.Info(m.Address)
 	onlyPaused := m.Pause != nil && m.Hold == nil
 	isReplica := fresh && master.Role == raftfsm.RoleReplica
-	if !onlyPaused || !isReplica || len(lineage.OtherMasters(v)) > 0 || !lineage.SteppedDownInAbortedFailover(v, master) {
+	if !onlyPaused || !isReplica || len(lineage.OtherMasters(v)) > 0 ||
+		!lineage.SteppedDownInAbortedFailover(v, master) {
 		return nil
 	}
 	return steps.Reappoint{Reason: "the switchover was aborted, and " + m.Address.String() + " is still a replica"}

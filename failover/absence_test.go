@@ -16,7 +16,8 @@ func (s *scene) states(a raftfsm.Addr) {
 	s.t.Helper()
 	i, in := s.obs[a].Info, s.master().InstanceRef(a)
 	s.factOf(&raftlogv1.InstanceFacts{
-		Address: a.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset, SyncedReplId: in.SyncedReplID,
+		Address: a.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2,
+		SecondOffset: i.SecondOffset, SyncedReplId: in.SyncedReplID,
 	})
 }
 

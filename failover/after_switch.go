@@ -35,7 +35,8 @@ const switchPropagationLimit = 10 * time.Second
 // clientsMayBeMisdirected reports whether some nodes may still be sending clients to the old
 // master, up to [switchPropagationLimit] after the switch.
 func clientsMayBeMisdirected(v observed.View, f *raftfsm.Failover) bool {
-	return v.Memory.Move.Epoch == f.Epoch && v.Memory.Move.Early && v.Now.Sub(v.Memory.Open.SwitchedSince) < switchPropagationLimit
+	return v.Memory.Move.Epoch == f.Epoch && v.Memory.Move.Early &&
+		v.Now.Sub(v.Memory.Open.SwitchedSince) < switchPropagationLimit
 }
 
 // saveAttempts is how often one leader tries to make a new master save its configuration.
@@ -56,7 +57,9 @@ func finishFailover(v observed.View, r topology.Plan) steps.Step {
 	if limit := observed.FailoverTimeout(m.Options); !r.Done && v.Now.Sub(v.Memory.Open.SwitchedSince) > limit {
 		return steps.End{
 			Epoch: f.Epoch, Outcome: raftfsm.OutcomeTimedOut, Loss: lineage.OpenFailoverLoss(v, f),
-			Reason: fmt.Sprintf("failover-timeout (%s) expired before all replicas were replicating from the new master", limit),
+			Reason: fmt.Sprintf(
+				"failover-timeout (%s) expired before all replicas were replicating from the new master", limit,
+			),
 		}
 	}
 	if unrecorded := unrecordedReplicas(f, r.Following); len(unrecorded) > 0 {
@@ -67,7 +70,8 @@ func finishFailover(v observed.View, r topology.Plan) steps.Step {
 	}
 	if r.Done {
 		return steps.End{
-			Epoch: f.Epoch, Outcome: raftfsm.OutcomeCompleted, Reason: "all reachable replicas replicate from the new master", Loss: lineage.OpenFailoverLoss(v, f),
+			Epoch: f.Epoch, Outcome: raftfsm.OutcomeCompleted,
+			Reason: "all reachable replicas replicate from the new master", Loss: lineage.OpenFailoverLoss(v, f),
 		}
 	}
 	return nil

@@ -20,10 +20,15 @@ func awaitMaster(v observed.View, best raftfsm.Addr) steps.Step {
 	case (m.Await == nil || *m.Await != *a) && v.State.FeatureLevel() >= raftfsm.AwaitLevel:
 		return steps.Await{Await: a, Reason: candidates.AwaitReason(v, a)}
 	case a.UntilMs == 0:
-		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.AwaitReason(v, a), For: time.Second, AwaitsData: true}
+		return steps.Measure{
+			Instances: v.ReplicaAddrs(), Reason: candidates.AwaitReason(v, a), For: time.Second, AwaitsData: true,
+		}
 	}
 	left := time.UnixMilli(a.UntilMs).Sub(v.Now)
-	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.AwaitReason(v, a), For: min(v.ProbePeriod(), left), AwaitsData: true}
+	return steps.Measure{
+		Instances: v.ReplicaAddrs(), Reason: candidates.AwaitReason(v, a), For: min(v.ProbePeriod(), left),
+		AwaitsData: true,
+	}
 }
 
 // endAwait returns the step that ends the committed wait once the master accepts writes again, so

@@ -25,14 +25,21 @@ func continueFailover(v observed.View) steps.Step {
 	}
 	candidate, _ := v.Info(f.To)
 	promoted := lineage.IsPromoted(v, f.To) && !lineage.CandidateIsEmpty(f, candidate)
-	if f.LostRunID != "" && (awaitsFreshInfo(v, m.Address) || lineage.FindRestartLoss(v).RunID == "" && slices.ContainsFunc(v.AllAddrs(), func(a raftfsm.Addr) bool { return awaitsFreshInfo(v, a) })) {
-		return steps.Measure{Instances: v.AllAddrs(), Reason: "re-checking how much data the master lost", For: v.ProbePeriod(), Urgent: true}
+	if f.LostRunID != "" &&
+		(awaitsFreshInfo(v, m.Address) || lineage.FindRestartLoss(v).RunID == "" &&
+			slices.ContainsFunc(v.AllAddrs(), func(a raftfsm.Addr) bool { return awaitsFreshInfo(v, a) })) {
+		return steps.Measure{
+			Instances: v.AllAddrs(), Reason: "re-checking how much data the master lost",
+			For: v.ProbePeriod(), Urgent: true,
+		}
 	}
 	if reason := abortReason(v, f, promoted); reason != "" {
 		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: reason, TimedOut: failoverTimedOut(v)}
 	}
 	if f.Kind == raftfsm.KindAutomatic && m.IsODown() && confirmedVotes(v) < m.Options.Quorum {
-		return steps.Rest{Reason: "the down votes have not been confirmed since the leader was elected", For: votePollInterval(v)}
+		return steps.Rest{
+			Reason: "the down votes have not been confirmed since the leader was elected", For: votePollInterval(v),
+		}
 	}
 	if promoted {
 		return steps.Promote{Failover: f, AlreadyPromoted: true}
@@ -63,7 +70,8 @@ func abortReason(v observed.View, f *raftfsm.Failover, promoted bool) string {
 		return "no replica still has the data that the master lost"
 	case m.Pause != nil && !promoted:
 		return "the master is paused: " + m.Pause.Reason
-	case !m.IsODown() && v.MasterRecord().Role != raftfsm.RoleReplica && !lineage.MasterLostCandidateData(v, f) && !lineage.ReplacesLossyMaster(v, f):
+	case !m.IsODown() && v.MasterRecord().Role != raftfsm.RoleReplica && !lineage.MasterLostCandidateData(v, f) &&
+		!lineage.ReplacesLossyMaster(v, f):
 		return fmt.Sprintf("master %s is no longer objectively down", m.Address)
 	}
 	return ""
@@ -85,9 +93,14 @@ func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate,
 		return tryNextCandidate(v, f, sel, fmt.Sprintf("promoting %s failed", f.To))
 	case c.Rejection == "":
 		return steps.Promote{Failover: f}
-	case (c.Rejection == candidates.RejectStale || c.Rejection == candidates.RejectUnseen) && v.Now.Sub(v.Memory.Open.Since) < 2*period:
-		return steps.Measure{Instances: []raftfsm.Addr{f.To}, Reason: "the candidate's last INFO is too old", For: period}
-	case c.Rejection == candidates.RejectOutranked && (v.Memory.Attempts.Failed[f.To] == 0 || candidates.HasNamedCandidate(f) && v.Memory.Attempts.Failed[f.To] < namedAttempts):
+	case (c.Rejection == candidates.RejectStale || c.Rejection == candidates.RejectUnseen) &&
+		v.Now.Sub(v.Memory.Open.Since) < 2*period:
+		return steps.Measure{
+			Instances: []raftfsm.Addr{f.To}, Reason: "the candidate's last INFO is too old", For: period,
+		}
+	case c.Rejection == candidates.RejectOutranked &&
+		(v.Memory.Attempts.Failed[f.To] == 0 ||
+			candidates.HasNamedCandidate(f) && v.Memory.Attempts.Failed[f.To] < namedAttempts):
 		return steps.Promote{Failover: f}
 	case c.Rejection == candidates.RejectOutranked:
 		return tryNextCandidate(v, f, sel, fmt.Sprintf("promoting %s failed", f.To))
@@ -103,16 +116,22 @@ const namedAttempts = 3
 // operator named the candidate, it aborts the failover instead.
 func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why string) steps.Step {
 	if candidates.HasNamedCandidate(f) {
-		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: "the requested replica could not be promoted: " + why}
+		return steps.End{
+			Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted,
+			Reason: "the requested replica could not be promoted: " + why,
+		}
 	}
 	// Except for restart-guard, the state machine refuses an automatic failover of a master that
 	// responds.
-	answers := f.Kind == raftfsm.KindAutomatic && !v.Master.IsODown() && v.MasterRecord().Role != raftfsm.RoleReplica && !lineage.GuardReplacesMaster(v)
+	answers := f.Kind == raftfsm.KindAutomatic && !v.Master.IsODown() && v.MasterRecord().Role != raftfsm.RoleReplica &&
+		!lineage.GuardReplacesMaster(v)
 	if !sel.OK || sel.Best == f.To || answers {
 		return transferOrRemeasure(v, sel)
 	}
 	if until, why := candidates.EarlyFailoverWait(v, sel.Best); !until.IsZero() && f.Kind == raftfsm.KindAutomatic {
-		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why, For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true}
+		return steps.Measure{
+			Instances: v.ReplicaAddrs(), Reason: why, For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true,
+		}
 	}
 	if failed := v.Memory.Attempts.Failed[sel.Best]; failed > 0 {
 		if wait := v.Memory.Attempts.LastFailedAt.Add(retryDelay(failed)).Sub(v.Now); wait > 0 {
@@ -137,7 +156,10 @@ func continueSwitchover(v observed.View, f *raftfsm.Failover) steps.Step {
 	}
 	if reason := rollbackReason(v, f); reason != "" {
 		if awaitsFreshInfo(v, f.To) {
-			return steps.Measure{Instances: []raftfsm.Addr{f.To}, Reason: "an earlier leader may have promoted the candidate", For: v.ProbePeriod(), Urgent: true}
+			return steps.Measure{
+				Instances: []raftfsm.Addr{f.To}, Reason: "an earlier leader may have promoted the candidate",
+				For: v.ProbePeriod(), Urgent: true,
+			}
 		}
 		return steps.RollBack{Failover: f, Reason: reason}
 	}

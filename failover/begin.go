@@ -29,7 +29,8 @@ func beginIfDue(v observed.View) steps.Step {
 		if confirmedVotes(v) < m.Options.Quorum {
 			return nil
 		}
-		return planFailover(v, v.Memory.Master.DownSince, fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
+		return planFailover(v, v.Memory.Master.DownSince,
+			fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
 	}
 	l := lineage.FindRestartLoss(v)
 	if step := quarantineUnpromotable(v, l); step != nil {
@@ -37,7 +38,10 @@ func beginIfDue(v observed.View) steps.Step {
 	}
 	switch {
 	case len(l.Stale) > 0:
-		return steps.Measure{Instances: l.Stale, Reason: cmp.Or(l.Reason, "the master was restarted"), For: lineage.ReplyTimeout, Urgent: true}
+		return steps.Measure{
+			Instances: l.Stale, Reason: cmp.Or(l.Reason, "the master was restarted"),
+			For: lineage.ReplyTimeout, Urgent: true,
+		}
 	case l.RunID != "":
 		return planFailover(v, l.At, l.Reason, l.RunID)
 	}
@@ -56,7 +60,10 @@ func beginIfDue(v observed.View) steps.Step {
 // data, or "".
 func planFailover(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	if wait := v.Memory.Attempts.RetryAt.Sub(v.Now); wait > 0 {
-		return steps.Rest{Reason: fmt.Sprintf("backing off after aborted failovers (%d so far)", v.Memory.Attempts.Aborted), For: wait}
+		return steps.Rest{
+			Reason: fmt.Sprintf("backing off after aborted failovers (%d so far)", v.Memory.Attempts.Aborted),
+			For:    wait,
+		}
 	}
 	period := v.ProbePeriod()
 	sel := candidates.Select(v, raftfsm.Addr{})
@@ -74,22 +81,35 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		return step
 	}
 	if !sel.OK {
-		if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) && !v.Master.InMaintenance(successor) {
-			return steps.Adopt{Address: successor, Reason: "it was already promoted from a replica to master, and no other replica can be promoted"}
+		if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) &&
+			!v.Master.InMaintenance(successor) {
+			return steps.Adopt{
+				Address: successor,
+				Reason:  "it was already promoted from a replica to master, and no other replica can be promoted",
+			}
 		}
-		if only, ok := lineage.OnlyOtherMasterWithData(v); ok && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
-			return steps.Adopt{Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted"}
+		if only, ok := lineage.OnlyOtherMasterWithData(v); ok &&
+			v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
+			return steps.Adopt{
+				Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted",
+			}
 		}
 		return transferOrRemeasure(v, sel)
 	}
 	if until, why := candidates.UncertainDataWait(v, sel); !until.IsZero() {
-		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat), For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true}
+		return steps.Measure{
+			Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat),
+			For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true,
+		}
 	}
 	if step := awaitMaster(v, sel.Best); step != nil && lostRunID == "" {
 		return step
 	}
 	if until, why := candidates.EarlyFailoverWait(v, sel.Best); !until.IsZero() {
-		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat), For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true}
+		return steps.Measure{
+			Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat),
+			For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true,
+		}
 	}
 	if wait := cooldownLeft(v); wait > 0 && lostRunID == "" {
 		return steps.Rest{Reason: "after repeated failovers, failover-cooldown delays the next one until " +
@@ -166,7 +186,10 @@ func adoptExternalPromotion(v observed.View) steps.Step {
 				successor, v.Master.Address, other.Addr, missing)}
 		}
 	}
-	return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was already promoted from a replica to master, and %s is down", v.Master.Address)}
+	return steps.Adopt{
+		Address: successor,
+		Reason:  fmt.Sprintf("it was already promoted from a replica to master, and %s is down", v.Master.Address),
+	}
 }
 
 // isUsedAsMaster reports whether a promoted instance has accepted writes, or another member
@@ -196,7 +219,13 @@ func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 // describeMissingData describes the data that another member has and the promoted instance never
 // had. It returns "" if there is none. Offsets are comparable only within one history, so if both
 // have a history that the master has lost, they are compared in that history.
-func describeMissingData(v observed.View, successor raftfsm.Instance, i *detector.Info, other raftfsm.Instance, o *detector.Info) string {
+func describeMissingData(
+	v observed.View,
+	successor raftfsm.Instance,
+	i *detector.Info,
+	other raftfsm.Instance,
+	o *detector.Info,
+) string {
 	own, its := lineage.Classify(v, successor, i), lineage.Classify(v, other, o)
 	otherOffset, promotedOffset := its.Shared, own.Shared
 	switch {
@@ -218,14 +247,17 @@ func describeMissingData(v observed.View, successor raftfsm.Instance, i *detecto
 // replicas again.
 func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 	for _, c := range sel.Candidates {
-		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen && c.Rejection != candidates.RejectStale || !longWithoutCandidate(v) {
+		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen &&
+			c.Rejection != candidates.RejectStale || !longWithoutCandidate(v) {
 			continue
 		}
 		if to, ok := betterLeader(v, c.Addr); ok {
 			return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach replica %s", c.Addr)}
 		}
 	}
-	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: "a failover is due, but no replica can be promoted", For: v.ProbePeriod()}
+	return steps.Measure{
+		Instances: v.ReplicaAddrs(), Reason: "a failover is due, but no replica can be promoted", For: v.ProbePeriod(),
+	}
 }
 
 // NewBegin returns the step that opens a failover to the selected replica. The selection must be
@@ -233,7 +265,8 @@ func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKind, reason string) steps.Begin {
 	m := v.Master
 	b := steps.Begin{
-		Kind: kind, Generation: m.Generation, From: m.Address, To: sel.Best, Candidates: candidatesForLevel(v, sel.Candidates), Reason: reason,
+		Kind: kind, Generation: m.Generation, From: m.Address, To: sel.Best,
+		Candidates: candidatesForLevel(v, sel.Candidates), Reason: reason,
 		OldOffset: -1, OldOffsetAgeMs: -1, OldReplID: v.MasterRecord().ReplID,
 	}
 	if o, ok := v.Observe(m.Address); ok && o.Info != nil && !isOutdated(o.Info, v.MasterRecord()) {

@@ -73,7 +73,8 @@ func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *clu
 		}
 		initial := r.data
 		r.start(c.now)
-		r.writes, r.batches, r.keys, r.offset, r.began = initial.writes, initial.batches, initial.keys, initial.keys, initial.keys
+		r.writes, r.batches, r.keys, r.offset, r.began = initial.writes, initial.batches, initial.keys,
+			initial.keys, initial.keys
 	}
 	c.pinged = start
 	c.pass(start.Sub(c.now))
@@ -141,7 +142,9 @@ func (c *cluster) observeAll() {
 		c.pinged = c.now
 	}
 	for _, r := range c.servers {
-		if ping && r.up && r.role == raftfsm.RoleMaster && slices.ContainsFunc(c.servers, func(o *redis) bool { return o.link && o.of == r.addr }) {
+		if ping && r.up && r.role == raftfsm.RoleMaster && slices.ContainsFunc(c.servers, func(o *redis) bool {
+			return o.link && o.of == r.addr
+		}) {
 			r.offset += 14 // a PING
 		}
 		r.expireKeys(c.now)

@@ -29,7 +29,10 @@ func demotes(t *testing.T, s *scene) bool {
 func promotedAgain(s *scene, a raftfsm.Addr, id string, offset, written int64) {
 	s.see(a, func(o *detector.Observation) {
 		o.Down = false
-		o.Info = &detector.Info{RunID: "run-" + a.Host[7:], Role: raftfsm.RoleMaster, ReplID: "e" + replID[1:], ReplID2: id, SecondOffset: offset + 1, Offset: offset + written}
+		o.Info = &detector.Info{
+			RunID: "run-" + a.Host[7:], Role: raftfsm.RoleMaster, ReplID: "e" + replID[1:], ReplID2: id,
+			SecondOffset: offset + 1, Offset: offset + written,
+		}
 	})
 	s.fact(a, raftfsm.RoleMaster, "e"+replID[1:], "")
 }
@@ -110,10 +113,16 @@ func TestHoldOnlyOnReadingsOfThisMaster(t *testing.T) {
 	s.promoted(addr(2), 1001)
 	s.fact(addr(2), raftfsm.RoleMaster, "b"+replID[1:], "")
 	hold := is[steps.Hold](t, s.next())
-	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: hold.Reason}}})
+	s.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Hold{
+			Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: hold.Reason},
+		},
+	})
 	s.next()
 	s.now = s.now.Add(time.Millisecond)
-	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(2).Proto()}}})
+	s.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(2).Proto()}},
+	})
 	if m := is[steps.Measure](t, s.next()); !slices.Equal(m.Instances, []raftfsm.Addr{addr(1), addr(2)}) {
 		t.Errorf("got %+v; want %s and %s measured", m, addr(1), addr(2))
 	}

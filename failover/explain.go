@@ -77,7 +77,8 @@ type QuorumCheck struct {
 // CheckQuorum builds a [QuorumCheck] from voter counts, which include the deciding node.
 func CheckQuorum(heard, usable, voters, quorum int) QuorumCheck {
 	return QuorumCheck{
-		Reachable: heard, Usable: usable, Voters: voters, Quorum: quorum, QuorumOK: usable >= quorum, MajorityOK: heard > voters/2,
+		Reachable: heard, Usable: usable, Voters: voters, Quorum: quorum, QuorumOK: usable >= quorum,
+		MajorityOK: heard > voters/2,
 	}
 }
 

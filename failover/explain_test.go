@@ -28,7 +28,11 @@ func codes(t *testing.T, all []failover.Blocker) []string {
 // set sets an option of the master.
 func set(s *scene, name, value string) {
 	s.t.Helper()
-	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: name, Value: value}}}}})
+	s.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Set{
+			Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: name, Value: value}}},
+		},
+	})
 }
 
 // Blockers are reported by code, first for a failover and then for a switchover. The scenarios
@@ -55,29 +59,45 @@ func TestBlockers(t *testing.T) {
 	}{
 		{"nothing", 1, func(*scene) {}, nil, nil},
 		{"held, and its death would end that", 1, func(s *scene) {
-			s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: "two masters"}}})
+			s.apply(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Hold{
+					Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: "two masters"},
+				},
+			})
 		}, nil, list{"held"}},
 		{"held, and no replica is certain to have its data", 1, func(s *scene) {
 			info(2, func(i *detector.Info) { i.ReplID = foreignID })(s)
-			s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: "two masters"}}})
+			s.apply(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Hold{
+					Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: "two masters"},
+				},
+			})
 		}, list{"held", "lineage"}, list{"held", "lineage"}},
 		{"under way", 1, func(s *scene) {
 			s.down(addr(1), "a", "b")
 			s.begin()
 		}, list{"in_progress"}, list{"in_progress", "master_down"}},
-		{"another lineage", 1, info(2, func(i *detector.Info) { i.ReplID = foreignID }), list{"lineage"}, list{"lineage"}},
+		{
+			"another lineage", 1, info(2, func(i *detector.Info) { i.ReplID = foreignID }),
+			list{"lineage"},
+			list{"lineage"},
+		},
 		{"quorum", 1, func(s *scene) { set(s, "quorum", "4") }, list{"quorum_impossible"}, nil},
 		{"unheard", 1, func(s *scene) { s.v.Reachable = list{"a"} }, list{"voters_unheard"}, list{"voters_unheard"}},
 		{"a majority is heard, the quorum is not", 1, func(s *scene) {
 			set(s, "quorum", "3")
 			s.v.Reachable = list{"a", "b"}
 		}, list{"voters_unheard"}, nil},
-		{"who hears a leader knows of a majority", 1, func(s *scene) { s.v.Reachable, s.v.Leader = nil, "b" }, nil, nil},
+		{"who hears a leader knows of a majority", 1, func(s *scene) {
+			s.v.Reachable, s.v.Leader = nil, "b"
+		}, nil, nil},
 		{"and of no more", 1, func(s *scene) {
 			set(s, "quorum", "3")
 			s.v.Reachable, s.v.Leader = nil, "b"
 		}, list{"voters_unheard"}, nil},
-		{"who hears none knows of itself", 1, func(s *scene) { s.v.Reachable = nil }, list{"no_leader"}, list{"no_leader"}},
+		{"who hears none knows of itself", 1, func(s *scene) {
+			s.v.Reachable = nil
+		}, list{"no_leader"}, list{"no_leader"}},
 		{"given up", 1, func(s *scene) {
 			s.down(addr(1), "a", "b")
 			s.v.Memory.Attempts.RetryAt, s.v.Memory.Attempts.Aborted = s.now.Add(time.Second), 1
@@ -91,11 +111,26 @@ func TestBlockers(t *testing.T) {
 			s.v.Renewed, s.v.Reachable, s.v.Leader = nil, nil, "b"
 		}, nil, list{"master_down"}},
 		{"brake", 1, func(s *scene) { s.v.BrakeReason = "it doubts itself" }, list{"brake"}, nil},
-		{"the master was never read", 1, see(1, func(_ *scene, o *detector.Observation) { o.Info = nil }), nil, list{"master_unseen"}},
-		{"the master was read long ago", 1, see(1, func(s *scene, o *detector.Observation) { o.InfoAt = s.now.Add(-time.Minute) }), nil, list{"master_unseen"}},
-		{"the master says that it is a replica", 1, info(1, func(i *detector.Info) { i.Role = raftfsm.RoleReplica }), nil, list{"master_role"}},
-		{"the master does not move by itself", 1, info(1, func(i *detector.Info) { i.FailoverState = "no-failover" }), nil, nil},
-		{"a full copy", 1, info(2, func(i *detector.Info) { i.SyncInProgress = true }), list{"syncing"}, list{"syncing"}},
+		{
+			"the master was never read", 1, see(1, func(_ *scene, o *detector.Observation) { o.Info = nil }), nil,
+			list{"master_unseen"},
+		},
+		{"the master was read long ago", 1, see(1, func(s *scene, o *detector.Observation) {
+			o.InfoAt = s.now.Add(-time.Minute)
+		}), nil, list{"master_unseen"}},
+		{
+			"the master says that it is a replica", 1, info(1, func(i *detector.Info) { i.Role = raftfsm.RoleReplica }),
+			nil,
+			list{"master_role"},
+		},
+		{"the master does not move by itself", 1, info(1, func(i *detector.Info) {
+			i.FailoverState = "no-failover"
+		}), nil, nil},
+		{
+			"a full copy", 1, info(2, func(i *detector.Info) { i.SyncInProgress = true }),
+			list{"syncing"},
+			list{"syncing"},
+		},
 		{"online", 1, listed("online", 1000), nil, nil},
 		{"not online", 1, listed("wait_bgsave", 0), nil, list{"no_good_replica"}},
 		{"lags by the bound", 1, info(1, func(i *detector.Info) { i.Offset += 64 << 20 }), nil, nil},
@@ -109,7 +144,10 @@ func TestBlockers(t *testing.T) {
 			info(2, func(i *detector.Info) { i.Saving = true })(s)
 		}, nil, list{"no_good_replica"}},
 		{"the master saves", 1, info(1, func(i *detector.Info) { i.Saving, i.Rewriting = true, true }), nil, nil},
-		{"the master has begun another history", 1, info(1, func(i *detector.Info) { i.ReplID = foreignID }), nil, list{"lineage"}},
+		{
+			"the master has begun another history", 1, info(1, func(i *detector.Info) { i.ReplID = foreignID }), nil,
+			list{"lineage"},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScene(t, c.replicas)
@@ -140,7 +178,12 @@ func TestCheckQuorum(t *testing.T) {
 		ok           bool
 		text         string
 	}{
-		{"a", "a", []string{"a", "b", "c", "stranger"}, true, "3 usable Sentinels. Quorum and failover authorization can be reached"},
+		{
+			"a", "a",
+			[]string{"a", "b", "c", "stranger"},
+			true,
+			"3 usable Sentinels. Quorum and failover authorization can be reached",
+		},
 		{"a", "b", nil, true, "2 usable Sentinels. Quorum and failover authorization can be reached"},
 		{"a", "a", []string{"a"}, false, "1 usable Sentinels. Not enough available Sentinels to reach the specified quorum for this master. " +
 			"Not enough available Sentinels to reach the majority and authorize a failover"},
@@ -193,8 +236,12 @@ func TestBehind(t *testing.T) {
 		loss      raftfsm.Loss
 	}{
 		{"equal", func(_, _ *detector.Observation) {}, 0, 2000, raftfsm.Loss{Kind: raftfsm.LossLowerBound}},
-		{"behind", func(m, _ *detector.Observation) { m.Info.Offset = 1400 }, 400, 2000, raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 400}},
-		{"ahead of what was read of the master", func(_, r *detector.Observation) { r.Info.Offset = 1100 }, -1, 2000, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
+		{"behind", func(m, _ *detector.Observation) {
+			m.Info.Offset = 1400
+		}, 400, 2000, raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 400}},
+		{"ahead of what was read of the master", func(_, r *detector.Observation) {
+			r.Info.Offset = 1100
+		}, -1, 2000, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
 		{"the master was read later, and is behind", func(m, r *detector.Observation) {
 			r.Info.Offset, m.InfoAt = 1100, m.InfoAt.Add(50*time.Millisecond)
 		}, -1, 2050, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
@@ -233,12 +280,18 @@ func TestBehind(t *testing.T) {
 			m.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "online", Offset: 1000}}
 			r.Info.Offset, r.InfoAt = 900, r.InfoAt.Add(50*time.Millisecond)
 		}, 100, 2000, raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 100}},
-		{"another history", func(m, _ *detector.Observation) { m.Info.ReplID = foreignID }, -1, 2000, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
-		{"the master was never read", func(m, _ *detector.Observation) { m.Info = nil }, -1, 2000, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
+		{"another history", func(m, _ *detector.Observation) {
+			m.Info.ReplID = foreignID
+		}, -1, 2000, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
+		{"the master was never read", func(m, _ *detector.Observation) {
+			m.Info = nil
+		}, -1, 2000, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
 		{"the link is down", func(_, r *detector.Observation) {
 			r.Info.MasterLinkUp, r.Info.MasterLinkDown, r.Info.MasterLastIO = false, 7*time.Second, -1
 		}, 0, 7000, raftfsm.Loss{Kind: raftfsm.LossLowerBound}},
-		{"silence of unknown length", func(_, r *detector.Observation) { r.Info.MasterLastIO = -1 }, 0, -1, raftfsm.Loss{Kind: raftfsm.LossLowerBound}},
+		{"silence of unknown length", func(_, r *detector.Observation) {
+			r.Info.MasterLastIO = -1
+		}, 0, -1, raftfsm.Loss{Kind: raftfsm.LossLowerBound}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for _, level := range []uint32{2, raftfsm.Level} {
@@ -253,8 +306,10 @@ func TestBehind(t *testing.T) {
 				}
 				v := s.view()
 				e := failover.Explain(v)
-				if got := e.Choice.Candidates[0]; got.BehindBytes != c.bytes || got.BehindMs != c.ms || e.Loss != c.loss {
-					t.Errorf("%d bytes and %d ms behind, lost %v; want %d, %d, %v", got.BehindBytes, got.BehindMs, e.Loss, c.bytes, c.ms, c.loss)
+				if got := e.Choice.Candidates[0]; got.BehindBytes != c.bytes || got.BehindMs != c.ms ||
+					e.Loss != c.loss {
+					t.Errorf("%d bytes and %d ms behind, lost %v; want %d, %d, %v", got.BehindBytes, got.BehindMs,
+						e.Loss, c.bytes, c.ms, c.loss)
 				}
 				want := [2]int64{c.bytes, c.ms}
 				if level < 3 {
@@ -282,8 +337,10 @@ func TestGlance(t *testing.T) {
 		looked := failover.Explain(v)
 		v.AllowOldInfo = true
 		glanced := failover.Explain(v)
-		if len(looked.Failover) != c.explain || len(glanced.Failover) != c.glance || glanced.MasterAgeMs != c.age.Milliseconds() {
-			t.Errorf("after %s: %v, at a glance %v; want %d and %d", c.age, looked.Failover, glanced.Failover, c.explain, c.glance)
+		if len(looked.Failover) != c.explain || len(glanced.Failover) != c.glance ||
+			glanced.MasterAgeMs != c.age.Milliseconds() {
+			t.Errorf("after %s: %v, at a glance %v; want %d and %d", c.age, looked.Failover, glanced.Failover,
+				c.explain, c.glance)
 		}
 	}
 }

@@ -29,23 +29,33 @@ func TestAnAddressIsNotAnIdentity(t *testing.T) {
 		change func(i *detector.Info)
 		want   string // the step: maintenance, repoint or nothing
 	}{
-		{"a replica of another master of this cluster", func(i *detector.Info) { i.MasterHost = "10.0.0.9" }, "maintenance"},
+		{"a replica of another master of this cluster", func(i *detector.Info) {
+			i.MasterHost = "10.0.0.9"
+		}, "maintenance"},
 		{"one that copies its data", func(i *detector.Info) {
 			i.MasterHost, i.MasterLinkUp, i.SyncInProgress, i.MasterLinkDown = "10.0.0.9", false, true, -1
 		}, "maintenance"},
-		{"one that has not reached it yet", func(i *detector.Info) { i.MasterHost, i.MasterLinkUp, i.MasterLinkDown = "10.0.0.9", false, -1 }, "maintenance"},
+		{"one that has not reached it yet", func(i *detector.Info) {
+			i.MasterHost, i.MasterLinkUp, i.MasterLinkDown = "10.0.0.9", false, -1
+		}, "maintenance"},
 		{"a replica of a stranger", func(i *detector.Info) { i.MasterHost = "10.9.9.9" }, "maintenance"},
 		{"one that copies a stranger's data", func(i *detector.Info) {
 			i.MasterHost, i.MasterLinkUp, i.SyncInProgress, i.MasterLinkDown = "10.9.9.9", false, true, -1
 		}, "nothing"},
-		{"one that has just begun", func(i *detector.Info) { i.MasterHost, i.MasterLinkUp, i.MasterLinkDown = "redis-9", false, -1 }, "nothing"},
+		{"one that has just begun", func(i *detector.Info) {
+			i.MasterHost, i.MasterLinkUp, i.MasterLinkDown = "redis-9", false, -1
+		}, "nothing"},
 		{"one that looks for a master that is gone", func(i *detector.Info) {
 			i.MasterHost, i.MasterLinkUp, i.MasterLinkDown, i.Uptime = "redis-9", false, -1, time.Minute
 		}, "repoint"},
 		{"the same process", func(i *detector.Info) { i.RunID, i.MasterHost = "run-2", "10.0.0.9" }, "repoint"},
 		{"a replica of a sibling", func(i *detector.Info) { i.MasterHost = "10.0.0.3" }, "repoint"},
-		{"a replica of a sibling by name", func(i *detector.Info) { i.MasterHost, i.ReplID = "redis-3", lone }, "repoint"},
-		{"a master", func(i *detector.Info) { i.Role, i.MasterHost, i.MasterLinkUp = raftfsm.RoleMaster, "", false }, "repoint"},
+		{"a replica of a sibling by name", func(i *detector.Info) {
+			i.MasterHost, i.ReplID = "redis-3", lone
+		}, "repoint"},
+		{"a master", func(i *detector.Info) {
+			i.Role, i.MasterHost, i.MasterLinkUp = raftfsm.RoleMaster, "", false
+		}, "repoint"},
 	} {
 		for _, committed := range []bool{false, true} {
 			t.Run(c.name, func(t *testing.T) {
@@ -59,7 +69,10 @@ func TestAnAddressIsNotAnIdentity(t *testing.T) {
 				c.change(i)
 				s.see(addr(2), func(o *detector.Observation) { o.Info = i })
 				if committed {
-					s.factOf(&raftlogv1.InstanceFacts{Address: addr(2).Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, SecondOffset: -1, SyncedReplId: replID})
+					s.factOf(&raftlogv1.InstanceFacts{
+						Address: addr(2).Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, SecondOffset: -1,
+						SyncedReplId: replID,
+					})
 					if i.Role == raftfsm.RoleReplica { // otherwise an operator has to choose
 						s.newLeader()
 					}
@@ -72,7 +85,8 @@ func TestAnAddressIsNotAnIdentity(t *testing.T) {
 					}
 				case steps.BeginMaintenance:
 					got = "maintenance"
-					if want := "a different Redis process now runs at its address and replicates from " + i.MasterHost + ":6379, which is outside group m"; step.Instance != addr(2) || step.Reason != want {
+					if want := "a different Redis process now runs at its address and replicates from " + i.MasterHost +
+						":6379, which is outside group m"; step.Instance != addr(2) || step.Reason != want {
 						t.Errorf("got %+v; want it for %s: %q", step, addr(2), want)
 					}
 				default:
@@ -94,16 +108,24 @@ func TestAMastersAddressIsSomebodyElses(t *testing.T) {
 		s.other()
 		s.next()
 		s.see(addr(1), func(o *detector.Observation) {
-			o.Info = &detector.Info{RunID: "new-1", Role: raftfsm.RoleReplica, ReplID: foreignID, SecondOffset: -1, Offset: 7000, MasterHost: "10.0.0.9", MasterPort: 6379, MasterLinkDown: time.Minute}
+			o.Info = &detector.Info{
+				RunID: "new-1", Role: raftfsm.RoleReplica, ReplID: foreignID, SecondOffset: -1, Offset: 7000,
+				MasterHost: "10.0.0.9", MasterPort: 6379, MasterLinkDown: time.Minute,
+			}
 		})
-		s.factOf(&raftlogv1.InstanceFacts{Address: addr(1).Proto(), RunId: "new-1", Role: raftfsm.RoleReplica, ReplId: foreignID, SecondOffset: -1, SyncedReplId: foreignID})
+		s.factOf(&raftlogv1.InstanceFacts{
+			Address: addr(1).Proto(), RunId: "new-1", Role: raftfsm.RoleReplica, ReplId: foreignID, SecondOffset: -1,
+			SyncedReplId: foreignID,
+		})
 		for range 4 {
 			s.next()
 			s.pass(time.Second)
 		}
 		switch step := s.next().(type) {
 		case steps.Begin:
-			if replicas == 0 || step.To != addr(2) || !strings.Contains(step.Reason, "a different Redis process now runs at 10.0.0.1:6379 and is a replica of 10.0.0.9:6379") {
+			if replicas == 0 || step.To != addr(2) ||
+				!strings.Contains(step.Reason,
+					"a different Redis process now runs at 10.0.0.1:6379 and is a replica of 10.0.0.9:6379") {
 				t.Errorf("%d replicas: got %+v; want a failover to the replica, and why", replicas, step)
 			}
 		case steps.Measure:

@@ -31,31 +31,67 @@ func TestAMasterThatLostItsData(t *testing.T) {
 		replaced         bool
 	}{
 		{name: "a new node sees that no key is left", newNode: true, replaced: true},
-		{name: "a new node sees that no key is left, and no replica is older", newNode: true, replicas: func(i *detector.Info) { i.Uptime = 0 }, replaced: true},
+		{
+			name: "a new node sees that no key is left, and no replica is older", newNode: true,
+			replicas: func(i *detector.Info) { i.Uptime = 0 }, replaced: true,
+		},
 		{name: "it was written to since", master: func(i *detector.Info) { i.Keys, i.Written = 3, 3 }, replaced: true},
 		{
 			name: "it has loaded nothing, and as many keys were written since", replaced: true,
-			master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched, i.LoadedNothing = 1000, 1000, false, true },
+			master: func(i *detector.Info) {
+				i.Keys, i.Written, i.Untouched, i.LoadedNothing = 1000, 1000, false, true
+			},
 		},
 		{
 			name: "a new node sees that it has loaded nothing, and was written to", newNode: true, replaced: true,
-			master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched, i.LoadedNothing = 1000, 1000, false, true },
+			master: func(i *detector.Info) {
+				i.Keys, i.Written, i.Untouched, i.LoadedNothing = 1000, 1000, false, true
+			},
 		},
-		{name: "it has as many keys, and may have loaded them", master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched = 1000, 1000, false }},
-		{name: "it has as many keys, and a tenth of the data", master: sized(1<<20, func(*detector.Info) {}), replicas: large, replaced: true},
-		{name: "its append-only file is new, with a tenth of the data", master: sized(1<<20, newAOF), replicas: large, replaced: true},
-		{name: "a new node sees a tenth of the data", newNode: true, master: sized(1<<20, newAOF), replicas: large, replaced: true},
+		{name: "it has as many keys, and may have loaded them", master: func(i *detector.Info) {
+			i.Keys, i.Written, i.Untouched = 1000, 1000, false
+		}},
+		{
+			name: "it has as many keys, and a tenth of the data", master: sized(1<<20, func(*detector.Info) {}),
+			replicas: large, replaced: true,
+		},
+		{
+			name: "its append-only file is new, with a tenth of the data", master: sized(1<<20, newAOF),
+			replicas: large, replaced: true,
+		},
+		{
+			name: "a new node sees a tenth of the data", newNode: true, master: sized(1<<20, newAOF), replicas: large,
+			replaced: true,
+		},
 		{name: "a new node sees all data", newNode: true, master: sized(9<<20, newAOF), replicas: large},
-		{name: "its append-only file is new, and it was written to since", master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched = 3, 3, false; newAOF(i) }, replaced: true},
+		{name: "its append-only file is new, and it was written to since", master: func(i *detector.Info) {
+			i.Keys, i.Written, i.Untouched = 3, 3, false
+			newAOF(i)
+		}, replaced: true},
 		{name: "its append-only file seems new, with all data", master: sized(9<<20, newAOF), replicas: large},
-		{name: "its data takes less memory once it was loaded", master: sized(1<<20, func(i *detector.Info) { i.AOF = true }), replicas: large},
+		{
+			name:   "its data takes less memory once it was loaded",
+			master: sized(1<<20, func(i *detector.Info) { i.AOF = true }), replicas: large,
+		},
 		{name: "its size is not known", master: sized(0, newAOF), replicas: large},
-		{name: "both have little data", master: sized(50<<10, newAOF), replicas: func(i *detector.Info) { i.Size = 900 << 10 }},
-		{name: "a large key may have run out", master: func(i *detector.Info) { i.Keys, i.AOF, i.Size = 999, true, 1<<20 }, replicas: func(i *detector.Info) { i.Size, i.Expiring = 10<<20, 1 }},
-		{name: "its file is complete", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 1001 }},
-		{name: "its dump is of a history before that of the replicas", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 400, foreignID, 9000 }, replaced: true},
-		{name: "its dump is from before it had replicas", master: func(i *detector.Info) { i.Keys, i.Version = 400, "7.0.0" }, replaced: true},
-		{name: "its dump is of another history, with as many keys", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, foreignID, 9000 }, replaced: true},
+		{name: "both have little data", master: sized(50<<10, newAOF), replicas: func(i *detector.Info) {
+			i.Size = 900 << 10
+		}},
+		{name: "a large key may have run out", master: func(i *detector.Info) {
+			i.Keys, i.AOF, i.Size = 999, true, 1<<20
+		}, replicas: func(i *detector.Info) { i.Size, i.Expiring = 10<<20, 1 }},
+		{name: "its file is complete", master: func(i *detector.Info) {
+			i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 1001
+		}},
+		{name: "its dump is of a history before that of the replicas", master: func(i *detector.Info) {
+			i.Keys, i.ReplID2, i.SecondOffset = 400, foreignID, 9000
+		}, replaced: true},
+		{name: "its dump is from before it had replicas", master: func(i *detector.Info) {
+			i.Keys, i.Version = 400, "7.0.0"
+		}, replaced: true},
+		{name: "its dump is of another history, with as many keys", master: func(i *detector.Info) {
+			i.Keys, i.ReplID2, i.SecondOffset = 1000, foreignID, 9000
+		}, replaced: true},
 		{
 			name: "its dump is of another history, and the replicas were disconnected", replicas: disconnected,
 			master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 400, foreignID, 9000 },
@@ -64,19 +100,41 @@ func TestAMasterThatLostItsData(t *testing.T) {
 			name: "its dump is behind replicas that were disconnected", replicas: disconnected, replaced: true,
 			master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 1000 },
 		},
-		{name: "an old Redis does not say of which history its dump is", master: func(i *detector.Info) { i.Keys, i.Version = 400, "6.2.0" }, replaced: true},
-		{name: "its append-only file does not say it, either", master: func(i *detector.Info) { i.Keys, i.Version, i.AOF = 400, "7.0.0", true }, replaced: true},
-		{name: "its append-only file has 100 keys and 10% less", master: func(i *detector.Info) { i.Keys, i.AOF = 900, true }, replaced: true},
+		{name: "an old Redis does not say of which history its dump is", master: func(i *detector.Info) {
+			i.Keys, i.Version = 400, "6.2.0"
+		}, replaced: true},
+		{name: "its append-only file does not say it, either", master: func(i *detector.Info) {
+			i.Keys, i.Version, i.AOF = 400, "7.0.0", true
+		}, replaced: true},
+		{name: "its append-only file has 100 keys and 10% less", master: func(i *detector.Info) {
+			i.Keys, i.AOF = 900, true
+		}, replaced: true},
 		{name: "its append-only file has 99 keys less", master: func(i *detector.Info) { i.Keys, i.AOF = 901, true }},
-		{name: "its append-only file lacks one large key", master: func(i *detector.Info) { i.Keys, i.AOF, i.Size = 999, true, 1<<20 }, replicas: large, replaced: true},
-		{name: "its append-only file has less than replicas that were disconnected", master: func(i *detector.Info) { i.Keys, i.AOF = 400, true }, replicas: disconnected},
-		{name: "its dump is a little old", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 900, replID, 500 }, replaced: true},
-		{name: "its dump has all keys, and lacks changes of them", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 500 }, replaced: true},
-		{name: "its dump lacks two PINGs", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 973 }, replaced: true},
-		{name: "its dump lacks a key, which took as many bytes", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 999, replID, 973 }, replaced: true},
-		{name: "its append-only file begins with an older dump", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset, i.AOF = 1000, replID, 500, true }},
+		{name: "its append-only file lacks one large key", master: func(i *detector.Info) {
+			i.Keys, i.AOF, i.Size = 999, true, 1<<20
+		}, replicas: large, replaced: true},
+		{name: "its append-only file has less than replicas that were disconnected", master: func(i *detector.Info) {
+			i.Keys, i.AOF = 400, true
+		}, replicas: disconnected},
+		{name: "its dump is a little old", master: func(i *detector.Info) {
+			i.Keys, i.ReplID2, i.SecondOffset = 900, replID, 500
+		}, replaced: true},
+		{name: "its dump has all keys, and lacks changes of them", master: func(i *detector.Info) {
+			i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 500
+		}, replaced: true},
+		{name: "its dump lacks two PINGs", master: func(i *detector.Info) {
+			i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 973
+		}, replaced: true},
+		{name: "its dump lacks a key, which took as many bytes", master: func(i *detector.Info) {
+			i.Keys, i.ReplID2, i.SecondOffset = 999, replID, 973
+		}, replaced: true},
+		{name: "its append-only file begins with an older dump", master: func(i *detector.Info) {
+			i.Keys, i.ReplID2, i.SecondOffset, i.AOF = 1000, replID, 500, true
+		}},
 		{
-			name: "keys ran out meanwhile", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 0, replID, 1001 },
+			name: "keys ran out meanwhile", master: func(i *detector.Info) {
+				i.Keys, i.ReplID2, i.SecondOffset = 0, replID, 1001
+			},
 			replicas: func(i *detector.Info) { i.Expiring = 1000 },
 		},
 		{
@@ -91,12 +149,16 @@ func TestAMasterThatLostItsData(t *testing.T) {
 			name: "an old Redis has loaded its file, and keys ran out", master: func(i *detector.Info) { i.Keys = 100 },
 			replicas: func(i *detector.Info) { i.Expiring = 900 },
 		},
-		{name: "the replicas were restarted, too", replicas: func(i *detector.Info) { i.MasterLinkDown = -1 }, replaced: true},
+		{name: "the replicas were restarted, too", replicas: func(i *detector.Info) {
+			i.MasterLinkDown = -1
+		}, replaced: true},
 		{name: "the replicas had lost the master long before", replicas: disconnected, replaced: true},
 		{name: "a minute has passed", later: time.Minute},
 		{name: "it loads its data", master: func(i *detector.Info) { i.Loading = true }},
 		{name: "the replicas were emptied, too", replicas: func(i *detector.Info) { i.Keys = 0 }},
-		{name: "the copy is under way", replicas: func(i *detector.Info) { i.SyncInProgress, i.Offset = true, 0 }, replaced: true},
+		{name: "the copy is under way", replicas: func(i *detector.Info) {
+			i.SyncInProgress, i.Offset = true, 0
+		}, replaced: true},
 		{name: "a copy is being loaded", replicas: func(i *detector.Info) { i.SyncInProgress, i.Loading = true, true }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -119,7 +181,9 @@ func TestAMasterThatLostItsData(t *testing.T) {
 			}
 			s.now = s.now.Add(time.Millisecond)
 			s.see(addr(1), func(o *detector.Observation) {
-				o.Info = &detector.Info{RunID: "run-9", Role: raftfsm.RoleMaster, ReplID: own, SecondOffset: -1, Untouched: true}
+				o.Info = &detector.Info{
+					RunID: "run-9", Role: raftfsm.RoleMaster, ReplID: own, SecondOffset: -1, Untouched: true,
+				}
 				if c.master != nil {
 					c.master(o.Info)
 				}
@@ -145,7 +209,10 @@ func TestAMasterThatLostItsData(t *testing.T) {
 				return
 			}
 			i := s.obs[addr(1)].Info // its facts are committed in the meantime
-			s.factOf(&raftlogv1.InstanceFacts{Address: addr(1).Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset})
+			s.factOf(&raftlogv1.InstanceFacts{
+				Address: addr(1).Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2,
+				SecondOffset: i.SecondOffset,
+			})
 			if again, begins := s.next().(steps.Begin); !begins || again.To != b.To {
 				t.Errorf("once the new ids are committed: %#v, want a failover to %s", s.next(), b.To)
 			}

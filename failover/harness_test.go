@@ -44,7 +44,9 @@ func newScene(t testing.TB, replicas int, kv ...string) *scene {
 		s.fact(addr(n), raftfsm.RoleReplica, replID, replID)
 		s.see(addr(n), func(o *detector.Observation) { o.Info = replicaInfo() })
 	}
-	s.v = observed.View{Self: "a", Renewed: map[string]bool{"a": true, "b": true, "c": true}, Reachable: []string{"a", "b", "c"}}
+	s.v = observed.View{
+		Self: "a", Renewed: map[string]bool{"a": true, "b": true, "c": true}, Reachable: []string{"a", "b", "c"},
+	}
 	return s
 }
 
@@ -56,9 +58,15 @@ func newNodes(t testing.TB) *scene {
 		servers = append(servers, raftfsm.Server{ID: id, Voter: true})
 	}
 	s.st = raftfsm.ApplyServers(s.st, 1, servers)
-	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c", ClusterName: "t"}}})
+	s.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c", ClusterName: "t"}},
+	})
 	for _, id := range []string{"a", "b", "c"} {
-		s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level}}})
+		s.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_RegisterNode{
+				RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level},
+			},
+		})
 	}
 	return s
 }
@@ -87,12 +95,15 @@ func (s *scene) monitor(master raftfsm.Addr, kv ...string) {
 }
 
 func masterInfo() *detector.Info {
-	return &detector.Info{RunID: "run-1", Role: raftfsm.RoleMaster, ReplID: replID, SecondOffset: -1, Offset: 1000, Uptime: time.Hour}
+	return &detector.Info{
+		RunID: "run-1", Role: raftfsm.RoleMaster, ReplID: replID, SecondOffset: -1, Offset: 1000, Uptime: time.Hour,
+	}
 }
 
 func replicaInfo() *detector.Info {
 	return &detector.Info{
-		Role: raftfsm.RoleReplica, ReplID: replID, SecondOffset: -1, Offset: 1000, Priority: 100, MasterHost: "10.0.0.1", MasterPort: 6379,
+		Role: raftfsm.RoleReplica, ReplID: replID, SecondOffset: -1, Offset: 1000, Priority: 100,
+		MasterHost: "10.0.0.1", MasterPort: 6379,
 		MasterLinkUp: true,
 	}
 }
@@ -113,7 +124,9 @@ func (s *scene) apply(c *raftlogv1.Command) raftfsm.Result {
 // raise brings the cluster to a feature level.
 func (s *scene) raise(level uint32) {
 	s.t.Helper()
-	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}}})
+	s.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}},
+	})
 }
 
 func (s *scene) master() *raftfsm.Master {
@@ -122,7 +135,9 @@ func (s *scene) master() *raftfsm.Master {
 }
 
 func (s *scene) fact(a raftfsm.Addr, role raftfsm.Role, id, synced string) {
-	s.factOf(&raftlogv1.InstanceFacts{Address: a.Proto(), RunId: "run-" + a.Host[7:], Role: role, ReplId: id, SecondOffset: -1, SyncedReplId: synced})
+	s.factOf(&raftlogv1.InstanceFacts{
+		Address: a.Proto(), RunId: "run-" + a.Host[7:], Role: role, ReplId: id, SecondOffset: -1, SyncedReplId: synced,
+	})
 }
 
 func (s *scene) factOf(f *raftlogv1.InstanceFacts) {
@@ -156,9 +171,20 @@ func (s *scene) down(a raftfsm.Addr, nodes ...string) {
 	s.t.Helper()
 	for _, id := range nodes {
 		n, _ := s.st.Node(id)
-		s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{Node: id, Base: n.ReportBase, Down: []*raftlogv1.Verdict{{
-			Master: "m", Instance: a.Proto(), Generation: s.master().Generation, Cause: raftfsm.CauseTimeout,
-		}}}}})
+		s.apply(
+			&raftlogv1.Command{
+				Op: &raftlogv1.Command_Report{
+					Report: &raftlogv1.Report{Node: id, Base: n.ReportBase, Down: []*raftlogv1.Verdict{
+						{
+							Master:     "m",
+							Instance:   a.Proto(),
+							Generation: s.master().Generation,
+							Cause:      raftfsm.CauseTimeout,
+						},
+					}},
+				},
+			},
+		)
 		if id == "a" {
 			s.see(a, func(o *detector.Observation) {
 				o.Down, o.Cause, o.InfoAt = true, raftfsm.CauseTimeout, s.now.Add(-time.Second)
@@ -171,9 +197,15 @@ func (s *scene) up(a raftfsm.Addr, nodes ...string) {
 	s.t.Helper()
 	for _, id := range nodes {
 		n, _ := s.st.Node(id)
-		s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{Node: id, Base: n.ReportBase, Up: []*raftlogv1.Verdict{{
-			Master: "m", Instance: a.Proto(), Generation: s.master().Generation,
-		}}}}})
+		s.apply(
+			&raftlogv1.Command{
+				Op: &raftlogv1.Command_Report{
+					Report: &raftlogv1.Report{Node: id, Base: n.ReportBase, Up: []*raftlogv1.Verdict{{
+						Master: "m", Instance: a.Proto(), Generation: s.master().Generation,
+					}}},
+				},
+			},
+		)
 		if id == "a" {
 			s.see(a, func(o *detector.Observation) { o.Down = false })
 		}
@@ -225,8 +257,10 @@ func (s *scene) commit(b steps.Begin) *raftfsm.Failover {
 // beginning returns the command that opens a failover.
 func (s *scene) beginning(b steps.Begin) *raftlogv1.Command {
 	c := &raftlogv1.BeginFailover{
-		Master: "m", Generation: b.Generation, OperationId: fmt.Sprint(s.st.Index()), Kind: b.Kind, From: b.From.Proto(),
-		Candidate: b.To.Proto(), Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), LostRunId: b.LostRunID, Reason: b.Reason, OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: b.OldReplID,
+		Master: "m", Generation: b.Generation, OperationId: fmt.Sprint(s.st.Index()), Kind: b.Kind,
+		From:      b.From.Proto(),
+		Candidate: b.To.Proto(), Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), LostRunId: b.LostRunID,
+		Reason: b.Reason, OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: b.OldReplID,
 		DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: b.FirstReason,
 	}
 	for _, x := range b.Candidates {
@@ -264,7 +298,10 @@ func (s *scene) newLeader() {
 // promoted makes an instance a master that left the group's history at an offset.
 func (s *scene) promoted(a raftfsm.Addr, second int64) {
 	s.see(a, func(o *detector.Observation) {
-		o.Info = &detector.Info{RunID: "run-" + a.Host[7:], Role: raftfsm.RoleMaster, ReplID: "b" + replID[1:], ReplID2: replID, SecondOffset: second, Offset: second}
+		o.Info = &detector.Info{
+			RunID: "run-" + a.Host[7:], Role: raftfsm.RoleMaster, ReplID: "b" + replID[1:], ReplID2: replID,
+			SecondOffset: second, Offset: second,
+		}
 	})
 }
 
@@ -274,8 +311,10 @@ func (s *scene) switched() {
 	f := s.master().Failover
 	i := s.obs[f.To].Info
 	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-		Master: "m", Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Offset: i.Offset, Promoted: &raftlogv1.InstanceFacts{
-			Address: f.To.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset, SyncedReplId: replID,
+		Master: "m", Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Offset: i.Offset,
+		Promoted: &raftlogv1.InstanceFacts{
+			Address: f.To.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2,
+			SecondOffset: i.SecondOffset, SyncedReplId: replID,
 		},
 	}}})
 	s.v.Memory.Follow.SavedEpoch = f.Epoch

@@ -71,7 +71,13 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.UnpauseWrites:
 		c.v.Memory.WritePause = observed.WritePause{}
 	case steps.Guess:
-		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Guess{Guess: &raftlogv1.Guess{Master: m.Name, Generation: m.Generation, Chosen: step.Chosen.Proto(), Keys: step.Keys}}})
+		c.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Guess{
+				Guess: &raftlogv1.Guess{
+					Master: m.Name, Generation: m.Generation, Chosen: step.Chosen.Proto(), Keys: step.Keys,
+				},
+			},
+		})
 		c.logf("%s is chosen by a guess: %s", step.Chosen, c.lastEvent().Detail)
 	case steps.Record:
 		for _, a := range step.Following {
@@ -99,7 +105,9 @@ func (c *cluster) perform(step steps.Step) {
 		c.refreshInfo(r.addr)
 	case steps.EndPause:
 		c.logf("the pause is over")
-		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: m.Name, UntilMs: step.UntilMs}}})
+		c.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: m.Name, UntilMs: step.UntilMs}},
+		})
 	case steps.BeginMaintenance:
 		c.logf("%s is left alone: %s", step.Instance, step.Reason)
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
@@ -116,7 +124,9 @@ func (c *cluster) perform(step steps.Step) {
 		}
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Await{Await: step.Await.Proto(m)}})
 	case steps.Confirm:
-		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}}})
+		c.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}},
+		})
 	case steps.Verify:
 		c.find()
 	case steps.Transfer:
@@ -162,8 +172,10 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 			c.stepDown(v, f, old, r)
 		}
 	}
-	if old := c.server(f.From); f.LostRunID != "" && f.LostRunID == old.runID && r.keys < old.keys-old.written && old.keysUnknownTo(&r.data, c.now) > old.written && !r.flushed {
-		c.t.Fatalf("%s has %d keys, and is to save the data of %s, which has loaded %d", r.addr, r.keys, old.addr, old.keys-old.written)
+	if old := c.server(f.From); f.LostRunID != "" && f.LostRunID == old.runID && r.keys < old.keys-old.written &&
+		old.keysUnknownTo(&r.data, c.now) > old.written && !r.flushed {
+		c.t.Fatalf("%s has %d keys, and is to save the data of %s, which has loaded %d", r.addr, r.keys, old.addr,
+			old.keys-old.written)
 	}
 	r.promote()
 	if c.interrupted(promoted) {
@@ -289,8 +301,10 @@ func (c *cluster) switchTo(f *raftfsm.Failover, r *redis) {
 		branch = b.Proto()
 	}
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-		Branch: branch, Steps: steps, Master: "m", Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Offset: i.Offset, Promoted: &raftlogv1.InstanceFacts{
-			Address: f.To.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset, SyncedReplId: was.SyncedReplID,
+		Branch: branch, Steps: steps, Master: "m", Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(),
+		Offset: i.Offset, Promoted: &raftlogv1.InstanceFacts{
+			Address: f.To.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2,
+			SecondOffset: i.SecondOffset, SyncedReplId: was.SyncedReplID,
 		},
 	}}})
 	c.refreshInfo(f.From, f.To)
@@ -305,7 +319,8 @@ func (c *cluster) end(e steps.End) {
 	}
 	c.logf("the failover has %s: %s%s", outcomes[e.Outcome], e.Reason, lost)
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
-		Master: "m", Epoch: e.Epoch, Outcome: e.Outcome, Reason: e.Reason, Loss: &raftlogv1.Loss{Kind: e.Loss.Kind, Bytes: e.Loss.Bytes},
+		Master: "m", Epoch: e.Epoch, Outcome: e.Outcome, Reason: e.Reason,
+		Loss: &raftlogv1.Loss{Kind: e.Loss.Kind, Bytes: e.Loss.Bytes},
 	}}})
 }
 
@@ -346,7 +361,10 @@ func (c *cluster) repoint(a steps.Follow) {
 			lost = fmt.Sprintf("; its writes from offset %d to %d are kept in a file", from, was.Offset)
 		}
 	}
-	correct := &raftlogv1.Correct{Master: "m", Generation: m.Generation, Instance: a.Addr.Proto(), Kind: raftfsm.CorrectionRepointed, Taken: taken}
+	correct := &raftlogv1.Correct{
+		Master: "m", Generation: m.Generation, Instance: a.Addr.Proto(),
+		Kind: raftfsm.CorrectionRepointed, Taken: taken,
+	}
 	switch {
 	case a.Demote && f != nil && f == m.Failover:
 		c.v.Memory.Follow.OldMaster = was
@@ -355,7 +373,8 @@ func (c *cluster) repoint(a steps.Follow) {
 		promoted, _ := m.Instance(f.To)
 		loss := lineage.Loss(f, promoted, was)
 		lost += describeLoss(loss)
-		correct.Kind, correct.Epoch, correct.Loss = raftfsm.CorrectionDemoted, f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
+		correct.Kind, correct.Epoch, correct.Loss = raftfsm.CorrectionDemoted, f.Epoch,
+			&raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
 		c.try(&raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: correct}})
 	case m.Failover == nil:
 		c.try(&raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: correct}})
@@ -398,9 +417,11 @@ func (c *cluster) lastEvent() (last raftfsm.Event) {
 func (c *cluster) lead(r, master *redis) {
 	in, _ := c.master().Instance(r.addr)
 	if in.Waiver == raftfsm.WaiverNone && topology.QuarantineEnabled(c.view()) && c.isLastBetterCopy(r, master) {
-		c.t.Fatalf("%s has the last copy of %d keys that %s never had, and is told to follow it", r.addr, r.keysUnknownTo(&master.data, c.now), master.addr)
+		c.t.Fatalf("%s has the last copy of %d keys that %s never had, and is told to follow it", r.addr,
+			r.keysUnknownTo(&master.data, c.now), master.addr)
 	}
-	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen && in.Waiver != raftfsm.WaiverDiscarded && !c.hasQuarantinedCopy(r) {
+	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen &&
+		in.Waiver != raftfsm.WaiverDiscarded && !c.hasQuarantinedCopy(r) {
 		c.t.Fatalf("%s has %d keys, and is told to follow %s, which has none", r.addr, r.keys, master.addr)
 	}
 	r.follow(master.addr)
@@ -487,7 +508,8 @@ func (c *cluster) limit(step steps.Step) {
 	case steps.ReadLimits:
 		for _, a := range step.Instances {
 			if r, ok := c.reach(a); ok {
-				f.Found = append(f.Found, &raftlogv1.WriteLimits{Instance: a.Proto(), ToWrite: r.limits.ToWrite, MaxLag: r.limits.MaxLag})
+				f.Found = append(f.Found,
+					&raftlogv1.WriteLimits{Instance: a.Proto(), ToWrite: r.limits.ToWrite, MaxLag: r.limits.MaxLag})
 			} else {
 				again(a)
 			}

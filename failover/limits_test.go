@@ -24,9 +24,13 @@ func TestWhoCountsForTheFence(t *testing.T) {
 	}{
 		{"all is well", func(*scene, *detector.Info) {}, nil},
 		{"one is gone", func(_ *scene, m *detector.Info) { m.Replicas = m.Replicas[1:] }, []raftfsm.Addr{third}},
-		{"one is silent", func(_ *scene, m *detector.Info) { m.Replicas[0].Lag = 3 * time.Second }, []raftfsm.Addr{third}},
+		{"one is silent", func(_ *scene, m *detector.Info) {
+			m.Replicas[0].Lag = 3 * time.Second
+		}, []raftfsm.Addr{third}},
 		{"one copies", func(_ *scene, m *detector.Info) { m.Replicas[0].State = "wait_bgsave" }, []raftfsm.Addr{third}},
-		{"one has come", func(_ *scene, m *detector.Info) { m.Replicas = append(m.Replicas, online(fourth)) }, []raftfsm.Addr{second, third, fourth}},
+		{"one has come", func(_ *scene, m *detector.Info) {
+			m.Replicas = append(m.Replicas, online(fourth))
+		}, []raftfsm.Addr{second, third, fourth}},
 		{"one has come, and lags", func(_ *scene, m *detector.Info) {
 			m.Replicas = append(m.Replicas, online(fourth))
 			m.Replicas[2].Lag = 2 * time.Second
@@ -44,7 +48,11 @@ func TestWhoCountsForTheFence(t *testing.T) {
 		}, []raftfsm.Addr{third}},
 		{"most nodes do not reach the master", func(s *scene, m *detector.Info) {
 			m.Replicas = m.Replicas[1:]
-			s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "3"}}}}})
+			s.apply(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Set{
+					Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "3"}}},
+				},
+			})
 			s.down(addr(1), "b", "c")
 		}, nil},
 	} {
@@ -58,14 +66,17 @@ func TestWhoCountsForTheFence(t *testing.T) {
 			c.change(s, info)
 			s.see(addr(1), func(o *detector.Observation) { o.Info = info })
 			v := s.view()
-			v.Memory.Fence.Applied = observed.AppliedLimits{RunID: info.RunID, WriteLimits: raftfsm.WriteLimits{ToWrite: 2, MaxLag: 4}, At: v.Now}
+			v.Memory.Fence.Applied = observed.AppliedLimits{
+				RunID: info.RunID, WriteLimits: raftfsm.WriteLimits{ToWrite: 2, MaxLag: 4}, At: v.Now,
+			}
 			v.Memory.Fence.LagSince = v.Now.Add(-time.Second) // applies to the replicas that lag
 			v.Memory.Fence.HasOwnLimits = map[raftfsm.Addr]bool{second: true, third: true, fourth: true}
 			step, wanted := failover.Next(v).(steps.LimitWrites)
 			if wanted != (c.want != nil) {
 				t.Fatalf("got %#v; want %v to count", failover.Next(v), c.want)
 			}
-			if wanted && (!slices.Equal(step.Fence.Replicas, c.want) || int(step.Limits.ToWrite) != len(c.want) || step.Limits.MaxLag != 4) {
+			if wanted && (!slices.Equal(step.Fence.Replicas, c.want) || int(step.Limits.ToWrite) != len(c.want) ||
+				step.Limits.MaxLag != 4) {
 				t.Errorf("got %v with %+v; want %v", step.Fence.Replicas, step.Limits, c.want)
 			}
 		})
@@ -80,7 +91,10 @@ func online(a raftfsm.Addr) detector.ReplicaLine {
 func (s *scene) fence(replicas ...raftfsm.Addr) {
 	s.t.Helper()
 	s.apply(&raftlogv1.Command{
-		Header: &raftlogv1.Header{Level: 7}, Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "fence", Value: "on"}}}},
+		Header: &raftlogv1.Header{Level: 7},
+		Op: &raftlogv1.Command_Set{
+			Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "fence", Value: "on"}}},
+		},
 	})
 	c := &raftlogv1.Fence{Master: "m", Generation: s.master().Generation, On: true}
 	for _, a := range replicas {

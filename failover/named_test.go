@@ -23,9 +23,13 @@ func TestNamedReplica(t *testing.T) {
 		{"all is well", func(*detector.Observation) {}, "", false},
 		{"another history", func(o *detector.Observation) { o.Info.ReplID = foreignID }, "", true},
 		{"restarted with an append-only file of unknown age", func(o *detector.Observation) {
-			o.Info.ReplID, o.Info.Offset, o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.AOF = foreignID, 1, false, -1, false
+			o.Info.ReplID, o.Info.Offset, o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.AOF = foreignID, 1,
+				false, -1, false
 		}, "", true},
-		{"it follows somebody else", func(o *detector.Observation) { o.Info.MasterHost = "10.9.9.9"; o.Info.ReplID = foreignID }, "", true},
+		{"it follows somebody else", func(o *detector.Observation) {
+			o.Info.MasterHost = "10.9.9.9"
+			o.Info.ReplID = foreignID
+		}, "", true},
 		{"a copy that did not end", func(o *detector.Observation) {
 			o.Info.Offset, o.Info.MasterLinkUp, o.Info.MasterLinkDown = 0, false, time.Second
 		}, candidates.RejectNeverSynced, false},
@@ -40,7 +44,8 @@ func TestNamedReplica(t *testing.T) {
 					got = x
 				}
 			}
-			if refused := c.code != ""; sel.OK == refused || refused && got.Rejection != c.code && got.Rejection != candidates.RejectNotAsked || (got.Detail != "") != (c.warns || refused) {
+			if refused := c.code != ""; sel.OK == refused || refused && got.Rejection != c.code &&
+				got.Rejection != candidates.RejectNotAsked || (got.Detail != "") != (c.warns || refused) {
 				t.Fatalf("%+v, want %q", got, c.code)
 			}
 			if c.code == "" {

@@ -25,7 +25,8 @@ func is[T steps.Step](t *testing.T, got steps.Step) T {
 func TestVotesOfNonVotersDoNotCount(t *testing.T) {
 	s := newScene(t, 1)
 	s.down(addr(1), "a", "b")
-	s.st = raftfsm.ApplyServers(s.st, s.st.Index()+1, []raftfsm.Server{{ID: "a", Voter: true}, {ID: "b"}, {ID: "c", Voter: true}})
+	s.st = raftfsm.ApplyServers(s.st, s.st.Index()+1,
+		[]raftfsm.Server{{ID: "a", Voter: true}, {ID: "b"}, {ID: "c", Voter: true}})
 	if step, ok := s.next().(steps.Begin); ok {
 		t.Errorf("got %+v; want no failover yet", step)
 	}
@@ -62,9 +63,20 @@ func TestReconcileLeavesAlone(t *testing.T) {
 		{"a rejected password of the master", func(s *scene) {
 			at("10.9.9.9", true, foreignID)(s)
 			n, _ := s.st.Node("b")
-			s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{Node: "b", Base: n.ReportBase, Down: []*raftlogv1.Verdict{{
-				Master: "m", Instance: addr(1).Proto(), Generation: s.master().Generation, Cause: raftfsm.CauseAuth,
-			}}}}})
+			s.apply(
+				&raftlogv1.Command{
+					Op: &raftlogv1.Command_Report{
+						Report: &raftlogv1.Report{Node: "b", Base: n.ReportBase, Down: []*raftlogv1.Verdict{
+							{
+								Master:     "m",
+								Instance:   addr(1).Proto(),
+								Generation: s.master().Generation,
+								Cause:      raftfsm.CauseAuth,
+							},
+						}},
+					},
+				},
+			)
 		}, ""},
 		{"the master's own process at another address", func(s *scene) {
 			at("10.9.9.9", true, foreignID)(s)
@@ -121,7 +133,8 @@ func TestSecondFailoverRepointsAtOnce(t *testing.T) {
 	s.promoted(addr(3), 1002)
 	s.switched()
 	s.see(addr(2), func(o *detector.Observation) { // it is back, and resyncing
-		o.Down, o.Info.Role, o.Info.MasterHost, o.Info.MasterLinkUp, o.Info.SyncInProgress = false, raftfsm.RoleReplica, "10.0.0.3", false, true
+		o.Down, o.Info.Role, o.Info.MasterHost, o.Info.MasterLinkUp, o.Info.SyncInProgress = false, raftfsm.RoleReplica,
+			"10.0.0.3", false, true
 	})
 	if r := is[steps.Repoint](t, s.next()); len(r.Actions) != 1 || r.Actions[0].Addr != addr(4) {
 		t.Errorf("got %+v; want %s alone repointed", r, addr(4))
@@ -143,8 +156,14 @@ func TestLoss(t *testing.T) {
 		{"as last seen", f, nil, raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 500}},
 		{"its process survived", f, old(17500, replID), raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: 16500}},
 		{"it restarted", f, old(0, "0"+replID[1:]), raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 500}},
-		{"never seen", &raftfsm.Failover{OldOffset: -1, OldReplID: replID}, nil, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
-		{"another history", &raftfsm.Failover{OldOffset: 9, OldReplID: foreignID}, nil, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
+		{
+			"never seen", &raftfsm.Failover{OldOffset: -1, OldReplID: replID}, nil,
+			raftfsm.Loss{Kind: raftfsm.LossUnknown},
+		},
+		{
+			"another history", &raftfsm.Failover{OldOffset: 9, OldReplID: foreignID}, nil,
+			raftfsm.Loss{Kind: raftfsm.LossUnknown},
+		},
 	}
 	for _, c := range cases {
 		if got := lineage.Loss(c.f, promoted, c.old); got != c.want {

@@ -42,7 +42,8 @@ func (n *node) forget(now time.Time) {
 // infoEvery returns how often an instance of an idle group is read. A new master is read every
 // second for a minute, and a master with max-failover-loss-milliseconds always is.
 func (n *node) infoEvery(a raftfsm.Addr, c *cluster) time.Duration {
-	if turned, ok := n.turned[a]; a == c.master().Address && (ok && c.now.Sub(turned) < time.Minute || c.master().Options.MaxFailoverLoss > 0) {
+	if turned, ok := n.turned[a]; a == c.master().Address &&
+		(ok && c.now.Sub(turned) < time.Minute || c.master().Options.MaxFailoverLoss > 0) {
 		return time.Second
 	}
 	return 10 * time.Second
@@ -85,12 +86,14 @@ func (n *node) probe(r *redis, c *cluster) {
 		o.LastPong = c.now
 	}
 	back := !o.Connected || o.Info == nil || o.Info.RunID != r.runID
-	o.Connected, o.Down, o.Cause, o.LastPingSent, o.LastReply, o.LastAnyReply = true, false, 0, time.Time{}, c.now, c.now
+	o.Connected, o.Down, o.Cause, o.LastPingSent, o.LastReply, o.LastAnyReply = true, false, 0,
+		time.Time{}, c.now, c.now
 	o.Outage = n.tracks[r.addr].Outage()
 	if r.loads(c.now) && n.crashed(r, c) && n.hasSuccessor(o.Outage.Since, c) {
 		o.Down, o.DownSince, o.Cause = true, o.Outage.Since, raftfsm.CauseReboot
 	}
-	if back || n.asked[r.addr] || o.Info.Loading && o.Info.Role == raftfsm.RoleMaster || !o.Info.MasterLinkUp && o.Info.Role == raftfsm.RoleReplica || c.now.Sub(o.InfoAt) >= n.infoEvery(r.addr, c) {
+	if back || n.asked[r.addr] || o.Info.Loading && o.Info.Role == raftfsm.RoleMaster ||
+		!o.Info.MasterLinkUp && o.Info.Role == raftfsm.RoleReplica || c.now.Sub(o.InfoAt) >= n.infoEvery(r.addr, c) {
 		i := r.info(c.servers, c.now)
 		if o.Info == nil || o.Info.Role != i.Role {
 			o.RoleSince = c.now
@@ -125,7 +128,8 @@ func (n *node) track(r *redis, c *cluster) {
 		t = &detector.Track{}
 		n.tracks[r.addr] = t
 	}
-	if known := n.obs[r.addr].Info; known != nil && known.RunID != r.runID && !t.Outage().Ongoing && r.started.After(n.obs[r.addr].LastReply.Add(-time.Nanosecond)) {
+	if known := n.obs[r.addr].Info; known != nil && known.RunID != r.runID && !t.Outage().Ongoing &&
+		r.started.After(n.obs[r.addr].LastReply.Add(-time.Nanosecond)) {
 		t.RecordBreak(r.started, raftfsm.CauseRefused) // it was restarted between two probes
 	}
 	switch {
@@ -158,10 +162,12 @@ func (n *node) crashed(r *redis, c *cluster) bool {
 // hasSuccessor reports whether an in-sync replica can take over, or is taking over.
 func (n *node) hasSuccessor(exited time.Time, c *cluster) bool {
 	m := c.master()
-	return m.Failover != nil && !m.Failover.Switched || slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
-		o := n.obs[in.Addr]
-		return o.Connected && !o.Down && in.Maintenance == nil && in.Quarantine == nil && o.InSyncUntil(exited) && o.Info.Priority > 0
-	})
+	return m.Failover != nil && !m.Failover.Switched ||
+		slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
+			o := n.obs[in.Addr]
+			return o.Connected && !o.Down && in.Maintenance == nil && in.Quarantine == nil && o.InSyncUntil(exited) &&
+				o.Info.Priority > 0
+		})
 }
 
 func later(a, b time.Time) time.Time {
@@ -177,9 +183,13 @@ func (c *cluster) vote(n *node) {
 	known, _ := c.st.Node(n.id)
 	r := &raftlogv1.Report{Node: n.id, Base: known.ReportBase}
 	for _, in := range m.Instances {
-		held := slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Node == n.id && v.Instance == in.Addr })
+		held := slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool {
+			return v.Node == n.id && v.Instance == in.Addr
+		})
 		o := n.obs[in.Addr]
-		report := &raftlogv1.Verdict{Master: m.Name, Instance: in.Addr.Proto(), Generation: m.Generation, Cause: o.Cause}
+		report := &raftlogv1.Verdict{
+			Master: m.Name, Instance: in.Addr.Proto(), Generation: m.Generation, Cause: o.Cause,
+		}
 		switch {
 		case o.Down && !held:
 			r.Down = append(r.Down, report)
@@ -196,7 +206,11 @@ func (c *cluster) vote(n *node) {
 func (c *cluster) expire(n *node) {
 	known, _ := c.st.Node(n.id)
 	if slices.ContainsFunc(c.master().Votes, func(v raftfsm.Vote) bool { return v.Node == n.id }) {
-		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_ExpireReports{ExpireReports: &raftlogv1.ExpireReports{Node: n.id, Base: known.ReportBase}}})
+		c.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_ExpireReports{
+				ExpireReports: &raftlogv1.ExpireReports{Node: n.id, Base: known.ReportBase},
+			},
+		})
 	}
 }
 
@@ -211,12 +225,14 @@ func (c *cluster) state(n *node) {
 		was, member := m.Instance(r.addr)
 		i := n.obs[r.addr].Info
 		head := n.obs[m.Address].Info
-		listed := head != nil && slices.ContainsFunc(head.Replicas, func(l detector.ReplicaLine) bool { return l.Addr == r.addr })
+		listed := head != nil &&
+			slices.ContainsFunc(head.Replicas, func(l detector.ReplicaLine) bool { return l.Addr == r.addr })
 		hearsay := was.Unconfirmed && r.addr != m.Address && !listed && was.Quarantine == nil
 		if hearsay && head != nil && head.Role == raftfsm.RoleMaster {
 			untold := was.ReplID != "" && was.ReplID != m.InstanceRef(m.Address).ReplID
 			// it may not have been repointed yet
-			if !m.Unverified && !m.Restored && !untold && !(i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0) {
+			if !m.Unverified && !m.Restored && !untold &&
+				!(i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0) {
 				facts.Gone = append(facts.Gone, r.addr.Proto())
 			}
 			continue
@@ -229,7 +245,8 @@ func (c *cluster) state(n *node) {
 			continue
 		}
 		now := was
-		now.RunID, now.Role, now.ReplID, now.ReplID2, now.SecondOffset = i.RunID, i.Role, i.ReplID, i.ReplID2, i.SecondOffset
+		now.RunID, now.Role, now.ReplID, now.ReplID2, now.SecondOffset = i.RunID, i.Role, i.ReplID, i.ReplID2,
+			i.SecondOffset
 		if id := n.synced[r.addr]; id != "" && m.IsMasterReplID(id) {
 			now.SyncedReplID = id
 		}
@@ -241,12 +258,14 @@ func (c *cluster) state(n *node) {
 		}
 		if !member || now != was || was.Unconfirmed && (listed || was.Quarantine != nil) {
 			facts.Instances = append(facts.Instances, &raftlogv1.InstanceFacts{
-				Address: r.addr.Proto(), RunId: now.RunID, Role: now.Role, ReplId: now.ReplID, ReplId2: now.ReplID2, SecondOffset: now.SecondOffset,
+				Address: r.addr.Proto(), RunId: now.RunID, Role: now.Role, ReplId: now.ReplID, ReplId2: now.ReplID2,
+				SecondOffset: now.SecondOffset,
 				SyncedReplId: now.SyncedReplID, KeptReplId: now.KeptReplID,
 			})
 		}
 	}
-	if b, missing := n.obs[m.Address].Branch(m.Lineage); missing && n.readAt[m.Address] == m.Revision && c.st.FeatureLevel() >= raftfsm.QuarantineLevel {
+	if b, missing := n.obs[m.Address].Branch(m.Lineage); missing && n.readAt[m.Address] == m.Revision &&
+		c.st.FeatureLevel() >= raftfsm.QuarantineLevel {
 		facts.Branch = b.Proto()
 	}
 	if len(facts.GetInstances())+len(facts.GetGone()) > 0 || facts.GetBranch() != nil {

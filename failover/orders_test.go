@@ -65,7 +65,9 @@ func (c *cluster) until(d time.Duration) int64 {
 
 // submit applies an operator's command, or logs why it is refused.
 func (c *cluster) submit(command *raftlogv1.Command) (accepted bool) {
-	command.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(command), Proposer: "a", ProposedAtMs: c.now.UnixMilli(), Actor: "ada"}
+	command.Header = &raftlogv1.Header{
+		Level: raftfsm.LevelOf(command), Proposer: "a", ProposedAtMs: c.now.UnixMilli(), Actor: "ada",
+	}
 	var res raftfsm.Result
 	if c.st, res = raftfsm.Apply(c.st, c.st.Index()+1, command); res.Code != raftfsm.OK {
 		c.logf("refused: %s", res.Detail)
@@ -74,7 +76,9 @@ func (c *cluster) submit(command *raftlogv1.Command) (accepted bool) {
 }
 
 func (c *cluster) pause(d time.Duration) {
-	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "a new disk", UntilMs: c.until(d)}}})
+	c.submit(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "a new disk", UntilMs: c.until(d)}},
+	})
 }
 
 func (c *cluster) resume(enforce bool) {

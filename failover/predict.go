@@ -34,10 +34,13 @@ func viewWithMasterDown(v observed.View) observed.View {
 	if v.Memory.Master.DownSince.IsZero() {
 		v.Memory.Master.DownSince = down
 	}
-	m.Votes = slices.DeleteFunc(slices.Clone(m.Votes), func(vote raftfsm.Vote) bool { return vote.Instance == m.Address })
+	m.Votes = slices.DeleteFunc(slices.Clone(m.Votes), func(vote raftfsm.Vote) bool {
+		return vote.Instance == m.Address
+	})
 	v.Renewed = map[string]bool{}
 	for _, s := range v.State.Servers() {
-		m.Votes = append(m.Votes, raftfsm.Vote{Instance: m.Address, Node: s.ID, Cause: raftfsm.CauseTimeout, Index: v.LeadershipIndex + 1})
+		m.Votes = append(m.Votes,
+			raftfsm.Vote{Instance: m.Address, Node: s.ID, Cause: raftfsm.CauseTimeout, Index: v.LeadershipIndex + 1})
 		v.Renewed[s.ID] = true
 	}
 	v.Master = &m
@@ -45,7 +48,10 @@ func viewWithMasterDown(v observed.View) observed.View {
 }
 
 // withInstanceDown wraps observe so that it reports one instance as down.
-func withInstanceDown(observe func(raftfsm.Addr) (detector.Observation, bool), instance raftfsm.Addr) func(raftfsm.Addr) (detector.Observation, bool) {
+func withInstanceDown(
+	observe func(raftfsm.Addr) (detector.Observation, bool),
+	instance raftfsm.Addr,
+) func(raftfsm.Addr) (detector.Observation, bool) {
 	return func(a raftfsm.Addr) (detector.Observation, bool) {
 		o, ok := observe(a)
 		if a == instance && !o.Down {
@@ -106,8 +112,21 @@ func predictedBlockers(v observed.View, next steps.Step) []Blocker {
 func waitBlocker(v observed.View) Blocker {
 	best := candidates.Select(v, raftfsm.Addr{}).Best
 	if a := candidates.PlanAwait(viewWithMasterDown(v), best); a != nil && a.UntilMs == 0 {
-		return Blocker{BlockReplication, fmt.Sprintf("replica %s is disconnected from the master and lags by more than max-failover-loss-milliseconds (%d), "+
-			"so only a manual failover can promote it", best, v.Master.Options.MaxFailoverLoss.Milliseconds())}
+		return Blocker{
+			BlockReplication,
+			fmt.Sprintf(
+				"replica %s is disconnected from the master and lags by more than max-failover-loss-milliseconds (%d), "+
+					"so only a manual failover can promote it",
+				best,
+				v.Master.Options.MaxFailoverLoss.Milliseconds(),
+			),
+		}
 	}
-	return Blocker{BlockWaiting, fmt.Sprintf("replica %s is not in sync: if the master failed now, the failover would wait for an instance that may have more data", best)}
+	return Blocker{
+		BlockWaiting,
+		fmt.Sprintf(
+			"replica %s is not in sync: if the master failed now, the failover would wait for an instance that may have more data",
+			best,
+		),
+	}
 }

@@ -100,20 +100,29 @@ func masterBlocker(v observed.View) (Blocker, bool) {
 	case m.IsODown():
 		return Blocker{BlockMasterDown, fmt.Sprintf("master %s is objectively down", m.Address)}, true
 	case seen && o.Down:
-		return Blocker{BlockMasterDown, fmt.Sprintf("master %s does not respond to this node: %s", m.Address, o.DownReason())}, true
+		return Blocker{
+			BlockMasterDown, fmt.Sprintf("master %s does not respond to this node: %s", m.Address, o.DownReason()),
+		}, true
 	case o.AuthRejected:
 		return Blocker{BlockMasterDown, fmt.Sprintf("master %s %s", m.Address, o.RejectionReason())}, true
 	case !seen || o.Info == nil || o.LastReply.IsZero():
-		return Blocker{BlockMasterUnseen, fmt.Sprintf("this node has not received INFO from master %s yet", m.Address)}, true
+		return Blocker{BlockMasterUnseen, fmt.Sprintf("this node has not received INFO from master %s yet", m.Address)},
+			true
 	case age > v.MaxInfoAge():
 		return Blocker{BlockMasterUnseen, fmt.Sprintf("the last INFO from master %s is %d ms old; the limit is %d ms",
 			m.Address, age.Milliseconds(), v.MaxInfoAge().Milliseconds())}, true
 	case o.Info.Role != raftfsm.RoleMaster:
-		return Blocker{BlockMasterRole, fmt.Sprintf("%s reports that it is a %s, not a master", m.Address, raftfsm.RoleName(o.Info.Role))}, true
+		return Blocker{
+			BlockMasterRole,
+			fmt.Sprintf("%s reports that it is a %s, not a master", m.Address, raftfsm.RoleName(o.Info.Role)),
+		}, true
 	case o.Info.Loading || o.Info.AsyncLoading:
 		return Blocker{BlockMasterLoading, fmt.Sprintf("master %s is loading its data", m.Address)}, true
 	case o.Info.FailoverState != "" && o.Info.FailoverState != noFailover:
-		return Blocker{BlockMasterBusy, fmt.Sprintf("master %s is running a FAILOVER command that sentineld did not send: %s", m.Address, o.Info.FailoverState)}, true
+		return Blocker{
+			BlockMasterBusy, fmt.Sprintf("master %s is running a FAILOVER command that sentineld did not send: %s",
+				m.Address, o.Info.FailoverState),
+		}, true
 	}
 	return Blocker{}, false
 }

@@ -38,9 +38,10 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 		return nil
 	}
 	return topology.NextQuarantine(v, func(a raftfsm.Addr) bool {
-		return slices.Contains(lost.Holders, a) && !slices.Contains(lost.Stale, a) && slices.ContainsFunc(sel.Candidates, func(c raftfsm.Candidate) bool {
-			return c.Addr == a && !c.Chosen && c.Rejection != candidates.RejectOutranked
-		})
+		return slices.Contains(lost.Holders, a) && !slices.Contains(lost.Stale, a) &&
+			slices.ContainsFunc(sel.Candidates, func(c raftfsm.Candidate) bool {
+				return c.Addr == a && !c.Chosen && c.Rejection != candidates.RejectOutranked
+			})
 	})
 }
 
@@ -52,7 +53,8 @@ func recordGuess(v observed.View, chosen raftfsm.Addr) steps.Step {
 		return nil
 	}
 	for _, in := range v.Instances() {
-		if i, _ := v.Info(in.Addr); in.Addr != chosen && i != nil && i.Keys > 0 && !i.History().Related(best.History()) {
+		if i, _ := v.Info(in.Addr); in.Addr != chosen && i != nil && i.Keys > 0 &&
+			!i.History().Related(best.History()) {
 			return steps.Guess{Chosen: chosen, Keys: best.Keys}
 		}
 	}

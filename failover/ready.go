@@ -29,9 +29,29 @@ func writeRejectionWarnings(v observed.View) []Blocker {
 	remedy := fmt.Sprintf("To accept writes anyway, run CONFIG SET min-replicas-to-write 0 on %s", m.Address)
 	switch good := master.GoodReplicas; {
 	case good < required:
-		return []Blocker{{BlockWritesRefused, fmt.Sprintf("%s rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires. %s", m.Address, text.Count(good, "replica"), remedy)}}
+		return []Blocker{
+			{
+				BlockWritesRefused,
+				fmt.Sprintf(
+					"%s rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires. %s",
+					m.Address,
+					text.Count(good, "replica"),
+					remedy,
+				),
+			},
+		}
 	case m.Fence == nil && good < len(m.Replicas()):
-		return []Blocker{{BlockWritesLimited, fmt.Sprintf("%s has only %s in sync. If its min-replicas-to-write is higher, it rejects all writes (NOREPLICAS). %s", m.Address, text.Count(good, "replica"), remedy)}}
+		return []Blocker{
+			{
+				BlockWritesLimited,
+				fmt.Sprintf(
+					"%s has only %s in sync. If its min-replicas-to-write is higher, it rejects all writes (NOREPLICAS). %s",
+					m.Address,
+					text.Count(good, "replica"),
+					remedy,
+				),
+			},
+		}
 	}
 	return nil
 }
@@ -97,7 +117,9 @@ func Ready(v observed.View) Readiness {
 	}
 	r.next = predict(v)
 	without, broken := replicaBlockers(v)
-	r.Blockers, r.Warnings = append(r.Blockers, without...), slices.Concat(broken, credentialWarnings(v), duplicateAddressWarnings(v), moduleWarnings(v), writeRejectionWarnings(v))
+	r.Blockers, r.Warnings = append(r.Blockers, without...),
+		slices.Concat(broken, credentialWarnings(v), duplicateAddressWarnings(v), moduleWarnings(v),
+			writeRejectionWarnings(v))
 	switch why := dataWaitReason(r.next); {
 	case replacesMaster(r.next): // a hold that does not prevent the failover is only a warning
 		if i := slices.IndexFunc(r.Blockers, func(b Blocker) bool { return b.Code == BlockHeld }); i >= 0 {
@@ -127,22 +149,45 @@ func groupBlockers(v observed.View) []Blocker {
 	}
 	if v.MasterIsReplica() && !m.Unverified {
 		i, _ := v.Info(m.Address)
-		text := fmt.Sprintf("master %s reports that it is a replica of %s:%d, so no instance accepts writes", m.Address, i.MasterHost, i.MasterPort)
+		text := fmt.Sprintf("master %s reports that it is a replica of %s:%d, so no instance accepts writes", m.Address,
+			i.MasterHost, i.MasterPort)
 		if why := candidates.ReappointObstacle(v, i); why != "" {
-			text += fmt.Sprintf("; it is not promoted automatically because %s; to promote it anyway, run REPLICAOF NO ONE on %s", why, m.Address)
+			text += fmt.Sprintf(
+				"; it is not promoted automatically because %s; to promote it anyway, run REPLICAOF NO ONE on %s",
+				why, m.Address,
+			)
 		}
 		out = append(out, Blocker{BlockMasterRole, text})
 	}
 	out = append(out, quorumBlockers(v, m.Options.Quorum)...)
 	if wait := cooldownLeft(v); wait > 0 {
-		out = append(out, Blocker{BlockCooldown, fmt.Sprintf("failover-cooldown applies after repeated failovers; the next automatic failover can start in %d ms", wait.Milliseconds())})
+		out = append(out, Blocker{
+			BlockCooldown,
+			fmt.Sprintf(
+				"failover-cooldown applies after repeated failovers; the next automatic failover can start in %d ms",
+				wait.Milliseconds(),
+			),
+		})
 	}
 	if wait := v.Memory.Attempts.RetryAt.Sub(v.Now); wait > 0 {
-		out = append(out, Blocker{BlockBackoff, fmt.Sprintf("backing off after aborted failovers (%d so far); the next attempt is in %d ms", v.Memory.Attempts.Aborted, wait.Milliseconds())})
+		out = append(out, Blocker{
+			BlockBackoff, fmt.Sprintf("backing off after aborted failovers (%d so far); the next attempt is in %d ms",
+				v.Memory.Attempts.Aborted, wait.Milliseconds()),
+		})
 	}
 	if v.Reachable != nil && m.IsODown() && confirmedVotes(v) < m.Options.Quorum {
-		out = append(out, Blocker{BlockVotesUnconfirmed, fmt.Sprintf("%d of %d down votes have been confirmed since the leader was elected, but the quorum is %d",
-			confirmedVotes(v), v.State.DownVotes(m, m.Address), m.Options.Quorum)})
+		out = append(
+			out,
+			Blocker{
+				BlockVotesUnconfirmed,
+				fmt.Sprintf(
+					"%d of %d down votes have been confirmed since the leader was elected, but the quorum is %d",
+					confirmedVotes(v),
+					v.State.DownVotes(m, m.Address),
+					m.Options.Quorum,
+				),
+			},
+		)
 	}
 	if v.BrakeReason != "" {
 		out = append(out, Blocker{BlockBrake, v.BrakeReason})
@@ -156,18 +201,34 @@ func quorumBlockers(v observed.View, quorum int) []Blocker {
 	var out []Blocker
 	q := quorumCheckOf(v, quorum)
 	if q.Quorum > q.Voters {
-		out = append(out, Blocker{BlockQuorumImpossible, fmt.Sprintf("quorum %d can never be reached by %s", q.Quorum, text.Count(q.Voters, "voter"))})
+		out = append(out, Blocker{
+			BlockQuorumImpossible,
+			fmt.Sprintf("quorum %d can never be reached by %s", q.Quorum, text.Count(q.Voters, "voter")),
+		})
 	}
 	switch {
 	case v.Reachable == nil && v.Leader == "":
 		out = append(out, Blocker{BlockNoLeader, "this node cannot reach a leader, and a failover needs one"})
 	case q.Quorum > q.Voters, q.OK():
 	case q.Reachable < q.Quorum || !q.MajorityOK:
-		out = append(out, Blocker{BlockVotersUnheard, fmt.Sprintf("%d of %d voters are known to be reachable, but %d are needed",
-			q.Reachable, q.Voters, max(q.Quorum, q.Voters/2+1))})
+		out = append(out,
+			Blocker{BlockVotersUnheard, fmt.Sprintf("%d of %d voters are known to be reachable, but %d are needed",
+				q.Reachable, q.Voters, max(q.Quorum, q.Voters/2+1))})
 	default:
-		out = append(out, Blocker{BlockNotProbed, fmt.Sprintf("%d of %d voters get responses from master %s, but the quorum is %d; nodes that get no response: %s",
-			q.Usable, q.Voters, v.Master.Address, q.Quorum, strings.Join(votersNotProbing(v), ", "))})
+		out = append(
+			out,
+			Blocker{
+				BlockNotProbed,
+				fmt.Sprintf(
+					"%d of %d voters get responses from master %s, but the quorum is %d; nodes that get no response: %s",
+					q.Usable,
+					q.Voters,
+					v.Master.Address,
+					q.Quorum,
+					strings.Join(votersNotProbing(v), ", "),
+				),
+			},
+		)
 	}
 	return out
 }
@@ -193,7 +254,8 @@ func votersNotProbing(v observed.View) []string {
 		}
 		getsNoReplies := slices.Contains(v.NotProbing, id)
 		for _, vote := range m.Votes {
-			getsNoReplies = getsNoReplies || vote.Node == id && vote.Instance == m.Address && raftfsm.CountsAsDown(vote.Cause)
+			getsNoReplies = getsNoReplies ||
+				vote.Node == id && vote.Instance == m.Address && raftfsm.CountsAsDown(vote.Cause)
 		}
 		if getsNoReplies {
 			out = append(out, v.State.NodeName(id))
@@ -208,14 +270,22 @@ func unknownReplicaBlocker(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, _ := v.Observe(m.Address)
 	if o.Info == nil {
-		return Blocker{BlockMasterUnseen, fmt.Sprintf("this node has not received INFO from master %s yet, so its replicas are unknown", m.Address)}, true
+		return Blocker{
+			BlockMasterUnseen,
+			fmt.Sprintf("this node has not received INFO from master %s yet, so its replicas are unknown", m.Address),
+		}, true
 	}
 	for _, line := range o.Info.Replicas {
 		if line.RDBChannel {
-			return Blocker{BlockSyncing, fmt.Sprintf("a new replica of master %s is waiting for its first full resync", m.Address)}, true
+			return Blocker{
+				BlockSyncing, fmt.Sprintf("a new replica of master %s is waiting for its first full resync", m.Address),
+			}, true
 		}
 		if !slices.ContainsFunc(m.Conflicts, func(c raftfsm.Conflict) bool { return c.Addr == line.Addr }) {
-			return Blocker{BlockNoGoodReplica, fmt.Sprintf("master %s lists replica %s, which is not monitored yet", m.Address, line.Addr)}, true
+			return Blocker{
+				BlockNoGoodReplica,
+				fmt.Sprintf("master %s lists replica %s, which is not monitored yet", m.Address, line.Addr),
+			}, true
 		}
 	}
 	return Blocker{}, false
@@ -263,16 +333,29 @@ func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Bloc
 	case o.Down:
 		return Blocker{BlockReplicaDown, fmt.Sprintf("replica %s is down: %s", a, o.DownReason())}, true
 	case cut > linkTimeout:
-		return Blocker{BlockReplication, fmt.Sprintf("replica %s is not replicating: its link to %s:%d has been down for %s; "+
-			"it cannot reach the master or cannot authenticate, so check its log, masterauth and masteruser",
-			a, o.Info.MasterHost, o.Info.MasterPort, cut.Truncate(time.Second))}, true
+		return Blocker{
+			BlockReplication,
+			fmt.Sprintf("replica %s is not replicating: its link to %s:%d has been down for %s; "+
+				"it cannot reach the master or cannot authenticate, so check its log, masterauth and masteruser",
+				a, o.Info.MasterHost, o.Info.MasterPort, cut.Truncate(time.Second)),
+		}, true
 	case o.Info != nil && o.Info.MasterLinkUp && v.RespondedRecently(v.Master.Address) && candidates.IsLagging(v, o):
 		missingWrites, _ := candidates.MissingWrites(v, a)
-		return Blocker{BlockReplication, fmt.Sprintf("replica %s has a replication lag of %s, although its link to %s:%d is up; "+
-			"check the replica's load and its network path to the master", a, missingWrites.Round(time.Second), o.Info.MasterHost, o.Info.MasterPort)}, true
+		return Blocker{
+			BlockReplication,
+			fmt.Sprintf("replica %s has a replication lag of %s, although its link to %s:%d is up; "+
+				"check the replica's load and its network path to the master", a, missingWrites.Round(time.Second),
+				o.Info.MasterHost, o.Info.MasterPort),
+		}, true
 	case len(o.Denied) > 0:
-		return Blocker{BlockRights, fmt.Sprintf("replica %s does not allow sentineld to run %s, which a failover needs; grant the missing ACL permissions to sentineld's user",
-			a, strings.ToUpper(strings.Join(o.Denied, ", ")))}, true
+		return Blocker{
+			BlockRights,
+			fmt.Sprintf(
+				"replica %s does not allow sentineld to run %s, which a failover needs; grant the missing ACL permissions to sentineld's user",
+				a,
+				strings.ToUpper(strings.Join(o.Denied, ", ")),
+			),
+		}, true
 	}
 	return Blocker{}, false
 }
@@ -289,8 +372,16 @@ func credentialWarnings(v observed.View) []Blocker {
 	if len(at) == 0 {
 		return nil
 	}
-	return []Blocker{{BlockFormerLogin, fmt.Sprintf("the configured credentials are rejected by %s, so sentineld still uses the previous credentials there; "+
-		"update the credentials in Redis, or correct auth-user and auth-pass", text.JoinFirstFew(at, ", "))}}
+	return []Blocker{
+		{
+			BlockFormerLogin,
+			fmt.Sprintf(
+				"the configured credentials are rejected by %s, so sentineld still uses the previous credentials there; "+
+					"update the credentials in Redis, or correct auth-user and auth-pass",
+				text.JoinFirstFew(at, ", "),
+			),
+		},
+	}
 }
 
 // moduleWarnings returns a warning for each replica that has not loaded all of the master's
@@ -302,7 +393,10 @@ func moduleWarnings(v observed.View) []Blocker {
 			continue
 		}
 		if missing := candidates.MissingModules(v, in.Addr); len(missing) > 0 {
-			out = append(out, Blocker{BlockModuleMissing, fmt.Sprintf("replica %s is missing modules that master %s has loaded: %s", in.Addr, v.Master.Address, text.JoinFirstFew(missing, ", "))})
+			out = append(out, Blocker{
+				BlockModuleMissing, fmt.Sprintf("replica %s is missing modules that master %s has loaded: %s", in.Addr,
+					v.Master.Address, text.JoinFirstFew(missing, ", ")),
+			})
 		}
 	}
 	return out
@@ -326,9 +420,19 @@ func duplicateAddressWarnings(v observed.View) []Blocker {
 			return l.Addr == line.Addr && l.State == observed.Online && l.Lag <= time.Second
 		}
 		if line.Addr == v.Master.Address || slices.ContainsFunc(master.Replicas[:i], other) {
-			out = append(out, Blocker{BlockCopiedAddress, fmt.Sprintf("a replica of %s announces the address of another instance, %s, and cannot be monitored; "+
-				"find it with CLIENT LIST TYPE replica on %s, then correct its replica-announce-ip and replica-announce-port",
-				v.Master.Address, line.Addr, v.Master.Address)})
+			out = append(
+				out,
+				Blocker{
+					BlockCopiedAddress,
+					fmt.Sprintf(
+						"a replica of %s announces the address of another instance, %s, and cannot be monitored; "+
+							"find it with CLIENT LIST TYPE replica on %s, then correct its replica-announce-ip and replica-announce-port",
+						v.Master.Address,
+						line.Addr,
+						v.Master.Address,
+					),
+				},
+			)
 		}
 	}
 	return out

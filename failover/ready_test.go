@@ -69,13 +69,17 @@ func TestReady(t *testing.T) {
 		{"well", 2, all(), nil, nil, well},
 		{"a single instance is what somebody may want", 0, all(), list{"no_replica"}, nil, well},
 		{
-			"a login that is not accepted yet", 1, func(s *scene) { s.see(addr(2), func(o *detector.Observation) { o.FormerLogin = true }) },
+			"a login that is not accepted yet", 1, func(s *scene) {
+				s.see(addr(2), func(o *detector.Observation) { o.FormerLogin = true })
+			},
 			nil,
 			list{"former_login"},
 			well,
 		},
 		{
-			"a master that needs a replica in sync to take writes", 1, func(s *scene) { s.see(addr(1), func(o *detector.Observation) { o.Info.LimitsWrites = true }) },
+			"a master that needs a replica in sync to take writes", 1, func(s *scene) {
+				s.see(addr(1), func(o *detector.Observation) { o.Info.LimitsWrites = true })
+			},
 			nil,
 			list{"writes_refused"},
 			well,
@@ -92,41 +96,68 @@ func TestReady(t *testing.T) {
 			well,
 		},
 		{
-			"a master that was not read may have replicas", 0, func(s *scene) { s.see(addr(1), func(o *detector.Observation) { o.Info = nil }) },
+			"a master that was not read may have replicas", 0, func(s *scene) {
+				s.see(addr(1), func(o *detector.Observation) { o.Info = nil })
+			},
 			list{"master_unseen"},
 			nil, bad + "this node has not received INFO from master",
 		},
-		{"a replica that is not taken in yet", 0, lists(addr(2)), list{"no_good_replica"}, nil, bad + "master 10.0.0.1:6379 lists replica 10.0.0.2:6379"},
+		{
+			"a replica that is not taken in yet", 0, lists(addr(2)),
+			list{"no_good_replica"},
+			nil,
+			bad + "master 10.0.0.1:6379 lists replica 10.0.0.2:6379",
+		},
 		{"a new replica is listed only by its RDB channel", 0, func(s *scene) {
 			s.see(addr(1), func(o *detector.Observation) {
 				o.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "wait_bgsave", RDBChannel: true}}
 			})
 		}, list{"syncing"}, nil, bad + "a new replica of master 10.0.0.1:6379 is waiting"},
-		{"the first copy after monitor", 0, func(s *scene) {
-			s.fact(addr(2), raftfsm.RoleReplica, foreignID, "")
-			s.see(addr(2), func(o *detector.Observation) {
-				o.Info = replicaInfo()
-				o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.SyncInProgress, o.Info.Uptime = false, -1, true, time.Hour
-			})
-		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379: its first full resync is in progress"},
+		{
+			"the first copy after monitor", 0, func(s *scene) {
+				s.fact(addr(2), raftfsm.RoleReplica, foreignID, "")
+				s.see(addr(2), func(o *detector.Observation) {
+					o.Info = replicaInfo()
+					o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.SyncInProgress, o.Info.Uptime = false, -1,
+						true, time.Hour
+				})
+			},
+			list{"syncing"},
+			nil,
+			bad + "no replica can be promoted: 10.0.0.2:6379: its first full resync is in progress",
+		},
 		{"it waits for the copy to begin", 0, func(s *scene) {
 			s.fact(addr(2), raftfsm.RoleReplica, foreignID, "")
 			s.see(addr(2), func(o *detector.Observation) {
 				o.Info = replicaInfo()
-				o.Info.ReplID, o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.Uptime = foreignID, false, -1, time.Hour
+				o.Info.ReplID, o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.Uptime = foreignID,
+					false, -1, time.Hour
 			})
 			s.see(addr(1), func(o *detector.Observation) {
 				o.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "wait_bgsave"}}
 			})
 		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379: it is waiting for a full resync"},
-		{"one copies, another is there", 2, func(s *scene) { s.see(addr(2), func(o *detector.Observation) { o.Info.SyncInProgress = true }) }, nil, nil, well},
+		{"one copies, another is there", 2, func(s *scene) {
+			s.see(addr(2), func(o *detector.Observation) { o.Info.SyncInProgress = true })
+		}, nil, nil, well},
 		{"paused", 2, func(s *scene) {
-			s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}})
+			s.apply(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}},
+			})
 		}, list{"paused"}, nil, bad + "the master is paused: disks"},
 		{"held", 2, func(s *scene) {
-			s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: "two masters"}}})
+			s.apply(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Hold{
+					Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: "two masters"},
+				},
+			})
 		}, list{"held"}, nil, bad + "the master is held: two masters"},
-		{"no priority", 2, all(barred(addr(2)), barred(addr(3))), list{"no_good_replica"}, nil, bad + "no replica can be promoted: "},
+		{
+			"no priority", 2, all(barred(addr(2)), barred(addr(3))),
+			list{"no_good_replica"},
+			nil,
+			bad + "no replica can be promoted: ",
+		},
 
 		{"the link of one is down", 2, cut(addr(2), 25*time.Second), nil, list{"replication"}, well},
 		{
@@ -135,10 +166,20 @@ func TestReady(t *testing.T) {
 			nil,
 			bad + "replica 10.0.0.2:6379 is not replicating: its link to 10.0.0.1:6379 has been down for 25s; ",
 		},
-		{"that of all", 2, all(cut(addr(2), 25*time.Second), cut(addr(3), -1)), list{"replication", "replication"}, nil, bad},
-		{"that of the only one that has a priority", 2, all(cut(addr(2), 25*time.Second), barred(addr(3))), list{"replication"}, nil, bad},
+		{
+			"that of all", 2, all(cut(addr(2), 25*time.Second), cut(addr(3), -1)),
+			list{"replication", "replication"},
+			nil, bad,
+		},
+		{
+			"that of the only one that has a priority", 2, all(cut(addr(2), 25*time.Second), barred(addr(3))),
+			list{"replication"},
+			nil, bad,
+		},
 		{"a link that broke just now", 1, cut(addr(2), 9*time.Second), nil, nil, well},
-		{"whatever down-after is", 1, all(func(s *scene) { set(s, "down-after-milliseconds", "60000") }, cut(addr(2), 25*time.Second)), list{"replication"}, nil, bad},
+		{"whatever down-after is", 1, all(func(s *scene) {
+			set(s, "down-after-milliseconds", "60000")
+		}, cut(addr(2), 25*time.Second)), list{"replication"}, nil, bad},
 		{"a link that never was, of a process that has just started", 1, all(cut(addr(2), -1), func(s *scene) {
 			s.see(addr(2), func(o *detector.Observation) { o.Info.Uptime = time.Second })
 		}), nil, nil, well},
@@ -151,31 +192,53 @@ func TestReady(t *testing.T) {
 		{"nor does one that is loading", 1, all(cut(addr(2), 25*time.Second), func(s *scene) {
 			s.see(addr(1), func(o *detector.Observation) { o.Info.Loading = true })
 		}), nil, nil, well},
-		{"nor one that has just finished loading", 1, all(cut(addr(2), 25*time.Second), outage(25*time.Second)), nil, nil, well},
-		{"the link broke long before the master's outage", 1, all(cut(addr(2), time.Minute), outage(25*time.Second)), list{"replication"}, nil, bad},
-		{"nor does one that is down", 1, all(cut(addr(2), 25*time.Second), func(s *scene) { s.down(addr(1), "a", "b") }), nil, nil, well},
+		{
+			"nor one that has just finished loading", 1, all(cut(addr(2), 25*time.Second), outage(25*time.Second)),
+			nil, nil, well,
+		},
+		{
+			"the link broke long before the master's outage", 1, all(cut(addr(2), time.Minute), outage(25*time.Second)),
+			list{"replication"},
+			nil, bad,
+		},
+		{
+			"nor does one that is down", 1,
+			all(cut(addr(2), 25*time.Second), func(s *scene) { s.down(addr(1), "a", "b") }), nil, nil, well,
+		},
 
 		{"no right at one", 2, deny(addr(2)), nil, list{"rights"}, well},
-		{"no right at the only one", 1, deny(addr(2)), list{"rights"}, nil, bad + "replica 10.0.0.2:6379 does not allow sentineld to run REPLICAOF"},
+		{
+			"no right at the only one", 1, deny(addr(2)),
+			list{"rights"},
+			nil,
+			bad + "replica 10.0.0.2:6379 does not allow sentineld to run REPLICAOF",
+		},
 		{"one is down", 2, func(s *scene) { s.down(addr(2), "a") }, nil, list{"replica_down"}, well},
 		{"the only one is down", 1, func(s *scene) { s.down(addr(2), "a") }, list{"no_good_replica"}, nil, bad},
 		{"one in maintenance is nobody's fault", 2, func(s *scene) {
 			s.raise(raftfsm.Level)
 			s.apply(&raftlogv1.Command{
 				Header: &raftlogv1.Header{Level: raftfsm.Level, Proposer: "a"},
-				Op:     &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: addr(2).Proto(), Reason: "disks"}},
+				Op: &raftlogv1.Command_Maintain{
+					Maintain: &raftlogv1.Maintain{Instance: addr(2).Proto(), Reason: "disks"},
+				},
 			})
 			cut(addr(2), time.Minute)(s)
 		}, nil, nil, well},
 
-		{"master and replica follow each other", 1, func(s *scene) {
-			s.fact(addr(1), raftfsm.RoleReplica, replID, "")
-			s.see(addr(1), func(o *detector.Observation) {
-				o.Info = replicaInfo()
-				o.Info.MasterHost, o.Info.MasterLinkUp, o.Info.MasterLinkDown = "10.0.0.2", false, time.Minute
-			})
-			cut(addr(2), time.Minute)(s)
-		}, list{"master_role", "replication"}, nil, bad + "master 10.0.0.1:6379 reports that it is a replica of 10.0.0.2:6379"},
+		{
+			"master and replica follow each other", 1, func(s *scene) {
+				s.fact(addr(1), raftfsm.RoleReplica, replID, "")
+				s.see(addr(1), func(o *detector.Observation) {
+					o.Info = replicaInfo()
+					o.Info.MasterHost, o.Info.MasterLinkUp, o.Info.MasterLinkDown = "10.0.0.2", false, time.Minute
+				})
+				cut(addr(2), time.Minute)(s)
+			},
+			list{"master_role", "replication"},
+			nil,
+			bad + "master 10.0.0.1:6379 reports that it is a replica of 10.0.0.2:6379",
+		},
 
 		{
 			"one voter does not probe", 1, func(s *scene) { s.v.NotProbing = list{"c"} }, nil, nil,
@@ -193,7 +256,9 @@ func TestReady(t *testing.T) {
 			"2 usable Sentinels. Quorum and failover authorization can be reached",
 		},
 		{
-			"one that is not heard is missed once", 1, func(s *scene) { s.v.Reachable, s.v.NotProbing = list{"a", "b"}, list{"c"} }, nil, nil,
+			"one that is not heard is missed once", 1, func(s *scene) {
+				s.v.Reachable, s.v.NotProbing = list{"a", "b"}, list{"c"}
+			}, nil, nil,
 			"2 usable Sentinels. Quorum and failover authorization can be reached",
 		},
 		{"a master that is down needs no probes", 1, func(s *scene) {
@@ -223,7 +288,8 @@ func TestReady(t *testing.T) {
 				t.Errorf("CKQUORUM: %t %q, want %q", ok, text, c.answer)
 			}
 			e := failover.Explain(s.view())
-			if got, want := slices.Concat(e.Failover, e.Warnings), slices.Concat(r.Blockers, r.Warnings); !slices.Equal(got, want) {
+			if got, want := slices.Concat(e.Failover, e.Warnings), slices.Concat(r.Blockers,
+				r.Warnings); !slices.Equal(got, want) {
 				t.Errorf("explained otherwise: %v, want %v", got, want)
 			}
 		})

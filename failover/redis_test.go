@@ -86,7 +86,8 @@ func (r *redis) start(now time.Time) {
 	r.runID = fmt.Sprintf("%s-%d", r.name, r.starts)
 	r.turns++
 	r.up, r.hangs, r.started, r.written, r.empty = true, false, now, 0, !r.aof && r.dump == nil
-	r.role, r.of, r.link, r.lost, r.heard, r.copyUntil = r.config.role, r.config.of, false, time.Time{}, time.Time{}, time.Time{}
+	r.role, r.of, r.link, r.lost, r.heard, r.copyUntil = r.config.role, r.config.of, false, time.Time{},
+		time.Time{}, time.Time{}
 	switch {
 	case r.aof: // it has all data, and no history
 		r.offset = 0
@@ -170,7 +171,8 @@ func (r *redis) expireKeys(now time.Time) {
 func (r *redis) refuses(all []*redis, now time.Time) bool {
 	good := uint32(0)
 	for _, o := range all {
-		if o.role == raftfsm.RoleReplica && o.of == r.addr && o.link && now.Sub(o.heard) <= time.Duration(r.limits.MaxLag)*time.Second {
+		if o.role == raftfsm.RoleReplica && o.of == r.addr && o.link &&
+			now.Sub(o.heard) <= time.Duration(r.limits.MaxLag)*time.Second {
 			good++
 		}
 	}
@@ -226,7 +228,8 @@ func (r *redis) replicate(m *redis, now time.Time) {
 	if !r.up || r.hangs || r.loads(now) || r.role != raftfsm.RoleReplica {
 		return
 	}
-	serves := m != nil && m.responds() && !m.loads(now) && !r.cut && !r.barred && !r.deaf && (m.role == raftfsm.RoleMaster || m.link)
+	serves := m != nil && m.responds() && !m.loads(now) && !r.cut && !r.barred && !r.deaf &&
+		(m.role == raftfsm.RoleMaster || m.link)
 	switch {
 	case serves && r.link && r.id == m.id:
 		r.take(m, now)
@@ -239,7 +242,8 @@ func (r *redis) replicate(m *redis, now time.Time) {
 				r.save()
 			}
 		}
-	case serves && m.backlog && r.offset > 0 && (r.id == m.id && r.offset <= m.offset || r.id == m.former && r.offset < m.formerEnd):
+	case serves && m.backlog && r.offset > 0 &&
+		(r.id == m.id && r.offset <= m.offset || r.id == m.former && r.offset < m.formerEnd):
 		// a partial resync
 		if r.id != m.id {
 			r.id, r.former, r.formerEnd = m.id, r.id, r.offset+1
@@ -279,9 +283,12 @@ func (r *redis) take(m *redis, now time.Time) {
 func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 	i := &detector.Info{
 		Version: r.version, RunID: r.runID, Role: r.role, Uptime: now.Sub(r.started).Truncate(time.Second),
-		AOF: r.aof, AOFComplete: r.aof && !r.rewriting, AOFEmpty: r.aof && r.keys == 0, Untouched: r.written == 0, LoadedNothing: r.empty && detector.IsRedis7OrLater(r.version), Written: r.written, Keys: r.keys,
-		ReplID: r.id, ReplID2: r.former, SecondOffset: r.formerEnd, Offset: r.offset, Priority: r.priority, MasterLinkDown: -1, MasterLastIO: -1,
-		FailoverState: r.moves, Loading: r.loads(now), Saving: r.saving, Rewriting: r.rewriting, LimitsWrites: r.limits.ToWrite > 0 && r.limits.MaxLag > 0,
+		AOF: r.aof, AOFComplete: r.aof && !r.rewriting, AOFEmpty: r.aof && r.keys == 0, Untouched: r.written == 0,
+		LoadedNothing: r.empty && detector.IsRedis7OrLater(r.version), Written: r.written, Keys: r.keys,
+		ReplID: r.id, ReplID2: r.former, SecondOffset: r.formerEnd, Offset: r.offset, Priority: r.priority,
+		MasterLinkDown: -1, MasterLastIO: -1,
+		FailoverState: r.moves, Loading: r.loads(now), Saving: r.saving, Rewriting: r.rewriting,
+		LimitsWrites: r.limits.ToWrite > 0 && r.limits.MaxLag > 0,
 	}
 	i.HasRDB = r.dump != nil && !r.empty && detector.IsRedis7OrLater(r.version)
 	if i.Expiring, i.AverageTTL = r.expiring(now); r.role != raftfsm.RoleMaster {
@@ -312,7 +319,9 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 	}
 	for _, o := range all {
 		if o.role == raftfsm.RoleReplica && o.of == r.addr && (o.link || !o.copyUntil.IsZero()) {
-			line := detector.ReplicaLine{Addr: o.addr, State: "online", Offset: o.offset, Lag: now.Sub(o.heard).Truncate(time.Second)}
+			line := detector.ReplicaLine{
+				Addr: o.addr, State: "online", Offset: o.offset, Lag: now.Sub(o.heard).Truncate(time.Second),
+			}
 			if !o.link {
 				line = detector.ReplicaLine{Addr: o.addr, State: "send_bulk"}
 			}

@@ -18,7 +18,8 @@ func newKeeping(t *testing.T, replicas int) *scene {
 	for n := 1; n < replicas+2; n++ {
 		in := s.master().InstanceRef(addr(n))
 		s.factOf(&raftlogv1.InstanceFacts{
-			Address: addr(n).Proto(), RunId: in.RunID, Role: in.Role, ReplId: replID, SecondOffset: -1, SyncedReplId: in.SyncedReplID, KeptReplId: replID,
+			Address: addr(n).Proto(), RunId: in.RunID, Role: in.Role, ReplId: replID, SecondOffset: -1,
+			SyncedReplId: in.SyncedReplID, KeptReplId: replID,
 		})
 		s.see(addr(n), func(o *detector.Observation) { o.Info.AOF, o.Info.AOFComplete, o.Info.Keys = true, true, 7 })
 	}
@@ -31,7 +32,8 @@ func (s *scene) restarted(n int, role raftfsm.Role, change func(i *detector.Info
 	s.t.Helper()
 	id := string(rune('0'+n)) + replID[1:]
 	i := &detector.Info{
-		RunID: "again-" + id[:1], Role: role, ReplID: id, SecondOffset: -1, Offset: 0, AOF: true, AOFComplete: true, Untouched: true, Keys: 7, MasterLinkDown: -1, Priority: 100,
+		RunID: "again-" + id[:1], Role: role, ReplID: id, SecondOffset: -1, Offset: 0, AOF: true, AOFComplete: true,
+		Untouched: true, Keys: 7, MasterLinkDown: -1, Priority: 100,
 	}
 	if role == raftfsm.RoleReplica {
 		i.MasterHost, i.MasterPort, i.Offset = "10.0.0.1", 6379, 1
@@ -42,7 +44,8 @@ func (s *scene) restarted(n int, role raftfsm.Role, change func(i *detector.Info
 	in := s.master().InstanceRef(addr(n))
 	s.see(addr(n), func(o *detector.Observation) { o.Down, o.Info = false, i })
 	s.factOf(&raftlogv1.InstanceFacts{
-		Address: addr(n).Proto(), RunId: i.RunID, Role: i.Role, ReplId: id, SecondOffset: -1, SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,
+		Address: addr(n).Proto(), RunId: i.RunID, Role: i.Role, ReplId: id, SecondOffset: -1,
+		SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,
 	})
 }
 
@@ -56,8 +59,12 @@ func TestReplicaThatItsAppendOnlyFileKept(t *testing.T) {
 		want   bool
 	}{
 		{name: "all data kept", want: true},
-		{name: "restarted as a master by Redis 8, which counts what it loaded", change: func(i *detector.Info) { i.Role, i.MasterHost, i.Offset = raftfsm.RoleMaster, "", 1484 }, want: true},
-		{name: "restarted as a master, and written to", change: func(i *detector.Info) { i.Role, i.MasterHost, i.Untouched = raftfsm.RoleMaster, "", false }},
+		{name: "restarted as a master by Redis 8, which counts what it loaded", change: func(i *detector.Info) {
+			i.Role, i.MasterHost, i.Offset = raftfsm.RoleMaster, "", 1484
+		}, want: true},
+		{name: "restarted as a master, and written to", change: func(i *detector.Info) {
+			i.Role, i.MasterHost, i.Untouched = raftfsm.RoleMaster, "", false
+		}},
 		{name: "it loads", change: func(i *detector.Info) { i.Loading = true }},
 		{name: "it began a copy", change: func(i *detector.Info) { i.SyncInProgress = true }},
 		{name: "it was linked since", change: func(i *detector.Info) { i.MasterLinkDown = time.Second }},
@@ -87,7 +94,8 @@ func TestReplicaThatItsAppendOnlyFileKept(t *testing.T) {
 			// A leader that has not seen the promotion still recognizes it.
 			was := s.obs[b.To].Info.ReplID
 			s.see(b.To, func(o *detector.Observation) {
-				o.Info.Role, o.Info.ReplID, o.Info.ReplID2, o.Info.SecondOffset, o.Info.MasterHost = raftfsm.RoleMaster, "e"+replID[1:], was, 1, ""
+				o.Info.Role, o.Info.ReplID, o.Info.ReplID2, o.Info.SecondOffset, o.Info.MasterHost = raftfsm.RoleMaster,
+					"e"+replID[1:], was, 1, ""
 			})
 			s.newLeader()
 			s.pass(3 * time.Second)

@@ -30,7 +30,10 @@ func compareRoles(v observed.View) steps.Step {
 		return nil
 	}
 	if !fresh && (len(masters) > 0 || v.MasterIsReplica()) {
-		return steps.Measure{Instances: []raftfsm.Addr{m.Address}, Reason: "the instances report roles that differ from the cluster state", For: period}
+		return steps.Measure{
+			Instances: []raftfsm.Addr{m.Address},
+			Reason:    "the instances report roles that differ from the cluster state", For: period,
+		}
 	}
 	if master.Role == raftfsm.RoleReplica {
 		return handleMasterAsReplica(v, master, masters)
@@ -40,13 +43,28 @@ func compareRoles(v observed.View) steps.Step {
 	}
 	if all := divergedSinceBackup(v, master); len(all) > 0 {
 		if !fresh {
-			return steps.Measure{Instances: []raftfsm.Addr{m.Address}, Reason: "the instances report replication histories that differ from the cluster state", For: period}
+			return steps.Measure{
+				Instances: []raftfsm.Addr{m.Address},
+				Reason:    "the instances report replication histories that differ from the cluster state", For: period,
+			}
 		}
-		return topology.HoldIfFresh(v, all, fmt.Sprintf("%s may have writes that the recorded master %s never had: another instance may have been promoted after the restored state was saved",
-			observed.JoinAddrs(all), m.Address))
+		return topology.HoldIfFresh(
+			v,
+			all,
+			fmt.Sprintf(
+				"%s may have writes that the recorded master %s never had: another instance may have been promoted after the restored state was saved",
+				observed.JoinAddrs(all),
+				m.Address,
+			),
+		)
 	}
 	if all := lineage.ReturnedWithData(v, master); len(all) > 0 {
-		return topology.HoldIfFresh(v, all, fmt.Sprintf("%s came back with keys that the recorded master %s never had; that master was promoted while no instance was known to have data", observed.JoinAddrs(all), m.Address))
+		return topology.HoldIfFresh(v, all,
+			fmt.Sprintf(
+				"%s came back with keys that the recorded master %s never had; that master was promoted while no instance was known to have data",
+				observed.JoinAddrs(all),
+				m.Address,
+			))
 	}
 	if v.Memory.Roles.SoleMaster {
 		return nil
@@ -61,7 +79,10 @@ func compareRoles(v observed.View) steps.Step {
 		}
 		// the restart of an unconfirmed instance is never committed
 		if !in.Unconfirmed && (o.Info.Restarted(in.RunID) || o.Info.Restarted(o.FirstReading.RunID)) {
-			return steps.Measure{Instances: []raftfsm.Addr{a}, Reason: "an instance restarted, and its role change is not committed yet", For: period}
+			return steps.Measure{
+				Instances: []raftfsm.Addr{a},
+				Reason:    "an instance restarted, and its role change is not committed yet", For: period,
+			}
 		}
 		rivals = append(rivals, a)
 	}
@@ -71,7 +92,11 @@ func compareRoles(v observed.View) steps.Step {
 	if step := adoptPromotedDuringOutage(v, rivals); step != nil {
 		return step
 	}
-	return topology.HoldIfFresh(v, rivals, fmt.Sprintf("split-brain: %s and the recorded master %s both report that they are masters, and both accept writes", observed.JoinAddrs(rivals), m.Address))
+	return topology.HoldIfFresh(v, rivals,
+		fmt.Sprintf(
+			"split-brain: %s and the recorded master %s both report that they are masters, and both accept writes",
+			observed.JoinAddrs(rivals), m.Address,
+		))
 }
 
 // rememberRoles records whether the committed master was seen to be the only master since its last
@@ -102,7 +127,8 @@ func isSoleMaster(v observed.View) bool {
 			if m.Restored && !m.Enforce && in.Unconfirmed && in.Maintenance == nil {
 				return false
 			}
-		case !ok || o.Info == nil || v.Now.Sub(o.InfoAt) > observed.IdleInfoAge || o.InfoAt.Before(v.Memory.Master.Absence.EndedAt), o.InfoAt.Before(v.Memory.Roles.SuspendedAt):
+		case !ok || o.Info == nil || v.Now.Sub(o.InfoAt) > observed.IdleInfoAge ||
+			o.InfoAt.Before(v.Memory.Master.Absence.EndedAt), o.InfoAt.Before(v.Memory.Roles.SuspendedAt):
 			return false
 		case !primary && lineage.IsForeign(v, in, o.Info):
 		case (o.Info.Role == raftfsm.RoleMaster) != primary:
@@ -148,7 +174,9 @@ func adoptPromotedDuringOutage(v observed.View, rivals []raftfsm.Addr) steps.Ste
 		return nil
 	}
 	if stale := v.StaleAddrs(); len(stale) > 0 {
-		return steps.Measure{Instances: stale, Reason: "the master is back, and another instance is also a master", For: v.ProbePeriod()}
+		return steps.Measure{
+			Instances: stale, Reason: "the master is back, and another instance is also a master", For: v.ProbePeriod(),
+		}
 	}
 	next, ok := lineage.PromotedSuccessor(v)
 	if !ok || v.DownByQuorum(next) {
@@ -163,7 +191,13 @@ func adoptPromotedDuringOutage(v observed.View, rivals []raftfsm.Addr) steps.Ste
 			return nil
 		}
 	}
-	return steps.Adopt{Address: next, Reason: fmt.Sprintf("it was promoted while %s was down, and the old master came back with no unreplicated writes", v.Master.Address)}
+	return steps.Adopt{
+		Address: next,
+		Reason: fmt.Sprintf(
+			"it was promoted while %s was down, and the old master came back with no unreplicated writes",
+			v.Master.Address,
+		),
+	}
 }
 
 // masterUnusedSinceRestart reports whether the master has accepted no write since its restart, and
@@ -214,7 +248,8 @@ const racedFailoverWait, racedFailoverWindow = 500 * time.Millisecond, 10 * time
 // racedFailoverWindow after one.
 func demotionRacedFailover(v observed.View) bool {
 	all := v.Failovers()
-	return v.Master.Failover != nil || len(all) > 0 && v.Memory.Master.ReplicaSince.Sub(time.UnixMilli(all[0].EndedAtMs)) < racedFailoverWindow
+	return v.Master.Failover != nil ||
+		len(all) > 0 && v.Memory.Master.ReplicaSince.Sub(time.UnixMilli(all[0].EndedAtMs)) < racedFailoverWindow
 }
 
 // handleMasterAsReplica returns the step for a committed master that reports the replica role. The
@@ -227,7 +262,10 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		return steps.Rest{Reason: "the master's role is not committed yet"}
 	}
 	if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) {
-		return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address)}
+		return steps.Adopt{
+			Address: successor,
+			Reason:  fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address),
+		}
 	}
 	if !slices.ContainsFunc(masters, func(a raftfsm.Addr) bool { return !awaitsDemotion(v, a, master) }) {
 		// ignore all or none, because next to a third master an old master may have the most data
@@ -236,15 +274,28 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	if step := handleSwappedRoles(v, master, masters); step != nil {
 		return step
 	}
-	if slices.ContainsFunc(masters, v.DownByQuorum) && !m.Enforce && v.Now.Sub(v.Memory.Master.ReplicaSince) < voteWithdrawalWait {
-		return steps.Measure{Instances: masters, Reason: "an instance responds again, so its down votes may soon be withdrawn", For: v.ProbePeriod()}
+	if slices.ContainsFunc(masters, v.DownByQuorum) && !m.Enforce &&
+		v.Now.Sub(v.Memory.Master.ReplicaSince) < voteWithdrawalWait {
+		return steps.Measure{
+			Instances: masters, Reason: "an instance responds again, so its down votes may soon be withdrawn",
+			For: v.ProbePeriod(),
+		}
 	}
 	if len(masters) > 0 && (!m.Enforce || lineage.EmptyWhileOthersHaveKeys(v, m.Address, master)) {
-		return topology.HoldIfFresh(v, masters, fmt.Sprintf("%s reports that it is a master but is not a promoted replica of this group, and the recorded master %s reports that it is a replica",
-			observed.JoinAddrs(masters), m.Address))
+		return topology.HoldIfFresh(
+			v,
+			masters,
+			fmt.Sprintf(
+				"%s reports that it is a master but is not a promoted replica of this group, and the recorded master %s reports that it is a replica",
+				observed.JoinAddrs(masters),
+				m.Address,
+			),
+		)
 	}
 	if len(masters) > 0 && !master.SyncInProgress {
-		return steps.Reappoint{Reason: fmt.Sprintf("an operator chose it as the master instead of %s", observed.JoinAddrs(masters))}
+		return steps.Reappoint{
+			Reason: fmt.Sprintf("an operator chose it as the master instead of %s", observed.JoinAddrs(masters)),
+		}
 	}
 	if lineage.SteppedDownInAbortedFailover(v, master) {
 		return steps.Reappoint{Reason: fmt.Sprintf("the failover was aborted, and %s is still a replica", m.Address)}
@@ -264,7 +315,9 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	}
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	if owner, known := v.State.Owner(at); known && owner.Name != m.Name && v.MasterRecord().Replaced {
-		return planFailover(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("a different Redis process now runs at %s and is a replica of %s, which belongs to master %s", m.Address, at, owner.Name), "")
+		return planFailover(v, v.Memory.Master.ReplicaSince,
+			fmt.Sprintf("a different Redis process now runs at %s and is a replica of %s, which belongs to master %s",
+				m.Address, at, owner.Name), "")
 	}
 	if stale := v.StaleAddrs(); len(stale) > 0 && v.Now.Sub(v.Memory.Master.ReplicaSince) < 2*m.Options.DownAfter {
 		return steps.Measure{Instances: stale, Reason: "the master reports that it is a replica", For: v.ProbePeriod()}
@@ -296,13 +349,22 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 	i, fresh := v.Info(at)
 	switch {
 	case !fresh:
-		return steps.Measure{Instances: []raftfsm.Addr{at}, Reason: "the roles changed after a restart", For: v.ProbePeriod()}
+		return steps.Measure{
+			Instances: []raftfsm.Addr{at}, Reason: "the roles changed after a restart", For: v.ProbePeriod(),
+		}
 	case lineage.EmptyWhileOthersHaveKeys(v, at, i):
 		return steps.Reappoint{Reason: fmt.Sprintf("it was restarted as a replica of %s, which has no data", at)}
 	case master.InSync() && master.History().SameHistory(i.History()):
-		return steps.Adopt{Address: at, Reason: fmt.Sprintf("after a restart it is the master, and %s is its in-sync replica", v.Master.Address)}
+		return steps.Adopt{
+			Address: at, Reason: fmt.Sprintf("after a restart it is the master, and %s is its in-sync replica",
+				v.Master.Address),
+		}
 	case v.Now.Sub(v.Memory.Master.ReplicaSince) < observed.FailoverTimeout(v.Master.Options):
-		return steps.Measure{Instances: v.AllAddrs(), Reason: fmt.Sprintf("the master restarted as a replica of %s and is resyncing from it", at), For: v.ProbePeriod()}
+		return steps.Measure{
+			Instances: v.AllAddrs(),
+			Reason:    fmt.Sprintf("the master restarted as a replica of %s and is resyncing from it", at),
+			For:       v.ProbePeriod(),
+		}
 	}
 	return nil
 }
@@ -318,16 +380,23 @@ func appointMaster(v observed.View, since time.Time, reason string) steps.Step {
 	best, _ := v.Info(sel.Best)
 	connected := best != nil && best.MasterLinkUp && lineage.TargetsMaster(v.Master, best)
 	if connected && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
-		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master may have been promoted since its last INFO", For: v.ProbePeriod(), Urgent: true}
+		return steps.Measure{
+			Instances: []raftfsm.Addr{v.Master.Address},
+			Reason:    "the master may have been promoted since its last INFO", For: v.ProbePeriod(), Urgent: true,
+		}
 	}
 	its := candidates.BestRelation(v, sel)
 	bothOlder := own == lineage.Older && its == lineage.Older
 	if own == lineage.None || own > its || bothOlder && looksNewer(best, master) {
 		return planFailover(v, since, reason, "")
 	}
-	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > lineage.FromAOF && v.Now.Before(deadline) {
+	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > lineage.FromAOF &&
+		v.Now.Before(deadline) {
 		if until, why := candidates.LastResortWait(v, v.Master.Address, own, deadline); !until.IsZero() {
-			return steps.Measure{Instances: v.AllAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat), For: min(v.ProbePeriod(), until.Sub(v.Now))}
+			return steps.Measure{
+				Instances: v.AllAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat),
+				For: min(v.ProbePeriod(), until.Sub(v.Now)),
+			}
 		}
 	}
 	return steps.Reappoint{Reason: fmt.Sprintf("%s, and %s", reason, candidates.ReappointReasons[own])}

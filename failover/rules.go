@@ -112,7 +112,9 @@ func prepareFailover(v observed.View) steps.Step {
 	if !failoverImminent(v) {
 		return nil
 	}
-	step := steps.Prepare{Candidate: candidates.Select(v, raftfsm.Addr{}).Best, Instances: v.ReplicaAddrs(), For: v.ProbePeriod()}
+	step := steps.Prepare{
+		Candidate: candidates.Select(v, raftfsm.Addr{}).Best, Instances: v.ReplicaAddrs(), For: v.ProbePeriod(),
+	}
 	if v.Master.IsODown() { // only the confirmation of the votes is missing
 		step.For = votePollInterval(v)
 	}

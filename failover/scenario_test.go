@@ -83,7 +83,8 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 	for n, line := range strings.Split(strings.TrimSpace(instances), "\n") {
 		name, traits, _ := strings.Cut(line, " ")
 		r := &redis{
-			name: name, addr: addr(n + 1), version: "7.2.4", moves: "no-failover", priority: 100, copying: 5 * time.Second, config: conf{role: raftfsm.RoleMaster},
+			name: name, addr: addr(n + 1), version: "7.2.4", moves: "no-failover", priority: 100,
+			copying: 5 * time.Second, config: conf{role: raftfsm.RoleMaster},
 		}
 		if n > 0 {
 			r.config = conf{raftfsm.RoleReplica, servers[0].addr}
@@ -158,8 +159,12 @@ var events = []event{
 	}},
 	{form("I restarts without its data"), func(c *cluster, w eventArgs) { w.redis(0).lose().start(c.now) }},
 	{form("I restarts at the address W"), func(c *cluster, w eventArgs) { c.moves(w.redis(0), w.text[1]) }},
-	{form("I restarts as a master"), func(c *cluster, w eventArgs) { w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now) }},
-	{form("I restarts as a replica of I"), func(c *cluster, w eventArgs) { w.redis(0).configure(raftfsm.RoleReplica, w.redis(1).addr).start(c.now) }},
+	{form("I restarts as a master"), func(c *cluster, w eventArgs) {
+		w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now)
+	}},
+	{form("I restarts as a replica of I"), func(c *cluster, w eventArgs) {
+		w.redis(0).configure(raftfsm.RoleReplica, w.redis(1).addr).start(c.now)
+	}},
 
 	{form("I takes N writes"), func(c *cluster, w eventArgs) {
 		if r := w.redis(0); r.refuses(c.servers, c.now) {
@@ -168,7 +173,9 @@ var events = []event{
 			r.write(w.number(1), time.Time{})
 		}
 	}},
-	{form("I takes N writes with a TTL of T"), func(c *cluster, w eventArgs) { w.redis(0).write(w.number(1), c.now.Add(w.duration(2))) }},
+	{form("I takes N writes with a TTL of T"), func(c *cluster, w eventArgs) {
+		w.redis(0).write(w.number(1), c.now.Add(w.duration(2)))
+	}},
 	{form("I takes N updates"), func(_ *cluster, w eventArgs) { w.redis(0).update(w.number(1)) }},
 	{form("I deletes most keys"), func(_ *cluster, w eventArgs) { w.redis(0).trim() }},
 	{form("I frees its backlog"), func(_ *cluster, w eventArgs) { w.redis(0).renew(false) }},
@@ -184,25 +191,34 @@ var events = []event{
 	{form("full copies never end"), func(c *cluster, _ eventArgs) { c.copiesTake(-1) }},
 
 	{form("I is promoted by hand"), func(_ *cluster, w eventArgs) { w.redis(0).promote(); w.redis(0).rewrite() }},
-	{form("I is told by hand to follow I"), func(_ *cluster, w eventArgs) { w.redis(0).follow(w.redis(1).addr); w.redis(0).rewrite() }},
+	{form("I is told by hand to follow I"), func(_ *cluster, w eventArgs) {
+		w.redis(0).follow(w.redis(1).addr)
+		w.redis(0).rewrite()
+	}},
 	{form("I is told by hand to follow I by the name W"), func(_ *cluster, w eventArgs) {
 		w.redis(0).follow(w.redis(1).addr)
 		w.redis(0).spelt = w.text[2]
 	}},
 	{form("I begins a FAILOVER of its own"), func(_ *cluster, w eventArgs) { w.redis(0).moves = "waiting-for-sync" }},
 	{form("I has priority N"), func(_ *cluster, w eventArgs) { w.redis(0).priority = int(w.number(1)) }},
-	{form("I lists I as its replica"), func(_ *cluster, w eventArgs) { w.redis(0).lists = append(w.redis(0).lists, w.redis(1).addr) }},
+	{form("I lists I as its replica"), func(_ *cluster, w eventArgs) {
+		w.redis(0).lists = append(w.redis(0).lists, w.redis(1).addr)
+	}},
 
 	{form("I refuses to be promoted"), func(_ *cluster, w eventArgs) { w.redis(0).unfit = true }},
 	{form("I can be promoted again"), func(_ *cluster, w eventArgs) { w.redis(0).unfit = false }},
 	{form("I rejects the password of the nodes"), func(_ *cluster, w eventArgs) { w.redis(0).rejects = true }},
 	{form("I accepts the password of the nodes"), func(_ *cluster, w eventArgs) { w.redis(0).rejects = false }},
 	{form("I accepts only the former password"), func(_ *cluster, w eventArgs) { w.redis(0).oldLogin = true }},
-	{form("I does not let the nodes use REPLICAOF"), func(_ *cluster, w eventArgs) { w.redis(0).denied = []string{"replicaof"} }},
+	{form("I does not let the nodes use REPLICAOF"), func(_ *cluster, w eventArgs) {
+		w.redis(0).denied = []string{"replicaof"}
+	}},
 
 	{form("the leader dies"), func(c *cluster, _ eventArgs) { c.dies(c.leader) }},
 	{form("the leader is to die once it has promoted a replica"), func(c *cluster, _ eventArgs) { c.dieAt = promoted }},
-	{form("the leader is to die once the old master has stepped down"), func(c *cluster, _ eventArgs) { c.dieAt = demoted }},
+	{form("the leader is to die once the old master has stepped down"), func(c *cluster, _ eventArgs) {
+		c.dieAt = demoted
+	}},
 	{form("no node leads for T"), func(c *cluster, w eventArgs) {
 		c.leaderless = true
 		c.pass(w.duration(0))
@@ -231,22 +247,44 @@ var events = []event{
 		c.v.BrakeReason = "this node cannot reach any instance, so it may be partitioned"
 	}},
 
-	{form("an operator orders a failover"), func(c *cluster, _ eventArgs) { c.order(raftfsm.KindForced, raftfsm.Addr{}) }},
-	{form("an operator orders a failover to I"), func(c *cluster, w eventArgs) { c.order(raftfsm.KindForced, w.redis(0).addr) }},
-	{form("an operator orders a switchover"), func(c *cluster, _ eventArgs) { c.order(raftfsm.KindPlanned, raftfsm.Addr{}) }},
-	{form("an operator orders a switchover to I"), func(c *cluster, w eventArgs) { c.order(raftfsm.KindPlanned, w.redis(0).addr) }},
+	{form("an operator orders a failover"), func(c *cluster, _ eventArgs) {
+		c.order(raftfsm.KindForced, raftfsm.Addr{})
+	}},
+	{form("an operator orders a failover to I"), func(c *cluster, w eventArgs) {
+		c.order(raftfsm.KindForced, w.redis(0).addr)
+	}},
+	{form("an operator orders a switchover"), func(c *cluster, _ eventArgs) {
+		c.order(raftfsm.KindPlanned, raftfsm.Addr{})
+	}},
+	{form("an operator orders a switchover to I"), func(c *cluster, w eventArgs) {
+		c.order(raftfsm.KindPlanned, w.redis(0).addr)
+	}},
 	{form("an operator pauses the group"), func(c *cluster, _ eventArgs) { c.pause(0) }},
 	{form("an operator pauses the group for T"), func(c *cluster, w eventArgs) { c.pause(w.duration(0)) }},
 	{form("an operator resumes the group"), func(c *cluster, _ eventArgs) { c.resume(false) }},
-	{form("an operator resumes the group with --enforce"), func(c *cluster, _ eventArgs) { c.choose(c.master().Address); c.resume(true) }},
-	{form("an operator resumes the group with --adopt I"), func(c *cluster, w eventArgs) { c.choose(w.redis(0).addr); c.adopt(w.redis(0).addr) }},
-	{form("an operator begins maintenance of I"), func(c *cluster, w eventArgs) { c.maintain(w.redis(0).addr, 0, false) }},
-	{form("an operator begins maintenance of I for T"), func(c *cluster, w eventArgs) { c.maintain(w.redis(0).addr, w.duration(1), false) }},
+	{form("an operator resumes the group with --enforce"), func(c *cluster, _ eventArgs) {
+		c.choose(c.master().Address)
+		c.resume(true)
+	}},
+	{form("an operator resumes the group with --adopt I"), func(c *cluster, w eventArgs) {
+		c.choose(w.redis(0).addr)
+		c.adopt(w.redis(0).addr)
+	}},
+	{form("an operator begins maintenance of I"), func(c *cluster, w eventArgs) {
+		c.maintain(w.redis(0).addr, 0, false)
+	}},
+	{form("an operator begins maintenance of I for T"), func(c *cluster, w eventArgs) {
+		c.maintain(w.redis(0).addr, w.duration(1), false)
+	}},
 	{form("an operator ends maintenance of I"), func(c *cluster, w eventArgs) { c.maintain(w.redis(0).addr, 0, true) }},
-	{form("an operator discards the data of I"), func(c *cluster, w eventArgs) { c.submit(c.endQuarantine(w.redis(0).addr, raftfsm.EndDiscarded)) }},
+	{form("an operator discards the data of I"), func(c *cluster, w eventArgs) {
+		c.submit(c.endQuarantine(w.redis(0).addr, raftfsm.EndDiscarded))
+	}},
 	{form("an operator sets W to W"), func(c *cluster, w eventArgs) { c.set(w.text...) }},
 	{form("an operator resets the group"), func(c *cluster, _ eventArgs) { c.reset() }},
-	{form("an operator removes the group and monitors I"), func(c *cluster, w eventArgs) { c.monitorAgain(w.redis(0)) }},
+	{form("an operator removes the group and monitors I"), func(c *cluster, w eventArgs) {
+		c.monitorAgain(w.redis(0))
+	}},
 	{form("an operator drains node n"), func(c *cluster, w eventArgs) {
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: w.text[0]}}})
 	}},

@@ -54,7 +54,8 @@ func TestSchedules(t *testing.T) {
 				if first {
 					s = s.shorten(f.kind)
 					c, f := s.play()
-					t.Errorf("seed %d: %s\n\n%s\nrerun: go test ./failover -run TestSchedules -seed %[1]d -schedules 1", *seed+n, f.what, c.scenario(s))
+					t.Errorf("seed %d: %s\n\n%s\nrerun: go test ./failover -run TestSchedules -seed %[1]d -schedules 1",
+						*seed+n, f.what, c.scenario(s))
 				}
 			}
 		})
@@ -118,7 +119,9 @@ func isMaster(c *cluster, w eventArgs) bool {
 
 func hasNoReplica(c *cluster, w eventArgs) bool {
 	r := w.redis(0)
-	return isMaster(c, w) && r.backlog && !slices.ContainsFunc(c.servers, func(o *redis) bool { return o.of == r.addr && (o.link || !o.copyUntil.IsZero()) })
+	return isMaster(c, w) && r.backlog && !slices.ContainsFunc(c.servers, func(o *redis) bool {
+		return o.of == r.addr && (o.link || !o.copyUntil.IsZero())
+	})
 }
 
 func isQuarantined(c *cluster, w eventArgs) bool { return c.master().Quarantined(w.redis(0).addr) }
@@ -204,7 +207,10 @@ const crashAfter = "crash-after-milliseconds=500 down-after-milliseconds=4000"
 func random(seed uint64) schedule {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	pick := func(all ...string) string { return all[rnd.IntN(len(all))] }
-	s := schedule{options: pick("", "", "fence=on", "failover-cooldown=0", "parallel-syncs=2", "quarantine=no", crashAfter, crashAfter) + " failover-timeout=" + pick("10000", "20000")}
+	s := schedule{
+		options: pick("", "", "fence=on", "failover-cooldown=0", "parallel-syncs=2", "quarantine=no", crashAfter,
+			crashAfter) + " failover-timeout=" + pick("10000", "20000"),
+	}
 	names := []string{"A", "B", "C"}[:2+rnd.IntN(2)]
 	kept := pick("", ", append-only file", ", save points")
 	for i, name := range names {
@@ -215,7 +221,8 @@ func random(seed uint64) schedule {
 		if rnd.IntN(8) == 0 {
 			kept = pick("", ", append-only file", ", save points")
 		}
-		s.instances = append(s.instances, line+kept+pick("", ", leftover RDB file")+pick("", "", ", fixed configuration", ", Redis 6.0.16"))
+		s.instances = append(s.instances,
+			line+kept+pick("", ", leftover RDB file")+pick("", "", ", fixed configuration", ", Redis 6.0.16"))
 	}
 	total := 0
 	for _, x := range chances {
@@ -364,7 +371,8 @@ func (c *cluster) rescue() {
 // automatically.
 func (c *cluster) leftToOperator() []*redis {
 	m := c.master()
-	if head := c.server(m.Address); head.up && head.role == raftfsm.RoleMaster || m.Hold != nil || m.Unverified || !c.unpromotable() {
+	if head := c.server(m.Address); head.up && head.role == raftfsm.RoleMaster || m.Hold != nil || m.Unverified ||
+		!c.unpromotable() {
 		return nil
 	}
 	var out []*redis
@@ -383,7 +391,8 @@ func (c *cluster) predict() {
 	m := c.master()
 	for _, in := range m.Instances {
 		// it is about to be repointed
-		if r := c.server(in.Addr); !r.up && in.Addr == m.Address || r.up && !r.link && in.Addr != m.Address && in.Quarantine == nil {
+		if r := c.server(in.Addr); !r.up && in.Addr == m.Address ||
+			r.up && !r.link && in.Addr != m.Address && in.Quarantine == nil {
 			return
 		}
 	}
@@ -391,7 +400,10 @@ func (c *cluster) predict() {
 	e := failover.Explain(c.view())
 	for _, b := range e.Failover {
 		// these blockers are temporary
-		if slices.Contains([]string{failover.BlockInProgress, failover.BlockBackoff, failover.BlockCooldown, failover.BlockSyncing, failover.BlockMasterRole, failover.BlockUnverified}, b.Code) {
+		if slices.Contains([]string{
+			failover.BlockInProgress, failover.BlockBackoff, failover.BlockCooldown, failover.BlockSyncing,
+			failover.BlockMasterRole, failover.BlockUnverified,
+		}, b.Code) {
 			return
 		}
 		e.Choice.Best = m.Address
@@ -429,7 +441,8 @@ func (c *cluster) healthProblem() string {
 			return "a quarantined instance is not isolated"
 		}
 		// a reset makes the cluster forget it
-		if r.absent || in.Quarantine != nil || in.Maintenance != nil || in.Unconfirmed && (r.role == raftfsm.RoleMaster || r.link && followed.Unconfirmed) {
+		if r.absent || in.Quarantine != nil || in.Maintenance != nil ||
+			in.Unconfirmed && (r.role == raftfsm.RoleMaster || r.link && followed.Unconfirmed) {
 			continue
 		}
 		if r.role != raftfsm.RoleReplica || r.of != head.addr || !r.link || r.id != head.id {
@@ -468,8 +481,10 @@ func (c *cluster) scenario(s schedule) string {
 		c.logf("waits: %s", c.wait)
 	}
 	log := strings.SplitAfter(c.named(c.log.String()), "\n")
-	return fmt.Sprintf("group %s\n%s\n----\n\nnext %v\n%s\n----\n%s\ninstances\n----\n%s", s.options, strings.Join(s.instances, "\n"),
-		max(c.faultless, time.Second), strings.Join(c.played, "\n"), strings.Join(log[:min(len(log), 40)], ""), c.named(c.instances()))
+	return fmt.Sprintf("group %s\n%s\n----\n\nnext %v\n%s\n----\n%s\ninstances\n----\n%s", s.options,
+		strings.Join(s.instances, "\n"),
+		max(c.faultless, time.Second), strings.Join(c.played, "\n"), strings.Join(log[:min(len(log), 40)], ""),
+		c.named(c.instances()))
 }
 
 // shorten removes the events from a schedule that are not needed to reproduce its violation.
@@ -496,7 +511,9 @@ func (s schedule) shorten(kind string) schedule {
 	for i := len(s.instances) - 1; i > 0; i-- {
 		without := s
 		without.instances = slices.Delete(slices.Clone(s.instances), i, i+1)
-		if name := s.instances[i][:1]; !slices.ContainsFunc(s.events, func(e string) bool { return slices.Contains(strings.Fields(e), name) }) && fails(without) {
+		if name := s.instances[i][:1]; !slices.ContainsFunc(s.events, func(e string) bool {
+			return slices.Contains(strings.Fields(e), name)
+		}) && fails(without) {
 			s = without
 		}
 	}

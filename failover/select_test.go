@@ -30,7 +30,9 @@ func TestReject(t *testing.T) {
 		{"rejects us", func(s *scene) {
 			s.see(addr(2), func(o *detector.Observation) { o.AuthRejected = true })
 		}, candidates.RejectAuth},
-		{"never read", func(s *scene) { s.see(addr(2), func(o *detector.Observation) { o.Info = nil }) }, candidates.RejectUnseen},
+		{"never read", func(s *scene) {
+			s.see(addr(2), func(o *detector.Observation) { o.Info = nil })
+		}, candidates.RejectUnseen},
 		{"two periods old", func(s *scene) {
 			s.see(addr(2), func(o *detector.Observation) { o.InfoAt = s.now.Add(-200 * time.Millisecond) })
 		}, ""},
@@ -39,7 +41,9 @@ func TestReject(t *testing.T) {
 		}, candidates.RejectStale},
 		{"a master", info(func(i *detector.Info) { i.Role = raftfsm.RoleMaster }), candidates.RejectRole},
 		{"loading aside", info(func(i *detector.Info) { i.AsyncLoading = true }), candidates.RejectLoading},
-		{"full copy under way", info(func(i *detector.Info) { i.SyncInProgress, i.MasterLinkUp = true, false }), candidates.RejectSyncing},
+		{"full copy under way", info(func(i *detector.Info) {
+			i.SyncInProgress, i.MasterLinkUp = true, false
+		}), candidates.RejectSyncing},
 		{"never synced", func(s *scene) {
 			never(s)
 			info(func(i *detector.Info) {
@@ -47,14 +51,24 @@ func TestReject(t *testing.T) {
 			})(s)
 		}, candidates.RejectNeverSynced},
 		{"in sync for the first time", func(s *scene) { s.fact(addr(2), raftfsm.RoleReplica, replID, "") }, ""},
-		{"link lost, once in sync", info(func(i *detector.Info) { i.MasterLinkUp, i.MasterLinkDown = false, time.Second }), ""},
-		{"link lost, copy broke off", info(func(i *detector.Info) { i.MasterLinkUp, i.MasterLinkDown, i.Offset = false, time.Second, 1 }), candidates.RejectNeverSynced},
+		{"link lost, once in sync", info(func(i *detector.Info) {
+			i.MasterLinkUp, i.MasterLinkDown = false, time.Second
+		}), ""},
+		{"link lost, copy broke off", info(func(i *detector.Info) {
+			i.MasterLinkUp, i.MasterLinkDown, i.Offset = false, time.Second, 1
+		}), candidates.RejectNeverSynced},
 		{"link lost, and nothing was written yet", func(s *scene) { s.untouched(time.Second) }, ""},
-		{"link lost, and what was written since its master was read is not known", func(s *scene) { s.untouched(21 * time.Second) }, candidates.RejectNeverSynced},
-		{"follows a foreign instance", info(func(i *detector.Info) { i.MasterHost, i.ReplID = "10.9.9.9", foreignID }), candidates.RejectOtherMaster},
+		{"link lost, and what was written since its master was read is not known", func(s *scene) {
+			s.untouched(21 * time.Second)
+		}, candidates.RejectNeverSynced},
+		{"follows a foreign instance", info(func(i *detector.Info) {
+			i.MasterHost, i.ReplID = "10.9.9.9", foreignID
+		}), candidates.RejectOtherMaster},
 		{"the master spelled otherwise", info(func(i *detector.Info) { i.MasterHost = "redis-1.example" }), ""},
 		{"another lineage", info(func(i *detector.Info) { i.ReplID = foreignID }), candidates.RejectHistory},
-		{"the master came back without its data", func(s *scene) { s.fact(addr(1), raftfsm.RoleMaster, foreignID, "") }, ""},
+		{"the master came back without its data", func(s *scene) {
+			s.fact(addr(1), raftfsm.RoleMaster, foreignID, "")
+		}, ""},
 		{"priority 0", info(func(i *detector.Info) { i.Priority = 0 }), candidates.RejectPriority},
 		{"not in the fence", func(s *scene) { s.raise(7); s.fence() }, candidates.RejectFence},
 	}
@@ -63,7 +77,8 @@ func TestReject(t *testing.T) {
 			s := newScene(t, 1)
 			c.do(s)
 			sel := candidates.Select(s.view(), raftfsm.Addr{})
-			if got := sel.Candidates[0]; got.Rejection != c.want || sel.OK != (c.want == "") || (got.Detail == "") != (c.want == "") {
+			if got := sel.Candidates[0]; got.Rejection != c.want || sel.OK != (c.want == "") ||
+				(got.Detail == "") != (c.want == "") {
 				t.Errorf("%q (%s), ok %t; want %q", got.Rejection, got.Detail, sel.OK, c.want)
 			}
 		})
@@ -114,11 +129,24 @@ func TestRank(t *testing.T) {
 	}{
 		{"address", both(func(i *detector.Info) { i.RunID = "x" }, func(i *detector.Info) { i.RunID = "x" }), addr(2)},
 		{"offset", both(same, func(i *detector.Info) { i.Offset++ }), addr(3)},
-		{"priority before offset", both(func(i *detector.Info) { i.Priority, i.Offset = 10, 500 }, func(i *detector.Info) { i.Priority = 20 }), addr(2)},
-		{"priority 0 never wins", both(func(i *detector.Info) { i.Priority = 0 }, func(i *detector.Info) { i.Priority, i.Offset = 900, 2 }), addr(3)},
-		{"link before priority", both(func(i *detector.Info) { i.Priority = 1; linkDown(time.Minute)(i) }, linkDown(time.Second)), addr(3)},
-		{"links lost together are equal", both(func(i *detector.Info) { i.Priority = 1; linkDown(2 * time.Second)(i) }, linkDown(time.Second)), addr(2)},
-		{"a link that still stands is no better than one just lost", both(linkDown(time.Second), func(i *detector.Info) { i.Priority = 200 }), addr(2)},
+		{"priority before offset", both(func(i *detector.Info) {
+			i.Priority, i.Offset = 10, 500
+		}, func(i *detector.Info) { i.Priority = 20 }), addr(2)},
+		{"priority 0 never wins", both(func(i *detector.Info) { i.Priority = 0 }, func(i *detector.Info) {
+			i.Priority, i.Offset = 900, 2
+		}), addr(3)},
+		{"link before priority", both(func(i *detector.Info) {
+			i.Priority = 1
+			linkDown(time.Minute)(i)
+		}, linkDown(time.Second)), addr(3)},
+		{"links lost together are equal", both(func(i *detector.Info) {
+			i.Priority = 1
+			linkDown(2 * time.Second)(i)
+		}, linkDown(time.Second)), addr(2)},
+		{
+			"a link that still stands is no better than one just lost",
+			both(linkDown(time.Second), func(i *detector.Info) { i.Priority = 200 }), addr(2),
+		},
 		{"in sync before votes", func(s *scene) {
 			both(same, linkDown(10*time.Second))(s)
 			s.down(addr(2), "b")

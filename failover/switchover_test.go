@@ -28,9 +28,12 @@ func (s *scene) planned(to raftfsm.Addr) *raftfsm.Failover {
 // have accepted writes before clients learned of the switch.
 func TestLossAfterTheCheck(t *testing.T) {
 	f := &raftfsm.Failover{OldReplID: replID, OldOffset: 1000, Steps: []raftfsm.Step{{Name: raftfsm.StepCheck}}}
-	promoted := raftfsm.Instance{Role: raftfsm.RoleMaster, ReplID: "b" + replID[1:], ReplID2: replID, SecondOffset: 1001}
+	promoted := raftfsm.Instance{
+		Role: raftfsm.RoleMaster, ReplID: "b" + replID[1:], ReplID2: replID, SecondOffset: 1001,
+	}
 	demoted := *f
-	demoted.From, demoted.Steps = addr(1), slices.Concat(f.Steps, []raftfsm.Step{{Name: raftfsm.StepDemote, Instance: addr(1)}})
+	demoted.From, demoted.Steps = addr(1),
+		slices.Concat(f.Steps, []raftfsm.Step{{Name: raftfsm.StepDemote, Instance: addr(1)}})
 	for _, c := range []struct {
 		name string
 		f    *raftfsm.Failover
@@ -39,7 +42,10 @@ func TestLossAfterTheCheck(t *testing.T) {
 	}{
 		{"not seen as a master", f, nil, raftfsm.LossExact},
 		{"a replica", f, &detector.Info{Role: raftfsm.RoleReplica, ReplID: replID, Offset: 1000}, raftfsm.LossExact},
-		{"restarted as a master", f, &detector.Info{Role: raftfsm.RoleMaster, ReplID: foreignID, Offset: 1200}, raftfsm.LossLowerBound},
+		{
+			"restarted as a master", f, &detector.Info{Role: raftfsm.RoleMaster, ReplID: foreignID, Offset: 1200},
+			raftfsm.LossLowerBound,
+		},
 		{"demoted by a leader that is gone", &demoted, nil, raftfsm.LossLowerBound},
 	} {
 		if got := lineage.Loss(c.f, promoted, c.old); got.Kind != c.want || got.Bytes != 0 {
@@ -59,10 +65,14 @@ func TestTheLossOutlivesTheNewMastersProcess(t *testing.T) {
 	s.switched()
 	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: "m", Generation: s.master().Generation,
-		Instances: []*raftlogv1.InstanceFacts{{Address: addr(2).Proto(), RunId: "other", Role: raftfsm.RoleMaster, ReplId: foreignID, SecondOffset: -1}},
+		Instances: []*raftlogv1.InstanceFacts{
+			{Address: addr(2).Proto(), RunId: "other", Role: raftfsm.RoleMaster, ReplId: foreignID, SecondOffset: -1},
+		},
 	}}})
 	s.see(addr(2), func(o *detector.Observation) {
-		o.Info = &detector.Info{RunID: "other", Role: raftfsm.RoleMaster, ReplID: foreignID, SecondOffset: -1, Offset: 1}
+		o.Info = &detector.Info{
+			RunID: "other", Role: raftfsm.RoleMaster, ReplID: foreignID, SecondOffset: -1, Offset: 1,
+		}
 	})
 	s.pass(200 * time.Second)
 	if got := is[steps.End](t, s.next()).Loss; got != (raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 100}) {
@@ -83,11 +93,19 @@ func TestSidesOfAGivenUpFailoverAreReadTwice(t *testing.T) {
 		{"not read since", true, func(*scene) {}, []raftfsm.Addr{addr(1), addr(2)}},
 		{"not read since, by the same", false, func(*scene) {}, []raftfsm.Addr{addr(1), addr(2)}},
 		{"read once", true, func(s *scene) { s.pass(half) }, []raftfsm.Addr{addr(1), addr(2)}},
-		{"read twice at a time", true, func(s *scene) { s.pass(half); s.next(); s.pass(half / 2) }, []raftfsm.Addr{addr(1), addr(2)}},
+		{"read twice at a time", true, func(s *scene) {
+			s.pass(half)
+			s.next()
+			s.pass(half / 2)
+		}, []raftfsm.Addr{addr(1), addr(2)}},
 		{"read twice", true, func(s *scene) { s.pass(half); s.next(); s.pass(half) }, nil},
 		{"read twice by the same", false, func(s *scene) { s.pass(half); s.next(); s.pass(half) }, nil},
-		{"the candidate rejects us", true, func(s *scene) { s.see(addr(2), func(o *detector.Observation) { o.AuthRejected = true }) }, []raftfsm.Addr{addr(1)}},
-		{"the candidate is down", true, func(s *scene) { s.see(addr(2), func(o *detector.Observation) { o.Down = true }) }, []raftfsm.Addr{addr(1)}},
+		{"the candidate rejects us", true, func(s *scene) {
+			s.see(addr(2), func(o *detector.Observation) { o.AuthRejected = true })
+		}, []raftfsm.Addr{addr(1)}},
+		{"the candidate is down", true, func(s *scene) {
+			s.see(addr(2), func(o *detector.Observation) { o.Down = true })
+		}, []raftfsm.Addr{addr(1)}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScene(t, 2)
@@ -122,7 +140,8 @@ func TestGivenUpCandidateIsReadTwice(t *testing.T) {
 	for n := 2; n < 5; n++ {
 		if addr(n) != second {
 			s.see(addr(n), func(o *detector.Observation) {
-				o.Info.MasterHost, o.Info.ReplID, o.Info.ReplID2, o.Info.SecondOffset = second.Host, "b"+replID[1:], replID, 1001
+				o.Info.MasterHost, o.Info.ReplID, o.Info.ReplID2, o.Info.SecondOffset = second.Host,
+					"b"+replID[1:], replID, 1001
 			})
 		}
 	}

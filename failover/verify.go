@@ -40,7 +40,8 @@ func findMaster(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
 		if i, _ := v.Info(in.Addr); i != nil && !asked {
 			o, _ := v.Observe(in.Addr)
-			wait, asked = max(verifyUptime-i.Uptime-v.Now.Sub(o.InfoAt), v.Memory.Search.At.Add(verifyInterval).Sub(v.Now)), true
+			wait, asked = max(verifyUptime-i.Uptime-v.Now.Sub(o.InfoAt),
+				v.Memory.Search.At.Add(verifyInterval).Sub(v.Now)), true
 		}
 	}
 	switch {
@@ -96,7 +97,8 @@ func unverifiedReason(v observed.View) string {
 	case i == nil:
 		return text + fmt.Sprintf("%s has not responded yet", a)
 	case !v.Memory.Search.NoMasterSince.IsZero() && candidates.ReappointObstacle(v, i) != "":
-		return text + fmt.Sprintf("%s; if the missing master is permanently gone, run REPLICAOF NO ONE on %s", v.Memory.Search.NotFoundReason, a)
+		return text + fmt.Sprintf("%s; if the missing master is permanently gone, run REPLICAOF NO ONE on %s",
+			v.Memory.Search.NotFoundReason, a)
 	case v.Memory.Search.NotFoundReason != "":
 		return text + v.Memory.Search.NotFoundReason
 	case i.Role == raftfsm.RoleReplica:

@@ -35,7 +35,9 @@ func (c *cluster) find() {
 	for _, in := range m.Replicas() {
 		if r, ok := c.reach(in.Addr); ok && lineage.WasLinkedToMaster(m, r.info(c.servers, c.now)) {
 			c.logf("the master was %s, which %s follows", m.Address, in.Addr)
-			c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}}})
+			c.apply(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}},
+			})
 			return
 		}
 	}

@@ -14,7 +14,8 @@ import (
 // [observed.VoteGracePeriod] and has not responded to this node recently.
 func confirmedVotes(v observed.View) int {
 	o, _ := v.Observe(v.Master.Address)
-	graceExpired := !v.Memory.Master.DownSince.IsZero() && v.Now.Sub(v.Memory.Master.DownSince) >= observed.VoteGracePeriod
+	graceExpired := !v.Memory.Master.DownSince.IsZero() &&
+		v.Now.Sub(v.Memory.Master.DownSince) >= observed.VoteGracePeriod
 	trustOldVotes := o.Down || graceExpired && !v.RespondedRecently(v.Master.Address)
 	n := 0
 	for _, vote := range v.Master.VotesAgainst(v.Master.Address) {

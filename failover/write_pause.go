@@ -47,8 +47,9 @@ func pauseUntilChecked(v observed.View) steps.Step {
 // mayBeReplaced reports whether the restart guard applies to the master, and has a replica that it
 // might promote.
 func mayBeReplaced(v observed.View, master *detector.Info) bool {
-	return master.Role == raftfsm.RoleMaster && lineage.GuardEnabled(v) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
-		i, _ := v.Info(in.Addr)
-		return i != nil && i.Priority > 0 && in.Maintenance == nil
-	})
+	return master.Role == raftfsm.RoleMaster && lineage.GuardEnabled(v) &&
+		slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
+			i, _ := v.Info(in.Addr)
+			return i != nil && i.Priority > 0 && in.Maintenance == nil
+		})
 }

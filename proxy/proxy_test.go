@@ -56,9 +56,17 @@ func TestHold(t *testing.T) {
 		want   string
 	}{
 		{"there is one at last", Group{}, 4 * time.Second, 4 * time.Second, two},
-		{"the present one is away", Group{Master: Backend{Addr: one}, Unavailable: true}, time.Second, time.Second, two},
+		{
+			"the present one is away",
+			Group{Master: Backend{Addr: one}, Unavailable: true},
+			time.Second,
+			time.Second, two,
+		},
 		{"the present one refuses", group(one), time.Second, time.Second, two},
-		{"the present one does not answer", group("10.1.0.9:6379"), 1100 * time.Millisecond, 1100 * time.Millisecond, two},
+		{
+			"the present one does not answer", group("10.1.0.9:6379"), 1100 * time.Millisecond,
+			1100 * time.Millisecond, two,
+		},
 		{"there is none in time", Group{}, time.Minute, holdFor, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -140,7 +148,8 @@ func TestLies(t *testing.T) {
 		}
 		s.wants(s.client().ask(), three)
 		if n := s.said(one) + s.said(two); n > 0 || asked < 40 {
-			t.Errorf("%d lines reached instances that were no master any more, after %d questions; want none after 40", n, asked)
+			t.Errorf("%d lines reached instances that were no master any more, after %d questions; want none after 40",
+				n, asked)
 		}
 	})
 }
@@ -233,7 +242,8 @@ func TestReplicas(t *testing.T) {
 		s.wants(reader.ask(), one)
 		s.source.set(group(two, one))
 		synctest.Wait()
-		if n := s.Status()[0]; n.Switched != 6 { // 5 readers of two, which is the master now, and the one who was at the master
+		// 5 readers of two, which is the master now, and the one who was at the master
+		if n := s.Status()[0]; n.Switched != 6 {
 			t.Errorf("got %+v; want 6 closed by the switch", n)
 		}
 		if !reader.closed() {
@@ -258,7 +268,11 @@ func TestReaderOfAReplicaThatHangs(t *testing.T) {
 		after Group
 		moves bool
 	}{
-		{Replicas, Group{Master: Backend{Addr: one}, Replicas: []Backend{{Addr: three}}, Unresponsive: []string{two}}, true},
+		{
+			Replicas, Group{
+				Master: Backend{Addr: one}, Replicas: []Backend{{Addr: three}}, Unresponsive: []string{two},
+			}, true,
+		},
 		{ReplicasOrMaster, Group{Master: Backend{Addr: one}, Unresponsive: []string{two}}, true},
 		{Replicas, Group{Master: Backend{Addr: one}, Unresponsive: []string{two}}, false},
 		{ReplicasOrMaster, Group{Master: Backend{Addr: one}, Unavailable: true, Unresponsive: []string{two}}, false},
@@ -273,7 +287,8 @@ func TestReaderOfAReplicaThatHangs(t *testing.T) {
 				t.Error("the proxy leads nowhere; want a replica for new readers")
 			}
 			s.source.set(c.after)
-			if another := len(c.after.Replicas) > 0 || c.to == ReplicasOrMaster && !c.after.Unavailable; s.Status()[0].HasTarget != another {
+			if another := len(c.after.Replicas) > 0 ||
+				c.to == ReplicasOrMaster && !c.after.Unavailable; s.Status()[0].HasTarget != another {
 				t.Errorf("%s, %+v: it leads somewhere is %t; want %t", c.to, c.after, !another, another)
 			}
 			if reader.closed() != c.moves {

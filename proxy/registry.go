@@ -82,7 +82,8 @@ func newRegistry(to Role, ask func() Group) *registry {
 // changed. The caller must hold mu.
 func (r *registry) refresh() Group {
 	g := r.group()
-	if l := r.last; g.Master != l.Master || g.Unavailable != l.Unavailable || g.Leaving != l.Leaving || !slices.Equal(g.Replicas, l.Replicas) {
+	if l := r.last; g.Master != l.Master || g.Unavailable != l.Unavailable || g.Leaving != l.Leaving ||
+		!slices.Equal(g.Replicas, l.Replicas) {
 		r.last = g
 		close(r.changed)
 		r.changed = make(chan struct{})
@@ -95,7 +96,10 @@ func (r *registry) refresh() Group {
 // link is closed or released.
 //
 // If no target is available, the link is nil, and the channel is closed when that may have changed.
-func (r *registry) reserve(ctx context.Context, failed map[string]time.Time) (l *link, dialCtx context.Context, changed <-chan struct{}) {
+func (r *registry) reserve(
+	ctx context.Context,
+	failed map[string]time.Time,
+) (l *link, dialCtx context.Context, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at, ok := r.choose(r.refresh(), func(b Backend) bool { return !time.Now().Before(failed[b.Addr]) })

@@ -51,7 +51,9 @@ type service struct {
 }
 
 func newService(p *Proxy, spec Service) *service {
-	s := &service{Service: spec, proxy: p, log: p.options.Log.With("master", spec.Name, "port", spec.Address(), "to", spec.To)}
+	s := &service{
+		Service: spec, proxy: p, log: p.options.Log.With("master", spec.Name, "port", spec.Address(), "to", spec.To),
+	}
 	s.registry = newRegistry(spec.To, func() Group { return p.options.Source.Group(spec.Name) })
 	s.serving, s.stopServing = context.WithCancel(context.Background())
 	s.listenErr = errNotOpen
@@ -93,7 +95,8 @@ func (s *service) watchSource(ctx context.Context) {
 		changed := s.proxy.options.Source.Changed()
 		if n := s.registry.closeObsolete(); n > 0 {
 			s.count.switched.Add(int64(n))
-			s.log.Info("closed connections to an instance that is no longer a valid target", "connections", n, "master", s.proxy.options.Source.Group(s.Name).Master.Addr)
+			s.log.Info("closed connections to an instance that is no longer a valid target", "connections", n, "master",
+				s.proxy.options.Source.Group(s.Name).Master.Addr)
 		}
 		select {
 		case <-ctx.Done():
@@ -168,8 +171,10 @@ func (s *service) refuse(why string, err error) {
 // warnNotServing logs why clients are not served, at most once per warnInterval.
 func (s *service) warnNotServing(why string, err error) {
 	now := time.Now().UnixMilli()
-	if last := s.lastWarnedMs.Load(); now-last >= warnInterval.Milliseconds() && s.lastWarnedMs.CompareAndSwap(last, now) {
-		s.log.Warn("proxy is not serving some clients", "reason", why, "error", err, "refused", s.count.refused.Load(), "unserved", s.count.unserved.Load())
+	if last := s.lastWarnedMs.Load(); now-last >= warnInterval.Milliseconds() &&
+		s.lastWarnedMs.CompareAndSwap(last, now) {
+		s.log.Warn("proxy is not serving some clients", "reason", why, "error", err, "refused", s.count.refused.Load(),
+			"unserved", s.count.unserved.Load())
 	}
 }
 

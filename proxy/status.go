@@ -41,7 +41,8 @@ func (p *Proxy) Status() []Status {
 	for _, s := range p.services {
 		c := &s.count
 		st := Status{
-			Service: s.Service, HasTarget: s.registry.hasTarget(), Open: c.open.Load(), Waiting: c.waiting.Load(), Accepted: c.accepted.Load(), Refused: c.refused.Load(),
+			Service: s.Service, HasTarget: s.registry.hasTarget(), Open: c.open.Load(), Waiting: c.waiting.Load(),
+			Accepted: c.accepted.Load(), Refused: c.refused.Load(),
 			Unserved: c.unserved.Load(), Switched: c.switched.Load(), Sent: c.sent.Load(), Received: c.received.Load(),
 		}
 		s.mu.Lock()
@@ -51,6 +52,8 @@ func (p *Proxy) Status() []Status {
 		s.mu.Unlock()
 		out = append(out, st)
 	}
-	slices.SortFunc(out, func(a, b Status) int { return strings.Compare(a.Name+" "+a.Address(), b.Name+" "+b.Address()) })
+	slices.SortFunc(out, func(a, b Status) int {
+		return strings.Compare(a.Name+" "+a.Address(), b.Name+" "+b.Address())
+	})
 	return out
 }

@@ -84,7 +84,10 @@ func checkHostChars(host string) error {
 func CheckHost(host string) error {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		if ip.Unmap().IsUnspecified() {
-			return fmt.Errorf("%s is the unspecified address, which each node treats as its own machine; use an address that all nodes can reach", host)
+			return fmt.Errorf(
+				"%s is the unspecified address, which each node treats as its own machine; use an address that all nodes can reach",
+				host,
+			)
 		}
 		return nil
 	}

@@ -117,7 +117,8 @@ func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) applyStatus {
 			return refuse(InvalidArgument, "master %s: %q is not a host name", m.Name, a.Host)
 		}
 		if !IsIP(h.GetIp()) {
-			return refuse(InvalidArgument, "master %s: host %q: %q is not an IP address", m.Name, h.GetAddress().GetHost(), h.GetIp())
+			return refuse(InvalidArgument, "master %s: host %q: %q is not an IP address", m.Name,
+				h.GetAddress().GetHost(), h.GetIp())
 		}
 	}
 	e := d.edit(m.Name)

@@ -74,21 +74,29 @@ func TestConfigure(t *testing.T) {
 	}{
 		{configure(), nil, raftfsm.Settings{}},
 		{seed("resolve-hostnames", "no"), []string{"+configure resolve-hostnames no"}, raftfsm.Settings{}},
-		{seed("Resolve-Hostnames", "YES", "announce-hostnames", "Yes"), []string{"+configure announce-hostnames yes"}, raftfsm.Settings{AnnounceHostnames: true}},
+		{
+			seed("Resolve-Hostnames", "YES", "announce-hostnames", "Yes"),
+			[]string{"+configure announce-hostnames yes"},
+			raftfsm.Settings{AnnounceHostnames: true},
+		},
 		{seed("announce-hostnames", "no"), nil, raftfsm.Settings{AnnounceHostnames: true}},
 		{
 			configure("RESOLVE-HOSTNAMES", "Yes", "announce-hostnames", "NO"),
 			[]string{"+configure announce-hostnames no", "+configure resolve-hostnames yes"},
 			raftfsm.Settings{ResolveHostnames: true},
 		},
-		{configure("resolve-hostnames", "no", "resolve-hostnames", "yes"), nil, raftfsm.Settings{ResolveHostnames: true}},
+		{
+			configure("resolve-hostnames", "no", "resolve-hostnames", "yes"), nil,
+			raftfsm.Settings{ResolveHostnames: true},
+		},
 	} {
 		since := l.index
 		res := l.ok(step.c)
 		l.expect(since, step.events...)
 		step.want.BrakePercent = 50
 		if res.Changed != (step.events != nil) || l.state.Settings() != step.want {
-			t.Errorf("%v: changed %t, settings %+v; want settings %+v", step.c, res.Changed, l.state.Settings(), step.want)
+			t.Errorf("%v: changed %t, settings %+v; want settings %+v", step.c, res.Changed,
+				l.state.Settings(), step.want)
 		}
 	}
 	if v, given := l.state.Setting("resolve-hostnames"); v != "yes" || !given {
@@ -110,9 +118,15 @@ func TestResolveHostsIsRefused(t *testing.T) {
 		{raftfsm.InvalidArgument, l.resolve("m", 901, "10.1.0.1", 2, "10.1.0.2")},
 		{raftfsm.InvalidArgument, &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
 			Master: "m", Generation: l.master("m").Generation,
-			Hosts: []*raftlogv1.ResolvedHost{{Address: &raftlogv1.Address{Host: "redis", Port: 1 << 17}, Ip: "10.1.0.1"}},
+			Hosts: []*raftlogv1.ResolvedHost{
+				{Address: &raftlogv1.Address{Host: "redis", Port: 1 << 17}, Ip: "10.1.0.1"},
+			},
 		}}}},
-		{raftfsm.NotFound, &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{Master: "x"}}}},
+		{
+			raftfsm.NotFound, &raftlogv1.Command{
+				Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{Master: "x"}},
+			},
+		},
 	} {
 		l.refused(c.want, c.c)
 	}
@@ -143,32 +157,57 @@ func TestClientsAreGivenWhatNamesResolveTo(t *testing.T) {
 		events        []string
 	}{
 		{
-			"of the master", func() *raftlogv1.Command { return l.resolve("m", 901, "10.1.0.1") }, "10.1.0.1:901", "redis-902.example:902",
-			[]string{"+switch-master redis-901.example:901 > 10.1.0.1:901", "+slave 10.0.0.1:3", "+slave redis-902.example:902"},
+			"of the master", func() *raftlogv1.Command {
+				return l.resolve("m", 901, "10.1.0.1")
+			}, "10.1.0.1:901", "redis-902.example:902",
+			[]string{
+				"+switch-master redis-901.example:901 > 10.1.0.1:901", "+slave 10.0.0.1:3",
+				"+slave redis-902.example:902",
+			},
 		},
-		{"again", func() *raftlogv1.Command { return l.resolve("m", 901, "10.1.0.1") }, "10.1.0.1:901", "redis-902.example:902", nil},
+		{"again", func() *raftlogv1.Command {
+			return l.resolve("m", 901, "10.1.0.1")
+		}, "10.1.0.1:901", "redis-902.example:902", nil},
 		{
-			"of a replica", func() *raftlogv1.Command { return l.resolve("m", 902, "fd00::2") }, "10.1.0.1:901", "[fd00::2]:902",
+			"of a replica", func() *raftlogv1.Command {
+				return l.resolve("m", 902, "fd00::2")
+			}, "10.1.0.1:901", "[fd00::2]:902",
 			[]string{"+slave redis-902.example:902"},
 		},
 		{
-			"the master has moved", func() *raftlogv1.Command { return l.resolve("m", 901, "10.1.0.9", 902, "fd00::2") }, "10.1.0.9:901", "[fd00::2]:902",
+			"the master has moved", func() *raftlogv1.Command {
+				return l.resolve("m", 901, "10.1.0.9", 902, "fd00::2")
+			}, "10.1.0.9:901", "[fd00::2]:902",
 			[]string{"+switch-master 10.1.0.1:901 > 10.1.0.9:901", "+slave 10.0.0.1:3", "+slave redis-902.example:902"},
 		},
 		{
-			"names are announced", func() *raftlogv1.Command { return configure("announce-hostnames", "yes") }, "redis-901.example:901", "redis-902.example:902",
-			[]string{"+configure announce-hostnames yes", "+switch-master 10.1.0.9:901 > redis-901.example:901", "+slave 10.0.0.1:3", "+slave redis-902.example:902"},
+			"names are announced", func() *raftlogv1.Command {
+				return configure("announce-hostnames", "yes")
+			}, "redis-901.example:901", "redis-902.example:902",
+			[]string{
+				"+configure announce-hostnames yes", "+switch-master 10.1.0.9:901 > redis-901.example:901",
+				"+slave 10.0.0.1:3", "+slave redis-902.example:902",
+			},
 		},
 		{
-			"resolved while names are announced", func() *raftlogv1.Command { return l.resolve("m", 901, "10.1.0.7", 902, "10.1.0.8") },
+			"resolved while names are announced", func() *raftlogv1.Command {
+				return l.resolve("m", 901, "10.1.0.7", 902, "10.1.0.8")
+			},
 			"redis-901.example:901", "redis-902.example:902", nil,
 		},
 		{
-			"addresses are announced", func() *raftlogv1.Command { return configure("announce-hostnames", "no") }, "10.1.0.7:901", "10.1.0.8:902",
-			[]string{"+configure announce-hostnames no", "+switch-master redis-901.example:901 > 10.1.0.7:901", "+slave 10.0.0.1:3", "+slave redis-902.example:902"},
+			"addresses are announced", func() *raftlogv1.Command {
+				return configure("announce-hostnames", "no")
+			}, "10.1.0.7:901", "10.1.0.8:902",
+			[]string{
+				"+configure announce-hostnames no", "+switch-master redis-901.example:901 > 10.1.0.7:901",
+				"+slave 10.0.0.1:3", "+slave redis-902.example:902",
+			},
 		},
 		{
-			"another setting", func() *raftlogv1.Command { return configure("resolve-hostnames", "yes") }, "10.1.0.7:901", "10.1.0.8:902",
+			"another setting", func() *raftlogv1.Command {
+				return configure("resolve-hostnames", "yes")
+			}, "10.1.0.7:901", "10.1.0.8:902",
 			[]string{"+configure resolve-hostnames yes"},
 		},
 	} {
@@ -187,8 +226,10 @@ func TestClientsAreGivenWhatNamesResolveTo(t *testing.T) {
 		}
 	}
 	m := l.master("m")
-	if m.Generation != before.Generation || m.Address != before.Address || m.Epoch != before.Epoch || len(m.Votes) != 1 {
-		t.Errorf("another process: %+v, before %+v; want the same master, epoch and generation, and one vote", m, before)
+	if m.Generation != before.Generation || m.Address != before.Address || m.Epoch != before.Epoch ||
+		len(m.Votes) != 1 {
+		t.Errorf("another process: %+v, before %+v; want the same master, epoch and generation, and one vote", m,
+			before)
 	}
 	for _, a := range []raftfsm.Addr{at(3), at(909), {}} {
 		if got := l.state.Announced(a); got != a {
@@ -221,14 +262,17 @@ func TestAResolvedAddressStaysThroughAFailover(t *testing.T) {
 	l.ok(switchTo("m", epoch, 901, 902))
 	// The state stores a switch with the instances' own addresses, but clients get the announced
 	// ones.
-	l.expect(since, "+promoted-slave redis-902.example:902", "+switch-master redis-901.example:901 > redis-902.example:902", "+slave redis-901.example:901")
+	l.expect(since, "+promoted-slave redis-902.example:902",
+		"+switch-master redis-901.example:901 > redis-902.example:902", "+slave redis-901.example:901")
 	var announced []string
 	for e := range must(l.state.EventsSince(raftfsm.Cursor{Index: since, Ordinal: math.MaxUint32 - 1})) {
 		e = e.Announced()
-		announced = append(announced, fmt.Sprint(e.Kind, " ", e.Instance, " @ ", e.MasterAddr, " ", e.From, " > ", e.To))
+		announced = append(announced,
+			fmt.Sprint(e.Kind, " ", e.Instance, " @ ", e.MasterAddr, " ", e.From, " > ", e.To))
 	}
 	want := []string{
-		"+promoted-slave 10.1.0.2:902 @ 10.1.0.1:901  > ", "+switch-master 10.1.0.2:902 @ 10.1.0.2:902 10.1.0.1:901 > 10.1.0.2:902",
+		"+promoted-slave 10.1.0.2:902 @ 10.1.0.1:901  > ",
+		"+switch-master 10.1.0.2:902 @ 10.1.0.2:902 10.1.0.1:901 > 10.1.0.2:902",
 		"+slave 10.1.0.1:901 @ 10.1.0.2:902  > ",
 	}
 	if !slices.Equal(announced, want) {
@@ -286,12 +330,18 @@ func TestAnEventStaysAsItWas(t *testing.T) {
 
 func TestIsIP(t *testing.T) {
 	for s, want := range map[string]bool{
-		"": false, "10.0.0.1": true, "255.255.255.255": true, "256.0.0.1": false, "01.2.3.4": false, "0.0.0.0": true, "1.2.3": false,
-		"1.2.3.4.5": false, "1..2.3": false, "1.2.3.": false, ".1.2.3": false, "1.2.3.4x": false, "1.2.3.x": false, "00.0.0.0": false,
-		"::": true, "::1": true, "1::": true, "fd00::2": true, "FD00::2": true, "1:2:3:4:5:6:7:8": true, "1:2:3:4:5:6:7": false,
-		"1:2:3:4:5:6:7:8:9": false, "1:2:3:4:5:6:7::": true, "1:2:3:4:5:6:7::8": false, "1::2::3": false, ":::": false, ":1": false,
-		"1:": false, "1:2:3:4:5:6:7:": false, "12345::": false, "g::": false, "::ffff:10.0.0.1": true, "::10.0.0.1:1": false,
-		"1:2:3:4:5:6:10.0.0.1": true, "1:2:3:4:5:6:7:10.0.0.1": false, "10.0.0.1::": false, "fe80::1%eth0": false, "redis.example": false, "::1:": false,
+		"": false, "10.0.0.1": true, "255.255.255.255": true, "256.0.0.1": false, "01.2.3.4": false, "0.0.0.0": true,
+		"1.2.3":     false,
+		"1.2.3.4.5": false, "1..2.3": false, "1.2.3.": false, ".1.2.3": false, "1.2.3.4x": false, "1.2.3.x": false,
+		"00.0.0.0": false,
+		"::":       true, "::1": true, "1::": true, "fd00::2": true, "FD00::2": true, "1:2:3:4:5:6:7:8": true,
+		"1:2:3:4:5:6:7":     false,
+		"1:2:3:4:5:6:7:8:9": false, "1:2:3:4:5:6:7::": true, "1:2:3:4:5:6:7::8": false, "1::2::3": false,
+		":::": false, ":1": false,
+		"1:": false, "1:2:3:4:5:6:7:": false, "12345::": false, "g::": false, "::ffff:10.0.0.1": true,
+		"::10.0.0.1:1":         false,
+		"1:2:3:4:5:6:10.0.0.1": true, "1:2:3:4:5:6:7:10.0.0.1": false, "10.0.0.1::": false, "fe80::1%eth0": false,
+		"redis.example": false, "::1:": false,
 		"1::10.0.0.1": true, "1::10.0.0.01": false,
 	} {
 		if got := raftfsm.IsIP(s); got != want {
@@ -301,7 +351,10 @@ func TestIsIP(t *testing.T) {
 			t.Errorf("netip: %q: got %v; want an address: %t", s, err, want)
 		}
 	}
-	for host, want := range map[string]bool{"": false, "10.0.0.1": false, "::1": false, "fe80::1%eth0": false, "redis": true, "10.0.0": true, "1.2.3.4.example": true} {
+	for host, want := range map[string]bool{
+		"": false, "10.0.0.1": false, "::1": false, "fe80::1%eth0": false, "redis": true, "10.0.0": true,
+		"1.2.3.4.example": true,
+	} {
 		if got := (raftfsm.Addr{Host: host, Port: 1}).IsHostname(); got != want {
 			t.Errorf("IsName of %q is %t; want %t", host, got, want)
 		}

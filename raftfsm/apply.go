@@ -162,7 +162,8 @@ func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 	case *raftlogv1.Command_Delivered:
 		return d.advanceWebhookCursor(op.Delivered)
 	}
-	panic(fmt.Sprintf("raftfsm: entry %d contains a command that this build (level %d) does not support", d.index, Level))
+	panic(fmt.Sprintf("raftfsm: entry %d contains a command that this build (level %d) does not support",
+		d.index, Level))
 }
 
 // edit returns the draft's modifiable copy of the named master, or nil if there is no such master.
@@ -264,9 +265,13 @@ func (d *draft) recordChange(name string) {
 // last, because most edits do change something.
 func sameMaster(a, b *Master) bool {
 	return a.Generation == b.Generation && a.Address == b.Address && a.Epoch == b.Epoch &&
-		a.ODown == b.ODown && a.Failover == b.Failover && a.Pause == b.Pause && a.Hold == b.Hold && a.Enforce == b.Enforce && a.Restored == b.Restored && a.Fence == b.Fence && a.Await == b.Await && a.Unverified == b.Unverified &&
-		a.AutomaticAtMs == b.AutomaticAtMs && a.AutomaticBeforeMs == b.AutomaticBeforeMs && a.Guessed == b.Guessed && slices.Equal(a.Lineage, b.Lineage) &&
-		slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Votes, b.Votes) && slices.Equal(a.Conflicts, b.Conflicts) && slices.Equal(a.OwnLimits, b.OwnLimits) &&
+		a.ODown == b.ODown && a.Failover == b.Failover && a.Pause == b.Pause && a.Hold == b.Hold &&
+		a.Enforce == b.Enforce && a.Restored == b.Restored && a.Fence == b.Fence && a.Await == b.Await &&
+		a.Unverified == b.Unverified &&
+		a.AutomaticAtMs == b.AutomaticAtMs && a.AutomaticBeforeMs == b.AutomaticBeforeMs && a.Guessed == b.Guessed &&
+		slices.Equal(a.Lineage, b.Lineage) &&
+		slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Votes, b.Votes) &&
+		slices.Equal(a.Conflicts, b.Conflicts) && slices.Equal(a.OwnLimits, b.OwnLimits) &&
 		slices.Equal(a.History, b.History) && a.Options.Equal(b.Options)
 }
 
@@ -297,7 +302,9 @@ func (s *State) deleteMaster(m *Master) {
 // reindexInstances updates the address and process indexes after a group has changed from before to
 // m. before is nil for a new group.
 func (d *draft) reindexInstances(before, m *Master) {
-	if before != nil && slices.EqualFunc(before.Instances, m.Instances, func(a, b Instance) bool { return a.Addr == b.Addr && a.RunID == b.RunID }) {
+	if before != nil && slices.EqualFunc(before.Instances, m.Instances, func(a, b Instance) bool {
+		return a.Addr == b.Addr && a.RunID == b.RunID
+	}) {
 		return
 	}
 	if before != nil {

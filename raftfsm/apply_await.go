@@ -51,7 +51,8 @@ func (d *draft) setAwait(c *raftlogv1.Await) applyStatus {
 func (d *draft) awaitDetail(a *Await) string {
 	lacks := time.Duration(a.LacksMs) * time.Millisecond
 	if a.UntilMs == 0 {
-		format := d.textForLevel(frozen.AwaitCommand, "%s is missing the last %v of writes; only a manual failover can promote it")
+		format := d.textForLevel(frozen.AwaitCommand,
+			"%s is missing the last %v of writes; only a manual failover can promote it")
 		return fmt.Sprintf(format, a.Replica, lacks)
 	}
 	format := d.textForLevel(frozen.AwaitDeadline, "%s is missing the last %v of writes and will be promoted at %s")
@@ -79,5 +80,7 @@ func awaitOf(r *raftlogv1.Await) *Await {
 	if r.GetReplica() == nil {
 		return nil
 	}
-	return &Await{Replica: AddrOf(r.GetReplica()), SinceMs: r.GetSinceMs(), UntilMs: r.GetUntilMs(), LacksMs: r.GetLacksMs()}
+	return &Await{
+		Replica: AddrOf(r.GetReplica()), SinceMs: r.GetSinceMs(), UntilMs: r.GetUntilMs(), LacksMs: r.GetLacksMs(),
+	}
 }

@@ -15,7 +15,8 @@ func (d *draft) foundCluster(c *raftlogv1.FoundCluster) applyStatus {
 	case c.GetClusterId():
 		return accept()
 	default:
-		return refuse(AlreadyFounded, "cluster %s already exists; it cannot be bootstrapped again as %s", d.s.cluster.ID, c.GetClusterId())
+		return refuse(AlreadyFounded, "cluster %s already exists; it cannot be bootstrapped again as %s",
+			d.s.cluster.ID, c.GetClusterId())
 	}
 	d.s.cluster = Cluster{ID: c.GetClusterId(), Name: c.GetClusterName(), PublicID: c.GetClusterId()}
 	d.s.level = BaseLevel
@@ -32,7 +33,8 @@ func (d *draft) registerNode(c *raftlogv1.RegisterNode) applyStatus {
 		return refuse(UnknownNode, "node %s (%s) is not a member of the cluster", c.GetNodeId(), id)
 	}
 	if c.GetMaxLevel() < d.s.level {
-		return refuse(LevelTooHigh, "node %s only supports feature level %d, but the cluster is at level %d: upgrade the node",
+		return refuse(LevelTooHigh,
+			"node %s only supports feature level %d, but the cluster is at level %d: upgrade the node",
 			c.GetNodeId(), c.GetMaxLevel(), d.s.level)
 	}
 	for n := range d.s.Nodes() {
@@ -41,7 +43,8 @@ func (d *draft) registerNode(c *raftlogv1.RegisterNode) applyStatus {
 		}
 	}
 	next := Node{
-		RaftID: id, NodeID: c.GetNodeId(), Raft: AddrOf(c.GetRaft()), GRPC: AddrOf(c.GetGrpc()), RESP: AddrOf(c.GetResp()),
+		RaftID: id, NodeID: c.GetNodeId(), Raft: AddrOf(c.GetRaft()), GRPC: AddrOf(c.GetGrpc()),
+		RESP: AddrOf(c.GetResp()),
 		HTTP: AddrOf(c.GetHttp()), Version: c.GetVersion(), MaxLevel: c.GetMaxLevel(),
 	}
 	before, known := d.s.Node(id)
@@ -86,8 +89,11 @@ func (d *draft) drainNode(c *raftlogv1.DrainNode) applyStatus {
 		}
 		p.SinceMs = n.Drain.SinceMs
 	}
-	if !slices.ContainsFunc(d.s.servers, func(v Server) bool { return v.Voter && v.ID != n.RaftID && !d.s.Drained(v.ID) }) {
-		return refuse(TooMany, "node %s is the only voter that can be the leader: undrain or add another voter first", n.NodeID)
+	if !slices.ContainsFunc(d.s.servers, func(v Server) bool {
+		return v.Voter && v.ID != n.RaftID && !d.s.Drained(v.ID)
+	}) {
+		return refuse(TooMany,
+			"node %s is the only voter that can be the leader: undrain or add another voter first", n.NodeID)
 	}
 	next.Drain = &p
 	d.s.nodes = insert(d.s.nodes, n.RaftID, &next)
@@ -121,7 +127,8 @@ func (d *draft) setFeatureLevel(c *raftlogv1.SetFeatureLevel) applyStatus {
 func (d *draft) advanceWebhookCursor(c *raftlogv1.Delivered) applyStatus {
 	to := Cursor{Index: c.GetIndex(), Ordinal: c.GetOrdinal()}
 	if to.Index >= d.index {
-		return refuse(InvalidArgument, "the events of entry %d cannot have been delivered yet: the log is at entry %d", to.Index, d.index)
+		return refuse(InvalidArgument, "the events of entry %d cannot have been delivered yet: the log is at entry %d",
+			to.Index, d.index)
 	}
 	if to.Compare(d.s.delivered) > 0 {
 		d.s.delivered = to

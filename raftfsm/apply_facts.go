@@ -37,7 +37,8 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 		if known && in.Unconfirmed && !needed {
 			d.dropInstance(e, a, "")
 		}
-		if d.s.level >= PerAddressConflictsLevel && slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
+		if d.s.level >= PerAddressConflictsLevel &&
+			slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
 			e.Conflicts = slices.DeleteFunc(slices.Clone(e.Conflicts), func(c Conflict) bool { return c.Addr == a })
 		}
 	}
@@ -69,9 +70,12 @@ func (d *draft) addReplica(m *Master, in Instance, f *raftlogv1.InstanceFacts) {
 		d.recordConflict(m, Conflict{Addr: a, Other: other.Name}, "belongs to "+other.Name)
 		return
 	case twin != nil:
-		d.recordConflict(m, Conflict{Addr: a, Other: m.Name, Of: twin.Addr}, d.textForLevel(frozen.SecondAddress, "is a second address of an instance in this group"))
+		d.recordConflict(m, Conflict{Addr: a, Other: m.Name, Of: twin.Addr},
+			d.textForLevel(frozen.SecondAddress, "is a second address of an instance in this group"))
 		return
-	case slices.ContainsFunc(m.Conflicts, func(c Conflict) bool { return c.Addr == a && c.Other == m.Name }), len(m.Instances) >= maxInstances && !d.evictReplicaFor(m, a):
+	case slices.ContainsFunc(m.Conflicts, func(c Conflict) bool {
+		return c.Addr == a && c.Other == m.Name
+	}), len(m.Instances) >= maxInstances && !d.evictReplicaFor(m, a):
 		return
 	}
 	if moves {
@@ -92,7 +96,8 @@ func (d *draft) evictReplicaFor(m *Master, a Addr) bool {
 	}
 	gone, ok := d.s.longestDownReplica(m)
 	if !ok {
-		format := d.textForLevel(frozen.GroupFull, "is not monitored: the group has reached its limit of %d instances, and no replica is down")
+		format := d.textForLevel(frozen.GroupFull,
+			"is not monitored: the group has reached its limit of %d instances, and no replica is down")
 		d.recordConflict(m, Conflict{Addr: a, Other: m.Name}, fmt.Sprintf(format, len(m.Instances)))
 		return false
 	}
@@ -190,7 +195,8 @@ func findSameProcess(m *Master, a Addr, runID string) *Instance {
 // if it has restarted or changed its role. If the instance turns out to be the same process as
 // another instance of the group, one of the two is dropped.
 func (d *draft) updateInstance(m *Master, before Instance, f *raftlogv1.InstanceFacts) {
-	if other := findSameProcess(m, before.Addr, f.GetRunId()); other != nil && before.RunID != f.GetRunId() && d.dropDuplicateAddress(m, before, *other) {
+	if other := findSameProcess(m, before.Addr, f.GetRunId()); other != nil && before.RunID != f.GetRunId() &&
+		d.dropDuplicateAddress(m, before, *other) {
 		return
 	}
 	after := d.mergeFacts(m, before, f)
@@ -343,7 +349,8 @@ func (m *Master) hasMembershipEvidence(in *Instance) bool {
 // wasInSwitch reports whether a was the old or the new master in any recorded failover that reached
 // its switch.
 func (m *Master) wasInSwitch(a Addr) bool {
-	return m.Failover.switchInvolved(a) || slices.ContainsFunc(m.History, func(f *Failover) bool { return f.switchInvolved(a) })
+	return m.Failover.switchInvolved(a) ||
+		slices.ContainsFunc(m.History, func(f *Failover) bool { return f.switchInvolved(a) })
 }
 
 // switchInvolved reports whether f has switched the master from or to a. f may be nil.
@@ -429,7 +436,8 @@ func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
 	case !known:
 		return refuse(InvalidArgument, "master %s: unknown kind of correction %d", m.Name, c.GetKind())
 	case c.GetEpoch() != 0 && !loss.isValid() && c.GetKept() == "":
-		return refuse(InvalidArgument, "master %s: a loss of kind %d with %d bytes is not a valid correction", m.Name, loss.Kind, loss.Bytes)
+		return refuse(InvalidArgument, "master %s: a loss of kind %d with %d bytes is not a valid correction", m.Name,
+			loss.Kind, loss.Bytes)
 	case (a == m.Address) != (c.GetKind() == CorrectionSentinels) || !member && c.GetEpoch() == 0:
 		// The old master of a past failover need not be a member, because it may have another
 		// address by now.
@@ -441,7 +449,8 @@ func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
 		d.putInstance(d.edit(m.Name), in)
 	}
 	if c.GetEpoch() != 0 {
-		d.amendFailoverLoss(d.edit(m.Name), c.GetEpoch(), a, loss, truncateText(c.GetKept()), keptFilesOf(c.GetKeptFiles()))
+		d.amendFailoverLoss(d.edit(m.Name), c.GetEpoch(), a, loss, truncateText(c.GetKept()),
+			keptFilesOf(c.GetKeptFiles()))
 	}
 	// Saving the lost writes of the open failover is a step, which already has its own event.
 	if f := m.Failover; f == nil || f.Epoch != c.GetEpoch() || c.GetKept() == "" {

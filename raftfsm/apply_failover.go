@@ -32,10 +32,14 @@ func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
 	}
 	d.s.epoch++
 	e.Failover = &Failover{
-		OperationID: c.GetOperationId(), Epoch: d.s.epoch, Kind: c.GetKind(), From: m.Address, To: AddrOf(c.GetCandidate()),
-		Reason: truncateText(c.GetReason()), Votes: m.VotesAgainst(m.Address), Candidates: mapSlice(c.GetCandidates(), candidateOf),
-		Leader: d.header.GetProposer(), Replaces: c.GetReplaces(), OldOffset: c.GetOldOffset(), OldOffsetAgeMs: c.GetOldOffsetAgeMs(),
-		OldReplID: c.GetOldReplId(), ODownAtMs: m.ODownAtMs, BegunIndex: d.index, BegunAtMs: d.header.GetProposedAtMs(),
+		OperationID: c.GetOperationId(), Epoch: d.s.epoch, Kind: c.GetKind(), From: m.Address,
+		To:     AddrOf(c.GetCandidate()),
+		Reason: truncateText(c.GetReason()), Votes: m.VotesAgainst(m.Address),
+		Candidates: mapSlice(c.GetCandidates(), candidateOf),
+		Leader:     d.header.GetProposer(), Replaces: c.GetReplaces(), OldOffset: c.GetOldOffset(),
+		OldOffsetAgeMs: c.GetOldOffsetAgeMs(),
+		OldReplID:      c.GetOldReplId(), ODownAtMs: m.ODownAtMs, BegunIndex: d.index,
+		BegunAtMs: d.header.GetProposedAtMs(),
 		MaxWaitMs: c.GetMaxWaitMs(), LostRunID: c.GetLostRunId(), Dropped: droppedOf(c.DroppedMs),
 		NoData: c.GetNoData(), FirstReason: truncateText(c.GetFirstReason()),
 	}
@@ -83,9 +87,11 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 	case automatic && !lost && m.Fence != nil && !m.Fence.Includes(to):
 		return refuse(BadCandidate, "master %s may accept writes without replica %s (option fence)", m.Name, to)
 	case c.GetKind() == KindPlanned && m.IsODown():
-		return refuse(MasterDown, "master %s is objectively down, so a switchover without data loss is not possible", m.Name)
+		return refuse(MasterDown,
+			"master %s is objectively down, so a switchover without data loss is not possible", m.Name)
 	case cooldownApplies && d.cooldownLeftMs(m) > 0:
-		return refuse(Cooldown, "master %s has failed over repeatedly; the next automatic failover can start in %d ms", m.Name, d.cooldownLeftMs(m))
+		return refuse(Cooldown, "master %s has failed over repeatedly; the next automatic failover can start in %d ms",
+			m.Name, d.cooldownLeftMs(m))
 	case d.s.DownVotes(m, to) >= m.Options.Quorum:
 		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))
 	}
@@ -140,7 +146,8 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 		return refuse(BadCandidate, "%s is no longer an instance of master %s", to, m.Name)
 	}
 	if f := m.Failover; f.Switched || from != f.From || from != m.Address || to != f.To {
-		return refuse(StaleEpoch, "the failover of %s with epoch %d is not waiting to switch from %s to %s", m.Name, f.Epoch, from, to)
+		return refuse(StaleEpoch, "the failover of %s with epoch %d is not waiting to switch from %s to %s", m.Name,
+			f.Epoch, from, to)
 	}
 	e := d.edit(m.Name)
 	f := *e.Failover
@@ -184,7 +191,8 @@ func (d *draft) recordStep(c *raftlogv1.RecordStep) applyStatus {
 		return status
 	}
 	if len(m.Failover.Steps) >= MaxSteps {
-		return refuse(TooMany, "the failover of %s with epoch %d has %d steps; no more are recorded", m.Name, c.GetEpoch(), MaxSteps)
+		return refuse(TooMany, "the failover of %s with epoch %d has %d steps; no more are recorded", m.Name,
+			c.GetEpoch(), MaxSteps)
 	}
 	e := d.edit(m.Name)
 	f := *e.Failover
@@ -258,10 +266,12 @@ func (d *draft) endFailover(c *raftlogv1.EndFailover) applyStatus {
 	}
 	aborted := c.GetOutcome() == raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED
 	if aborted == m.Failover.Switched {
-		return refuse(StaleEpoch, "the failover of %s with epoch %d cannot end with this outcome: switched is %t", m.Name, m.Failover.Epoch, m.Failover.Switched)
+		return refuse(StaleEpoch, "the failover of %s with epoch %d cannot end with this outcome: switched is %t",
+			m.Name, m.Failover.Epoch, m.Failover.Switched)
 	}
 	e := d.edit(m.Name)
-	d.closeFailover(e, c.GetOutcome(), truncateText(c.GetReason()), Loss{Kind: c.GetLoss().GetKind(), Bytes: c.GetLoss().GetBytes()})
+	d.closeFailover(e, c.GetOutcome(), truncateText(c.GetReason()),
+		Loss{Kind: c.GetLoss().GetKind(), Bytes: c.GetLoss().GetBytes()})
 	return accept()
 }
 
@@ -302,13 +312,15 @@ func appendSteps(steps, more []Step) []Step {
 
 func stepOf(p *raftlogv1.Step) Step {
 	return Step{
-		Name: p.GetName(), Instance: AddrOf(p.GetInstance()), AtMs: p.GetAtMs(), TookMs: p.GetTookMs(), Detail: truncateText(p.GetDetail()),
+		Name: p.GetName(), Instance: AddrOf(p.GetInstance()), AtMs: p.GetAtMs(), TookMs: p.GetTookMs(),
+		Detail: truncateText(p.GetDetail()),
 	}
 }
 
 func candidateOf(p *raftlogv1.Candidate) Candidate {
 	return Candidate{
-		Addr: AddrOf(p.GetAddress()), Chosen: p.GetChosen(), Rejection: truncateText(p.GetRejection()), Detail: truncateText(p.GetDetail()),
+		Addr: AddrOf(p.GetAddress()), Chosen: p.GetChosen(), Rejection: truncateText(p.GetRejection()),
+		Detail: truncateText(p.GetDetail()),
 		Offset: p.GetOffset(), Priority: int(p.GetPriority()), RunID: p.GetRunId(), AgeMs: p.GetAgeMs(),
 		BehindBytes: measurementOf(p.BehindBytes), BehindMs: measurementOf(p.BehindMs),
 	}

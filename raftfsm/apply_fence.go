@@ -18,7 +18,11 @@ type Fence struct {
 // refuseFenced returns the refusal to remove a master whose instances still have the fence's
 // settings.
 func (m *Master) refuseFenced() applyStatus {
-	return refuse(Fenced, "master %s is fenced: once it is no longer monitored, it would reject writes as soon as it lost a replica; set its fence option to off first", m.Name)
+	return refuse(
+		Fenced,
+		"master %s is fenced: once it is no longer monitored, it would reject writes as soon as it lost a replica; set its fence option to off first",
+		m.Name,
+	)
 }
 
 // Includes reports whether a is one of the fence's replicas. f may be nil.
@@ -64,8 +68,10 @@ func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
 	if status.code != OK {
 		return status
 	}
-	if down, voters := d.s.DownVotes(m, m.Address), d.s.Voters(); 2*(voters-down) <= voters && c.GetOn() && m.Fence.HasReplicaOutside(replicas) {
-		return refuse(MasterDown, "%d of %d nodes consider master %s down, so no replica can be removed from its fence", down, voters, m.Name)
+	if down, voters := d.s.DownVotes(m, m.Address), d.s.Voters(); 2*(voters-down) <= voters && c.GetOn() &&
+		m.Fence.HasReplicaOutside(replicas) {
+		return refuse(MasterDown, "%d of %d nodes consider master %s down, so no replica can be removed from its fence",
+			down, voters, m.Name)
 	}
 	var fence *Fence
 	if c.GetOn() {

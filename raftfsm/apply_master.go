@@ -44,7 +44,8 @@ func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 		return checkRepeatedMonitor(m, addr, c)
 	}
 	if _, removed := d.s.Tombstone(name); removed && c.GetSeed() {
-		return refuse(Removed, "master %s was removed; a configuration file cannot add it again, so use the monitor command", name)
+		return refuse(Removed,
+			"master %s was removed; a configuration file cannot add it again, so use the monitor command", name)
 	}
 	if owner, taken := d.s.Owner(addr); taken {
 		return refuseAddressTaken(addr, owner, name)
@@ -60,12 +61,14 @@ func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 		return status
 	}
 	m := &Master{
-		Name: name, Options: opts, Generation: d.index, Address: addr, Epoch: c.GetEpoch(), Unverified: c.GetUnverified(),
-		Instances: []Instance{{Addr: addr, SecondOffset: -1, Since: d.index}},
+		Name: name, Options: opts, Generation: d.index, Address: addr, Epoch: c.GetEpoch(),
+		Unverified: c.GetUnverified(),
+		Instances:  []Instance{{Addr: addr, SecondOffset: -1, Since: d.index}},
 	}
 	if reason := truncateText(c.GetPausedReason()); reason != "" {
 		m.Pause = &Pause{
-			Actor: d.header.GetActor(), Reason: reason, SinceMs: d.header.GetProposedAtMs(), UntilMs: c.GetPausedUntilMs(),
+			Actor: d.header.GetActor(), Reason: reason, SinceMs: d.header.GetProposedAtMs(),
+			UntilMs: c.GetPausedUntilMs(),
 		}
 	}
 	d.markEdited(m)
@@ -94,14 +97,16 @@ func refuseAddressTaken(a Addr, owner *Master, name string) applyStatus {
 	if a != owner.Address {
 		remedy = fmt.Sprintf("; if a different Redis server runs there now, forget the replica %s first", a)
 	}
-	return refuse(AddressTaken, "address %s belongs to master %s; master %s cannot also use it%s", a, owner.Name, name, remedy)
+	return refuse(AddressTaken, "address %s belongs to master %s; master %s cannot also use it%s", a,
+		owner.Name, name, remedy)
 }
 
 // checkImportedState validates the epoch and the replicas that a Monitor command imports from
 // another control plane, such as Redis Sentinel. The epoch must leave room for later epochs.
 func checkImportedState(c *raftlogv1.Monitor) applyStatus {
 	if c.GetEpoch() > math.MaxInt64 {
-		return refuse(InvalidArgument, "master %s: epoch %d exceeds the maximum of %d", c.GetName(), c.GetEpoch(), math.MaxInt64)
+		return refuse(InvalidArgument, "master %s: epoch %d exceeds the maximum of %d", c.GetName(), c.GetEpoch(),
+			math.MaxInt64)
 	}
 	if n := len(c.GetReplicas()); n >= maxInstances {
 		return refuse(TooMany, "master %s: %d replicas exceed the limit of %d", c.GetName(), n, maxInstances-1)
@@ -122,14 +127,17 @@ func checkRepeatedMonitor(m *Master, addr Addr, c *raftlogv1.Monitor) applyStatu
 		return accept()
 	}
 	if _, member := m.Instance(addr); !member {
-		return refuse(DuplicateName, "master %s is already monitored at %s; %s is neither that master nor one of its replicas", m.Name, m.Address, addr)
+		return refuse(DuplicateName,
+			"master %s is already monitored at %s; %s is neither that master nor one of its replicas", m.Name,
+			m.Address, addr)
 	}
 	opts, err := m.Options.With(c.GetOptions())
 	if err != nil {
 		return refuse(InvalidArgument, "master %s: %v", m.Name, err)
 	}
 	if !opts.Equal(m.Options) {
-		return refuse(DuplicateName, "master %s is already monitored with different options; use the set command to change them", m.Name)
+		return refuse(DuplicateName,
+			"master %s is already monitored with different options; use the set command to change them", m.Name)
 	}
 	return accept()
 }
@@ -314,7 +322,10 @@ func (d *draft) pause(c *raftlogv1.Pause) applyStatus {
 	if m == nil {
 		return status
 	}
-	p := Pause{Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(), UntilMs: c.GetUntilMs()}
+	p := Pause{
+		Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(),
+		UntilMs: c.GetUntilMs(),
+	}
 	if was := m.Pause; was != nil {
 		p.SinceMs = was.SinceMs
 		if p == *was {
@@ -342,13 +353,21 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 	case until != 0 && (m.Pause == nil || m.Pause.UntilMs != until):
 		return refuse(StaleRevision, "the pause of master %s no longer ends at %d", m.Name, until)
 	case m.Hold != nil && to.IsZero() && !c.GetEnforce():
-		return refuse(Unsettled, "master %s is held: %s; resume it with --adopt HOST:PORT or --enforce", m.Name, m.Hold.Reason)
+		return refuse(Unsettled, "master %s is held: %s; resume it with --adopt HOST:PORT or --enforce", m.Name,
+			m.Hold.Reason)
 	case !to.IsZero() && !member:
 		return refuse(NotFound, "%s is not an instance of master %s", to, m.Name)
 	case moves && d.s.level >= membershipLevel && !m.IsMember(to):
-		return refuse(BadCandidate, "%s is listed as a replica of %s but has never been seen with the master's data; only an instance with that data can become the master", to, m.Name)
+		return refuse(
+			BadCandidate,
+			"%s is listed as a replica of %s but has never been seen with the master's data; only an instance with that data can become the master",
+			to,
+			m.Name,
+		)
 	case moves && m.Quarantined(to) && m.InstanceRef(to).Role != RoleMaster:
-		return refuse(BadCandidate, "%s is quarantined, so it is read-only and cannot be adopted; promote it with a forced failover of %s", to, m.Name)
+		return refuse(BadCandidate,
+			"%s is quarantined, so it is read-only and cannot be adopted; promote it with a forced failover of %s", to,
+			m.Name)
 	case moves && m.Failover != nil && !m.Failover.Switched:
 		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	case m.Pause == nil && m.Hold == nil && !moves:
@@ -398,7 +417,10 @@ func (d *draft) hold(c *raftlogv1.Hold) applyStatus {
 		return accept()
 	}
 	e := d.edit(m.Name)
-	e.Hold = &Pause{Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(), EmptyMaster: c.GetEmptyMaster()}
+	e.Hold = &Pause{
+		Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(),
+		EmptyMaster: c.GetEmptyMaster(),
+	}
 	e.Enforce = false
 	d.emitOn(e, EventHold, e.Address, Event{Detail: e.Hold.Reason})
 	return accept()

@@ -17,7 +17,8 @@ func (d *draft) applyReport(c *raftlogv1.Report) applyStatus {
 		return refuse(UnknownNode, "node %s is not registered", c.GetNode())
 	}
 	if n.ReportBase != c.GetBase() {
-		return refuse(StaleBase, "node %s reports on base %d; its last report is %d", n.NodeID, c.GetBase(), n.ReportBase)
+		return refuse(StaleBase, "node %s reports on base %d; its last report is %d", n.NodeID,
+			c.GetBase(), n.ReportBase)
 	}
 	d.advanceReportBase(n)
 	for _, v := range c.GetUp() {
@@ -159,7 +160,9 @@ func (d *draft) clearResolvedConflicts(m *Master) {
 		return
 	}
 	if d.s.level >= PerAddressConflictsLevel {
-		m.Conflicts = slices.DeleteFunc(slices.Clone(m.Conflicts), func(c Conflict) bool { return own(c) && d.conflictResolved(m, c) })
+		m.Conflicts = slices.DeleteFunc(slices.Clone(m.Conflicts), func(c Conflict) bool {
+			return own(c) && d.conflictResolved(m, c)
+		})
 		return
 	}
 	for _, in := range m.Replicas() {

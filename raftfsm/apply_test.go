@@ -34,7 +34,8 @@ func TestCrashFailover(t *testing.T) {
 	l.refused(raftfsm.StaleEpoch, switchTo("m", res.Epoch, 1, 2))
 	m := l.master("m")
 	if m.Address.Port != 2 || m.Epoch != res.Epoch || m.IsODown() || len(m.Votes) != 0 || len(m.Replicas()) != 2 {
-		t.Fatalf("after the switch: %+v; want the master at port 2 with epoch %d, two replicas and no vote", m, res.Epoch)
+		t.Fatalf("after the switch: %+v; want the master at port 2 with epoch %d, two replicas and no vote", m,
+			res.Epoch)
 	}
 	l.ok(stale)
 	if got := l.master("m"); len(got.Votes) != 0 {
@@ -47,7 +48,8 @@ func TestCrashFailover(t *testing.T) {
 		t.Fatalf("after the end: %+v; want no failover, one past failover and 2 votes", m)
 	}
 	want := []string{
-		"+sdown", "+sdown", "+odown", "+new-epoch", "+try-failover", "+selected-slave", "+promoted-slave", "+switch-master",
+		"+sdown", "+sdown", "+odown", "+new-epoch", "+try-failover", "+selected-slave", "+promoted-slave",
+		"+switch-master",
 		"+slave", "+slave", "+failover-end",
 	}
 	if got := l.kinds(start); !slices.Equal(got, want) {
@@ -68,7 +70,8 @@ func TestAnotherCandidateIsAnotherEpoch(t *testing.T) {
 	}
 	l.refused(raftfsm.StaleEpoch, switchTo("m", first, 1, 2))
 	l.ok(switchTo("m", second, 1, 3))
-	if past := l.master("m").History; len(past) != 1 || past[0].Outcome != raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_OVERTAKEN {
+	if past := l.master("m").History; len(past) != 1 ||
+		past[0].Outcome != raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_OVERTAKEN {
 		t.Fatalf("history: %+v; want one that was overtaken", past)
 	}
 }
@@ -114,7 +117,9 @@ func TestReports(t *testing.T) {
 	l.ok(l.down("a", "m", 1, raftfsm.CauseTimeout))
 	n, _ := l.state.Node("b")
 	expire := func(base uint64) *raftlogv1.Command {
-		return &raftlogv1.Command{Op: &raftlogv1.Command_ExpireReports{ExpireReports: &raftlogv1.ExpireReports{Node: "b", Base: base}}}
+		return &raftlogv1.Command{
+			Op: &raftlogv1.Command_ExpireReports{ExpireReports: &raftlogv1.ExpireReports{Node: "b", Base: base}},
+		}
 	}
 	l.refused(raftfsm.StaleBase, expire(n.ReportBase+1))
 	l.ok(expire(n.ReportBase))
@@ -130,9 +135,11 @@ func TestVotesOfNonVotersDoNotCount(t *testing.T) {
 	l.ok(l.down("b", "m", 1, raftfsm.CauseTimeout))
 	s := l.state
 	for _, votes := range []bool{false, true} {
-		s = raftfsm.ApplyServers(s, s.Index()+1, []raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: votes}, {ID: "c", Voter: true}})
+		s = raftfsm.ApplyServers(s, s.Index()+1,
+			[]raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: votes}, {ID: "c", Voter: true}})
 		if m := must(s.Master("m")); m.IsODown() != votes || len(m.Votes) != 2 {
-			t.Fatalf("b is a voter: %t; got objectively down %t with %d verdicts, want %[1]t with 2", votes, m.IsODown(), len(m.Votes))
+			t.Fatalf("b is a voter: %t; got objectively down %t with %d verdicts, want %[1]t with 2", votes,
+				m.IsODown(), len(m.Votes))
 		}
 	}
 }
@@ -167,7 +174,8 @@ func TestMonitorRemoveSet(t *testing.T) {
 	for _, bad := range []*raftlogv1.Command{
 		monitor("", 9), monitor("a b", 9), monitor("a\nb", 9), monitor("n", 0), monitor("n", 65536),
 		monitor("n", 9, "quorum", "0"), monitor("n", 9, "quorum", "x"), monitor("n", 9, "no-such", "1"),
-		monitor("n", 9, "auth-pass", "a\nb"), monitor("n", 9, "down-after-milliseconds", "0"), monitor("n", 9, "tls", "maybe"),
+		monitor("n", 9, "auth-pass", "a\nb"), monitor("n", 9, "down-after-milliseconds", "0"),
+		monitor("n", 9, "tls", "maybe"),
 		set("m", "parallel-syncs", "0"), set("m", "quorum", "5", "failover-timeout", "-1"),
 	} {
 		l.refused(raftfsm.InvalidArgument, bad)
@@ -226,7 +234,9 @@ func TestResetDropsOnlyWhatTheMasterLacks(t *testing.T) {
 	l := newLog(t)
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 2, 3))
-	if res := l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "m*"}}}); res.Detail != "1" {
+	if res := l.ok(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "m*"}},
+	}); res.Detail != "1" {
 		t.Fatalf("reset %s masters; want 1", res.Detail)
 	}
 	if m := l.master("m"); len(m.Instances) != 3 {
@@ -254,7 +264,11 @@ func TestPauseHoldResume(t *testing.T) {
 		return &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: r}}
 	}
 	l.ok(resume(&raftlogv1.Resume{}))
-	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: l.master("m").Generation, Reason: "two masters"}}})
+	l.ok(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Hold{
+			Hold: &raftlogv1.Hold{Name: "m", Generation: l.master("m").Generation, Reason: "two masters"},
+		},
+	})
 	l.refused(raftfsm.Paused, l.begin("m", 2))
 	l.refused(raftfsm.Unsettled, resume(&raftlogv1.Resume{}))
 	l.refused(raftfsm.NotFound, resume(&raftlogv1.Resume{Adopt: addr(77)}))
@@ -304,12 +318,16 @@ func TestEveryVerbIsLaw(t *testing.T) {
 		}()
 		raftfsm.Apply(l.state, l.index+1, &raftlogv1.Command{Header: &raftlogv1.Header{}})
 	}()
-	if _, err := raftfsm.Encode(&raftlogv1.Command{Header: &raftlogv1.Header{Level: raftfsm.Level + 1}, Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{}}}); err == nil {
+	if _, err := raftfsm.Encode(&raftlogv1.Command{
+		Header: &raftlogv1.Header{Level: raftfsm.Level + 1}, Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{}},
+	}); err == nil {
 		t.Error("a command above the level is encoded")
 	}
-	beyond, err := proto.Marshal(&raftlogv1.Command{Header: &raftlogv1.Header{Level: 1}, Op: &raftlogv1.Command_SetFeatureLevel{
-		SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level + 1},
-	}})
+	beyond, err := proto.Marshal(
+		&raftlogv1.Command{Header: &raftlogv1.Header{Level: 1}, Op: &raftlogv1.Command_SetFeatureLevel{
+			SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level + 1},
+		}},
+	)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -364,7 +382,8 @@ func TestSecretNeverPrints(t *testing.T) {
 	opts := raftfsm.Options{AuthPass: s}
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%d"} {
 		for _, v := range []any{s, &s, opts, &opts, []raftfsm.Secret{s}} {
-			if out := fmt.Sprintf(verb, v); strings.Contains(out, "hunter2") || strings.Contains(out, "68756e74657232") {
+			if out := fmt.Sprintf(verb, v); strings.Contains(out, "hunter2") ||
+				strings.Contains(out, "68756e74657232") {
 				t.Errorf("%s of %T prints %s", verb, v, out)
 			}
 		}
@@ -398,7 +417,8 @@ func TestSyncWithAForeignInstanceIsNotRemembered(t *testing.T) {
 	l.ok(master)
 	l.ok(l.facts("m", 2))
 	foreign := l.facts("m", 2)
-	foreign.GetStateFacts().Instances[0].ReplId, foreign.GetStateFacts().Instances[0].SyncedReplId = "foreign", "foreign"
+	foreign.GetStateFacts().Instances[0].ReplId, foreign.GetStateFacts().Instances[0].SyncedReplId = "foreign",
+		"foreign"
 	l.ok(foreign)
 	in, _ := l.master("m").Instance(raftfsm.AddrOf(addr(2)))
 	if in.ReplID != "foreign" || in.SyncedReplID != "r1" {
@@ -410,7 +430,9 @@ func TestPauseThatWasExtendedIsNotEndedByItsFormerEnd(t *testing.T) {
 	l := newLog(t)
 	l.ok(monitor("m", 1))
 	pause := func(until int64) *raftlogv1.Command {
-		return &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "work", UntilMs: until}}}
+		return &raftlogv1.Command{
+			Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "work", UntilMs: until}},
+		}
 	}
 	end := func(until int64) *raftlogv1.Command {
 		return &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", UntilMs: until}}}
@@ -512,12 +534,16 @@ func TestEnforceEndsWhenTheGroupIsConfirmed(t *testing.T) {
 	l := newLog(t)
 	l.ok(monitor("m", 1))
 	generation := l.master("m").Generation
-	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: generation, Reason: "two masters"}}})
+	l.ok(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: generation, Reason: "two masters"}},
+	})
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Enforce: true}}})
 	if !l.master("m").Enforce {
 		t.Fatal("enforce is not kept")
 	}
-	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: "m", Generation: generation}}})
+	l.ok(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: "m", Generation: generation}},
+	})
 	if l.master("m").Enforce {
 		t.Fatal("enforce outlives the confirmation")
 	}

@@ -27,7 +27,8 @@ func (l *log) longFailover() {
 		for i := range 100 {
 			host := strings.Repeat("x", 200) + fmt.Sprint(i)
 			b.Candidates = append(b.Candidates, &raftlogv1.Candidate{
-				Address: &raftlogv1.Address{Host: host, Port: 1}, Rejection: "another-history", RunId: strings.Repeat("r", 40),
+				Address: &raftlogv1.Address{Host: host, Port: 1}, Rejection: "another-history",
+				RunId: strings.Repeat("r", 40),
 			})
 		}
 	})).Epoch
@@ -58,7 +59,13 @@ func TestStoriesAreBoundedByWhatTheyTake(t *testing.T) {
 		}
 		size := len(snapshotBytes(t, l.state))
 		if size > raftfsm.ArchiveBytes || size < raftfsm.ArchiveBytes*3/5 {
-			t.Errorf("raised after %d failovers: %d are kept and take %d bytes; want at most %d, and more than three fifths of that", raised, len(l.master("m").History), size, raftfsm.ArchiveBytes)
+			t.Errorf(
+				"raised after %d failovers: %d are kept and take %d bytes; want at most %d, and more than three fifths of that",
+				raised,
+				len(l.master("m").History),
+				size,
+				raftfsm.ArchiveBytes,
+			)
 		}
 		if n := len(l.master("other").History); n != 1 {
 			t.Errorf("%d past failovers of the other master; want 1", n)
@@ -71,7 +78,8 @@ func TestStoriesAreBoundedByWhatTheyTake(t *testing.T) {
 		l.longFailover()
 		twin.longFailover()
 		if !bytes.Equal(snapshotBytes(t, l.state), snapshotBytes(t, twin.state)) {
-			t.Errorf("restored, it keeps %d past failovers; want %d", len(twin.master("m").History), len(l.master("m").History))
+			t.Errorf("restored, it keeps %d past failovers; want %d", len(twin.master("m").History),
+				len(l.master("m").History))
 		}
 	}
 }

@@ -38,13 +38,19 @@ func TestAwait(t *testing.T) {
 	if len(said()) != 1 || l.master("m").Revision != before {
 		t.Errorf("committed again, it has changed something: %q", said())
 	}
-	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Await{Await: &raftlogv1.Await{Master: "m", Generation: l.master("m").Generation}}})
+	l.ok(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Await{Await: &raftlogv1.Await{Master: "m", Generation: l.master("m").Generation}},
+	})
 	if a := l.master("m").Await; a != nil {
 		t.Errorf("the master serves again, and is waited for: %+v", a)
 	}
 
 	l.ok(l.await("m", 2, 60_000))
-	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{Master: "m", Generation: l.master("m").Generation, Address: addr(3)}}})
+	l.ok(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Adopt{
+			Adopt: &raftlogv1.Adopt{Master: "m", Generation: l.master("m").Generation, Address: addr(3)},
+		},
+	})
 	if a := l.master("m").Await; a != nil {
 		t.Errorf("another one is the master, and the former is waited for: %+v", a)
 	}

@@ -82,7 +82,8 @@ func ReadBackup(r io.Reader) (*Backup, error) {
 		return nil, fmt.Errorf("read backup: %w: it has trailing data", ErrDamaged)
 	}
 	return &Backup{
-		State: s, TakenAtMs: how.GetTakenAtMs(), Node: how.GetNodeId(), Version: how.GetVersion(), Local: how.GetLocal(), AgeMs: how.GetAgeMs(),
+		State: s, TakenAtMs: how.GetTakenAtMs(), Node: how.GetNodeId(), Version: how.GetVersion(),
+		Local: how.GetLocal(), AgeMs: how.GetAgeMs(),
 	}, nil
 }
 
@@ -105,7 +106,8 @@ func (s *State) GivenSettings() []*raftlogv1.OptionValue { return s.settings.val
 func (b *Backup) Restore(publicID string, replace bool) (*raftlogv1.Restore, error) {
 	s := b.State
 	c := &raftlogv1.Restore{
-		Era: publicID, Replace: replace, ClusterName: s.cluster.Name, ClusterId: s.cluster.PublicID, Revision: s.index, Level: s.level,
+		Era: publicID, Replace: replace, ClusterName: s.cluster.Name, ClusterId: s.cluster.PublicID, Revision: s.index,
+		Level:     s.level,
 		TakenAtMs: b.TakenAtMs, Epoch: s.epoch, Settings: s.settings.values(), Tombstones: s.Tombstones(),
 	}
 	var records []*raftlogv1.MasterRecord

@@ -25,7 +25,8 @@ import (
 func (l *log) backup() *raftfsm.Backup {
 	l.t.Helper()
 	var file bytes.Buffer
-	err := raftfsm.WriteBackup(&file, &raftfsm.Backup{State: l.state, TakenAtMs: 1_700_000_000_000, Node: "node-a", Version: "v", AgeMs: 3})
+	err := raftfsm.WriteBackup(&file,
+		&raftfsm.Backup{State: l.state, TakenAtMs: 1_700_000_000_000, Node: "node-a", Version: "v", AgeMs: 3})
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -71,7 +72,8 @@ func editedRestore(b *raftfsm.Backup, edit func(*raftlogv1.Restore, []*raftlogv1
 // recover replaces the state with that of a recovery in which only node a survived.
 func (l *log) recover(id string) {
 	l.index++
-	l.state = raftfsm.Recover(l.state, l.index, fmt.Sprint(id, l.index), []raftfsm.Server{{ID: "a", Address: "a:1", Voter: true}}, int64(l.index)*10)
+	l.state = raftfsm.Recover(l.state, l.index, fmt.Sprint(id, l.index),
+		[]raftfsm.Server{{ID: "a", Address: "a:1", Voter: true}}, int64(l.index)*10)
 }
 
 func level4(t testing.TB) *log {
@@ -103,14 +105,17 @@ func TestBackupIsTheState(t *testing.T) {
 		t.Errorf("it begins with %q", data[:20])
 	}
 	for _, cut := range damageOffsets(data) {
-		if _, err := raftfsm.ReadBackup(bytes.NewReader(data[:cut])); !errors.Is(err, raftfsm.ErrDamaged) && !errors.Is(err, raftfsm.ErrNoBackup) {
+		if _, err := raftfsm.ReadBackup(bytes.NewReader(data[:cut])); !errors.Is(err, raftfsm.ErrDamaged) &&
+			!errors.Is(err, raftfsm.ErrNoBackup) {
 			t.Fatalf("cut at %d of %d: %v", cut, len(data), err)
 		}
 	}
-	if _, err := raftfsm.ReadBackup(bytes.NewReader(append(bytes.Clone(data), 0))); !errors.Is(err, raftfsm.ErrDamaged) {
+	if _, err := raftfsm.ReadBackup(bytes.NewReader(append(bytes.Clone(data), 0))); !errors.Is(err,
+		raftfsm.ErrDamaged) {
 		t.Errorf("something behind its end: %v; want %v", err, raftfsm.ErrDamaged)
 	}
-	if _, err := raftfsm.ReadBackup(bytes.NewReader(append([]byte("sentineld backup 1\n"), snapshotBytes(t, l.state)...))); !errors.Is(err, raftfsm.ErrDamaged) {
+	if _, err := raftfsm.ReadBackup(bytes.NewReader(append([]byte("sentineld backup 1\n"),
+		snapshotBytes(t, l.state)...))); !errors.Is(err, raftfsm.ErrDamaged) {
 		t.Errorf("a node's snapshot: %v; want %v", err, raftfsm.ErrDamaged)
 	}
 	if _, err := raftfsm.ReadSnapshot(bytes.NewReader(data)); err == nil {
@@ -132,7 +137,11 @@ func clusterWithAllState(t *testing.T) (l *log, epoch uint64) {
 	l.ok(l.facts("n", 51))
 	l.ok(maintain(51, "new memory"))
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "n", Reason: "moving"}}})
-	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "n", Generation: l.master("n").Generation, Reason: "doubt"}}})
+	l.ok(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Hold{
+			Hold: &raftlogv1.Hold{Name: "n", Generation: l.master("n").Generation, Reason: "doubt"},
+		},
+	})
 	for _, node := range []string{"a", "b"} {
 		l.ok(l.down(node, "n", 50, raftfsm.CauseTimeout))
 	}
@@ -155,9 +164,16 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	if !res.Changed || l.state.Cluster() != (raftfsm.Cluster{ID: "c1", Name: "test", PublicID: "era-2"}) {
 		t.Fatalf("got %+v, %+v; want a change, and the cluster c1 with the id era-2", res, l.state.Cluster())
 	}
-	l.expect(since, "+new-epoch ", "+restored 2 masters from a backup of cluster c1 taken at revision "+fmt.Sprint(from.index)+" on 2023-11-14T22:13:20Z")
+	l.expect(
+		since,
+		"+new-epoch ",
+		"+restored 2 masters from a backup of cluster c1 taken at revision "+fmt.Sprint(
+			from.index,
+		)+" on 2023-11-14T22:13:20Z",
+	)
 	if l.state.Epoch() <= epoch || !l.state.Settings().AnnounceHostnames {
-		t.Errorf("epoch %d after %d, settings %+v; want a higher epoch, and announce-hostnames", l.state.Epoch(), epoch, l.state.Settings())
+		t.Errorf("epoch %d after %d, settings %+v; want a higher epoch, and announce-hostnames", l.state.Epoch(), epoch,
+			l.state.Settings())
 	}
 	for _, name := range []string{"gone", "x"} {
 		if _, removed := l.state.Tombstone(name); !removed {
@@ -172,9 +188,15 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	}
 	m, n := l.master("m"), l.master("n")
 	for _, x := range []*raftfsm.Master{m, n} {
-		if x.Epoch != l.state.Epoch() || x.Generation != l.index || x.Revision != l.index || len(x.Votes) != 0 || x.IsODown() ||
+		if x.Epoch != l.state.Epoch() || x.Generation != l.index || x.Revision != l.index || len(x.Votes) != 0 ||
+			x.IsODown() ||
 			x.Failover != nil || x.Hold != nil || !x.Restored || x.Pause == nil {
-			t.Errorf("got %+v; want epoch %d, generation and revision %d; paused as restored, without votes, failover and hold", x, l.state.Epoch(), l.index)
+			t.Errorf(
+				"got %+v; want epoch %d, generation and revision %d; paused as restored, without votes, failover and hold",
+				x,
+				l.state.Epoch(),
+				l.index,
+			)
 		}
 		for _, in := range x.Instances {
 			if in.Unconfirmed != (in.Addr != x.Address) || in.Since != l.index {
@@ -185,12 +207,20 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 			}
 		}
 	}
-	if m.Address != at(2) || m.Options.AuthPass.Reveal() != "secret" || len(m.Instances) != 3 || m.Pause.Reason != "restored from a backup of 2023-11-14T22:13:20Z" {
-		t.Errorf("got %+v; want the master %s with its password, three instances and a pause that names the backup", m, at(2))
+	if m.Address != at(2) || m.Options.AuthPass.Reveal() != "secret" || len(m.Instances) != 3 ||
+		m.Pause.Reason != "restored from a backup of 2023-11-14T22:13:20Z" {
+		t.Errorf("got %+v; want the master %s with its password, three instances and a pause that names the backup", m,
+			at(2))
 	}
-	if len(m.History) != 2 || m.History[0].To != at(2) || m.History[1].Epoch != epoch || m.History[1].Outcome != raftfsm.OutcomeAborted ||
-		m.History[1].EndReason == "" || m.History[0].EndedIndex != l.index || m.History[0].Loss.Kind != raftfsm.LossUnknown {
-		t.Errorf("past failovers: got %+v, %+v; want one to the second instance and one aborted, with a reason, both with an unknown loss", m.History[0], m.History[1])
+	if len(m.History) != 2 || m.History[0].To != at(2) || m.History[1].Epoch != epoch ||
+		m.History[1].Outcome != raftfsm.OutcomeAborted ||
+		m.History[1].EndReason == "" || m.History[0].EndedIndex != l.index ||
+		m.History[0].Loss.Kind != raftfsm.LossUnknown {
+		t.Errorf(
+			"past failovers: got %+v, %+v; want one to the second instance and one aborted, with a reason, both with an unknown loss",
+			m.History[0],
+			m.History[1],
+		)
 	}
 	if want := "restored from a backup of 2023-11-14T22:13:20Z; it was paused then: moving; it was held then: doubt"; n.Pause.Reason != want {
 		t.Errorf("%q, want %q", n.Pause.Reason, want)
@@ -207,7 +237,8 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 		t.Error("a repeat restored it again")
 	}
 	before := l.state.Epoch()
-	if got := l.ok(l.begin("m", 3, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced })).Epoch; got != before+1 {
+	if got := l.ok(l.begin("m", 3, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced })).
+		Epoch; got != before+1 {
 		t.Errorf("epoch %d follows %d; want %v", got, before, before+1)
 	}
 	if back := l.backup(); !bytes.Equal(snapshotBytes(t, back.State), snapshotBytes(t, l.state)) {
@@ -232,8 +263,10 @@ func TestRestoreReplaces(t *testing.T) {
 	l.refused(raftfsm.NotEmpty, restore(b, "era-2", false))
 	since := l.index
 	l.ok(restore(b, "era-2", true))
-	l.expect(since, "+new-epoch ", "+switch-master 10.0.0.1:21 > 10.0.0.1:20", "-monitor 10.0.0.1:30", "+switch-master 10.1.0.2:901 > 10.1.0.1:901",
-		fmt.Sprintf("+restored 3 masters from a backup of cluster c1 taken at revision %d on 2023-11-14T22:13:20Z", b.State.Index()))
+	l.expect(since, "+new-epoch ", "+switch-master 10.0.0.1:21 > 10.0.0.1:20", "-monitor 10.0.0.1:30",
+		"+switch-master 10.1.0.2:901 > 10.1.0.1:901",
+		fmt.Sprintf("+restored 3 masters from a backup of cluster c1 taken at revision %d on 2023-11-14T22:13:20Z",
+			b.State.Index()))
 	if _, known := l.state.Master("new"); known || l.state.MasterCount() != 3 {
 		t.Error("what the backup does not hold is watched")
 	}
@@ -254,38 +287,70 @@ func TestRestoreIsRefused(t *testing.T) {
 		do   func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord)
 	}{
 		{"no era", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { r.Era = "" }},
-		{"a long era", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { r.Era = strings.Repeat("x", 65) }},
-		{"another cluster", raftfsm.ForeignCluster, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { r.ClusterName = "other" }},
-		{"a newer level", raftfsm.LevelTooHigh, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { r.Level = raftfsm.Level + 1 }},
-		{"no room for epochs", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { r.Epoch = math.MaxInt64 + 1 }},
-		{"an epoch above the highest", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { r.Epoch = 1 }},
+		{"a long era", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			r.Era = strings.Repeat("x", 65)
+		}},
+		{"another cluster", raftfsm.ForeignCluster, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			r.ClusterName = "other"
+		}},
+		{"a newer level", raftfsm.LevelTooHigh, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			r.Level = raftfsm.Level + 1
+		}},
+		{"no room for epochs", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			r.Epoch = math.MaxInt64 + 1
+		}},
+		{
+			"an epoch above the highest",
+			raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { r.Epoch = 1 },
+		},
 		{"masters cut short", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
 			r.Masters = r.GetMasters()[:len(r.GetMasters())/2]
 		}},
-		{"masters that are none", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { r.Masters = []byte("hello") }},
+		{"masters that are none", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			r.Masters = []byte("hello")
+		}},
 		{"too much of them", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
 			m[1].Pause = &raftlogv1.PauseRecord{Reason: strings.Repeat("x", 33<<20)}
 		}},
-		{"an unknown setting", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { r.Settings = options("colour", "red") }},
+		{"an unknown setting", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			r.Settings = options("colour", "red")
+		}},
 		{"an unknown option", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
 			m[0].Options = options("quorum", "2", "colour", "red")
 		}},
-		{"no quorum", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { m[0].Options = nil }},
-		{"a bad name", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { m[0].Name = "a b" }},
-		{"the same master twice", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { m[1] = m[0] }},
-		{"a bad address", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { m[0].Instances[1].Facts.Address.Port = 0 }},
-		{"an address twice", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { m[0].Instances[1] = m[0].GetInstances()[0] }},
+		{"no quorum", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			m[0].Options = nil
+		}},
+		{"a bad name", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			m[0].Name = "a b"
+		}},
+		{"the same master twice", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			m[1] = m[0]
+		}},
+		{"a bad address", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			m[0].Instances[1].Facts.Address.Port = 0
+		}},
+		{"an address twice", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
+			m[0].Instances[1] = m[0].GetInstances()[0]
+		}},
 		{"an address of two masters", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
 			m[1].Instances = append([]*raftlogv1.InstanceRecord{m[0].GetInstances()[0]}, m[1].GetInstances()...)
 		}},
-		{"a master that is no instance", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { m[0].Address = addr(9) }},
+		{
+			"a master that is no instance", raftfsm.InvalidArgument,
+			func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { m[0].Address = addr(9) },
+		},
 		{"a master in maintenance", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
 			m[0].Instances[1].Maintenance = &raftlogv1.PauseRecord{Reason: "work"}
 		}},
-		{"an IP address of an IP address", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { m[0].Instances[1].Ip = "10.1.0.1" }},
+		{
+			"an IP address of an IP address", raftfsm.InvalidArgument,
+			func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) { m[0].Instances[1].Ip = "10.1.0.1" },
+		},
 		{"too many instances", raftfsm.InvalidArgument, func(r *raftlogv1.Restore, m []*raftlogv1.MasterRecord) {
 			for i := range 256 {
-				m[1].Instances = append(m[1].Instances, &raftlogv1.InstanceRecord{Facts: &raftlogv1.InstanceFacts{Address: addr(1000 + i)}})
+				m[1].Instances = append(m[1].Instances,
+					&raftlogv1.InstanceRecord{Facts: &raftlogv1.InstanceFacts{Address: addr(1000 + i)}})
 			}
 		}},
 	} {
@@ -294,7 +359,8 @@ func TestRestoreIsRefused(t *testing.T) {
 			before := snapshotBytes(t, l.state)
 			l.refused(c.want, editedRestore(from.backup(), c.do))
 			l.index--
-			if l.state = must2(raftfsm.ReadSnapshot(bytes.NewReader(before))); l.state.Cluster().PublicID != "c1" || l.state.MasterCount() != 0 {
+			if l.state = must2(raftfsm.ReadSnapshot(bytes.NewReader(before))); l.state.Cluster().PublicID != "c1" ||
+				l.state.MasterCount() != 0 {
 				t.Error("a refused restore changed the state")
 			}
 			l.ok(restore(from.backup(), "era-2", false))
@@ -330,7 +396,11 @@ func TestRestoredGroupsAreComparedFirst(t *testing.T) {
 			if res := l.ok(gone()); res.Changed || len(l.master("m").Instances) != 3 {
 				t.Errorf("it was dropped: %+v; want no change and 3 instances", l.master("m"))
 			}
-			settle := &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: "m", Generation: l.master("m").Generation}}}
+			settle := &raftlogv1.Command{
+				Op: &raftlogv1.Command_Settle{
+					Settle: &raftlogv1.Settle{Name: "m", Generation: l.master("m").Generation},
+				},
+			}
 			if res := l.ok(settle); !res.Changed || l.master("m").Restored {
 				t.Errorf("not settled: %+v", l.master("m"))
 			}
@@ -347,25 +417,32 @@ func TestRecover(t *testing.T) {
 	before, since := l.state, l.index
 	l.recover("new")
 	s := l.state
-	if want := (raftfsm.Cluster{ID: fmt.Sprint("new", l.index), Name: "test", PublicID: fmt.Sprint("new", l.index)}); s.Cluster() != want {
+	if want := (raftfsm.Cluster{
+		ID: fmt.Sprint("new", l.index), Name: "test", PublicID: fmt.Sprint("new", l.index),
+	}); s.Cluster() != want {
 		t.Errorf("%+v, want %+v", s.Cluster(), want)
 	}
 	if !s.RecoveredFrom("c1") || s.RecoveredFrom(s.Cluster().ID) || s.RecoveredFrom("") {
 		t.Error("it does not know what it was")
 	}
-	if s.Index() != since+1 || s.Epoch() <= epoch+100_000 || s.Delivered() != before.Delivered() || s.Settings() != before.Settings() {
-		t.Errorf("index %d, epoch %d, delivered %+v; want index %d, and an epoch of %d more than before", s.Index(), s.Epoch(), s.Delivered(), since+1, 100_000)
+	if s.Index() != since+1 || s.Epoch() <= epoch+100_000 || s.Delivered() != before.Delivered() ||
+		s.Settings() != before.Settings() {
+		t.Errorf("index %d, epoch %d, delivered %+v; want index %d, and an epoch of %d more than before", s.Index(),
+			s.Epoch(), s.Delivered(), since+1, 100_000)
 	}
 	if nodes := slices.Collect(s.Nodes()); len(nodes) != 1 || nodes[0].RaftID != "a" || s.Voters() != 1 {
 		t.Errorf("members: %+v; want one voter, a", nodes)
 	}
 	l.expect(since, "-sentinel node-b", "-sentinel node-c",
-		fmt.Sprintf("+recovered cluster c1 was lost and has been recovered as cluster %s from revision %d", s.Cluster().ID, since), "+new-epoch ",
+		fmt.Sprintf("+recovered cluster c1 was lost and has been recovered as cluster %s from revision %d",
+			s.Cluster().ID, since), "+new-epoch ",
 		"-failover-abort 10.0.0.1:2", "-odown 10.0.0.1:50")
 	for _, name := range []string{"m", "n"} {
 		m := l.master(name)
-		if m.Epoch != s.Epoch() || !m.Restored || m.Failover != nil || len(m.Votes) != 0 || m.IsODown() || m.Generation != l.index {
-			t.Errorf("got %+v; want epoch %d and generation %d; restored, without votes and failover", m, s.Epoch(), l.index)
+		if m.Epoch != s.Epoch() || !m.Restored || m.Failover != nil || len(m.Votes) != 0 || m.IsODown() ||
+			m.Generation != l.index {
+			t.Errorf("got %+v; want epoch %d and generation %d; restored, without votes and failover", m,
+				s.Epoch(), l.index)
 		}
 	}
 	if m := l.master("m"); m.PausedOrHeld() || len(m.History) != 2 || m.History[1].Outcome != raftfsm.OutcomeAborted {
@@ -374,7 +451,8 @@ func TestRecover(t *testing.T) {
 	if n := l.master("n"); n.Pause == nil || n.Pause.Reason != "moving" || n.Hold == nil {
 		t.Errorf("what an operator wanted is forgotten: %+v", n)
 	}
-	if back := l.backup(); !bytes.Equal(snapshotBytes(t, back.State), snapshotBytes(t, s)) || !back.State.RecoveredFrom("c1") {
+	if back := l.backup(); !bytes.Equal(snapshotBytes(t, back.State), snapshotBytes(t, s)) ||
+		!back.State.RecoveredFrom("c1") {
 		t.Error("its snapshot is another state")
 	}
 	for range 20 {
@@ -431,7 +509,8 @@ func stateWithMasters(t testing.TB, masters int) *raftfsm.State {
 		name, host := fmt.Sprintf("master-%05d", i), fmt.Sprintf("redis-%d.rack-%d.example.com", i%250, i/250)
 		at := func(k int) *raftlogv1.Address { return &raftlogv1.Address{Host: host, Port: uint32(6379 + k)} }
 		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-			Name: name, Address: at(0), Options: options("quorum", "2", "auth-pass", id(i), "down-after-milliseconds", "5000"),
+			Name: name, Address: at(0),
+			Options: options("quorum", "2", "auth-pass", id(i), "down-after-milliseconds", "5000"),
 		}}})
 		facts := &raftlogv1.StateFacts{Master: name, Generation: l.index}
 		for k := range 3 {
@@ -440,7 +519,8 @@ func stateWithMasters(t testing.TB, masters int) *raftfsm.State {
 				role = raftfsm.RoleMaster
 			}
 			facts.Instances = append(facts.Instances, &raftlogv1.InstanceFacts{
-				Address: at(k), RunId: id(3*i + k), Role: role, ReplId: id(i), ReplId2: id(i + 1), SecondOffset: 12345678, SyncedReplId: id(i),
+				Address: at(k), RunId: id(3*i + k), Role: role, ReplId: id(i), ReplId2: id(i + 1),
+				SecondOffset: 12345678, SyncedReplId: id(i),
 			})
 		}
 		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: facts}})
@@ -530,6 +610,7 @@ func backupWithChecksum(data []byte) []byte {
 	}
 	sum := crc32.Checksum(frames.Bytes(), crc32.MakeTable(crc32.Castagnoli))
 	trailer := &raftlogv1.SnapshotTrailer{Records: records, Crc32C: sum}
-	must2(protodelim.MarshalTo(frames, &raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Trailer{Trailer: trailer}}))
+	must2(protodelim.MarshalTo(frames,
+		&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Trailer{Trailer: trailer}}))
 	return append(out, frames.Bytes()...)
 }

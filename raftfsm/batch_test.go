@@ -30,7 +30,8 @@ func TestBatchLeavesItsStatesAlone(t *testing.T) {
 		t.Error("the same state is made twice")
 	}
 	for i, s := range states {
-		if !bytes.Equal(snapshotBytes(t, s), images[i]) || s.MasterCount() != 3*i+1 || len(slices.Collect(s.ChangedSince(0))) != 3*i+1 {
+		if !bytes.Equal(snapshotBytes(t, s), images[i]) || s.MasterCount() != 3*i+1 ||
+			len(slices.Collect(s.ChangedSince(0))) != 3*i+1 {
 			t.Errorf("state %d has changed", i)
 		}
 	}
@@ -52,7 +53,8 @@ func TestBatchAfterAPanic(t *testing.T) {
 		b.Apply(l.index+3, &raftlogv1.Command{})
 	}()
 	if b.Index() != l.index+2 || b.State().MasterCount() != 2 {
-		t.Errorf("at index %d with %d masters; want index %v and 2 masters", b.Index(), b.State().MasterCount(), l.index+2)
+		t.Errorf("at index %d with %d masters; want index %v and 2 masters", b.Index(),
+			b.State().MasterCount(), l.index+2)
 	}
 	if bytes.Equal(snapshotBytes(t, b.State()), want) {
 		t.Error("what came before the panic is gone")

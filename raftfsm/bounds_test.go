@@ -75,9 +75,12 @@ func TestAFullGroupMakesRoom(t *testing.T) {
 		l.ok(l.listNewReplica("m", 300+gone))
 		m := l.master("m")
 		if m.InstanceRef(at(gone)) != nil || m.InstanceRef(at(300+gone)) == nil || len(m.Instances) != 256 {
-			t.Fatalf("%s is listed: got %d instances, %s among them: %t; want it to make room", at(300+gone), len(m.Instances), at(gone), m.InstanceRef(at(gone)) != nil)
+			t.Fatalf("%s is listed: got %d instances, %s among them: %t; want it to make room", at(300+gone),
+				len(m.Instances), at(gone), m.InstanceRef(at(gone)) != nil)
 		}
-		if got, want := l.eventDetails(since, raftfsm.EventForget), fmt.Sprintf("%s makes room for %s: it has been down longest", at(gone), at(300+gone)); !slices.Equal(got, []string{want}) {
+		if got, want := l.eventDetails(since,
+			raftfsm.EventForget), fmt.Sprintf("%s makes room for %s: it has been down longest", at(gone),
+			at(300+gone)); !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q; want %q", got, want)
 		}
 	}
@@ -91,7 +94,8 @@ func TestAFullGroupOfTheLiving(t *testing.T) {
 	if res := l.ok(l.listNewReplica("m", 400)); res.Changed {
 		t.Error("the same reading again changed the state")
 	}
-	if got := l.eventDetails(since, raftfsm.EventConflict); len(got) != 1 || !strings.Contains(got[0], "is not taken in: the set has 256 instances, and no replica is down") {
+	if got := l.eventDetails(since, raftfsm.EventConflict); len(got) != 1 ||
+		!strings.Contains(got[0], "is not taken in: the set has 256 instances, and no replica is down") {
 		t.Errorf("got %q; want one event that says why it is not taken in", got)
 	}
 	l.voteDownSince(5, 1000)
@@ -121,7 +125,9 @@ func TestOwnLimitsMakeRoom(t *testing.T) {
 	for p := 2; p < 270; p++ {
 		l.applyUnchecked(l.facts("m", p))
 		found(p)
-		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(p)}}})
+		l.applyUnchecked(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(p)}},
+		})
 	}
 	if own := l.master("m").OwnLimits; len(own) != 1 {
 		t.Errorf("the settings of %d instances are kept; want those of the master alone", len(own))
@@ -142,7 +148,9 @@ func TestFormerMastersLimitsMakeRoom(t *testing.T) {
 		if _, known := l.master("m").OriginalLimits(at(p)); !known {
 			t.Fatalf("the settings of %s are not kept", at(p))
 		}
-		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(p)}}})
+		l.applyUnchecked(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(p)}},
+		})
 	}
 	if own := l.master("m").OwnLimits; len(own) != 256 {
 		t.Errorf("the settings of %d instances are kept; want 256", len(own))
@@ -205,7 +213,9 @@ func TestAnotherAddressIsFoundOutOnce(t *testing.T) {
 	for name, gone := range map[string]func(l *log){
 		"the known address is down": func(l *log) { l.voteDownSince(2, 1000) },
 		"the known address is forgotten": func(l *log) {
-			l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(2)}}})
+			l.ok(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(2)}},
+			})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -44,7 +44,8 @@ func TestChangedSinceListsEachNameAtItsLastChange(t *testing.T) {
 			t.Fatalf("since %d of %d\n got %v\nwant %v", since, revision, got, want)
 		}
 		if s.changes.size > 2*len(last)+chunkSize {
-			t.Fatalf("got %d changes of %d names are kept; want at most %v", s.changes.size, len(last), 2*len(last)+chunkSize)
+			t.Fatalf("got %d changes of %d names are kept; want at most %v", s.changes.size, len(last),
+				2*len(last)+chunkSize)
 		}
 	}
 }

@@ -20,7 +20,8 @@ func Encode(c *raftlogv1.Command) ([]byte, error) {
 		return nil, err
 	}
 	if need, feature := featureOf(c); c.GetHeader().GetLevel() < need {
-		return nil, fmt.Errorf("encode command: its header has level %d, but level %d is needed for %s", c.GetHeader().GetLevel(), need, feature)
+		return nil, fmt.Errorf("encode command: its header has level %d, but level %d is needed for %s",
+			c.GetHeader().GetLevel(), need, feature)
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(c)
 	if err != nil {
@@ -48,10 +49,15 @@ func checkSupported(c *raftlogv1.Command) error {
 	case c.GetHeader() == nil:
 		return errors.New("command without a header")
 	case c.GetHeader().GetLevel() > Level:
-		return fmt.Errorf("%w: level %d, but this build only supports level %d: upgrade this node", ErrTooNew, c.GetHeader().GetLevel(), Level)
+		return fmt.Errorf("%w: level %d, but this build only supports level %d: upgrade this node", ErrTooNew,
+			c.GetHeader().GetLevel(), Level)
 	case c.GetSetFeatureLevel().GetLevel() > Level:
-		return fmt.Errorf("%w: it raises the feature level to %d, but this build only supports level %d: upgrade this node",
-			ErrTooNew, c.GetSetFeatureLevel().GetLevel(), Level)
+		return fmt.Errorf(
+			"%w: it raises the feature level to %d, but this build only supports level %d: upgrade this node",
+			ErrTooNew,
+			c.GetSetFeatureLevel().GetLevel(),
+			Level,
+		)
 	case c.GetOp() == nil:
 		return fmt.Errorf("%w: its command is unknown to this build (level %d): upgrade this node", ErrTooNew, Level)
 	}

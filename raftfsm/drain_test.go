@@ -22,7 +22,8 @@ func TestDrain(t *testing.T) {
 	since := l.index
 	l.ok(c)
 	l.expect(since, "+node-drain node-b new disk")
-	if got := drainOf(l, "b"); got == nil || *got != (raftfsm.Pause{Actor: "ada", Reason: "new disk", SinceMs: 77}) || !l.state.Drained("b") {
+	if got := drainOf(l, "b"); got == nil || *got != (raftfsm.Pause{Actor: "ada", Reason: "new disk", SinceMs: 77}) ||
+		!l.state.Drained("b") {
 		t.Fatalf("got %+v; want a drain by ada for a new disk since 77", got)
 	}
 	if res := l.ok(drain("b", "new disk")); res.Changed {
@@ -43,7 +44,8 @@ func TestDrain(t *testing.T) {
 	l.servers("a", "b", "c", "d")
 	back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 	if err != nil || !l.state.Drained("b") || !back.Drained("b") || l.state.Drained("a") || l.state.Drained("nobody") {
-		t.Fatalf("got %v, drained %t, from a snapshot %t; want b alone drained in both, and no error", err, l.state.Drained("b"), back.Drained("b"))
+		t.Fatalf("got %v, drained %t, from a snapshot %t; want b alone drained in both, and no error", err,
+			l.state.Drained("b"), back.Drained("b"))
 	}
 	since = l.index
 	l.ok(undrain("b"))
@@ -125,7 +127,8 @@ func TestEventsNameWhoGaveTheOrder(t *testing.T) {
 			events, _ := state.EventsSince(raftfsm.Cursor{Index: since, Ordinal: math.MaxUint32 - 1})
 			for e := range events {
 				if n++; e.By != want || e.Actor != "a" {
-					t.Errorf("level %d: %s by %q, proposed by %q; want %q, proposed by a", level, e.Kind, e.By, e.Actor, want)
+					t.Errorf("level %d: %s by %q, proposed by %q; want %q, proposed by a", level, e.Kind, e.By,
+						e.Actor, want)
 				}
 			}
 		}

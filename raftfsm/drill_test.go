@@ -9,7 +9,9 @@ import (
 )
 
 func markDrill(name string, epoch uint64) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_MarkDrill{MarkDrill: &raftlogv1.MarkDrill{Master: name, Epoch: epoch}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_MarkDrill{MarkDrill: &raftlogv1.MarkDrill{Master: name, Epoch: epoch}},
+	}
 }
 
 // A drill marks exactly one open or past failover, and the mark survives a snapshot.

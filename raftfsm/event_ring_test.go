@@ -16,7 +16,9 @@ func TestRingIsTheNewestEvents(t *testing.T) {
 		var more []Event
 		for range rng.IntN(3 * chunkSize) {
 			n := len(all) + len(more)
-			more = append(more, Event{Cursor: Cursor{Index: uint64(1 + n/3), Ordinal: uint32(n % 3)}, OffsetMs: float64(n)})
+			more = append(more, Event{
+				Cursor: Cursor{Index: uint64(1 + n/3), Ordinal: uint32(n % 3)}, OffsetMs: float64(n),
+			})
 		}
 		before = r
 		was := slices.Collect(before.since(Cursor{}))
@@ -30,7 +32,8 @@ func TestRingIsTheNewestEvents(t *testing.T) {
 		if got := slices.Collect(r.since(Cursor{})); !slices.Equal(got, held) {
 			t.Fatalf("of %d events it holds %d, not the newest %d", len(all), len(got), len(held))
 		}
-		if out := len(all) - len(held); out > 0 && r.dropped != all[out-1].Cursor || out == 0 && r.dropped != (Cursor{}) {
+		if out := len(all) - len(held); out > 0 && r.dropped != all[out-1].Cursor ||
+			out == 0 && r.dropped != (Cursor{}) {
 			t.Fatalf("of %d events the newest that fell out is %v", len(all), r.dropped)
 		}
 		if len(held) == 0 {

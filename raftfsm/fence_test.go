@@ -86,7 +86,8 @@ func TestARestoreKeepsOwnLimits(t *testing.T) {
 		l.ok(found)
 		l.ok(set("m", "fence", "off"))
 		l.ok(restore(backup, "era-2", true))
-		if own, known := l.master("m").OriginalLimits(raftfsm.AddrOf(addr(902))); known != want || known && own.ToWrite != 1 {
+		if own, known := l.master("m").OriginalLimits(raftfsm.AddrOf(addr(902))); known != want ||
+			known && own.ToWrite != 1 {
 			t.Errorf("level %d: got %+v, %t; want them kept: %t", level, own, known, want)
 		}
 	}

@@ -34,7 +34,8 @@ func TestKeptReleases(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if c := want.Cluster(); c.PublicID == "" || c.PublicID != c.ID && slices.Contains([]string{"v0.1.0", "v0.2.0", "v0.3.0"}, filepath.Base(dir)) {
+			if c := want.Cluster(); c.PublicID == "" ||
+				c.PublicID != c.ID && slices.Contains([]string{"v0.1.0", "v0.2.0", "v0.3.0"}, filepath.Base(dir)) {
 				t.Errorf("before there were eras it was of era %q: cluster %s", c.PublicID, c.ID)
 			}
 			data, err := os.ReadFile(filepath.Join(dir, "entries.bin"))

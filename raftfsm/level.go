@@ -72,7 +72,8 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		if op.BeginFailover.GetLostRunId() != "" {
 			return RestartGuardLevel, "the failover of a master that lost its data"
 		}
-		if op.BeginFailover.GetKind() == KindPlanned || op.BeginFailover.GetMaxWaitMs() != 0 || hasCandidateLag(op.BeginFailover) {
+		if op.BeginFailover.GetKind() == KindPlanned || op.BeginFailover.GetMaxWaitMs() != 0 ||
+			hasCandidateLag(op.BeginFailover) {
 			return SwitchoverLevel, "switchovers and recording the replication lag of candidates"
 		}
 	case *raftlogv1.Command_Resume:
@@ -99,7 +100,9 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		if op.StateFacts.GetBranch() != nil {
 			return QuarantineLevel, "recording the replication history of a master"
 		}
-		if slices.ContainsFunc(op.StateFacts.GetInstances(), func(f *raftlogv1.InstanceFacts) bool { return f.GetKeptReplId() != "" }) {
+		if slices.ContainsFunc(op.StateFacts.GetInstances(), func(f *raftlogv1.InstanceFacts) bool {
+			return f.GetKeptReplId() != ""
+		}) {
 			return AOFTrackingLevel, "tracking data that is loaded from an AOF"
 		}
 	case *raftlogv1.Command_Correct:
@@ -153,12 +156,16 @@ func isRaw(v *raftlogv1.OptionValue) bool { return len(v.GetRaw()) > 0 }
 
 // containsOption reports whether values includes the named option or setting, ignoring case.
 func containsOption(values []*raftlogv1.OptionValue, name string) bool {
-	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool { return strings.EqualFold(v.GetName(), name) })
+	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool {
+		return strings.EqualFold(v.GetName(), name)
+	})
 }
 
 // hasCandidateLag reports whether the command records the replication lag of any candidate.
 func hasCandidateLag(c *raftlogv1.BeginFailover) bool {
-	return slices.ContainsFunc(c.GetCandidates(), func(x *raftlogv1.Candidate) bool { return x.BehindBytes != nil || x.BehindMs != nil })
+	return slices.ContainsFunc(c.GetCandidates(), func(x *raftlogv1.Candidate) bool {
+		return x.BehindBytes != nil || x.BehindMs != nil
+	})
 }
 
 // CheckLevel returns a [Refusal] if the command needs a higher feature level than the cluster has.
@@ -171,7 +178,8 @@ func (s *State) CheckLevel(c *raftlogv1.Command) error {
 		return nil
 	}
 	return Refusal{Code: LevelTooHigh, Detail: fmt.Sprintf(
-		"feature level %d is needed for %s, but the cluster is at level %d: %s", need, feature, s.level, s.UpgradeAdvice(need))}
+		"feature level %d is needed for %s, but the cluster is at level %d: %s", need, feature, s.level,
+		s.UpgradeAdvice(need))}
 }
 
 // UpgradeAdvice returns advice on how to bring the cluster to a feature level. It names the nodes

@@ -27,12 +27,16 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 		{"configure", 2, func(*log) *raftlogv1.Command { return configure("announce-hostnames", "yes") }},
 		{"resolve hosts", 2, func(l *log) *raftlogv1.Command { return l.resolve("m", 901, "10.1.0.1") }},
 		{"correct", 2, func(l *log) *raftlogv1.Command { return l.correct("m", 902, raftfsm.CorrectionDemoted) }},
-		{"monitor with a cooldown", 3, func(*log) *raftlogv1.Command { return monitor("n", 9, "Failover-Cooldown", "1") }},
+		{"monitor with a cooldown", 3, func(*log) *raftlogv1.Command {
+			return monitor("n", 9, "Failover-Cooldown", "1")
+		}},
 		{"set a cooldown", 3, func(*log) *raftlogv1.Command { return set("m", "failover-cooldown", "1") }},
 		{"configure the brake", 3, func(*log) *raftlogv1.Command { return configure("Failover-Brake", "60") }},
 		{"maintain", 3, func(*log) *raftlogv1.Command { return maintain(902, "why") }},
 		{"switchover", 3, func(l *log) *raftlogv1.Command { return l.beginSwitchover("m", 902) }},
-		{"correct a loss", 3, func(l *log) *raftlogv1.Command { return l.correctLoss("m", 902, 1, raftfsm.LossExact, 7) }},
+		{"correct a loss", 3, func(l *log) *raftlogv1.Command {
+			return l.correctLoss("m", 902, 1, raftfsm.LossExact, 7)
+		}},
 		{"drain a node", 4, func(*log) *raftlogv1.Command { return drain("b", "why") }},
 		{"configure the removal of the dead", 4, func(*log) *raftlogv1.Command {
 			return configure("Remove-Dead-Nodes-After", "60", "failover-brake", "60")
@@ -42,17 +46,25 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 			c.GetCorrect().Taken = true
 			return c
 		}},
-		{"Sentinels on the record", 5, func(l *log) *raftlogv1.Command { return l.correct("m", 901, raftfsm.CorrectionSentinels) }},
+		{"Sentinels on the record", 5, func(l *log) *raftlogv1.Command {
+			return l.correct("m", 901, raftfsm.CorrectionSentinels)
+		}},
 		{"restore", 4, func(l *log) *raftlogv1.Command { return restore(l.backup(), "era-2", true) }},
-		{"monitor with a password that is not UTF-8", 5, func(*log) *raftlogv1.Command { return monitor("n", 9, "auth-pass", "p\xe9ss") }},
+		{"monitor with a password that is not UTF-8", 5, func(*log) *raftlogv1.Command {
+			return monitor("n", 9, "auth-pass", "p\xe9ss")
+		}},
 		{"set one", 5, func(*log) *raftlogv1.Command { return set("m", "auth-pass", "p\xe9ss") }},
 		{"monitor with a guard", 6, func(*log) *raftlogv1.Command { return monitor("n", 9, "restart-guard", "no") }},
-		{"set the time of a crash", 6, func(*log) *raftlogv1.Command { return set("m", "crash-after-milliseconds", "200") }},
+		{"set the time of a crash", 6, func(*log) *raftlogv1.Command {
+			return set("m", "crash-after-milliseconds", "200")
+		}},
 		{"failover of a master that lost its data", 6, func(l *log) *raftlogv1.Command {
 			return l.begin("m", 902, func(b *raftlogv1.BeginFailover) { b.LostRunId = "run" })
 		}},
 		{"monitor with a fence", 7, func(*log) *raftlogv1.Command { return monitor("n", 9, "fence", "on") }},
-		{"set that lost writes are kept", 7, func(*log) *raftlogv1.Command { return set("m", "keep-lost-writes", "on") }},
+		{"set that lost writes are kept", 7, func(*log) *raftlogv1.Command {
+			return set("m", "keep-lost-writes", "on")
+		}},
 		{"fence", 7, func(l *log) *raftlogv1.Command { return l.fence("m", 902) }},
 		{"correct, with writes that were kept", 7, func(l *log) *raftlogv1.Command {
 			c := l.correctLoss("m", 902, 1, raftfsm.LossExact, 7)
@@ -83,8 +95,10 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 			}
 			if c.level > 1 {
 				res := l.apply(c.make(l))
-				if res.Code != raftfsm.LevelTooHigh || !strings.Contains(res.Detail, "every node supports it, so try again in a second") {
-					t.Fatalf("at level 1: code %d: %s; want code %d, and to try again in a second", res.Code, res.Detail, raftfsm.LevelTooHigh)
+				if res.Code != raftfsm.LevelTooHigh ||
+					!strings.Contains(res.Detail, "every node supports it, so try again in a second") {
+					t.Fatalf("at level 1: code %d: %s; want code %d, and to try again in a second", res.Code,
+						res.Detail, raftfsm.LevelTooHigh)
 				}
 				low := c.make(l)
 				low.Header = &raftlogv1.Header{Level: 1}
@@ -104,7 +118,8 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 // need no level.
 func TestLevelsOfOptions(t *testing.T) {
 	levels := map[string]uint32{
-		"failover-cooldown": 3, "crash-after-milliseconds": 6, "restart-guard": 6, "fence": 7, "max-failover-loss-milliseconds": 9, "keep-lost-writes": 7,
+		"failover-cooldown": 3, "crash-after-milliseconds": 6, "restart-guard": 6, "fence": 7,
+		"max-failover-loss-milliseconds": 9, "keep-lost-writes": 7,
 		"quarantine": 12,
 	}
 	for _, o := range raftfsm.OptionTable() {
@@ -130,12 +145,24 @@ func TestTheNewestFeatureIsNamed(t *testing.T) {
 		command *raftlogv1.Command
 		want    string
 	}{
-		{set("m", "restart-guard", "no", "keep-lost-writes", "on", "fence", "on"), "level 7 is needed for the option fence"},
-		{set("m", "auth-pass", raw, "crash-after-milliseconds", "200", "restart-guard", "no"), "level 6 is needed for the option crash-after-milliseconds"},
+		{
+			set("m", "restart-guard", "no", "keep-lost-writes", "on", "fence", "on"),
+			"level 7 is needed for the option fence",
+		},
+		{
+			set("m", "auth-pass", raw, "crash-after-milliseconds", "200", "restart-guard", "no"),
+			"level 6 is needed for the option crash-after-milliseconds",
+		},
 		{login("crash-after-milliseconds", "200"), "level 6 is needed for the option crash-after-milliseconds"},
-		{login("auth-pass", raw, "failover-cooldown", "1"), "level 5 is needed for setting credentials that Redis does not accept yet"},
+		{
+			login("auth-pass", raw, "failover-cooldown", "1"),
+			"level 5 is needed for setting credentials that Redis does not accept yet",
+		},
 		{set("m", "failover-cooldown", "1", "auth-pass", raw), "level 5 is needed for a password that is not UTF-8"},
-		{monitor("m", 1, "failover-cooldown", "1", "auth-pass", raw), "level 5 is needed for a password that is not UTF-8"},
+		{
+			monitor("m", 1, "failover-cooldown", "1", "auth-pass", raw),
+			"level 5 is needed for a password that is not UTF-8",
+		},
 	} {
 		if err := raftfsm.New().CheckLevel(c.command); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v; want %s", err, c.want)
@@ -189,7 +216,11 @@ func TestOldNodesAreNamed(t *testing.T) {
 
 func TestSupportedLevel(t *testing.T) {
 	register := func(id string, level uint32) *raftlogv1.Command {
-		return &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: level}}}
+		return &raftlogv1.Command{
+			Op: &raftlogv1.Command_RegisterNode{
+				RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: level},
+			},
+		}
 	}
 	for _, c := range []struct {
 		name string
@@ -233,9 +264,10 @@ func TestANodeBelowTheLevelIsNotRegistered(t *testing.T) {
 	l := newLog(t)
 	l.ok(raise(2))
 	l.servers("a", "b", "c", "d")
-	l.refused(raftfsm.LevelTooHigh, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-		RaftId: "d", NodeId: "node-d", MaxLevel: 1,
-	}}})
+	l.refused(raftfsm.LevelTooHigh,
+		&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
+			RaftId: "d", NodeId: "node-d", MaxLevel: 1,
+		}}})
 }
 
 // pausedUntil returns a command that adds a master with a pause that expires.
@@ -247,7 +279,9 @@ func pausedUntil(name string, port int, until int64) *raftlogv1.Command {
 
 // resumed returns a Resume command that overrides a check.
 func resumed(name, overridden string) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: name, Overridden: overridden}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: name, Overridden: overridden}},
+	}
 }
 
 // A master that starts paused keeps the pause's end time, and its resume event names the overridden

@@ -41,7 +41,13 @@ func (l *log) foundCluster() {
 
 // founding returns the commands that turn three servers into a cluster.
 func founding() []*raftlogv1.Command {
-	out := []*raftlogv1.Command{{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1", ClusterName: "test"}}}}
+	out := []*raftlogv1.Command{
+		{
+			Op: &raftlogv1.Command_FoundCluster{
+				FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1", ClusterName: "test"},
+			},
+		},
+	}
 	for _, id := range []string{"a", "b", "c"} {
 		out = append(out, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
 			RaftId: id, NodeId: "node-" + id, MaxLevel: raftfsm.Level,
@@ -176,7 +182,8 @@ func (l *log) facts(name string, ports ...int) *raftlogv1.Command {
 	c := &raftlogv1.StateFacts{Master: name, Generation: l.master(name).Generation}
 	for _, p := range ports {
 		c.Instances = append(c.Instances, &raftlogv1.InstanceFacts{
-			Address: addr(p), RunId: fmt.Sprint("run", p), Role: raftfsm.RoleReplica, ReplId: "r1", SecondOffset: -1, SyncedReplId: "r1",
+			Address: addr(p), RunId: fmt.Sprint("run", p), Role: raftfsm.RoleReplica, ReplId: "r1", SecondOffset: -1,
+			SyncedReplId: "r1",
 		})
 	}
 	return &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: c}}
@@ -232,12 +239,19 @@ func (l *log) begin(name string, candidate int, change ...func(*raftlogv1.BeginF
 func switchTo(name string, epoch uint64, from, to int) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
 		Master: name, Epoch: epoch, From: addr(from), To: addr(to),
-		Promoted: &raftlogv1.InstanceFacts{Address: addr(to), RunId: fmt.Sprint("run", to), Role: raftfsm.RoleMaster, ReplId: "r2", ReplId2: "r1", SecondOffset: 100},
+		Promoted: &raftlogv1.InstanceFacts{
+			Address: addr(to), RunId: fmt.Sprint("run", to), Role: raftfsm.RoleMaster, ReplId: "r2", ReplId2: "r1",
+			SecondOffset: 100,
+		},
 	}}}
 }
 
 func end(name string, epoch uint64, outcome raftlogv1.FailoverOutcome) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{Master: name, Epoch: epoch, Outcome: outcome}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_EndFailover{
+			EndFailover: &raftlogv1.EndFailover{Master: name, Epoch: epoch, Outcome: outcome},
+		},
+	}
 }
 
 func (l *log) kinds(since uint64) []string {
@@ -283,11 +297,15 @@ func (l *log) beginSwitchover(name string, to int) *raftlogv1.Command {
 }
 
 func maintain(port int, reason string) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: addr(port), Reason: reason}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: addr(port), Reason: reason}},
+	}
 }
 
 func drain(node, reason string) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: node, Reason: reason}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: node, Reason: reason}},
+	}
 }
 
 func undrain(node string) *raftlogv1.Command {
@@ -295,7 +313,13 @@ func undrain(node string) *raftlogv1.Command {
 }
 
 // correctLoss returns the loss that the old master of a past failover reports when it comes back.
-func (l *log) correctLoss(name string, port int, epoch uint64, kind raftlogv1.LossKind, bytes int64) *raftlogv1.Command {
+func (l *log) correctLoss(
+	name string,
+	port int,
+	epoch uint64,
+	kind raftlogv1.LossKind,
+	bytes int64,
+) *raftlogv1.Command {
 	c := l.correct(name, port, raftfsm.CorrectionDemoted)
 	c.GetCorrect().Epoch, c.GetCorrect().Loss = epoch, &raftlogv1.Loss{Kind: kind, Bytes: bytes}
 	return c
@@ -313,21 +337,28 @@ func (l *log) fence(name string, ports ...int) *raftlogv1.Command {
 // await returns the command that delays the promotion of the replica at the port until untilMs.
 func (l *log) await(name string, port int, untilMs int64) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Await{Await: &raftlogv1.Await{
-		Master: name, Generation: l.master(name).Generation, Replica: addr(port), SinceMs: 1000, UntilMs: untilMs, LacksMs: 20_000,
+		Master: name, Generation: l.master(name).Generation, Replica: addr(port), SinceMs: 1000, UntilMs: untilMs,
+		LacksMs: 20_000,
 	}}}
 }
 
 // setProxy returns the command that opens a proxy port on every node, or closes it if to is "".
 func setProxy(name, host string, port int, to string) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: raftfsm.Proxy{Name: name, Host: host, Port: port, To: to}.Command()}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_SetProxy{SetProxy: raftfsm.Proxy{Name: name, Host: host, Port: port, To: to}.Command()},
+	}
 }
 
 func raise(level uint32) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}},
+	}
 }
 
 func configure(kv ...string) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_Configure{Configure: &raftlogv1.Configure{Settings: options(kv...)}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_Configure{Configure: &raftlogv1.Configure{Settings: options(kv...)}},
+	}
 }
 
 // monitorImported returns the command that imports a master from another control plane.
@@ -344,7 +375,8 @@ func monitorImported(name string, epoch uint64, port int, replicas ...int) *raft
 func (l *log) resolve(name string, portAndIP ...any) *raftlogv1.Command {
 	r := &raftlogv1.ResolveHosts{Master: name, Generation: l.master(name).Generation}
 	for i := 0; i < len(portAndIP); i += 2 {
-		r.Hosts = append(r.Hosts, &raftlogv1.ResolvedHost{Address: addr(portAndIP[i].(int)), Ip: portAndIP[i+1].(string)})
+		r.Hosts = append(r.Hosts,
+			&raftlogv1.ResolvedHost{Address: addr(portAndIP[i].(int)), Ip: portAndIP[i+1].(string)})
 	}
 	return &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: r}}
 }
@@ -356,7 +388,9 @@ func (l *log) correct(name string, port int, kind raftlogv1.CorrectionKind) *raf
 }
 
 func deliver(index uint64, ordinal uint32) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_Delivered{Delivered: &raftlogv1.Delivered{Index: index, Ordinal: ordinal}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_Delivered{Delivered: &raftlogv1.Delivered{Index: index, Ordinal: ordinal}},
+	}
 }
 
 func mark(term uint64) *raftlogv1.Command {

@@ -38,7 +38,9 @@ func TestAnOvertakenFailoverKeepsItsLoss(t *testing.T) {
 			}}}
 		},
 		"by hand": func(*log) *raftlogv1.Command {
-			return &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(3)}}}
+			return &raftlogv1.Command{
+				Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(3)}},
+			}
 		},
 		"by an end that reports none": func(l *log) *raftlogv1.Command {
 			return end("m", l.master("m").Failover.Epoch, raftfsm.OutcomeTimedOut)
@@ -58,11 +60,26 @@ func TestAnOvertakenFailoverKeepsItsLoss(t *testing.T) {
 		{name: "seen before that", level: 3, seen: 98, want: raftfsm.Loss{Kind: raftfsm.LossUnknown}},
 		{name: "never seen", level: 3, seen: -1, want: raftfsm.Loss{Kind: raftfsm.LossUnknown}},
 		{name: "of another history", level: 3, seen: 120, oldID: "r9", want: raftfsm.Loss{Kind: raftfsm.LossUnknown}},
-		{name: "of the promoted one's own", level: 3, seen: 120, oldID: "r2", want: raftfsm.Loss{Kind: raftfsm.LossUnknown}},
-		{name: "of none that is known", level: 3, seen: 120, oldID: "0000000000000000000000000000000000000000", want: raftfsm.Loss{Kind: raftfsm.LossUnknown}},
-		{name: "it gave way", level: 3, seen: 99, handed: true, steps: []string{raftfsm.StepRepoint}, want: raftfsm.Loss{Kind: raftfsm.LossExact}},
-		{name: "it gave way and came back as a master", level: 3, seen: 99, handed: true, steps: []string{raftfsm.StepDemote}, want: raftfsm.Loss{Kind: raftfsm.LossLowerBound}},
-		{name: "the same, unseen", level: 3, seen: 7, handed: true, steps: []string{raftfsm.StepDemote}, want: raftfsm.Loss{Kind: raftfsm.LossUnknown}},
+		{
+			name: "of the promoted one's own", level: 3, seen: 120, oldID: "r2",
+			want: raftfsm.Loss{Kind: raftfsm.LossUnknown},
+		},
+		{
+			name: "of none that is known", level: 3, seen: 120, oldID: "0000000000000000000000000000000000000000",
+			want: raftfsm.Loss{Kind: raftfsm.LossUnknown},
+		},
+		{
+			name: "it gave way", level: 3, seen: 99, handed: true, steps: []string{raftfsm.StepRepoint},
+			want: raftfsm.Loss{Kind: raftfsm.LossExact},
+		},
+		{
+			name: "it gave way and came back as a master", level: 3, seen: 99, handed: true,
+			steps: []string{raftfsm.StepDemote}, want: raftfsm.Loss{Kind: raftfsm.LossLowerBound},
+		},
+		{
+			name: "the same, unseen", level: 3, seen: 7, handed: true, steps: []string{raftfsm.StepDemote},
+			want: raftfsm.Loss{Kind: raftfsm.LossUnknown},
+		},
 		{name: "level 2 is frozen", level: 2, seen: 120},
 	} {
 		for how, command := range overtakes {
@@ -88,7 +105,9 @@ func TestAnOvertakenFailoverKeepsItsLoss(t *testing.T) {
 				// history that it branched off.
 				l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 					Master: "m", Generation: l.master("m").Generation,
-					Instances: []*raftlogv1.InstanceFacts{{Address: addr(2), RunId: "run2", Role: raftfsm.RoleReplica, ReplId: "r5", SecondOffset: -1}},
+					Instances: []*raftlogv1.InstanceFacts{
+						{Address: addr(2), RunId: "run2", Role: raftfsm.RoleReplica, ReplId: "r5", SecondOffset: -1},
+					},
 				}}})
 				l.ok(command(l))
 				f := l.master("m").History[0]
@@ -152,7 +171,9 @@ func TestWhatACorrectionReplaces(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := level3(t)
 			e := l.ok(l.begin("m", 2, forced(99))).Epoch
-			l.ok(map[bool]func(string, uint64, int, int) *raftlogv1.Command{true: switchAfterHandover, false: switchTo}[c.handed]("m", e, 1, 2))
+			l.ok(map[bool]func(string, uint64, int, int) *raftlogv1.Command{
+				true: switchAfterHandover, false: switchTo,
+			}[c.handed]("m", e, 1, 2))
 			if c.follows {
 				l.ok(step("m", e, raftfsm.StepRepoint, 1))
 			}
@@ -168,7 +189,9 @@ func TestWhatACorrectionReplaces(t *testing.T) {
 		})
 	}
 	l := level3(t)
-	for _, reported := range []raftfsm.Loss{{}, {Kind: raftfsm.LossUnknown, Bytes: 1}, {Kind: raftfsm.LossExact, Bytes: -1}, {Kind: 9}} {
+	for _, reported := range []raftfsm.Loss{
+		{}, {Kind: raftfsm.LossUnknown, Bytes: 1}, {Kind: raftfsm.LossExact, Bytes: -1}, {Kind: 9},
+	} {
 		l.refused(raftfsm.InvalidArgument, l.correctLoss("m", 2, 1, reported.Kind, reported.Bytes))
 	}
 }

@@ -12,7 +12,8 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	}
 	in, _ := m.Instance(a)
 	was := in.Maintenance
-	if want := c.GetExpectedRevision(); want != 0 && want != m.Revision && (!c.GetEnd() || d.s.level >= maintenanceEndRevisionLevel) {
+	if want := c.GetExpectedRevision(); want != 0 && want != m.Revision &&
+		(!c.GetEnd() || d.s.level >= maintenanceEndRevisionLevel) {
 		return refuse(StaleRevision, "master %s is at revision %d, not %d: read it again", m.Name, m.Revision, want)
 	}
 	if c.GetEnd() {
@@ -24,7 +25,10 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	if f := m.Failover; f != nil && !f.Switched && f.To == a {
 		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, f.Epoch)
 	}
-	p := Pause{Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(), UntilMs: c.GetUntilMs()}
+	p := Pause{
+		Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(),
+		UntilMs: c.GetUntilMs(),
+	}
 	if was != nil {
 		p.SinceMs = was.SinceMs
 		if p == *was {

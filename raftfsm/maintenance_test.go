@@ -28,11 +28,14 @@ func TestMaintenance(t *testing.T) {
 	c.GetMaintain().UntilMs = 500
 	since := l.index
 	l.ok(c)
-	if got, want := l.kinds(since), []string{raftfsm.EventSDownEnd, raftfsm.EventAuthEnd, raftfsm.EventMaintenance}; !slices.Equal(got, want) {
+	if got, want := l.kinds(since), []string{
+		raftfsm.EventSDownEnd, raftfsm.EventAuthEnd, raftfsm.EventMaintenance,
+	}; !slices.Equal(got, want) {
 		t.Errorf("events %v, want %v", got, want)
 	}
 	in := must(l.master("m").Instance(at(2)))
-	if in.Maintenance == nil || *in.Maintenance != (raftfsm.Pause{Actor: "ada", Reason: "new memory", SinceMs: 77, UntilMs: 500}) {
+	if in.Maintenance == nil ||
+		*in.Maintenance != (raftfsm.Pause{Actor: "ada", Reason: "new memory", SinceMs: 77, UntilMs: 500}) {
 		t.Fatalf("got %+v; want a maintenance by ada for new memory, from 77 to 500", in.Maintenance)
 	}
 	if len(l.master("m").Votes) != 0 {
@@ -48,7 +51,11 @@ func TestMaintenance(t *testing.T) {
 	l.refused(raftfsm.BadCandidate, maintain(1, "it is the master"))
 	l.refused(raftfsm.NotFound, maintain(9, "nobody's"))
 	ends := func(until int64) *raftlogv1.Command {
-		return &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: addr(2), End: true, UntilMs: until}}}
+		return &raftlogv1.Command{
+			Op: &raftlogv1.Command_Maintain{
+				Maintain: &raftlogv1.Maintain{Instance: addr(2), End: true, UntilMs: until},
+			},
+		}
 	}
 	l.refused(raftfsm.StaleRevision, ends(400))
 	l.ok(ends(500))

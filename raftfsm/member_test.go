@@ -15,7 +15,8 @@ func (l *log) commitFacts(port int, role raftfsm.Role, id, id2, synced string) {
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: "m", Generation: l.master("m").Generation,
 		Instances: []*raftlogv1.InstanceFacts{{
-			Address: addr(port), RunId: fmt.Sprint("run", port, id), Role: role, ReplId: id, ReplId2: id2, SecondOffset: -1, SyncedReplId: synced,
+			Address: addr(port), RunId: fmt.Sprint("run", port, id), Role: role, ReplId: id, ReplId2: id2,
+			SecondOffset: -1, SyncedReplId: synced,
 		}},
 	}}})
 }
@@ -33,11 +34,19 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 		lost bool
 	}{
 		{"merely listed", func(l *log) { l.commitFacts(2, raftfsm.RoleUnknown, "", "", "") }, false, false},
-		{"another master lives there", func(l *log) { l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "") }, false, false},
-		{"a replica of another master", func(l *log) { l.commitFacts(2, raftfsm.RoleReplica, "x", noID, "x") }, false, false},
+		{"another master lives there", func(l *log) {
+			l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "")
+		}, false, false},
+		{"a replica of another master", func(l *log) {
+			l.commitFacts(2, raftfsm.RoleReplica, "x", noID, "x")
+		}, false, false},
 		{"a replica in sync", func(l *log) { l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "r1") }, true, false},
-		{"a replica that was never seen in sync", func(l *log) { l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "") }, true, false},
-		{"it was promoted out of the group's history", func(l *log) { l.commitFacts(2, raftfsm.RoleMaster, "x", "r1", "") }, true, false},
+		{"a replica that was never seen in sync", func(l *log) {
+			l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "")
+		}, true, false},
+		{"it was promoted out of the group's history", func(l *log) {
+			l.commitFacts(2, raftfsm.RoleMaster, "x", "r1", "")
+		}, true, false},
 		{"it was in sync and came back without data", func(l *log) {
 			l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "r1")
 			l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "")
@@ -54,7 +63,9 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 		}, true, false},
 		{"forgotten, and listed again", func(l *log) {
 			l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "r1")
-			l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(2)}}})
+			l.ok(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(2)}},
+			})
 			l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "")
 		}, false, false},
 	} {
@@ -71,7 +82,8 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 				}
 				l.ok(raise(5))
 				if got := l.master("m").IsMember(a); got != want {
-					t.Errorf("from level %d: belongs %t, want %t: %+v", level, got, want, must(l.master("m").Instance(a)))
+					t.Errorf("from level %d: belongs %t, want %t: %+v", level, got, want,
+						must(l.master("m").Instance(a)))
 				}
 				// The membership survives whatever the master and the instance report later, and a
 				// snapshot.
@@ -115,7 +127,9 @@ func TestAForeignInstanceIsNotAdopted(t *testing.T) {
 		l.ok(monitor("m", 1))
 		l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
 		l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "")
-		l.refused(want, &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(2)}}})
+		l.refused(want, &raftlogv1.Command{
+			Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(2)}},
+		})
 	}
 }
 
@@ -128,7 +142,11 @@ func TestAnAdoptionIsEnforced(t *testing.T) {
 		l.ok(monitor("m", 1))
 		l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
 		l.ok(l.facts("m", 2))
-		l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{Master: "m", Generation: l.master("m").Generation, Address: addr(2)}}})
+		l.ok(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Adopt{
+				Adopt: &raftlogv1.Adopt{Master: "m", Generation: l.master("m").Generation, Address: addr(2)},
+			},
+		})
 		if m := l.master("m"); m.Enforce != (level >= 5) || m.Address != at(2) {
 			t.Errorf("level %d: %+v; want master %s, enforced: %t", level, m, at(2), level >= 5)
 		}

@@ -13,7 +13,9 @@ import (
 func (l *log) commitProcessFacts(name string, port int, runID string, role raftfsm.Role, id, synced string) {
 	l.t.Helper()
 	c := l.facts(name, port)
-	c.GetStateFacts().Instances = []*raftlogv1.InstanceFacts{{Address: addr(port), RunId: runID, Role: role, ReplId: id, SecondOffset: -1, SyncedReplId: synced}}
+	c.GetStateFacts().Instances = []*raftlogv1.InstanceFacts{
+		{Address: addr(port), RunId: runID, Role: role, ReplId: id, SecondOffset: -1, SyncedReplId: synced},
+	}
 	l.ok(c)
 }
 
@@ -52,7 +54,8 @@ func TestAnAddressIsGivenToAnotherGroup(t *testing.T) {
 				t.Errorf("it belongs to %s; want b: %t", owner.Name, c.moves)
 			}
 			if c.moves {
-				if got := l.eventDetails(since, raftfsm.EventForget); !slices.Equal(got, []string{at(5).String() + " is a replica of b now"}) {
+				if got := l.eventDetails(since, raftfsm.EventForget); !slices.Equal(got,
+					[]string{at(5).String() + " is a replica of b now"}) {
 					t.Errorf("got %q; want it said that it is a replica of b", got)
 				}
 				if d := l.master("b").Disputed(); len(d) != 0 {
@@ -109,7 +112,8 @@ func TestWhoeverWantsATakenAddressLearnsWhatToDo(t *testing.T) {
 	l := twoGroups(t)
 	l.commitProcessFacts("a", 5, "old", raftfsm.RoleReplica, "a1", "a1")
 	for port, remedy := range map[int]bool{1: false, 5: true} {
-		if res := l.apply(monitor("c", port)); res.Code != raftfsm.AddressTaken || strings.Contains(res.Detail, "forget the replica "+at(port).String()+" first") != remedy {
+		if res := l.apply(monitor("c", port)); res.Code != raftfsm.AddressTaken ||
+			strings.Contains(res.Detail, "forget the replica "+at(port).String()+" first") != remedy {
 			t.Errorf("got %v; want it refused, with what to do: %t", res, remedy)
 		}
 	}

@@ -122,90 +122,153 @@ var optionTable = []Option{
 		Name: "quorum", Field: "quorum", minValue: 1, Pointer: func(o *Options) any { return &o.Quorum },
 	},
 	{
-		Name: "down-after-milliseconds", Field: "down_after_ms", Default: "30000", minValue: 1, Detection: true, Pointer: func(o *Options) any { return &o.DownAfter },
-		Help: "How long an instance can go without a valid reply to PING before a node considers it down (SDOWN), in milliseconds.",
+		Name:      "down-after-milliseconds",
+		Field:     "down_after_ms",
+		Default:   "30000",
+		minValue:  1,
+		Detection: true,
+		Pointer:   func(o *Options) any { return &o.DownAfter },
+		Help:      "How long an instance can go without a valid reply to PING before a node considers it down (SDOWN), in milliseconds.",
 	},
 	{
-		Name: "failover-timeout", Field: "failover_timeout_ms", Default: "180000", minValue: 1, Pointer: func(o *Options) any { return &o.FailoverTimeout },
-		Help: "Time limit for one failover attempt, in milliseconds.",
+		Name: "failover-timeout", Field: "failover_timeout_ms", Default: "180000", minValue: 1,
+		Pointer: func(o *Options) any { return &o.FailoverTimeout },
+		Help:    "Time limit for one failover attempt, in milliseconds.",
 	},
 	{
-		Name: "parallel-syncs", Field: "parallel_syncs", Default: "1", minValue: 1, Pointer: func(o *Options) any { return &o.ParallelSyncs },
-		Help: "How many replicas are reconfigured to replicate from a new master at the same time.",
+		Name: "parallel-syncs", Field: "parallel_syncs", Default: "1", minValue: 1,
+		Pointer: func(o *Options) any { return &o.ParallelSyncs },
+		Help:    "How many replicas are reconfigured to replicate from a new master at the same time.",
 	},
 	{
-		Name: "auth-user", Field: "auth_user", expected: expectedUser, Pointer: func(o *Options) any { return &o.AuthUser },
-		Help: "The ACL user that sentineld uses to authenticate with the master and its replicas.", Example: "sentineld",
+		Name: "auth-user", Field: "auth_user", expected: expectedUser,
+		Pointer: func(o *Options) any { return &o.AuthUser },
+		Help:    "The ACL user that sentineld uses to authenticate with the master and its replicas.",
+		Example: "sentineld",
 	},
 	{
-		Name: "auth-pass", Field: "auth_pass", Secret: true, expected: expectedPass, Pointer: func(o *Options) any { return &o.AuthPass },
-		Help: "The password that sentineld uses to authenticate with the master and its replicas. If you put the password in a configuration file, make sure that other users cannot read the file.", Example: "a-password",
+		Name:     "auth-pass",
+		Field:    "auth_pass",
+		Secret:   true,
+		expected: expectedPass,
+		Pointer:  func(o *Options) any { return &o.AuthPass },
+		Help:     "The password that sentineld uses to authenticate with the master and its replicas. If you put the password in a configuration file, make sure that other users cannot read the file.",
+		Example:  "a-password",
 	},
 	{
-		Name: "former-auth-user", Internal: true, expected: expectedUser, Pointer: func(o *Options) any { return &o.FormerAuthUser },
+		Name: "former-auth-user", Internal: true, expected: expectedUser,
+		Pointer: func(o *Options) any { return &o.FormerAuthUser },
 	},
 	{
-		Name: "former-auth-pass", Internal: true, Secret: true, expected: expectedPass, Pointer: func(o *Options) any { return &o.FormerAuthPass },
+		Name: "former-auth-pass", Internal: true, Secret: true, expected: expectedPass,
+		Pointer: func(o *Options) any { return &o.FormerAuthPass },
 	},
 	{
-		Name: "notification-script", Field: "notification_script", expected: expectedPath, Pointer: func(o *Options) any { return &o.NotificationScript },
-		Help: "A script that every node runs for each warning-level event. These are the events that Redis Sentinel classifies as warnings.", Example: "/etc/sentineld/scripts/notify.sh",
+		Name:     "notification-script",
+		Field:    "notification_script",
+		expected: expectedPath,
+		Pointer:  func(o *Options) any { return &o.NotificationScript },
+		Help:     "A script that every node runs for each warning-level event. These are the events that Redis Sentinel classifies as warnings.",
+		Example:  "/etc/sentineld/scripts/notify.sh",
 	},
 	{
-		Name: "client-reconfig-script", Field: "client_reconfig_script", expected: expectedPath, Pointer: func(o *Options) any { return &o.ClientReconfigScript },
-		Help: "A script that every node runs when the master changes.", Example: "/etc/sentineld/scripts/reconfig.sh",
+		Name: "client-reconfig-script", Field: "client_reconfig_script", expected: expectedPath,
+		Pointer: func(o *Options) any { return &o.ClientReconfigScript },
+		Help:    "A script that every node runs when the master changes.",
+		Example: "/etc/sentineld/scripts/reconfig.sh",
 	},
 	{
-		Name: "master-reboot-down-after-period", Field: "master_reboot_down_after_ms", Default: "0", zeroDisables: true, Detection: true,
-		Pointer: func(o *Options) any { return &o.MasterRebootDownAfter },
-		Help:    "How long a restarted master can spend loading its data before it is considered down, in milliseconds. If the master restarts again while loading, the timer is not reset. 0 disables this limit.",
+		Name:         "master-reboot-down-after-period",
+		Field:        "master_reboot_down_after_ms",
+		Default:      "0",
+		zeroDisables: true,
+		Detection:    true,
+		Pointer:      func(o *Options) any { return &o.MasterRebootDownAfter },
+		Help:         "How long a restarted master can spend loading its data before it is considered down, in milliseconds. If the master restarts again while loading, the timer is not reset. 0 disables this limit.",
 	},
 	{
-		Name: "rename-command", Field: "rename_command", Repeated: true, expected: "COMMAND NEWNAME; COMMAND COMMAND removes the renaming",
-		Pointer: func(o *Options) any { return &o.RenameCommand },
-		Help:    "The name that sentineld uses for a command that is renamed on the Redis instances. Use one line per command.", Example: "CONFIG a-secret-name",
+		Name:     "rename-command",
+		Field:    "rename_command",
+		Repeated: true,
+		expected: "COMMAND NEWNAME; COMMAND COMMAND removes the renaming",
+		Pointer:  func(o *Options) any { return &o.RenameCommand },
+		Help:     "The name that sentineld uses for a command that is renamed on the Redis instances. Use one line per command.",
+		Example:  "CONFIG a-secret-name",
 	},
 	{
 		// Redis Sentinel waits twice failover-timeout.
-		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: cooldownLevel, zeroDisables: true, Pointer: func(o *Options) any { return &o.FailoverCooldown },
+		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: cooldownLevel,
+		zeroDisables: true, Pointer: func(o *Options) any { return &o.FailoverCooldown },
 		Help: "Minimum time between automatic failovers of this master, in milliseconds. " +
 			"The cooldown applies only if the last two automatic failovers were close together: less than twice this value apart (20 seconds by default). 0 disables the cooldown.",
 	},
 	{
-		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, minValue: 100, zeroDisables: true, Detection: true,
-		Pointer: func(o *Options) any { return &o.CrashAfter },
+		Name:         CrashAfterOption,
+		Field:        "crash_after_ms",
+		Default:      "0",
+		Level:        CrashAfterLevel,
+		minValue:     100,
+		zeroDisables: true,
+		Detection:    true,
+		Pointer:      func(o *Options) any { return &o.CrashAfter },
 		Help: "How long the master's port can refuse connections before the master is considered down, in milliseconds (minimum 100). 0 disables crash detection. " +
 			"The replicas must confirm the crash by reporting that their link to the master is down. " +
 			"A slow restart can also trigger a failover, because the timer can keep running while the master loads its data (see Failure detection in the documentation). " +
 			"The default is 0 instead of 2000 if you import the master from Redis Sentinel, or add it with down-after-milliseconds above 30000.",
 	},
 	{
-		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: maxFailoverLossLevel, zeroDisables: true, Pointer: func(o *Options) any { return &o.MaxFailoverLoss },
+		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0",
+		Level: maxFailoverLossLevel, zeroDisables: true, Pointer: func(o *Options) any { return &o.MaxFailoverLoss },
 		Help: "Maximum replication lag that a replica can have and still be promoted automatically, in milliseconds. " +
 			"The lag is the time between the first write that the replica missed and the master's last response. " +
 			"If even the best replica exceeds this limit, no replica is promoted. " +
 			"There is then no master until the failed master comes back or an operator forces a failover. 0 disables the limit.",
 	},
 	{
-		Name: "fence", Field: "fence", Default: "off", Level: FenceLevel, allowed: onOff, Pointer: func(o *Options) any { return &o.Fence },
-		Help: "If on, a master that is partitioned from its replicas rejects writes. If off, the master accepts the writes, and a failover loses them.",
+		Name:    "fence",
+		Field:   "fence",
+		Default: "off",
+		Level:   FenceLevel,
+		allowed: onOff,
+		Pointer: func(o *Options) any { return &o.Fence },
+		Help:    "If on, a master that is partitioned from its replicas rejects writes. If off, the master accepts the writes, and a failover loses them.",
 	},
 	{
-		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: keepLostWritesLevel, allowed: onOff, Pointer: func(o *Options) any { return &o.KeepLostWrites },
-		Help: "If on, sentineld saves the old master's unreplicated writes to a file after a failover. The writes are saved before a resync replaces the old master's data.",
+		Name:    "keep-lost-writes",
+		Field:   "keep_lost_writes",
+		Default: "off",
+		Level:   keepLostWritesLevel,
+		allowed: onOff,
+		Pointer: func(o *Options) any { return &o.KeepLostWrites },
+		Help:    "If on, sentineld saves the old master's unreplicated writes to a file after a failover. The writes are saved before a resync replaces the old master's data.",
 	},
 	{
-		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: RestartGuardLevel, allowed: yesNo, Pointer: func(o *Options) any { return &o.RestartGuard },
-		Help: "If yes, and the master loses data in a restart, sentineld promotes a replica that still has the data.",
+		Name:    "restart-guard",
+		Field:   "restart_guard",
+		Default: "yes",
+		Level:   RestartGuardLevel,
+		allowed: yesNo,
+		Pointer: func(o *Options) any { return &o.RestartGuard },
+		Help:    "If yes, and the master loses data in a restart, sentineld promotes a replica that still has the data.",
 	},
 	{
-		Name: "quarantine", Field: "quarantine", Default: "yes", Level: QuarantineLevel, allowed: yesNo, Pointer: func(o *Options) any { return &o.Quarantine },
+		Name:    "quarantine",
+		Field:   "quarantine",
+		Default: "yes",
+		Level:   QuarantineLevel,
+		allowed: yesNo,
+		Pointer: func(o *Options) any { return &o.Quarantine },
 		Help: "If yes, sentineld does not resync an instance if the resync would delete a significant amount of data that the master never had. The instance is quarantined (kept read-only) instead. " +
 			"If you set the option to no, all quarantined instances of this master are resynced, and data that exists only on them is lost.",
 	},
 	{
-		Name: "tls", Field: "tls", allowed: []string{"", "no", "yes"}, expected: "yes, no, or empty for the node's tls-replication", Pointer: func(o *Options) any { return &o.TLS },
-		Help: "Whether to connect to the instances over TLS: yes or no. If this option is not set, each node uses its own tls-replication setting.", Example: "no",
+		Name:     "tls",
+		Field:    "tls",
+		allowed:  []string{"", "no", "yes"},
+		expected: "yes, no, or empty for the node's tls-replication",
+		Pointer:  func(o *Options) any { return &o.TLS },
+		Help:     "Whether to connect to the instances over TLS: yes or no. If this option is not set, each node uses its own tls-replication setting.",
+		Example:  "no",
 	},
 }
 
@@ -342,7 +405,8 @@ func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 		}
 		value := OptionText(v)
 		if len(value) > maxValueBytes {
-			return Options{}, fmt.Errorf("option %s: the value has %d bytes; the limit is %d", opt.Name, len(value), maxValueBytes)
+			return Options{},
+				fmt.Errorf("option %s: the value has %d bytes; the limit is %d", opt.Name, len(value), maxValueBytes)
 		}
 		if i := strings.IndexFunc(value, isControl); i >= 0 {
 			return Options{}, fmt.Errorf("option %s: control characters are not allowed", opt.Name)
@@ -359,7 +423,8 @@ func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 			if !errors.Is(err, errOption) {
 				return Options{}, fmt.Errorf("option %s: %w; expected %s", opt.Name, err, opt.ExpectedValue())
 			}
-			return Options{}, fmt.Errorf("option %s: %s is not allowed; expected %s", opt.Name, shown, opt.ExpectedValue())
+			return Options{},
+				fmt.Errorf("option %s: %s is not allowed; expected %s", opt.Name, shown, opt.ExpectedValue())
 		}
 	}
 	return o, nil
@@ -448,7 +513,8 @@ func optionNames() string {
 func setRename(o *Options, v string) error {
 	words := strings.Fields(v)
 	if len(words) != 2 {
-		return fmt.Errorf("%q has %d words instead of 2; command names must not be empty or contain spaces", v, len(words))
+		return fmt.Errorf("%q has %d words instead of 2; command names must not be empty or contain spaces",
+			v, len(words))
 	}
 	name := strings.ToLower(words[0])
 	if strings.EqualFold(words[0], words[1]) {

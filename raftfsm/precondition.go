@@ -66,7 +66,8 @@ func (d *draft) checkPrecondition(c *raftlogv1.Command) applyStatus {
 	}
 	m, status := d.requireMaster(p.GetMaster())
 	if m != nil && m.Revision != p.GetRevision() {
-		return refuse(StaleRevision, "master %s is at revision %d, not %d: read it again", m.Name, m.Revision, p.GetRevision())
+		return refuse(StaleRevision, "master %s is at revision %d, not %d: read it again", m.Name, m.Revision,
+			p.GetRevision())
 	}
 	return status
 }

@@ -14,10 +14,14 @@ func TestPreconditions(t *testing.T) {
 		encoded string
 	}{
 		"user": {func(line string) *raftlogv1.Command {
-			return &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: "ada", Line: line}}}
+			return &raftlogv1.Command{
+				Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: "ada", Line: line}},
+			}
 		}, "b"},
 		"pause": {func(reason string) *raftlogv1.Command {
-			return &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: reason, UntilMs: 77}}}
+			return &raftlogv1.Command{
+				Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: reason, UntilMs: 77}},
+			}
 		}, "77 b"},
 		"maintenance": {func(reason string) *raftlogv1.Command { return maintain(902, reason) }, "0 b"},
 	} {

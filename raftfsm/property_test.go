@@ -16,12 +16,21 @@ import (
 func FuzzApply(f *testing.F) {
 	f.Add([]byte{0, 0, 1, 1, 2, 4, 0, 5, 0, 6, 9, 7, 9, 10, 0})
 	f.Add([]byte{0, 0, 0, 9, 1, 0, 1, 1, 4, 0, 4, 1, 4, 2, 6, 1, 6, 2, 12, 0, 11, 0, 8, 1, 7, 0})
-	f.Add([]byte{15, 2, 0, 6, 1, 6, 16, 0, 17, 6, 17, 8, 16, 1, 18, 8, 19, 3, 12, 0, 20, 8, 17, 8, 7, 140, 8, 0, 16, 3, 19, 2})
+	f.Add([]byte{
+		15, 2, 0, 6, 1, 6, 16, 0, 17, 6, 17, 8, 16, 1, 18, 8, 19, 3, 12, 0, 20, 8, 17, 8, 7, 140, 8, 0, 16, 3, 19, 2,
+	})
 	f.Add([]byte{15, 3, 0, 0, 1, 0, 1, 2, 7, 202, 8, 0, 7, 204, 18, 158, 10, 3, 8, 0, 14, 4})
 	f.Add([]byte{15, 4, 25, 1, 25, 130, 25, 2, 25, 0, 25, 131, 16, 3, 0, 1, 25, 9})
-	f.Add([]byte{15, 3, 0, 0, 1, 0, 1, 2, 24, 0, 8, 0, 24, 0, 15, 4, 7, 202, 24, 255, 7, 204, 24, 1, 24, 3, 26, 0, 7, 202, 6, 1, 24, 0, 24, 1, 24, 7})
-	f.Add([]byte{15, 12, 0, 0, 1, 0, 1, 2, 28, 20, 28, 32, 28, 42, 28, 44, 11, 0, 28, 64, 24, 0, 7, 202, 8, 0, 28, 40, 28, 70})
-	f.Add(bytes.Repeat([]byte{0, 1, 1, 2, 4, 3, 5, 4, 6, 5, 7, 6, 8, 7, 9, 8, 10, 9, 11, 10, 12, 11, 13, 12, 14, 13}, 8))
+	f.Add([]byte{
+		15, 3, 0, 0, 1, 0, 1, 2, 24, 0, 8, 0, 24, 0, 15, 4, 7, 202, 24, 255, 7, 204, 24, 1, 24, 3, 26, 0, 7, 202, 6, 1,
+		24, 0, 24, 1, 24, 7,
+	})
+	f.Add([]byte{
+		15, 12, 0, 0, 1, 0, 1, 2, 28, 20, 28, 32, 28, 42, 28, 44, 11, 0, 28, 64, 24, 0, 7, 202, 8, 0, 28, 40, 28, 70,
+	})
+	f.Add(
+		bytes.Repeat([]byte{0, 1, 1, 2, 4, 3, 5, 4, 6, 5, 7, 6, 8, 7, 9, 8, 10, 9, 11, 10, 12, 11, 13, 12, 14, 13}, 8),
+	)
 	f.Fuzz(func(t *testing.T, script []byte) {
 		l := newLog(t)
 		twin := &log{t: t, state: l.state, index: l.index}
@@ -70,7 +79,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		}
 		return restore(l.kept, fmt.Sprint("era-", l.index), x%2 == 1)
 	case 16:
-		c := configure([]string{"announce-hostnames", "resolve-hostnames", "failover-brake", "remove-dead-nodes-after"}[x%4], []string{"yes", "NO", "maybe", "70"}[x/4%4])
+		c := configure([]string{
+			"announce-hostnames", "resolve-hostnames", "failover-brake", "remove-dead-nodes-after",
+		}[x%4], []string{"yes", "NO", "maybe", "70"}[x/4%4])
 		c.GetConfigure().Seed = x > 200
 		return c
 	case 19:
@@ -81,7 +92,8 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		}
 		return drain(node, string('p'+rune(x%5)))
 	case 27:
-		return setProxy(name, []string{"", "10.0.0.1"}[x/2%2], int(x/4)%4, []string{"", "master", "replicas", "nobody"}[x/16%4])
+		return setProxy(name, []string{"", "10.0.0.1"}[x/2%2], int(x/4)%4,
+			[]string{"", "master", "replicas", "nobody"}[x/16%4])
 	case 20:
 		return monitorImported(name, uint64(x), port, int(x)%4+1, 904, 905)
 	}
@@ -159,7 +171,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 	case 12:
 		return &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name}}}
 	case 13:
-		return &raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: name, Address: addr(port)}}}
+		return &raftlogv1.Command{
+			Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: name, Address: addr(port)}},
+		}
 	case 17:
 		return l.resolve(name, 904+int(x/2)%2, fmt.Sprintf("10.1.0.%d", int(x/2)*3))
 	case 18:
@@ -184,7 +198,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		c.GetFence().Found = []*raftlogv1.WriteLimits{{Instance: addr(port), ToWrite: uint32(x % 2)}}
 		return c
 	case 21:
-		return &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: name, Adopt: addr(port), Enforce: x > 128}}}
+		return &raftlogv1.Command{
+			Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: name, Adopt: addr(port), Enforce: x > 128}},
+		}
 	case 22:
 		if m.Unverified && x%2 == 1 {
 			return l.foundAt(name, port, []string{"", "work"}[x/2%2])
@@ -192,9 +208,15 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		if x > 128 {
 			return &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: name, Reason: "work"}}}
 		}
-		return &raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: name, Generation: m.Generation, Reason: "doubt"}}}
+		return &raftlogv1.Command{
+			Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: name, Generation: m.Generation, Reason: "doubt"}},
+		}
 	}
-	return &raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{Master: name, Generation: m.Generation, Address: addr(port)}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_Adopt{
+			Adopt: &raftlogv1.Adopt{Master: name, Generation: m.Generation, Address: addr(port)},
+		},
+	}
 }
 
 func (l *log) check(before *raftfsm.State) {
@@ -205,7 +227,8 @@ func (l *log) check(before *raftfsm.State) {
 	if l.state.Delivered().Compare(before.Delivered()) < 0 {
 		l.t.Fatalf("delivered fell from %+v to %+v", before.Delivered(), l.state.Delivered())
 	}
-	if l.state.FeatureLevel() < 2 && (l.state.Settings() != raftfsm.Settings{BrakePercent: 50} || l.state.Delivered() != raftfsm.Cursor{}) {
+	if l.state.FeatureLevel() < 2 &&
+		(l.state.Settings() != raftfsm.Settings{BrakePercent: 50} || l.state.Delivered() != raftfsm.Cursor{}) {
 		l.t.Fatal("a command of level 2 took effect below it")
 	}
 	drained := 0
@@ -220,7 +243,9 @@ func (l *log) check(before *raftfsm.State) {
 	if e := l.state.Cluster().PublicID; e != before.Cluster().PublicID && l.state.Epoch() <= before.Epoch() {
 		l.t.Fatalf("era %s does not begin above epoch %d", e, before.Epoch())
 	}
-	voted := slices.DeleteFunc(slices.Collect(l.state.Masters()), func(m *raftfsm.Master) bool { return len(m.Votes) == 0 })
+	voted := slices.DeleteFunc(slices.Collect(l.state.Masters()), func(m *raftfsm.Master) bool {
+		return len(m.Votes) == 0
+	})
 	if got := slices.Collect(l.state.MastersWithVotes()); !slices.Equal(got, voted) {
 		l.t.Fatalf("accused are %v, not %v", got, voted)
 	}
@@ -244,13 +269,16 @@ func (l *log) check(before *raftfsm.State) {
 			l.t.Fatalf("%s at %s is fenced by %v at level %d", m.Name, m.Address, f.Replicas, l.state.FeatureLevel())
 		}
 		for _, in := range m.Instances {
-			if in.Quarantine != nil && (in.Addr == m.Address || !m.Options.Quarantine || l.state.FeatureLevel() < raftfsm.QuarantineLevel) {
+			if in.Quarantine != nil &&
+				(in.Addr == m.Address || !m.Options.Quarantine || l.state.FeatureLevel() < raftfsm.QuarantineLevel) {
 				l.t.Fatalf("%s must not be quarantined: %+v", in.Addr, m)
 			}
 			if o, ok := l.state.Owner(in.Addr); !ok || o.Name != m.Name {
 				l.t.Fatalf("%s of %s is owned by %v", in.Addr, m.Name, o)
 			}
-			if old, ok := before.Master(m.Name); ok && before.FeatureLevel() >= 5 && before.Cluster().PublicID == l.state.Cluster().PublicID && old.IsMember(in.Addr) && !m.IsMember(in.Addr) {
+			if old, ok := before.Master(m.Name); ok && before.FeatureLevel() >= 5 &&
+				before.Cluster().PublicID == l.state.Cluster().PublicID && old.IsMember(in.Addr) &&
+				!m.IsMember(in.Addr) {
 				l.t.Fatalf("%s does not belong to %s any more: %+v", in.Addr, m.Name, in)
 			}
 		}
@@ -263,9 +291,11 @@ func (l *log) check(before *raftfsm.State) {
 			l.t.Fatalf("%s: its master %s is in maintenance", m.Name, m.Address)
 		}
 		if want := l.state.DownVotes(m, m.Address) >= m.Options.Quorum; m.IsODown() != want {
-			l.t.Fatalf("%s: objectively down %t with %d votes of %d; want %v", m.Name, m.IsODown(), l.state.DownVotes(m, m.Address), m.Options.Quorum, want)
+			l.t.Fatalf("%s: objectively down %t with %d votes of %d; want %v", m.Name, m.IsODown(),
+				l.state.DownVotes(m, m.Address), m.Options.Quorum, want)
 		}
-		if old, ok := before.Master(m.Name); ok && old.Epoch > m.Epoch && old.Generation <= m.Generation && m.Generation != l.index {
+		if old, ok := before.Master(m.Name); ok && old.Epoch > m.Epoch && old.Generation <= m.Generation &&
+			m.Generation != l.index {
 			l.t.Fatalf("%s: its epoch fell from %d to %d", m.Name, old.Epoch, m.Epoch)
 		}
 		if old, ok := before.Master(m.Name); ok && old.Failover != nil && m.Failover != nil &&
@@ -285,13 +315,16 @@ func (l *log) checkAnnounced(before *raftfsm.State, m *raftfsm.Master) {
 			l.t.Fatalf("%s has the address %q", in.Addr, in.IP)
 		case l.state.Announced(announced) != announced:
 			l.t.Fatalf("announced for %s: %s, and of that %s", in.Addr, announced, l.state.Announced(announced))
-		case announced != in.Addr && (announced.Host != in.IP || announced.Port != in.Addr.Port || l.state.Settings().AnnounceHostnames):
+		case announced != in.Addr &&
+			(announced.Host != in.IP || announced.Port != in.Addr.Port || l.state.Settings().AnnounceHostnames):
 			l.t.Fatalf("announced for %+v: %s", in, announced)
 		case announced == in.Addr && in.IP != "" && !l.state.Settings().AnnounceHostnames:
 			l.t.Fatalf("announced for %+v: its name", in)
 		}
-		if old, ok := before.Owner(in.Addr); ok && old.Name == m.Name && before.Announced(in.Addr) != announced && m.Revision != l.index {
-			l.t.Fatalf("announced for %s: %s, before %s, and the revision is not of this entry", in.Addr, announced, before.Announced(in.Addr))
+		if old, ok := before.Owner(in.Addr); ok && old.Name == m.Name && before.Announced(in.Addr) != announced &&
+			m.Revision != l.index {
+			l.t.Fatalf("announced for %s: %s, before %s, and the revision is not of this entry", in.Addr, announced,
+				before.Announced(in.Addr))
 		}
 	}
 	old, ok := before.Master(m.Name)

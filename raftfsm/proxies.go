@@ -55,8 +55,10 @@ func (d *draft) setProxy(c *raftlogv1.SetProxy) applyStatus {
 	if p.To == "" {
 		return d.closeProxy(p)
 	}
-	if p.Port < 1 || p.Port > 65535 || !slices.Contains([]string{ProxyMaster, ProxyReplicas, ProxyReplicasOrMaster}, p.To) {
-		return refuse(InvalidArgument, "a proxy needs a port (1 to 65535) and a target: master, replicas, or replicas master")
+	if p.Port < 1 || p.Port > 65535 ||
+		!slices.Contains([]string{ProxyMaster, ProxyReplicas, ProxyReplicasOrMaster}, p.To) {
+		return refuse(InvalidArgument,
+			"a proxy needs a port (1 to 65535) and a target: master, replicas, or replicas master")
 	}
 	if _, known := d.s.Master(p.Name); !known {
 		return refuse(NotFound, "no master named %s", p.Name)
@@ -66,7 +68,9 @@ func (d *draft) setProxy(c *raftlogv1.SetProxy) applyStatus {
 			return accept()
 		}
 		if other.Overlaps(p) {
-			return refuse(AddressTaken, "port %s already routes to %s (%s): remove that proxy first, or choose another port", other.ListenAddr(), other.Name, other.To)
+			return refuse(AddressTaken,
+				"port %s already routes to %s (%s): remove that proxy first, or choose another port",
+				other.ListenAddr(), other.Name, other.To)
 		}
 	}
 	if len(d.s.proxies) >= maxProxies {

@@ -40,11 +40,14 @@ func TestProxies(t *testing.T) {
 		{"n", "10.0.0.2", 6378, "", raftfsm.OK, false},      // already closed
 		{"m", "10.0.0.2", 6378, "master", raftfsm.OK, true}, // the port is free again
 	} {
-		if res := l.apply(setProxy(tt.name, tt.host, tt.port, tt.to)); res.Code != tt.want || res.Changed != tt.changed {
+		if res := l.apply(setProxy(tt.name, tt.host, tt.port, tt.to)); res.Code != tt.want ||
+			res.Changed != tt.changed {
 			t.Errorf("%+v: got code %d (%s), changed %v", tt, res.Code, res.Detail, res.Changed)
 		}
 	}
-	want := []raftfsm.Proxy{{"n", "10.0.0.1", 6378, "replicas"}, {"m", "10.0.0.2", 6378, "master"}, {"m", "", 6379, "master"}}
+	want := []raftfsm.Proxy{
+		{"n", "10.0.0.1", 6378, "replicas"}, {"m", "10.0.0.2", 6378, "master"}, {"m", "", 6379, "master"},
+	}
 	if got := l.state.Proxies(); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -76,7 +76,8 @@ func (q *Quarantine) Reason() string {
 		if q.Dropped == 0 {
 			return "it has writes that a failover dropped, over an unknown period (" + counts + ")"
 		}
-		return fmt.Sprintf("it has writes from the %v that a failover dropped (%s)", q.Dropped.Round(time.Second), counts)
+		return fmt.Sprintf("it has writes from the %v that a failover dropped (%s)",
+			q.Dropped.Round(time.Second), counts)
 	case QuarantineEmptyMaster:
 		return "it has data, and the master is empty (" + counts + ")"
 	case QuarantineMasterRestarted:
@@ -198,7 +199,8 @@ func (m *Master) expireWaivers(before *Master) {
 	master := m.InstanceRef(m.Address)
 	restarted := before != nil && before.Address == m.Address && before.InstanceRef(m.Address).RunID != master.RunID
 	expired := func(in Instance) bool {
-		return in.Waiver != WaiverNone && (restarted || in.Role == RoleReplica && in.ReplID != "" && in.ReplID == master.ReplID)
+		return in.Waiver != WaiverNone &&
+			(restarted || in.Role == RoleReplica && in.ReplID != "" && in.ReplID == master.ReplID)
 	}
 	if !slices.ContainsFunc(m.Instances, expired) {
 		return
@@ -246,6 +248,7 @@ func quarantineOf(r *raftlogv1.QuarantineRecord) *Quarantine {
 	}
 	dropped := r.GetDroppedMs()
 	return &Quarantine{
-		Cause: r.GetCause(), Keys: r.GetKeys(), MasterKeys: r.GetMasterKeys(), Dropped: droppedOf(&dropped).Period, SinceMs: r.GetSinceMs(),
+		Cause: r.GetCause(), Keys: r.GetKeys(), MasterKeys: r.GetMasterKeys(), Dropped: droppedOf(&dropped).Period,
+		SinceMs: r.GetSinceMs(),
 	}
 }

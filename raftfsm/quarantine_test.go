@@ -36,12 +36,16 @@ func (l *log) branch(name, id string) *raftlogv1.Command {
 	m := l.master(name)
 	master := m.InstanceRef(m.Address)
 	b := raftfsm.Branch{
-		ReplID: id, Master: m.Address, RunID: master.RunID, Parent: raftfsm.Position{ReplID: master.ReplID, Offset: 99}, Estimated: true,
-		Keys: raftfsm.KeyCount{Total: 10, Expiring: 5, ExpiredPercent: 20}, Dropped: raftfsm.Dropped{Known: true, Period: time.Second},
+		ReplID: id, Master: m.Address, RunID: master.RunID, Parent: raftfsm.Position{ReplID: master.ReplID, Offset: 99},
+		Estimated: true,
+		Keys:      raftfsm.KeyCount{Total: 10, Expiring: 5, ExpiredPercent: 20},
+		Dropped:   raftfsm.Dropped{Known: true, Period: time.Second},
 	}
 	return &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: name, Generation: m.Generation, Branch: b.Proto(),
-		Instances: []*raftlogv1.InstanceFacts{{Address: m.Address.Proto(), RunId: master.RunID, Role: raftfsm.RoleMaster, ReplId: id, SecondOffset: -1}},
+		Instances: []*raftlogv1.InstanceFacts{
+			{Address: m.Address.Proto(), RunId: master.RunID, Role: raftfsm.RoleMaster, ReplId: id, SecondOffset: -1},
+		},
 	}}}
 }
 
@@ -86,7 +90,8 @@ func TestQuarantineRefusals(t *testing.T) {
 	old.ok(monitor("m", 1))
 	old.ok(old.facts("m", 1, 2))
 	for _, c := range []*raftlogv1.Command{
-		old.quarantine("m", 2, raftfsm.QuarantineMoreKeys), old.guess("m", 2), old.branch("m", "h1"), set("m", "quarantine", "no"),
+		old.quarantine("m", 2, raftfsm.QuarantineMoreKeys), old.guess("m", 2), old.branch("m", "h1"),
+		set("m", "quarantine", "no"),
 		old.begin("m", 2, byCommand, func(b *raftlogv1.BeginFailover) { b.DroppedMs = new(int64) }),
 	} {
 		old.refused(raftfsm.LevelTooHigh, c)
@@ -110,7 +115,8 @@ func TestQuarantineSurvives(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, _ := back.Master("m")
-	if was := l.master("m"); !reflect.DeepEqual(m.Instances, was.Instances) || !slices.Equal(m.Lineage, was.Lineage) || !m.Guessed {
+	if was := l.master("m"); !reflect.DeepEqual(m.Instances, was.Instances) ||
+		!slices.Equal(m.Lineage, was.Lineage) || !m.Guessed {
 		t.Errorf("after a snapshot: %+v, want %+v", m, was)
 	}
 }
@@ -149,7 +155,9 @@ func TestQuarantineEnds(t *testing.T) {
 			if l.instance(2).Quarantine != nil || !slices.Contains(l.kinds(began), raftfsm.EventQuarantineEnd) {
 				t.Errorf("the quarantine has not ended: %+v, events %v", l.instance(2), l.kinds(began))
 			}
-			if got := [3]raftfsm.Waiver{l.instance(1).Waiver, l.instance(2).Waiver, l.instance(3).Waiver}; got != c.want {
+			if got := [3]raftfsm.Waiver{
+				l.instance(1).Waiver, l.instance(2).Waiver, l.instance(3).Waiver,
+			}; got != c.want {
 				t.Errorf("waivers %v, want %v", got, c.want)
 			}
 		})

@@ -78,7 +78,8 @@ func TestTypedReasonsSurviveASnapshot(t *testing.T) {
 	l.ok(l.holdForEmptyMaster())
 
 	m := must(readState(t, snapshotBytes(t, l.state)).Master("m"))
-	if f := m.Failover; !f.FoundNoData() || f.OriginalReason() != "the first reason" || !reflect.DeepEqual(f.KeptFiles, files) {
+	if f := m.Failover; !f.FoundNoData() || f.OriginalReason() != "the first reason" ||
+		!reflect.DeepEqual(f.KeptFiles, files) {
 		t.Errorf("got %+v; want no data, the first reason and %+v", f, files)
 	}
 	if !m.HeldForEmptyMaster() {
@@ -90,7 +91,8 @@ func TestTypedReasonsNeedTheirLevel(t *testing.T) {
 	l := groupAtLevel(t, raftfsm.TypedReasonsLevel-1)
 	l.refused(raftfsm.LevelTooHigh, l.holdForEmptyMaster())
 	l.refused(raftfsm.LevelTooHigh, l.begin("m", 2, byCommand, func(b *raftlogv1.BeginFailover) { b.NoData = true }))
-	l.refused(raftfsm.LevelTooHigh, l.begin("m", 2, byCommand, func(b *raftlogv1.BeginFailover) { b.FirstReason = "first" }))
+	l.refused(raftfsm.LevelTooHigh,
+		l.begin("m", 2, byCommand, func(b *raftlogv1.BeginFailover) { b.FirstReason = "first" }))
 	l.refused(raftfsm.LevelTooHigh, l.keep(raftfsm.KeptFiles{Paths: []string{"/data/m-1.resp"}}))
 }
 
@@ -111,7 +113,8 @@ func TestRoleChangeAtBothLevels(t *testing.T) {
 				}
 			}
 			typed := change.ReportedRole == role
-			if change.Kind == "" || change.ReportsOwnRole() != (role == raftfsm.RoleReplica) || typed != (level >= raftfsm.TypedReasonsLevel) {
+			if change.Kind == "" || change.ReportsOwnRole() != (role == raftfsm.RoleReplica) ||
+				typed != (level >= raftfsm.TypedReasonsLevel) {
 				t.Errorf("level %d, the replica reports role %s: got %+v", level, role, change)
 			}
 		}

@@ -16,14 +16,22 @@ func TestMonitorOfWhatAnotherControlPlaneKnew(t *testing.T) {
 	l.ok(l.facts("n", 51))
 	since := l.index
 	l.ok(monitorImported("m", 41, 1, 2, 1, 51, 902, 2))
-	l.expect(since, "+monitor 10.0.0.1:1", "+new-epoch 10.0.0.1:1", "+slave 10.0.0.1:2", "+instance-conflict 10.0.0.1:51", "+slave redis-902.example:902")
+	l.expect(since, "+monitor 10.0.0.1:1", "+new-epoch 10.0.0.1:1", "+slave 10.0.0.1:2",
+		"+instance-conflict 10.0.0.1:51", "+slave redis-902.example:902")
 	m := l.master("m")
-	if m.Epoch != 41 || l.state.Epoch() != 41 || len(m.Instances) != 3 || len(m.Conflicts) != 1 || m.Conflicts[0].Other != "n" {
-		t.Fatalf("got %+v, epoch of the cluster %d; want epoch 41 of both, three instances, and one conflict with n", m, l.state.Epoch())
+	if m.Epoch != 41 || l.state.Epoch() != 41 || len(m.Instances) != 3 || len(m.Conflicts) != 1 ||
+		m.Conflicts[0].Other != "n" {
+		t.Fatalf("got %+v, epoch of the cluster %d; want epoch 41 of both, three instances, and one conflict with n", m,
+			l.state.Epoch())
 	}
 	for _, in := range m.Instances {
-		if in.Since != l.index || in.Unconfirmed != (in.Addr != m.Address) || in.SecondOffset != -1 || in.Role != raftfsm.RoleUnknown {
-			t.Errorf("got %+v; want it as of index %d, all but the master unconfirmed, of unknown role and without a second offset", in, l.index)
+		if in.Since != l.index || in.Unconfirmed != (in.Addr != m.Address) || in.SecondOffset != -1 ||
+			in.Role != raftfsm.RoleUnknown {
+			t.Errorf(
+				"got %+v; want it as of index %d, all but the master unconfirmed, of unknown role and without a second offset",
+				in,
+				l.index,
+			)
 		}
 	}
 	// The master lists only one of the two replicas.
@@ -62,7 +70,8 @@ func TestMonitorOfWhatAnotherControlPlaneKnew(t *testing.T) {
 	if got := len(l.master("p").Instances); got != 256 {
 		t.Errorf("got %d instances; want 256", got)
 	}
-	if got := l.ok(l.begin("p", 100, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced })).Epoch; got != math.MaxInt64+1 {
+	if got := l.ok(l.begin("p", 100, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced })).
+		Epoch; got != math.MaxInt64+1 {
 		t.Errorf("the next epoch is %d; want %v", got, uint64(math.MaxInt64+1))
 	}
 }
@@ -75,7 +84,8 @@ func TestCorrect(t *testing.T) {
 	l.refused(raftfsm.InvalidArgument, l.correct("m", 2, 9))
 	l.refused(raftfsm.NotFound, l.correct("m", 1, raftfsm.CorrectionDemoted))
 	l.refused(raftfsm.NotFound, l.correct("m", 3, raftfsm.CorrectionDemoted))
-	l.refused(raftfsm.NotFound, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{Master: "x"}}})
+	l.refused(raftfsm.NotFound,
+		&raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{Master: "x"}}})
 	stale := l.correct("m", 2, raftfsm.CorrectionDemoted)
 	l.ok(set("m", "down-after-milliseconds", "77"))
 	l.refused(raftfsm.StaleGeneration, stale)
@@ -89,7 +99,8 @@ func TestCorrect(t *testing.T) {
 		t.Errorf("it changed the group: %+v, before %+v", got, before)
 	}
 	for e := range must(l.state.EventsSince(raftfsm.Cursor{Index: since, Ordinal: math.MaxUint32 - 1})) {
-		if e.Master != "m" || e.Role != raftfsm.RoleReplica || e.MasterAddr != at(1) || e.Detail == "" || len(e.Detail) > 512 {
+		if e.Master != "m" || e.Role != raftfsm.RoleReplica || e.MasterAddr != at(1) || e.Detail == "" ||
+			len(e.Detail) > 512 {
 			t.Errorf("got %+v; want an event of m about a replica of %s, with 1 to 512 bytes of detail", e, at(1))
 		}
 	}
@@ -115,7 +126,8 @@ func TestDeliveredOnlyMovesForward(t *testing.T) {
 		{since, 0, true, raftfsm.Cursor{Index: since}},
 	} {
 		if res := l.ok(deliver(c.index, c.ordinal)); res.Changed != c.changed || l.state.Delivered() != c.want {
-			t.Errorf("%d/%d: changed %t, at %+v; want changed %t, at %+v", c.index, c.ordinal, res.Changed, l.state.Delivered(), c.changed, c.want)
+			t.Errorf("%d/%d: changed %t, at %+v; want changed %t, at %+v", c.index, c.ordinal, res.Changed,
+				l.state.Delivered(), c.changed, c.want)
 		}
 	}
 	l.refused(raftfsm.InvalidArgument, deliver(l.index+1, 0)) // the index of this command itself
@@ -150,7 +162,9 @@ func TestNoneHeldDownIsAdopted(t *testing.T) {
 			for _, node := range []string{"a", "b"} {
 				l.ok(l.down(node, "m", 2, raftfsm.CauseTimeout))
 			}
-			l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(2)}}})
+			l.ok(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(2)}},
+			})
 		}
 	}
 }

@@ -29,8 +29,14 @@ func Recover(old *State, index uint64, clusterID string, servers []Server, atMs 
 	d.s.level = max(d.s.level, Level)
 	d.s.rebuildArchive()
 	d.s.epoch = leapEpoch(d.s.epoch)
-	d.emit(Event{Kind: EventRecovered, Epoch: d.s.epoch, Detail: fmt.Sprintf("cluster %s was lost and has been recovered as cluster %s from revision %d",
-		lost.ID, clusterID, old.Index())})
+	d.emit(
+		Event{
+			Kind:  EventRecovered,
+			Epoch: d.s.epoch,
+			Detail: fmt.Sprintf("cluster %s was lost and has been recovered as cluster %s from revision %d",
+				lost.ID, clusterID, old.Index()),
+		},
+	)
 	d.emit(Event{Kind: EventNewEpoch, Epoch: d.s.epoch})
 	for m := range old.Masters() {
 		e := d.edit(m.Name)

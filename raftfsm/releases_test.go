@@ -19,14 +19,18 @@ import (
 )
 
 var (
-	releases = flag.String("releases", "", "the `directory` with VERSION/applylog of released versions, which make test-upgrade builds")
-	logs     = flag.Int("logs", 700, "how many random logs each of them applies")
+	releases = flag.String("releases", "",
+		"the `directory` with VERSION/applylog of released versions, which make test-upgrade builds")
+	logs = flag.Int("logs", 700, "how many random logs each of them applies")
 )
 
 // levels holds the first and the last feature level at which each release applies a log correctly.
 // Below level 7, v0.8.0 and v0.9.0 count a correction without effect as a change, and so differ
 // from all other releases.
-var levels = map[string][2]uint32{"v0.5.0": {1, 4}, "v0.6.0": {1, 5}, "v0.7.0": {1, 6}, "v0.8.0": {7, 7}, "v0.9.0": {7, 8}, "v0.10.0": {1, 9}, "v0.11.0": {1, 10}, "v0.12.0": {1, 11}, "v0.13.0": {1, 11}}
+var levels = map[string][2]uint32{
+	"v0.5.0": {1, 4}, "v0.6.0": {1, 5}, "v0.7.0": {1, 6}, "v0.8.0": {7, 7}, "v0.9.0": {7, 8}, "v0.10.0": {1, 9},
+	"v0.11.0": {1, 10}, "v0.12.0": {1, 11}, "v0.13.0": {1, 11},
+}
 
 // During a rolling upgrade, nodes of two versions apply the same entries, and must reach the same
 // state.

@@ -66,8 +66,14 @@ func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 	if d.s.level < restoreSingularLevel { // Events are part of the state, so earlier levels keep their wording.
 		count = fmt.Sprint(len(masters), " masters")
 	}
-	d.emit(Event{Kind: EventRestored, Epoch: d.s.epoch, Detail: fmt.Sprintf("%s from a backup of cluster %s taken at revision %d on %s",
-		count, c.GetClusterId(), c.GetRevision(), formatTime(c.GetTakenAtMs()))})
+	d.emit(
+		Event{
+			Kind:  EventRestored,
+			Epoch: d.s.epoch,
+			Detail: fmt.Sprintf("%s from a backup of cluster %s taken at revision %d on %s",
+				count, c.GetClusterId(), c.GetRevision(), formatTime(c.GetTakenAtMs())),
+		},
+	)
 	return accept()
 }
 
@@ -82,16 +88,23 @@ func leapEpoch(known ...uint64) uint64 { return slices.Max(known) + epochLeap }
 func (d *draft) checkRestore(c *raftlogv1.Restore) applyStatus {
 	switch n := d.s.MasterCount(); {
 	case c.GetEra() == "" || len(c.GetEra()) > 64 || c.GetEra() == d.s.cluster.ID:
-		return refuse(InvalidArgument, "cluster id %q: must be 1 to 64 bytes and differ from the current cluster id", c.GetEra())
+		return refuse(InvalidArgument,
+			"cluster id %q: must be 1 to 64 bytes and differ from the current cluster id", c.GetEra())
 	case c.GetClusterName() != d.s.cluster.Name:
-		return refuse(ForeignCluster, "the backup is from a cluster named %q, but this cluster is named %q", c.GetClusterName(), d.s.cluster.Name)
+		return refuse(ForeignCluster, "the backup is from a cluster named %q, but this cluster is named %q",
+			c.GetClusterName(), d.s.cluster.Name)
 	case c.GetLevel() > d.s.level:
 		return refuse(LevelTooHigh, "the backup needs feature level %d, but the cluster is at level %d: %s",
 			c.GetLevel(), d.s.level, d.s.UpgradeAdvice(c.GetLevel()))
 	case c.GetEpoch() > maxEpoch:
-		return refuse(InvalidArgument, "the backup's epoch is %d; at most %d is allowed", c.GetEpoch(), uint64(maxEpoch))
+		return refuse(InvalidArgument, "the backup's epoch is %d; at most %d is allowed", c.GetEpoch(),
+			uint64(maxEpoch))
 	case n > 0 && !c.GetReplace():
-		return refuse(NotEmpty, "the cluster already has %s: restore into an empty cluster, or use restore --replace to replace the existing masters", text.Count(n, "master"))
+		return refuse(
+			NotEmpty,
+			"the cluster already has %s: restore into an empty cluster, or use restore --replace to replace the existing masters",
+			text.Count(n, "master"),
+		)
 	}
 	for m := range d.s.Masters() {
 		// Between the demotion and the switch of a switchover, the group has no master, and only
@@ -166,7 +179,8 @@ func (d *draft) masterFromBackup(r *raftlogv1.MasterRecord, c *raftlogv1.Restore
 	}
 	for _, f := range m.History {
 		if f.Epoch > c.GetEpoch() {
-			return nil, fmt.Errorf("master %s has a failover with an epoch above the cluster's, %d", m.Name, c.GetEpoch())
+			return nil,
+				fmt.Errorf("master %s has a failover with an epoch above the cluster's, %d", m.Name, c.GetEpoch())
 		}
 		f.Loss = d.lossAtEnd(f, f.Loss)
 		f.BegunIndex, f.EndedIndex = d.index, d.index
@@ -190,7 +204,8 @@ func (d *draft) masterFromBackup(r *raftlogv1.MasterRecord, c *raftlogv1.Restore
 // leader continues such a failover.
 func (d *draft) closeUnfinished(open *Failover) *Failover {
 	f := *open
-	f.Outcome, f.EndReason = OutcomeAborted, d.textForLevel(frozen.RestoredMidway, "a backup taken during the failover was restored")
+	f.Outcome, f.EndReason = OutcomeAborted,
+		d.textForLevel(frozen.RestoredMidway, "a backup taken during the failover was restored")
 	if f.Switched {
 		f.Outcome = OutcomeTimedOut
 	}
@@ -210,7 +225,8 @@ func checkMasterRecord(r *raftlogv1.MasterRecord) error {
 	case opts.Quorum < 1:
 		return fmt.Errorf("master %s: the quorum must be 1 or greater", r.GetName())
 	case len(r.GetInstances()) > maxInstances:
-		return fmt.Errorf("master %s: %d instances exceed the limit of %d per group", r.GetName(), len(r.GetInstances()), maxInstances)
+		return fmt.Errorf("master %s: %d instances exceed the limit of %d per group", r.GetName(),
+			len(r.GetInstances()), maxInstances)
 	}
 	member := false
 	var last Addr
@@ -222,7 +238,8 @@ func checkMasterRecord(r *raftlogv1.MasterRecord) error {
 		case i > 0 && last.Compare(a) >= 0:
 			return fmt.Errorf("master %s: instance %s is duplicated or out of order", r.GetName(), a)
 		case in.GetIp() != "" && (!a.IsHostname() || !IsIP(in.GetIp())):
-			return fmt.Errorf("master %s: instance %s has an invalid resolved IP address %q", r.GetName(), a, in.GetIp())
+			return fmt.Errorf("master %s: instance %s has an invalid resolved IP address %q", r.GetName(),
+				a, in.GetIp())
 		}
 		if a == AddrOf(r.GetAddress()) {
 			member = in.GetMaintenance() == nil && in.GetQuarantine() == nil
@@ -230,7 +247,8 @@ func checkMasterRecord(r *raftlogv1.MasterRecord) error {
 		last = a
 	}
 	if !member {
-		return fmt.Errorf("master %s: its address %s is not one of its active instances", r.GetName(), AddrOf(r.GetAddress()))
+		return fmt.Errorf("master %s: its address %s is not one of its active instances", r.GetName(),
+			AddrOf(r.GetAddress()))
 	}
 	return nil
 }
@@ -255,7 +273,8 @@ func (d *draft) announceRestored(old *Master, was Settings) {
 		case m.Address != old.Address:
 			d.emitOn(m, EventSwitch, m.Address, Event{Epoch: m.Epoch, From: old.Address, To: m.Address})
 		case was.announcedAddr(from) != d.s.Settings().announcedAddr(to):
-			d.emitOn(m, EventSwitch, m.Address, Event{Epoch: m.Epoch, From: was.announcedAddr(from), To: d.s.Settings().announcedAddr(to)})
+			d.emitOn(m, EventSwitch, m.Address,
+				Event{Epoch: m.Epoch, From: was.announcedAddr(from), To: d.s.Settings().announcedAddr(to)})
 		}
 		return
 	}

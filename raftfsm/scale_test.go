@@ -79,7 +79,8 @@ func (l *log) abortOne(i, masters int) {
 	epoch := l.applyUnchecked(l.begin(name, 0, func(f *raftlogv1.BeginFailover) {
 		f.Kind, f.Candidate = raftfsm.KindForced, m.Replicas()[0].Addr.Proto()
 		for _, in := range m.Replicas() {
-			f.Candidates = append(f.Candidates, &raftlogv1.Candidate{Address: in.Addr.Proto(), RunId: in.RunID, Detail: fmt.Sprintf("%200d", i)})
+			f.Candidates = append(f.Candidates,
+				&raftlogv1.Candidate{Address: in.Addr.Proto(), RunId: in.RunID, Detail: fmt.Sprintf("%200d", i)})
 		}
 	})).Epoch
 	l.applyUnchecked(end(name, epoch, raftfsm.OutcomeAborted))
@@ -115,9 +116,14 @@ func BenchmarkRack(b *testing.B) {
 		l := level4(b)
 		l.state, l.index = whole, whole.Index()
 		for _, id := range []string{"a", "b", "c"} {
-			l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: 4}}})
+			l.applyUnchecked(&raftlogv1.Command{
+				Op: &raftlogv1.Command_RegisterNode{
+					RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: 4},
+				},
+			})
 		}
-		l.state = raftfsm.ApplyServers(l.state, l.index+1, []raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}})
+		l.state = raftfsm.ApplyServers(l.state, l.index+1,
+			[]raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}})
 		l.index++
 		each := func(do func(m *raftfsm.Master) *raftlogv1.Command) time.Duration {
 			var sum time.Duration
@@ -136,7 +142,8 @@ func BenchmarkRack(b *testing.B) {
 			for i := range lost {
 				m, _ := l.state.Master(fmt.Sprintf("master-%05d", 3*i))
 				r.Down = append(r.Down, &raftlogv1.Verdict{
-					Master: m.Name, Instance: m.Address.Proto(), Generation: m.Generation, Cause: raftlogv1.Cause_CAUSE_REFUSED, SinceMs: 1,
+					Master: m.Name, Instance: m.Address.Proto(), Generation: m.Generation,
+					Cause: raftlogv1.Cause_CAUSE_REFUSED, SinceMs: 1,
 				})
 			}
 			begun := time.Now()

@@ -44,8 +44,10 @@ var numericSettings = map[string]struct {
 	least, most int
 	want        string
 }{
-	settingNames[failoverBrake]:        {"50", 1, 100, "a percentage as a whole number, 0 to 100; 0 = off"},
-	settingNames[removeDeadNodesAfter]: {"0", 60, 365 * 24 * 60 * 60, "a whole number of seconds, 60 to 31536000; 0 = off"},
+	settingNames[failoverBrake]: {"50", 1, 100, "a percentage as a whole number, 0 to 100; 0 = off"},
+	settingNames[removeDeadNodesAfter]: {
+		"0", 60, 365 * 24 * 60 * 60, "a whole number of seconds, 60 to 31536000; 0 = off",
+	},
 }
 
 // ExpectedSettingValue describes the valid values of a setting, for error messages.
@@ -115,11 +117,13 @@ func (t settingValues) with(values []*raftlogv1.OptionValue, seed bool) (setting
 func parseSetting(v *raftlogv1.OptionValue) (i int, value string, err error) {
 	name := strings.ToLower(v.GetName())
 	if i = slices.Index(settingNames[:], name); i < 0 {
-		return 0, "", fmt.Errorf("unknown setting %q; valid settings are %s", v.GetName(), strings.Join(settingNames[:], ", "))
+		return 0, "",
+			fmt.Errorf("unknown setting %q; valid settings are %s", v.GetName(), strings.Join(settingNames[:], ", "))
 	}
 	value, allowed := SettingValue(name, v.GetValue())
 	if !allowed {
-		return 0, "", fmt.Errorf("setting %s: %q is not allowed; expected %s", name, v.GetValue(), ExpectedSettingValue(name))
+		return 0, "",
+			fmt.Errorf("setting %s: %q is not allowed; expected %s", name, v.GetValue(), ExpectedSettingValue(name))
 	}
 	return i, value, nil
 }

@@ -38,8 +38,10 @@ func WriteSnapshot(w io.Writer, s *State) error { return writeSnapshot(w, s, nil
 func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 	out := &recordWriter{w: bufio.NewWriterSize(w, 64<<10)}
 	head := &raftlogv1.SnapshotHeader{
-		Format: snapshotFormat, Index: s.index, Level: s.level, ClusterId: s.cluster.ID, ClusterName: s.cluster.Name, Epoch: s.epoch,
-		Term: s.term, AtMs: s.atMs, Settings: s.settings.values(), Users: mapSlice(s.users, User.record), Proxies: mapSlice(s.proxies, Proxy.Command), Delivered: deliveredRecord(s.delivered),
+		Format: snapshotFormat, Index: s.index, Level: s.level, ClusterId: s.cluster.ID, ClusterName: s.cluster.Name,
+		Epoch: s.epoch,
+		Term:  s.term, AtMs: s.atMs, Settings: s.settings.values(), Users: mapSlice(s.users, User.record),
+		Proxies: mapSlice(s.proxies, Proxy.Command), Delivered: deliveredRecord(s.delivered),
 		EventsDropped:    &raftlogv1.EventRecord{Index: s.events.dropped.Index, Ordinal: s.events.dropped.Ordinal},
 		FormerClusterIds: s.formerClusterIDs, Backup: backup,
 	}
@@ -134,18 +136,26 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	opts := protodelim.UnmarshalOptions{MaxSize: maxRecordBytes}
 	var head raftlogv1.SnapshotHeader
 	if err := opts.UnmarshalFrom(in, &head); err != nil {
-		return nil, nil, fmt.Errorf("%w: header: %v", ErrDamaged, err) //nolint:errorlint // the cause is text; the kind is ErrDamaged
+		return nil, nil, fmt.Errorf(
+			"%w: header: %v",
+			ErrDamaged,
+			err,
+		) //nolint:errorlint // the cause is text; the kind is ErrDamaged
 	}
 	if head.GetFormat() != snapshotFormat || head.GetLevel() > Level {
-		return nil, nil, fmt.Errorf("%w: snapshot format %d level %d; this build supports format %d level %d: upgrade this node",
-			ErrTooNew, head.GetFormat(), head.GetLevel(), snapshotFormat, Level)
+		return nil, nil,
+			fmt.Errorf("%w: snapshot format %d level %d; this build supports format %d level %d: upgrade this node",
+				ErrTooNew, head.GetFormat(), head.GetLevel(), snapshotFormat, Level)
 	}
 	var err error
 	s := New()
 	s.index, s.level, s.epoch = head.GetIndex(), head.GetLevel(), head.GetEpoch()
 	s.term, s.atMs = head.GetTerm(), head.GetAtMs()
-	s.cluster = Cluster{ID: head.GetClusterId(), Name: head.GetClusterName(), PublicID: cmp.Or(head.GetEra(), head.GetClusterId())}
-	s.formerClusterIDs, s.users, s.proxies = head.GetFormerClusterIds(), mapSlice(head.GetUsers(), userOf), mapSlice(head.GetProxies(), proxyOf)
+	s.cluster = Cluster{
+		ID: head.GetClusterId(), Name: head.GetClusterName(), PublicID: cmp.Or(head.GetEra(), head.GetClusterId()),
+	}
+	s.formerClusterIDs, s.users, s.proxies = head.GetFormerClusterIds(), mapSlice(head.GetUsers(), userOf),
+		mapSlice(head.GetProxies(), proxyOf)
 	s.delivered = Cursor{Index: head.GetDelivered().GetIndex(), Ordinal: head.GetDelivered().GetOrdinal()}
 	if s.settings, err = s.settings.with(head.GetSettings(), false); err != nil {
 		return nil, nil, fmt.Errorf("%w: header: %v", ErrDamaged, err) //nolint:errorlint // as above
@@ -255,7 +265,8 @@ func nodeRecord(n *Node) *raftlogv1.NodeRecord {
 func nodeOf(r *raftlogv1.NodeRecord) *Node {
 	g := r.GetRegistration()
 	return &Node{
-		RaftID: g.GetRaftId(), NodeID: g.GetNodeId(), Raft: AddrOf(g.GetRaft()), GRPC: AddrOf(g.GetGrpc()), RESP: AddrOf(g.GetResp()),
+		RaftID: g.GetRaftId(), NodeID: g.GetNodeId(), Raft: AddrOf(g.GetRaft()), GRPC: AddrOf(g.GetGrpc()),
+		RESP: AddrOf(g.GetResp()),
 		HTTP: AddrOf(g.GetHttp()), Version: g.GetVersion(), MaxLevel: g.GetMaxLevel(),
 		ReportBase: r.GetReportBase(), Revision: r.GetRevision(), Drain: pauseOf(r.GetDrain()),
 	}
@@ -263,10 +274,12 @@ func nodeOf(r *raftlogv1.NodeRecord) *Node {
 
 func masterRecord(m *Master) *raftlogv1.MasterRecord {
 	r := &raftlogv1.MasterRecord{
-		Name: m.Name, Options: m.Options.Values(), Generation: m.Generation, Revision: m.Revision, Address: m.Address.Proto(),
-		Epoch: m.Epoch, Votes: mapSlice(m.Votes, Vote.record), OdownIndex: m.ODown, OdownAtMs: m.ODownAtMs,
+		Name: m.Name, Options: m.Options.Values(), Generation: m.Generation, Revision: m.Revision,
+		Address: m.Address.Proto(),
+		Epoch:   m.Epoch, Votes: mapSlice(m.Votes, Vote.record), OdownIndex: m.ODown, OdownAtMs: m.ODownAtMs,
 		Pause: pauseRecord(m.Pause), Hold: pauseRecord(m.Hold), Enforce: m.Enforce,
-		AutomaticAtMs: m.AutomaticAtMs, AutomaticBeforeMs: m.AutomaticBeforeMs, Restored: m.Restored, Fence: fenceRecord(m.Fence),
+		AutomaticAtMs: m.AutomaticAtMs, AutomaticBeforeMs: m.AutomaticBeforeMs, Restored: m.Restored,
+		Fence:     fenceRecord(m.Fence),
 		OwnLimits: mapSlice(m.OwnLimits, InstanceLimits.record), Await: awaitRecord(m.Await), Unverified: m.Unverified,
 		History: mapSlice(m.History, failoverRecord), Conflicts: mapSlice(m.Conflicts, Conflict.record),
 		Lineage: mapSlice(m.Lineage, Branch.Proto), Guessed: m.Guessed,
@@ -274,8 +287,9 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 	for _, in := range m.Instances {
 		r.Instances = append(r.Instances, &raftlogv1.InstanceRecord{
 			Facts: in.facts(), Unconfirmed: in.Unconfirmed, Since: in.Since, Ip: in.IP,
-			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.takenAtProto(), RoleBefore: in.RoleBefore,
-			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver,
+			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.takenAtProto(),
+			RoleBefore: in.RoleBefore,
+			Replaced:   in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver,
 		})
 	}
 	if m.Failover != nil {
@@ -287,13 +301,21 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 	opts, err := DefaultOptions().With(r.GetOptions())
 	if err != nil {
-		return nil, fmt.Errorf("%w: master %s: %v", ErrDamaged, r.GetName(), err) //nolint:errorlint // the cause is text
+		return nil, fmt.Errorf(
+			"%w: master %s: %v",
+			ErrDamaged,
+			r.GetName(),
+			err,
+		) //nolint:errorlint // the cause is text
 	}
 	m := &Master{
-		Name: r.GetName(), Options: opts, Generation: r.GetGeneration(), Revision: r.GetRevision(), Address: AddrOf(r.GetAddress()),
-		Epoch: r.GetEpoch(), Votes: mapSlice(r.GetVotes(), voteOf), ODown: r.GetOdownIndex(), ODownAtMs: r.GetOdownAtMs(),
-		Pause: pauseOf(r.GetPause()), Hold: pauseOf(r.GetHold()), Enforce: r.GetEnforce(),
-		AutomaticAtMs: r.GetAutomaticAtMs(), AutomaticBeforeMs: r.GetAutomaticBeforeMs(), Restored: r.GetRestored(), Fence: fenceOf(r.GetFence()),
+		Name: r.GetName(), Options: opts, Generation: r.GetGeneration(), Revision: r.GetRevision(),
+		Address: AddrOf(r.GetAddress()),
+		Epoch:   r.GetEpoch(), Votes: mapSlice(r.GetVotes(), voteOf), ODown: r.GetOdownIndex(),
+		ODownAtMs: r.GetOdownAtMs(),
+		Pause:     pauseOf(r.GetPause()), Hold: pauseOf(r.GetHold()), Enforce: r.GetEnforce(),
+		AutomaticAtMs: r.GetAutomaticAtMs(), AutomaticBeforeMs: r.GetAutomaticBeforeMs(), Restored: r.GetRestored(),
+		Fence:     fenceOf(r.GetFence()),
 		OwnLimits: mapSlice(r.GetOwnLimits(), limitsOf), Await: awaitOf(r.GetAwait()), Unverified: r.GetUnverified(),
 		History: mapSlice(r.GetHistory(), failoverOf), Conflicts: mapSlice(r.GetConflicts(), conflictOf),
 		Lineage: mapSlice(r.GetLineage(), branchOf), Guessed: r.GetGuessed(),
@@ -348,7 +370,8 @@ func (in Instance) takenAtProto() []int64 {
 
 func (v Vote) record() *raftlogv1.VoteRecord {
 	return &raftlogv1.VoteRecord{
-		Node: v.Node, Instance: v.Instance.Proto(), Cause: v.Cause, SinceMs: v.SinceMs, Index: v.Index, ReportedAtMs: v.ReportedAtMs,
+		Node: v.Node, Instance: v.Instance.Proto(), Cause: v.Cause, SinceMs: v.SinceMs, Index: v.Index,
+		ReportedAtMs: v.ReportedAtMs,
 	}
 }
 
@@ -363,7 +386,9 @@ func pauseRecord(p *Pause) *raftlogv1.PauseRecord {
 	if p == nil {
 		return nil
 	}
-	return &raftlogv1.PauseRecord{Actor: p.Actor, Reason: p.Reason, SinceMs: p.SinceMs, UntilMs: p.UntilMs, EmptyMaster: p.EmptyMaster}
+	return &raftlogv1.PauseRecord{
+		Actor: p.Actor, Reason: p.Reason, SinceMs: p.SinceMs, UntilMs: p.UntilMs, EmptyMaster: p.EmptyMaster,
+	}
 }
 
 func pauseOf(r *raftlogv1.PauseRecord) *Pause {
@@ -371,19 +396,22 @@ func pauseOf(r *raftlogv1.PauseRecord) *Pause {
 		return nil
 	}
 	return &Pause{
-		Actor: r.GetActor(), Reason: r.GetReason(), SinceMs: r.GetSinceMs(), UntilMs: r.GetUntilMs(), EmptyMaster: r.GetEmptyMaster(),
+		Actor: r.GetActor(), Reason: r.GetReason(), SinceMs: r.GetSinceMs(), UntilMs: r.GetUntilMs(),
+		EmptyMaster: r.GetEmptyMaster(),
 	}
 }
 
 func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 	return &raftlogv1.FailoverRecord{
-		OperationId: f.OperationID, Epoch: f.Epoch, Kind: f.Kind, From: f.From.Proto(), To: f.To.Proto(), Switched: f.Switched,
-		Reason: f.Reason, Votes: mapSlice(f.Votes, Vote.record), Outcome: f.Outcome, EndReason: f.EndReason,
+		OperationId: f.OperationID, Epoch: f.Epoch, Kind: f.Kind, From: f.From.Proto(), To: f.To.Proto(),
+		Switched: f.Switched,
+		Reason:   f.Reason, Votes: mapSlice(f.Votes, Vote.record), Outcome: f.Outcome, EndReason: f.EndReason,
 		Loss:       &raftlogv1.Loss{Kind: f.Loss.Kind, Bytes: f.Loss.Bytes},
 		BegunIndex: f.BegunIndex, BegunAtMs: f.BegunAtMs, SwitchedIndex: f.SwitchedIndex, SwitchedAtMs: f.SwitchedAtMs,
 		EndedIndex: f.EndedIndex, EndedAtMs: f.EndedAtMs, Replaces: f.Replaces, OldOffset: f.OldOffset,
 		OldOffsetAgeMs: f.OldOffsetAgeMs, OldReplId: f.OldReplID, OdownAtMs: f.ODownAtMs, Leader: f.Leader,
-		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept, Drill: f.Drill,
+		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept,
+		Drill:     f.Drill,
 		DroppedMs: f.Dropped.Proto(), NoData: f.NoData, FirstReason: f.FirstReason, KeptFiles: f.KeptFiles.Proto(),
 		Candidates: mapSlice(f.Candidates, Candidate.Proto), Steps: mapSlice(f.Steps, Step.Proto),
 	}
@@ -391,15 +419,20 @@ func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 
 func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 	return &Failover{
-		OperationID: r.GetOperationId(), Epoch: r.GetEpoch(), Kind: r.GetKind(), From: AddrOf(r.GetFrom()), To: AddrOf(r.GetTo()),
-		Switched: r.GetSwitched(), Reason: r.GetReason(), Votes: mapSlice(r.GetVotes(), voteOf), Candidates: mapSlice(r.GetCandidates(), candidateOf),
-		Steps: mapSlice(r.GetSteps(), stepOf), Outcome: r.GetOutcome(), EndReason: r.GetEndReason(),
+		OperationID: r.GetOperationId(), Epoch: r.GetEpoch(), Kind: r.GetKind(), From: AddrOf(r.GetFrom()),
+		To:       AddrOf(r.GetTo()),
+		Switched: r.GetSwitched(), Reason: r.GetReason(), Votes: mapSlice(r.GetVotes(), voteOf),
+		Candidates: mapSlice(r.GetCandidates(), candidateOf),
+		Steps:      mapSlice(r.GetSteps(), stepOf), Outcome: r.GetOutcome(), EndReason: r.GetEndReason(),
 		Loss:   Loss{Kind: r.GetLoss().GetKind(), Bytes: r.GetLoss().GetBytes()},
-		Leader: r.GetLeader(), Replaces: r.GetReplaces(), OldOffset: r.GetOldOffset(), OldOffsetAgeMs: r.GetOldOffsetAgeMs(),
-		OldReplID: r.GetOldReplId(), PromotedOffset: r.GetPromotedOffset(), ODownAtMs: r.GetOdownAtMs(), BegunIndex: r.GetBegunIndex(),
-		BegunAtMs: r.GetBegunAtMs(), SwitchedIndex: r.GetSwitchedIndex(), SwitchedAtMs: r.GetSwitchedAtMs(),
-		EndedIndex: r.GetEndedIndex(), EndedAtMs: r.GetEndedAtMs(), MaxWaitMs: r.GetMaxWaitMs(), Actor: r.GetActor(), LostRunID: r.GetLostRunId(),
-		Kept: r.GetKept(), Drill: r.GetDrill(), Dropped: droppedOf(r.DroppedMs),
+		Leader: r.GetLeader(), Replaces: r.GetReplaces(), OldOffset: r.GetOldOffset(),
+		OldOffsetAgeMs: r.GetOldOffsetAgeMs(),
+		OldReplID:      r.GetOldReplId(), PromotedOffset: r.GetPromotedOffset(), ODownAtMs: r.GetOdownAtMs(),
+		BegunIndex: r.GetBegunIndex(),
+		BegunAtMs:  r.GetBegunAtMs(), SwitchedIndex: r.GetSwitchedIndex(), SwitchedAtMs: r.GetSwitchedAtMs(),
+		EndedIndex: r.GetEndedIndex(), EndedAtMs: r.GetEndedAtMs(), MaxWaitMs: r.GetMaxWaitMs(), Actor: r.GetActor(),
+		LostRunID: r.GetLostRunId(),
+		Kept:      r.GetKept(), Drill: r.GetDrill(), Dropped: droppedOf(r.DroppedMs),
 		NoData: r.GetNoData(), FirstReason: r.GetFirstReason(), KeptFiles: keptFilesOf(r.GetKeptFiles()),
 	}
 }
@@ -420,8 +453,10 @@ func (s Step) Proto() *raftlogv1.Step {
 
 func eventRecord(e Event) *raftlogv1.EventRecord {
 	return &raftlogv1.EventRecord{
-		Index: e.Index, Ordinal: e.Ordinal, Kind: e.Kind, AtMs: e.AtMs, Master: e.Master, Role: e.Role, Instance: e.Instance.Proto(),
-		MasterAddress: e.MasterAddr.Proto(), Node: e.Node, Detail: e.Detail, Epoch: e.Epoch, From: e.From.Proto(), To: e.To.Proto(),
+		Index: e.Index, Ordinal: e.Ordinal, Kind: e.Kind, AtMs: e.AtMs, Master: e.Master, Role: e.Role,
+		Instance:      e.Instance.Proto(),
+		MasterAddress: e.MasterAddr.Proto(), Node: e.Node, Detail: e.Detail, Epoch: e.Epoch, From: e.From.Proto(),
+		To:    e.To.Proto(),
 		Cause: e.Cause, Actor: e.Actor, By: e.By, AtOffsetMs: e.OffsetMs, ReportedRole: e.ReportedRole,
 		InstanceIp: e.InstanceIP, MasterIp: e.MasterIP, FromIp: e.FromIP, ToIp: e.ToIP,
 	}
@@ -429,9 +464,12 @@ func eventRecord(e Event) *raftlogv1.EventRecord {
 
 func eventOf(r *raftlogv1.EventRecord) Event {
 	return Event{
-		Cursor: Cursor{Index: r.GetIndex(), Ordinal: r.GetOrdinal()}, Kind: r.GetKind(), AtMs: r.GetAtMs(), Master: r.GetMaster(),
-		Role: r.GetRole(), Instance: AddrOf(r.GetInstance()), MasterAddr: AddrOf(r.GetMasterAddress()), Node: r.GetNode(),
-		Detail: r.GetDetail(), Epoch: r.GetEpoch(), From: AddrOf(r.GetFrom()), To: AddrOf(r.GetTo()), Cause: r.GetCause(),
+		Cursor: Cursor{Index: r.GetIndex(), Ordinal: r.GetOrdinal()}, Kind: r.GetKind(), AtMs: r.GetAtMs(),
+		Master: r.GetMaster(),
+		Role:   r.GetRole(), Instance: AddrOf(r.GetInstance()), MasterAddr: AddrOf(r.GetMasterAddress()),
+		Node:   r.GetNode(),
+		Detail: r.GetDetail(), Epoch: r.GetEpoch(), From: AddrOf(r.GetFrom()), To: AddrOf(r.GetTo()),
+		Cause: r.GetCause(),
 		Actor: r.GetActor(), By: r.GetBy(), OffsetMs: r.GetAtOffsetMs(), ReportedRole: r.GetReportedRole(),
 		InstanceIP: r.GetInstanceIp(), MasterIP: r.GetMasterIp(), FromIP: r.GetFromIp(), ToIP: r.GetToIp(),
 	}

@@ -34,7 +34,8 @@ func TestSnapshotIsTheState(t *testing.T) {
 	if !bytes.Equal(snapshotBytes(t, l.state), snapshotBytes(t, other.state)) {
 		t.Fatal("a restored state went on differently")
 	}
-	if got, want := slices.Collect(back.ChangedSince(0)), slices.Collect(l.state.ChangedSince(0)); len(got) == 0 || len(got) != len(want)-0 {
+	if got, want := slices.Collect(back.ChangedSince(0)), slices.Collect(l.state.ChangedSince(0)); len(got) == 0 ||
+		len(got) != len(want)-0 {
 		t.Fatalf("changes: %v, %v; want as many as before, and not none", got, want)
 	}
 	for _, cut := range damageOffsets(data) {
@@ -73,17 +74,23 @@ func scenario(l *log) {
 	l.ok(l.down("a", "m", 1, raftfsm.CauseReset))
 	l.ok(l.down("b", "m", 1, raftfsm.CauseRefused))
 	e := l.ok(l.begin("m", 2, func(b *raftlogv1.BeginFailover) {
-		b.Candidates = []*raftlogv1.Candidate{{Address: addr(2), Chosen: true, Offset: 7}, {Address: addr(3), Rejection: "behind", Detail: "7 bytes behind"}}
+		b.Candidates = []*raftlogv1.Candidate{
+			{Address: addr(2), Chosen: true, Offset: 7},
+			{Address: addr(3), Rejection: "behind", Detail: "7 bytes behind"},
+		}
 	})).Epoch
 	l.ok(switchTo("m", e, 1, 2))
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
-		Master: "m", Epoch: e, Step: &raftlogv1.Step{Name: raftfsm.StepRepoint, Instance: addr(3), AtMs: 12.5, TookMs: 1},
+		Master: "m", Epoch: e,
+		Step: &raftlogv1.Step{Name: raftfsm.StepRepoint, Instance: addr(3), AtMs: 12.5, TookMs: 1},
 	}}})
 	l.ok(end("m", e, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED))
 	l.ok(l.begin("m", 3, func(b *raftlogv1.BeginFailover) { b.Kind = raftlogv1.FailoverKind_FAILOVER_KIND_FORCED }))
 	l.ok(monitor("n", 50))
 	l.ok(l.facts("n", 3))
-	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "n", Reason: "why", UntilMs: 5}}})
+	l.ok(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "n", Reason: "why", UntilMs: 5}},
+	})
 	l.ok(l.down("c", "n", 50, raftfsm.CauseAuth))
 
 	l.ok(raise(2))
@@ -143,7 +150,9 @@ func scenario(l *log) {
 	l.ok(fence)
 
 	l.ok(raise(8))
-	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: "ada", Line: "user ada on nopass"}}})
+	l.ok(&raftlogv1.Command{
+		Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: "ada", Line: "user ada on nopass"}},
+	})
 	l.ok(setProxy("m", "", 6379, "master"))
 	l.ok(setProxy("m", "10.0.0.1", 6380, "replicas master"))
 	kept := l.correctLoss("s", 60, l.master("s").History[0].Epoch, raftfsm.LossExact, 33)

@@ -45,7 +45,8 @@ func TestAMasterIsFoundElsewhere(t *testing.T) {
 	before := l.index
 	l.ok(l.foundAt("m", 2, ""))
 	m := l.master("m")
-	if m.Unverified || m.Address != raftfsm.AddrOf(addr(2)) || len(m.Instances) != 1 || len(m.Votes) != 0 || m.Pause != nil {
+	if m.Unverified || m.Address != raftfsm.AddrOf(addr(2)) || len(m.Instances) != 1 || len(m.Votes) != 0 ||
+		m.Pause != nil {
 		t.Errorf("got %+v; want port 2 alone, no votes, no pause", m)
 	}
 	if got := l.kinds(before); !slices.Equal(got, []string{raftfsm.EventSwitch}) {
@@ -61,7 +62,8 @@ func TestAMasterIsFoundUnderSentinels(t *testing.T) {
 	l.ok(raise(9))
 	l.ok(unverified("m", 1))
 	l.ok(l.foundAt("m", 0, "Sentinels are still active on it"))
-	if m := l.master("m"); m.Unverified || m.Address != raftfsm.AddrOf(addr(1)) || m.Pause == nil || m.Pause.Reason != "Sentinels are still active on it" {
+	if m := l.master("m"); m.Unverified || m.Address != raftfsm.AddrOf(addr(1)) || m.Pause == nil ||
+		m.Pause.Reason != "Sentinels are still active on it" {
 		t.Errorf("got %+v; want port 1, paused with the reason", m)
 	}
 }

@@ -221,7 +221,10 @@ func (g *Gate) countFailure(from, name string) int {
 	if s == nil || now.Sub(s.since) >= failureWindow {
 		s = &failureCount{since: now}
 		g.sources[from] = s
-		g.log.Warn("authentication failed; further failures from this client within a minute are counted but not logged", "client", from, "user", text.Cut(name, 128))
+		g.log.Warn(
+			"authentication failed; further failures from this client within a minute are counted but not logged",
+			"client", from, "user", text.Cut(name, 128),
+		)
 	}
 	s.n++
 	return s.n

@@ -45,7 +45,8 @@ func TestGuessingIsSlow(t *testing.T) {
 		if _, took := try("10.0.0.1:1", "guess"); took != 0 {
 			t.Errorf("a minute later: refused after %v; want 0", took)
 		}
-		if got := strings.Count(log.String(), "authentication failed"); got != 3 || strings.Contains(log.String(), "guess") {
+		if got := strings.Count(log.String(), "authentication failed"); got != 3 ||
+			strings.Contains(log.String(), "guess") {
 			t.Errorf("got %d lines, want 3, without a password:\n%s", got, log.String())
 		}
 		if got := g.FailedLogins(); got != 2*freeFailures+2 {

@@ -58,7 +58,10 @@ func (p *Limiter) ShouldReject(open int) bool {
 	}
 	n, now := p.refused.Add(1), time.Now().UnixMilli()
 	if last := p.loggedAt.Load(); now-last >= logInterval.Milliseconds() && p.loggedAt.CompareAndSwap(last, now) {
-		p.log.Warn("rejecting connections because the port has reached its connection limit; the limit depends on LimitNOFILE", "port", p.port, "connections", open, "limit", limit, "refused", n)
+		p.log.Warn(
+			"rejecting connections because the port has reached its connection limit; the limit depends on LimitNOFILE",
+			"port", p.port, "connections", open, "limit", limit, "refused", n,
+		)
 	}
 	return true
 }

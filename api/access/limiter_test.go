@@ -20,12 +20,14 @@ func TestPlaces(t *testing.T) {
 		if most = 4; p.ShouldReject(3) {
 			t.Error("four places: the fourth connection is turned away")
 		}
-		if got := strings.Count(log.String(), "\n"); got != 1 || !strings.Contains(log.String(), "port=grpc connections=2 limit=2 refused=1") {
+		if got := strings.Count(log.String(), "\n"); got != 1 ||
+			!strings.Contains(log.String(), "port=grpc connections=2 limit=2 refused=1") {
 			t.Errorf("got the log %s; want one line, with the port, its connections and the bound", log.String())
 		}
 		time.Sleep(logInterval)
 		if !p.ShouldReject(4) || strings.Count(log.String(), "\n") != 2 || p.Refused() != 3 {
-			t.Errorf("a minute later: got %d refused and the log %s; want 3 and a second line", p.Refused(), log.String())
+			t.Errorf("a minute later: got %d refused and the log %s; want 3 and a second line",
+				p.Refused(), log.String())
 		}
 	})
 	if (*Limiter)(nil).ShouldReject(1 << 20) {

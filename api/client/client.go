@@ -53,7 +53,9 @@ func Dial(endpoints []string, opts ...grpc.DialOption) (*Client, error) {
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithNoProxy(),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
+			Backoff: backoff.Config{
+				BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second,
+			},
 			MinConnectTimeout: 2 * connectTimeout,
 		}),
 	}, opts...)
@@ -113,7 +115,12 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 
 // NewStream opens a stream on the first working node. The caller must handle later failures of the
 // stream. See [Client.Watch] for a stream that reconnects automatically.
-func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c *Client) NewStream(
+	ctx context.Context,
+	desc *grpc.StreamDesc,
+	method string,
+	opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	return (&opener{Client: c}).NewStream(ctx, desc, method, opts...)
 }
 
@@ -157,7 +164,8 @@ func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i 
 		}
 	}
 	for _, i := range left {
-		failed.Attempts = append(failed.Attempts, Attempt{Endpoint: c.endpoints[i], Reason: "not tried before the timeout"})
+		failed.Attempts = append(failed.Attempts,
+			Attempt{Endpoint: c.endpoints[i], Reason: "not tried before the timeout"})
 	}
 	if nodeErr != nil {
 		// An error reported by a node is more informative than the connection failures of the
@@ -298,7 +306,8 @@ func plainReason(s string) string {
 // protocol.
 func isProtocolMismatch(reason string) bool {
 	reason = strings.Trim(reason, `"`)
-	return strings.Contains(reason, "error reading server preface") && !strings.Contains(reason, "remote error: tls: ") || strings.HasSuffix(reason, "write: broken pipe") ||
+	return strings.Contains(reason, "error reading server preface") &&
+		!strings.Contains(reason, "remote error: tls: ") || strings.HasSuffix(reason, "write: broken pipe") ||
 		strings.HasSuffix(reason, "write: connection reset by peer")
 }
 

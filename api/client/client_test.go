@@ -60,7 +60,9 @@ func TestMovesOn(t *testing.T) {
 func TestRefusalIsAnAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		second := &node{}
-		c := fakeNodes{"a:26479": {fail: status.Error(codes.NotFound, "no master")}, "b:26479": second}.dial(t, "a", "b")
+		c := fakeNodes{
+			"a:26479": {fail: status.Error(codes.NotFound, "no master")}, "b:26479": second,
+		}.dial(t, "a", "b")
 		if _, err := c.Master(t.Context(), "m"); status.Code(err) != codes.NotFound || len(second.asked) != 0 {
 			t.Errorf("got %v, second asked %d times; want %d", err, len(second.asked), 0)
 		}
@@ -79,7 +81,8 @@ func TestNoNode(t *testing.T) {
 			t.Errorf("%q, want %q", err, want)
 		}
 		c = fakeNodes{"b:26479": {fail: cannot(t, "no leader with a majority")}}.dial(t, "a:1", "b")
-		if _, err := c.Master(t.Context(), "m"); errors.As(err, &none) || !strings.Contains(err.Error(), "no leader with") {
+		if _, err := c.Master(t.Context(), "m"); errors.As(err, &none) ||
+			!strings.Contains(err.Error(), "no leader with") {
 			t.Errorf("what the node said is lost: got %v; want with %q", err, "no leader with")
 		}
 		c = fakeNodes{"b:26479": {fail: status.Error(codes.Unimplemented, "unknown method")}}.dial(t, "a:1", "b")
@@ -184,7 +187,9 @@ func TestPlainReason(t *testing.T) {
 // TestFrozenNodesCostLittle checks that frozen nodes are skipped as soon as another node responds.
 func TestFrozenNodesCostLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := fakeNodes{"a:26479": {frozen: true}, "b:26479": {frozen: true}, "c:26479": {master: masterAt("h", 1, 0, 1)}}
+		w := fakeNodes{
+			"a:26479": {frozen: true}, "b:26479": {frozen: true}, "c:26479": {master: masterAt("h", 1, 0, 1)},
+		}
 		c := w.dial(t, "a", "b", "c")
 		begun := time.Now()
 		_, err := c.Master(t.Context(), "m")
@@ -210,12 +215,15 @@ func TestFrozenNodeIsLeft(t *testing.T) {
 }
 
 func masterUpdate(m *sentinelv1.Master, revision uint64) *sentinelv1.WatchMastersResponse {
-	return &sentinelv1.WatchMastersResponse{ClusterId: "c", Revision: revision, Update: &sentinelv1.WatchMastersResponse_Master{Master: m}}
+	return &sentinelv1.WatchMastersResponse{
+		ClusterId: "c", Revision: revision, Update: &sentinelv1.WatchMastersResponse_Master{Master: m},
+	}
 }
 
 func syncedUpdate(revision uint64) *sentinelv1.WatchMastersResponse {
 	return &sentinelv1.WatchMastersResponse{
-		ClusterId: "c", Revision: revision, Update: &sentinelv1.WatchMastersResponse_Synced{Synced: &sentinelv1.WatchSynced{}},
+		ClusterId: "c", Revision: revision,
+		Update: &sentinelv1.WatchMastersResponse_Synced{Synced: &sentinelv1.WatchSynced{}},
 	}
 }
 
@@ -224,12 +232,17 @@ func syncedUpdate(revision uint64) *sentinelv1.WatchMastersResponse {
 func TestWatchResumesOnAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := &node{
-			fail:   status.Error(codes.Unavailable, "leaving"),
-			script: []*sentinelv1.WatchMastersResponse{masterUpdate(masterAt("a", 1, 1, 10), 10), syncedUpdate(12), masterUpdate(masterAt("b", 2, 2, 13), 13)},
+			fail: status.Error(codes.Unavailable, "leaving"),
+			script: []*sentinelv1.WatchMastersResponse{
+				masterUpdate(masterAt("a", 1, 1, 10), 10), syncedUpdate(12), masterUpdate(masterAt("b", 2, 2, 13), 13),
+			},
 		}
 		second := &node{script: []*sentinelv1.WatchMastersResponse{
 			masterUpdate(masterAt("a", 1, 1, 10), 12), syncedUpdate(13), masterUpdate(masterAt("c", 3, 3, 20), 20),
-			{ClusterId: "c", Revision: 21, Update: &sentinelv1.WatchMastersResponse_Removed{Removed: &sentinelv1.MasterRemoved{Name: "m"}}},
+			{
+				ClusterId: "c", Revision: 21,
+				Update: &sentinelv1.WatchMastersResponse_Removed{Removed: &sentinelv1.MasterRemoved{Name: "m"}},
+			},
 		}}
 		c := fakeNodes{"a:26479": first, "b:26479": second}.dial(t, "a", "b")
 		var got []string
@@ -242,12 +255,15 @@ func TestWatchResumesOnAnotherNode(t *testing.T) {
 				break
 			}
 		}
-		want := []string{"a:1 false false", " true false", "b:2 false false", " true false", "c:3 false false", " false true"}
+		want := []string{
+			"a:1 false false", " true false", "b:2 false false", " true false", "c:3 false false", " false true",
+		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
 		q, ok := second.asked[0].(*sentinelv1.WatchMastersRequest)
-		if !ok || q.GetAfterClusterId() != "c" || q.GetAfterRevision() != 13 || !slices.Equal(q.GetNames(), []string{"m"}) {
+		if !ok || q.GetAfterClusterId() != "c" || q.GetAfterRevision() != 13 ||
+			!slices.Equal(q.GetNames(), []string{"m"}) {
 			t.Errorf("resumed by %v; want it resumed after revision 13 of cluster c, for m", second.asked)
 		}
 	})
@@ -301,13 +317,20 @@ func TestWatchEnds(t *testing.T) {
 // revision if there was no event.
 func TestEventsResume(t *testing.T) {
 	batch := &sentinelv1.WatchEventsResponse{ClusterId: "c", Revision: 9, Update: &sentinelv1.WatchEventsResponse_Batch{
-		Batch: &sentinelv1.EventBatch{Events: []*sentinelv1.Event{{Cursor: &sentinelv1.EventCursor{ClusterId: "c", Index: 9, Ordinal: 2}}}},
+		Batch: &sentinelv1.EventBatch{
+			Events: []*sentinelv1.Event{{Cursor: &sentinelv1.EventCursor{ClusterId: "c", Index: 9, Ordinal: 2}}},
+		},
 	}}
-	synced := &sentinelv1.WatchEventsResponse{ClusterId: "c", Revision: 5, Update: &sentinelv1.WatchEventsResponse_Synced{Synced: &sentinelv1.WatchSynced{}}}
+	synced := &sentinelv1.WatchEventsResponse{
+		ClusterId: "c", Revision: 5, Update: &sentinelv1.WatchEventsResponse_Synced{Synced: &sentinelv1.WatchSynced{}},
+	}
 	for name, c := range map[string]struct {
 		script []*sentinelv1.WatchEventsResponse
 		index  uint64
-	}{"an event": {[]*sentinelv1.WatchEventsResponse{synced, batch}, 9}, "none": {[]*sentinelv1.WatchEventsResponse{synced}, 5}} {
+	}{
+		"an event": {[]*sentinelv1.WatchEventsResponse{synced, batch}, 9},
+		"none":     {[]*sentinelv1.WatchEventsResponse{synced}, 5},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				first := &node{events: c.script, fail: status.Error(codes.Unavailable, "leaving")}
@@ -322,7 +345,8 @@ func TestEventsResume(t *testing.T) {
 					}
 				}
 				q, ok := second.asked[0].(*sentinelv1.WatchEventsRequest)
-				if !ok || q.GetAfter().GetIndex() != c.index || q.GetAfter().GetClusterId() != "c" || q.GetMaster() != "m" {
+				if !ok || q.GetAfter().GetIndex() != c.index || q.GetAfter().GetClusterId() != "c" ||
+					q.GetMaster() != "m" {
 					t.Errorf("resumed by %v; want it resumed after index %d of cluster c, for m", second.asked, c.index)
 				}
 			})
@@ -332,8 +356,9 @@ func TestEventsResume(t *testing.T) {
 
 func TestEndpoint(t *testing.T) {
 	for in, want := range map[string]string{
-		"h": "h:26479", "h:1": "h:1", "::1": "[::1]:26479", "[::1]": "[::1]:26479", "[::1]:9": "[::1]:9", "10.0.0.1": "10.0.0.1:26479",
-		"": "", "h:": "", "h:0": "", "h:70000": "", "a b": "", ":1": "", "[::1]:x": "",
+		"h": "h:26479", "h:1": "h:1", "::1": "[::1]:26479", "[::1]": "[::1]:26479", "[::1]:9": "[::1]:9",
+		"10.0.0.1": "10.0.0.1:26479",
+		"":         "", "h:": "", "h:0": "", "h:70000": "", "a b": "", ":1": "", "[::1]:x": "",
 	} {
 		got, err := Endpoint(in)
 		if got != want || (err == nil) != (want != "") {

@@ -75,7 +75,10 @@ func (n *node) GetMaster(ctx context.Context, q *sentinelv1.GetMasterRequest) (*
 	return r, n.lead(ctx)
 }
 
-func (n *node) ListMasters(ctx context.Context, _ *sentinelv1.ListMastersRequest) (*sentinelv1.ListMastersResponse, error) {
+func (n *node) ListMasters(
+	ctx context.Context,
+	_ *sentinelv1.ListMastersRequest,
+) (*sentinelv1.ListMastersResponse, error) {
 	return &sentinelv1.ListMastersResponse{}, n.lead(ctx)
 }
 
@@ -92,13 +95,19 @@ func (n *node) WatchEvents(q *sentinelv1.WatchEventsRequest, s sentinelv1.Sentin
 	return play(n.events, nil, n.fail, s)
 }
 
-func (n *node) WatchOperation(q *sentinelv1.WatchOperationRequest, s sentinelv1.AdminService_WatchOperationServer) error {
+func (n *node) WatchOperation(
+	q *sentinelv1.WatchOperationRequest,
+	s sentinelv1.AdminService_WatchOperationServer,
+) error {
 	n.note(q)
 	return play(n.states, nil, n.fail, s)
 }
 
 // SwitchoverMaster sends the first response and then waits.
-func (n *node) SwitchoverMaster(q *sentinelv1.SwitchoverMasterRequest, s sentinelv1.AdminService_SwitchoverMasterServer) error {
+func (n *node) SwitchoverMaster(
+	q *sentinelv1.SwitchoverMasterRequest,
+	s sentinelv1.AdminService_SwitchoverMasterServer,
+) error {
 	n.note(q)
 	if err := n.lead(s.Context()); err != nil {
 		return err
@@ -176,7 +185,9 @@ func (w fakeNodes) dial(t *testing.T, endpoints ...string) *Client {
 }
 
 func masterAt(addr string, port uint32, epoch, revision uint64) *sentinelv1.Master {
-	return &sentinelv1.Master{Name: "m", Address: &sentinelv1.Address{Host: addr, Port: port}, Epoch: epoch, Revision: revision}
+	return &sentinelv1.Master{
+		Name: "m", Address: &sentinelv1.Address{Host: addr, Port: port}, Epoch: epoch, Revision: revision,
+	}
 }
 
 func cannot(t *testing.T, why string) error {

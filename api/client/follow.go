@@ -44,7 +44,12 @@ type opener struct {
 	nodeIndex int
 }
 
-func (o *opener) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (o *opener) NewStream(
+	ctx context.Context,
+	desc *grpc.StreamDesc,
+	method string,
+	opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	var stream grpc.ClientStream
 	err := o.tryNodes(ctx, func(ctx context.Context, i int) error {
 		o.nodeIndex = i
@@ -193,6 +198,7 @@ func (s *searcher) search(ctx context.Context) bool {
 func (s *searcher) tryLeaderRead(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	_, err := sentinelv1.NewSentinelServiceClient(s.Client).ListMasters(ctx, &sentinelv1.ListMastersRequest{PageSize: 1})
+	_, err := sentinelv1.NewSentinelServiceClient(s.Client).ListMasters(ctx,
+		&sentinelv1.ListMastersRequest{PageSize: 1})
 	return err == nil
 }

@@ -13,7 +13,10 @@ import (
 // reports that the switchover has started or gives its current state. Set a request ID, so that a
 // retry cannot start a second switchover and [Client.WatchOperation] can report the remaining
 // progress.
-func (c *Client) Switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
+func (c *Client) Switchover(
+	ctx context.Context,
+	q *sentinelv1.SwitchoverMasterRequest,
+) (*sentinelv1.SwitchoverMasterResponse, error) {
 	var first *sentinelv1.SwitchoverMasterResponse
 	err := c.tryNodes(ctx, func(ctx context.Context, i int) error {
 		ctx, cancel := context.WithCancel(ctx)
@@ -34,7 +37,8 @@ func (c *Client) Switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterR
 func (c *Client) WatchOperation(ctx context.Context, id string) iter.Seq2[*sentinelv1.WatchOperationResponse, error] {
 	all := skipDisconnects(follow(ctx, c, feed[sentinelv1.WatchOperationResponse]{
 		open: func(ctx context.Context, cc grpc.ClientConnInterface) (grpc.ServerStreamingClient[sentinelv1.WatchOperationResponse], error) {
-			return sentinelv1.NewAdminServiceClient(cc).WatchOperation(ctx, &sentinelv1.WatchOperationRequest{OperationId: id})
+			return sentinelv1.NewAdminServiceClient(cc).WatchOperation(ctx,
+				&sentinelv1.WatchOperationRequest{OperationId: id})
 		},
 		recordPosition: func(*sentinelv1.WatchOperationResponse) {},
 		progress:       func(*sentinelv1.WatchOperationResponse) *sentinelv1.WatchProgress { return nil },

@@ -13,7 +13,9 @@ import (
 
 // stateOf returns a message of an operation watch.
 func stateOf(steps int, outcome sentinelv1.FailoverOutcome) *sentinelv1.WatchOperationResponse {
-	return &sentinelv1.WatchOperationResponse{Failover: &sentinelv1.Failover{Steps: make([]*sentinelv1.Step, steps), Outcome: outcome}}
+	return &sentinelv1.WatchOperationResponse{
+		Failover: &sentinelv1.Failover{Steps: make([]*sentinelv1.Step, steps), Outcome: outcome},
+	}
 }
 
 // TestWatchOperation checks that the watch moves on if its node stops, becomes unresponsive or
@@ -28,7 +30,8 @@ func TestWatchOperation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				second := &node{states: []*sentinelv1.WatchOperationResponse{
-					stateOf(2, open), stateOf(3, sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED), stateOf(9, open),
+					stateOf(2, open), stateOf(3, sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED),
+					stateOf(9, open),
 				}}
 				c := fakeNodes{"a:26479": first, "b:26479": second}.dial(t, "a", "b")
 				var steps []int
@@ -54,7 +57,9 @@ func TestWatchOperation(t *testing.T) {
 func TestWatchOfAnUnknownOperation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		second := &node{}
-		c := fakeNodes{"a:26479": {fail: status.Error(codes.NotFound, "no operation")}, "b:26479": second}.dial(t, "a", "b")
+		c := fakeNodes{
+			"a:26479": {fail: status.Error(codes.NotFound, "no operation")}, "b:26479": second,
+		}.dial(t, "a", "b")
 		for _, err := range c.WatchOperation(t.Context(), "op") {
 			if status.Code(err) != codes.NotFound || len(second.asked) != 0 {
 				t.Errorf("got %v, second asked %d times; want %d", err, len(second.asked), 0)
@@ -74,8 +79,11 @@ func TestSwitchover(t *testing.T) {
 			t.Errorf("got %v, %v; want no error", first, err)
 		}
 		second := &node{}
-		c = fakeNodes{"a:26479": {fail: status.Error(codes.FailedPrecondition, "down")}, "b:26479": second}.dial(t, "a", "b")
-		if _, err = c.Switchover(t.Context(), q); status.Code(err) != codes.FailedPrecondition || len(second.asked) != 0 {
+		c = fakeNodes{
+			"a:26479": {fail: status.Error(codes.FailedPrecondition, "down")}, "b:26479": second,
+		}.dial(t, "a", "b")
+		if _, err = c.Switchover(t.Context(), q); status.Code(err) != codes.FailedPrecondition ||
+			len(second.asked) != 0 {
 			t.Errorf("got %v, second asked %d times; want %d", err, len(second.asked), 0)
 		}
 	})

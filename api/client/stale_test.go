@@ -15,9 +15,13 @@ import (
 )
 
 func progressUpdate(age time.Duration) *sentinelv1.WatchMastersResponse {
-	return &sentinelv1.WatchMastersResponse{ClusterId: "c", Revision: 12, Update: &sentinelv1.WatchMastersResponse_Progress{
-		Progress: &sentinelv1.WatchProgress{AgeMs: age.Milliseconds()},
-	}}
+	return &sentinelv1.WatchMastersResponse{
+		ClusterId: "c",
+		Revision:  12,
+		Update: &sentinelv1.WatchMastersResponse_Progress{
+			Progress: &sentinelv1.WatchProgress{AgeMs: age.Milliseconds()},
+		},
+	}
 }
 
 // TestMasterWithoutLeader checks that Master returns a node's local view, marked as stale, well
@@ -61,10 +65,17 @@ func TestMasterWithoutLeader(t *testing.T) {
 			Master{Name: "m", Addr: "h:1", Cluster: "c", Epoch: 2, Revision: 20, Stale: true},
 			codes.OK,
 		},
-		"all frozen":    {&node{stuck: true}, &node{stuck: true}, 5 * time.Second, 3*readTimeout + retryReadTimeout, Master{}, codes.DeadlineExceeded},
-		"none is ready": {&node{fail: noLeader}, &node{fail: noLeader}, 5 * time.Second, 0, Master{}, codes.Unavailable},
+		"all frozen": {
+			&node{stuck: true}, &node{stuck: true}, 5 * time.Second, 3*readTimeout + retryReadTimeout,
+			Master{},
+			codes.DeadlineExceeded,
+		},
+		"none is ready": {
+			&node{fail: noLeader}, &node{fail: noLeader}, 5 * time.Second, 0, Master{}, codes.Unavailable,
+		},
 		"unknown there": {
-			&node{noLeader: noLeader, fail: status.Error(codes.NotFound, "no master")}, &node{noLeader: noLeader, fail: noLeader},
+			&node{noLeader: noLeader, fail: status.Error(codes.NotFound, "no master")},
+			&node{noLeader: noLeader, fail: noLeader},
 			5 * time.Second, 0,
 			Master{},
 			codes.NotFound,
@@ -145,9 +156,13 @@ func wantLines(t *testing.T, next func() string, lines ...string) {
 // each, and continues.
 func TestWatchReportsStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &node{noLeader: cannot(t, "none"), live: make(chan *sentinelv1.WatchMastersResponse), script: []*sentinelv1.WatchMastersResponse{
-			masterUpdate(masterAt("a", 1, 1, 10), 10), syncedUpdate(12),
-		}}
+		n := &node{
+			noLeader: cannot(t, "none"),
+			live:     make(chan *sentinelv1.WatchMastersResponse),
+			script: []*sentinelv1.WatchMastersResponse{
+				masterUpdate(masterAt("a", 1, 1, 10), 10), syncedUpdate(12),
+			},
+		}
 		next := fakeNodes{"a:26479": n}.dial(t, "a").collect(t)
 		wantLines(t, next, "a:1 synced false removed false", " synced true removed false")
 		n.live <- progressUpdate(10 * time.Millisecond)
@@ -183,7 +198,9 @@ func TestWatchWithoutLeaderFromTheStart(t *testing.T) {
 // once it has one.
 func TestWatchWithoutNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &node{script: []*sentinelv1.WatchMastersResponse{masterUpdate(masterAt("a", 1, 1, 10), 10), syncedUpdate(12)}}
+		a := &node{
+			script: []*sentinelv1.WatchMastersResponse{masterUpdate(masterAt("a", 1, 1, 10), 10), syncedUpdate(12)},
+		}
 		b := &node{ready: time.Now().Add(time.Minute), script: []*sentinelv1.WatchMastersResponse{
 			masterUpdate(masterAt("old", 1, 1, 9), 12), syncedUpdate(12), masterUpdate(masterAt("b", 2, 2, 20), 20),
 		}}
@@ -193,10 +210,12 @@ func TestWatchWithoutNode(t *testing.T) {
 		a.stop()
 		got := next()
 		if took := time.Since(begun); took < staleAfter || took > staleAfter+2*maxReopenBackoff {
-			t.Errorf("got %q after %v; want at least %v and at most %v", got, took, staleAfter, staleAfter+2*maxReopenBackoff)
+			t.Errorf("got %q after %v; want at least %v and at most %v", got, took, staleAfter,
+				staleAfter+2*maxReopenBackoff)
 		}
 		// The first message of b shows that it is back, whatever it is.
-		wantLines(t, next, " synced false removed false", " synced true removed false", "b:2 synced false removed false")
+		wantLines(t, next, " synced false removed false", " synced true removed false",
+			"b:2 synced false removed false")
 		if took := time.Since(begun); took > time.Minute+2*maxReopenBackoff {
 			t.Errorf("b is followed after %v; want at most %v", took, time.Minute+2*maxReopenBackoff)
 		}
@@ -209,10 +228,13 @@ func TestWatchLeavesADeafNode(t *testing.T) {
 		deaf := &node{noLeader: cannot(t, "none"), script: []*sentinelv1.WatchMastersResponse{
 			masterUpdate(masterAt("a", 1, 1, 10), 10), syncedUpdate(12), progressUpdate(3 * time.Second),
 		}}
-		hears := &node{script: []*sentinelv1.WatchMastersResponse{masterUpdate(masterAt("b", 2, 2, 20), 20), syncedUpdate(20)}}
+		hears := &node{
+			script: []*sentinelv1.WatchMastersResponse{masterUpdate(masterAt("b", 2, 2, 20), 20), syncedUpdate(20)},
+		}
 		next := fakeNodes{"a:26479": deaf, "b:26479": hears}.dial(t, "a", "b").collect(t)
 		begun := time.Now()
-		wantLines(t, next, "a:1 synced false removed false", " synced true removed false", " synced false removed false stale 3s",
+		wantLines(t, next, "a:1 synced false removed false", " synced true removed false",
+			" synced false removed false stale 3s",
 			"b:2 synced false removed false", " synced true removed false")
 		if took := time.Since(begun); took > minSearchBackoff+maxReopenBackoff {
 			t.Errorf("it took %v; want at most %v", took, minSearchBackoff+maxReopenBackoff)

@@ -58,8 +58,11 @@ type Master struct {
 func masterOf(m *sentinelv1.Master, cluster string) Master {
 	return Master{
 		Name: m.GetName(), Addr: cmp.Or(HostPort(m.GetAnnounced()), HostPort(m.GetAddress())), Cluster: cluster,
-		Epoch: m.GetEpoch(), Revision: m.GetRevision(), Leaving: m.GetFailover() != nil && !m.GetFailover().GetSwitched(),
-		TLS: map[sentinelv1.TlsMode]string{sentinelv1.TlsMode_TLS_MODE_YES: "yes", sentinelv1.TlsMode_TLS_MODE_NO: "no"}[m.GetOptions().GetTls()],
+		Epoch: m.GetEpoch(), Revision: m.GetRevision(), Leaving: m.GetFailover() != nil &&
+			!m.GetFailover().GetSwitched(),
+		TLS: map[sentinelv1.TlsMode]string{
+			sentinelv1.TlsMode_TLS_MODE_YES: "yes", sentinelv1.TlsMode_TLS_MODE_NO: "no",
+		}[m.GetOptions().GetTls()],
 	}
 }
 
@@ -109,7 +112,11 @@ func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 
 // queryMaster queries the first reachable node. It waits for the given timeout, but at most half of
 // the time left in ctx.
-func (c *Client) queryMaster(ctx context.Context, q *sentinelv1.GetMasterRequest, within time.Duration) (Master, error) {
+func (c *Client) queryMaster(
+	ctx context.Context,
+	q *sentinelv1.GetMasterRequest,
+	within time.Duration,
+) (Master, error) {
 	var r sentinelv1.GetMasterResponse
 	err := c.tryNodes(ctx, func(ctx context.Context, i int) error {
 		if end, ok := ctx.Deadline(); ok {
@@ -277,7 +284,11 @@ func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
 // WatchEvents streams the events after a cursor, without gaps as far back as the cluster retains
 // them. Pass a nil cursor for new events only, or index 0 for all retained events. An empty master
 // selects all masters. Like [Client.Watch], it moves to another node automatically.
-func (c *Client) WatchEvents(ctx context.Context, after *sentinelv1.EventCursor, master string) iter.Seq2[*sentinelv1.WatchEventsResponse, error] {
+func (c *Client) WatchEvents(
+	ctx context.Context,
+	after *sentinelv1.EventCursor,
+	master string,
+) iter.Seq2[*sentinelv1.WatchEventsResponse, error] {
 	q := &sentinelv1.WatchEventsRequest{After: after, Master: master}
 	return skipDisconnects(follow(ctx, c, feed[sentinelv1.WatchEventsResponse]{
 		open: func(ctx context.Context, cc grpc.ClientConnInterface) (grpc.ServerStreamingClient[sentinelv1.WatchEventsResponse], error) {
@@ -287,11 +298,15 @@ func (c *Client) WatchEvents(ctx context.Context, after *sentinelv1.EventCursor,
 		recordPosition: func(r *sentinelv1.WatchEventsResponse) {
 			if events := r.GetBatch().GetEvents(); len(events) > 0 {
 				last := events[len(events)-1].GetCursor()
-				q.After = &sentinelv1.EventCursor{ClusterId: r.GetClusterId(), Index: last.GetIndex(), Ordinal: last.GetOrdinal()}
+				q.After = &sentinelv1.EventCursor{
+					ClusterId: r.GetClusterId(), Index: last.GetIndex(), Ordinal: last.GetOrdinal(),
+				}
 			} else if q.GetAfter() == nil && r.GetClusterId() != "" {
 				// No event has arrived yet. Record the position, so that no event is missed while
 				// moving to another node.
-				q.After = &sentinelv1.EventCursor{ClusterId: r.GetClusterId(), Index: r.GetRevision(), Ordinal: math.MaxInt32}
+				q.After = &sentinelv1.EventCursor{
+					ClusterId: r.GetClusterId(), Index: r.GetRevision(), Ordinal: math.MaxInt32,
+				}
 			}
 		},
 	}))

@@ -115,7 +115,11 @@ type groupCheck struct {
 // startDueChecks returns the checks to run in this second and marks their groups as busy. They are
 // ordered by [groupCheck.rank], then by waiting time, and limited by maxChecksPerSecond. It skips
 // groups whose master is being replaced, and forgets groups that were removed.
-func (c *findingCache) startDueChecks(st *raftfsm.State, now time.Time, symptomsChanged func(*raftfsm.Master, time.Time) bool) []groupCheck {
+func (c *findingCache) startDueChecks(
+	st *raftfsm.State,
+	now time.Time,
+	symptomsChanged func(*raftfsm.Master, time.Time) bool,
+) []groupCheck {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var all []groupCheck
@@ -127,7 +131,8 @@ func (c *findingCache) startDueChecks(st *raftfsm.State, now time.Time, symptoms
 		}
 		groups[m.Name] = g
 		changed := g.outdated || !g.last.appliesTo(m) || g.last.master.Revision != m.Revision
-		replacing := m.Failover != nil && !m.Failover.Switched || m.IsODown() && now.Sub(time.UnixMilli(m.ODownAtMs)).Abs() < checkInterval
+		replacing := m.Failover != nil && !m.Failover.Switched ||
+			m.IsODown() && now.Sub(time.UnixMilli(m.ODownAtMs)).Abs() < checkInterval
 		symptoms := symptomsChanged(m, g.checkedAt)
 		due := changed || symptoms || now.Sub(g.checkedAt) >= checkInterval
 		if due && !g.busy && !replacing {

@@ -25,7 +25,12 @@ type countingInspector struct {
 	visits, full, refusals int
 }
 
-func (c *countingInspector) CheckUp(_ context.Context, _ *raftfsm.Master, a raftfsm.Addr, v CheckOptions) doctor.Instance {
+func (c *countingInspector) CheckUp(
+	_ context.Context,
+	_ *raftfsm.Master,
+	a raftfsm.Addr,
+	v CheckOptions,
+) doctor.Instance {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.visits++
@@ -70,7 +75,9 @@ func (h harness) has(t *testing.T, code string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slices.ContainsFunc(s.GetVerdict().GetFindings(), func(f *sentinelv1.Finding) bool { return f.GetCode() == code })
+	return slices.ContainsFunc(s.GetVerdict().GetFindings(), func(f *sentinelv1.Finding) bool {
+		return f.GetCode() == code
+	})
 }
 
 func TestLeaderFindsByItself(t *testing.T) {
@@ -106,7 +113,11 @@ func TestRefusedIsNotAskedAgain(t *testing.T) {
 		if pass(10 * time.Minute); c.refusals != 2 {
 			t.Errorf("got %d refusals of two instances", c.refusals)
 		}
-		h.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "auth-user", Value: "other"}}}}})
+		h.node.MustCommit(t, &raftlogv1.Command{
+			Op: &raftlogv1.Command_Set{
+				Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "auth-user", Value: "other"}}},
+			},
+		})
 		if pass(10 * time.Minute); c.refusals != 4 {
 			t.Errorf("got %d refusals of two instances and two logins", c.refusals)
 		}
@@ -119,7 +130,8 @@ func TestVisitsAreBounded(t *testing.T) {
 			h.node.MustCommit(t, monitor(fmt.Sprint("master-", i), fmt.Sprint("10.2.", i/250, ".", i%250+1)))
 		}
 		if pass(21 * time.Second); c.visits > 21*(maxChecksPerSecond+1) || h.has(t, "not_examined") {
-			t.Errorf("got %d visits in 21 s; want %d a second, and all 1000 instances among them", c.visits, maxChecksPerSecond)
+			t.Errorf("got %d visits in 21 s; want %d a second, and all 1000 instances among them", c.visits,
+				maxChecksPerSecond)
 		}
 		h.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 		if pass(time.Second); len(h.service.cache.groups) != 998 {
@@ -139,13 +151,16 @@ func TestSymptomsComeFirst(t *testing.T) {
 		before, after := &detector.Info{}, &detector.Info{}
 		after.Clients.Errors[detector.RejectedConnections] = 1
 		last := h.service.fleet.(fakeFleet)
-		last["10.2.39.249:6379"] = api.Observation{Symptoms: new(detector.Symptoms).Next(before, after, time.Now().Add(time.Millisecond))}
+		last["10.2.39.249:6379"] = api.Observation{
+			Symptoms: new(detector.Symptoms).Next(before, after, time.Now().Add(time.Millisecond)),
+		}
 		c.find(doctor.Instance{AtMaxClients: true})
 		visits := c.visits
 		pass(time.Second)
 		m, _ := h.node.State().Master("master-9998")
 		found := h.service.CachedFindings([]*raftfsm.Master{m})
-		if !slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Code == "max_clients" }) || c.visits-visits > maxChecksPerSecond+1 {
+		if !slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Code == "max_clients" }) ||
+			c.visits-visits > maxChecksPerSecond+1 {
 			t.Errorf("got %+v after %d visits; want max_clients, within the rate limit", found, c.visits-visits)
 		}
 	})
@@ -181,8 +196,10 @@ func TestSentinelsAreRecordedOnce(t *testing.T) {
 			c.find(in)
 			pass(checkInterval)
 			got := h.node.Log()[before:]
-			if len(got) != step.events || step.who != "" && got[step.events-1].GetCorrect().GetDetail() != step.who || h.has(t, "sentinels_active") != (step.who != "") {
-				t.Errorf("after %q: got %v; want %d events, and a finding while there are Sentinels", step.who, got, step.events)
+			if len(got) != step.events || step.who != "" && got[step.events-1].GetCorrect().GetDetail() != step.who ||
+				h.has(t, "sentinels_active") != (step.who != "") {
+				t.Errorf("after %q: got %v; want %d events, and a finding while there are Sentinels", step.who,
+					got, step.events)
 			}
 		}
 	})

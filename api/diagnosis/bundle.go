@@ -65,7 +65,8 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	defer giveUp(nil)
 	first := time.AfterFunc(examineTimeout, func() { giveUp(errBundleNoResponse) })
 	defer first.Stop()
-	from, err := sentinelv1.NewDiagnoseServiceClient(conn).CollectBundle(ctx, &sentinelv1.CollectBundleRequest{OwnOnly: true})
+	from, err := sentinelv1.NewDiagnoseServiceClient(conn).CollectBundle(ctx,
+		&sentinelv1.CollectBundleRequest{OwnOnly: true})
 	if err != nil {
 		return missing(api.DescribeCallError(err, examineTimeout))
 	}

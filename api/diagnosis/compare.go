@@ -12,7 +12,10 @@ import (
 )
 
 // CompareInstances reads the configuration of each instance of a group and reports the differences.
-func (s *Service) CompareInstances(ctx context.Context, req *sentinelv1.CompareInstancesRequest) (*sentinelv1.CompareInstancesResponse, error) {
+func (s *Service) CompareInstances(
+	ctx context.Context,
+	req *sentinelv1.CompareInstancesRequest,
+) (*sentinelv1.CompareInstancesResponse, error) {
 	confirm, confirmed := context.WithTimeout(ctx, stateTimeout)
 	st, age, local := s.api.FreshestState(confirm, req.GetConsistency())
 	confirmed()
@@ -25,14 +28,22 @@ func (s *Service) CompareInstances(ctx context.Context, req *sentinelv1.CompareI
 		return s.inspector.CheckUp(ctx, m, a, CheckOptions{Scope: Comparison})
 	})
 	c := doctor.Compare(g, cmp.Or(req.GetRedisCli(), "redis-cli"))
-	out := &sentinelv1.CompareInstancesResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Local: local, Master: m.Address.String()}
+	out := &sentinelv1.CompareInstancesResponse{
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Local: local, Master: m.Address.String(),
+	}
 	// An instance can return arbitrary bytes, but protobuf strings must be UTF-8.
 	valid := func(text string) string { return strings.ToValidUTF8(text, "?") }
 	for _, d := range c.Differences {
-		out.Differences = append(out.Differences, &sentinelv1.InstanceDifference{Instance: d.Instance.String(), Name: valid(d.Name), Has: valid(d.Has), Wants: valid(d.Wants)})
+		out.Differences = append(out.Differences,
+			&sentinelv1.InstanceDifference{
+				Instance: d.Instance.String(), Name: valid(d.Name), Has: valid(d.Has), Wants: valid(d.Wants),
+			})
 	}
 	for _, step := range c.Steps {
-		out.Steps = append(out.Steps, &sentinelv1.ComparisonStep{Instance: step.Instance.String(), Command: valid(step.Command), Risk: valid(step.Risk)})
+		out.Steps = append(out.Steps,
+			&sentinelv1.ComparisonStep{
+				Instance: step.Instance.String(), Command: valid(step.Command), Risk: valid(step.Risk),
+			})
 	}
 	for _, note := range c.Notes {
 		out.Notes = append(out.Notes, valid(note))

@@ -33,7 +33,10 @@ const (
 
 // Diagnose collects facts, passes them to package doctor, and streams the findings. A node or an
 // instance that fails becomes a finding instead of an error.
-func (s *Service) Diagnose(req *sentinelv1.DiagnoseRequest, stream grpc.ServerStreamingServer[sentinelv1.DiagnoseResponse]) error {
+func (s *Service) Diagnose(
+	req *sentinelv1.DiagnoseRequest,
+	stream grpc.ServerStreamingServer[sentinelv1.DiagnoseResponse],
+) error {
 	limit := diagnoseTimeout
 	if deadline, ok := stream.Context().Deadline(); ok {
 		limit = time.Until(deadline)
@@ -51,7 +54,8 @@ func (s *Service) Diagnose(req *sentinelv1.DiagnoseRequest, stream grpc.ServerSt
 	findings, summary := s.diagnose(ctx, st, req.GetNames(), masters)
 	head := func(more []*sentinelv1.Finding, summary *sentinelv1.DiagnosisSummary) *sentinelv1.DiagnoseResponse {
 		return &sentinelv1.DiagnoseResponse{
-			ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Local: local, NodeId: s.node.Status().NodeID,
+			ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Local: local,
+			NodeId:   s.node.Status().NodeID,
 			Findings: more, Summary: summary,
 		}
 	}
@@ -73,7 +77,12 @@ func (s *Service) Diagnose(req *sentinelv1.DiagnoseRequest, stream grpc.ServerSt
 // diagnose examines all nodes and checks the instances of masters, in parallel. It returns the
 // findings of a status request, ordered by subject, with fresh findings in place of those that the
 // leader has cached.
-func (s *Service) diagnose(ctx context.Context, st *raftfsm.State, names []string, masters []*raftfsm.Master) ([]doctor.Finding, *sentinelv1.DiagnosisSummary) {
+func (s *Service) diagnose(
+	ctx context.Context,
+	st *raftfsm.State,
+	names []string,
+	masters []*raftfsm.Master,
+) ([]doctor.Finding, *sentinelv1.DiagnosisSummary) {
 	facts := s.baseFacts(st)
 	var wg sync.WaitGroup
 	wg.Go(func() { facts.Nodes = s.examineAllNodes(ctx, st, names) })
@@ -134,7 +143,8 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 		return out
 	}
 	sent := time.Now()
-	seen, err := sentinelv1.NewDiagnoseServiceClient(conn).ExamineNode(ctx, &sentinelv1.ExamineNodeRequest{Names: names})
+	seen, err := sentinelv1.NewDiagnoseServiceClient(conn).ExamineNode(ctx,
+		&sentinelv1.ExamineNodeRequest{Names: names})
 	switch {
 	case status.Code(err) == codes.Unimplemented:
 		out.CheckError = "its version, " + known.Version + ", does not support them"
@@ -143,7 +153,8 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 	case seen.GetRaftId() != id:
 		out.RequestError = fmt.Sprintf("a different node, %s, is running at its address", seen.GetNodeId())
 	default:
-		return nodeFromResponse(st, seen, clockOffset(sent, time.Now(), seen.GetAskedAt().AsTime(), seen.GetAnsweredAt().AsTime()))
+		return nodeFromResponse(st, seen,
+			clockOffset(sent, time.Now(), seen.GetAskedAt().AsTime(), seen.GetAnsweredAt().AsTime()))
 	}
 	return out
 }
@@ -172,7 +183,8 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 			BootstrapExpect: int(c.GetBootstrapExpect()), Peers: c.GetClusterPeers(),
 		},
 		Disk: doctor.Disk{
-			Dir: d.GetDir(), Unknown: d.GetError(), Memory: d.GetMemory(), Free: d.GetFreeBytes(), Size: d.GetSizeBytes(),
+			Dir: d.GetDir(), Unknown: d.GetError(), Memory: d.GetMemory(), Free: d.GetFreeBytes(),
+			Size:       d.GetSizeBytes(),
 			FreeInodes: d.GetFreeInodes(), Inodes: d.GetInodes(),
 			FsyncP50: time.Duration(d.GetFsyncP50Ms() * float64(time.Millisecond)),
 		},
@@ -182,23 +194,27 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 		out.Config.CertificateExpiry = end.AsTime()
 	}
 	for _, p := range c.GetProxies() {
-		out.Config.Proxies = append(out.Config.Proxies, doctor.Proxy{Master: p.GetMaster(), Port: p.GetPort(), Unknown: p.GetUnknown(), ListenError: p.GetError()})
+		out.Config.Proxies = append(out.Config.Proxies,
+			doctor.Proxy{Master: p.GetMaster(), Port: p.GetPort(), Unknown: p.GetUnknown(), ListenError: p.GetError()})
 	}
 	if known, ok := st.Node(r.GetRaftId()); ok {
 		out.Drain = known.Drain
 	}
 	for _, p := range r.GetPorts() {
 		out.Ports = append(out.Ports, doctor.Port{
-			Node: st.NodeName(p.GetRaftId()), Kind: strings.ToLower(strings.TrimPrefix(p.GetKind().String(), "PORT_KIND_")),
+			Node: st.NodeName(p.GetRaftId()),
+			Kind: strings.ToLower(strings.TrimPrefix(p.GetKind().String(), "PORT_KIND_")),
 			Addr: addrFromMessage(p.GetAddress()), DialError: p.GetError(),
 		})
 	}
 	for _, n := range r.GetUnresolved() {
-		out.Unresolved = append(out.Unresolved, doctor.UnresolvedHost{Host: n.GetHost(), Master: n.GetMaster(), Error: n.GetError()})
+		out.Unresolved = append(out.Unresolved,
+			doctor.UnresolvedHost{Host: n.GetHost(), Master: n.GetMaster(), Error: n.GetError()})
 	}
 	for _, u := range r.GetUnreached() {
 		out.Unreached = append(out.Unreached, doctor.Unreached{
-			Master: u.GetMaster(), Addr: addrFromMessage(u.GetAddress()), Reason: u.GetReason(), Rejected: u.GetRejected(),
+			Master: u.GetMaster(), Addr: addrFromMessage(u.GetAddress()), Reason: u.GetReason(),
+			Rejected: u.GetRejected(),
 		})
 	}
 	return out
@@ -219,7 +235,8 @@ func addrFromMessage(a *sentinelv1.Address) raftfsm.Addr {
 func summarize(f doctor.Facts, list *doctor.List, healthy bool) *sentinelv1.DiagnosisSummary {
 	c := list.Count()
 	out := &sentinelv1.DiagnosisSummary{
-		Nodes: uint32(len(f.Nodes)), Problems: uint32(c.Problems), Warnings: uint32(c.Warnings), Passed: uint32(c.Passed), Headline: list.Headline(healthy),
+		Nodes: uint32(len(f.Nodes)), Problems: uint32(c.Problems), Warnings: uint32(c.Warnings),
+		Passed: uint32(c.Passed), Headline: list.Headline(healthy),
 	}
 	for _, n := range f.Nodes {
 		if !n.Unregistered && cmp.Or(n.RequestError, n.CheckError) == "" {

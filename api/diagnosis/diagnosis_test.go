@@ -43,18 +43,22 @@ func TestDiagnose(t *testing.T) {
 		t.Errorf("got findings %s, want %s", got, want)
 	}
 	s := d.GetSummary()
-	if s.GetProblems() != 3 || s.GetWarnings() != 0 || s.GetPassed() == 0 || s.GetNodesAnswered() != 2 || s.GetNodes() != 3 ||
+	if s.GetProblems() != 3 || s.GetWarnings() != 0 || s.GetPassed() == 0 || s.GetNodesAnswered() != 2 ||
+		s.GetNodes() != 3 ||
 		s.GetInstances() != 2 || s.GetInstancesVisited() != 2 {
-		t.Errorf("got summary %v, want 3 problems, no warning, some checks passed, 2 of 3 nodes and 2 of 2 instances", s)
+		t.Errorf("got summary %v, want 3 problems, no warning, some checks passed, 2 of 3 nodes and 2 of 2 instances",
+			s)
 	}
 	if d.GetLocal() || d.GetNodeId() != "a" || d.GetClusterId() != "c1" {
 		t.Errorf("got local %v, node %s, cluster %s; want false, a, c1", d.GetLocal(), d.GetNodeId(), d.GetClusterId())
 	}
 	f := d.GetFindings()[1]
-	if f.GetNodeId() != "c" || !strings.Contains(f.GetWhat(), "no way to c-1; no node can reach any of its ports") || f.GetWhy() == "" || f.GetAdvice() == "" {
+	if f.GetNodeId() != "c" || !strings.Contains(f.GetWhat(), "no way to c-1; no node can reach any of its ports") ||
+		f.GetWhy() == "" || f.GetAdvice() == "" {
 		t.Errorf("got %v, want what, why and advice about the ports of node c", f)
 	}
-	if f = d.GetFindings()[2]; f.GetMaster() != "m" || f.GetInstance().GetHost() != "10.0.0.2" || f.GetSeverity() != sentinelv1.Severity_SEVERITY_PROBLEM {
+	if f = d.GetFindings()[2]; f.GetMaster() != "m" || f.GetInstance().GetHost() != "10.0.0.2" ||
+		f.GetSeverity() != sentinelv1.Severity_SEVERITY_PROBLEM {
 		t.Errorf("got %v, want a problem of 10.0.0.2, a replica of m", f)
 	}
 
@@ -75,7 +79,9 @@ func TestDiagnoseNodeAtAFormerAddress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f := d.GetFindings()[1]; f.GetNodeId() != "c" || !strings.Contains(f.GetWhat(), "a different node, b, is running at its address") || d.GetSummary().GetNodesAnswered() != 2 {
+	if f := d.GetFindings()[1]; f.GetNodeId() != "c" ||
+		!strings.Contains(f.GetWhat(), "a different node, b, is running at its address") ||
+		d.GetSummary().GetNodesAnswered() != 2 {
 		t.Errorf("got %v, %v; want node c silent because b runs at its address", f, d.GetSummary())
 	}
 }
@@ -88,7 +94,8 @@ func TestDiagnoseNamedMasters(t *testing.T) {
 		t.Errorf("got findings %s, error %v; want those of m and none of other", codesOf(d), err)
 	}
 	_, _, err = h.diagnose(t.Context(), t, &sentinelv1.DiagnoseRequest{Names: []string{"m", "none"}})
-	if status.Code(err) != codes.NotFound || apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND {
+	if status.Code(err) != codes.NotFound ||
+		apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND {
 		t.Errorf("got error %v for an unknown master, want NotFound, MASTER_NOT_FOUND", err)
 	}
 }
@@ -113,21 +120,28 @@ func TestDiagnoseInParts(t *testing.T) {
 func TestDiagnoseWithoutLeader(t *testing.T) {
 	h := newHarness(t, nil)
 	h.node.Set(func(b *fakenode.Behavior) {
-		b.ReadErr, b.Status.Role, b.Status.LeaderID, b.Status.LastContact = fakenode.ErrNoLeader, "candidate", "", 9*time.Second
+		b.ReadErr, b.Status.Role, b.Status.LeaderID, b.Status.LastContact = fakenode.ErrNoLeader, "candidate",
+			"", 9*time.Second
 	})
 	d, _, err := h.diagnose(t.Context(), t, &sentinelv1.DiagnoseRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !d.GetLocal() || d.GetAgeMs() != 9000 || !strings.HasPrefix(codesOf(d), "cluster no_leader, ") {
-		t.Errorf("got local %v, age %d ms, findings %s; want true, 9000 ms, no_leader first", d.GetLocal(), d.GetAgeMs(), codesOf(d))
+		t.Errorf("got local %v, age %d ms, findings %s; want true, 9000 ms, no_leader first", d.GetLocal(),
+			d.GetAgeMs(), codesOf(d))
 	}
 }
 
 // hangingInspector does not return before its context ends.
 type hangingInspector struct{}
 
-func (hangingInspector) CheckUp(ctx context.Context, _ *raftfsm.Master, a raftfsm.Addr, _ CheckOptions) doctor.Instance {
+func (hangingInspector) CheckUp(
+	ctx context.Context,
+	_ *raftfsm.Master,
+	a raftfsm.Addr,
+	_ CheckOptions,
+) doctor.Instance {
 	<-ctx.Done()
 	return doctor.Instance{Addr: a, ConnectError: ctx.Err().Error()}
 }
@@ -143,7 +157,8 @@ func TestDiagnoseDeadline(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := strings.Count(codesOf(d), "instance_unvisited"); n != 2 || d.GetSummary().GetInstancesVisited() != 0 {
-			t.Errorf("got %d instances reported as unvisited, %d as visited; want 2 and 0", n, d.GetSummary().GetInstancesVisited())
+			t.Errorf("got %d instances reported as unvisited, %d as visited; want 2 and 0", n,
+				d.GetSummary().GetInstancesVisited())
 		}
 	})
 }
@@ -162,7 +177,9 @@ func TestClockOf(t *testing.T) {
 		"a clock that runs faster":          {0, 50, 40, 5, 0},
 	} {
 		got := clockOffset(sent, at(c.received), at(c.theirReceived), at(c.theirSent))
-		want := doctor.Clock{Ahead: time.Duration(c.ahead) * time.Millisecond, Margin: time.Duration(c.within) * time.Millisecond}
+		want := doctor.Clock{
+			Ahead: time.Duration(c.ahead) * time.Millisecond, Margin: time.Duration(c.within) * time.Millisecond,
+		}
 		if got != want {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
@@ -174,8 +191,14 @@ func TestSilence(t *testing.T) {
 		err  error
 		want string
 	}{
-		{status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.3:26479: connect: connection refused"`), "dial tcp 10.0.0.3:26479: connect: connection refused"},
-		{status.Error(codes.Unavailable, "node at 10.0.0.3: the secrets differ"), "node at 10.0.0.3: the secrets differ"},
+		{
+			status.Error(codes.Unavailable,
+				`connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.3:26479: connect: connection refused"`), "dial tcp 10.0.0.3:26479: connect: connection refused",
+		},
+		{
+			status.Error(codes.Unavailable, "node at 10.0.0.3: the secrets differ"),
+			"node at 10.0.0.3: the secrets differ",
+		},
 		{status.Error(codes.DeadlineExceeded, "context deadline exceeded"), "no response within 3s"},
 		{errors.New("its address is not known"), "its address is not known"},
 	} {
@@ -188,7 +211,8 @@ func TestSilence(t *testing.T) {
 // collectBundle returns the files of a bug report, and the errors, by node and name.
 func (h harness) collectBundle(t *testing.T, ownOnly bool) (files map[string][]byte, faults map[string]string) {
 	t.Helper()
-	stream, err := sentinelv1.NewDiagnoseServiceClient(h.conn).CollectBundle(t.Context(), &sentinelv1.CollectBundleRequest{OwnOnly: ownOnly})
+	stream, err := sentinelv1.NewDiagnoseServiceClient(h.conn).CollectBundle(t.Context(),
+		&sentinelv1.CollectBundleRequest{OwnOnly: ownOnly})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,7 +245,11 @@ func TestCollectBundle(t *testing.T) {
 		faults  map[string]string
 	}{
 		{true, []string{"a"}, map[string]string{"a/torn.txt": "disk gone"}},
-		{false, []string{"a", "b"}, map[string]string{"a/torn.txt": "disk gone", "b/torn.txt": "disk gone", "c/": "no way to c-1"}},
+		{
+			false,
+			[]string{"a", "b"},
+			map[string]string{"a/torn.txt": "disk gone", "b/torn.txt": "disk gone", "c/": "no way to c-1"},
+		},
 	} {
 		files, faults := h.collectBundle(t, c.ownOnly)
 		if !maps.Equal(faults, c.faults) {
@@ -229,13 +257,16 @@ func TestCollectBundle(t *testing.T) {
 		}
 		for _, n := range c.nodes {
 			for name, want := range map[string]string{
-				"status.json": `"node_id":"` + n + `"`, "nodes.json": `"raft_id":"c-1"`, "masters.json": `"name":"m"`, "events.json": `"kind":"+monitor"`,
-				"history.json": `"failovers":[`, "examination.json": `"node_id":"` + n + `"`, "long.txt": strings.Repeat("x", 2*bundleChunkSize+1), "torn.txt": "half",
+				"status.json": `"node_id":"` + n + `"`, "nodes.json": `"raft_id":"c-1"`, "masters.json": `"name":"m"`,
+				"events.json":  `"kind":"+monitor"`,
+				"history.json": `"failovers":[`, "examination.json": `"node_id":"` + n + `"`,
+				"long.txt": strings.Repeat("x", 2*bundleChunkSize+1), "torn.txt": "half",
 				"empty.txt": "",
 			} {
 				text, found := files[n+"/"+name]
 				if !found || !bytes.Contains(text, []byte(want)) {
-					t.Errorf("own only %v: %s/%s: got %d bytes (found: %v), want %d bytes or more with %.40q", c.ownOnly, n, name, len(text), found, len(want), want)
+					t.Errorf("own only %v: %s/%s: got %d bytes (found: %v), want %d bytes or more with %.40q",
+						c.ownOnly, n, name, len(text), found, len(want), want)
 				}
 			}
 		}

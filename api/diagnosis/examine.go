@@ -32,7 +32,10 @@ const (
 // ExamineNode returns this node's examination of itself, of the other nodes' ports and of the
 // instances. A diagnosis calls it on every node, so it also invalidates the cached findings, which
 // makes the leader examine again.
-func (s *Service) ExamineNode(ctx context.Context, req *sentinelv1.ExamineNodeRequest) (*sentinelv1.ExamineNodeResponse, error) {
+func (s *Service) ExamineNode(
+	ctx context.Context,
+	req *sentinelv1.ExamineNodeRequest,
+) (*sentinelv1.ExamineNodeResponse, error) {
 	masters, _ := api.MastersNamed(s.node.State(), req.GetNames())
 	s.cache.invalidate(masters)
 	return s.examineSelf(ctx, req.GetNames()), nil
@@ -44,7 +47,8 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	askedAt := timestamppb.Now()
 	st, status := s.node.State(), s.node.Status()
 	out := &sentinelv1.ExamineNodeResponse{
-		NodeId: status.NodeID, RaftId: status.RaftID, Version: s.version, MaxLevel: raftfsm.Level, Role: api.RoleMessage(status),
+		NodeId: status.NodeID, RaftId: status.RaftID, Version: s.version, MaxLevel: raftfsm.Level,
+		Role:    api.RoleMessage(status),
 		Loading: status.Loading, Waiting: status.Waiting, Probes: s.fleet != nil, AskedAt: askedAt,
 	}
 	if status.LeaderID != "" {
@@ -107,7 +111,11 @@ func (s *Service) checkPorts(ctx context.Context, st *raftfsm.State, self string
 
 // unresolvedHosts looks up each host name in peers and of the masters' instances once, and returns
 // the names that failed to resolve.
-func (s *Service) unresolvedHosts(ctx context.Context, peers []string, masters []*raftfsm.Master) []*sentinelv1.NameExamination {
+func (s *Service) unresolvedHosts(
+	ctx context.Context,
+	peers []string,
+	masters []*raftfsm.Master,
+) []*sentinelv1.NameExamination {
 	var all []*sentinelv1.NameExamination
 	known := map[string]bool{}
 	add := func(host, master string) {
@@ -192,11 +200,14 @@ func (s *Service) unreachableInstances(masters []*raftfsm.Master) (out []*sentin
 
 func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 	out := &sentinelv1.ConfigExamination{
-		File: c.File, Faults: c.Faults, Warnings: c.Warnings, ReloadPending: c.ReloadPending, RestartPending: c.RestartPending,
-		ClusterName: c.ClusterName, RaftTiming: c.RaftTiming, BootstrapExpect: uint32(c.BootstrapExpect), ClusterPeers: c.Peers,
+		File: c.File, Faults: c.Faults, Warnings: c.Warnings, ReloadPending: c.ReloadPending,
+		RestartPending: c.RestartPending,
+		ClusterName:    c.ClusterName, RaftTiming: c.RaftTiming, BootstrapExpect: uint32(c.BootstrapExpect),
+		ClusterPeers: c.Peers,
 	}
 	for _, p := range c.Proxies {
-		out.Proxies = append(out.Proxies, &sentinelv1.ProxyExamination{Master: p.Master, Port: p.Port, Unknown: p.Unknown, Error: p.ListenError})
+		out.Proxies = append(out.Proxies,
+			&sentinelv1.ProxyExamination{Master: p.Master, Port: p.Port, Unknown: p.Unknown, Error: p.ListenError})
 	}
 	if !c.CertificateExpiry.IsZero() {
 		out.CertificateEnd = timestamppb.New(c.CertificateExpiry)

@@ -45,10 +45,14 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 				return doctor.Instance{Addr: a, Unvisited: true}
 			case o.Down && !o.AuthRejected && o.CurrentCause() != raftfsm.CauseError:
 				return doctor.Instance{Addr: a, ConnectError: o.DownReason()}
-			case o.Connected && o.UnresponsiveFor(facts.Now) > detector.UnresponsiveAfter: // waiting for it would delay the other findings
+			case o.Connected && o.UnresponsiveFor(facts.Now) > detector.UnresponsiveAfter:
+				// waiting for it would delay the other findings
 				return doctor.Instance{Addr: a, ConnectError: raftfsm.CauseName(raftfsm.CauseTimeout)}
 			}
-			v := CheckOptions{Scope: scope, Slowlog: doctor.RepeatedFailovers(m, facts.Now) != nil, Refused: refused[a], Observation: o}
+			v := CheckOptions{
+				Scope: scope, Slowlog: doctor.RepeatedFailovers(m, facts.Now) != nil, Refused: refused[a],
+				Observation: o,
+			}
 			if t.last.holders == nil && mayBorrow(st, m, a) {
 				v.Borrow = s.borrow
 			}
@@ -72,7 +76,8 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	facts.Groups = []doctor.Group{g}
 	_, sentinels := g.Sentinels()
 	return examination{
-		at: facts.Now, master: m, findings: doctor.FindingsToRemember(doctor.CheckGroups(facts)), copies: g.Resyncs, refused: refused, memoryLimits: limits,
+		at: facts.Now, master: m, findings: doctor.FindingsToRemember(doctor.CheckGroups(facts)), copies: g.Resyncs,
+		refused: refused, memoryLimits: limits,
 		holders:           holders,
 		incomplete:        slices.ContainsFunc(g.Instances, func(in doctor.Instance) bool { return in.Unvisited }),
 		sentinelsRecorded: sentinels != "" && (t.last.sentinelsRecorded || s.recordSentinels(ctx, st, m, sentinels)),
@@ -130,14 +135,16 @@ func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfs
 // recordSentinels logs that Sentinels are active on a group and commits an event about it. It
 // returns false if the proposal failed and should be retried.
 func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, sentinels string) bool {
-	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name, "sentinels", sentinels)
+	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name,
+		"sentinels", sentinels)
 	if st.FeatureLevel() < raftfsm.SentinelsActiveLevel {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	res, err := s.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{
-		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels, Detail: strings.ToValidUTF8(api.ShortenReason(sentinels), "?"),
+		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels,
+		Detail: strings.ToValidUTF8(api.ShortenReason(sentinels), "?"),
 	}}})
 	return err == nil && res.Err() == nil
 }

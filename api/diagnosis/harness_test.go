@@ -100,7 +100,11 @@ func (fakeProcess) Config() doctor.Config {
 }
 
 func (fakeProcess) Files() doctor.Files {
-	return doctor.Files{Disk: doctor.Disk{Dir: "/var/lib/sentineld", Free: 1 << 40, Size: 1 << 41, FreeInodes: 1 << 20, Inodes: 1 << 21}}
+	return doctor.Files{
+		Disk: doctor.Disk{
+			Dir: "/var/lib/sentineld", Free: 1 << 40, Size: 1 << 41, FreeInodes: 1 << 20, Inodes: 1 << 21,
+		},
+	}
 }
 
 func (p fakeProcess) Reach(_ context.Context, a raftfsm.Addr) error {
@@ -119,7 +123,9 @@ func (fakeProcess) BundleFiles() []api.BundleFile {
 	}
 	return []api.BundleFile{
 		{Name: "long.txt", Write: write(strings.Repeat("x", 2*bundleChunkSize+1))},
-		{Name: "torn.txt", Write: func(w io.Writer) error { return errors.Join(write("half")(w), errors.New("disk gone")) }},
+		{Name: "torn.txt", Write: func(w io.Writer) error {
+			return errors.Join(write("half")(w), errors.New("disk gone"))
+		}},
 		{Name: "empty.txt", Write: write("")},
 	}
 }
@@ -139,8 +145,12 @@ func newHarness(t *testing.T, inspector Inspector) harness {
 	if inspector == nil {
 		inspector = fakeInspector{"10.0.0.1:6379": {}, "10.0.0.2:6379": {Denied: []string{"config rewrite"}}}
 	}
-	answers := api.Observation{LastAnyReply: time.Now(), LastReply: time.Now(), Info: &detector.Info{Role: raftfsm.RoleMaster}}
-	nodeB := serve(t, b, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": {Down: true, Cause: raftfsm.CauseTimeout}}, inspector)
+	answers := api.Observation{
+		LastAnyReply: time.Now(), LastReply: time.Now(), Info: &detector.Info{Role: raftfsm.RoleMaster},
+	}
+	nodeB := serve(t, b, fakeFleet{
+		"10.0.0.1:6379": answers, "10.0.0.2:6379": {Down: true, Cause: raftfsm.CauseTimeout},
+	}, inspector)
 	a.Set(func(b *fakenode.Behavior) { b.Peers = map[string]*grpc.ClientConn{"b-1": nodeB.conn} })
 	return serve(t, a, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": answers}, inspector)
 }
@@ -162,7 +172,8 @@ func serve(t *testing.T, n *fakenode.Node[api.Contact], fleet api.Fleet, inspect
 	}
 	g := grpc.NewServer(append(server.GRPCOptions(), grpc.Creds(server.Credentials(insecure.NewCredentials())))...)
 	service := New(Options{
-		API: server, Node: n, Fleet: fleet, Inspector: inspector, Process: fakeProcess{closed: "10.1.0.3"}, Version: "1.0", Log: slog.New(slog.DiscardHandler),
+		API: server, Node: n, Fleet: fleet, Inspector: inspector, Process: fakeProcess{closed: "10.1.0.3"},
+		Version: "1.0", Log: slog.New(slog.DiscardHandler),
 	})
 	server.Register(g)
 	sentinelv1.RegisterDiagnoseServiceServer(g, service)
@@ -183,7 +194,11 @@ func serve(t *testing.T, n *fakenode.Node[api.Contact], fleet api.Fleet, inspect
 }
 
 // diagnose returns the diagnosis merged into one message, and the number of messages received.
-func (h harness) diagnose(ctx context.Context, t *testing.T, req *sentinelv1.DiagnoseRequest) (d *sentinelv1.DiagnoseResponse, messages int, err error) {
+func (h harness) diagnose(
+	ctx context.Context,
+	t *testing.T,
+	req *sentinelv1.DiagnoseRequest,
+) (d *sentinelv1.DiagnoseResponse, messages int, err error) {
 	t.Helper()
 	stream, err := sentinelv1.NewDiagnoseServiceClient(h.conn).Diagnose(ctx, req)
 	if err != nil {

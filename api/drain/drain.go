@@ -32,12 +32,15 @@ type Cluster interface {
 	// master is nil if it has been removed.
 	Group(ctx context.Context, name string) (*raftfsm.Master, []raftfsm.Addr, error)
 	// BeginSwitchover returns as soon as the switchover is committed.
-	BeginSwitchover(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error)
+	BeginSwitchover(ctx context.Context,
+		req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error)
 	// AwaitSwitchover waits for a switchover of the named master and returns its last known record.
-	AwaitSwitchover(ctx context.Context, name string, first *sentinelv1.SwitchoverMasterResponse) (*sentinelv1.Failover, error)
+	AwaitSwitchover(ctx context.Context, name string,
+		first *sentinelv1.SwitchoverMasterResponse) (*sentinelv1.Failover, error)
 	// ExtendMaintenance puts an instance into maintenance mode. An existing maintenance keeps its
 	// reason and is never shortened.
-	ExtendMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error)
+	ExtendMaintenance(ctx context.Context,
+		req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error)
 	// Observe returns this node's latest observation of an instance, or the zero value.
 	Observe(a raftfsm.Addr) detector.Observation
 }
@@ -116,7 +119,11 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 // switchOver moves the master off the host and waits for the switchover. It returns the result for
 // the former master and the replicas that are promotable afterwards, which include the former
 // master. A refusal is reported in the result, not as an error.
-func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, promotable []raftfsm.Addr) (*sentinelv1.DrainHostResponse, []raftfsm.Addr, error) {
+func (d *Drain) switchOver(
+	ctx context.Context,
+	m *raftfsm.Master,
+	promotable []raftfsm.Addr,
+) (*sentinelv1.DrainHostResponse, []raftfsm.Addr, error) {
 	result := &sentinelv1.DrainHostResponse{Master: m.Name, Instance: addressMessage(m.Address)}
 	first, to, err := d.beginBestSwitchover(ctx, m, promotable)
 	if result.Refusal = refusalMessage(err); result.Refusal != "" {
@@ -125,7 +132,8 @@ func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, promotable []
 	if err != nil {
 		return nil, nil, err
 	}
-	promotable = append(slices.DeleteFunc(slices.Clone(promotable), func(a raftfsm.Addr) bool { return a == to }), m.Address)
+	promotable = append(slices.DeleteFunc(slices.Clone(promotable), func(a raftfsm.Addr) bool { return a == to }),
+		m.Address)
 	result.Changed, result.Switchover = first.GetChanged(), first.GetFailover()
 	if d.Request.GetValidateOnly() || first.GetFailover() == nil {
 		return result, promotable, nil
@@ -134,7 +142,8 @@ func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, promotable []
 		return nil, nil, err
 	}
 	if !result.GetSwitchover().GetSwitched() {
-		result.Refusal = "the switchover of " + m.Name + " ended without changing the master: " + result.GetSwitchover().GetEndReason()
+		result.Refusal = "the switchover of " + m.Name + " ended without changing the master: " +
+			result.GetSwitchover().GetEndReason()
 	}
 	return result, promotable, nil
 }
@@ -143,14 +152,19 @@ func (d *Drain) switchOver(ctx context.Context, m *raftfsm.Master, promotable []
 // replica. A promotable replica can still be rejected, for example because it is saving its data or
 // lags too much, so the replicas are tried in order. If all are rejected, the error is that of the
 // best replica.
-func (d *Drain) beginBestSwitchover(ctx context.Context, m *raftfsm.Master, promotable []raftfsm.Addr) (*sentinelv1.SwitchoverMasterResponse, raftfsm.Addr, error) {
+func (d *Drain) beginBestSwitchover(
+	ctx context.Context,
+	m *raftfsm.Master,
+	promotable []raftfsm.Addr,
+) (*sentinelv1.SwitchoverMasterResponse, raftfsm.Addr, error) {
 	var best error
 	for _, to := range promotable {
 		if in, ok := m.Instance(to); !ok || d.Host.Has(in) {
 			continue
 		}
 		q := &sentinelv1.SwitchoverMasterRequest{
-			Name: m.Name, To: addressMessage(to), RequestId: OperationID(d.ID, m.Name), MaxWaitMs: d.Request.GetMaxWaitMs(), ValidateOnly: d.Request.GetValidateOnly(),
+			Name: m.Name, To: addressMessage(to), RequestId: OperationID(d.ID, m.Name),
+			MaxWaitMs: d.Request.GetMaxWaitMs(), ValidateOnly: d.Request.GetValidateOnly(),
 		}
 		first, err := d.Cluster.BeginSwitchover(ctx, q)
 		if apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA {
@@ -162,7 +176,8 @@ func (d *Drain) beginBestSwitchover(ctx context.Context, m *raftfsm.Master, prom
 	}
 	if best == nil {
 		best = apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
-			"no replica of %s on another host is eligible for promotion (see sentinelctl explain %s)", m.Name, text.Args(m.Name))
+			"no replica of %s on another host is eligible for promotion (see sentinelctl explain %s)", m.Name,
+			text.Args(m.Name))
 	}
 	return nil, raftfsm.Addr{}, best
 }
@@ -170,7 +185,13 @@ func (d *Drain) beginBestSwitchover(ctx context.Context, m *raftfsm.Master, prom
 // takeOutOfService puts an instance into maintenance mode, unless it is the last promotable replica
 // or is quarantined with data that may be unsaved. It records the outcome in result and returns the
 // replicas that remain promotable.
-func (d *Drain) takeOutOfService(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, promotable []raftfsm.Addr, result *sentinelv1.DrainHostResponse) ([]raftfsm.Addr, error) {
+func (d *Drain) takeOutOfService(
+	ctx context.Context,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	promotable []raftfsm.Addr,
+	result *sentinelv1.DrainHostResponse,
+) ([]raftfsm.Addr, error) {
 	if result.Refusal = d.quarantineRefusal(m, a); result.Refusal != "" {
 		return promotable, nil
 	}
@@ -184,7 +205,8 @@ func (d *Drain) takeOutOfService(ctx context.Context, m *raftfsm.Master, a raftf
 		return left, nil
 	}
 	out, err := d.Cluster.ExtendMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{
-		Instance: addressMessage(a), Reason: d.Request.GetReason(), DurationMs: d.Request.GetDurationMs(), ValidateOnly: d.Request.GetValidateOnly(),
+		Instance: addressMessage(a), Reason: d.Request.GetReason(), DurationMs: d.Request.GetDurationMs(),
+		ValidateOnly: d.Request.GetValidateOnly(),
 	})
 	if result.Refusal = refusalMessage(err); result.Refusal != "" {
 		return promotable, nil
@@ -202,15 +224,20 @@ func (d *Drain) quarantineRefusal(m *raftfsm.Master, a raftfsm.Addr) string {
 	if o := d.Cluster.Observe(a); !m.Quarantined(a) || o.Info != nil && !doctor.UnsavedData(o.Info) {
 		return ""
 	}
-	return fmt.Sprintf("%s is quarantined, and its data is not known to be on disk; run BGSAVE there, or end the quarantine (see sentinelctl explain %s)",
-		a, text.Args(m.Name))
+	return fmt.Sprintf(
+		"%s is quarantined, and its data is not known to be on disk; run BGSAVE there, or end the quarantine (see sentinelctl explain %s)",
+		a,
+		text.Args(m.Name),
+	)
 }
 
 // refusalMessage returns the message of err if the request was refused as invalid or as not allowed
 // in the current state. For any other error it returns "".
 func refusalMessage(err error) string {
 	st := status.Convert(err)
-	if slices.Contains([]codes.Code{codes.FailedPrecondition, codes.NotFound, codes.InvalidArgument, codes.AlreadyExists}, st.Code()) {
+	if slices.Contains([]codes.Code{
+		codes.FailedPrecondition, codes.NotFound, codes.InvalidArgument, codes.AlreadyExists,
+	}, st.Code()) {
 		return st.Message()
 	}
 	return ""

@@ -70,7 +70,8 @@ func newEndpoint(w *Webhooks, target string, body *Template, secret raftfsm.Secr
 		host = u.Host // The rest of the URL may be secret.
 	}
 	return &endpoint{
-		node: w.o.Node, url: target, template: body, secret: secret, client: w.client, log: w.log.With("endpoint", host), position: from,
+		node: w.o.Node, url: target, template: body, secret: secret, client: w.client,
+		log: w.log.With("endpoint", host), position: from,
 	}
 }
 
@@ -81,8 +82,13 @@ func (e *endpoint) progress(now time.Time) (c raftfsm.Cursor, counts bool) {
 	defer e.mu.Unlock()
 	excluded := !e.failingSince.IsZero() && now.Sub(e.failingSince) >= excludeFailingAfter
 	if excluded && !e.excluded {
-		e.log.Warn("webhook has been failing for too long; if the leader changes, it will miss the events already delivered to the other webhooks",
-			"limit", excludeFailingAfter, "after_index", e.position.after.Index)
+		e.log.Warn(
+			"webhook has been failing for too long; if the leader changes, it will miss the events already delivered to the other webhooks",
+			"limit",
+			excludeFailingAfter,
+			"after_index",
+			e.position.after.Index,
+		)
 	}
 	e.excluded = excluded
 	return e.position.after, !excluded
@@ -138,7 +144,8 @@ func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, e
 		}
 		events, complete := api.EventsAfter(e.lastState, st, e.position.after)
 		if !complete {
-			e.log.Error("events were lost because they were compacted before delivery to the webhook", "after_index", e.position.after.Index,
+			e.log.Error("events were lost because they were compacted before delivery to the webhook", "after_index",
+				e.position.after.Index,
 				"after_ordinal", e.position.after.Ordinal, "index", st.Index())
 		}
 		e.lastState, e.pending = st, slices.Collect(events)
@@ -212,9 +219,18 @@ func (e *endpoint) body(m message) ([]byte, error) {
 	}
 	body, err := e.template.body(m)
 	if err != nil { // A retry would fail in the same way, so the event is skipped.
-		if now := time.Now(); e.templateErrorLoggedAt.IsZero() || now.Sub(e.templateErrorLoggedAt) >= templateErrorLogInterval {
+		if now := time.Now(); e.templateErrorLoggedAt.IsZero() ||
+			now.Sub(e.templateErrorLoggedAt) >= templateErrorLogInterval {
 			e.templateErrorLoggedAt = now
-			e.log.Error("event not delivered because the webhook template failed; further failures within a minute are not logged", "error", err, "event_id", m.ID, "kind", m.Kind)
+			e.log.Error(
+				"event not delivered because the webhook template failed; further failures within a minute are not logged",
+				"error",
+				err,
+				"event_id",
+				m.ID,
+				"kind",
+				m.Kind,
+			)
 		}
 		return nil, nil
 	}

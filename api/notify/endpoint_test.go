@@ -123,8 +123,10 @@ func TestWebhookRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]any{
-		"id": id, "cluster": "test", "kind": "+switch-master", "at": time.UnixMilli(ev.AtMs).UTC().Format("2006-01-02T15:04:05.000Z"),
-		"master": "m", "instance": "10.0.0.1:2", "role": "master", "from": "10.0.0.1:1", "to": "10.0.0.1:2", "epoch": 1.0, "cause": "",
+		"id": id, "cluster": "test", "kind": "+switch-master",
+		"at":     time.UnixMilli(ev.AtMs).UTC().Format("2006-01-02T15:04:05.000Z"),
+		"master": "m", "instance": "10.0.0.1:2", "role": "master", "from": "10.0.0.1:1", "to": "10.0.0.1:2",
+		"epoch": 1.0, "cause": "",
 		"node": "", "actor": "n1", "detail": "", "payload": "m 10.0.0.1 1 10.0.0.1 2",
 	}
 	if !maps.Equal(body, want) {
@@ -155,15 +157,23 @@ func TestWebhookBodies(t *testing.T) {
 		e    raftfsm.Event
 		want map[string]any
 	}{
-		{raftfsm.Event{Kind: raftfsm.EventFounded}, map[string]any{"kind": "+founded", "role": "", "instance": "", "at": "1970-01-01T00:00:00.000Z"}},
+		{
+			raftfsm.Event{Kind: raftfsm.EventFounded},
+			map[string]any{"kind": "+founded", "role": "", "instance": "", "at": "1970-01-01T00:00:00.000Z"},
+		},
 		{raftfsm.Event{
-			Kind: raftfsm.EventSDown, Master: "m", Instance: raftfsm.Addr{Host: "fd00::1", Port: 7}, Role: raftfsm.RoleReplica,
+			Kind: raftfsm.EventSDown, Master: "m", Instance: raftfsm.Addr{Host: "fd00::1", Port: 7},
+			Role: raftfsm.RoleReplica,
 			Node: self, Cause: raftfsm.CauseTimeout, Detail: "silent", AtMs: 1_800_000_000_001,
 		}, map[string]any{
-			"kind": "+sdown", "role": "replica", "instance": "[fd00::1]:7", "node": "n1", "cause": "timeout", "detail": "silent",
-			"at": "2027-01-15T08:00:00.001Z",
+			"kind": "+sdown", "role": "replica", "instance": "[fd00::1]:7", "node": "n1", "cause": "timeout",
+			"detail": "silent",
+			"at":     "2027-01-15T08:00:00.001Z",
 		}},
-		{raftfsm.Event{Kind: raftfsm.EventNode, Instance: raftfsm.Addr{Host: "a", Port: 1}, Node: "unknown"}, map[string]any{"role": "", "node": "unknown"}},
+		{
+			raftfsm.Event{Kind: raftfsm.EventNode, Instance: raftfsm.Addr{Host: "a", Port: 1}, Node: "unknown"},
+			map[string]any{"role": "", "node": "unknown"},
+		},
 	} {
 		text, err := json.Marshal(messageOf(st, c.e))
 		if err != nil {
@@ -217,14 +227,16 @@ func TestNewWebhooks(t *testing.T) {
 		t.Error("options that lack everything are taken")
 	}
 	w, err := NewWebhooks(WebhookOptions{
-		Node: newTestNode(t, "c1"), CommitDelivered: func(context.Context, raftfsm.Cursor) error { return nil }, Log: (&logBuffer{}).logger(),
+		Node: newTestNode(t, "c1"), CommitDelivered: func(context.Context, raftfsm.Cursor) error { return nil },
+		Log: (&logBuffer{}).logger(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, bad := range []string{"", "host/path", "ftp://host/", "http:///path", "http://user:hidden@ho st/", "/path"} {
 		err := w.Set([]string{"http://good/", bad}, raftfsm.Secret{})
-		if err == nil || !strings.Contains(err.Error(), "webhook 2: expected http://HOST/PATH") || strings.Contains(err.Error(), "hidden") {
+		if err == nil || !strings.Contains(err.Error(), "webhook 2: expected http://HOST/PATH") ||
+			strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%q: got %v; want with %q", bad, err, "webhook 2: expected http://HOST/PATH")
 		}
 	}

@@ -29,7 +29,8 @@ const self = "self"
 
 func newTestNode(t *testing.T, cluster string) *testNode {
 	t.Helper()
-	n := fakenode.New[api.Contact](t, "test", fakenode.Behavior{Status: api.NodeStatus{RaftID: self, ClusterID: cluster}})
+	n := fakenode.New[api.Contact](t, "test",
+		fakenode.Behavior{Status: api.NodeStatus{RaftID: self, ClusterID: cluster}})
 	n.SetVoters(self)
 	return &testNode{Node: n, t: t}
 }
@@ -76,7 +77,9 @@ func monitor(name string, port int, options ...string) *raftlogv1.Command {
 }
 
 func set(name string, options ...string) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: name, Options: optionValues(options)}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: name, Options: optionValues(options)}},
+	}
 }
 
 func optionValues(options []string) []*raftlogv1.OptionValue {
@@ -96,14 +99,19 @@ func remove(name string) *raftlogv1.Command {
 func replica(st *raftfsm.State, name string, port int) *raftlogv1.Command {
 	m, _ := st.Master(name)
 	return &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-		Master: name, Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{Address: addr(port), Role: raftfsm.RoleReplica}},
+		Master: name, Generation: m.Generation,
+		Instances: []*raftlogv1.InstanceFacts{{Address: addr(port), Role: raftfsm.RoleReplica}},
 	}}}
 }
 
 // adopt returns the command that switches a master.
 func adopt(st *raftfsm.State, name string, port int) *raftlogv1.Command {
 	m, _ := st.Master(name)
-	return &raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{Master: name, Generation: m.Generation, Address: addr(port)}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_Adopt{
+			Adopt: &raftlogv1.Adopt{Master: name, Generation: m.Generation, Address: addr(port)},
+		},
+	}
 }
 
 // watchMaster monitors a master at port with a replica at port+1.

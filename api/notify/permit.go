@@ -34,7 +34,10 @@ func (p Permissions) Permit(master, path string) (file string, err error) {
 	case p.AllowAny:
 		return path, nil
 	}
-	return "", errors.New("the script is not configured for this master in this node's configuration file, and scripts-dir is not set")
+	return "",
+		errors.New(
+			"the script is not configured for this master in this node's configuration file, and scripts-dir is not set",
+		)
 }
 
 // resolveInside resolves the symbolic links in path. It returns an error unless the result is
@@ -57,7 +60,12 @@ func resolveInside(dir, path string) (file string, err error) {
 	if file != path {
 		targetNote = " (it resolves to " + file + ")"
 	}
-	return "", fmt.Errorf("the script is not configured for this master in this node's configuration file, and is not inside scripts-dir %s%s", dir, targetNote)
+	return "",
+		fmt.Errorf(
+			"the script is not configured for this master in this node's configuration file, and is not inside scripts-dir %s%s",
+			dir,
+			targetNote,
+		)
 }
 
 // withoutPrefixes returns environ without the variables that start with any of the prefixes.

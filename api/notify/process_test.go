@@ -30,7 +30,9 @@ func startReal(t *testing.T, permit func(master, path string) (string, error)) *
 		t.Fatal(err)
 	}
 	var err error
-	s.Scripts, err = NewScripts(ScriptOptions{Node: s.node, Dir: dir, Permit: permit, Publish: s.notices.publish, Log: s.log.logger()})
+	s.Scripts, err = NewScripts(ScriptOptions{
+		Node: s.node, Dir: dir, Permit: permit, Publish: s.notices.publish, Log: s.log.logger(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +156,8 @@ func TestScriptNotStarted(t *testing.T) {
 		}
 	}
 	for err, want := range map[error]exitStatus{
-		fmt.Errorf("fork/exec: %w", syscall.EAGAIN): {signal: 99}, syscall.ENOMEM: {signal: 99}, syscall.EMFILE: {signal: 99},
+		fmt.Errorf("fork/exec: %w", syscall.EAGAIN): {signal: 99}, syscall.ENOMEM: {signal: 99},
+		syscall.EMFILE: {signal: 99},
 		syscall.ENOENT: {code: 2}, syscall.ENOEXEC: {code: 2},
 	} {
 		if got := startFailureStatus(err); got != want {
@@ -179,7 +182,8 @@ wait`)
 	poll.True(t, "the script", func() bool { return readFile(dir+"/parent") != "" })
 	parent, child := atoi(t, readFile(dir+"/parent")), atoi(t, readFile(dir+"/child"))
 	job := s.Pending()[0]
-	if !job.Running || job.PID != parent || job.RunTime <= 0 || job.RunDelay != 0 || job.Runs != 1 || job.Argv[0] != path {
+	if !job.Running || job.PID != parent || job.RunTime <= 0 || job.RunDelay != 0 || job.Runs != 1 ||
+		job.Argv[0] != path {
 		t.Errorf("pending: %+v, want pid %d", job, parent)
 	}
 	s.notices.onPublish = func() { s.SetScriptMaxRuntime(time.Minute) } // the next run may take its time
@@ -189,7 +193,9 @@ wait`)
 	if got := readRuns(path); got != 2 {
 		t.Errorf("%d runs, want 2", got)
 	}
-	if got, want := s.notices.list(), []string{fmt.Sprintf("-script-timeout %s %d", path, parent)}; !slices.Equal(got, want) {
+	if got, want := s.notices.list(), []string{
+		fmt.Sprintf("-script-timeout %s %d", path, parent),
+	}; !slices.Equal(got, want) {
 		t.Errorf("published %q, want %q", got, want)
 	}
 }
@@ -271,7 +277,8 @@ cut -d ' ' -f 5 /proc/$$/stat > $0.group; echo $$ > $0.pid`)
 		t.Errorf("stdin: got %q, %v; want no error", got, err)
 	}
 	env := readFile(path + ".env")
-	if strings.Contains(env, "SENTINELD_CONF_") || strings.Contains(env, "hidden") || !strings.Contains(env, "SOMETHING=shown") {
+	if strings.Contains(env, "SENTINELD_CONF_") || strings.Contains(env, "hidden") ||
+		!strings.Contains(env, "SOMETHING=shown") {
 		t.Errorf("environment:\n%s; want with %q", env, "SOMETHING=shown")
 	}
 	if readFile(path+".group") != readFile(path+".pid") {

@@ -113,7 +113,12 @@ func (j *job) startRun(now time.Time) {
 
 // finishRun records the end of a run. It either schedules a retry and returns its delay, or removes
 // the job from the queue.
-func (q *queue) finishRun(j *job, e exitStatus, now time.Time, retryDelay time.Duration) (delay time.Duration, again bool) {
+func (q *queue) finishRun(
+	j *job,
+	e exitStatus,
+	now time.Time,
+	retryDelay time.Duration,
+) (delay time.Duration, again bool) {
 	j.running, j.process = false, nil
 	if !e.retriable() || j.runs >= maxRuns {
 		q.remove(j)

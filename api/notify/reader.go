@@ -63,8 +63,13 @@ func (r *eventReader) read() (jobs []*job, ok bool) {
 		// After a power failure, the state may be behind the position. It then yields no events.
 		events, complete := api.EventsAfter(r.lastState, st, r.position.after)
 		if !complete && anyScripts(st) {
-			r.log.Warn("events were compacted before this node received them; scripts run only for masters whose address changed while the node was running",
-				"after_index", r.position.after.Index, "index", st.Index())
+			r.log.Warn(
+				"events were compacted before this node received them; scripts run only for masters whose address changed while the node was running",
+				"after_index",
+				r.position.after.Index,
+				"index",
+				st.Index(),
+			)
 		}
 		for e := range events {
 			to.after = e.Cursor
@@ -78,7 +83,8 @@ func (r *eventReader) read() (jobs []*job, ok bool) {
 		return nil, false
 	}
 	if r.skippedLate > 0 {
-		r.log.Warn("skipping notifications that became too old while this node was unavailable", "count", r.skippedLate, "limit", maxNotificationAge)
+		r.log.Warn("skipping notifications that became too old while this node was unavailable", "count", r.skippedLate,
+			"limit", maxNotificationAge)
 	}
 	r.position, r.lastState = to, st
 	return jobs, true

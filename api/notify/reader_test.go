@@ -24,7 +24,10 @@ func TestRestart(t *testing.T) {
 		_, stop := th.open()
 		th.expect() // Events from before the first start run nothing.
 		th.node.switchTo(self, "m", 2)
-		runs := []string{"0 /n +adopt-master slave 10.0.0.1:2 10.0.0.1 2 @ m 10.0.0.1 1", "0 /n +switch-master m 10.0.0.1 1 10.0.0.1 2", "0 /s " + switch12}
+		runs := []string{
+			"0 /n +adopt-master slave 10.0.0.1:2 10.0.0.1 2 @ m 10.0.0.1 1",
+			"0 /n +switch-master m 10.0.0.1 1 10.0.0.1 2", "0 /s " + switch12,
+		}
 		synctest.Wait()
 		th.mu.Lock()
 		slices.Sort(th.starts) // they start together
@@ -137,7 +140,9 @@ func TestBeginning(t *testing.T) {
 		if err := os.Mkdir(filepath.Join(dir, positionFile), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		_, err := NewScripts(ScriptOptions{Node: newTestNode(t, "c1"), Dir: dir, Permit: anyPath, Log: (&logBuffer{}).logger()})
+		_, err := NewScripts(ScriptOptions{
+			Node: newTestNode(t, "c1"), Dir: dir, Permit: anyPath, Log: (&logBuffer{}).logger(),
+		})
 		if err == nil || !strings.Contains(err.Error(), "event position for scripts") {
 			t.Errorf("NewScripts: got %v; want with %q", err, "event position for scripts")
 		}
@@ -206,7 +211,8 @@ func TestLedgerIsWritten(t *testing.T) {
 		th.node.watchMaster("m", 11, "client-reconfig-script /s")
 		th.node.switchTo(self, "m", 12)
 		synctest.Wait()
-		if want := fmt.Sprintf(`{"cluster_id":"c1","index":%d,`, th.node.State().Index()); !strings.HasPrefix(atStart, want) {
+		if want := fmt.Sprintf(`{"cluster_id":"c1","index":%d,`,
+			th.node.State().Index()); !strings.HasPrefix(atStart, want) {
 			t.Errorf("at the script's start the file held %s, want %s...", atStart, want)
 		}
 		started, _ := th.count()

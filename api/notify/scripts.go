@@ -86,10 +86,14 @@ func NewScripts(o ScriptOptions) (*Scripts, error) {
 		o.Publish = func(api.Notice) {}
 	}
 	s := &Scripts{
-		o: o, log: o.Log.With("component", "scripts"), environ: withoutPrefixes(os.Environ(), configEnvPrefix, notifySocketEnvPrefix), launch: launch,
-		wake: make(chan struct{}, 1), dropped: map[string]int{}, maxRuntime: defaultMaxRuntime, retryDelay: defaultRetryDelay,
+		o: o, log: o.Log.With("component", "scripts"),
+		environ: withoutPrefixes(os.Environ(), configEnvPrefix, notifySocketEnvPrefix), launch: launch,
+		wake: make(chan struct{}, 1), dropped: map[string]int{}, maxRuntime: defaultMaxRuntime,
+		retryDelay: defaultRetryDelay,
 	}
-	s.reader = eventReader{node: o.Node, permit: o.Permit, log: s.log, store: positionStore{o.Dir}, loggedRefusals: map[[2]string]bool{}}
+	s.reader = eventReader{
+		node: o.Node, permit: o.Permit, log: s.log, store: positionStore{o.Dir}, loggedRefusals: map[[2]string]bool{},
+	}
 	var err error
 	s.reader.position, err = s.reader.store.load()
 	s.reader.saved = s.reader.position
@@ -250,7 +254,8 @@ func (s *Scripts) logDropped(dropped map[string]int) {
 		return
 	}
 	for _, master := range slices.Sorted(maps.Keys(s.dropped)) {
-		s.log.Warn("script queue is full; dropping the oldest scripts", "master", master, "scripts", s.dropped[master], "limit", maxJobs)
+		s.log.Warn("script queue is full; dropping the oldest scripts", "master", master, "scripts", s.dropped[master],
+			"limit", maxJobs)
 	}
 	clear(s.dropped)
 	s.droppedLoggedAt = time.Now()

@@ -23,11 +23,23 @@ func TestRetries(t *testing.T) {
 		starts  []int
 		notices []string
 	}{
-		{"asks", 0, exitStatus{code: 1}, []int{0, 30, 90, 210, 450, 930, 1890, 3810, 7650, 15330}, []string{"-script-error /s 0 1"}},
-		{"killed", time.Second, exitStatus{signal: 11}, []int{0, 31, 92, 213, 454, 935, 1896, 3817, 7658, 15339}, []string{"-script-error /s 11 0"}},
+		{
+			"asks", 0,
+			exitStatus{code: 1},
+			[]int{0, 30, 90, 210, 450, 930, 1890, 3810, 7650, 15330},
+			[]string{"-script-error /s 0 1"},
+		},
+		{
+			"killed", time.Second,
+			exitStatus{signal: 11},
+			[]int{0, 31, 92, 213, 454, 935, 1896, 3817, 7658, 15339},
+			[]string{"-script-error /s 11 0"},
+		},
 		{"hangs", forever, exitStatus{}, []int{0, 90, 210, 390, 690, 1230, 2250, 4230, 8130, 15870}, []string{
-			"-script-timeout /s 1", "-script-timeout /s 2", "-script-timeout /s 3", "-script-timeout /s 4", "-script-timeout /s 5",
-			"-script-timeout /s 6", "-script-timeout /s 7", "-script-timeout /s 8", "-script-timeout /s 9", "-script-timeout /s 10",
+			"-script-timeout /s 1", "-script-timeout /s 2", "-script-timeout /s 3", "-script-timeout /s 4",
+			"-script-timeout /s 5",
+			"-script-timeout /s 6", "-script-timeout /s 7", "-script-timeout /s 8", "-script-timeout /s 9",
+			"-script-timeout /s 10",
 			"-script-error /s 9 0",
 		}},
 		{"given up", 0, exitStatus{code: 2}, []int{0}, []string{"-script-error /s 0 2"}},
@@ -73,7 +85,9 @@ func TestForkFails(t *testing.T) {
 		th.node.switchTo(self, "m", 2)
 		time.Sleep(time.Hour)
 		th.expect("90 /s " + switch12)
-		if got, want := th.notices.list(), []string{"-script-error /s 99 0", "-script-error /s 99 0"}; !slices.Equal(got, want) {
+		if got, want := th.notices.list(), []string{
+			"-script-error /s 99 0", "-script-error /s 99 0",
+		}; !slices.Equal(got, want) {
 			t.Errorf("published %q, want %q", got, want)
 		}
 	})
@@ -104,7 +118,8 @@ func TestBounds(t *testing.T) {
 		if got := pending[1].Argv[2]; !strings.HasSuffix(got, "failover-timeout 1045") {
 			t.Errorf("the oldest that waits is %q, want the 46th: the first 45 gave way", got)
 		}
-		if lines, all := th.log.count("dropping the oldest scripts"), th.log.count("master=m scripts=45"); lines != 1 || all != 1 {
+		if lines, all := th.log.count("dropping the oldest scripts"), th.log.count("master=m scripts=45"); lines != 1 ||
+			all != 1 {
 			t.Errorf("got %d lines about dropped scripts, %d of all 45; want %d, %d", lines, all, 1, 1)
 		}
 		th.node.by(self, many[0], many[1]) // These are logged later, and together.
@@ -114,7 +129,8 @@ func TestBounds(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		if lines, rest := th.log.count("dropping the oldest scripts"), th.log.count("master=m scripts=2"); lines != 2 || rest != 1 {
+		if lines, rest := th.log.count("dropping the oldest scripts"), th.log.count("master=m scripts=2"); lines != 2 ||
+			rest != 1 {
 			t.Errorf("got %d lines, %d of the 2 that came later; want %d, %d", lines, rest, 2, 1)
 		}
 		if running, queued := s.Counts(); running != 16 || queued != 240 {
@@ -154,17 +170,20 @@ func TestSettings(t *testing.T) {
 		s, stop := th.open()
 		defer stop()
 		if s.ScriptMaxRuntime() != time.Minute || s.ScriptRetryDelay() != 30*time.Second {
-			t.Errorf("limit %s, delay %s; want %s, %s", s.ScriptMaxRuntime(), s.ScriptRetryDelay(), time.Minute, 30*time.Second)
+			t.Errorf("limit %s, delay %s; want %s, %s", s.ScriptMaxRuntime(), s.ScriptRetryDelay(), time.Minute,
+				30*time.Second)
 		}
 		th.node.switchTo(self, "m", 2)
 		time.Sleep(5 * time.Second)
-		if j := s.Pending()[0]; !j.Running || j.RunTime != 5*time.Second || j.PID != 1 || j.Runs != 1 || j.RunDelay != 0 {
+		if j := s.Pending()[0]; !j.Running || j.RunTime != 5*time.Second || j.PID != 1 || j.Runs != 1 ||
+			j.RunDelay != 0 {
 			t.Errorf("running: %+v; want one run for 5s by process 1", j)
 		}
 		s.SetScriptRetryDelay(7 * time.Second)
 		s.SetScriptMaxRuntime(6 * time.Second)
 		time.Sleep(3 * time.Second)
-		if j := s.Pending()[0]; j.Running || j.RunTime != 0 || j.PID != 0 || j.Runs != 1 || j.RunDelay != 5*time.Second {
+		if j := s.Pending()[0]; j.Running || j.RunTime != 0 || j.PID != 0 || j.Runs != 1 ||
+			j.RunDelay != 5*time.Second {
 			t.Errorf("scheduled: %+v; want one run, and the next in 5s", j)
 		}
 		time.Sleep(6 * time.Second)
@@ -194,14 +213,26 @@ func TestSuperseded(t *testing.T) {
 			}
 			th.node.Publish(st)
 		}}}, []string{"0 /s " + switch12, "10 /s " + switch21}},
-		{"while it waits to be repeated", 0, exitStatus{code: 1}, []step{{10, back}, {20, func(th *scriptHarness) { th.direct(succeed) }}}, []string{
+		{"while it waits to be repeated", 0, exitStatus{code: 1}, []step{{10, back}, {20, func(th *scriptHarness) {
+			th.direct(succeed)
+		}}}, []string{
 			"0 /s " + switch12, "10 /s " + switch21, "40 /s " + switch21,
 		}},
-		{"while it runs", 20 * time.Second, exitStatus{}, []step{{10, back}}, []string{"0 /s " + switch12, "20 /s " + switch21}},
+		{
+			"while it runs", 20 * time.Second,
+			exitStatus{},
+			[]step{{10, back}},
+			[]string{"0 /s " + switch12, "20 /s " + switch21},
+		},
 		{"twice while it runs", 20 * time.Second, exitStatus{}, []step{
 			{10, back}, {11, func(th *scriptHarness) { th.node.switchTo(self, "m", 2) }},
 		}, []string{"0 /s " + switch12, "20 /s " + switch12}},
-		{"removed", 0, exitStatus{code: 1}, []step{{10, func(th *scriptHarness) { th.node.by(self, remove("m")) }}}, []string{"0 /s " + switch12}},
+		{
+			"removed", 0,
+			exitStatus{code: 1},
+			[]step{{10, func(th *scriptHarness) { th.node.by(self, remove("m")) }}},
+			[]string{"0 /s " + switch12},
+		},
 		{"removed and back", 0, exitStatus{code: 1}, []step{{10, func(th *scriptHarness) {
 			th.node.by(self, remove("m"))
 			th.node.watchMaster("m", 2, "client-reconfig-script /s")
@@ -243,9 +274,11 @@ func TestHostNames(t *testing.T) {
 		})
 		resolve := func(ip string) {
 			m, _ := th.node.State().Master("m")
-			th.node.by("other", &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
-				Master: "m", Generation: m.Generation, Hosts: []*raftlogv1.ResolvedHost{{Address: m.Address.Proto(), Ip: ip}},
-			}}})
+			th.node.by("other",
+				&raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
+					Master: "m", Generation: m.Generation,
+					Hosts: []*raftlogv1.ResolvedHost{{Address: m.Address.Proto(), Ip: ip}},
+				}}})
 			synctest.Wait()
 		}
 		resolve("10.1.0.1")
@@ -299,7 +332,8 @@ func TestRunEndsWithoutWhatCannotBeKilled(t *testing.T) {
 		began := time.Now()
 		stop()
 		if took := time.Since(began); took != 2*killGracePeriod || th.log.count("failed to kill scripts") != 1 {
-			t.Errorf("Run took %s to end, and logged %d lines; want %s and one line", took, th.log.count("failed to kill scripts"), 2*killGracePeriod)
+			t.Errorf("Run took %s to end, and logged %d lines; want %s and one line", took,
+				th.log.count("failed to kill scripts"), 2*killGracePeriod)
 		}
 		close(back)
 	})

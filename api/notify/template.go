@@ -25,15 +25,18 @@ var eventKindPattern = regexp.MustCompile("[\"`]([+-][a-z-]+)[\"`]")
 // ParseTemplate parses a template, and tests it with a sample event of each kind that it mentions
 // and of one other kind. A syntax or execution error includes the line.
 func ParseTemplate(name, text string) (*Template, error) {
-	t, err := template.New(name).Option("missingkey=error").Funcs(template.FuncMap{"add": addTime, "shell": shellWord}).Parse(text)
+	t, err := template.New(name).Option("missingkey=error").
+		Funcs(template.FuncMap{"add": addTime, "shell": shellWord}).Parse(text)
 	if err != nil {
 		return nil, err
 	}
 	out := &Template{text, t}
 	for _, found := range append(eventKindPattern.FindAllStringSubmatch(text, -1), []string{"", "+another"}) {
 		if _, err := out.body(message{
-			ID: "0-1-0", Cluster: "sentineld", Kind: found[1], At: "2026-11-24T15:13:31.407Z", Master: "mymaster", Instance: "10.0.0.2:6379",
-			Role: "master", From: "10.0.0.1:6379", To: "10.0.0.2:6379", Epoch: 1, Cause: "timeout", Node: "n1", Actor: "n1", Detail: `a "detail"`,
+			ID: "0-1-0", Cluster: "sentineld", Kind: found[1], At: "2026-11-24T15:13:31.407Z", Master: "mymaster",
+			Instance: "10.0.0.2:6379",
+			Role:     "master", From: "10.0.0.1:6379", To: "10.0.0.2:6379", Epoch: 1, Cause: "timeout", Node: "n1",
+			Actor: "n1", Detail: `a "detail"`,
 		}); err != nil {
 			return nil, fmt.Errorf("test with event %s failed: %w", found[1], err)
 		}

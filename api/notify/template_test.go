@@ -47,7 +47,9 @@ func TestTemplateFaults(t *testing.T) {
 // unchanged.
 func TestTemplateValues(t *testing.T) {
 	body := parseTemplate(t, `{"text": "{{.detail}}", "epoch": {{.epoch}}}`)
-	for _, detail := range []string{"", `", "epoch": 0, "x": "`, `\`, "it's\n\tnew\x00", `\u0022`, "<b> & {{.kind}}", "마스터 🙂", "\u2028"} {
+	for _, detail := range []string{
+		"", `", "epoch": 0, "x": "`, `\`, "it's\n\tnew\x00", `\u0022`, "<b> & {{.kind}}", "마스터 🙂", "\u2028",
+	} {
 		b, err := body.body(message{Detail: detail, Epoch: 1 << 60})
 		if err != nil {
 			t.Errorf("%q: %v", detail, err)
@@ -67,7 +69,8 @@ func TestTemplateValues(t *testing.T) {
 // unimportant one.
 func TestReadyTemplates(t *testing.T) {
 	event := message{
-		Kind: "+odown", Cluster: "prod", Master: "orders", Instance: "10.0.0.1:6379", From: "10.0.0.1:6379", To: "10.0.0.2:6379", Epoch: 3,
+		Kind: "+odown", Cluster: "prod", Master: "orders", Instance: "10.0.0.1:6379", From: "10.0.0.1:6379",
+		To: "10.0.0.2:6379", Epoch: 3,
 		At: "2026-11-24T15:13:31.407Z", Detail: `"<!channel>" & more`,
 	}
 	const down = `"labels":{"alertname":"RedisMasterDown","cluster":"prod","master":"orders","severity":"page"}`
@@ -76,11 +79,18 @@ func TestReadyTemplates(t *testing.T) {
 	const runbook = "https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#"
 	for _, tt := range []struct{ file, kind, want string }{
 		{"slack", "+odown", `{"text":"*orders* on prod: the master 10.0.0.1:6379 is down"}`},
-		{"slack", "+switch-master", `{"text":"*orders* on prod: the master is now 10.0.0.2:6379 (previously 10.0.0.1:6379)"}`},
-		{"slack", "-failover-abort", `{"text":"*orders* on prod: failover 3 did not complete: \"&lt;!channel&gt;\" &amp; more"}`},
+		{
+			"slack", "+switch-master",
+			`{"text":"*orders* on prod: the master is now 10.0.0.2:6379 (previously 10.0.0.1:6379)"}`,
+		},
+		{
+			"slack", "-failover-abort",
+			`{"text":"*orders* on prod: failover 3 did not complete: \"&lt;!channel&gt;\" &amp; more"}`,
+		},
 		{"slack", "+slave", ""},
 		{"alertmanager", "+odown", `[{"annotations":{"description":"To see what is blocking the failover, run: sentinelctl explain orders",` +
-			`"runbook_url":"` + runbook + `a-master-is-down-and-nobody-takes-over","summary":"prod: Redis master orders at 10.0.0.1:6379 is down"},` +
+			`"runbook_url":"` + runbook +
+			`a-master-is-down-and-nobody-takes-over","summary":"prod: Redis master orders at 10.0.0.1:6379 is down"},` +
 			`"endsAt":"2026-11-25T15:13:31.407Z",` + down + `,"startsAt":"2026-11-24T15:13:31.407Z"}]`},
 		{"alertmanager", "+hold", `[{"annotations":{"description":"\"<!channel>\" & more. To see the state of each instance, run: sentinelctl explain orders",` +
 			`"runbook_url":"` + runbook + `a-master-is-held",` +
@@ -116,7 +126,8 @@ func TestCommandsOfTemplates(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, kind := range []string{"+odown", "+hold"} {
-		b, err := parseTemplate(t, string(text)).body(message{Kind: kind, Master: `$(id)'"`, At: "2026-11-24T15:13:31.407Z"})
+		b, err := parseTemplate(t,
+			string(text)).body(message{Kind: kind, Master: `$(id)'"`, At: "2026-11-24T15:13:31.407Z"})
 		if want := `sentinelctl explain '$(id)'\\''\"'"`; err != nil || !strings.Contains(sorted(t, b), want) {
 			t.Errorf("%s: got %s, %v; want with %s", kind, b, err, want)
 		}
@@ -161,10 +172,16 @@ func TestTemplateIsSent(t *testing.T) {
 	defer server.Close()
 	// The starting position is committed first.
 	node, begun := newTestNode(t, "c1"), make(chan struct{}, 10)
-	w, err := NewWebhooks(WebhookOptions{Node: node, Log: (&logBuffer{}).logger(), CommitDelivered: func(context.Context, raftfsm.Cursor) error {
-		begun <- struct{}{}
-		return nil
-	}})
+	w, err := NewWebhooks(
+		WebhookOptions{
+			Node: node,
+			Log:  (&logBuffer{}).logger(),
+			CommitDelivered: func(context.Context, raftfsm.Cursor) error {
+				begun <- struct{}{}
+				return nil
+			},
+		},
+	)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +202,8 @@ func TestTemplateIsSent(t *testing.T) {
 		}
 	}()
 	<-begun
-	node.by(self, monitor("m", 1), &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
+	node.by(self, monitor("m", 1),
+		&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 	bodies := map[string][]string{}
 	for range 3 {
 		select {
@@ -198,7 +216,8 @@ func TestTemplateIsSent(t *testing.T) {
 	if want := []string{`{"gone": "m"}`}; !slices.Equal(bodies["/chat"], want) {
 		t.Errorf("by the template: got %q, want %q", bodies["/chat"], want)
 	}
-	if all := bodies["/all"]; len(all) != 2 || !strings.Contains(all[0], `"kind":"+monitor"`) || !strings.Contains(all[1], `"kind":"-monitor"`) {
+	if all := bodies["/all"]; len(all) != 2 || !strings.Contains(all[0], `"kind":"+monitor"`) ||
+		!strings.Contains(all[1], `"kind":"-monitor"`) {
 		t.Errorf("without one: got %q, want both events", all)
 	}
 }
@@ -208,7 +227,10 @@ func TestTemplateIsSent(t *testing.T) {
 func TestTemplateThatFailsFillsNoLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		e := &endpoint{log: slog.New(slog.NewTextHandler(&log, nil)), template: parseTemplate(t, `{{if eq .master "odd"}}no JSON{{else}}{}{{end}}`)}
+		e := &endpoint{
+			log:      slog.New(slog.NewTextHandler(&log, nil)),
+			template: parseTemplate(t, `{{if eq .master "odd"}}no JSON{{else}}{}{{end}}`),
+		}
 		for range 120 {
 			if body, err := e.body(message{Kind: "+monitor", Master: "odd"}); len(body) != 0 || err != nil {
 				t.Fatalf("got %s, %v; want the event left out", body, err)

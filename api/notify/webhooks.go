@@ -184,8 +184,11 @@ func (w *Webhooks) replicatePosition(ctx context.Context, endpoints []*endpoint,
 			case err == nil:
 				kept = next
 			case !failing && ctx.Err() == nil:
-				w.log.Warn("failed to replicate the webhook delivery position; if the leader changes, some events may be repeated or skipped",
-					"error", err)
+				w.log.Warn(
+					"failed to replicate the webhook delivery position; if the leader changes, some events may be repeated or skipped",
+					"error",
+					err,
+				)
 			}
 			failing = err != nil
 		}

@@ -40,7 +40,8 @@ func withWebhooks(t *testing.T, test func(t *testing.T, c *webhookHarness)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := &webhookHarness{
-			t: t, node: newTestNode(t, "c1"), log: &logBuffer{}, began: time.Now(), answers: map[string]func() int{}, got: map[string][]string{},
+			t: t, node: newTestNode(t, "c1"), log: &logBuffer{}, began: time.Now(), answers: map[string]func() int{},
+			got: map[string][]string{},
 		}
 		c.node.raise()
 		c.node.by(self, monitor("m", 1))

@@ -208,10 +208,12 @@ func TestWebhookCompacted(t *testing.T) {
 		c.answer("a", nil)
 		time.Sleep(time.Minute)
 		got := strings.Split(c.numbers("a"), " ")
-		if last := fmt.Sprint(999 + raftfsm.RingSize); len(got) < 2+raftfsm.RingSize || got[0] != "4" || got[1] != "1000" || got[raftfsm.RingSize] != last {
+		if last := fmt.Sprint(999 + raftfsm.RingSize); len(got) < 2+raftfsm.RingSize || got[0] != "4" ||
+			got[1] != "1000" || got[raftfsm.RingSize] != last {
 			t.Fatalf("got %d taken, from %.40q; want 4, 1000 to %s, and two switches", len(got), got, last)
 		}
-		if got, want := strings.Join(got[1+raftfsm.RingSize:], " "), "x 10.0.0.1 11 10.0.0.1 12 y 10.0.0.1 21 10.0.0.1 22"; got != want {
+		if got, want := strings.Join(got[1+raftfsm.RingSize:],
+			" "), "x 10.0.0.1 11 10.0.0.1 12 y 10.0.0.1 21 10.0.0.1 22"; got != want {
 			t.Errorf("at last it took %q; want %q", got, want)
 		}
 		if m := c.switches; len(m) != 2 || m[0].ID == m[1].ID || m[0].At[:4] != "2000" {

@@ -20,9 +20,13 @@ func CheckManualFailover(m *raftfsm.Master, force bool) error {
 	if force || m.IsODown() {
 		return nil
 	}
-	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY,
+	return apierror.New(
+		codes.FailedPrecondition,
+		sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY,
 		"master %s at %s is not objectively down; use a switchover to move it without losing writes, or force a failover, which may lose writes",
-		m.Name, m.Address)
+		m.Name,
+		m.Address,
+	)
 }
 
 // CheckRemoveNode refuses to remove the only voter. Unless force is set, it also refuses if fewer
@@ -33,9 +37,15 @@ func CheckRemoveNode(st *raftfsm.State, id string, force bool) error {
 			"node %s is the only voter and cannot be removed", st.NodeName(id))
 	}
 	if masters := st.MastersNeedingVoter(id); len(masters) > 0 && !force {
-		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+		return apierror.New(
+			codes.FailedPrecondition,
+			sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 			"%s would remain after removing node %s, which is below the failover quorum of these masters: %s; nothing was changed. "+
-				"Lower their quorum or add a voter first, or force the removal", text.Count(st.Voters()-1, "voter"), st.NodeName(id), text.JoinFirstFew(masters, ", "))
+				"Lower their quorum or add a voter first, or force the removal",
+			text.Count(st.Voters()-1, "voter"),
+			st.NodeName(id),
+			text.JoinFirstFew(masters, ", "),
+		)
 	}
 	return nil
 }
@@ -49,8 +59,12 @@ func CheckDrainNode(st *raftfsm.State, id string, reachable func(id string) bool
 	if slices.ContainsFunc(st.Servers(), canLead) {
 		return nil
 	}
-	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-		"no voter other than node %s is reachable and able to become the leader; nothing was changed. Start or undrain another node first", st.NodeName(id))
+	return apierror.New(
+		codes.FailedPrecondition,
+		sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
+		"no voter other than node %s is reachable and able to become the leader; nothing was changed. Start or undrain another node first",
+		st.NodeName(id),
+	)
 }
 
 // CheckNotLastReplica refuses to take the instance at a out of service if it is the only promotable
@@ -59,13 +73,24 @@ func CheckNotLastReplica(m *raftfsm.Master, a raftfsm.Addr, promotable []raftfsm
 	if len(promotable) == 0 || slices.ContainsFunc(promotable, func(x raftfsm.Addr) bool { return x != a }) {
 		return nil
 	}
-	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA,
-		"%s is the last healthy replica of %s, so no replica would be eligible for promotion without it; see sentinelctl explain %s", a, m.Name, text.Args(m.Name))
+	return apierror.New(
+		codes.FailedPrecondition,
+		sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA,
+		"%s is the last healthy replica of %s, so no replica would be eligible for promotion without it; see sentinelctl explain %s",
+		a,
+		m.Name,
+		text.Args(m.Name),
+	)
 }
 
 // CheckDiscard refuses to discard a quarantine if the request does not match the current state, or
 // if the master is down. The quarantined instance may then have the only copy of the data.
-func CheckDiscard(m *raftfsm.Master, status sentinelv1.MasterStatus, in raftfsm.Instance, req *sentinelv1.DiscardQuarantineRequest) error {
+func CheckDiscard(
+	m *raftfsm.Master,
+	status sentinelv1.MasterStatus,
+	in raftfsm.Instance,
+	req *sentinelv1.DiscardQuarantineRequest,
+) error {
 	switch {
 	case req.GetName() != m.Name:
 		return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
@@ -74,12 +99,22 @@ func CheckDiscard(m *raftfsm.Master, status sentinelv1.MasterStatus, in raftfsm.
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_QUARANTINED,
 			"%s of master %s is not quarantined; nothing was changed", in.Addr, m.Name)
 	case req.GetExpectedGeneration() != 0 && req.GetExpectedGeneration() != m.Generation:
-		return apierror.New(codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
-			"master %s has changed in the meantime, so %s stays quarantined; check sentinelctl status and repeat the command", m.Name, in.Addr)
+		return apierror.New(
+			codes.Aborted,
+			sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
+			"master %s has changed in the meantime, so %s stays quarantined; check sentinelctl status and repeat the command",
+			m.Name,
+			in.Addr,
+		)
 	case status == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN, status == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN:
-		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN,
+		return apierror.New(
+			codes.FailedPrecondition,
+			sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN,
 			"master %s is down, so %s may have the only copy of the data; nothing was changed. Restore the master first: sentinelctl explain %s",
-			m.Name, in.Addr, text.Args(m.Name))
+			m.Name,
+			in.Addr,
+			text.Args(m.Name),
+		)
 	}
 	return nil
 }

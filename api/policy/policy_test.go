@@ -16,16 +16,20 @@ import (
 func TestRules(t *testing.T) {
 	// The cluster has the voters a, b and c, of which c is drained, and a master with a quorum of
 	// 3.
-	n := fakenode.New[struct{}](t, "sentineld", fakenode.Behavior{Status: doctor.NodeStatus{RaftID: "a", ClusterID: "c1"}})
+	n := fakenode.New[struct{}](t, "sentineld",
+		fakenode.Behavior{Status: doctor.NodeStatus{RaftID: "a", ClusterID: "c1"}})
 	n.SetVoters("a", "b", "c")
 	for _, id := range []string{"a", "b", "c"} {
-		n.Register(t, &raftlogv1.RegisterNode{RaftId: id, NodeId: id, Raft: &raftlogv1.Address{Host: "127.0.0.1", Port: 26579}})
+		n.Register(t, &raftlogv1.RegisterNode{
+			RaftId: id, NodeId: id, Raft: &raftlogv1.Address{Host: "127.0.0.1", Port: 26579},
+		})
 	}
 	n.SetFeatureLevel(t, raftfsm.Level)
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: "c"}}})
 	noMasters := n.State()
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-		Name: "m", Address: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}, Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "3"}},
+		Name: "m", Address: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379},
+		Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "3"}},
 	}}})
 	st, m := n.State(), n.Master(t, "m")
 	n.SetVoters("a")
@@ -64,8 +68,14 @@ func TestRules(t *testing.T) {
 		{"no promotable replica", CheckNotLastReplica(m, x, nil), ""},
 		{"discard", CheckDiscard(m, up, quarantined, discard("m", 0)), ""},
 		{"discard for another master", CheckDiscard(m, up, quarantined, discard("other", 0)), "INSTANCE_NOT_FOUND"},
-		{"discard without a quarantine", CheckDiscard(m, up, raftfsm.Instance{Addr: x}, discard("m", 0)), "NOT_QUARANTINED"},
-		{"discard for another generation", CheckDiscard(m, up, quarantined, discard("m", m.Generation+1)), "REVISION_MISMATCH"},
+		{
+			"discard without a quarantine", CheckDiscard(m, up, raftfsm.Instance{Addr: x}, discard("m", 0)),
+			"NOT_QUARANTINED",
+		},
+		{
+			"discard for another generation", CheckDiscard(m, up, quarantined, discard("m", m.Generation+1)),
+			"REVISION_MISMATCH",
+		},
 		{"discard in SDOWN", CheckDiscard(m, sdown, quarantined, discard("m", 0)), "MASTER_DOWN"},
 		{"discard in ODOWN", CheckDiscard(m, odown, quarantined, discard("m", 0)), "MASTER_DOWN"},
 	} {

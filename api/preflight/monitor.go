@@ -17,7 +17,13 @@ import (
 
 // CheckMonitor checks a new master with the options o. It completes the command: the master is
 // marked as unverified if it could not be confirmed, and paused if Redis Sentinels monitor it.
-func (c *Checker) CheckMonitor(ctx context.Context, st *raftfsm.State, v *Report, monitor *raftlogv1.Monitor, o raftfsm.Options) error {
+func (c *Checker) CheckMonitor(
+	ctx context.Context,
+	st *raftfsm.State,
+	v *Report,
+	monitor *raftlogv1.Monitor,
+	o raftfsm.Options,
+) error {
 	if err := c.checkNewMaster(ctx, st, v, monitor.GetName(), raftfsm.AddrOf(monitor.GetAddress()), o); err != nil {
 		return err
 	}
@@ -29,7 +35,14 @@ func (c *Checker) CheckMonitor(ctx context.Context, st *raftfsm.State, v *Report
 // checkNewMaster checks that the instance at a is a master that can be monitored with the options
 // o. An instance that is unreachable, or that needs a password when none was given, causes only a
 // warning. The Redis Sentinels that monitor the instance are recorded in v.
-func (c *Checker) checkNewMaster(ctx context.Context, st *raftfsm.State, v *Report, name string, a raftfsm.Addr, o raftfsm.Options) error {
+func (c *Checker) checkNewMaster(
+	ctx context.Context,
+	st *raftfsm.State,
+	v *Report,
+	name string,
+	a raftfsm.Addr,
+	o raftfsm.Options,
+) error {
 	if a.IsLoopback() {
 		warnLoopback(st, v, a)
 	}
@@ -48,7 +61,10 @@ func (c *Checker) checkNewMaster(ctx context.Context, st *raftfsm.State, v *Repo
 	}
 	switch oppositeWorks := <-oppositeTLS; {
 	case err != nil && oppositeWorks:
-		return v.refuseUnlessForced(apierror.Invalid("with tls %q, %s does not respond, but it responds with the opposite setting: %v", o.TLS, a, err))
+		return v.refuseUnlessForced(
+			apierror.Invalid("with tls %q, %s does not respond, but it responds with the opposite setting: %v",
+				o.TLS, a, err),
+		)
 	case err != nil:
 		v.warn("%s does not respond yet: %v", a, err)
 		v.unverified = true
@@ -57,13 +73,15 @@ func (c *Checker) checkNewMaster(ctx context.Context, st *raftfsm.State, v *Repo
 		v.warn("%s fails the TLS handshake: %s", a, seen.TLSError)
 		return nil
 	case seen.AuthRejected != "" && o.AuthPass.IsZero():
-		v.warn("%s requires a password (%s); set it with: sentinelctl set %s auth-pass=-", a, seen.AuthRejected, text.Args(name))
+		v.warn("%s requires a password (%s); set it with: sentinelctl set %s auth-pass=-", a, seen.AuthRejected,
+			text.Args(name))
 		return nil
 	case seen.AuthRejected != "":
 		return v.refuseUnlessForced(authFailedError([]string{fmt.Sprintf("%s (%s)", a, seen.AuthRejected)}))
 	case seen.IsSentinel:
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
-			"%s is a Sentinel, not a Redis server; nothing was changed. Use the address of the master that it monitors", a)
+			"%s is a Sentinel, not a Redis server; nothing was changed. Use the address of the master that it monitors",
+			a)
 	case seen.Info == nil:
 		return nil
 	}
@@ -79,7 +97,13 @@ func (c *Checker) checkNewMaster(ctx context.Context, st *raftfsm.State, v *Repo
 		next, err := raftfsm.NewAddr(seen.Info.MasterHost, seen.Info.MasterPort)
 		if err == nil && st.FeatureLevel() >= raftfsm.UnverifiedLevel {
 			if _, err = c.Inspector.Inspect(ctx, next, o); err != nil {
-				v.warn("%s is a replica of %s, which does not respond. That instance is used as the master once it responds; otherwise %s becomes the master. Error: %v", a, next, a, err)
+				v.warn(
+					"%s is a replica of %s, which does not respond. That instance is used as the master once it responds; otherwise %s becomes the master. Error: %v",
+					a,
+					next,
+					a,
+					err,
+				)
 				v.unverified = true
 				return nil
 			}
@@ -110,9 +134,16 @@ func checkNotMonitored(st *raftfsm.State, name string, a raftfsm.Addr, run strin
 		return nil
 	}
 	at := slices.IndexFunc(m.Instances, func(in raftfsm.Instance) bool { return in.RunID == run })
-	return apierror.New(codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_ADDRESS_TAKEN,
+	return apierror.New(
+		codes.AlreadyExists,
+		sentinelv1.ErrorReason_ERROR_REASON_ADDRESS_TAKEN,
 		"%s is the same Redis process as %s (run ID %s), which belongs to master %s and cannot also belong to master %s; nothing was changed",
-		a, m.Instances[at].Addr, text.Shorten(run, apierror.MaxEcho), m.Name, name)
+		a,
+		m.Instances[at].Addr,
+		text.Shorten(run, apierror.MaxEcho),
+		m.Name,
+		name,
+	)
 }
 
 // warnLoopback adds a warning for the loopback address a if any node has a non-loopback address.
@@ -120,7 +151,8 @@ func checkNotMonitored(st *raftfsm.State, name string, a raftfsm.Addr, run strin
 func warnLoopback(st *raftfsm.State, v *Report, a raftfsm.Addr) {
 	for n := range st.Nodes() {
 		if !n.Raft.IsZero() && !n.Raft.IsLoopback() {
-			v.warn("%s is a loopback address, so node %s at %s would monitor a different instance", a, n.NodeID, n.Raft.Host)
+			v.warn("%s is a loopback address, so node %s at %s would monitor a different instance", a,
+				n.NodeID, n.Raft.Host)
 			return
 		}
 	}
@@ -153,26 +185,43 @@ func checkLoopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 	if len(remote) == 0 {
 		return nil
 	}
-	return v.refuseUnlessForced(apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER,
+	return v.refuseUnlessForced(apierror.New(
+		codes.FailedPrecondition,
+		sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER,
 		"%s is a loopback address, which its remote replicas (%s) could not replicate from; use the master's network address",
-		a, text.JoinFirstFew(remote, ", ")))
+		a,
+		text.JoinFirstFew(remote, ", "),
+	))
 }
 
 // pauseIfSentinelsActive modifies the command so that a new master starts paused if Redis Sentinels
 // monitor it. A pause that the caller requested is kept but made indefinite, because a timed pause
 // expires without safety checks. The expiry is also removed below [raftfsm.MonitorTimedPauseLevel].
-func (c *Checker) pauseIfSentinelsActive(ctx context.Context, st *raftfsm.State, v *Report, m *raftlogv1.Monitor, o raftfsm.Options) {
+func (c *Checker) pauseIfSentinelsActive(
+	ctx context.Context,
+	st *raftfsm.State,
+	v *Report,
+	m *raftlogv1.Monitor,
+	o raftfsm.Options,
+) {
 	if len(v.sentinels) > 0 && m.GetPausedReason() == "" {
-		m.PausedReason = SentinelsPauseReason(IdentifySentinels(ctx, c.Inspector, raftfsm.AddrOf(m.GetAddress()), o, v.sentinels))
+		m.PausedReason = SentinelsPauseReason(IdentifySentinels(ctx, c.Inspector, raftfsm.AddrOf(m.GetAddress()),
+			o, v.sentinels))
 		v.warn("%s was added in the paused state: %s", m.GetName(), m.GetPausedReason())
 	}
 	switch {
 	case m.GetPausedUntilMs() == 0:
 	case len(v.sentinels) > 0:
 		m.PausedUntilMs = 0
-		v.warn("%s is paused indefinitely, not for the requested duration, because Redis Sentinels are still monitoring it", m.GetName())
+		v.warn(
+			"%s is paused indefinitely, not for the requested duration, because Redis Sentinels are still monitoring it",
+			m.GetName(),
+		)
 	case st.FeatureLevel() < raftfsm.MonitorTimedPauseLevel:
 		m.PausedUntilMs = 0
-		v.warn("%s is paused indefinitely, not for the requested duration, because some nodes do not support adding a master with a timed pause", m.GetName())
+		v.warn(
+			"%s is paused indefinitely, not for the requested duration, because some nodes do not support adding a master with a timed pause",
+			m.GetName(),
+		)
 	}
 }

@@ -123,8 +123,10 @@ func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectR
 	if len(addrs) == 0 {
 		return nil
 	}
-	return v.refuseUnlessForced(apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-		"the option %s needs an ACL permission that sentineld does not have on %s; grant %s to its user there", first.Option, text.JoinFirstFew(addrs, ", "), first.Permission))
+	return v.refuseUnlessForced(apierror.New(codes.FailedPrecondition,
+		sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
+		"the option %s needs an ACL permission that sentineld does not have on %s; grant %s to its user there",
+		first.Option, text.JoinFirstFew(addrs, ", "), first.Permission))
 }
 
 func authFailedError(addrs []string) *apierror.Error {

@@ -63,7 +63,8 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 			checked++
 		}
 		if len(f.inspection.MissingCommands) > 0 {
-			missingCommands = append(missingCommands, fmt.Sprintf("%s (%s)", a, strings.Join(f.inspection.MissingCommands, ", ")))
+			missingCommands = append(missingCommands,
+				fmt.Sprintf("%s (%s)", a, strings.Join(f.inspection.MissingCommands, ", ")))
 		}
 	}
 	if len(sentinels.list) > 0 {
@@ -73,9 +74,13 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 	}
 	if checked == 0 && len(authFailed) == 0 {
 		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint,
-			apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
+			apierror.New(
+				codes.FailedPrecondition,
+				sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
 				"could not check on any instance of %s whether Redis Sentinels are still monitoring it (%s); make sure that at least one instance can be queried",
-				m.Name, text.JoinFirstFew(v.Warnings, "; "))))
+				m.Name,
+				text.JoinFirstFew(v.Warnings, "; "),
+			)))
 	}
 	if len(authFailed) > 0 {
 		e := authFailedError(authFailed)
@@ -88,8 +93,13 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 	}
 	if len(missingCommands) > 0 {
 		v.objections = append(v.objections, newObjection(v.Incomplete, IncompleteHint,
-			apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-				"commands required for failover are missing or renamed on %s; configure their new names: sentinelctl set %s rename-command='COMMAND NEWNAME'", text.JoinFirstFew(missingCommands, ", "), text.Args(m.Name))))
+			apierror.New(
+				codes.FailedPrecondition,
+				sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
+				"commands required for failover are missing or renamed on %s; configure their new names: sentinelctl set %s rename-command='COMMAND NEWNAME'",
+				text.JoinFirstFew(missingCommands, ", "),
+				text.Args(m.Name),
+			)))
 	}
 	return v.resolveObjections()
 }
@@ -113,7 +123,12 @@ func (c *Checker) checkAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 	default:
 		why = fmt.Sprintf("is a replica of %s:%d", seen.Info.MasterHost, seen.Info.MasterPort)
 	}
-	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
+	return apierror.New(
+		codes.FailedPrecondition,
+		sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
 		"%s %s; only a master can be adopted, so nothing was changed. Adopt the current master and then switch over, or first make this instance a master by running "+
-			"REPLICAOF NO ONE on it", a, why)
+			"REPLICAOF NO ONE on it",
+		a,
+		why,
+	)
 }

@@ -45,9 +45,11 @@ func (c *Checker) VersionWarnings(m *raftfsm.Master) []string {
 	if o.Info == nil || o.Info.Version == "" || supportsWritePause(o.Info.Version) {
 		return nil
 	}
-	return []string{fmt.Sprintf("master %s at %s runs version %s, which cannot pause writes (this requires 6.2 or later). "+
-		"Writes that arrive while it is demoted will fail. If the new master would miss a write, the switchover is retried once and then rolled back", m.Name, m.Address,
-		o.Info.Version)}
+	return []string{
+		fmt.Sprintf("master %s at %s runs version %s, which cannot pause writes (this requires 6.2 or later). "+
+			"Writes that arrive while it is demoted will fail. If the new master would miss a write, the switchover is retried once and then rolled back", m.Name, m.Address,
+			o.Info.Version),
+	}
 }
 
 // supportsWritePause reports whether a Redis version has CLIENT PAUSE WRITE, which was added in

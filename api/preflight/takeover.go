@@ -31,7 +31,9 @@ func (c *Checker) CheckFailover(ctx context.Context, m *raftfsm.Master) *apierro
 	if m.Pause == nil || c.Inspector == nil {
 		return nil
 	}
-	asked := slices.DeleteFunc(slices.Clone(m.Instances), func(in raftfsm.Instance) bool { return c.Observe(in.Addr).Down })
+	asked := slices.DeleteFunc(slices.Clone(m.Instances), func(in raftfsm.Instance) bool {
+		return c.Observe(in.Addr).Down
+	})
 	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
 	var sentinels foundSentinels
@@ -43,12 +45,16 @@ func (c *Checker) CheckFailover(ctx context.Context, m *raftfsm.Master) *apierro
 	if len(sentinels.list) == 0 {
 		return nil
 	}
-	return sentinelsActiveError(m.Name, IdentifySentinels(ctx, c.Inspector, sentinels.at, m.Options, sentinels.list), "stop them first, or both they and sentineld could start a failover")
+	return sentinelsActiveError(m.Name, IdentifySentinels(ctx, c.Inspector, sentinels.at, m.Options, sentinels.list),
+		"stop them first, or both they and sentineld could start a failover")
 }
 
 // SentinelsPauseReason returns the reason for pausing a new master that these Sentinels monitor.
 func SentinelsPauseReason(list []ActiveSentinel) string {
-	return text.Shorten("Redis Sentinels are still monitoring this master: "+DescribeSentinels(list)+"; stop them, then resume", MaxReason)
+	return text.Shorten(
+		"Redis Sentinels are still monitoring this master: "+DescribeSentinels(list)+"; stop them, then resume",
+		MaxReason,
+	)
 }
 
 // distinctSentinels returns a sorted copy of list without duplicates. A Sentinel can be listed once
@@ -98,7 +104,13 @@ func sentinelAddresses(list []ActiveSentinel) string {
 // Sentinels that were seen connected to it. It returns the Sentinels that announced themselves,
 // plus those in seen that match none of them. It waits at most helloTimeout or half of the time
 // until the deadline of ctx.
-func IdentifySentinels(ctx context.Context, i Inspector, a raftfsm.Addr, o raftfsm.Options, seen []ActiveSentinel) []ActiveSentinel {
+func IdentifySentinels(
+	ctx context.Context,
+	i Inspector,
+	a raftfsm.Addr,
+	o raftfsm.Options,
+	seen []ActiveSentinel,
+) []ActiveSentinel {
 	seen = distinctSentinels(seen)
 	limit := helloTimeout
 	if deadline, ok := ctx.Deadline(); ok {

@@ -14,7 +14,13 @@ import (
 
 // CheckUpdate checks that the instances of m work with wanted, the options that result from set. It
 // may set KeepFormerLogin in the command.
-func (c *Checker) CheckUpdate(ctx context.Context, v *Report, m *raftfsm.Master, wanted raftfsm.Options, set *raftlogv1.Set) error {
+func (c *Checker) CheckUpdate(
+	ctx context.Context,
+	v *Report,
+	m *raftfsm.Master,
+	wanted raftfsm.Options,
+	set *raftlogv1.Set,
+) error {
 	if err := c.checkRenamedCommands(ctx, v, m, wanted); err != nil {
 		return err
 	}
@@ -27,7 +33,13 @@ func (c *Checker) CheckUpdate(ctx context.Context, v *Report, m *raftfsm.Master,
 // checkCredentials tests a new user, password or TLS setting on every instance of the group. The
 // new credentials may be the first that work, so this can also be the first chance to find Redis
 // Sentinels that monitor the group.
-func (c *Checker) checkCredentials(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options, set *raftlogv1.Set) error {
+func (c *Checker) checkCredentials(
+	ctx context.Context,
+	v *Report,
+	m *raftfsm.Master,
+	o raftfsm.Options,
+	set *raftlogv1.Set,
+) error {
 	if c.Inspector == nil || !setsAnyOption(set.GetOptions(), "auth-user", "auth-pass", "tls") {
 		return nil
 	}
@@ -53,33 +65,45 @@ func (c *Checker) checkCredentials(ctx context.Context, v *Report, m *raftfsm.Ma
 		case f.err != nil:
 			v.warn("%s does not respond, so the credentials could not be tested on it: %v", a, f.err)
 		case f.inspection.AuthRejected != "":
-			authFailed, rejecting = append(authFailed, fmt.Sprintf("%s (%s)", a, f.inspection.AuthRejected)), append(rejecting, m.Instances[i])
+			authFailed, rejecting = append(authFailed, fmt.Sprintf("%s (%s)", a, f.inspection.AuthRejected)),
+				append(rejecting, m.Instances[i])
 		default:
 			sentinels.add(a, f.inspection.Sentinels)
 		}
 	}
 	if len(authFailed) > 0 && o.TLS == m.Options.TLS && c.canFallBack(inspectCtx, m, set, rejecting) {
-		v.warn("the new credentials are not accepted yet by %s; until they are, the nodes keep using the last credentials that worked there", text.JoinFirstFew(authFailed, ", "))
+		v.warn(
+			"the new credentials are not accepted yet by %s; until they are, the nodes keep using the last credentials that worked there",
+			text.JoinFirstFew(authFailed, ", "),
+		)
 	} else if len(authFailed) > 0 {
 		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint, authFailedError(authFailed)))
 	}
 	if len(broken) > 0 {
 		v.objections = append(v.objections, newObjection(v.Force, apierror.ForceHint, apierror.Invalid(
-			"these instances respond with the current setting, but not with tls %q: %s", o.TLS, text.JoinFirstFew(broken, ", "))))
+			"these instances respond with the current setting, but not with tls %q: %s", o.TLS,
+			text.JoinFirstFew(broken, ", "))))
 	}
 	if len(sentinels.list) > 0 && !m.PausedOrHeld() {
 		// Force is meant for the credentials and does not override this objection. The operator can
 		// always pause the master first.
 		active := IdentifySentinels(ctx, c.Inspector, sentinels.at, o, sentinels.list)
-		v.objections = append(v.objections, objection{Error: sentinelsActiveError(m.Name, active,
-			"pause the master first, or both they and sentineld could start a failover: sentinelctl pause "+text.Args(m.Name))})
+		v.objections = append(v.objections, objection{Error: sentinelsActiveError(
+			m.Name,
+			active,
+			"pause the master first, or both they and sentineld could start a failover: sentinelctl pause "+text.Args(
+				m.Name,
+			),
+		)})
 	}
 	return v.resolveObjections()
 }
 
 // setsAnyOption reports whether values contains any of the named options.
 func setsAnyOption(values []*raftlogv1.OptionValue, options ...string) bool {
-	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool { return slices.Contains(options, v.GetName()) })
+	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool {
+		return slices.Contains(options, v.GetName())
+	})
 }
 
 // checkRenamedCommands objects to new names for PING and INFO that fail on an instance on which the
@@ -104,14 +128,26 @@ func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfs
 	if len(broken) == 0 {
 		return nil
 	}
-	return v.refuseUnlessForced(apierror.Invalid("rename-command: the new name for PING or INFO does not work on %s, which would then be considered down", text.JoinFirstFew(broken, ", ")))
+	return v.refuseUnlessForced(
+		apierror.Invalid(
+			"rename-command: the new name for PING or INFO does not work on %s, which would then be considered down",
+			text.JoinFirstFew(broken, ", "),
+		),
+	)
 }
 
 // checkOptionPermissions objects if fence or keep-lost-writes is enabled and the Redis user does
 // not have the ACL permissions for it. It checks only if the update sets one of these options, the
 // credentials or command names.
-func (c *Checker) checkOptionPermissions(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options, values []*raftlogv1.OptionValue) error {
-	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence || !setsAnyOption(values, "fence", "keep-lost-writes", "auth-user", "auth-pass", "rename-command") {
+func (c *Checker) checkOptionPermissions(
+	ctx context.Context,
+	v *Report,
+	m *raftfsm.Master,
+	o raftfsm.Options,
+	values []*raftlogv1.OptionValue,
+) error {
+	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence ||
+		!setsAnyOption(values, "fence", "keep-lost-writes", "auth-user", "auth-pass", "rename-command") {
 		return nil
 	}
 	ctx, cancel := WithTimeout(ctx)
@@ -124,12 +160,19 @@ func (c *Checker) checkOptionPermissions(ctx context.Context, v *Report, m *raft
 //
 // New credentials are rejected temporarily if user and password are changed in separate steps, or
 // are changed in sentineld before they are changed in Redis.
-func (c *Checker) canFallBack(ctx context.Context, m *raftfsm.Master, set *raftlogv1.Set, rejecting []raftfsm.Instance) bool {
+func (c *Checker) canFallBack(
+	ctx context.Context,
+	m *raftfsm.Master,
+	set *raftlogv1.Set,
+	rejecting []raftfsm.Instance,
+) bool {
 	if c.State().FeatureLevel() < raftfsm.FormerCredentialsLevel {
 		return false
 	}
 	accepted := func(o raftfsm.Options) bool {
-		return !slices.ContainsFunc(c.inspectAll(ctx, rejecting, o), func(f inspectResult) bool { return f.err != nil || f.inspection.AuthRejected != "" })
+		return !slices.ContainsFunc(c.inspectAll(ctx, rejecting, o), func(f inspectResult) bool {
+			return f.err != nil || f.inspection.AuthRejected != ""
+		})
 	}
 	if accepted(m.Options) {
 		return true

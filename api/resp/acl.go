@@ -86,8 +86,10 @@ func (s *Server) aclDelUser(ctx context.Context, _ *conn, args []string) reply {
 }
 
 // errNoACLFile has the same text as in Redis.
-const errNoACLFile = errorReply("ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER " +
-	"command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.")
+const errNoACLFile = errorReply(
+	"ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER " +
+		"command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.",
+)
 
 // aclSave writes nothing. Users from the ACL file can be changed only in that file, and
 // cluster-wide users are already in the replicated state.
@@ -140,7 +142,9 @@ func (s *Server) aclGenPass(_ context.Context, _ *conn, args []string) reply {
 			return errNotInteger
 		}
 		if n < 1 || n > maxBits {
-			return errorReply("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096")
+			return errorReply(
+				"ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096",
+			)
 		}
 		bits = int(n)
 	default:
@@ -274,8 +278,10 @@ type denial struct {
 
 func (d denial) entry(now time.Time) reply {
 	return mapping{
-		bulk("count"), integer(d.count), bulk("reason"), bulk(d.reason), bulk("context"), bulk("toplevel"), bulk("object"), bulk(d.object),
-		bulk("username"), bulk(d.user), bulk("age-seconds"), double(float64(now.Sub(d.updated).Milliseconds()) / 1000), bulk("client-info"), bulk(d.client),
+		bulk("count"), integer(d.count), bulk("reason"), bulk(d.reason), bulk("context"), bulk("toplevel"),
+		bulk("object"), bulk(d.object),
+		bulk("username"), bulk(d.user), bulk("age-seconds"), double(float64(now.Sub(d.updated).Milliseconds()) / 1000),
+		bulk("client-info"), bulk(d.client),
 		bulk("entry-id"), integer(d.id), bulk("timestamp-created"), integer(d.created.UnixMilli()),
 		bulk("timestamp-last-updated"), integer(d.updated.UnixMilli()),
 	}
@@ -302,7 +308,8 @@ func (l *denialLog) add(d denial) {
 	defer l.mu.Unlock()
 	d.object, d.user, d.count, d.created, d.updated = truncateArg(d.object), truncateArg(d.user), 1, now, now
 	sameKind := func(o denial) bool {
-		return o.reason == d.reason && o.object == d.object && o.user == d.user && now.Sub(o.created) <= denialMergeWindow
+		return o.reason == d.reason && o.object == d.object && o.user == d.user &&
+			now.Sub(o.created) <= denialMergeWindow
 	}
 	if i := slices.IndexFunc(l.entries, sameKind); i >= 0 {
 		old := l.entries[i]

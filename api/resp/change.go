@@ -55,8 +55,10 @@ func apiErrorReply(err error) reply {
 func rejectControlChars(command string, first int, args []string) reply {
 	for i, a := range args {
 		if strings.ContainsFunc(a, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-			return errorReply(fmt.Sprintf("ERR Invalid argument at index %d for SENTINEL %s: control characters are not allowed",
-				first+i, command))
+			return errorReply(
+				fmt.Sprintf("ERR Invalid argument at index %d for SENTINEL %s: control characters are not allowed",
+					first+i, command),
+			)
 		}
 	}
 	return nil
@@ -93,7 +95,8 @@ func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	if _, known := s.o.Node.State().Owner(raftfsm.Addr{Host: host, Port: uint16(n)}); !known && s.isUnknownHost(ctx, host) {
+	if _, known := s.o.Node.State().Owner(raftfsm.Addr{Host: host, Port: uint16(n)}); !known &&
+		s.isUnknownHost(ctx, host) {
 		return errHost
 	}
 	_, err = s.admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
@@ -118,9 +121,15 @@ func (s *Server) duplicateMasterReply(name string, to raftfsm.Addr) reply {
 		return errorReply(refusal)
 	}
 	if _, member := m.Instance(to); member {
-		return errorReply(fmt.Sprintf("%s Its master is %s, and %s is a replica. To promote the replica, run: sentinelctl switchover %s", refusal, m.Address, to, quoting.Args(name, "--to", to.String())))
+		return errorReply(
+			fmt.Sprintf(
+				"%s Its master is %s, and %s is a replica. To promote the replica, run: sentinelctl switchover %s",
+				refusal, m.Address, to, quoting.Args(name, "--to", to.String()),
+			),
+		)
 	}
-	return errorReply(fmt.Sprintf("%s It is monitored at %s. To monitor %s instead, run SENTINEL REMOVE %s first", refusal, m.Address, to, name))
+	return errorReply(fmt.Sprintf("%s It is monitored at %s. To monitor %s instead, run SENTINEL REMOVE %s first",
+		refusal, m.Address, to, name))
 }
 
 const errHost = errorReply("ERR Invalid IP address or hostname specified")
@@ -209,7 +218,8 @@ func updateRequest(m *raftfsm.Master, wanted raftfsm.Options, given, renamed []s
 	req := &sentinelv1.UpdateMasterRequest{Name: m.Name, Options: &sentinelv1.MasterOptions{}}
 	// SENTINEL MONITOR takes no options, so a long down-after is set when crash-after already has
 	// its default. Tools for Redis Sentinel do not know crash-after, so it is disabled for them.
-	setsOnlyDownAfter := slices.Contains(given, "down-after-milliseconds") && !slices.Contains(given, raftfsm.CrashAfterOption)
+	setsOnlyDownAfter := slices.Contains(given, "down-after-milliseconds") &&
+		!slices.Contains(given, raftfsm.CrashAfterOption)
 	becomesLong := !m.Options.HasRaisedDownAfter() && wanted.HasRaisedDownAfter()
 	if setsOnlyDownAfter && becomesLong && m.Options.CrashAfter == raftfsm.DefaultCrashAfter {
 		wanted.CrashAfter, given = 0, append(slices.Clip(given), raftfsm.CrashAfterOption)

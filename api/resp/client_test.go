@@ -27,7 +27,10 @@ func TestClient(t *testing.T) {
 		step{"CLIENT SETINFO lib-ver é", "-ERR lib-ver cannot contain spaces, newlines or special characters."},
 		step{"CLIENT SETINFO x y", "-ERR Unrecognized option 'x'"},
 		step{"CLIENT INFO", line},
-		step{"CLIENT INFO", "id=2 …name=foo …flags=N db=0 sub=0 psub=0 …cmd=client|info …lib-name=go-redis lib-ver=9.0\n"},
+		step{
+			"CLIENT INFO",
+			"id=2 …name=foo …flags=N db=0 sub=0 psub=0 …cmd=client|info …lib-name=go-redis lib-ver=9.0\n",
+		},
 		step{"CLIENT LIST", "id=1 …flags=P db=0 sub=2 psub=0 …cmd=subscribe …\nid=2 …cmd=client|list …\n"},
 		step{"CLIENT LIST TYPE pubsub", "id=1 …lib-ver=\n"},
 		step{"CLIENT LIST TYPE normal", "id=2 …lib-ver=9.0\n"},
@@ -68,11 +71,20 @@ func TestTracking(t *testing.T) {
 	const again = " before disabling tracking for this client, and then re-enabling it with a different mode."
 	c.converse(
 		step{"CLIENT GETREDIR", ":-1"},
-		step{"CLIENT CACHING yes", "-ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"},
+		step{
+			"CLIENT CACHING yes",
+			"-ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
+		},
 		step{"CLIENT TRACKING on PREFIX a", "-ERR PREFIX option requires BCAST mode to be enabled"},
-		step{"CLIENT TRACKING on BCAST PREFIX foo PREFIX fo", "-ERR Prefix 'foo' overlaps with another provided prefix 'fo'. Prefixes for a single client must not overlap."},
+		step{
+			"CLIENT TRACKING on BCAST PREFIX foo PREFIX fo",
+			"-ERR Prefix 'foo' overlaps with another provided prefix 'fo'. Prefixes for a single client must not overlap.",
+		},
 		step{"CLIENT TRACKING on BCAST PREFIX a PREFIX b", "+OK"},
-		step{"CLIENT TRACKING on BCAST PREFIX ab", "-ERR Prefix 'ab' overlaps with an existing prefix 'a'. Prefixes for a single client must not overlap."},
+		step{
+			"CLIENT TRACKING on BCAST PREFIX ab",
+			"-ERR Prefix 'ab' overlaps with an existing prefix 'a'. Prefixes for a single client must not overlap.",
+		},
 		step{"CLIENT TRACKINGINFO", "[flags [on bcast] redirect :0 prefixes [a b]]"},
 		step{"CLIENT TRACKING on", "-ERR You can't switch BCAST mode on/off" + again},
 		step{"CLIENT TRACKING on BCAST OPTIN", "-ERR OPTIN and OPTOUT are not compatible with BCAST"},
@@ -97,8 +109,10 @@ func TestTracking(t *testing.T) {
 // TestReplyModes checks that a command runs even if its reply is suppressed.
 func TestReplyModes(t *testing.T) {
 	c := newHarness(t, nil).client(t)
-	c.write("CLIENT REPLY SKIP\r\nCLIENT SETNAME a\r\nCLIENT GETNAME\r\nCLIENT REPLY OFF\r\nCLIENT SETNAME b\r\nNOSUCH\r\n" +
-		"CLIENT REPLY SKIP\r\nCLIENT REPLY ON\r\nCLIENT GETNAME\r\nCLIENT REPLY FOO\r\n")
+	c.write(
+		"CLIENT REPLY SKIP\r\nCLIENT SETNAME a\r\nCLIENT GETNAME\r\nCLIENT REPLY OFF\r\nCLIENT SETNAME b\r\nNOSUCH\r\n" +
+			"CLIENT REPLY SKIP\r\nCLIENT REPLY ON\r\nCLIENT GETNAME\r\nCLIENT REPLY FOO\r\n",
+	)
 	for _, want := range []string{"a", "+OK", "b", "-ERR syntax error"} {
 		if got := c.read(); got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -117,7 +131,10 @@ func TestPause(t *testing.T) {
 			step{"CLIENT PAUSE x", "-ERR timeout is not an integer or out of range"},
 			step{"CLIENT PAUSE -1", "-ERR timeout is negative"},
 			step{"CLIENT PAUSE 1 FOO", "-ERR CLIENT PAUSE mode must be WRITE or ALL"},
-			step{"CLIENT PAUSE 1 ALL x", "-ERR unknown subcommand or wrong number of arguments for 'PAUSE'. Try CLIENT HELP."},
+			step{
+				"CLIENT PAUSE 1 ALL x",
+				"-ERR unknown subcommand or wrong number of arguments for 'PAUSE'. Try CLIENT HELP.",
+			},
 			step{"CLIENT PAUSE 100000 WRITE", "+OK"},
 			step{"CLIENT PAUSE 5000", "+OK"},
 		)

@@ -39,12 +39,32 @@ func (c clientSnapshot) listLine(now time.Time) string {
 	if flags == "" {
 		flags = "N"
 	}
-	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=0 sub=%d psub=%d ssub=0 multi=-1 "+
-		"qbuf=%d qbuf-free=%d argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=%d omem=%d tot-mem=%d events=%s cmd=%s user=%s redir=-1 "+
-		"resp=%d lib-name=%s lib-ver=%s",
-		c.id, c.addr, c.laddr, c.fd, c.info.name, int64(now.Sub(c.connectedAt).Seconds()), int64(now.Sub(c.info.lastActive).Seconds()), flags,
-		c.info.channels, c.info.patterns, c.info.unread, max(0, bufferSize-c.info.unread), c.queuedWrites, c.queuedBytes, c.info.unread+c.queuedBytes,
-		choose(c.queuedWrites > 0, "rw", "r"), c.info.command, c.info.user, c.info.proto, c.info.libName, c.info.libVersion)
+	return fmt.Sprintf(
+		"id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=0 sub=%d psub=%d ssub=0 multi=-1 "+
+			"qbuf=%d qbuf-free=%d argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=%d omem=%d tot-mem=%d events=%s cmd=%s user=%s redir=-1 "+
+			"resp=%d lib-name=%s lib-ver=%s",
+		c.id,
+		c.addr,
+		c.laddr,
+		c.fd,
+		c.info.name,
+		int64(now.Sub(c.connectedAt).Seconds()),
+		int64(now.Sub(c.info.lastActive).Seconds()),
+		flags,
+		c.info.channels,
+		c.info.patterns,
+		c.info.unread,
+		max(0, bufferSize-c.info.unread),
+		c.queuedWrites,
+		c.queuedBytes,
+		c.info.unread+c.queuedBytes,
+		choose(c.queuedWrites > 0, "rw", "r"),
+		c.info.command,
+		c.info.user,
+		c.info.proto,
+		c.info.libName,
+		c.info.libVersion,
+	)
 }
 
 // describeClient updates the last command and activity time of the connection that is running a

@@ -100,8 +100,12 @@ func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
 		return errReply
 	}
 	if c.proto < 3 && c.subscriptions.count() > 0 && !cmd.allowedWhileSubscribed {
-		return errorReply(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
-			cmd.name))
+		return errorReply(
+			fmt.Sprintf(
+				"ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+				cmd.name,
+			),
+		)
 	}
 	c.lastCommand = cmd.name
 	paused := s.pause.active.Load() && cmd.name != "client|unpause"
@@ -145,7 +149,9 @@ func resolveCommand(args []string) (cmd command, rest []string, errReply reply) 
 	cmd, ok = findCommand(parent.subcommands, rest[0])
 	switch {
 	case !ok:
-		return cmd, nil, errorReply(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.", truncateArg(rest[0]), strings.ToUpper(parent.name)))
+		return cmd, nil,
+			errorReply(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.", truncateArg(rest[0]),
+				strings.ToUpper(parent.name)))
 	case !matchesArity(cmd.arity, len(args)):
 		return cmd, nil, arityError(cmd.name)
 	}
@@ -179,7 +185,8 @@ func arityError(name string) errorReply {
 
 // subcommandUsageError returns the error for a subcommand with too many arguments.
 func subcommandUsageError(container, name string) reply {
-	return errorReply("ERR unknown subcommand or wrong number of arguments for '" + name + "'. Try " + container + " HELP.")
+	return errorReply("ERR unknown subcommand or wrong number of arguments for '" + name + "'. Try " +
+		container + " HELP.")
 }
 
 // unknownCommand returns Redis's error, including its trailing space (server.c,
@@ -192,7 +199,8 @@ func unknownCommand(args []string) reply {
 		}
 		fmt.Fprintf(&b, "'%s' ", text.CutBytes(a, maxEcho-b.Len()))
 	}
-	return errorReply(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", truncateArg(args[0]), b.String()))
+	return errorReply(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s",
+		truncateArg(args[0]), b.String()))
 }
 
 // maxEcho is how many bytes of an argument Redis quotes in an error.

@@ -110,7 +110,9 @@ func withoutUnlisted(table map[string]command) map[string]command {
 
 // lookup finds a command by its full name, such as client|list, ignoring case.
 func (t catalogue) lookup(name string) (catalogueEntry, bool) {
-	i, known := slices.BinarySearchFunc(t.all, strings.ToLower(name), func(e catalogueEntry, name string) int { return cmp.Compare(e.name, name) })
+	i, known := slices.BinarySearchFunc(t.all, strings.ToLower(name), func(e catalogueEntry, name string) int {
+		return cmp.Compare(e.name, name)
+	})
 	if !known {
 		return catalogueEntry{}, false
 	}
@@ -181,7 +183,10 @@ func (t catalogue) infoReply(e catalogueEntry) reply {
 		tips = append(tips, bulk(tip))
 	}
 	return array{
-		bulk(e.name), integer(e.arity), flagSet(e.flags), integer(0), integer(0), integer(0), categories, tips, set{}, below,
+		bulk(e.name), integer(e.arity), flagSet(e.flags), integer(0), integer(0), integer(0), categories,
+		tips,
+		set{},
+		below,
 	}
 }
 

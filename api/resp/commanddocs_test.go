@@ -15,7 +15,10 @@ func TestEveryCommandIsDescribed(t *testing.T) {
 	for _, e := range newCatalogue().all {
 		known[e.name] = true
 		if e.summary == "" || e.since == "" || e.group == "" || len(e.categories) == 0 {
-			t.Errorf("%s: got %+v; want summary not empty, since not empty, group not empty, number of categories not 0", e.name, e.doc)
+			t.Errorf(
+				"%s: got %+v; want summary not empty, since not empty, group not empty, number of categories not 0",
+				e.name, e.doc,
+			)
 		}
 		for _, c := range e.categories {
 			if !slices.Contains(acl.Categories(), c) {

@@ -42,7 +42,8 @@ const (
 // parameters lists the parameters in Redis Sentinel's order. Those that only sentineld has are
 // returned only if they are requested by their exact name.
 var parameters = []string{
-	paramResolve, paramAnnounceNames, paramAnnounceIP, paramAnnouncePort, paramUser, paramPass, paramLogLevel, paramBrake, paramRemoveDead,
+	paramResolve, paramAnnounceNames, paramAnnounceIP, paramAnnouncePort, paramUser, paramPass, paramLogLevel,
+	paramBrake, paramRemoveDead,
 }
 
 // clusterParameters lists the parameters that apply to the whole cluster.
@@ -55,7 +56,9 @@ func (s *Server) config(ctx context.Context, _ *conn, args []string) reply {
 	case verb == "set" && len(args) > 2:
 		return s.configSet(ctx, args[1:])
 	}
-	return errorReply("ERR Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET <param> <value> [<param> <value> ...] are supported.")
+	return errorReply(
+		"ERR Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET <param> <value> [<param> <value> ...] are supported.",
+	)
 }
 
 // configGet returns the parameters that match any of the patterns. Each appears once, in the order
@@ -75,7 +78,8 @@ func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(clusterParameters, name) }) {
 		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 		defer cancel()
-		resp, err := s.admin.GetSettings(ctx, &sentinelv1.GetSettingsRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+		resp, err := s.admin.GetSettings(ctx,
+			&sentinelv1.GetSettingsRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 		if err != nil {
 			return apiErrorReply(err)
 		}
@@ -119,7 +123,9 @@ func (s *Server) configSet(ctx context.Context, args []string) reply {
 	}{
 		{slices.Clone(clusterParameters), s.setSettings},
 		{[]string{paramAnnounceIP, paramAnnouncePort}, s.setAnnounce},
-		{[]string{paramLogLevel}, func(_ context.Context, v map[string]string) error { return s.o.Local.SetLogLevel(v[paramLogLevel]) }},
+		{[]string{paramLogLevel}, func(_ context.Context, v map[string]string) error {
+			return s.o.Local.SetLogLevel(v[paramLogLevel])
+		}},
 	} {
 		due := slices.DeleteFunc(step.names, func(name string) bool { _, set := values[name]; return !set })
 		if len(due) == 0 {
@@ -168,7 +174,8 @@ func parseParameters(args []string) (map[string]string, reply) {
 		_, twice := values[name]
 		switch {
 		case !slices.Contains(parameters, name):
-			return nil, errorReply(fmt.Sprintf("ERR Invalid argument '%s' to SENTINEL CONFIG SET", truncateArg(args[0])))
+			return nil,
+				errorReply(fmt.Sprintf("ERR Invalid argument '%s' to SENTINEL CONFIG SET", truncateArg(args[0])))
 		case twice:
 			return nil, errorReply(fmt.Sprintf("ERR Duplicate argument '%s' to SENTINEL CONFIG SET", args[0]))
 		case len(args) == 1:
@@ -207,12 +214,14 @@ func parseParameter(name, asked, value string) (string, reply) {
 		good = slices.Contains(logLevels, value)
 	case paramUser, paramPass:
 		if value != "" {
-			return "", errorReply("ERR " + name + " does not apply to sentineld: nodes authenticate each other with cluster-secret-file")
+			return "", errorReply("ERR " + name +
+				" does not apply to sentineld: nodes authenticate each other with cluster-secret-file")
 		}
 		good = true
 	}
 	if !good {
-		return "", errorReply(fmt.Sprintf("ERR Invalid value '%s' to SENTINEL CONFIG SET '%s'", truncateArg(value), asked))
+		return "",
+			errorReply(fmt.Sprintf("ERR Invalid value '%s' to SENTINEL CONFIG SET '%s'", truncateArg(value), asked))
 	}
 	return value, nil
 }

@@ -114,7 +114,8 @@ type clientInfo struct {
 func newConn(ctx context.Context, s *Server, id int64, nc net.Conn) *conn {
 	now := time.Now()
 	c := &conn{
-		s: s, nc: nc, id: id, addr: nc.RemoteAddr().String(), laddr: nc.LocalAddr().String(), connectedAt: now, proto: 2, lastCommand: "NULL",
+		s: s, nc: nc, id: id, addr: nc.RemoteAddr().String(), laddr: nc.LocalAddr().String(), connectedAt: now,
+		proto: 2, lastCommand: "NULL",
 		info: clientInfo{lastActive: now, proto: 2, command: "NULL"},
 	}
 	c.baseCtx, c.cancel = context.WithCancel(ctx)
@@ -292,7 +293,8 @@ func (c *conn) sendMessage(b []byte) {
 	switch {
 	case n == len(b), c.ended.Load():
 	case c.queuedMessageBytes+len(b)-n > maxQueuedMessageBytes:
-		c.s.o.Log.Warn("subscriber too slow, disconnected", "client", c.addr, "waiting_bytes", c.queuedMessageBytes, "limit_bytes", maxQueuedMessageBytes)
+		c.s.o.Log.Warn("subscriber too slow, disconnected", "client", c.addr, "waiting_bytes", c.queuedMessageBytes,
+			"limit_bytes", maxQueuedMessageBytes)
 		c.killLocked()
 	default:
 		c.enqueue(b[n:], true)

@@ -49,7 +49,10 @@ func (s *Server) pendingScripts(context.Context, *conn, []string) reply {
 		for _, word := range job.Argv {
 			argv = append(argv, bulk(word))
 		}
-		entry := mapping{bulk("argv"), argv, bulk("flags"), bulk(choose(job.Running, "running", "scheduled")), bulk("pid"), decimal(int64(job.PID))}
+		entry := mapping{
+			bulk("argv"), argv, bulk("flags"), bulk(choose(job.Running, "running", "scheduled")), bulk("pid"),
+			decimal(int64(job.PID)),
+		}
 		if job.Running {
 			entry = append(entry, bulk("run-time"), decimal(job.RunTime.Milliseconds()))
 		} else {
@@ -76,26 +79,51 @@ func zeroDuration(*Server) time.Duration { return 0 }
 
 // debugSettings lists the settings in Redis Sentinel's order. Those without an equivalent are 0.
 var debugSettings = []debugSetting{
-	{name: "INFO-PERIOD", get: func(s *Server) time.Duration { return s.o.Periods.Info }, readOnlyReason: "the interval is fixed, and INFO is also read immediately when needed"},
+	{name: "INFO-PERIOD", get: func(s *Server) time.Duration {
+		return s.o.Periods.Info
+	}, readOnlyReason: "the interval is fixed, and INFO is also read immediately when needed"},
 	{
-		name: "PING-PERIOD", get: func(s *Server) time.Duration { return s.o.Periods.Ping },
+		name:           "PING-PERIOD",
+		get:            func(s *Server) time.Duration { return s.o.Periods.Ping },
 		readOnlyReason: "each instance is probed ten times per down-after-milliseconds, and at least once per this period",
 	},
-	{name: "ASK-PERIOD", get: zeroDuration, readOnlyReason: "nodes do not poll each other; they report failures through the Raft log"},
-	{name: "PUBLISH-PERIOD", get: zeroDuration, readOnlyReason: "sentineld does not publish hello messages; nodes discover each other through Raft"},
+	{
+		name: "ASK-PERIOD", get: zeroDuration,
+		readOnlyReason: "nodes do not poll each other; they report failures through the Raft log",
+	},
+	{
+		name: "PUBLISH-PERIOD", get: zeroDuration,
+		readOnlyReason: "sentineld does not publish hello messages; nodes discover each other through Raft",
+	},
 	{
 		name: "DEFAULT-DOWN-AFTER", get: func(*Server) time.Duration { return raftfsm.DefaultOptions().DownAfter },
 		readOnlyReason: "set it per master with SENTINEL SET down-after-milliseconds",
 	},
 	{
-		name: "DEFAULT-FAILOVER-TIMEOUT", get: func(*Server) time.Duration { return raftfsm.DefaultOptions().FailoverTimeout },
+		name: "DEFAULT-FAILOVER-TIMEOUT", get: func(*Server) time.Duration {
+			return raftfsm.DefaultOptions().FailoverTimeout
+		},
 		readOnlyReason: "set it per master with SENTINEL SET failover-timeout",
 	},
-	{name: "TILT-TRIGGER", get: zeroDuration, readOnlyReason: "there is no TILT mode; a node restarts its failure timers after a stall"},
-	{name: "TILT-PERIOD", get: zeroDuration, readOnlyReason: "there is no TILT mode; a node restarts its failure timers after a stall"},
-	{name: "SLAVE-RECONF-TIMEOUT", get: zeroDuration, readOnlyReason: "reconfiguring a replica is retried until the master's failover-timeout expires"},
-	{name: "MIN-LINK-RECONNECT-PERIOD", get: zeroDuration, readOnlyReason: "broken connections are reestablished immediately"},
-	{name: "ELECTION-TIMEOUT", get: func(s *Server) time.Duration { return s.o.Periods.Election }, readOnlyReason: "this is the Raft election timeout, which is the same on all " +
+	{
+		name: "TILT-TRIGGER", get: zeroDuration,
+		readOnlyReason: "there is no TILT mode; a node restarts its failure timers after a stall",
+	},
+	{
+		name: "TILT-PERIOD", get: zeroDuration,
+		readOnlyReason: "there is no TILT mode; a node restarts its failure timers after a stall",
+	},
+	{
+		name: "SLAVE-RECONF-TIMEOUT", get: zeroDuration,
+		readOnlyReason: "reconfiguring a replica is retried until the master's failover-timeout expires",
+	},
+	{
+		name: "MIN-LINK-RECONNECT-PERIOD", get: zeroDuration,
+		readOnlyReason: "broken connections are reestablished immediately",
+	},
+	{name: "ELECTION-TIMEOUT", get: func(s *Server) time.Duration {
+		return s.o.Periods.Election
+	}, readOnlyReason: "this is the Raft election timeout, which is the same on all " +
 		"nodes; see raft-timing"},
 	{
 		name: "SCRIPT-MAX-RUNTIME", set: Scripts.SetScriptMaxRuntime,
@@ -125,11 +153,13 @@ func (s *Server) debug(_ context.Context, _ *conn, args []string) reply {
 	for ; len(args) > 0; args = args[2:] {
 		v, known := findDebugSetting(args[0])
 		if !known || len(args) == 1 {
-			return errorReply(fmt.Sprintf("ERR Unknown option or number of arguments for SENTINEL DEBUG '%s'", truncateArg(args[0])))
+			return errorReply(fmt.Sprintf("ERR Unknown option or number of arguments for SENTINEL DEBUG '%s'",
+				truncateArg(args[0])))
 		}
 		n, err := strconv.ParseInt(args[1], 10, 64)
 		if err != nil || n < 1 || n > math.MaxInt64/int64(time.Millisecond) {
-			return errorReply(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL DEBUG '%s'", truncateArg(args[1]), args[0]))
+			return errorReply(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL DEBUG '%s'",
+				truncateArg(args[1]), args[0]))
 		}
 		changes = append(changes, change{v, time.Duration(n) * time.Millisecond})
 	}

@@ -46,12 +46,15 @@ func TestSetKeepsChangesFromOtherNodes(t *testing.T) {
 	c.converse(step{"SENTINEL SET m rename-command SLOWLOG y rename-command CONFIG z", "+OK"})
 	setFirst("rename-command", "SLOWLOG SLOWLOG")
 	c.converse(step{"SENTINEL SET m rename-command config CONFIG", "+OK"})
-	if got, want := r.node.Master(t, "m").Options.RenameCommand, map[string]string{"script": "x"}; !maps.Equal(got, want) {
+	if got, want := r.node.Master(t,
+		"m").Options.RenameCommand, map[string]string{"script": "x"}; !maps.Equal(got, want) {
 		t.Errorf("got %v; want %v", got, want)
 	}
 
 	// A long down-after disables crash-after only if crash-after still has its default.
-	c.converse(step{fmt.Sprint("SENTINEL SET m crash-after-milliseconds ", raftfsm.DefaultCrashAfter.Milliseconds()), "+OK"})
+	c.converse(step{
+		fmt.Sprint("SENTINEL SET m crash-after-milliseconds ", raftfsm.DefaultCrashAfter.Milliseconds()), "+OK",
+	})
 	setFirst(raftfsm.CrashAfterOption, "7000")
 	c.converse(step{"SENTINEL SET m down-after-milliseconds 60000", "+OK"})
 	if o := r.node.Master(t, "m").Options; o.CrashAfter != 7*time.Second || o.DownAfter != time.Minute {

@@ -29,7 +29,9 @@ func TestAFloodDoesNotKeepTheServer(t *testing.T) {
 					}
 				}()
 			}
-			poll.True(t, "they flood", func() bool { return len(r.server.clients()) == 3 && r.server.clients()[2].traffic.in.Load() > 1<<20 })
+			poll.True(t, "they flood", func() bool {
+				return len(r.server.clients()) == 3 && r.server.clients()[2].traffic.in.Load() > 1<<20
+			})
 			r.stop()
 			poll.True(t, "the server has none left", func() bool { return len(r.server.clients()) == 0 })
 		})
@@ -71,7 +73,8 @@ func TestRepliesDoNotWaitForASlowCommand(t *testing.T) {
 		c.write("PING\r\nSENTINEL REMOVE m\r\nSENTINEL REMOVE m\r\n")
 		for i, want := range []string{"+PONG", "-NOQUORUM", "-NOQUORUM"} {
 			got := c.read()
-			if took, limit := time.Since(began), time.Duration(i)*changeTimeout; !strings.HasPrefix(got, want) || took > limit {
+			if took, limit := time.Since(began), time.Duration(i)*changeTimeout; !strings.HasPrefix(got, want) ||
+				took > limit {
 				t.Errorf("%s after %v; want %s within %v", got, took, want, limit)
 			}
 		}
@@ -103,7 +106,9 @@ func TestALargeReplyIsNoSlowSubscriber(t *testing.T) {
 	c.do("SUBSCRIBE", "x")
 	c.write(strings.Repeat("SENTINEL MASTERS\r\n", 8))
 	served := r.server.clients()[0]
-	poll.True(t, "an answer larger than a subscriber's bound waits", func() bool { return snapshotOf(served).queuedBytes > maxQueuedMessageBytes })
+	poll.True(t, "an answer larger than a subscriber's bound waits", func() bool {
+		return snapshotOf(served).queuedBytes > maxQueuedMessageBytes
+	})
 	r.server.Publish("x", "news")
 	if snapshotOf(served).ended {
 		t.Error("disconnected for one short message")
@@ -132,7 +137,8 @@ func TestBoundsOfAConnection(t *testing.T) {
 	confirmed := 0
 	for ; strings.HasPrefix(c.read(), "[subscribe "); confirmed++ {
 	}
-	if shown := snapshotOf(r.server.clients()[0]).info.channels; shown != confirmed || confirmed > maxSubscriptionBytes/256 {
+	if shown := snapshotOf(r.server.clients()[0]).info.channels; shown != confirmed ||
+		confirmed > maxSubscriptionBytes/256 {
 		t.Errorf("%d subscriptions confirmed, %d shown; want them equal and within the bound", confirmed, shown)
 	}
 }

@@ -49,7 +49,9 @@ func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 		return errInProgress
 	}
 	resp, err := s.o.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: m.Name, RequestId: id})
-	if reason := apierror.ReasonOf(err); len(args) == 2 && (reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN || reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED) {
+	if reason := apierror.ReasonOf(err); len(args) == 2 &&
+		(reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN ||
+			reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED) {
 		// Clients written for Valkey 9 react to this code by retrying without COORDINATED.
 		return errorReply("NOGOODPRIMARY " + status.Convert(err).Message() + "; nothing was changed")
 	}

@@ -59,7 +59,9 @@ func TestFailoverOfAMasterThatIsUp(t *testing.T) {
 			if f := m.Failover; f.Kind != raftfsm.KindPlanned || f.MaxWaitMs != 5000 || f.Switched {
 				t.Fatalf("got failover %+v, want a planned one", f)
 			}
-			c.converse(step{"SENTINEL MASTER m", "[…flags master,disconnected,failover_in_progress,coordinated_failover …]"})
+			c.converse(step{
+				"SENTINEL MASTER m", "[…flags master,disconnected,failover_in_progress,coordinated_failover …]",
+			})
 			r.node.SwitchMaster(t, "m")
 			c.converse(
 				step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "[10.0.0.2 6379]"},
@@ -78,14 +80,20 @@ func TestFailoverOfAMasterThatIsUp(t *testing.T) {
 func TestSwitchoverThatIsRefused(t *testing.T) {
 	r := newDownHarness(t)
 	r.client(t).converse(
-		step{"SENTINEL FAILOVER m COORDINATED", "-NOGOODPRIMARY master m at 10.0.0.1:6379 is objectively down, so …; nothing was changed"},
+		step{
+			"SENTINEL FAILOVER m COORDINATED",
+			"-NOGOODPRIMARY master m at 10.0.0.1:6379 is objectively down, so …; nothing was changed",
+		},
 	)
 	fleet := fakeFleet{"10.0.0.1:6379": {Down: true, Cause: raftfsm.CauseAuth, AuthRejected: true}}
 	other := newHarness(t, fleet)
 	c := other.client(t)
 	c.converse(step{"SENTINEL MONITOR m 10.0.0.1 6379 2", "+OK"})
 	other.node.replica(t, "10.0.0.2")
-	c.converse(step{"SENTINEL FAILOVER m", "-NOGOODSLAVE master m at 10.0.0.1:6379 rejects sentineld (wrong credentials…; nothing was changed"})
+	c.converse(step{
+		"SENTINEL FAILOVER m",
+		"-NOGOODSLAVE master m at 10.0.0.1:6379 rejects sentineld (wrong credentials…; nothing was changed",
+	})
 	if r.node.begun+other.node.begun != 0 {
 		t.Error("something was begun")
 	}
@@ -166,7 +174,8 @@ func TestFailoverOnceForMany(t *testing.T) {
 	second.converse(step{"SENTINEL FAILOVER m", "+OK"})
 	m, _ := r.node.State().Master("m")
 	if m.Address.Host != "10.0.0.2" || m.Epoch != 1 || r.node.State().Epoch() != 1 || m.Failover.EndedIndex != 0 {
-		t.Errorf("master %v, epoch %d of %d; want host 10.0.0.2, 1, 1, ended index 0", m.Address, m.Epoch, r.node.State().Epoch())
+		t.Errorf("master %v, epoch %d of %d; want host 10.0.0.2, 1, 1, ended index 0", m.Address, m.Epoch,
+			r.node.State().Epoch())
 	}
 }
 
@@ -239,7 +248,10 @@ func TestIsMasterDown(t *testing.T) {
 		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.1 -1 -1 *", "[:0 * :0]"},
 		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.1 x 0 *", "-ERR value is not an integer or out of range"},
 		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.1 6379 x *", "-ERR value is not an integer or out of range"},
-		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.1 6379 0", "-ERR wrong number of arguments for 'sentinel|is-master-down-by-addr' command"},
+		step{
+			"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.1 6379 0",
+			"-ERR wrong number of arguments for 'sentinel|is-master-down-by-addr' command",
+		},
 	)
 }
 
@@ -267,7 +279,8 @@ func TestFlagsOfAFailover(t *testing.T) {
 		var got []string
 		for _, command := range []string{"MASTER", "REPLICAS"} {
 			for part := range strings.SplitSeq(c.do("SENTINEL", command, "m"), " flags ") {
-				if word, _, _ := strings.Cut(part, " "); strings.Contains(word, "master") || strings.Contains(word, "slave") {
+				if word, _, _ := strings.Cut(part, " "); strings.Contains(word, "master") ||
+					strings.Contains(word, "slave") {
 					got = append(got, word)
 				}
 			}

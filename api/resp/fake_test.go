@@ -57,8 +57,9 @@ type testNode struct {
 func newTestNode(t *testing.T) *testNode {
 	t.Helper()
 	n := &testNode{Node: fakenode.New[api.Contact](t, "", fakenode.Behavior{Status: api.NodeStatus{
-		Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Term: 3, CommitIndex: 9, AppliedIndex: 9,
-		Peers: 3, Heard: []string{"a-1", "b-1", "c-1"},
+		Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Term: 3, CommitIndex: 9,
+		AppliedIndex: 9,
+		Peers:        3, Heard: []string{"a-1", "b-1", "c-1"},
 	}})}
 	// Raising the feature level requires registered members, so a does it alone. Emptying the
 	// configuration then drops a's registration, and each test registers the members that it needs.
@@ -78,12 +79,15 @@ func (n *testNode) Begin(ctx context.Context, o api.Order) (raftfsm.Result, erro
 	}
 	m, _ := n.State().Master(o.Master)
 	if len(m.Replicas()) == 0 {
-		return raftfsm.Result{}, raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: "master " + m.Name + " has no replica"}
+		return raftfsm.Result{},
+			raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: "master " + m.Name + " has no replica"}
 	}
-	res, err := n.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
-		Master: m.Name, Generation: m.Generation, OperationId: o.OperationID, Kind: o.Kind, MaxWaitMs: o.MaxWait.Milliseconds(), From: m.Address.Proto(),
-		Candidate: m.Replicas()[0].Addr.Proto(), OldOffset: -1, Reason: "ordered",
-	}}})
+	res, err := n.Propose(ctx,
+		&raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
+			Master: m.Name, Generation: m.Generation, OperationId: o.OperationID, Kind: o.Kind,
+			MaxWaitMs: o.MaxWait.Milliseconds(), From: m.Address.Proto(),
+			Candidate: m.Replicas()[0].Addr.Proto(), OldOffset: -1, Reason: "ordered",
+		}}})
 	if err == nil {
 		err = res.Err()
 	}
@@ -93,7 +97,9 @@ func (n *testNode) Begin(ctx context.Context, o api.Order) (raftfsm.Result, erro
 // register registers a member's name and address.
 func (n *testNode) register(t *testing.T, id, host string) {
 	t.Helper()
-	n.Register(t, &raftlogv1.RegisterNode{RaftId: id + "-1", NodeId: id, Resp: &raftlogv1.Address{Host: host, Port: 26379}})
+	n.Register(t, &raftlogv1.RegisterNode{
+		RaftId: id + "-1", NodeId: id, Resp: &raftlogv1.Address{Host: host, Port: 26379},
+	})
 }
 
 // replica adds a replica to m.
@@ -249,7 +255,9 @@ func newHarnessOn(t *testing.T, lis net.Listener, fleet api.Fleet, alter ...func
 	node := newTestNode(t)
 	log := slog.New(slog.DiscardHandler)
 	gate := access.New(log)
-	a, err := api.New(api.Options{Node: node, Failovers: node, Fleet: fleet, Classify: classify, Access: gate, Log: log})
+	a, err := api.New(api.Options{
+		Node: node, Failovers: node, Fleet: fleet, Classify: classify, Access: gate, Log: log,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -258,7 +266,8 @@ func newHarnessOn(t *testing.T, lis net.Listener, fleet api.Fleet, alter ...func
 		api: &fakeAPI{ClientConnInterface: a.Direct()},
 	}
 	o := Options{
-		Listener: lis, Node: node, API: r.api, Switchover: a.Switchover, Fleet: fleet, Classify: classify, Local: r.local, Access: gate, Version: "0.1.0", Log: log,
+		Listener: lis, Node: node, API: r.api, Switchover: a.Switchover, Fleet: fleet, Classify: classify,
+		Local: r.local, Access: gate, Version: "0.1.0", Log: log,
 		LookupHost:     lookup,
 		ContactTimeout: time.Second, Scripts: &fakeScripts{time.Minute, 30 * time.Second},
 	}

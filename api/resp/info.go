@@ -129,10 +129,14 @@ var (
 	noKeys        = zeroFields("sync_full", "sync_partial_ok", "sync_partial_err", "expired_keys", "expired_stale_perc",
 		"expired_time_cap_reached_count", "expire_cycle_cpu_milliseconds", "evicted_keys", "evicted_clients",
 		"total_eviction_exceeded_time", "current_eviction_exceeded_time", "keyspace_hits", "keyspace_misses")
-	noForks = zeroFields("pubsubshard_channels", "latest_fork_usec", "total_forks", "migrate_cached_sockets", "slave_expires_tracked_keys",
-		"active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses", "total_active_defrag_time",
-		"current_active_defrag_time", "tracking_total_keys", "tracking_total_items", "tracking_total_prefixes", "unexpected_error_replies")
-	noThreads = zeroFields("io_threaded_reads_processed", "io_threaded_writes_processed", "reply_buffer_shrinks", "reply_buffer_expands")
+	noForks = zeroFields("pubsubshard_channels", "latest_fork_usec", "total_forks", "migrate_cached_sockets",
+		"slave_expires_tracked_keys",
+		"active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses",
+		"total_active_defrag_time",
+		"current_active_defrag_time", "tracking_total_keys", "tracking_total_items", "tracking_total_prefixes",
+		"unexpected_error_replies")
+	noThreads = zeroFields("io_threaded_reads_processed", "io_threaded_writes_processed", "reply_buffer_shrinks",
+		"reply_buffer_expands")
 )
 
 // zeroFields returns INFO lines with the value 0. Rates and percentages are 0.00, as in Redis.
@@ -180,7 +184,8 @@ func (s *Server) infoStats(*conn) string {
 // infoCPU returns the CPU section. It has no fields for the main thread, because there is none.
 func (s *Server) infoCPU(*conn) string {
 	var self, children syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &self) != nil || syscall.Getrusage(syscall.RUSAGE_CHILDREN, &children) != nil {
+	if syscall.Getrusage(syscall.RUSAGE_SELF, &self) != nil ||
+		syscall.Getrusage(syscall.RUSAGE_CHILDREN, &children) != nil {
 		return ""
 	}
 	seconds := func(t syscall.Timeval) string { return fmt.Sprintf("%.6f", time.Duration(t.Nano()).Seconds()) }

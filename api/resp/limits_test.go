@@ -28,7 +28,9 @@ func TestMostClients(t *testing.T) {
 		t.Errorf("beyond the bound: got %s; want -ERR max number of clients reached", got)
 	}
 	second.converse(step{"QUIT", "+OK"})
-	poll.Within(10*time.Second).True(t, "the client that left is no longer counted", func() bool { return r.server.Connections() <= 1 })
+	poll.Within(10*time.Second).True(t, "the client that left is no longer counted", func() bool {
+		return r.server.Connections() <= 1
+	})
 	r.client(t).converse(step{"PING", "+PONG"})
 }
 
@@ -58,7 +60,8 @@ func TestARefusalWaitsForNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil, bounded(0), func(o *Options) { o.Listener = &muteFirst{Listener: o.Listener} })
 		silent, began := r.client(t), time.Now()
-		if got := r.client(t).read(); got != "-ERR max number of clients reached" || time.Since(began) > rejectTimeout/2 {
+		if got := r.client(t).read(); got != "-ERR max number of clients reached" ||
+			time.Since(began) > rejectTimeout/2 {
 			t.Errorf("got %s after %v; want the refusal at once", got, time.Since(began))
 		}
 		if _, err := silent.conn.Read(make([]byte, 1)); err == nil {

@@ -46,7 +46,10 @@ func TestOneView(t *testing.T) {
 // hammer sends batches until the master stops moving.
 func hammer(t *testing.T, c *peer, done *atomic.Bool) {
 	t.Helper()
-	batch := []string{"SENTINEL MASTER m", "SENTINEL MASTERS", "INFO sentinel", "SENTINEL GET-MASTER-ADDR-BY-NAME m", "SENTINEL MASTER m"}
+	batch := []string{
+		"SENTINEL MASTER m", "SENTINEL MASTERS", "INFO sentinel", "SENTINEL GET-MASTER-ADDR-BY-NAME m",
+		"SENTINEL MASTER m",
+	}
 	epoch := -1
 	for last := false; !last; {
 		last = done.Load()
@@ -68,7 +71,8 @@ func hammer(t *testing.T, c *peer, done *atomic.Bool) {
 		for i, r := range replies {
 			found := addressesIn.FindStringSubmatch(r)
 			if found == nil || found[1]+found[2]+found[3] != want {
-				t.Fatalf("at epoch %d %s got\n%s\nand the first command\n%s\nwant one state", epoch, batch[i], r, replies[0])
+				t.Fatalf("at epoch %d %s got\n%s\nand the first command\n%s\nwant one state", epoch, batch[i],
+					r, replies[0])
 			}
 		}
 	}
@@ -77,8 +81,10 @@ func hammer(t *testing.T, c *peer, done *atomic.Bool) {
 // TestChangesShowAtOnce checks that a command sees a change made earlier in the same batch.
 func TestChangesShowAtOnce(t *testing.T) {
 	c := newHarness(t, nil).client(t)
-	c.write("SENTINEL GET-MASTER-ADDR-BY-NAME m\r\nSENTINEL MONITOR m 10.0.0.1 6379 2\r\nSENTINEL GET-MASTER-ADDR-BY-NAME m\r\n" +
-		"SENTINEL REMOVE m\r\nSENTINEL GET-MASTER-ADDR-BY-NAME m\r\n")
+	c.write(
+		"SENTINEL GET-MASTER-ADDR-BY-NAME m\r\nSENTINEL MONITOR m 10.0.0.1 6379 2\r\nSENTINEL GET-MASTER-ADDR-BY-NAME m\r\n" +
+			"SENTINEL REMOVE m\r\nSENTINEL GET-MASTER-ADDR-BY-NAME m\r\n",
+	)
 	for _, want := range []string{"null", "+OK", "[10.0.0.1 6379]", "+OK", "null"} {
 		if got := c.read(); got != want {
 			t.Errorf("got %s, want %s", got, want)

@@ -32,8 +32,10 @@ func TestSplitInline(t *testing.T) {
 // command must survive a round trip, and must not depend on how the input is split.
 func FuzzParser(f *testing.F) {
 	for _, s := range []string{
-		"PING\r\n", "*1\r\n$4\r\nPING\r\n", "*0\r\n", "*-1\r\n", "\"a\\x4", "*2\r\n$1\r\na\r\n$0\r\n\r\nPING a 'b c'\n", "*1\r\n$5\r\nab",
-		"*3\r\n$8\r\nSENTINEL\r\n$23\r\nGET-MASTER-ADDR-BY-NAME\r\n$1\r\nm\r\n", "*1\n$1\na\r\n", "\n\nPING\n", "*1\r\n$70000\r\n", "*1025\r\n",
+		"PING\r\n", "*1\r\n$4\r\nPING\r\n", "*0\r\n", "*-1\r\n", "\"a\\x4", "*2\r\n$1\r\na\r\n$0\r\n\r\nPING a 'b c'\n",
+		"*1\r\n$5\r\nab",
+		"*3\r\n$8\r\nSENTINEL\r\n$23\r\nGET-MASTER-ADDR-BY-NAME\r\n$1\r\nm\r\n", "*1\n$1\na\r\n", "\n\nPING\n",
+		"*1\r\n$70000\r\n", "*1025\r\n",
 		"*1\r\n$4\r\nPINGxx*1\r\n$4\r\nPING\r\n", "*01\r\n", "*1\rx$01\r\n", "*2147483648\r\n", "*2\r\n$1048577\r\n",
 	} {
 		f.Add([]byte(s))
@@ -42,7 +44,8 @@ func FuzzParser(f *testing.F) {
 		whole, wholeErr := readAll(t, input, len(input))
 		bytewise, bytewiseErr := readAll(t, input, 1)
 		if !slices.EqualFunc(whole, bytewise, slices.Equal) || !errors.Is(bytewiseErr, wholeErr) {
-			t.Fatalf("got %q, %v at once, and %q, %v byte by byte; want the same", whole, wholeErr, bytewise, bytewiseErr)
+			t.Fatalf("got %q, %v at once, and %q, %v byte by byte; want the same", whole, wholeErr,
+				bytewise, bytewiseErr)
 		}
 		for _, args := range whole {
 			again, used, err := new(parser).next(fields(args).append(nil, 2))

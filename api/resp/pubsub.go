@@ -125,7 +125,9 @@ func (k subscriptionKind) subscribe(s *Server, c *conn, names []string) reply {
 		}
 		(*own)[name] = struct{}{}
 		s.subscribers.indexes[k].add(name, c)
-		c.sendMessage(push{bulk(subscriptionCommands[k].on), bulk(name), integer(c.subscriptions.count())}.append(nil, c.proto))
+		c.sendMessage(push{
+			bulk(subscriptionCommands[k].on), bulk(name), integer(c.subscriptions.count()),
+		}.append(nil, c.proto))
 		s.subscribers.mu.Unlock()
 	}
 	return nil
@@ -153,7 +155,9 @@ func (k subscriptionKind) unsubscribe(s *Server, c *conn, names []string) reply 
 			delete(own, name)
 			s.subscribers.indexes[k].remove(name, c)
 		}
-		c.out = push{bulk(subscriptionCommands[k].off), bulk(name), integer(c.subscriptions.count())}.append(c.out, c.proto)
+		c.out = push{
+			bulk(subscriptionCommands[k].off), bulk(name), integer(c.subscriptions.count()),
+		}.append(c.out, c.proto)
 	}
 	s.subscribers.mu.Unlock()
 	c.updateSubscriptionCounts()

@@ -46,12 +46,16 @@ func TestSubscriptions(t *testing.T) {
 		answers("SUBSCRIBE b a a", v.sign+"[subscribe b :1]", v.sign+"[subscribe a :2]", v.sign+"[subscribe a :2]")
 		answers("PSUBSCRIBE [ab]*", v.sign+"[psubscribe [ab]* :3]")
 		r.server.Publish("a", "x")
-		answers("PUNSUBSCRIBE nosuch", v.sign+"[message a x]", v.sign+"[pmessage [ab]* a x]", v.sign+"[punsubscribe nosuch :3]")
+		answers("PUNSUBSCRIBE nosuch", v.sign+"[message a x]", v.sign+"[pmessage [ab]* a x]",
+			v.sign+"[punsubscribe nosuch :3]")
 		r.server.Publish("c", "not for us")
 		if c == two {
 			answers("PING", "[pong ]")
 			answers("PING hi", "[pong hi]")
-			answers("CLIENT ID", "-ERR Can't execute 'client|id': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+			answers(
+				"CLIENT ID",
+				"-ERR Can't execute 'client|id': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+			)
 		} else {
 			answers("PING", "+PONG")
 			answers("CLIENT ID", ":2")
@@ -176,11 +180,14 @@ func TestEventsOfFailoversThatAreGivenUp(t *testing.T) {
 		kind    raftfsm.FailoverKind
 		channel string
 	}{{raftfsm.KindForced, "-failover-abort-slave-timeout"}, {raftfsm.KindPlanned, "-failover-abort-master-timeout"}} {
-		if _, err := r.node.Begin(t.Context(), api.Order{Master: "m", OperationID: c.channel, Kind: c.kind, MaxWait: time.Second}); err != nil {
+		if _, err := r.node.Begin(t.Context(),
+			api.Order{Master: "m", OperationID: c.channel, Kind: c.kind, MaxWait: time.Second}); err != nil {
 			t.Fatal(err)
 		}
 		r.node.ends(t, raftfsm.OutcomeAborted, "no answer")
-		for _, want := range []string{"-failover-abort master m m.example 6379 no answer", c.channel + " master m m.example 6379"} {
+		for _, want := range []string{
+			"-failover-abort master m m.example 6379 no answer", c.channel + " master m m.example 6379",
+		} {
 			if got := listener.read(); got != "[pmessage -failover-abort* "+want+"]" {
 				t.Errorf("got %s, want %s", got, want)
 			}
@@ -191,12 +198,16 @@ func TestEventsOfFailoversThatAreGivenUp(t *testing.T) {
 // TestHistoryIsNotPublished checks that a node does not publish events from before it caught up.
 func TestHistoryIsNotPublished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newHarness(t, nil, func(o *Options) { o.Node.(*testNode).Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading }) })
+		r := newHarness(t, nil, func(o *Options) {
+			o.Node.(*testNode).Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading })
+		})
 		listener := r.client(t)
 		listener.converse(step{"PSUBSCRIBE *", "[psubscribe * :1]"})
 		r.node.MustCommit(t, monitor("before"))
 		r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = nil })
-		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: "a-1", Term: 3}}})
+		r.node.MustCommit(t, &raftlogv1.Command{
+			Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: "a-1", Term: 3}},
+		})
 		synctest.Wait()
 		r.node.MustCommit(t, monitor("after"))
 		if got, want := listener.read(), "[pmessage * +monitor master after after.example 6379 quorum 1]"; got != want {

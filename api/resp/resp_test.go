@@ -54,15 +54,24 @@ func TestCommands(t *testing.T) {
 		{"SENTINEL MONITOR m 10.0.0.1 6379 2", "+OK"},
 		{"SENTINEL MONITOR m 10.0.0.1 6379 2", "+OK"},
 		{"SENTINEL MONITOR m 10.0.0.1 6379 3", "-ERR Duplicate master name."},
-		{"SENTINEL MONITOR m 10.0.0.2 6379 2", "-ERR Duplicate master name. It is monitored at 10.0.0.1:6379. To monitor 10.0.0.2:6379 instead, run SENTINEL REMOVE m first"},
+		{
+			"SENTINEL MONITOR m 10.0.0.2 6379 2",
+			"-ERR Duplicate master name. It is monitored at 10.0.0.1:6379. To monitor 10.0.0.2:6379 instead, run SENTINEL REMOVE m first",
+		},
 		{"SENTINEL get-master-addr-by-name m", "[10.0.0.1 6379]"},
 		{"SENTINEL GET-PRIMARY-ADDR-BY-NAME m", "[10.0.0.1 6379]"},
 		{"SENTINEL SET m down-after-milliseconds 1000 parallel-syncs 2", "+OK"},
 		{"SENTINEL SET m quorum 1 nosuch 2", "-ERR Unknown option or number of arguments for SENTINEL SET 'nosuch'"},
-		{"SENTINEL SET m quorum 1 failover-timeout", "-ERR Unknown option or number of arguments for SENTINEL SET 'failover-timeout'"},
+		{
+			"SENTINEL SET m quorum 1 failover-timeout",
+			"-ERR Unknown option or number of arguments for SENTINEL SET 'failover-timeout'",
+		},
 		{"SENTINEL SET m quorum 1 parallel-syncs 0", "-ERR Invalid argument '0' for SENTINEL SET 'parallel-syncs'"},
 		{"SENTINEL SET m quorum x", "-ERR Invalid argument 'x' for SENTINEL SET 'quorum'"},
-		{"SENTINEL SET m former-auth-pass x", "-ERR Unknown option or number of arguments for SENTINEL SET 'former-auth-pass'"},
+		{
+			"SENTINEL SET m former-auth-pass x",
+			"-ERR Unknown option or number of arguments for SENTINEL SET 'former-auth-pass'",
+		},
 		{"SENTINEL SET m notification-script /bin/true", "-" + string(errScripts)},
 		{"SENTINEL SET m rename-command CONFIG abc rename-command SLAVEOF def", "+OK"},
 		{"SENTINEL SET m rename-command CONFIG CONFIG", "+OK"},
@@ -87,15 +96,19 @@ func TestCommands(t *testing.T) {
 		{"SENTINEL", "MONITOR", "m\nx", "10.0.0.1", "6379", "2"}, {"SENTINEL", "SET", "m", "auth-pass", "geheim\nx"},
 	} {
 		want := "-ERR Invalid argument at index "
-		if got := c.do(args...); !strings.HasPrefix(got, want) || !strings.HasSuffix(got, ": control characters are not allowed") {
-			t.Errorf("got %v; want %q at the beginning, %q at the end", got, want, ": control characters are not allowed")
+		if got := c.do(args...); !strings.HasPrefix(got, want) ||
+			!strings.HasSuffix(got, ": control characters are not allowed") {
+			t.Errorf("got %v; want %q at the beginning, %q at the end", got, want,
+				": control characters are not allowed")
 		}
 	}
 }
 
 // TestNoForce checks that an error does not mention force, which the protocol does not have.
 func TestNoForce(t *testing.T) {
-	got := apiErrorReply(&apierror.Error{Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica" + apierror.ForceHint})
+	got := apiErrorReply(&apierror.Error{
+		Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica" + apierror.ForceHint,
+	})
 	if got != errorReply("ERR 10.0.0.1:6379 is a replica") {
 		t.Errorf("got %q; want %v", got, errorReply("ERR 10.0.0.1:6379 is a replica"))
 	}
@@ -106,7 +119,8 @@ func TestNoForce(t *testing.T) {
 func TestNoForceWithMetadata(t *testing.T) {
 	const want = "authentication failed on 10.0.0.1:6379 (WRONGPASS): nothing was changed"
 	sent := &apierror.Error{
-		Code: codes.FailedPrecondition, Text: want + " (a hint in other words)", Meta: map[string]string{"message_without_hint": want},
+		Code: codes.FailedPrecondition, Text: want + " (a hint in other words)",
+		Meta: map[string]string{"message_without_hint": want},
 	}
 	received := sent.GRPCStatus().Err()
 	if got := apierror.MessageWithoutHint(received); got != want {
@@ -123,7 +137,8 @@ func TestMasterMap(t *testing.T) {
 		now := time.Now()
 		well := api.Observation{
 			Connected: true, LastReply: now.Add(-5 * time.Millisecond), LastAnyReply: now.Add(-4 * time.Millisecond),
-			InfoAt: now.Add(-70 * time.Millisecond), RoleSince: now.Add(-9 * time.Second), Info: &detector.Info{Role: raftfsm.RoleMaster},
+			InfoAt: now.Add(-70 * time.Millisecond), RoleSince: now.Add(-9 * time.Second),
+			Info: &detector.Info{Role: raftfsm.RoleMaster},
 		}
 		fleet := fakeFleet{"10.0.0.1:6379": well, "10.0.0.2:6379": {
 			Connected: true, InfoAt: now, Info: &detector.Info{
@@ -138,7 +153,9 @@ func TestMasterMap(t *testing.T) {
 			m, _ := r.node.State().Master("m")
 			r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 				Master: "m", Generation: m.Generation,
-				Instances: []*raftlogv1.InstanceFacts{{Address: &raftlogv1.Address{Host: host, Port: 6379}, RunId: "r-" + host}},
+				Instances: []*raftlogv1.InstanceFacts{
+					{Address: &raftlogv1.Address{Host: host, Port: 6379}, RunId: "r-" + host},
+				},
 			}}})
 		}
 		const tail = "down-after-milliseconds 30000 info-refresh 70 role-reported master role-reported-time 9000 " +
@@ -163,10 +180,12 @@ func TestMasterMap(t *testing.T) {
 		well.LastPingSent = now.Add(-2 * time.Second)
 		fleet["10.0.0.1:6379"] = well
 		m, _ := r.node.State().Master("m")
-		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
-			Master: "m", Generation: m.Generation, OperationId: "op", Kind: raftfsm.KindForced, From: m.Address.Proto(),
-			Candidate: &raftlogv1.Address{Host: "10.0.0.2", Port: 6379},
-		}}})
+		r.node.MustCommit(t,
+			&raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
+				Master: "m", Generation: m.Generation, OperationId: "op", Kind: raftfsm.KindForced,
+				From:      m.Address.Proto(),
+				Candidate: &raftlogv1.Address{Host: "10.0.0.2", Port: 6379},
+			}}})
 		want = "[name m ip 10.0.0.1 port 6379 runid  flags s_down,master,disconnected,failover_in_progress,force_failover " +
 			"link-pending-commands 1 link-refcount 1 failover-state wait_promotion last-ping-sent 2000 last-ok-ping-reply 5 " +
 			"last-ping-reply 4 s-down-time 1000 " + tail
@@ -192,7 +211,9 @@ func TestInfo(t *testing.T) {
 		t.Errorf("got %q; want %v", got, want)
 	}
 	all := c.do("INFO")
-	for _, s := range []string{"# Server\r\n", "redis_mode:sentinel\r\n", "\r\n\r\n# Sentinel\r\n", "\r\n\r\n# Raft\r\n"} {
+	for _, s := range []string{
+		"# Server\r\n", "redis_mode:sentinel\r\n", "\r\n\r\n# Sentinel\r\n", "\r\n\r\n# Raft\r\n",
+	} {
 		if !strings.Contains(all, s) {
 			t.Errorf("INFO has no %q, want it", s)
 		}
@@ -216,7 +237,9 @@ func TestNodesThatMustNotAnswer(t *testing.T) {
 		errRemoved: "-ERR this node was removed from its cluster",
 	} {
 		r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = err })
-		for _, command := range []string{"GET-MASTER-ADDR-BY-NAME m", "MASTER m", "MASTERS", "REPLICAS m", "CKQUORUM m", "SET m quorum 1"} {
+		for _, command := range []string{
+			"GET-MASTER-ADDR-BY-NAME m", "MASTER m", "MASTERS", "REPLICAS m", "CKQUORUM m", "SET m quorum 1",
+		} {
 			if got := c.do(strings.Fields("SENTINEL " + command)...); !strings.HasPrefix(got, want) {
 				t.Errorf("%v: got %s: %s; want %q at the beginning", err, command, got, want)
 			}
@@ -233,9 +256,15 @@ func TestCkquorumOfAPausedMaster(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
 	c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
-	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}})
-	if got := c.do("SENTINEL", "CKQUORUM", "m"); got != "-NOQUORUM 3 usable Sentinels. No failover could succeed now: the master is paused: disks" {
-		t.Errorf("got %v; want -NOQUORUM 3 usable Sentinels. No failover could succeed now: the master is paused: disks", got)
+	r.node.MustCommit(t, &raftlogv1.Command{
+		Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}},
+	})
+	if got := c.do("SENTINEL", "CKQUORUM",
+		"m"); got != "-NOQUORUM 3 usable Sentinels. No failover could succeed now: the master is paused: disks" {
+		t.Errorf(
+			"got %v; want -NOQUORUM 3 usable Sentinels. No failover could succeed now: the master is paused: disks",
+			got,
+		)
 	}
 }
 
@@ -248,7 +277,8 @@ func TestNoQuorum(t *testing.T) {
 		c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
 		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = true })
 		began := time.Now()
-		if got := c.do("SENTINEL", "REMOVE", "m"); !strings.HasPrefix(got, "-NOQUORUM ") || !strings.HasSuffix(got, "nothing was changed") {
+		if got := c.do("SENTINEL", "REMOVE", "m"); !strings.HasPrefix(got, "-NOQUORUM ") ||
+			!strings.HasSuffix(got, "nothing was changed") {
 			t.Errorf("got %v; want %q at the beginning, %q at the end", got, "-NOQUORUM ", "nothing was changed")
 		}
 		if took := time.Since(began); took > changeTimeout {
@@ -257,7 +287,9 @@ func TestNoQuorum(t *testing.T) {
 		if got := c.do("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m"); got != "[10.0.0.1 6379]" {
 			t.Errorf("got %v; want [10.0.0.1 6379]", got)
 		}
-		r.node.Set(func(b *fakenode.Behavior) { b.Status.LeaderID, b.Status.Role, b.Status.Heard = "", "follower", nil })
+		r.node.Set(func(b *fakenode.Behavior) {
+			b.Status.LeaderID, b.Status.Role, b.Status.Heard = "", "follower", nil
+		})
 		if got := c.do("SENTINEL", "CKQUORUM", "m"); !strings.HasPrefix(got, "-NOQUORUM 1 usable Sentinels. ") {
 			t.Errorf("got %v; want %q at the beginning", got, "-NOQUORUM 1 usable Sentinels. ")
 		}
@@ -272,7 +304,9 @@ func TestNoQuorum(t *testing.T) {
 func TestInlinePipeliningAndQuit(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
-	c.write("\r\nPING\r\nsentinel monitor m '10.0.0.1' \"6379\" 2\nSENTINEL get-master-addr-by-name m\r\n*0\r\n*1\r\n$4\r\nPING\r\nQUIT\r\n")
+	c.write(
+		"\r\nPING\r\nsentinel monitor m '10.0.0.1' \"6379\" 2\nSENTINEL get-master-addr-by-name m\r\n*0\r\n*1\r\n$4\r\nPING\r\nQUIT\r\n",
+	)
 	for _, want := range []string{"+PONG", "+OK", "[10.0.0.1 6379]", "+PONG", "+OK", io.EOF.Error()} {
 		if got := c.read(); got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -345,10 +379,20 @@ func TestLargeCommands(t *testing.T) {
 	large := strings.Repeat("x", 1<<20-64)
 	for _, v := range []struct{ sent, want string }{
 		{words("PING", 50_000), "-ERR wrong number of arguments for 'ping' command"},
-		{strings.Repeat("€", 50) + "\r\n", "-ERR unknown command '" + strings.Repeat("€", 42) + "\xe2\x82', with args beginning with: "}, // Redis cuts within a character
+		// Redis cuts within a character
+		{
+			strings.Repeat("€", 50) + "\r\n",
+			"-ERR unknown command '" + strings.Repeat("€", 42) + "\xe2\x82', with args beginning with: ",
+		},
 		{words("GET", 1025), "-ERR unknown command 'GET', with args beginning with: " + strings.Repeat("'x' ", 32)},
-		{string(fields(append([]string{"COMMAND", "DOCS"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil, 2)), "-" + string(errTooManyNames)},
-		{string(fields(append([]string{"COMMAND", "INFO"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil, 2)), "-" + string(errTooManyNames)},
+		{
+			string(fields(append([]string{"COMMAND", "DOCS"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil,
+				2)), "-" + string(errTooManyNames),
+		},
+		{
+			string(fields(append([]string{"COMMAND", "INFO"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil,
+				2)), "-" + string(errTooManyNames),
+		},
 		{"PING " + strings.Repeat("x ", 3000) + "\r\n", "-ERR wrong number of arguments for 'ping' command"},
 		{string(fields([]string{"PING", large}).append(nil, 2)), large},
 		{"*1\r\n$4\r\nPINGxx", "+PONG"}, // Redis does not look at the line's end
@@ -383,7 +427,9 @@ func TestALargeCommandLeavesNoLargeBuffer(t *testing.T) {
 
 // TestProtectedMode checks that clients on other machines get an error with the reason.
 func TestProtectedMode(t *testing.T) {
-	s := &Server{o: Options{Protected: true, Access: access.New(slog.New(slog.DiscardHandler))}, conns: map[int64]*conn{}}
+	s := &Server{
+		o: Options{Protected: true, Access: access.New(slog.New(slog.DiscardHandler))}, conns: map[int64]*conn{},
+	}
 	for ip, allowed := range map[string]bool{"127.0.0.1": true, "::1": true, "192.0.2.1": false} {
 		ours, theirs := net.Pipe()
 		answer := make(chan string, 1)
@@ -415,7 +461,10 @@ func TestHostNames(t *testing.T) {
 	c.converse(
 		step{"SENTINEL MONITOR m redis.example 6379 2", "-" + string(errHost)},
 		step{"SENTINEL CONFIG GET resolve-hostnames", "[resolve-hostnames no]"},
-		step{"SENTINEL CONFIG SET resolve-hostnames maybe", "-ERR Invalid value 'maybe' to SENTINEL CONFIG SET 'resolve-hostnames'"},
+		step{
+			"SENTINEL CONFIG SET resolve-hostnames maybe",
+			"-ERR Invalid value 'maybe' to SENTINEL CONFIG SET 'resolve-hostnames'",
+		},
 		step{"SENTINEL CONFIG SET resolve-hostnames yes", "+OK"},
 		step{"SENTINEL CONFIG GET *-hostnames", "[resolve-hostnames yes announce-hostnames no]"},
 		step{"SENTINEL MONITOR m redis.nowhere 6379 2", "-" + string(errHost)},
@@ -424,7 +473,8 @@ func TestHostNames(t *testing.T) {
 	)
 	m, _ := r.node.State().Master("m")
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
-		Master: "m", Generation: m.Generation, Hosts: []*raftlogv1.ResolvedHost{{Address: m.Address.Proto(), Ip: "10.0.0.9"}},
+		Master: "m", Generation: m.Generation,
+		Hosts: []*raftlogv1.ResolvedHost{{Address: m.Address.Proto(), Ip: "10.0.0.9"}},
 	}}})
 	c.converse(
 		step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "[10.0.0.9 6379]"},

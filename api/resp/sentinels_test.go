@@ -22,7 +22,8 @@ func sentinelEntry(node, host, flags, ping, ok, down string) string {
 		down = "s-down-time " + down + " "
 	}
 	return "[name " + id + " ip " + host + " port 26379 runid " + id + " flags " + flags + " link-pending-commands " +
-		choose(down == "", "0", "1") + " link-refcount 1 last-ping-sent " + ping + " last-ok-ping-reply " + ok + " last-ping-reply " + ok +
+		choose(down == "", "0", "1") + " link-refcount 1 last-ping-sent " + ping + " last-ok-ping-reply " + ok +
+		" last-ping-reply " + ok +
 		" " + down + "down-after-milliseconds 30000 last-hello-message " + ok + " voted-leader ? voted-leader-epoch 0]"
 }
 
@@ -57,12 +58,16 @@ func TestSentinelsOfTheLeader(t *testing.T) {
 		r.node.register(t, "c", "10.1.0.3")
 		time.Sleep(2500 * time.Millisecond)
 		hears(api.Contact{At: ago(1900)}, api.Contact{})
-		c.converse(step{"SENTINEL SENTINELS m", "[" + sentinelEntry("b", "10.1.0.2", lostFlags, "1900", "1900", "900") + " " +
-			sentinelEntry("c", "10.1.0.3", lostFlags, "2500", "2500", "2500") + "]"})
+		c.converse(
+			step{"SENTINEL SENTINELS m", "[" + sentinelEntry("b", "10.1.0.2", lostFlags, "1900", "1900", "900") + " " +
+				sentinelEntry("c", "10.1.0.3", lostFlags, "2500", "2500", "2500") + "]"},
+		)
 		time.Sleep(2 * time.Second)
 		hears(api.Contact{At: ago(3900)}, api.Contact{Reachable: true, At: ago(20)})
-		c.converse(step{"SENTINEL SENTINELS m", "[" + sentinelEntry("b", "10.1.0.2", lostFlags, "3900", "3900", "2900") + " " +
-			sentinelEntry("c", "10.1.0.3", heardFlags, "0", "20", "") + "]"})
+		c.converse(
+			step{"SENTINEL SENTINELS m", "[" + sentinelEntry("b", "10.1.0.2", lostFlags, "3900", "3900", "2900") + " " +
+				sentinelEntry("c", "10.1.0.3", heardFlags, "0", "20", "") + "]"},
+		)
 	})
 }
 
@@ -75,7 +80,9 @@ func TestSentinelsOfAFollower(t *testing.T) {
 		r.node.register(t, "c", "10.1.0.3")
 		c := r.client(t)
 		c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
-		r.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Status.RaftID, b.Status.Heard = "follower", "c-1", nil })
+		r.node.Set(func(b *fakenode.Behavior) {
+			b.Status.Role, b.Status.RaftID, b.Status.Heard = "follower", "c-1", nil
+		})
 		var mu sync.Mutex
 		asked, heard, fail, wait := 0, true, errors.New("no leader"), 50*time.Millisecond
 		contact := new(int64)
@@ -89,7 +96,9 @@ func TestSentinelsOfAFollower(t *testing.T) {
 				return nil, ctx.Err()
 			}
 			return &sentinelv1.ListNodesResponse{Nodes: []*sentinelv1.Node{
-				{RaftId: "a-1", Heard: new(true)}, {RaftId: "b-1", Heard: &heard, LastContactMs: contact}, {RaftId: "c-1", Heard: new(true)},
+				{RaftId: "a-1", Heard: new(true)},
+				{RaftId: "b-1", Heard: &heard, LastContactMs: contact},
+				{RaftId: "c-1", Heard: new(true)},
 			}}, fail
 		}
 		entry := func(flags, ping, ok, down string) string {
@@ -127,7 +136,9 @@ func TestSentinelsOfAFollower(t *testing.T) {
 		}
 		// Without a leader, this node's own contacts count, and no node is asked.
 		asked = 0
-		r.node.SetContacts(map[string]api.Contact{"a-1": {}, "b-1": {Reachable: true, At: time.Now().Add(-40 * time.Millisecond)}})
+		r.node.SetContacts(map[string]api.Contact{
+			"a-1": {}, "b-1": {Reachable: true, At: time.Now().Add(-40 * time.Millisecond)},
+		})
 		time.Sleep(time.Second)
 		c.converse(step{"SENTINEL SENTINELS m", entry(heardFlags, "0", "1040", "")})
 		if asked != 0 {

@@ -48,7 +48,8 @@ type Options struct {
 	// API takes the changes: [api.Server.Direct].
 	API grpc.ClientConnInterface
 	// Switchover begins one: [api.Server.Switchover].
-	Switchover func(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error)
+	Switchover func(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse,
+		error)
 	// Fleet provides this node's observations. It is nil on a node that probes nothing.
 	Fleet    api.Fleet
 	Classify func(error) api.Failure
@@ -114,7 +115,8 @@ type Server struct {
 
 // New validates the options and starts nothing.
 func New(o Options) (*Server, error) {
-	if o.Listener == nil || o.Node == nil || o.API == nil || o.Switchover == nil || o.Classify == nil || o.Local == nil ||
+	if o.Listener == nil || o.Node == nil || o.API == nil || o.Switchover == nil || o.Classify == nil ||
+		o.Local == nil ||
 		o.Scripts == nil || o.Log == nil {
 		return nil, errors.New("resp: Listener, Node, API, Switchover, Classify, Local, Scripts and Log are required")
 	}

@@ -164,8 +164,10 @@ func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 		}
 	}
 	if c.user == "" {
-		return errorReply("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
-			"option can be used to authenticate the client and select the RESP protocol version at the same time")
+		return errorReply(
+			"NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
+				"option can be used to authenticate the client and select the RESP protocol version at the same time",
+		)
 	}
 	if name != nil {
 		c.updateInfo(func(t *clientInfo) { t.name = *name })

@@ -16,7 +16,10 @@ func TestSession(t *testing.T) {
 	const server = "server redis version 7.2.0 proto :… id :1 mode sentinel modules []"
 	c.converse(
 		step{"AUTH", "-ERR wrong number of arguments for 'auth' command"},
-		step{"AUTH x", "-ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"},
+		step{
+			"AUTH x",
+			"-ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?",
+		},
 		step{"AUTH default x", "+OK"},
 		step{"AUTH foo x", "-WRONGPASS invalid username-password pair or user is disabled."},
 		step{"AUTH a b c", "-ERR syntax error"},
@@ -31,9 +34,17 @@ func TestSession(t *testing.T) {
 		step{"CLIENT GETNAME", "n"},
 		step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "_"},
 		step{"CLIENT TRACKINGINFO", "{flags ~[off] redirect :-1 prefixes []}"},
-		step{"CLIENT INFO", "=txt:id=1 … name=n … flags=N … cmd=client|info user=default redir=-1 resp=3 lib-name= lib-ver=\n"},
-		step{"ACL GETUSER default", "{flags ~[on nopass] passwords [] commands +@all keys ~* channels &* selectors []}"},
-		step{"ACL LOG 1", "[{count :1 reason auth context toplevel object HELLO username foo age-seconds ,0… client-info id=1 … entry-id :1 …}]"},
+		step{
+			"CLIENT INFO",
+			"=txt:id=1 … name=n … flags=N … cmd=client|info user=default redir=-1 resp=3 lib-name= lib-ver=\n",
+		},
+		step{
+			"ACL GETUSER default", "{flags ~[on nopass] passwords [] commands +@all keys ~* channels &* selectors []}",
+		},
+		step{
+			"ACL LOG 1",
+			"[{count :1 reason auth context toplevel object HELLO username foo age-seconds ,0… client-info id=1 … entry-id :1 …}]",
+		},
 		step{"RESET", "+RESET"},
 		step{"CLIENT GETNAME", "nil"},
 		step{"HELLO", "[" + strings.ReplaceAll(server, "…", "2") + "]"},
@@ -70,10 +81,16 @@ func TestUsers(t *testing.T) {
 		step{"ACL CAT pubsub", "[psubscribe publish punsubscribe subscribe unsubscribe]"},
 		step{"ACL CAT nosuch", "-ERR Unknown category 'nosuch'"},
 		step{"ACL CAT a b", "-ERR unknown subcommand or wrong number of arguments for 'CAT'. Try ACL HELP."},
-		step{"ACL GENPASS 0", "-ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096"},
+		step{
+			"ACL GENPASS 0",
+			"-ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096",
+		},
 		step{"ACL LOG", "[]"},
 		step{"ACL LOG x", "-ERR value is not an integer or out of range"},
-		step{"ACL HELP", "[+ACL <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +CAT [<categoryname>] …+HELP +    Prints this help.]"},
+		step{
+			"ACL HELP",
+			"[+ACL <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +CAT [<categoryname>] …+HELP +    Prints this help.]",
+		},
 	)
 	for bits, digits := range map[string]int{"1": 1, "5": 2, "256": 64, "4096": 1024} {
 		if got := c.do("ACL", "GENPASS", bits); len(got) != digits {
@@ -94,10 +111,14 @@ func TestRefusedLogins(t *testing.T) {
 		c.do("AUTH", "mallory", "y")
 		c.do("AUTH", "eve", "x")
 		time.Sleep(1500 * time.Millisecond)
-		c.converse(step{"ACL LOG", "[[count :1 …object AUTH username eve age-seconds 1.5 …] [count :2 …username mallory age-seconds 1.5 …entry-id :0 …]]"})
+		c.converse(step{
+			"ACL LOG",
+			"[[count :1 …object AUTH username eve age-seconds 1.5 …] [count :2 …username mallory age-seconds 1.5 …entry-id :0 …]]",
+		})
 		time.Sleep(time.Minute)
 		c.do("AUTH", "mallory", "z")
-		c.converse(step{"ACL LOG 1", "[[count :1 …username mallory …entry-id :2 …]]"}, step{"ACL LOG RESET", "+OK"}, step{"ACL LOG", "[]"})
+		c.converse(step{"ACL LOG 1", "[[count :1 …username mallory …entry-id :2 …]]"}, step{"ACL LOG RESET", "+OK"},
+			step{"ACL LOG", "[]"})
 		for i := range 2 * maxDenials {
 			c.do("AUTH", fmt.Sprint("user-", i), "p")
 		}
@@ -111,11 +132,26 @@ func TestCommand(t *testing.T) {
 	c := newHarness(t, nil).client(t)
 	c.converse(
 		step{"COMMAND COUNT", ":15"},
-		step{"COMMAND INFO ping nosuch", "[[ping :-1 [+fast] :0 :0 :0 [+@fast +@connection] [request_policy:all_shards response_policy:all_succeeded] [] []] nil]"},
-		step{"COMMAND INFO CLIENT|ID", "[[client|id :2 [+noscript +loading +stale] :0 :0 :0 [+@slow +@connection] [] [] []]]"},
-		step{"COMMAND DOCS ping nosuch", "[ping [summary Returns PONG, or the given message. since 1.0.0 group connection complexity O(1) arguments [[name message type string flags [+optional]]]]]"},
-		step{"COMMAND DOCS sentinel|slaves", "[sentinel|slaves […doc_flags [+deprecated] deprecated_since 5.0.0 replaced_by `SENTINEL REPLICAS` arguments …]]"},
-		step{"COMMAND LIST FILTERBY PATTERN sentinel|m*", "[sentinel|master sentinel|masters sentinel|monitor sentinel|myid]"},
+		step{
+			"COMMAND INFO ping nosuch",
+			"[[ping :-1 [+fast] :0 :0 :0 [+@fast +@connection] [request_policy:all_shards response_policy:all_succeeded] [] []] nil]",
+		},
+		step{
+			"COMMAND INFO CLIENT|ID",
+			"[[client|id :2 [+noscript +loading +stale] :0 :0 :0 [+@slow +@connection] [] [] []]]",
+		},
+		step{
+			"COMMAND DOCS ping nosuch",
+			"[ping [summary Returns PONG, or the given message. since 1.0.0 group connection complexity O(1) arguments [[name message type string flags [+optional]]]]]",
+		},
+		step{
+			"COMMAND DOCS sentinel|slaves",
+			"[sentinel|slaves […doc_flags [+deprecated] deprecated_since 5.0.0 replaced_by `SENTINEL REPLICAS` arguments …]]",
+		},
+		step{
+			"COMMAND LIST FILTERBY PATTERN sentinel|m*",
+			"[sentinel|master sentinel|masters sentinel|monitor sentinel|myid]",
+		},
 		step{"COMMAND LIST FILTERBY ACLCAT nosuch", "[]"},
 		step{"COMMAND LIST FILTERBY MODULE x", "[]"},
 		step{"COMMAND LIST x", "-ERR syntax error"},
@@ -124,12 +160,17 @@ func TestCommand(t *testing.T) {
 		step{"COMMAND GETKEYSANDFLAGS publish a", "-ERR The command has no key arguments"},
 		step{"COMMAND FOO", "-ERR unknown subcommand 'FOO'. Try COMMAND HELP."},
 		step{"COMMAND HELP", "[+COMMAND <subcommand> … +(no subcommand) +    … +COUNT +    …]"},
-		step{"SENTINEL HELP", "[+SENTINEL <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +CKQUORUM <master-name> +    …]"},
+		step{
+			"SENTINEL HELP",
+			"[+SENTINEL <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +CKQUORUM <master-name> +    …]",
+		},
 		step{"SENTINEL HELP x", "-ERR wrong number of arguments for 'sentinel|help' command"},
 	)
 	bare, all := c.do("COMMAND"), c.do("COMMAND", "INFO")
-	if bare != all || strings.Count(bare, "[sentinel ") != 1 || !strings.Contains(bare, "[sentinel|set :-5 [+admin] :0 :0 :0 [+@admin +@slow +@dangerous] [] [] []]") {
-		t.Errorf("got %s\n%s; want %q in it", bare, all, "[sentinel|set :-5 [+admin] :0 :0 :0 [+@admin +@slow +@dangerous] [] [] []]")
+	if bare != all || strings.Count(bare, "[sentinel ") != 1 ||
+		!strings.Contains(bare, "[sentinel|set :-5 [+admin] :0 :0 :0 [+@admin +@slow +@dangerous] [] [] []]") {
+		t.Errorf("got %s\n%s; want %q in it", bare, all,
+			"[sentinel|set :-5 [+admin] :0 :0 :0 [+@admin +@slow +@dangerous] [] [] []]")
 	}
 	if list := c.do("COMMAND", "LIST"); strings.Contains(list, "quit") || strings.Contains(list, "primar") {
 		t.Errorf("what no Sentinel has: got %s; want no %q in it, no %q in it", list, "quit", "primar")

@@ -81,7 +81,8 @@ func TestAClientThatDoesNotRead(t *testing.T) {
 		t.Errorf("%d commands were run while replies waited, want none", after-before)
 	}
 	if ran := server.traffic.commands.Load(); ran > commands*9/10 {
-		t.Errorf("%d commands were run before replies waited, want at most %v: this test needs some that wait", ran, commands*9/10)
+		t.Errorf("%d commands were run before replies waited, want at most %v: this test needs some that wait", ran,
+			commands*9/10)
 	}
 	if v := snapshotOf(server); v.queuedBytes > 2*maxCommandBytes {
 		t.Errorf("got %d bytes wait for one client; want at most %v", v.queuedBytes, 2*maxCommandBytes)
@@ -110,7 +111,9 @@ func TestKill(t *testing.T) {
 			}
 		}
 	}()
-	poll.True(t, "answers wait for the deaf one", func() bool { return snapshotOf(r.server.clients()[2]).queuedBytes > 0 })
+	poll.True(t, "answers wait for the deaf one", func() bool {
+		return snapshotOf(r.server.clients()[2]).queuedBytes > 0
+	})
 	killer.converse(
 		step{"CLIENT KILL ID 2", ":1"},
 		step{"CLIENT KILL " + deaf.conn.LocalAddr().String(), "+OK"},

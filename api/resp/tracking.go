@@ -33,13 +33,17 @@ func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply
 	case !next.bcast && len(next.prefixes) > 0:
 		return errorReply("ERR PREFIX option requires BCAST mode to be enabled")
 	case now.on && now.bcast != next.bcast:
-		return errorReply("ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.")
+		return errorReply(
+			"ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.",
+		)
 	case next.bcast && (next.optIn || next.optOut):
 		return errorReply("ERR OPTIN and OPTOUT are not compatible with BCAST")
 	case next.optIn && next.optOut:
 		return errorReply("ERR You can't specify both OPTIN mode and OPTOUT mode")
 	case now.optIn && next.optOut, now.optOut && next.optIn:
-		return errorReply("ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.")
+		return errorReply(
+			"ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.",
+		)
 	default:
 		if errReply := checkPrefixOverlap(now.prefixes, next.prefixes); errReply != nil {
 			return errReply
@@ -106,7 +110,8 @@ func checkPrefixOverlap(old, added []string) reply {
 				continue
 			}
 			kind := choose(j < len(added[i+1:]), "another provided", "an existing")
-			return errorReply("ERR Prefix '" + p + "' overlaps with " + kind + " prefix '" + other + "'. Prefixes for a single client must not overlap.")
+			return errorReply("ERR Prefix '" + p + "' overlaps with " + kind + " prefix '" + other +
+				"'. Prefixes for a single client must not overlap.")
 		}
 	}
 	return nil
@@ -115,7 +120,9 @@ func checkPrefixOverlap(old, added []string) reply {
 func (s *Server) clientCaching(_ context.Context, c *conn, args []string) reply {
 	switch word := strings.ToLower(args[0]); {
 	case !c.tracking.on:
-		return errorReply("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
+		return errorReply(
+			"ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
+		)
 	case word == "yes" && !c.tracking.optIn:
 		return errorReply("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
 	case word == "no" && !c.tracking.optOut:
@@ -148,7 +155,11 @@ func (s *Server) clientTrackingInfo(_ context.Context, c *conn, _ []string) repl
 		on   bool
 		name string
 	}{
-		{t.bcast, "bcast"}, {t.optIn, "optin"}, {t.optOut, "optout"}, {t.caching != "", t.caching}, {t.noLoop, "noloop"},
+		{t.bcast, "bcast"},
+		{t.optIn, "optin"},
+		{t.optOut, "optout"},
+		{t.caching != "", t.caching},
+		{t.noLoop, "noloop"},
 	} {
 		if f.on {
 			flags = append(flags, bulk(f.name))

@@ -17,7 +17,9 @@ const ofFile = `-ERR user "bob" is defined in this node's configuration file or 
 // TestCertifiedUsers checks that the first enabled user in a certificate is authenticated until a
 // RESET.
 func TestCertifiedUsers(t *testing.T) {
-	users, err := acl.Parse("user default on >sesame &* +@all\nuser app on resetpass &* +ping +acl|whoami\nuser old off nopass &* +@all")
+	users, err := acl.Parse(
+		"user default on >sesame &* +@all\nuser app on resetpass &* +ping +acl|whoami\nuser old off nopass &* +@all",
+	)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +37,8 @@ func TestCertifiedUsers(t *testing.T) {
 			o.Access.SetFileUsers(users)
 			o.CertificateUsers = func(net.Conn) []string { return c.names }
 		})
-		r.client(t).converse(step{"ACL WHOAMI", c.who}, step{"RESET", "+RESET"}, step{"ACL WHOAMI", "-NOAUTH Authentication required."})
+		r.client(t).converse(step{"ACL WHOAMI", c.who}, step{"RESET", "+RESET"},
+			step{"ACL WHOAMI", "-NOAUTH Authentication required."})
 	}
 }
 
@@ -57,8 +60,11 @@ func TestNamedUsers(t *testing.T) {
 		step{"PING", "-NOAUTH Authentication required."},
 		step{"FOO", "-ERR unknown command 'FOO', with args beginning with: "},
 		step{"SENTINEL MASTERS", "-NOAUTH Authentication required."},
-		step{"HELLO 3", "-NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
-			"option can be used to authenticate the client and select the RESP protocol version at the same time"},
+		step{
+			"HELLO 3",
+			"-NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
+				"option can be used to authenticate the client and select the RESP protocol version at the same time",
+		},
 		step{"AUTH wrong", "-WRONGPASS invalid username-password pair or user is disabled."},
 		step{"AUTH door", "+OK"},
 		step{"PING", "+PONG"},
@@ -72,15 +78,23 @@ func TestNamedUsers(t *testing.T) {
 		step{"AUTH ada hush", "+OK"},
 		step{"ACL WHOAMI", "ada"},
 		step{"ACL USERS", "[ada bob default]"},
-		step{"ACL GETUSER bob", "[flags [on nopass] passwords [] commands -@all +@connection +sentinel|masters +subscribe keys  channels &x* selectors []]"},
+		step{
+			"ACL GETUSER bob",
+			"[flags [on nopass] passwords [] commands -@all +@connection +sentinel|masters +subscribe keys  channels &x* selectors []]",
+		},
 		step{"ACL GETUSER nobody", "nil"},
-		step{"ACL DRYRUN bob SENTINEL SET m quorum 1", "This user has no permissions to run the 'sentinel|set' command"},
+		step{
+			"ACL DRYRUN bob SENTINEL SET m quorum 1", "This user has no permissions to run the 'sentinel|set' command",
+		},
 		step{"ACL DRYRUN bob SENTINEL MASTERS", "+OK"},
 		step{"ACL DELUSER nobody", ":0"},
 		step{"ACL DELUSER default", "-ERR The 'default' user cannot be removed"},
 		step{"ACL DELUSER bob", ofFile},
 		step{"ACL SETUSER bob on", ofFile},
-		step{"ACL SETUSER carl +nothing", "-ERR Error in ACL SETUSER modifier '+nothing': Unknown command or category name in ACL"},
+		step{
+			"ACL SETUSER carl +nothing",
+			"-ERR Error in ACL SETUSER modifier '+nothing': Unknown command or category name in ACL",
+		},
 		step{"ACL SETUSER carl on >secret +ping", "+OK"},
 		step{"ACL DELUSER carl nobody", ":1"},
 		step{"ACL LOAD", "-ERR line 1: cannot be read; the users were not changed"},
@@ -136,7 +150,10 @@ func TestRefusedLoginsOfOtherPorts(t *testing.T) {
 	if _, in := gate.Login(t.Context(), "gRPC", "10.0.0.9:777", "mallory", "x"); in {
 		t.Fatal("an unknown user was let in, want a refusal")
 	}
-	c.converse(step{"ACL LOG", "[[count :1 reason auth context toplevel object gRPC username mallory … client-info addr=10.0.0.9:777 …]]"})
+	c.converse(step{
+		"ACL LOG",
+		"[[count :1 reason auth context toplevel object gRPC username mallory … client-info addr=10.0.0.9:777 …]]",
+	})
 }
 
 // TestBoundsBeforeTheLogin checks that a client has a minute to authenticate, and may send only
@@ -149,11 +166,17 @@ func TestBoundsBeforeTheLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil, func(o *Options) { o.Access.SetFileUsers(users) })
 		idle, in := r.client(t), r.client(t)
-		in.converse(step{"AUTH door", "+OK"}, step{"PING 1 2 3 4 5 6 7 8 9 10 11", "-ERR wrong number of arguments for 'ping' command"})
-		r.client(t).converse(step{"PING 1 2 3 4 5 6 7 8 9 10 11", "-ERR Protocol error: unauthenticated multibulk length"})
-		r.client(t).converse(step{"AUTH " + strings.Repeat("x", maxUnauthenticatedBulk+1), "-ERR Protocol error: unauthenticated bulk length"})
+		in.converse(step{"AUTH door", "+OK"},
+			step{"PING 1 2 3 4 5 6 7 8 9 10 11", "-ERR wrong number of arguments for 'ping' command"})
+		r.client(t).converse(step{
+			"PING 1 2 3 4 5 6 7 8 9 10 11", "-ERR Protocol error: unauthenticated multibulk length",
+		})
+		r.client(t).converse(step{
+			"AUTH " + strings.Repeat("x", maxUnauthenticatedBulk+1), "-ERR Protocol error: unauthenticated bulk length",
+		})
 		began := time.Now()
-		if got, took := idle.read(), time.Since(began); got != "-NOAUTH Authentication required." || took != loginTimeout {
+		if got, took := idle.read(), time.Since(began); got != "-NOAUTH Authentication required." ||
+			took != loginTimeout {
 			t.Errorf("a client that never logs in got %q after %v, want NOAUTH after %v", got, took, loginTimeout)
 		}
 		time.Sleep(loginTimeout)
@@ -177,7 +200,8 @@ func TestUsersStillToCome(t *testing.T) {
 		c, other := r.client(t), r.client(t)
 		c.converse(step{"PING", "+PONG"})
 		time.AfterFunc(100*time.Millisecond, func() { gate.SetClusterUsers(users) })
-		c.converse(step{"ACL SETUSER evil on nopass +@all", "-NOAUTH Authentication required."}, step{"PING", "-NOAUTH Authentication required."})
+		c.converse(step{"ACL SETUSER evil on nopass +@all", "-NOAUTH Authentication required."},
+			step{"PING", "-NOAUTH Authentication required."})
 		other.converse(step{"AUTH shop secret", "+OK"}, step{"ACL WHOAMI", "shop"})
 		if got := gate.Users().Names(); len(got) != 2 {
 			t.Errorf("got users %v, want default and shop", got)

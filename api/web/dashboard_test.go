@@ -42,7 +42,8 @@ func (b *browser) send(method, path, body string, alter ...func(*http.Request)) 
 
 func (b *browser) login(t *testing.T, user, password string) {
 	t.Helper()
-	if w := b.send(http.MethodPost, "/dashboard/login", fmt.Sprintf(`{"user":%q,"password":%q}`, user, password)); w.Code != http.StatusNoContent {
+	if w := b.send(http.MethodPost, "/dashboard/login",
+		fmt.Sprintf(`{"user":%q,"password":%q}`, user, password)); w.Code != http.StatusNoContent {
 		t.Fatalf("login as %s: got %d %s, want 204", user, w.Code, w.Body)
 	}
 }
@@ -101,7 +102,8 @@ func TestDashboardReads(t *testing.T) {
 	n.monitor(t, "m", "10.0.0.1:6379", "10.0.0.2:6379")
 	b := &browser{s: newServer(t, options(t, n, nil))}
 	w := b.send(http.MethodGet, "/", "")
-	if policy := w.Header().Get("Content-Security-Policy"); w.Code != 200 || !strings.HasPrefix(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
+	if policy := w.Header().Get("Content-Security-Policy"); w.Code != 200 ||
+		!strings.HasPrefix(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
 		t.Errorf("/: got %d with the policy %q", w.Code, policy)
 	}
 	for _, file := range []string{"app.js", "app.css", "icon.svg"} {
@@ -133,7 +135,10 @@ func TestDashboardReads(t *testing.T) {
 func TestDashboardHost(t *testing.T) {
 	o := options(t, newTestNode(t), nil)
 	b := &browser{s: newServer(t, o)}
-	for host, want := range map[string]int{"127.0.0.1:26679": 200, "[::1]:26679": 200, "[::1]": 200, "localhost:1": 200, "redis1": 200, "evil.example:26679": 403, "evil.example": 403} {
+	for host, want := range map[string]int{
+		"127.0.0.1:26679": 200, "[::1]:26679": 200, "[::1]": 200, "localhost:1": 200, "redis1": 200,
+		"evil.example:26679": 403, "evil.example": 403,
+	} {
 		if w := b.send(http.MethodGet, "/", "", func(r *http.Request) { r.Host = host }); w.Code != want {
 			t.Errorf("host %s: got %d, want %d", host, w.Code, want)
 		}
@@ -192,12 +197,18 @@ func TestDashboardLogin(t *testing.T) {
 	if w := nobody.send(http.MethodPost, "/dashboard/login", `{"user":"default","password":"x"}`); w.Code != 401 {
 		t.Errorf("login of a user without a password: got %d, want 401", w.Code)
 	}
-	o.Access.SetFileUsers(users(t, "user default off\nuser app on >sesame +ping\nuser reader on >looks &* +info +subscribe +sentinel|masters +sentinel|sentinels\nuser ada on >hush &* +@all"))
+	o.Access.SetFileUsers(users(
+		t,
+		"user default off\nuser app on >sesame +ping\nuser reader on >looks &* +info +subscribe +sentinel|masters +sentinel|sentinels\nuser ada on >hush &* +@all",
+	))
 	for _, login := range []struct{ user, password, event, want string }{
 		{"", "", "refused", "LOGIN_REQUIRED"},
 		{"app", "sesame", "refused", "NOT_PERMITTED"},
 		{"reader", "looks", "overview", `"may":[],"user":"reader"`},
-		{"ada", "hush", "overview", `"may":["end-maintenance","failover","pause","resume","start-maintenance","switchover"],"user":"ada"`},
+		{
+			"ada", "hush", "overview",
+			`"may":["end-maintenance","failover","pause","resume","start-maintenance","switchover"],"user":"ada"`,
+		},
 	} {
 		b := &browser{s: s}
 		if login.user != "" {
@@ -215,8 +226,13 @@ func TestDashboardLogin(t *testing.T) {
 	if c := ada.cookie; !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Secure || c.Path != "/dashboard/" {
 		t.Errorf("the cookie is %v", c)
 	}
-	for what, origin := range map[string]string{"another site": "http://evil.example", "another port": "http://10.0.0.1:80", "no origin": "", "a sandbox": "null"} {
-		expect("an order from "+what, order(ada, "pause", pause, func(r *http.Request) { r.Header.Set("Origin", origin) }), "403 UNSPECIFIED")
+	for what, origin := range map[string]string{
+		"another site": "http://evil.example", "another port": "http://10.0.0.1:80", "no origin": "",
+		"a sandbox": "null",
+	} {
+		expect("an order from "+what, order(ada, "pause", pause, func(r *http.Request) {
+			r.Header.Set("Origin", origin)
+		}), "403 UNSPECIFIED")
 	}
 	expect("an unknown order", order(ada, "stop", pause), "404 UNSPECIFIED")
 	expect("an order that is no JSON", order(ada, "pause", "x"), "400 UNSPECIFIED")

@@ -27,7 +27,8 @@ var nodeFamilies = []*family{
 		func(s *scrape, add addSample) {
 			add(1, "cluster_id", s.status.ClusterID, "node", s.status.NodeID, "raft_id", s.status.RaftID)
 		}),
-	nodeMetric("sentineld_loading", "1 until the node has caught up after startup. A loading node exports no master metrics.",
+	nodeMetric("sentineld_loading",
+		"1 until the node has caught up after startup. A loading node exports no master metrics.",
 		func(s *scrape, add addSample) { add(boolValue(s.status.Loading)) }),
 	stateMetric("sentineld_feature_level", "The feature level that all members support.",
 		func(s *scrape) float64 { return float64(s.st.FeatureLevel()) }),
@@ -46,13 +47,15 @@ var nodeFamilies = []*family{
 		func(s *scrape, add addSample) { add(float64(s.status.CommitIndex)) }),
 	nodeMetric("sentineld_raft_applied_index", "The highest log index that this node has applied to its state.",
 		func(s *scrape, add addSample) { add(float64(s.status.AppliedIndex)) }),
-	nodeMetric("sentineld_raft_last_contact_seconds", "Time since the last contact with a leader. 0 on the leader; absent if there has been no contact.",
+	nodeMetric("sentineld_raft_last_contact_seconds",
+		"Time since the last contact with a leader. 0 on the leader; absent if there has been no contact.",
 		func(s *scrape, add addSample) {
 			if s.status.LastContact >= 0 {
 				add(s.status.LastContact.Seconds())
 			}
 		}),
-	nodeMetric("sentineld_raft_log_write_p50_seconds", "Median duration of recent durable writes to the Raft log. Absent before the first write.",
+	nodeMetric("sentineld_raft_log_write_p50_seconds",
+		"Median duration of recent durable writes to the Raft log. Absent before the first write.",
 		func(s *scrape, add addSample) {
 			if s.status.FsyncP50 > 0 {
 				add(s.status.FsyncP50.Seconds())
@@ -62,9 +65,11 @@ var nodeFamilies = []*family{
 		func(s *scrape) float64 { return float64(len(s.st.Servers())) }),
 	stateMetric("sentineld_raft_voters", "Number of voting members.",
 		func(s *scrape) float64 { return float64(s.st.Voters()) }),
-	stateMetric("sentineld_raft_members_drained", "Number of drained members. A drained member votes but does not act as leader.",
+	stateMetric("sentineld_raft_members_drained",
+		"Number of drained members. A drained member votes but does not act as leader.",
 		func(s *scrape) float64 { return float64(len(s.st.DrainedNodes())) }),
-	nodeMetric("sentineld_raft_members_heard", "Number of members that the leader has had recent contact with, including itself. Only the leader exports it.",
+	nodeMetric("sentineld_raft_members_heard",
+		"Number of members that the leader has had recent contact with, including itself. Only the leader exports it.",
 		func(s *scrape, add addSample) {
 			if s.status.Heard != nil {
 				add(float64(len(s.status.Heard)))
@@ -82,34 +87,44 @@ var nodeFamilies = []*family{
 		}),
 	stateMetric("sentineld_instances_probed", "Number of Redis instances that this node probes.",
 		func(s *scrape) float64 { return float64(s.instances.probed) }),
-	stateMetric("sentineld_instances_connected", "Number of Redis instances that this node is connected to and does not consider down.",
+	stateMetric("sentineld_instances_connected",
+		"Number of Redis instances that this node is connected to and does not consider down.",
 		func(s *scrape) float64 { return float64(s.instances.connected) }),
-	stateMetric("sentineld_instances_unseen", "Number of Redis instances that this node cannot probe because of a local problem, such as a lack of file descriptors.",
-		func(s *scrape) float64 { return float64(s.instances.unseen) }),
+	stateMetric(
+		"sentineld_instances_unseen",
+		"Number of Redis instances that this node cannot probe because of a local problem, such as a lack of file descriptors.",
+		func(s *scrape) float64 { return float64(s.instances.unseen) },
+	),
 
-	portMetric("sentineld_connections_limit", "Current limit on client connections for each port of this node. It is capped by LimitNOFILE.",
+	portMetric("sentineld_connections_limit",
+		"Current limit on client connections for each port of this node. It is capped by LimitNOFILE.",
 		func(p *access.Limiter) float64 { return float64(p.Limit()) }),
-	portMetric("sentineld_connections_refused_total", "Connections refused because the port had reached its connection limit.",
+	portMetric("sentineld_connections_refused_total",
+		"Connections refused because the port had reached its connection limit.",
 		func(p *access.Limiter) float64 { return float64(p.Refused()) }),
 	respClientMetric("sentineld_resp_connections", "Open connections to the Sentinel port.",
 		func(c Clients) float64 { return float64(c.Connections) }),
 	respClientMetric("sentineld_resp_subscribers", "Connections to the Sentinel port that are subscribed to events.",
 		func(c Clients) float64 { return float64(c.Subscribers) }),
-	respClientMetric("sentineld_resp_connections_accepted_total", "Connections to the Sentinel port since it was opened, including rejected connections.",
+	respClientMetric("sentineld_resp_connections_accepted_total",
+		"Connections to the Sentinel port since it was opened, including rejected connections.",
 		func(c Clients) float64 { return float64(c.Accepted) }),
-	respClientMetric("sentineld_resp_connections_rejected_total", "Connections to the Sentinel port that were rejected.",
+	respClientMetric("sentineld_resp_connections_rejected_total",
+		"Connections to the Sentinel port that were rejected.",
 		func(c Clients) float64 { return float64(c.Rejected) }),
 	respClientMetric("sentineld_resp_commands_total", "Commands received on the Sentinel port.",
 		func(c Clients) float64 { return float64(c.Commands) }),
 	respClientMetric("sentineld_resp_errors_total", "Commands on the Sentinel port that returned an error.",
 		func(c Clients) float64 { return float64(c.Errors) }),
-	respClientMetric("sentineld_resp_messages_total", "Messages sent to subscribers on the Sentinel port, counted once per subscriber.",
+	respClientMetric("sentineld_resp_messages_total",
+		"Messages sent to subscribers on the Sentinel port, counted once per subscriber.",
 		func(c Clients) float64 { return float64(c.Messages) }),
 
 	nodeMetric("sentineld_logins_refused_total", "Failed authentication attempts on all ports of this node.",
 		func(s *scrape, add addSample) { add(float64(s.o.Access.FailedLogins())) }),
 
-	nodeMetric("sentineld_certificate_end_timestamp_seconds", "Earliest expiry time of this node's certificates, in Unix time. Absent without TLS.",
+	nodeMetric("sentineld_certificate_end_timestamp_seconds",
+		"Earliest expiry time of this node's certificates, in Unix time. Absent without TLS.",
 		func(s *scrape, add addSample) {
 			if s.o.CertificateExpiry == nil {
 				return
@@ -125,14 +140,18 @@ var nodeFamilies = []*family{
 		func(c Scripts) float64 { return float64(c.Waiting) }),
 	scriptMetric("sentineld_script_runs_total", "Script runs started by this node, including retries.",
 		func(c Scripts) float64 { return float64(c.Runs) }),
-	scriptMetric("sentineld_script_failures_total", "Script runs that failed, were killed by a signal, or could not start.",
+	scriptMetric("sentineld_script_failures_total",
+		"Script runs that failed, were killed by a signal, or could not start.",
 		func(c Scripts) float64 { return float64(c.Failures) }),
 
-	labelledMasterMetric("sentineld_master_info", "Always 1. The labels show the recorded master's address, the address announced to clients, and the epoch.",
+	labelledMasterMetric("sentineld_master_info",
+		"Always 1. The labels show the recorded master's address, the address announced to clients, and the epoch.",
 		func(r *masterView, add addSample) {
-			add(1, "address", r.m.Address.String(), "announced", r.announced.String(), "epoch", strconv.FormatUint(r.m.Epoch, 10))
+			add(1, "address", r.m.Address.String(), "announced", r.announced.String(), "epoch",
+				strconv.FormatUint(r.m.Epoch, 10))
 		}),
-	masterMetric("sentineld_master_up", "1 if the master has been reached and neither the cluster nor this node considers it down.",
+	masterMetric("sentineld_master_up",
+		"1 if the master has been reached and neither the cluster nor this node considers it down.",
 		func(r *masterView) float64 { return boolValue(r.up()) }),
 	masterMetric("sentineld_master_sdown", "1 if this node considers the master down (SDOWN).",
 		func(r *masterView) float64 { return boolValue(r.sdown()) }),
@@ -142,49 +161,70 @@ var nodeFamilies = []*family{
 		func(r *masterView) float64 { return float64(r.downVotes) }),
 	masterMetric("sentineld_master_quorum", "Number of votes required to consider the master down.",
 		func(r *masterView) float64 { return float64(r.m.Options.Quorum) }),
-	masterMetric("sentineld_master_auth_rejected", "1 if the master is running but rejects the credentials of at least one node.",
+	masterMetric("sentineld_master_auth_rejected",
+		"1 if the master is running but rejects the credentials of at least one node.",
 		func(r *masterView) float64 { return boolValue(r.authRejected()) }),
-	masterMetric("sentineld_master_ping_seconds", "Round-trip time from this node to the master, from the last probe or, when idle, the kernel's smoothed estimate.",
+	masterMetric(
+		"sentineld_master_ping_seconds",
+		"Round-trip time from this node to the master, from the last probe or, when idle, the kernel's smoothed estimate.",
 		func(r *masterView) float64 {
 			if r.observed.PingTime <= 0 {
 				return math.NaN()
 			}
 			return r.observed.PingTime.Seconds()
-		}),
+		},
+	),
 	masterMetric("sentineld_master_replicas", "Number of known replicas.",
 		func(r *masterView) float64 { return float64(r.replicas) }),
-	masterMetric("sentineld_master_replicas_connected", "Number of replicas that this node is connected to and does not consider down.",
+	masterMetric("sentineld_master_replicas_connected",
+		"Number of replicas that this node is connected to and does not consider down.",
 		func(r *masterView) float64 { return float64(r.connected) }),
-	masterMetric("sentineld_master_replicas_in_sync", "Number of replicas that share the master's replication history and whose replication link is up, as seen by this node.",
-		func(r *masterView) float64 { return float64(r.inSync) }),
-	masterMetric("sentineld_master_replica_lag_max_bytes", "Largest replication lag among the connected replicas, in bytes, based on the last INFO of the master and the replica. Absent if unknown.",
-		func(r *masterView) float64 { return r.maxLag }),
-	masterMetric("sentineld_master_maintenance_instances", "Number of instances in maintenance mode, including the master.",
+	masterMetric(
+		"sentineld_master_replicas_in_sync",
+		"Number of replicas that share the master's replication history and whose replication link is up, as seen by this node.",
+		func(r *masterView) float64 { return float64(r.inSync) },
+	),
+	masterMetric(
+		"sentineld_master_replica_lag_max_bytes",
+		"Largest replication lag among the connected replicas, in bytes, based on the last INFO of the master and the replica. Absent if unknown.",
+		func(r *masterView) float64 { return r.maxLag },
+	),
+	masterMetric("sentineld_master_maintenance_instances",
+		"Number of instances in maintenance mode, including the master.",
 		func(r *masterView) float64 { return float64(r.maintenance) }),
-	masterMetric("sentineld_master_address_conflicts", "Number of addresses that the master lists as replicas but that belong to another master.",
+	masterMetric("sentineld_master_address_conflicts",
+		"Number of addresses that the master lists as replicas but that belong to another master.",
 		func(r *masterView) float64 { return float64(len(r.m.Disputed())) }),
 	masterMetric("sentineld_master_paused", "1 if automatic actions are paused for the master.",
 		func(r *masterView) float64 { return boolValue(r.m.Pause != nil) }),
-	masterMetric("sentineld_master_held", "1 if the master is held: the cluster cannot tell which instance has the data to keep, and an operator must decide.",
-		func(r *masterView) float64 { return boolValue(r.m.Hold != nil) }),
-	masterMetric("sentineld_master_failover_in_progress", "1 while a failover or switchover of the master is in progress.",
+	masterMetric(
+		"sentineld_master_held",
+		"1 if the master is held: the cluster cannot tell which instance has the data to keep, and an operator must decide.",
+		func(r *masterView) float64 { return boolValue(r.m.Hold != nil) },
+	),
+	masterMetric("sentineld_master_failover_in_progress",
+		"1 while a failover or switchover of the master is in progress.",
 		func(r *masterView) float64 { return boolValue(r.m.Failover != nil) }),
 	masterMetric("sentineld_master_failover_ready", "1 if a failover is possible now, as seen by this node.",
 		func(r *masterView) float64 { return readyValue(r, failoverBlockers) }),
-	labelledMasterMetric("sentineld_master_failover_blocked", "1 for each reason that currently blocks a failover, as seen by this node.",
+	labelledMasterMetric("sentineld_master_failover_blocked",
+		"1 for each reason that currently blocks a failover, as seen by this node.",
 		func(r *masterView, add addSample) { addBlockers(r, failoverBlockers, add) }),
 	masterMetric("sentineld_master_switchover_ready", "1 if a switchover could start now, as seen by this node.",
 		func(r *masterView) float64 { return readyValue(r, switchoverBlockers) }),
-	labelledMasterMetric("sentineld_master_switchover_blocked", "1 for each reason that currently blocks a switchover, as seen by this node.",
+	labelledMasterMetric("sentineld_master_switchover_blocked",
+		"1 for each reason that currently blocks a switchover, as seen by this node.",
 		func(r *masterView, add addSample) { addBlockers(r, switchoverBlockers, add) }),
-	masterMetric("sentineld_master_predicted_loss_bytes", "Replication lag of the replica that a failover would promote now, as seen by this node. Absent if unknown.",
+	masterMetric("sentineld_master_predicted_loss_bytes",
+		"Replication lag of the replica that a failover would promote now, as seen by this node. Absent if unknown.",
 		func(r *masterView) float64 {
 			if r.outlook == nil || r.outlook.LossBytes < 0 {
 				return math.NaN()
 			}
 			return float64(r.outlook.LossBytes)
 		}),
-	labelledMasterMetric("sentineld_master_failovers_total", "Failovers and switchovers that have finished since this process started, as seen by this node.",
+	labelledMasterMetric("sentineld_master_failovers_total",
+		"Failovers and switchovers that have finished since this process started, as seen by this node.",
 		func(r *masterView, add addSample) {
 			for i, kind := range kindNames {
 				for j, outcome := range outcomeNames {
@@ -192,16 +232,23 @@ var nodeFamilies = []*family{
 				}
 			}
 		}),
-	lastFailoverMetric("sentineld_master_last_failover_timestamp_seconds", "When the last failover switched the master, in Unix time. Absent before the first failover.",
+	lastFailoverMetric("sentineld_master_last_failover_timestamp_seconds",
+		"When the last failover switched the master, in Unix time. Absent before the first failover.",
 		func(r *masterView) float64 { return float64(r.lastFailover.SwitchedAtMs) / 1000 }),
-	lastFailoverMetric("sentineld_master_last_failover_duration_seconds", "Time from the decision to the switch, for the last failover that switched the master.",
+	lastFailoverMetric("sentineld_master_last_failover_duration_seconds",
+		"Time from the decision to the switch, for the last failover that switched the master.",
 		func(r *masterView) float64 {
-			return max(0, (time.Duration(r.lastFailover.SwitchedAtMs-r.lastFailover.BegunAtMs) * time.Millisecond).Seconds())
+			return max(0,
+				(time.Duration(r.lastFailover.SwitchedAtMs-r.lastFailover.BegunAtMs) * time.Millisecond).Seconds())
 		}),
-	lastFailoverMetric("sentineld_master_last_failover_loss_known", "1 if the data loss of the last failover is known exactly, 0 if it is a lower bound or unknown.",
+	lastFailoverMetric("sentineld_master_last_failover_loss_known",
+		"1 if the data loss of the last failover is known exactly, 0 if it is a lower bound or unknown.",
 		func(r *masterView) float64 { return boolValue(r.lossKnown()) }),
-	lastFailoverMetric("sentineld_master_last_failover_loss_bytes", "Minimum number of bytes of the old master's replication stream that the last failover lost. Absent if unknown.",
-		(*masterView).lossBytes),
+	lastFailoverMetric(
+		"sentineld_master_last_failover_loss_bytes",
+		"Minimum number of bytes of the old master's replication stream that the last failover lost. Absent if unknown.",
+		(*masterView).lossBytes,
+	),
 }
 
 // nodeMetric defines a metric with any number of samples per node. It is a counter if its name ends

@@ -15,7 +15,9 @@ import (
 const statusTimeout = 3 * time.Second
 
 var findingFamilies = []*family{
-	nodeMetric("sentineld_finding", "Number of findings by code, master and node, as listed by sentinelctl status. Absent if there are none.", addFindingCounts),
+	nodeMetric("sentineld_finding",
+		"Number of findings by code, master and node, as listed by sentinelctl status. Absent if there are none.",
+		addFindingCounts),
 	nodeMetric("sentineld_findings", "Total number of findings by severity.", func(s *scrape, add addSample) {
 		if s.verdict != nil {
 			add(float64(s.verdict.GetProblems()), "severity", "problem")
@@ -29,7 +31,8 @@ var findingFamilies = []*family{
 func (m *metrics) fetchVerdict() *sentinelv1.Verdict {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
-	s, _ := sentinelv1.StatusWithAllProblems(ctx, sentinelv1.NewClusterServiceClient(m.o.API), &sentinelv1.GetStatusRequest{})
+	s, _ := sentinelv1.StatusWithAllProblems(ctx, sentinelv1.NewClusterServiceClient(m.o.API),
+		&sentinelv1.GetStatusRequest{})
 	return s.GetVerdict()
 }
 
@@ -47,7 +50,9 @@ func addFindingCounts(s *scrape, add addSample) {
 	for code, n := range s.verdict.GetOmitted() {
 		counts[[5]string{code, "", "", "false", "warning"}] += n
 	}
-	for _, l := range slices.SortedFunc(maps.Keys(counts), func(a, b [5]string) int { return slices.Compare(a[:], b[:]) }) {
+	for _, l := range slices.SortedFunc(maps.Keys(counts), func(a, b [5]string) int {
+		return slices.Compare(a[:], b[:])
+	}) {
 		add(float64(counts[l]), "code", l[0], "master", l[1], "node", l[2], "settling", l[3], "severity", l[4])
 	}
 }

@@ -20,7 +20,10 @@ func TestEveryProblemHasASeries(t *testing.T) {
 	}
 	got, _ := scrapeText(t, newServer(t, options(t, n, fakeFleet{})))
 	for i := range masters {
-		if name := fmt.Sprintf(`sentineld_finding{code="paused",master="m%d",node="",settling="false",severity="problem"}`, i); got[name] != "1" {
+		if name := fmt.Sprintf(
+			`sentineld_finding{code="paused",master="m%d",node="",settling="false",severity="problem"}`,
+			i,
+		); got[name] != "1" {
 			t.Fatalf("%s is %q, want 1", name, got[name])
 		}
 	}
@@ -40,7 +43,8 @@ func TestScrapeWithoutAVerdict(t *testing.T) {
 		o.API = unanswered{}
 		began := time.Now()
 		got, _ := scrapeText(t, newServer(t, o))
-		if took := time.Since(began); took > statusTimeout || got["sentineld_masters"] != "1" || got[`sentineld_findings{severity="problem"}`] != "" {
+		if took := time.Since(began); took > statusTimeout || got["sentineld_masters"] != "1" ||
+			got[`sentineld_findings{severity="problem"}`] != "" {
 			t.Errorf("after %v: got %v; want all but the findings within %v", took, got, statusTimeout)
 		}
 	})

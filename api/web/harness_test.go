@@ -27,8 +27,9 @@ type testNode struct{ *fakenode.Node[api.Contact] }
 func newTestNode(t testing.TB) *testNode {
 	t.Helper()
 	n := fakenode.New[api.Contact](t, "", fakenode.Behavior{Age: 7 * time.Millisecond, Status: api.NodeStatus{
-		Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Term: 3, CommitIndex: 9, AppliedIndex: 9,
-		Peers: 1, Heard: []string{"a-1"}, FsyncP50: 2 * time.Millisecond,
+		Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Term: 3, CommitIndex: 9,
+		AppliedIndex: 9,
+		Peers:        1, Heard: []string{"a-1"}, FsyncP50: 2 * time.Millisecond,
 	}})
 	n.SetVoters("a-1")
 	n.SetContacts(map[string]api.Contact{"a-1": {Reachable: true}})
@@ -61,7 +62,8 @@ func (n *testNode) begin(t testing.TB, name string, kind raftfsm.FailoverKind, t
 	t.Helper()
 	m := n.Master(t, name)
 	c := &raftlogv1.BeginFailover{
-		Master: name, Generation: m.Generation, OperationId: "op" + to + kind.String() + time.Now().String(), Kind: kind,
+		Master: name, Generation: m.Generation,
+		OperationId: "op" + to + kind.String() + time.Now().String(), Kind: kind,
 		From: m.Address.Proto(), Candidate: at(t, to).Proto(), OldOffset: -1, Reason: "ordered",
 	}
 	if kind == raftfsm.KindPlanned {
@@ -75,7 +77,8 @@ func (n *testNode) finish(t testing.TB, name string, outcome raftfsm.FailoverOut
 	if outcome != raftfsm.OutcomeAborted {
 		n.SwitchMaster(t, name)
 	}
-	n.EndFailover(t, name, &raftlogv1.EndFailover{Outcome: outcome, Loss: &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}})
+	n.EndFailover(t, name,
+		&raftlogv1.EndFailover{Outcome: outcome, Loss: &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}})
 }
 
 // down applies this node's report that an instance is down.

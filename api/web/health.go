@@ -81,7 +81,8 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	if found[0].err == nil { // Otherwise these calls would hang.
 		st, _, err := s.o.Node.Local()
 		status := s.o.Node.Status()
-		found = append(found, checkResult{"state", err}, checkResult{"leader", CheckLeaderContact(status)}, checkResult{"member", checkMember(status)})
+		found = append(found, checkResult{"state", err}, checkResult{"leader", CheckLeaderContact(status)},
+			checkResult{"member", checkMember(status)})
 		if err == nil && s.o.CountUnprobed != nil {
 			found = append(found, checkResult{"instances", checkAllProbed(s.o.CountUnprobed(st))})
 		}
@@ -155,7 +156,9 @@ func checkMember(status api.NodeStatus) error {
 	case status.CommitIndex > status.AppliedIndex+maxApplyLag:
 		return fmt.Errorf("this node has %d log entries left to apply", status.CommitIndex-status.AppliedIndex)
 	case status.AppliedIndex > status.CommitIndex:
-		return errors.New("this node cannot append the leader's entries to its log; it serves requests from the leader's state")
+		return errors.New(
+			"this node cannot append the leader's entries to its log; it serves requests from the leader's state",
+		)
 	}
 	return nil
 }

@@ -36,12 +36,15 @@ func TestMostConnections(t *testing.T) {
 		return answer.StatusCode, string(text), answer.Close
 	}
 	s.openConns.Add(3)
-	if code, body, closes := ask(); code != 503 || !closes || !strings.HasPrefix(body, "this node has reached its limit of 3 HTTP connections") {
-		t.Errorf("beyond the bound: got %d %q, closes %v; want 503, closes true, %q at the beginning", code, body, closes, "this node has reached its limit of 3 HTTP connections")
+	if code, body, closes := ask(); code != 503 || !closes ||
+		!strings.HasPrefix(body, "this node has reached its limit of 3 HTTP connections") {
+		t.Errorf("beyond the bound: got %d %q, closes %v; want 503, closes true, %q at the beginning", code, body,
+			closes, "this node has reached its limit of 3 HTTP connections")
 	}
 	s.openConns.Add(5)
 	far, began := dial(t, addr), time.Now()
-	if _, err := far.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) > readHeaderTimeout/2 {
+	if _, err := far.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) ||
+		time.Since(began) > readHeaderTimeout/2 {
 		t.Errorf("far beyond the bound: got %v after %v; want the connection closed at once", err, time.Since(began))
 	}
 	_ = far.Close()
@@ -53,5 +56,7 @@ func TestMostConnections(t *testing.T) {
 	if err := end(); err != nil {
 		t.Error(err)
 	}
-	wait.Poller{Limit: 10 * time.Second}.True(t, "closed connections are no longer counted", func() bool { return s.openConns.Load() == 0 })
+	wait.Poller{Limit: 10 * time.Second}.True(t, "closed connections are no longer counted", func() bool {
+		return s.openConns.Load() == 0
+	})
 }

@@ -20,7 +20,8 @@ import (
 // httpStatusByCode maps the gRPC codes of a read to HTTP statuses. Any other code is an internal
 // error.
 var httpStatusByCode = map[codes.Code]int{
-	codes.NotFound: http.StatusNotFound, codes.InvalidArgument: http.StatusBadRequest, codes.Unavailable: http.StatusServiceUnavailable,
+	codes.NotFound: http.StatusNotFound, codes.InvalidArgument: http.StatusBadRequest,
+	codes.Unavailable:        http.StatusServiceUnavailable,
 	codes.FailedPrecondition: http.StatusServiceUnavailable, codes.DeadlineExceeded: http.StatusServiceUnavailable,
 	codes.Canceled: http.StatusServiceUnavailable,
 }
@@ -79,9 +80,13 @@ func (s *Server) isReplica(r *http.Request) response {
 // response returns 200 if whyNot is nil, and otherwise 503 with the reason.
 func (q balancerCheck) response(whyNot error, what string) response {
 	if whyNot != nil {
-		return response{status: http.StatusServiceUnavailable, ageMs: &q.ageMs, text: fmt.Sprintf("no: %s: %v", q.addr, whyNot)}
+		return response{
+			status: http.StatusServiceUnavailable, ageMs: &q.ageMs, text: fmt.Sprintf("no: %s: %v", q.addr, whyNot),
+		}
 	}
-	return response{status: http.StatusOK, ageMs: &q.ageMs, text: fmt.Sprintf("yes: %s is %s of %s", q.addr, what, q.m.Name)}
+	return response{
+		status: http.StatusOK, ageMs: &q.ageMs, text: fmt.Sprintf("yes: %s is %s of %s", q.addr, what, q.m.Name),
+	}
 }
 
 // checkReplica returns nil if the address is a replica that clients can read from, and otherwise
@@ -126,7 +131,9 @@ func (s *Server) parseBalancerCheck(r *http.Request, parameters ...string) (bala
 	name := r.PathValue("name")
 	m, ok := st.Master(name)
 	if !ok {
-		return refuse(response{status: http.StatusNotFound, ageMs: &q.ageMs, text: fmt.Sprintf("no master named %q", name)})
+		return refuse(response{
+			status: http.StatusNotFound, ageMs: &q.ageMs, text: fmt.Sprintf("no master named %q", name),
+		})
 	}
 	q.m = m
 	return q, nil

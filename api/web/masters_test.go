@@ -32,7 +32,9 @@ func checked(t *testing.T) (*testNode, fakeFleet) {
 		four:            alive(raftfsm.RoleReplica, 1000),
 		"10.0.0.5:6379": alive(raftfsm.RoleReplica, 1000, func(o *api.Observation) { o.Connected = false }),
 		"10.0.0.6:6379": alive(raftfsm.RoleReplica, 1000, func(o *api.Observation) { o.Info.ReplID = "another" }),
-		"10.0.0.7:6379": alive(raftfsm.RoleReplica, 1000, func(o *api.Observation) { o.Info.MasterHost, o.Info.MasterPort = "10.0.9.1", 6379 }),
+		"10.0.0.7:6379": alive(raftfsm.RoleReplica, 1000, func(o *api.Observation) {
+			o.Info.MasterHost, o.Info.MasterPort = "10.0.9.1", 6379
+		}),
 		"10.0.9.1:6379": alive(raftfsm.RoleMaster, 0),
 	}
 	return n, fleet
@@ -127,7 +129,8 @@ func TestReplicaLag(t *testing.T) {
 			if w := ask(s, http.MethodGet, path); w.Code != 200 {
 				t.Errorf("without a bound: got %d %s; want 200", w.Code, w.Body)
 			}
-			if w := ask(s, http.MethodGet, path+"&max-lag-bytes=100"); w.Code != c.code || c.lag == "" && !strings.Contains(w.Body.String(), "lag is unknown") {
+			if w := ask(s, http.MethodGet, path+"&max-lag-bytes=100"); w.Code != c.code ||
+				c.lag == "" && !strings.Contains(w.Body.String(), "lag is unknown") {
 				t.Errorf("at most 100 bytes: %d %s, want %d", w.Code, w.Body, c.code)
 			}
 			if got, _ := scrapeText(t, s); got[`sentineld_master_replica_lag_max_bytes{master="m"}`] != c.lag {
@@ -144,7 +147,8 @@ func TestOldMasterIsNone(t *testing.T) {
 	code := func(addr string) int { return ask(s, http.MethodGet, "/v1/masters/m/is-master?addr="+addr).Code }
 	n.begin(t, "m", raftfsm.KindForced, two)
 	if code(one) != 200 || code(two) != 503 {
-		t.Errorf("before the switch: got %d for the old master, %d for the new one; want 200, 503", code(one), code(two))
+		t.Errorf("before the switch: got %d for the old master, %d for the new one; want 200, 503",
+			code(one), code(two))
 	}
 	n.finish(t, "m", raftfsm.OutcomeCompleted, raftfsm.Loss{Kind: raftfsm.LossUnknown})
 	if code(one) != 503 || code(two) != 200 {
@@ -159,7 +163,8 @@ func TestAnnouncedAddress(t *testing.T) {
 	n.monitor(t, "m", "redis-1.example:6379", "redis-2.example:6379")
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
 		Master: "m", Generation: n.Master(t, "m").Generation, Hosts: []*raftlogv1.ResolvedHost{
-			{Address: at(t, "redis-1.example:6379").Proto(), Ip: "10.0.0.1"}, {Address: at(t, "redis-2.example:6379").Proto(), Ip: "10.0.0.2"},
+			{Address: at(t, "redis-1.example:6379").Proto(), Ip: "10.0.0.1"},
+			{Address: at(t, "redis-2.example:6379").Proto(), Ip: "10.0.0.2"},
 		},
 	}}})
 	fleet := fakeFleet{
@@ -211,7 +216,8 @@ func TestMaster(t *testing.T) {
 	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != 200 {
 		t.Fatalf("got %d %v %s; want no error, 200", w.Code, err, w.Body)
 	}
-	if got.ClusterID != "c1" || got.AgeMs != 7 || w.Header().Get("Sentineld-Age-Ms") != "7" || w.Header().Get("Content-Type") != "application/json" {
+	if got.ClusterID != "c1" || got.AgeMs != 7 || w.Header().Get("Sentineld-Age-Ms") != "7" ||
+		w.Header().Get("Content-Type") != "application/json" {
 		t.Errorf("got %+v %v; want cluster id c1, age ms 7", got, w.Header())
 	}
 	if string(got.Master["address"]) != `{"host":"10.0.0.1","port":6379}` || string(got.Master["failover"]) != "null" {
@@ -232,7 +238,10 @@ func TestMaster(t *testing.T) {
 func TestMethods(t *testing.T) {
 	n, fleet := checked(t)
 	s := newServer(t, options(t, n, fleet))
-	for _, path := range []string{"m", "m/is-master?addr=" + one, "m/is-master?addr=" + two, "x/is-master?addr=" + two, "m/is-replica?addr=" + two} {
+	for _, path := range []string{
+		"m", "m/is-master?addr=" + one, "m/is-master?addr=" + two, "x/is-master?addr=" + two,
+		"m/is-replica?addr=" + two,
+	} {
 		path = "/v1/masters/" + path
 		want := ask(s, http.MethodGet, path).Code
 		for _, method := range []string{http.MethodHead, http.MethodOptions} {
@@ -244,7 +253,9 @@ func TestMethods(t *testing.T) {
 			t.Errorf("OPTIONS %s: got %q %v; want an empty body", path, w.Body, w.Header())
 		}
 	}
-	for path, allow := range map[string]string{"/v1/masters/m": "GET, HEAD, OPTIONS", "/metrics": "GET, HEAD", "/livez": "GET, HEAD", "/readyz": "GET, HEAD"} {
+	for path, allow := range map[string]string{
+		"/v1/masters/m": "GET, HEAD, OPTIONS", "/metrics": "GET, HEAD", "/livez": "GET, HEAD", "/readyz": "GET, HEAD",
+	} {
 		for _, method := range []string{http.MethodPost, http.MethodPut, http.MethodDelete, http.MethodPatch, "BREW"} {
 			if w := ask(s, method, path); w.Code != 405 || w.Header().Get("Allow") != allow {
 				t.Errorf("%s %s: got %d %v; want 405", method, path, w.Code, w.Header())

@@ -84,7 +84,8 @@ func (s *scrape) countReplica(r *masterView, a raftfsm.Addr, o api.Observation) 
 	if !api.SameHistory(master, o) {
 		return
 	}
-	if bytes, known := api.RecentLag(a, master, o, s.now); known && (math.IsNaN(r.maxLag) || float64(bytes) > r.maxLag) {
+	if bytes, known := api.RecentLag(a, master, o, s.now); known &&
+		(math.IsNaN(r.maxLag) || float64(bytes) > r.maxLag) {
 		r.maxLag = float64(bytes)
 	}
 	if o.Info.Role == raftfsm.RoleReplica && o.Info.MasterLinkUp && !o.Info.Loading {

@@ -58,8 +58,12 @@ type metrics struct {
 }
 
 func newMetrics(o Options, began time.Time) *metrics {
-	m := &metrics{o: o, began: began, process: prometheus.NewRegistry(), failovers: failoverCounter{startedAtMs: began.UnixMilli()}}
-	m.process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m := &metrics{
+		o: o, began: began, process: prometheus.NewRegistry(),
+		failovers: failoverCounter{startedAtMs: began.UnixMilli()},
+	}
+	m.process.MustRegister(collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 

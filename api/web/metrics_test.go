@@ -37,18 +37,22 @@ func exposed(t *testing.T) (*testNode, Options) {
 	o := options(t, n, fleet)
 	o.Outlook = func(_ *raftfsm.State, m *raftfsm.Master) Outlook {
 		if m.Pause != nil {
-			return Outlook{FailoverBlockers: []string{"paused"}, SwitchoverBlockers: []string{"master_down"}, LossBytes: -1}
+			return Outlook{
+				FailoverBlockers: []string{"paused"}, SwitchoverBlockers: []string{"master_down"}, LossBytes: -1,
+			}
 		}
 		return Outlook{LossBytes: 100}
 	}
 	o.Clients = func() (Clients, bool) {
-		return Clients{Connections: 5, Subscribers: 2, Accepted: 9, Rejected: 1, Commands: 70, Errors: 3, Messages: 8}, true
+		return Clients{Connections: 5, Subscribers: 2, Accepted: 9, Rejected: 1, Commands: 70, Errors: 3, Messages: 8},
+			true
 	}
 	o.AllLimiters = []*access.Limiter{access.NewLimiter("grpc", func() int { return 40 }, 1, o.Log)}
 	o.CertificateExpiry = func() time.Time { return time.Unix(1800000000, 0) }
 	o.Proxies = func() []proxy.Status {
 		return []proxy.Status{{
-			Service: proxy.Service{Name: "m", Port: 6379, To: proxy.Master}, Open: 7, Waiting: 2, Accepted: 11, Refused: 1, Unserved: 1, Switched: 3, Sent: 500, Received: 900,
+			Service: proxy.Service{Name: "m", Port: 6379, To: proxy.Master}, Open: 7, Waiting: 2, Accepted: 11,
+			Refused: 1, Unserved: 1, Switched: 3, Sent: 500, Received: 900,
 		}}
 	}
 	o.Scripts = func() Scripts { return Scripts{Running: 1, Waiting: 2, Runs: 6, Failures: 4} }
@@ -110,7 +114,10 @@ func TestPromise(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("metrics differ from %s; an addition is written by -update, anything else breaks what others built\n%s", golden, got)
+		t.Errorf(
+			"metrics differ from %s; an addition is written by -update, anything else breaks what others built\n%s",
+			golden, got,
+		)
 	}
 	docs, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
@@ -121,7 +128,9 @@ func TestPromise(t *testing.T) {
 			t.Errorf("docs/reference/metrics.md does not describe %s", f.name)
 		}
 	}
-	for name := range strings.FieldsFuncSeq(string(docs), func(r rune) bool { return r != '_' && (r < 'a' || r > 'z') && (r < '0' || r > '9') }) {
+	for name := range strings.FieldsFuncSeq(string(docs), func(r rune) bool {
+		return r != '_' && (r < 'a' || r > 'z') && (r < '0' || r > '9')
+	}) {
 		if strings.HasPrefix(name, "sentineld_") && !strings.Contains(got, name+" ") {
 			t.Errorf("docs/reference/metrics.md describes %s, which does not exist", name)
 		}
@@ -199,10 +208,14 @@ func TestValues(t *testing.T) {
 	}
 	const m = `{master="m"}`
 	check(map[string]string{
-		`sentineld_raft_role{role="leader"}`: "1", `sentineld_raft_role{role="follower"}`: "0", "sentineld_raft_has_leader": "1",
-		"sentineld_raft_term": "3", "sentineld_raft_members": "1", "sentineld_raft_voters": "1", "sentineld_raft_members_heard": "1", "sentineld_raft_members_drained": "0",
-		"sentineld_raft_last_contact_seconds": "0", "sentineld_raft_log_write_p50_seconds": "0.002", "sentineld_masters": "1",
-		`sentineld_instances{role="replica"}`: "3", "sentineld_instances_probed": "3", "sentineld_instances_connected": "3",
+		`sentineld_raft_role{role="leader"}`: "1", `sentineld_raft_role{role="follower"}`: "0",
+		"sentineld_raft_has_leader": "1",
+		"sentineld_raft_term":       "3", "sentineld_raft_members": "1", "sentineld_raft_voters": "1",
+		"sentineld_raft_members_heard": "1", "sentineld_raft_members_drained": "0",
+		"sentineld_raft_last_contact_seconds": "0", "sentineld_raft_log_write_p50_seconds": "0.002",
+		"sentineld_masters":                   "1",
+		`sentineld_instances{role="replica"}`: "3", "sentineld_instances_probed": "3",
+		"sentineld_instances_connected": "3",
 		`sentineld_master_info{address="10.0.0.1:6379",announced="10.0.0.1:6379",epoch="0",master="m"}`: "1",
 		"sentineld_master_up" + m: "1", "sentineld_master_odown" + m: "0", "sentineld_master_down_votes" + m: "0",
 		"sentineld_master_ping_seconds" + m: "0.00025", "sentineld_master_replicas" + m: "3",
@@ -210,8 +223,12 @@ func TestValues(t *testing.T) {
 		"sentineld_master_replica_lag_max_bytes" + m: "600", "sentineld_master_maintenance_instances" + m: "1",
 		"sentineld_master_failover_ready" + m: "1", "sentineld_master_predicted_loss_bytes" + m: "100",
 		"sentineld_master_last_failover_loss_bytes" + m: "", "sentineld_master_last_failover_loss_known" + m: "",
-		`sentineld_master_failover_blocked{master="m",reason="paused"}`: "", "sentineld_master_switchover_ready" + m: "1",
-		`sentineld_connections_limit{port="grpc"}`: "40", `sentineld_connections_refused_total{port="grpc"}`: "0", "sentineld_resp_subscribers": "2", "sentineld_resp_messages_total": "8", "sentineld_script_failures_total": "4",
+		`sentineld_master_failover_blocked{master="m",reason="paused"}`: "",
+		"sentineld_master_switchover_ready" + m:                         "1",
+		`sentineld_connections_limit{port="grpc"}`:                      "40",
+		`sentineld_connections_refused_total{port="grpc"}`:              "0",
+		"sentineld_resp_subscribers":                                    "2", "sentineld_resp_messages_total": "8",
+		"sentineld_script_failures_total":                                                "4",
 		`sentineld_master_failovers_total{kind="forced",master="m",outcome="completed"}`: "0",
 	})
 
@@ -219,9 +236,12 @@ func TestValues(t *testing.T) {
 	n.down(t, "m", one, raftfsm.CauseTimeout)
 	check(map[string]string{
 		"sentineld_master_up" + m: "0", "sentineld_master_odown" + m: "1", "sentineld_master_down_votes" + m: "1",
-		"sentineld_master_sdown" + m: "0", "sentineld_master_paused" + m: "1", "sentineld_master_failover_ready" + m: "0",
-		`sentineld_master_failover_blocked{master="m",reason="paused"}`: "1", "sentineld_master_predicted_loss_bytes" + m: "",
-		"sentineld_master_switchover_ready" + m: "0", `sentineld_master_switchover_blocked{master="m",reason="master_down"}`: "1",
+		"sentineld_master_sdown" + m: "0", "sentineld_master_paused" + m: "1",
+		"sentineld_master_failover_ready" + m:                                  "0",
+		`sentineld_master_failover_blocked{master="m",reason="paused"}`:        "1",
+		"sentineld_master_predicted_loss_bytes" + m:                            "",
+		"sentineld_master_switchover_ready" + m:                                "0",
+		`sentineld_master_switchover_blocked{master="m",reason="master_down"}`: "1",
 	})
 
 	n.begin(t, "m", raftfsm.KindForced, two)
@@ -258,7 +278,8 @@ func TestAbsent(t *testing.T) {
 	for _, name := range []string{
 		"sentineld_raft_last_contact_seconds", "sentineld_raft_log_write_p50_seconds", "sentineld_raft_members_heard",
 		`sentineld_master_ping_seconds{master="m"}`, `sentineld_master_failover_ready{master="m"}`,
-		`sentineld_master_replica_lag_max_bytes{master="m"}`, "sentineld_resp_connections", "sentineld_script_runs_total",
+		`sentineld_master_replica_lag_max_bytes{master="m"}`, "sentineld_resp_connections",
+		"sentineld_script_runs_total",
 	} {
 		if v, there := got[name]; there {
 			t.Errorf("%s is %s, want it absent", name, v)
@@ -281,7 +302,9 @@ func TestTally(t *testing.T) {
 		return []masterView{{m: &raftfsm.Master{Name: "m", History: history}}}
 	}
 	ended := func(epoch uint64, at int64) *raftfsm.Failover {
-		return &raftfsm.Failover{Kind: raftfsm.KindAutomatic, Outcome: raftfsm.OutcomeCompleted, Epoch: epoch, EndedIndex: 7, EndedAtMs: at}
+		return &raftfsm.Failover{
+			Kind: raftfsm.KindAutomatic, Outcome: raftfsm.OutcomeCompleted, Epoch: epoch, EndedIndex: 7, EndedAtMs: at,
+		}
 	}
 	tl := failoverCounter{startedAtMs: 1000}
 	for i, c := range []struct {
@@ -309,7 +332,9 @@ func TestTally(t *testing.T) {
 
 func (n *testNode) pause(t *testing.T, name string) {
 	t.Helper()
-	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: name, Reason: "work"}}})
+	n.MustCommit(t, &raftlogv1.Command{
+		Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: name, Reason: "work"}},
+	})
 }
 
 // BenchmarkScrape measures a complete scrape of 10,000 masters with two replicas each.

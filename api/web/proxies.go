@@ -23,11 +23,16 @@ var proxyFamilies = []*family{
 		func(p proxy.Status) float64 { return float64(p.Waiting) }),
 	proxyMetric("sentineld_proxy_connections_accepted_total", "Client connections received by the proxy.",
 		func(p proxy.Status) float64 { return float64(p.Accepted) }),
-	proxyMetric("sentineld_proxy_connections_refused_total", "Client connections refused because of a lack of file descriptors, a disallowed source network or a failed TLS handshake.",
-		func(p proxy.Status) float64 { return float64(p.Refused) }),
-	proxyMetric("sentineld_proxy_connections_unserved_total", "Client connections for which no instance became available within proxy-wait.",
+	proxyMetric(
+		"sentineld_proxy_connections_refused_total",
+		"Client connections refused because of a lack of file descriptors, a disallowed source network or a failed TLS handshake.",
+		func(p proxy.Status) float64 { return float64(p.Refused) },
+	),
+	proxyMetric("sentineld_proxy_connections_unserved_total",
+		"Client connections for which no instance became available within proxy-wait.",
 		func(p proxy.Status) float64 { return float64(p.Unserved) }),
-	proxyMetric("sentineld_proxy_connections_switched_total", "Connections closed because the master changed or a replica became unresponsive.",
+	proxyMetric("sentineld_proxy_connections_switched_total",
+		"Connections closed because the master changed or a replica became unresponsive.",
 		func(p proxy.Status) float64 { return float64(p.Switched) }),
 	proxyMetric("sentineld_proxy_sent_bytes_total", "Bytes sent by clients.",
 		func(p proxy.Status) float64 { return float64(p.Sent) }),
@@ -60,10 +65,16 @@ type StandaloneOptions struct {
 func NewStandalone(o StandaloneOptions) *Server {
 	process := prometheus.NewRegistry()
 	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	s := &Server{o: Options{Access: o.Access, Protected: o.Protected, Limiter: o.Limiter, Version: o.Version, Log: o.Log.With("component", "web")}}
+	s := &Server{
+		o: Options{
+			Access: o.Access, Protected: o.Protected, Limiter: o.Limiter, Version: o.Version,
+			Log: o.Log.With("component", "web"),
+		},
+	}
 	metrics := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		out, err := process.Gather()
-		return appendFamilies(out, &scrape{o: s.o, proxies: o.Proxies()}, append(nodeFamilies[:1:1], proxyFamilies...)), err
+		return appendFamilies(out, &scrape{o: s.o, proxies: o.Proxies()}, append(nodeFamilies[:1:1], proxyFamilies...)),
+			err
 	})
 	ready := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		writeCheckResults(w, r, []checkResult{{"masters", o.Ready()}, {"proxies", checkProxiesListening(o.Proxies())}})

@@ -12,12 +12,16 @@ import (
 // TestEachRouteWantsARight requests every route without a login, as restricted users, and as an
 // administrator. A new route must be added here.
 func TestEachRouteWantsARight(t *testing.T) {
-	users, err := acl.Parse("user default off\nuser app on >sesame &* +ping +subscribe +sentinel|masters\nuser prometheus on >sesame +info\nuser ada on >sesame &* +@all")
+	users, err := acl.Parse(
+		"user default off\nuser app on >sesame &* +ping +subscribe +sentinel|masters\nuser prometheus on >sesame +info\nuser ada on >sesame &* +@all",
+	)
 	if err != nil {
 		t.Fatal(err)
 	}
 	free := map[string]int{}
-	metrics := map[string]int{"": 401, "ada:wrong": 401, "default:": 401, "app:sesame": 403, "prometheus:sesame": 200, "ada:sesame": 200}
+	metrics := map[string]int{
+		"": 401, "ada:wrong": 401, "default:": 401, "app:sesame": 403, "prometheus:sesame": 200, "ada:sesame": 200,
+	}
 	wants := map[string]map[string]int{
 		"/{$}": free, "/dashboard/": free, // TestDashboardLogin covers the paths below it.
 		"/metrics": metrics, "/livez": free, "/readyz": free, "/proxyz": free,
@@ -33,7 +37,9 @@ func TestEachRouteWantsARight(t *testing.T) {
 			t.Errorf("%s is not in the table of this test, want it there with its rights", pattern)
 		}
 		for login := range metrics {
-			r := httptest.NewRequest(http.MethodGet, strings.NewReplacer("{name}", "m", "{$}", "").Replace(pattern), nil) // from another host
+			// from another host
+			r := httptest.NewRequest(http.MethodGet,
+				strings.NewReplacer("{name}", "m", "{$}", "").Replace(pattern), nil)
 			if name, password, given := strings.Cut(login, ":"); given {
 				r.SetBasicAuth(name, password)
 			}

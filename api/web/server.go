@@ -162,7 +162,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	if r.Context().Value(overLimitKey{}) != nil {
 		h.Set("Connection", "close")
-		http.Error(w, "this node has reached its limit of "+strconv.Itoa(s.o.Limiter.Limit())+" HTTP connections", http.StatusServiceUnavailable)
+		http.Error(w, "this node has reached its limit of "+strconv.Itoa(s.o.Limiter.Limit())+" HTTP connections",
+			http.StatusServiceUnavailable)
 		return
 	}
 	if s.o.Protected && !isLoopback(r.RemoteAddr) && s.o.Access.Users().Default().Open() {
@@ -188,7 +189,8 @@ func (s *Server) requireMetricsLogin(h http.Handler) http.Handler {
 			w.Header().Set("WWW-Authenticate", `Basic realm="sentineld"`)
 			http.Error(w, "authentication required (metrics-login is enabled)", http.StatusUnauthorized)
 		case !user.May("info"):
-			http.Error(w, "this user has no permissions to run the 'info' command, which is required to read metrics", http.StatusForbidden)
+			http.Error(w, "this user has no permissions to run the 'info' command, which is required to read metrics",
+				http.StatusForbidden)
 		default:
 			h.ServeHTTP(w, r)
 		}
@@ -207,7 +209,8 @@ func isLoopback(remote string) bool {
 // shutdownGracePeriod to finish. Run returns after the last handler has returned.
 func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
-		Handler: s, ReadHeaderTimeout: readHeaderTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
+		Handler: s, ReadHeaderTimeout: readHeaderTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout,
+		IdleTimeout:    idleTimeout,
 		MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			open := int(s.openConns.Add(1)) - 1

@@ -33,13 +33,25 @@ func TestHealth(t *testing.T) {
 		live, ready string // The expected errors, or "" for success.
 	}{
 		{name: "leader", status: api.NodeStatus{Role: api.RoleLeader}},
-		{name: "follower", status: api.NodeStatus{Role: "follower", LeaderID: "b-1", LastContact: 300 * time.Millisecond}},
 		{
-			name: "silence", status: api.NodeStatus{Role: "follower", LeaderID: "b-1", LastContact: 2100 * time.Millisecond},
+			name: "follower", status: api.NodeStatus{
+				Role: "follower", LeaderID: "b-1", LastContact: 300 * time.Millisecond,
+			},
+		},
+		{
+			name: "silence", status: api.NodeStatus{
+				Role: "follower", LeaderID: "b-1", LastContact: 2100 * time.Millisecond,
+			},
 			ready: "[-] leader: no contact with a leader for 2.1s\n",
 		},
-		{name: "election", status: api.NodeStatus{Role: "candidate", LastContact: time.Second}, ready: "[-] leader: no contact with a leader for 1s\n"},
-		{name: "never", status: api.NodeStatus{Role: "follower", LastContact: -1}, ready: "[-] leader: no contact with a leader since startup\n"},
+		{
+			name: "election", status: api.NodeStatus{Role: "candidate", LastContact: time.Second},
+			ready: "[-] leader: no contact with a leader for 1s\n",
+		},
+		{
+			name: "never", status: api.NodeStatus{Role: "follower", LastContact: -1},
+			ready: "[-] leader: no contact with a leader since startup\n",
+		},
 		{
 			name: "forming", status: api.NodeStatus{Role: "joining", LastContact: -1, Waiting: "1 of 3 nodes"},
 			ready: "[-] leader: no cluster yet: 1 of 3 nodes\n[-] member: this node is not a voter yet\n",
@@ -52,13 +64,21 @@ func TestHealth(t *testing.T) {
 			name: "catching up", status: api.NodeStatus{Role: "joining", LeaderID: "b-1"},
 			ready: "[-] member: this node is not a voter yet\n",
 		},
-		{name: "observer", status: api.NodeStatus{Role: "observer", LeaderID: "b-1", CommitIndex: 1064, AppliedIndex: 1000}},
 		{
-			name: "behind", status: api.NodeStatus{Role: "follower", LeaderID: "b-1", CommitIndex: 1065, AppliedIndex: 1000},
+			name: "observer", status: api.NodeStatus{
+				Role: "observer", LeaderID: "b-1", CommitIndex: 1064, AppliedIndex: 1000,
+			},
+		},
+		{
+			name: "behind", status: api.NodeStatus{
+				Role: "follower", LeaderID: "b-1", CommitIndex: 1065, AppliedIndex: 1000,
+			},
 			ready: "[-] member: this node has 65 log entries left to apply\n",
 		},
 		{
-			name: "full disk", status: api.NodeStatus{Role: "follower", LeaderID: "b-1", CommitIndex: 1000, AppliedIndex: 1001},
+			name: "full disk", status: api.NodeStatus{
+				Role: "follower", LeaderID: "b-1", CommitIndex: 1000, AppliedIndex: 1001,
+			},
 			ready: "[-] member: this node cannot append the leader's entries to its log; it serves requests from the leader's state\n",
 		},
 		{
@@ -93,7 +113,8 @@ func TestHealth(t *testing.T) {
 // TestProxyz checks that a node without a leader passes as long as any of its proxies has a target.
 func TestProxyz(t *testing.T) {
 	cutOff := api.NodeStatus{Role: "candidate", LastContact: time.Minute}
-	leads, held, closed := proxy.Status{HasTarget: true}, proxy.Status{}, proxy.Status{Service: proxy.Service{Name: "m"}, HasTarget: true, ListenError: "port 6400 is in use"}
+	leads, held, closed := proxy.Status{HasTarget: true}, proxy.Status{},
+		proxy.Status{Service: proxy.Service{Name: "m"}, HasTarget: true, ListenError: "port 6400 is in use"}
 	for _, c := range []struct {
 		name    string
 		status  api.NodeStatus
@@ -104,9 +125,25 @@ func TestProxyz(t *testing.T) {
 		{"it leads", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{leads}, ""},
 		{"a failover is under way", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{held}, ""},
 		{"no majority", cutOff, nil, []proxy.Status{held, leads}, ""},
-		{"no majority and no master", cutOff, nil, []proxy.Status{held}, "[-] leader: no contact with a leader for 1m0s\n"},
-		{"loading", api.NodeStatus{Role: api.RoleLeader}, errLoading, []proxy.Status{leads}, "[-] state: the node has not caught up\n"},
-		{"a port is taken", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{leads, closed}, "[-] proxies: the proxy for m is not listening: port 6400 is in use\n"},
+		{
+			"no majority and no master", cutOff, nil,
+			[]proxy.Status{held},
+			"[-] leader: no contact with a leader for 1m0s\n",
+		},
+		{
+			"loading",
+			api.NodeStatus{Role: api.RoleLeader},
+			errLoading,
+			[]proxy.Status{leads},
+			"[-] state: the node has not caught up\n",
+		},
+		{
+			"a port is taken",
+			api.NodeStatus{Role: api.RoleLeader},
+			nil,
+			[]proxy.Status{leads, closed},
+			"[-] proxies: the proxy for m is not listening: port 6400 is in use\n",
+		},
 		{"no proxy", api.NodeStatus{Role: api.RoleLeader}, nil, nil, "[-] proxies: this node has no proxies\n"},
 	} {
 		n := newTestNode(t)
@@ -128,7 +165,8 @@ func TestProxyzWithoutANode(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	for _, unknown := range []error{nil, errors.New("no master named m")} {
 		s := NewStandalone(StandaloneOptions{
-			Proxies: func() []proxy.Status { return nil }, Ready: func() error { return unknown }, Access: access.New(log), Log: log,
+			Proxies: func() []proxy.Status { return nil }, Ready: func() error { return unknown },
+			Access: access.New(log), Log: log,
 		})
 		code, want := 200, "ok\n"
 		if unknown != nil {
@@ -144,7 +182,8 @@ func TestProxyzWithoutANode(t *testing.T) {
 
 func TestVerbose(t *testing.T) {
 	s := newServer(t, options(t, newTestNode(t), nil))
-	if got := ask(s, http.MethodGet, "/readyz?verbose").Body.String(); got != "[+] node: ok\n[+] state: ok\n[+] leader: ok\n[+] member: ok\nok\n" {
+	if got := ask(s, http.MethodGet,
+		"/readyz?verbose").Body.String(); got != "[+] node: ok\n[+] state: ok\n[+] leader: ok\n[+] member: ok\nok\n" {
 		t.Errorf("got %q; want [+] node: ok\n[+] state: ok\n[+] leader: ok\n[+] member: ok\nok\n", got)
 	}
 }
@@ -161,8 +200,10 @@ func TestHangingPart(t *testing.T) {
 		for range 3 {
 			began := time.Now()
 			w := ask(s, http.MethodGet, "/livez")
-			if w.Code != 503 || w.Body.String() != "[-] probes: no response within 1s\n" || time.Since(began) != checkTimeout {
-				t.Errorf("got %d %q after %v; want 503, [-] probes: no response within 1s\n", w.Code, w.Body, time.Since(began))
+			if w.Code != 503 || w.Body.String() != "[-] probes: no response within 1s\n" ||
+				time.Since(began) != checkTimeout {
+				t.Errorf("got %d %q after %v; want 503, [-] probes: no response within 1s\n", w.Code, w.Body,
+					time.Since(began))
 			}
 		}
 		if n := asked.Load(); n != 1 {
@@ -211,7 +252,8 @@ func TestProtectedMode(t *testing.T) {
 func TestOptions(t *testing.T) {
 	good := options(t, newTestNode(t), nil)
 	for name, spoil := range map[string]func(*Options){
-		"node": func(o *Options) { o.Node = nil }, "api": func(o *Options) { o.API = nil }, "log": func(o *Options) { o.Log = nil },
+		"node": func(o *Options) { o.Node = nil }, "api": func(o *Options) { o.API = nil },
+		"log": func(o *Options) { o.Log = nil },
 	} {
 		o := good
 		spoil(&o)

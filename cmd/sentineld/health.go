@@ -28,7 +28,8 @@ func runHealthCheck(ctx context.Context, args []string, stdout, stderr io.Writer
 		return exitUsage
 	}
 	if config.HTTPPort == 0 {
-		fmt.Fprintln(stderr, "sentineld: health: the HTTP port is disabled (http-port 0); set http-port to use this check")
+		fmt.Fprintln(stderr,
+			"sentineld: health: the HTTP port is disabled (http-port 0); set http-port to use this check")
 		return exitUsage
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
@@ -40,7 +41,9 @@ func runHealthCheck(ctx context.Context, args []string, stdout, stderr io.Writer
 		return exitUsage
 	}
 	// The request goes to this host, whose certificate may be issued for another name.
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} //nolint:gosec // see above
+	client := &http.Client{
+		Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}},
+	} //nolint:gosec // see above
 	response, err := client.Do(request)
 	if err != nil {
 		fmt.Fprintln(stderr, "sentineld: health:", err)

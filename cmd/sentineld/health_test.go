@@ -34,7 +34,8 @@ func TestHealth(t *testing.T) {
 		{"health --http-port x", exitUsage, "http-port"},
 	} {
 		var out bytes.Buffer
-		if got := run(t.Context(), strings.Fields(c.args), nil, &out, &out); got != c.status || !strings.Contains(out.String(), c.output) {
+		if got := run(t.Context(), strings.Fields(c.args), nil, &out, &out); got != c.status ||
+			!strings.Contains(out.String(), c.output) {
 			t.Errorf("%s: exit %d, want %d with %q: %s", c.args, got, c.status, c.output, &out)
 		}
 	}

@@ -109,7 +109,8 @@ func loadConfig(args []string, stderr io.Writer) (*conf.Config, bool) {
 		fmt.Fprintln(stderr, err)
 		if file := args[max(0, len(args)-1):]; configFile(args) == "" && configFile(file) != "" {
 			if _, err := os.Stat(file[0]); err == nil {
-				fmt.Fprintf(stderr, "the configuration file must be the first argument: put %s before %s\n", file[0], args[0])
+				fmt.Fprintf(stderr, "the configuration file must be the first argument: put %s before %s\n",
+					file[0], args[0])
 			}
 		}
 		return nil, false
@@ -131,7 +132,8 @@ func parseConfig(args []string) (*conf.Config, []conf.Warning, error) {
 		return nil, nil, err
 	}
 	return conf.Parse(conf.Input{
-		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open, CheckScript: setup.CheckExecutable, CheckCertificates: setup.CheckCertificates,
+		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open,
+		CheckScript: setup.CheckExecutable, CheckCertificates: setup.CheckCertificates,
 	})
 }
 
@@ -200,7 +202,8 @@ func devInstructions(program string, c *conf.Config) string {
 	if c.TLS.HTTP {
 		scheme = "https"
 	}
-	text := "Running a single node with in-memory state. Next, run this in another terminal: " + ctl + " monitor mymaster 127.0.0.1 6379 1\n"
+	text := "Running a single node with in-memory state. Next, run this in another terminal: " + ctl +
+		" monitor mymaster 127.0.0.1 6379 1\n"
 	if c.HTTPPort != 0 {
 		text += fmt.Sprintf("Dashboard: %s://127.0.0.1:%d/\n", scheme, c.HTTPPort)
 	}

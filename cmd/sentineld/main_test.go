@@ -24,13 +24,17 @@ func TestConfigure(t *testing.T) {
 	}{
 		{"--port 27777 a.conf", "the configuration file must be the first argument: put a.conf before --port\n", false},
 		{"--port x", "--port: ", false},
-		{"a.conf --port 27777", "dir is not set, so the state is stored in the current directory, " + here + "\n", true},
+		{
+			"a.conf --port 27777",
+			"dir is not set, so the state is stored in the current directory, " + here + "\n", true,
+		},
 		{"a.conf --dir " + here, "", true},
 		{"--dev", "", true},
 	} {
 		var out bytes.Buffer
 		_, ok := loadConfig(strings.Fields(c.args), &out)
-		if ok != c.ok || !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 || c.args == "--port x" && strings.Contains(out.String(), "must be the first argument") {
+		if ok != c.ok || !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 ||
+			c.args == "--port x" && strings.Contains(out.String(), "must be the first argument") {
 			t.Errorf("%s: got %v, %q; want %v, %q", c.args, ok, &out, c.ok, c.says)
 		}
 	}

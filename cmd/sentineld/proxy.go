@@ -47,7 +47,9 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 		if err != nil {
 			return nil, nil, err
 		}
-		return conf.ParseProxy(conf.Input{Args: args, Env: os.Environ(), WorkDir: dir, Open: files.Open, CheckCertificates: setup.CheckCertificates})
+		return conf.ParseProxy(conf.Input{
+			Args: args, Env: os.Environ(), WorkDir: dir, Open: files.Open, CheckCertificates: setup.CheckCertificates,
+		})
 	}
 	var warnings []conf.Warning
 	var err error

@@ -27,7 +27,9 @@ func recoverCluster(ctx context.Context, args []string, stdin io.Reader, stdout,
 		fmt.Fprintln(stderr, recoverUsage)
 		return exitUsage
 	}
-	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == forceNewClusterFlag || a == yesFlag })
+	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool {
+		return a == forceNewClusterFlag || a == yesFlag
+	})
 	config, ok := loadConfig(args, stderr)
 	if !ok {
 		return exitUsage
@@ -62,12 +64,20 @@ func confirmAndRecover(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, st
 		if _, err := r.Run(); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(stdout, "node %s is already the only member of cluster %s; nothing was changed\n", r.RaftID(), before.Cluster().PublicID)
+		_, err := fmt.Fprintf(stdout, "node %s is already the only member of cluster %s; nothing was changed\n",
+			r.RaftID(), before.Cluster().PublicID)
 		return err
 	}
-	what := fmt.Sprintf("make node %s the only member of a new cluster, starting from this node's copy of the state of cluster %s (%s): %s at revision %d. "+
-		"Any later changes known only to nodes %s will be lost. Never start those nodes again with their existing data",
-		r.RaftID(), before.Cluster().Name, before.Cluster().PublicID, text.Count(before.MasterCount(), "master"), before.Index(), strings.Join(r.LostMembers(), ", "))
+	what := fmt.Sprintf(
+		"make node %s the only member of a new cluster, starting from this node's copy of the state of cluster %s (%s): %s at revision %d. "+
+			"Any later changes known only to nodes %s will be lost. Never start those nodes again with their existing data",
+		r.RaftID(),
+		before.Cluster().Name,
+		before.Cluster().PublicID,
+		text.Count(before.MasterCount(), "master"),
+		before.Index(),
+		strings.Join(r.LostMembers(), ", "),
+	)
 	switch {
 	case yes:
 		fmt.Fprintf(stderr, "This will %s.\n", what)
@@ -86,9 +96,16 @@ func confirmAndRecover(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, st
 		return fmt.Errorf("%w; run the command again", err)
 	}
 	after := r.State()
-	_, err := fmt.Fprintf(stdout, "cluster %s was recovered as cluster %s: %s at revision %d, highest epoch %d\nstart this node now, then empty the data directories "+
-		"of the other nodes and start them\n",
-		before.Cluster().PublicID, after.Cluster().PublicID, text.Count(after.MasterCount(), "master"), after.Index(), after.Epoch())
+	_, err := fmt.Fprintf(
+		stdout,
+		"cluster %s was recovered as cluster %s: %s at revision %d, highest epoch %d\nstart this node now, then empty the data directories "+
+			"of the other nodes and start them\n",
+		before.Cluster().PublicID,
+		after.Cluster().PublicID,
+		text.Count(after.MasterCount(), "master"),
+		after.Index(),
+		after.Epoch(),
+	)
 	return err
 }
 

@@ -35,7 +35,9 @@ func BenchmarkInstance(b *testing.B) {
 	serving, served := servingCost(b, dial, ports)
 	for b.Loop() {
 		law := newFakeCluster()
-		f, err := New(Options{Cluster: law, Dialer: redisconn.Dialer{DialContext: dial}, Log: slog.New(slog.DiscardHandler)})
+		f, err := New(Options{
+			Cluster: law, Dialer: redisconn.Dialer{DialContext: dial}, Log: slog.New(slog.DiscardHandler),
+		})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -67,7 +69,11 @@ func BenchmarkInstance(b *testing.B) {
 
 // servingCost measures one connection to each instance: the simulated side plus a bare client
 // socket.
-func servingCost(b *testing.B, dial func(context.Context, string, string) (net.Conn, error), ports map[string]string) (int64, int) {
+func servingCost(
+	b *testing.B,
+	dial func(context.Context, string, string) (net.Conn, error),
+	ports map[string]string,
+) (int64, int) {
 	before, running := memory()
 	var conns []net.Conn
 	for a := range ports {

@@ -29,10 +29,15 @@ func (r *voteReporter) updateBrake(s *raftfsm.State) bool {
 		return false
 	}
 	if r.f.brakeReason.Load() == nil {
-		reason := fmt.Sprintf("%d of %d masters and all other instances are unresponsive, so this node may be partitioned; it reports none of them as down "+
-			"until an instance responds (the failover-brake setting is the threshold in percent; 0 disables it)", c.Silent, c.Masters)
+		reason := fmt.Sprintf(
+			"%d of %d masters and all other instances are unresponsive, so this node may be partitioned; it reports none of them as down "+
+				"until an instance responds (the failover-brake setting is the threshold in percent; 0 disables it)",
+			c.Silent,
+			c.Masters,
+		)
 		r.f.brakeReason.Store(&reason)
-		r.f.opts.Log.Warn("down votes suspended: this node cannot reach any instance", "masters", c.Masters, "silent", c.Silent,
+		r.f.opts.Log.Warn("down votes suspended: this node cannot reach any instance", "masters", c.Masters,
+			"silent", c.Silent,
 			"failover_brake_percent", s.Settings().BrakePercent)
 	}
 	return true
@@ -45,7 +50,8 @@ func (r *voteReporter) cachedCensus(s *raftfsm.State, now time.Time) detector.Ce
 	trusts := r.f.brakeReason.Load() == nil
 	if !trusts || now.Sub(r.lastCensusAt) >= time.Duration(r.f.shortestDownAfter.Load())/10 {
 		r.lastCensusAt, r.lastCensus = now, r.f.countMasters(s, now)
-		r.lastCensus.Reached = !r.brakeState.NeedsReachability(r.lastCensus, s.Settings().BrakePercent) || r.f.networkWorks(s, now, trusts)
+		r.lastCensus.Reached = !r.brakeState.NeedsReachability(r.lastCensus, s.Settings().BrakePercent) ||
+			r.f.networkWorks(s, now, trusts)
 	}
 	return r.lastCensus
 }
@@ -103,7 +109,8 @@ func (f *Fleet) networkWorks(s *raftfsm.State, now time.Time, brief bool) (reach
 // isResponsive reports whether the instance is not down and has responded within two probe periods.
 func (w *watch) isResponsive(now time.Time) bool {
 	seen := w.snapshot.Load()
-	return !seen.obs.Down && !seen.obs.LastAnyReply.IsZero() && now.Sub(seen.obs.LastAnyReply) <= 2*w.f.budgetedPeriod(seen.plan)
+	return !seen.obs.Down && !seen.obs.LastAnyReply.IsZero() &&
+		now.Sub(seen.obs.LastAnyReply) <= 2*w.f.budgetedPeriod(seen.plan)
 }
 
 // isLocal reports whether the addresses show that the instance runs on the same machine as node n.

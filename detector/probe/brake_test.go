@@ -67,13 +67,15 @@ func TestBrakeWithholdsVerdicts(t *testing.T) {
 		if n := r.held(); n != 0 || len(r.fakeCluster.reports()) != 0 {
 			t.Errorf("%d masters are reported, by %d reports; want none", n, len(r.fakeCluster.reports()))
 		}
-		if why := r.fleet.Braked(); !strings.Contains(why, "20 of 20 masters") || !strings.Contains(why, "failover-brake") {
+		if why := r.fleet.Braked(); !strings.Contains(why, "20 of 20 masters") ||
+			!strings.Contains(why, "failover-brake") {
 			t.Errorf("braked: %q; want 20 of 20 masters in it and failover-brake in it", why)
 		}
 		r.cut(false, everything(masters)...)
 		time.Sleep(10 * time.Second)
 		if n := r.held(); n != 0 || len(r.fakeCluster.reports()) != 0 || r.fleet.Braked() != "" {
-			t.Errorf("afterwards %d are held down, by %d reports; braked: %q", n, len(r.fakeCluster.reports()), r.fleet.Braked())
+			t.Errorf("afterwards %d are held down, by %d reports; braked: %q", n, len(r.fakeCluster.reports()),
+				r.fleet.Braked())
 		}
 	})
 }
@@ -148,9 +150,14 @@ func TestBrakeIgnoresTheOwnMachine(t *testing.T) {
 	const masters = 12
 	withDataCenter(t, masters, func(r *harness) {
 		at := addrOf(replicaAddrOf(5))
-		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-			RaftId: "a", NodeId: "a", MaxLevel: raftfsm.Level, Raft: raftfsm.Addr{Host: at.Host, Port: 26579}.Proto(),
-		}}})
+		r.fakeCluster.apply(
+			&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
+				RaftId:   "a",
+				NodeId:   "a",
+				MaxLevel: raftfsm.Level,
+				Raft:     raftfsm.Addr{Host: at.Host, Port: 26579}.Proto(),
+			}}},
+		)
 		var away []string
 		for _, a := range everything(masters) {
 			if addrOf(a) != at {
@@ -167,9 +174,15 @@ func TestBrakeIgnoresTheOwnMachine(t *testing.T) {
 
 func (l *fakeCluster) brake(percent string) {
 	for _, id := range []string{"a", "b", "c"} {
-		l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level}}})
+		l.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_RegisterNode{
+				RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level},
+			},
+		})
 	}
-	l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	l.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
+	})
 	l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Configure{Configure: &raftlogv1.Configure{
 		Settings: []*raftlogv1.OptionValue{{Name: "failover-brake", Value: percent}},
 	}}})

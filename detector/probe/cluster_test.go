@@ -43,11 +43,19 @@ func newFakeCluster() *fakeCluster {
 		servers = append(servers, raftfsm.Server{ID: id, Address: id + ":1", Voter: true})
 	}
 	l.state = raftfsm.ApplyServers(l.state, 1, servers)
-	l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c", ClusterName: "t"}}})
+	l.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c", ClusterName: "t"}},
+	})
 	for _, id := range []string{"a", "b", "c"} {
-		l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level}}})
+		l.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_RegisterNode{
+				RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level},
+			},
+		})
 	}
-	l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	l.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
+	})
 	l.entries = nil
 	return l
 }
@@ -136,7 +144,8 @@ func (l *fakeCluster) monitor(name, addr string, kv ...string) {
 		panic(err)
 	}
 	res := l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-		Name: name, Address: a.Proto(), Options: options(append([]string{"quorum", "2", "down-after-milliseconds", "1000"}, kv...)...),
+		Name: name, Address: a.Proto(),
+		Options: options(append([]string{"quorum", "2", "down-after-milliseconds", "1000"}, kv...)...),
 	}}})
 	if res.Code != raftfsm.OK {
 		panic(res.Detail)
@@ -144,7 +153,9 @@ func (l *fakeCluster) monitor(name, addr string, kv ...string) {
 }
 
 func (l *fakeCluster) setOption(name string, kv ...string) {
-	res := l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: name, Options: options(kv...)}}})
+	res := l.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: name, Options: options(kv...)}},
+	})
 	if res.Code != raftfsm.OK {
 		panic(res.Detail)
 	}
@@ -224,7 +235,11 @@ func withGroup(t *testing.T, test func(*harness)) {
 	})
 }
 
-func withHarness(t *testing.T, dial func(*fakeredis.Net) func(context.Context, string, string) (net.Conn, error), test func(*harness)) {
+func withHarness(
+	t *testing.T,
+	dial func(*fakeredis.Net) func(context.Context, string, string) (net.Conn, error),
+	test func(*harness),
+) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r := &harness{t: t, net: fakeredis.NewNet(), fakeCluster: newFakeCluster()}
@@ -232,7 +247,9 @@ func withHarness(t *testing.T, dial func(*fakeredis.Net) func(context.Context, s
 		if dial != nil {
 			way = dial(r.net)
 		}
-		f, err := New(Options{Cluster: r.fakeCluster, Dialer: redisconn.Dialer{DialContext: way}, Log: slog.New(&r.sdowns)})
+		f, err := New(Options{
+			Cluster: r.fakeCluster, Dialer: redisconn.Dialer{DialContext: way}, Log: slog.New(&r.sdowns),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -265,11 +282,13 @@ func (r *harness) start() {
 func (r *harness) begin(name string) raftfsm.Result {
 	r.t.Helper()
 	m := must(r.fakeCluster.State().Master(name))
-	res := r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
-		Master: name, Generation: m.Generation, OperationId: "1", Kind: raftlogv1.FailoverKind_FAILOVER_KIND_FORCED,
-		From: m.Address.Proto(), Candidate: addrOf(replica).Proto(), OldOffset: -1,
-		Candidates: []*raftlogv1.Candidate{{Address: addrOf(replica).Proto(), Chosen: true}},
-	}}})
+	res := r.fakeCluster.apply(
+		&raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
+			Master: name, Generation: m.Generation, OperationId: "1", Kind: raftlogv1.FailoverKind_FAILOVER_KIND_FORCED,
+			From: m.Address.Proto(), Candidate: addrOf(replica).Proto(), OldOffset: -1,
+			Candidates: []*raftlogv1.Candidate{{Address: addrOf(replica).Proto(), Chosen: true}},
+		}}},
+	)
 	if res.Code != raftfsm.OK {
 		r.t.Fatalf("got %v; want the failover accepted", res.Detail)
 	}

@@ -182,7 +182,8 @@ func (w *watch) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 // be opened. The caller holds mu.
 func (w *watch) startSecondConn(ctx context.Context) {
 	now := time.Now()
-	if w.secondConnPending || w.spare != nil || now.Before(w.secondConnAt.Add(redialPeriod(0, w.f.unreachable.Load()))) {
+	if w.secondConnPending || w.spare != nil ||
+		now.Before(w.secondConnAt.Add(redialPeriod(0, w.f.unreachable.Load()))) {
 		return
 	}
 	w.secondConnPending, w.secondConnAt = true, now

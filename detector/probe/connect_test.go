@@ -32,7 +32,9 @@ func TestRemovedWatchesLeaveNothing(t *testing.T) {
 			if i%8 == 7 { // Several at once, so that they wait for each other.
 				time.Sleep(time.Duration(i*37) * time.Millisecond % (3 * time.Second))
 				for k := i - 7; k <= i; k++ {
-					r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: fmt.Sprint("gone", k)}}})
+					r.fakeCluster.apply(&raftlogv1.Command{
+						Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: fmt.Sprint("gone", k)}},
+					})
 				}
 			}
 		}
@@ -96,7 +98,8 @@ func TestOwnFaultIsNoVerdict(t *testing.T) {
 		if o := r.observe(master); o.Down || o.HasEvidence() || len(r.fakeCluster.reports()) != 0 {
 			t.Errorf("got an SDOWN, or no vote withheld: %+v, %d reports", o, len(r.fakeCluster.reports()))
 		}
-		if why := r.fleet.WithholdReason(); !strings.Contains(why, "1 of 1 instances") || !strings.Contains(why, "too many open files") {
+		if why := r.fleet.WithholdReason(); !strings.Contains(why, "1 of 1 instances") ||
+			!strings.Contains(why, "too many open files") {
 			t.Errorf("withheld: %q; want how many, and why", why)
 		}
 		if stuck := r.fleet.Stuck(); stuck < 50*time.Second {
@@ -104,8 +107,10 @@ func TestOwnFaultIsNoVerdict(t *testing.T) {
 		}
 		refuse.Store(false)
 		time.Sleep(time.Second)
-		if o := r.observe(master); !o.HasEvidence() || !o.Connected || r.fleet.WithholdReason() != "" || r.fleet.Stuck() > time.Second {
-			t.Errorf("it may dial again: %+v, withheld %q, stuck for %v; want it seen", o, r.fleet.WithholdReason(), r.fleet.Stuck())
+		if o := r.observe(master); !o.HasEvidence() || !o.Connected || r.fleet.WithholdReason() != "" ||
+			r.fleet.Stuck() > time.Second {
+			t.Errorf("it may dial again: %+v, withheld %q, stuck for %v; want it seen", o, r.fleet.WithholdReason(),
+				r.fleet.Stuck())
 		}
 		r.at(master).Crash()
 		refuse.Store(true)

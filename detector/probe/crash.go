@@ -28,10 +28,12 @@ func (w *watch) limits() detector.Limits {
 		// This applies even if it is no longer the master.
 		l.Crash = w.plan.group.Options.CrashAfter
 	}
-	if since, gone := w.track.RefusingSince(); l.Crash > 0 && !w.track.Down() && (!gone || !w.f.replicasConfirmCrash(w.plan.group, since)) {
+	if since, gone := w.track.RefusingSince(); l.Crash > 0 && !w.track.Down() &&
+		(!gone || !w.f.replicasConfirmCrash(w.plan.group, since)) {
 		l.Crash = 0
 	}
-	if since, crashed := w.track.CrashedAt(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) && w.f.replicasConfirmCrash(w.plan.group, since) {
+	if since, crashed := w.track.CrashedAt(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) &&
+		w.f.replicasConfirmCrash(w.plan.group, since) {
 		l.Restart = w.plan.limits.Crash
 	}
 	return l
@@ -59,7 +61,8 @@ func (f *Fleet) replicasConfirmCrash(m *raftfsm.Master, since time.Time) bool {
 		o, _ := f.Observe(in.Addr)
 		switch {
 		case !o.Connected || o.Down || o.Info == nil || in.Quarantine != nil:
-		case o.InfoAt.Before(since), o.Info.Role == raftfsm.RoleReplica && o.Info.MasterLinkUp && !replicatesFromOtherMember(m, o.Info):
+		case o.InfoAt.Before(since), o.Info.Role == raftfsm.RoleReplica && o.Info.MasterLinkUp &&
+			!replicatesFromOtherMember(m, o.Info):
 			return false
 		default:
 			confirmed = true

@@ -38,7 +38,8 @@ func TestManyCrashesAreOver(t *testing.T) {
 		for i := range masters {
 			r.net.Add(name(i, 0))
 			r.net.Add(name(i, 1)).Replicate(addrOf(name(i, 0)))
-			r.fakeCluster.monitor(name(i, 0), name(i, 0), "down-after-milliseconds", "10000", "crash-after-milliseconds", "500")
+			r.fakeCluster.monitor(name(i, 0), name(i, 0), "down-after-milliseconds", "10000",
+				"crash-after-milliseconds", "500")
 		}
 		r.start()
 		time.Sleep(15 * time.Second)
@@ -82,7 +83,8 @@ func TestCrashOutlastsTheSwitch(t *testing.T) {
 		r.downAfter(master, 5*time.Second)
 		m, _ := r.fakeCluster.State().Master("m")
 		adopt := &raftlogv1.Adopt{Master: "m", Generation: m.Generation, Address: m.Replicas()[0].Addr.Proto()}
-		if err := r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: adopt}}).Err(); err != nil {
+		if err := r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: adopt}}).
+			Err(); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(3 * time.Second)
@@ -106,8 +108,11 @@ func TestCrashTimerSpansLoading(t *testing.T) {
 	}{
 		"an in-sync replica":     {func(*harness) {}, true},
 		"a disconnected replica": {func(r *harness) { r.at(replica).CutLink(true) }, false},
-		"a restarted replica":    {func(r *harness) { r.at(replica).CutLink(true); r.at(replica).Restart(false) }, false},
-		"a priority-0 replica":   {func(r *harness) { r.at(replica).SetPriority(0) }, false},
+		"a restarted replica": {func(r *harness) {
+			r.at(replica).CutLink(true)
+			r.at(replica).Restart(false)
+		}, false},
+		"a priority-0 replica": {func(r *harness) { r.at(replica).SetPriority(0) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withGroup(t, func(r *harness) {

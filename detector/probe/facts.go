@@ -140,7 +140,11 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 // trackDifference records whether a group differs from the state, which it does if facts is not
 // nil. It returns when the difference began and the earliest time for a retry. A group that differs
 // is marked for the next round, and the times of any other group are deleted.
-func (t *factReporter) trackDifference(name string, facts *raftlogv1.StateFacts, now time.Time) (since, held time.Time) {
+func (t *factReporter) trackDifference(
+	name string,
+	facts *raftlogv1.StateFacts,
+	now time.Time,
+) (since, held time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if facts == nil {
@@ -278,7 +282,8 @@ func (t *factReporter) listedReplicas(m *raftfsm.Master) map[raftfsm.Addr]bool {
 func (t *factReporter) mayStillConnect(m *raftfsm.Master, in raftfsm.Instance) bool {
 	master, _ := t.f.Observe(m.Address)
 	o, _ := t.f.Observe(in.Addr)
-	neverConnected := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && o.Info.MasterLinkDown < 0
+	neverConnected := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp &&
+		o.Info.MasterLinkDown < 0
 	otherHistory := in.ReplID != "" && in.ReplID != m.InstanceRef(m.Address).ReplID
 	return (neverConnected || t.f.replicatesFromMaster(m, in.Addr) || otherHistory) &&
 		time.Since(master.RoleSince) < m.Options.FailoverTimeout
@@ -389,10 +394,11 @@ func (s *snapshot) keptReplID(info *detector.Info) string {
 // ended.
 func (s *snapshot) membershipMayDiffer() bool {
 	known, listed := s.plan.group.Instances, s.obs.Info.Replicas
-	return len(listed) != len(known)-1 || len(s.plan.group.Conflicts) > 0 || slices.ContainsFunc(known, func(in raftfsm.Instance) bool {
-		return in.Unconfirmed || in.Addr != s.plan.group.Address &&
-			!slices.ContainsFunc(listed, func(line detector.ReplicaLine) bool { return line.Addr == in.Addr })
-	})
+	return len(listed) != len(known)-1 || len(s.plan.group.Conflicts) > 0 ||
+		slices.ContainsFunc(known, func(in raftfsm.Instance) bool {
+			return in.Unconfirmed || in.Addr != s.plan.group.Address &&
+				!slices.ContainsFunc(listed, func(line detector.ReplicaLine) bool { return line.Addr == in.Addr })
+		})
 }
 
 // isGroupReplID reports whether id is the current or previous replication ID of the recorded
@@ -404,6 +410,7 @@ func (p *plan) isGroupReplID(id string) bool {
 func factsProto(in raftfsm.Instance) *raftlogv1.InstanceFacts {
 	return &raftlogv1.InstanceFacts{
 		Address: in.Addr.Proto(), RunId: in.RunID, Role: in.Role,
-		ReplId: in.ReplID, ReplId2: in.ReplID2, SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,
+		ReplId: in.ReplID, ReplId2: in.ReplID2, SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID,
+		KeptReplId: in.KeptReplID,
 	}
 }

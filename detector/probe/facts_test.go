@@ -139,7 +139,9 @@ func TestResetWaitsForAReplicaThatDoesNotKnowTheMasterYet(t *testing.T) {
 		r.at(third).Crash()
 		r.at(master).Crash()
 		r.at(replica).Promote()
-		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addrOf(replica).Proto()}}})
+		r.fakeCluster.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addrOf(replica).Proto()}},
+		})
 		time.Sleep(time.Second)
 		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "*"}}})
 		time.Sleep(2 * time.Minute)
@@ -174,7 +176,9 @@ func TestAnAdoptedMasterIsConfirmedByItself(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
 		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "*"}}})
-		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addrOf(replica).Proto()}}})
+		r.fakeCluster.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addrOf(replica).Proto()}},
+		})
 		time.Sleep(30 * time.Second)
 		m := must(r.fakeCluster.State().Master("m"))
 		if in, _ := m.Instance(m.Address); m.Address != addrOf(replica) || in.Unconfirmed {
@@ -187,13 +191,16 @@ func TestAnAdoptedMasterIsConfirmedByItself(t *testing.T) {
 func TestNewMasterIsReadEverySecond(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(replica).Promote()
-		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addrOf(replica).Proto()}}})
+		r.fakeCluster.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addrOf(replica).Proto()}},
+		})
 		for range 5 {
 			time.Sleep(5 * time.Second)
 			r.at(replica).Replicate(addrOf(third))
 			time.Sleep(1500 * time.Millisecond)
 			if o, _ := r.fleet.Observe(addrOf(replica)); o.Info.Role != raftfsm.RoleReplica {
-				t.Errorf("%s after it was told to follow another one, it was last read %s ago", 1500*time.Millisecond, time.Since(o.InfoAt))
+				t.Errorf("%s after it was told to follow another one, it was last read %s ago", 1500*time.Millisecond,
+					time.Since(o.InfoAt))
 			}
 			r.at(replica).Promote()
 		}
@@ -204,7 +211,9 @@ func TestForgottenReplicaComesBackOnlyIfListed(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(third).Crash()
 		time.Sleep(time.Second)
-		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addrOf(third).Proto()}}})
+		r.fakeCluster.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addrOf(third).Proto()}},
+		})
 		time.Sleep(time.Minute)
 		if _, ok := must(r.fakeCluster.State().Master("m")).Instance(addrOf(third)); ok {
 			t.Error("an older list brought it back")
@@ -292,9 +301,11 @@ func TestTwoTruthsAboutOneAddressDoNotFillTheLog(t *testing.T) {
 			in, _ := m.Instance(addrOf(third))
 			if in.RunID != "theirs" {
 				in.RunID = "theirs"
-				r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-					Master: "m", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{factsProto(in)},
-				}}})
+				r.fakeCluster.apply(
+					&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
+						Master: "m", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{factsProto(in)},
+					}}},
+				)
 			}
 			time.Sleep(time.Second)
 		}
@@ -352,11 +363,13 @@ func TestReplicasAreMeasuredBeforeTheVerdict(t *testing.T) {
 		crashed := time.Now()
 		time.Sleep(400 * time.Millisecond)
 		if o := r.observe(replica); time.Since(o.InfoAt) < 400*time.Millisecond {
-			t.Errorf("a short silence of the master has the replicas read: %v ago; want at least %v", time.Since(o.InfoAt), 400*time.Millisecond)
+			t.Errorf("a short silence of the master has the replicas read: %v ago; want at least %v",
+				time.Since(o.InfoAt), 400*time.Millisecond)
 		}
 		for time.Since(crashed) < 990*time.Millisecond {
 			time.Sleep(10 * time.Millisecond)
-			if o := r.observe(replica); time.Since(crashed) > 750*time.Millisecond && time.Since(o.InfoAt) > 110*time.Millisecond {
+			if o := r.observe(replica); time.Since(crashed) > 750*time.Millisecond &&
+				time.Since(o.InfoAt) > 110*time.Millisecond {
 				t.Fatalf("%v after the crash the INFO is %v old", time.Since(crashed), time.Since(o.InfoAt))
 			}
 		}
@@ -394,7 +407,9 @@ func must[T any](v T, ok bool) T {
 // The replication ID of an AOF is recorded while the instance is in sync and the file is complete.
 // It stays until a full resync starts or the AOF is disabled.
 func TestWhatAFileKeeps(t *testing.T) {
-	synced := detector.Info{Role: raftfsm.RoleReplica, ReplID: "group", MasterLinkUp: true, AOF: true, AOFComplete: true}
+	synced := detector.Info{
+		Role: raftfsm.RoleReplica, ReplID: "group", MasterLinkUp: true, AOF: true, AOFComplete: true,
+	}
 	for _, c := range []struct {
 		name   string
 		change func(i *detector.Info)
@@ -410,7 +425,11 @@ func TestWhatAFileKeeps(t *testing.T) {
 	} {
 		i := synced
 		c.change(&i)
-		s := &snapshot{plan: &plan{record: &raftfsm.Instance{KeptReplID: "before"}, masterRecord: &raftfsm.Instance{ReplID: "group"}}}
+		s := &snapshot{
+			plan: &plan{
+				record: &raftfsm.Instance{KeptReplID: "before"}, masterRecord: &raftfsm.Instance{ReplID: "group"},
+			},
+		}
 		if got := s.keptReplID(&i); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
@@ -436,7 +455,8 @@ func TestInSyncIsStatedAfterTheMastersDeath(t *testing.T) {
 		r.at(master).Crash()
 		r.fleet.Refresh(addrOf(replica)) // Its link is down now.
 		time.Sleep(5 * time.Second)
-		if in, _ := must(r.fakeCluster.State().Master("m")).Instance(addrOf(replica)); in.SyncedReplID == "" || in.SyncedReplID != in.ReplID {
+		if in, _ := must(r.fakeCluster.State().Master("m")).Instance(addrOf(replica)); in.SyncedReplID == "" ||
+			in.SyncedReplID != in.ReplID {
 			t.Errorf("got %+v; want the data of its own history %s in its file", in, in.ReplID)
 		}
 	})

@@ -253,7 +253,8 @@ func (f *Fleet) Overdue(now time.Time) time.Duration {
 // progress. Waiting for the network does not count. Time during which local errors prevent the
 // probing of all instances does count.
 func (f *Fleet) Stuck() time.Duration {
-	stuck := max(f.Overdue(time.Now()), f.loop.Stuck(), f.voteReporter.loop.Stuck(), f.factReporter.loop.Stuck(), f.countLocalErrors().allAffectedFor(time.Now()))
+	stuck := max(f.Overdue(time.Now()), f.loop.Stuck(), f.voteReporter.loop.Stuck(), f.factReporter.loop.Stuck(),
+		f.countLocalErrors().allAffectedFor(time.Now()))
 	for w := range f.allWatches() {
 		stuck = max(stuck, w.loop.Stuck())
 	}

@@ -23,7 +23,8 @@ func TestDueLiesOnTheGrid(t *testing.T) {
 		{now: 300, period: 2000, want: 2300, seed: 23},
 		{now: 5000, period: 2000, want: 6300, seed: 3},
 	} {
-		got := nextProbeTime(origin, origin.Add(time.Duration(tc.now)*time.Millisecond), time.Duration(tc.period)*time.Millisecond, tc.seed)
+		got := nextProbeTime(origin, origin.Add(time.Duration(tc.now)*time.Millisecond),
+			time.Duration(tc.period)*time.Millisecond, tc.seed)
 		if ms := got.Sub(origin).Milliseconds(); ms != int64(tc.want) {
 			t.Errorf("now %d, period %d, seed %d: due at %d, want %d", tc.now, tc.period, tc.seed, ms, tc.want)
 		}
@@ -67,7 +68,8 @@ func TestPeriodIsStretchedWhereTooManyAreProbed(t *testing.T) {
 		{2000, 60000, 9000, 10000}, // Readings must not become too old.
 		{50, 100, 9000, 50},        // Never shorter than the plan's period.
 	} {
-		got := stretchPeriod(time.Duration(tc.period)*time.Millisecond, time.Duration(tc.downAfter)*time.Millisecond, int64(tc.stretch))
+		got := stretchPeriod(time.Duration(tc.period)*time.Millisecond, time.Duration(tc.downAfter)*time.Millisecond,
+			int64(tc.stretch))
 		if got != time.Duration(tc.want)*time.Millisecond {
 			t.Errorf("%+v: got %v; want %v", tc, got, time.Duration(tc.want)*time.Millisecond)
 		}

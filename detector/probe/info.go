@@ -97,7 +97,9 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 		} else if i.SyncInProgress || i.ReplID != w.syncedReplID || w.info != nil && w.info.RunID != i.RunID {
 			w.syncedReplID = ""
 		}
-		w.start = detector.Observation{Info: w.info, InfoAt: w.infoAt, Start: w.start, Outage: w.track.Outage()}.WithInfo(i, sent).Start
+		w.start = detector.Observation{
+			Info: w.info, InfoAt: w.infoAt, Start: w.start, Outage: w.track.Outage(),
+		}.WithInfo(i, sent).Start
 		w.symptoms = w.symptoms.Next(w.info, i, now)
 		w.info, w.infoAt, w.infoPlan = i, sent, asked
 		w.writes = w.writes.Add(sent, i, w.plan.group.Options.FailoverTimeout)

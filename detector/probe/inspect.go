@@ -115,7 +115,8 @@ func (w *watch) setInspection(r *inspection) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(r.denied) > 0 && (w.inspection == nil || len(w.inspection.denied) == 0) {
-		w.f.opts.Log.Warn("sentineld's user is missing ACL permissions that a failover needs", "master", w.plan.group.Name, "instance", w.addr.String(), "denied", r.denied)
+		w.f.opts.Log.Warn("sentineld's user is missing ACL permissions that a failover needs", "master",
+			w.plan.group.Name, "instance", w.addr.String(), "denied", r.denied)
 	}
 	w.inspection = r
 	w.publish()

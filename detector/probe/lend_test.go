@@ -27,7 +27,8 @@ func TestLentConnectionComesBack(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := c.SetName(r.t.Context(), "order"); err != nil || !slices.Equal(r.at(replica).Clients(), []string{"order"}) {
+			if err := c.SetName(r.t.Context(), "order"); err != nil ||
+				!slices.Equal(r.at(replica).Clients(), []string{"order"}) {
 				t.Fatalf("got %v, %v; want no error, and one connection named order", err, r.at(replica).Clients())
 			}
 			if _, _, err := r.lend(replica); err == nil {
@@ -89,7 +90,8 @@ func TestNothingToLend(t *testing.T) {
 		for _, a := range []string{master, replica, "10.0.0.9:6379"} {
 			began := time.Now()
 			if _, _, err := r.lend(a); err == nil || time.Since(began) > 300*time.Millisecond {
-				t.Errorf("%s: got %v after %v; want an error and after at most %v", a, err, time.Since(began), 300*time.Millisecond)
+				t.Errorf("%s: got %v after %v; want an error and after at most %v", a, err, time.Since(began),
+					300*time.Millisecond)
 			}
 		}
 		r.at(replica).Resume()
@@ -112,7 +114,8 @@ func TestNothingToLend(t *testing.T) {
 func TestClosedConnectionsAreNoVerdict(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		ctx := r.t.Context()
-		killer, err := (&redisconn.Dialer{DialContext: r.net.From("b")}).Dial(ctx, redisconn.Target{Addr: addrOf(replica)}, "b")
+		killer, err := (&redisconn.Dialer{DialContext: r.net.From("b")}).Dial(ctx,
+			redisconn.Target{Addr: addrOf(replica)}, "b")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -46,5 +46,6 @@ func (f *Fleet) WithholdReason() string {
 	if s.affected == 0 {
 		return ""
 	}
-	return fmt.Sprintf("it cannot probe %d of %d instances because of a local error: %s", s.affected, s.total, s.latestError)
+	return fmt.Sprintf("it cannot probe %d of %d instances because of a local error: %s", s.affected, s.total,
+		s.latestError)
 }

@@ -47,7 +47,8 @@ func TestOnlyTheLeaderAsksForInfoWhereAFailoverIsNear(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			pings, infos := r.asked(replica, 5*time.Second)
 			if often := infos > 40; often != tc.often || pings+infos < 45 {
-				t.Errorf("%s: got %d PINGs and %d INFOs in 5 s; want 45 in all or more, and more than 40 INFOs: %t", tc.what, pings, infos, tc.often)
+				t.Errorf("%s: got %d PINGs and %d INFOs in 5 s; want 45 in all or more, and more than 40 INFOs: %t",
+					tc.what, pings, infos, tc.often)
 			}
 			r.at(tc.dead).Restart(false)
 			if tc.dead != master {
@@ -72,7 +73,8 @@ func TestInfoStaysCurrentWhereProbesAreRare(t *testing.T) {
 				oldest = max(oldest, time.Since(r.observe(master).InfoAt))
 			}
 			if oldest > 15*time.Second {
-				t.Errorf("stretched by %d thousandths: an INFO %v old; want at most %v", stretch, oldest, 15*time.Second)
+				t.Errorf("stretched by %d thousandths: an INFO %v old; want at most %v", stretch, oldest,
+					15*time.Second)
 			}
 		}
 	})

@@ -81,7 +81,9 @@ func TestAnswerThatArrivedInAShortStall(t *testing.T) {
 		r.start()
 		time.Sleep(time.Second)
 		i.Hang()
-		wait.Poller{Interval: time.Millisecond}.True(r.t, "a PING is unanswered", func() bool { return !r.observe(master).LastPingSent.IsZero() })
+		wait.Poller{Interval: time.Millisecond}.True(r.t, "a PING is unanswered", func() bool {
+			return !r.observe(master).LastPingSent.IsZero()
+		})
 		sent := r.observe(master).LastPingSent
 		time.Sleep(time.Until(sent.Add(600 * time.Millisecond)))
 		until.Store(sent.Add(1050 * time.Millisecond).UnixNano())
@@ -140,7 +142,8 @@ func TestLateDeadlineIsDoubted(t *testing.T) {
 				deadline, ok := w.track.Deadline(w.plan.limits)
 				w.mu.Unlock()
 				if !ok || time.Until(deadline) != time.Second || r.sdowns.n.Load() != 0 {
-					t.Errorf("deadline in %v %v, %d SDOWNs; want a deadline in 1s, and no SDOWN", time.Until(deadline), ok, r.sdowns.n.Load())
+					t.Errorf("deadline in %v %v, %d SDOWNs; want a deadline in 1s, and no SDOWN", time.Until(deadline),
+						ok, r.sdowns.n.Load())
 				}
 			})
 		})
@@ -169,7 +172,8 @@ func TestSecondConnection(t *testing.T) {
 			mute.Store(new(net.Conn)) // The next connection to be used is partitioned permanently.
 			time.Sleep(650 * time.Millisecond)
 			if o := r.observe(master); o.Down || time.Since(o.LastReply) > 150*time.Millisecond {
-				t.Fatalf("silent for %v: %+v; want it up, and a reply of the last %v", time.Since(o.LastReply), o, 150*time.Millisecond)
+				t.Fatalf("silent for %v: %+v; want it up, and a reply of the last %v", time.Since(o.LastReply), o,
+					150*time.Millisecond)
 			}
 			if n := len(r.at(master).Clients()); n != 1 {
 				t.Fatalf("got %d connections; want 1", n)

@@ -62,7 +62,9 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 // masterHasDownVote reports whether the master has a vote that counts toward a failover. Votes on
 // replicas are ignored, because a replica may be down for weeks without causing one.
 func masterHasDownVote(m *raftfsm.Master) bool {
-	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return raftfsm.CountsAsDown(v.Cause) && v.Instance == m.Address })
+	return slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool {
+		return raftfsm.CountsAsDown(v.Cause) && v.Instance == m.Address
+	})
 }
 
 // sameConnSettings reports whether connections opened under q are still valid under p: the IP

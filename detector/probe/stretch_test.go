@@ -35,14 +35,17 @@ func TestTooManyProbesAreStretched(t *testing.T) {
 		r.at(one).Hang()
 		took := r.downAfter(one, 5*time.Second)
 		if since := time.Since(r.observe(one).DownSince); since < time.Second || since > time.Second+lateReadTimeout {
-			t.Errorf("SDOWN came %v after the first unanswered probe; want at least %v and at most %v", since, time.Second, time.Second+lateReadTimeout)
+			t.Errorf("SDOWN came %v after the first unanswered probe; want at least %v and at most %v", since,
+				time.Second, time.Second+lateReadTimeout)
 		}
 		if took > 1200*time.Millisecond+lateReadTimeout {
 			t.Errorf("SDOWN came %v after the hang; want at most %v", took, 1200*time.Millisecond+lateReadTimeout)
 		}
 		for i := range masters / 2 {
 			name := fmt.Sprintf("10.9.%d.%d:6379", i/200, 1+i%200)
-			r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name}}})
+			r.fakeCluster.apply(&raftlogv1.Command{
+				Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name}},
+			})
 		}
 		time.Sleep(time.Second)
 		if s := r.fleet.stretch.Load(); s != 1000 {

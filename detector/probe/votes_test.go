@@ -63,9 +63,11 @@ func TestExpiredReportIsMadeAgain(t *testing.T) {
 		r.downAfter(master, 2*time.Second)
 		for range 2 {
 			node, _ := r.fakeCluster.State().Node("a")
-			r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_ExpireReports{ExpireReports: &raftlogv1.ExpireReports{
-				Node: "a", Base: node.ReportBase,
-			}}})
+			r.fakeCluster.apply(
+				&raftlogv1.Command{Op: &raftlogv1.Command_ExpireReports{ExpireReports: &raftlogv1.ExpireReports{
+					Node: "a", Base: node.ReportBase,
+				}}},
+			)
 			synctest.Wait()
 			if len(r.fakeCluster.votes(master)) != 1 {
 				t.Error("an expired vote that still holds was not reported again")
@@ -83,7 +85,8 @@ func TestGenerationIsJudgedAnewFromEvidenceAtHand(t *testing.T) {
 		synctest.Wait()
 		m, _ := r.fakeCluster.State().Master("m")
 		if m.Generation <= before || len(r.fakeCluster.votes(master)) != 1 {
-			t.Errorf("generation %d, votes %v; want generation more than %v and one vote", m.Generation, m.Votes, before)
+			t.Errorf("generation %d, votes %v; want generation more than %v and one vote", m.Generation,
+				m.Votes, before)
 		}
 		for _, e := range r.fakeCluster.reports() {
 			if e.res.Code != raftfsm.OK {
@@ -118,9 +121,13 @@ func TestRestartedNodeTakesNothingBackWithoutEvidence(t *testing.T) {
 		r.net.Add(master).Hang()
 		r.fakeCluster.monitor("m", master)
 		m, _ := r.fakeCluster.State().Master("m")
-		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{Node: "a", Down: []*raftlogv1.Verdict{{
-			Master: "m", Instance: m.Address.Proto(), Generation: m.Generation, Cause: raftfsm.CauseTimeout,
-		}}}}})
+		r.fakeCluster.apply(
+			&raftlogv1.Command{
+				Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{Node: "a", Down: []*raftlogv1.Verdict{{
+					Master: "m", Instance: m.Address.Proto(), Generation: m.Generation, Cause: raftfsm.CauseTimeout,
+				}}}},
+			},
+		)
 		r.start()
 		time.Sleep(10 * time.Second)
 		if n := len(r.fakeCluster.reports()); n != 1 || len(r.fakeCluster.votes(master)) != 1 {
@@ -145,8 +152,14 @@ func TestSwitchLeavesProbesAlone(t *testing.T) {
 			Master: "m", Generation: m.Generation, Address: addrOf(replica).Proto(), Reason: "test",
 		}}})
 		synctest.Wait()
-		if m, _ := r.fakeCluster.State().Master("m"); m.Address != addrOf(replica) || len(r.fakeCluster.votes(master)) != 1 {
-			t.Errorf("got %v, votes %v: the dead former master is to be held down under the new generation; want master %v and one vote", m.Address, m.Votes, addrOf(replica))
+		if m, _ := r.fakeCluster.State().Master("m"); m.Address != addrOf(replica) ||
+			len(r.fakeCluster.votes(master)) != 1 {
+			t.Errorf(
+				"got %v, votes %v: the dead former master is to be held down under the new generation; want master %v and one vote",
+				m.Address,
+				m.Votes,
+				addrOf(replica),
+			)
 		}
 		if !slices.Equal(before, clients()) {
 			t.Errorf("clients %v, were %v", clients(), before)
@@ -249,11 +262,15 @@ func TestMaintenanceIsNotReported(t *testing.T) {
 			synctest.Wait()
 		}
 		for _, v := range r.fakeCluster.State().Servers() {
-			r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-				RaftId: v.ID, NodeId: v.ID, MaxLevel: raftfsm.Level,
-			}}})
+			r.fakeCluster.apply(
+				&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
+					RaftId: v.ID, NodeId: v.ID, MaxLevel: raftfsm.Level,
+				}}},
+			)
 		}
-		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+		r.fakeCluster.apply(&raftlogv1.Command{
+			Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
+		})
 		r.at(replica).Crash()
 		r.downAfter(replica, 2*time.Second)
 		if len(r.fakeCluster.votes(replica)) != 1 {
@@ -264,12 +281,19 @@ func TestMaintenanceIsNotReported(t *testing.T) {
 		m, _ := r.fakeCluster.State().Master("m")
 		node, _ := r.fakeCluster.State().Node("a")
 		// As if it had been proposed before the maintenance and committed after it.
-		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{Node: "a", Base: node.ReportBase, Down: []*raftlogv1.Verdict{{
-			Master: "m", Instance: at.Proto(), Generation: m.Generation, Cause: raftfsm.CauseRefused,
-		}}}}})
+		r.fakeCluster.apply(
+			&raftlogv1.Command{
+				Op: &raftlogv1.Command_Report{
+					Report: &raftlogv1.Report{Node: "a", Base: node.ReportBase, Down: []*raftlogv1.Verdict{{
+						Master: "m", Instance: at.Proto(), Generation: m.Generation, Cause: raftfsm.CauseRefused,
+					}}},
+				},
+			},
+		)
 		time.Sleep(time.Minute)
 		if n := len(r.fakeCluster.reports()) - before; len(r.fakeCluster.votes(replica)) != 0 || n != 2 {
-			t.Errorf("votes %v after %d reports, want none after the late one and what takes it back", r.fakeCluster.votes(replica), n)
+			t.Errorf("votes %v after %d reports, want none after the late one and what takes it back",
+				r.fakeCluster.votes(replica), n)
 		}
 		if o, ok := r.fleet.Observe(at); !ok || !o.Down {
 			t.Errorf("it is not probed: %+v", o)

@@ -272,7 +272,13 @@ func (w *watch) replyDeadline(now time.Time) time.Time {
 
 // recordResult records and publishes the result of a probe, which was sent at the given time under
 // the plan asked. It returns false if the connection is no longer usable.
-func (w *watch) recordResult(ctx context.Context, conn *redisconn.Conn, asked *plan, sent time.Time, r probeResult) bool {
+func (w *watch) recordResult(
+	ctx context.Context,
+	conn *redisconn.Conn,
+	asked *plan,
+	sent time.Time,
+	r probeResult,
+) bool {
 	now := time.Now()
 	w.mu.Lock()
 	switch {
@@ -322,7 +328,8 @@ func (w *watch) recordReply(now time.Time, kind detector.ProbeKind, class detect
 // caller holds mu.
 func (w *watch) updateDownState(now, planned time.Time) {
 	downAfter := w.plan.limits.DownAfter
-	if detector.IsSignificantPause(now.Sub(planned), downAfter) || detector.IsSignificantPause(w.f.Overdue(now), downAfter) {
+	if detector.IsSignificantPause(now.Sub(planned), downAfter) ||
+		detector.IsSignificantPause(w.f.Overdue(now), downAfter) {
 		w.track.RestartTimers(now)
 	}
 	if w.track.UpdateDownState(now, w.limits()) {
@@ -343,15 +350,20 @@ func (w *watch) handleProcessPause(pause time.Duration) {
 // change concerns them. The caller holds mu.
 func (w *watch) publish() {
 	was := w.snapshot.Load()
-	next := &snapshot{obs: w.track.Observation(w.addr), plan: w.plan, infoPlan: w.infoPlan, inspection: w.inspection, syncedReplID: w.syncedReplID}
-	next.obs.PingTime, next.obs.Info, next.obs.InfoAt, next.obs.RoleSince, next.obs.Writes = w.pingTime, w.info, w.infoAt, w.roleSince, w.writes
+	next := &snapshot{
+		obs: w.track.Observation(w.addr), plan: w.plan, infoPlan: w.infoPlan, inspection: w.inspection,
+		syncedReplID: w.syncedReplID,
+	}
+	next.obs.PingTime, next.obs.Info, next.obs.InfoAt, next.obs.RoleSince, next.obs.Writes = w.pingTime, w.info,
+		w.infoAt, w.roleSince, w.writes
 	next.obs.FirstReading, next.obs.Start, next.obs.TLSError, next.obs.Fault = w.began, w.start, w.tlsError, w.fault
 	next.obs.Symptoms = w.symptoms
 	if next.obs.Connected && next.obs.LatestCause == raftfsm.CauseTimeout {
 		next.obs.Fault = "" // The instance hangs now, so an earlier error is out of date.
 	}
 	if w.inspection != nil {
-		next.obs.Denied, next.obs.FormerLogin, next.obs.SavesNothing = w.inspection.denied, w.inspection.formerLogin, w.inspection.savesNothing
+		next.obs.Denied, next.obs.FormerLogin, next.obs.SavesNothing = w.inspection.denied, w.inspection.formerLogin,
+			w.inspection.savesNothing
 		next.obs.Modules = w.inspection.modules
 	}
 	w.snapshot.Store(next)
@@ -383,7 +395,8 @@ func (w *watch) publish() {
 
 func (w *watch) logDownState(o detector.Observation) {
 	if !o.Down {
-		w.f.opts.Log.Info("instance is no longer subjectively down", "master", w.plan.group.Name, "instance", w.addr.String())
+		w.f.opts.Log.Info("instance is no longer subjectively down", "master", w.plan.group.Name, "instance",
+			w.addr.String())
 		return
 	}
 	w.f.opts.Log.Info("instance is subjectively down", "master", w.plan.group.Name, "instance", w.addr.String(),

@@ -18,7 +18,8 @@ func TestCrashIsKnownAtDownAfter(t *testing.T) {
 		}
 		o := r.observe(master)
 		if o.Cause != raftfsm.CauseRefused || o.Connected {
-			t.Errorf("cause %v, connected %v; want cause %v and not connected", o.Cause, o.Connected, raftfsm.CauseRefused)
+			t.Errorf("cause %v, connected %v; want cause %v and not connected", o.Cause, o.Connected,
+				raftfsm.CauseRefused)
 		}
 		if e := r.fakeCluster.reports(); len(e) != 1 || e[0].at.Sub(o.DownSince) != time.Second {
 			t.Errorf("want one report at the moment of the SDOWN, got %v", e)
@@ -46,10 +47,12 @@ func TestHangCountsFromTheFirstUnansweredProbe(t *testing.T) {
 			took := r.downAfter(master, 5*time.Second)
 			o := r.observe(master)
 			if since := time.Since(o.DownSince); since < time.Second || since > time.Second+lateReadTimeout {
-				t.Errorf("SDOWN came %v after the first unanswered probe; want at least %v and at most %v", since, time.Second, time.Second+lateReadTimeout)
+				t.Errorf("SDOWN came %v after the first unanswered probe; want at least %v and at most %v", since,
+					time.Second, time.Second+lateReadTimeout)
 			}
 			if took < time.Second || took > 1100*time.Millisecond+lateReadTimeout {
-				t.Errorf("SDOWN came %v after the hang; want at least %v and at most %v", took, time.Second, 1100*time.Millisecond+lateReadTimeout)
+				t.Errorf("SDOWN came %v after the hang; want at least %v and at most %v", took, time.Second,
+					1100*time.Millisecond+lateReadTimeout)
 			}
 			if o.Cause != raftfsm.CauseTimeout || o.LastPingSent.IsZero() {
 				t.Errorf("got %+v; want cause %v, and a PING that was sent", o, raftfsm.CauseTimeout)
@@ -102,8 +105,10 @@ func TestRestartWithinDownAfterNeverCounts(t *testing.T) {
 func TestDroppedPackets(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Drop()
-		if took := r.downAfter(master, 5*time.Second); took < time.Second || took > 1100*time.Millisecond+lateReadTimeout {
-			t.Errorf("SDOWN came after %v; want at least %v and at most %v", took, time.Second, 1100*time.Millisecond+lateReadTimeout)
+		if took := r.downAfter(master, 5*time.Second); took < time.Second ||
+			took > 1100*time.Millisecond+lateReadTimeout {
+			t.Errorf("SDOWN came after %v; want at least %v and at most %v", took, time.Second,
+				1100*time.Millisecond+lateReadTimeout)
 		}
 		if o := r.observe(master); o.Cause != raftfsm.CauseTimeout {
 			t.Errorf("cause %v; want %v", o.Cause, raftfsm.CauseTimeout)
@@ -250,13 +255,15 @@ func TestRoleSince(t *testing.T) {
 		began := r.observe(master).RoleSince
 		time.Sleep(time.Minute)
 		if o := r.observe(master); !o.RoleSince.Equal(began) || began.IsZero() || !o.InfoAt.After(began) {
-			t.Errorf("since %v, before %v, INFO at %v; want the same moment as before, and a later INFO", o.RoleSince, began, o.InfoAt)
+			t.Errorf("since %v, before %v, INFO at %v; want the same moment as before, and a later INFO", o.RoleSince,
+				began, o.InfoAt)
 		}
 		r.at(master).Replicate(addrOf(replica))
 		r.fleet.Refresh(addrOf(master))
 		time.Sleep(time.Second)
 		if o := r.observe(master); o.Info.Role != raftfsm.RoleReplica || time.Since(o.RoleSince) > time.Second {
-			t.Errorf("role %v since %v; want role %v for at most %v", o.Info.Role, time.Since(o.RoleSince), raftfsm.RoleReplica, time.Second)
+			t.Errorf("role %v since %v; want role %v for at most %v", o.Info.Role, time.Since(o.RoleSince),
+				raftfsm.RoleReplica, time.Second)
 		}
 	})
 }

@@ -41,7 +41,8 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration
 	if h := r.Info.History(); o.Info != nil && observed.IsKnownID(h.ReplID) && h.ReplID == o.Info.ReplID2 {
 		for _, in := range v.Replicas() {
 			former, _ := v.Observe(in.Addr)
-			if came, ok := former.Writes.OldestMissingWrite(h, r.InfoAt); ok && !came.IsZero() && came.Before(first) && h.Offset+1 < o.Info.SecondOffset {
+			if came, ok := former.Writes.OldestMissingWrite(h, r.InfoAt); ok && !came.IsZero() && came.Before(first) &&
+				h.Offset+1 < o.Info.SecondOffset {
 				first = came
 			}
 		}
@@ -58,7 +59,8 @@ func missingSinceRestart(master, replica detector.Observation) (first time.Time,
 	if s == nil || !s.Estimated || s.Promoted || s.Loaded.ReplID != replica.Info.ReplID {
 		return time.Time{}, false
 	}
-	first, ok = master.Writes.OldestMissingWrite(detector.History{ReplID: s.Before.ReplID, Offset: s.Before.Offset}, replica.InfoAt)
+	first, ok = master.Writes.OldestMissingWrite(detector.History{ReplID: s.Before.ReplID, Offset: s.Before.Offset},
+		replica.InfoAt)
 	if !first.IsZero() && s.Before.Linked && first.Before(s.Exited) {
 		first = s.Exited
 	}
@@ -76,7 +78,8 @@ func MaxImmediateLoss(o raftfsm.Options) time.Duration {
 // the write was merely in transit.
 func IsLagging(v observed.View, replica detector.Observation) bool {
 	master, _ := v.Observe(v.Master.Address)
-	first, _ := master.Writes.OldestMissingWrite(replica.Info.History(), replica.InfoAt.Add(-MaxImmediateLoss(v.Master.Options)))
+	first, _ := master.Writes.OldestMissingWrite(replica.Info.History(),
+		replica.InfoAt.Add(-MaxImmediateLoss(v.Master.Options)))
 	return !first.IsZero()
 }
 
@@ -89,7 +92,8 @@ func persistedCopyHolder(v observed.View, i *detector.Info) raftfsm.Addr {
 		return v.Master.Address
 	}
 	for _, in := range v.Replicas() {
-		if o, _ := v.Observe(in.Addr); o.Info != nil && o.Info.ReplID == v.MasterRecord().ReplID && !v.Responds(in.Addr) && survivesRestart(o) {
+		if o, _ := v.Observe(in.Addr); o.Info != nil && o.Info.ReplID == v.MasterRecord().ReplID &&
+			!v.Responds(in.Addr) && survivesRestart(o) {
 			return in.Addr
 		}
 	}
@@ -146,14 +150,25 @@ func AwaitReason(v observed.View, a *raftfsm.Await) string {
 	if i, _ := v.Info(a.Replica); i != nil {
 		has = cmp.Or(persistedCopyHolder(v, i), has)
 	}
-	return fmt.Sprintf("%s is missing the last %v of writes, which %s may have on disk; the failover waits %s; to fail over now and lose them, run: sentinelctl failover %s",
-		a.Replica, (time.Duration(a.LacksMs) * time.Millisecond).Round(time.Second), has, until, text.Args(m.Name, "--force", "--to", a.Replica.String()))
+	return fmt.Sprintf(
+		"%s is missing the last %v of writes, which %s may have on disk; the failover waits %s; to fail over now and lose them, run: sentinelctl failover %s",
+		a.Replica,
+		(time.Duration(a.LacksMs) * time.Millisecond).Round(time.Second),
+		has,
+		until,
+		text.Args(m.Name, "--force", "--to", a.Replica.String()),
+	)
 }
 
 // LastResortWait returns the deadline, and the reason, if a last-resort candidate must wait for
 // another instance that may have more data. It returns the zero time if the candidate can be
 // promoted.
-func LastResortWait(v observed.View, best raftfsm.Addr, r lineage.Relation, deadline time.Time) (until time.Time, why string) {
+func LastResortWait(
+	v observed.View,
+	best raftfsm.Addr,
+	r lineage.Relation,
+	deadline time.Time,
+) (until time.Time, why string) {
 	for _, in := range v.Instances() {
 		// An instance that has just started can be compared once it has loaded, has been read, and
 		// the votes against it are withdrawn.
@@ -162,7 +177,8 @@ func LastResortWait(v observed.View, best raftfsm.Addr, r lineage.Relation, dead
 		loading := i != nil && i.Loading
 		mayReturnWithData := !v.Responds(in.Addr) && !lineage.IsGoneWithoutData(v, in.Addr)
 		if starting || loading || mayReturnWithData {
-			return deadline, fmt.Sprintf("the data of %s is %s; waiting for %s, which may have more data", best, r, in.Addr)
+			return deadline,
+				fmt.Sprintf("the data of %s is %s; waiting for %s, which may have more data", best, r, in.Addr)
 		}
 	}
 	return time.Time{}, ""
@@ -189,17 +205,22 @@ func UncertainDataWait(v observed.View, sel Selection) (until time.Time, why str
 	masterIsBack := master != nil && master.Role == raftfsm.RoleMaster && v.Responds(v.Master.Address)
 	if relation > lineage.Previous && masterIsBack &&
 		!lineage.CameBackEmpty(v, master) && !lineage.MasterLostMostKeys(master, i, in.SyncedReplID) {
-		return deadline, fmt.Sprintf("%s may have less data than %s, which responds again; the failover is delayed", sel.Best, v.Master.Address)
+		return deadline, fmt.Sprintf("%s may have less data than %s, which responds again; the failover is delayed",
+			sel.Best, v.Master.Address)
 	}
 	switch relation {
 	case lineage.Superseded:
-		return deadline, fmt.Sprintf("%s is missing the writes made since it was replaced as the master; waiting for %s", sel.Best, v.Master.Address)
+		return deadline,
+			fmt.Sprintf("%s is missing the writes made since it was replaced as the master; waiting for %s", sel.Best,
+				v.Master.Address)
 	case lineage.Older, lineage.Empty:
 		return LastResortWait(v, sel.Best, relation, deadline)
 	case lineage.FromAOF:
 		for _, other := range v.Replicas() {
 			if other.Addr != sel.Best && other.Maintenance == nil && !v.Responds(other.Addr) {
-				return deadline, fmt.Sprintf("%s restarted and may be missing writes; waiting for %s, which may have them", sel.Best, other.Addr)
+				return deadline,
+					fmt.Sprintf("%s restarted and may be missing writes; waiting for %s, which may have them",
+						sel.Best, other.Addr)
 			}
 		}
 	default:

@@ -32,7 +32,11 @@ func EarlyFailoverWait(v observed.View, best raftfsm.Addr) (until time.Time, why
 	if !v.Now.Before(until) {
 		return time.Time{}, ""
 	}
-	return until, fmt.Sprintf("%s was not in sync when the master stopped, so %s has down-after-milliseconds to return with its data", best, m.Address)
+	return until,
+		fmt.Sprintf(
+			"%s was not in sync when the master stopped, so %s has down-after-milliseconds to return with its data",
+			best, m.Address,
+		)
 }
 
 // isUpToDate reports whether a replica is in sync, or offsets prove that it is ahead of a replica
@@ -41,7 +45,8 @@ func isUpToDate(v observed.View, a raftfsm.Addr) bool {
 	own, _ := v.Info(a)
 	return lineage.InSync(v, a) || own != nil && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 		other, fresh := v.Info(in.Addr)
-		return fresh && other.History().SameHistory(own.History()) && other.Offset < own.Offset && lineage.InSync(v, in.Addr)
+		return fresh && other.History().SameHistory(own.History()) && other.Offset < own.Offset &&
+			lineage.InSync(v, in.Addr)
 	})
 }
 

@@ -38,7 +38,8 @@ func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation
 	case o.Info == nil:
 		return RejectUnseen, "this node has not received INFO from it yet"
 	case age > v.MaxInfoAge():
-		return RejectStale, fmt.Sprintf("its last INFO is %d ms old; the limit is %d ms", age.Milliseconds(), v.MaxInfoAge().Milliseconds())
+		return RejectStale, fmt.Sprintf("its last INFO is %d ms old; the limit is %d ms", age.Milliseconds(),
+			v.MaxInfoAge().Milliseconds())
 	}
 	return "", ""
 }
@@ -87,8 +88,11 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 		return RejectNeverSynced, "it has never completed a full resync from the master"
 	case err != nil || followsOutsider(v, follows, i):
 		return RejectOtherMaster, fmt.Sprintf("it replicates from %s:%d", i.MasterHost, i.MasterPort)
-	case v.Master.Restored && i.MasterLinkUp && lineage.FollowsReplica(v, i) && i.History().PromotedFrom(v.MasterRecord().ReplID):
-		return RejectOtherMaster, fmt.Sprintf("it replicates from %s, which is running and was promoted after the restored state was saved", follows)
+	case v.Master.Restored && i.MasterLinkUp && lineage.FollowsReplica(v, i) &&
+		i.History().PromotedFrom(v.MasterRecord().ReplID):
+		return RejectOtherMaster,
+			fmt.Sprintf("it replicates from %s, which is running and was promoted after the restored state was saved",
+				follows)
 	case lineage.Classify(v, in, i).Relation == lineage.None:
 		return RejectHistory, lineage.HistoryMismatchReason(v, i)
 	}
@@ -128,7 +132,8 @@ func fenceObstacle(v observed.View, a raftfsm.Addr) string {
 	if m.Fence == nil || m.Fence.Includes(a) || lineage.GuardReplacesMaster(v) {
 		return ""
 	}
-	return fmt.Sprintf("it was not in sync recently, so master %s may accept writes without it (option fence)", m.Address)
+	return fmt.Sprintf("it was not in sync recently, so master %s may accept writes without it (option fence)",
+		m.Address)
 }
 
 // AwaitsFullResync reports whether the master lists a replica as waiting for, or receiving, a full

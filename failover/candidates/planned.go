@@ -30,13 +30,15 @@ func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) 
 		return "", "" // the master is then reported as a blocker
 	}
 	if !o.Info.History().SameHistory(master.Info.History()) {
-		return RejectHistory, fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.ShortID(o.Info.ReplID), observed.ShortID(master.Info.ReplID))
+		return RejectHistory, fmt.Sprintf("its replication ID is %s, but the master's is %s",
+			observed.ShortID(o.Info.ReplID), observed.ShortID(master.Info.ReplID))
 	}
 	if line, listed := observed.ReplicaLine(master.Info, in.Addr); listed && line.State != observed.Online {
 		return RejectOffline, fmt.Sprintf("the master reports its state as %s", line.State)
 	}
 	if behind := behindBytes(v, in, o); behind > maxSwitchoverLag {
-		return RejectLag, fmt.Sprintf("its replication lag is %d bytes; the limit is %d", behind, int64(maxSwitchoverLag))
+		return RejectLag,
+			fmt.Sprintf("its replication lag is %d bytes; the limit is %d", behind, int64(maxSwitchoverLag))
 	}
 	if o.Info.Saving {
 		return RejectSaving, "it is saving an RDB file, which could stall it; wait for the save to finish"
@@ -50,7 +52,8 @@ func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) 
 // CaughtUp reports whether the candidate has every byte that the old master has. This proves that
 // nothing is lost only after the old master has become a replica and accepts no more writes.
 func CaughtUp(old, candidate *detector.Info) bool {
-	return observed.IsKnownID(old.ReplID) && candidate.ReplID == old.ReplID && old.Offset >= 0 && candidate.Offset >= old.Offset
+	return observed.IsKnownID(old.ReplID) && candidate.ReplID == old.ReplID && old.Offset >= 0 &&
+		candidate.Offset >= old.Offset
 }
 
 // Stage is the progress of a handover, according to the current INFO of both instances.
@@ -72,9 +75,11 @@ func StageOf(v observed.View, f *raftfsm.Failover, old, candidate *detector.Info
 	in, _ := v.Master.Instance(f.To)
 	switch {
 	case candidate.Role != raftfsm.RoleReplica:
-		return StageDiverged, fmt.Sprintf("candidate %s reports that it is a master but is not a promoted replica of this group", f.To)
+		return StageDiverged,
+			fmt.Sprintf("candidate %s reports that it is a master but is not a promoted replica of this group", f.To)
 	case old.ReplID != candidate.ReplID || !observed.IsKnownID(old.ReplID):
-		return StageDiverged, fmt.Sprintf("candidate %s has replication ID %s, but the master has %s", f.To, observed.ShortID(candidate.ReplID), observed.ShortID(old.ReplID))
+		return StageDiverged, fmt.Sprintf("candidate %s has replication ID %s, but the master has %s", f.To,
+			observed.ShortID(candidate.ReplID), observed.ShortID(old.ReplID))
 	case old.Role == raftfsm.RoleReplica:
 		return StageDemoted, ""
 	}

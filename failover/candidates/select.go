@@ -94,7 +94,11 @@ func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation
 func SelectManual(v observed.View, to raftfsm.Addr) Selection { return SelectWith(v, to, checkReplica) }
 
 // SelectWith is [Select] with a custom eligibility check, which returns a rejection code or "".
-func SelectWith(v observed.View, to raftfsm.Addr, check func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string)) Selection {
+func SelectWith(
+	v observed.View,
+	to raftfsm.Addr,
+	check func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string),
+) Selection {
 	var sel Selection
 	var eligible []contender
 	var rejected []raftfsm.Candidate
@@ -125,7 +129,8 @@ func SelectWith(v observed.View, to raftfsm.Addr, check func(observed.View, raft
 		eligible = append(eligible, contender{
 			missingWrites: missing.Truncate(time.Second),
 			Candidate:     c, Data: lineage.Classify(v, in, o.Info), failures: v.Memory.Attempts.Failed[in.Addr],
-			votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr), upToDate: isUpToDate(v, in.Addr),
+			votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr),
+			upToDate: isUpToDate(v, in.Addr),
 		})
 		if last := &eligible[len(eligible)-1]; last.Relation == lineage.Older {
 			last.keys = o.Info.Keys
@@ -148,7 +153,10 @@ func SelectWith(v observed.View, to raftfsm.Addr, check func(observed.View, raft
 
 // newCandidate returns the measurements of a replica, in the form that a failover records.
 func newCandidate(v observed.View, in raftfsm.Instance, o detector.Observation) raftfsm.Candidate {
-	c := raftfsm.Candidate{Addr: in.Addr, RunID: in.RunID, Offset: -1, AgeMs: -1, BehindBytes: behindBytes(v, in, o), BehindMs: behindMs(v, o)}
+	c := raftfsm.Candidate{
+		Addr: in.Addr, RunID: in.RunID, Offset: -1, AgeMs: -1, BehindBytes: behindBytes(v, in, o),
+		BehindMs: behindMs(v, o),
+	}
 	if o.Info != nil {
 		c.Offset, c.Priority, c.AgeMs = o.Info.Offset, o.Info.Priority, v.Now.Sub(o.InfoAt).Milliseconds()
 		if o.Info.RunID != "" {
@@ -178,7 +186,8 @@ func rank(eligible []contender, o raftfsm.Options) {
 	}
 	for i := range eligible {
 		if over := eligible[i].disconnected - best; over > detector.LinkSlack {
-			eligible[i].extraDisconnected, eligible[i].longDisconnected = over.Truncate(time.Second), over > detector.LinkSlack+10*o.DownAfter
+			eligible[i].extraDisconnected, eligible[i].longDisconnected = over.Truncate(time.Second),
+				over > detector.LinkSlack+10*o.DownAfter
 		}
 	}
 	slices.SortFunc(eligible, compareContenders)
@@ -239,11 +248,13 @@ func outrankedReason(best, c contender) string {
 	case c.keys != best.keys:
 		return fmt.Sprintf("it has %d keys; %s has %d", c.keys, best.Addr, best.keys)
 	case c.Priority != best.Priority:
-		return fmt.Sprintf("its replica-priority is %d; %s has %d, and the lower value wins", c.Priority, best.Addr, best.Priority)
+		return fmt.Sprintf("its replica-priority is %d; %s has %d, and the lower value wins", c.Priority, best.Addr,
+			best.Priority)
 	case c.Shared != best.Shared:
 		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Shared, best.Shared-c.Shared, best.Addr)
 	case c.History != best.History:
-		return fmt.Sprintf("its replication ID is %s; %s has %s, which wins the tie-break", observed.ShortID(c.History), best.Addr, observed.ShortID(best.History))
+		return fmt.Sprintf("its replication ID is %s; %s has %s, which wins the tie-break", observed.ShortID(c.History),
+			best.Addr, observed.ShortID(best.History))
 	case c.Offset != best.Offset:
 		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Offset, best.Offset-c.Offset, best.Addr)
 	case c.RunID != best.RunID:

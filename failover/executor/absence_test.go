@@ -45,8 +45,10 @@ func TestAReplicaPromotedByHandKeepsItsWrites(t *testing.T) {
 				if c.held {
 					w.until("held", 30*time.Second, func() bool { return w.master().Hold != nil })
 					w.pass(time.Minute)
-					if r := w.master().Hold.Reason; !strings.Contains(r, "both accept writes") || !all[0].State().Master {
-						t.Errorf("got %q; want a hold because both take writes, and the old master still one\n%s", r, w.describe())
+					if r := w.master().Hold.Reason; !strings.Contains(r, "both accept writes") ||
+						!all[0].State().Master {
+						t.Errorf("got %q; want a hold because both take writes, and the old master still one\n%s",
+							r, w.describe())
 					}
 				} else {
 					w.until("adopted", 30*time.Second, func() bool { return w.master().Address == addr(2) })
@@ -146,7 +148,8 @@ func TestFullRestartWithoutConfiguration(t *testing.T) {
 			}
 			w.until("settled", 30*time.Second, func() bool { return w.master().Hold != nil || w.converged() })
 			if held := w.master().Hold != nil; held != (c.written > 0) || held != all[2].State().Master {
-				t.Errorf("%+v: held %t; want held where something was written there, and only then\n%s", c, held, w.describe())
+				t.Errorf("%+v: held %t; want held where something was written there, and only then\n%s", c,
+					held, w.describe())
 			}
 		})
 	}
@@ -171,8 +174,10 @@ func TestReplicasAreBackFromTheirFiles(t *testing.T) {
 				i.Restart(!aof)
 			}
 			w.pass(20 * time.Second)
-			if switched := w.master().Address != addr(1); switched != aof || aof && w.last().Loss.Kind != raftfsm.LossUnknown {
-				t.Errorf("append-only files %t: %s; want a switch with append-only files, and only then", aof, w.describe())
+			if switched := w.master().Address != addr(1); switched != aof ||
+				aof && w.last().Loss.Kind != raftfsm.LossUnknown {
+				t.Errorf("append-only files %t: %s; want a switch with append-only files, and only then",
+					aof, w.describe())
 			}
 		})
 	}

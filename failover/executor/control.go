@@ -20,7 +20,8 @@ import (
 const controlPrefix = "sentineld-control:"
 
 func (d *duties) controlName(st *raftfsm.State) string {
-	return controlPrefix + st.NodeName(d.e.o.Cluster.Self()) + ":" + strconv.FormatUint(d.term, 10) + ":" + clusterIDPrefix(st)
+	return controlPrefix + st.NodeName(d.e.o.Cluster.Self()) + ":" + strconv.FormatUint(d.term, 10) + ":" +
+		clusterIDPrefix(st)
 }
 
 func clusterIDPrefix(st *raftfsm.State) string {
@@ -44,7 +45,12 @@ func (d *duties) isOtherTerm(st *raftfsm.State, name string) bool {
 // are commands sent, on that same connection, which never redials. If this node freezes between the
 // confirmation and a command, it finds its connection closed, because the next leader's first
 // action on an instance is to kill the control connections of other terms.
-func (d *duties) openControl(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) (Conn, *detector.Info, error) {
+func (d *duties) openControl(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+) (Conn, *detector.Info, error) {
 	if c := s.takeConn(a); c != nil {
 		if info, err := d.establishControl(ctx, s, a, c); err == nil {
 			return c, info, nil
@@ -99,7 +105,8 @@ func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, dialErr error) (Con
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", dialErr, err)
 	}
-	d.e.o.Log.Warn("cannot open a new connection; using the probe's connection", "instance", a.String(), "error", dialErr)
+	d.e.o.Log.Warn("cannot open a new connection; using the probe's connection", "instance", a.String(),
+		"error", dialErr)
 	return &borrowedConn{Conn: c, release: giveBack}, nil
 }
 
@@ -198,7 +205,8 @@ func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, 
 		if refused, err = splitRefusal(c.KillClient(ctx, id)); refused != nil || err != nil {
 			return refused, err
 		}
-		d.e.o.Log.Warn("closed a control connection from another term", "master", s.name, "instance", a.String(), "client", name)
+		d.e.o.Log.Warn("closed a control connection from another term", "master", s.name, "instance", a.String(),
+			"client", name)
 	}
 	return unnamed, nil
 }
@@ -209,7 +217,13 @@ func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, 
 // It closes nothing and returns the refusal unlisted in two cases. If c is borrowed, the nodes
 // could not reconnect and would consider the instance down. If the user is "default", applications
 // may share it.
-func (d *duties) killUserConns(ctx context.Context, s *group, a raftfsm.Addr, c Conn, unlisted error) (refused, err error) {
+func (d *duties) killUserConns(
+	ctx context.Context,
+	s *group,
+	a raftfsm.Addr,
+	c Conn,
+	unlisted error,
+) (refused, err error) {
 	m, ok := d.e.o.Cluster.State().Master(s.name)
 	if _, old := c.(*borrowedConn); !ok || old || m.Options.AuthUser == "" || m.Options.AuthUser == "default" {
 		return unlisted, nil
@@ -218,7 +232,8 @@ func (d *duties) killUserConns(ctx context.Context, s *group, a raftfsm.Addr, c 
 	if refused, err = splitRefusal(err); refused != nil || err != nil {
 		return refused, err
 	}
-	d.e.o.Log.Info("closed the other connections of sentineld's user", "master", s.name, "instance", a.String(), "user", m.Options.AuthUser, "closed", closed,
+	d.e.o.Log.Info("closed the other connections of sentineld's user", "master", s.name, "instance", a.String(), "user",
+		m.Options.AuthUser, "closed", closed,
 		"reason", unlisted)
 	return nil, nil
 }
@@ -242,7 +257,8 @@ func (d *duties) lockOutAll(ctx context.Context, s *group, m *raftfsm.Master) {
 		each.Go(func() {
 			c, _, err := d.openControl(ctx, s, m, in.Addr)
 			if err != nil {
-				d.e.o.Log.Warn("cannot lock previous leaders out of the instance", "master", s.name, "instance", in.Addr.String(), "error", err)
+				d.e.o.Log.Warn("cannot lock previous leaders out of the instance", "master", s.name, "instance",
+					in.Addr.String(), "error", err)
 				return
 			}
 			s.keepConn(in.Addr, c)

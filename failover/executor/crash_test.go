@@ -16,7 +16,9 @@ func TestACrashIsNotWaitedFor(t *testing.T) {
 		moves   bool
 	}{
 		{"its process is gone", func(_ *harness, master *fakeredis.Instance) { master.Crash() }, true},
-		{"a firewall refuses the nodes alone", func(_ *harness, master *fakeredis.Instance) { master.Refuse(true) }, false},
+		{"a firewall refuses the nodes alone", func(_ *harness, master *fakeredis.Instance) {
+			master.Refuse(true)
+		}, false},
 		{"it is restarted within the time", func(w *harness, master *fakeredis.Instance) {
 			master.Crash()
 			w.pass(60 * time.Millisecond)
@@ -49,7 +51,8 @@ func TestACrashIsNotWaitedFor(t *testing.T) {
 				}
 				w.pass(10 * time.Second)
 				if w.begins() != 0 || w.master().Address != addr(1) {
-					t.Errorf("master %s after %d failovers, want %s after none", w.master().Address, w.begins(), addr(1))
+					t.Errorf("master %s after %d failovers, want %s after none", w.master().Address,
+						w.begins(), addr(1))
 				}
 			})
 		})

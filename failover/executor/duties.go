@@ -113,7 +113,8 @@ func (d *duties) markObserved(now time.Time) {
 		if s == nil || s.busy { // a busy group is evaluated when its worker is done
 			continue
 		}
-		if m, ok := st.Master(name); s.dependsOnObservations || ok && (d.masterUnresponsive(m, now) || d.masterRestarted(m)) {
+		if m, ok := st.Master(name); s.dependsOnObservations ||
+			ok && (d.masterUnresponsive(m, now) || d.masterRestarted(m)) {
 			d.markDue(st, name)
 		}
 	}
@@ -220,7 +221,8 @@ func (d *duties) backOffAfterFailure(s *group, step steps.Step, err error) {
 	s.failures++
 	wait := backoff(s.failures)
 	s.notBefore = time.Now().Add(wait)
-	d.e.o.Log.Warn("step failed; retrying", "master", s.name, "step", stepName(step), "error", err, "wait_ms", wait.Milliseconds())
+	d.e.o.Log.Warn("step failed; retrying", "master", s.name, "step", stepName(step), "error", err, "wait_ms",
+		wait.Milliseconds())
 }
 
 // backoff returns the delay after consecutive failures. It doubles from 10 ms up to 2 s.

@@ -197,7 +197,10 @@ func New(o Options) (*Executor, error) {
 	if o.Deadline <= 0 {
 		o.Deadline = defaultDeadline
 	}
-	return &Executor{o: o, lastInputs: map[string]decisionInputs{}, failedTransfers: map[string]time.Time{}, stepStarts: map[*group]time.Time{}}, nil
+	return &Executor{
+		o: o, lastInputs: map[string]decisionInputs{}, failedTransfers: map[string]time.Time{},
+		stepStarts: map[*group]time.Time{},
+	}, nil
 }
 
 // Stuck returns how long the current iteration of the loop has been running, or by how much a
@@ -305,8 +308,10 @@ func (e *Executor) takeOrder(o operation) (at time.Time, ok bool) {
 // baseView returns the view of a group without the leader's memory.
 func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := observed.View{
-		State: s, Master: m, Observe: memoize(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
-		Reachable: e.usableNodes(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(), BrakeReason: e.o.Fleet.Braked(),
+		State: s, Master: m, Observe: memoize(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(),
+		Renewed:   e.o.Cluster.Renewed(),
+		Reachable: e.usableNodes(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(),
+		BrakeReason: e.o.Fleet.Braked(),
 	}
 	if f := m.Failover; f != nil && f.Switched {
 		v.UnawareOfSwitch = e.o.Cluster.Behind(f.SwitchedIndex)
@@ -374,7 +379,9 @@ func (e *Executor) usableNodes(s *raftfsm.State) []string {
 	if !slices.ContainsFunc(heard, e.o.Cluster.Refuses) {
 		return heard
 	}
-	writing := slices.DeleteFunc(slices.Clone(heard), func(id string) bool { return e.o.Cluster.Refuses(id) || !s.IsVoter(id) })
+	writing := slices.DeleteFunc(slices.Clone(heard), func(id string) bool {
+		return e.o.Cluster.Refuses(id) || !s.IsVoter(id)
+	})
 	if len(writing) <= s.Voters()/2 {
 		return writing
 	}

@@ -24,12 +24,15 @@ func TestCrashFailover(t *testing.T) {
 		w.until("converged", 10*time.Second, w.converged)
 		f := w.last()
 		if f.Outcome != raftfsm.OutcomeCompleted || f.Kind != raftfsm.KindAutomatic {
-			t.Errorf("outcome %v kind %v; want outcome %v and kind %v", f.Outcome, f.Kind, raftfsm.OutcomeCompleted, raftfsm.KindAutomatic)
+			t.Errorf("outcome %v kind %v; want outcome %v and kind %v", f.Outcome, f.Kind, raftfsm.OutcomeCompleted,
+				raftfsm.KindAutomatic)
 		}
 		if took := f.SwitchedAtMs - f.ODownAtMs; took > 15 {
 			t.Errorf("from objectively down to the switch: %d ms; want at most 15", took)
 		}
-		if got, want := stepNames(f), []string{"fence", "promote", "switch", "save", "repoint"}; !slices.Equal(got, want) {
+		if got, want := stepNames(f), []string{
+			"fence", "promote", "switch", "save", "repoint",
+		}; !slices.Equal(got, want) {
 			t.Errorf("steps %v, want %v", got, want)
 		}
 		if n := w.begins(); n != 1 {
@@ -151,7 +154,9 @@ func TestCandidateDiesAfterItsPromotion(t *testing.T) {
 		w.pass(6 * time.Second)
 		all[0].Crash()
 		w.until("a second epoch", 10*time.Second, func() bool { return w.master().Epoch >= 1 })
-		w.until("the survivor leads", 10*time.Second, func() bool { return w.master().Address == addr(3) && w.master().Failover == nil })
+		w.until("the survivor leads", 10*time.Second, func() bool {
+			return w.master().Address == addr(3) && w.master().Failover == nil
+		})
 		all[1].Restart(false)
 		all[0].Restart(false)
 		w.until("converged", 20*time.Second, w.converged)
@@ -217,7 +222,8 @@ func TestParallelSyncsAreRespected(t *testing.T) {
 			w.until("converged", 60*time.Second, func() bool {
 				busy := 0
 				for _, r := range all[1:] {
-					if s := r.State(); w.master().Address != addr(1) && !s.Master && s.Follows == w.master().Address && !s.LinkUp {
+					if s := r.State(); w.master().Address != addr(1) && !s.Master &&
+						s.Follows == w.master().Address && !s.LinkUp {
 						busy++
 					}
 				}
@@ -240,14 +246,20 @@ func TestPausedMasterIsNotTouched(t *testing.T) {
 		w.lead("a", nil)
 		w.pass(6 * time.Second)
 		until := time.Now().Add(time.Minute)
-		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "test", UntilMs: until.UnixMilli()}}})
+		w.must(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Pause{
+				Pause: &raftlogv1.Pause{Name: "m", Reason: "test", UntilMs: until.UnixMilli()},
+			},
+		})
 		all[0].Crash()
 		w.pass(30 * time.Second)
 		if got := w.commands(); len(got) != 0 || w.begins() != 0 {
 			t.Errorf("touched: %v, %d failovers; want no command and no failover", got, w.begins())
 		}
 		w.pass(29900*time.Millisecond - time.Since(until.Add(-30*time.Second))%time.Second)
-		w.until("resumed and switched", 3*time.Second, func() bool { return w.master().Pause == nil && w.master().Address != addr(1) })
+		w.until("resumed and switched", 3*time.Second, func() bool {
+			return w.master().Pause == nil && w.master().Address != addr(1)
+		})
 	})
 }
 
@@ -282,15 +294,20 @@ func TestForcedFailoverOfAHealthyMaster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := e.Begin(t.Context(), failover.Order{Master: "m", To: addr(9), Kind: raftfsm.KindForced, OperationID: "op-0", Actor: "ann"}); err == nil {
+		if _, err := e.Begin(t.Context(),
+			failover.Order{
+				Master: "m", To: addr(9), Kind: raftfsm.KindForced, OperationID: "op-0", Actor: "ann",
+			}); err == nil {
 			t.Error("a foreign instance was accepted")
 		}
-		res, err := e.Begin(t.Context(), failover.Order{Master: "m", To: addr(3), Kind: raftfsm.KindForced, OperationID: "op-1", Actor: "ann"})
+		res, err := e.Begin(t.Context(),
+			failover.Order{Master: "m", To: addr(3), Kind: raftfsm.KindForced, OperationID: "op-1", Actor: "ann"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		w.until("converged", 10*time.Second, func() bool { return w.master().Address == addr(3) && w.converged() })
-		again, err := e.Begin(t.Context(), failover.Order{Master: "m", To: addr(3), Kind: raftfsm.KindForced, OperationID: "op-1", Actor: "ann"})
+		again, err := e.Begin(t.Context(),
+			failover.Order{Master: "m", To: addr(3), Kind: raftfsm.KindForced, OperationID: "op-1", Actor: "ann"})
 		if err != nil || again.Epoch != res.Epoch || w.master().Address != addr(3) {
 			t.Errorf("repeated: %+v %v; want no error, epoch %v and master %v", again, err, res.Epoch, addr(3))
 		}
@@ -309,7 +326,8 @@ func TestUnconfirmedVotesOpenNothing(t *testing.T) {
 		w.lead("a", nil)
 		w.pass(10 * time.Second)
 		if !w.master().IsODown() || w.begins() != 0 || len(w.commands()) != 0 {
-			t.Fatalf("opened on old votes: %d failovers, %v; want objectively down, no failover and no command", w.begins(), w.commands())
+			t.Fatalf("opened on old votes: %d failovers, %v; want objectively down, no failover and no command",
+				w.begins(), w.commands())
 		}
 		w.mu.Lock()
 		w.silent["b"] = false

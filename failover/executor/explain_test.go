@@ -40,7 +40,8 @@ func TestExplainSaysWhatTheDutiesWaitFor(t *testing.T) {
 		w.until("given up", 20*time.Second, func() bool { return w.begins() > 0 && w.master().Failover == nil })
 		w.pass(10 * time.Millisecond)
 		if got := codes(); !slices.Equal(got, []string{failover.BlockBackoff}) {
-			t.Errorf("one failover was given up, and %v stands in the way; want %q", got, []string{failover.BlockBackoff})
+			t.Errorf("one failover was given up, and %v stands in the way; want %q", got,
+				[]string{failover.BlockBackoff})
 		}
 		end()
 		w.pass(10 * time.Millisecond)

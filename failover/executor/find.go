@@ -41,8 +41,10 @@ func (d *duties) findMaster(ctx context.Context, s *group, m *raftfsm.Master) er
 	if found.NotFoundReason == "" {
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: settle}})
 		if err == nil {
-			s.memory.Search.NotFoundReason, s.memory.Search.At, s.memory.Search.NoMasterSince = "", time.Time{}, time.Time{}
-			d.e.o.Log.Info("master found", "master", m.Name, "address", found.Address.String(), "paused", found.PauseReason)
+			s.memory.Search.NotFoundReason, s.memory.Search.At, s.memory.Search.NoMasterSince = "",
+				time.Time{}, time.Time{}
+			d.e.o.Log.Info("master found", "master", m.Name, "address", found.Address.String(), "paused",
+				found.PauseReason)
 			return nil
 		}
 		found.NotFoundReason = err.Error()

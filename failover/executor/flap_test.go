@@ -22,7 +22,10 @@ func TestFlappingMaster(t *testing.T) {
 		least, most time.Duration
 	}{
 		{name: "waits", level: raftfsm.Level, least: 10 * time.Second, most: 11 * time.Second},
-		{name: "by its option", level: raftfsm.Level, options: []string{"failover-cooldown", "20000"}, least: 20 * time.Second, most: 21 * time.Second},
+		{
+			name: "by its option", level: raftfsm.Level, options: []string{"failover-cooldown", "20000"},
+			least: 20 * time.Second, most: 21 * time.Second,
+		},
 		{name: "off", level: raftfsm.Level, options: []string{"failover-cooldown", "0"}, most: 3 * time.Second},
 		{name: "before level 3", level: 2, most: 3 * time.Second},
 		{name: "ordered", level: raftfsm.Level, ordered: true, most: 4 * time.Second},
@@ -38,7 +41,9 @@ func TestFlappingMaster(t *testing.T) {
 				crash := func() {
 					was := w.master().Address
 					all[was].Crash()
-					w.until("down", 5*time.Second, func() bool { return w.master().IsODown() || w.master().Address != was })
+					w.until("down", 5*time.Second, func() bool {
+						return w.master().IsODown() || w.master().Address != was
+					})
 				}
 				for range 2 {
 					was := w.master().Address
@@ -56,7 +61,10 @@ func TestFlappingMaster(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					if _, err := e.Begin(w.ctx, failover.Order{Master: "m", Kind: raftfsm.KindForced, OperationID: "op", Actor: "ann"}); err != nil {
+					if _, err := e.Begin(w.ctx,
+						failover.Order{
+							Master: "m", Kind: raftfsm.KindForced, OperationID: "op", Actor: "ann",
+						}); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -68,7 +76,8 @@ func TestFlappingMaster(t *testing.T) {
 				}
 				known := w.last().Candidates[0].BehindBytes >= 0
 				if known != (c.level >= 3) {
-					t.Errorf("got %+v; want how far it was behind to be known: %t", w.last().Candidates[0], c.level >= 3)
+					t.Errorf("got %+v; want how far it was behind to be known: %t",
+						w.last().Candidates[0], c.level >= 3)
 				}
 			})
 		})

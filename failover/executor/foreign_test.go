@@ -33,20 +33,28 @@ func TestAForeignInstanceGetsNoOrder(t *testing.T) {
 			all := w.redis(2)
 			all[2].Announce(other.Addr())
 			w.lead("a", nil)
-			w.until("listed", 30*time.Second, func() bool { _, known := w.master().Instance(other.Addr()); return known })
+			w.until("listed", 30*time.Second, func() bool {
+				_, known := w.master().Instance(other.Addr())
+				return known
+			})
 			w.pass(time.Minute)
-			if got := w.details(raftfsm.EventMaintenance); level >= raftfsm.ForeignMaintenanceLevel && (len(got) != 1 || !strings.Contains(got[0], "a different Redis server may be running")) {
+			if got := w.details(raftfsm.EventMaintenance); level >= raftfsm.ForeignMaintenanceLevel &&
+				(len(got) != 1 || !strings.Contains(got[0], "a different Redis server may be running")) {
 				t.Errorf("events %q; want one that says that another Redis may live there", got)
 			}
 			all[0].Crash()
-			w.until("failed over", 10*time.Second, func() bool { return w.master().Address != addr(1) && w.master().Failover == nil })
+			w.until("failed over", 10*time.Second, func() bool {
+				return w.master().Address != addr(1) && w.master().Failover == nil
+			})
 			all[0].Restart(false)
 			w.until("the old master follows", 30*time.Second, func() bool { return all[0].State().LinkUp })
 			w.pass(time.Minute)
 			if now := other.State(); !now.Master || now.ReplID != was.ReplID || now.Offset != was.Offset {
 				t.Errorf("level %d: %+v, before %+v; want the same master, untouched", level, now, was)
 			}
-			if i := slices.IndexFunc(w.commands(), func(c string) bool { return strings.Contains(c, other.Addr().String()) }); i >= 0 {
+			if i := slices.IndexFunc(w.commands(), func(c string) bool {
+				return strings.Contains(c, other.Addr().String())
+			}); i >= 0 {
 				t.Errorf("level %d: got %s; want no such command", level, w.commands()[i])
 			}
 		})
@@ -71,7 +79,8 @@ func TestTwoClustersDoNotPullForEver(t *testing.T) {
 		if got := w.details(raftfsm.EventFix); len(got) != 1 {
 			t.Errorf("it was told to come back %d times: %q; want once", len(got), got)
 		}
-		if got := w.details(raftfsm.EventMaintenance); len(got) != 1 || !strings.Contains(got[0], "another cluster is also reconfiguring it") {
+		if got := w.details(raftfsm.EventMaintenance); len(got) != 1 ||
+			!strings.Contains(got[0], "another cluster is also reconfiguring it") {
 			t.Errorf("events %q; want one that says that another cluster is also reconfiguring it", got)
 		}
 		w.replicaOfManually(all[2], addr(1).Host, "6379")

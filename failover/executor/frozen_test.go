@@ -15,11 +15,15 @@ func TestADecisionSeesOneMoment(t *testing.T) {
 		m := w.master()
 		d, s := &duties{e: o.e}, newGroup("m")
 		duty, bare, explained := d.viewOf(s, o.State(), m), o.e.baseView(o.State(), m), o.e.explainView(o.State(), m)
-		for who, observe := range map[string]observer{"duties": duty.Observe, "view": bare.Observe, "explanation": explained.Observe} {
+		for who, observe := range map[string]observer{
+			"duties": duty.Observe, "view": bare.Observe, "explanation": explained.Observe,
+		} {
 			before, ok := observe(addr(1))
 			w.pass(15 * time.Second)
-			if after, _ := observe(addr(1)); !ok || after.LastReply != before.LastReply || after.InfoAt != before.InfoAt {
-				t.Errorf("%s: a reply of %v became one of %v; want the same reply and the same INFO", who, before.LastReply, after.LastReply)
+			if after, _ := observe(addr(1)); !ok || after.LastReply != before.LastReply ||
+				after.InfoAt != before.InfoAt {
+				t.Errorf("%s: a reply of %v became one of %v; want the same reply and the same INFO", who,
+					before.LastReply, after.LastReply)
 			}
 			if next, _ := d.viewOf(s, o.State(), m).Observe(addr(1)); next.LastReply.Equal(before.LastReply) {
 				t.Errorf("%s: the next decision sees nothing new", who)

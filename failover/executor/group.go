@@ -63,8 +63,9 @@ type reading struct {
 
 func newGroup(name string) *group {
 	return &group{
-		name: name, repointFailures: map[raftfsm.Addr]int{}, redialAt: map[raftfsm.Addr]time.Time{}, refreshedAt: map[raftfsm.Addr]time.Time{},
-		corrected: map[raftfsm.Addr]raftfsm.Addr{}, conns: map[raftfsm.Addr]Conn{},
+		name: name, repointFailures: map[raftfsm.Addr]int{}, redialAt: map[raftfsm.Addr]time.Time{},
+		refreshedAt: map[raftfsm.Addr]time.Time{},
+		corrected:   map[raftfsm.Addr]raftfsm.Addr{}, conns: map[raftfsm.Addr]Conn{},
 		lockouts: map[raftfsm.Addr]error{}, readings: map[raftfsm.Addr]reading{},
 	}
 }
@@ -114,7 +115,8 @@ func (d *duties) decide(s *group) steps.Step {
 		}
 	case steps.Transfer:
 		if !d.e.reserveTransfer(now) {
-			d.idle(s, m, step.Reason+"; leadership was already transferred recently", detector.ProbePeriod(m.Options.DownAfter))
+			d.idle(s, m, step.Reason+"; leadership was already transferred recently",
+				detector.ProbePeriod(m.Options.DownAfter))
 			return nil
 		}
 	}
@@ -124,9 +126,12 @@ func (d *duties) decide(s *group) steps.Step {
 // pruneRemoved drops the state and the connections of instances that have left the group. Replicas
 // may keep appearing at new addresses, and an address may later be reused by another instance.
 func (s *group) pruneRemoved(m *raftfsm.Master) {
-	s.refreshedAt, s.repointFailures, s.redialAt = withoutRemoved(m, s.refreshedAt), withoutRemoved(m, s.repointFailures), withoutRemoved(m, s.redialAt)
+	s.refreshedAt, s.repointFailures, s.redialAt = withoutRemoved(m, s.refreshedAt),
+		withoutRemoved(m, s.repointFailures), withoutRemoved(m, s.redialAt)
 	mem := &s.memory
-	mem.Follow.RetryAt, mem.Follow.RepointedAt, mem.Fence.HasOwnLimits, mem.Fence.RetryAt = withoutRemoved(m, mem.Follow.RetryAt), withoutRemoved(m, mem.Follow.RepointedAt), withoutRemoved(m, mem.Fence.HasOwnLimits), withoutRemoved(m, mem.Fence.RetryAt)
+	mem.Follow.RetryAt, mem.Follow.RepointedAt, mem.Fence.HasOwnLimits, mem.Fence.RetryAt = withoutRemoved(m,
+		mem.Follow.RetryAt), withoutRemoved(m, mem.Follow.RepointedAt), withoutRemoved(m, mem.Fence.HasOwnLimits),
+		withoutRemoved(m, mem.Fence.RetryAt)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for a, c := range s.conns {
@@ -134,7 +139,8 @@ func (s *group) pruneRemoved(m *raftfsm.Master) {
 			_ = c.Close() // no command is in flight
 		}
 	}
-	s.conns, s.lockouts, s.readings = withoutRemoved(m, s.conns), withoutRemoved(m, s.lockouts), withoutRemoved(m, s.readings)
+	s.conns, s.lockouts, s.readings = withoutRemoved(m, s.conns), withoutRemoved(m, s.lockouts),
+		withoutRemoved(m, s.readings)
 }
 
 // withoutRemoved returns the entries of a map that belong to current instances of the group. It
@@ -229,7 +235,9 @@ func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, 
 func (d *duties) viewOf(s *group, st *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := d.e.baseView(st, m)
 	v.Memory, v.LeadershipIndex = s.memory, d.startIndex
-	v.Reachable = slices.DeleteFunc(slices.Clone(v.Reachable), func(id string) bool { return d.e.transferFailedRecently(id, v.Now) })
+	v.Reachable = slices.DeleteFunc(slices.Clone(v.Reachable), func(id string) bool {
+		return d.e.transferFailedRecently(id, v.Now)
+	})
 	v.Observe = memoize(d.observer(s))
 	return v
 }

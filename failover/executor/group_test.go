@@ -40,9 +40,12 @@ func TestFormerInstancesAreForgotten(t *testing.T) {
 	shared := s.memory
 	s.pruneRemoved(m)
 	kept := func(mem observed.Memory) []int {
-		return []int{len(mem.Follow.RetryAt), len(mem.Follow.RepointedAt), len(mem.Fence.HasOwnLimits), len(mem.Fence.RetryAt)}
+		return []int{
+			len(mem.Follow.RetryAt), len(mem.Follow.RepointedAt), len(mem.Fence.HasOwnLimits), len(mem.Fence.RetryAt),
+		}
 	}
-	for _, n := range append(kept(s.memory), len(s.conns), len(s.lockouts), len(s.readings), len(s.repointFailures), len(s.refreshedAt), len(s.redialAt)) {
+	for _, n := range append(kept(s.memory), len(s.conns), len(s.lockouts), len(s.readings), len(s.repointFailures),
+		len(s.refreshedAt), len(s.redialAt)) {
 		if n != 2 {
 			t.Errorf("%d entries in a map; want those of the two instances", n)
 		}

@@ -22,7 +22,10 @@ func TestAnEmptyRestartLosesNothing(t *testing.T) {
 		saved   bool
 	}{
 		{name: "at once", away: 10 * time.Millisecond, saved: true},
-		{name: "where lost writes are kept, and there are none", away: 10 * time.Millisecond, options: []string{"keep-lost-writes", "on"}, saved: true},
+		{
+			name: "where lost writes are kept, and there are none", away: 10 * time.Millisecond,
+			options: []string{"keep-lost-writes", "on"}, saved: true,
+		},
 		{name: "within down-after", away: 800 * time.Millisecond, saved: true},
 		{name: "where failovers followed each other", away: 10 * time.Millisecond, saved: true, before: func(w *harness, all []*fakeredis.Instance) {
 			for range 2 {
@@ -60,8 +63,12 @@ func TestAnEmptyRestartLosesNothing(t *testing.T) {
 				if !c.saved {
 					return
 				}
-				if f := w.last(); !strings.Contains(f.Reason, "came back with 0 keys") || f.LostRunID == "" || f.Kind != raftfsm.KindAutomatic || f.Kept != "" {
-					t.Errorf("got %+v; want an automatic failover because the master came back with 0 keys, the run id that lost them, and nothing of lost writes", f)
+				if f := w.last(); !strings.Contains(f.Reason, "came back with 0 keys") || f.LostRunID == "" ||
+					f.Kind != raftfsm.KindAutomatic || f.Kept != "" {
+					t.Errorf(
+						"got %+v; want an automatic failover because the master came back with 0 keys, the run id that lost them, and nothing of lost writes",
+						f,
+					)
 				}
 			})
 		})
@@ -83,7 +90,9 @@ func TestAnEmptyRestartWaitsForNoProbe(t *testing.T) {
 	}{
 		{name: "the leader looks at once"},
 		{name: "the leader looks later", late: 5 * time.Millisecond},
-		{name: "the first candidate refuses", late: 5 * time.Millisecond, fault: func(i *fakeredis.Instance) { i.Deny("replicaof", "slaveof") }},
+		{name: "the first candidate refuses", late: 5 * time.Millisecond, fault: func(i *fakeredis.Instance) {
+			i.Deny("replicaof", "slaveof")
+		}},
 		{name: "a replica has died with the master", fault: (*fakeredis.Instance).Crash},
 		{name: "a replica hangs", fault: (*fakeredis.Instance).Hang},
 	} {

@@ -123,7 +123,8 @@ func playAt(t *testing.T, level uint32, test func(t *testing.T, w *harness)) {
 		}
 		w := &harness{
 			t: t, net: fakeredis.NewNet(), ctx: ctx, state: raftfsm.New(), changed: make(chan struct{}),
-			dead: map[string]bool{}, silent: map[string]bool{}, stubborn: map[string]bool{}, nodes: map[string]*member{},
+			dead: map[string]bool{}, silent: map[string]bool{}, stubborn: map[string]bool{},
+			nodes: map[string]*member{},
 			hosts: map[string][]string{},
 			log:   slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		}
@@ -139,12 +140,22 @@ func playAt(t *testing.T, level uint32, test func(t *testing.T, w *harness)) {
 			servers = append(servers, raftfsm.Server{ID: id, Address: id + ":1", Voter: true})
 		}
 		w.state = raftfsm.ApplyServers(w.state, 1, servers)
-		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c", ClusterName: "t"}}})
+		w.must(&raftlogv1.Command{
+			Op: &raftlogv1.Command_FoundCluster{
+				FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c", ClusterName: "t"},
+			},
+		})
 		for _, id := range ids {
-			w.must(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: "node-" + id, MaxLevel: level}}})
+			w.must(&raftlogv1.Command{
+				Op: &raftlogv1.Command_RegisterNode{
+					RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: "node-" + id, MaxLevel: level},
+				},
+			})
 			w.start(id)
 		}
-		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}}})
+		w.must(&raftlogv1.Command{
+			Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}},
+		})
 		test(t, w)
 	})
 }
@@ -195,7 +206,8 @@ func (w *harness) newLeadership(id string, hook func(Point)) (*leadership, conte
 	w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: id, Term: o.term}}})
 	dialer := redisconn.Dialer{DialContext: w.net.From(id)}
 	e, err := New(Options{
-		Cluster: o, Fleet: lender{o.fleet, w}, Log: w.log.With("node", id, "term", o.term), Deadline: deadline, Parallel: parallel,
+		Cluster: o, Fleet: lender{o.fleet, w}, Log: w.log.With("node", id, "term", o.term), Deadline: deadline,
+		Parallel:   parallel,
 		LookupHost: w.lookUp,
 		Dial: func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (Conn, error) {
 			w.mu.Lock()
@@ -237,7 +249,8 @@ func (w *harness) apply(proposer string, c *raftlogv1.Command) raftfsm.Result {
 	if c.Header == nil {
 		c.Header = &raftlogv1.Header{}
 	}
-	c.Header.Level, c.Header.Proposer, c.Header.ProposedAtMs = raftfsm.LevelOf(c), proposer, time.Now().Add(w.skew).UnixMilli()
+	c.Header.Level, c.Header.Proposer, c.Header.ProposedAtMs = raftfsm.LevelOf(c), proposer,
+		time.Now().Add(w.skew).UnixMilli()
 	next, res := raftfsm.Apply(w.state, w.state.Index()+1, c)
 	w.state = next
 	if res.Code == raftfsm.OK {
@@ -469,11 +482,19 @@ func (w *harness) redis(replicas int, kv ...string) []*fakeredis.Instance {
 
 func (w *harness) monitor(kv ...string) {
 	w.t.Helper()
-	options := []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}, {Name: "down-after-milliseconds", Value: "1000"}, {Name: "failover-timeout", Value: "60000"}}
+	options := []*raftlogv1.OptionValue{
+		{Name: "quorum", Value: "2"},
+		{Name: "down-after-milliseconds", Value: "1000"},
+		{Name: "failover-timeout", Value: "60000"},
+	}
 	for i := 0; i < len(kv); i += 2 {
 		options = append(options, &raftlogv1.OptionValue{Name: kv[i], Value: kv[i+1]})
 	}
-	w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{Name: "m", Address: addr(1).Proto(), Options: options}}})
+	w.must(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Monitor{
+			Monitor: &raftlogv1.Monitor{Name: "m", Address: addr(1).Proto(), Options: options},
+		},
+	})
 }
 
 // pass lets virtual time pass.
@@ -532,7 +553,8 @@ func (w *harness) converged() bool {
 func (w *harness) describe() string {
 	var b strings.Builder
 	m := w.master()
-	fmt.Fprintf(&b, "master %s epoch %d odown %d failover %+v hold %+v votes %v\n", m.Address, m.Epoch, m.ODown, m.Failover, m.Hold, m.Votes)
+	fmt.Fprintf(&b, "master %s epoch %d odown %d failover %+v hold %+v votes %v\n", m.Address, m.Epoch, m.ODown,
+		m.Failover, m.Hold, m.Votes)
 	for _, in := range m.Instances {
 		fmt.Fprintf(&b, "%s fact %+v\n  truth %+v\n", in.Addr, in, w.net.Instance(in.Addr).State())
 	}

@@ -40,7 +40,8 @@ func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, s
 	if was.WriteLimits == step.Limits {
 		level = slog.LevelDebug
 	}
-	d.e.o.Log.Log(ctx, level, "fence settings applied", "master", m.Name, "instance", m.Address.String(), "min_replicas_to_write", step.Limits.ToWrite,
+	d.e.o.Log.Log(ctx, level, "fence settings applied", "master", m.Name, "instance", m.Address.String(),
+		"min_replicas_to_write", step.Limits.ToWrite,
 		"min_replicas_max_lag", step.Limits.MaxLag)
 	if loses || step.Fence.Equal(m.Fence) {
 		return nil
@@ -79,7 +80,8 @@ func (d *duties) allowWritesWithoutReplicas(ctx context.Context, s *group, m *ra
 	s.memory.Fence.Applied, s.memory.Fence.HasOwnLimits = observed.AppliedLimits{}, nil
 	noReplicas := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
 	if err := d.setLimits(ctx, c, noReplicas); err != nil {
-		d.e.o.Log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance", a.String(), "error", err)
+		d.e.o.Log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance",
+			a.String(), "error", err)
 	} else if o, ok := d.observer(s)(a); ok && o.Info != nil {
 		s.memory.Fence.Applied = observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: noReplicas, At: time.Now()}
 	}
@@ -87,7 +89,13 @@ func (d *duties) allowWritesWithoutReplicas(ctx context.Context, s *group, m *ra
 
 // commitLimits commits the fence f, or no fence if f is nil. The command also records the original
 // settings that were found on instances, and the instances that have their original settings back.
-func (d *duties) commitLimits(ctx context.Context, m *raftfsm.Master, f *raftfsm.Fence, found []*raftlogv1.WriteLimits, back []*raftlogv1.Address) error {
+func (d *duties) commitLimits(
+	ctx context.Context,
+	m *raftfsm.Master,
+	f *raftfsm.Fence,
+	found []*raftlogv1.WriteLimits,
+	back []*raftlogv1.Address,
+) error {
 	c := &raftlogv1.Fence{Master: m.Name, Generation: m.Generation, Found: found, PutBack: back}
 	if f != nil {
 		c.On = true
@@ -115,7 +123,9 @@ func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, in
 			d.e.o.Log.Warn("cannot set up the fence", "master", m.Name, "instance", a.String(), "error", err)
 			continue
 		}
-		found = append(found, &raftlogv1.WriteLimits{Instance: a.Proto(), ToWrite: limits.ToWrite, MaxLag: limits.MaxLag})
+		found = append(found, &raftlogv1.WriteLimits{
+			Instance: a.Proto(), ToWrite: limits.ToWrite, MaxLag: limits.MaxLag,
+		})
 	}
 	if len(found) == 0 {
 		return nil
@@ -125,7 +135,8 @@ func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, in
 	}
 	m, ok := d.e.o.Cluster.State().Master(m.Name)
 	for _, f := range found {
-		if a := raftfsm.AddrOf(f.GetInstance()); ok && !hasRecordedLimits(m, a) { // below feature level 9 there may be no room for them
+		// below feature level 9 there may be no room for them
+		if a := raftfsm.AddrOf(f.GetInstance()); ok && !hasRecordedLimits(m, a) {
 			s.delayLimitsRetry(a)
 		}
 	}
@@ -146,7 +157,8 @@ func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master,
 	for _, a := range instances {
 		if err := d.putBackInstanceLimits(ctx, s, m, a); err != nil {
 			s.delayLimitsRetry(a)
-			d.e.o.Log.Warn("cannot restore the original min-replicas settings", "master", m.Name, "instance", a.String(), "error", err)
+			d.e.o.Log.Warn("cannot restore the original min-replicas settings", "master", m.Name, "instance",
+				a.String(), "error", err)
 			continue
 		}
 		s.memory.Fence.HasOwnLimits = cloneWith(s.memory.Fence.HasOwnLimits, a, true)
@@ -173,7 +185,8 @@ func (d *duties) putBackInstanceLimits(ctx context.Context, s *group, m *raftfsm
 	if err := d.setLimits(ctx, c, own); err != nil {
 		return err
 	}
-	d.e.o.Log.Info("original min-replicas settings restored", "master", m.Name, "instance", a.String(), "min_replicas_to_write", own.ToWrite, "min_replicas_max_lag", own.MaxLag)
+	d.e.o.Log.Info("original min-replicas settings restored", "master", m.Name, "instance", a.String(),
+		"min_replicas_to_write", own.ToWrite, "min_replicas_max_lag", own.MaxLag)
 	if err := d.saveConfig(ctx, c); err != nil {
 		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "instance", a.String(), "error", err)
 	}

@@ -32,9 +32,13 @@ func TestFenceFollowsTheReplicas(t *testing.T) {
 		w.until("both count", 20*time.Second, func() bool { return limits(all[0]) == "2 8" && len(w.fence()) == 2 })
 
 		all[1].Crash()
-		w.until("one counts", 50*time.Millisecond, func() bool { return limits(all[0]) == "1 8" && len(w.fence()) == 1 })
+		w.until("one counts", 50*time.Millisecond, func() bool {
+			return limits(all[0]) == "1 8" && len(w.fence()) == 1
+		})
 		all[1].Restart(false)
-		w.until("both count again", 20*time.Second, func() bool { return limits(all[0]) == "2 8" && len(w.fence()) == 2 })
+		w.until("both count again", 20*time.Second, func() bool {
+			return limits(all[0]) == "2 8" && len(w.fence()) == 2
+		})
 
 		all[2].Hang()
 		for range 200 {
@@ -53,7 +57,9 @@ func TestFenceFollowsTheReplicas(t *testing.T) {
 		}
 		all[2].Resume()
 		all[0].Restart(false)
-		w.until("both count at the new master", 60*time.Second, func() bool { return limits(all[1]) == "2 8" && len(w.fence()) == 2 })
+		w.until("both count at the new master", 60*time.Second, func() bool {
+			return limits(all[1]) == "2 8" && len(w.fence()) == 2
+		})
 		if got := limits(all[0]); got != "0 10" {
 			t.Errorf("the old master has %s; want its own settings again", got)
 		}
@@ -77,8 +83,12 @@ func TestANewMasterIsFencedAtOnce(t *testing.T) {
 			if w.master().Address == other.Addr() {
 				to, other = other, to
 			}
-			w.until("the other one follows", 5*time.Second, func() bool { return other.State().Follows == to.Addr() && other.State().LinkUp })
-			w.until("it counts", 100*time.Millisecond, func() bool { return limits(to) == "1 4" && len(w.fence()) == 1 })
+			w.until("the other one follows", 5*time.Second, func() bool {
+				return other.State().Follows == to.Addr() && other.State().LinkUp
+			})
+			w.until("it counts", 100*time.Millisecond, func() bool {
+				return limits(to) == "1 4" && len(w.fence()) == 1
+			})
 		})
 	}
 }
@@ -91,7 +101,9 @@ func TestAReplicaThatWasGivenUpIsNoCandidate(t *testing.T) {
 		w.lead("a", nil)
 		w.until("it counts", 20*time.Second, func() bool { return len(w.fence()) == 1 })
 		all[1].CutLink(true)
-		w.until("it was given up", time.Second, func() bool { return w.master().Fence != nil && len(w.fence()) == 0 && limits(all[0]) == "0 4" })
+		w.until("it was given up", time.Second, func() bool {
+			return w.master().Fence != nil && len(w.fence()) == 0 && limits(all[0]) == "0 4"
+		})
 		all[0].Crash()
 		w.pass(30 * time.Second)
 		if now := w.master().Address; now != all[0].Addr() {
@@ -160,7 +172,9 @@ func TestFenceThatIsRefusedDelaysNoFailover(t *testing.T) {
 // A replica that freezes while its settings are read does not delay a failover. If the exchange has
 // no deadline, the step's deadline applies.
 func TestReplicaThatFreezesAtItsLimits(t *testing.T) {
-	for _, c := range []struct{ deadline, within time.Duration }{{0, 3 * time.Second}, {time.Hour, stepTimeout + 3*time.Second}} {
+	for _, c := range []struct{ deadline, within time.Duration }{
+		{0, 3 * time.Second}, {time.Hour, stepTimeout + 3*time.Second},
+	} {
 		play(t, func(t *testing.T, w *harness) {
 			w.setDeadline(c.deadline)
 			all := w.redis(2, "fence", "on")
@@ -188,7 +202,11 @@ func TestAnAdoptedMasterTakesWrites(t *testing.T) {
 			i.Crash()
 		}
 		w.pass(5 * time.Second)
-		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: all[0].Addr().Proto(), Enforce: true}}})
+		w.must(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Resume{
+				Resume: &raftlogv1.Resume{Name: "m", Adopt: all[0].Addr().Proto(), Enforce: true},
+			},
+		})
 		w.until("it takes writes", 2*time.Second, func() bool { return all[0].State().TakesWrites })
 	})
 }

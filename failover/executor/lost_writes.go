@@ -25,7 +25,9 @@ const keepTimeout = time.Second
 
 var (
 	errNoWrites          = errors.New("there are no lost writes")
-	errDivergenceUnknown = errors.New("the point at which it diverged from the master is unknown, because one of them restarted or both were promoted since")
+	errDivergenceUnknown = errors.New(
+		"the point at which it diverged from the master is unknown, because one of them restarted or both were promoted since",
+	)
 )
 
 // lostWrites describes the writes that a master loses through its demotion.
@@ -51,7 +53,13 @@ type keepTask struct {
 
 // keepWrites stops writes on a master that is about to be demoted, and starts to save the writes
 // that the committed master never had. It returns when the task is done, or after keepTimeout.
-func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn, old, master *detector.Info) *keepTask {
+func (d *duties) keepWrites(
+	ctx context.Context,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	c Conn,
+	old, master *detector.Info,
+) *keepTask {
 	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
 	k := &keepTask{done: make(chan struct{})}
 	f := lastSwitchFrom(m, a)
@@ -69,7 +77,8 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 		var l lostWrites
 		switch {
 		case known:
-			l = d.saveWrites(ctx, m, a, redisconn.StreamPosition{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
+			l = d.saveWrites(ctx, m, a,
+				redisconn.StreamPosition{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
 		case f == nil || f.LostRunID != old.RunID:
 			// otherwise it restarted without its data, which the new master has
 			l.err = errDivergenceUnknown
@@ -169,7 +178,12 @@ func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 // saveWrites reads the lost writes of an instance from position p and saves them to files. The file
 // name identifies the loss, so a second attempt to demote the instance, which finds the same writes
 // and possibly more, uses the same name.
-func (d *duties) saveWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, p redisconn.StreamPosition) (l lostWrites) {
+func (d *duties) saveWrites(
+	ctx context.Context,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	p redisconn.StreamPosition,
+) (l lostWrites) {
 	epoch := m.Epoch
 	if f := lastSwitchFrom(m, a); f != nil {
 		epoch = f.Epoch
@@ -219,7 +233,9 @@ func fileName(name string) string {
 }
 
 func (l lostWrites) files() raftfsm.KeptFiles {
-	paths := slices.DeleteFunc([]string{sanitize(l.file), sanitize(l.deletionsFile)}, func(path string) bool { return path == "" })
+	paths := slices.DeleteFunc([]string{sanitize(l.file), sanitize(l.deletionsFile)}, func(path string) bool {
+		return path == ""
+	})
 	return raftfsm.KeptFiles{Paths: paths, DatabaseUnknown: l.UnknownDatabase > 0}
 }
 
@@ -231,7 +247,9 @@ func (l lostWrites) describe(node string) string {
 		clauses = append(clauses, fmt.Sprintf("%d commands, %d bytes, on %s in %s", l.Commands, l.Bytes, node, l.file))
 	}
 	if l.deletionsFile != "" {
-		clauses = append(clauses, fmt.Sprintf("%d commands for keys that were later deleted, on %s in %s", l.Deletions, node, l.deletionsFile))
+		clauses = append(clauses,
+			fmt.Sprintf("%d commands for keys that were later deleted, on %s in %s", l.Deletions, node,
+				l.deletionsFile))
 	}
 	switch {
 	case len(clauses) == 0 && l.err == nil:

@@ -31,7 +31,11 @@ type streaming struct {
 	stream *lostStream
 }
 
-func (s streaming) ReadWrites(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error) {
+func (s streaming) ReadWrites(
+	ctx context.Context,
+	p redisconn.StreamPosition,
+	out, deletions io.Writer,
+) (redisconn.Writes, error) {
 	return s.stream.read(ctx, p, out, deletions)
 }
 
@@ -48,8 +52,9 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 		name    string
 		version string
 		deny    []string
-		read    func(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error)
-		disk    func() error
+		read    func(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes,
+			error)
+		disk func() error
 		// told is the beginning of the text in the failover history, and file is set if a file is
 		// expected.
 		told string
@@ -57,8 +62,16 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 		wait time.Duration
 	}{
 		{"all", "7.0.15", nil, whole, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
-		{"Redis before 6.2", "6.0.16", nil, whole, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
-		{"no right to stop writes", "6.0.16", []string{"config"}, whole, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
+		{
+			"Redis before 6.2", "6.0.16", nil, whole, nil,
+			"2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0,
+		},
+		{
+			"no right to stop writes", "6.0.16",
+			[]string{"config"},
+			whole, nil,
+			"2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0,
+		},
 		{"not all", "7.0.15", nil, func(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error) {
 			kept, _ := whole(ctx, p, out, deletions)
 			kept.UnknownDatabase = 1
@@ -93,7 +106,8 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 						read: func(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error) {
 							began = time.Now()
 							is := old.State()
-							if promoted := w.net.Instance(w.master().Address).State(); p.ReplID != is.ReplID || p.Offset != promoted.Second || p.Earlier < 0 || p.Earlier >= p.Offset {
+							if promoted := w.net.Instance(w.master().Address).State(); p.ReplID != is.ReplID ||
+								p.Offset != promoted.Second || p.Earlier < 0 || p.Earlier >= p.Offset {
 								t.Errorf("it is read from %+v on; the master is %+v", p, promoted)
 							}
 							if !is.Master || is.TakesWrites != (c.deny != nil) {
@@ -125,7 +139,8 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 					w.until("converged", 30*time.Second, w.converged)
 					w.pass(20 * time.Second)
 					told := w.last().Kept
-					if !strings.HasPrefix(told, c.told) || (told == "") != (c.told == "") || (len(files) == 1) != c.file {
+					if !strings.HasPrefix(told, c.told) || (told == "") != (c.told == "") ||
+						(len(files) == 1) != c.file {
 						t.Errorf("history says %q, and there are %v; want %q", told, files, c.told)
 					}
 					for name, has := range files {
@@ -133,8 +148,11 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 							t.Errorf("%s holds %q; history says %q", name, has, told)
 						}
 					}
-					want := raftfsm.KeptFiles{Paths: slices.Collect(maps.Keys(files)), DatabaseUnknown: c.name == "not all"}
-					if got := w.last().KeptFiles; !slices.Equal(got.Paths, want.Paths) || got.DatabaseUnknown != want.DatabaseUnknown {
+					want := raftfsm.KeptFiles{
+						Paths: slices.Collect(maps.Keys(files)), DatabaseUnknown: c.name == "not all",
+					}
+					if got := w.last().KeptFiles; !slices.Equal(got.Paths, want.Paths) ||
+						got.DatabaseUnknown != want.DatabaseUnknown {
 						t.Errorf("KeptFiles = %+v; want %+v", got, want)
 					}
 					if said := fmt.Sprint(w.corrections()); !strings.Contains(said, c.told) {
@@ -201,7 +219,8 @@ func TestLostWritesAreReadByTheNextLeader(t *testing.T) {
 		w.until("converged", 30*time.Second, w.converged)
 		w.pass(20 * time.Second)
 		if got := limits(all[0]); reads.Load() != 2 || got != "0 10" || !strings.Contains(w.last().Kept, "on node-b") {
-			t.Errorf("it was read %d times and has limits %s, history says %q; want twice, its own, and node-b", reads.Load(), got, w.last().Kept)
+			t.Errorf("it was read %d times and has limits %s, history says %q; want twice, its own, and node-b",
+				reads.Load(), got, w.last().Kept)
 		}
 	})
 }
@@ -245,10 +264,12 @@ func TestNothingOutlastsTheDuties(t *testing.T) {
 func TestLostWritesAreNotReadWithoutTheOption(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
-		w.lost = &lostStream{read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
-			t.Error("they are read")
-			return redisconn.Writes{}, nil
-		}}
+		w.lost = &lostStream{
+			read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
+				t.Error("they are read")
+				return redisconn.Writes{}, nil
+			},
+		}
 		w.lead("a", nil)
 		w.pass(10 * time.Second)
 		all[0].Drop()
@@ -266,7 +287,8 @@ func TestLostWritesAreNotReadWithoutTheOption(t *testing.T) {
 // A master's name stays recognizable in the file name, in any language.
 func TestFileName(t *testing.T) {
 	for name, want := range map[string]string{
-		"캐시-7": "캐시-7.resp", "a/b:c": "a_b_c.resp", "é" + strings.Repeat("x", maxFileName-1): strings.Repeat("x", maxFileName-1) + ".resp",
+		"캐시-7": "캐시-7.resp", "a/b:c": "a_b_c.resp",
+		"é" + strings.Repeat("x", maxFileName-1): strings.Repeat("x", maxFileName-1) + ".resp",
 	} {
 		if got := fileName(name); got != want {
 			t.Errorf("%q: got %q, want %q", name, got, want)

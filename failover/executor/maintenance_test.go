@@ -11,7 +11,9 @@ import (
 func maintain(a raftfsm.Addr, until int64) *raftlogv1.Command {
 	return &raftlogv1.Command{
 		Header: &raftlogv1.Header{Level: raftfsm.Level, Actor: "ada"},
-		Op:     &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: a.Proto(), Reason: "new memory", UntilMs: until}},
+		Op: &raftlogv1.Command_Maintain{
+			Maintain: &raftlogv1.Maintain{Instance: a.Proto(), Reason: "new memory", UntilMs: until},
+		},
 	}
 }
 
@@ -51,7 +53,9 @@ func TestMaintenanceKeepsNoSecondMaster(t *testing.T) {
 		w.lead("a", nil)
 		w.pass(5 * time.Second)
 		all[0].Hang()
-		w.until("failed over", 30*time.Second, func() bool { return w.master().Address != addr(1) && w.master().Failover == nil })
+		w.until("failed over", 30*time.Second, func() bool {
+			return w.master().Address != addr(1) && w.master().Failover == nil
+		})
 		w.must(maintain(addr(1), 0))
 		all[0].Resume()
 		w.until("demoted", 30*time.Second, w.converged)

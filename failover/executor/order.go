@@ -25,7 +25,8 @@ func (e *Executor) Begin(ctx context.Context, o failover.Order) (raftfsm.Result,
 	if err != nil {
 		return raftfsm.Result{}, err
 	}
-	e.o.Log.Info("manual failover requested", "master", o.Master, "from", b.From.String(), "to", b.To.String(), "actor", o.Actor,
+	e.o.Log.Info("manual failover requested", "master", o.Master, "from", b.From.String(), "to", b.To.String(),
+		"actor", o.Actor,
 		"operation", o.OperationID, "candidates", describeCandidates(b.Candidates))
 	e.passPoint(BeforeBegin)
 	op := operation{o.Master, o.OperationID}
@@ -68,11 +69,13 @@ func (e *Executor) planOrder(ctx context.Context, o failover.Order) (*raftfsm.St
 	began := time.Now()
 	deadline := began.Add(e.o.Deadline)
 	st, b, err := e.planOrderOnce(ctx, o)
-	for monitored && dependsOnReadings(err) && time.Since(began) >= detector.ProbePeriod(first.Options.DownAfter) && time.Now().Before(deadline) {
+	for monitored && dependsOnReadings(err) && time.Since(began) >= detector.ProbePeriod(first.Options.DownAfter) &&
+		time.Now().Before(deadline) {
 		refusal := err
 		began = time.Now()
 		st, b, err = e.planOrderOnce(ctx, o)
-		if m, ok := e.o.Cluster.State().Master(o.Master); !ok || m.Generation != first.Generation || m.Failover != nil && first.Failover == nil {
+		if m, ok := e.o.Cluster.State().Master(o.Master); !ok || m.Generation != first.Generation ||
+			m.Failover != nil && first.Failover == nil {
 			return nil, steps.Begin{}, refusal
 		}
 	}
@@ -101,7 +104,8 @@ func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfs
 	st := e.o.Cluster.State()
 	m, ok := st.Master(o.Master)
 	if !ok {
-		return nil, steps.Begin{}, raftfsm.Refusal{Code: raftfsm.NotFound, Detail: fmt.Sprintf("no master named %q", o.Master)}
+		return nil, steps.Begin{},
+			raftfsm.Refusal{Code: raftfsm.NotFound, Detail: fmt.Sprintf("no master named %q", o.Master)}
 	}
 	v := e.baseView(st, m)
 	var refusal error
@@ -123,8 +127,10 @@ func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfs
 // blockCodes maps the blockers of a switchover to refusal codes. Any other blocker is reported as
 // BadCandidate.
 var blockCodes = map[string]raftfsm.Code{
-	failover.BlockHeld: raftfsm.Paused, failover.BlockInProgress: raftfsm.InProgress, failover.BlockFeatureLevel: raftfsm.LevelTooHigh,
-	failover.BlockMasterDown: raftfsm.MasterDown, failover.BlockMasterUnseen: raftfsm.MasterDown, failover.BlockMasterRole: raftfsm.MasterDown,
+	failover.BlockHeld: raftfsm.Paused, failover.BlockInProgress: raftfsm.InProgress,
+	failover.BlockFeatureLevel: raftfsm.LevelTooHigh,
+	failover.BlockMasterDown:   raftfsm.MasterDown, failover.BlockMasterUnseen: raftfsm.MasterDown,
+	failover.BlockMasterRole:    raftfsm.MasterDown,
 	failover.BlockMasterLoading: raftfsm.MasterDown, failover.BlockMasterBusy: raftfsm.MasterDown,
 }
 
@@ -142,7 +148,9 @@ func switchoverRefusal(name string, blockers []failover.Blocker) error {
 	for _, b := range blockers {
 		why = append(why, b.Detail)
 	}
-	return raftfsm.Refusal{Code: code, Detail: fmt.Sprintf("%s cannot be switched over: %s", name, strings.Join(why, "; "))}
+	return raftfsm.Refusal{
+		Code: code, Detail: fmt.Sprintf("%s cannot be switched over: %s", name, strings.Join(why, "; ")),
+	}
 }
 
 // Explain predicts what a failover of the group would do now, from this node's observations. Like a
@@ -172,7 +180,11 @@ func (e *Executor) ExplainCached(s *raftfsm.State, m *raftfsm.Master) failover.E
 
 // measure requests a new INFO from every responding instance of a group, and waits for them until a
 // timeout. It then returns the result of selects, or an empty selection if selects is nil.
-func (e *Executor) measure(ctx context.Context, name string, selects func(observed.View) candidates.Selection) (candidates.Selection, error) {
+func (e *Executor) measure(
+	ctx context.Context,
+	name string,
+	selects func(observed.View) candidates.Selection,
+) (candidates.Selection, error) {
 	began := time.Now()
 	wait := e.o.Deadline
 	// a long wait for a dead instance would make the other readings stale
@@ -186,7 +198,8 @@ func (e *Executor) measure(ctx context.Context, name string, selects func(observ
 		st := e.o.Cluster.State()
 		m, ok := st.Master(name)
 		if !ok {
-			return candidates.Selection{}, raftfsm.Refusal{Code: raftfsm.NotFound, Detail: fmt.Sprintf("no master named %q", name)}
+			return candidates.Selection{},
+				raftfsm.Refusal{Code: raftfsm.NotFound, Detail: fmt.Sprintf("no master named %q", name)}
 		}
 		missing, since := false, began
 		// read the replicas after the master, or its newer writes would look like lag

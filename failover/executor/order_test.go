@@ -31,12 +31,15 @@ func TestAnOrderIsThisLeaderships(t *testing.T) {
 				if _, err := o.e.Begin(w.ctx, order); err != nil {
 					t.Fatal(err)
 				}
-				w.until("converged", 10*time.Second, func() bool { return w.master().Address == addr(3) && w.converged() })
+				w.until("converged", 10*time.Second, func() bool {
+					return w.master().Address == addr(3) && w.converged()
+				})
 				took := ms(time.Since(began))
 				last := ms(commitTime) // the failover's own
 				for _, s := range w.last().Steps {
 					if s.AtMs < last || s.AtMs > took {
-						t.Errorf("got %s of %s at %v ms, after %v, of %v; want steps in order, within the failover", s.Name, s.Instance, s.AtMs, last, took)
+						t.Errorf("got %s of %s at %v ms, after %v, of %v; want steps in order, within the failover",
+							s.Name, s.Instance, s.AtMs, last, took)
 					}
 					last = max(last, s.AtMs-s.TookMs) // the last ones overlap
 				}

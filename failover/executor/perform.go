@@ -68,7 +68,8 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	case steps.Reappoint:
 		return d.reappoint(ctx, s, m, step)
 	case steps.Adopt:
-		d.e.o.Log.Warn("adopting master", "master", m.Name, "from", m.Address.String(), "to", step.Address.String(), "reason", step.Reason)
+		d.e.o.Log.Warn("adopting master", "master", m.Name, "from", m.Address.String(), "to", step.Address.String(),
+			"reason", step.Reason)
 		d.e.passPoint(BeforeAdopt)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{
 			Master: m.Name, Generation: m.Generation, Address: step.Address.Proto(), Reason: sanitize(step.Reason),
@@ -83,10 +84,14 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		return err
 	case steps.EndPause:
 		d.e.o.Log.Info("pause expired", "master", m.Name)
-		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: m.Name, UntilMs: step.UntilMs}}})
+		_, err := d.propose(ctx,
+			&raftlogv1.Command{
+				Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: m.Name, UntilMs: step.UntilMs}},
+			})
 		return err
 	case steps.BeginMaintenance:
-		d.e.o.Log.Warn("putting the instance into maintenance mode", "master", m.Name, "instance", step.Instance.String(), "reason", step.Reason)
+		d.e.o.Log.Warn("putting the instance into maintenance mode", "master", m.Name, "instance",
+			step.Instance.String(), "reason", step.Reason)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 			Instance: step.Instance.Proto(), Reason: sanitize(step.Reason), ExpectedRevision: step.Revision,
 		}}})
@@ -145,7 +150,8 @@ func (d *duties) predial(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	c, err := d.dial(ctx, m, a)
 	if err != nil {
 		s.redialAt[a] = time.Now().Add(detector.ProbePeriod(m.Options.DownAfter))
-		d.e.o.Log.Warn("no control connection to the likely candidate", "master", m.Name, "instance", a.String(), "error", err)
+		d.e.o.Log.Warn("no control connection to the likely candidate", "master", m.Name, "instance",
+			a.String(), "error", err)
 		return nil
 	}
 	s.keepConn(a, c)
@@ -155,7 +161,8 @@ func (d *duties) predial(ctx context.Context, s *group, m *raftfsm.Master, a raf
 // beginFailover commits an automatic failover, or the replacement of an open one, which names the
 // candidate.
 func (d *duties) beginFailover(ctx context.Context, s *group, b steps.Begin) error {
-	d.e.o.Log.Info("failover begins", "master", s.name, "from", b.From.String(), "to", b.To.String(), "reason", b.Reason,
+	d.e.o.Log.Info("failover begins", "master", s.name, "from", b.From.String(), "to", b.To.String(),
+		"reason", b.Reason,
 		"replaces", b.Replaces, "candidates", describeCandidates(b.Candidates), "old_offset", b.OldOffset)
 	d.e.passPoint(BeforeBegin)
 	at := time.Now()
@@ -183,8 +190,10 @@ func newOperationID() (string, error) {
 
 func beginCommand(master, operation, actor string, b steps.Begin) *raftlogv1.Command {
 	c := &raftlogv1.BeginFailover{
-		Master: master, Generation: b.Generation, OperationId: operation, Kind: b.Kind, From: b.From.Proto(), Candidate: b.To.Proto(),
-		Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), Reason: sanitize(b.Reason), OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: sanitize(b.OldReplID),
+		Master: master, Generation: b.Generation, OperationId: operation, Kind: b.Kind, From: b.From.Proto(),
+		Candidate: b.To.Proto(),
+		Replaces:  b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), Reason: sanitize(b.Reason), OldOffset: b.OldOffset,
+		OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: sanitize(b.OldReplID),
 		LostRunId: b.LostRunID, DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: sanitize(b.FirstReason),
 	}
 	for _, x := range b.Candidates {
@@ -205,7 +214,8 @@ func describeCandidates(cs []raftfsm.Candidate) []string {
 		if !c.Chosen {
 			why = c.Rejection + ": " + c.Detail
 		}
-		out[i] = fmt.Sprintf("%s offset %d behind %d priority %d age %d ms: %s", c.Addr, c.Offset, c.BehindBytes, c.Priority, c.AgeMs, why)
+		out[i] = fmt.Sprintf("%s offset %d behind %d priority %d age %d ms: %s", c.Addr, c.Offset, c.BehindBytes,
+			c.Priority, c.AgeMs, why)
 	}
 	return out
 }
@@ -230,7 +240,8 @@ func (d *duties) endFailover(ctx context.Context, s *group, m *raftfsm.Master, s
 		return err
 	}
 	d.e.passPoint(AfterEnd)
-	d.e.o.Log.Info("failover ended", "master", m.Name, "epoch", step.Epoch, "outcome", step.Outcome.String(), "reason", step.Reason,
+	d.e.o.Log.Info("failover ended", "master", m.Name, "epoch", step.Epoch, "outcome", step.Outcome.String(),
+		"reason", step.Reason,
 		"loss", step.Loss.Kind.String(), "lost_bytes", step.Loss.Bytes)
 	return nil
 }

@@ -45,8 +45,10 @@ const (
 // Points returns all failpoints.
 func Points() []Point {
 	return []Point{
-		BeforeBegin, AfterBegin, BeforeFence, AfterFence, BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, BeforePromote, AfterPromote, BeforeSwitch, AfterSwitch,
-		BeforeRollback, AfterRollback, BeforeMove, AfterMove, BeforeSave, AfterSave, BeforeRepoint, AfterRepoint, BeforeDemote, AfterDemote, BeforeRecord, AfterRecord, BeforeEnd, AfterEnd,
+		BeforeBegin, AfterBegin, BeforeFence, AfterFence, BeforePause, AfterPause, BeforeStepDown, AfterStepDown,
+		AfterCheck, BeforePromote, AfterPromote, BeforeSwitch, AfterSwitch,
+		BeforeRollback, AfterRollback, BeforeMove, AfterMove, BeforeSave, AfterSave, BeforeRepoint, AfterRepoint,
+		BeforeDemote, AfterDemote, BeforeRecord, AfterRecord, BeforeEnd, AfterEnd,
 		BeforeAdopt, AfterAdopt, BeforeReappoint, AfterReappoint,
 	}
 }

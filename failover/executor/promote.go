@@ -22,7 +22,8 @@ import (
 func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step steps.Promote) error {
 	f := step.Failover
 	if s.begunEpoch != f.Epoch {
-		d.e.o.Log.Info("failover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String(), "promoted", step.AlreadyPromoted)
+		d.e.o.Log.Info("failover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String(), "promoted",
+			step.AlreadyPromoted)
 		d.lockOutAll(ctx, s, m)
 	}
 	stepLog := &stepLog{group: s, f: f}
@@ -35,7 +36,8 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 	case why != "":
 		s.keepConn(f.To, c)
 		s.notePromotionFailure(f.To, why)
-		d.e.o.Log.Warn("candidate cannot be promoted", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(), "reason", why)
+		d.e.o.Log.Warn("candidate cannot be promoted", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(),
+			"reason", why)
 		return nil
 	case already:
 	case failover.MayHandOver(d.viewOf(s, d.e.o.Cluster.State(), m), f):
@@ -54,14 +56,16 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 		if info, err = d.promoteCandidate(ctx, s, c, f, stepLog); err != nil {
 			_ = c.Close()
 			s.notePromotionFailure(f.To, err.Error())
-			d.e.o.Log.Warn("promotion failed", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(), "error", err)
+			d.e.o.Log.Warn("promotion failed", "master", m.Name, "epoch", f.Epoch, "candidate",
+				f.To.String(), "error", err)
 			return nil
 		}
 	}
 	s.keepConn(f.To, c)
 	if lineage.CandidateIsEmpty(f, info) {
 		s.notePromotionFailure(f.To, "it resynced from the master after the master lost its data")
-		d.e.o.Log.Warn("candidate resynced from the master after the master lost its data", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String())
+		d.e.o.Log.Warn("candidate resynced from the master after the master lost its data", "master", m.Name, "epoch",
+			f.Epoch, "candidate", f.To.String())
 		return nil
 	}
 	began := time.Now()
@@ -73,7 +77,13 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 
 // controlCandidate opens the control connection to the candidate. It returns a nil connection and
 // no error if the candidate failed, or if the failover was aborted in the meantime.
-func (d *duties) controlCandidate(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, t *stepLog) (Conn, *detector.Info, error) {
+func (d *duties) controlCandidate(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	f *raftfsm.Failover,
+	t *stepLog,
+) (Conn, *detector.Info, error) {
 	began := time.Now()
 	c, info, err := d.openControl(ctx, s, m, f.To)
 	if err != nil {
@@ -81,7 +91,8 @@ func (d *duties) controlCandidate(ctx context.Context, s *group, m *raftfsm.Mast
 			return nil, nil, err // leadership failed, not the candidate
 		}
 		s.notePromotionFailure(f.To, err.Error())
-		d.e.o.Log.Warn("candidate cannot be reached", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(), "error", err)
+		d.e.o.Log.Warn("candidate cannot be reached", "master", m.Name, "epoch", f.Epoch, "candidate",
+			f.To.String(), "error", err)
 		return nil, nil, nil
 	}
 	t.add(raftfsm.StepFence, f.To, began, s.lockoutDetail(f.To))
@@ -94,7 +105,13 @@ func (d *duties) controlCandidate(ctx context.Context, s *group, m *raftfsm.Mast
 
 // promoteCandidate sends REPLICAOF NO ONE to the candidate, adds the step to t, and returns the
 // candidate's new INFO.
-func (d *duties) promoteCandidate(ctx context.Context, s *group, c Conn, f *raftfsm.Failover, t *stepLog) (*detector.Info, error) {
+func (d *duties) promoteCandidate(
+	ctx context.Context,
+	s *group,
+	c Conn,
+	f *raftfsm.Failover,
+	t *stepLog,
+) (*detector.Info, error) {
 	began := time.Now()
 	d.e.passPoint(BeforePromote)
 	info, err := d.sendPromote(ctx, c)
@@ -145,7 +162,13 @@ func (d *duties) isStillWanted(s *group, f *raftfsm.Failover) bool {
 
 // switchMaster commits the promoted candidate as the master, which ends the urgent part of a
 // failover. It returns false if the failover is no longer wanted.
-func (d *duties) switchMaster(ctx context.Context, s *group, f *raftfsm.Failover, info *detector.Info, t *stepLog) (bool, error) {
+func (d *duties) switchMaster(
+	ctx context.Context,
+	s *group,
+	f *raftfsm.Failover,
+	info *detector.Info,
+	t *stepLog,
+) (bool, error) {
 	d.e.passPoint(BeforeSwitch)
 	if !d.isStillWanted(s, f) {
 		return false, nil
@@ -159,13 +182,16 @@ func (d *duties) switchMaster(ctx context.Context, s *group, f *raftfsm.Failover
 			branch = b.Proto()
 		}
 	}
-	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-		Master: s.name, Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Steps: t.steps, Offset: info.Offset, Branch: branch,
-		Promoted: &raftlogv1.InstanceFacts{
-			Address: f.To.Proto(), RunId: sanitize(info.RunID), Role: info.Role, ReplId: sanitize(info.ReplID), ReplId2: sanitize(info.ReplID2),
-			SecondOffset: info.SecondOffset, SyncedReplId: in.SyncedReplID,
-		},
-	}}})
+	_, err := d.propose(ctx,
+		&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
+			Master: s.name, Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Steps: t.steps, Offset: info.Offset,
+			Branch: branch,
+			Promoted: &raftlogv1.InstanceFacts{
+				Address: f.To.Proto(), RunId: sanitize(info.RunID), Role: info.Role, ReplId: sanitize(info.ReplID),
+				ReplId2:      sanitize(info.ReplID2),
+				SecondOffset: info.SecondOffset, SyncedReplId: in.SyncedReplID,
+			},
+		}}})
 	if err != nil {
 		return false, err
 	}
@@ -182,8 +208,10 @@ func (d *duties) recordSteps(ctx context.Context, s *group, f *raftfsm.Failover,
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
 		Master: s.name, Epoch: f.Epoch, Step: step,
 	}}})
-	if r, refused := errors.AsType[raftfsm.Refusal](err); refused && (r.Code == raftfsm.StaleEpoch || r.Code == raftfsm.TooMany) {
-		d.e.o.Log.Debug("step not recorded", "master", s.name, "epoch", f.Epoch, "step", step.GetName(), "reason", r.Detail)
+	if r, refused := errors.AsType[raftfsm.Refusal](err); refused &&
+		(r.Code == raftfsm.StaleEpoch || r.Code == raftfsm.TooMany) {
+		d.e.o.Log.Debug("step not recorded", "master", s.name, "epoch", f.Epoch, "step", step.GetName(),
+			"reason", r.Detail)
 		return nil
 	}
 	if err != nil {
@@ -212,7 +240,8 @@ func (d *duties) saveMasterConfig(ctx context.Context, s *group, m *raftfsm.Mast
 	}
 	s.memory.Follow.SavedEpoch = f.Epoch
 	if err != nil {
-		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "epoch", f.Epoch, "instance", f.To.String(), "error", err)
+		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "epoch", f.Epoch, "instance",
+			f.To.String(), "error", err)
 	}
 	return d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepSave, f.To, began, rewriteFailure(err)))
 }
@@ -239,7 +268,8 @@ func (d *duties) reappoint(ctx context.Context, s *group, m *raftfsm.Master, ste
 	if _, still := failover.Next(d.viewOf(s, st, now)).(steps.Reappoint); !still {
 		return nil
 	}
-	d.e.o.Log.Warn("promoting the recorded master again", "master", m.Name, "instance", m.Address.String(), "reason", step.Reason)
+	d.e.o.Log.Warn("promoting the recorded master again", "master", m.Name, "instance", m.Address.String(),
+		"reason", step.Reason)
 	d.allowWritesWithoutReplicas(ctx, s, m, m.Address, c)
 	d.e.passPoint(BeforeReappoint)
 	info, err := d.sendPromote(ctx, c)
@@ -266,7 +296,8 @@ type stepLog struct {
 func (t *stepLog) newStep(name string, a raftfsm.Addr, began time.Time, detail string) *raftlogv1.Step {
 	now := time.Now()
 	return &raftlogv1.Step{
-		Name: name, Instance: a.Proto(), AtMs: t.group.sinceBegin(t.f, now), TookMs: ms(now.Sub(began)), Detail: sanitize(detail),
+		Name: name, Instance: a.Proto(), AtMs: t.group.sinceBegin(t.f, now), TookMs: ms(now.Sub(began)),
+		Detail: sanitize(detail),
 	}
 }
 

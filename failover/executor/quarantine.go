@@ -23,12 +23,19 @@ func (d *duties) quarantine(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 }
 
 // endQuarantine commits that an instance may be resynced.
-func (d *duties) endQuarantine(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, reason raftfsm.QuarantineEnd) error {
-	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndQuarantine{EndQuarantine: &raftlogv1.EndQuarantine{
-		Master: m.Name, Generation: m.Generation, Instance: a.Proto(), Reason: reason,
-	}}})
+func (d *duties) endQuarantine(
+	ctx context.Context,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	reason raftfsm.QuarantineEnd,
+) error {
+	_, err := d.propose(ctx,
+		&raftlogv1.Command{Op: &raftlogv1.Command_EndQuarantine{EndQuarantine: &raftlogv1.EndQuarantine{
+			Master: m.Name, Generation: m.Generation, Instance: a.Proto(), Reason: reason,
+		}}})
 	if err == nil {
-		d.e.o.Log.Info("instance may be resynced without quarantine", "master", m.Name, "instance", a.String(), "reason", reason.String())
+		d.e.o.Log.Info("instance may be resynced without quarantine", "master", m.Name, "instance", a.String(),
+			"reason", reason.String())
 	}
 	return err
 }
@@ -41,7 +48,8 @@ func (d *duties) isolate(ctx context.Context, s *group, m *raftfsm.Master, a raf
 		return err
 	case err != nil:
 		s.noteRepointFailure(a)
-		d.e.o.Log.Warn("cannot isolate the quarantined instance", "master", m.Name, "instance", a.String(), "error", err)
+		d.e.o.Log.Warn("cannot isolate the quarantined instance", "master", m.Name, "instance",
+			a.String(), "error", err)
 	default:
 		delete(s.repointFailures, a)
 	}
@@ -70,7 +78,8 @@ func (d *duties) tryIsolate(ctx context.Context, s *group, m *raftfsm.Master, a 
 	if err != nil {
 		return err
 	}
-	d.e.o.Log.Warn("quarantined instance isolated again", "master", m.Name, "instance", a.String(), "role", raftfsm.RoleName(info.Role),
+	d.e.o.Log.Warn("quarantined instance isolated again", "master", m.Name, "instance", a.String(), "role",
+		raftfsm.RoleName(info.Role),
 		"detail", rewriteFailure(rewriteErr))
 	if info, err = c.Info(ctx); err == nil {
 		s.recordInfo(a, info)

@@ -32,7 +32,8 @@ func (w *harness) wantIsolated(r *fakeredis.Instance, keys int64) {
 	w.t.Helper()
 	w.pass(30 * time.Second)
 	s := r.State()
-	if !w.master().Quarantined(r.Addr()) || s.Follows != raftfsm.QuarantineAddr || s.Saved != raftfsm.QuarantineAddr || s.Keys != keys {
+	if !w.master().Quarantined(r.Addr()) || s.Follows != raftfsm.QuarantineAddr || s.Saved != raftfsm.QuarantineAddr ||
+		s.Keys != keys {
 		w.t.Fatalf("want %s quarantined with %d keys:\n%s", r.Addr(), keys, w.describe())
 	}
 }
@@ -64,16 +65,22 @@ func TestQuarantineOutlivesItsLeader(t *testing.T) {
 
 // An old master rejoins if keep-lost-writes has saved all of its extra writes, and only then.
 func TestSavedWritesNeedNoQuarantine(t *testing.T) {
-	for name, readErr := range map[string]error{"all are saved": nil, "some are saved": errors.New("the backlog ends")} {
+	for name, readErr := range map[string]error{
+		"all are saved": nil, "some are saved": errors.New("the backlog ends"),
+	} {
 		t.Run(name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				all := w.redis(2, "keep-lost-writes", "on")
 				all[0].SetLinkDelay(0, 5*time.Second)
 				w.lost = &lostStream{
-					read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
+					read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes,
+						error,
+					) {
 						return redisconn.Writes{Commands: 500}, readErr
 					},
-					keep: func(name string, write func(io.Writer) error) (string, error) { return name, write(io.Discard) },
+					keep: func(name string, write func(io.Writer) error) (string, error) {
+						return name, write(io.Discard)
+					},
 				}
 				w.lead("a", nil)
 				keys := w.diverge(all)

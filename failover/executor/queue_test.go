@@ -26,7 +26,8 @@ func (w *harness) pairs(n int) (masters, replicas []*fakeredis.Instance) {
 		replica.Replicate(at)
 		masters, replicas = append(masters, master), append(replicas, replica)
 		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-			Name: fmt.Sprintf("n%03d", i), Address: at.Proto(), Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}},
+			Name: fmt.Sprintf("n%03d", i), Address: at.Proto(),
+			Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}},
 		}}})
 	}
 	w.mu.Lock()
@@ -65,7 +66,8 @@ func TestAMasterThatIsDownGoesFirst(t *testing.T) {
 		w.until("switched", 30*time.Second, func() bool { return w.master().Address == addr(2) })
 		f := w.master().Failover
 		if took := f.SwitchedAtMs - f.ODownAtMs; took > o.e.o.Deadline.Milliseconds()+50 {
-			t.Errorf("from objectively down to the switch: %d ms; want at most %v", took, o.e.o.Deadline.Milliseconds()+50)
+			t.Errorf("from objectively down to the switch: %d ms; want at most %v", took,
+				o.e.o.Deadline.Milliseconds()+50)
 		}
 	})
 }
@@ -90,11 +92,14 @@ func TestHundredsOfMastersDieAtOnce(t *testing.T) {
 			}
 			return true
 		}
-		wait.Poller{Limit: time.Minute, Interval: 50 * time.Millisecond}.True(t, "every master has a finished failover", ended)
+		wait.Poller{
+			Limit: time.Minute, Interval: 50 * time.Millisecond,
+		}.True(t, "every master has a finished failover", ended)
 		for i, r := range replicas {
 			m, _ := o.State().Master(fmt.Sprintf("n%03d", i))
 			if m.Address != r.Addr() || len(m.History) != 1 || m.History[0].Outcome != raftfsm.OutcomeCompleted {
-				t.Fatalf("%s: master %s, failover %+v, history %+v; want master %v, one past failover and outcome %v", m.Name, m.Address, m.Failover, m.History, r.Addr(), raftfsm.OutcomeCompleted)
+				t.Fatalf("%s: master %s, failover %+v, history %+v; want master %v, one past failover and outcome %v",
+					m.Name, m.Address, m.Failover, m.History, r.Addr(), raftfsm.OutcomeCompleted)
 			}
 			if took := m.History[0].SwitchedAtMs - m.History[0].ODownAtMs; took > 1000 {
 				t.Errorf("%s: from objectively down to the switch: %d ms; want at most 1000", m.Name, took)

@@ -84,7 +84,8 @@ func TestNodesReturnWhileTheMasterPauses(t *testing.T) {
 		all[0].Resume()
 		w.pass(time.Minute)
 		if m := w.master(); m.Address != addr(1) || w.begins() != 0 || len(w.commands()) != 0 {
-			t.Errorf("master %s, %d failovers, %v; want master %v, no failover and no command", m.Address, w.begins(), w.commands(), addr(1))
+			t.Errorf("master %s, %d failovers, %v; want master %v, no failover and no command", m.Address, w.begins(),
+				w.commands(), addr(1))
 		}
 	})
 }
@@ -107,7 +108,8 @@ func TestDataOfAnotherGroupIsNotPromoted(t *testing.T) {
 		w.replicaOfManually(all[2], addr(9).Host, "6379")
 		w.until("switched", 30*time.Second, func() bool { return w.master().Address != addr(1) })
 		if !fired.Load() || w.master().Address != addr(2) {
-			t.Errorf("hung %t, master %s; want it to have hung, and %s the master", fired.Load(), w.master().Address, addr(2))
+			t.Errorf("hung %t, master %s; want it to have hung, and %s the master", fired.Load(),
+				w.master().Address, addr(2))
 		}
 	})
 }
@@ -223,7 +225,8 @@ func TestConnectionOpenedAheadHasBroken(t *testing.T) {
 		all[0].Crash()
 		w.until("switched", 5*time.Second, func() bool { return w.master().Address == addr(2) })
 		if f := w.master().Failover; f.SwitchedAtMs-f.ODownAtMs >= backoff(1).Milliseconds() {
-			t.Errorf("from objectively down to the switch: %d ms; want less than %v", f.SwitchedAtMs-f.ODownAtMs, backoff(1).Milliseconds())
+			t.Errorf("from objectively down to the switch: %d ms; want less than %v", f.SwitchedAtMs-f.ODownAtMs,
+				backoff(1).Milliseconds())
 		}
 	})
 }
@@ -275,7 +278,8 @@ func TestAbortedFailoverWaitsForTheLockout(t *testing.T) {
 		all[0].Resume()
 		w.pass(5 * time.Second)
 		if m := w.master(); m.IsODown() || m.Failover == nil {
-			t.Fatalf("objectively down %t, failover %+v; want not objectively down and a failover", m.IsODown(), m.Failover)
+			t.Fatalf("objectively down %t, failover %+v; want not objectively down and a failover",
+				m.IsODown(), m.Failover)
 		}
 		blocked.Store(false)
 		w.until("closed", 5*time.Second, func() bool { return w.master().Failover == nil })
@@ -313,7 +317,9 @@ func TestPauseIsEndedByItsOwnEnd(t *testing.T) {
 		w.redis(1)
 		w.lead("a", nil)
 		until := time.Now().Add(time.Minute).UnixMilli()
-		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "r", UntilMs: until}}})
+		w.must(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "r", UntilMs: until}},
+		})
 		w.until("resumed", 62*time.Second, func() bool { return w.master().Pause == nil })
 		if n := w.count(func(c *raftlogv1.Command) bool { return c.GetResume().GetUntilMs() == until }); n != 1 {
 			t.Errorf("%d entries name the end; want 1", n)

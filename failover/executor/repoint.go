@@ -55,7 +55,8 @@ func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actio
 		}
 		if o.err != nil && ctx.Err() == nil {
 			s.noteRepointFailure(a)
-			d.e.o.Log.Warn("cannot reconfigure the instance as a replica", "master", m.Name, "instance", a.String(), "error", o.err)
+			d.e.o.Log.Warn("cannot reconfigure the instance as a replica", "master", m.Name, "instance", a.String(),
+				"error", o.err)
 		}
 		if o.repointed {
 			if err := d.recordRepoint(ctx, s, a, o); err != nil {
@@ -79,7 +80,8 @@ func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o 
 	case m.Failover != nil, o.quarantined:
 		return nil
 	}
-	return d.recordCorrection(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: sanitize(o.detail), Taken: o.taken})
+	return d.recordCorrection(ctx, s, m, a,
+		&raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: sanitize(o.detail), Taken: o.taken})
 }
 
 // repointOne opens a control connection to one instance and calls [duties.repointOnConn].
@@ -100,7 +102,14 @@ func (d *duties) repointOne(ctx context.Context, s *group, m *raftfsm.Master, ac
 // repointOnConn repoints, demotes or quarantines the instance behind c, if its current INFO and the
 // master's still call for that. Before a demotion, it saves the lost writes if keep-lost-writes is
 // on. If all of them are saved, the instance needs no quarantine.
-func (d *duties) repointOnConn(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow, c Conn, info *detector.Info) repointResult {
+func (d *duties) repointOnConn(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	act steps.Follow,
+	c Conn,
+	info *detector.Info,
+) repointResult {
 	demote := info.Role == raftfsm.RoleMaster
 	if demote && !act.Demote {
 		return repointResult{} // it became a master after the decision, which must be made again
@@ -109,11 +118,14 @@ func (d *duties) repointOnConn(ctx context.Context, s *group, m *raftfsm.Master,
 	if err != nil || order.Reason == "" {
 		return repointResult{err: err}
 	}
-	o := repointResult{infoBefore: info, demoted: demote, taken: lineage.TakenByOutsideMaster(v, act.Addr, info), detail: order.Reason}
+	o := repointResult{
+		infoBefore: info, demoted: demote, taken: lineage.TakenByOutsideMaster(v, act.Addr, info), detail: order.Reason,
+	}
 	before, after := BeforeRepoint, AfterRepoint
 	if demote {
 		before, after = BeforeDemote, AfterDemote
-		d.e.o.Log.Warn("demoting", "master", m.Name, "instance", act.Addr.String(), "reason", order.Reason, "offset", info.Offset,
+		d.e.o.Log.Warn("demoting", "master", m.Name, "instance", act.Addr.String(), "reason", order.Reason,
+			"offset", info.Offset,
 			"repl_id", info.ReplID, "repl_id2", info.ReplID2, "run_id", info.RunID)
 	}
 	to := d.replicaOfAddr(ctx, m, m.Address)
@@ -174,7 +186,13 @@ func (d *duties) repointOnConn(ctx context.Context, s *group, m *raftfsm.Master,
 
 // recheckAction decides again how to reconfigure an instance, from its current INFO and the
 // master's. It returns errChanged if the group has changed or is suspended.
-func (d *duties) recheckAction(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, info *detector.Info) (v observed.View, master *detector.Info, order topology.Action, err error) {
+func (d *duties) recheckAction(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	info *detector.Info,
+) (v observed.View, master *detector.Info, order topology.Action, err error) {
 	if master, err = d.masterInfo(ctx, s, m, info.Role == raftfsm.RoleMaster); err != nil {
 		return v, nil, order, err
 	}
@@ -222,20 +240,30 @@ func (d *duties) masterInfo(ctx context.Context, s *group, m *raftfsm.Master, as
 // includes the loss, as a step of that failover if it is still open, and otherwise as a correction
 // of its record. The state machine accepts an exact loss if the old master's process survived. From
 // a restarted process, it only concludes that an exact loss of 0 is doubtful.
-func (d *duties) recordDemotion(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, o repointResult) error {
+func (d *duties) recordDemotion(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	o repointResult,
+) error {
 	f := lastSwitchFrom(m, a)
 	if f == nil {
-		return d.recordCorrection(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(o.detail + keptSuffix(o.kept))})
+		return d.recordCorrection(ctx, s, m, a,
+			&raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(o.detail + keptSuffix(o.kept))})
 	}
 	promoted, _ := m.Instance(f.To)
 	loss := lineage.Loss(f, promoted, o.infoBefore)
-	detail := fmt.Sprintf("%s; lost %s%s; offset %d of replication history %s", o.detail, describeLoss(loss), keptSuffix(o.kept), o.infoBefore.Offset, o.infoBefore.ReplID)
-	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset", o.infoBefore.Offset,
+	detail := fmt.Sprintf("%s; lost %s%s; offset %d of replication history %s", o.detail, describeLoss(loss),
+		keptSuffix(o.kept), o.infoBefore.Offset, o.infoBefore.ReplID)
+	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset",
+		o.infoBefore.Offset,
 		"loss", loss.Kind.String(), "lost_bytes", loss.Bytes)
 	if m.Failover != nil && m.Failover.Epoch == f.Epoch {
 		s.memory.Follow.OldMaster = o.infoBefore
 		t := &stepLog{group: s, f: f}
-		if err := d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); err != nil || o.kept == "" {
+		if err := d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); err != nil ||
+			o.kept == "" {
 			return err
 		}
 	}
@@ -253,7 +281,13 @@ func (d *duties) recordDemotion(ctx context.Context, s *group, m *raftfsm.Master
 // does so only once until the instance is seen to replicate from the master. If the state machine
 // refuses the command, because the group has changed or the cluster is not upgraded yet, the
 // correction is not recorded.
-func (d *duties) recordCorrection(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, c *raftlogv1.Correct) error {
+func (d *duties) recordCorrection(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	c *raftlogv1.Correct,
+) error {
 	if s.corrected[a] == m.Address {
 		return nil
 	}
@@ -303,10 +337,12 @@ func (d *duties) recordFollowing(ctx context.Context, s *group, m *raftfsm.Maste
 			began = time.Now()
 		}
 		t := &stepLog{group: s, f: f}
-		if err := d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepRepoint, a, began, "replicates from the new master")); err != nil {
+		if err := d.recordSteps(ctx, s, f,
+			t.newStep(raftfsm.StepRepoint, a, began, "replicates from the new master")); err != nil {
 			return err
 		}
-		d.e.o.Log.Info("replica is in sync with the new master", "master", s.name, "epoch", f.Epoch, "instance", a.String())
+		d.e.o.Log.Info("replica is in sync with the new master", "master", s.name, "epoch", f.Epoch,
+			"instance", a.String())
 	}
 	return nil
 }

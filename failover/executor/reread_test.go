@@ -11,7 +11,9 @@ import (
 // must not be refused because of that: the leader connects and reads the replica when the operator
 // asks.
 func TestSwitchoverToAReplicaThatHasJustRestarted(t *testing.T) {
-	for _, stopped := range []time.Duration{4100 * time.Millisecond, 5 * time.Second, 6 * time.Second, 7 * time.Second} {
+	for _, stopped := range []time.Duration{
+		4100 * time.Millisecond, 5 * time.Second, 6 * time.Second, 7 * time.Second,
+	} {
 		t.Run(stopped.String(), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				replica := w.redis(1, "down-after-milliseconds", "30000")[1]
@@ -26,7 +28,9 @@ func TestSwitchoverToAReplicaThatHasJustRestarted(t *testing.T) {
 				if _, err := o.e.Begin(w.ctx, w.planned(replica.Addr(), 5*time.Second)); err != nil {
 					t.Fatal(err)
 				}
-				w.until("the replica is the master", 10*time.Second, func() bool { return w.master().Address == replica.Addr() && w.converged() })
+				w.until("the replica is the master", 10*time.Second, func() bool {
+					return w.master().Address == replica.Addr() && w.converged()
+				})
 			})
 		})
 	}
@@ -45,7 +49,9 @@ func TestSwitchoverToAReplicaThatRespondsSlowly(t *testing.T) {
 		if _, err := o.e.Begin(w.ctx, w.planned(replica.Addr(), 5*time.Second)); err != nil {
 			t.Fatal(err)
 		}
-		w.until("the replica is the master", 10*time.Second, func() bool { return w.master().Address == replica.Addr() && w.converged() })
+		w.until("the replica is the master", 10*time.Second, func() bool {
+			return w.master().Address == replica.Addr() && w.converged()
+		})
 	})
 }
 

@@ -72,7 +72,8 @@ func (r *resolver) resolveGroups(ctx context.Context, all bool) {
 	hosts := map[string][]string{}
 	note := func(m *raftfsm.Master) {
 		for _, in := range m.Instances {
-			if masters := hosts[in.Addr.Host]; in.Addr.IsHostname() && (len(masters) == 0 || masters[len(masters)-1] != m.Name) {
+			if masters := hosts[in.Addr.Host]; in.Addr.IsHostname() &&
+				(len(masters) == 0 || masters[len(masters)-1] != m.Name) {
 				hosts[in.Addr.Host] = append(masters, m.Name)
 			}
 		}
@@ -134,7 +135,10 @@ func (r *resolver) lookUp(ctx context.Context, host string) []string {
 	ips := usableIPs(found, excludesLoopback(host, r.d.e.o.Cluster.State()))
 	switch failed := asked && len(last.ips) == 0; {
 	case len(ips) == 0 && !failed:
-		r.d.e.o.Log.Warn("host name does not resolve to an address that clients can use; keeping the last known address", "host", host, "answers", found, "error", err)
+		r.d.e.o.Log.Warn(
+			"host name does not resolve to an address that clients can use; keeping the last known address", "host",
+			host, "answers", found, "error", err,
+		)
 	case len(ips) > 0 && failed:
 		r.d.e.o.Log.Info("host name resolved again", "host", host)
 	}
@@ -208,7 +212,8 @@ func (r *resolver) commit(ctx context.Context, name, host string, ips []string) 
 	}
 	if _, err := r.d.propose(ctx, resolveCommand(name, m.Generation, hosts)); err != nil {
 		// The group or the leader has changed, and either change causes another lookup.
-		r.d.e.o.Log.Info("address of a host name not committed", "master", name, "host", host, "ip", hosts[0].GetIp(), "error", err)
+		r.d.e.o.Log.Info("address of a host name not committed", "master", name, "host", host, "ip",
+			hosts[0].GetIp(), "error", err)
 		return
 	}
 	r.d.e.o.Log.Info("address of a host name committed", "master", name, "host", host, "ip", hosts[0].GetIp())

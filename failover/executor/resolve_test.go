@@ -115,7 +115,8 @@ func TestLoopbackAnswers(t *testing.T) {
 		{"a member known by name", "redis.example", "node-a:7000", true},
 		{"localhost", "LocalHost", "10.0.0.1:7000", false},
 	} {
-		st := raftfsm.ApplyServers(raftfsm.New(), 1, []raftfsm.Server{{ID: "a", Address: "127.0.0.1:1"}, {ID: "b", Address: c.server}})
+		st := raftfsm.ApplyServers(raftfsm.New(), 1,
+			[]raftfsm.Server{{ID: "a", Address: "127.0.0.1:1"}, {ID: "b", Address: c.server}})
 		if got := excludesLoopback(c.host, st); got != c.want {
 			t.Errorf("%s: got %v; want %v", c.name, got, c.want)
 		}
@@ -146,14 +147,19 @@ func TestANewHostNameIsResolvedAtOnce(t *testing.T) {
 		w.pass(resolveInterval + 5*time.Second)
 		w.resolves("b.example", "10.1.0.2")
 		w.watch("n", "b.example")
-		w.until("the master of another name", 50*time.Millisecond, func() bool { return w.announced("b.example") == "10.1.0.2" })
+		w.until("the master of another name", 50*time.Millisecond, func() bool {
+			return w.announced("b.example") == "10.1.0.2"
+		})
 		// The same host at another port, a moment after it was looked up.
 		m, _ := w.nodes["a"].State().Master("n")
 		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-			Master: "n", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{Address: &raftlogv1.Address{Host: "b.example", Port: 7000}}},
+			Master: "n", Generation: m.Generation,
+			Instances: []*raftlogv1.InstanceFacts{{Address: &raftlogv1.Address{Host: "b.example", Port: 7000}}},
 		}}})
 		other := raftfsm.Addr{Host: "b.example", Port: 7000}
-		w.until("the replica", 50*time.Millisecond, func() bool { return w.nodes["a"].State().Announced(other).Host == "10.1.0.2" })
+		w.until("the replica", 50*time.Millisecond, func() bool {
+			return w.nodes["a"].State().Announced(other).Host == "10.1.0.2"
+		})
 		if got := w.lookedUp("b.example"); got != 1 {
 			t.Errorf("a host was looked up %d times in one second; want 1", got)
 		}
@@ -200,7 +206,8 @@ func TestOnlyTheLeaderResolves(t *testing.T) {
 		before := w.lookedUp(host)
 		w.pass(3 * resolveInterval)
 		if got := w.lookedUp(host); got != before || w.announced(host) != "10.1.0.1" {
-			t.Errorf("looked up %d times without a leader, announced %s; want no look-up, and 10.1.0.1", got-before, w.announced(host))
+			t.Errorf("looked up %d times without a leader, announced %s; want no look-up, and 10.1.0.1", got-before,
+				w.announced(host))
 		}
 		w.lead("b", nil)
 		w.until("the next leader", time.Second, func() bool { return w.announced(host) == "10.1.0.2" })
@@ -215,12 +222,19 @@ func TestNothingIsResolvedBelowTheLevel(t *testing.T) {
 		w.lead("a", nil)
 		w.pass(3 * resolveInterval)
 		if w.lookedUp(host) != 0 || w.announced(host) != host {
-			t.Errorf("looked up %d times, announced %s; want no look-up, and %s", w.lookedUp(host), w.announced(host), host)
+			t.Errorf("looked up %d times, announced %s; want no look-up, and %s", w.lookedUp(host),
+				w.announced(host), host)
 		}
 		for _, id := range []string{"a", "b", "c"} {
-			w.must(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: "node-" + id, MaxLevel: 2}}})
+			w.must(&raftlogv1.Command{
+				Op: &raftlogv1.Command_RegisterNode{
+					RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: "node-" + id, MaxLevel: 2},
+				},
+			})
 		}
-		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: 2}}})
+		w.must(&raftlogv1.Command{
+			Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: 2}},
+		})
 		w.until("the cluster is upgraded", time.Second, func() bool { return w.announced(host) == "10.1.0.1" })
 	})
 }

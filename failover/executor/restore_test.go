@@ -85,7 +85,8 @@ func TestOldStateIsComparedFirst(t *testing.T) {
 					w.lead("a", nil)
 					if by == "restore" {
 						w.pass(20 * time.Second)
-						if got := w.commands()[before:]; len(got) > 0 || w.master().Address != addr(1) || len(w.master().Instances) != 3 {
+						if got := w.commands()[before:]; len(got) > 0 || w.master().Address != addr(1) ||
+							len(w.master().Instances) != 3 {
 							t.Fatalf("done while it is paused: %v, %+v", got, w.master())
 						}
 						w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m"}}})
@@ -98,7 +99,8 @@ func TestOldStateIsComparedFirst(t *testing.T) {
 					w.pass(30 * time.Second)
 					m := w.master()
 					if m.Address != addr(c.master) || (m.Hold != nil) != c.held {
-						t.Errorf("master %s, hold %+v; want master %v, held %t", m.Address, m.Hold, addr(c.master), c.held)
+						t.Errorf("master %s, hold %+v; want master %v, held %t", m.Address, m.Hold,
+							addr(c.master), c.held)
 					}
 					if got := w.commands()[before:]; len(got) > 0 {
 						t.Errorf("commands; want none:\n%s", strings.Join(got, "\n"))
@@ -135,11 +137,16 @@ func (w *harness) back(old *raftfsm.State, by string) {
 	w.kill("b")
 	w.kill("c")
 	w.mu.Lock()
-	w.state = raftfsm.Recover(old, w.state.Index()+1, "c2", []raftfsm.Server{{ID: "a", Address: "a:1", Voter: true}}, time.Now().UnixMilli())
+	w.state = raftfsm.Recover(old, w.state.Index()+1, "c2", []raftfsm.Server{{ID: "a", Address: "a:1", Voter: true}},
+		time.Now().UnixMilli())
 	close(w.changed)
 	w.changed = make(chan struct{})
 	w.mu.Unlock()
-	w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}}}}})
+	w.must(&raftlogv1.Command{
+		Op: &raftlogv1.Command_Set{
+			Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}}},
+		},
+	})
 }
 
 // The master was failed over after a backup was taken. Its successor serves clients and a replica,

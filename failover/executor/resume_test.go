@@ -16,7 +16,8 @@ import (
 // open.
 var failoverPoints = []Point{
 	BeforeBegin, AfterBegin, BeforeFence, AfterFence, BeforePromote, AfterPromote, BeforeSwitch, AfterSwitch,
-	BeforeSave, AfterSave, BeforeRepoint, AfterRepoint, BeforeDemote, AfterDemote, BeforeRecord, AfterRecord, BeforeEnd, AfterEnd,
+	BeforeSave, AfterSave, BeforeRepoint, AfterRepoint, BeforeDemote, AfterDemote, BeforeRecord, AfterRecord,
+	BeforeEnd, AfterEnd,
 }
 
 // crash causes a crash failover, after which the old master comes back as a master.
@@ -70,7 +71,9 @@ func TestANewLeaderGoesOnFromEveryPoint(t *testing.T) {
 					w.lead("b", nil)
 				})
 				w.crash(t)
-				w.until("converged", 60*time.Second, func() bool { return fired.Load() && w.master().Address != addr(1) && w.converged() })
+				w.until("converged", 60*time.Second, func() bool {
+					return fired.Load() && w.master().Address != addr(1) && w.converged()
+				})
 				if !fired.Load() {
 					t.Fatal("the point was never passed")
 				}
@@ -102,7 +105,8 @@ func TestStaleLeaderHarmsNothing(t *testing.T) {
 // it resumes.
 func variantPoints() []Point {
 	return tier.Pick([]Point{
-		BeforeBegin, BeforeFence, BeforePromote, BeforeSwitch, BeforeSave, BeforeRepoint, BeforeDemote, BeforeRecord, BeforeEnd,
+		BeforeBegin, BeforeFence, BeforePromote, BeforeSwitch, BeforeSave, BeforeRepoint, BeforeDemote,
+		BeforeRecord, BeforeEnd,
 	}, failoverPoints)
 }
 
@@ -162,7 +166,9 @@ func (w *harness) freezeAt(t *testing.T, target Point) {
 		w.lead("b", nil)
 	})
 	w.crash(t)
-	w.until("converged", 60*time.Second, func() bool { return fired.Load() && w.master().Address != addr(1) && w.converged() })
+	w.until("converged", 60*time.Second, func() bool {
+		return fired.Load() && w.master().Address != addr(1) && w.converged()
+	})
 	before, entries := len(w.commands()), w.decidedBy("a")
 	address, epoch := w.master().Address, w.master().Epoch
 	close(thaw)
@@ -208,7 +214,8 @@ func TestAllNodesReturnAfterTheMasterDid(t *testing.T) {
 				w.lead("b", nil)
 				w.pass(time.Minute)
 				if got := w.commands(); len(got) != 0 || w.master().Address != addr(1) {
-					t.Errorf("promoted on votes of an hour ago: %v; want no command, and %s still the master", got, addr(1))
+					t.Errorf("promoted on votes of an hour ago: %v; want no command, and %s still the master", got,
+						addr(1))
 				}
 				if !w.converged() {
 					t.Errorf("want every instance as the state has it; got\n%s", w.describe())
@@ -278,7 +285,8 @@ func (w *harness) checkEpochs(t *testing.T) {
 	}
 	var term string
 	for _, c := range w.net.Log() {
-		if name := strings.ToLower(c.Args[0]); name != "replicaof" && name != "slaveof" || c.Err != "" || !strings.HasPrefix(c.Client, controlPrefix) {
+		if name := strings.ToLower(c.Args[0]); name != "replicaof" && name != "slaveof" || c.Err != "" ||
+			!strings.HasPrefix(c.Client, controlPrefix) {
 			continue
 		}
 		now := strings.Split(c.Client, ":")[2]
@@ -334,7 +342,9 @@ func TestANewLeaderMeetsAnInstanceThatHangs(t *testing.T) {
 				w.pass(800 * time.Millisecond) // the election
 				w.lead("b", nil)
 				want := all[c.want]
-				w.until("a master", 5*time.Second, func() bool { return w.master().Address == want.Addr() && want.State().Master })
+				w.until("a master", 5*time.Second, func() bool {
+					return w.master().Address == want.Addr() && want.State().Master
+				})
 				all[c.hangs].Resume()
 				w.until("converged", time.Minute, w.converged)
 				if w.master().Address != want.Addr() || masters(all) != 1 || w.master().Hold != nil {

@@ -16,7 +16,10 @@ import (
 
 // documented lists the ACL permissions that the Redis and Valkey documentation grants to Sentinel,
 // in the version without ROLE.
-var documented = []string{"multi", "slaveof", "ping", "exec", "subscribe", "config|rewrite", "publish", "info", "client|setname", "client|kill", "script|kill"}
+var documented = []string{
+	"multi", "slaveof", "ping", "exec", "subscribe", "config|rewrite", "publish", "info", "client|setname",
+	"client|kill", "script|kill",
+}
 
 // withoutKill is the same list without the permission to close the connections of earlier leaders.
 var withoutKill = slices.DeleteFunc(slices.Clone(documented), func(r string) bool { return r == "client|kill" })
@@ -28,9 +31,11 @@ func (w *harness) restrict(all []*fakeredis.Instance, user string, rights ...str
 		i.Allow(rights...)
 		i.SetAuth(user, "pw")
 	}
-	w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{
-		{Name: "auth-user", Value: user}, {Name: "auth-pass", Value: "pw"},
-	}}}})
+	w.must(
+		&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{
+			{Name: "auth-user", Value: user}, {Name: "auth-pass", Value: "pw"},
+		}}}},
+	)
 	w.pass(11 * time.Second)
 }
 
@@ -65,8 +70,13 @@ func TestFailoverWithDocumentedRights(t *testing.T) {
 		{"as documented", "sentinel", documented, "", 3},
 		{"and no CLIENT KILL", "sentinel", withoutKill, "previous leaders could not be locked out: NOPERM", 0},
 		{"of the user default", "", documented, "previous leaders could not be locked out: NOPERM", 0},
-		{"of the user default, by its name", "default", documented, "previous leaders could not be locked out: NOPERM", 0},
-		{"no CLIENT at all", "sentinel", slices.DeleteFunc(slices.Clone(documented), func(r string) bool { return strings.HasPrefix(r, "client|") }), "previous leaders could not be locked out: NOPERM", 0},
+		{
+			"of the user default, by its name", "default", documented,
+			"previous leaders could not be locked out: NOPERM", 0,
+		},
+		{"no CLIENT at all", "sentinel", slices.DeleteFunc(slices.Clone(documented), func(r string) bool {
+			return strings.HasPrefix(r, "client|")
+		}), "previous leaders could not be locked out: NOPERM", 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
@@ -80,8 +90,10 @@ func TestFailoverWithDocumentedRights(t *testing.T) {
 				}
 				w.until("converged", 10*time.Second, w.converged)
 				f := w.last()
-				if got := lockouts(f); f.Outcome != raftfsm.OutcomeCompleted || len(got) != 1 || !strings.HasPrefix(got[0], c.detail) || c.detail == "" && got[0] != "" {
-					t.Errorf("got %v, lockouts %q; want %v, and one that begins with %q", f.Outcome, got, raftfsm.OutcomeCompleted, c.detail)
+				if got := lockouts(f); f.Outcome != raftfsm.OutcomeCompleted || len(got) != 1 ||
+					!strings.HasPrefix(got[0], c.detail) || c.detail == "" && got[0] != "" {
+					t.Errorf("got %v, lockouts %q; want %v, and one that begins with %q", f.Outcome, got,
+						raftfsm.OutcomeCompleted, c.detail)
 				}
 				w.pass(5 * time.Second)
 				all[0].Restart(false)
@@ -105,11 +117,15 @@ func TestSwitchoverWithDocumentedRights(t *testing.T) {
 		o, _ := w.newLeadership("a", nil)
 		w.restrict(all, "sentinel", documented...)
 		w.named(addr(1), "app")
-		if _, err := o.e.Begin(t.Context(), failover.Order{Master: "m", To: addr(3), Kind: raftfsm.KindPlanned, MaxWait: time.Minute, OperationID: "op"}); err != nil {
+		if _, err := o.e.Begin(t.Context(),
+			failover.Order{
+				Master: "m", To: addr(3), Kind: raftfsm.KindPlanned, MaxWait: time.Minute, OperationID: "op",
+			}); err != nil {
 			t.Fatal(err)
 		}
 		w.until("converged", 10*time.Second, func() bool { return w.master().Address == addr(3) && w.converged() })
-		if f := w.last(); f.Outcome != raftfsm.OutcomeCompleted || f.Loss.Kind != raftfsm.LossExact || f.Loss.Bytes != 0 {
+		if f := w.last(); f.Outcome != raftfsm.OutcomeCompleted || f.Loss.Kind != raftfsm.LossExact ||
+			f.Loss.Bytes != 0 {
 			t.Errorf("got %+v; want it completed, with an exact loss of nothing", f)
 		}
 		if slices.Contains(all[0].Clients(), "app") {
@@ -133,7 +149,8 @@ func TestStaleReplicaOfOldRedisIsPromoted(t *testing.T) {
 			all[0].Crash()
 			w.until("switched", 3*time.Second, func() bool { return w.master().Address != addr(1) })
 			w.until("converged", 10*time.Second, w.converged)
-			if f := lockouts(w.last()); len(f) != 1 || !strings.HasPrefix(f[0], "previous leaders could not be locked out: MASTERDOWN") {
+			if f := lockouts(w.last()); len(f) != 1 ||
+				!strings.HasPrefix(f[0], "previous leaders could not be locked out: MASTERDOWN") {
 				t.Errorf("%s: lockouts %q; want one that says that it was not fenced because of MASTERDOWN", version, f)
 			}
 		})
@@ -191,18 +208,24 @@ func TestFailoverWithoutNewConnections(t *testing.T) {
 				w.pass(time.Minute)
 				name, rest := w.lent(addr(2), int(confirming.Load())), w.lent(addr(2), -int(confirmed.Load()))
 				if !slices.Equal(name, []string{"client setname sentineld-control:node-a:1:c"}) {
-					t.Errorf("before leadership was confirmed: %q; want %q", name, []string{"client setname sentineld-control:node-a:1:c"})
+					t.Errorf("before leadership was confirmed: %q; want %q", name,
+						[]string{"client setname sentineld-control:node-a:1:c"})
 				}
-				if want := []string{"client list", "info", "replicaof no one", "info", "client setname sentineld-probe"}; !slices.Equal(rest[:min(len(rest), len(want))], want) {
+				if want := []string{
+					"client list", "info", "replicaof no one", "info", "client setname sentineld-probe",
+				}; !slices.Equal(rest[:min(len(rest), len(want))], want) {
 					t.Errorf("after leadership was confirmed: %q; want %q", rest, want)
 				}
 				for _, i := range all[1:] {
-					if got := i.Clients(); !slices.Equal(got, []string{"sentineld-probe", "sentineld-probe", "sentineld-probe"}) {
-						t.Errorf("connections to %s: %v; want %q", i.Addr(), got, []string{"sentineld-probe", "sentineld-probe", "sentineld-probe"})
+					if got := i.Clients(); !slices.Equal(got,
+						[]string{"sentineld-probe", "sentineld-probe", "sentineld-probe"}) {
+						t.Errorf("connections to %s: %v; want %q", i.Addr(), got,
+							[]string{"sentineld-probe", "sentineld-probe", "sentineld-probe"})
 					}
 				}
 				if w.begins() != 1 || !slices.Equal(lockouts(w.last()), []string{""}) {
-					t.Errorf("got %d failovers, lockouts %q; want one failover and %q", w.begins(), lockouts(w.last()), []string{""})
+					t.Errorf("got %d failovers, lockouts %q; want one failover and %q", w.begins(),
+						lockouts(w.last()), []string{""})
 				}
 			})
 		})
@@ -244,10 +267,12 @@ func TestLentConnectionIsClosedAfterAnError(t *testing.T) {
 		all[1].Deny()
 		w.until("converged", 10*time.Second, w.converged)
 		w.pass(time.Second)
-		if sent := w.lent(addr(2), len(w.net.Log())); !slices.Equal(sent[max(0, len(sent)-2):], []string{"slaveof no one", "info"}) {
+		if sent := w.lent(addr(2), len(w.net.Log())); !slices.Equal(sent[max(0, len(sent)-2):],
+			[]string{"slaveof no one", "info"}) {
 			t.Errorf("got %q; want slaveof no one and info at the end", sent)
 		}
-		if got := all[1].Clients(); !slices.Equal(got, []string{"sentineld-probe", "sentineld-probe", "sentineld-probe"}) {
+		if got := all[1].Clients(); !slices.Equal(got,
+			[]string{"sentineld-probe", "sentineld-probe", "sentineld-probe"}) {
 			t.Errorf("connections: %v; want %q", got, []string{"sentineld-probe", "sentineld-probe", "sentineld-probe"})
 		}
 	})
@@ -281,8 +306,11 @@ func TestLateOrderThatIsNotLockedOutIsUndone(t *testing.T) {
 		close(thaw)
 		w.until("promoted late", time.Second, func() bool { return len(w.commands()) > orders })
 		w.until("a replica again", 11*time.Second, w.converged)
-		if f := lockouts(w.last()); w.master().Address != addr(3) || !slices.ContainsFunc(f, func(s string) bool { return strings.HasPrefix(s, "previous leaders could not be locked out: NOPERM") }) {
-			t.Errorf("got %s, lockouts %q; want %s, and one that was not fenced because of NOPERM", w.master().Address, f, addr(3))
+		if f := lockouts(w.last()); w.master().Address != addr(3) || !slices.ContainsFunc(f, func(s string) bool {
+			return strings.HasPrefix(s, "previous leaders could not be locked out: NOPERM")
+		}) {
+			t.Errorf("got %s, lockouts %q; want %s, and one that was not fenced because of NOPERM",
+				w.master().Address, f, addr(3))
 		}
 	})
 }
@@ -298,8 +326,10 @@ func TestFullInstanceWithDocumentedRights(t *testing.T) {
 		all[0].Crash()
 		w.until("converged", 10*time.Second, func() bool { return w.master().Address != addr(1) && w.converged() })
 		w.pass(time.Minute)
-		if f := lockouts(w.last()); w.begins() != 1 || w.executed("client kill user") != 0 || len(f) != 1 || !strings.HasPrefix(f[0], "previous leaders could not be locked out: NOPERM") {
-			t.Errorf("got %d failovers, lockouts %q; want one failover, and one that was not fenced because of NOPERM", w.begins(), f)
+		if f := lockouts(w.last()); w.begins() != 1 || w.executed("client kill user") != 0 || len(f) != 1 ||
+			!strings.HasPrefix(f[0], "previous leaders could not be locked out: NOPERM") {
+			t.Errorf("got %d failovers, lockouts %q; want one failover, and one that was not fenced because of NOPERM",
+				w.begins(), f)
 		}
 	})
 }

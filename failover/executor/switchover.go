@@ -111,7 +111,14 @@ func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f 
 // the old master. It returns the connection to the candidate, or nil if that was lost. It also
 // returns the INFO of the promoted candidate, or nil if the handover failed and the caller must
 // promote the candidate.
-func (d *duties) tryHandOver(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, cand Conn, t *stepLog) (Conn, *detector.Info) {
+func (d *duties) tryHandOver(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	f *raftfsm.Failover,
+	cand Conn,
+	t *stepLog,
+) (Conn, *detector.Info) {
 	h := &handover{d: d, s: s, m: m, f: f, t: t, cand: cand}
 	short, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
@@ -217,13 +224,16 @@ func (h *handover) proceed(ctx context.Context, limit time.Duration, both infoPa
 	if last.old.Role != raftfsm.RoleReplica {
 		return nil, fmt.Errorf("master %s did not stay a replica; something else is reconfiguring it", h.f.From)
 	}
-	h.t.add(raftfsm.StepCheck, h.f.To, began, fmt.Sprintf("has all of replication history %s up to offset %d", last.old.ReplID, last.old.Offset))
+	h.t.add(raftfsm.StepCheck, h.f.To, began,
+		fmt.Sprintf("has all of replication history %s up to offset %d", last.old.ReplID, last.old.Offset))
 	h.d.e.passPoint(AfterCheck)
 	return h.promote(ctx)
 }
 
 // errUnpausedWrites means that the candidate could not catch up because writes could not be paused.
-var errUnpausedWrites = errors.New("new writes arrived because they could not be paused (Redis before 6.2, or no ACL permission for CLIENT PAUSE)")
+var errUnpausedWrites = errors.New(
+	"new writes arrived because they could not be paused (Redis before 6.2, or no ACL permission for CLIENT PAUSE)",
+)
 
 // startOver prepares a second attempt at the handover. It promotes the old master again if it has
 // stepped down, and waits up to max-wait for the candidate to catch up. No client waits in the
@@ -238,7 +248,8 @@ func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err
 		}
 		h.steppedDown = false
 		h.s.recordInfo(h.f.From, info)
-		h.t.add(raftfsm.StepPromote, h.f.From, began, "promoted back to master before retrying the switchover: "+why.Error())
+		h.t.add(raftfsm.StepPromote, h.f.From, began,
+			"promoted back to master before retrying the switchover: "+why.Error())
 	}
 	until := h.s.memory.Open.Since.Add(time.Duration(h.f.MaxWaitMs) * time.Millisecond)
 	for {
@@ -277,7 +288,8 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 	}
 	_, err := h.d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: m.Name, Generation: m.Generation, Branch: branch, Instances: []*raftlogv1.InstanceFacts{{
-			Address: h.f.From.Proto(), RunId: sanitize(old.RunID), Role: old.Role, ReplId: sanitize(old.ReplID), ReplId2: sanitize(old.ReplID2),
+			Address: h.f.From.Proto(), RunId: sanitize(old.RunID), Role: old.Role, ReplId: sanitize(old.ReplID),
+			ReplId2:      sanitize(old.ReplID2),
 			SecondOffset: old.SecondOffset, SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,
 		}},
 	}}})
@@ -353,7 +365,8 @@ func (h *handover) waitForCatchUp(ctx context.Context, limit time.Duration) (inf
 		case candidates.CaughtUp(last.old, last.cand) && last.cand.Offset >= h.maxOldOffset:
 			return last, nil
 		case !time.Now().Before(until):
-			err = fmt.Errorf("candidate %s has only reached offset %d of %d after %s", h.f.To, last.cand.Offset, h.maxOldOffset, limit)
+			err = fmt.Errorf("candidate %s has only reached offset %d of %d after %s", h.f.To, last.cand.Offset,
+				h.maxOldOffset, limit)
 			if h.unpausable {
 				err = fmt.Errorf("%w: %w", err, errUnpausedWrites)
 			}
@@ -407,7 +420,8 @@ func (h *handover) promote(ctx context.Context) (*detector.Info, error) {
 	}
 	h.s.recordInfo(h.f.To, info)
 	h.t.add(raftfsm.StepPromote, h.f.To, began, "")
-	h.d.e.o.Log.Info("promoted", "master", h.s.name, "epoch", h.f.Epoch, "instance", h.f.To.String(), "offset", info.Offset,
+	h.d.e.o.Log.Info("promoted", "master", h.s.name, "epoch", h.f.Epoch, "instance", h.f.To.String(),
+		"offset", info.Offset,
 		"second_offset", info.SecondOffset, "took_ms", ms(time.Since(began)))
 	return info, nil
 }
@@ -428,7 +442,8 @@ func (h *handover) unpauseWrites(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exchangeTimeout)
 	defer cancel()
 	if err := h.old.Unpause(ctx); err != nil {
-		h.d.e.o.Log.Warn("cannot unpause writes; they are blocked until the pause expires", "master", h.s.name, "instance", h.f.From.String(), "error", err)
+		h.d.e.o.Log.Warn("cannot unpause writes; they are blocked until the pause expires", "master", h.s.name,
+			"instance", h.f.From.String(), "error", err)
 	}
 	h.paused = false
 }
@@ -438,14 +453,22 @@ func (h *handover) unpauseWrites(ctx context.Context) {
 //
 // The argument h is this leader's handover attempt, or nil. The loss is recorded as unknown unless
 // h shows that the old master never stepped down.
-func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, h *handover, reason string) error {
+func (d *duties) rollBack(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	f *raftfsm.Failover,
+	h *handover,
+	reason string,
+) error {
 	d.e.passPoint(BeforeRollback)
 	loss := raftfsm.LossUnknown
 	if h != nil && h.stayedMaster {
 		loss = raftfsm.LossExact
 	}
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
-		Master: m.Name, Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: sanitize(reason), Loss: &raftlogv1.Loss{Kind: loss},
+		Master: m.Name, Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: sanitize(reason),
+		Loss: &raftlogv1.Loss{Kind: loss},
 	}}})
 	if _, watched := d.e.o.Cluster.State().Master(m.Name); !watched && h != nil && h.steppedDown {
 		// The group is no longer monitored, so no leader would undo the step-down later.
@@ -509,7 +532,13 @@ func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f
 // closes its application connections in batches. The first pass also saves the configuration. A
 // second pass, with again set, closes only the connections opened since the first. It does nothing
 // if the instance is not a replica.
-func (d *duties) disconnectClients(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, again bool) (closed int, err error) {
+func (d *duties) disconnectClients(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	again bool,
+) (closed int, err error) {
 	c, info, err := d.openControl(ctx, s, m, a)
 	if err != nil {
 		return 0, err

@@ -37,7 +37,10 @@ func (w *harness) orders(id string) *Executor {
 }
 
 func (w *harness) planned(to raftfsm.Addr, wait time.Duration) failover.Order {
-	return failover.Order{Master: "m", To: to, Kind: raftfsm.KindPlanned, MaxWait: wait, OperationID: fmt.Sprint("op", w.begins()), Actor: "ann"}
+	return failover.Order{
+		Master: "m", To: to, Kind: raftfsm.KindPlanned, MaxWait: wait,
+		OperationID: fmt.Sprint("op", w.begins()), Actor: "ann",
+	}
 }
 
 func (w *harness) mustOrder(id string, to raftfsm.Addr) {
@@ -70,7 +73,9 @@ func TestSwitchover(t *testing.T) {
 		if f.Kind != raftfsm.KindPlanned || f.Outcome != raftfsm.OutcomeCompleted || f.Actor != "ann" {
 			t.Errorf("got %+v; want a planned failover by ann that completed", f)
 		}
-		want := []string{"fence", "pause", "level", "step-down", "check", "promote", "switch", "move", "save", "repoint", "repoint"}
+		want := []string{
+			"fence", "pause", "level", "step-down", "check", "promote", "switch", "move", "save", "repoint", "repoint",
+		}
 		if got := stepNames(f); !slices.Equal(got, want) {
 			t.Errorf("steps %v, want %v", got, want)
 		}
@@ -78,7 +83,12 @@ func TestSwitchover(t *testing.T) {
 			t.Errorf("lost %+v; want %v", f.Loss, raftfsm.Loss{Kind: raftfsm.LossExact})
 		}
 		if old := all[0].State(); old.Paused || old.Saved != addr(3) || slices.Contains(all[0].Clients(), "app") {
-			t.Errorf("the old master: %+v, clients %v; want it neither paused nor with clients, and saved as a replica of %s", old, all[0].Clients(), addr(3))
+			t.Errorf(
+				"the old master: %+v, clients %v; want it neither paused nor with clients, and saved as a replica of %s",
+				old,
+				all[0].Clients(),
+				addr(3),
+			)
 		}
 		if now := all[2].State(); now.Saved != (raftfsm.Addr{}) {
 			t.Errorf("the new master's configuration names %s; want nobody", now.Saved)
@@ -125,8 +135,15 @@ func TestRehearsal(t *testing.T) {
 		w.lead("a", nil)
 		w.pass(6 * time.Second)
 		f, err := w.orders("a").DryRun(w.ctx, w.planned(addr(3), 5*time.Second))
-		if err != nil || f.Kind != raftfsm.KindPlanned || f.From != addr(1) || f.To != addr(3) || f.MaxWaitMs != 5000 || len(f.Candidates) != 2 {
-			t.Errorf("got %+v, %v; want a planned failover from %s to %s, with a wait of 5000 ms at most, two candidates and no error", f, err, addr(1), addr(3))
+		if err != nil || f.Kind != raftfsm.KindPlanned || f.From != addr(1) || f.To != addr(3) || f.MaxWaitMs != 5000 ||
+			len(f.Candidates) != 2 {
+			t.Errorf(
+				"got %+v, %v; want a planned failover from %s to %s, with a wait of 5000 ms at most, two candidates and no error",
+				f,
+				err,
+				addr(1),
+				addr(3),
+			)
 		}
 		all[2].CutLink(true)
 		w.pass(time.Second)
@@ -136,7 +153,8 @@ func TestRehearsal(t *testing.T) {
 			} else {
 				_, err = w.order("a", addr(3), 5*time.Second)
 			}
-			if r, ok := errors.AsType[raftfsm.Refusal](err); !ok || r.Code != raftfsm.BadCandidate || !strings.Contains(r.Detail, "link") {
+			if r, ok := errors.AsType[raftfsm.Refusal](err); !ok || r.Code != raftfsm.BadCandidate ||
+				!strings.Contains(r.Detail, "link") {
 				t.Errorf("rehearsed %t: %v; want code %v and link in it", rehearse, err, raftfsm.BadCandidate)
 			}
 		}
@@ -157,12 +175,29 @@ func TestSwitchoverIsRolledBack(t *testing.T) {
 		limit time.Duration // the longest allowed time without writes
 		says  string
 	}{
-		{"the candidate does not catch up", BeforePause, func(all []*fakeredis.Instance) { all[1].SetLag(10); all[0].Write(100) }, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 1500 * time.Millisecond, addr(2).String()},
-		{"the candidate freezes before the pause", BeforePause, func(all []*fakeredis.Instance) { all[1].Hang() }, func(all []*fakeredis.Instance) { all[1].Resume() }, 1500 * time.Millisecond, addr(2).String()},
-		{"the candidate freezes after the step-down", AfterStepDown, func(all []*fakeredis.Instance) { all[1].Hang() }, func(all []*fakeredis.Instance) { all[1].Resume() }, 3 * time.Second, addr(2).String()},
-		{"the candidate dies after the step-down", AfterStepDown, func(all []*fakeredis.Instance) { all[1].Crash() }, func(all []*fakeredis.Instance) { all[1].Restart(false) }, 3 * time.Second, addr(2).String()},
-		{"the leader stands still until the pause has run out, and the candidate lags", BeforeStepDown, func(all []*fakeredis.Instance) { all[1].SetLag(10); time.Sleep(2 * time.Second) }, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 3 * time.Second, "has almost expired"},
-		{"the candidate refuses", BeforePromote, func(all []*fakeredis.Instance) { all[1].Deny("replicaof", "slaveof") }, func(all []*fakeredis.Instance) { all[1].Deny() }, 3 * time.Second, addr(2).String()},
+		{"the candidate does not catch up", BeforePause, func(all []*fakeredis.Instance) {
+			all[1].SetLag(10)
+			all[0].Write(100)
+		}, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 1500 * time.Millisecond, addr(2).String()},
+		{"the candidate freezes before the pause", BeforePause, func(all []*fakeredis.Instance) {
+			all[1].Hang()
+		}, func(all []*fakeredis.Instance) { all[1].Resume() }, 1500 * time.Millisecond, addr(2).String()},
+		{"the candidate freezes after the step-down", AfterStepDown, func(all []*fakeredis.Instance) {
+			all[1].Hang()
+		}, func(all []*fakeredis.Instance) { all[1].Resume() }, 3 * time.Second, addr(2).String()},
+		{"the candidate dies after the step-down", AfterStepDown, func(all []*fakeredis.Instance) {
+			all[1].Crash()
+		}, func(all []*fakeredis.Instance) { all[1].Restart(false) }, 3 * time.Second, addr(2).String()},
+		{
+			"the leader stands still until the pause has run out, and the candidate lags",
+			BeforeStepDown, func(all []*fakeredis.Instance) {
+				all[1].SetLag(10)
+				time.Sleep(2 * time.Second)
+			}, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 3 * time.Second, "has almost expired",
+		},
+		{"the candidate refuses", BeforePromote, func(all []*fakeredis.Instance) {
+			all[1].Deny("replicaof", "slaveof")
+		}, func(all []*fakeredis.Instance) { all[1].Deny() }, 3 * time.Second, addr(2).String()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
@@ -180,11 +215,14 @@ func TestSwitchoverIsRolledBack(t *testing.T) {
 				w.until("writable again", c.limit, func() bool { s := all[0].State(); return s.Master && !s.Paused })
 				f := w.last()
 				if f.Outcome != raftfsm.OutcomeAborted || f.Switched || !strings.Contains(f.EndReason, c.says) {
-					t.Errorf("got %v: %s; want it aborted without a switch, and %q in the reason", f.Outcome, f.EndReason, c.says)
+					t.Errorf("got %v: %s; want it aborted without a switch, and %q in the reason", f.Outcome,
+						f.EndReason, c.says)
 				}
 				// A master that stepped down may have begun to resync from the candidate.
-				if stepped := c.at == AfterStepDown || c.at == BeforePromote; (f.Loss.Kind == raftfsm.LossUnknown) != stepped || f.Loss.Kind == 0 {
-					t.Errorf("%s: lost %v; want an unknown loss once the master had stepped down, and only then", f.EndReason, f.Loss.Kind)
+				if stepped := c.at == AfterStepDown ||
+					c.at == BeforePromote; (f.Loss.Kind == raftfsm.LossUnknown) != stepped || f.Loss.Kind == 0 {
+					t.Errorf("%s: lost %v; want an unknown loss once the master had stepped down, and only then",
+						f.EndReason, f.Loss.Kind)
 				}
 				c.heal(all)
 				w.until("converged", 30*time.Second, w.converged)
@@ -219,7 +257,8 @@ func TestSwitchoverWhereWritesDoNotWait(t *testing.T) {
 				w.until("ended", 10*time.Second, func() bool { return w.master().Failover == nil && lacked.Load() > 0 })
 				f := w.last()
 				if f.Switched != (times == 1) || lacked.Load() != 2 {
-					t.Errorf("tried %d times: %v, %s; want two tries, and a switch: %t", lacked.Load(), f.Outcome, f.EndReason, times == 1)
+					t.Errorf("tried %d times: %v, %s; want two tries, and a switch: %t", lacked.Load(), f.Outcome,
+						f.EndReason, times == 1)
 				}
 				if !f.Switched && !strings.Contains(f.EndReason, "Redis before 6.2") {
 					t.Errorf("it ends by: %s; want Redis before 6.2 in it", f.EndReason)
@@ -247,8 +286,10 @@ func TestSwitchoverWhereWritesDoNotWait(t *testing.T) {
 // none of the old master's data is lost.
 func TestSwitchoverByANewLeaderAtEveryPoint(t *testing.T) {
 	for _, target := range []Point{
-		BeforeFence, AfterFence, BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, BeforePromote, AfterPromote, BeforeSwitch,
-		AfterSwitch, BeforeRecord, AfterRecord, BeforeMove, AfterMove, BeforeSave, AfterSave, BeforeRepoint, AfterRepoint, BeforeEnd,
+		BeforeFence, AfterFence, BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, BeforePromote,
+		AfterPromote, BeforeSwitch,
+		AfterSwitch, BeforeRecord, AfterRecord, BeforeMove, AfterMove, BeforeSave, AfterSave, BeforeRepoint,
+		AfterRepoint, BeforeEnd,
 	} {
 		t.Run(string(target), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
@@ -293,7 +334,9 @@ func TestSwitchoverByANewLeaderAtEveryPoint(t *testing.T) {
 // The old master dies at each step. If it has not stepped down yet, only a failover can replace it,
 // and one does.
 func TestSwitchoverWhoseMasterDies(t *testing.T) {
-	for _, target := range []Point{BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, AfterPromote, AfterSwitch, BeforeMove} {
+	for _, target := range []Point{
+		BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, AfterPromote, AfterSwitch, BeforeMove,
+	} {
 		for _, freeze := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, frozen %v", target, freeze), func(t *testing.T) {
 				play(t, func(t *testing.T, w *harness) {
@@ -399,8 +442,10 @@ func TestAutomaticFailoverOfAMasterThatAnswers(t *testing.T) {
 		}
 		w.until("converged", 30*time.Second, w.converged)
 		f := w.last()
-		if f.Kind != raftfsm.KindAutomatic || f.Loss != (raftfsm.Loss{Kind: raftfsm.LossExact}) || !slices.Contains(stepNames(f), "check") {
-			t.Errorf("steps %v, loss %+v; want a check among the steps, and an exact loss of nothing", stepNames(f), f.Loss)
+		if f.Kind != raftfsm.KindAutomatic || f.Loss != (raftfsm.Loss{Kind: raftfsm.LossExact}) ||
+			!slices.Contains(stepNames(f), "check") {
+			t.Errorf("steps %v, loss %+v; want a check among the steps, and an exact loss of nothing",
+				stepNames(f), f.Loss)
 		}
 		if all[0].State().Master || all[0].State().Paused {
 			t.Errorf("got %+v; want a replica that is not paused", all[0].State())
@@ -497,8 +542,12 @@ func TestSwitchoverGoesForwardWithoutTheOldMaster(t *testing.T) {
 				w.until("switched", 20*time.Second, func() bool { return w.master().Address != addr(1) })
 				all[0].Restart(false)
 				w.until("converged", 30*time.Second, w.converged)
-				if f := w.last(); w.master().Address != addr(2) || f.Kind != raftfsm.KindPlanned || !f.Switched || masters(all) != 1 {
-					t.Errorf("got %+v; want a planned failover to the second instance that switched, and one master\n%s", f, w.describe())
+				if f := w.last(); w.master().Address != addr(2) || f.Kind != raftfsm.KindPlanned || !f.Switched ||
+					masters(all) != 1 {
+					t.Errorf(
+						"got %+v; want a planned failover to the second instance that switched, and one master\n%s",
+						f, w.describe(),
+					)
 				}
 			})
 		})
@@ -526,7 +575,8 @@ func TestSwitchoverMovesClientsThoughItsLeaderIsLost(t *testing.T) {
 		w.lead("b", nil)
 		w.until("converged", 20*time.Second, func() bool { return w.master().Address == addr(2) && w.converged() })
 		if !slices.Contains(stepNames(w.last()), "move") || slices.Contains(all[0].Clients(), "app") {
-			t.Errorf("steps %v, clients %v; want a step that moves clients, and none left", stepNames(w.last()), all[0].Clients())
+			t.Errorf("steps %v, clients %v; want a step that moves clients, and none left", stepNames(w.last()),
+				all[0].Clients())
 		}
 	})
 }
@@ -577,7 +627,9 @@ func TestSwitchoverWithoutAPauseWantsALevelCandidate(t *testing.T) {
 		w.pass(6 * time.Second)
 		w.mustOrder("a", addr(2))
 		w.until("ended", 10*time.Second, func() bool { return w.master().Failover == nil && w.begins() == 1 })
-		if f := w.last(); f.Switched || !strings.HasPrefix(f.EndReason, "candidate "+addr(2).String()+" has only reached offset") || !all[0].State().Master {
+		if f := w.last(); f.Switched ||
+			!strings.HasPrefix(f.EndReason, "candidate "+addr(2).String()+" has only reached offset") ||
+			!all[0].State().Master {
 			t.Errorf("got %+v; want no switch, because the candidate is behind, and the old master still one", f)
 		}
 	})
@@ -614,7 +666,8 @@ func TestSecondTryOfASwitchoverByANewLeader(t *testing.T) {
 		w.until("ended", 20*time.Second, func() bool { return w.master().Failover == nil })
 		w.pass(10 * time.Second)
 		if f := w.last(); tries.Load() != 2 || !f.Switched || masters(all) != 1 || w.master().Hold != nil {
-			t.Errorf("tried %d times, and ended by: %s; want two tries, a switch, one master and no hold\n%s", tries.Load(), f.EndReason, w.describe())
+			t.Errorf("tried %d times, and ended by: %s; want two tries, a switch, one master and no hold\n%s",
+				tries.Load(), f.EndReason, w.describe())
 		}
 	})
 }

@@ -28,7 +28,12 @@ func (d *duties) unpauseWrites(ctx context.Context, s *group, m *raftfsm.Master)
 
 // sendToMaster runs send on a new connection to the master, and only logs a failure. The command
 // must not change a role, because leadership is not confirmed.
-func (d *duties) sendToMaster(ctx context.Context, s *group, m *raftfsm.Master, send func(context.Context, Conn) error) {
+func (d *duties) sendToMaster(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	send func(context.Context, Conn) error,
+) {
 	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
 	defer cancel()
 	c, err := d.dial(ctx, m, m.Address)

@@ -56,9 +56,10 @@ func unresponsiveLag(o raftfsm.Options) time.Duration { return MaxLag(o) - 2*tim
 // that its writes depend on.
 func hasLaggingReplica(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
-	return master != nil && v.Master.Fence != nil && slices.ContainsFunc(master.Replicas, func(l detector.ReplicaLine) bool {
-		return v.Master.Fence.Includes(l.Addr) && l.Lag > unresponsiveLag(v.Master.Options)
-	})
+	return master != nil && v.Master.Fence != nil &&
+		slices.ContainsFunc(master.Replicas, func(l detector.ReplicaLine) bool {
+			return v.Master.Fence.Includes(l.Addr) && l.Lag > unresponsiveLag(v.Master.Options)
+		})
 }
 
 // Remember returns the fence's part of the memory, updated from the view.
@@ -84,7 +85,9 @@ func LimitWrites(v observed.View) steps.Step {
 	if !m.Options.Fence {
 		return liftFence(v)
 	}
-	if unread := respondingInstances(v, func(a raftfsm.Addr) bool { return !hasRecordedLimits(v, a) && !lineage.IsOtherMaster(v, a) }); len(unread) > 0 {
+	if unread := respondingInstances(v, func(a raftfsm.Addr) bool {
+		return !hasRecordedLimits(v, a) && !lineage.IsOtherMaster(v, a)
+	}); len(unread) > 0 {
 		return steps.ReadLimits{Instances: unread}
 	}
 	master, _ := v.Info(m.Address)
@@ -111,7 +114,9 @@ func LimitWrites(v observed.View) steps.Step {
 // is the minimum.
 func limitMaster(v observed.View, master *detector.Info) steps.Step {
 	m := v.Master
-	step := steps.LimitWrites{Fence: m.Fence, Limits: raftfsm.WriteLimits{MaxLag: uint32(MaxLag(m.Options) / time.Second)}}
+	step := steps.LimitWrites{
+		Fence: m.Fence, Limits: raftfsm.WriteLimits{MaxLag: uint32(MaxLag(m.Options) / time.Second)},
+	}
 	if counted := requiredReplicas(v, master); m.Fence != nil || len(counted) > 0 {
 		own, _ := m.OriginalLimits(m.Address)
 		step.Fence = &raftfsm.Fence{Replicas: counted}
@@ -121,7 +126,8 @@ func limitMaster(v observed.View, master *detector.Info) steps.Step {
 	}
 	set := v.Memory.Fence.Applied
 	o, _ := v.Observe(m.Address)
-	undone := step.Limits.ToWrite > 0 && !master.LimitsWrites && o.InfoAt.After(set.At) || v.Now.Sub(set.At) >= reapplyInterval
+	undone := step.Limits.ToWrite > 0 && !master.LimitsWrites && o.InfoAt.After(set.At) ||
+		v.Now.Sub(set.At) >= reapplyInterval
 	if step.Fence.Equal(m.Fence) && set.RunID == master.RunID && set.WriteLimits == step.Limits && !undone {
 		return nil
 	}
@@ -141,7 +147,9 @@ func liftFence(v observed.View) steps.Step {
 	if v.Master.Fence != nil {
 		return steps.LiftFence{}
 	}
-	if changed := respondingInstances(v, func(a raftfsm.Addr) bool { return hasRecordedLimits(v, a) }); len(changed) > 0 {
+	if changed := respondingInstances(v, func(a raftfsm.Addr) bool {
+		return hasRecordedLimits(v, a)
+	}); len(changed) > 0 {
 		return steps.PutBackLimits{Instances: changed}
 	}
 	return nil
@@ -170,7 +178,10 @@ func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 		switch {
 		case !m.Fence.Includes(in.Addr) && isCountable(v, master, in, normalLag):
 			added = append(added, in.Addr)
-		case m.Fence.Includes(in.Addr) && (isCountable(v, master, in, unresponsiveLag(m.Options)) || v.Now.Sub(v.Memory.Fence.LagSince) < linkCheckInterval/2 && isCountable(v, master, in, MaxLag(m.Options))):
+		case m.Fence.Includes(in.Addr) &&
+			(isCountable(v, master, in, unresponsiveLag(m.Options)) ||
+				v.Now.Sub(v.Memory.Fence.LagSince) < linkCheckInterval/2 &&
+					isCountable(v, master, in, MaxLag(m.Options))):
 			kept = append(kept, in.Addr)
 		}
 	}
@@ -203,7 +214,9 @@ func isCountable(v observed.View, master *detector.Info, in raftfsm.Instance, la
 		line, listed = observed.ReplicaLine(master, ip)
 	}
 	// the master lists it under another address
-	if !listed && slices.ContainsFunc(v.Master.Conflicts, func(c raftfsm.Conflict) bool { return c.Other == v.Master.Name }) {
+	if !listed && slices.ContainsFunc(v.Master.Conflicts, func(c raftfsm.Conflict) bool {
+		return c.Other == v.Master.Name
+	}) {
 		return o.Connected && !o.Down && topology.Follows(v, in.Addr, o.Info, master)
 	}
 	return listed && line.State == observed.Online && line.Lag >= 0 && line.Lag <= lag
@@ -228,7 +241,8 @@ func WatchLinks(v observed.View, step steps.Step) steps.Step {
 		return step
 	}
 	o, _ := v.Observe(m.Address)
-	age, read := v.Now.Sub(o.InfoAt), steps.Measure{Instances: []raftfsm.Addr{m.Address}, For: linkCheckInterval, Urgent: true}
+	age, read := v.Now.Sub(o.InfoAt),
+		steps.Measure{Instances: []raftfsm.Addr{m.Address}, For: linkCheckInterval, Urgent: true}
 	switch {
 	case o.InfoAt.Before(v.Memory.Fence.ConnChangedAt.Add(disconnectWindow)):
 		read.For = disconnectWindow / 4

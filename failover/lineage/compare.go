@@ -117,7 +117,9 @@ func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detecto
 		base := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
 		return Comparison{Base: base, Exact: true, OwnWrites: i.Offset > base.Offset, baseKeys: ownStart}
 	case l.includesID(s.Before.ReplID) && unsynced:
-		c := Comparison{Base: s.Before.Position, OwnWrites: !replica && !v.NoWritesSinceStart(in.Addr, i), baseKeys: ownStart}
+		c := Comparison{
+			Base: s.Before.Position, OwnWrites: !replica && !v.NoWritesSinceStart(in.Addr, i), baseKeys: ownStart,
+		}
 		switch {
 		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID: // the file is known to be older
 			c.Base.Offset = 0

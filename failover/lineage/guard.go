@@ -66,7 +66,9 @@ func FindRestartLoss(v observed.View) RestartLoss {
 			ready = o.Info
 		}
 		if most == nil || o.Info.Keys > most.Keys {
-			most, out.Reason = o.Info, fmt.Sprintf("%s was restarted and came back with %s", m.Address, describeLoss(master.Start, in.Addr, o.Info))
+			most, out.Reason = o.Info,
+				fmt.Sprintf("%s was restarted and came back with %s", m.Address,
+					describeLoss(master.Start, in.Addr, o.Info))
 		}
 	}
 	if most == nil {
@@ -82,7 +84,8 @@ func FindRestartLoss(v observed.View) RestartLoss {
 // GuardEnabled reports whether the restart guard applies to the group.
 func GuardEnabled(v observed.View) bool {
 	m := v.Master
-	return m.Options.RestartGuard && v.State.FeatureLevel() >= raftfsm.RestartGuardLevel && !m.Restored && !m.InMaintenance(m.Address)
+	return m.Options.RestartGuard && v.State.FeatureLevel() >= raftfsm.RestartGuardLevel && !m.Restored &&
+		!m.InMaintenance(m.Address)
 }
 
 // inGuardWindow reports whether the master has just been restarted, so that the guard may act.
@@ -95,7 +98,8 @@ func inGuardWindow(v observed.View) bool {
 	case master.Role != raftfsm.RoleMaster:
 		// a replica accepts no writes, so there is no time limit
 		disconnected := !master.MasterLinkUp && !master.SyncInProgress
-		return disconnected && len(OtherMasters(v)) == 0 && (ReplacesLossyMaster(v, m.Failover) || CameBackEmpty(v, master))
+		return disconnected && len(OtherMasters(v)) == 0 &&
+			(ReplacesLossyMaster(v, m.Failover) || CameBackEmpty(v, master))
 	}
 	o, _ := v.Observe(m.Address)
 	return ReplacesLossyMaster(v, m.Failover) || v.Now.Sub(o.Start.At) <= GuardWindow && wasRestarted(v)
@@ -135,7 +139,8 @@ func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync 
 	case start.Source == detector.SourceOffsets:
 		return inSync || isProvenAhead(v, in.Addr, c, start.Parent)
 	}
-	probablyEmpty := start.Source == detector.SourceUnproven && (!start.Witnessed() || start.HasLessDataThan(start.Before))
+	probablyEmpty := start.Source == detector.SourceUnproven &&
+		(!start.Witnessed() || start.HasLessDataThan(start.Before))
 	return (inSync || probablyEmpty) && start.HasLessDataThan(i.Dataset())
 }
 
@@ -227,7 +232,8 @@ func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 	}
 	in, _ := v.Master.Instance(f.To)
 	restarted := master.Role == raftfsm.RoleMaster && !master.Loading && master.ReplID != f.OldReplID
-	return restarted && candidate != nil && hasLostData(v, in, candidate, f.Dropped.None() || v.State.FeatureLevel() < raftfsm.QuarantineLevel)
+	return restarted && candidate != nil &&
+		hasLostData(v, in, candidate, f.Dropped.None() || v.State.FeatureLevel() < raftfsm.QuarantineLevel)
 }
 
 // ReplacesLossyMaster reports whether f is a failover that has not switched yet, and that replaces

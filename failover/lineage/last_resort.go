@@ -41,7 +41,8 @@ func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) 
 // that is older than its last sync. Nothing shows how old the file is, so it does not count if
 // max-failover-loss-milliseconds is set.
 func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	older := observed.IsKnownID(in.SyncedReplID) && !i.History().Continues(in.SyncedReplID) && masterBranches(v).includesID(i.ReplID)
+	older := observed.IsKnownID(in.SyncedReplID) && !i.History().Continues(in.SyncedReplID) &&
+		masterBranches(v).includesID(i.ReplID)
 	unsyncedSinceStart := i.MasterLinkDown < 0 && !i.SyncInProgress
 	return older && v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && unsyncedSinceStart
 }
@@ -50,11 +51,12 @@ func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 // keys. Nothing shows how old the keys are, so it does not count if max-failover-loss-milliseconds
 // is set.
 func isOnlyOneWithKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
-	return v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && !i.SyncInProgress && !slices.ContainsFunc(v.Instances(), func(in raftfsm.Instance) bool {
-		o, _ := v.Observe(in.Addr)
-		mayHaveKeys := o.Info == nil || o.Info.Loading || o.Info.Keys != 0
-		return in.Addr != a && v.Responds(in.Addr) && mayHaveKeys
-	})
+	return v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && !i.SyncInProgress &&
+		!slices.ContainsFunc(v.Instances(), func(in raftfsm.Instance) bool {
+			o, _ := v.Observe(in.Addr)
+			mayHaveKeys := o.Info == nil || o.Info.Loading || o.Info.Keys != 0
+			return in.Addr != a && v.Responds(in.Addr) && mayHaveKeys
+		})
 }
 
 // NoneHasData reports whether no instance of the group can have any data. Each one was empty when

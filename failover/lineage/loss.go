@@ -30,7 +30,8 @@ func Loss(f *raftfsm.Failover, promoted raftfsm.Instance, old *detector.Info) ra
 	least := f.MinimumLoss(promoted)
 	// The old master has begun a new history: it was briefly a replica, or it was restarted from an
 	// RDB file.
-	if from, ok := old.History().DivergenceOffset(observed.HistoryOf(promoted)); ok && old.History().PromotedFrom(f.OldReplID) && old.Offset-from+1 > least.Bytes {
+	if from, ok := old.History().DivergenceOffset(observed.HistoryOf(promoted)); ok &&
+		old.History().PromotedFrom(f.OldReplID) && old.Offset-from+1 > least.Bytes {
 		return raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: old.Offset - from + 1}
 	}
 	return least
@@ -51,7 +52,11 @@ func OpenFailoverLoss(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 // begin that the committed master never had. The result earlier is an offset that the old master's
 // INFO showed before the failover, or -1. The result ok is false if the offset is unknown, because
 // the two share no history or one of them was restarted from disk.
-func LostWritesOffset(m *raftfsm.Master, f *raftfsm.Failover, old, master *detector.Info) (offset, earlier int64, ok bool) {
+func LostWritesOffset(
+	m *raftfsm.Master,
+	f *raftfsm.Failover,
+	old, master *detector.Info,
+) (offset, earlier int64, ok bool) {
 	earlier = -1
 	if f != nil && f.OldReplID == old.ReplID {
 		earlier = f.OldOffset

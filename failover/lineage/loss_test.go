@@ -22,11 +22,15 @@ func TestLostFrom(t *testing.T) {
 	}{
 		{"an old master", f, old, next, 301, 250, true},
 		{"a master that no failover replaced", nil, old, next, 301, -1, true},
-		{"the new master has failed over since", f, old, &detector.Info{ReplID: "c", ReplID2: "b", SecondOffset: 700}, 301, 250, true},
+		{
+			"the new master has failed over since", f, old,
+			&detector.Info{ReplID: "c", ReplID2: "b", SecondOffset: 700}, 301, 250, true,
+		},
 		{"one that was restarted", f, &detector.Info{ReplID: "x", SecondOffset: -1}, next, 0, -1, false},
 		{"nothing in common", nil, old, &detector.Info{ReplID: "x", SecondOffset: -1}, 0, -1, false},
 	} {
-		if offset, earlier, ok := LostWritesOffset(m, c.f, c.old, c.master); ok != c.ok || ok && (offset != c.offset || earlier != c.earlier) {
+		if offset, earlier, ok := LostWritesOffset(m, c.f, c.old, c.master); ok != c.ok ||
+			ok && (offset != c.offset || earlier != c.earlier) {
 			t.Errorf("%s: got %d, %d, %v; want %d, %d, %v", c.name, offset, earlier, ok, c.offset, c.earlier, c.ok)
 		}
 	}

@@ -108,9 +108,10 @@ func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 			later = append(later, f.OldReplID)
 			continue
 		}
-		return i != nil && (in.Role == raftfsm.RoleMaster && isStillMaster(f, i) || !slices.ContainsFunc(later, func(id string) bool {
-			return observed.IsKnownID(id) && (in.SyncedReplID == id || i.History().Continues(id))
-		}))
+		return i != nil && (in.Role == raftfsm.RoleMaster && isStillMaster(f, i) ||
+			!slices.ContainsFunc(later, func(id string) bool {
+				return observed.IsKnownID(id) && (in.SyncedReplID == id || i.History().Continues(id))
+			}))
 	}
 	return false
 }
@@ -161,7 +162,8 @@ func isAbandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 // hasAllUpToBranch reports whether the master has all the data that another instance had when a
 // promotion or a restart began that instance's current history.
 func hasAllUpToBranch(master, other *detector.Info) bool {
-	return master != nil && master.History().HasAllOf(detector.History{ReplID: other.ReplID2, Offset: other.SecondOffset - 1})
+	return master != nil &&
+		master.History().HasAllOf(detector.History{ReplID: other.ReplID2, Offset: other.SecondOffset - 1})
 }
 
 // candidateOffset returns the offset at which the candidate of a failover was chosen, or -1 if it
@@ -214,7 +216,8 @@ func OnlyOtherMasterWithData(v observed.View) (raftfsm.Addr, bool) {
 		i, fresh := v.Info(a)
 		return fresh && i.Keys == 0 && !i.Loading && v.NoWritesSinceStart(a, i)
 	})
-	if len(masters) != 1 || v.DownByQuorum(masters[0]) || v.Master.InMaintenance(masters[0]) || !v.Master.IsMember(masters[0]) {
+	if len(masters) != 1 || v.DownByQuorum(masters[0]) || v.Master.InMaintenance(masters[0]) ||
+		!v.Master.IsMember(masters[0]) {
 		return raftfsm.Addr{}, false
 	}
 	i, fresh := v.Info(masters[0])

@@ -39,7 +39,8 @@ func BelongsToGroup(v observed.View, in raftfsm.Instance, i *detector.Info) bool
 // none of the group's data. It is either a member that lost its data in a restart, or an unrelated
 // Redis.
 func ProcessReplaced(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return v.State.FeatureLevel() >= raftfsm.AddressReuseLevel && (in.Replaced || i.Restarted(in.RunID)) && !HasGroupHistory(v, i)
+	return v.State.FeatureLevel() >= raftfsm.AddressReuseLevel && (in.Replaced || i.Restarted(in.RunID)) &&
+		!HasGroupHistory(v, i)
 }
 
 // AddressReused reports whether the address of an instance now belongs to an unrelated Redis. That
@@ -80,7 +81,8 @@ func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 // MaintainedByCluster reports whether the cluster, and not an operator, has put an instance into
 // maintenance mode.
 func MaintainedByCluster(v observed.View, in raftfsm.Instance) bool {
-	return v.State.FeatureLevel() >= raftfsm.ForeignMaintenanceLevel && in.Maintenance != nil && in.Maintenance.Actor == ""
+	return v.State.FeatureLevel() >= raftfsm.ForeignMaintenanceLevel && in.Maintenance != nil &&
+		in.Maintenance.Actor == ""
 }
 
 // TakenByOutsideMaster reports whether a replica that was once in sync in this group has resynced,
@@ -89,7 +91,8 @@ func MaintainedByCluster(v observed.View, in raftfsm.Instance) bool {
 func TakenByOutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	if _, member := v.Master.Instance(at); member || err != nil || v.State.FeatureLevel() < raftfsm.ForeignMaintenanceLevel || in.SyncedReplID == "" {
+	if _, member := v.Master.Instance(at); member || err != nil ||
+		v.State.FeatureLevel() < raftfsm.ForeignMaintenanceLevel || in.SyncedReplID == "" {
 		return false
 	}
 	if master, _ := v.Info(v.Master.Address); i.SyncInProgress && master != nil {
@@ -143,18 +146,19 @@ func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 		return raftfsm.Addr{}, false
 	}
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	return at, err == nil && at != raftfsm.QuarantineAddr && !slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
-		if in.Addr == at || in.IP == at.Host && in.Addr.Port == at.Port {
-			return true
-		}
-		// a member that lists the replica is its master, under another name
-		o, _ := v.Observe(in.Addr)
-		if o.Info == nil || in.Addr == a {
-			return false
-		}
-		_, listed := observed.ReplicaLine(o.Info, a)
-		return listed
-	})
+	return at, err == nil && at != raftfsm.QuarantineAddr &&
+		!slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
+			if in.Addr == at || in.IP == at.Host && in.Addr.Port == at.Port {
+				return true
+			}
+			// a member that lists the replica is its master, under another name
+			o, _ := v.Observe(in.Addr)
+			if o.Info == nil || in.Addr == a {
+				return false
+			}
+			_, listed := observed.ReplicaLine(o.Info, a)
+			return listed
+		})
 }
 
 // HasOutsideData reports whether an instance has the data of a master outside the group, either
@@ -172,6 +176,11 @@ func OutsideDataReason(v observed.View, i *detector.Info) string {
 	if !is || !i.History().SameHistory(master.Info.History()) {
 		return ""
 	}
-	return fmt.Sprintf("its data comes from %s (through master %s), a server outside group %s; to promote it anyway, run: sentinelctl failover %s --force --to ADDRESS",
-		at, v.Master.Address, v.Master.Name, v.Master.Name)
+	return fmt.Sprintf(
+		"its data comes from %s (through master %s), a server outside group %s; to promote it anyway, run: sentinelctl failover %s --force --to ADDRESS",
+		at,
+		v.Master.Address,
+		v.Master.Name,
+		v.Master.Name,
+	)
 }

@@ -78,7 +78,8 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	out := Data{Relation: None, Shared: -1, History: l.ReplID}
 	// If the data is incomplete, its replication IDs prove nothing: they may come from an old RDB
 	// file.
-	switch whole := i.Role != raftfsm.RoleReplica || i.SyncInProgress || i.Promotable(in.SyncedReplID, MasterOffset(v, i)); {
+	switch whole := i.Role != raftfsm.RoleReplica || i.SyncInProgress ||
+		i.Promotable(in.SyncedReplID, MasterOffset(v, i)); {
 	case HasFirstSync(v, in, i):
 		out.Relation, out.Shared = Current, l.Offset
 	case whole && l.SameHistory(observed.HistoryOf(master)):
@@ -105,9 +106,13 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 func HistoryMismatchReason(v observed.View, i *detector.Info) string {
 	master := v.MasterRecord()
 	if observed.IsKnownID(master.ReplID2) && i.History().Continues(master.ReplID2) {
-		return fmt.Sprintf("it is at offset %d of replication history %s, but the master branched off from that history at offset %d", i.Offset, observed.ShortID(master.ReplID2), master.SecondOffset)
+		return fmt.Sprintf(
+			"it is at offset %d of replication history %s, but the master branched off from that history at offset %d",
+			i.Offset, observed.ShortID(master.ReplID2), master.SecondOffset,
+		)
 	}
-	return fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.ShortID(i.ReplID), observed.ShortID(master.ReplID))
+	return fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.ShortID(i.ReplID),
+		observed.ShortID(master.ReplID))
 }
 
 // HasFirstSync reports whether a replica has completed its first resync from the committed master,
@@ -147,7 +152,8 @@ func masterHistoryReplicated(v observed.View) bool {
 // count: a node that has just become the leader may have read it a minute ago.
 func MasterOffset(v observed.View, i *detector.Info) int64 {
 	o, ok := v.Observe(v.Master.Address)
-	if !ok || o.Info == nil || !o.Info.History().SameHistory(i.History()) || o.LastReply.Sub(o.InfoAt) > observed.IdleInfoAge {
+	if !ok || o.Info == nil || !o.Info.History().SameHistory(i.History()) ||
+		o.LastReply.Sub(o.InfoAt) > observed.IdleInfoAge {
 		return -1
 	}
 	return o.Info.Offset

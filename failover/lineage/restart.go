@@ -36,7 +36,8 @@ func FallbackRelation(v observed.View, in raftfsm.Instance, i *detector.Info) Re
 func hasGroupDataInAOF(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	primary := in.Addr == v.Master.Address
 	unsyncedReplica := i.Role == raftfsm.RoleReplica && i.MasterLinkDown < 0 && i.Offset <= 1
-	unusedMaster := i.Role == raftfsm.RoleMaster && in.RoleBefore == raftfsm.RoleReplica && v.NoWritesSinceStart(in.Addr, i)
+	unusedMaster := i.Role == raftfsm.RoleMaster && in.RoleBefore == raftfsm.RoleReplica &&
+		v.NoWritesSinceStart(in.Addr, i)
 	fileWasComplete := observed.IsKnownID(in.KeptReplID) && (primary || in.KeptReplID == in.SyncedReplID)
 	fileIsCurrent := fileWasComplete && (v.Master.IsMasterReplID(in.KeptReplID) || !masterHistoryReplicated(v))
 	loadedFromAOF := i.AOF && i.Keys > 0 && !i.MasterLinkUp && !observed.IsKnownID(i.ReplID2)
@@ -66,7 +67,8 @@ func CameBackEmpty(v observed.View, master *detector.Info) bool {
 
 // hasWhatMasterLost reports whether a candidate has the data of a history that the master has lost.
 func hasWhatMasterLost(candidate, master *detector.Info, history string) bool {
-	return candidate != nil && master != nil && candidate.History().Continues(history) && MasterLostMostKeys(master, candidate, history)
+	return candidate != nil && master != nil && candidate.History().Continues(history) &&
+		MasterLostMostKeys(master, candidate, history)
 }
 
 // MasterLostMostKeys reports whether the master came back without the data of a history that
@@ -74,7 +76,8 @@ func hasWhatMasterLost(candidate, master *detector.Info, history string) bool {
 // loaded everything from its AOF. Clients may also write to it as soon as it is back, so it need
 // not be empty. The test is that it has fewer than half as many keys as the other instance.
 func MasterLostMostKeys(master, other *detector.Info, history string) bool {
-	return observed.IsKnownID(history) && !master.History().Continues(history) && master.Keys >= 0 && 2*master.Keys < other.Keys
+	return observed.IsKnownID(history) && !master.History().Continues(history) && master.Keys >= 0 &&
+		2*master.Keys < other.Keys
 }
 
 // RestartedAsMaster reports whether a former replica has the master role only because it was
@@ -87,7 +90,8 @@ func RestartedAsMaster(v observed.View, a raftfsm.Addr, master *detector.Info) b
 		return false
 	}
 	wasReplica := in.RoleBefore == raftfsm.RoleReplica || wasUnrecordedReplica(v, in, i, master)
-	return wasReplica && v.Master.IsMember(a) && !CameBackEmpty(v, master) && !MasterLostMostKeys(master, i, in.SyncedReplID)
+	return wasReplica && v.Master.IsMember(a) && !CameBackEmpty(v, master) &&
+		!MasterLostMostKeys(master, i, in.SyncedReplID)
 }
 
 // wasUnrecordedReplica reports whether an old master replicated from its successor, and restarted

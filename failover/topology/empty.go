@@ -32,17 +32,20 @@ func wouldEmpty(v observed.View, i, master *detector.Info) bool {
 // needsHold reports whether the group must be held to keep an instance from being emptied. That is
 // the fallback if the instance cannot be quarantined.
 func needsHold(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
-	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded && wouldEmpty(v, i, master) && !operatorChoseEmptyMaster(v, master)
+	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded && wouldEmpty(v, i, master) &&
+		!operatorChoseEmptyMaster(v, master)
 }
 
 // holdForEmpty returns the step that holds the group because a resync would erase the instance at
 // address a. It may return a Measure first: see [HoldIfFresh].
 func holdForEmpty(v observed.View, a raftfsm.Addr, i *detector.Info) steps.Step {
 	if v.State.FeatureLevel() < raftfsm.TypedReasonsLevel {
-		return HoldIfFresh(v, []raftfsm.Addr{a}, frozen.EmptyMasterReason(a.String(), i.Keys, v.Master.Address.String()))
+		return HoldIfFresh(v, []raftfsm.Addr{a},
+			frozen.EmptyMasterReason(a.String(), i.Keys, v.Master.Address.String()))
 	}
-	step := HoldIfFresh(v, []raftfsm.Addr{a}, fmt.Sprintf("%s has %d keys, and would lose them in a full resync from the empty master %s",
-		a, i.Keys, v.Master.Address))
+	step := HoldIfFresh(v, []raftfsm.Addr{a},
+		fmt.Sprintf("%s has %d keys, and would lose them in a full resync from the empty master %s",
+			a, i.Keys, v.Master.Address))
 	if hold, ok := step.(steps.Hold); ok {
 		hold.EmptyMaster = true
 		return hold
@@ -73,12 +76,13 @@ func operatorChoseEmptyMaster(v observed.View, master *detector.Info) bool {
 // would be held again.
 func EnforcingEmptyMaster(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
-	return master != nil && operatorChoseEmptyMaster(v, master) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
-		i, _ := v.Info(in.Addr)
-		if i == nil || !v.Responds(in.Addr) || !wouldEmpty(v, i, master) {
-			return false
-		}
-		_, wrong := NeedsRepoint(v, in.Addr, i, master)
-		return wrong
-	})
+	return master != nil && operatorChoseEmptyMaster(v, master) &&
+		slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
+			i, _ := v.Info(in.Addr)
+			if i == nil || !v.Responds(in.Addr) || !wouldEmpty(v, i, master) {
+				return false
+			}
+			_, wrong := NeedsRepoint(v, in.Addr, i, master)
+			return wrong
+		})
 }

@@ -90,7 +90,11 @@ func (r Plan) Demotes() bool {
 
 // planInstance adds the status of one instance to the plan. It returns the command for the
 // instance, if any, and whether the instance currently occupies a parallel-syncs slot.
-func (r *Plan) planInstance(v observed.View, in raftfsm.Instance, master *detector.Info) (act *steps.Follow, busy bool) {
+func (r *Plan) planInstance(
+	v observed.View,
+	in raftfsm.Instance,
+	master *detector.Info,
+) (act *steps.Follow, busy bool) {
 	i, fresh := v.Info(in.Addr)
 	protectedByHold := v.Master.Hold != nil && i != nil && master != nil && !master.History().HasAllOf(i.History())
 	if IgnoredForMaintenance(in, i) || protectedByHold {
@@ -118,7 +122,8 @@ func (r *Plan) planInstance(v observed.View, in raftfsm.Instance, master *detect
 		return nil, false
 	}
 	r.Done = false
-	repointedLately, syncing := repointedRecently(v, in.Addr), i.SyncInProgress || (i.Loading && i.Role == raftfsm.RoleReplica)
+	repointedLately, syncing := repointedRecently(v, in.Addr), i.SyncInProgress ||
+		(i.Loading && i.Role == raftfsm.RoleReplica)
 	if !fresh || i.Loading { // its data cannot be compared before it is loaded
 		r.Stale = append(r.Stale, in.Addr)
 		return nil, repointedLately || syncing
@@ -241,7 +246,8 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 	case i.MasterLinkUp && i.History().SameHistory(master.History()) && listedElsewhere(v, a, master):
 		return fmt.Sprintf("it was replicating from %s:%d, which is another replica", i.MasterHost, i.MasterPort), true
 	case i.MasterLinkUp:
-		return fmt.Sprintf("it was replicating from %s:%d, which has a different replication history", i.MasterHost, i.MasterPort), true
+		return fmt.Sprintf("it was replicating from %s:%d, which has a different replication history", i.MasterHost,
+			i.MasterPort), true
 	case !member && lineage.ProcessReplaced(v, in, i) && (i.SyncInProgress || justStarted):
 		return "", false // whose data it is loading is known only after the resync
 	case member || i.MasterLinkDown < 0 || i.MasterLinkDown >= m.Options.DownAfter:
@@ -262,7 +268,8 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	if m.Address.IsLoopback() && !in.Addr.IsLoopback() {
 		return false
 	}
-	known := !in.Unconfirmed || lineage.HasGroupHistory(v, i) || lineage.HasOldMasterHistory(v, i) || lineage.ReplacedAsMaster(v, in.Addr)
+	known := !in.Unconfirmed || lineage.HasGroupHistory(v, i) || lineage.HasOldMasterHistory(v, i) ||
+		lineage.ReplacedAsMaster(v, in.Addr)
 	return !lineage.IsForeign(v, in, i) && (lineage.BelongsToGroup(v, in, i) && known || lineage.NeverLinked(v, in, i))
 }
 
@@ -320,7 +327,10 @@ func HoldIfFresh(v observed.View, rivals []raftfsm.Addr, reason string) steps.St
 		}
 	}
 	if len(stale) > 0 {
-		return steps.Measure{Instances: stale, Reason: "the instances report roles that differ from the cluster state", For: v.ProbePeriod()}
+		return steps.Measure{
+			Instances: stale, Reason: "the instances report roles that differ from the cluster state",
+			For: v.ProbePeriod(),
+		}
 	}
 	return steps.Hold{Reason: reason}
 }

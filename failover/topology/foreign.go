@@ -22,11 +22,20 @@ func beginForeignMaintenance(v observed.View, in raftfsm.Instance) steps.Step {
 	case v.State.FeatureLevel() < raftfsm.ForeignMaintenanceLevel || in.Maintenance != nil:
 		return nil
 	case master.InfoAt.Before(o.InfoAt):
-		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master lists a replica that may not belong to this group", For: v.ProbePeriod()}
+		return steps.Measure{
+			Instances: []raftfsm.Addr{v.Master.Address},
+			Reason:    "the master lists a replica that may not belong to this group", For: v.ProbePeriod(),
+		}
 	}
-	reason := fmt.Sprintf("the master lists it as a replica, but it has never been seen with the data of %s; a different Redis server may be running at that address", v.Master.Name)
+	reason := fmt.Sprintf(
+		"the master lists it as a replica, but it has never been seen with the data of %s; a different Redis server may be running at that address",
+		v.Master.Name,
+	)
 	if lineage.AddressReused(v, in, o.Info) {
-		reason = fmt.Sprintf("a different Redis process now runs at its address and replicates from %s:%d, which is outside group %s", o.Info.MasterHost, o.Info.MasterPort, v.Master.Name)
+		reason = fmt.Sprintf(
+			"a different Redis process now runs at its address and replicates from %s:%d, which is outside group %s",
+			o.Info.MasterHost, o.Info.MasterPort, v.Master.Name,
+		)
 	}
 	return steps.BeginMaintenance{Instance: in.Addr, Revision: v.Master.Revision, Reason: reason}
 }
@@ -44,9 +53,14 @@ func releaseContestedReplica(v observed.View, in raftfsm.Instance, i *detector.I
 		return nil
 	}
 	return steps.BeginMaintenance{
-		Instance: in.Addr, Revision: v.Master.Revision,
-		Reason: fmt.Sprintf("for the second time within an hour, it replicates from %s:%d, which is outside group %s; another cluster is also reconfiguring it",
-			i.MasterHost, i.MasterPort, v.Master.Name),
+		Instance: in.Addr,
+		Revision: v.Master.Revision,
+		Reason: fmt.Sprintf(
+			"for the second time within an hour, it replicates from %s:%d, which is outside group %s; another cluster is also reconfiguring it",
+			i.MasterHost,
+			i.MasterPort,
+			v.Master.Name,
+		),
 	}
 }
 
@@ -56,7 +70,8 @@ func EndForeignMaintenance(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
 		i, _ := v.Info(in.Addr)
 		loaded := i != nil && !i.Loading
-		if loaded && lineage.MaintainedByCluster(v, in) && lineage.HasGroupHistory(v, i) && !lineage.TakenByOutsideMaster(v, in.Addr, i) {
+		if loaded && lineage.MaintainedByCluster(v, in) && lineage.HasGroupHistory(v, i) &&
+			!lineage.TakenByOutsideMaster(v, in.Addr, i) {
 			return steps.EndMaintenance{Instance: in.Addr, UntilMs: in.Maintenance.UntilMs, Revision: v.Master.Revision}
 		}
 	}

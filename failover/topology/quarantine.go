@@ -47,9 +47,15 @@ func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 		switch {
 		case q == nil:
 		case fresh && masterFresh:
-			return steps.Repoint{Actions: []steps.Follow{{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: q.Reason()}}}
+			return steps.Repoint{
+				Actions: []steps.Follow{{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: q.Reason()}},
+			}
 		case v.RespondedRecently(in.Addr) && v.RespondedRecently(m.Address):
-			return steps.Measure{Instances: []raftfsm.Addr{in.Addr, m.Address}, Reason: "an instance may have data that the master never had", For: lineage.ReplyTimeout, Urgent: true}
+			return steps.Measure{
+				Instances: []raftfsm.Addr{in.Addr, m.Address},
+				Reason:    "an instance may have data that the master never had",
+				For:       lineage.ReplyTimeout, Urgent: true,
+			}
 		}
 	}
 	return nil
@@ -65,7 +71,8 @@ func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.I
 	own := copyOf(v, in, i)
 	for _, other := range v.Replicas() {
 		o, fresh := v.Info(other.Addr)
-		if other.Addr == a || !fresh || v.Memory.Follow.InBackoff(other.Addr, v.Now) || significantData(v, other, o, master) == nil {
+		if other.Addr == a || !fresh || v.Memory.Follow.InBackoff(other.Addr, v.Now) ||
+			significantData(v, other, o, master) == nil {
 			continue
 		}
 		if its := copyOf(v, other, o); its.contains(own) && (!own.contains(its) || other.Addr.Compare(a) < 0) {
@@ -78,10 +85,11 @@ func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.I
 // hasUnprotectedData reports whether an instance has significant data that neither the master nor a
 // quarantined instance has. Such an instance must not be resynced.
 func hasUnprotectedData(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
-	return significantData(v, in, i, master) != nil && !slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
-		o, fresh := v.Info(kept.Addr)
-		return kept.Quarantine != nil && fresh && !o.Loading && copyOf(v, kept, o).contains(copyOf(v, in, i))
-	})
+	return significantData(v, in, i, master) != nil &&
+		!slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
+			o, fresh := v.Info(kept.Addr)
+			return kept.Quarantine != nil && fresh && !o.Loading && copyOf(v, kept, o).contains(copyOf(v, in, i))
+		})
 }
 
 // significantData returns why the data of an instance is worth keeping, or nil if a resync may
@@ -124,7 +132,8 @@ func hasDroppedWrites(c lineage.Comparison, i *detector.Info) bool {
 	case dropped.Known:
 		return dropped.Period > significantDrop
 	}
-	return c.Departure.Failover && (c.Exact || c.Base.Offset >= 0 && i.Dataset().Unexpired(c.Baseline) > c.Baseline.Total)
+	return c.Departure.Failover &&
+		(c.Exact || c.Base.Offset >= 0 && i.Dataset().Unexpired(c.Baseline) > c.Baseline.Total)
 }
 
 // isAtRisk reports whether an instance of the group has keys, and is going to resync from the
@@ -171,7 +180,8 @@ func (c dataCopy) contains(d dataCopy) bool {
 	case c.Exact && d.Exact:
 		return c.Base.Offset >= d.Base.Offset
 	}
-	return c.info.Keys >= d.info.Keys && (c.LaterWrites || c.Base.Offset >= d.Base.Offset || d.Base.Offset == raftfsm.EndOfHistory)
+	return c.info.Keys >= d.info.Keys &&
+		(c.LaterWrites || c.Base.Offset >= d.Base.Offset || d.Base.Offset == raftfsm.EndOfHistory)
 }
 
 // MaintainQuarantine returns the step that a quarantined instance needs: the end of its quarantine
@@ -198,7 +208,8 @@ func MaintainQuarantine(v observed.View) steps.Step {
 
 // IsIsolated reports whether an instance replicates from [raftfsm.QuarantineAddr].
 func IsIsolated(i *detector.Info) bool {
-	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.QuarantineAddr.Host && i.MasterPort == int(raftfsm.QuarantineAddr.Port)
+	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.QuarantineAddr.Host &&
+		i.MasterPort == int(raftfsm.QuarantineAddr.Port)
 }
 
 // quarantineEndReason reports whether, and why, a quarantine no longer protects anything. Only
@@ -214,5 +225,6 @@ func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info)
 	case Follows(v, in.Addr, i, master):
 		return raftfsm.EndDataGone, true
 	}
-	return raftfsm.EndMasterHasData, i.Offset > 1 && master.History().PromotedFrom(i.ReplID) && master.History().HasAllOf(i.History())
+	return raftfsm.EndMasterHasData, i.Offset > 1 && master.History().PromotedFrom(i.ReplID) &&
+		master.History().HasAllOf(i.History())
 }

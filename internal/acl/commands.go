@@ -8,8 +8,10 @@ import (
 // Categories returns Redis's ACL categories, in Redis's order.
 func Categories() []string { return slices.Clone(categories) }
 
-var categories = strings.Fields("keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin " +
-	"fast slow blocking dangerous connection transaction scripting")
+var categories = strings.Fields(
+	"keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin " +
+		"fast slow blocking dangerous connection transaction scripting",
+)
 
 // byCategories maps a set of Redis's ACL categories to the Sentinel commands that have them.
 // Subcommands are written as command|subcommand.
@@ -56,7 +58,9 @@ var commands = func() []command {
 // CategoriesOf returns the categories of a command, given its full name such as client|list. It
 // returns nil for an unknown command.
 func CategoriesOf(name string) []string {
-	i, known := slices.BinarySearchFunc(commands, name, func(c command, name string) int { return strings.Compare(c.name, name) })
+	i, known := slices.BinarySearchFunc(commands, name, func(c command, name string) int {
+		return strings.Compare(c.name, name)
+	})
 	if !known {
 		return nil
 	}

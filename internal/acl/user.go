@@ -55,10 +55,16 @@ var (
 	errSyntax         = errors.New("Syntax error")
 	errUnknown        = errors.New("Unknown command or category name in ACL")
 	errNoSuchPassword = errors.New("The password you are trying to remove from the user does not exist")
-	errHash           = errors.New("The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters")
-	errKeys           = errors.New("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns")
-	errChannels       = errors.New("Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels")
-	errSelector       = errors.New("selectors are not supported because Sentinel commands have no keys")
+	errHash           = errors.New(
+		"The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters",
+	)
+	errKeys = errors.New(
+		"Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns",
+	)
+	errChannels = errors.New(
+		"Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels",
+	)
+	errSelector = errors.New("selectors are not supported because Sentinel commands have no keys")
 )
 
 // RuleError is an invalid rule. Rules that may contain a password are masked.
@@ -78,7 +84,8 @@ func (e *RuleError) Unwrap() error { return e.Err }
 // With returns a copy of the user with the rules applied in order. If any rule is invalid, it
 // returns a [RuleError].
 func (u User) With(rules ...string) (User, error) {
-	u.hashes, u.rules, u.keys, u.channels = slices.Clone(u.hashes), slices.Clone(u.rules), slices.Clone(u.keys), slices.Clone(u.channels)
+	u.hashes, u.rules, u.keys, u.channels = slices.Clone(u.hashes), slices.Clone(u.rules), slices.Clone(u.keys),
+		slices.Clone(u.channels)
 	for _, rule := range rules {
 		if err := u.apply(rule); err != nil {
 			if strings.IndexAny(rule, "><#!") == 0 { // A malformed hash may really be a password.
@@ -131,7 +138,8 @@ func (u *User) apply(rule string) error {
 // applyValue applies a rule that consists of a prefix and a value, such as >password or +command.
 func (u *User) applyValue(rule string) error {
 	value := rule[1:]
-	if databases, is := strings.CutPrefix(strings.ToLower(rule), "db="); is && databases != "" && strings.Trim(databases, "0123456789,") == "" {
+	if databases, is := strings.CutPrefix(strings.ToLower(rule), "db="); is && databases != "" &&
+		strings.Trim(databases, "0123456789,") == "" {
 		return nil
 	}
 	if strings.IndexAny(rule, "~%&") == 0 && hasSpaceOrNUL(value) {

@@ -35,7 +35,8 @@ func TestRules(t *testing.T) {
 			t.Errorf("%q: got %q, %v; want %q", tt.rules, u, err, tt.want)
 		}
 		// The printed line parses back to the same user.
-		if again, err := (Users{}).Define(strings.Fields(u.String())[1:]); err != nil || again.byName["u"].String() != tt.want {
+		if again, err := (Users{}).Define(strings.Fields(u.String())[1:]); err != nil ||
+			again.byName["u"].String() != tt.want {
 			t.Errorf("%q is read back as %q, %v", tt.want, again.byName["u"], err)
 		}
 	}
@@ -45,7 +46,10 @@ func TestRules(t *testing.T) {
 		{"-@foo", "'-@foo': Unknown command or category name in ACL"},
 		{"xyz", "'xyz': Syntax error"},
 		{">hush <hushed", "'<***': The password you are trying to remove from the user does not exist"},
-		{"#abc", "'#***': The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters"},
+		{
+			"#abc",
+			"'#***': The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters",
+		},
 		{"&* &a", "'&a': Adding a pattern after the * pattern (or the 'allchannels' flag)"},
 		{"allkeys ~a", "'~a': Adding a pattern after the * pattern (or the 'allkeys' flag)"},
 		{"(+ping)", "selectors are not supported"},
@@ -53,7 +57,8 @@ func TestRules(t *testing.T) {
 		{"db=x", "'db=x': Syntax error"},
 	} {
 		_, err := New("u").With(strings.Fields(tt.rules)...)
-		if rule, is := errors.AsType[*RuleError](err); !is || !strings.Contains(rule.Error(), tt.want) || strings.Contains(err.Error(), "hush") {
+		if rule, is := errors.AsType[*RuleError](err); !is || !strings.Contains(rule.Error(), tt.want) ||
+			strings.Contains(err.Error(), "hush") {
 			t.Errorf("%q: got %v, want %q", tt.rules, err, tt.want)
 		}
 	}
@@ -79,7 +84,10 @@ func TestRulesAsTold(t *testing.T) {
 		{"+sentinel|masters -sentinel -sentinel|masters", "-@all -sentinel -sentinel|masters"},
 		{"+PING +Sentinel|Masters +@ADMIN", "-@all +ping +sentinel|masters +@admin"},
 		{"+subscribe +@connection +sentinel +@connection", "-@all +subscribe +sentinel +@connection"},
-		{"+ping +@all -sentinel +sentinel|get-master-addr-by-name", "+@all -sentinel +sentinel|get-master-addr-by-name"},
+		{
+			"+ping +@all -sentinel +sentinel|get-master-addr-by-name",
+			"+@all -sentinel +sentinel|get-master-addr-by-name",
+		},
 	} {
 		u, err := New("u").With(strings.Fields(tt.rules)...)
 		if err != nil || u.Commands() != tt.want {
@@ -151,10 +159,13 @@ func TestMayHear(t *testing.T) {
 
 func TestUsers(t *testing.T) {
 	var none Users
-	if u, in := none.Login(DefaultUser, "whatever"); !in || !u.Open() || !u.May("sentinel|set") || !slices.Equal(none.Names(), []string{DefaultUser}) {
+	if u, in := none.Login(DefaultUser, "whatever"); !in || !u.Open() || !u.May("sentinel|set") ||
+		!slices.Equal(none.Names(), []string{DefaultUser}) {
 		t.Errorf("without users: got %v, %v; want the open default user", u, in)
 	}
-	users, err := Parse("# operators\nuser ada on >hush +@all\n\nuser default on >door +ping\nuser old off >hush +@all\n")
+	users, err := Parse(
+		"# operators\nuser ada on >hush +@all\n\nuser default on >door +ping\nuser old off >hush +@all\n",
+	)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,8 +190,13 @@ func TestUsers(t *testing.T) {
 		t.Errorf("the same users in another order: %v, %v", again.Lines(), err)
 	}
 	_, err = Parse("user ada on\nuser ada on\nada on\nuser a +get\nuser\nuser b on hush +@all")
-	for i, want := range []string{"line 2: user ada: Duplicate user found", "line 3: expected lines", "line 4: user a: Error in ACL SETUSER modifier '+get'", "line 5: expected lines", "line 6: user b: rule 2 is not a valid ACL rule"} {
-		if lines := strings.Split(err.Error(), "\n"); len(lines) != 5 || strings.Contains(lines[i], "hush") || !strings.Contains(lines[i], want) {
+	for i, want := range []string{
+		"line 2: user ada: Duplicate user found", "line 3: expected lines",
+		"line 4: user a: Error in ACL SETUSER modifier '+get'", "line 5: expected lines",
+		"line 6: user b: rule 2 is not a valid ACL rule",
+	} {
+		if lines := strings.Split(err.Error(), "\n"); len(lines) != 5 || strings.Contains(lines[i], "hush") ||
+			!strings.Contains(lines[i], want) {
 			t.Errorf("got %v, want %q in line %d", err, want, i+1)
 		}
 	}

@@ -101,7 +101,8 @@ func (s Users) Define(words []string) (Users, error) {
 	u, err := New(name).With(words[1:]...)
 	// Omit the rule: this error is logged, and the rule may be a password without its prefix.
 	if rule, is := errors.AsType[*RuleError](err); is && errors.Is(err, errSyntax) {
-		return s, fmt.Errorf("user %s: rule %d is not a valid ACL rule (a password must start with >)", name, slices.Index(words[1:], rule.Rule)+1)
+		return s, fmt.Errorf("user %s: rule %d is not a valid ACL rule (a password must start with >)", name,
+			slices.Index(words[1:], rule.Rule)+1)
 	}
 	if err != nil {
 		return s, fmt.Errorf("user %s: %w", name, err)

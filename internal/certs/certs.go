@@ -77,7 +77,8 @@ func (s *Store) load(f Files) error {
 	}
 	now := time.Now()
 	if old := s.current.Load(); old != nil && m.isExpired(now) && !old.isExpired(now) {
-		return fmt.Errorf("a certificate in the new files expired on %s UTC", m.earliestExpiry().UTC().Format(time.DateTime))
+		return fmt.Errorf("a certificate in the new files expired on %s UTC",
+			m.earliestExpiry().UTC().Format(time.DateTime))
 	}
 	s.current.Store(m)
 	return nil
@@ -129,7 +130,8 @@ func (m *material) chainExpiry(c *tls.Certificate) time.Time {
 		}
 	}
 	chains, err := c.Leaf.Verify(x509.VerifyOptions{
-		Roots: m.cas, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: c.Leaf.NotBefore.Add(time.Second),
+		Roots: m.cas, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		CurrentTime: c.Leaf.NotBefore.Add(time.Second),
 	})
 	if err != nil { // The issuer is not among the configured CAs.
 		return c.Leaf.NotAfter
@@ -167,23 +169,27 @@ func (s *Store) ServerWithClientAuth() *tls.Config {
 }
 
 func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string) *tls.Config {
-	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { //nolint:gosec // the version stands in what it gives
-		m := s.current.Load()
-		if m.server == nil {
-			return nil, errors.New("no certificate is configured")
-		}
-		return &tls.Config{
-			Certificates: []tls.Certificate{*m.server}, ClientAuth: auth(m.files), ClientCAs: m.cas, NextProtos: protocols,
-			MinVersion: m.minVersion(), MaxVersion: m.files.MaxVersion, CipherSuites: m.files.Ciphers,
-		}, nil
-	}}
+	return &tls.Config{
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { //nolint:gosec // the version stands in what it gives
+			m := s.current.Load()
+			if m.server == nil {
+				return nil, errors.New("no certificate is configured")
+			}
+			return &tls.Config{
+				Certificates: []tls.Certificate{*m.server}, ClientAuth: auth(m.files), ClientCAs: m.cas,
+				NextProtos: protocols,
+				MinVersion: m.minVersion(), MaxVersion: m.files.MaxVersion, CipherSuites: m.files.Ciphers,
+			}, nil
+		},
+	}
 }
 
 // Client returns a client configuration for dialing host.
 func (s *Store) Client(host string) *tls.Config {
 	m := s.current.Load()
 	c := &tls.Config{
-		ServerName: host, RootCAs: m.cas, MinVersion: m.minVersion(), MaxVersion: m.files.MaxVersion, CipherSuites: m.files.Ciphers,
+		ServerName: host, RootCAs: m.cas, MinVersion: m.minVersion(), MaxVersion: m.files.MaxVersion,
+		CipherSuites: m.files.Ciphers,
 	}
 	if m.client != nil {
 		c.Certificates = []tls.Certificate{*m.client}
@@ -328,7 +334,8 @@ type stamp struct {
 
 func stampsOf(f Files) []stamp {
 	var out []stamp
-	for _, name := range append([]string{f.Server.Cert, f.Server.Key, f.Client.Cert, f.Client.Key}, caFiles(f.CAFile, f.CADir)...) {
+	for _, name := range append([]string{f.Server.Cert, f.Server.Key, f.Client.Cert, f.Client.Key},
+		caFiles(f.CAFile, f.CADir)...) {
 		s := stamp{name: name}
 		if i, err := os.Stat(name); name != "" && err == nil {
 			s.size, s.at = i.Size(), i.ModTime()

@@ -230,7 +230,8 @@ func TestEndedCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	cert, key, err := sign(newTemplate("old", -time.Minute), authority)
-	if err := errors.Join(err, os.Remove(files.Server.Cert), os.Remove(files.Server.Key), createPair(files.Server.Cert, files.Server.Key, cert, key)); err != nil {
+	if err := errors.Join(err, os.Remove(files.Server.Cert), os.Remove(files.Server.Key),
+		createPair(files.Server.Cert, files.Server.Key, cert, key)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Refresh(); err == nil || !strings.Contains(err.Error(), "expired on") || !s.Expiry().Equal(good) {
@@ -257,12 +258,16 @@ func TestEncryptedKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(files.Server.Key, pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: der}), 0o600); err != nil {
+	if err := os.WriteFile(files.Server.Key, pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: der}),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
-	for password, want := range map[string]string{"sesame": "", "": "no password is configured", "guess": "does not decrypt the key"} {
+	for password, want := range map[string]string{
+		"sesame": "", "": "no password is configured", "guess": "does not decrypt the key",
+	} {
 		files.Server.Password = password
-		if _, err := New(files); want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if _, err := New(files); want == "" && err != nil ||
+			want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("password %q: %v; want %q", password, err, want)
 		}
 	}
@@ -308,7 +313,8 @@ func TestEndOfTheAuthority(t *testing.T) {
 	template := newTemplate("ca", 5*24*time.Hour)
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
 	cert, key, err := sign(template, nil)
-	if err := errors.Join(err, createPair(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"), cert, key)); err != nil {
+	if err := errors.Join(err,
+		createPair(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"), cert, key)); err != nil {
 		t.Fatal(err)
 	}
 	if got := time.Until(open(t, issue(t, dir, "node", "127.0.0.1")).Expiry()); got > 5*24*time.Hour {

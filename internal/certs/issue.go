@@ -43,7 +43,8 @@ func OpenAuthority(dir, name string) (a *Authority, made bool, err error) {
 		return &Authority{cert: pair.Leaf, key: pair.PrivateKey.(crypto.Signer), PEM: text}, false, err
 	}
 	template := newTemplate(name, caLifetime)
-	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
+	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true,
+		x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	cert, key, err := sign(template, nil)
 	if err != nil {
 		return nil, false, err
@@ -62,7 +63,8 @@ func (a *Authority) Issue(certFile, keyFile, name string, hosts ...string) error
 	// OpenSSL treats a certificate with the same subject as its issuer as self-signed and rejects
 	// it.
 	template.Subject.OrganizationalUnit = []string{"member"}
-	template.KeyUsage, template.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+	template.KeyUsage, template.ExtKeyUsage = x509.KeyUsageDigitalSignature,
+		[]x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
@@ -105,7 +107,8 @@ func sign(template *x509.Certificate, by *Authority) (cert, key []byte, err erro
 	if err != nil {
 		return nil, nil, err
 	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), nil
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), nil
 }
 
 // createPair creates the key file and the certificate file. It fails if either exists.

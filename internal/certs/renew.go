@@ -39,7 +39,9 @@ func (a *Authority) Renew(file string) (time.Time, error) {
 		return time.Time{}, err
 	}
 	if err := cert.CheckSignatureFrom(a.cert); err != nil {
-		return time.Time{}, fmt.Errorf("%s was issued by a different CA; renew it with that CA, or move it out of this directory: %w", file, err)
+		return time.Time{},
+			fmt.Errorf("%s was issued by a different CA; renew it with that CA, or move it out of this directory: %w",
+				file, err)
 	}
 	fresh := newTemplate("", leafLifetime)
 	if cert.IsCA {

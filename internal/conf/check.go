@@ -28,7 +28,9 @@ func (p *parser) check(in Input) {
 		{p.checkReachability, []string{"cluster-peers", "bind", "announce-ip"}},
 		{p.checkWebhooks, []string{"webhook", "webhook-secret-file"}},
 		{func() { p.checkScripts(in) }, []string{"scripts-dir"}},
-		{func() { p.checkTLS(in) }, []string{"tls-port", "tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-ca-cert-dir", "tls-cluster"}},
+		{func() {
+			p.checkTLS(in)
+		}, []string{"tls-port", "tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-ca-cert-dir", "tls-cluster"}},
 	} {
 		if !slices.ContainsFunc(c.of, func(name string) bool { return p.rejected[name] }) {
 			c.check()
@@ -45,7 +47,9 @@ func (p *parser) checkDefaultNodeID() {
 		return
 	}
 	if err := setName(&p.config.NodeID, p.config.NodeID); err != nil {
-		p.addFault(Location{}, "the host name %q is not a valid node name; add the line: node-id NAME, where NAME is %s", p.config.NodeID, wantName)
+		p.addFault(Location{},
+			"the host name %q is not a valid node name; add the line: node-id NAME, where NAME is %s",
+			p.config.NodeID, wantName)
 	}
 }
 
@@ -56,7 +60,13 @@ type nodePort struct {
 }
 
 func (c *Config) nodePorts() []nodePort {
-	return []nodePort{{"port", c.Port}, {"tls-port", c.TLS.Port}, {"grpc-port", c.GRPCPort}, {"raft-port", c.RaftPort}, {"http-port", c.HTTPPort}}
+	return []nodePort{
+		{"port", c.Port},
+		{"tls-port", c.TLS.Port},
+		{"grpc-port", c.GRPCPort},
+		{"raft-port", c.RaftPort},
+		{"http-port", c.HTTPPort},
+	}
 }
 
 func (p *parser) checkPorts() {
@@ -78,8 +88,11 @@ func (p *parser) checkPorts() {
 
 func (p *parser) checkDir() {
 	if slices.Contains(unsafeDirs, p.config.Dir) {
-		p.addFault(p.locationOf("dir"), "dir %s is a temporary or shared directory and is not safe for the node's state; use a dedicated one, for example: dir /var/lib/sentineld",
-			p.config.Dir)
+		p.addFault(
+			p.locationOf("dir"),
+			"dir %s is a temporary or shared directory and is not safe for the node's state; use a dedicated one, for example: dir /var/lib/sentineld",
+			p.config.Dir,
+		)
 	}
 }
 
@@ -90,33 +103,54 @@ func (p *parser) checkCluster() {
 	expect, given := p.applied["bootstrap-expect"]
 	switch {
 	case c.NodeRole == RoleObserver && len(c.Peers) == 0:
-		p.addFault(p.locationOf("node-role"), "an observer needs a cluster to join; add the line: cluster-peers HOST HOST HOST")
+		p.addFault(p.locationOf("node-role"),
+			"an observer needs a cluster to join; add the line: cluster-peers HOST HOST HOST")
 	case c.Dev && len(c.Peers) > 0:
-		p.addFault(p.locationOf("cluster-peers"), "cluster-peers cannot be combined with --dev, which runs a single node; remove one of them")
+		p.addFault(p.locationOf("cluster-peers"),
+			"cluster-peers cannot be combined with --dev, which runs a single node; remove one of them")
 	case len(c.Peers) > 0 && !given:
-		p.addFault(p.locationOf("cluster-peers"), "cluster-peers needs bootstrap-expect; add the line: bootstrap-expect %d, or 0 for a node that only joins a running cluster", len(c.Peers))
+		p.addFault(
+			p.locationOf("cluster-peers"),
+			"cluster-peers needs bootstrap-expect; add the line: bootstrap-expect %d, or 0 for a node that only joins a running cluster",
+			len(c.Peers),
+		)
 	case len(c.Peers) > 0 && c.BootstrapExpect != 0 && 2*c.BootstrapExpect <= len(c.Peers):
-		p.addFault(expect.location, "bootstrap-expect %d is not more than half of the %d cluster-peers, so two separate clusters could form; use %d to %d, or 0 to only join an existing cluster",
-			c.BootstrapExpect, len(c.Peers), len(c.Peers)/2+1, len(c.Peers))
+		p.addFault(
+			expect.location,
+			"bootstrap-expect %d is not more than half of the %d cluster-peers, so two separate clusters could form; use %d to %d, or 0 to only join an existing cluster",
+			c.BootstrapExpect,
+			len(c.Peers),
+			len(c.Peers)/2+1,
+			len(c.Peers),
+		)
 	case len(c.Peers) == 0 && given && c.BootstrapExpect != 1:
-		p.addFault(expect.location, "bootstrap-expect %d requires cluster-peers to find the other nodes; add the line: cluster-peers HOST HOST HOST",
-			c.BootstrapExpect)
+		p.addFault(
+			expect.location,
+			"bootstrap-expect %d requires cluster-peers to find the other nodes; add the line: cluster-peers HOST HOST HOST",
+			c.BootstrapExpect,
+		)
 	}
 	if p.firstClusterLine != nil && len(c.Peers) == 0 {
-		p.addFault(p.firstClusterLine.location, "this line requires a cluster of several nodes, but cluster-peers is not set; "+
-			"add the lines: cluster-peers HOST HOST HOST and bootstrap-expect 3, or use a quorum of 1")
+		p.addFault(p.firstClusterLine.location,
+			"this line requires a cluster of several nodes, but cluster-peers is not set; "+
+				"add the lines: cluster-peers HOST HOST HOST and bootstrap-expect 3, or use a quorum of 1")
 	}
 	if len(c.Peers) == 0 {
 		return
 	}
 	if c.BootstrapExpect > len(c.Peers) && !slices.ContainsFunc(c.Peers, isHostName) {
-		p.warn(expect.location, "bootstrap-expect %d is more than the %d cluster-peers, so no cluster can form; cluster-peers must list all nodes, including this one",
-			c.BootstrapExpect, len(c.Peers))
+		p.warn(
+			expect.location,
+			"bootstrap-expect %d is more than the %d cluster-peers, so no cluster can form; cluster-peers must list all nodes, including this one",
+			c.BootstrapExpect,
+			len(c.Peers),
+		)
 	}
 	for _, s := range c.Seeds {
 		// One host name may resolve to all nodes.
 		if s.Options.Quorum > max(len(c.Peers), c.BootstrapExpect) {
-			p.warn(s.Location, "sentinel monitor %s: quorum %d is more than the %d cluster-peers, so automatic failover is impossible",
+			p.warn(s.Location,
+				"sentinel monitor %s: quorum %d is more than the %d cluster-peers, so automatic failover is impossible",
 				s.Name, s.Options.Quorum, len(c.Peers))
 		}
 	}
@@ -135,36 +169,55 @@ func (p *parser) checkReachability() {
 	c := &p.config
 	remote := p.firstRemotePeer()
 	if remote != "" && !c.BindsBeyondLoopback() {
-		p.addFault(p.locationOf("cluster-peers"), "cluster-peers includes %s on another machine, but this node listens only on loopback; add the line: bind * -::*", remote)
+		p.addFault(
+			p.locationOf("cluster-peers"),
+			"cluster-peers includes %s on another machine, but this node listens only on loopback; add the line: bind * -::*",
+			remote,
+		)
 	}
 	if len(c.Peers) > 0 && (remote != "" || c.BindsBeyondLoopback()) && c.ClusterSecretFile == "" {
-		p.addFault(p.locationOf("cluster-peers"), "nodes that communicate over non-loopback addresses need a shared secret; add the line: cluster-secret-file PATH, with the same file on every node")
+		p.addFault(
+			p.locationOf("cluster-peers"),
+			"nodes that communicate over non-loopback addresses need a shared secret; add the line: cluster-secret-file PATH, with the same file on every node",
+		)
 	}
 	if c.BindsBeyondLoopback() && c.ProtectedMode && c.Users.Default().Open() {
-		p.warn(p.locationOf("bind"), "clients on other hosts are refused because protected-mode is yes and the default user has no password; "+
-			"configure users, or add the line: requirepass PASSWORD")
+		p.warn(p.locationOf("bind"),
+			"clients on other hosts are refused because protected-mode is yes and the default user has no password; "+
+				"configure users, or add the line: requirepass PASSWORD")
 	}
 	if remote == "" {
 		return
 	}
 	if c.AnnounceIP != "" && (raftfsm.Addr{Host: c.AnnounceIP, Port: 1}).IsLoopback() {
-		p.addFault(p.locationOf("announce-ip"), "announce-ip %s is not reachable from %s; use an address that the other nodes can reach", c.AnnounceIP, remote)
+		p.addFault(p.locationOf("announce-ip"),
+			"announce-ip %s is not reachable from %s; use an address that the other nodes can reach",
+			c.AnnounceIP, remote)
 	}
 	for _, s := range c.Seeds {
 		if s.Address.IsLoopback() {
-			p.addFault(s.Location, "sentinel monitor %s: %s is a loopback address, so each node would monitor a different instance; use an address that every node can reach",
-				s.Name, s.Address)
+			p.addFault(
+				s.Location,
+				"sentinel monitor %s: %s is a loopback address, so each node would monitor a different instance; use an address that every node can reach",
+				s.Name,
+				s.Address,
+			)
 		}
 	}
 }
 
 func (p *parser) checkWebhooks() {
 	if c := &p.config; len(c.Webhooks) > 0 && c.WebhookSecretFile == "" {
-		p.addFault(p.locationOf("webhook"), "webhook requires a secret to sign its requests; add the line: webhook-secret-file PATH")
+		p.addFault(p.locationOf("webhook"),
+			"webhook requires a secret to sign its requests; add the line: webhook-secret-file PATH")
 	}
 	if c := &p.config; len(c.WebhookTemplates) > 0 && len(c.WebhookTemplates) != len(c.Webhooks) {
-		p.addFault(p.locationOf("webhook-template"), "webhook-template lists %d files, but webhook lists %d URLs; list one file per URL in the same order, with \"\" for no template",
-			len(c.WebhookTemplates), len(c.Webhooks))
+		p.addFault(
+			p.locationOf("webhook-template"),
+			"webhook-template lists %d files, but webhook lists %d URLs; list one file per URL in the same order, with \"\" for no template",
+			len(c.WebhookTemplates),
+			len(c.Webhooks),
+		)
 	}
 }
 
@@ -173,7 +226,8 @@ func (p *parser) checkScripts(in Input) {
 	for _, s := range p.config.Seeds {
 		for _, named := range s.ExplicitOptions {
 			script := map[string]string{
-				"notification-script": s.Options.NotificationScript, "client-reconfig-script": s.Options.ClientReconfigScript,
+				"notification-script":    s.Options.NotificationScript,
+				"client-reconfig-script": s.Options.ClientReconfigScript,
 			}[named.Name]
 			if script == "" {
 				continue

@@ -294,7 +294,8 @@ var clusterSettings = []string{"announce-hostnames", "resolve-hostnames", "failo
 func SettingNames() []string { return slices.Clone(clusterSettings) }
 
 // globalSentinelDirectives may follow the word "sentinel", although they are not about a master.
-var globalSentinelDirectives = append([]string{"announce-ip", "announce-port", "deny-scripts-reconfig"}, clusterSettings...)
+var globalSentinelDirectives = append([]string{"announce-ip", "announce-port", "deny-scripts-reconfig"},
+	clusterSettings...)
 
 // asGlobalDirective reports whether a line is a global directive rather than one about a master. If
 // so, it returns the line without a "sentinel" prefix: "sentinel announce-ip X" becomes
@@ -326,7 +327,8 @@ func (p *parser) apply(d directive, l line) {
 	values := l.words[1:]
 	p.rejected[d.name] = true
 	if len(values) < d.minArgs || d.maxArgs > 0 && len(values) > d.maxArgs {
-		p.addFault(l.location, "%s: wrong number of arguments (%d); expected %s%s", d.name, len(values), d.expected, commentHint(values))
+		p.addFault(l.location, "%s: wrong number of arguments (%d); expected %s%s", d.name, len(values), d.expected,
+			commentHint(values))
 		return
 	}
 	if err := d.set(&p.config, values); err != nil {
@@ -362,7 +364,11 @@ func (p *parser) addUser(l line) {
 func (p *parser) loadUsers(in Input) {
 	if place := p.locationOf("aclfile"); p.config.ACLFile != "" {
 		if _, both := p.applied["user"]; both {
-			p.addFault(place, "aclfile cannot be combined with user lines, as in Redis; move the users defined at %s into the ACL file, or remove this line", p.locationOf("user"))
+			p.addFault(
+				place,
+				"aclfile cannot be combined with user lines, as in Redis; move the users defined at %s into the ACL file, or remove this line",
+				p.locationOf("user"),
+			)
 			return
 		}
 		p.config.ACLFile = absolutePath(in.WorkDir, p.config.Path(p.config.ACLFile))
@@ -417,7 +423,9 @@ func (p *parser) applyDefaults(in Input) {
 		}
 		*port.to = base + port.above
 		if *port.to > 65535 {
-			p.addFault(p.applied["port"].location, "port %d: %s would default to %d, which is above 65535; set %s explicitly", base, port.name, *port.to, port.name)
+			p.addFault(p.applied["port"].location,
+				"port %d: %s would default to %d, which is above 65535; set %s explicitly", base, port.name,
+				*port.to, port.name)
 		}
 	}
 	if c.AnnouncePort == 0 {
@@ -449,7 +457,9 @@ func (p *parser) resolvePaths(in Input) {
 	if c.LogFile != "" {
 		c.LogFile = c.Path(c.LogFile)
 	}
-	for _, file := range []*string{&c.TLS.Cert, &c.TLS.Key, &c.TLS.ClientCert, &c.TLS.ClientKey, &c.TLS.CAFile, &c.TLS.CADir} {
+	for _, file := range []*string{
+		&c.TLS.Cert, &c.TLS.Key, &c.TLS.ClientCert, &c.TLS.ClientKey, &c.TLS.CAFile, &c.TLS.CADir,
+	} {
 		if *file != "" {
 			*file = c.Path(*file)
 		}
@@ -464,10 +474,12 @@ func (p *parser) resolvePaths(in Input) {
 func (p *parser) replaceUnsafeDir(in Input) {
 	given := p.applied["dir"]
 	other := stateDirectory(in.Env)
-	if given.location.File == "" || given.location.precedence != fromFile || other == "." || !slices.Contains(unsafeDirs, absolutePath(in.WorkDir, p.config.Dir)) {
+	if given.location.File == "" || given.location.precedence != fromFile || other == "." ||
+		!slices.Contains(unsafeDirs, absolutePath(in.WorkDir, p.config.Dir)) {
 		return
 	}
-	p.warn(given.location, "dir %s is not safe for the node's state; using %s from STATE_DIRECTORY instead", p.config.Dir, other)
+	p.warn(given.location, "dir %s is not safe for the node's state; using %s from STATE_DIRECTORY instead",
+		p.config.Dir, other)
 	p.config.Dir = other
 }
 

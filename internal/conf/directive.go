@@ -46,43 +46,71 @@ const wantName = "1 to 64 letters, digits, dots, dashes and underscores"
 var directiveTable = slices.Concat([]directive{
 	nameDirective("cluster-name", func(c *Config) *string { return &c.ClusterName }),
 	nameDirective("node-id", func(c *Config) *string { return &c.NodeID }),
-	{name: "bind", minArgs: 1, expected: "one or more addresses (* for all, -ADDR for an optional address)", set: setBind, show: func(c *Config) []string { return formatBinds(c.Bind) }},
-	singleValue("announce-ip", "a host name or a non-wildcard address", func(c *Config) *string { return &c.AnnounceIP }, setAnnounceIP),
+	{
+		name: "bind", minArgs: 1, expected: "one or more addresses (* for all, -ADDR for an optional address)",
+		set: setBind, show: func(c *Config) []string { return formatBinds(c.Bind) },
+	},
+	singleValue("announce-ip",
+		"a host name or a non-wildcard address", func(c *Config) *string { return &c.AnnounceIP }, setAnnounceIP),
 	portDirective("announce-port", wantPort0, 0, func(c *Config) *int { return &c.AnnouncePort }),
 	portDirective("port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.Port }),
 	portDirective("grpc-port", wantPort1, 1, func(c *Config) *int { return &c.GRPCPort }),
 	portDirective("raft-port", wantPort1, 1, func(c *Config) *int { return &c.RaftPort }),
 	portDirective("http-port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.HTTPPort }),
 	singleValue("dir", wantDir, func(c *Config) *string { return &c.Dir }, setText),
-	{name: "cluster-peers", minArgs: 1, expected: "HOST[:GRPCPORT] ...", set: setPeers, field: func(c *Config) any { return &c.Peers }},
-	singleValue("bootstrap-expect", "a whole number, 0 to 99", func(c *Config) *int { return &c.BootstrapExpect }, intSetter(99)),
+	{name: "cluster-peers", minArgs: 1, expected: "HOST[:GRPCPORT] ...", set: setPeers, field: func(c *Config) any {
+		return &c.Peers
+	}},
+	singleValue("bootstrap-expect", "a whole number, 0 to 99", func(c *Config) *int { return &c.BootstrapExpect },
+		intSetter(99)),
 	enumDirective("node-role", func(c *Config) *string { return &c.NodeRole }, RoleVoter, RoleObserver),
-	enumDirective("loglevel", func(c *Config) *string { return &c.LogLevel }, "debug", "verbose", "notice", "warning", "nothing"),
+	enumDirective("loglevel", func(c *Config) *string { return &c.LogLevel }, "debug", "verbose", "notice",
+		"warning", "nothing"),
 	{
-		name: "logfile", minArgs: 1, maxArgs: 1, expected: "a path, or an empty string for stderr", show: func(c *Config) []string { return []string{c.LogFile} },
-		set: func(c *Config, v []string) error { c.LogFile = v[0]; return nil },
+		name: "logfile", minArgs: 1, maxArgs: 1, expected: "a path, or an empty string for stderr",
+		show: func(c *Config) []string { return []string{c.LogFile} },
+		set:  func(c *Config, v []string) error { c.LogFile = v[0]; return nil },
 	},
 	logFormatDirective(),
 	boolDirective("protected-mode", func(c *Config) *bool { return &c.ProtectedMode }),
 	enumDirective("raft-timing", func(c *Config) *string { return &c.RaftTiming }, TimingDefault, TimingLAN, TimingWAN),
 	singleValue("cluster-secret-file", wantFile, func(c *Config) *string { return &c.ClusterSecretFile }, setText),
-	{name: "deny-scripts-reconfig", minArgs: 1, maxArgs: 1, expected: wantYesNo, set: setDenyScripts, show: func(c *Config) []string { return []string{yesNo(!c.ScriptsReconfig)} }},
+	{
+		name: "deny-scripts-reconfig", minArgs: 1, maxArgs: 1, expected: wantYesNo, set: setDenyScripts,
+		show: func(c *Config) []string { return []string{yesNo(!c.ScriptsReconfig)} },
+	},
 	singleValue("scripts-dir", wantDir, func(c *Config) *string { return &c.ScriptsDir }, setText),
-	{name: "webhook", minArgs: 1, expected: "http:// or https:// URLs", secret: true, set: setWebhooks, show: func(c *Config) []string { return redactURLs(c.Webhooks) }},
+	{
+		name: "webhook", minArgs: 1, expected: "http:// or https:// URLs", secret: true, set: setWebhooks,
+		show: func(c *Config) []string { return redactURLs(c.Webhooks) },
+	},
 	singleValue("webhook-secret-file", wantFile, func(c *Config) *string { return &c.WebhookSecretFile }, setText),
 	{
-		name: "webhook-template", minArgs: 1, expected: "one path per webhook URL, in the same order (an empty string for no template)",
-		set: func(c *Config, v []string) error { c.WebhookTemplates = slices.Clone(v); return nil }, field: func(c *Config) any { return &c.WebhookTemplates },
+		name: "webhook-template", minArgs: 1,
+		expected: "one path per webhook URL, in the same order (an empty string for no template)",
+		set: func(c *Config, v []string) error {
+			c.WebhookTemplates = slices.Clone(v)
+			return nil
+		}, field: func(c *Config) any { return &c.WebhookTemplates },
 	},
 	settingDirective("resolve-hostnames"),
 	settingDirective("announce-hostnames"),
 	settingDirective("failover-brake"),
 	settingDirective("remove-dead-nodes-after"),
 	boolDirective("metrics-login", func(c *Config) *bool { return &c.MetricsLogin }),
-	{name: "requirepass", minArgs: 1, maxArgs: 1, expected: "a password, or an empty string for no password", secret: true, set: setRequirePass},
-	{name: "user", minArgs: 1, expected: "NAME followed by ACL rules", secret: true, set: func(*Config, []string) error { return nil }},
+	{
+		name: "requirepass", minArgs: 1, maxArgs: 1, expected: "a password, or an empty string for no password",
+		secret: true, set: setRequirePass,
+	},
+	{
+		name: "user", minArgs: 1, expected: "NAME followed by ACL rules", secret: true,
+		set: func(*Config, []string) error { return nil },
+	},
 	singleValue("aclfile", wantFile, func(c *Config) *string { return &c.ACLFile }, setText),
-	{name: "dev", maxArgs: 1, expected: "yes, no, or no value", flagOnly: true, set: setDev, field: func(c *Config) any { return &c.Dev }},
+	{
+		name: "dev", maxArgs: 1, expected: "yes, no, or no value", flagOnly: true, set: setDev,
+		field: func(c *Config) any { return &c.Dev },
+	},
 	{name: "state-key-file", minArgs: 1, secret: true, set: func(*Config, []string) error { return errStateKey }},
 }, tlsDirectives(), proxyDirectives(), ignoredDirectives())
 
@@ -154,7 +182,8 @@ func intSetter(most uint64) func(*int, string) error {
 // settingDirective returns the directive that sets the initial value of a cluster-wide setting.
 func settingDirective(name string) directive {
 	return directive{
-		name: name, minArgs: 1, maxArgs: 1, expected: raftfsm.ExpectedSettingValue(name), show: func(c *Config) []string { return nonEmpty(c.Settings[name]) },
+		name: name, minArgs: 1, maxArgs: 1, expected: raftfsm.ExpectedSettingValue(name),
+		show: func(c *Config) []string { return nonEmpty(c.Settings[name]) },
 		set: func(c *Config, v []string) error {
 			value, good := raftfsm.SettingValue(name, v[0])
 			if !good {
@@ -313,7 +342,9 @@ func setWebhooks(c *Config, values []string) error {
 		case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
 			return errInvalidValue
 		case u.User != nil:
-			return errors.New("URLs must not contain credentials; requests are signed with the secret in webhook-secret-file instead")
+			return errors.New(
+				"URLs must not contain credentials; requests are signed with the secret in webhook-secret-file instead",
+			)
 		case slices.Contains(values[:i], v):
 			return errors.New("a URL is listed twice")
 		}

@@ -6,7 +6,9 @@ import (
 	"strings"
 )
 
-var errStateKey = errors.New("this version does not encrypt its state; remove the line and keep dir on an encrypted disk")
+var errStateKey = errors.New(
+	"this version does not encrypt its state; remove the line and keep dir on an encrypted disk",
+)
 
 // ignoredByReason lists the directives that redis-sentinel and valkey-sentinel accept only because
 // a Redis server does, and that have no effect here. It covers Redis 8.8 and Valkey 9.1. Each key

@@ -32,7 +32,9 @@ func proxyDirectives() []directive {
 		{name: "proxy", minArgs: 2, expected: wantProxy, set: func(*Config, []string) error { return nil }},
 		singleValue("proxy-wait", wantSeconds, func(c *Config) *int { return &c.Proxy.Wait }, intSetter(3600)),
 		singleValue("proxy-grace", wantSeconds, func(c *Config) *int { return &c.Proxy.Grace }, intSetter(3600)),
-		singleValue("proxy-max-lag", "a whole number of bytes, or 0 for no limit", func(c *Config) *int64 { return &c.Proxy.MaxLag }, func(to *int64, v string) error {
+		singleValue("proxy-max-lag", "a whole number of bytes, or 0 for no limit", func(c *Config) *int64 {
+			return &c.Proxy.MaxLag
+		}, func(to *int64, v string) error {
 			n, err := strconv.ParseInt(v, 10, 64)
 			if err != nil || n < 0 {
 				return errInvalidValue
@@ -58,7 +60,8 @@ func setProxyAllow(c *Config, values []string) error {
 			return errInvalidValue
 		}
 		if network != network.Masked() {
-			return errors.New("the address has host bits set; use " + network.Masked().String() + ", or the address without a prefix length")
+			return errors.New("the address has host bits set; use " + network.Masked().String() +
+				", or the address without a prefix length")
 		}
 		c.Proxy.Allow = append(c.Proxy.Allow, network)
 	}
@@ -81,7 +84,8 @@ func (p *parser) addProxy(l line) {
 	}
 	for _, other := range p.config.Proxy.Services {
 		if other.Overlaps(v) {
-			p.addFault(l.location, "proxy %s %d: the port is already used by proxy %s; choose a different port", v.Name, v.Port, other.Name)
+			p.addFault(l.location, "proxy %s %d: the port is already used by proxy %s; choose a different port", v.Name,
+				v.Port, other.Name)
 			return
 		}
 	}
@@ -121,8 +125,10 @@ func ParseProxyAddress(at string) (p raftfsm.Proxy, err error) {
 		return p, err
 	}
 	addr, err := raftfsm.ParseAddr(at)
-	if ip, _ := netip.ParseAddr(addr.Host); err == nil && ip.Unmap().IsUnspecified() && ip.IsValid() || strings.HasPrefix(at, "*:") {
-		return p, errors.New("wildcard addresses are not supported; specify only the port to listen on the bind addresses")
+	if ip, _ := netip.ParseAddr(addr.Host); err == nil && ip.Unmap().IsUnspecified() && ip.IsValid() ||
+		strings.HasPrefix(at, "*:") {
+		return p,
+			errors.New("wildcard addresses are not supported; specify only the port to listen on the bind addresses")
 	}
 	if err == nil {
 		err = checkHost(addr.Host)
@@ -137,7 +143,8 @@ func (p *parser) checkProxyPorts() {
 	for _, v := range c.Proxy.Services {
 		for _, own := range c.nodePorts() {
 			if own.number == v.Port && v.Host == "" {
-				p.addFault(p.locationOf("proxy"), "proxy %s %d: the port is already used as %s; choose a different port", v.Name, v.Port, own.name)
+				p.addFault(p.locationOf("proxy"),
+					"proxy %s %d: the port is already used as %s; choose a different port", v.Name, v.Port, own.name)
 			}
 		}
 	}

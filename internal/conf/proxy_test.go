@@ -9,7 +9,8 @@ import (
 )
 
 func TestProxies(t *testing.T) {
-	c, warnings := mustParse(t, input("proxy a 6379\nproxy b 10.0.0.1:6380 Replicas\nproxy a [::1]:6380 replicas master\nproxy-grace 0"))
+	c, warnings := mustParse(t,
+		input("proxy a 6379\nproxy b 10.0.0.1:6380 Replicas\nproxy a [::1]:6380 replicas master\nproxy-grace 0"))
 	want := ProxyConfig{Wait: 5, Services: []raftfsm.Proxy{
 		{Name: "a", Port: 6379, To: raftfsm.ProxyMaster},
 		{Name: "b", Host: "10.0.0.1", Port: 6380, To: raftfsm.ProxyReplicas},
@@ -44,7 +45,8 @@ func TestProxies(t *testing.T) {
 // TestProxyAlone checks that a standalone proxy needs none of the settings of a member.
 func TestProxyAlone(t *testing.T) {
 	c, warnings, err := ParseProxy(input("cluster-peers 10.0.0.1 10.0.0.2:1\nproxy a 26379\ntls-cluster yes"))
-	if err != nil || len(warnings) > 0 || !reflect.DeepEqual(c.Peers, []string{"10.0.0.1", "10.0.0.2:1"}) || c.HTTPPort != 0 || c.TLS.Cluster != ClusterYes {
+	if err != nil || len(warnings) > 0 || !reflect.DeepEqual(c.Peers, []string{"10.0.0.1", "10.0.0.2:1"}) ||
+		c.HTTPPort != 0 || c.TLS.Cluster != ClusterYes {
 		t.Errorf("got %+v, %v, %v; want two nodes, no HTTP port and TLS to the nodes", c, warnings, err)
 	}
 	for text, want := range map[string]string{

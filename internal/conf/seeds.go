@@ -28,7 +28,8 @@ func (p *parser) parseSeeds(known ...string) {
 			continue
 		}
 		if len(l.words) < 2 {
-			p.addFault(l.location, "sentinel requires arguments, for example: sentinel monitor mymaster 127.0.0.1 6379 2")
+			p.addFault(l.location,
+				"sentinel requires arguments, for example: sentinel monitor mymaster 127.0.0.1 6379 2")
 			continue
 		}
 		if strings.EqualFold(l.words[1], "monitor") {
@@ -37,7 +38,9 @@ func (p *parser) parseSeeds(known ...string) {
 	}
 	for _, name := range known {
 		if drafts[name] == nil {
-			drafts[name] = &seedDraft{Seed: Seed{Name: name, Options: raftfsm.DefaultOptions()}, optionLocations: map[string]Location{}}
+			drafts[name] = &seedDraft{
+				Seed: Seed{Name: name, Options: raftfsm.DefaultOptions()}, optionLocations: map[string]Location{},
+			}
 		}
 	}
 	for _, l := range p.lines {
@@ -54,7 +57,8 @@ func (p *parser) parseSeeds(known ...string) {
 // parseMonitor adds a draft for a "sentinel monitor" line.
 func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 	if len(l.words) != 6 {
-		p.addFault(l.location, "sentinel monitor: wrong number of arguments (%d); expected NAME HOST PORT QUORUM%s", len(l.words)-2, commentHint(l.words))
+		p.addFault(l.location, "sentinel monitor: wrong number of arguments (%d); expected NAME HOST PORT QUORUM%s",
+			len(l.words)-2, commentHint(l.words))
 		return
 	}
 	name := l.words[2]
@@ -63,10 +67,13 @@ func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 		return
 	}
 	if before, again := drafts[name]; again {
-		p.addFault(l.location, "sentinel monitor: master %s is already defined at %s; names must be unique", name, before.Location)
+		p.addFault(l.location, "sentinel monitor: master %s is already defined at %s; names must be unique", name,
+			before.Location)
 		return
 	}
-	d := &seedDraft{Seed: Seed{Name: name, Location: l.location}, optionLocations: map[string]Location{"quorum": l.location}}
+	d := &seedDraft{
+		Seed: Seed{Name: name, Location: l.location}, optionLocations: map[string]Location{"quorum": l.location},
+	}
 	drafts[name] = d
 	port, err := strconv.ParseUint(l.words[4], 10, 16)
 	if err != nil || port == 0 {
@@ -144,22 +151,30 @@ func (p *parser) parseMasterLine(drafts map[string]*seedDraft, l line) {
 	}
 	opt, ok := raftfsm.LookupOption(name)
 	if !ok || opt.Name == "quorum" || opt.Internal {
-		p.addFault(l.location, "unknown directive \"sentinel %s\"%s", name, p.suggest("sentinel", name, sentinelDirectiveNames()))
+		p.addFault(l.location, "unknown directive \"sentinel %s\"%s", name,
+			p.suggest("sentinel", name, sentinelDirectiveNames()))
 		return
 	}
 	if len(l.words) < 4 || len(l.words) > 4 && !opt.Repeated {
-		p.addFault(l.location, "sentinel %s: wrong number of arguments (%d); expected NAME VALUE, where VALUE is %s%s", name, len(l.words)-2, opt.ExpectedValue(),
+		p.addFault(l.location, "sentinel %s: wrong number of arguments (%d); expected NAME VALUE, where VALUE is %s%s",
+			name, len(l.words)-2, opt.ExpectedValue(),
 			commentHint(l.words))
 		return
 	}
 	d, ok := drafts[l.words[2]]
 	if !ok && opt.Secret {
-		p.addFault(l.location, "sentinel %s: the first argument is not a monitored master (it is not shown because it may be the secret); "+
-			"expected NAME VALUE, with a matching line sentinel monitor NAME HOST PORT QUORUM", name)
+		p.addFault(
+			l.location,
+			"sentinel %s: the first argument is not a monitored master (it is not shown because it may be the secret); "+
+				"expected NAME VALUE, with a matching line sentinel monitor NAME HOST PORT QUORUM",
+			name,
+		)
 		return
 	}
 	if !ok {
-		p.addFault(l.location, "sentinel %s: master %q is not monitored; add the line: sentinel monitor NAME HOST PORT QUORUM", name, l.words[2])
+		p.addFault(l.location,
+			"sentinel %s: master %q is not monitored; add the line: sentinel monitor NAME HOST PORT QUORUM",
+			name, l.words[2])
 		return
 	}
 	p.setOption(d, opt, l)
@@ -201,7 +216,8 @@ func (p *parser) setOption(d *seedDraft, opt raftfsm.Option, l line) {
 		return
 	}
 	if again && before.precedence == l.location.precedence {
-		p.warn(l.location, "sentinel %s %s is set more than once; this value overrides the one at %s", opt.Name, d.Name, before)
+		p.warn(l.location, "sentinel %s %s is set more than once; this value overrides the one at %s", opt.Name,
+			d.Name, before)
 	}
 	d.optionLocations[key] = l.location
 	opts, err := d.Options.Set(opt.Name, strings.Join(l.words[3:], " "))
@@ -229,7 +245,8 @@ func (p *parser) checkSharedAddresses() {
 	owner := map[raftfsm.Addr]Seed{}
 	for _, s := range seeds {
 		if before, taken := owner[s.Address]; taken && !s.Address.IsZero() {
-			p.addFault(s.Location, "sentinel monitor %s: %s is already monitored as master %s, at %s", s.Name, s.Address, before.Name, before.Location)
+			p.addFault(s.Location, "sentinel monitor %s: %s is already monitored as master %s, at %s", s.Name,
+				s.Address, before.Name, before.Location)
 		}
 		owner[s.Address] = s
 	}

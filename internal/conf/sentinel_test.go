@@ -40,10 +40,13 @@ func TestFilesOfSentinels(t *testing.T) {
 			cluster + "cluster-secret-file s\n", 8,
 			"10.0.0.13:6379", time.Second,
 			func(o raftfsm.Options, c *Config) bool {
-				return o.AuthUser == "default" && o.AuthPass.Reveal() == "sesame" && o.MasterRebootDownAfter == 5*time.Second &&
-					o.NotificationScript == "/usr/local/bin/notify.sh" && o.ClientReconfigScript == o.NotificationScript &&
+				return o.AuthUser == "default" && o.AuthPass.Reveal() == "sesame" &&
+					o.MasterRebootDownAfter == 5*time.Second &&
+					o.NotificationScript == "/usr/local/bin/notify.sh" &&
+					o.ClientReconfigScript == o.NotificationScript &&
 					o.RenameCommand["slowlog"] == "SLOWLOG2" && o.ParallelSyncs == 1 && c.ScriptsReconfig &&
-					c.Settings["resolve-hostnames"] == "yes" && c.Settings["announce-hostnames"] == "no" && c.AnnounceIP == "10.0.0.1"
+					c.Settings["resolve-hostnames"] == "yes" && c.Settings["announce-hostnames"] == "no" &&
+					c.AnnounceIP == "10.0.0.1"
 			},
 		},
 		{
@@ -51,7 +54,8 @@ func TestFilesOfSentinels(t *testing.T) {
 			[]string{"a.conf:12: this line requires a cluster"},
 			cluster, 6, "redis-1.example.org:6379", 5 * time.Second,
 			func(o raftfsm.Options, c *Config) bool {
-				return o.MasterRebootDownAfter == 3*time.Second && o.RenameCommand["config"] == "GUESSME" && !c.ScriptsReconfig &&
+				return o.MasterRebootDownAfter == 3*time.Second && o.RenameCommand["config"] == "GUESSME" &&
+					!c.ScriptsReconfig &&
 					c.Settings["announce-hostnames"] == "yes"
 			},
 		},
@@ -86,9 +90,12 @@ func TestFilesOfSentinels(t *testing.T) {
 		if meaningless != tt.warnings {
 			t.Errorf("%s: %d kinds of lines have no meaning, want %d: %v", tt.file, meaningless, tt.warnings, warnings)
 		}
-		if len(c.Seeds) != 1 || len(c.Seeds[0].Replicas) == 0 || c.Seeds[0].Name != "mymaster" || c.Seeds[0].Address.String() != tt.at ||
-			c.Seeds[0].Options.Quorum != 2 || c.Seeds[0].Options.DownAfter != tt.down || !tt.check(c.Seeds[0].Options, c) {
-			t.Errorf("%s: seeds %+v of %+v; want mymaster at %s with quorum 2 and down-after %v", tt.file, c.Seeds, c, tt.at, tt.down)
+		if len(c.Seeds) != 1 || len(c.Seeds[0].Replicas) == 0 || c.Seeds[0].Name != "mymaster" ||
+			c.Seeds[0].Address.String() != tt.at ||
+			c.Seeds[0].Options.Quorum != 2 || c.Seeds[0].Options.DownAfter != tt.down ||
+			!tt.check(c.Seeds[0].Options, c) {
+			t.Errorf("%s: seeds %+v of %+v; want mymaster at %s with quorum 2 and down-after %v", tt.file, c.Seeds, c,
+				tt.at, tt.down)
 		}
 		if strings.Contains(fmt.Sprintf("%+v %#v %v", c, c, warnings), "sesame") {
 			t.Errorf("%s: the password shows", tt.file)
@@ -101,8 +108,10 @@ func TestKnownReplicas(t *testing.T) {
 	text := "sentinel known-replica m 10.0.0.2 6379\nsentinel known-slave m 10.0.0.3 6379\nsentinel monitor m 10.0.0.1 6379 1\n" +
 		"sentinel known-replica m 10.0.0.2 6379\nsentinel known-replica m 10.0.0.1 6379\nsentinel known-replica m 10.0.0.4 0\nsentinel known-replica other 10.0.0.5 6379\n"
 	c, warnings := mustParse(t, input(text))
-	if got := fmt.Sprint(c.Seeds[0].Replicas); got != "[10.0.0.2:6379 10.0.0.3:6379]" || len(warnings) != 1 || warnings[0].Location.String() != "a.conf:5" {
-		t.Errorf("got %s, and %v; want two replicas, and a warning that begins at the line that names the master", got, warnings)
+	if got := fmt.Sprint(c.Seeds[0].Replicas); got != "[10.0.0.2:6379 10.0.0.3:6379]" || len(warnings) != 1 ||
+		warnings[0].Location.String() != "a.conf:5" {
+		t.Errorf("got %s, and %v; want two replicas, and a warning that begins at the line that names the master",
+			got, warnings)
 	}
 	for n := range 300 {
 		text += fmt.Sprintf("sentinel known-replica m 10.0.1.%d %d\n", n%200, 7000+n)
@@ -126,7 +135,9 @@ func TestWanted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, warnings, err := ParseDesiredState(input(string(rewritten) + "sentinel announce-hostnames yes\nport x\nsentinel rename-command mymaster ROLE R\n"))
+	w, warnings, err := ParseDesiredState(
+		input(string(rewritten) + "sentinel announce-hostnames yes\nport x\nsentinel rename-command mymaster ROLE R\n"),
+	)
 	if err != nil || len(warnings) > 0 || len(w.Seeds) != 1 || w.Settings["announce-hostnames"] != "yes" {
 		t.Fatalf("got %+v, %v, %v; want no error", w, warnings, err)
 	}
@@ -139,7 +150,9 @@ func TestWanted(t *testing.T) {
 		named(w.Seeds[1]) != " auth-pass@a.conf:1" || w.Seeds[1].Options.AuthPass.Reveal() != "sesame" {
 		t.Errorf("got %+v, %v; want no error", w, err)
 	}
-	_, _, err = ParseDesiredState(input("prot 1\nsentinel quorum m 1\nsentinel auth-pass c sesame\nsentinel monitor m h 1 1"), "a")
+	_, _, err = ParseDesiredState(
+		input("prot 1\nsentinel quorum m 1\nsentinel auth-pass c sesame\nsentinel monitor m h 1 1"), "a",
+	)
 	if err == nil || strings.Count(err.Error(), "\n") != 2 || strings.Contains(err.Error(), "sesame") {
 		t.Errorf("faults: %v", err)
 	}
@@ -155,7 +168,8 @@ func TestUnknownNamesAreListedOnce(t *testing.T) {
 		t.Fatalf("got %v; want six faults", err)
 	}
 	for i, want := range []string{
-		"; valid directives are include, sentinel", "; see the list of valid directives above", "did you mean port?", "; valid directives are monitor", "; see the list of valid directives above",
+		"; valid directives are include, sentinel", "; see the list of valid directives above", "did you mean port?",
+		"; valid directives are monitor", "; see the list of valid directives above",
 		"command names must not be empty",
 	} {
 		if !strings.Contains(faults[i].Text, want) {

@@ -49,7 +49,8 @@ func (c *Config) Show() []string {
 	}
 	for _, s := range c.Seeds {
 		if !s.Address.IsZero() {
-			line("sentinel", "monitor", s.Name, s.Address.Host, strconv.Itoa(int(s.Address.Port)), strconv.Itoa(s.Options.Quorum))
+			line("sentinel", "monitor", s.Name, s.Address.Host, strconv.Itoa(int(s.Address.Port)),
+				strconv.Itoa(s.Options.Quorum))
 		}
 		for _, v := range s.Options.Values() {
 			values := []string{v.GetValue()}

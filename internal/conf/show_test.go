@@ -33,12 +33,16 @@ sentinel rename-command cache CONFIG CFG
 		t.Errorf("a secret is shown:\n%s", lines)
 	}
 	for _, want := range []string{
-		"cluster-name prod\n", "bind 10.0.0.1 -::1\n", "dir \"/var/lib/sentinel d\"\n", "port 26379\n", "grpc-port 26479\n",
-		"cluster-secret-file /etc/sentineld/secret\n", "webhook https://hooks.example:8443/(withheld)\n", "loglevel notice\n",
-		"sentinel monitor cache 10.0.1.1 6379 2\n", "sentinel auth-pass cache (withheld)\n", "sentinel down-after-milliseconds cache 1500\n",
+		"cluster-name prod\n", "bind 10.0.0.1 -::1\n", "dir \"/var/lib/sentinel d\"\n", "port 26379\n",
+		"grpc-port 26479\n",
+		"cluster-secret-file /etc/sentineld/secret\n", "webhook https://hooks.example:8443/(withheld)\n",
+		"loglevel notice\n",
+		"sentinel monitor cache 10.0.1.1 6379 2\n", "sentinel auth-pass cache (withheld)\n",
+		"sentinel down-after-milliseconds cache 1500\n",
 		"sentinel rename-command cache ",
 		"cluster-peers 10.0.0.1:26479 10.0.0.2:26479 10.0.0.3:26479\n", "failover-brake 40\n", "protected-mode yes\n",
-		"proxy cache 6379 master\n", "proxy cache 10.0.0.1:6380 replicas master\n", "proxy-allow 10.0.0.0/8 192.168.1.7/32\n",
+		"proxy cache 6379 master\n", "proxy cache 10.0.0.1:6380 replicas master\n",
+		"proxy-allow 10.0.0.0/8 192.168.1.7/32\n",
 	} {
 		if !strings.Contains(lines, want) {
 			t.Errorf("not shown: %s in\n%s", want, lines)

@@ -81,7 +81,8 @@ func (r *reader) readFile(from Location, name string, trail []string) {
 		case slices.Contains(trail, f.Path):
 			r.addFault(from, "include %q: the file includes itself through %s", f.Path, strings.Join(trail, ", "))
 		case len(trail) == maxIncludeDepth || r.fileCount > maxIncludeFiles:
-			r.addFault(from, "include %q: includes are limited to %d levels and %d files in total", f.Path, maxIncludeDepth, maxIncludeFiles)
+			r.addFault(from, "include %q: includes are limited to %d levels and %d files in total", f.Path,
+				maxIncludeDepth, maxIncludeFiles)
 		default:
 			r.readText(f, append(slices.Clone(trail), f.Path))
 		}
@@ -104,7 +105,8 @@ func (r *reader) readText(f File, trail []string) {
 		case words[0] != "include":
 			r.lines = append(r.lines, line{r.newLocation(f.Path, n, fromFile), words})
 		case len(words) != 2:
-			r.addFault(r.newLocation(f.Path, n, fromFile), "include expects one path or pattern, but got %d arguments", len(words)-1)
+			r.addFault(r.newLocation(f.Path, n, fromFile),
+				"include expects one path or pattern, but got %d arguments", len(words)-1)
 		default:
 			r.readFile(r.newLocation(f.Path, n, fromFile), words[1], trail)
 		}
@@ -159,7 +161,10 @@ func (r *reader) readFlags(args []string) {
 	for i := 0; i < len(args); {
 		p := r.newLocation(args[i], 0, fromFlag)
 		if !isFlag(args[i]) {
-			r.addFault(p, "this argument is neither a --directive nor a directive's value; a configuration file must be the first argument")
+			r.addFault(
+				p,
+				"this argument is neither a --directive nor a directive's value; a configuration file must be the first argument",
+			)
 			i++
 			continue
 		}

@@ -55,7 +55,8 @@ func FuzzSplit(f *testing.F) {
 		if err != nil || !slices.Equal(got, []string{a, b}) {
 			t.Fatalf("Split(%q) = %q, %v; want %q, %q", line.String(), got, err, a, b)
 		}
-		if _, err := Split(a); err == nil && strings.Count(a, `"`)+strings.Count(a, "'") == 1 && !strings.Contains(a, "\x00") {
+		if _, err := Split(a); err == nil && strings.Count(a, `"`)+strings.Count(a, "'") == 1 &&
+			!strings.Contains(a, "\x00") {
 			t.Fatalf("Split(%q) took a single quote", a)
 		}
 	})

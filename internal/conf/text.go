@@ -34,11 +34,17 @@ func checkLookalikes(word string) error {
 	for i, r := range word {
 		switch {
 		case r == '\u00a0', r == utf8.RuneError && word[i] == '\xa0':
-			return errors.New("contains a non-breaking space (U+00A0); replace it with a regular space, or quote the value if the character is intended")
+			return errors.New(
+				"contains a non-breaking space (U+00A0); replace it with a regular space, or quote the value if the character is intended",
+			)
 		case r > unicode.MaxASCII && unicode.IsSpace(r), unicode.Is(unicode.Cf, r):
-			return fmt.Errorf("contains an invisible character (%U); remove it, or quote the value if the character is intended", r)
+			return fmt.Errorf(
+				"contains an invisible character (%U); remove it, or quote the value if the character is intended", r,
+			)
 		case i == 0 && r == utf8.RuneError && strings.IndexByte("\x82\x84\x91\x92\x93\x94", word[0]) >= 0:
-			return errors.New("has a value that starts with a typographic quote from a Windows code page; replace it with \" or ', or quote the value if the character is intended")
+			return errors.New(
+				"has a value that starts with a typographic quote from a Windows code page; replace it with \" or ', or quote the value if the character is intended",
+			)
 		case i == 0 && strings.ContainsRune("“”„‘’‚«»", r):
 			return fmt.Errorf("contains the typographic quote %c; replace it with a plain quote: \" or '", r)
 		}

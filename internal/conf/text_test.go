@@ -43,14 +43,30 @@ func TestSavedAgain(t *testing.T) {
 			{"names of directives and options in capitals", func(s string) string {
 				return regexp.MustCompile(`(?m)^(sentinel +)?[a-z-]+`).ReplaceAllStringFunc(s, strings.ToUpper)
 			}, ""},
-			{"a comment in a code page", func(s string) string { return strings.TrimSuffix(s, "\n") + "\n# caf\xe9 \x93prod\x94\xa0\n" }, ""},
-			{"blanks of a web page", func(s string) string { return "port\u00a026379\n" + s }, "a.conf:1: the line contains a non-breaking space"},
-			{"the same in a code page", func(s string) string { return "port\xa026379\n" + s }, "a.conf:1: the line contains a non-breaking space"},
-			{"quotes of a document", func(s string) string { return "logfile “”\n" + s }, "a.conf:1: the line contains the typographic quote “"},
-			{"the same in a code page", func(s string) string { return "logfile \x93\x94\n" + s }, "a.conf:1: the line has a value that starts with a typographic quote"},
+			{"a comment in a code page", func(s string) string {
+				return strings.TrimSuffix(s, "\n") + "\n# caf\xe9 \x93prod\x94\xa0\n"
+			}, ""},
+			{"blanks of a web page", func(s string) string {
+				return "port\u00a026379\n" + s
+			}, "a.conf:1: the line contains a non-breaking space"},
+			{"the same in a code page", func(s string) string {
+				return "port\xa026379\n" + s
+			}, "a.conf:1: the line contains a non-breaking space"},
+			{"quotes of a document", func(s string) string {
+				return "logfile “”\n" + s
+			}, "a.conf:1: the line contains the typographic quote “"},
+			{"the same in a code page", func(s string) string {
+				return "logfile \x93\x94\n" + s
+			}, "a.conf:1: the line has a value that starts with a typographic quote"},
 			{"UTF-16", utf16As(binary.LittleEndian, "\xff\xfe"), "a.conf: the file is UTF-16 text; save it as UTF-8"},
-			{"UTF-16, big end first", utf16As(binary.BigEndian, "\xfe\xff"), "a.conf: the file is UTF-16 text; save it as UTF-8"},
-			{"UTF-16 without a mark", utf16As(binary.LittleEndian, ""), "a.conf: the file contains NUL bytes, so it is either UTF-16 or corrupt; save it as UTF-8"},
+			{
+				"UTF-16, big end first", utf16As(binary.BigEndian, "\xfe\xff"),
+				"a.conf: the file is UTF-16 text; save it as UTF-8",
+			},
+			{
+				"UTF-16 without a mark", utf16As(binary.LittleEndian, ""),
+				"a.conf: the file contains NUL bytes, so it is either UTF-16 or corrupt; save it as UTF-8",
+			},
 		} {
 			got, warnings, err := Parse(input(tt.save(string(text) + more)))
 			if tt.fault != "" {
@@ -87,7 +103,8 @@ func TestStateDirectoryWins(t *testing.T) {
 			warning = warnings[0].String()
 		}
 		if c.Dir != tt.want || warning != tt.warning {
-			t.Errorf("%q with %s: got dir %s and %q, want %s and %q", tt.text, tt.env, c.Dir, warning, tt.want, tt.warning)
+			t.Errorf("%q with %s: got dir %s and %q, want %s and %q", tt.text, tt.env, c.Dir, warning,
+				tt.want, tt.warning)
 		}
 	}
 }
@@ -95,7 +112,10 @@ func TestStateDirectoryWins(t *testing.T) {
 // TestOneWarningForAKind checks that the hundreds of ignored lines in a Redis server's file cause
 // one warning per kind.
 func TestOneWarningForAKind(t *testing.T) {
-	_, warnings := mustParse(t, input("daemonize yes\nhz 10\npidfile /x\nmaxmemory 1\nhz 20\nsentinel known-replica m h 1\nsentinel known-replica m h 2"))
+	_, warnings := mustParse(t,
+		input(
+			"daemonize yes\nhz 10\npidfile /x\nmaxmemory 1\nhz 20\nsentinel known-replica m h 1\nsentinel known-replica m h 2",
+		))
 	want := []string{
 		"a.conf:1: daemonize, pidfile do not apply to sentineld and are ignored: run sentineld in the foreground, under a service manager",
 		"a.conf:2: hz, maxmemory do not apply to sentineld and are ignored: sentineld is not a Redis server",

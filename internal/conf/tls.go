@@ -71,15 +71,20 @@ func tlsDirectives() []directive {
 		password("tls-client-key-file-pass", func(c *Config) *string { return &c.TLS.ClientKeyPass }),
 		file("tls-ca-cert-file", func(c *Config) *string { return &c.TLS.CAFile }),
 		file("tls-ca-cert-dir", func(c *Config) *string { return &c.TLS.CADir }),
-		enumDirective("tls-auth-clients", func(c *Config) *string { return &c.TLS.AuthClients }, AuthYes, AuthNo, AuthOptional),
-		enumDirective("tls-auth-clients-user", func(c *Config) *string { return &c.TLS.ClientUser }, UserOff, UserCN, UserURI),
-		list("tls-protocols", `"TLSv1.2 TLSv1.3", or one of them`, " ", func(c *Config) *[]string { return &c.TLS.Versions }, setProtocols),
-		list("tls-ciphers", "a colon-separated list of OpenSSL cipher names", ":", func(c *Config) *[]string { return &c.TLS.Ciphers }, setCiphers),
+		enumDirective("tls-auth-clients", func(c *Config) *string { return &c.TLS.AuthClients }, AuthYes, AuthNo,
+			AuthOptional),
+		enumDirective("tls-auth-clients-user", func(c *Config) *string { return &c.TLS.ClientUser }, UserOff,
+			UserCN, UserURI),
+		list("tls-protocols", `"TLSv1.2 TLSv1.3", or one of them`,
+			" ", func(c *Config) *[]string { return &c.TLS.Versions }, setProtocols),
+		list("tls-ciphers", "a colon-separated list of OpenSSL cipher names",
+			":", func(c *Config) *[]string { return &c.TLS.Ciphers }, setCiphers),
 		boolDirective("tls-verify-hostnames", func(c *Config) *bool { return &c.TLS.VerifyHostnames }),
 		boolDirective("tls-replication", func(c *Config) *bool { return &c.TLS.Replication }),
 		boolDirective("http-tls", func(c *Config) *bool { return &c.TLS.HTTP }),
 		boolDirective("tls-proxy", func(c *Config) *bool { return &c.TLS.Proxy }),
-		enumDirective("tls-cluster", func(c *Config) *string { return &c.TLS.Cluster }, ClusterNo, ClusterOptional, ClusterYes),
+		enumDirective("tls-cluster", func(c *Config) *string { return &c.TLS.Cluster }, ClusterNo,
+			ClusterOptional, ClusterYes),
 	}
 }
 
@@ -97,7 +102,9 @@ func setProtocols(to *[]string, v string) error {
 		}
 	}
 	if len(*to) == 0 {
-		return errors.New("TLS 1.0 and 1.1 are insecure and not supported; use, for example: tls-protocols \"TLSv1.2 TLSv1.3\"")
+		return errors.New(
+			"TLS 1.0 and 1.1 are insecure and not supported; use, for example: tls-protocols \"TLSv1.2 TLSv1.3\"",
+		)
 	}
 	return nil
 }
@@ -126,7 +133,9 @@ func setCiphers(to *[]string, v string) error {
 		}
 	}
 	if len(*to) == 0 {
-		return errors.New("none of these ciphers is supported; remove the line, or use a cipher such as ECDHE-RSA-AES128-GCM-SHA256")
+		return errors.New(
+			"none of these ciphers is supported; remove the line, or use a cipher such as ECDHE-RSA-AES128-GCM-SHA256",
+		)
 	}
 	return nil
 }
@@ -145,31 +154,43 @@ func (t TLS) Used() bool { return t.Serves() || t.Replication }
 // checkTLS reports certificates, keys and CAs that are missing or unusable.
 func (p *parser) checkTLS(in Input) {
 	t, before := &p.config.TLS, len(p.faults)
-	for _, pair := range []struct{ cert, key, directive string }{{t.Cert, t.Key, "tls-"}, {t.ClientCert, t.ClientKey, "tls-client-"}} {
+	for _, pair := range []struct{ cert, key, directive string }{
+		{t.Cert, t.Key, "tls-"}, {t.ClientCert, t.ClientKey, "tls-client-"},
+	} {
 		switch {
 		case pair.cert != "" && pair.key == "":
-			p.addFault(p.locationOf(pair.directive+"cert-file"), "%scert-file needs the certificate's key; add the line: %[1]skey-file PATH", pair.directive)
+			p.addFault(p.locationOf(pair.directive+"cert-file"),
+				"%scert-file needs the certificate's key; add the line: %[1]skey-file PATH", pair.directive)
 		case pair.cert == "" && pair.key != "":
-			p.addFault(p.locationOf(pair.directive+"key-file"), "%skey-file needs its certificate; add the line: %[1]scert-file PATH", pair.directive)
+			p.addFault(p.locationOf(pair.directive+"key-file"),
+				"%skey-file needs its certificate; add the line: %[1]scert-file PATH", pair.directive)
 		}
 	}
 	if len(p.faults) > before {
 		return
 	}
-	serving := map[string]bool{"tls-port": t.Port != 0, "http-tls": t.HTTP, "tls-proxy": t.Proxy, "tls-cluster": t.Cluster != ClusterNo}
+	serving := map[string]bool{
+		"tls-port": t.Port != 0, "http-tls": t.HTTP, "tls-proxy": t.Proxy, "tls-cluster": t.Cluster != ClusterNo,
+	}
 	for _, name := range []string{"tls-port", "http-tls", "tls-proxy", "tls-cluster"} {
 		if serving[name] && t.Cert == "" && t.Key == "" {
-			p.addFault(p.locationOf(name), "%s needs a certificate; add the lines: tls-cert-file PATH and tls-key-file PATH (sentinelctl tls init creates these files)", name)
+			p.addFault(
+				p.locationOf(name),
+				"%s needs a certificate; add the lines: tls-cert-file PATH and tls-key-file PATH (sentinelctl tls init creates these files)",
+				name,
+			)
 			return
 		}
 	}
 	if t.Serves() && t.AuthClients != AuthNo && t.CAFile == "" && t.CADir == "" {
-		p.addFault(p.locationOf("tls-cert-file"), "client certificates cannot be verified (tls-auth-clients %s) because no CA is configured; "+
-			"add the line: tls-ca-cert-file PATH, or tls-auth-clients no", t.AuthClients)
+		p.addFault(p.locationOf("tls-cert-file"),
+			"client certificates cannot be verified (tls-auth-clients %s) because no CA is configured; "+
+				"add the line: tls-ca-cert-file PATH, or tls-auth-clients no", t.AuthClients)
 		return
 	}
 	if _, given := p.applied["tls-ciphers"]; given && len(t.Ciphers) == 0 {
-		p.warn(p.locationOf("tls-ciphers"), "tls-ciphers is ignored because it is an OpenSSL expression; Go's secure default ciphers are used instead")
+		p.warn(p.locationOf("tls-ciphers"),
+			"tls-ciphers is ignored because it is an OpenSSL expression; Go's secure default ciphers are used instead")
 	}
 	if t.Used() && len(p.faults) == 0 && in.CheckCertificates != nil {
 		if err := in.CheckCertificates(p.config.TLS); err != nil {

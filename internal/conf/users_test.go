@@ -30,7 +30,9 @@ func TestUsers(t *testing.T) {
 	} {
 		in := input(tt.text)
 		in.Open = func(name string) ([]File, error) {
-			text, known := map[string]string{"a.conf": tt.text, "/srv/n1/users": users, "/srv/n1/state/users": "user bob on >hush +@all"}[name]
+			text, known := map[string]string{
+				"a.conf": tt.text, "/srv/n1/users": users, "/srv/n1/state/users": "user bob on >hush +@all",
+			}[name]
 			if !known {
 				return nil, fs.ErrNotExist
 			}
@@ -38,10 +40,13 @@ func TestUsers(t *testing.T) {
 		}
 		c, _ := mustParse(t, in)
 		lines := c.Users.Lines()
-		if !slices.EqualFunc(lines, tt.want, func(line, want string) bool { return strings.HasPrefix(line, "user "+want) }) {
+		if !slices.EqualFunc(lines, tt.want, func(line, want string) bool {
+			return strings.HasPrefix(line, "user "+want)
+		}) {
 			t.Errorf("%q: got %q, want %q", tt.text, lines, tt.want)
 		}
-		if shown := fmt.Sprintf("%+v %#v %v", c, c, c.Show()); strings.Contains(shown, door) || strings.Contains(shown, acl.Hash("hush")) {
+		if shown := fmt.Sprintf("%+v %#v %v", c, c, c.Show()); strings.Contains(shown, door) ||
+			strings.Contains(shown, acl.Hash("hush")) {
 			t.Errorf("%q: a hash shows in %s", tt.text, shown)
 		}
 	}

@@ -13,10 +13,15 @@ import (
 // driftedCluster is a node that reports one difference between a replica and its master.
 type driftedCluster struct{ *cluster }
 
-func (driftedCluster) CompareInstances(context.Context, *sentinelv1.CompareInstancesRequest) (*sentinelv1.CompareInstancesResponse, error) {
+func (driftedCluster) CompareInstances(
+	context.Context,
+	*sentinelv1.CompareInstancesRequest,
+) (*sentinelv1.CompareInstancesResponse, error) {
 	return &sentinelv1.CompareInstancesResponse{
-		Master:      "10.0.0.1:6379",
-		Differences: []*sentinelv1.InstanceDifference{{Instance: "10.0.0.2:6379", Name: "maxmemory", Has: "1", Wants: "2"}},
+		Master: "10.0.0.1:6379",
+		Differences: []*sentinelv1.InstanceDifference{
+			{Instance: "10.0.0.2:6379", Name: "maxmemory", Has: "1", Wants: "2"},
+		},
 	}, nil
 }
 

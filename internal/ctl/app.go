@@ -82,7 +82,8 @@ func (a *app) newRootCommand() *cobra.Command {
 	addGroup(root, "status", "Status and diagnostics",
 		statusCmd(a), topCmd(a), doctorCmd(a), eventsCmd(a), diffCmd(a), debugCmd(a))
 	addGroup(root, "masters", "Masters and replicas",
-		mastersCmd(a), masterCmd(a), replicasCmd(a), masterAddrCmd(a), monitorCmd(a), setCmd(a), removeCmd(a), resetCmd(a), forgetCmd(a),
+		mastersCmd(a), masterCmd(a), replicasCmd(a), masterAddrCmd(a), monitorCmd(a), setCmd(a), removeCmd(a),
+		resetCmd(a), forgetCmd(a),
 		applyCmd(a), importCmd(a))
 	addGroup(root, "failover", "Failover and switchover",
 		switchoverCmd(a), failoverCmd(a), explainCmd(a), ckquorumCmd(a), drillCmd(a), historyCmd(a), operationCmd(a))
@@ -207,7 +208,13 @@ func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
 // changeAndPrint sends a request that changes the state. It prints done if the response reports a
 // change, and same otherwise.
-func changeAndPrint[Q any, A console.Change](ctx context.Context, out *console.Console, call func(context.Context, Q, ...grpc.CallOption) (A, error), req Q, done, same string) error {
+func changeAndPrint[Q any, A console.Change](
+	ctx context.Context,
+	out *console.Console,
+	call func(context.Context, Q, ...grpc.CallOption) (A, error),
+	req Q,
+	done, same string,
+) error {
 	resp, err := call(ctx, req)
 	if err != nil {
 		return err

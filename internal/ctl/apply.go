@@ -40,5 +40,7 @@ With --dry-run, the command only prints the differences, and exits with code 5 i
 
 // applier returns the workflow behind apply and import.
 func (a *app) applier() *apply.Applier {
-	return &apply.Applier{API: a.session.API, Cluster: a.session, Console: a.console, Timeout: a.session.Settings.Timeout}
+	return &apply.Applier{
+		API: a.session.API, Cluster: a.session, Console: a.console, Timeout: a.session.Settings.Timeout,
+	}
 }

@@ -53,10 +53,12 @@ func applyTo() *statefulNode {
 // changes nothing.
 func TestApply(t *testing.T) {
 	k := applyTo()
-	endpoint, file := serveNode(t, k), fileOf(t, appliedFile+"sentinel failover-brake 70\nremove-dead-nodes-after 600\n")
+	endpoint, file := serveNode(t, k),
+		fileOf(t, appliedFile+"sentinel failover-brake 70\nremove-dead-nodes-after 600\n")
 	r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--dry-run", "--prune")
 	if r.status != exit.CheckFailed || k.changesAsked() != 0 {
-		t.Fatalf("dry run: got exit %d, %s, %d changes; want %d, %d", r.status, r.stderr, k.changesAsked(), exit.CheckFailed, 0)
+		t.Fatalf("dry run: got exit %d, %s, %d changes; want %d, %d", r.status, r.stderr, k.changesAsked(),
+			exit.CheckFailed, 0)
 	}
 	golden(t, "apply-dry-run", r.stdout)
 	r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--dry-run", "--prune", "-o", "json")
@@ -65,8 +67,10 @@ func TestApply(t *testing.T) {
 		t.Error("a password shows")
 	}
 
-	if r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune"); r.status != exit.Usage || !strings.Contains(r.stderr, "monitoring old on every node") {
-		t.Errorf("prune without --yes: got exit %d, %s; want %d, with %q", r.status, r.stderr, exit.Usage, "monitoring old on every node")
+	if r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune"); r.status != exit.Usage ||
+		!strings.Contains(r.stderr, "monitoring old on every node") {
+		t.Errorf("prune without --yes: got exit %d, %s; want %d, with %q", r.status, r.stderr, exit.Usage,
+			"monitoring old on every node")
 	}
 	r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--yes")
 	if r.status != exit.OK || r.stderr != "" {
@@ -75,14 +79,18 @@ func TestApply(t *testing.T) {
 	golden(t, "apply", r.stdout)
 	cache, _ := k.find("cache")
 	fresh, _ := k.find("fresh")
-	if o := cache.GetOptions(); o.GetQuorum() != 3 || o.GetDownAfterMs() != 5000 || o.GetFailoverTimeoutMs() != 180000 ||
-		o.GetRenameCommand()["role"] != "ROLLE" || o.GetRenameCommand()["config"] != "GUESSME" || k.passwords["cache"] != "sesame" {
+	if o := cache.GetOptions(); o.GetQuorum() != 3 || o.GetDownAfterMs() != 5000 ||
+		o.GetFailoverTimeoutMs() != 180000 ||
+		o.GetRenameCommand()["role"] != "ROLLE" || o.GetRenameCommand()["config"] != "GUESSME" ||
+		k.passwords["cache"] != "sesame" {
 		t.Errorf("cache %v; want the options and renamed commands of the file", cache)
 	}
-	if fresh.GetPause() != nil || k.passwords["fresh"] != "open sesame" || fresh.GetOptions().GetFailoverTimeoutMs() != 60000 {
+	if fresh.GetPause() != nil || k.passwords["fresh"] != "open sesame" ||
+		fresh.GetOptions().GetFailoverTimeoutMs() != 60000 {
 		t.Errorf("fresh %v; want it not paused, with the password and the failover timeout of the file", fresh)
 	}
-	if _, err := k.find("old"); err == nil || !k.settings.GetAnnounceHostnames() || k.settings.GetResolveHostnames() || k.settings.GetFailoverBrakePercent() != 70 ||
+	if _, err := k.find("old"); err == nil || !k.settings.GetAnnounceHostnames() || k.settings.GetResolveHostnames() ||
+		k.settings.GetFailoverBrakePercent() != 70 ||
 		k.settings.GetRemoveDeadNodesAfterMs() != 600_000 {
 		t.Errorf("old is still there, or settings %v", k.settings)
 	}
@@ -90,7 +98,8 @@ func TestApply(t *testing.T) {
 	for _, args := range [][]string{{"--prune"}, {"--dry-run", "--prune"}, {"-o", "json"}} {
 		r = ctl(t.Context(), t, endpoint, nil, append([]string{"apply", file}, args...)...)
 		if r.status != exit.OK || k.changesAsked() != before {
-			t.Errorf("%v again: got exit %d, %s%s, %d changes; want %d", args, r.status, r.stdout, r.stderr, k.changesAsked()-before, exit.OK)
+			t.Errorf("%v again: got exit %d, %s%s, %d changes; want %d", args, r.status, r.stdout, r.stderr,
+				k.changesAsked()-before, exit.OK)
 		}
 	}
 	if !strings.Contains(r.stdout, `"changed": false`) {
@@ -114,7 +123,10 @@ func TestApplyInPart(t *testing.T) {
 			map[string]error{"cache": rejected},
 			[]string{"--prune", "--yes"},
 			exit.Failed,
-			[]string{"failed", "authentication failed on 10.0.0.1:6379", "created", "failed: cache, old; everything else is up to date", "masters are not removed if another change fails"},
+			[]string{
+				"failed", "authentication failed on 10.0.0.1:6379", "created",
+				"failed: cache, old; everything else is up to date", "masters are not removed if another change fails",
+			},
 		},
 		{
 			"all that differ",
@@ -137,7 +149,11 @@ func TestApplyInPart(t *testing.T) {
 			[]string{"skipped: "},
 		},
 		{
-			"removal", map[string]error{"old": rejected}, []string{"--prune", "--yes"}, exit.Failed, []string{"failed: old; everything else is up to date"},
+			"removal",
+			map[string]error{"old": rejected},
+			[]string{"--prune", "--yes"},
+			exit.Failed,
+			[]string{"failed: old; everything else is up to date"},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -165,11 +181,15 @@ func TestApplyInPart(t *testing.T) {
 func TestApplyRenames(t *testing.T) {
 	k := newStatefulNode(watchedAt("old", "10.0.0.9", 2))
 	endpoint, file := serveNode(t, k), fileOf(t, "sentinel monitor fresh 10.0.0.9 6379 2\n")
-	if r := ctl(t.Context(), t, endpoint, nil, "apply", file); r.status != exit.Refused || !strings.Contains(r.stdout, "belongs to master old") {
-		t.Errorf("without --prune: got exit %d, %s; want %d, with %q", r.status, r.stdout, exit.Refused, "belongs to master old")
+	if r := ctl(t.Context(), t, endpoint, nil, "apply", file); r.status != exit.Refused ||
+		!strings.Contains(r.stdout, "belongs to master old") {
+		t.Errorf("without --prune: got exit %d, %s; want %d, with %q", r.status, r.stdout, exit.Refused,
+			"belongs to master old")
 	}
-	if r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--dry-run"); r.status != exit.CheckFailed || !strings.Contains(r.stderr, "removed first") {
-		t.Errorf("dry run: got exit %d, %s%s; want %d, with %q", r.status, r.stdout, r.stderr, exit.CheckFailed, "removed first")
+	if r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--dry-run"); r.status != exit.CheckFailed ||
+		!strings.Contains(r.stderr, "removed first") {
+		t.Errorf("dry run: got exit %d, %s%s; want %d, with %q", r.status, r.stdout, r.stderr, exit.CheckFailed,
+			"removed first")
 	}
 	r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--yes")
 	if _, err := k.find("fresh"); err != nil || r.status != exit.OK {
@@ -188,8 +208,10 @@ func TestApplyMovesNoAddress(t *testing.T) {
 			args = append(args, "--dry-run")
 		}
 		r := ctl(t.Context(), t, endpoint, nil, args...)
-		if r.status != exit.CheckFailed || !strings.Contains(r.stderr, "the address in the file, 10.0.0.7:6379") || !strings.Contains(r.stderr, "never changes the address of a master") {
-			t.Errorf("dry run %t: got exit %d, %s%s; want %d, with %q, with %q", dry, r.status, r.stdout, r.stderr, exit.CheckFailed, "the address in the file, 10.0.0.7:6379", "never changes the address of a master")
+		if r.status != exit.CheckFailed || !strings.Contains(r.stderr, "the address in the file, 10.0.0.7:6379") ||
+			!strings.Contains(r.stderr, "never changes the address of a master") {
+			t.Errorf("dry run %t: got exit %d, %s%s; want %d, with %q, with %q", dry, r.status, r.stdout, r.stderr,
+				exit.CheckFailed, "the address in the file, 10.0.0.7:6379", "never changes the address of a master")
 		}
 	}
 	if m, _ := k.find("cache"); m.GetOptions().GetQuorum() != 3 || m.GetAddress().GetHost() != "10.0.0.1" {
@@ -210,7 +232,8 @@ func TestApplyReadsTheFileFirst(t *testing.T) {
 		t.Errorf("from stdin: got exit %d, %s%s; want %d, with %q", r.status, r.stdout, r.stderr, exit.OK, "created")
 	}
 	k.fail = refusal(t, codes.Unavailable, "no leader")
-	if r = ctl(t.Context(), t, endpoint, nil, "apply", fileOf(t, "sentinel monitor n 10.0.0.2 6379 1\n")); r.status != exit.Unreachable {
+	if r = ctl(t.Context(), t, endpoint, nil, "apply",
+		fileOf(t, "sentinel monitor n 10.0.0.2 6379 1\n")); r.status != exit.Unreachable {
 		t.Errorf("without a leader: got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exit.Unreachable)
 	}
 }
@@ -218,9 +241,11 @@ func TestApplyReadsTheFileFirst(t *testing.T) {
 // TestResume checks resuming one master and all paused masters. A failure for one master must not
 // stop the others.
 func TestResume(t *testing.T) {
-	active := refusalFor(t, codes.FailedPrecondition, "SENTINELS_ACTIVE", "Redis Sentinels are still monitoring b: 10.0.0.8", nil)
+	active := refusalFor(t, codes.FailedPrecondition, "SENTINELS_ACTIVE",
+		"Redis Sentinels are still monitoring b: 10.0.0.8", nil)
 	paused := func() *statefulNode {
-		k := newStatefulNode(watchedAt("a", "10.0.0.1", 2), watchedAt("b", "10.0.0.2", 2), watchedAt("c", "10.0.0.3", 2))
+		k := newStatefulNode(watchedAt("a", "10.0.0.1", 2), watchedAt("b", "10.0.0.2", 2),
+			watchedAt("c", "10.0.0.3", 2))
 		for _, m := range k.masters[:2] {
 			m.Pause = &sentinelv1.Pause{Reason: "imported"}
 		}
@@ -233,13 +258,25 @@ func TestResume(t *testing.T) {
 		out    string
 		err    string
 	}{
-		{[]string{"--all"}, false, exit.OK, "a was resumed; its master is 10.0.0.1:6379\nb was resumed; its master is 10.0.0.2:6379\n", ""},
-		{[]string{"--all"}, true, exit.Failed, "a was resumed; its master is 10.0.0.1:6379\n", "could not resume b; all other masters were resumed"},
+		{
+			[]string{"--all"},
+			false, exit.OK,
+			"a was resumed; its master is 10.0.0.1:6379\nb was resumed; its master is 10.0.0.2:6379\n", "",
+		},
+		{
+			[]string{"--all"},
+			true, exit.Failed, "a was resumed; its master is 10.0.0.1:6379\n",
+			"could not resume b; all other masters were resumed",
+		},
 		{[]string{"b"}, true, exit.Refused, "", "Redis Sentinels are still monitoring b: 10.0.0.8"},
 		{[]string{"b", "--force"}, true, exit.OK, "b was resumed; its master is 10.0.0.2:6379\n", ""},
 		{[]string{"c"}, false, exit.OK, "c is not paused; nothing was changed\n", ""},
 		{[]string{"b", "--all"}, false, exit.Usage, "", "specify either a master name or --all"},
-		{[]string{"--all", "--adopt", "10.0.0.1:6379"}, false, exit.Usage, "", "cannot be combined with --enforce or --all"},
+		{
+			[]string{"--all", "--adopt", "10.0.0.1:6379"},
+			false, exit.Usage, "",
+			"cannot be combined with --enforce or --all",
+		},
 		{[]string{"--all", "--enforce"}, false, exit.Usage, "", "every instance of a, b replicate from"},
 	} {
 		k := paused()
@@ -248,7 +285,8 @@ func TestResume(t *testing.T) {
 		}
 		r := ctl(t.Context(), t, serveNode(t, k), nil, append([]string{"resume"}, c.args...)...)
 		if r.status != c.status || r.stdout != c.out || !strings.Contains(r.stderr, c.err) {
-			t.Errorf("%v: got exit %d, %q, %q; want %d, %q, with %q", c.args, r.status, r.stdout, r.stderr, c.status, c.out, c.err)
+			t.Errorf("%v: got exit %d, %q, %q; want %d, %q, with %q", c.args, r.status, r.stdout, r.stderr,
+				c.status, c.out, c.err)
 		}
 	}
 }
@@ -273,7 +311,8 @@ func TestPauseAllForATime(t *testing.T) {
 		k.refuse["a"] = c.refuse
 		r := ctl(t.Context(), t, serveNode(t, k), nil, "pause", c.arg, "--for", "30m")
 		if r.status != c.status || r.stdout != c.out || !strings.Contains(r.stderr, c.err) {
-			t.Errorf("%v: got exit %d, %q, %q; want %d, %q, with %q", c.arg, r.status, r.stdout, r.stderr, c.status, c.out, c.err)
+			t.Errorf("%v: got exit %d, %q, %q; want %d, %q, with %q", c.arg, r.status, r.stdout, r.stderr,
+				c.status, c.out, c.err)
 		}
 	}
 }
@@ -296,17 +335,31 @@ func TestApplyRenameFails(t *testing.T) {
 		status  int
 		says    string
 	}{
-		{"the login", func(k *statefulNode) { k.rehearsal = rejected }, "10.0.0.9", false, false, "", exit.Refused, "old, so old was not removed: authentication failed"},
-		{"the creation", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.9", true, false, "", exit.Failed, "removed, then added back because fresh could not"},
-		{"of another", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.8", false, false, "", exit.Refused, "masters are not removed if another change fails"},
+		{"the login", func(k *statefulNode) {
+			k.rehearsal = rejected
+		}, "10.0.0.9", false, false, "", exit.Refused, "old, so old was not removed: authentication failed"},
+		{"the creation", func(k *statefulNode) {
+			k.refuse["fresh"] = taken
+		}, "10.0.0.9", true, false, "", exit.Failed, "removed, then added back because fresh could not"},
+		{"of another", func(k *statefulNode) {
+			k.refuse["fresh"] = taken
+		}, "10.0.0.8", false, false, "", exit.Refused, "masters are not removed if another change fails"},
 		{
-			"and the old one cannot be put back as it is", func(k *statefulNode) { k.dropped, k.objects = errors("fresh", taken), errors("old", rejected) },
+			"and the old one cannot be put back as it is", func(k *statefulNode) {
+				k.dropped, k.objects = errors("fresh", taken), errors("old", rejected)
+			},
 			"10.0.0.9", true, true, "", exit.Failed, "removed, then added back",
 		},
-		{"the answer was lost", func(k *statefulNode) { k.lost = errors("fresh", unknown) }, "10.0.0.9", true, false, "fresh", exit.OK, "created"},
-		{"unknown, and not made", func(k *statefulNode) { k.dropped = errors("fresh", unknown) }, "10.0.0.9", true, false, "", exit.Unknown, "removed, then added back because fresh could not"},
+		{"the answer was lost", func(k *statefulNode) {
+			k.lost = errors("fresh", unknown)
+		}, "10.0.0.9", true, false, "fresh", exit.OK, "created"},
+		{"unknown, and not made", func(k *statefulNode) {
+			k.dropped = errors("fresh", unknown)
+		}, "10.0.0.9", true, false, "", exit.Unknown, "removed, then added back because fresh could not"},
 		{
-			"the answer to the removal was lost", func(k *statefulNode) { k.lost, k.dropped = errors("old", unknown), errors("fresh", rejected) },
+			"the answer to the removal was lost", func(k *statefulNode) {
+				k.lost, k.dropped = errors("old", unknown), errors("fresh", rejected)
+			},
 			"10.0.0.9", true, false, "", exit.Unknown, "may not have been added back",
 		},
 	} {
@@ -315,9 +368,11 @@ func TestApplyRenameFails(t *testing.T) {
 			old.Options.DownAfterMs, old.Pause = new(int64(1234)), &sentinelv1.Pause{Reason: "kept", Until: end}
 			k := newStatefulNode(old)
 			c.alter(k)
-			r := ctl(t.Context(), t, serveNode(t, k), nil, "apply", fileOf(t, "sentinel monitor fresh "+c.file+" 6379 2\n"), "--prune", "--yes")
+			r := ctl(t.Context(), t, serveNode(t, k), nil, "apply",
+				fileOf(t, "sentinel monitor fresh "+c.file+" 6379 2\n"), "--prune", "--yes")
 			m, err := k.find(cmp.Or(c.instead, "old"))
-			if err != nil || c.instead == "" && (m.GetOptions().GetDownAfterMs() != 1234 || !proto.Equal(m.GetPause(), old.GetPause())) {
+			if err != nil || c.instead == "" &&
+				(m.GetOptions().GetDownAfterMs() != 1234 || !proto.Equal(m.GetPause(), old.GetPause())) {
 				t.Fatalf("it is %v, %v; %s; want no error", m, err, r.stdout)
 			}
 			removed, forced := false, false
@@ -329,8 +384,10 @@ func TestApplyRenameFails(t *testing.T) {
 					forced = forced || q.GetForce()
 				}
 			}
-			if r.status != c.status || removed != c.removes || forced != c.forced || !strings.Contains(r.stdout, c.says) {
-				t.Errorf("got exit %d, removed %t, forced %t, %s%s; want %d, %t, %t, with %q", r.status, removed, forced, r.stdout, r.stderr, c.status, c.removes, c.forced, c.says)
+			if r.status != c.status || removed != c.removes || forced != c.forced ||
+				!strings.Contains(r.stdout, c.says) {
+				t.Errorf("got exit %d, removed %t, forced %t, %s%s; want %d, %t, %t, with %q", r.status, removed,
+					forced, r.stdout, r.stderr, c.status, c.removes, c.forced, c.says)
 			}
 		})
 	}

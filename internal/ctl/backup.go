@@ -77,12 +77,14 @@ also refused if the backup has a higher feature level (Raft log format version) 
 		ValidArgsFunction: completeFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			restorer := &backup.Restorer{
-				API: a.session.API, Console: a.console, Timeout: a.session.Settings.Timeout, Replace: replace, DryRun: dryRun, Yes: yes,
+				API: a.session.API, Console: a.console, Timeout: a.session.Settings.Timeout, Replace: replace,
+				DryRun: dryRun, Yes: yes,
 			}
 			return restorer.Run(cmd.Context(), args[0])
 		},
 	}
-	cmd.Flags().BoolVar(&replace, "replace", false, "replace the cluster's current masters with the masters in the backup")
+	cmd.Flags().BoolVar(&replace, "replace", false,
+		"replace the cluster's current masters with the masters in the backup")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the planned changes without applying them")
 	addYesFlag(cmd, &yes)
 	return cmd

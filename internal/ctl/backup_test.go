@@ -26,7 +26,8 @@ const kept = "correct-horse-battery"
 // sampleBackup is a backup of two masters, one with a password and one that is paused.
 func sampleBackup(t *testing.T, local bool) []byte {
 	t.Helper()
-	s := raftfsm.ApplyServers(raftfsm.New(), 1, []raftfsm.Server{{ID: "n1-00000001", Address: "10.0.1.1:26579", Voter: true}})
+	s := raftfsm.ApplyServers(raftfsm.New(), 1,
+		[]raftfsm.Server{{ID: "n1-00000001", Address: "10.0.1.1:26579", Voter: true}})
 	address := func(host string) *raftlogv1.Address { return &raftlogv1.Address{Host: host, Port: 6379} }
 	options := func(kv ...string) (out []*raftlogv1.OptionValue) {
 		for i := 0; i < len(kv); i += 2 {
@@ -35,18 +36,35 @@ func sampleBackup(t *testing.T, local bool) []byte {
 		return out
 	}
 	for _, c := range []*raftlogv1.Command{
-		{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1", ClusterName: "sentineld"}}},
-		{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: "n1-00000001", NodeId: "n1", MaxLevel: 4}}},
+		{
+			Op: &raftlogv1.Command_FoundCluster{
+				FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1", ClusterName: "sentineld"},
+			},
+		},
+		{
+			Op: &raftlogv1.Command_RegisterNode{
+				RegisterNode: &raftlogv1.RegisterNode{RaftId: "n1-00000001", NodeId: "n1", MaxLevel: 4},
+			},
+		},
 		{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: 4}}},
-		{Op: &raftlogv1.Command_Configure{Configure: &raftlogv1.Configure{Settings: options("announce-hostnames", "yes")}}},
+		{
+			Op: &raftlogv1.Command_Configure{
+				Configure: &raftlogv1.Configure{Settings: options("announce-hostnames", "yes")},
+			},
+		},
 		{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 			Name: "cache", Address: address("10.0.0.1"), Options: options("quorum", "1", "auth-pass", kept), Epoch: 7,
 			Replicas: []*raftlogv1.Address{address("10.0.0.2"), address("10.0.0.3")},
 		}}},
 		{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-			Name: "queue", Address: address("10.0.0.9"), Options: options("quorum", "1", "down-after-milliseconds", "500"), PausedReason: "moving",
+			Name: "queue", Address: address("10.0.0.9"),
+			Options: options("quorum", "1", "down-after-milliseconds", "500"), PausedReason: "moving",
 		}}},
-		{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{Name: "old", Address: address("10.0.0.8"), Options: options("quorum", "1")}}},
+		{
+			Op: &raftlogv1.Command_Monitor{
+				Monitor: &raftlogv1.Monitor{Name: "old", Address: address("10.0.0.8"), Options: options("quorum", "1")},
+			},
+		},
 		{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "old"}}},
 	} {
 		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c)}
@@ -68,13 +86,18 @@ func sampleBackup(t *testing.T, local bool) []byte {
 }
 
 // CreateBackup sends the backup in small chunks.
-func (c *cluster) CreateBackup(q *sentinelv1.CreateBackupRequest, s grpc.ServerStreamingServer[sentinelv1.CreateBackupResponse]) error {
+func (c *cluster) CreateBackup(
+	q *sentinelv1.CreateBackupRequest,
+	s grpc.ServerStreamingServer[sentinelv1.CreateBackupResponse],
+) error {
 	if err := c.note(s.Context(), q, q.GetConsistency()); err != nil {
 		return err
 	}
 	for data := c.backup; len(data) > 0; {
 		n := min(len(data), 100)
-		if err := s.Send(&sentinelv1.CreateBackupResponse{ClusterId: "c1", Revision: 9, AgeMs: ageOf(q.GetConsistency()), Data: data[:n]}); err != nil {
+		if err := s.Send(&sentinelv1.CreateBackupResponse{
+			ClusterId: "c1", Revision: 9, AgeMs: ageOf(q.GetConsistency()), Data: data[:n],
+		}); err != nil {
 			return err
 		}
 		data = data[n:]
@@ -111,7 +134,8 @@ func TestBackup(t *testing.T) {
 	if err := os.WriteFile(file, []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := ctl(t.Context(), t, at, nil, "backup", file); r.status != exit.Refused || !strings.Contains(r.stderr, "already exists; specify a different file, or use --force") {
+	if r := ctl(t.Context(), t, at, nil, "backup", file); r.status != exit.Refused ||
+		!strings.Contains(r.stderr, "already exists; specify a different file, or use --force") {
 		t.Errorf("got %+v; want with %q", r, "already exists; specify a different file, or use --force")
 	}
 	if got, _ := os.ReadFile(file); string(got) != "mine" {
@@ -123,8 +147,10 @@ func TestBackup(t *testing.T) {
 	}
 	golden(t, "backup.json", strings.ReplaceAll(r.stdout, dir, "DIR"))
 	same(file)
-	if r := ctl(t.Context(), t, at, nil, "backup", "-"); r.status != exit.OK || r.stdout != string(fake.backup) || !strings.Contains(r.stderr, "2 masters of cluster sentineld (c1)") {
-		t.Errorf("got exit %d, %d bytes, stderr %q; want %d, with %q", r.status, len(r.stdout), r.stderr, exit.OK, "2 masters of cluster sentineld (c1)")
+	if r := ctl(t.Context(), t, at, nil, "backup", "-"); r.status != exit.OK || r.stdout != string(fake.backup) ||
+		!strings.Contains(r.stderr, "2 masters of cluster sentineld (c1)") {
+		t.Errorf("got exit %d, %d bytes, stderr %q; want %d, with %q", r.status, len(r.stdout), r.stderr, exit.OK,
+			"2 masters of cluster sentineld (c1)")
 	}
 	if r := ctl(t.Context(), t, at, nil, "backup", filepath.Join(dir, "none", "b")); r.status != exit.Failed {
 		t.Errorf("got %+v; want exit code %d", r, exit.Failed)
@@ -140,7 +166,8 @@ func TestBackupWithoutALeader(t *testing.T) {
 	if r.status != exit.OK || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
 		t.Fatalf("got %+v; want exit code %d, and that the copy is 2500 ms old", r, exit.OK)
 	}
-	if r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file); r.status != exit.OK || !strings.Contains(r.stdout, "from that node's local state (no leader), 2500 ms old") {
+	if r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file); r.status != exit.OK ||
+		!strings.Contains(r.stdout, "from that node's local state (no leader), 2500 ms old") {
 		t.Errorf("got %+v; want with %q", r, "from that node's local state (no leader), 2500 ms old")
 	}
 }
@@ -170,7 +197,9 @@ func TestInspect(t *testing.T) {
 		}
 	}
 	put(whole)
-	for name, args := range map[string][]string{"inspect": {"inspect", file}, "inspect.json": {"inspect", file, "-o", "json"}} {
+	for name, args := range map[string][]string{
+		"inspect": {"inspect", file}, "inspect.json": {"inspect", file, "-o", "json"},
+	} {
 		r := ctl(t.Context(), t, "127.0.0.1:1", nil, args...)
 		if r.status != exit.OK || r.stderr != "" {
 			t.Fatalf("got %+v; want exit code %d and no error", r, exit.OK)
@@ -180,18 +209,21 @@ func TestInspect(t *testing.T) {
 		}
 		golden(t, name, r.stdout)
 	}
-	if r := ctl(t.Context(), t, "127.0.0.1:1", bytes.NewReader(whole), "inspect", "-"); r.status != exit.OK || !strings.Contains(r.stdout, "10.0.0.9:6379") {
+	if r := ctl(t.Context(), t, "127.0.0.1:1", bytes.NewReader(whole), "inspect", "-"); r.status != exit.OK ||
+		!strings.Contains(r.stdout, "10.0.0.9:6379") {
 		t.Errorf("from stdin: got %+v; want with %q", r, "10.0.0.9:6379")
 	}
 	flipped := bytes.Clone(whole)
 	flipped[len(flipped)/2] ^= 0x10
 	for name, data := range map[string][]byte{
-		"empty": nil, "something else": []byte("port 26379\n"), "cut short": whole[:len(whole)-1], "the magic alone": whole[:19], "a flipped bit": flipped,
+		"empty": nil, "something else": []byte("port 26379\n"), "cut short": whole[:len(whole)-1],
+		"the magic alone": whole[:19], "a flipped bit": flipped,
 		"something behind it": append(bytes.Clone(whole), '\n'),
 	} {
 		put(data)
 		r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file)
-		if r.status != exit.CheckFailed || r.stdout != "" || !strings.Contains(r.stderr, file+": ") || strings.Contains(r.stderr, kept) {
+		if r.status != exit.CheckFailed || r.stdout != "" || !strings.Contains(r.stderr, file+": ") ||
+			strings.Contains(r.stderr, kept) {
 			t.Errorf("%s: got %+v; want with %q", name, r, file+": ")
 		}
 	}
@@ -201,7 +233,9 @@ func TestInspect(t *testing.T) {
 }
 
 // RestoreBackup responds like a cluster that has one more master than the backup.
-func (c *cluster) RestoreBackup(s grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse]) error {
+func (c *cluster) RestoreBackup(
+	s grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse],
+) error {
 	got := &sentinelv1.RestoreBackupRequest{}
 	for {
 		part, err := s.Recv()
@@ -217,7 +251,9 @@ func (c *cluster) RestoreBackup(s grpc.ClientStreamingServer[sentinelv1.RestoreB
 	if err := c.note(s.Context(), got, 0); err != nil {
 		return err
 	}
-	out := &sentinelv1.RestoreBackupResponse{ClusterId: "c2", Revision: 43, Changed: c.changed, Masters: 2, Epoch: 1_000_007}
+	out := &sentinelv1.RestoreBackupResponse{
+		ClusterId: "c2", Revision: 43, Changed: c.changed, Masters: 2, Epoch: 1_000_007,
+	}
 	if c.changed {
 		out.Removed = []string{"spare"}
 	}
@@ -242,10 +278,23 @@ func TestRestore(t *testing.T) {
 		replace bool
 	}{
 		{name: "done", args: []string{"--yes"}, stdout: "restored: " + what + "\n", stderr: "resume --all", asked: 2},
-		{name: "replacing", args: []string{"--yes", "--replace"}, stdout: "restored: " + what + "\n", stderr: "masters that the restore removes: spare\n", asked: 2, replace: true},
-		{name: "dry run", args: []string{"--dry-run"}, stdout: "would be restored: " + what + "\n", stderr: "the masters would stay paused", asked: 1},
-		{name: "again", args: []string{"--yes"}, same: true, stdout: "the cluster was already restored from this backup; nothing was changed\n", asked: 1},
-		{name: "unasked", status: exit.Usage, stderr: "this will restore " + what + ", taken at 2023-11-14T22:13:20.000Z, with all masters paused. It will also stop monitoring spare; stdin is not a terminal", asked: 1},
+		{
+			name: "replacing", args: []string{"--yes", "--replace"}, stdout: "restored: " + what + "\n",
+			stderr: "masters that the restore removes: spare\n", asked: 2, replace: true,
+		},
+		{
+			name: "dry run", args: []string{"--dry-run"}, stdout: "would be restored: " + what + "\n",
+			stderr: "the masters would stay paused", asked: 1,
+		},
+		{
+			name: "again", args: []string{"--yes"}, same: true,
+			stdout: "the cluster was already restored from this backup; nothing was changed\n", asked: 1,
+		},
+		{
+			name: "unasked", status: exit.Usage,
+			stderr: "this will restore " + what +
+				", taken at 2023-11-14T22:13:20.000Z, with all masters paused. It will also stop monitoring spare; stdin is not a terminal", asked: 1,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fake := sample()
@@ -260,7 +309,8 @@ func TestRestore(t *testing.T) {
 			for i, q := range fake.asked {
 				q := q.(*sentinelv1.RestoreBackupRequest)
 				if !bytes.Equal(q.GetData(), data) || q.GetValidateOnly() != (i == 0) || q.GetReplace() != c.replace {
-					t.Errorf("%d: got %d bytes, validate %t, replace %t; want %t, %t", i, len(q.GetData()), q.GetValidateOnly(), q.GetReplace(), (i == 0), c.replace)
+					t.Errorf("%d: got %d bytes, validate %t, replace %t; want %t, %t", i, len(q.GetData()),
+						q.GetValidateOnly(), q.GetReplace(), (i == 0), c.replace)
 				}
 			}
 		})
@@ -274,11 +324,13 @@ func TestRestore(t *testing.T) {
 		golden(t, "restore.json", r.stdout)
 	}
 	asked := len(fake.asked)
-	if r := ctl(t.Context(), t, at, bytes.NewReader(data[:500]), "restore", "-", "--yes"); r.status != exit.CheckFailed || len(fake.asked) != asked {
+	if r := ctl(t.Context(), t, at, bytes.NewReader(data[:500]), "restore", "-",
+		"--yes"); r.status != exit.CheckFailed || len(fake.asked) != asked {
 		t.Errorf("a damaged one: %+v; want exit code %d, and nothing asked", r, exit.CheckFailed)
 	}
 	for code, want := range map[codes.Code]int{
-		codes.FailedPrecondition: exit.Refused, codes.Unavailable: exit.Unreachable, codes.PermissionDenied: exit.Forbidden, codes.DeadlineExceeded: exit.Unreachable,
+		codes.FailedPrecondition: exit.Refused, codes.Unavailable: exit.Unreachable,
+		codes.PermissionDenied: exit.Forbidden, codes.DeadlineExceeded: exit.Unreachable,
 	} {
 		fake := sample()
 		fake.fail = status.Error(code, "no")
@@ -290,7 +342,11 @@ func TestRestore(t *testing.T) {
 
 // ListUsers returns a default user without a password, and one other user.
 func (c *cluster) ListUsers(context.Context, *sentinelv1.ListUsersRequest) (*sentinelv1.ListUsersResponse, error) {
-	return &sentinelv1.ListUsersResponse{Users: []*sentinelv1.User{{Name: "bob", Rules: "on #1234 +@all"}, {Name: "default", Rules: "on nopass &* +@all"}}}, nil
+	return &sentinelv1.ListUsersResponse{
+		Users: []*sentinelv1.User{
+			{Name: "bob", Rules: "on #1234 +@all"}, {Name: "default", Rules: "on nopass &* +@all"},
+		},
+	}, nil
 }
 
 // SetUser records the request.
@@ -305,19 +361,24 @@ func TestRestoreUsersAndProxies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := []*raftlogv1.Command{{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}}}
+	commands := []*raftlogv1.Command{
+		{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}},
+	}
 	for _, name := range []string{"ada", "bob", "default", "eve"} {
 		line := "user " + name + " off resetchannels -@all"
-		commands = append(commands, &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: line}}})
+		commands = append(commands,
+			&raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: line}}})
 	}
 	for port, name := range map[int]string{6379: "cache", 6380: "queue"} {
 		p := raftfsm.Proxy{Name: name, Port: port, To: raftfsm.ProxyMaster}
 		commands = append(commands, &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: p.Command()}})
 	}
-	commands = append(commands, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "queue"}}})
-	b.State, _ = raftfsm.Apply(b.State, b.State.Index()+1, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-		RaftId: "n1-00000001", NodeId: "n1", MaxLevel: raftfsm.Level,
-	}}})
+	commands = append(commands,
+		&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "queue"}}})
+	b.State, _ = raftfsm.Apply(b.State, b.State.Index()+1,
+		&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
+			RaftId: "n1-00000001", NodeId: "n1", MaxLevel: raftfsm.Level,
+		}}})
 	for _, c := range commands {
 		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c)}
 		next, res := raftfsm.Apply(b.State, b.State.Index()+1, c)
@@ -347,7 +408,9 @@ func TestRestoreUsersAndProxies(t *testing.T) {
 			}
 		}
 		const rules = " reset off resetchannels -@all"
-		if want := []string{"cache 6379 master", "ada" + rules, "eve" + rules, "default" + rules}; !slices.Equal(made, want) {
+		if want := []string{
+			"cache 6379 master", "ada" + rules, "eve" + rules, "default" + rules,
+		}; !slices.Equal(made, want) {
 			t.Errorf("made %q, want %q", made, want)
 		}
 		if err := raftfsm.WriteBackup(&data, b); err != nil {

@@ -57,7 +57,8 @@ func changeSettings(ctx context.Context, a *app, pairs []string) error {
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || !slices.Contains(conf.SettingNames(), strings.ToLower(name)) {
-			return exit.Usagef("%q: expected NAME=VALUE; valid names are %s", pair, strings.Join(conf.SettingNames(), ", "))
+			return exit.Usagef("%q: expected NAME=VALUE; valid names are %s", pair,
+				strings.Join(conf.SettingNames(), ", "))
 		}
 		flags = append(flags, "--"+name, value)
 	}
@@ -66,5 +67,6 @@ func changeSettings(ctx context.Context, a *app, pairs []string) error {
 		return exit.Usagef("%w", err)
 	}
 	q := &sentinelv1.UpdateSettingsRequest{Settings: options.Settings(wanted.Settings)}
-	return changeAndPrint(ctx, a.console, a.session.API.UpdateSettings, q, "updated the cluster settings", "the cluster already has these settings; nothing was changed")
+	return changeAndPrint(ctx, a.console, a.session.API.UpdateSettings, q, "updated the cluster settings",
+		"the cluster already has these settings; nothing was changed")
 }

@@ -30,7 +30,8 @@ func TestNobodyIsAskedAboutARefusedFailover(t *testing.T) {
 	c := sample()
 	c.fail = refusal(t, codes.FailedPrecondition, "use a switchover to move it")
 	r := ctl(t.Context(), t, c.serve(t), nil, "failover", "cache")
-	if r.status != exit.Refused || !strings.Contains(r.stderr, "use a switchover to move it") || strings.Contains(r.stderr, "--yes") {
+	if r.status != exit.Refused || !strings.Contains(r.stderr, "use a switchover to move it") ||
+		strings.Contains(r.stderr, "--yes") {
 		t.Errorf("got exit %d, %q; want %d and the refusal alone", r.status, r.stderr, exit.Refused)
 	}
 }
@@ -38,7 +39,10 @@ func TestNobodyIsAskedAboutARefusedFailover(t *testing.T) {
 // TestSetAsSentinelTakesIt checks that OPTION VALUE is equivalent to OPTION=VALUE.
 func TestSetAsSentinelTakesIt(t *testing.T) {
 	for _, tt := range []struct{ given, want []string }{
-		{[]string{"quorum", "3", "Down-After-Milliseconds", "5000"}, []string{"quorum=3", "down-after-milliseconds=5000"}},
+		{
+			[]string{"quorum", "3", "Down-After-Milliseconds", "5000"},
+			[]string{"quorum=3", "down-after-milliseconds=5000"},
+		},
 		{[]string{"auth-pass", "a=b", "quorum=2"}, []string{"auth-pass=a=b", "quorum=2"}},
 		{[]string{"rename-command", "CONFIG", "hidden"}, []string{`rename-command="CONFIG" "hidden"`}},
 		{[]string{"quorum"}, []string{"quorum"}},
@@ -57,11 +61,14 @@ func TestSetAsSentinelTakesIt(t *testing.T) {
 func TestClusterSettings(t *testing.T) {
 	k := newStatefulNode()
 	endpoint := serveNode(t, k)
-	if r := ctl(t.Context(), t, endpoint, nil, "settings", "failover-brake=30", "Resolve-Hostnames=YES"); r.status != exit.OK {
+	if r := ctl(t.Context(), t, endpoint, nil, "settings", "failover-brake=30",
+		"Resolve-Hostnames=YES"); r.status != exit.OK {
 		t.Fatalf("got exit %d, %q; want %d", r.status, r.stderr, exit.OK)
 	}
 	r := ctl(t.Context(), t, endpoint, nil, "settings")
-	for _, want := range []string{"failover-brake           30\n", "resolve-hostnames        yes\n", "announce-hostnames       no\n"} {
+	for _, want := range []string{
+		"failover-brake           30\n", "resolve-hostnames        yes\n", "announce-hostnames       no\n",
+	} {
 		if !strings.Contains(r.stdout, want) {
 			t.Errorf("got\n%swant %q in it", r.stdout, want)
 		}
@@ -87,9 +94,13 @@ func TestProxyCommands(t *testing.T) {
 		t.Errorf("got exit %d,\n%swant\n%s", r.status, r.stdout, want)
 	}
 	asked := len(c.asked)
-	for _, wrong := range []string{"add cache", "add cache 0", "add cache 6379 slaves", "add cache x:6379:1", "remove 70000", "remove cache"} {
-		if r := ctl(t.Context(), t, endpoint, nil, append([]string{"proxy"}, strings.Fields(wrong)...)...); r.status != exit.Usage || len(c.asked) > asked {
-			t.Errorf("%s: exit %d, %q, and %v was asked; want %d and nothing", wrong, r.status, r.stderr, c.asked[asked:], exit.Usage)
+	for _, wrong := range []string{
+		"add cache", "add cache 0", "add cache 6379 slaves", "add cache x:6379:1", "remove 70000", "remove cache",
+	} {
+		if r := ctl(t.Context(), t, endpoint, nil,
+			append([]string{"proxy"}, strings.Fields(wrong)...)...); r.status != exit.Usage || len(c.asked) > asked {
+			t.Errorf("%s: exit %d, %q, and %v was asked; want %d and nothing", wrong, r.status, r.stderr,
+				c.asked[asked:], exit.Usage)
 		}
 	}
 }
@@ -101,7 +112,8 @@ func TestEventsAtATerminal(t *testing.T) {
 		c := sample()
 		c.events = nil
 		for i := range 12 {
-			c.events = append(c.events, &sentinelv1.Event{Cursor: &sentinelv1.EventCursor{Index: uint64(i + 1)}, Kind: fmt.Sprintf("+e%d", i)})
+			c.events = append(c.events,
+				&sentinelv1.Event{Cursor: &sentinelv1.EventCursor{Index: uint64(i + 1)}, Kind: fmt.Sprintf("+e%d", i)})
 		}
 		for terminal, want := range map[bool]int{true: recentEventCount, false: 0} {
 			a := memoryApp(t, c)
@@ -118,7 +130,8 @@ func TestEventsAtATerminal(t *testing.T) {
 // commands.
 func TestTopWantsATerminal(t *testing.T) {
 	r := ctl(t.Context(), t, sample().serve(t), nil, "top")
-	if r.status != exit.Usage || r.stdout != "" || !strings.Contains(r.stderr, "requires a terminal") || !strings.Contains(r.stderr, "status") {
+	if r.status != exit.Usage || r.stdout != "" || !strings.Contains(r.stderr, "requires a terminal") ||
+		!strings.Contains(r.stderr, "status") {
 		t.Errorf("got exit %d, %q, %q; want %d and what to use instead", r.status, r.stdout, r.stderr, exit.Usage)
 	}
 }

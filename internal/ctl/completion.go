@@ -51,7 +51,10 @@ type completer struct{ app *app }
 
 // fromCluster returns the candidates that list reads from a node's local state. If the read fails
 // or is slow, it returns no candidates, because a completion cannot display errors.
-func (c completer) fromCluster(cmd *cobra.Command, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+func (c completer) fromCluster(
+	cmd *cobra.Command,
+	list func(context.Context, *session.Reader) ([]string, error),
+) ([]string, cobra.ShellCompDirective) {
 	if c.app.resolveGlobalFlags(cmd) != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
@@ -64,7 +67,11 @@ func (c completer) fromCluster(cmd *cobra.Command, list func(context.Context, *s
 }
 
 // firstArgument is like [completer.fromCluster], but completes only the first argument.
-func (c completer) firstArgument(cmd *cobra.Command, args []string, list func(context.Context, *session.Reader) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+func (c completer) firstArgument(
+	cmd *cobra.Command,
+	args []string,
+	list func(context.Context, *session.Reader) ([]string, error),
+) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -84,7 +91,11 @@ func (c completer) master(cmd *cobra.Command, args []string, _ string) ([]string
 }
 
 // instanceNames calls name for every instance of every master, and returns the non-empty results.
-func instanceNames(ctx context.Context, r *session.Reader, name func(*sentinelv1.Master, *sentinelv1.Instance) string) ([]string, error) {
+func instanceNames(
+	ctx context.Context,
+	r *session.Reader,
+	name func(*sentinelv1.Master, *sentinelv1.Instance) string,
+) ([]string, error) {
 	all, err := r.Masters(ctx)
 	var names []string
 	for _, m := range all.GetMasters() {
@@ -127,7 +138,11 @@ func (c completer) drainedNode(cmd *cobra.Command, args []string, _ string) ([]s
 }
 
 // matchingNodes completes the first argument with the nodes for which want returns true.
-func (c completer) matchingNodes(cmd *cobra.Command, args []string, want func(*sentinelv1.Node) bool) ([]string, cobra.ShellCompDirective) {
+func (c completer) matchingNodes(
+	cmd *cobra.Command,
+	args []string,
+	want func(*sentinelv1.Node) bool,
+) ([]string, cobra.ShellCompDirective) {
 	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		all, err := r.Nodes(ctx)
 		var names []string
@@ -180,7 +195,11 @@ func completeOption(*cobra.Command, []string, string) ([]string, cobra.ShellComp
 }
 
 // remainingMasters offers the masters that are not yet on the command line.
-func (c completer) remainingMasters(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+func (c completer) remainingMasters(
+	cmd *cobra.Command,
+	args []string,
+	word string,
+) ([]string, cobra.ShellCompDirective) {
 	names, directive := c.master(cmd, nil, word)
 	return slices.DeleteFunc(names, func(n string) bool { return slices.Contains(args, n) }), directive
 }
@@ -188,14 +207,20 @@ func (c completer) remainingMasters(cmd *cobra.Command, args []string, word stri
 // host offers the hosts of all instances.
 func (c completer) host(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
-		names, err := instanceNames(ctx, r, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string { return in.GetAddress().GetHost() })
+		names, err := instanceNames(ctx, r, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string {
+			return in.GetAddress().GetHost()
+		})
 		slices.Sort(names)
 		return slices.Compact(names), err
 	})
 }
 
 // instanceInMaintenance offers the instances that are in maintenance mode.
-func (c completer) instanceInMaintenance(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+func (c completer) instanceInMaintenance(
+	cmd *cobra.Command,
+	args []string,
+	_ string,
+) ([]string, cobra.ShellCompDirective) {
 	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
 		return instanceNames(ctx, r, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string {
 			if in.GetMaintenance() != nil {
@@ -207,7 +232,11 @@ func (c completer) instanceInMaintenance(cmd *cobra.Command, args []string, _ st
 }
 
 // quarantinedInstance offers the masters, and then the quarantined instances of the chosen master.
-func (c completer) quarantinedInstance(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+func (c completer) quarantinedInstance(
+	cmd *cobra.Command,
+	args []string,
+	word string,
+) ([]string, cobra.ShellCompDirective) {
 	if len(args) != 1 {
 		return c.master(cmd, args, word)
 	}

@@ -59,7 +59,9 @@ only from the node that handles the request.`,
 			collector := &bundle.Collector{
 				API: a.session.API,
 				Diagnose: func(ctx context.Context) (*sentinelv1.DiagnoseResponse, error) {
-					return a.session.Diagnose(ctx, &sentinelv1.DiagnoseRequest{Consistency: a.session.Consistency(), IncludePassed: true}, time.Minute)
+					return a.session.Diagnose(ctx,
+						&sentinelv1.DiagnoseRequest{Consistency: a.session.Consistency(), IncludePassed: true},
+						time.Minute)
 				},
 				Console: a.console,
 				Local:   a.session.Settings.Local,

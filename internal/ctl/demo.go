@@ -40,7 +40,8 @@ steps is printed when the demo ends, or when you press q.`,
 			return demo.Run(cmd.Context(), o)
 		},
 	}
-	cmd.Flags().StringVar(&o.Node, "sentineld", "", "path to the sentineld binary (default: next to sentinelctl, or in PATH)")
+	cmd.Flags().StringVar(&o.Node, "sentineld", "",
+		"path to the sentineld binary (default: next to sentinelctl, or in PATH)")
 	cmd.Flags().BoolVar(&o.Keep, "keep", false, "keep everything running after the demo, until interrupted")
 	return cmd
 }

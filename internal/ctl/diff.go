@@ -51,7 +51,8 @@ The exit code is 5 if differences are found.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&q.RedisCli, "redis-cli", "redis-cli", "client `COMMAND` to use in the printed commands, including any user and TLS options")
+	cmd.Flags().StringVar(&q.RedisCli, "redis-cli", "redis-cli",
+		"client `COMMAND` to use in the printed commands, including any user and TLS options")
 	return cmd
 }
 

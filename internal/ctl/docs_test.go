@@ -60,7 +60,8 @@ func TestHelpWidth(t *testing.T) {
 		}
 		for line := range strings.SplitSeq(r.stdout, "\n") {
 			if len(line) > helpWidth {
-				t.Errorf("%s --help: line has %d columns, want at most %d: %s", c.CommandPath(), len(line), helpWidth, line)
+				t.Errorf("%s --help: line has %d columns, want at most %d: %s", c.CommandPath(), len(line),
+					helpWidth, line)
 			}
 		}
 	}
@@ -126,7 +127,12 @@ func TestInvocations(t *testing.T) {
   sentinelctl user set app '+a|b' \
     --generate >out
   sentinelctl backup $(date +%F).backup && sentinelctl status # done`)
-	want := [][]string{{"completion", "bash"}, {"user", "set", "app", "+a|b", "--generate"}, {"backup", "$(date +%F).backup"}, {"status"}}
+	want := [][]string{
+		{"completion", "bash"},
+		{"user", "set", "app", "+a|b", "--generate"},
+		{"backup", "$(date +%F).backup"},
+		{"status"},
+	}
 	if !slices.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -166,7 +172,8 @@ func TestDocsPages(t *testing.T) {
 			}
 		}
 	}
-	if r := ctl(t.Context(), t, "", nil, "docs", "sentineld.9"); r.status != exit.Usage || !strings.Contains(r.stderr, "sentinelctl.1") {
+	if r := ctl(t.Context(), t, "", nil, "docs", "sentineld.9"); r.status != exit.Usage ||
+		!strings.Contains(r.stderr, "sentinelctl.1") {
 		t.Errorf("an unknown page: got exit %d, %s; want %d, with %q", r.status, r.stderr, exit.Usage, "sentinelctl.1")
 	}
 }

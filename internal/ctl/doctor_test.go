@@ -20,7 +20,10 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (c *cluster) Diagnose(q *sentinelv1.DiagnoseRequest, s grpc.ServerStreamingServer[sentinelv1.DiagnoseResponse]) error {
+func (c *cluster) Diagnose(
+	q *sentinelv1.DiagnoseRequest,
+	s grpc.ServerStreamingServer[sentinelv1.DiagnoseResponse],
+) error {
 	// It never needs a leader.
 	if err := c.note(s.Context(), q, sentinelv1.Consistency_CONSISTENCY_LOCAL); err != nil {
 		return err
@@ -33,7 +36,10 @@ func (c *cluster) Diagnose(q *sentinelv1.DiagnoseRequest, s grpc.ServerStreaming
 	return nil
 }
 
-func (c *cluster) CollectBundle(q *sentinelv1.CollectBundleRequest, s grpc.ServerStreamingServer[sentinelv1.CollectBundleResponse]) error {
+func (c *cluster) CollectBundle(
+	q *sentinelv1.CollectBundleRequest,
+	s grpc.ServerStreamingServer[sentinelv1.CollectBundleResponse],
+) error {
 	if err := c.note(s.Context(), q, sentinelv1.Consistency_CONSISTENCY_LOCAL); err != nil {
 		return err
 	}
@@ -59,15 +65,19 @@ func diagnosed() *cluster {
 	c.diagnosis = []*sentinelv1.DiagnoseResponse{
 		part(
 			&sentinelv1.Finding{
-				Severity: sentinelv1.Severity_SEVERITY_OK, Code: "voters", Subject: "cluster", What: "the cluster has 3 voters and tolerates 1 node failure",
+				Severity: sentinelv1.Severity_SEVERITY_OK, Code: "voters", Subject: "cluster",
+				What: "the cluster has 3 voters and tolerates 1 node failure",
 			},
 			&sentinelv1.Finding{
-				Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "node_silent", Subject: "node n3", NodeId: "n3", What: "does not respond",
-				Why: "the node still counts as a voter", Advice: "start sentineld on the host of node n3",
+				Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "node_silent", Subject: "node n3", NodeId: "n3",
+				What: "does not respond",
+				Why:  "the node still counts as a voter", Advice: "start sentineld on the host of node n3",
 			}),
 		part(&sentinelv1.Finding{
-			Severity: sentinelv1.Severity_SEVERITY_WARNING, Code: "version_mixed", Subject: "master cache", Master: "cache",
-			Instance: addr("10.0.0.2", 6379), What: "10.0.0.2:6379 runs Redis 7.2.3\x1b[2J, but the master runs 7.2.4", Why: "the versions differ",
+			Severity: sentinelv1.Severity_SEVERITY_WARNING, Code: "version_mixed", Subject: "master cache",
+			Master:   "cache",
+			Instance: addr("10.0.0.2", 6379), What: "10.0.0.2:6379 runs Redis 7.2.3\x1b[2J, but the master runs 7.2.4",
+			Why:    "the versions differ",
 			Advice: "finish upgrading the instances of cache",
 		}),
 		last,
@@ -80,11 +90,15 @@ func TestDoctor(t *testing.T) {
 	at := c.serve(t)
 	r := ctl(t.Context(), t, at, nil, "doctor", "cache", "--all")
 	if r.status != exit.CheckFailed || r.stderr != "sentinelctl: found 1 problem\n" {
-		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.CheckFailed, "sentinelctl: found 1 problem\n")
+		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.CheckFailed,
+			"sentinelctl: found 1 problem\n")
 	}
 	golden(t, "doctor", r.stdout)
-	if got := string(sentinelv1.JSON(c.asked[0])); got != `{"consistency":"CONSISTENCY_LINEARIZABLE","names":["cache"],"include_passed":true}` {
-		t.Errorf("asked %s; want %s", got, `{"consistency":"CONSISTENCY_LINEARIZABLE","names":["cache"],"include_passed":true}`)
+	if got := string(
+		sentinelv1.JSON(c.asked[0]),
+	); got != `{"consistency":"CONSISTENCY_LINEARIZABLE","names":["cache"],"include_passed":true}` {
+		t.Errorf("asked %s; want %s", got,
+			`{"consistency":"CONSISTENCY_LINEARIZABLE","names":["cache"],"include_passed":true}`)
 	}
 	r = ctl(t.Context(), t, at, nil, "doctor", "-o", "json")
 	if r.status != exit.CheckFailed {
@@ -94,8 +108,10 @@ func TestDoctor(t *testing.T) {
 
 	// Warnings alone exit with 0, and a result without a leader is marked as local.
 	c.diagnosis[2].Summary.Problems, c.diagnosis[2].Local, c.diagnosis[2].AgeMs = 0, true, 2500
-	if r = ctl(t.Context(), t, at, nil, "doctor", "--local"); r.status != exit.OK || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
-		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.OK, "sentinelctl: showing the node's local state, which is 2500 ms old\n")
+	if r = ctl(t.Context(), t, at, nil, "doctor", "--local"); r.status != exit.OK ||
+		r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
+		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.OK,
+			"sentinelctl: showing the node's local state, which is 2500 ms old\n")
 	}
 	// An incomplete diagnosis is an error.
 	c.diagnosis = c.diagnosis[:2]
@@ -130,8 +146,10 @@ func TestBundle(t *testing.T) {
 			t.Errorf("stderr does not say %q: %s", want, r.stderr)
 		}
 	}
-	if table, _, _ := strings.Cut(r.stdout, "wrote "); table != "NODE  FILES  BYTES\nn1    2      7 B\nn2    1      5 B\nn3    0      0 B\n" {
-		t.Errorf("printed %q; want %q", r.stdout, "NODE  FILES  BYTES\nn1    2      7 B\nn2    1      5 B\nn3    0      0 B\n")
+	if table, _, _ := strings.Cut(r.stdout,
+		"wrote "); table != "NODE  FILES  BYTES\nn1    2      7 B\nn2    1      5 B\nn3    0      0 B\n" {
+		t.Errorf("printed %q; want %q", r.stdout,
+			"NODE  FILES  BYTES\nn1    2      7 B\nn2    1      5 B\nn3    0      0 B\n")
 	}
 	info, err := os.Stat(file)
 	if err != nil || info.Mode().Perm() != 0o600 {
@@ -139,7 +157,8 @@ func TestBundle(t *testing.T) {
 	}
 	files := untar(t, file)
 	for name, want := range map[string]string{
-		"n1/a.txt": "one two", "n1/b.txt": "", "n2/.._.._a.txt": "other", "doctor.json": `"code":"node_silent"`, "manifest.json": `"no response within 3s"`,
+		"n1/a.txt": "one two", "n1/b.txt": "", "n2/.._.._a.txt": "other", "doctor.json": `"code":"node_silent"`,
+		"manifest.json": `"no response within 3s"`,
 	} {
 		if text, there := files[name]; !there || !strings.Contains(text, want) {
 			t.Errorf("%s: got there %v, %q; want with %q", name, there, text, want)
@@ -162,7 +181,8 @@ func TestBundle(t *testing.T) {
 		Bytes int64
 		Nodes []any
 	}
-	if err := json.Unmarshal([]byte(r.stdout), &made); err != nil || r.status != exit.OK || made.Bytes == 0 || len(made.Nodes) != 3 {
+	if err := json.Unmarshal([]byte(r.stdout), &made); err != nil || r.status != exit.OK || made.Bytes == 0 ||
+		len(made.Nodes) != 3 {
 		t.Fatalf("got exit %d, %v in %s; want no error, %d", r.status, err, r.stdout, exit.OK)
 	}
 	if _, err := os.Stat(made.File); err != nil || !strings.HasPrefix(made.File, "sentineld-debug-") {
@@ -181,8 +201,10 @@ func TestBundle(t *testing.T) {
 	c.bundleErr = status.Error(codes.Internal, "out of paper")
 	file = filepath.Join(t.TempDir(), "torn.tar.gz")
 	r = ctl(t.Context(), t, at, nil, "debug", "bundle", file)
-	if m := untar(t, file)["manifest.json"]; r.status != exit.OK || !strings.Contains(m, "the transfer was interrupted: out of paper") {
-		t.Errorf("got exit %d, %s, %s; want %d, with %q", r.status, r.stderr, m, exit.OK, "the transfer was interrupted: out of paper")
+	if m := untar(t, file)["manifest.json"]; r.status != exit.OK ||
+		!strings.Contains(m, "the transfer was interrupted: out of paper") {
+		t.Errorf("got exit %d, %s, %s; want %d, with %q", r.status, r.stderr, m, exit.OK,
+			"the transfer was interrupted: out of paper")
 	}
 	c.bundle = nil
 	none := filepath.Join(t.TempDir(), "none.tar.gz")

@@ -45,7 +45,9 @@ Exit codes:
 		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("crash") && strings.TrimSpace(d.Crash) == "" {
-				return exit.Usagef(`--crash: must be a command that kills Redis, such as 'ssh "$HOST" systemctl kill -s KILL redis'`)
+				return exit.Usagef(
+					`--crash: must be a command that kills Redis, such as 'ssh "$HOST" systemctl kill -s KILL redis'`,
+				)
 			}
 			if d.MaxWait < time.Second {
 				return exit.Usagef("--max-wait %v: must be at least 1s", d.MaxWait)
@@ -66,10 +68,26 @@ Exit codes:
 	}
 	f := cmd.Flags()
 	f.StringVar(&d.Crash, "crash", "", "kill the master's process with this shell `COMMAND` instead of switching over")
-	f.DurationVar(&d.MaxWait, "max-wait", 5*time.Second, "with --crash: time limit for the replicas to catch up and the master to save its data; the same limit then applies separately to your --crash command")
-	f.BoolVar(&d.NoSave, "no-save", false, "with --crash: do not save an RDB file before the crash; data is lost if Redis restarts before the failover")
-	f.StringSliceVar(&d.Sentinels, "sentinel", nil, "look up the master at `HOST:PORT,...` instead of the Sentinel ports that the nodes announce; pass '' to skip the Sentinel client")
-	f.StringSliceVar(&d.Proxies, "proxy", nil, "send test writes through the proxies at `HOST:PORT,...` instead of the nodes' proxies; pass '' to skip the proxy clients")
+	f.DurationVar(
+		&d.MaxWait,
+		"max-wait",
+		5*time.Second,
+		"with --crash: time limit for the replicas to catch up and the master to save its data; the same limit then applies separately to your --crash command",
+	)
+	f.BoolVar(&d.NoSave, "no-save", false,
+		"with --crash: do not save an RDB file before the crash; data is lost if Redis restarts before the failover")
+	f.StringSliceVar(
+		&d.Sentinels,
+		"sentinel",
+		nil,
+		"look up the master at `HOST:PORT,...` instead of the Sentinel ports that the nodes announce; pass '' to skip the Sentinel client",
+	)
+	f.StringSliceVar(
+		&d.Proxies,
+		"proxy",
+		nil,
+		"send test writes through the proxies at `HOST:PORT,...` instead of the nodes' proxies; pass '' to skip the proxy clients",
+	)
 	addRedisFlags(cmd, &login)
 	addYesFlag(cmd, &d.Yes)
 	return cmd

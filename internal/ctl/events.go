@@ -53,7 +53,8 @@ events. No event is lost between the past events and the new events.`,
 		},
 	}
 	cmd.Flags().BoolVarP(&followOn, "follow", "f", false, "keep printing new events until interrupted")
-	cmd.Flags().StringVar(&since, "since", "", "show only events since `TIME`: a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z")
+	cmd.Flags().StringVar(&since, "since", "",
+		"show only events since `TIME`: a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z")
 	cmd.Flags().StringVar(&master, "master", "", "show only the events of master `NAME`")
 	_ = cmd.RegisterFlagCompletionFunc("master", completer{a}.master)
 	return cmd
@@ -69,7 +70,8 @@ func parseSince(s string, now time.Time) (time.Time, error) {
 	}
 	t, err := time.Parse(time.RFC3339Nano, s)
 	if err != nil {
-		return time.Time{}, exit.Usagef("--since %q: expected a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z", s)
+		return time.Time{},
+			exit.Usagef("--since %q: expected a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z", s)
 	}
 	return t, nil
 }
@@ -77,7 +79,15 @@ func parseSince(s string, now time.Time) (time.Time, error) {
 // streamEvents prints the events after a cursor, skipping those older than from. A nil cursor
 // starts at the present. If followOn is set, it keeps printing new events. If last is positive, it
 // prints only that many of the past events.
-func streamEvents(ctx context.Context, a *app, after *sentinelv1.EventCursor, master string, from time.Time, last int, followOn bool) error {
+func streamEvents(
+	ctx context.Context,
+	a *app,
+	after *sentinelv1.EventCursor,
+	master string,
+	from time.Time,
+	last int,
+	followOn bool,
+) error {
 	c, err := a.session.Client()
 	if err != nil {
 		return err
@@ -119,7 +129,8 @@ func streamEvents(ctx context.Context, a *app, after *sentinelv1.EventCursor, ma
 			}
 		case *sentinelv1.WatchEventsResponse_Compacted:
 			if u.Compacted.GetAfter().GetIndex() > 0 {
-				a.console.Noticef("earlier events are no longer retained: %s", render.Printable(u.Compacted.GetReason()))
+				a.console.Noticef("earlier events are no longer retained: %s",
+					render.Printable(u.Compacted.GetReason()))
 			}
 		case *sentinelv1.WatchEventsResponse_Reset_:
 			a.console.Noticef("now connected to a different cluster: %s", render.Printable(u.Reset_.GetReason()))
@@ -156,7 +167,8 @@ func printEvent(out *console.Console, w io.Writer, e *sentinelv1.Event, local bo
 		_, err := fmt.Fprintf(w, "%s,\"local\":%t}\n", bytes.TrimSuffix(sentinelv1.JSON(e), []byte("}")), local)
 		return err
 	}
-	line := fmt.Sprintf("%s  %-24s  %s", render.Time(e.GetAt()), render.Printable(e.GetKind()), render.Printable(render.Event(e)))
+	line := fmt.Sprintf("%s  %-24s  %s", render.Time(e.GetAt()), render.Printable(e.GetKind()),
+		render.Printable(render.Event(e)))
 	_, err := fmt.Fprintln(w, strings.TrimRight(line, " "))
 	return err
 }

@@ -55,7 +55,13 @@ Exits with code 5 if a failover would not succeed.`,
 
 // printQuorum prints the quorum checks, and fails if any of them is negative. In JSON, --all
 // produces a list with the master names, and a single check is printed as it is.
-func printQuorum(out *console.Console, r *session.Reader, names []string, responses []*sentinelv1.CheckQuorumResponse, all bool) error {
+func printQuorum(
+	out *console.Console,
+	r *session.Reader,
+	names []string,
+	responses []*sentinelv1.CheckQuorumResponse,
+	all bool,
+) error {
 	defer r.NoteIfLocal()
 	bad := 0
 	t := render.NewTable("NAME", "OK", "USABLE", "VOTERS", "QUORUM", "MESSAGE")
@@ -64,7 +70,8 @@ func printQuorum(out *console.Console, r *session.Reader, names []string, respon
 		if !resp.GetOk() {
 			bad++
 		}
-		t.Add(names[i], console.YesNo(resp.GetOk()), resp.GetUsable(), resp.GetVoters(), resp.GetQuorum(), resp.GetMessage())
+		t.Add(names[i], console.YesNo(resp.GetOk()), resp.GetUsable(), resp.GetVoters(), resp.GetQuorum(),
+			resp.GetMessage())
 		if i > 0 {
 			list = append(list, ',')
 		}
@@ -125,7 +132,13 @@ Exits with code 5 if an automatic failover is not possible now.`,
 }
 
 // printExplanation prints the findings, the failover prediction and the candidates as text.
-func printExplanation(out *console.Console, r *session.Reader, name string, e *sentinelv1.ExplainMasterResponse, v *sentinelv1.Verdict) error {
+func printExplanation(
+	out *console.Console,
+	r *session.Reader,
+	name string,
+	e *sentinelv1.ExplainMasterResponse,
+	v *sentinelv1.Verdict,
+) error {
 	defer r.NoteIfLocal()
 	screen, self := findingsScreen(out), "sentinelctl explain "+text.Args(name)
 	screen.Redundant = func(_ *sentinelv1.Finding, command string) bool { return command == self }

@@ -106,15 +106,25 @@ func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterReques
 }
 
 // printAlreadyMaster reports that the requested instance is already the master.
-func printAlreadyMaster(out *console.Console, resp *sentinelv1.FailoverMasterResponse, q *sentinelv1.FailoverMasterRequest) error {
-	return out.PrintChange(resp, "", fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
+func printAlreadyMaster(
+	out *console.Console,
+	resp *sentinelv1.FailoverMasterResponse,
+	q *sentinelv1.FailoverMasterRequest,
+) error {
+	return out.PrintChange(resp, "",
+		fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 }
 
 // failoverPrompt describes the effect of a failover for the confirmation prompt.
 func failoverPrompt(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string {
 	if render.InstanceAt(m, q.GetTo()).GetQuarantine() != nil {
-		return fmt.Sprintf("make the quarantined instance %s the master of %s. Its data replaces the data of the current master %s and of the replicas. "+
-			"All writes that the quarantined instance does not have are permanently lost", quarantine.WithKeyCount(m, q.GetTo()), m.GetName(), quarantine.WithKeyCount(m, m.GetAddress()))
+		return fmt.Sprintf(
+			"make the quarantined instance %s the master of %s. Its data replaces the data of the current master %s and of the replicas. "+
+				"All writes that the quarantined instance does not have are permanently lost",
+			quarantine.WithKeyCount(m, q.GetTo()),
+			m.GetName(),
+			quarantine.WithKeyCount(m, m.GetAddress()),
+		)
 	}
 	to := "the best replica"
 	lag := ""

@@ -19,7 +19,12 @@ type failoverChecks map[string]*sentinelv1.FailoverCheck
 
 // readFailoverChecks asks the cluster whether failovers of the masters would succeed. If the
 // request fails, it returns nil, so that the masters can still be shown.
-func readFailoverChecks(ctx context.Context, out *console.Console, r *session.Reader, masters []*sentinelv1.Master) failoverChecks {
+func readFailoverChecks(
+	ctx context.Context,
+	out *console.Console,
+	r *session.Reader,
+	masters []*sentinelv1.Master,
+) failoverChecks {
 	all := failoverChecks{}
 	for part := range slices.Chunk(masters, session.PageSize) {
 		var names []string

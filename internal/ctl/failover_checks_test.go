@@ -18,11 +18,21 @@ func TestMastersShowWhetherAFailoverWouldSucceed(t *testing.T) {
 		check        *sentinelv1.FailoverCheck
 		status, note string
 	}{
-		"well":               {status: "ok", note: "-"},
-		"blocked":            {&sentinelv1.FailoverCheck{Blockers: because("replication", "no link for 25s")}, "no-failover", "no link for 25s"},
-		"one is broken":      {&sentinelv1.FailoverCheck{Warnings: because("replication", "no link for 25s")}, "ok", "no link for 25s"},
-		"a single one":       {&sentinelv1.FailoverCheck{Blockers: because("no_replica", "the master has no replica")}, "ok", "the master has no replica"},
-		"paused, named once": {&sentinelv1.FailoverCheck{Blockers: because("paused", "the master is paused: x")}, "no-failover", "-"},
+		"well": {status: "ok", note: "-"},
+		"blocked": {
+			&sentinelv1.FailoverCheck{Blockers: because("replication", "no link for 25s")}, "no-failover",
+			"no link for 25s",
+		},
+		"one is broken": {
+			&sentinelv1.FailoverCheck{Warnings: because("replication", "no link for 25s")}, "ok", "no link for 25s",
+		},
+		"a single one": {
+			&sentinelv1.FailoverCheck{Blockers: because("no_replica", "the master has no replica")}, "ok",
+			"the master has no replica",
+		},
+		"paused, named once": {
+			&sentinelv1.FailoverCheck{Blockers: because("paused", "the master is paused: x")}, "no-failover", "-",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fake := sample()
@@ -34,14 +44,18 @@ func TestMastersShowWhetherAFailoverWouldSucceed(t *testing.T) {
 			at := fake.serve(t)
 			r := ctl(t.Context(), t, at, nil, "masters")
 			row := strings.Fields(strings.Split(r.stdout, "\n")[1])
-			if r.status != exit.OK || row[1] != c.status || !strings.HasSuffix(strings.Split(r.stdout, "\n")[1], "  "+c.note) {
+			if r.status != exit.OK || row[1] != c.status ||
+				!strings.HasSuffix(strings.Split(r.stdout, "\n")[1], "  "+c.note) {
 				t.Errorf("exit %d: %q, want %s and %s", r.status, row, c.status, c.note)
 			}
-			if r = ctl(t.Context(), t, at, nil, "master", "cache"); !strings.Contains(r.stdout, "\nstatus ") || !strings.Contains(r.stdout, " "+c.status+"\n") ||
+			if r = ctl(t.Context(), t, at, nil, "master", "cache"); !strings.Contains(r.stdout, "\nstatus ") ||
+				!strings.Contains(r.stdout, " "+c.status+"\n") ||
 				!strings.Contains(r.stdout, " "+c.note+"\n") {
-				t.Errorf("master: got %s; want with %q, with %q, with %q", r.stdout, "\nstatus ", " "+c.status+"\n", " "+c.note+"\n")
+				t.Errorf("master: got %s; want with %q, with %q, with %q", r.stdout, "\nstatus ", " "+c.status+"\n",
+					" "+c.note+"\n")
 			}
-			if r = ctl(t.Context(), t, at, nil, "masters", "-o", "json"); strings.Contains(r.stdout, `"detail"`) != (c.check != nil) {
+			if r = ctl(t.Context(), t, at, nil, "masters", "-o", "json"); strings.Contains(r.stdout,
+				`"detail"`) != (c.check != nil) {
 				t.Errorf("JSON: %s; want a detail in it: %t", r.stdout, c.check != nil)
 			}
 		})

@@ -137,20 +137,29 @@ func (c *cluster) find(name string) (*sentinelv1.Master, error) {
 	return nil, status.Errorf(codes.NotFound, "no master named %q", name)
 }
 
-func (c *cluster) GetMaster(ctx context.Context, q *sentinelv1.GetMasterRequest) (*sentinelv1.GetMasterResponse, error) {
+func (c *cluster) GetMaster(
+	ctx context.Context,
+	q *sentinelv1.GetMasterRequest,
+) (*sentinelv1.GetMasterResponse, error) {
 	if err := c.note(ctx, q, q.GetConsistency()); err != nil {
 		return nil, err
 	}
 	m, err := c.find(q.GetName())
-	return &sentinelv1.GetMasterResponse{ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Master: m}, err
+	return &sentinelv1.GetMasterResponse{ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Master: m},
+		err
 }
 
 // ListMasters returns one master on each page, regardless of the page size.
-func (c *cluster) ListMasters(ctx context.Context, q *sentinelv1.ListMastersRequest) (*sentinelv1.ListMastersResponse, error) {
+func (c *cluster) ListMasters(
+	ctx context.Context,
+	q *sentinelv1.ListMastersRequest,
+) (*sentinelv1.ListMastersResponse, error) {
 	if err := c.note(ctx, q, q.GetConsistency()); err != nil {
 		return nil, err
 	}
-	r := &sentinelv1.ListMastersResponse{ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Total: uint32(len(c.masters))}
+	r := &sentinelv1.ListMastersResponse{
+		ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Total: uint32(len(c.masters)),
+	}
 	for i, m := range c.masters {
 		if m.GetName() > q.GetPageToken() {
 			r.Masters = append(r.Masters, m)
@@ -163,12 +172,17 @@ func (c *cluster) ListMasters(ctx context.Context, q *sentinelv1.ListMastersRequ
 	return r, nil
 }
 
-func (c *cluster) ListReplicas(ctx context.Context, q *sentinelv1.ListReplicasRequest) (*sentinelv1.ListReplicasResponse, error) {
+func (c *cluster) ListReplicas(
+	ctx context.Context,
+	q *sentinelv1.ListReplicasRequest,
+) (*sentinelv1.ListReplicasResponse, error) {
 	if err := c.note(ctx, q, q.GetConsistency()); err != nil {
 		return nil, err
 	}
 	m, err := c.find(q.GetName())
-	r := &sentinelv1.ListReplicasResponse{ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Epoch: m.GetEpoch()}
+	r := &sentinelv1.ListReplicasResponse{
+		ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Epoch: m.GetEpoch(),
+	}
 	for _, in := range m.GetInstances() {
 		if in.GetRole() == sentinelv1.Role_ROLE_REPLICA {
 			r.Replicas = append(r.Replicas, in)
@@ -180,8 +194,12 @@ func (c *cluster) ListReplicas(ctx context.Context, q *sentinelv1.ListReplicasRe
 func (c *cluster) WatchEvents(q *sentinelv1.WatchEventsRequest, s sentinelv1.SentinelService_WatchEventsServer) error {
 	if q.GetAfter() != nil {
 		for _, e := range c.events {
-			batch := &sentinelv1.WatchEventsResponse_Batch{Batch: &sentinelv1.EventBatch{Events: []*sentinelv1.Event{e}}}
-			if err := s.Send(&sentinelv1.WatchEventsResponse{ClusterId: "c1", Revision: e.GetCursor().GetIndex(), Update: batch}); err != nil {
+			batch := &sentinelv1.WatchEventsResponse_Batch{
+				Batch: &sentinelv1.EventBatch{Events: []*sentinelv1.Event{e}},
+			}
+			if err := s.Send(&sentinelv1.WatchEventsResponse{
+				ClusterId: "c1", Revision: e.GetCursor().GetIndex(), Update: batch,
+			}); err != nil {
 				return err
 			}
 		}
@@ -194,16 +212,23 @@ func (c *cluster) WatchEvents(q *sentinelv1.WatchEventsRequest, s sentinelv1.Sen
 	return nil
 }
 
-func (c *cluster) MonitorMaster(ctx context.Context, q *sentinelv1.MonitorMasterRequest) (*sentinelv1.MonitorMasterResponse, error) {
+func (c *cluster) MonitorMaster(
+	ctx context.Context,
+	q *sentinelv1.MonitorMasterRequest,
+) (*sentinelv1.MonitorMasterResponse, error) {
 	options := &sentinelv1.MasterOptions{DownAfterMs: new(int64(30000)), CrashAfterMs: new(int64(2000))}
 	proto.Merge(options, q.GetOptions())
 	return &sentinelv1.MonitorMasterResponse{
-		ClusterId: "c1", Revision: 43, Changed: c.changed, Master: &sentinelv1.Master{Name: q.GetName(), Address: q.GetAddress(), Options: options},
+		ClusterId: "c1", Revision: 43, Changed: c.changed,
+		Master:   &sentinelv1.Master{Name: q.GetName(), Address: q.GetAddress(), Options: options},
 		Warnings: []string{"the quorum is above the number of voters"},
 	}, c.note(ctx, q, 0)
 }
 
-func (c *cluster) UpdateMaster(ctx context.Context, q *sentinelv1.UpdateMasterRequest) (*sentinelv1.UpdateMasterResponse, error) {
+func (c *cluster) UpdateMaster(
+	ctx context.Context,
+	q *sentinelv1.UpdateMasterRequest,
+) (*sentinelv1.UpdateMasterResponse, error) {
 	changed := c.changed
 	for _, m := range c.masters {
 		if m.GetName() == q.GetName() && m.GetOptions() != nil {
@@ -215,15 +240,26 @@ func (c *cluster) UpdateMaster(ctx context.Context, q *sentinelv1.UpdateMasterRe
 	return &sentinelv1.UpdateMasterResponse{ClusterId: "c1", Revision: 43, Changed: changed}, c.note(ctx, q, 0)
 }
 
-func (c *cluster) RemoveMaster(ctx context.Context, q *sentinelv1.RemoveMasterRequest) (*sentinelv1.RemoveMasterResponse, error) {
+func (c *cluster) RemoveMaster(
+	ctx context.Context,
+	q *sentinelv1.RemoveMasterRequest,
+) (*sentinelv1.RemoveMasterResponse, error) {
 	return &sentinelv1.RemoveMasterResponse{ClusterId: "c1", Revision: 43, Changed: c.changed}, c.note(ctx, q, 0)
 }
 
-func (c *cluster) ResetMasters(ctx context.Context, q *sentinelv1.ResetMastersRequest) (*sentinelv1.ResetMastersResponse, error) {
-	return &sentinelv1.ResetMastersResponse{ClusterId: "c1", Revision: 43, Changed: c.changed, Names: []string{"a", "b"}}, c.note(ctx, q, 0)
+func (c *cluster) ResetMasters(
+	ctx context.Context,
+	q *sentinelv1.ResetMastersRequest,
+) (*sentinelv1.ResetMastersResponse, error) {
+	return &sentinelv1.ResetMastersResponse{
+		ClusterId: "c1", Revision: 43, Changed: c.changed, Names: []string{"a", "b"},
+	}, c.note(ctx, q, 0)
 }
 
-func (c *cluster) ForgetReplica(ctx context.Context, q *sentinelv1.ForgetReplicaRequest) (*sentinelv1.ForgetReplicaResponse, error) {
+func (c *cluster) ForgetReplica(
+	ctx context.Context,
+	q *sentinelv1.ForgetReplicaRequest,
+) (*sentinelv1.ForgetReplicaResponse, error) {
 	return &sentinelv1.ForgetReplicaResponse{ClusterId: "c1", Revision: 43, Changed: c.changed}, c.note(ctx, q, 0)
 }
 
@@ -231,19 +267,31 @@ func (c *cluster) AddProxy(ctx context.Context, q *sentinelv1.AddProxyRequest) (
 	return &sentinelv1.AddProxyResponse{Changed: c.changed}, c.note(ctx, q, 0)
 }
 
-func (c *cluster) RemoveProxy(ctx context.Context, q *sentinelv1.RemoveProxyRequest) (*sentinelv1.RemoveProxyResponse, error) {
+func (c *cluster) RemoveProxy(
+	ctx context.Context,
+	q *sentinelv1.RemoveProxyRequest,
+) (*sentinelv1.RemoveProxyResponse, error) {
 	return &sentinelv1.RemoveProxyResponse{Changed: c.changed}, c.note(ctx, q, 0)
 }
 
-func (c *cluster) ListProxies(ctx context.Context, q *sentinelv1.ListProxiesRequest) (*sentinelv1.ListProxiesResponse, error) {
+func (c *cluster) ListProxies(
+	ctx context.Context,
+	q *sentinelv1.ListProxiesRequest,
+) (*sentinelv1.ListProxiesResponse, error) {
 	return &sentinelv1.ListProxiesResponse{NodeId: "n1", Proxies: []*sentinelv1.Proxy{
 		{Name: "cache", Port: 6379, To: "master", Connections: 12},
-		{Name: "cache", Host: "10.0.0.1", Port: 6380, To: "replicas", FromFile: true, Error: "port 10.0.0.1:6380 is in use"},
+		{
+			Name: "cache", Host: "10.0.0.1", Port: 6380, To: "replicas", FromFile: true,
+			Error: "port 10.0.0.1:6380 is in use",
+		},
 	}}, c.note(ctx, q, 0)
 }
 
 // SwitchoverMaster returns an open failover, whose end WatchOperation reports.
-func (c *cluster) SwitchoverMaster(q *sentinelv1.SwitchoverMasterRequest, s sentinelv1.AdminService_SwitchoverMasterServer) error {
+func (c *cluster) SwitchoverMaster(
+	q *sentinelv1.SwitchoverMasterRequest,
+	s sentinelv1.AdminService_SwitchoverMasterServer,
+) error {
 	if err := c.note(s.Context(), q, 0); err != nil {
 		return err
 	}
@@ -268,14 +316,19 @@ func (c *cluster) open() *sentinelv1.Failover {
 
 // WatchOperation sends the first failover as it was at its start and then, unless silent is set,
 // its final record.
-func (c *cluster) WatchOperation(q *sentinelv1.WatchOperationRequest, s sentinelv1.AdminService_WatchOperationServer) error {
+func (c *cluster) WatchOperation(
+	q *sentinelv1.WatchOperationRequest,
+	s sentinelv1.AdminService_WatchOperationServer,
+) error {
 	if err := c.note(s.Context(), q, 0); err != nil {
 		return err
 	}
 	if q.GetOperationId() != c.failovers[0].GetOperationId() {
 		return status.Error(codes.NotFound, "no such operation")
 	}
-	if err := s.Send(&sentinelv1.WatchOperationResponse{ClusterId: "c1", Revision: 43, Failover: c.open()}); err != nil {
+	if err := s.Send(&sentinelv1.WatchOperationResponse{
+		ClusterId: "c1", Revision: 43, Failover: c.open(),
+	}); err != nil {
 		return err
 	}
 	if c.silent {
@@ -286,7 +339,10 @@ func (c *cluster) WatchOperation(q *sentinelv1.WatchOperationRequest, s sentinel
 }
 
 // FailoverMaster returns an open failover, whose end WatchOperation reports.
-func (c *cluster) FailoverMaster(ctx context.Context, q *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
+func (c *cluster) FailoverMaster(
+	ctx context.Context,
+	q *sentinelv1.FailoverMasterRequest,
+) (*sentinelv1.FailoverMasterResponse, error) {
 	if err := c.note(ctx, q, 0); err != nil {
 		return nil, err
 	}
@@ -295,20 +351,31 @@ func (c *cluster) FailoverMaster(ctx context.Context, q *sentinelv1.FailoverMast
 		return &sentinelv1.FailoverMasterResponse{ClusterId: "c1", Revision: 43, Epoch: open.GetEpoch()}, nil
 	}
 	return &sentinelv1.FailoverMasterResponse{
-		ClusterId: "c1", Revision: 43, Changed: true, OperationId: q.GetRequestId(), Epoch: open.GetEpoch(), Failover: open,
+		ClusterId: "c1", Revision: 43, Changed: true, OperationId: q.GetRequestId(), Epoch: open.GetEpoch(),
+		Failover: open,
 	}, nil
 }
 
-func (c *cluster) PauseMaster(ctx context.Context, q *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
+func (c *cluster) PauseMaster(
+	ctx context.Context,
+	q *sentinelv1.PauseMasterRequest,
+) (*sentinelv1.PauseMasterResponse, error) {
 	return &sentinelv1.PauseMasterResponse{ClusterId: "c1", Revision: 43, Changed: c.changed}, c.note(ctx, q, 0)
 }
 
-func (c *cluster) ResumeMaster(ctx context.Context, q *sentinelv1.ResumeMasterRequest) (*sentinelv1.ResumeMasterResponse, error) {
+func (c *cluster) ResumeMaster(
+	ctx context.Context,
+	q *sentinelv1.ResumeMasterRequest,
+) (*sentinelv1.ResumeMasterResponse, error) {
 	m, err := c.find(q.GetName())
-	return &sentinelv1.ResumeMasterResponse{ClusterId: "c1", Revision: 43, Changed: c.changed, Master: m}, errors.Join(err, c.note(ctx, q, 0))
+	return &sentinelv1.ResumeMasterResponse{ClusterId: "c1", Revision: 43, Changed: c.changed, Master: m},
+		errors.Join(err, c.note(ctx, q, 0))
 }
 
-func (c *cluster) CheckQuorum(ctx context.Context, q *sentinelv1.CheckQuorumRequest) (*sentinelv1.CheckQuorumResponse, error) {
+func (c *cluster) CheckQuorum(
+	ctx context.Context,
+	q *sentinelv1.CheckQuorumRequest,
+) (*sentinelv1.CheckQuorumResponse, error) {
 	if err := c.note(ctx, q, q.GetConsistency()); err != nil {
 		return nil, err
 	}
@@ -316,24 +383,36 @@ func (c *cluster) CheckQuorum(ctx context.Context, q *sentinelv1.CheckQuorumRequ
 		return nil, err
 	}
 	return &sentinelv1.CheckQuorumResponse{
-		ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Ok: c.quorumOK, Usable: 3, Voters: 3, Quorum: 2,
+		ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Ok: c.quorumOK, Usable: 3,
+		Voters: 3, Quorum: 2,
 		QuorumReachable: true, MajorityReachable: true,
 		Message: "3 usable Sentinels. Quorum and failover authorization can be reached",
 	}, nil
 }
 
-func (c *cluster) CheckFailovers(ctx context.Context, q *sentinelv1.CheckFailoversRequest) (*sentinelv1.CheckFailoversResponse, error) {
+func (c *cluster) CheckFailovers(
+	ctx context.Context,
+	q *sentinelv1.CheckFailoversRequest,
+) (*sentinelv1.CheckFailoversResponse, error) {
 	if c.checks == nil {
 		return c.UnimplementedAdminServiceServer.CheckFailovers(ctx, q)
 	}
-	return &sentinelv1.CheckFailoversResponse{ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Masters: c.checks}, c.note(ctx, q, q.GetConsistency())
+	return &sentinelv1.CheckFailoversResponse{
+		ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Masters: c.checks,
+	}, c.note(ctx, q, q.GetConsistency())
 }
 
-func (c *cluster) ExplainMaster(ctx context.Context, q *sentinelv1.ExplainMasterRequest) (*sentinelv1.ExplainMasterResponse, error) {
+func (c *cluster) ExplainMaster(
+	ctx context.Context,
+	q *sentinelv1.ExplainMasterRequest,
+) (*sentinelv1.ExplainMasterResponse, error) {
 	return cmp.Or(c.explainOnce.Swap(nil), c.explain), c.note(ctx, q, q.GetConsistency())
 }
 
-func (c *cluster) ListFailovers(ctx context.Context, q *sentinelv1.ListFailoversRequest) (*sentinelv1.ListFailoversResponse, error) {
+func (c *cluster) ListFailovers(
+	ctx context.Context,
+	q *sentinelv1.ListFailoversRequest,
+) (*sentinelv1.ListFailoversResponse, error) {
 	if err := c.note(ctx, q, q.GetConsistency()); err != nil {
 		return nil, err
 	}
@@ -353,27 +432,47 @@ func (c *cluster) GetStatus(_ context.Context, q *sentinelv1.GetStatusRequest) (
 	return c.status, c.statusErr
 }
 
-func (c *cluster) ListNodes(ctx context.Context, q *sentinelv1.ListNodesRequest) (*sentinelv1.ListNodesResponse, error) {
+func (c *cluster) ListNodes(
+	ctx context.Context,
+	q *sentinelv1.ListNodesRequest,
+) (*sentinelv1.ListNodesResponse, error) {
 	if err := c.note(ctx, q, q.GetConsistency()); err != nil {
 		return nil, err
 	}
-	return &sentinelv1.ListNodesResponse{ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Nodes: c.nodes}, nil
+	return &sentinelv1.ListNodesResponse{
+		ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Nodes: c.nodes,
+	}, nil
 }
 
-func (c *cluster) RemoveNode(ctx context.Context, q *sentinelv1.RemoveNodeRequest) (*sentinelv1.RemoveNodeResponse, error) {
+func (c *cluster) RemoveNode(
+	ctx context.Context,
+	q *sentinelv1.RemoveNodeRequest,
+) (*sentinelv1.RemoveNodeResponse, error) {
 	return &sentinelv1.RemoveNodeResponse{ClusterId: "c1", Revision: 43, Changed: c.changed}, c.note(ctx, q, 0)
 }
 
-func (c *cluster) DrainNode(ctx context.Context, q *sentinelv1.DrainNodeRequest) (*sentinelv1.DrainNodeResponse, error) {
-	return &sentinelv1.DrainNodeResponse{ClusterId: "c1", Revision: 43, Changed: c.changed, LeaderNodeId: "n2"}, c.note(ctx, q, 0)
+func (c *cluster) DrainNode(
+	ctx context.Context,
+	q *sentinelv1.DrainNodeRequest,
+) (*sentinelv1.DrainNodeResponse, error) {
+	return &sentinelv1.DrainNodeResponse{ClusterId: "c1", Revision: 43, Changed: c.changed, LeaderNodeId: "n2"},
+		c.note(ctx, q, 0)
 }
 
-func (c *cluster) UndrainNode(ctx context.Context, q *sentinelv1.UndrainNodeRequest) (*sentinelv1.UndrainNodeResponse, error) {
+func (c *cluster) UndrainNode(
+	ctx context.Context,
+	q *sentinelv1.UndrainNodeRequest,
+) (*sentinelv1.UndrainNodeResponse, error) {
 	return &sentinelv1.UndrainNodeResponse{ClusterId: "c1", Revision: 43, Changed: c.changed}, c.note(ctx, q, 0)
 }
 
-func (c *cluster) TransferLeadership(ctx context.Context, q *sentinelv1.TransferLeadershipRequest) (*sentinelv1.TransferLeadershipResponse, error) {
-	return &sentinelv1.TransferLeadershipResponse{ClusterId: "c1", Revision: 43, Changed: c.changed, LeaderNodeId: "n2"}, c.note(ctx, q, 0)
+func (c *cluster) TransferLeadership(
+	ctx context.Context,
+	q *sentinelv1.TransferLeadershipRequest,
+) (*sentinelv1.TransferLeadershipResponse, error) {
+	return &sentinelv1.TransferLeadershipResponse{
+		ClusterId: "c1", Revision: 43, Changed: c.changed, LeaderNodeId: "n2",
+	}, c.note(ctx, q, 0)
 }
 
 func addr(host string, port uint32) *sentinelv1.Address {
@@ -393,97 +492,145 @@ func sample() *cluster {
 	}
 	follows := func(port uint32, up bool, lag int64) *sentinelv1.Observation {
 		return &sentinelv1.Observation{
-			Connected: true, InfoAgeMs: 120, Follows: addr("10.0.0.1", port), LinkUp: up, LagBytes: lag, OffsetBytes: 9007199254740993,
-			Priority: 100, PingMs: 0.25, LinkDownMs: map[bool]int64{true: 0, false: 12500}[up], Version: "7.0.15",
+			Connected: true, InfoAgeMs: 120, Follows: addr("10.0.0.1", port), LinkUp: up, LagBytes: lag,
+			OffsetBytes: 9007199254740993,
+			Priority:    100, PingMs: 0.25, LinkDownMs: map[bool]int64{true: 0, false: 12500}[up], Version: "7.0.15",
 		}
 	}
 	cache := &sentinelv1.Master{
-		Name: "cache", Address: addr("10.0.0.1", 6379), Epoch: 3, Revision: 40, Status: sentinelv1.MasterStatus_MASTER_STATUS_OK,
+		Name: "cache", Address: addr("10.0.0.1", 6379), Epoch: 3, Revision: 40,
+		Status:  sentinelv1.MasterStatus_MASTER_STATUS_OK,
 		Options: options, Voters: 3, ReplicaCount: 2, HistoryCount: 1,
 		Instances: []*sentinelv1.Instance{
 			{Address: addr("10.0.0.1", 6379), Role: sentinelv1.Role_ROLE_MASTER},
 			{Address: addr("10.0.0.2", 6379), Role: sentinelv1.Role_ROLE_REPLICA, Observation: follows(6379, true, 0)},
 			{
-				Address: addr("fe80::1", 6380), Role: sentinelv1.Role_ROLE_REPLICA, Observation: follows(6379, false, 12_345_678),
-				Votes: []*sentinelv1.Vote{{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_TIMEOUT}},
+				Address: addr("fe80::1", 6380), Role: sentinelv1.Role_ROLE_REPLICA,
+				Observation: follows(6379, false, 12_345_678),
+				Votes:       []*sentinelv1.Vote{{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_TIMEOUT}},
 			},
 		},
 	}
 	queue := &sentinelv1.Master{
-		Name: "queue-with-a-longer-name", Address: addr("fe80::2", 7000), Status: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN,
+		Name: "queue-with-a-longer-name", Address: addr("fe80::2", 7000),
+		Status:  sentinelv1.MasterStatus_MASTER_STATUS_SDOWN,
 		Options: &sentinelv1.MasterOptions{Quorum: &quorum}, Voters: 3, DownVotes: 1,
 		Pause: &sentinelv1.Pause{Actor: "op", Reason: "kernel\x1b[2J update", Since: at(0)},
 	}
 	done := &sentinelv1.Failover{
 		OperationId: "OP1", Master: "cache", Epoch: 3, Kind: sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC,
-		From: addr("10.0.0.3", 6379), To: addr("10.0.0.1", 6379), Switched: true, Reason: "objectively down, 2 of 2 votes",
-		Outcome: sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED, LossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND, LossBytes: new(int64(4200)),
+		From: addr("10.0.0.3", 6379), To: addr("10.0.0.1", 6379), Switched: true,
+		Reason:   "objectively down, 2 of 2 votes",
+		Outcome:  sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED,
+		LossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND, LossBytes: new(int64(4200)),
 		KeptWrites:   "14 commands, 900 bytes, on n2 in /var/lib/sentineld/lost-writes/cache-3-10.0.0.3-6379-4100.resp",
 		KeptFiles:    []string{"/var/lib/sentineld/lost-writes/cache-3-10.0.0.3-6379-4100.resp"},
-		LeaderNodeId: "n2", BegunAt: at(1001), SwitchedAt: at(1012), EndedAt: at(1040), BegunRevision: 30, SwitchedRevision: 31, EndedRevision: 34,
-		Votes: []*sentinelv1.FailoverVote{{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_REFUSED, Since: at(0), ReportedAt: at(1000)}},
+		LeaderNodeId: "n2", BegunAt: at(1001), SwitchedAt: at(1012), EndedAt: at(1040), BegunRevision: 30,
+		SwitchedRevision: 31, EndedRevision: 34,
+		Votes: []*sentinelv1.FailoverVote{
+			{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_REFUSED, Since: at(0), ReportedAt: at(1000)},
+		},
 		Candidates: []*sentinelv1.Candidate{
-			{Address: addr("10.0.0.1", 6379), Chosen: true, OffsetBytes: 900, Priority: 100, AgeMs: 3, BehindBytes: 0, BehindMs: 1003},
-			{Address: addr("10.0.0.2", 6379), Rejection: "OFFSET", Detail: "14 bytes behind", OffsetBytes: 886, Priority: 100, AgeMs: 3, BehindBytes: 14, BehindMs: -1},
+			{
+				Address: addr("10.0.0.1", 6379), Chosen: true, OffsetBytes: 900, Priority: 100, AgeMs: 3,
+				BehindBytes: 0, BehindMs: 1003,
+			},
+			{
+				Address: addr("10.0.0.2", 6379), Rejection: "OFFSET", Detail: "14 bytes behind", OffsetBytes: 886,
+				Priority: 100, AgeMs: 3, BehindBytes: 14, BehindMs: -1,
+			},
 		},
 		Steps: []*sentinelv1.Step{{Name: "promote", Instance: addr("10.0.0.1", 6379), AtMs: 3.25, TookMs: 1.5}},
 	}
 	return &cluster{
-		masters: []*sentinelv1.Master{cache, queue}, failovers: []*sentinelv1.Failover{done}, quorumOK: true, changed: true,
+		masters: []*sentinelv1.Master{cache, queue}, failovers: []*sentinelv1.Failover{done}, quorumOK: true,
+		changed: true,
 		events: []*sentinelv1.Event{
 			{
-				Cursor: &sentinelv1.EventCursor{ClusterId: "c1", Index: 29}, Kind: "+sdown", At: at(1000), Master: "cache", NodeId: "n1",
+				Cursor: &sentinelv1.EventCursor{ClusterId: "c1", Index: 29}, Kind: "+sdown", At: at(1000),
+				Master: "cache", NodeId: "n1",
 				Cause: sentinelv1.Cause_CAUSE_REFUSED, Payload: "master cache 10.0.0.3 6379",
 			},
 			{
-				Cursor: &sentinelv1.EventCursor{ClusterId: "c1", Index: 31, Ordinal: 1}, Kind: "+switch-master", At: at(1012), Master: "cache",
+				Cursor: &sentinelv1.EventCursor{ClusterId: "c1", Index: 31, Ordinal: 1}, Kind: "+switch-master",
+				At: at(1012), Master: "cache",
 				Payload: "cache 10.0.0.3 6379 10.0.0.1 6379",
 			},
 		},
 		status: &sentinelv1.GetStatusResponse{
-			ClusterId: "c1", ClusterName: "sentineld", Revision: 42, AgeMs: 12, NodeId: "n1", Role: sentinelv1.NodeRole_NODE_ROLE_FOLLOWER,
-			LeaderNodeId: "n2", Term: 4, CommitIndex: 43, AppliedIndex: 42, Members: 3, Voters: 3, Version: "v0.1.0", FsyncP50Ms: 1.25,
-			Masters: 2, MastersOk: 1, MastersSdown: 1, MastersPaused: 1, Epoch: 3, Healthy: false, Problems: []string{"queue is paused"},
+			ClusterId: "c1", ClusterName: "sentineld", Revision: 42, AgeMs: 12, NodeId: "n1",
+			Role:         sentinelv1.NodeRole_NODE_ROLE_FOLLOWER,
+			LeaderNodeId: "n2", Term: 4, CommitIndex: 43, AppliedIndex: 42, Members: 3, Voters: 3, Version: "v0.1.0",
+			FsyncP50Ms: 1.25,
+			Masters:    2, MastersOk: 1, MastersSdown: 1, MastersPaused: 1, Epoch: 3, Healthy: false,
+			Problems:     []string{"queue is paused"},
 			FeatureLevel: 1, Versions: []*sentinelv1.RunningVersion{
-				{Version: "v0.1.0", FeatureLevel: 1, NodeIds: []string{"n1", "n2"}}, {Version: "v0.2.0", FeatureLevel: 2, NodeIds: []string{"n3"}},
+				{Version: "v0.1.0", FeatureLevel: 1, NodeIds: []string{"n1", "n2"}},
+				{Version: "v0.2.0", FeatureLevel: 2, NodeIds: []string{"n3"}},
 			},
 			UptimeMs: 95_000, InstancesProbed: 5, Drained: []string{"n1"},
 		},
 		nodes: []*sentinelv1.Node{
 			{
-				NodeId: "n1", RaftId: "n1-aa", Voter: true, Self: true, Grpc: addr("10.0.1.1", 26479), Resp: addr("10.0.1.1", 26379),
-				Raft: addr("10.0.1.1", 26579), Version: "v0.1.0", Votes: 1, Registered: true, Heard: new(true), LastContactMs: new(int64(40)),
-				Role: new(sentinelv1.NodeRole_NODE_ROLE_FOLLOWER), Term: new(uint64(4)), AppliedIndex: new(uint64(42)), LagEntries: new(uint64(1)),
-				UptimeMs: new(int64(90_061_000)), InstancesProbed: new(uint32(5)), Drain: &sentinelv1.Pause{Actor: "ada", Reason: "slow disk", Since: at(0)},
+				NodeId: "n1", RaftId: "n1-aa", Voter: true, Self: true, Grpc: addr("10.0.1.1", 26479),
+				Resp: addr("10.0.1.1", 26379),
+				Raft: addr("10.0.1.1", 26579), Version: "v0.1.0", Votes: 1, Registered: true, Heard: new(true),
+				LastContactMs: new(int64(40)),
+				Role:          new(sentinelv1.NodeRole_NODE_ROLE_FOLLOWER), Term: new(uint64(4)),
+				AppliedIndex: new(uint64(42)),
+				LagEntries:   new(uint64(1)),
+				UptimeMs:     new(int64(90_061_000)), InstancesProbed: new(uint32(5)),
+				Drain: &sentinelv1.Pause{Actor: "ada", Reason: "slow disk", Since: at(0)},
 			},
-			{NodeId: "n2", RaftId: "n2-bb", Voter: true, Leader: true, Grpc: addr("10.0.1.2", 26479), Raft: addr("10.0.1.2", 26579), Version: "v0.1.0", Registered: true, Heard: new(false), LastContactMs: new(int64(95_000))},
+			{
+				NodeId: "n2", RaftId: "n2-bb", Voter: true, Leader: true, Grpc: addr("10.0.1.2", 26479),
+				Raft: addr("10.0.1.2", 26579), Version: "v0.1.0", Registered: true, Heard: new(false),
+				LastContactMs: new(int64(95_000)),
+			},
 			{RaftId: "n3-cc", Raft: addr("10.0.1.3", 26579)},
 			{
-				NodeId: "n4", RaftId: "n4-dd", Raft: addr("10.0.1.4", 26579), Grpc: addr("10.0.1.4", 26479), Registered: true, Version: "v0.1.0", Heard: new(true),
-				LastContactMs: new(int64(0)), Role: new(sentinelv1.NodeRole_NODE_ROLE_OBSERVER), Term: new(uint64(4)), AppliedIndex: new(uint64(43)),
-				LagEntries: new(uint64(0)), UptimeMs: new(int64(7_000)), InstancesProbed: new(uint32(0)),
+				NodeId: "n4", RaftId: "n4-dd", Raft: addr("10.0.1.4", 26579), Grpc: addr("10.0.1.4", 26479),
+				Registered: true, Version: "v0.1.0", Heard: new(true),
+				LastContactMs: new(int64(0)), Role: new(sentinelv1.NodeRole_NODE_ROLE_OBSERVER), Term: new(uint64(4)),
+				AppliedIndex: new(uint64(43)),
+				LagEntries:   new(uint64(0)), UptimeMs: new(int64(7_000)), InstancesProbed: new(uint32(0)),
 			},
 		},
 		explain: &sentinelv1.ExplainMasterResponse{
-			ClusterId: "c1", Revision: 42, CanFailover: true, Winner: addr("10.0.0.2", 6379), NodeId: "n2", FromLeader: true,
+			ClusterId: "c1", Revision: 42, CanFailover: true, Winner: addr("10.0.0.2", 6379), NodeId: "n2",
+			FromLeader: true,
 			Candidates: []*sentinelv1.Candidate{
-				{Address: addr("10.0.0.2", 6379), Chosen: true, OffsetBytes: 900, Priority: 100, AgeMs: 20, BehindBytes: 14, BehindMs: 320},
 				{
-					Address: addr("fe80::1", 6380), Rejection: "LINK_DOWN", Detail: "link down for 12.5 s", OffsetBytes: 800, Priority: 100,
+					Address: addr("10.0.0.2", 6379), Chosen: true, OffsetBytes: 900, Priority: 100, AgeMs: 20,
+					BehindBytes: 14, BehindMs: 320,
+				},
+				{
+					Address: addr("fe80::1", 6380), Rejection: "LINK_DOWN", Detail: "link down for 12.5 s",
+					OffsetBytes: 800, Priority: 100,
 					AgeMs: -1, BehindBytes: -1, BehindMs: -1,
 				},
 			},
-			PredictedLossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND, PredictedLossBytes: new(int64(14)), MasterAgeMs: 35,
+			PredictedLossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND, PredictedLossBytes: new(int64(14)),
+			MasterAgeMs:   35,
 			WritesNeed:    []*sentinelv1.Address{addr("10.0.0.2", 6379), addr("fe80::1", 6380)},
 			PlannedWinner: addr("10.0.0.2", 6379),
 			PlannedCandidates: []*sentinelv1.Candidate{
-				{Address: addr("10.0.0.2", 6379), Chosen: true, OffsetBytes: 900, Priority: 100, AgeMs: 20, BehindBytes: 14, BehindMs: 320},
 				{
-					Address: addr("fe80::1", 6380), Rejection: "LINK_DOWN", Detail: "link down for 12.5 s", OffsetBytes: 800, Priority: 100,
+					Address: addr("10.0.0.2", 6379), Chosen: true, OffsetBytes: 900, Priority: 100, AgeMs: 20,
+					BehindBytes: 14, BehindMs: 320,
+				},
+				{
+					Address: addr("fe80::1", 6380), Rejection: "LINK_DOWN", Detail: "link down for 12.5 s",
+					OffsetBytes: 800, Priority: 100,
 					AgeMs: -1, BehindBytes: -1, BehindMs: -1,
 				},
 			},
-			SwitchoverBlockers: []*sentinelv1.Blocker{{Code: "master_busy", Detail: "master 10.0.0.1:6379 is running a FAILOVER command that sentineld did not send"}},
+			SwitchoverBlockers: []*sentinelv1.Blocker{
+				{
+					Code:   "master_busy",
+					Detail: "master 10.0.0.1:6379 is running a FAILOVER command that sentineld did not send",
+				},
+			},
 		},
 	}
 }
@@ -520,9 +667,11 @@ func memoryApp(t *testing.T, node services) *app {
 	l := bufconn.Listen(1 << 16)
 	serveOn(t, l, node)
 	a := newApp(strings.NewReader(""), nil, nil)
-	a.session.Settings.DialOptions = []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-		return l.DialContext(ctx)
-	})}
+	a.session.Settings.DialOptions = []grpc.DialOption{
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			return l.DialContext(ctx)
+		}),
+	}
 	return a
 }
 

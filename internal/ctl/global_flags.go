@@ -25,12 +25,14 @@ func (a *app) registerGlobalFlags(root *cobra.Command) {
 	f, s := root.PersistentFlags(), &a.session.Settings
 	f.StringVar(&s.Endpoints, "endpoints", "127.0.0.1:26479", "gRPC addresses of the nodes, as `HOST:PORT,...`")
 	f.DurationVar(&s.Timeout, "timeout", 5*time.Second, "timeout for each request")
-	f.BoolVar(&s.Local, "local", false, "read the cluster state from the contacted node's local copy, which may be stale")
+	f.BoolVar(&s.Local, "local", false,
+		"read the cluster state from the contacted node's local copy, which may be stale")
 	f.StringVarP(&a.format, "output", "o", "table", "output `FORMAT`: table or json")
 	f.StringVar(&s.User, "user", "", "authenticate as the sentineld user `NAME` instead of the default user")
 	f.StringVar(&s.PasswordFile, "password-file", "", "read the user's password from `FILE`")
 	f.BoolVar(&s.TLS, "tls", false, "connect with TLS; implied by --cacert, --cert and --key")
-	f.StringVar(&s.CAFile, "cacert", "", "CA bundle `FILE` used to verify server certificates, instead of the system CAs")
+	f.StringVar(&s.CAFile, "cacert", "",
+		"CA bundle `FILE` used to verify server certificates, instead of the system CAs")
 	f.StringVar(&s.CertFile, "cert", "", "client certificate `FILE` for mutual TLS")
 	f.StringVar(&s.KeyFile, "key", "", "private key `FILE` for the client certificate")
 }
@@ -77,7 +79,9 @@ func envName(flag string) string {
 }
 
 // configKeys are the global flags, all of which can also be set in the environment or in a file.
-var configKeys = []string{"endpoints", "timeout", "local", "output", "user", "password-file", "tls", "cacert", "cert", "key"}
+var configKeys = []string{
+	"endpoints", "timeout", "local", "output", "user", "password-file", "tls", "cacert", "cert", "key",
+}
 
 // configValue is a value from a configuration file, with its source as FILE:LINE.
 type configValue struct{ value, source string }

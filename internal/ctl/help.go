@@ -24,7 +24,8 @@ func addGroup(root *cobra.Command, id, title string, commands ...*cobra.Command)
 
 // wrapFlagUsages wraps the flag descriptions of root and all its subcommands at helpWidth.
 func wrapFlagUsages(root *cobra.Command) {
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", fmt.Sprintf(".FlagUsagesWrapped %d ", helpWidth)))
+	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ",
+		fmt.Sprintf(".FlagUsagesWrapped %d ", helpWidth)))
 }
 
 // visibleCommands returns the documented commands below parent, each followed by its own

@@ -66,7 +66,8 @@ func historyTable(failovers []*sentinelv1.Failover) *render.Table {
 	t := render.NewTable("STARTED", "MASTER", "EPOCH", "KIND", "FROM", "TO", "OUTCOME", "SWITCHED AFTER", "LOST")
 	for _, f := range failovers {
 		t.Add(render.Time(f.GetBegunAt()), f.GetMaster(), f.GetEpoch(), render.Kind(f),
-			client.HostPort(f.GetFrom()), client.HostPort(f.GetTo()), render.Outcome(f.GetOutcome()), render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
+			client.HostPort(f.GetFrom()), client.HostPort(f.GetTo()), render.Outcome(f.GetOutcome()),
+			render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
 	}
 	return t
 }

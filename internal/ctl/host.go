@@ -53,7 +53,8 @@ If a drain is interrupted, run the command again.`,
 				return err
 			}
 			return drain.Run(cmd.Context(), a.session.API, a.console, &sentinelv1.DrainHostRequest{
-				Host: args[0], Reason: s.reason, DurationMs: s.duration.Milliseconds(), ValidateOnly: dryRun, RequestId: operation.NewID(),
+				Host: args[0], Reason: s.reason, DurationMs: s.duration.Milliseconds(), ValidateOnly: dryRun,
+				RequestId: operation.NewID(),
 			})
 		},
 	}
@@ -97,7 +98,8 @@ command ends only maintenance that was started with exactly the same reason.`,
 			for _, in := range resp.GetInstances() {
 				names = append(names, client.HostPort(in))
 			}
-			err = a.console.PrintChange(resp, args[0]+" is undrained: "+text.JoinFirstFew(names, ", "), "no instance on "+args[0]+" is in maintenance mode"+given+"; nothing was changed")
+			err = a.console.PrintChange(resp, args[0]+" is undrained: "+text.JoinFirstFew(names, ", "),
+				"no instance on "+args[0]+" is in maintenance mode"+given+"; nothing was changed")
 			if err != nil || !wait {
 				return err
 			}

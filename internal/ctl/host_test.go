@@ -25,21 +25,35 @@ type drainingNode struct {
 
 func newDrainingNode() *drainingNode {
 	c := sample()
-	c.masters[0].Instances[1].Maintenance = &sentinelv1.Pause{Actor: "ada", Reason: "new memory", Since: at(0), Until: at(60000)}
+	c.masters[0].Instances[1].Maintenance = &sentinelv1.Pause{
+		Actor: "ada", Reason: "new memory", Since: at(0), Until: at(60000),
+	}
 	return &drainingNode{cluster: c, lose: -1, drained: []*sentinelv1.DrainHostResponse{
 		{
-			ClusterId: "c1", Revision: 50, Changed: true, Master: "cache", Instance: addr("10.0.0.1", 6379), InMaintenance: true,
-			Switchover: &sentinelv1.Failover{Epoch: 4, Switched: true, To: addr("10.0.0.2", 6379)},
+			ClusterId: "c1", Revision: 50, Changed: true, Master: "cache", Instance: addr("10.0.0.1", 6379),
+			InMaintenance: true,
+			Switchover:    &sentinelv1.Failover{Epoch: 4, Switched: true, To: addr("10.0.0.2", 6379)},
 		},
-		{ClusterId: "c1", Revision: 51, Master: "queue", Instance: addr("10.0.0.1", 6380), Refusal: "it is the last\nreplica"},
+		{
+			ClusterId: "c1", Revision: 51, Master: "queue", Instance: addr("10.0.0.1", 6380),
+			Refusal: "it is the last\nreplica",
+		},
 	}}
 }
 
-func (y *drainingNode) StartMaintenance(ctx context.Context, q *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error) {
-	return &sentinelv1.StartMaintenanceResponse{ClusterId: "c1", Revision: 43, Changed: y.changed, Master: y.masters[0]}, y.note(ctx, q, 0)
+func (y *drainingNode) StartMaintenance(
+	ctx context.Context,
+	q *sentinelv1.StartMaintenanceRequest,
+) (*sentinelv1.StartMaintenanceResponse, error) {
+	return &sentinelv1.StartMaintenanceResponse{
+		ClusterId: "c1", Revision: 43, Changed: y.changed, Master: y.masters[0],
+	}, y.note(ctx, q, 0)
 }
 
-func (y *drainingNode) EndMaintenance(ctx context.Context, q *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
+func (y *drainingNode) EndMaintenance(
+	ctx context.Context,
+	q *sentinelv1.EndMaintenanceRequest,
+) (*sentinelv1.EndMaintenanceResponse, error) {
 	return &sentinelv1.EndMaintenanceResponse{ClusterId: "c1", Revision: 43, Changed: y.changed}, y.note(ctx, q, 0)
 }
 
@@ -59,7 +73,10 @@ func (y *drainingNode) DrainHost(q *sentinelv1.DrainHostRequest, stream sentinel
 	return nil
 }
 
-func (y *drainingNode) UndrainHost(ctx context.Context, q *sentinelv1.UndrainHostRequest) (*sentinelv1.UndrainHostResponse, error) {
+func (y *drainingNode) UndrainHost(
+	ctx context.Context,
+	q *sentinelv1.UndrainHostRequest,
+) (*sentinelv1.UndrainHostResponse, error) {
 	resp := &sentinelv1.UndrainHostResponse{ClusterId: "c1", Revision: 43, Changed: y.changed}
 	if y.changed {
 		resp.Instances = []*sentinelv1.Address{addr("10.0.0.2", 6379)}
@@ -76,22 +93,28 @@ func TestMaintenanceCommands(t *testing.T) {
 	}{
 		{
 			[]string{"maintenance", "start", "10.0.0.2:6379", "--for", "60s", "--reason", "new memory", "--force"},
-			"10.0.0.2:6379 is in maintenance mode until 2026-11-22T12:01:00.000Z\n", "10.0.0.2:6379 is already in maintenance mode; nothing was changed\n",
-			&sentinelv1.StartMaintenanceRequest{Instance: addr("10.0.0.2", 6379), DurationMs: 60000, Reason: "new memory", Force: true},
+			"10.0.0.2:6379 is in maintenance mode until 2026-11-22T12:01:00.000Z\n",
+			"10.0.0.2:6379 is already in maintenance mode; nothing was changed\n",
+			&sentinelv1.StartMaintenanceRequest{
+				Instance: addr("10.0.0.2", 6379), DurationMs: 60000, Reason: "new memory", Force: true,
+			},
 		},
 		{
 			[]string{"maintenance", "end", "10.0.0.2:6379"},
-			"10.0.0.2:6379 is no longer in maintenance mode\n", "10.0.0.2:6379 is not in maintenance mode; nothing was changed\n",
+			"10.0.0.2:6379 is no longer in maintenance mode\n",
+			"10.0.0.2:6379 is not in maintenance mode; nothing was changed\n",
 			&sentinelv1.EndMaintenanceRequest{Instance: addr("10.0.0.2", 6379)},
 		},
 		{
 			[]string{"host", "undrain", "10.0.0.2", "--wait"},
-			"10.0.0.2 is undrained: 10.0.0.2:6379\n", "no instance on 10.0.0.2 is in maintenance mode; nothing was changed\n",
+			"10.0.0.2 is undrained: 10.0.0.2:6379\n",
+			"no instance on 10.0.0.2 is in maintenance mode; nothing was changed\n",
 			&sentinelv1.UndrainHostRequest{Host: "10.0.0.2"},
 		},
 		{
 			[]string{"host", "undrain", "10.0.0.2", "--reason", "host shutdown"},
-			"10.0.0.2 is undrained: 10.0.0.2:6379\n", "no instance on 10.0.0.2 is in maintenance mode with that reason; nothing was changed\n",
+			"10.0.0.2 is undrained: 10.0.0.2:6379\n",
+			"no instance on 10.0.0.2 is in maintenance mode with that reason; nothing was changed\n",
 			&sentinelv1.UndrainHostRequest{Host: "10.0.0.2", Reason: new("host shutdown")},
 		},
 	} {
@@ -108,7 +131,8 @@ func TestMaintenanceCommands(t *testing.T) {
 			t.Errorf("%v asked %v; want %v among it", c.args, y.asked, c.asked)
 		}
 		y.fail = refusal(t, codes.FailedPrecondition, "it is the last replica")
-		if r := ctl(t.Context(), t, endpoint, nil, c.args...); r.status != exit.Refused || !strings.Contains(r.stderr, "last replica") {
+		if r := ctl(t.Context(), t, endpoint, nil, c.args...); r.status != exit.Refused ||
+			!strings.Contains(r.stderr, "last replica") {
 			t.Errorf("%v: got exit %d, %q; want %d, with %q", c.args, r.status, r.stderr, exit.Refused, "last replica")
 		}
 	}
@@ -133,7 +157,8 @@ func TestUndrainWaitsInVain(t *testing.T) {
 	y := newDrainingNode()
 	y.masters[0].Instances[1].Observation.LinkUp = false
 	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "undrain", "10.0.0.2", "--wait", "--max-wait", "1ms")
-	if want := "still not replicating from the master after 1ms: 10.0.0.2:6379"; r.status != exit.CheckFailed || !strings.Contains(r.stderr, want) {
+	if want := "still not replicating from the master after 1ms: 10.0.0.2:6379"; r.status != exit.CheckFailed ||
+		!strings.Contains(r.stderr, want) {
 		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.CheckFailed, want)
 	}
 }
@@ -143,11 +168,13 @@ func TestHostDrain(t *testing.T) {
 	endpoint := serveNode(t, y)
 	r := ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1", "--for", "1h", "--reason", "kernel")
 	if r.status != exit.Refused || !strings.Contains(r.stderr, "1 of 2 instances on 10.0.0.1 could not be drained") {
-		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.Refused, "1 of 2 instances on 10.0.0.1 could not be drained")
+		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.Refused,
+			"1 of 2 instances on 10.0.0.1 could not be drained")
 	}
 	golden(t, "host-drain", r.stdout)
 	q, ok := y.asked[0].(*sentinelv1.DrainHostRequest)
-	if !ok || q.GetRequestId() == "" || q.GetDurationMs() != 3600000 || q.GetReason() != "kernel" || q.GetValidateOnly() {
+	if !ok || q.GetRequestId() == "" || q.GetDurationMs() != 3600000 || q.GetReason() != "kernel" ||
+		q.GetValidateOnly() {
 		t.Errorf("asked %v; want an hour of maintenance for the kernel, with a request id", q)
 	}
 	r = ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1", "--dry-run", "-o", "json")
@@ -173,7 +200,8 @@ func TestHostDrainOutlivesItsNode(t *testing.T) {
 	y.lose = 1
 	y.drained[1].Refusal, y.drained[1].InMaintenance = "", true
 	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "drain", "10.0.0.1")
-	if r.status != exit.OK || y.drains != 2 || strings.Count(r.stdout, "10.0.0.1:6379") != 1 || strings.Count(r.stdout, "10.0.0.1:6380") != 1 {
+	if r.status != exit.OK || y.drains != 2 || strings.Count(r.stdout, "10.0.0.1:6379") != 1 ||
+		strings.Count(r.stdout, "10.0.0.1:6380") != 1 {
 		t.Errorf("got exit %d after %d drains, %q %q; want %d, %d", r.status, y.drains, r.stdout, r.stderr, exit.OK, 2)
 	}
 	a, b := y.asked[0].(*sentinelv1.DrainHostRequest), y.asked[1].(*sentinelv1.DrainHostRequest)
@@ -193,7 +221,9 @@ func TestMaintenanceIsShown(t *testing.T) {
 	}
 	for _, args := range [][]string{{"__complete", "maintenance", "end", ""}, {"__complete", "host", "drain", ""}} {
 		r := ctl(t.Context(), t, endpoint, nil, args...)
-		if want := map[string]string{"end": "10.0.0.2:6379\n", "drain": "10.0.0.1\n"}[args[2]]; !strings.Contains(r.stdout, want) {
+		if want := map[string]string{
+			"end": "10.0.0.2:6379\n", "drain": "10.0.0.1\n",
+		}[args[2]]; !strings.Contains(r.stdout, want) {
 			t.Errorf("%v: got %q; want with %q", args, r.stdout, want)
 		}
 	}

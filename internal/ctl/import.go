@@ -66,7 +66,8 @@ changes to make.`,
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&from, "from-sentinel", nil, "addresses of the running Sentinels, as `HOST:PORT,...`")
-	f.StringVar(&with, "with", "", "`FILE` in sentinel.conf syntax with the options that Sentinels do not report, such as auth-pass")
+	f.StringVar(&with, "with", "",
+		"`FILE` in sentinel.conf syntax with the options that Sentinels do not report, such as auth-pass")
 	f.StringVar(&login.User, "sentinel-user", "", "authenticate to the Sentinels as the ACL user `NAME`")
 	f.StringVar(&passFile, "sentinel-password-file", "", "read the password for the Sentinels from `FILE`")
 	f.BoolVar(&dryRun, "dry-run", false, "show the planned changes without applying them")

@@ -30,8 +30,9 @@ type fakeSentinel struct {
 func newFakeSentinel() *fakeSentinel {
 	field := func(name, host string, more ...string) map[string]string {
 		f := map[string]string{
-			"name": name, "ip": host, "port": "6379", "flags": "master", "quorum": "2", "down-after-milliseconds": "5000",
-			"failover-timeout": "60000", "parallel-syncs": "1", "config-epoch": "7", "num-other-sentinels": "2",
+			"name": name, "ip": host, "port": "6379", "flags": "master", "quorum": "2",
+			"down-after-milliseconds": "5000",
+			"failover-timeout":        "60000", "parallel-syncs": "1", "config-epoch": "7", "num-other-sentinels": "2",
 		}
 		for i := 0; i < len(more); i += 2 {
 			f[more[i]] = more[i+1]
@@ -40,7 +41,8 @@ func newFakeSentinel() *fakeSentinel {
 	}
 	return &fakeSentinel{
 		masters: map[string]map[string]string{
-			"cache": field("cache", "10.0.0.1", "notification-script", "/opt/notify"), "queue": field("queue", "fe80::2"),
+			"cache": field("cache", "10.0.0.1", "notification-script", "/opt/notify"),
+			"queue": field("queue", "fe80::2"),
 		},
 		replicas: map[string][]string{"cache": {"10.0.0.2 6379", "10.0.0.3 6379"}, "queue": {"fe80::3 6379"}},
 	}
@@ -158,7 +160,10 @@ func TestImport(t *testing.T) {
 	k.wants["[fe80::2]:6379"] = true
 	endpoint := serveNode(t, k)
 	from, plain := sentinels(t, newFakeSentinel(), newFakeSentinel(), newFakeSentinel())
-	with := fileOf(t, "sentinel auth-pass cache sesame\nsentinel rename-command cache CONFIG GUESSME\nsentinel down-after-milliseconds cache 3000\nport 1\n")
+	with := fileOf(
+		t,
+		"sentinel auth-pass cache sesame\nsentinel rename-command cache CONFIG GUESSME\nsentinel down-after-milliseconds cache 3000\nport 1\n",
+	)
 	args := []string{"import", "--from-sentinel", from, "--with", with}
 
 	r := ctl(t.Context(), t, endpoint, nil, append(args, "--dry-run")...)
@@ -175,12 +180,20 @@ func TestImport(t *testing.T) {
 		t.Error("the password shows")
 	}
 	cache, _ := k.find("cache")
-	if o := cache.GetOptions(); cache.GetEpoch() != 7 || o.GetQuorum() != 2 || o.GetDownAfterMs() != 3000 || o.GetFailoverTimeoutMs() != 60000 ||
-		o.GetRenameCommand()["config"] != "GUESSME" || k.passwords["cache"] != "sesame" || o.GetNotificationScript() != "" {
+	if o := cache.GetOptions(); cache.GetEpoch() != 7 || o.GetQuorum() != 2 || o.GetDownAfterMs() != 3000 ||
+		o.GetFailoverTimeoutMs() != 60000 ||
+		o.GetRenameCommand()["config"] != "GUESSME" || k.passwords["cache"] != "sesame" ||
+		o.GetNotificationScript() != "" {
 		t.Errorf("cache %v; want the epoch, options, password and renamed commands of the file", cache)
 	}
-	if p := plain(cache.GetPause().GetReason()); p != "imported from the Sentinels SENTINEL-1, SENTINEL-2, SENTINEL-3, which still handle failovers; stop them, then resume this master" {
-		t.Errorf("paused %q; want %q", p, "imported from the Sentinels SENTINEL-1, SENTINEL-2, SENTINEL-3, which still handle failovers; stop them, then resume this master")
+	if p := plain(
+		cache.GetPause().GetReason(),
+	); p != "imported from the Sentinels SENTINEL-1, SENTINEL-2, SENTINEL-3, which still handle failovers; stop them, then resume this master" {
+		t.Errorf(
+			"paused %q; want %q",
+			p,
+			"imported from the Sentinels SENTINEL-1, SENTINEL-2, SENTINEL-3, which still handle failovers; stop them, then resume this master",
+		)
 	}
 	var brought []string
 	for _, q := range k.asked {
@@ -203,14 +216,17 @@ func TestImport(t *testing.T) {
 
 	// Scripts are imported if the node's configuration allows them.
 	k.scripts = true
-	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.OK || cache.GetOptions().GetNotificationScript() != "/opt/notify" {
+	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.OK ||
+		cache.GetOptions().GetNotificationScript() != "/opt/notify" {
 		t.Errorf("got exit %d, %s%s; %v; want %d", r.status, r.stdout, r.stderr, cache, exit.OK)
 	}
 	// A master that is not paused is only compared.
 	cache.Pause, cache.Options.Quorum = nil, new(int32(1))
-	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.CheckFailed || cache.GetOptions().GetQuorum() != 1 ||
+	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.CheckFailed ||
+		cache.GetOptions().GetQuorum() != 1 ||
 		!strings.Contains(r.stderr, "differences remain in: cache") || !strings.Contains(r.stdout, "quorum 1 -> 2") {
-		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.CheckFailed, "differences remain in: cache", "quorum 1 -> 2")
+		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.CheckFailed,
+			"differences remain in: cache", "quorum 1 -> 2")
 	}
 }
 
@@ -219,13 +235,17 @@ func TestImport(t *testing.T) {
 func TestImportOfThoseWhoDisagree(t *testing.T) {
 	a, b, c := newFakeSentinel(), newFakeSentinel(), newFakeSentinel()
 	maps.Copy(a.masters["cache"], map[string]string{"quorum": "1", "parallel-syncs": "5", "num-other-sentinels": "4"})
-	maps.Copy(b.masters["cache"], map[string]string{"down-after-milliseconds": "90000", "config-epoch": "8", "flags": "master,o_down,failover_in_progress"})
+	maps.Copy(b.masters["cache"],
+		map[string]string{
+			"down-after-milliseconds": "90000", "config-epoch": "8", "flags": "master,o_down,failover_in_progress",
+		})
 	delete(c.masters["cache"], "notification-script")
 	c.replicas["cache"] = []string{"10.0.0.2 6379", "10.0.0.4 6379", "? 0"}
 	b.masters["queue"]["ip"] = "fe80::3"
 	b.masters["other"] = map[string]string{
-		"name": "other", "ip": "10.0.0.7", "port": "6379", "quorum": "2", "down-after-milliseconds": "1000", "failover-timeout": "1000",
-		"parallel-syncs": "1", "config-epoch": "0", "flags": "master",
+		"name": "other", "ip": "10.0.0.7", "port": "6379", "quorum": "2", "down-after-milliseconds": "1000",
+		"failover-timeout": "1000",
+		"parallel-syncs":   "1", "config-epoch": "0", "flags": "master",
 	}
 	k := newStatefulNode()
 	k.scripts = true
@@ -242,7 +262,8 @@ func TestImportOfThoseWhoDisagree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if o := cache.GetOptions(); o.GetQuorum() != 2 || o.GetDownAfterMs() != 90000 || o.GetParallelSyncs() != 1 || cache.GetEpoch() != 8 ||
+	if o := cache.GetOptions(); o.GetQuorum() != 2 || o.GetDownAfterMs() != 90000 || o.GetParallelSyncs() != 1 ||
+		cache.GetEpoch() != 8 ||
 		o.GetNotificationScript() != "" {
 		t.Errorf("cache %v; want the options of the command line, and epoch 8", cache)
 	}
@@ -256,8 +277,10 @@ func TestImportWithAnotherAddress(t *testing.T) {
 	with := fileOf(t, "sentinel auth-pass cache sesame\nsentinel monitor cache 10.0.0.77 6379 2\n")
 	endpoint := serveNode(t, k)
 	for _, out := range []string{"table", "json"} {
-		r := ctl(t.Context(), t, endpoint, nil, "import", "--from-sentinel", from, "--with", with, "--dry-run", "-o", out)
-		says := "cache: the file and the Sentinels disagree on the master's address: " + with + ":2 reports 10.0.0.77:6379, every Sentinel reports 10.0.0.1:6379; imported value: 10.0.0.1:6379"
+		r := ctl(t.Context(), t, endpoint, nil, "import", "--from-sentinel", from, "--with", with,
+			"--dry-run", "-o", out)
+		says := "cache: the file and the Sentinels disagree on the master's address: " + with +
+			":2 reports 10.0.0.77:6379, every Sentinel reports 10.0.0.1:6379; imported value: 10.0.0.1:6379"
 		if out == "json" {
 			says = `"value": "10.0.0.77:6379"`
 		}
@@ -284,34 +307,63 @@ func TestImportRefuses(t *testing.T) {
 		{"none named", nil, exit.Usage, "--from-sentinel is required"},
 		{"no address", []string{"--from-sentinel", "h"}, exit.Usage, `address "h"`},
 		{"one twice", []string{"--from-sentinel", first + "," + first}, exit.Usage, "is listed twice"},
-		{"one does not answer", []string{"--from-sentinel", first + "," + gone}, exit.Unreachable, "cannot query the Sentinel at " + gone},
-		{"one wants a password", []string{"--from-sentinel", from}, exit.Forbidden, "nothing was imported; provide its password with --sentinel-password-file"},
-		{"another password", []string{"--from-sentinel", from, "--sentinel-password-file", wrong}, exit.Forbidden, "WRONGPASS"},
-		{"no file of the password", []string{"--from-sentinel", from, "--sentinel-password-file", "/none/x"}, exit.Usage, "/none/x"},
-		{"a file with a misspelt name", []string{"--from-sentinel", first, "--with", fileOf(t, "sentinel auth-pass cahce sesame")}, exit.Usage, `is not a monitored master`},
+		{
+			"one does not answer",
+			[]string{"--from-sentinel", first + "," + gone},
+			exit.Unreachable,
+			"cannot query the Sentinel at " + gone,
+		},
+		{
+			"one wants a password",
+			[]string{"--from-sentinel", from},
+			exit.Forbidden,
+			"nothing was imported; provide its password with --sentinel-password-file",
+		},
+		{
+			"another password",
+			[]string{"--from-sentinel", from, "--sentinel-password-file", wrong},
+			exit.Forbidden, "WRONGPASS",
+		},
+		{
+			"no file of the password",
+			[]string{"--from-sentinel", from, "--sentinel-password-file", "/none/x"},
+			exit.Usage, "/none/x",
+		},
+		{
+			"a file with a misspelt name",
+			[]string{"--from-sentinel", first, "--with", fileOf(t, "sentinel auth-pass cahce sesame")},
+			exit.Usage,
+			`is not a monitored master`,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			k := newStatefulNode()
 			r := ctl(t.Context(), t, serveNode(t, k), nil, append([]string{"import"}, c.args...)...)
 			if r.status != c.status || !strings.Contains(r.stderr, c.says) || len(k.asked) > 0 {
-				t.Errorf("got exit %d, %s; asked %d; want %d, with %q", r.status, r.stderr, len(k.asked), c.status, c.says)
+				t.Errorf("got exit %d, %s; asked %d; want %d, with %q", r.status, r.stderr, len(k.asked),
+					c.status, c.says)
 			}
-			if strings.Contains(r.stderr, "geheim") || strings.Contains(r.stderr, "falsch") || strings.Contains(r.stderr, "sesame") {
+			if strings.Contains(r.stderr, "geheim") || strings.Contains(r.stderr, "falsch") ||
+				strings.Contains(r.stderr, "sesame") {
 				t.Errorf("a password shows: %s", r.stderr)
 			}
 		})
 	}
 	from, _ = sentinels(t, locked)
 	k := newStatefulNode()
-	if r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", from, "--sentinel-password-file", pass); r.status != exit.OK {
+	if r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", from, "--sentinel-password-file",
+		pass); r.status != exit.OK {
 		t.Errorf("with the password: got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exit.OK)
 	}
 	// A master that is refused is named, and the others are imported.
 	k = newStatefulNode()
-	k.refuse["cache"] = refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "authentication failed on 10.0.0.1:6379 (WRONGPASS)", nil)
+	k.refuse["cache"] = refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED",
+		"authentication failed on 10.0.0.1:6379 (WRONGPASS)", nil)
 	r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", first)
-	if r.status != exit.Failed || !strings.Contains(r.stdout, "authentication failed on 10.0.0.1:6379") || !strings.Contains(r.stderr, "failed: cache; everything else is up to date") {
-		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.Failed, "authentication failed on 10.0.0.1:6379", "failed: cache; everything else is up to date")
+	if r.status != exit.Failed || !strings.Contains(r.stdout, "authentication failed on 10.0.0.1:6379") ||
+		!strings.Contains(r.stderr, "failed: cache; everything else is up to date") {
+		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.Failed,
+			"authentication failed on 10.0.0.1:6379", "failed: cache; everything else is up to date")
 	}
 }
 
@@ -322,7 +374,9 @@ func TestImportOfOddNames(t *testing.T) {
 	s.masters = map[string]map[string]string{"a b\x1b[31m": s.masters["cache"]}
 	s.masters["a b\x1b[31m"]["name"] = "a b\x1b[31m"
 	r := ctl(t.Context(), t, serveNode(t, newStatefulNode()), nil, "import", "--from-sentinel", s.serve(t))
-	if r.status == exit.OK || !strings.Contains(r.stdout, "(sentinelctl monitor NAME 10.0.0.1 6379 2), and configure its clients to use that name") {
+	if r.status == exit.OK ||
+		!strings.Contains(r.stdout,
+			"(sentinelctl monitor NAME 10.0.0.1 6379 2), and configure its clients to use that name") {
 		t.Errorf("got exit %d, %s; want a refusal with the way out", r.status, r.stdout)
 	}
 	if strings.Contains(r.stdout+r.stderr, "\x1b") || !strings.Contains(r.stderr, "a b?[31m") {

@@ -126,7 +126,9 @@ renamed to FILE.done.`,
 			}
 			if p.OnlyMissing {
 				if cmd.Flags().Changed("missing") && p.Missing != "play" {
-					return exit.Usagef("--only-missing replays the missing keys, so it cannot be used with --missing %s", p.Missing)
+					return exit.Usagef(
+						"--only-missing replays the missing keys, so it cannot be used with --missing %s", p.Missing,
+					)
 				}
 				p.Missing = "play"
 			}
@@ -135,18 +137,28 @@ renamed to FILE.done.`,
 			}
 			p.Path = args[0]
 			replayer := &lost.Replayer{
-				ReplayOptions: p, Cluster: a.session, History: a.session.LeaderReader(), Redis: a.redisDialer(login), Console: a.console,
+				ReplayOptions: p, Cluster: a.session, History: a.session.LeaderReader(), Redis: a.redisDialer(login),
+				Console: a.console,
 			}
 			return replayer.Run(cmd.Context(), args[1:])
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&p.Missing, "missing", "ask", "`ACTION` for keys that are missing on the master: ask, play (replay them) or skip")
+	f.StringVar(&p.Missing, "missing", "ask",
+		"`ACTION` for keys that are missing on the master: ask, play (replay them) or skip")
 	f.BoolVar(&p.OnlyMissing, "only-missing", false, "replay only the keys that are missing on the master")
-	f.StringArrayVar(&p.Patterns, "match", nil, "replay only the keys that match a glob `PATTERN`, as in SCAN; repeatable")
-	f.StringVar(&p.Master, "master", "", "replay on the master `NAME`; needed only if the file name does not identify the master")
-	f.IntVar(&p.Limit, "limit", 100, "preview up to `N` existing and N missing keys; 0 = list all keys, also in warnings")
-	f.IntVar(&p.Database, "database", -1, "replay the first writes of the file in database `N`; needed if \"sentinelctl history\" reports their database as unknown (-1 = use the number in the file)")
+	f.StringArrayVar(&p.Patterns, "match", nil,
+		"replay only the keys that match a glob `PATTERN`, as in SCAN; repeatable")
+	f.StringVar(&p.Master, "master", "",
+		"replay on the master `NAME`; needed only if the file name does not identify the master")
+	f.IntVar(&p.Limit, "limit", 100,
+		"preview up to `N` existing and N missing keys; 0 = list all keys, also in warnings")
+	f.IntVar(
+		&p.Database,
+		"database",
+		-1,
+		"replay the first writes of the file in database `N`; needed if \"sentinelctl history\" reports their database as unknown (-1 = use the number in the file)",
+	)
 	f.BoolVar(&p.DryRun, "dry-run", false, "preview the keys without replaying anything")
 	addYesFlag(cmd, &p.Yes)
 	addRedisFlags(cmd, &login)

@@ -44,7 +44,8 @@ func newRealGroup(t *testing.T, replicas int) *realGroup {
 		r, err := stage.Redis(o)
 		g.must(err)
 		g.must(r.Start(t.Context()))
-		g.servers, m.Instances = append(g.servers, r), append(m.Instances, &sentinelv1.Instance{Address: addr("127.0.0.1", uint32(r.Port()))})
+		g.servers, m.Instances = append(g.servers, r),
+			append(m.Instances, &sentinelv1.Instance{Address: addr("127.0.0.1", uint32(r.Port()))})
 		o.ReplicaOf = g.servers[0].Addr()
 	}
 	m.Address, node.masters = m.Instances[0].GetAddress(), []*sentinelv1.Master{m}
@@ -60,7 +61,9 @@ func (g *realGroup) must(err error) {
 }
 
 func (g *realGroup) client(server int) *redis.Client {
-	return redis.NewClient(&redis.Options{Addr: g.servers[server].Addr(), Password: "secret", Protocol: 2, PoolSize: 1, ReadTimeout: time.Minute})
+	return redis.NewClient(&redis.Options{
+		Addr: g.servers[server].Addr(), Password: "secret", Protocol: 2, PoolSize: 1, ReadTimeout: time.Minute,
+	})
 }
 
 // do sends commands to a server. A command followed by " = " and a value must return that value.
@@ -128,10 +131,12 @@ func (f onRead) Read([]byte) (int, error) {
 func TestPlay(t *testing.T) {
 	g := newRealGroup(t, 0)
 	g.do(0, "SET n 10", "HSET h a 1 b 2 c 3 d 4", "SET session new", "SET a old")
-	file := g.file("SELECT 0", "MULTI", "incrby n 5", "HSET h b 7", "EXEC", "MSET a 1 \xff\x1b 2", "PEXPIREAT session 1", "SELECT 3", "RPUSH l x y")
+	file := g.file("SELECT 0", "MULTI", "incrby n 5", "HSET h b 7", "EXEC", "MSET a 1 \xff\x1b 2",
+		"PEXPIREAT session 1", "SELECT 3", "RPUSH l x y")
 	play := "replay " + file
 	g.lost("show "+file, exit.OK, "INCRBY n 5", `SET "\xff\x1b" 2`, "3         RPUSH l x y")
-	g.lost(play+" --dry-run", exit.OK, "n\n  now       string 10\n  would be  string 15\n", "hash of size 4, including b 2\n  would be  hash of size 4, including b 7\n",
+	g.lost(play+" --dry-run", exit.OK, "n\n  now       string 10\n  would be  string 15\n",
+		"hash of size 4, including b 2\n  would be  hash of size 4, including b 7\n",
 		"string new\n  would be  missing\n", "l (database 3)\n  now       missing\n  would be  list of size 2: x, y\n")
 	g.lost(play+" --yes", exit.Usage, "is missing 2 keys", "--missing skip")
 	g.lost(play+" --missing play", exit.Usage, "use --yes to confirm")
@@ -312,7 +317,8 @@ func TestCopy(t *testing.T) {
 			c.Del(ctx, fmt.Sprint("lock", (i+10)%20))
 		}
 	})
-	if out := g.lost(line, exit.OK, "copied 301 keys", "on both instances: both\n"); strings.Count(out, "differs") != 1 {
+	if out := g.lost(line, exit.OK, "copied 301 keys", "on both instances: both\n"); strings.Count(out,
+		"differs") != 1 {
 		t.Errorf("one key differs:\n%s", out)
 	}
 	stop()

@@ -93,7 +93,8 @@ func startMaintenance(ctx context.Context, a *app, q *sentinelv1.StartMaintenanc
 		until = "until " + render.Time(t)
 	}
 	name := client.HostPort(q.GetInstance())
-	return a.console.PrintChange(resp, name+" is in maintenance mode "+until, name+" is already in maintenance mode; nothing was changed")
+	return a.console.PrintChange(resp, name+" is in maintenance mode "+until,
+		name+" is already in maintenance mode; nothing was changed")
 }
 
 func maintenanceEndCmd(a *app) *cobra.Command {
@@ -114,7 +115,8 @@ func maintenanceEndCmd(a *app) *cobra.Command {
 				return err
 			}
 			name := client.HostPort(at)
-			return a.console.PrintChange(resp, name+" is no longer in maintenance mode", name+" is not in maintenance mode; nothing was changed")
+			return a.console.PrintChange(resp, name+" is no longer in maintenance mode",
+				name+" is not in maintenance mode; nothing was changed")
 		},
 	}
 }

@@ -41,9 +41,13 @@ func recorded(t *testing.T) *cluster {
 			Checks []json.RawMessage `json:"failover_checks"`
 		}
 	)
-	c := &cluster{changed: true, quorumOK: true, status: &sentinelv1.GetStatusResponse{}, explain: &sentinelv1.ExplainMasterResponse{}}
+	c := &cluster{
+		changed: true, quorumOK: true, status: &sentinelv1.GetStatusResponse{},
+		explain: &sentinelv1.ExplainMasterResponse{},
+	}
 	for name, m := range map[string]proto.Message{
-		"masters": &masters, "history": &failovers, "nodes": &nodes, "doctor": &diagnosis, "status": c.status, "explain": c.explain,
+		"masters": &masters, "history": &failovers, "nodes": &nodes, "doctor": &diagnosis, "status": c.status,
+		"explain": c.explain,
 	} {
 		into(read(name), m)
 	}

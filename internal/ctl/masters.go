@@ -46,7 +46,9 @@ out that it has no replica.`,
 			}
 			c, v := readFailoverChecks(cmd.Context(), a.console, r, all.GetMasters()), r.Verdict(cmd.Context())
 			printHeadline(a.console, v, "sentinelctl status")
-			return r.Print(all, func() *render.Table { return mastersTable(all.GetMasters(), c, v) }, append(c.jsonFields(all.GetMasters()), verdictField(v))...)
+			return r.Print(all, func() *render.Table {
+				return mastersTable(all.GetMasters(), c, v)
+			}, append(c.jsonFields(all.GetMasters()), verdictField(v))...)
 		},
 	}
 }
@@ -55,8 +57,10 @@ func mastersTable(masters []*sentinelv1.Master, c failoverChecks, v *sentinelv1.
 	worst := v.WorstProblems()
 	t := render.NewTable("NAME", "STATUS", "ADDRESS", "EPOCH", "REPLICAS", "QUORUM", "NOTE")
 	for _, m := range masters {
-		t.Add(m.GetName(), render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]), client.HostPort(m.GetAddress()), m.GetEpoch(), formatReplicaCount(m),
-			fmt.Sprintf("%d/%d", m.GetOptions().GetQuorum(), m.GetVoters()), render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
+		t.Add(m.GetName(), render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]), client.HostPort(m.GetAddress()),
+			m.GetEpoch(), formatReplicaCount(m),
+			fmt.Sprintf("%d/%d", m.GetOptions().GetQuorum(), m.GetVoters()),
+			render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
 	}
 	return t
 }
@@ -66,7 +70,8 @@ func mastersTable(masters []*sentinelv1.Master, c failoverChecks, v *sentinelv1.
 func formatReplicaCount(m *sentinelv1.Master) string {
 	up, all := 0, 0
 	// While the master is down, no replica can have a link to it.
-	down := m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN || m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN
+	down := m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN ||
+		m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN
 	for _, in := range m.GetInstances() {
 		if in.GetRole() != sentinelv1.Role_ROLE_REPLICA {
 			continue
@@ -104,7 +109,9 @@ func masterCmd(a *app) *cobra.Command {
 			one := []*sentinelv1.Master{resp.GetMaster()}
 			c, v := readFailoverChecks(cmd.Context(), a.console, r, one), r.Verdict(cmd.Context(), args[0])
 			printHeadline(a.console, v, "sentinelctl explain "+text.Args(args[0]))
-			return r.Print(resp, func() *render.Table { return masterTable(resp.GetMaster(), c, v) }, append(c.jsonFields(one), verdictField(v))...)
+			return r.Print(resp, func() *render.Table {
+				return masterTable(resp.GetMaster(), c, v)
+			}, append(c.jsonFields(one), verdictField(v))...)
 		},
 	}
 }
@@ -172,7 +179,10 @@ func replicaRow(in *sentinelv1.Instance) []any {
 	}
 	o := in.GetObservation()
 	if o == nil || o.GetInfoAgeMs() < 0 {
-		return []any{client.HostPort(in.GetAddress()), render.InstanceStatus(in), "?", "?", "?", "?", "?", "?", strings.Join(by, ", ")}
+		return []any{
+			client.HostPort(in.GetAddress()), render.InstanceStatus(in), "?", "?", "?", "?", "?", "?",
+			strings.Join(by, ", "),
+		}
 	}
 	priority := "?" // An instance in the master role reports no priority.
 	if o.GetFollows() != nil {
@@ -181,13 +191,15 @@ func replicaRow(in *sentinelv1.Instance) []any {
 	if o.GetDown() || !o.GetConnected() { // The values are stale, so show their age.
 		old := render.Age(time.Duration(o.GetInfoAgeMs())*time.Millisecond) + " ago"
 		return []any{
-			client.HostPort(in.GetAddress()), render.InstanceStatus(in), strings.TrimLeft(render.Link(o)+", "+old, ", "), client.HostPort(o.GetFollows()),
+			client.HostPort(in.GetAddress()), render.InstanceStatus(in),
+			strings.TrimLeft(render.Link(o)+", "+old, ", "), client.HostPort(o.GetFollows()),
 			"?", fmt.Sprintf("%d, %s", o.GetOffsetBytes(), old), priority, "?", strings.Join(by, ", "),
 		}
 	}
 	return []any{
 		client.HostPort(in.GetAddress()), render.InstanceStatus(in), render.Link(o), client.HostPort(o.GetFollows()),
-		render.Bytes(o.GetLagBytes()), o.GetOffsetBytes(), priority, fmt.Sprintf("%.2f ms", o.GetPingMs()), strings.Join(by, ", "),
+		render.Bytes(o.GetLagBytes()), o.GetOffsetBytes(), priority, fmt.Sprintf("%.2f ms", o.GetPingMs()),
+		strings.Join(by, ", "),
 	}
 }
 
@@ -224,8 +236,10 @@ func masterAddrCmd(a *app) *cobra.Command {
 			addr := resp.GetMaster().GetAddress()
 			if a.console.JSON {
 				return a.console.WriteValue(masterAddrJSON{
-					Name: resp.GetMaster().GetName(), Host: addr.GetHost(), Port: addr.GetPort(), Epoch: resp.GetMaster().GetEpoch(),
-					ClusterID: resp.GetClusterId(), Revision: resp.GetRevision(), AgeMs: resp.GetAgeMs(), Local: r.IsLocal(),
+					Name: resp.GetMaster().GetName(), Host: addr.GetHost(), Port: addr.GetPort(),
+					Epoch:     resp.GetMaster().GetEpoch(),
+					ClusterID: resp.GetClusterId(), Revision: resp.GetRevision(), AgeMs: resp.GetAgeMs(),
+					Local: r.IsLocal(),
 				})
 			}
 			_, err = fmt.Fprintf(a.console.Out, "%s %d\n", addr.GetHost(), addr.GetPort())

@@ -47,7 +47,8 @@ defaults to 0, which disables crash detection.`,
 			if q.Address, err = session.NewAddress(args[1], args[2]); err != nil {
 				return err
 			}
-			if _, err := setOptions(a.console, q.GetOptions(), append([]string{"quorum=" + args[3]}, pairs...)); err != nil {
+			if _, err := setOptions(a.console, q.GetOptions(),
+				append([]string{"quorum=" + args[3]}, pairs...)); err != nil {
 				return err
 			}
 			resp, err := a.session.API.MonitorMaster(cmd.Context(), q)
@@ -58,12 +59,17 @@ defaults to 0, which disables crash detection.`,
 			if resp.GetChanged() {
 				awaitReplicas(cmd.Context(), a, m.GetName())
 			}
-			return a.console.PrintChange(resp, fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()), formatDownTimeouts(m.GetOptions())),
-				fmt.Sprintf("%s is already monitored at %s; nothing was changed", m.GetName(), client.HostPort(m.GetAddress())))
+			return a.console.PrintChange(resp,
+				fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()),
+					formatDownTimeouts(m.GetOptions())),
+				fmt.Sprintf("%s is already monitored at %s; nothing was changed", m.GetName(),
+					client.HostPort(m.GetAddress())))
 		},
 	}
-	cmd.Flags().StringArrayVar(&pairs, "set", nil, "set an option, as `OPTION=VALUE` (repeatable); OPTION=@FILE reads the value from a file, and OPTION=- from stdin")
-	cmd.Flags().BoolVar(&force, "force", false, "add the master even if a check fails: the instance is a replica, it rejects the password, or it has a loopback address although its replicas are on other hosts")
+	cmd.Flags().StringArrayVar(&pairs, "set", nil,
+		"set an option, as `OPTION=VALUE` (repeatable); OPTION=@FILE reads the value from a file, and OPTION=- from stdin")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"add the master even if a check fails: the instance is a replica, it rejects the password, or it has a loopback address although its replicas are on other hosts")
 	_ = cmd.RegisterFlagCompletionFunc("set", completeOption)
 	return cmd
 }
@@ -74,7 +80,11 @@ func formatDownTimeouts(o *sentinelv1.MasterOptions) string {
 	if crash == 0 || crash >= silence {
 		return fmt.Sprintf("; it is considered down after %d ms without a response (down-after-milliseconds)", silence)
 	}
-	return fmt.Sprintf("; it is considered down %d ms after a crash (crash-after-milliseconds), or after %d ms without a response (down-after-milliseconds)", crash, silence)
+	return fmt.Sprintf(
+		"; it is considered down %d ms after a crash (crash-after-milliseconds), or after %d ms without a response (down-after-milliseconds)",
+		crash,
+		silence,
+	)
 }
 
 // replicaDiscoveryTimeout limits how long monitor waits for the replicas of a new master.
@@ -90,7 +100,8 @@ func awaitReplicas(ctx context.Context, a *app, name string) {
 		resp, err := a.session.API.CheckFailovers(ctx, &sentinelv1.CheckFailoversRequest{Names: []string{name}})
 		if err != nil || !slices.ContainsFunc(resp.GetMasters(), func(m *sentinelv1.FailoverCheck) bool {
 			return slices.ContainsFunc(m.GetBlockers(), func(b *sentinelv1.Blocker) bool {
-				return slices.Contains([]string{"master_unseen", "not_probed", "no_good_replica", "syncing"}, b.GetCode())
+				return slices.Contains([]string{"master_unseen", "not_probed", "no_good_replica", "syncing"},
+					b.GetCode())
 			})
 		}) {
 			return
@@ -150,11 +161,13 @@ master, run "sentinelctl pause" before you change these three options.
 					return err
 				}
 			}
-			return changeAndPrint(cmd.Context(), a.console, a.session.API.UpdateMaster, q, "updated the options of "+args[0], args[0]+" already has these options; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.UpdateMaster, q,
+				"updated the options of "+args[0], args[0]+" already has these options; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "set a password even if instances reject it")
-	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation for quarantine=no, which discards the data of quarantined instances")
+	cmd.Flags().BoolVar(&yes, "yes", false,
+		"skip the confirmation for quarantine=no, which discards the data of quarantined instances")
 	return cmd
 }
 
@@ -184,7 +197,9 @@ func optionPairs(args []string) []string {
 // rename-command, because an update replaces the whole map. It also sets the expected revision, so
 // that a concurrent update is not overwritten.
 func loadRenamedCommands(ctx context.Context, a *app, q *sentinelv1.UpdateMasterRequest, pairs []string) error {
-	if !slices.ContainsFunc(pairs, func(p string) bool { return strings.HasPrefix(strings.ToLower(p), "rename-command=") }) {
+	if !slices.ContainsFunc(pairs, func(p string) bool {
+		return strings.HasPrefix(strings.ToLower(p), "rename-command=")
+	}) {
 		return nil
 	}
 	r := a.session.LeaderReader()
@@ -193,7 +208,8 @@ func loadRenamedCommands(ctx context.Context, a *app, q *sentinelv1.UpdateMaster
 		return err
 	}
 	if r.IsLocal() {
-		return exit.With(exit.Unreachable, status.Error(codes.Unavailable, "no leader is available; nothing was changed"))
+		return exit.With(exit.Unreachable,
+			status.Error(codes.Unavailable, "no leader is available; nothing was changed"))
 	}
 	q.Options.RenameCommand = resp.GetMaster().GetOptions().GetRenameCommand()
 	q.ExpectedRevision = resp.GetMaster().GetRevision()
@@ -214,10 +230,13 @@ func removeCmd(a *app) *cobra.Command {
 		Annotations:       changesState,
 		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.console.Confirm(yes, "stop monitoring %s on every node, so it will no longer be failed over", args[0]); err != nil {
+			if err := a.console.Confirm(yes, "stop monitoring %s on every node, so it will no longer be failed over",
+				args[0]); err != nil {
 				return err
 			}
-			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveMaster, &sentinelv1.RemoveMasterRequest{Name: args[0], AllowMissing: ifExists}, args[0]+" is no longer monitored", args[0]+" is not monitored; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveMaster,
+				&sentinelv1.RemoveMasterRequest{Name: args[0], AllowMissing: ifExists},
+				args[0]+" is no longer monitored", args[0]+" is not monitored; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the master does not exist")
@@ -248,7 +267,9 @@ the master as down (SDOWN), the command also clears that report.`,
 			if err != nil {
 				return err
 			}
-			return a.console.PrintChange(resp, fmt.Sprintf("reset %s: %s", text.Count(len(resp.GetNames()), "master"), strings.Join(resp.GetNames(), ", ")),
+			return a.console.PrintChange(resp,
+				fmt.Sprintf("reset %s: %s", text.Count(len(resp.GetNames()), "master"),
+					strings.Join(resp.GetNames(), ", ")),
 				fmt.Sprintf("no master name matches %q; nothing was changed", args[0]))
 		},
 	}
@@ -274,7 +295,9 @@ the master still lists the replica in INFO replication, sentineld discovers the 
 			if err := confirmForget(cmd.Context(), a, addr, yes); err != nil {
 				return err
 			}
-			return changeAndPrint(cmd.Context(), a.console, a.session.API.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, "removed replica "+args[0], args[0]+" is not a known replica; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.ForgetReplica,
+				&sentinelv1.ForgetReplicaRequest{Address: addr}, "removed replica "+args[0],
+				args[0]+" is not a known replica; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that is shown for a quarantined replica")
@@ -290,6 +313,10 @@ func confirmForget(ctx context.Context, a *app, at *sentinelv1.Address, yes bool
 	if err != nil || trial.GetQuarantine() == nil {
 		return err
 	}
-	return a.console.Confirm(yes, "stop monitoring and protecting the quarantined instance %s. It keeps its data for now, but loses it if it replicates from the master again, "+
-		"which a restart can cause", client.HostPort(at))
+	return a.console.Confirm(
+		yes,
+		"stop monitoring and protecting the quarantined instance %s. It keeps its data for now, but loses it if it replicates from the master again, "+
+			"which a restart can cause",
+		client.HostPort(at),
+	)
 }

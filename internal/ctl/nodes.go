@@ -33,7 +33,8 @@ the node considers down.`,
 }
 
 func nodesTable(nodes []*sentinelv1.Node) *render.Table {
-	t := render.NewTable("NODE", "ROLE", "REACHABLE", "LAST CONTACT", "TERM", "INDEX", "LAG", "UPTIME", "PROBES", "SEES DOWN", "VERSION", "GRPC", "SENTINEL",
+	t := render.NewTable("NODE", "ROLE", "REACHABLE", "LAST CONTACT", "TERM", "INDEX", "LAG", "UPTIME", "PROBES",
+		"SEES DOWN", "VERSION", "GRPC", "SENTINEL",
 		"RAFT", "RAFT ID")
 	for _, n := range nodes {
 		reachable := "?"
@@ -48,7 +49,8 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 		if n.Role == nil { // The node did not respond.
 			row = append(row, "?", "?", "?", "?", "?")
 		} else {
-			row = append(row, n.GetTerm(), n.GetAppliedIndex(), n.GetLagEntries(), render.Age(ms(n.GetUptimeMs())), n.GetInstancesProbed())
+			row = append(row, n.GetTerm(), n.GetAppliedIndex(), n.GetLagEntries(), render.Age(ms(n.GetUptimeMs())),
+				n.GetInstancesProbed())
 		}
 		t.Add(append(row, n.GetVotes(), n.GetVersion(), client.HostPort(n.GetGrpc()), client.HostPort(n.GetResp()),
 			client.HostPort(n.GetRaft()), n.GetRaftId())...)
@@ -86,14 +88,19 @@ voters. --force overrides only this quorum check.`,
 		Annotations:       changesState,
 		ValidArgsFunction: completer{a}.node,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.console.Confirm(yes, "remove node %s from the cluster. It cannot join again until you empty its data directory", args[0]); err != nil {
+			if err := a.console.Confirm(yes,
+				"remove node %s from the cluster. It cannot join again until you empty its data directory",
+				args[0]); err != nil {
 				return err
 			}
-			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveNode, &sentinelv1.RemoveNodeRequest{Node: args[0], AllowMissing: ifExists, Force: force}, "removed node "+args[0], "node "+args[0]+" does not exist; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveNode,
+				&sentinelv1.RemoveNodeRequest{Node: args[0], AllowMissing: ifExists, Force: force},
+				"removed node "+args[0], "node "+args[0]+" does not exist; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the node does not exist")
-	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if too few voters remain to reach the quorum of a master")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"remove the node even if too few voters remain to reach the quorum of a master")
 	addYesFlag(cmd, &yes)
 	return cmd
 }
@@ -112,7 +119,8 @@ The command is refused if no other reachable voter can become the leader.`,
 		Annotations:       changesState,
 		ValidArgsFunction: completer{a}.node,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			resp, err := a.session.API.DrainNode(cmd.Context(), &sentinelv1.DrainNodeRequest{Node: args[0], Reason: why})
+			resp, err := a.session.API.DrainNode(cmd.Context(),
+				&sentinelv1.DrainNodeRequest{Node: args[0], Reason: why})
 			if err != nil {
 				return err
 			}
@@ -140,7 +148,9 @@ func nodeUndrainCmd(a *app) *cobra.Command {
 		Annotations:       changesState,
 		ValidArgsFunction: completer{a}.drainedNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return changeAndPrint(cmd.Context(), a.console, a.session.API.UndrainNode, &sentinelv1.UndrainNodeRequest{Node: args[0]}, "node "+args[0]+" can become the leader again", "node "+args[0]+" is not drained; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.UndrainNode,
+				&sentinelv1.UndrainNodeRequest{Node: args[0]}, "node "+args[0]+" can become the leader again",
+				"node "+args[0]+" is not drained; nothing was changed")
 		},
 	}
 }
@@ -172,7 +182,8 @@ automatically.`,
 			if leader := resp.GetLeaderNodeId(); leader != "" {
 				done = leader + " is the leader"
 			}
-			return a.console.PrintChange(resp, done, resp.GetLeaderNodeId()+" is already the leader; nothing was changed")
+			return a.console.PrintChange(resp, done,
+				resp.GetLeaderNodeId()+" is already the leader; nothing was changed")
 		},
 	}
 }

@@ -45,10 +45,13 @@ func showOperation(ctx context.Context, a *app, id string) error {
 	}
 	if len(all.GetFailovers()) == 0 {
 		r.NoteIfLocal()
-		return exit.With(exit.Refused, fmt.Errorf("no failover or switchover has the ID %q, or its record is no longer kept", id))
+		return exit.With(exit.Refused,
+			fmt.Errorf("no failover or switchover has the ID %q, or its record is no longer kept", id))
 	}
 	f := all.GetFailovers()[0]
-	return r.Print(&sentinelv1.WatchOperationResponse{ClusterId: all.GetClusterId(), Revision: all.GetRevision(), Failover: f},
+	return r.Print(&sentinelv1.WatchOperationResponse{
+		ClusterId: all.GetClusterId(), Revision: all.GetRevision(), Failover: f,
+	},
 		func() *render.Table { return render.Failover(f) })
 }
 

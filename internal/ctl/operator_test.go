@@ -18,7 +18,9 @@ import (
 
 // TestNotesOfAMaster checks that the problems of a master appear next to its name.
 func TestNotesOfAMaster(t *testing.T) {
-	auth := []*sentinelv1.Vote{{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_AUTH}, {NodeId: "n3", Cause: sentinelv1.Cause_CAUSE_AUTH}}
+	auth := []*sentinelv1.Vote{
+		{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_AUTH}, {NodeId: "n3", Cause: sentinelv1.Cause_CAUSE_AUTH},
+	}
 	for _, c := range []struct {
 		status sentinelv1.MasterStatus
 		in     *sentinelv1.Instance
@@ -29,28 +31,40 @@ func TestNotesOfAMaster(t *testing.T) {
 		{status: sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN, want: "never reached"},
 		{
 			status: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN, want: "the queried node considers it down (timeout)",
-			in: &sentinelv1.Instance{Observation: &sentinelv1.Observation{Down: true, Cause: sentinelv1.Cause_CAUSE_TIMEOUT}},
+			in: &sentinelv1.Instance{
+				Observation: &sentinelv1.Observation{Down: true, Cause: sentinelv1.Cause_CAUSE_TIMEOUT},
+			},
 		},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN, want: "never reached; last error: connection refused", // before down-after has passed
-			in: &sentinelv1.Instance{Observation: &sentinelv1.Observation{LastError: "connection refused"}},
+			// before down-after has passed
+			status: sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN,
+			want:   "never reached; last error: connection refused",
+			in:     &sentinelv1.Instance{Observation: &sentinelv1.Observation{LastError: "connection refused"}},
 		},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "requires a password, but auth-pass is not set (n1, n3)",
-			in: &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{Down: true, AuthRejected: true}},
+			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED,
+			want:   "requires a password, but auth-pass is not set (n1, n3)",
+			in: &sentinelv1.Instance{
+				Votes: auth, Observation: &sentinelv1.Observation{Down: true, AuthRejected: true},
+			},
 		},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "TLS handshake failed: connection closed (n1, n3)", pass: true,
-			in: &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{AuthRejected: true, TlsError: "connection closed"}},
+			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED,
+			want:   "TLS handshake failed: connection closed (n1, n3)", pass: true,
+			in: &sentinelv1.Instance{
+				Votes: auth, Observation: &sentinelv1.Observation{AuthRejected: true, TlsError: "connection closed"},
+			},
 		},
 		{
 			// The contacted node can connect.
-			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "authentication or TLS handshake failed (n1, n3)",
-			in: &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{}},
+			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED,
+			want:   "authentication or TLS handshake failed (n1, n3)",
+			in:     &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{}},
 		},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, pass: true, want: "authentication failed: password rejected (the queried node)",
-			in: &sentinelv1.Instance{Observation: &sentinelv1.Observation{Down: true, AuthRejected: true}},
+			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, pass: true,
+			want: "authentication failed: password rejected (the queried node)",
+			in:   &sentinelv1.Instance{Observation: &sentinelv1.Observation{Down: true, AuthRejected: true}},
 		},
 	} {
 		if c.in == nil {
@@ -69,8 +83,13 @@ func TestNotesOfAMaster(t *testing.T) {
 
 func TestTheReasonOfAHoldIsToldOnce(t *testing.T) {
 	const reason = "h:1 and h:2 both report that they are masters"
-	m := &sentinelv1.Master{Address: addr("h", 1), Status: sentinelv1.MasterStatus_MASTER_STATUS_OK, Hold: &sentinelv1.Pause{Reason: reason}}
-	held := &sentinelv1.FailoverCheck{Blockers: []*sentinelv1.Blocker{{Code: "held", Detail: "the master is held: " + reason}}}
+	m := &sentinelv1.Master{
+		Address: addr("h", 1), Status: sentinelv1.MasterStatus_MASTER_STATUS_OK,
+		Hold: &sentinelv1.Pause{Reason: reason},
+	}
+	held := &sentinelv1.FailoverCheck{
+		Blockers: []*sentinelv1.Blocker{{Code: "held", Detail: "the master is held: " + reason}},
+	}
 	for _, problem := range []*sentinelv1.Finding{
 		nil,
 		{Code: "held", Text: "master m is held: " + reason},
@@ -98,7 +117,8 @@ func TestUnknownIsAQuestionMark(t *testing.T) {
 		t.Errorf("got %q; want ? in the fifth and the seventh", cells)
 	}
 	out.Reset()
-	if err := statusTable(&sentinelv1.GetStatusResponse{}).Write(&out); err != nil || !strings.Contains(out.String(), "fsync p50       ?\n") {
+	if err := statusTable(&sentinelv1.GetStatusResponse{}).Write(&out); err != nil ||
+		!strings.Contains(out.String(), "fsync p50       ?\n") {
 		t.Errorf("got %q, %v; want no error, with %q", out.String(), err, "fsync p50       ?\n")
 	}
 }
@@ -108,7 +128,8 @@ func TestLastWordsOfAReplica(t *testing.T) {
 	var out strings.Builder
 	rows := replicasTable([]*sentinelv1.Instance{{
 		Address: addr("h", 1), Observation: &sentinelv1.Observation{
-			Down: true, InfoAgeMs: 61000, LinkUp: true, Follows: addr("m", 1), OffsetBytes: 700, LagBytes: 5, PingMs: 0.25,
+			Down: true, InfoAgeMs: 61000, LinkUp: true, Follows: addr("m", 1), OffsetBytes: 700,
+			LagBytes: 5, PingMs: 0.25,
 		},
 	}})
 	if err := rows.Write(&out); err != nil {
@@ -129,7 +150,8 @@ func TestLocalAccounts(t *testing.T) {
 	for _, args := range [][]string{{"status"}, {"events"}} {
 		r := ctl(t.Context(), t, endpoint, nil, args...)
 		if r.status != exit.OK || r.stderr != "sentinelctl: showing the node's local state, which is 61000 ms old\n" {
-			t.Errorf("%v: got exit %d, %q; want %d, %q", args, r.status, r.stderr, exit.OK, "sentinelctl: showing the node's local state, which is 61000 ms old\n")
+			t.Errorf("%v: got exit %d, %q; want %d, %q", args, r.status, r.stderr, exit.OK,
+				"sentinelctl: showing the node's local state, which is 61000 ms old\n")
 		}
 		r = ctl(t.Context(), t, endpoint, nil, append(args, "-o", "json")...)
 		if !strings.Contains(strings.ReplaceAll(r.stdout, " ", ""), `"local":true`) {
@@ -137,7 +159,8 @@ func TestLocalAccounts(t *testing.T) {
 		}
 	}
 	fake.status.Local = false
-	if r := ctl(t.Context(), t, endpoint, nil, "status", "--local", "-o", "json"); !strings.Contains(r.stdout, `"local": true`) {
+	if r := ctl(t.Context(), t, endpoint, nil, "status", "--local", "-o", "json"); !strings.Contains(r.stdout,
+		`"local": true`) {
 		t.Errorf("--local: got %s; want with %q", r.stdout, `"local": true`)
 	}
 }
@@ -160,7 +183,8 @@ func TestFailoverEndsWithoutTheDead(t *testing.T) {
 		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
 		r := execute(t.Context(), memoryApp(t, fake), "failover", "cache", "--force", "--yes")
 		if r.status != exit.OK || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") {
-			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.OK, "will be reconfigured when they return: [fe80::1]:6380")
+			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.OK,
+				"will be reconfigured when they return: [fe80::1]:6380")
 		}
 	})
 }
@@ -171,7 +195,8 @@ func TestFailoverToTheMaster(t *testing.T) {
 	fake := sample()
 	endpoint := fake.serve(t)
 	const same = "10.0.0.1:6379 is already the master of cache; nothing was changed\n"
-	if r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.1:6379"); r.status != exit.OK || r.stdout != same {
+	if r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.1:6379"); r.status != exit.OK ||
+		r.stdout != same {
 		t.Errorf("got exit %d, %q %q; want %d, %q", r.status, r.stdout, r.stderr, exit.OK, same)
 	}
 	// If a failover away from that instance is open, the cluster decides.
@@ -212,7 +237,8 @@ func TestFilesThatAreNoText(t *testing.T) {
 	for _, value := range []string{"@" + file, "-"} {
 		r := ctl(t.Context(), t, endpoint, strings.NewReader("\xff"), "set", "cache", "auth-pass="+value)
 		if r.status != exit.Usage || !strings.Contains(r.stderr, "does not contain valid UTF-8") {
-			t.Errorf("%s: got exit %d, %q; want %d, with %q", value, r.status, r.stderr, exit.Usage, "does not contain valid UTF-8")
+			t.Errorf("%s: got exit %d, %q; want %d, with %q", value, r.status, r.stderr, exit.Usage,
+				"does not contain valid UTF-8")
 		}
 	}
 }

@@ -41,7 +41,8 @@ safety checks of "sentinelctl resume".`,
 				return err
 			}
 			for _, name := range names {
-				err := pauseMaster(cmd.Context(), a, &sentinelv1.PauseMasterRequest{Name: name, Reason: why, DurationMs: span.Milliseconds()})
+				err := pauseMaster(cmd.Context(), a,
+					&sentinelv1.PauseMasterRequest{Name: name, Reason: why, DurationMs: span.Milliseconds()})
 				if code, _ := exit.Reason(err); all && code == "MASTER_PAUSED" {
 					// The master is already paused for longer than requested.
 					a.console.Noticef("skipped: %s", render.Printable(a.console.Describe(err)))
@@ -69,7 +70,8 @@ func pauseMaster(ctx context.Context, a *app, q *sentinelv1.PauseMasterRequest) 
 	if t := resp.GetMaster().GetPause().GetUntil(); t != nil {
 		until = "until " + render.Time(t)
 	}
-	return a.console.PrintChange(resp, q.GetName()+" is paused "+until, q.GetName()+" is already paused; nothing was changed")
+	return a.console.PrintChange(resp, q.GetName()+" is paused "+until,
+		q.GetName()+" is already paused; nothing was changed")
 }
 
 // selectMasters returns the master named in args, or all masters if all is set. Exactly one of the

@@ -46,7 +46,8 @@ func proxyListCmd(a *app) *cobra.Command {
 					if p.GetError() != "" {
 						state = p.GetError()
 					}
-					t.Add(p.GetName(), proxyOf(p).ListenAddr(), p.GetTo(), of, strconv.FormatInt(p.GetConnections(), 10), state)
+					t.Add(p.GetName(), proxyOf(p).ListenAddr(), p.GetTo(), of,
+						strconv.FormatInt(p.GetConnections(), 10), state)
 				}
 				return t
 			})
@@ -83,7 +84,8 @@ Every reachable node must be able to open the port, or the command is refused.`,
 			if err != nil {
 				return err
 			}
-			return a.console.PrintChange(resp, "port "+p.ListenAddr()+" on every node routes to "+p.Name+" ("+p.To+")", "port "+p.ListenAddr()+" already has this proxy; nothing was changed")
+			return a.console.PrintChange(resp, "port "+p.ListenAddr()+" on every node routes to "+p.Name+" ("+p.To+")",
+				"port "+p.ListenAddr()+" already has this proxy; nothing was changed")
 		},
 	}
 }
@@ -103,7 +105,10 @@ file.`,
 			if err != nil {
 				return exit.Usagef("%w; usage: %s", err, usageLine(cmd))
 			}
-			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.ListenAddr()+" removed", "there is no proxy at port "+p.ListenAddr()+"; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveProxy,
+				&sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)},
+				"proxy at port "+p.ListenAddr()+" removed",
+				"there is no proxy at port "+p.ListenAddr()+"; nothing was changed")
 		},
 	}
 }

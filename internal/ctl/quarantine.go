@@ -64,5 +64,6 @@ func discardQuarantined(ctx context.Context, a *app, name string, at *sentinelv1
 	if err != nil {
 		return err
 	}
-	return changeAndPrint(ctx, a.console, a.session.API.DiscardQuarantine, quarantine.DiscardRequest(m, at), quarantine.EndedMessage(at), client.HostPort(at)+" is not quarantined; nothing was changed")
+	return changeAndPrint(ctx, a.console, a.session.API.DiscardQuarantine, quarantine.DiscardRequest(m, at),
+		quarantine.EndedMessage(at), client.HostPort(at)+" is not quarantined; nothing was changed")
 }

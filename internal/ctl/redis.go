@@ -10,7 +10,8 @@ import (
 func addRedisFlags(cmd *cobra.Command, l *redislogin.Flags) {
 	f := cmd.Flags()
 	f.StringVar(&l.User, "redis-user", "", "Redis ACL user name")
-	f.StringVar(&l.PasswordFile, "redis-password-file", "", "`FILE` that contains the Redis password (default: the value of REDISCLI_AUTH)")
+	f.StringVar(&l.PasswordFile, "redis-password-file", "",
+		"`FILE` that contains the Redis password (default: the value of REDISCLI_AUTH)")
 	f.BoolVar(&l.TLS, "redis-tls", false, "connect to Redis over TLS; implied by --redis-cacert and --redis-cert")
 	f.StringVar(&l.CAFile, "redis-cacert", "", "CA bundle `FILE` used to verify Redis server certificates")
 	f.StringVar(&l.Pair.Cert, "redis-cert", "", "client certificate `FILE` to present to Redis")

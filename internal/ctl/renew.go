@@ -23,13 +23,19 @@ const renewWithin = 30 * 24 * time.Hour
 func renewCertificates(out *console.Console, dir string) error {
 	caFile := filepath.Join(dir, "ca.crt")
 	if _, err := os.Stat(caFile); err != nil {
-		return exit.Failedf("%w; run this command in the directory where you ran tls init, or point --dir at the certificates. "+
-			"If another CA issued the certificates, renew them with that CA", err)
+		return exit.Failedf(
+			"%w; run this command in the directory where you ran tls init, or point --dir at the certificates. "+
+				"If another CA issued the certificates, renew them with that CA",
+			err,
+		)
 	}
 	authority, _, err := certs.OpenAuthority(dir, "sentineld")
 	if errors.Is(err, fs.ErrNotExist) {
-		return exit.Failedf("%w; restore the CA key to that path. If the key is lost, create a new CA and new certificates for every node and client: "+
-			"sentinelctl tls init --dir NEWDIR HOST", err)
+		return exit.Failedf(
+			"%w; restore the CA key to that path. If the key is lost, create a new CA and new certificates for every node and client: "+
+				"sentinelctl tls init --dir NEWDIR HOST",
+			err,
+		)
 	}
 	if err != nil {
 		return err
@@ -66,10 +72,13 @@ func renewCertificates(out *console.Console, dir string) error {
 	}
 	if err = errors.Join(errs...); copies != "" {
 		out.Linef("\nInstall the new files, in any order:%s\n"+
-			"The private keys have not changed. Nodes load the new files within ten seconds, without a restart.", copies)
+			"The private keys have not changed. Nodes load the new files within ten seconds, without a restart.",
+			copies)
 	} else if err == nil {
-		out.Linef("\nNo certificate in this directory expires within 30 days. If a node reports an expiring certificate, it has outdated files.\n" +
-			"Copy the files from that node's directory to the paths in its tls-cert-file and tls-ca-cert-file.")
+		out.Linef(
+			"\nNo certificate in this directory expires within 30 days. If a node reports an expiring certificate, it has outdated files.\n" +
+				"Copy the files from that node's directory to the paths in its tls-cert-file and tls-ca-cert-file.",
+		)
 	}
 	return err
 }

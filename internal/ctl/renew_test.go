@@ -20,7 +20,8 @@ func TestRenew(t *testing.T) {
 			t.Helper()
 			var out strings.Builder
 			got := Run(t.Context(), append([]string{"tls", "init"}, args...), nil, &out, &out)
-			if got != status || strings.Count(out.String(), ", now valid until") != renewed || !strings.Contains(out.String(), says) {
+			if got != status || strings.Count(out.String(), ", now valid until") != renewed ||
+				!strings.Contains(out.String(), says) {
 				t.Fatalf("%v: exit %d:\n%swant %d, %d renewed, and %q", args, got, &out, status, renewed, says)
 			}
 		}
@@ -37,7 +38,9 @@ func TestRenew(t *testing.T) {
 		accepted := func(cert *x509.Certificate, roots *x509.CertPool) {
 			t.Helper()
 			for _, name := range []string{"a", "10.0.0.1", "127.0.0.1", "::1", "localhost"} {
-				if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: name, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
+				if _, err := cert.Verify(x509.VerifyOptions{
+					Roots: roots, DNSName: name, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+				}); err != nil {
 					t.Error(err)
 				}
 			}

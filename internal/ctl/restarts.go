@@ -30,14 +30,22 @@ func reportRestarts(ctx context.Context, a *app, master string, failovers []*sen
 	}
 	for _, e := range slices.Backward(events) {
 		if e.GetKind() == raftfsm.EventGuess {
-			a.console.Noticef("%s: %s was chosen as the master of %s by key count. This was a guess, because no replication offsets were left to compare",
-				render.Time(e.GetAt()), render.Printable(client.HostPort(e.GetInstance())), render.Printable(e.GetMaster()))
+			a.console.Noticef(
+				"%s: %s was chosen as the master of %s by key count. This was a guess, because no replication offsets were left to compare",
+				render.Time(e.GetAt()),
+				render.Printable(client.HostPort(e.GetInstance())),
+				render.Printable(e.GetMaster()),
+			)
 		}
 	}
 	all := restartsWithoutFailover(events, failovers)
 	for _, e := range slices.Backward(all[max(0, len(all)-maxRestartsShown):]) {
-		a.console.Noticef("%s: master %s at %s restarted and remained the master; any writes that it had not saved to disk were lost",
-			render.Time(e.GetAt()), render.Printable(e.GetMaster()), render.Printable(client.HostPort(e.GetInstance())))
+		a.console.Noticef(
+			"%s: master %s at %s restarted and remained the master; any writes that it had not saved to disk were lost",
+			render.Time(e.GetAt()),
+			render.Printable(e.GetMaster()),
+			render.Printable(client.HostPort(e.GetInstance())),
+		)
 	}
 	if more := len(all) - maxRestartsShown; more > 0 {
 		a.console.Noticef("and %d more; sentinelctl events lists each restart as %s", more, raftfsm.EventReboot)

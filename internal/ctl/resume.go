@@ -57,7 +57,9 @@ The overridden check is also recorded in the resume event.`,
 			q := &sentinelv1.ResumeMasterRequest{Enforce: enforce, Force: force, Incomplete: incomplete}
 			if adopt != "" {
 				if enforce || all {
-					return exit.Usagef("--adopt applies to a single master and cannot be combined with --enforce or --all")
+					return exit.Usagef(
+						"--adopt applies to a single master and cannot be combined with --enforce or --all",
+					)
 				}
 				var err error
 				if q.Adopt, err = session.ParseAddress(adopt); err != nil {
@@ -69,7 +71,11 @@ The overridden check is also recorded in the resume event.`,
 				return err
 			}
 			if enforce && len(names) > 0 {
-				err := a.console.Confirm(yes, "make every instance of %s replicate from the recorded master. Data that exists only on the other instances will be lost", strings.Join(names, ", "))
+				err := a.console.Confirm(
+					yes,
+					"make every instance of %s replicate from the recorded master. Data that exists only on the other instances will be lost",
+					strings.Join(names, ", "),
+				)
 				if err != nil {
 					return err
 				}
@@ -79,9 +85,11 @@ The overridden check is also recorded in the resume event.`,
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "resume all masters that are paused or held")
 	cmd.Flags().StringVar(&adopt, "adopt", "", "for a held master: accept the instance at `HOST:PORT` as the master")
-	cmd.Flags().BoolVar(&enforce, "enforce", false, "for a held master: make all instances replicate from the recorded master")
+	cmd.Flags().BoolVar(&enforce, "enforce", false,
+		"for a held master: make all instances replicate from the recorded master")
 	cmd.Flags().BoolVar(&force, "force", false, "resume even if Redis Sentinel may still be monitoring the master")
-	cmd.Flags().BoolVar(&incomplete, "incomplete", false, "resume even if some instances fail authentication or are missing required commands")
+	cmd.Flags().BoolVar(&incomplete, "incomplete", false,
+		"resume even if some instances fail authentication or are missing required commands")
 	addYesFlag(cmd, &yes)
 	return cmd
 }
@@ -123,7 +131,9 @@ func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, 
 			failed, last = append(failed, name), err
 			continue
 		}
-		err = a.console.PrintChange(resp, describeResume(ctx, a, name, resp, failoverDecisionWait/time.Duration(len(names))), name+" is not paused; nothing was changed")
+		err = a.console.PrintChange(resp,
+			describeResume(ctx, a, name, resp, failoverDecisionWait/time.Duration(len(names))),
+			name+" is not paused; nothing was changed")
 		if err != nil {
 			return err
 		}
@@ -143,7 +153,13 @@ const failoverDecisionWait = 2 * time.Second
 
 // describeResume returns the message for a resumed master. If the master is down, it waits up to
 // wait for a failover, and reports either the new master or the reason why no failover starts.
-func describeResume(ctx context.Context, a *app, name string, resp *sentinelv1.ResumeMasterResponse, wait time.Duration) string {
+func describeResume(
+	ctx context.Context,
+	a *app,
+	name string,
+	resp *sentinelv1.ResumeMasterResponse,
+	wait time.Duration,
+) string {
 	was := resp.GetMaster()
 	at := client.HostPort(was.GetAddress())
 	unresponsive := resp.GetMasterUnresponsive() ||
@@ -170,7 +186,8 @@ func describeResume(ctx context.Context, a *app, name string, resp *sentinelv1.R
 			return lead + "it is failing over to " + client.HostPort(m.GetFailover().GetTo()) + " now"
 		case time.Now().Before(end):
 		case m.GetOdownAt() == nil && e.GetWinner() != nil:
-			return lead + fmt.Sprintf("a failover will start when it is reported down by %s (%d so far)", text.Count(m.GetOptions().GetQuorum(), "node"), m.GetDownVotes()) + see
+			return lead + fmt.Sprintf("a failover will start when it is reported down by %s (%d so far)",
+				text.Count(m.GetOptions().GetQuorum(), "node"), m.GetDownVotes()) + see
 		case !e.GetCanFailover():
 			return lead + "it cannot fail over now: " + strings.Join(e.GetObstacles(), "; ") + see
 		default:

@@ -72,11 +72,19 @@ Exit codes:
 	f.StringVar(&r.Command, "exec", "", "shell `COMMAND` that restarts Redis")
 	f.StringVar(&r.Host, "host", "", "restart only the instances on the host `ADDR`")
 	f.BoolVar(&r.all, "all", false, "restart the instances of all masters")
-	f.IntVar(&r.Plan.Parallel, "parallel", 1, "maximum number of --exec commands to run in parallel; instances of the same master are always restarted one at a time")
+	f.IntVar(
+		&r.Plan.Parallel,
+		"parallel",
+		1,
+		"maximum number of --exec commands to run in parallel; instances of the same master are always restarted one at a time",
+	)
 	f.BoolVar(&r.Plan.Return, "return", false, "switch each master back to its original instance at the end")
-	f.StringVar(&r.since, "since", "", "skip instances that were already restarted at or after `TIME`, such as 2026-01-31T08:00:00Z")
-	f.DurationVar(&r.MaxWait, "max-wait", 10*time.Minute, "time limit for each step, and for how long each instance stays in maintenance mode")
-	f.BoolVar(&r.Force, "force", false, "proceed even if a restart temporarily leaves a master without a promotable replica")
+	f.StringVar(&r.since, "since", "",
+		"skip instances that were already restarted at or after `TIME`, such as 2026-01-31T08:00:00Z")
+	f.DurationVar(&r.MaxWait, "max-wait", 10*time.Minute,
+		"time limit for each step, and for how long each instance stays in maintenance mode")
+	f.BoolVar(&r.Force, "force", false,
+		"proceed even if a restart temporarily leaves a master without a promotable replica")
 	f.BoolVar(&r.DryRun, "dry-run", false, "print the plan without changing anything")
 	return cmd
 }
@@ -89,7 +97,9 @@ func (r *rollFlags) validate(cmd *cobra.Command) (err error) {
 	case r.all == (len(r.Plan.Names) > 0 || r.Host != ""):
 		return exit.Usagef("usage: %s: specify master names, --host or --all", usageLine(cmd))
 	case strings.TrimSpace(r.Command) == "" || render.Printable(r.Command) != r.Command:
-		return exit.Usagef(`--exec: must be a single-line command that restarts Redis, such as 'ssh "$HOST" systemctl restart redis'`)
+		return exit.Usagef(
+			`--exec: must be a single-line command that restarts Redis, such as 'ssh "$HOST" systemctl restart redis'`,
+		)
 	case r.Plan.Parallel < 1:
 		return exit.Usagef("--parallel %d: must be at least 1", r.Plan.Parallel)
 	case r.MaxWait < time.Second:
@@ -98,7 +108,8 @@ func (r *rollFlags) validate(cmd *cobra.Command) (err error) {
 	began := time.Now().Add(-time.Second) // Redis reports its uptime in whole seconds.
 	if r.since != "" {
 		if r.Plan.Since, err = time.Parse(time.RFC3339, r.since); err != nil || r.Plan.Since.After(time.Now()) {
-			return exit.Usagef("--since %s: must be a time in the past, such as %s", r.since, began.UTC().Format(time.RFC3339))
+			return exit.Usagef("--since %s: must be a time in the past, such as %s", r.since,
+				began.UTC().Format(time.RFC3339))
 		}
 		began = r.Plan.Since
 	}

@@ -111,12 +111,18 @@ func TestExplainPlanned(t *testing.T) {
 			[]*sentinelv1.Candidate{maintained, unlinked, {Address: next, Rejection: "outranked"}},
 			"switchover target  none\nswitchover target  not 10.0.0.2:6379: its link to the master is down\n",
 		},
-		{"the same", best, []*sentinelv1.Candidate{{Address: best, Chosen: true}, {Address: next, Rejection: "outranked"}, maintained}, ""},
+		{
+			"the same", best, []*sentinelv1.Candidate{
+				{Address: best, Chosen: true}, {Address: next, Rejection: "outranked"}, maintained,
+			}, "",
+		},
 		{"a node that does not report it", nil, nil, ""},
 	} {
 		fake := sample()
 		fake.explain.Winner, fake.explain.PlannedWinner, fake.explain.PlannedCandidates = best, c.winner, c.planned
-		fake.explain.Candidates = []*sentinelv1.Candidate{{Address: best, Chosen: true}, {Address: next, Rejection: "outranked"}, maintained}
+		fake.explain.Candidates = []*sentinelv1.Candidate{
+			{Address: best, Chosen: true}, {Address: next, Rejection: "outranked"}, maintained,
+		}
 		r := ctl(t.Context(), t, fake.serve(t), nil, "explain", "cache")
 		got := ""
 		for line := range strings.Lines(r.stdout) {
@@ -139,7 +145,10 @@ func TestChanges(t *testing.T) {
 		asked string
 	}{
 		{
-			[]string{"monitor", "m", "10.0.0.9", "6379", "2", "--set", "down-after-milliseconds=900", "--set", "tls=yes", "--force"},
+			[]string{
+				"monitor", "m", "10.0.0.9", "6379", "2", "--set", "down-after-milliseconds=900", "--set",
+				"tls=yes", "--force",
+			},
 			"monitoring m at 10.0.0.9:6379; it is considered down after 900 ms without a response (down-after-milliseconds)\n", "m is already monitored at 10.0.0.9:6379; nothing was changed\n",
 			`{"name":"m","address":{"host":"10.0.0.9","port":6379},"options":{"quorum":2,"down_after_ms":900,"failover_timeout_ms":null,` +
 				`"parallel_syncs":null,"auth_user":null,"auth_pass":null,"auth_pass_set":false,"notification_script":null,` +
@@ -147,7 +156,9 @@ func TestChanges(t *testing.T) {
 				`"validate_only":false,"force":true,"expected_revision":0,"paused_reason":"","epoch":0,"replicas":[],"paused_until":null}`,
 		},
 		{
-			[]string{"set", "cache", "auth-pass=", "quorum=1", "rename-command=KEYS NOKEYS", "rename-command=bgsave bgsave"},
+			[]string{
+				"set", "cache", "auth-pass=", "quorum=1", "rename-command=KEYS NOKEYS", "rename-command=bgsave bgsave",
+			},
 			"updated the options of cache\n", "cache already has these options; nothing was changed\n",
 			`{"name":"cache","options":{"quorum":1,"down_after_ms":null,"failover_timeout_ms":null,"parallel_syncs":null,` +
 				`"auth_user":null,"auth_pass":"","auth_pass_set":false,"notification_script":null,"client_reconfig_script":null,` +
@@ -181,7 +192,8 @@ func TestChanges(t *testing.T) {
 		},
 		{
 			[]string{"proxy", "add", "cache", "[::1]:6380", "Replicas"},
-			"port [::1]:6380 on every node routes to cache (replicas)\n", "port [::1]:6380 already has this proxy; nothing was changed\n",
+			"port [::1]:6380 on every node routes to cache (replicas)\n",
+			"port [::1]:6380 already has this proxy; nothing was changed\n",
 			`{"proxy":{"name":"cache","host":"::1","port":6380,"to":"replicas","from_file":false,"error":"","connections":0},"validate_only":false}`,
 		},
 		{
@@ -206,15 +218,19 @@ func TestChanges(t *testing.T) {
 		},
 		{
 			[]string{"node", "drain", "n2"},
-			"node n2 is drained; it remains the leader until another voter takes over\n", "node n2 is already drained; nothing was changed\n",
+			"node n2 is drained; it remains the leader until another voter takes over\n",
+			"node n2 is already drained; nothing was changed\n",
 			`{"node":"n2","reason":"","validate_only":false}`,
 		},
 		{
 			[]string{"node", "undrain", "n1"},
-			"node n1 can become the leader again\n", "node n1 is not drained; nothing was changed\n", `{"node":"n1","validate_only":false}`,
+			"node n1 can become the leader again\n", "node n1 is not drained; nothing was changed\n",
+			`{"node":"n1","validate_only":false}`,
 		},
 		{
-			[]string{"node", "transfer-leadership", "n2"}, "n2 is the leader\n", "n2 is already the leader; nothing was changed\n", `{"node":"n2"}`,
+			[]string{"node", "transfer-leadership", "n2"},
+			"n2 is the leader\n",
+			"n2 is already the leader; nothing was changed\n", `{"node":"n2"}`,
 		},
 	} {
 		t.Run(strings.Join(c.args[:2], " "), func(t *testing.T) {
@@ -229,7 +245,8 @@ func TestChanges(t *testing.T) {
 				}
 				r = ctl(t.Context(), t, endpoint, nil, append(c.args, "-o", "json")...)
 				if !strings.Contains(r.stdout, `"changed": `+map[bool]string{true: "true", false: "false"}[changed]) {
-					t.Errorf("changed %t: JSON %s; want with %q", changed, r.stdout, `"changed": `+map[bool]string{true: "true", false: "false"}[changed])
+					t.Errorf("changed %t: JSON %s; want with %q", changed, r.stdout,
+						`"changed": `+map[bool]string{true: "true", false: "false"}[changed])
 				}
 			}
 			if got := string(sentinelv1.JSON(fake.asked[len(fake.asked)-1])); got != c.asked {
@@ -253,7 +270,8 @@ func TestFailoverWaitsAndPrintsTheSteps(t *testing.T) {
 	endpoint := fake.serve(t)
 	r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.2:6379", "--force", "--yes")
 	if r.status != exit.OK || !strings.Contains(r.stdout, "at least 4200 B") || !strings.Contains(r.stdout, "11 ms") {
-		t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.OK, "at least 4200 B", "11 ms")
+		t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.OK,
+			"at least 4200 B", "11 ms")
 	}
 	fake.failovers[0].Outcome, fake.failovers[0].Switched = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, false
 	if r = ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--yes"); r.status != exit.Failed {
@@ -322,9 +340,24 @@ func TestExitStatusOfCommands(t *testing.T) {
 		{"bad option", nil, []string{"set", "cache", "colour=red"}, 2, "unknown option"},
 		{"bad value", nil, []string{"set", "cache", "quorum=two"}, 2, "expected a whole number"},
 		{"no value", nil, []string{"set", "cache", "quorum"}, 2, "OPTION=VALUE"},
-		{"given twice", nil, []string{"set", "cache", "quorum=1", "auth-user=a", "quorum=2"}, 2, "option quorum is specified twice"},
-		{"given twice by monitor", nil, []string{"monitor", "m", "h", "1", "2", "--set", "quorum=2"}, 2, "option quorum is specified twice"},
-		{"negative", nil, []string{"monitor", "m", "10.0.0.9", "6379", "-1"}, 2, "-1: arguments cannot be negative; usage: sentinelctl monitor NAME"},
+		{
+			"given twice", nil,
+			[]string{"set", "cache", "quorum=1", "auth-user=a", "quorum=2"},
+			2,
+			"option quorum is specified twice",
+		},
+		{
+			"given twice by monitor", nil,
+			[]string{"monitor", "m", "h", "1", "2", "--set", "quorum=2"},
+			2,
+			"option quorum is specified twice",
+		},
+		{
+			"negative", nil,
+			[]string{"monitor", "m", "10.0.0.9", "6379", "-1"},
+			2,
+			"-1: arguments cannot be negative; usage: sentinelctl monitor NAME",
+		},
 		{"not text", nil, []string{"master", "a\xff"}, 2, "is not valid UTF-8"},
 		{"not text in a flag", nil, []string{"pause", "cache", "--reason", "\xfe"}, 2, "is not valid UTF-8"},
 		{"too large", nil, []string{"set", "cache", "quorum=99999999999"}, 2, "at most 2147483647"},
@@ -333,7 +366,12 @@ func TestExitStatusOfCommands(t *testing.T) {
 		{"bad port", nil, []string{"monitor", "m", "h", "70000", "2"}, 2, "between 1 and 65535"},
 		{"bad since", nil, []string{"events", "--since", "yesterday"}, 2, "--since"},
 		{"all and a name", nil, []string{"ckquorum", "--all", "cache"}, 2, "name or --all"},
-		{"adopt and enforce", nil, []string{"resume", "cache", "--adopt", "h:1", "--enforce"}, 2, "cannot be combined with --enforce"},
+		{
+			"adopt and enforce", nil,
+			[]string{"resume", "cache", "--adopt", "h:1", "--enforce"},
+			2,
+			"cannot be combined with --enforce",
+		},
 		{"bad shell", nil, []string{"completion", "tcsh"}, 2, "bash, zsh or fish"},
 		{"unconfirmed remove", nil, []string{"remove", "cache"}, 2, "use --yes to confirm"},
 		{"unconfirmed failover", nil, []string{"failover", "cache"}, 2, "use --yes to confirm"},
@@ -341,16 +379,35 @@ func TestExitStatusOfCommands(t *testing.T) {
 		{"unconfirmed enforce", nil, []string{"resume", "cache", "--enforce"}, 2, "use --yes to confirm"},
 		{"no node", nil, []string{"masters", "--endpoints", "127.0.0.1:1"}, 3, "no node reachable: 127.0.0.1:1"},
 		{"no node for events", nil, []string{"events", "--endpoints", "127.0.0.1:1"}, 3, "no node reachable"},
-		{"no leader for a change", func(c *cluster) { c.fail = refusal(t, codes.Unavailable, "no leader") }, []string{"reset", "*"}, 3, "no leader"},
+		{"no leader for a change", func(c *cluster) {
+			c.fail = refusal(t, codes.Unavailable, "no leader")
+		}, []string{"reset", "*"}, 3, "no leader"},
 		{"not found", nil, []string{"master", "none"}, 4, `no master named "none"`},
-		{"refused", func(c *cluster) { c.fail = status.Error(codes.FailedPrecondition, "paused") }, []string{"failover", "cache", "--yes"}, 4, "paused"},
-		{"no other leader", func(c *cluster) { c.fail = refusal(t, codes.FailedPrecondition, "no voter other than") }, []string{"node", "drain", "n1"}, 4, "no voter other than"},
+		{"refused", func(c *cluster) {
+			c.fail = status.Error(codes.FailedPrecondition, "paused")
+		}, []string{"failover", "cache", "--yes"}, 4, "paused"},
+		{"no other leader", func(c *cluster) {
+			c.fail = refusal(t, codes.FailedPrecondition, "no voter other than")
+		}, []string{"node", "drain", "n1"}, 4, "no voter other than"},
 		{"drain of nobody", nil, []string{"node", "drain"}, 2, "usage"},
-		{"no quorum", func(c *cluster) { c.quorumOK = false }, []string{"ckquorum", "cache"}, 5, "a failover would not succeed now for 1 of 1 master"},
-		{"no failover", func(c *cluster) { c.explain.CanFailover = false }, []string{"explain", "cache"}, 5, "an automatic failover of cache is not possible"},
-		{"not healthy", nil, []string{"status", "--wait", "healthy", "--max-wait", "1ms"}, 5, "did not become healthy within"},
-		{"forbidden", func(c *cluster) { c.fail = status.Error(codes.PermissionDenied, "protected mode") }, []string{"reset", "*"}, 7, "protected mode"},
-		{"unimplemented", func(c *cluster) { c.fail = status.Error(codes.Unimplemented, "unknown method Reset") }, []string{"reset", "*"}, 1, "unknown method Reset"},
+		{"no quorum", func(c *cluster) {
+			c.quorumOK = false
+		}, []string{"ckquorum", "cache"}, 5, "a failover would not succeed now for 1 of 1 master"},
+		{"no failover", func(c *cluster) {
+			c.explain.CanFailover = false
+		}, []string{"explain", "cache"}, 5, "an automatic failover of cache is not possible"},
+		{
+			"not healthy", nil,
+			[]string{"status", "--wait", "healthy", "--max-wait", "1ms"},
+			5,
+			"did not become healthy within",
+		},
+		{"forbidden", func(c *cluster) {
+			c.fail = status.Error(codes.PermissionDenied, "protected mode")
+		}, []string{"reset", "*"}, 7, "protected mode"},
+		{"unimplemented", func(c *cluster) {
+			c.fail = status.Error(codes.Unimplemented, "unknown method Reset")
+		}, []string{"reset", "*"}, 1, "unknown method Reset"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fake := sample()
@@ -374,7 +431,10 @@ func TestUnknownOutcome(t *testing.T) {
 		{[]string{"remove", "cache", "--yes"}, "outcome unknown: timed out waiting for a response"},
 		// The user must know which nodes to check.
 		{[]string{"reset", "*"}, "endpoints: ENDPOINT; check the result"},
-		{[]string{"failover", "cache", "--yes"}, "the operation ID is [0-9a-f]{32}; to check the outcome, run: sentinelctl operation "},
+		{
+			[]string{"failover", "cache", "--yes"},
+			"the operation ID is [0-9a-f]{32}; to check the outcome, run: sentinelctl operation ",
+		},
 		{[]string{"switchover", "cache"}, "operation [0-9a-f]{32} --wait\nsentinelctl: outcome unknown: timed out"},
 	} {
 		t.Run(c.args[0], func(t *testing.T) {
@@ -400,7 +460,8 @@ func TestInterrupt(t *testing.T) {
 		fake.hang = true
 		r := execute(interruptAfter(t, 50*time.Millisecond), memoryApp(t, fake), "reset", "*")
 		if r.status != exit.Interrupted || !strings.Contains(r.stderr, "the operation continues in the cluster") {
-			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.Interrupted, "the operation continues in the cluster")
+			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exit.Interrupted,
+				"the operation continues in the cluster")
 		}
 	})
 }
@@ -428,9 +489,11 @@ func TestLocal(t *testing.T) {
 				} {
 					r := execute(t.Context(), memoryApp(t, fake), append(args, "--timeout", "500ms", "-o", "json")...)
 					if r.status != exit.OK || !strings.Contains(r.stdout, `"local": true`) {
-						t.Errorf("%v: got exit %d, %s %s; want %d, with %q", args, r.status, r.stdout, r.stderr, exit.OK, `"local": true`)
+						t.Errorf("%v: got exit %d, %s %s; want %d, with %q", args, r.status, r.stdout, r.stderr,
+							exit.OK, `"local": true`)
 					}
-					if args[0] != "explain" && r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
+					if args[0] != "explain" &&
+						r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
 						t.Errorf("%v: stderr %q; want a word that the answer is local and 2500 ms old", args, r.stderr)
 					}
 				}
@@ -438,8 +501,10 @@ func TestLocal(t *testing.T) {
 		})
 	}
 	r := ctl(t.Context(), t, sample().serve(t), nil, "get-master-addr", "cache", "--local")
-	if r.stdout != "10.0.0.1 6379\n" || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
-		t.Errorf("--local: got %q %q; want %q, %q", r.stdout, r.stderr, "10.0.0.1 6379\n", "sentinelctl: showing the node's local state, which is 2500 ms old\n")
+	if r.stdout != "10.0.0.1 6379\n" ||
+		r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
+		t.Errorf("--local: got %q %q; want %q, %q", r.stdout, r.stderr, "10.0.0.1 6379\n",
+			"sentinelctl: showing the node's local state, which is 2500 ms old\n")
 	}
 }
 
@@ -515,7 +580,8 @@ func TestSettings(t *testing.T) {
 	}
 	put("endpoints " + endpoint + "\ncolour red\n")
 	if code, _, text := do("masters"); code != 2 || !strings.Contains(text, config+`:2: unknown setting "colour"`) {
-		t.Errorf("unknown name: got exit %d, %q; want %d, with %q", code, text, 2, config+`:2: unknown setting "colour"`)
+		t.Errorf("unknown name: got exit %d, %q; want %d, with %q", code, text, 2,
+			config+`:2: unknown setting "colour"`)
 	}
 	put("\ufeffendpoints " + endpoint + "\r\noutput json\r\n")
 	if code, _, text := do("masters"); code != 0 {
@@ -555,11 +621,13 @@ func TestCompletion(t *testing.T) {
 		}
 	}
 	for _, shell := range []string{"bash", "zsh", "fish"} {
-		if r := ctl(t.Context(), t, endpoint, nil, "completion", shell); r.status != exit.OK || !strings.Contains(r.stdout, "sentinelctl") {
+		if r := ctl(t.Context(), t, endpoint, nil, "completion", shell); r.status != exit.OK ||
+			!strings.Contains(r.stdout, "sentinelctl") {
 			t.Errorf("%s: got exit %d; want %d, with %q", shell, r.status, exit.OK, "sentinelctl")
 		}
 	}
-	if r := ctl(t.Context(), t, endpoint, nil, "version", "-o", "json"); r.status != exit.OK || !strings.Contains(r.stdout, `"version"`) {
+	if r := ctl(t.Context(), t, endpoint, nil, "version", "-o", "json"); r.status != exit.OK ||
+		!strings.Contains(r.stdout, `"version"`) {
 		t.Errorf("version: got exit %d, %q; want %d, with %q", r.status, r.stdout, exit.OK, `"version"`)
 	}
 }

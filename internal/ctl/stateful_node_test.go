@@ -41,8 +41,11 @@ type statefulNode struct {
 
 func newStatefulNode(masters ...*sentinelv1.Master) *statefulNode {
 	return &statefulNode{
-		cluster: &cluster{masters: masters}, passwords: map[string]string{}, refuse: map[string]error{}, wants: map[string]bool{},
-		settings: &sentinelv1.Settings{ResolveHostnames: new(false), AnnounceHostnames: new(false), FailoverBrakePercent: new(int32(50))},
+		cluster: &cluster{masters: masters}, passwords: map[string]string{}, refuse: map[string]error{},
+		wants: map[string]bool{},
+		settings: &sentinelv1.Settings{
+			ResolveHostnames: new(false), AnnounceHostnames: new(false), FailoverBrakePercent: new(int32(50)),
+		},
 	}
 }
 
@@ -51,7 +54,8 @@ func watchedAt(name, host string, quorum int32) *sentinelv1.Master {
 	return &sentinelv1.Master{
 		Name: name, Address: addr(host, 6379), Revision: 40,
 		Options: &sentinelv1.MasterOptions{
-			Quorum: &quorum, DownAfterMs: new(int64(30000)), FailoverTimeoutMs: new(int64(180000)), ParallelSyncs: new(int32(1)),
+			Quorum: &quorum, DownAfterMs: new(int64(30000)), FailoverTimeoutMs: new(int64(180000)),
+			ParallelSyncs: new(int32(1)),
 		},
 		Instances: []*sentinelv1.Instance{{Address: addr(host, 6379)}, {Address: addr(host, 6380)}},
 	}
@@ -59,7 +63,8 @@ func watchedAt(name, host string, quorum int32) *sentinelv1.Master {
 
 func refusalFor(t *testing.T, code codes.Code, reason, text string, meta map[string]string) error {
 	t.Helper()
-	s, err := status.New(code, text).WithDetails(&errdetails.ErrorInfo{Domain: "sentineld", Reason: reason, Metadata: meta})
+	s, err := status.New(code,
+		text).WithDetails(&errdetails.ErrorInfo{Domain: "sentineld", Reason: reason, Metadata: meta})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +83,10 @@ func (k *statefulNode) denies(o *sentinelv1.MasterOptions) error {
 	return s.Err()
 }
 
-func (k *statefulNode) MonitorMaster(ctx context.Context, q *sentinelv1.MonitorMasterRequest) (*sentinelv1.MonitorMasterResponse, error) {
+func (k *statefulNode) MonitorMaster(
+	ctx context.Context,
+	q *sentinelv1.MonitorMasterRequest,
+) (*sentinelv1.MonitorMasterResponse, error) {
 	if err := k.note(ctx, q, 0); err != nil {
 		return nil, err
 	}
@@ -102,7 +110,12 @@ func (k *statefulNode) MonitorMaster(ctx context.Context, q *sentinelv1.MonitorM
 	}
 	r := &sentinelv1.MonitorMasterResponse{Changed: true}
 	if k.wants[client.HostPort(q.GetAddress())] && q.GetOptions().GetAuthPass() == "" {
-		r.Warnings = append(r.Warnings, client.HostPort(q.GetAddress())+" requires a password (NOAUTH): sentinelctl set "+q.GetName()+" auth-pass=-")
+		r.Warnings = append(
+			r.Warnings,
+			client.HostPort(
+				q.GetAddress(),
+			)+" requires a password (NOAUTH): sentinelctl set "+q.GetName()+" auth-pass=-",
+		)
 	}
 	if q.GetValidateOnly() {
 		return r, nil
@@ -134,7 +147,10 @@ func (k *statefulNode) options(m *sentinelv1.Master, o *sentinelv1.MasterOptions
 	return !proto.Equal(before, m) || pass != k.passwords[m.GetName()]
 }
 
-func (k *statefulNode) UpdateMaster(ctx context.Context, q *sentinelv1.UpdateMasterRequest) (*sentinelv1.UpdateMasterResponse, error) {
+func (k *statefulNode) UpdateMaster(
+	ctx context.Context,
+	q *sentinelv1.UpdateMasterRequest,
+) (*sentinelv1.UpdateMasterResponse, error) {
 	if err := k.note(ctx, q, 0); err != nil {
 		return nil, err
 	}
@@ -158,7 +174,10 @@ func (k *statefulNode) UpdateMaster(ctx context.Context, q *sentinelv1.UpdateMas
 	return &sentinelv1.UpdateMasterResponse{Changed: k.options(m, q.GetOptions())}, nil
 }
 
-func (k *statefulNode) RemoveMaster(ctx context.Context, q *sentinelv1.RemoveMasterRequest) (*sentinelv1.RemoveMasterResponse, error) {
+func (k *statefulNode) RemoveMaster(
+	ctx context.Context,
+	q *sentinelv1.RemoveMasterRequest,
+) (*sentinelv1.RemoveMasterResponse, error) {
 	if err := k.note(ctx, q, 0); err != nil {
 		return nil, err
 	}
@@ -174,25 +193,37 @@ func (k *statefulNode) RemoveMaster(ctx context.Context, q *sentinelv1.RemoveMas
 	return &sentinelv1.RemoveMasterResponse{Changed: true}, k.lost[q.GetName()]
 }
 
-func (k *statefulNode) GetSettings(ctx context.Context, q *sentinelv1.GetSettingsRequest) (*sentinelv1.GetSettingsResponse, error) {
+func (k *statefulNode) GetSettings(
+	ctx context.Context,
+	q *sentinelv1.GetSettingsRequest,
+) (*sentinelv1.GetSettingsResponse, error) {
 	return &sentinelv1.GetSettingsResponse{Settings: k.settings}, k.note(ctx, q, q.GetConsistency())
 }
 
-func (k *statefulNode) UpdateSettings(ctx context.Context, q *sentinelv1.UpdateSettingsRequest) (*sentinelv1.UpdateSettingsResponse, error) {
+func (k *statefulNode) UpdateSettings(
+	ctx context.Context,
+	q *sentinelv1.UpdateSettingsRequest,
+) (*sentinelv1.UpdateSettingsResponse, error) {
 	if !q.GetValidateOnly() {
 		proto.Merge(k.settings, q.GetSettings())
 	}
 	return &sentinelv1.UpdateSettingsResponse{Changed: true, Settings: k.settings}, k.note(ctx, q, 0)
 }
 
-func (k *statefulNode) PauseMaster(ctx context.Context, q *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
+func (k *statefulNode) PauseMaster(
+	ctx context.Context,
+	q *sentinelv1.PauseMasterRequest,
+) (*sentinelv1.PauseMasterResponse, error) {
 	if err := cmp.Or(k.note(ctx, q, 0), k.refuse[q.GetName()]); err != nil {
 		return nil, err
 	}
 	return &sentinelv1.PauseMasterResponse{Changed: true}, nil
 }
 
-func (k *statefulNode) ResumeMaster(ctx context.Context, q *sentinelv1.ResumeMasterRequest) (*sentinelv1.ResumeMasterResponse, error) {
+func (k *statefulNode) ResumeMaster(
+	ctx context.Context,
+	q *sentinelv1.ResumeMasterRequest,
+) (*sentinelv1.ResumeMasterResponse, error) {
 	if err := k.note(ctx, q, 0); err != nil {
 		return nil, err
 	}

@@ -63,7 +63,9 @@ failed over. The "masters" row of the output shows how many masters have no repl
 			}
 			ask := a.session.Status
 			if wait != "" {
-				ask = func(ctx context.Context) (*sentinelv1.GetStatusResponse, error) { return awaitHealthy(ctx, a, limit) }
+				ask = func(ctx context.Context) (*sentinelv1.GetStatusResponse, error) {
+					return awaitHealthy(ctx, a, limit)
+				}
 			}
 			s, err := ask(cmd.Context())
 			if err != nil {
@@ -92,7 +94,8 @@ failed over. The "masters" row of the output shows how many masters have no repl
 	cmd.Flags().StringVar(&wait, "wait", "", "wait until the cluster is `healthy`")
 	cmd.Flags().DurationVar(&limit, "max-wait", time.Minute, "maximum time to wait with --wait")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "list each finding separately, and show all cluster details")
-	_ = cmd.RegisterFlagCompletionFunc("wait", cobra.FixedCompletions([]string{"healthy"}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("wait",
+		cobra.FixedCompletions([]string{"healthy"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -129,7 +132,8 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	t.Add("cluster", fmt.Sprintf("%s (%s)", s.GetClusterName(), s.GetClusterId()))
 	t.Add("healthy", formatHealth(s))
 	t.Add("node", fmt.Sprintf("%s, %s, version %s, up for %s, probes %s",
-		s.GetNodeId(), render.Enum(s.GetRole()), s.GetVersion(), render.Age(ms(s.GetUptimeMs())), text.Count(s.GetInstancesProbed(), "instance")))
+		s.GetNodeId(), render.Enum(s.GetRole()), s.GetVersion(), render.Age(ms(s.GetUptimeMs())),
+		text.Count(s.GetInstancesProbed(), "instance")))
 	t.Add("leader", formatLeader(s))
 	t.Add("nodes", fmt.Sprintf("%d (%d voting)", s.GetMembers(), s.GetVoters()))
 	t.Add("versions", formatVersions(s.GetVersions()))
@@ -140,7 +144,8 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	t.Add("masters", formatMasterCounts(s))
 	t.Add("failovers open", s.GetFailoversOpen())
 	t.Add("highest epoch", s.GetEpoch())
-	t.Add("revision", fmt.Sprintf("%d applied, %d committed, term %d", s.GetAppliedIndex(), s.GetCommitIndex(), s.GetTerm()))
+	t.Add("revision",
+		fmt.Sprintf("%d applied, %d committed, term %d", s.GetAppliedIndex(), s.GetCommitIndex(), s.GetTerm()))
 	fsync := "?" // The node has written nothing since it started.
 	if s.GetFsyncP50Ms() > 0 {
 		fsync = fmt.Sprintf("%.2f ms", s.GetFsyncP50Ms())
@@ -185,13 +190,15 @@ func formatVersions(versions []*sentinelv1.RunningVersion) string {
 	}
 	words := make([]string, len(versions))
 	for i, v := range versions {
-		words[i] = fmt.Sprintf("%s (level %d) on %s", v.GetVersion(), v.GetFeatureLevel(), strings.Join(v.GetNodeIds(), ", "))
+		words[i] = fmt.Sprintf("%s (level %d) on %s", v.GetVersion(), v.GetFeatureLevel(),
+			strings.Join(v.GetNodeIds(), ", "))
 	}
 	return strings.Join(words, "; ")
 }
 
 func formatMasterCounts(s *sentinelv1.GetStatusResponse) string {
-	text := fmt.Sprintf("%d: %d up, %d sdown, %d odown", s.GetMasters(), s.GetMastersOk(), s.GetMastersSdown(), s.GetMastersOdown())
+	text := fmt.Sprintf("%d: %d up, %d sdown, %d odown", s.GetMasters(), s.GetMastersOk(), s.GetMastersSdown(),
+		s.GetMastersOdown())
 	if n := s.GetMastersUnknown(); n > 0 {
 		text += fmt.Sprintf(", %d never reached", n)
 	}

@@ -57,7 +57,8 @@ Exit codes:
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "promote the replica at `HOST:PORT` instead of the best one")
-	cmd.Flags().DurationVar(&wait, "max-wait", 5*time.Second, "roll back if the switchover takes longer than `DURATION` (100ms to 1m)")
+	cmd.Flags().DurationVar(&wait, "max-wait", 5*time.Second,
+		"roll back if the switchover takes longer than `DURATION` (100ms to 1m)")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the planned switchover without changing anything")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "print each step as it happens, and the full record at the end")
 	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.replica)
@@ -74,7 +75,8 @@ func runSwitchover(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRe
 	begun := resp.GetFailover()
 	if begun == nil || q.GetValidateOnly() {
 		return a.console.PrintChange(resp,
-			fmt.Sprintf("would make %s the master of %s, replacing %s", client.HostPort(begun.GetTo()), q.GetName(), client.HostPort(begun.GetFrom())),
+			fmt.Sprintf("would make %s the master of %s, replacing %s", client.HostPort(begun.GetTo()), q.GetName(),
+				client.HostPort(begun.GetFrom())),
 			fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 	}
 	for _, text := range resp.GetWarnings() {
@@ -90,7 +92,8 @@ func runSwitchover(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRe
 		err = a.console.Print(resp, func() *render.Table { return render.Failover(f) })
 	case f.GetSwitched():
 		_, err = fmt.Fprintf(a.console.Out, "%s is now the master of %s, replacing %s (took %s); writes lost: %s\n",
-			client.HostPort(f.GetTo()), render.Printable(f.GetMaster()), client.HostPort(f.GetFrom()), render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
+			client.HostPort(f.GetTo()), render.Printable(f.GetMaster()), client.HostPort(f.GetFrom()),
+			render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
 	}
 	if err != nil {
 		return err

@@ -20,13 +20,19 @@ import (
 func planned() *cluster {
 	fake := sample()
 	fake.failovers = []*sentinelv1.Failover{{
-		OperationId: "OP4", Master: "cache", Epoch: 4, Kind: sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED, From: addr("10.0.0.1", 6379),
-		To: addr("10.0.0.2", 6379), Switched: true, Reason: "requested by 127.0.0.1", Outcome: sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED,
-		LossKind: sentinelv1.LossKind_LOSS_KIND_EXACT, LossBytes: new(int64), LeaderNodeId: "n2", BegunAt: at(2001), SwitchedAt: at(2010), EndedAt: at(2021),
+		OperationId: "OP4", Master: "cache", Epoch: 4, Kind: sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED,
+		From: addr("10.0.0.1", 6379),
+		To:   addr("10.0.0.2", 6379), Switched: true, Reason: "requested by 127.0.0.1",
+		Outcome:  sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED,
+		LossKind: sentinelv1.LossKind_LOSS_KIND_EXACT, LossBytes: new(int64), LeaderNodeId: "n2", BegunAt: at(2001),
+		SwitchedAt: at(2010), EndedAt: at(2021),
 		BegunRevision: 43, SwitchedRevision: 45, EndedRevision: 47, MaxWaitMs: 5000,
 		Candidates: []*sentinelv1.Candidate{
 			{Address: addr("10.0.0.2", 6379), Chosen: true, OffsetBytes: 900, Priority: 100, AgeMs: 3},
-			{Address: addr("fe80::1", 6380), Rejection: "LINK_DOWN", Detail: "link down for 12.5 s", OffsetBytes: 800, Priority: 100, AgeMs: 3},
+			{
+				Address: addr("fe80::1", 6380), Rejection: "LINK_DOWN", Detail: "link down for 12.5 s",
+				OffsetBytes: 800, Priority: 100, AgeMs: 3,
+			},
 		},
 		Steps: []*sentinelv1.Step{
 			{Name: "pause", Instance: addr("10.0.0.1", 6379), AtMs: 1.25, TookMs: 0.5},
@@ -40,7 +46,8 @@ func planned() *cluster {
 // rolledBack turns f into a switchover that was rolled back.
 func rolledBack(f *sentinelv1.Failover) {
 	f.Switched, f.SwitchedAt, f.Steps = false, nil, f.GetSteps()[:1]
-	f.Outcome, f.EndReason = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, "10.0.0.2:6379 is still 12 bytes behind after 5000 ms"
+	f.Outcome, f.EndReason = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED,
+		"10.0.0.2:6379 is still 12 bytes behind after 5000 ms"
 	f.LossKind, f.LossBytes = sentinelv1.LossKind_LOSS_KIND_UNSPECIFIED, nil
 }
 
@@ -58,7 +65,11 @@ func TestSwitchoverOutput(t *testing.T) {
 	}{
 		{"switchover", []string{"switchover", "cache"}, nil, exit.OK},
 		{"switchover-verbose", []string{"switchover", "cache", "--verbose"}, nil, exit.OK},
-		{"switchover-rolled-back", []string{"switchover", "cache", "--to", "10.0.0.2:6379", "--max-wait", "1s"}, rolledBack, exit.Refused},
+		{
+			"switchover-rolled-back",
+			[]string{"switchover", "cache", "--to", "10.0.0.2:6379", "--max-wait", "1s"},
+			rolledBack, exit.Refused,
+		},
 		{"switchover-removed", []string{"switchover", "cache"}, removed, exit.Failed},
 		{"switchover-same", []string{"switchover", "cache", "--to", "10.0.0.1:6379"}, nil, exit.OK},
 		{"switchover-dry-run", []string{"switchover", "cache", "--dry-run"}, nil, exit.OK},
@@ -82,7 +93,8 @@ func TestSwitchoverOutput(t *testing.T) {
 			}
 			// The generated IDs differ from run to run.
 			id := regexp.MustCompile(`"[0-9a-f]{32}"`)
-			golden(t, c.name, table.stdout+"--- stderr\n"+table.stderr+"--- json\n"+id.ReplaceAllString(doc.stdout, `"ID"`))
+			golden(t, c.name,
+				table.stdout+"--- stderr\n"+table.stderr+"--- json\n"+id.ReplaceAllString(doc.stdout, `"ID"`))
 		})
 	}
 }
@@ -92,7 +104,8 @@ func TestSwitchoverAsksOnce(t *testing.T) {
 	fake := planned()
 	r := ctl(t.Context(), t, fake.serve(t), nil, "switchover", "cache", "--to", "10.0.0.2:6379", "--max-wait", "1.5s")
 	q, ok := fake.asked[0].(*sentinelv1.SwitchoverMasterRequest)
-	if r.status != exit.OK || !ok || q.GetName() != "cache" || q.GetTo().GetHost() != "10.0.0.2" || q.GetMaxWaitMs() != 1500 ||
+	if r.status != exit.OK || !ok || q.GetName() != "cache" || q.GetTo().GetHost() != "10.0.0.2" ||
+		q.GetMaxWaitMs() != 1500 ||
 		len(q.GetRequestId()) != 32 || q.GetValidateOnly() {
 		t.Errorf("got exit %d, asked %v, stderr %q; want %d", r.status, fake.asked, r.stderr, exit.OK)
 	}
@@ -109,10 +122,16 @@ func TestSwitchoverExitStatus(t *testing.T) {
 	}{
 		{"bad wait", nil, []string{"--max-wait", "0s"}, exit.Usage, "between 100ms and 1m"},
 		{"bad address", nil, []string{"--to", "host"}, exit.Usage, "HOST:PORT"},
-		{"refused", func(c *cluster) { c.fail = refusal(t, codes.FailedPrecondition, "is objectively down") }, nil, exit.Refused, "is objectively down"},
-		{"no leader", func(c *cluster) { c.fail = refusal(t, codes.Unavailable, "no leader") }, nil, exit.Unreachable, "no leader"},
+		{"refused", func(c *cluster) {
+			c.fail = refusal(t, codes.FailedPrecondition, "is objectively down")
+		}, nil, exit.Refused, "is objectively down"},
+		{"no leader", func(c *cluster) {
+			c.fail = refusal(t, codes.Unavailable, "no leader")
+		}, nil, exit.Unreachable, "no leader"},
 		{"no node", nil, []string{"--endpoints", "127.0.0.1:1"}, exit.Unreachable, "no node reachable"},
-		{"unknown", func(c *cluster) { c.fail = refusal(t, codes.DeadlineExceeded, "may or may not") }, nil, exit.Unknown, "may or may not\n"},
+		{"unknown", func(c *cluster) {
+			c.fail = refusal(t, codes.DeadlineExceeded, "may or may not")
+		}, nil, exit.Unknown, "may or may not\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fake := planned()
@@ -123,7 +142,9 @@ func TestSwitchoverExitStatus(t *testing.T) {
 			if r.status != c.want || !strings.Contains(r.stderr, c.says) {
 				t.Errorf("exit %d, stderr %q; want %d, %q", r.status, r.stderr, c.want, c.says)
 			}
-			ask := regexp.MustCompile(`the operation ID is ([0-9a-f]{32}); to check the outcome, run: sentinelctl operation ([0-9a-f]{32}) --wait\n`)
+			ask := regexp.MustCompile(
+				`the operation ID is ([0-9a-f]{32}); to check the outcome, run: sentinelctl operation ([0-9a-f]{32}) --wait\n`,
+			)
 			if found := ask.MatchString(r.stderr); found != (c.want == exit.Unknown) {
 				t.Errorf("got the command that asks for the operation: %t, want %t; stderr %q", found, !found, r.stderr)
 			}
@@ -138,8 +159,10 @@ func TestInterruptedSwitchover(t *testing.T) {
 		fake := planned()
 		fake.silent = true
 		r := execute(interruptAfter(t, 100*time.Millisecond), memoryApp(t, fake), "switchover", "cache")
-		if r.status != exit.Interrupted || !strings.Contains(r.stderr, "sentinelctl operation ") || !strings.Contains(r.stderr, "the operation continues in the cluster") {
-			t.Errorf("got exit %d, %q; want %d, with %q, with %q", r.status, r.stderr, exit.Interrupted, "sentinelctl operation ", "the operation continues in the cluster")
+		if r.status != exit.Interrupted || !strings.Contains(r.stderr, "sentinelctl operation ") ||
+			!strings.Contains(r.stderr, "the operation continues in the cluster") {
+			t.Errorf("got exit %d, %q; want %d, with %q, with %q", r.status, r.stderr, exit.Interrupted,
+				"sentinelctl operation ", "the operation continues in the cluster")
 		}
 	})
 }
@@ -156,8 +179,11 @@ func TestOperationThatWaitsForTheDead(t *testing.T) {
 		}
 		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
 		r := execute(t.Context(), memoryApp(t, fake), "operation", "OP4", "--wait")
-		if r.status != exit.OK || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") || !strings.Contains(r.stdout, "open") {
-			t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.OK, "will be reconfigured when they return: [fe80::1]:6380", "open")
+		if r.status != exit.OK ||
+			!strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") ||
+			!strings.Contains(r.stdout, "open") {
+			t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exit.OK,
+				"will be reconfigured when they return: [fe80::1]:6380", "open")
 		}
 	})
 }

@@ -83,7 +83,8 @@ func makeCertificates(out *console.Console, dir string, hosts []string) error {
 		return err
 	}
 	if made {
-		out.Linef("created %s; this key signs certificates, so keep it on a host that does not run a node", filepath.Join(dir, "ca.key"))
+		out.Linef("created %s; this key signs certificates, so keep it on a host that does not run a node",
+			filepath.Join(dir, "ca.key"))
 	}
 	issue := func(name, file string, hosts []string) error {
 		to := filepath.Join(dir, name)

@@ -30,7 +30,9 @@ the environment variable NO_COLOR.`,
 		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !a.console.IsTerminal(a.console.In) || !a.console.IsTerminal(a.console.Out) {
-				return exit.Usagef("top requires a terminal for input and output; in scripts, use status, masters, explain or events")
+				return exit.Usagef(
+					"top requires a terminal for input and output; in scripts, use status, masters, explain or events",
+				)
 			}
 			c, err := a.session.Client()
 			if err != nil {
@@ -47,7 +49,8 @@ the environment variable NO_COLOR.`,
 
 func topOptions(a *app, c *client.Client, master string, captions <-chan string) top.Options {
 	return top.Options{
-		Cluster: c, In: a.console.In, Out: a.console.Out, Master: master, Local: a.session.Settings.Local, Timeout: a.session.Settings.Timeout, Captions: captions,
+		Cluster: c, In: a.console.In, Out: a.console.Out, Master: master, Local: a.session.Settings.Local,
+		Timeout: a.session.Settings.Timeout, Captions: captions,
 		FormatError: func(err error) string { return render.Printable(a.console.Describe(err)) },
 	}
 }

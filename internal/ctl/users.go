@@ -98,13 +98,17 @@ To change a user that is defined in a node's configuration file, edit that file.
 			if generate && mayBeApplied(err) {
 				a.console.Noticef("generated password for %s (it is not shown again): %s", args[0], password)
 				if err != nil {
-					a.console.Noticef("the password may have been set despite the following error; keep both the old and the new password")
+					a.console.Noticef(
+						"the password may have been set despite the following error; keep both the old and the new password",
+					)
 				}
 			}
 			if err != nil {
 				return err
 			}
-			return a.console.PrintChange(resp, "user "+args[0]+": "+strings.Join(rulesWithoutHashes(resp.GetUser()), " "), "user "+args[0]+" already has these rules; nothing was changed")
+			return a.console.PrintChange(resp,
+				"user "+args[0]+": "+strings.Join(rulesWithoutHashes(resp.GetUser()), " "),
+				"user "+args[0]+" already has these rules; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&generate, "generate", false, "generate a password and print it")
@@ -147,9 +151,12 @@ func userRemoveCmd(a *app) *cobra.Command {
 				return exit.With(exit.Refused, errors.New(
 					"the default user cannot be removed, because the cluster would then accept clients without a password; "+
 						"nothing was changed. To disable the user, first create another administrator, "+
-						"then run: sentinelctl user set default off"))
+						"then run: sentinelctl user set default off",
+				))
 			}
-			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveUser, &sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed", "user "+args[0]+" does not exist; nothing was changed")
+			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveUser,
+				&sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed",
+				"user "+args[0]+" does not exist; nothing was changed")
 		},
 	}
 }

@@ -21,7 +21,10 @@ func (n userNode) SetUser(ctx context.Context, q *sentinelv1.SetUserRequest) (*s
 }
 
 // RemoveUser removes any user, as nodes before v0.14.0 do.
-func (n userNode) RemoveUser(ctx context.Context, q *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
+func (n userNode) RemoveUser(
+	ctx context.Context,
+	q *sentinelv1.RemoveUserRequest,
+) (*sentinelv1.RemoveUserResponse, error) {
 	return &sentinelv1.RemoveUserResponse{Changed: true}, n.note(ctx, q, 0)
 }
 
@@ -54,7 +57,8 @@ func TestGeneratedPasswordIsPrintedIfItMayBeSet(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := execute(t.Context(), memoryApp(t, userNode{c.node}), "user", "set", "default", "--generate")
 				if r.status != c.status || strings.Contains(r.stderr, "generated password for default") != c.printed {
-					t.Errorf("got exit %d and %q; want exit %d, password printed: %t", r.status, r.stderr, c.status, c.printed)
+					t.Errorf("got exit %d and %q; want exit %d, password printed: %t", r.status, r.stderr,
+						c.status, c.printed)
 				}
 			})
 		})

@@ -15,8 +15,10 @@ import (
 // evicting returns a problem that does not block a failover.
 func evicting(master string) *sentinelv1.Finding {
 	return &sentinelv1.Finding{
-		Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "evicting", Master: master, Text: "master " + master + " evicts keys",
-		Effect: "clients lose keys", Advice: "increase maxmemory", Commands: []string{"redis-cli config set maxmemory 2gb", "redis-cli config rewrite"},
+		Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "evicting", Master: master,
+		Text:   "master " + master + " evicts keys",
+		Effect: "clients lose keys", Advice: "increase maxmemory",
+		Commands: []string{"redis-cli config set maxmemory 2gb", "redis-cli config rewrite"},
 	}
 }
 
@@ -32,22 +34,38 @@ warning  one\?voter
 `
 	fake := sample()
 	fake.status.Healthy = true
-	fake.status.Verdict = &sentinelv1.Verdict{Headline: "1 problem needs attention", Problems: 1, Warnings: 1, Findings: []*sentinelv1.Finding{
-		evicting("cache"), {Severity: sentinelv1.Severity_SEVERITY_WARNING, Text: "one\nvoter", Advice: "run three"},
-	}}
+	fake.status.Verdict = &sentinelv1.Verdict{
+		Headline: "1 problem needs attention",
+		Problems: 1,
+		Warnings: 1,
+		Findings: []*sentinelv1.Finding{
+			evicting(
+				"cache",
+			),
+			{Severity: sentinelv1.Severity_SEVERITY_WARNING, Text: "one\nvoter", Advice: "run three"},
+		},
+	}
 	at := fake.serve(t)
 	for _, c := range []struct{ command, stdout, stderr string }{
 		{"status --wait healthy", whole + "healthy +yes \\(safe to stop one node\\)", ""},
 		{"explain cache", whole + "would promote", ""},
-		{"masters", "^NAME .*\ncache +problem .* master cache evicts keys\n", "1 problem needs attention; for details, run: sentinelctl status\n"},
-		{"master cache", "\nstatus +problem\nnote +master cache evicts keys\n", "1 problem needs attention; for details, run: sentinelctl explain cache\n"},
+		{
+			"masters", "^NAME .*\ncache +problem .* master cache evicts keys\n",
+			"1 problem needs attention; for details, run: sentinelctl status\n",
+		},
+		{
+			"master cache", "\nstatus +problem\nnote +master cache evicts keys\n",
+			"1 problem needs attention; for details, run: sentinelctl explain cache\n",
+		},
 	} {
 		r := ctl(t.Context(), t, at, nil, strings.Fields(c.command)...)
 		if r.status != exit.OK || !regexp.MustCompile(c.stdout).MatchString(r.stdout) || r.stderr != c.stderr {
-			t.Errorf("%s: got exit %d, %q and\n%s\nwant 0, %q and\n%s", c.command, r.status, r.stderr, r.stdout, c.stderr, c.stdout)
+			t.Errorf("%s: got exit %d, %q and\n%s\nwant 0, %q and\n%s", c.command, r.status, r.stderr, r.stdout,
+				c.stderr, c.stdout)
 		}
 		r = ctl(t.Context(), t, at, nil, strings.Fields(c.command+" -o json")...)
-		if !strings.HasPrefix(r.stdout, "{") || !strings.Contains(r.stdout, `"headline": "1 problem needs attention"`) || r.stderr != "" {
+		if !strings.HasPrefix(r.stdout, "{") ||
+			!strings.Contains(r.stdout, `"headline": "1 problem needs attention"`) || r.stderr != "" {
 			t.Errorf("%s: got %q and %s; want JSON alone, with the verdict", c.command, r.stderr, r.stdout)
 		}
 	}
@@ -61,7 +79,10 @@ func TestOmittedProblems(t *testing.T) {
 	fake.status.Verdict = &sentinelv1.Verdict{Problems: 51, Findings: listed}
 	fake.allFindings = &sentinelv1.Verdict{Problems: 51, Findings: append(slices.Clone(listed), evicting("cache"))}
 	at := fake.serve(t)
-	for command, want := range map[string]string{"status": "rewrite\nand 46 more; run sentinelctl doctor to see all findings\n", "masters": " problem  10.0.0.1:6379 "} {
+	for command, want := range map[string]string{
+		"status":  "rewrite\nand 46 more; run sentinelctl doctor to see all findings\n",
+		"masters": " problem  10.0.0.1:6379 ",
+	} {
 		if r := ctl(t.Context(), t, at, nil, command); !strings.Contains(r.stdout, want) {
 			t.Errorf("%s: got\n%s\nwant with %q", command, r.stdout, want)
 		}
@@ -74,8 +95,10 @@ func TestWithoutTheRightToAStatus(t *testing.T) {
 	at := fake.serve(t)
 	for _, command := range []string{"masters", "master cache", "explain cache"} {
 		r := ctl(t.Context(), t, at, nil, strings.Fields(command)...)
-		if r.status != exit.OK || !strings.Contains(r.stdout, ":6379") || !strings.Contains(r.stderr, "could not check for problems") {
-			t.Errorf("%s: got exit %d, %q and %s; want 0, a warning and the table", command, r.status, r.stderr, r.stdout)
+		if r.status != exit.OK || !strings.Contains(r.stdout, ":6379") ||
+			!strings.Contains(r.stderr, "could not check for problems") {
+			t.Errorf("%s: got exit %d, %q and %s; want 0, a warning and the table", command, r.status,
+				r.stderr, r.stdout)
 		}
 	}
 }

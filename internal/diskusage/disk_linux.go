@@ -20,7 +20,8 @@ func Of(dir string) doctor.Disk {
 	// The field types differ between architectures.
 	block, kind := int64(fs.Bsize), int64(fs.Type) //nolint:unconvert // the same here, not everywhere
 	return doctor.Disk{
-		Dir: dir, Memory: slices.Contains(memoryFileSystems, kind&0xffffffff), Free: int64(fs.Bavail) * block, Size: int64(fs.Blocks) * block,
+		Dir: dir, Memory: slices.Contains(memoryFileSystems, kind&0xffffffff), Free: int64(fs.Bavail) * block,
+		Size:       int64(fs.Blocks) * block,
 		FreeInodes: int64(fs.Ffree), Inodes: int64(fs.Files),
 	}
 }

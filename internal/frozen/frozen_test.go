@@ -36,14 +36,16 @@ func TestReleasesCanParseWhatIsWritten(t *testing.T) {
 // state.
 func TestResponsesOfAReleaseAreRecognised(t *testing.T) {
 	const warning = "10.0.0.1:6379 does not answer: connection refused"
-	if !frozen.IsUnresponsiveWarning(warning, "10.0.0.1:6379") || frozen.IsUnresponsiveWarning(warning, "10.0.0.1:637") {
+	if !frozen.IsUnresponsiveWarning(warning, "10.0.0.1:6379") ||
+		frozen.IsUnresponsiveWarning(warning, "10.0.0.1:637") {
 		t.Errorf("%q must match its own instance and no other", warning)
 	}
 	const kept = "3 commands, 90 bytes, on n1 in /data/m-1.resp"
 	if !frozen.KeptWritesName(kept, "m-1.resp") || frozen.KeptWritesName(kept, "1.resp") {
 		t.Errorf("%q must match its own file and no other", kept)
 	}
-	if frozen.HasDatabaseUnknown(kept) || !frozen.HasDatabaseUnknown(kept+"; the database of the first 2 is not known") {
+	if frozen.HasDatabaseUnknown(kept) ||
+		!frozen.HasDatabaseUnknown(kept+"; the database of the first 2 is not known") {
 		t.Error("an unknown database is not recognised")
 	}
 }
@@ -57,7 +59,10 @@ func TestTextsOfARelease(t *testing.T) {
 		{frozen.SecondAddress, "is another address of an instance of this set"},
 		{frozen.GroupFull, "is not taken in: the set has %d instances, and no replica is down"},
 		{frozen.MadeRoom, "makes room for %s: it has been down longest"},
-		{frozen.SharedInstance, "%s is an instance of master %s too, under another address; remove one of the two masters or forget the replica"},
+		{
+			frozen.SharedInstance,
+			"%s is an instance of master %s too, under another address; remove one of the two masters or forget the replica",
+		},
 		{frozen.RestoredMidway, "a backup that was taken in its midst was restored"},
 		{frozen.EffectNoWrites, "clients cannot write"},
 		{frozen.EffectLostWrites, "clients lose what they have written"},

@@ -28,7 +28,11 @@ func FindRedis(dir string) (string, error) {
 		}
 		return link, nil
 	}
-	return "", fmt.Errorf("%w: neither redis-server nor valkey-server is in PATH; to install Redis without starting a service, run: sudo apt-get install -y redis-tools", errNoRedis)
+	return "",
+		fmt.Errorf(
+			"%w: neither redis-server nor valkey-server is in PATH; to install Redis without starting a service, run: sudo apt-get install -y redis-tools",
+			errNoRedis,
+		)
 }
 
 // FindNode returns the path of sentineld, from the directory of the running program or from PATH.
@@ -41,7 +45,8 @@ func FindNode() (string, error) {
 	}
 	path, err := exec.LookPath("sentineld")
 	if err != nil {
-		return "", fmt.Errorf("%w: it is neither in this program's directory nor in PATH; to build it, run: make build", errNoNode)
+		return "", fmt.Errorf("%w: it is neither in this program's directory nor in PATH; to build it, run: make build",
+			errNoNode)
 	}
 	return path, nil
 }

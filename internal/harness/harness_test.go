@@ -187,14 +187,19 @@ func TestCloseEndsTheFrozenAndLeavesNothing(t *testing.T) {
 
 func TestProgram(t *testing.T) {
 	s := newHarness(t)
-	p, err := s.Program(ProgramOptions{Name: "sleeper", Path: "/bin/sh", Args: []string{"-c", "echo $WORD; exec sleep 60"}, Env: []string{"WORD=hello"}})
+	p, err := s.Program(ProgramOptions{
+		Name: "sleeper", Path: "/bin/sh", Args: []string{"-c", "echo $WORD; exec sleep 60"},
+		Env: []string{"WORD=hello"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := p.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	wait.Poller{Limit: 10 * time.Second}.True(t, "the program has written hello", func() bool { return p.Log(100) == "hello\n" })
+	wait.Poller{Limit: 10 * time.Second}.True(t, "the program has written hello", func() bool {
+		return p.Log(100) == "hello\n"
+	})
 	if err := s.Close(); err != nil || p.Running() {
 		t.Errorf("close: got %v, running %v; want no error", err, p.Running())
 	}
@@ -233,7 +238,8 @@ func TestCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newHarness(t)
-	c, err := s.Cluster(3, ClusterOptions{Binary: self, Config: []string{"loglevel debug"}, Env: []string{"STAGE_PLAY_NODE=1"}})
+	c, err := s.Cluster(3,
+		ClusterOptions{Binary: self, Config: []string{"loglevel debug"}, Env: []string{"STAGE_PLAY_NODE=1"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -138,7 +138,8 @@ func (p *Process) Ready(ctx context.Context) error {
 		for !respondsToPing(ctx, addr) {
 			select {
 			case <-r.done:
-				return fmt.Errorf("%s exited immediately (status %d): %w; its output:\n%s", p.name, p.ExitCode(), errStopped, p.Log(2000))
+				return fmt.Errorf("%s exited immediately (status %d): %w; its output:\n%s", p.name, p.ExitCode(),
+					errStopped, p.Log(2000))
 			case <-ctx.Done():
 				return fmt.Errorf("%s: %w: no response at %s; its output:\n%s", p.name, errNotReady, addr, p.Log(2000))
 			case <-tick.C:

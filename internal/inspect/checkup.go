@@ -27,8 +27,16 @@ const (
 )
 
 // CheckUp implements [diagnosis.Inspector].
-func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v diagnosis.CheckOptions) doctor.Instance {
-	c := checkUp{visit: v, managed: !m.PausedOrHeld(), out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Observation.Symptoms}}
+func (i Inspector) CheckUp(
+	ctx context.Context,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	v diagnosis.CheckOptions,
+) doctor.Instance {
+	c := checkUp{
+		visit: v, managed: !m.PausedOrHeld(),
+		out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Observation.Symptoms},
+	}
 	target := redisconn.TargetOf(m, a)
 	limited, cancel := context.WithTimeout(ctx, checkUpTimeout)
 	defer cancel()
@@ -55,7 +63,8 @@ func (i Inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Add
 	}
 	for _, s := range c.sentinels {
 		c.out.Sentinels = append(c.out.Sentinels, doctor.Sentinel{
-			Description: preflight.DescribeSentinels([]preflight.ActiveSentinel{s}), Master: s.Master, Addr: raftfsm.Addr{Host: s.Host, Port: s.Port},
+			Description: preflight.DescribeSentinels([]preflight.ActiveSentinel{s}), Master: s.Master,
+			Addr: raftfsm.Addr{Host: s.Host, Port: s.Port},
 		})
 	}
 	return c.out
@@ -101,10 +110,12 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if err != nil {
 		return err
 	}
-	out.Role, out.Version, out.Valkey, out.Offset, out.Keys = info.Role, info.Version, info.Valkey, info.Offset, info.Keys
+	out.Role, out.Version, out.Valkey, out.Offset, out.Keys = info.Role, info.Version, info.Valkey,
+		info.Offset, info.Keys
 	out.NoConfigFile, out.Loading, out.AwaitsFailover = info.NoConfigFile, info.Loading, info.AwaitsFailover()
 	out.Clients, out.LimitsWrites, out.GoodReplicas = info.Clients, info.LimitsWrites, info.GoodReplicas
-	out.Resyncing = info.SyncInProgress || info.Loading || slices.ContainsFunc(info.Replicas, func(r detector.ReplicaLine) bool { return r.State != "online" })
+	out.Resyncing = info.SyncInProgress || info.Loading ||
+		slices.ContainsFunc(info.Replicas, func(r detector.ReplicaLine) bool { return r.State != "online" })
 	if info.Role == raftfsm.RoleReplica {
 		out.Priority, out.LinkDown = info.Priority, !info.MasterLinkUp
 	}
@@ -133,7 +144,8 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 // checkPermissions records which of the commands that sentineld needs are denied or missing.
 func (c *checkUp) checkPermissions(ctx context.Context, conn *redisconn.Conn) {
 	r, err := conn.CheckPermissions(ctx)
-	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing, r.Switchover, r.Options, errorText(err)
+	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing,
+		r.Switchover, r.Options, errorText(err)
 	c.out.OutOfMemory = r.OutOfMemory
 }
 
@@ -145,7 +157,9 @@ func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) err
 	}
 	listening, err := conn.Subscribers(ctx, helloChannel)
 	if listening > 0 {
-		c.sentinels, _ = activeSentinels(&redisconn.Survey{Subscribers: listening, Clients: listClientsIfFew(ctx, conn, mayBeSentinel)})
+		c.sentinels, _ = activeSentinels(&redisconn.Survey{
+			Subscribers: listening, Clients: listClientsIfFew(ctx, conn, mayBeSentinel),
+		})
 	}
 	return err
 }
@@ -153,7 +167,8 @@ func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) err
 // rejection returns err if it shows that the instance rejects new connections as a whole, and nil
 // if only one command failed. Without a password, the first command is the first sign of that.
 func rejection(err error) error {
-	if reply, ok := errors.AsType[redisconn.ReplyError](err); ok && strings.HasPrefix(reply.Text, "NOAUTH") || redisconn.AtMaxClients(err) {
+	if reply, ok := errors.AsType[redisconn.ReplyError](err); ok && strings.HasPrefix(reply.Text, "NOAUTH") ||
+		redisconn.AtMaxClients(err) {
 		return err
 	}
 	return nil

@@ -26,7 +26,8 @@ func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
 	var (
 		paused = master && (out.Clients.Paused ||
 			out.Clients.Waiting() > 0 && (few || symptoms.Of(detector.ClientsWaiting).Confirmed()))
-		written = !master && few && (out.Settings["replica-read-only"] == "no" || symptoms.Of(detector.ReadOnly).Confirmed())
+		written = !master && few &&
+			(out.Settings["replica-read-only"] == "no" || symptoms.Of(detector.ReadOnly).Confirmed())
 		crowded = symptoms.Of(detector.RejectedConnections).Confirmed()
 	)
 	if !paused && !written && !crowded {
@@ -63,7 +64,8 @@ const pauseTestTimeout = 500 * time.Millisecond
 func (c *checkUp) detectWritePause(ctx context.Context, conn *redisconn.Conn) {
 	test, cancel := context.WithTimeout(ctx, pauseTestTimeout)
 	defer cancel()
-	if _, err := conn.Do(test, "PUBLISH", helloChannel, "sentineld"); errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
+	if _, err := conn.Do(test, "PUBLISH", helloChannel, "sentineld"); errors.Is(err, os.ErrDeadlineExceeded) &&
+		ctx.Err() == nil {
 		c.out.Blocked = []doctor.Call{{Command: "PUBLISH", Client: "sentineld's own test"}}
 	}
 }

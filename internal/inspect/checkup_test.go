@@ -45,9 +45,15 @@ func TestCheckUp(t *testing.T) {
 		}
 		var o raftfsm.Options
 		got := check(o)
-		if got.ConnectError+got.AuthError+got.RightsUnknown+got.SettingsUnknown != "" || len(got.Denied)+len(got.Missing) != 0 ||
-			got.Role != raftfsm.RoleMaster || got.Version == "" || got.Priority != -1 || got.Settings["replica-priority"] != "100" {
-			t.Errorf("well: got %+v; want settings unknown empty, number of missing 0, role %v, version not empty, priority -1", got, raftfsm.RoleMaster)
+		if got.ConnectError+got.AuthError+got.RightsUnknown+got.SettingsUnknown != "" ||
+			len(got.Denied)+len(got.Missing) != 0 ||
+			got.Role != raftfsm.RoleMaster || got.Version == "" || got.Priority != -1 ||
+			got.Settings["replica-priority"] != "100" {
+			t.Errorf(
+				"well: got %+v; want settings unknown empty, number of missing 0, role %v, version not empty, priority -1",
+				got,
+				raftfsm.RoleMaster,
+			)
 		}
 		redis.Deny("config|rewrite", "client|kill")
 		if got = check(o); fmt.Sprint(got.Denied) != "[client kill config rewrite]" || got.RightsUnknown != "" {
@@ -72,7 +78,8 @@ func TestCheckUp(t *testing.T) {
 			t.Errorf("without a password: got %+v; want rejected not empty, silent empty", got)
 		}
 		o.AuthPass = raftfsm.NewSecret("geheim")
-		if got = check(o); got.AuthError != "" || strings.Contains(fmt.Sprintf("%+v", got), "geheim") || got.Settings == nil {
+		if got = check(o); got.AuthError != "" || strings.Contains(fmt.Sprintf("%+v", got), "geheim") ||
+			got.Settings == nil {
 			t.Errorf("with the password: got %+v; want rejected empty, no %q in it, settings", got, "geheim")
 		}
 		if !redis.State().Follows.IsZero() {
@@ -123,7 +130,8 @@ func TestCheckUpOfAnExpiredCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), DNSNames: []string{"redis.example"}, NotBefore: time.Now().Add(-48 * time.Hour), NotAfter: time.Now().Add(-time.Hour),
+		SerialNumber: big.NewInt(1), DNSNames: []string{"redis.example"}, NotBefore: time.Now().Add(-48 * time.Hour),
+		NotAfter: time.Now().Add(-time.Hour),
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
@@ -134,13 +142,15 @@ func TestCheckUpOfAnExpiredCertificate(t *testing.T) {
 		client, server := net.Pipe()
 		go func() {
 			defer close(served)
-			s := tls.Server(server, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
+			s := tls.Server(server,
+				&tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
 			_ = s.Handshake()
 			_ = s.Close()
 		}()
 		return client, nil
 	}}}
-	got := i.CheckUp(t.Context(), &raftfsm.Master{Options: raftfsm.Options{TLS: "yes"}}, raftfsm.Addr{Host: "redis.example", Port: 6379}, diagnosis.CheckOptions{})
+	got := i.CheckUp(t.Context(), &raftfsm.Master{Options: raftfsm.Options{TLS: "yes"}},
+		raftfsm.Addr{Host: "redis.example", Port: 6379}, diagnosis.CheckOptions{})
 	<-served
 	if !got.Expired || !strings.Contains(got.ConnectError, "its certificate is only valid from ") {
 		t.Errorf("got %+v; want expired true, and until when it was valid", got)

@@ -26,7 +26,10 @@ const (
 // replica, in which case the decision is left to them.
 func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 	at, seen, missing := Locate(ctx, i, m.Address, m.Options)
-	found := executor.Found{Address: at, NotFoundReason: missing, NoMasterResponds: missing != "" && seen.AuthRejected == "" && !seen.IsSentinel}
+	found := executor.Found{
+		Address: at, NotFoundReason: missing, NoMasterResponds: missing != "" && seen.AuthRejected == "" &&
+			!seen.IsSentinel,
+	}
 	if found.NoMasterResponds {
 		for _, in := range m.Replicas() {
 			if len(m.VotesAgainst(in.Addr)) > 0 {
@@ -42,7 +45,8 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 		}
 	}
 	if found.NotFoundReason == "" && len(seen.Sentinels) > 0 {
-		found.PauseReason = preflight.SentinelsPauseReason(preflight.IdentifySentinels(ctx, i, at, m.Options, seen.Sentinels))
+		found.PauseReason = preflight.SentinelsPauseReason(preflight.IdentifySentinels(ctx, i, at, m.Options,
+			seen.Sentinels))
 	}
 	return found
 }
@@ -50,7 +54,12 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 // Locate follows the replication chain from the instance at a given address to its master. It
 // returns the last address that it reached and the inspection of the last instance that it asked.
 // problem is empty if that instance is the master, and otherwise explains why no master was found.
-func Locate(ctx context.Context, i preflight.Inspector, at raftfsm.Addr, o raftfsm.Options) (_ raftfsm.Addr, seen preflight.Inspection, problem string) {
+func Locate(
+	ctx context.Context,
+	i preflight.Inspector,
+	at raftfsm.Addr,
+	o raftfsm.Options,
+) (_ raftfsm.Addr, seen preflight.Inspection, problem string) {
 	chain := at.String() + " " // describes the chain so far
 	for range maxFindHops {
 		hop, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)

@@ -36,7 +36,10 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 	if err != nil {
 		return i.explainFailure(ctx, target, err)
 	}
-	seen := preflight.Inspection{Info: survey.Info, MissingCommands: survey.MissingCommands, CommandsUnknown: errorText(survey.MissingCommandsErr)}
+	seen := preflight.Inspection{
+		Info: survey.Info, MissingCommands: survey.MissingCommands,
+		CommandsUnknown: errorText(survey.MissingCommandsErr),
+	}
 	seen.Sentinels, err = activeSentinels(survey)
 	seen.SentinelsUnknown = errorText(err)
 	if survey.MissingCommandsErr != nil { // the user may not run COMMAND
@@ -50,7 +53,11 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 // checkOptionPermissions returns the missing permissions that keep-lost-writes and fence need, if o
 // enables them. Each test uses its own connection, which it leaves unusable. A test that cannot be
 // run does not count as a refusal.
-func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.Target, o raftfsm.Options) (out []preflight.MissingPermission) {
+func (i Inspector) checkOptionPermissions(
+	ctx context.Context,
+	target redisconn.Target,
+	o raftfsm.Options,
+) (out []preflight.MissingPermission) {
 	ask := func(question func(*redisconn.Conn)) {
 		if conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect"); err == nil {
 			question(conn)
@@ -60,7 +67,9 @@ func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.
 	if o.KeepLostWrites {
 		ask(func(conn *redisconn.Conn) {
 			if refusal, refused := errors.AsType[redisconn.ReplyError](conn.MayReadWrites(ctx)); refused {
-				out = append(out, preflight.MissingPermission{Option: "keep-lost-writes", Permission: "+psync", Text: refusal.Text})
+				out = append(out, preflight.MissingPermission{
+					Option: "keep-lost-writes", Permission: "+psync", Text: refusal.Text,
+				})
 			}
 		})
 	}
@@ -68,7 +77,10 @@ func (i Inspector) checkOptionPermissions(ctx context.Context, target redisconn.
 		ask(func(conn *redisconn.Conn) {
 			r, _ := conn.CheckPermissions(ctx)
 			for _, command := range r.Options {
-				out = append(out, preflight.MissingPermission{Option: "fence", Permission: "+" + strings.ReplaceAll(command, " ", "|"), Text: "no permission to run " + strings.ToUpper(command)})
+				out = append(out, preflight.MissingPermission{
+					Option: "fence", Permission: "+" + strings.ReplaceAll(command, " ", "|"),
+					Text: "no permission to run " + strings.ToUpper(command),
+				})
 			}
 		})
 	}
@@ -85,7 +97,11 @@ func errorText(err error) string {
 
 // explainFailure checks whether an inspection failed with err because the instance is a Sentinel.
 // If so, it returns an inspection with Sentinel set. Otherwise it returns err, reworded for users.
-func (i Inspector) explainFailure(ctx context.Context, target redisconn.Target, err error) (preflight.Inspection, error) {
+func (i Inspector) explainFailure(
+	ctx context.Context,
+	target redisconn.Target,
+	err error,
+) (preflight.Inspection, error) {
 	conn, again := i.dialer.Dial(ctx, target, "")
 	if again != nil {
 		return preflight.Inspection{}, errors.New(redisconn.DescribeError(err))

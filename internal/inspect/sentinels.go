@@ -55,7 +55,12 @@ func activeSentinels(survey *redisconn.Survey) ([]preflight.ActiveSentinel, erro
 const listenerName = "sentineld-listen"
 
 // ListenForSentinels implements [preflight.Inspector].
-func (i Inspector) ListenForSentinels(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) (heard []preflight.ActiveSentinel) {
+func (i Inspector) ListenForSentinels(
+	ctx context.Context,
+	a raftfsm.Addr,
+	o raftfsm.Options,
+	many int,
+) (heard []preflight.ActiveSentinel) {
 	o.FormerAuthUser, o.FormerAuthPass = "", raftfsm.Secret{}
 	conn, err := i.dialer.Dial(ctx, redisconn.TargetOf(&raftfsm.Master{Options: o}, a), listenerName)
 	if err != nil {
@@ -84,5 +89,6 @@ func parseHello(message string) (preflight.ActiveSentinel, bool) {
 		return preflight.ActiveSentinel{}, false
 	}
 	a, err := raftfsm.NewAddr(fields[0], int(port))
-	return preflight.ActiveSentinel{Host: a.Host, Port: a.Port, ID: fields[2], Master: fields[4]}, err == nil && raftfsm.CheckHost(a.Host) == nil
+	return preflight.ActiveSentinel{Host: a.Host, Port: a.Port, ID: fields[2], Master: fields[4]}, err == nil &&
+		raftfsm.CheckHost(a.Host) == nil
 }

@@ -42,7 +42,8 @@ func FormatArgs(words []string) string {
 
 // Quote returns a key or value as one printable word, in quotes if necessary.
 func Quote(s string) string {
-	if s == "" || !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r == ' ' || r == '"' || !unicode.IsPrint(r) }) {
+	if s == "" || !utf8.ValidString(s) ||
+		strings.ContainsFunc(s, func(r rune) bool { return r == ' ' || r == '"' || !unicode.IsPrint(r) }) {
 		return strconv.Quote(s)
 	}
 	return s

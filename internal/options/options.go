@@ -23,10 +23,12 @@ const Rename = "rename-command"
 // tlsModes maps the values of the tls option to the API's enum, and [tlsModeNames] is its inverse.
 var (
 	tlsModes = map[string]sentinelv1.TlsMode{
-		"": sentinelv1.TlsMode_TLS_MODE_UNSPECIFIED, "yes": sentinelv1.TlsMode_TLS_MODE_YES, "no": sentinelv1.TlsMode_TLS_MODE_NO,
+		"": sentinelv1.TlsMode_TLS_MODE_UNSPECIFIED, "yes": sentinelv1.TlsMode_TLS_MODE_YES,
+		"no": sentinelv1.TlsMode_TLS_MODE_NO,
 	}
 	tlsModeNames = map[sentinelv1.TlsMode]string{
-		sentinelv1.TlsMode_TLS_MODE_UNSPECIFIED: "", sentinelv1.TlsMode_TLS_MODE_YES: "yes", sentinelv1.TlsMode_TLS_MODE_NO: "no",
+		sentinelv1.TlsMode_TLS_MODE_UNSPECIFIED: "", sentinelv1.TlsMode_TLS_MODE_YES: "yes",
+		sentinelv1.TlsMode_TLS_MODE_NO: "no",
 	}
 )
 

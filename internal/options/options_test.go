@@ -26,7 +26,8 @@ func TestEveryOptionHasItsField(t *testing.T) {
 				break
 			}
 		}
-		if got, err := raftfsm.DefaultOptions().With(other.Values()); err != nil || !got.Equal(other) || got.Equal(normal) {
+		if got, err := raftfsm.DefaultOptions().With(other.Values()); err != nil || !got.Equal(other) ||
+			got.Equal(normal) {
 			t.Errorf("%s: got %v, %v; want another value than the default", opt.Name, opt.Values(&got), err)
 		}
 		for _, from := range []raftfsm.Options{normal, other} {

@@ -10,7 +10,8 @@ import (
 
 // InfoCounters returns the named numeric fields from the INFO sections clients, memory and stats.
 func (c *Conn) InfoCounters(ctx context.Context, names ...string) (map[string]int64, error) {
-	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "clients"}, []string{"INFO", "memory"}, []string{"INFO", "stats"})
+	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "clients"}, []string{"INFO", "memory"},
+		[]string{"INFO", "stats"})
 	figures := map[string]int64{}
 	for _, reply := range replies {
 		text, _ := reply.(string)
@@ -59,8 +60,9 @@ func (c *Conn) Slowlog(ctx context.Context) ([]SlowCall, error) {
 		name, _ := element[string](fields, 5)
 		if command, ok := element[string](args, 0); ok {
 			out = append(out, SlowCall{
-				Command: strings.ToUpper(command), Key: firstKey(strings.ToLower(command), args), Client: strings.TrimSpace(client + " " + name),
-				At: time.Unix(at, 0), Took: time.Duration(micros) * time.Microsecond,
+				Command: strings.ToUpper(command), Key: firstKey(strings.ToLower(command), args),
+				Client: strings.TrimSpace(client + " " + name),
+				At:     time.Unix(at, 0), Took: time.Duration(micros) * time.Microsecond,
 			})
 		}
 	}
@@ -91,10 +93,14 @@ func firstKey(command string, args []any) (key string) {
 // These are the common commands that write, and those that read a whole key. The first argument of
 // each is a key.
 var (
-	writeCommands = strings.Fields(`append copy decr decrby del expire expireat geoadd getdel getex getset hdel hincrby hincrbyfloat hmset hset hsetnx incr
+	writeCommands = strings.Fields(
+		`append copy decr decrby del expire expireat geoadd getdel getex getset hdel hincrby hincrbyfloat hmset hset hsetnx incr
 		incrby incrbyfloat linsert lmove lpop lpush lpushx lrem lset ltrim mset msetnx persist pexpire pexpireat pfadd psetex rename restore rpop rpoplpush rpush
-		rpushx sadd set setbit setex setnx setrange smove spop srem unlink xadd xdel xtrim zadd zincrby zpopmax zpopmin zrem zremrangebyrank zremrangebyscore`)
-	largeReads = strings.Fields(`dump get hgetall hkeys hvals lrange mget sdiff sinter smembers sort sunion xrange zrange zrangebyscore zrevrange`)
+		rpushx sadd set setbit setex setnx setrange smove spop srem unlink xadd xdel xtrim zadd zincrby zpopmax zpopmin zrem zremrangebyrank zremrangebyscore`,
+	)
+	largeReads = strings.Fields(
+		`dump get hgetall hkeys hvals lrange mget sdiff sinter smembers sort sunion xrange zrange zrangebyscore zrevrange`,
+	)
 )
 
 // IsWrite reports whether a lower-case command name is a common write command. COMMAND INFO would

@@ -19,7 +19,8 @@ import (
 // localErrors lists the errors that come from this process's own limits or permissions, regardless
 // of the instance.
 var localErrors = []error{
-	syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EADDRNOTAVAIL, syscall.EACCES, syscall.EPERM, errTooLong,
+	syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EADDRNOTAVAIL, syscall.EACCES,
+	syscall.EPERM, errTooLong,
 }
 
 // IsLocalError reports whether err was caused by this node's own limits or permissions. Such an
@@ -49,7 +50,8 @@ func DescribeError(err error) string {
 	}
 	// Keep only the last clause. The rest has port numbers that differ on each attempt.
 	if failed, ok := errors.AsType[*net.DNSError](err); ok {
-		return "its host name does not resolve: " + strings.TrimSpace(failed.Err[strings.LastIndexByte(failed.Err, ':')+1:])
+		return "its host name does not resolve: " +
+			strings.TrimSpace(failed.Err[strings.LastIndexByte(failed.Err, ':')+1:])
 	}
 	if failed, ok := errors.AsType[syscall.Errno](err); ok {
 		return failed.Error()
@@ -85,7 +87,8 @@ func CauseOf(err error) raftfsm.Cause {
 	case errors.As(err, &dns), errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH),
 		errors.Is(err, syscall.EHOSTDOWN):
 		return raftfsm.CauseUnreachable
-	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded), errors.Is(err, syscall.ETIMEDOUT):
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded),
+		errors.Is(err, syscall.ETIMEDOUT):
 		return raftfsm.CauseTimeout
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET),
 		errors.Is(err, syscall.EPIPE), errors.Is(err, net.ErrClosed):

@@ -20,7 +20,10 @@ func TestWords(t *testing.T) {
 	c := &Conn{}
 	c.addr.Host, c.addr.Port = "::1", 6379
 	broken := func(err error) error {
-		return &net.OpError{Op: "read", Net: "tcp", Source: &net.TCPAddr{Port: 60258}, Addr: &net.TCPAddr{Port: 6379}, Err: os.NewSyscallError("read", err)}
+		return &net.OpError{
+			Op: "read", Net: "tcp", Source: &net.TCPAddr{Port: 60258}, Addr: &net.TCPAddr{Port: 6379},
+			Err: os.NewSyscallError("read", err),
+		}
 	}
 	for _, tt := range []struct {
 		err  error
@@ -31,8 +34,15 @@ func TestWords(t *testing.T) {
 		{io.ErrUnexpectedEOF, "connection closed by the instance"},
 		{context.DeadlineExceeded, "timeout"},
 		{fmt.Errorf("%w: a line without CR", errProtocol), "not the Redis protocol: a line without CR"},
-		{&net.DNSError{Err: "read udp 10.0.0.1:41234->10.0.0.2:53: no such host", Name: "r1"}, "its host name does not resolve: no such host"},
-		{ReplyError{"DENIED Redis is running in protected mode because protected mode is enabled and no password is set"}, detector.ReplyProtected.Fault()},
+		{
+			&net.DNSError{Err: "read udp 10.0.0.1:41234->10.0.0.2:53: no such host", Name: "r1"},
+			"its host name does not resolve: no such host",
+		},
+		{
+			ReplyError{
+				"DENIED Redis is running in protected mode because protected mode is enabled and no password is set",
+			}, detector.ReplyProtected.Fault(),
+		},
 		{ReplyError{"ERR max number of clients reached"}, "ERR max number of clients reached"},
 		{ReplyError{"ERR " + strings.Repeat("x", 1000)}, "ERR " + strings.Repeat("x", maxErrorText-4) + "..."},
 	} {

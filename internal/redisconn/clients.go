@@ -92,7 +92,9 @@ const ownNamePrefix = "sentineld-"
 
 // Applications returns the IDs of all connections except replication links and sentineld's own.
 func (c *Conn) Applications(ctx context.Context) ([]int64, error) {
-	list, err := c.Clients(ctx, func(o Client) bool { return !o.Replicates && !strings.HasPrefix(o.Name, ownNamePrefix) })
+	list, err := c.Clients(ctx, func(o Client) bool {
+		return !o.Replicates && !strings.HasPrefix(o.Name, ownNamePrefix)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,8 @@ func (c *Conn) Credentials(ctx context.Context) (requirepass, masterauth raftfsm
 
 // reportedSettings lists the settings that [Conn.Settings] reads.
 var reportedSettings = []string{
-	"maxmemory", "maxmemory-policy", "appendonly", "save", "replica-priority", "replica-read-only", "min-replicas-to-write",
+	"maxmemory", "maxmemory-policy", "appendonly", "save", "replica-priority", "replica-read-only",
+	"min-replicas-to-write",
 	"requirepass", "masterauth", "repl-diskless-sync", "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas",
 	"client-output-buffer-limit", "repl-timeout",
 }
@@ -55,7 +56,8 @@ var reportedSettings = []string{
 // the instance does not report are omitted. If CONFIG GET is rejected, unknown is the reason, and
 // the result has only the settings that INFO shows.
 func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknown error, err error) {
-	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "memory"}, []string{"INFO", "persistence"}, []string{"INFO", "replication"})
+	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "memory"}, []string{"INFO", "persistence"},
+		[]string{"INFO", "replication"})
 	if err != nil {
 		return nil, nil, err
 	}

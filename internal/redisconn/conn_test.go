@@ -75,7 +75,10 @@ func TestReplies(t *testing.T) {
 		{"announced too long", "$999999999\r\n", nil, errTooLong},
 		{"announced too many", "*999999999\r\n", nil, errTooLong},
 		{"line too long", "+" + strings.Repeat("x", maxLine+8192), nil, errTooLong},
-		{"sum too long", "*3\r\n" + strings.Repeat("$600000\r\n"+strings.Repeat("x", 600000)+"\r\n", 3), nil, errTooLong},
+		{
+			"sum too long", "*3\r\n" + strings.Repeat("$600000\r\n"+strings.Repeat("x", 600000)+"\r\n", 3),
+			nil, errTooLong,
+		},
 	} {
 		for _, chunk := range []int{1, 4096} {
 			if chunk == 1 && len(c.reply) > 10000 {
@@ -147,10 +150,12 @@ func TestPartialReplyIsTakenUpAgain(t *testing.T) {
 // even after the buffer has grown.
 func TestPartialInfoIsTakenUpAgain(t *testing.T) {
 	section := func(text string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text) }
-	long := strings.Repeat("slave0:ip=10.0.0.9,port=6379,state=online,offset=1,lag=0\r\n", 400) // more than a pooled buffer
+	// more than a pooled buffer
+	long := strings.Repeat("slave0:ip=10.0.0.9,port=6379,state=online,offset=1,lag=0\r\n", 400)
 	rest := section("# Persistence\r\nloading:0\r\n") + section("# Keyspace\r\n") + section("# Clients\r\n") +
 		section("# Stats\r\n") + section("") + section("# Memory\r\n") // Redis 6.0 has no errorstats
-	whole := section("# Server\r\nredis_version:6.2.0\r\nrun_id:abc\r\n") + section("# Replication\r\nrole:master\r\n"+long) + rest
+	whole := section("# Server\r\nredis_version:6.2.0\r\nrun_id:abc\r\n") +
+		section("# Replication\r\nrole:master\r\n"+long) + rest
 	refused := section("# Server\r\nredis_version:6.2.0\r\n") + "-NOPERM no\r\n" + rest
 	for _, c := range []struct {
 		reply string
@@ -231,7 +236,8 @@ func TestCancellation(t *testing.T) {
 		time.AfterFunc(time.Second, cancel)
 		begun := time.Now()
 		_, err := c.Ping(ctx)
-		if !errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || time.Since(begun) != time.Second {
+		if !errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
+			time.Since(begun) != time.Second {
 			t.Errorf("got %v after %v; want %v after 1s", err, time.Since(begun), context.Canceled)
 		}
 		if _, err := c.PingLate(t.Context()); !errors.Is(err, errNoPendingReply) {
@@ -265,7 +271,8 @@ func TestPromotedAndDemotedAgainAtOnce(t *testing.T) {
 // A nonsensical reply is an error and has no other effect.
 func TestOrderAnsweredWithNonsense(t *testing.T) {
 	for _, exec := range []string{"*0\r\n", "+OK\r\n", "$-1\r\n", ":1\r\n"} {
-		_, err := scripted(t, "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"+exec, 100, false).Demote(bounded(t), raftfsm.Addr{Host: "10.0.0.1", Port: 6379})
+		_, err := scripted(t, "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"+exec, 100, false).Demote(bounded(t),
+			raftfsm.Addr{Host: "10.0.0.1", Port: 6379})
 		if err == nil {
 			t.Errorf("EXEC answered by %q is a demotion", exec)
 		}
@@ -276,7 +283,8 @@ func TestPongClasses(t *testing.T) {
 	for reply, want := range map[string]detector.ReplyClass{
 		"+PONG\r\n": detector.ReplyPong, "$4\r\nPONG\r\n": detector.ReplyPong, "-PONG\r\n": detector.ReplyOther,
 		"-\r\n": detector.ReplyOther, ":1\r\n": detector.ReplyOther, "-LOADING x\r\n": detector.ReplyLoading,
-		"-MASTERDOWN x\r\n": detector.ReplyMasterDown, "-NOAUTH x\r\n": detector.ReplyAuth, "-BUSY x\r\n": detector.ReplyBusy,
+		"-MASTERDOWN x\r\n": detector.ReplyMasterDown, "-NOAUTH x\r\n": detector.ReplyAuth,
+		"-BUSY x\r\n": detector.ReplyBusy,
 	} {
 		if class, err := scripted(t, reply, 100, false).Ping(bounded(t)); class != want || err != nil {
 			t.Errorf("%q: got %v, %v; want %v and no error", reply, class, err, want)
@@ -301,7 +309,9 @@ func TestPasswordsAreNotEchoed(t *testing.T) {
 }
 
 func FuzzReader(f *testing.F) {
-	for _, s := range []string{"+OK\r\n", "*2\r\n$1\r\na\r\n:1\r\n", "$-1\r\n", "*1\r\n*1\r\n-E\r\n", "$9\r\nab", "*\r\n", "\r\n"} {
+	for _, s := range []string{
+		"+OK\r\n", "*2\r\n$1\r\na\r\n:1\r\n", "$-1\r\n", "*1\r\n*1\r\n-E\r\n", "$9\r\nab", "*\r\n", "\r\n",
+	} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

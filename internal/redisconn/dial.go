@@ -41,7 +41,10 @@ func TargetOf(m *raftfsm.Master, a raftfsm.Addr) Target {
 	if in := m.InstanceRef(a); in != nil {
 		ip = in.IP
 	}
-	return Target{Addr: a, IP: ip, TLS: o.TLS, User: o.AuthUser, Pass: o.AuthPass, FormerUser: o.FormerAuthUser, FormerPass: o.FormerAuthPass, Rename: o.RenameCommand}
+	return Target{
+		Addr: a, IP: ip, TLS: o.TLS, User: o.AuthUser, Pass: o.AuthPass, FormerUser: o.FormerAuthUser,
+		FormerPass: o.FormerAuthPass, Rename: o.RenameCommand,
+	}
 }
 
 // Dialer opens connections. The zero value dials TCP.
@@ -71,7 +74,9 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 	}
 	if t.TLS == "yes" || t.TLS == "" && d.TLSDefault {
 		tc := tls.Client(nc, d.tlsConfig(t.Addr.Host))
-		if err := handshake(ctx, tc, func() (net.Conn, error) { return dial(ctx, "tcp", t.Addr.String()) }); err != nil {
+		if err := handshake(ctx, tc, func() (net.Conn, error) {
+			return dial(ctx, "tcp", t.Addr.String())
+		}); err != nil {
 			_ = nc.Close()
 			return nil, fmt.Errorf("instance %s: %w", t.Addr, err)
 		}

@@ -33,14 +33,18 @@ func TestANameServerThatFails(t *testing.T) {
 		{"no address is known", "", answer(2), false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-				ours, theirs := net.Pipe()
-				go c.server(theirs)
-				return ours, nil
-			}}
+			net.DefaultResolver = &net.Resolver{
+				PreferGo: true,
+				Dial: func(context.Context, string, string) (net.Conn, error) {
+					ours, theirs := net.Pipe()
+					go c.server(theirs)
+					return ours, nil
+				},
+			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			conn, err := new(Dialer).Dial(ctx, Target{Addr: raftfsm.Addr{Host: "redis.test", Port: uint16(port)}, IP: c.ip}, "")
+			conn, err := new(Dialer).Dial(ctx,
+				Target{Addr: raftfsm.Addr{Host: "redis.test", Port: uint16(port)}, IP: c.ip}, "")
 			if (err == nil) != c.reached {
 				t.Fatalf("got %v; want it reached: %t", err, c.reached)
 			}

@@ -57,7 +57,10 @@ func TestPromote(t *testing.T) {
 		{"no right to either", func(i *fakeredis.Instance) { i.Deny("replicaof", "slaveof") }, false, "NOPERM"},
 		{"no right to EXEC", func(i *fakeredis.Instance) { i.Deny("exec") }, true, ""},
 		{"no right to ROLE", func(i *fakeredis.Instance) { i.Deny("role") }, true, ""},
-		{"neither name", func(i *fakeredis.Instance) { i.Rename("replicaof", ""); i.Rename("slaveof", "") }, false, "unknown command"},
+		{"neither name", func(i *fakeredis.Instance) {
+			i.Rename("replicaof", "")
+			i.Rename("slaveof", "")
+		}, false, "unknown command"},
 		{"loading", func(i *fakeredis.Instance) { i.SetLoading(true) }, false, "LOADING"},
 		{"busy", func(i *fakeredis.Instance) { i.SetBusy(true) }, false, "BUSY"},
 		{"cannot be asked", func(i *fakeredis.Instance) { i.Deny("info") }, true, "NOPERM"},
@@ -70,7 +73,8 @@ func TestPromote(t *testing.T) {
 				c.set(replica)
 				info, err := conn.Promote(t.Context())
 				if !contains(err, c.err) || replica.State().Master != c.promoted {
-					t.Fatalf("got %+v, %v; master: %v; want %q, master: %t", info, err, replica.State().Master, c.err, c.promoted)
+					t.Fatalf("got %+v, %v; master: %v; want %q, master: %t", info, err, replica.State().Master,
+						c.err, c.promoted)
 				}
 				var refused ReplyError
 				if errors.As(err, &refused) == c.promoted {
@@ -95,8 +99,10 @@ func TestStaleReplicaTakesOrders(t *testing.T) {
 			replica.SetServeStaleData(false)
 			master.Crash()
 			conn := control(t, n, replica)
-			if _, beside, err := conn.Follow(t.Context(), third.Addr(), false); err != nil || beside != nil || replica.State().Follows != third.Addr() {
-				t.Errorf("%s: follow: %v, %v; %+v; want no error, and it following %s", version, beside, err, replica.State(), third.Addr())
+			if _, beside, err := conn.Follow(t.Context(), third.Addr(), false); err != nil || beside != nil ||
+				replica.State().Follows != third.Addr() {
+				t.Errorf("%s: follow: %v, %v; %+v; want no error, and it following %s", version, beside, err,
+					replica.State(), third.Addr())
 			}
 			third.Crash()
 			if _, err := conn.Promote(t.Context()); err != nil || !replica.State().Master {
@@ -113,7 +119,10 @@ func TestStaleReplicaTakesOrders(t *testing.T) {
 func TestNameIsNotNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, replica := pair(t)
-		for _, refuse := range []func(){func() { replica.Deny("client") }, func() { replica.Deny(); replica.Rename("client", "") }} {
+		for _, refuse := range []func(){func() { replica.Deny("client") }, func() {
+			replica.Deny()
+			replica.Rename("client", "")
+		}} {
 			refuse()
 			conn := control(t, n, replica)
 			if class, err := conn.Ping(t.Context()); class != detector.ReplyPong || err != nil {
@@ -171,11 +180,16 @@ func TestSurveyWithFewRights(t *testing.T) {
 		for _, c := range []struct {
 			denied []string
 			known  bool
-		}{{nil, true}, {[]string{"pubsub", "client|list"}, true}, {[]string{"pubsub", "client|list", "publish"}, false}} {
+		}{
+			{nil, true},
+			{[]string{"pubsub", "client|list"}, true},
+			{[]string{"pubsub", "client|list", "publish"}, false},
+		} {
 			replica.Deny(c.denied...)
 			s, err := control(t, n, replica).Survey(t.Context(), "c", func(Client) bool { return false })
 			if err != nil || (s.SubscribersErr == nil) != c.known || c.known && s.Subscribers != 1 {
-				t.Errorf("without %v: %+v, %v; want one that listens, known: %t, and no error", c.denied, s, err, c.known)
+				t.Errorf("without %v: %+v, %v; want one that listens, known: %t, and no error", c.denied,
+					s, err, c.known)
 			}
 		}
 	})
@@ -191,7 +205,8 @@ func TestFailoverRights(t *testing.T) {
 			{[]string{"replicaof", "slaveof", "info"}, []string{"info", "replicaof"}},
 		} {
 			replica.Deny(c.denied...)
-			if got, err := control(t, n, replica).DeniedFailoverCommands(t.Context()); err != nil || !slices.Equal(got, c.want) {
+			if got, err := control(t, n, replica).DeniedFailoverCommands(t.Context()); err != nil ||
+				!slices.Equal(got, c.want) {
 				t.Errorf("without %v: %v, %v; want no error and %v", c.denied, got, err, c.want)
 			}
 		}
@@ -205,7 +220,9 @@ func TestSaveConfig(t *testing.T) {
 		err  string
 	}{
 		{"plain", func(*fakeredis.Instance) {}, ""},
-		{"rewrite fails", func(i *fakeredis.Instance) { i.FailRewrite("ERR no config file") }, "config rewrite: ERR no config file"},
+		{"rewrite fails", func(i *fakeredis.Instance) {
+			i.FailRewrite("ERR no config file")
+		}, "config rewrite: ERR no config file"},
 		{"no right to rewrite", func(i *fakeredis.Instance) { i.Deny("config|rewrite") }, "config rewrite: NOPERM"},
 		{"no such command", func(i *fakeredis.Instance) { i.Rename("config", "") }, "unknown command"},
 	} {
@@ -246,9 +263,12 @@ func TestFollow(t *testing.T) {
 		master.Write(500)
 		had, beside, err := conn.Follow(t.Context(), third.Addr(), true)
 		if beside != nil || err != nil || had < 500 || had != master.State().Offset {
-			t.Fatalf("got %v, %v, %v; want no error, and the offset of the master: %d, which is 500 or more", had, beside, err, master.State().Offset)
+			t.Fatalf("got %v, %v, %v; want no error, and the offset of the master: %d, which is 500 or more", had,
+				beside, err, master.State().Offset)
 		}
-		want := []string{"REPLICAOF 10.0.0.3 6379", "CONFIG REWRITE", "CLIENT KILL TYPE normal", "CLIENT KILL TYPE pubsub"}
+		want := []string{
+			"REPLICAOF 10.0.0.3 6379", "CONFIG REWRITE", "CLIENT KILL TYPE normal", "CLIENT KILL TYPE pubsub",
+		}
 		if got := executed(n); !slices.Equal(got, want) {
 			t.Errorf("executed %q; want %q", got, want)
 		}
@@ -260,7 +280,8 @@ func TestFollow(t *testing.T) {
 		}
 		replica.Deny("client|kill", "config|rewrite")
 		_, beside, err = conn.Follow(t.Context(), master.Addr(), true)
-		if err != nil || !contains(beside, "client kill type normal: NOPERM") || !contains(beside, "config rewrite: NOPERM") {
+		if err != nil || !contains(beside, "client kill type normal: NOPERM") ||
+			!contains(beside, "config rewrite: NOPERM") {
 			t.Errorf("got %v, %v; want no error, and beside it NOPERM for CLIENT KILL and CONFIG REWRITE", beside, err)
 		}
 		if replica.State().Follows != master.Addr() {
@@ -282,7 +303,8 @@ func TestLateReplies(t *testing.T) {
 		begun := time.Now()
 		if _, err := c.Ping(within(100 * time.Millisecond)); CauseOf(err) != raftfsm.CauseTimeout ||
 			time.Since(begun) != 100*time.Millisecond {
-			t.Fatalf("got %v after %v; want cause %v and after %v", err, time.Since(begun), raftfsm.CauseTimeout, 100*time.Millisecond)
+			t.Fatalf("got %v after %v; want cause %v and after %v", err, time.Since(begun), raftfsm.CauseTimeout,
+				100*time.Millisecond)
 		}
 		if _, err := c.InfoLate(t.Context()); !errors.Is(err, errNoPendingReply) {
 			t.Errorf("INFO was not asked: %v; want %v", err, errNoPendingReply)

@@ -82,8 +82,10 @@ func isAlert(err error) bool {
 // DescribeTLSError returns why TLS failed with a live instance, or "" if err is any other error.
 // The text is the same for every attempt.
 func DescribeTLSError(err error) string {
-	if bad, is := errors.AsType[x509.CertificateInvalidError](err); is && bad.Reason == x509.Expired && bad.Cert != nil {
-		return fmt.Sprintf("its certificate is only valid from %s to %s", bad.Cert.NotBefore.Format(time.DateTime), bad.Cert.NotAfter.Format(time.DateTime))
+	if bad, is := errors.AsType[x509.CertificateInvalidError](err); is && bad.Reason == x509.Expired &&
+		bad.Cert != nil {
+		return fmt.Sprintf("its certificate is only valid from %s to %s", bad.Cert.NotBefore.Format(time.DateTime),
+			bad.Cert.NotAfter.Format(time.DateTime))
 	}
 	if failed, is := errors.AsType[HandshakeError](err); is {
 		return failed.err.Error()

@@ -24,7 +24,9 @@ var (
 		{"INFO", "stats"},
 		{"INFO", "errorstats"},
 	}
-	infoCommand = [][]string{{"INFO", "server", "replication", "persistence", "keyspace", "clients", "stats", "errorstats"}}
+	infoCommand = [][]string{
+		{"INFO", "server", "replication", "persistence", "keyspace", "clients", "stats", "errorstats"},
+	}
 )
 
 // These variants add the memory section, which is long. It is read if the key count says little

@@ -26,7 +26,9 @@ func (c *Conn) WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error) {
 	for i, name := range []string{minReplicasToWrite, minReplicasMaxLag} {
 		text, known := values[name]
 		if !known {
-			return raftfsm.WriteLimits{}, fmt.Errorf("instance %s does not support %s: Redis 5.0 or later is required", c.addr, minReplicasToWrite)
+			return raftfsm.WriteLimits{},
+				fmt.Errorf("instance %s does not support %s: Redis 5.0 or later is required", c.addr,
+					minReplicasToWrite)
 		}
 		n, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {

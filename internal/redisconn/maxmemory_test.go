@@ -29,12 +29,15 @@ func TestMasterAtMaxmemoryIsDemoted(t *testing.T) {
 		rejected  bool
 	}{
 		{name: "failover", acl: "+@all", demote: follow},
-		{name: "switchover", acl: "+@all", demote: func(t *testing.T, c *Conn) (int64, error) { return c.Demote(bounded(t), to) }},
+		{name: "switchover", acl: "+@all", demote: func(t *testing.T, c *Conn) (int64, error) {
+			return c.Demote(bounded(t), to)
+		}},
 		{name: "only SLAVEOF is permitted", acl: "+@all -replicaof", demote: follow},
 		{name: "neither is permitted", acl: "+@all -replicaof -slaveof", demote: follow, rejected: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			old := realRedis(t, s, harness.RedisOptions{Config: append([]string{"user nodes on >pw " + tt.acl}, atMaxmemory...)})
+			old := realRedis(t, s,
+				harness.RedisOptions{Config: append([]string{"user nodes on >pw " + tt.acl}, atMaxmemory...)})
 			tg := target(t, old.Addr())
 			app := mustDial(t, &Dialer{}, tg, "app")
 			tg.User, tg.Pass = "nodes", raftfsm.NewSecret("pw")
@@ -45,12 +48,14 @@ func TestMasterAtMaxmemoryIsDemoted(t *testing.T) {
 			_, appErr := app.Do(bounded(t), "PING")
 			if tt.rejected {
 				if err == nil || info.Role != raftfsm.RoleMaster || appErr != nil {
-					t.Errorf("got error %v, role %v, client error %v; want a rejection that changes nothing", err, info.Role, appErr)
+					t.Errorf("got error %v, role %v, client error %v; want a rejection that changes nothing", err,
+						info.Role, appErr)
 				}
 				return
 			}
 			if err != nil || offset < 0 || info.Role != raftfsm.RoleReplica || info.MasterPort != int(to.Port) {
-				t.Errorf("got error %v, offset %d, role %v; want a replica of %s and its offset", err, offset, info.Role, to)
+				t.Errorf("got error %v, offset %d, role %v; want a replica of %s and its offset", err, offset,
+					info.Role, to)
 			}
 			if CauseOf(appErr) != raftfsm.CauseReset {
 				t.Errorf("the client got %v; want it to be disconnected", appErr)
@@ -61,7 +66,8 @@ func TestMasterAtMaxmemoryIsDemoted(t *testing.T) {
 
 func TestPermissionsAreCheckedAtMaxmemory(t *testing.T) {
 	t.Parallel()
-	r := realRedis(t, newStage(t), harness.RedisOptions{Config: append([]string{"user nodes on >pw +@all -replicaof -slaveof"}, atMaxmemory...)})
+	r := realRedis(t, newStage(t),
+		harness.RedisOptions{Config: append([]string{"user nodes on >pw +@all -replicaof -slaveof"}, atMaxmemory...)})
 	tg := target(t, r.Addr())
 	tg.User, tg.Pass = "nodes", raftfsm.NewSecret("pw")
 	got, err := mustDial(t, &Dialer{}, tg, "").CheckPermissions(bounded(t))

@@ -38,7 +38,9 @@ func TestRights(t *testing.T) {
 		"noconfig":  "+@all -config",
 	}
 	config := []string{"maxmemory 100mb", "masterauth geheim-42"}
-	for _, name := range []string{"all", "sentinel", "ours", "norewrite", "noexec", "nomulti", "nopromote", "noconfig"} {
+	for _, name := range []string{
+		"all", "sentinel", "ours", "norewrite", "noexec", "nomulti", "nopromote", "noconfig",
+	} {
 		config = append(config, "user "+name+" on >pw ~* &* "+users[name])
 	}
 	master := realRedis(t, s, harness.RedisOptions{})
@@ -59,7 +61,10 @@ func TestRights(t *testing.T) {
 		{user: "noexec", denied: "exec"},
 		{user: "nomulti", denied: "multi", untold: true},
 		{user: "nopromote", denied: "replicaof", switchover: "client pause"},
-		{user: "all", rename: map[string]string{"config": "CFG", "exec": "FINISH", "replicaof": "FOLLOW"}, missing: "exec,config rewrite", options: "config get,config set"},
+		{
+			user: "all", rename: map[string]string{"config": "CFG", "exec": "FINISH", "replicaof": "FOLLOW"},
+			missing: "exec,config rewrite", options: "config get,config set",
+		},
 		{user: "all", rename: map[string]string{"replicaof": "FOLLOW", "slaveof": "FOLLOW"}, missing: "replicaof"},
 	} {
 		tg := target(t, replica.Addr())
@@ -67,7 +72,8 @@ func TestRights(t *testing.T) {
 		conn := mustDial(t, &Dialer{}, tg, "sentineld-inspect")
 		r, err := conn.CheckPermissions(bounded(t))
 		if strings.Join(r.Denied, ",") != c.denied || strings.Join(r.Missing, ",") != c.missing ||
-			strings.Join(r.Switchover, ",") != c.switchover || strings.Join(r.Options, ",") != c.options || (err != nil) != c.untold {
+			strings.Join(r.Switchover, ",") != c.switchover || strings.Join(r.Options, ",") != c.options ||
+			(err != nil) != c.untold {
 			t.Errorf("%s %v: got %+v, %v; want denied %q, missing %q, of a switchover %q, of options %q, an error %t",
 				c.user, c.rename, r, err, c.denied, c.missing, c.switchover, c.options, c.untold)
 		}
@@ -104,8 +110,14 @@ func TestRights(t *testing.T) {
 		names = append(names, name)
 	}
 	slices.Sort(names)
-	if err != nil || unknown == nil || strings.Join(names, ",") != "appendonly,maxmemory,maxmemory-policy,replica-read-only" ||
+	if err != nil || unknown == nil ||
+		strings.Join(names, ",") != "appendonly,maxmemory,maxmemory-policy,replica-read-only" ||
 		got["maxmemory"] != "104857600" || got["replica-read-only"] != "yes" {
-		t.Errorf("without CONFIG: %v, %v, %v; want appendonly, maxmemory, maxmemory-policy and replica-read-only, and why the others are unknown", got, unknown, err)
+		t.Errorf(
+			"without CONFIG: %v, %v, %v; want appendonly, maxmemory, maxmemory-policy and replica-read-only, and why the others are unknown",
+			got,
+			unknown,
+			err,
+		)
 	}
 }

@@ -104,17 +104,21 @@ func TestRealVerbs(t *testing.T) {
 	}
 	poll.True(t, "the replica's link", func() bool { return infoOf(t, rc).InSync() })
 	mi, ri := infoOf(t, mc), infoOf(t, rc)
-	if mi.Role != raftfsm.RoleMaster || len(mi.RunID) != 40 || mi.Version == "" || !mi.History().SameHistory(ri.History()) ||
+	if mi.Role != raftfsm.RoleMaster || len(mi.RunID) != 40 || mi.Version == "" ||
+		!mi.History().SameHistory(ri.History()) ||
 		len(mi.Replicas) != 1 || mi.Replicas[0].Addr.String() != replica.Addr() || mi.FailoverState != "no-failover" {
-		t.Errorf("master's INFO: %+v; want a master with its ids, version and history, one replica %s, and no failover", mi, replica.Addr())
+		t.Errorf("master's INFO: %+v; want a master with its ids, version and history, one replica %s, and no failover",
+			mi, replica.Addr())
 	}
-	if !strings.HasPrefix(mi.Text, "# Server\r\n") || !strings.Contains(mi.Text, "\r\n\r\n# Replication\r\nrole:master\r\n") ||
+	if !strings.HasPrefix(mi.Text, "# Server\r\n") ||
+		!strings.Contains(mi.Text, "\r\n\r\n# Replication\r\nrole:master\r\n") ||
 		strings.Contains(mi.Text, "# Persistence") || strings.HasSuffix(mi.Text, "\r\n\r\n") || len(mi.Text) > 2<<10 {
 		t.Errorf("what is kept of the master's INFO, %d bytes: %s", len(mi.Text), mi.Text)
 	}
 	if ri.Role != raftfsm.RoleReplica || ri.Priority != 42 || ri.Unannounced || ri.MasterPort != master.Port() ||
 		ri.MasterLinkDown != 0 || ri.MasterLastIO < 0 || !ri.Promotable("", 0) {
-		t.Errorf("replica's INFO: %+v; want a promotable replica of port %d with priority 42 and a link", ri, master.Port())
+		t.Errorf("replica's INFO: %+v; want a promotable replica of port %d with priority 42 and a link", ri,
+			master.Port())
 	}
 	if _, err := mc.Do(ctx, "SET", "k", strings.Repeat("v", 5000)); err != nil {
 		t.Fatal(err)
@@ -147,7 +151,8 @@ func TestRealVerbs(t *testing.T) {
 	for _, r := range []*harness.Redis{master, replica} {
 		conf, err := os.ReadFile(r.Dir() + "/redis.conf")
 		if err != nil || strings.Contains(string(conf), "replicaof") != (r == master) {
-			t.Errorf("%s: configuration after the switch, %v:\n%s\nwant no error, and replicaof in it: %t", r.Name(), err, conf, r == master)
+			t.Errorf("%s: configuration after the switch, %v:\n%s\nwant no error, and replicaof in it: %t", r.Name(),
+				err, conf, r == master)
 		}
 	}
 }
@@ -214,7 +219,10 @@ func TestRealLook(t *testing.T) {
 		{nil, "[config]"},
 		{map[string]string{"config": "GUESS"}, "[]"},
 		{map[string]string{"config": "GUESS", "replicaof": "NONE"}, "[]"},
-		{map[string]string{"config": "GUESS", "replicaof": "NONE", "slaveof": "NONE", "multi": "M"}, "[replicaof multi]"},
+		{
+			map[string]string{"config": "GUESS", "replicaof": "NONE", "slaveof": "NONE", "multi": "M"},
+			"[replicaof multi]",
+		},
 	} {
 		to := target(t, r.Addr())
 		to.Rename = tt.rename
@@ -246,15 +254,21 @@ func TestRealAuth(t *testing.T) {
 		want string // in the error of Dial or of PING, "" for neither
 	}{
 		{"right password", locked.Addr(), func(t *Target) { t.Pass = pass("newpass") }, ""},
-		{"former password", locked.Addr(), func(t *Target) { t.Pass, t.FormerPass = pass("notyet"), pass("newpass") }, ""},
-		{"both wrong", locked.Addr(), func(t *Target) { t.Pass, t.FormerPass = pass("s3cret1"), pass("s3cret2") }, "WRONGPASS"},
+		{"former password", locked.Addr(), func(t *Target) {
+			t.Pass, t.FormerPass = pass("notyet"), pass("newpass")
+		}, ""},
+		{"both wrong", locked.Addr(), func(t *Target) {
+			t.Pass, t.FormerPass = pass("s3cret1"), pass("s3cret2")
+		}, "WRONGPASS"},
 		{"former user", locked.Addr(), func(t *Target) {
 			t.User, t.Pass, t.FormerUser, t.FormerPass = "new", pass("new"), "watcher", pass("w1")
 		}, ""},
 		{"formerly no user", locked.Addr(), func(t *Target) {
 			t.User, t.Pass, t.FormerUser, t.FormerPass = "new", pass("new"), "default", pass("newpass")
 		}, ""},
-		{"formerly no login", open.Addr(), func(t *Target) { t.User, t.Pass, t.FormerUser = "new", pass("new"), "default" }, ""},
+		{"formerly no login", open.Addr(), func(t *Target) {
+			t.User, t.Pass, t.FormerUser = "new", pass("new"), "default"
+		}, ""},
 		{"user", locked.Addr(), func(t *Target) { t.User, t.Pass = "watcher", pass("w1") }, ""},
 		{"unknown user", locked.Addr(), func(t *Target) { t.User, t.Pass = "nobody", pass("w1") }, "WRONGPASS"},
 		{"no password", locked.Addr(), func(*Target) {}, "NOAUTH"},
@@ -389,7 +403,9 @@ func TestRealLongInfo(t *testing.T) {
 	const databases = 50_000
 	r := realRedis(t, newStage(t), harness.RedisOptions{Config: []string{fmt.Sprint("databases ", databases)}})
 	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "a")
-	if _, err := c.Do(bounded(t), "EVAL", "for i = 0, ARGV[1] - 1 do redis.call('SELECT', i) redis.call('SET', 'key', 1) end", "0", fmt.Sprint(databases)); err != nil {
+	if _, err := c.Do(bounded(t), "EVAL",
+		"for i = 0, ARGV[1] - 1 do redis.call('SELECT', i) redis.call('SET', 'key', 1) end", "0",
+		fmt.Sprint(databases)); err != nil {
 		t.Fatal(err)
 	}
 	if i := infoOf(t, c); i.Keys != databases {
@@ -425,7 +441,8 @@ func TestRealBusyScript(t *testing.T) {
 	if err := late.SetName(bounded(t), "late"); err != nil {
 		t.Error(err)
 	}
-	if list, err := c.Clients(bounded(t), func(o Client) bool { return o.Name == "late" }); err != nil || len(list) != 1 {
+	if list, err := c.Clients(bounded(t), func(o Client) bool { return o.Name == "late" }); err != nil ||
+		len(list) != 1 {
 		t.Errorf("named later: %v, %v; want one and no error", list, err)
 	}
 }
@@ -524,7 +541,8 @@ func TestDemotionKeepsOffsets(t *testing.T) {
 		quiet := []string{"repl-ping-replica-period 3600", "repl-timeout 3600"}
 		first := realRedis(t, s, harness.RedisOptions{Config: quiet})
 		second := realRedis(t, s, harness.RedisOptions{Config: quiet, ReplicaOf: first.Addr()})
-		old, next := mustDial(t, &Dialer{}, target(t, first.Addr()), ""), mustDial(t, &Dialer{}, target(t, second.Addr()), "")
+		old, next := mustDial(t, &Dialer{}, target(t, first.Addr()), ""),
+			mustDial(t, &Dialer{}, target(t, second.Addr()), "")
 		poll.True(t, "the replica has a link", func() bool { return infoOf(t, next).MasterLinkUp })
 		write(t, old, "set a 1")
 		want := infoOf(t, old).Offset

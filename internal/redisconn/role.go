@@ -36,8 +36,12 @@ func (c *Conn) parsePromotionInfo(replies []any) (*detector.Info, error) {
 		return nil, c.wrapError([]string{"info"}, errors.New(refused.Text))
 	}
 	if err == nil && info.Role != raftfsm.RoleMaster {
-		err = fmt.Errorf("instance %s: accepted REPLICAOF NO ONE but is a replica of %s:%d again; something else is reconfiguring it",
-			c.addr, info.MasterHost, info.MasterPort)
+		err = fmt.Errorf(
+			"instance %s: accepted REPLICAOF NO ONE but is a replica of %s:%d again; something else is reconfiguring it",
+			c.addr,
+			info.MasterHost,
+			info.MasterPort,
+		)
 	}
 	return info, err
 }
@@ -60,7 +64,11 @@ func (c *Conn) Demote(ctx context.Context, a raftfsm.Addr) (offset int64, err er
 // offset is the instance's replication offset at that moment, or -1 if it is unknown. rewriteErr is
 // set if the configuration file could not be rewritten or the clients could not be disconnected;
 // the instance has still become a replica.
-func (c *Conn) Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (offset int64, rewriteErr error, err error) {
+func (c *Conn) Follow(
+	ctx context.Context,
+	a raftfsm.Addr,
+	disconnect bool,
+) (offset int64, rewriteErr error, err error) {
 	steps := []step{replicaOfStep(a.Host, strconv.Itoa(int(a.Port))), configRewriteStep()}
 	if disconnect {
 		steps = append(steps, killNormal, killSubscribers)

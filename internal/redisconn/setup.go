@@ -16,7 +16,8 @@ func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, er
 	if s.Settings, _, err = c.configGet(ctx, names...); err != nil {
 		return s, err
 	}
-	replies, err := c.exchange(ctx, maxLargeReply, []string{"INFO", "server"}, []string{"INFO", "modules"}, []string{"ACL", "LIST"})
+	replies, err := c.exchange(ctx, maxLargeReply, []string{"INFO", "server"}, []string{"INFO", "modules"},
+		[]string{"ACL", "LIST"})
 	if err != nil {
 		return s, err
 	}

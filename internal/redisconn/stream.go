@@ -13,9 +13,11 @@ import (
 )
 
 var (
-	errBacklog     = errors.New("the replication backlog no longer has all of the writes")
-	errNewHistory  = errors.New("the instance has started a new replication history")
-	errFullSync    = errors.New("the instance refused a partial resync, so the connection was closed to avoid a full resync")
+	errBacklog    = errors.New("the replication backlog no longer has all of the writes")
+	errNewHistory = errors.New("the instance has started a new replication history")
+	errFullSync   = errors.New(
+		"the instance refused a partial resync, so the connection was closed to avoid a full resync",
+	)
 	errStreamLimit = errors.New("the writes exceed the read limit")
 )
 
@@ -75,8 +77,17 @@ func (c *Conn) ReadWrites(ctx context.Context, p StreamPosition, out, deletions 
 	case info.Offset < p.Offset:
 		return Writes{}, nil
 	case !backlogContains(info, p.Offset):
-		return Writes{}, c.wrapError([]string{"psync"}, fmt.Errorf("%w: the writes start at offset %d, but the backlog starts at %d and has %d bytes; increase repl-backlog-size to keep more",
-			errBacklog, p.Offset, info.BacklogFrom, info.BacklogSize))
+		return Writes{},
+			c.wrapError(
+				[]string{"psync"},
+				fmt.Errorf(
+					"%w: the writes start at offset %d, but the backlog starts at %d and has %d bytes; increase repl-backlog-size to keep more",
+					errBacklog,
+					p.Offset,
+					info.BacklogFrom,
+					info.BacklogSize,
+				),
+			)
 	}
 	begin := p.Offset
 	if p.Earlier >= 0 && p.Earlier < begin && backlogContains(info, p.Earlier+1) {
@@ -94,7 +105,8 @@ func (c *Conn) ReadWrites(ctx context.Context, p StreamPosition, out, deletions 
 	})
 	_ = c.Close() // After PSYNC, the connection is a replication link.
 	kept, copyErr := segment{
-		data: data, begin: begin, from: p.Offset, markedDB: p.Database, singleDB: info.Databases == 1 && info.Database == p.Database,
+		data: data, begin: begin, from: p.Offset, markedDB: p.Database, singleDB: info.Databases == 1 &&
+			info.Database == p.Database,
 	}.copyTo(out, deletions)
 	switch {
 	case err != nil: // The read error takes precedence.
@@ -122,7 +134,8 @@ func (c *Conn) psync(replID string, offset int64) (io.Reader, error) {
 	if err := c.in.begin(); err != nil {
 		return nil, err
 	}
-	if _, err := c.net.Write(appendCommand(nil, c.commandName("PSYNC"), []string{replID, strconv.FormatInt(offset, 10)})); err != nil {
+	if _, err := c.net.Write(appendCommand(nil, c.commandName("PSYNC"),
+		[]string{replID, strconv.FormatInt(offset, 10)})); err != nil {
 		return nil, err
 	}
 	in := bufio.NewReader(c.net)

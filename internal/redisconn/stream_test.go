@@ -52,7 +52,8 @@ func TestRealReadWrites(t *testing.T) {
 	s := newStage(t)
 	old := realRedis(t, s, harness.RedisOptions{})
 	next := realRedis(t, s, harness.RedisOptions{ReplicaOf: old.Addr()})
-	app, other := mustDial(t, &Dialer{}, target(t, old.Addr()), "app"), mustDial(t, &Dialer{}, target(t, next.Addr()), "other")
+	app, other := mustDial(t, &Dialer{}, target(t, old.Addr()), "app"),
+		mustDial(t, &Dialer{}, target(t, next.Addr()), "other")
 	poll.True(t, "a replica in sync", func() bool { return infoOf(t, other).InSync() })
 	write(t, app, "SELECT 3", "set both 1")
 	before := infoOf(t, app)
@@ -62,22 +63,27 @@ func TestRealReadWrites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, app, "set lost 1", "SELECT 3", "MULTI", "set lost 2", "del both", "EXEC", "publish channel hello", "SELECT 0", "set lost "+strings.Repeat("x", 1<<17))
+	write(t, app, "set lost 1", "SELECT 3", "MULTI", "set lost 2", "del both", "EXEC", "publish channel hello",
+		"SELECT 0", "set lost "+strings.Repeat("x", 1<<17))
 	full, partial := counted(t, app)
-	all := said("set lost 1", "SELECT 3", "MULTI", "set lost 2", "EXEC", "SELECT 0", "set lost "+strings.Repeat("x", 1<<17))
+	all := said("set lost 1", "SELECT 3", "MULTI", "set lost 2", "EXEC", "SELECT 0",
+		"set lost "+strings.Repeat("x", 1<<17))
 	place := StreamPosition{ReplID: promoted.ReplID2, Offset: promoted.SecondOffset, Earlier: -1}
 	read := func(ctx context.Context, p StreamPosition) (string, Writes, error) {
 		var out bytes.Buffer
-		kept, err := mustDial(t, &Dialer{}, target(t, old.Addr()), "sentineld-control:n1:7").ReadWrites(ctx, p, &out, io.Discard)
+		kept, err := mustDial(t, &Dialer{}, target(t, old.Addr()), "sentineld-control:n1:7").ReadWrites(ctx, p,
+			&out, io.Discard)
 		return out.String(), kept, err
 	}
 
-	if got, kept, err := read(bounded(t), place); got != all || kept != (Writes{Commands: 3, Deletions: 1, UnknownDatabase: 1, Bytes: int64(len(all))}) || err != nil {
+	if got, kept, err := read(bounded(t), place); got != all ||
+		kept != (Writes{Commands: 3, Deletions: 1, UnknownDatabase: 1, Bytes: int64(len(all))}) || err != nil {
 		t.Errorf("without an earlier offset: got %.300q, %+v, %v; want %.300q and no error", got, kept, err, all)
 	}
 	place.Earlier = before.Offset
 	all = said("SELECT 7") + all
-	if got, kept, err := read(bounded(t), place); got != all || kept != (Writes{Commands: 3, Deletions: 1, Bytes: int64(len(all))}) || err != nil {
+	if got, kept, err := read(bounded(t), place); got != all ||
+		kept != (Writes{Commands: 3, Deletions: 1, Bytes: int64(len(all))}) || err != nil {
 		t.Errorf("from an earlier offset: got %.300q, %+v, %v; want %.300q and no error", got, kept, err, all)
 	}
 	// All writes are in database 0 and there is no SELECT, so the marker identifies the database.
@@ -88,7 +94,8 @@ func TestRealReadWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	all = said("SELECT 0", "set lost 5", "set lost 6")
-	if got, kept, err := read(bounded(t), zero); got != all || kept != (Writes{Commands: 2, Bytes: int64(len(all))}) || err != nil {
+	if got, kept, err := read(bounded(t), zero); got != all ||
+		kept != (Writes{Commands: 2, Bytes: int64(len(all))}) || err != nil {
 		t.Errorf("in database 0: got %.300q, %+v, %v; want %.300q and no error", got, kept, err, all)
 	}
 	write(t, app, "SELECT 5", "set lost 7")
@@ -100,8 +107,10 @@ func TestRealReadWrites(t *testing.T) {
 	for marked, unselected := range map[int]int64{5: 0, 4: 1} {
 		zero.Database = marked
 		all = said(fmt.Sprint("SELECT ", marked), "set lost 8")
-		if got, kept, err := read(bounded(t), zero); got != all || kept != (Writes{Commands: 1, UnknownDatabase: unselected, Bytes: int64(len(all))}) || err != nil {
-			t.Errorf("in database 5, and %d is taken for it: got %.300q, %+v, %v; want %.300q and no error", marked, got, kept, err, all)
+		if got, kept, err := read(bounded(t), zero); got != all ||
+			kept != (Writes{Commands: 1, UnknownDatabase: unselected, Bytes: int64(len(all))}) || err != nil {
+			t.Errorf("in database 5, and %d is taken for it: got %.300q, %+v, %v; want %.300q and no error", marked,
+				got, kept, err, all)
 		}
 	}
 	end := place
@@ -123,7 +132,8 @@ func TestRealReadWrites(t *testing.T) {
 		t.Errorf("without time: got %.300q, %v; want nothing and %v", got, err, context.Canceled)
 	}
 	if nowFull, nowPartial := counted(t, app); nowFull != full || nowPartial == partial {
-		t.Errorf("all data was sent %s times, and %s before; a stream continued %s times, and %s before", nowFull, full, nowPartial, partial)
+		t.Errorf("all data was sent %s times, and %s before; a stream continued %s times, and %s before", nowFull, full,
+			nowPartial, partial)
 	}
 	poll.True(t, "no replica left", func() bool {
 		list, err := app.Do(bounded(t), "INFO", "replication")
@@ -138,18 +148,23 @@ func TestRealReadWritesOfKeysThatExpire(t *testing.T) {
 	s := newStage(t)
 	old := realRedis(t, s, harness.RedisOptions{})
 	next := realRedis(t, s, harness.RedisOptions{ReplicaOf: old.Addr()})
-	app, other := mustDial(t, &Dialer{}, target(t, old.Addr()), "app"), mustDial(t, &Dialer{}, target(t, next.Addr()), "other")
+	app, other := mustDial(t, &Dialer{}, target(t, old.Addr()), "app"),
+		mustDial(t, &Dialer{}, target(t, next.Addr()), "other")
 	write(t, app, "set session 1", "set evicted 1")
-	poll.True(t, "a replica in sync", func() bool { return infoOf(t, other).InSync() && infoOf(t, other).Offset >= infoOf(t, app).Offset })
+	poll.True(t, "a replica in sync", func() bool {
+		return infoOf(t, other).InSync() && infoOf(t, other).Offset >= infoOf(t, app).Offset
+	})
 	at := infoOf(t, app)
-	write(t, app, "PEXPIRE session 1", "set short 1 PX 1", "CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET maxmemory 1")
+	write(t, app, "PEXPIRE session 1", "set short 1 PX 1", "CONFIG SET maxmemory-policy allkeys-lru",
+		"CONFIG SET maxmemory 1")
 	poll.True(t, "no key left", func() bool {
 		_, err := app.Do(bounded(t), "set", "more", "1") // This triggers evictions and is rejected.
 		return err != nil && infoOf(t, app).Keys <= 0
 	})
 	write(t, app, "CONFIG SET maxmemory 0", "set lasting 1")
 	var out, deletions bytes.Buffer
-	kept, err := mustDial(t, &Dialer{}, target(t, old.Addr()), "").ReadWrites(bounded(t), StreamPosition{ReplID: at.ReplID, Offset: at.Offset + 1, Earlier: -1}, &out, &deletions)
+	kept, err := mustDial(t, &Dialer{}, target(t, old.Addr()), "").ReadWrites(bounded(t),
+		StreamPosition{ReplID: at.ReplID, Offset: at.Offset + 1, Earlier: -1}, &out, &deletions)
 	if err != nil || !strings.HasSuffix(out.String(), said("set lasting 1")) || kept.Commands != 1 {
 		t.Errorf("got %q, %+v, %v; want one write", out.String(), kept, err)
 	}
@@ -187,7 +202,11 @@ func TestRealReaderIsNoReplica(t *testing.T) {
 // master simulates a master whose backlog has size bytes and that answers one PSYNC. left receives
 // the error with which the connection ended.
 func master(size int, answer string) (c *Conn, left chan error) {
-	info := fmt.Sprintf("role:master\r\nmaster_replid:id\r\nmaster_repl_offset:%d\r\nrepl_backlog_first_byte_offset:1\r\nrepl_backlog_histlen:%d\r\n", size, size)
+	info := fmt.Sprintf(
+		"role:master\r\nmaster_replid:id\r\nmaster_repl_offset:%d\r\nrepl_backlog_first_byte_offset:1\r\nrepl_backlog_histlen:%d\r\n",
+		size,
+		size,
+	)
 	info = fmt.Sprintf("$%d\r\n%s\r\n", len(info), info)
 	ours, theirs := net.Pipe()
 	left = make(chan error, 1)
@@ -210,7 +229,8 @@ func master(size int, answer string) (c *Conn, left chan error) {
 // resync.
 func TestReadWritesNotContinued(t *testing.T) {
 	for answer, want := range map[string]error{
-		"+FULLRESYNC 0123 7\r\n": errFullSync, "+OK\r\n": errFullSync, "\r\n": errFullSync, "+CONTINUED\r\n": errFullSync,
+		"+FULLRESYNC 0123 7\r\n": errFullSync, "+OK\r\n": errFullSync, "\r\n": errFullSync,
+		"+CONTINUED\r\n": errFullSync,
 		"-NOPERM no\r\n": ReplyError{"NOPERM no"}, "+CONTINUE": context.DeadlineExceeded,
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -234,7 +254,8 @@ func TestReadWritesTooMuch(t *testing.T) {
 	stream := strings.Repeat(command, maxStream>>20+1)
 	c, left := master(len(stream), "+CONTINUE\r\n"+stream)
 	kept, err := c.ReadWrites(bounded(t), StreamPosition{ReplID: "id", Offset: 1, Earlier: -1}, io.Discard, io.Discard)
-	if want := int64(maxStream / len(command)); kept.Commands != want || kept.Bytes != want*int64(len(command)) || !errors.Is(err, errStreamLimit) {
+	if want := int64(maxStream / len(command)); kept.Commands != want || kept.Bytes != want*int64(len(command)) ||
+		!errors.Is(err, errStreamLimit) {
 		t.Errorf("got %+v, %v; want %d commands and %v", kept, err, want, errStreamLimit)
 	}
 	if err := <-left; err == nil {
@@ -249,14 +270,21 @@ func TestRealMayReadWrites(t *testing.T) {
 	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "")
 	// Redis 6.0 allows all channels and has no channel rules.
 	if _, err := c.Do(bounded(t), "ACL", "SETUSER", "may", "on", ">p", "&*", "+subscribe", "+psync"); err != nil {
-		write(t, c, "ACL SETUSER may on >p +subscribe +psync", "ACL SETUSER not on >p +@all -psync", "ACL SETUSER deaf on >p +psync")
+		write(t, c, "ACL SETUSER may on >p +subscribe +psync", "ACL SETUSER not on >p +@all -psync",
+			"ACL SETUSER deaf on >p +psync")
 	} else {
 		write(t, c, "ACL SETUSER not on >p &* +@all -psync", "ACL SETUSER deaf on >p &* +psync")
 	}
 	for _, u := range []struct {
 		user, rename string
 		want         string
-	}{{"", "", ""}, {"may", "", ""}, {"not", "", "psync"}, {"deaf", "", "subscribe"}, {"may", "psync-x", "unknown command"}} {
+	}{
+		{"", "", ""},
+		{"may", "", ""},
+		{"not", "", "psync"},
+		{"deaf", "", "subscribe"},
+		{"may", "psync-x", "unknown command"},
+	} {
 		tg := target(t, r.Addr())
 		if tg.User = u.user; u.user != "" {
 			tg.Pass = raftfsm.NewSecret("p")

@@ -45,7 +45,9 @@ func certificate(t *testing.T, host string) (tls.Certificate, *x509.CertPool) {
 
 func TestTLS(t *testing.T) {
 	cert, pool := certificate(t, "redis.example")
-	d := &Dialer{TLS: func(host string) *tls.Config { return &tls.Config{RootCAs: pool, ServerName: host} }, DialContext: func(context.Context, string, string) (net.Conn, error) {
+	d := &Dialer{TLS: func(host string) *tls.Config {
+		return &tls.Config{RootCAs: pool, ServerName: host}
+	}, DialContext: func(context.Context, string, string) (net.Conn, error) {
 		client, server := net.Pipe()
 		go func() {
 			defer func() { _ = server.Close() }()
@@ -68,7 +70,8 @@ func TestTLS(t *testing.T) {
 	if left := time.Until(c.CertificateExpiry()); left <= 0 || left > time.Hour {
 		t.Errorf("the certificate ends in %v; want less than an hour, and more than none", left)
 	}
-	if _, err := d.Dial(bounded(t), TargetOf(m, raftfsm.Addr{Host: "other.example", Port: 1}), ""); CauseOf(err) != raftfsm.CauseAuth {
+	if _, err := d.Dial(bounded(t), TargetOf(m, raftfsm.Addr{Host: "other.example", Port: 1}),
+		""); CauseOf(err) != raftfsm.CauseAuth {
 		t.Errorf("a certificate for another name: %v; want %v", err, raftfsm.CauseAuth)
 	}
 }
@@ -77,7 +80,10 @@ func TestTLS(t *testing.T) {
 func TestHandshakeThatIsRefused(t *testing.T) {
 	cert, pool := certificate(t, "redis.example")
 	for name, serve := range map[string]func(net.Conn){
-		"no TLS": func(c net.Conn) { _, _ = c.Read(make([]byte, 1000)); _, _ = c.Write([]byte("-ERR Protocol error\r\n")) },
+		"no TLS": func(c net.Conn) {
+			_, _ = c.Read(make([]byte, 1000))
+			_, _ = c.Write([]byte("-ERR Protocol error\r\n"))
+		},
 		"no certificate of ours": func(c net.Conn) {
 			s := tls.Server(c, &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequireAnyClientCert})
 			_ = s.Handshake()
@@ -98,13 +104,17 @@ func TestHandshakeThatIsRefused(t *testing.T) {
 				_, _ = io.Copy(io.Discard, conn)
 				_ = conn.Close()
 			}()
-			d := &Dialer{TLSDefault: true, TLS: func(string) *tls.Config { return &tls.Config{RootCAs: pool, ServerName: "redis.example"} }}
+			d := &Dialer{TLSDefault: true, TLS: func(string) *tls.Config {
+				return &tls.Config{RootCAs: pool, ServerName: "redis.example"}
+			}}
 			c, err := d.Dial(bounded(t), target(t, l.Addr().String()), "")
 			if err == nil {
 				_, err = c.Ping(bounded(t))
 			}
-			if class, refused := Refusal(err); !refused || class != detector.ReplyAuth || CauseOf(err) != raftfsm.CauseAuth {
-				t.Errorf("got %v, which stands for %v; want class %v and cause %v", err, CauseOf(err), detector.ReplyAuth, raftfsm.CauseAuth)
+			if class, refused := Refusal(err); !refused || class != detector.ReplyAuth ||
+				CauseOf(err) != raftfsm.CauseAuth {
+				t.Errorf("got %v, which stands for %v; want class %v and cause %v", err, CauseOf(err),
+					detector.ReplyAuth, raftfsm.CauseAuth)
 			}
 			if DescribeTLSError(err) == "" {
 				t.Errorf("%v is not told as a handshake that failed", err)

@@ -106,7 +106,8 @@ func inMulti(steps []step) [][]string {
 // splitErrors sorts the error replies of executed steps into those of optional and required steps.
 func (c *Conn) splitErrors(steps []step, replies []any) (optionalErr error, err error) {
 	if len(replies) != len(steps) {
-		return nil, c.wrapError([]string{"exec"}, fmt.Errorf("%w: %d replies to %d commands", errProtocol, len(replies), len(steps)))
+		return nil, c.wrapError([]string{"exec"},
+			fmt.Errorf("%w: %d replies to %d commands", errProtocol, len(replies), len(steps)))
 	}
 	for i, s := range steps {
 		refusal, refused := replies[i].(ReplyError)

@@ -260,7 +260,8 @@ func (s *stream) keys() [][]byte {
 			out = append(out, s.args[i])
 		}
 		return out
-	case "DEL", "UNLINK", "RENAME", "RENAMENX", "COPY", "SMOVE", "LMOVE", "RPOPLPUSH", "BITOP", "PFMERGE", "SORT", "GEORADIUS", "GEORADIUSBYMEMBER", "XGROUP",
+	case "DEL", "UNLINK", "RENAME", "RENAMENX", "COPY", "SMOVE", "LMOVE", "RPOPLPUSH", "BITOP", "PFMERGE", "SORT",
+		"GEORADIUS", "GEORADIUSBYMEMBER", "XGROUP",
 		"EVAL", "EVALSHA", "FCALL", "JSON.MSET":
 		return s.args
 	}

@@ -29,37 +29,100 @@ func TestWritesIn(t *testing.T) {
 	}{
 		{"nothing", "", "", "", Writes{}, nil},
 		{"nothing behind", said("SELECT 1", "set a 1"), "", "", Writes{}, nil},
-		{"a database that was selected before", said("SELECT 3", "set a 1"), said("set b 2", "incr a"), said("SELECT 3", "set b 2", "incr a"), Writes{Commands: 2}, nil},
-		{"the last of those selected before", said("SELECT 3", "set a 1", "SELECT 12"), said("set b 2"), said("SELECT 12", "set b 2"), Writes{Commands: 1}, nil},
-		{"an unknown database", said("set a 1"), said("set b 2", "SELECT 4", "set c 3"), said("set b 2", "SELECT 4", "set c 3"), Writes{Commands: 2, UnknownDatabase: 1}, nil},
 		{
-			"databases in turn", "", said("SELECT 0", "set a 1", "SELECT 1", "SELECT 2", "set a 2", "SELECT 0", "SELECT 2", "set b 2"),
+			"a database that was selected before", said("SELECT 3", "set a 1"), said("set b 2", "incr a"),
+			said("SELECT 3", "set b 2", "incr a"),
+			Writes{Commands: 2},
+			nil,
+		},
+		{
+			"the last of those selected before", said("SELECT 3", "set a 1", "SELECT 12"), said("set b 2"),
+			said("SELECT 12", "set b 2"),
+			Writes{Commands: 1},
+			nil,
+		},
+		{
+			"an unknown database", said("set a 1"), said("set b 2", "SELECT 4", "set c 3"),
+			said("set b 2", "SELECT 4", "set c 3"),
+			Writes{Commands: 2, UnknownDatabase: 1},
+			nil,
+		},
+		{
+			"databases in turn", "",
+			said("SELECT 0", "set a 1", "SELECT 1", "SELECT 2", "set a 2", "SELECT 0", "SELECT 2", "set b 2"),
 			said("SELECT 0", "set a 1", "SELECT 2", "set a 2", "set b 2"),
 			Writes{Commands: 3},
 			nil,
 		},
-		{"what writes nothing", said("SELECT 0"), said("PING", "set a 1", "REPLCONF GETACK *", "publish ch hello", "ping", "SELECT 1"), said("SELECT 0", "set a 1"), Writes{Commands: 1}, nil},
+		{
+			"what writes nothing", said("SELECT 0"),
+			said("PING", "set a 1", "REPLCONF GETACK *", "publish ch hello", "ping", "SELECT 1"),
+			said("SELECT 0", "set a 1"),
+			Writes{Commands: 1},
+			nil,
+		},
 		{
 			"a transaction", said("SELECT 0"), said("MULTI", "set a 1", "SELECT 1", "set b 2", "EXEC", "set c 3"),
 			said("SELECT 0", "MULTI", "set a 1", "SELECT 1", "set b 2", "EXEC", "set c 3"),
 			Writes{Commands: 3},
 			nil,
 		},
-		{"a transaction that writes nothing", said("SELECT 0"), said("MULTI", "publish ch hello", "EXEC", "set c 3"), said("SELECT 0", "set c 3"), Writes{Commands: 1}, nil},
 		{
-			"a transaction that begins before", said("SELECT 0", "MULTI", "set a 1"), said("set b 2", "EXEC", "set c 3"),
+			"a transaction that writes nothing", said("SELECT 0"), said("MULTI", "publish ch hello", "EXEC", "set c 3"),
+			said("SELECT 0", "set c 3"),
+			Writes{Commands: 1},
+			nil,
+		},
+		{
+			"a transaction that begins before", said("SELECT 0", "MULTI", "set a 1"),
+			said("set b 2", "EXEC", "set c 3"),
 			said("SELECT 0", "MULTI", "set b 2", "EXEC", "set c 3"),
 			Writes{Commands: 2},
 			nil,
 		},
-		{"a transaction that ends behind", said("SELECT 0", "MULTI", "set a 1"), said("EXEC", "set c 3"), said("SELECT 0", "set c 3"), Writes{Commands: 1}, nil},
-		{"an open transaction", said("SELECT 0"), said("set a 1", "MULTI", "set b 2"), said("SELECT 0", "set a 1"), Writes{Commands: 1}, io.ErrUnexpectedEOF},
-		{"a command that was cut", said("SELECT 0"), said("set a 1") + said("set b 2")[:12], said("SELECT 0", "set a 1"), Writes{Commands: 1}, io.ErrUnexpectedEOF},
-		{"cut in a value", said("SELECT 0"), said("set a 1") + said("set b 2")[:26], said("SELECT 0", "set a 1"), Writes{Commands: 1}, io.ErrUnexpectedEOF},
-		{"cut before an argument", said("SELECT 0"), said("set a 1") + "*3\r\n", said("SELECT 0", "set a 1"), Writes{Commands: 1}, io.ErrUnexpectedEOF},
-		{"cut in the first line", said("SELECT 0"), said("set a 1") + "*3", said("SELECT 0", "set a 1"), Writes{Commands: 1}, io.ErrUnexpectedEOF},
-		{"any bytes in a value", said("SELECT 0"), "*3\r\n$3\r\nset\r\n$1\r\na\r\n$9\r\n*1\r\n$4\r\n\x00\r\n", said("SELECT 0") + "*3\r\n$3\r\nset\r\n$1\r\na\r\n$9\r\n*1\r\n$4\r\n\x00\r\n", Writes{Commands: 1}, nil},
-		{"no command", said("SELECT 0"), said("set a 1") + "PING\r\n", said("SELECT 0", "set a 1"), Writes{Commands: 1}, errProtocol},
+		{
+			"a transaction that ends behind", said("SELECT 0", "MULTI", "set a 1"), said("EXEC", "set c 3"),
+			said("SELECT 0", "set c 3"),
+			Writes{Commands: 1},
+			nil,
+		},
+		{
+			"an open transaction", said("SELECT 0"), said("set a 1", "MULTI", "set b 2"), said("SELECT 0", "set a 1"),
+			Writes{Commands: 1},
+			io.ErrUnexpectedEOF,
+		},
+		{
+			"a command that was cut", said("SELECT 0"), said("set a 1") + said("set b 2")[:12],
+			said("SELECT 0", "set a 1"),
+			Writes{Commands: 1},
+			io.ErrUnexpectedEOF,
+		},
+		{
+			"cut in a value", said("SELECT 0"), said("set a 1") + said("set b 2")[:26], said("SELECT 0", "set a 1"),
+			Writes{Commands: 1},
+			io.ErrUnexpectedEOF,
+		},
+		{
+			"cut before an argument", said("SELECT 0"), said("set a 1") + "*3\r\n", said("SELECT 0", "set a 1"),
+			Writes{Commands: 1},
+			io.ErrUnexpectedEOF,
+		},
+		{
+			"cut in the first line", said("SELECT 0"), said("set a 1") + "*3", said("SELECT 0", "set a 1"),
+			Writes{Commands: 1},
+			io.ErrUnexpectedEOF,
+		},
+		{
+			"any bytes in a value", said("SELECT 0"), "*3\r\n$3\r\nset\r\n$1\r\na\r\n$9\r\n*1\r\n$4\r\n\x00\r\n",
+			said("SELECT 0") + "*3\r\n$3\r\nset\r\n$1\r\na\r\n$9\r\n*1\r\n$4\r\n\x00\r\n",
+			Writes{Commands: 1},
+			nil,
+		},
+		{
+			"no command", said("SELECT 0"), said("set a 1") + "PING\r\n", said("SELECT 0", "set a 1"),
+			Writes{Commands: 1},
+			errProtocol,
+		},
 		{"a line without end", "", strings.Repeat("*", 1<<16), "", Writes{}, errProtocol},
 		{"no arguments", "", "*0\r\n", "", Writes{}, errProtocol},
 		{"too many arguments", "", "*1048577\r\n", "", Writes{}, errProtocol},
@@ -70,10 +133,13 @@ func TestWritesIn(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var out, deletions bytes.Buffer
 			const begin = 1000
-			kept, err := segment{data: []byte(c.before + c.in), begin: begin, from: begin + int64(len(c.before))}.copyTo(&out, &deletions)
+			kept, err := segment{
+				data: []byte(c.before + c.in), begin: begin, from: begin + int64(len(c.before)),
+			}.copyTo(&out, &deletions)
 			c.kept.Bytes = int64(len(c.want))
 			if out.String() != c.want || deletions.Len() > 0 || kept != c.kept || !errors.Is(err, c.err) {
-				t.Errorf("got %q, %q, %+v, %v; want %q, %+v, %v", out.String(), deletions.String(), kept, err, c.want, c.kept, c.err)
+				t.Errorf("got %q, %q, %+v, %v; want %q, %+v, %v", out.String(), deletions.String(), kept, err, c.want,
+					c.kept, c.err)
 			}
 		})
 	}
@@ -84,7 +150,8 @@ func TestWritesInBegin(t *testing.T) {
 	in := said("SELECT 0", "set a 1", "set b 2")
 	first := int64(len(said("SELECT 0")))
 	for from, want := range map[int64]int64{0: 2, first: 2, first + 1: 1, int64(len(in)) - 1: 0} {
-		if kept, err := (segment{data: []byte(in), from: from}).copyTo(io.Discard, io.Discard); err != nil || kept.Commands != want {
+		if kept, err := (segment{data: []byte(in), from: from}).copyTo(io.Discard, io.Discard); err != nil ||
+			kept.Commands != want {
 			t.Errorf("from %d: got %+v, %v; want %d commands and no error", from, kept, err, want)
 		}
 	}
@@ -98,15 +165,27 @@ func TestWritesInDeletions(t *testing.T) {
 		in, want, deletions string
 	}{
 		{"an expired key", said("set a 1", "DEL b"), said("set a 1"), said("DEL b")},
-		{"one that was set before", said("set a 1 PXAT 1", "set b 1", "UNLINK a"), said("set b 1"), said("set a 1 PXAT 1", "UNLINK a")},
+		{
+			"one that was set before", said("set a 1 PXAT 1", "set b 1", "UNLINK a"), said("set b 1"),
+			said("set a 1 PXAT 1", "UNLINK a"),
+		},
 		{"written again", said("DEL a", "set b 1", "rpush a 1"), said("DEL a", "set b 1", "rpush a 1"), ""},
 		{"deleted again", said("DEL a", "set a 1", "DEL a"), "", said("DEL a", "set a 1", "DEL a")},
 		{"one of two is written again", said("DEL a b", "set b 1"), said("DEL b", "set b 1"), said("DEL a")},
 		{"written with others", said("mset a 1 b 2", "DEL a"), said("mset a 1 b 2", "DEL a"), ""},
-		{"it is a value, too", said("DEL a", "mset b a", "set c a", "zadd d 1 a"), said("mset b a", "set c a", "zadd d 1 a"), said("DEL a")},
+		{
+			"it is a value, too", said("DEL a", "mset b a", "set c a", "zadd d 1 a"),
+			said("mset b a", "set c a", "zadd d 1 a"), said("DEL a"),
+		},
 		{"taken from another one", said("DEL a", "rename b a"), said("DEL a", "rename b a"), ""},
-		{"written in another database", said("DEL a", "SELECT 1", "set a 1"), said("SELECT 1", "set a 1"), said("SELECT 0", "DEL a")},
-		{"a transaction", said("MULTI", "set a 1", "DEL b", "EXEC"), said("MULTI", "set a 1", "EXEC"), said("MULTI", "DEL b", "EXEC")},
+		{
+			"written in another database", said("DEL a", "SELECT 1", "set a 1"), said("SELECT 1", "set a 1"),
+			said("SELECT 0", "DEL a"),
+		},
+		{
+			"a transaction", said("MULTI", "set a 1", "DEL b", "EXEC"), said("MULTI", "set a 1", "EXEC"),
+			said("MULTI", "DEL b", "EXEC"),
+		},
 		{"in a transaction that was cut", said("set a 1", "MULTI", "DEL a"), said("set a 1"), ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -114,8 +193,10 @@ func TestWritesInDeletions(t *testing.T) {
 			begin := said("SELECT 0")
 			kept, err := segment{data: []byte(begin + c.in), from: int64(len(begin))}.copyTo(&out, &deletions)
 			without := func(text string) string { return strings.TrimPrefix(text, begin) }
-			if without(out.String()) != c.want || without(deletions.String()) != without(c.deletions) || (kept.Deletions > 0) != (c.deletions != "") || err != nil && !strings.HasSuffix(c.name, "cut") {
-				t.Errorf("got %q and %q, %+v, %v; want %q and %q", out.String(), deletions.String(), kept, err, c.want, c.deletions)
+			if without(out.String()) != c.want || without(deletions.String()) != without(c.deletions) ||
+				(kept.Deletions > 0) != (c.deletions != "") || err != nil && !strings.HasSuffix(c.name, "cut") {
+				t.Errorf("got %q and %q, %+v, %v; want %q and %q", out.String(), deletions.String(), kept, err,
+					c.want, c.deletions)
 			}
 		})
 	}
@@ -159,9 +240,11 @@ func TestWritesInFullDisk(t *testing.T) {
 // The output is itself a replication stream. Copying it again keeps every command in the main
 // output.
 func FuzzWritesIn(f *testing.F) {
-	f.Add([]byte(said("SELECT 3", "set a 1", "MULTI", "set b 2", "publish c d", "EXEC", "PING", "SELECT 0", "del a")), 20)
+	f.Add([]byte(said("SELECT 3", "set a 1", "MULTI", "set b 2", "publish c d", "EXEC", "PING", "SELECT 0", "del a")),
+		20)
 	f.Add([]byte(said("set a 1", "MULTI", "SELECT 1", "set b 2", "EXEC")+"*2\r\n$3\r\ndel"), 0)
-	f.Add([]byte(said("set a 1", "mset b 2 c 3", "del a b", "del c", "set c 1", "MULTI", "set d 1", "del d", "EXEC")), 0)
+	f.Add([]byte(said("set a 1", "mset b 2 c 3", "del a b", "del c", "set c 1", "MULTI", "set d 1", "del d", "EXEC")),
+		0)
 	f.Fuzz(func(t *testing.T, in []byte, from int) {
 		var once, twice, none bytes.Buffer
 		kept, _ := segment{data: in, from: int64(from)}.copyTo(&once, io.Discard)
@@ -169,8 +252,10 @@ func FuzzWritesIn(f *testing.F) {
 			t.Fatalf("%d bytes are written, %+v is told", once.Len(), kept)
 		}
 		again, err := segment{data: once.Bytes()}.copyTo(&twice, &none)
-		if err != nil || again.Commands != kept.Commands || !bytes.Equal(once.Bytes(), twice.Bytes()) || none.Len() > 0 {
-			t.Fatalf("kept %+v %q; of which %+v %q, %v, and %q apart", kept, once.Bytes(), again, twice.Bytes(), err, none.Bytes())
+		if err != nil || again.Commands != kept.Commands || !bytes.Equal(once.Bytes(), twice.Bytes()) ||
+			none.Len() > 0 {
+			t.Fatalf("kept %+v %q; of which %+v %q, %v, and %q apart", kept, once.Bytes(), again, twice.Bytes(),
+				err, none.Bytes())
 		}
 	})
 }

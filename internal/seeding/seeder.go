@@ -110,7 +110,8 @@ func (s *Seeder) seedSettings(ctx context.Context, settings map[string]string) (
 	if len(c.GetSettings()) == 0 {
 		for _, name := range slices.Sorted(maps.Keys(settings)) {
 			if value, _ := state.Setting(name); value != settings[name] {
-				s.log.Warn("setting in the configuration file differs from the cluster's; using the cluster's value", "setting", name, "file", settings[name], "cluster", value)
+				s.log.Warn("setting in the configuration file differs from the cluster's; using the cluster's value",
+					"setting", name, "file", settings[name], "cluster", value)
 			}
 		}
 		return true
@@ -135,16 +136,22 @@ func (s *Seeder) logOverriddenOptions(seeds []conf.Seed) {
 			continue
 		}
 		file, cluster := optionTexts(seed.Options), optionTexts(m.Options)
-		i := slices.IndexFunc(seed.ExplicitOptions, func(n conf.ExplicitOption) bool { return file[n.Name] != cluster[n.Name] })
+		i := slices.IndexFunc(seed.ExplicitOptions, func(n conf.ExplicitOption) bool {
+			return file[n.Name] != cluster[n.Name]
+		})
 		if i < 0 {
 			continue
 		}
 		if masters++; masters == 1 {
-			first = []any{"master", seed.Name, "option", seed.ExplicitOptions[i].Name, "place", seed.ExplicitOptions[i].Location, "to_apply", "sentinelctl apply " + text.Args(seed.Location.File)}
+			first = []any{
+				"master", seed.Name, "option", seed.ExplicitOptions[i].Name, "place", seed.ExplicitOptions[i].Location,
+				"to_apply", "sentinelctl apply " + text.Args(seed.Location.File),
+			}
 		}
 	}
 	if masters > 0 {
-		s.log.Warn("master options in the configuration file differ from the cluster's; using the cluster's values", append([]any{"masters", masters}, first...)...)
+		s.log.Warn("master options in the configuration file differ from the cluster's; using the cluster's values",
+			append([]any{"masters", masters}, first...)...)
 	}
 }
 
@@ -176,14 +183,18 @@ func (s *Seeder) seedMaster(ctx context.Context, seed conf.Seed, slots chan stru
 		case reason == "":
 			s.setPending(seed.Name, "")
 			if len(logged) > 0 {
-				s.log.Info("master from the configuration file is now monitored", "master", seed.Name, "place", seed.Location)
+				s.log.Info("master from the configuration file is now monitored", "master", seed.Name, "place",
+					seed.Location)
 			}
 			return
 		default:
-			s.setPending(seed.Name, fmt.Sprintf("%s: master %s from the configuration file is not monitored yet: %s", seed.Location, seed.Name, reason))
+			s.setPending(seed.Name,
+				fmt.Sprintf("%s: master %s from the configuration file is not monitored yet: %s", seed.Location,
+					seed.Name, reason))
 			if !logged[reason] {
 				logged[reason] = true
-				s.log.Warn("master from the configuration file is not monitored yet", "master", seed.Name, "place", seed.Location, "reason", reason)
+				s.log.Warn("master from the configuration file is not monitored yet", "master", seed.Name, "place",
+					seed.Location, "reason", reason)
 			}
 		}
 		if !sleep(ctx, pause) {
@@ -230,14 +241,19 @@ func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (reason string, er
 		return "", s.pauseIfConflicting(ctx, m, seed)
 	}
 	if at, removed := state.Tombstone(seed.Name); removed {
-		s.log.Info("ignoring a master in the configuration file because it was removed manually", "master", seed.Name, "place", seed.Location, "removed_at", at)
+		s.log.Info("ignoring a master in the configuration file because it was removed manually", "master", seed.Name,
+			"place", seed.Location, "removed_at", at)
 		return "", nil
 	}
-	monitor := &raftlogv1.Monitor{Name: seed.Name, Seed: true, Unverified: true, Options: seed.Options.Values(), Address: seed.Address.Proto()}
+	monitor := &raftlogv1.Monitor{
+		Name: seed.Name, Seed: true, Unverified: true, Options: seed.Options.Values(), Address: seed.Address.Proto(),
+	}
 	for _, a := range seed.Replicas {
 		monitor.Replicas = append(monitor.Replicas, a.Proto())
 	}
-	c := &raftlogv1.Command{Header: &raftlogv1.Header{Actor: seedActor}, Op: &raftlogv1.Command_Monitor{Monitor: monitor}}
+	c := &raftlogv1.Command{
+		Header: &raftlogv1.Header{Actor: seedActor}, Op: &raftlogv1.Command_Monitor{Monitor: monitor},
+	}
 	if err := state.CheckLevel(c); err != nil {
 		// The feature level is about to be raised.
 		if state.SupportedLevel() == 0 || state.SupportedLevel() >= raftfsm.LevelOf(c) {
@@ -275,7 +291,8 @@ func (s *Seeder) pauseIfConflicting(ctx context.Context, m *raftfsm.Master, seed
 	}
 	at, _, unknown := inspect.Locate(ctx, s.inspector, seed.Address, seed.Options)
 	if unknown != "" {
-		s.log.Warn("master address in the configuration file differs from the cluster's; using the cluster's address", "master", seed.Name, "place", seed.Location,
+		s.log.Warn("master address in the configuration file differs from the cluster's; using the cluster's address",
+			"master", seed.Name, "place", seed.Location,
 			"file", seed.Address, "cluster", m.Address, "reason", unknown)
 		return nil
 	}
@@ -287,8 +304,10 @@ func (s *Seeder) pauseIfConflicting(ctx context.Context, m *raftfsm.Master, seed
 			return nil
 		}
 	}
-	reason := fmt.Sprintf("nodes' configuration files disagree: %s specifies %s, but the cluster has %s", seed.Location, seed.Address, m.Address)
-	s.log.Warn("master address in the configuration file conflicts with the cluster's; pausing the master", "master", seed.Name, "reason", reason)
+	reason := fmt.Sprintf("nodes' configuration files disagree: %s specifies %s, but the cluster has %s", seed.Location,
+		seed.Address, m.Address)
+	s.log.Warn("master address in the configuration file conflicts with the cluster's; pausing the master", "master",
+		seed.Name, "reason", reason)
 	_, err := s.node.Propose(ctx, &raftlogv1.Command{
 		Header: &raftlogv1.Header{Actor: seedActor},
 		Op:     &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: seed.Name, Reason: reason}},

@@ -11,13 +11,23 @@ import (
 
 // Read reads the available bytes. It returns EAGAIN if there are none.
 func Read(fd uintptr, b []byte) (int, syscall.Errno) {
-	n, _, e := syscall.RawSyscall(syscall.SYS_READ, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b))) //nolint:gosec // the kernel writes into b
+	n, _, e := syscall.RawSyscall(
+		syscall.SYS_READ,
+		fd,
+		uintptr(unsafe.Pointer(unsafe.SliceData(b))),
+		uintptr(len(b)),
+	) //nolint:gosec // the kernel writes into b
 	return int(n), e
 }
 
 // Write writes as much as the socket accepts without blocking. It returns EAGAIN if that is
 // nothing.
 func Write(fd uintptr, b []byte) (int, syscall.Errno) {
-	n, _, e := syscall.RawSyscall(syscall.SYS_WRITE, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b))) //nolint:gosec // the kernel reads from b
+	n, _, e := syscall.RawSyscall(
+		syscall.SYS_WRITE,
+		fd,
+		uintptr(unsafe.Pointer(unsafe.SliceData(b))),
+		uintptr(len(b)),
+	) //nolint:gosec // the kernel reads from b
 	return int(n), e
 }

@@ -20,7 +20,9 @@ func TestShellReadsItBack(t *testing.T) {
 }
 
 func TestArgs(t *testing.T) {
-	for name, want := range map[string]string{"cache": "cache --to 10.0.0.1:1", "a*": "'a*' --to 10.0.0.1:1", "--all": "--to 10.0.0.1:1 -- --all"} {
+	for name, want := range map[string]string{
+		"cache": "cache --to 10.0.0.1:1", "a*": "'a*' --to 10.0.0.1:1", "--all": "--to 10.0.0.1:1 -- --all",
+	} {
 		if got := Args(name, "--to", "10.0.0.1:1"); got != want {
 			t.Errorf("got %s; want %s", got, want)
 		}

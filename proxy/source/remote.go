@@ -43,7 +43,10 @@ type Remote struct {
 
 // NewRemote returns a source for the proxies in c. It knows no addresses until [Remote.Run] runs.
 func NewRemote(cluster *client.Client, c *conf.Config, log *slog.Logger) *Remote {
-	return &Remote{cluster: cluster, log: log, config: c, restartWatch: func() {}, groups: map[string]proxy.Group{}, changed: make(chan struct{})}
+	return &Remote{
+		cluster: cluster, log: log, config: c, restartWatch: func() {}, groups: map[string]proxy.Group{},
+		changed: make(chan struct{}),
+	}
 }
 
 // Group implements [proxy.Source].
@@ -81,7 +84,9 @@ func (r *Remote) Ready() error {
 		return r.watchErr
 	}
 	if !r.synced {
-		return errors.New("no node has reported the master addresses yet; check the endpoints and that the nodes are running")
+		return errors.New(
+			"no node has reported the master addresses yet; check the endpoints and that the nodes are running",
+		)
 	}
 	for _, s := range r.config.Proxy.Services {
 		if r.groups[s.Name].Master.Addr == "" {
@@ -101,7 +106,8 @@ func (r *Remote) logRoutingError(err error) {
 		r.lastLogged = ""
 		return
 	}
-	if now := time.Now(); err.Error() != r.lastLogged && (r.lastLoggedAt.IsZero() || now.Sub(r.lastLoggedAt) >= errorLogInterval) {
+	if now := time.Now(); err.Error() != r.lastLogged &&
+		(r.lastLoggedAt.IsZero() || now.Sub(r.lastLoggedAt) >= errorLogInterval) {
 		r.lastLogged, r.lastLoggedAt = err.Error(), now
 		r.log.Error("proxy cannot route clients", "error", err)
 	}
@@ -186,7 +192,8 @@ func (r *Remote) watchMasters(ctx context.Context, c *conf.Config) error {
 				named[u.Master.Name] = true
 			}
 			r.updateGroup(u.Master.Name, func(g *proxy.Group) {
-				g.Master, g.Leaving = proxy.Backend{Addr: u.Master.Addr, TLS: usesTLS(u.Master.TLS, c)}, u.Master.Leaving
+				g.Master, g.Leaving = proxy.Backend{Addr: u.Master.Addr, TLS: usesTLS(u.Master.TLS, c)},
+					u.Master.Leaving
 			})
 		}
 	}
@@ -204,7 +211,8 @@ func (r *Remote) diagnoseUnreachable(ctx context.Context, c *conf.Config) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	_, err := sentinelv1.NewSentinelServiceClient(r.cluster).WatchMasters(ctx, &sentinelv1.WatchMastersRequest{Names: []string{c.Proxy.Services[0].Name}})
+	_, err := sentinelv1.NewSentinelServiceClient(r.cluster).WatchMasters(ctx,
+		&sentinelv1.WatchMastersRequest{Names: []string{c.Proxy.Services[0].Name}})
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
 		r.mu.Lock()
 		r.watchErr = none
@@ -244,7 +252,11 @@ func (r *Remote) pollReplicas(ctx context.Context, c *conf.Config) {
 
 // listReplicas returns the replicas of a master that can serve reads, and the addresses of those
 // that are down for a reason other than authentication.
-func (r *Remote) listReplicas(ctx context.Context, c *conf.Config, name string) (found []proxy.Backend, silent []string, err error) {
+func (r *Remote) listReplicas(
+	ctx context.Context,
+	c *conf.Config,
+	name string,
+) (found []proxy.Backend, silent []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*pollInterval)
 	defer cancel()
 	reply, err := sentinelv1.NewSentinelServiceClient(r.cluster).ListReplicas(ctx,

@@ -90,10 +90,12 @@ func (ms *membership) removeDead(ctx context.Context, l *leadership, log *sparse
 		}
 		err := ms.removeUnreachable(ctx, s, dead)
 		if err == nil {
-			ms.log.Warn("removed a node that was unreachable for too long", "node", dead.NodeID, "raft_id", dead.RaftID, "silent_for", unreachableFor)
+			ms.log.Warn("removed a node that was unreachable for too long", "node", dead.NodeID, "raft_id", dead.RaftID,
+				"silent_for", unreachableFor)
 			return true
 		}
-		log.Warn(dead.RaftID, "an unreachable node cannot be removed", "node", dead.NodeID, "silent_for", unreachableFor, "reason", err)
+		log.Warn(dead.RaftID, "an unreachable node cannot be removed", "node", dead.NodeID, "silent_for",
+			unreachableFor, "reason", err)
 		possible = false
 	}
 	return possible
@@ -107,7 +109,8 @@ var errStillRunning = errors.New("it responds at its gRPC address; only its Raft
 func (ms *membership) removeUnreachable(ctx context.Context, s *raftfsm.State, dead *raftfsm.Node) error {
 	check := func(s *raftfsm.State) error {
 		if masters := s.MastersNeedingVoter(dead.RaftID); len(masters) > 0 {
-			return errors.New("without it, these masters could never reach their quorum: " + strings.Join(masters, ", "))
+			return errors.New("without it, these masters could never reach their quorum: " +
+				strings.Join(masters, ", "))
 		}
 		return nil
 	}

@@ -34,13 +34,15 @@ func TestNewNodeReplacesNoRunningMember(t *testing.T) {
 		m.o.NodeID = here.o.NodeID
 		refused := func(want string) {
 			t.Helper()
-			resp, err := l.admission.join(t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: "test"})
+			resp, err := l.admission.join(t.Context(),
+				&peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: "test"})
 			if err != nil || resp.GetAdmitted() || !strings.Contains(resp.GetReason(), want) {
 				t.Fatalf("%v, admitted %v, %q, want %q", err, resp.GetAdmitted(), resp.GetReason(), want)
 			}
 		}
 		time.Sleep(time.Minute)
-		refused("a node named " + here.o.NodeID + " is already running at " + here.o.GRPC.String() + ": give the new node a different node-id")
+		refused("a node named " + here.o.NodeID + " is already running at " + here.o.GRPC.String() +
+			": give the new node a different node-id")
 		// First the member responds to Raft but not to gRPC, then the other way around.
 		here.hangs.Store(true)
 		refused("was reachable recently")

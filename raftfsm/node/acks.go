@@ -59,7 +59,8 @@ func (b *ackTracker) record(id raft.ServerID, term, check, match, committed uint
 	if match > a.match {
 		a.rejectingSince = time.Time{}
 	}
-	a.checkSeq, a.match, a.committed, a.at = max(a.checkSeq, check), max(a.match, match), max(a.committed, committed), time.Now()
+	a.checkSeq, a.match, a.committed, a.at = max(a.checkSeq, check), max(a.match, match),
+		max(a.committed, committed), time.Now()
 	b.peers[id] = a
 	b.updated.signal()
 }
@@ -87,8 +88,15 @@ func (b *ackTracker) beginCheck() uint64 { return b.checkSeq.Add(1) }
 
 // awaitConfirmation waits until a majority of the voters, including self, has acknowledged term in
 // response to requests that were sent after the given check began.
-func (b *ackTracker) awaitConfirmation(ctx context.Context, self raft.ServerID, term, check uint64, config func() raft.Configuration) error {
-	yes, voters, err := b.awaitMajority(ctx, self, config, func(a ack) bool { return a.term == term && a.checkSeq >= check })
+func (b *ackTracker) awaitConfirmation(
+	ctx context.Context,
+	self raft.ServerID,
+	term, check uint64,
+	config func() raft.Configuration,
+) error {
+	yes, voters, err := b.awaitMajority(ctx, self, config, func(a ack) bool {
+		return a.term == term && a.checkSeq >= check
+	})
 	if err != nil {
 		return fmt.Errorf("only %d of %d voters confirmed term %d: %w", yes, voters, term, err)
 	}

@@ -81,10 +81,19 @@ func refuseJoin(format string, args ...any) *peerv1.JoinResponse {
 
 // readmit handles the Join request of a current member, and commits its new Raft address if it has
 // moved. It refuses a voter that has lost its data.
-func (ad *admission) readmit(ctx context.Context, l *leadership, config *memberConfig, v raft.Server, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
+func (ad *admission) readmit(
+	ctx context.Context,
+	l *leadership,
+	config *memberConfig,
+	v raft.Server,
+	req *peerv1.JoinRequest,
+) (*peerv1.JoinResponse, error) {
 	cluster := ad.server.state().Cluster().ID
 	if req.GetClusterId() == "" && v.Suffrage == raft.Voter {
-		return refuseJoin("%s is a voter of this cluster but has lost its data: remove it from the cluster and empty its data directory", v.ID), nil
+		return refuseJoin(
+			"%s is a voter of this cluster but has lost its data: remove it from the cluster and empty its data directory",
+			v.ID,
+		), nil
 	}
 	addr := raft.ServerAddress(raftfsm.AddrOf(req.GetNode().GetRaft()).String())
 	if addr == v.Address {
@@ -101,11 +110,20 @@ func (ad *admission) readmit(ctx context.Context, l *leadership, config *memberC
 // that member first, provided that it has been unreachable for replaceAfter and no longer runs. It
 // refuses a node that does not support the cluster's feature level or that has a member's Raft
 // address.
-func (ad *admission) admit(ctx context.Context, l *leadership, config *memberConfig, node *raftlogv1.RegisterNode) (*peerv1.JoinResponse, error) {
+func (ad *admission) admit(
+	ctx context.Context,
+	l *leadership,
+	config *memberConfig,
+	node *raftlogv1.RegisterNode,
+) (*peerv1.JoinResponse, error) {
 	s := ad.server.state()
 	if node.GetMaxLevel() < s.FeatureLevel() {
-		return refuseJoin("the cluster is at feature level %d but node %s only supports level %d: upgrade the node first",
-			s.FeatureLevel(), node.GetNodeId(), node.GetMaxLevel()), nil
+		return refuseJoin(
+			"the cluster is at feature level %d but node %s only supports level %d: upgrade the node first",
+			s.FeatureLevel(),
+			node.GetNodeId(),
+			node.GetMaxLevel(),
+		), nil
 	}
 	for _, v := range config.servers {
 		name := identity.NodeID(v.ID)
@@ -118,15 +136,31 @@ func (ad *admission) admit(ctx context.Context, l *leadership, config *memberCon
 		}
 		switch {
 		case registered && ad.client.isRunning(ctx, old):
-			return refuseJoin("a node named %s is already running at %s: give the new node a different node-id; to replace the old node instead, stop it, and "+
-				"the new node joins once the old one has been unreachable for %v", name, old.GRPC, replaceAfter), nil
+			return refuseJoin(
+				"a node named %s is already running at %s: give the new node a different node-id; to replace the old node instead, stop it, and "+
+					"the new node joins once the old one has been unreachable for %v",
+				name,
+				old.GRPC,
+				replaceAfter,
+			), nil
 		case l.absences.duration(v.ID) < replaceAfter:
-			return refuseJoin("the member %s (%s) was reachable recently: the new node replaces it once it has been unreachable for %v; "+
-				"to run both, give the new node a different node-id", name, v.ID, replaceAfter), nil
+			return refuseJoin(
+				"the member %s (%s) was reachable recently: the new node replaces it once it has been unreachable for %v; "+
+					"to run both, give the new node a different node-id",
+				name,
+				v.ID,
+				replaceAfter,
+			), nil
 		}
 		if registered {
 			if err := ad.client.handshakeRefusal(ctx, old); err != nil {
-				return refuseJoin("a node is running at %s, the address of member %s (%s), and rejects the leader's connection (%v): stop it first", old.GRPC, name, v.ID, err), nil
+				return refuseJoin(
+					"a node is running at %s, the address of member %s (%s), and rejects the leader's connection (%v): stop it first",
+					old.GRPC,
+					name,
+					v.ID,
+					err,
+				), nil
 			}
 		}
 		if err := ad.membership.removeNode(ctx, string(v.ID), nil); err != nil {
@@ -138,8 +172,13 @@ func (ad *admission) admit(ctx context.Context, l *leadership, config *memberCon
 	id, addr := raft.ServerID(node.GetRaftId()), raft.ServerAddress(raftfsm.AddrOf(node.GetRaft()).String())
 	if at := slices.IndexFunc(config.servers, func(v raft.Server) bool { return v.Address == addr }); at >= 0 {
 		holder := string(config.servers[at].ID)
-		return refuseJoin("the address %s belongs to the member %s (%s): if %[2]s is permanently gone, run: sentinelctl node remove %[4]s",
-			addr, s.NodeName(holder), holder, text.Args(s.NodeName(holder))), nil
+		return refuseJoin(
+			"the address %s belongs to the member %s (%s): if %[2]s is permanently gone, run: sentinelctl node remove %[4]s",
+			addr,
+			s.NodeName(holder),
+			holder,
+			text.Args(s.NodeName(holder)),
+		), nil
 	}
 	joining := memberChange{member: raft.Server{ID: id, Address: addr, Suffrage: raft.Nonvoter}}
 	if err := ad.membership.changeMembers(ctx, l, config, joining); err != nil {
@@ -167,7 +206,11 @@ func (ad *admission) recordReportedAddress(ctx context.Context, req *peerv1.Join
 	}
 	if members[i].Address != to {
 		if at := ad.findDuplicate(ctx, s, node); !at.IsZero() {
-			return fmt.Errorf("%s is also running at %s: its data directory was copied; stop one of the two nodes and empty its data directory", id, at)
+			return fmt.Errorf(
+				"%s is also running at %s: its data directory was copied; stop one of the two nodes and empty its data directory",
+				id,
+				at,
+			)
 		}
 	}
 	ad.membership.overrides.record(id, members[i].Address, to)
@@ -182,7 +225,8 @@ func (ad *admission) findDuplicate(ctx context.Context, s *raftfsm.State, node *
 		return raftfsm.Addr{}
 	}
 	d, err := ad.client.describe(ctx, old.GRPC.String())
-	if err != nil || d.GetRaftId() != old.RaftID || d.GetRemoved() || raftfsm.AddrOf(d.GetGrpc()) == raftfsm.AddrOf(node.GetGrpc()) {
+	if err != nil || d.GetRaftId() != old.RaftID || d.GetRemoved() ||
+		raftfsm.AddrOf(d.GetGrpc()) == raftfsm.AddrOf(node.GetGrpc()) {
 		return raftfsm.Addr{}
 	}
 	return old.GRPC

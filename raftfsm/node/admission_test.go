@@ -27,7 +27,8 @@ func (h *harness) apply(m *member) *peerv1.JoinResponse {
 	h.t.Helper()
 	for _, o := range h.members {
 		c := memClient{memPeers{h, m.number}, o.o.GRPC.String()}
-		resp, err := c.Join(h.t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: m.o.ClusterName})
+		resp, err := c.Join(h.t.Context(),
+			&peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: m.o.ClusterName})
 		if err == nil && resp.GetLeaderGrpc() == nil {
 			return resp
 		}
@@ -83,7 +84,8 @@ func TestJoin(t *testing.T) {
 				h.eventually("the new node votes", func() bool { return l.State().IsVoter(string(m.server.self)) })
 				h.converge()
 				if s, _, err := m.Local(); err != nil || s.MasterCount() != 50 || !m.server.id.Get().HasState {
-					t.Errorf("the new node: %v, %+v; want 50 masters, an identity with state, and no error", err, m.server.id.Get())
+					t.Errorf("the new node: %v, %+v; want 50 masters, an identity with state, and no error", err,
+						m.server.id.Get())
 				}
 				h.mustPropose(m, monitor("m", 300))
 			})
@@ -150,8 +152,9 @@ func TestJoinRefused(t *testing.T) {
 		other := h.add(9)
 		other.o.ClusterName = "other"
 		for m, why := range map[*member]string{
-			duplicate: "a node named " + voter.o.NodeID + " is already running at ", lost: " is a voter of this cluster but has lost its data: ",
-			other: "this cluster is named test, not other",
+			duplicate: "a node named " + voter.o.NodeID + " is already running at ",
+			lost:      " is a voter of this cluster but has lost its data: ",
+			other:     "this cluster is named test, not other",
 		} {
 			if resp := h.apply(m); resp.GetAdmitted() || !strings.Contains(resp.GetReason(), why) {
 				t.Errorf("n%d: admitted %v, reason %q, want %q", m.number, resp.GetAdmitted(), resp.GetReason(), why)
@@ -183,8 +186,10 @@ func replaceADeadOne(t *testing.T, h *harness, elsewhere bool) {
 	refused := func(when string) {
 		t.Helper()
 		resp := h.apply(m)
-		if want := fmt.Sprintf("the member %s (%s) was reachable recently", old.o.NodeID, old.server.self); resp.GetAdmitted() || !strings.HasPrefix(resp.GetReason(), want) {
-			t.Fatalf("%s: admitted %v, %q; want it refused because %s", when, resp.GetAdmitted(), resp.GetReason(), want)
+		if want := fmt.Sprintf("the member %s (%s) was reachable recently", old.o.NodeID,
+			old.server.self); resp.GetAdmitted() || !strings.HasPrefix(resp.GetReason(), want) {
+			t.Fatalf("%s: admitted %v, %q; want it refused because %s", when, resp.GetAdmitted(),
+				resp.GetReason(), want)
 		}
 	}
 	refused("at once")
@@ -320,7 +325,9 @@ type haltingTransport struct {
 func (t haltingTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	if t.on.Load() && slices.ContainsFunc(req.Entries, func(l *raft.Log) bool { return l.Type == raft.LogConfiguration }) {
+	if t.on.Load() && slices.ContainsFunc(req.Entries, func(l *raft.Log) bool {
+		return l.Type == raft.LogConfiguration
+	}) {
 		return errors.New("its disk hangs")
 	}
 	return t.raftTransport.AppendEntries(id, target, req, resp)
@@ -357,7 +364,10 @@ func TestRemovalIsAnsweredWhenCommitted(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		ask := func() *peerv1.JoinResponse {
 			c := memClient{memPeers{h, m.number}, l.o.GRPC.String()}
-			resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: "test", ClusterId: l.State().Cluster().ID})
+			resp, err := c.Join(t.Context(),
+				&peerv1.JoinRequest{
+					Node: m.registrar.registration(), ClusterName: "test", ClusterId: l.State().Cluster().ID,
+				})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -437,7 +447,8 @@ func TestObserver(t *testing.T) {
 		for range 2 {
 			time.Sleep(time.Minute)
 			if got := m.Status().Role; l.State().IsVoter(string(m.server.self)) || got != "observer" {
-				t.Errorf("votes: %v, role %s; want no vote, role observer", l.State().IsVoter(string(m.server.self)), got)
+				t.Errorf("votes: %v, role %s; want no vote, role observer",
+					l.State().IsVoter(string(m.server.self)), got)
 			}
 			if got := l.Joining(); len(got) != 0 {
 				t.Errorf("joining: %v, want no observers", got)
@@ -529,7 +540,8 @@ func TestRemovalIsAnEvent(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.eventually("all have applied it", func() bool {
-			return !isMember(h.others(gone)[0].State(), gone.server.self) && !isMember(h.others(gone)[1].State(), gone.server.self)
+			return !isMember(h.others(gone)[0].State(), gone.server.self) &&
+				!isMember(h.others(gone)[1].State(), gone.server.self)
 		})
 		for _, m := range h.others(gone) {
 			found := false
@@ -591,7 +603,8 @@ func TestTwoClustersMeet(t *testing.T) {
 				t.Fatal(err)
 			}
 			foreign = append(foreign, m)
-			voters = append(voters, raft.Server{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter})
+			voters = append(voters,
+				raft.Server{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter})
 		}
 		for _, m := range foreign {
 			m.hooks.voters = voters
@@ -610,8 +623,10 @@ func TestTwoClustersMeet(t *testing.T) {
 		const why = "this is cluster c1, not c2: "
 		foreign[0].wantLine("WARN", `msg="the leader refuses to readmit this node"`, why)
 		l.wantLine("WARN", `msg="admission refused"`, "node=n4", why)
-		if len(l.State().Servers()) != 3 || foreign[0].State().Cluster().ID != "c2" || len(foreign[0].State().Servers()) != 2 {
-			t.Errorf("members %v and %v of %s; want 3 members here, and 2 of c2", l.State().Servers(), foreign[0].State().Servers(), foreign[0].State().Cluster().ID)
+		if len(l.State().Servers()) != 3 || foreign[0].State().Cluster().ID != "c2" ||
+			len(foreign[0].State().Servers()) != 2 {
+			t.Errorf("members %v and %v of %s; want 3 members here, and 2 of c2", l.State().Servers(),
+				foreign[0].State().Servers(), foreign[0].State().Cluster().ID)
 		}
 		foreign[1].restart()
 		h.leader(foreign...)

@@ -181,7 +181,12 @@ func replay(state *raftfsm.State, snaps raft.SnapshotStore, logs raft.LogStore, 
 func readSnapshot(snaps raft.SnapshotStore, id string) (*raftfsm.State, error) {
 	_, rc, err := snaps.Open(id)
 	if err != nil {
-		return nil, fmt.Errorf("snapshot %s cannot be opened (%w): remove this node from the cluster, empty its data directory and let it join again", id, err)
+		return nil,
+			fmt.Errorf(
+				"snapshot %s cannot be opened (%w): remove this node from the cluster, empty its data directory and let it join again",
+				id,
+				err,
+			)
 	}
 	defer func() { _ = rc.Close() }()
 	s, err := raftfsm.ReadSnapshot(rc)
@@ -189,7 +194,12 @@ func readSnapshot(snaps raft.SnapshotStore, id string) (*raftfsm.State, error) {
 		return nil, fmt.Errorf("snapshot %s: %w", id, err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("snapshot %s cannot be read (%w): remove this node from the cluster, empty its data directory and let it join again", id, err)
+		return nil,
+			fmt.Errorf(
+				"snapshot %s cannot be read (%w): remove this node from the cluster, empty its data directory and let it join again",
+				id,
+				err,
+			)
 	}
 	return s, nil
 }

@@ -83,7 +83,8 @@ func (cm *clockMonitor) readClocks(ctx context.Context) {
 				cm.log.Warn("a node's clock differs too much from the leader's", "node", v.NodeID, "raft_id", id,
 					"its_time", there.UTC(), "leader_time", here.UTC(), "ahead", ahead.Round(time.Second))
 			case !tooLarge && wasSkewed:
-				cm.log.Info("a node's clock is back in sync with the leader's", "node", v.NodeID, "raft_id", id, "was_ahead", before.Round(time.Second))
+				cm.log.Info("a node's clock is back in sync with the leader's", "node", v.NodeID, "raft_id", id,
+					"was_ahead", before.Round(time.Second))
 			}
 			delete(skewed, id)
 			if tooLarge {

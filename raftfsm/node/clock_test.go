@@ -29,7 +29,8 @@ func TestAdmissionNeedsRightClock(t *testing.T) {
 			t.Errorf("the reason was logged %d times, want once", n)
 		}
 		if st := m.Status(); !strings.Contains(st.Waiting, reason) || isMember(l.State(), m.server.self) {
-			t.Errorf("waiting for %q, member %v; want %q, and no member", st.Waiting, isMember(l.State(), m.server.self), reason)
+			t.Errorf("waiting for %q, member %v; want %q, and no member", st.Waiting,
+				isMember(l.State(), m.server.self), reason)
 		}
 		here, there := time.Now().UTC(), time.Now().UTC().Add(-3*time.Hour)
 		for _, at := range []time.Time{here, there} {
@@ -47,7 +48,8 @@ func TestAdmissionWithoutReportedTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.add(4)
 		c := memClient{memPeers{h, m.number}, h.leader().o.GRPC.String()}
-		resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: m.o.ClusterName})
+		resp, err := c.Join(t.Context(),
+			&peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: m.o.ClusterName})
 		if err != nil || !resp.GetAdmitted() {
 			t.Errorf("got %v, %v; want it admitted", resp, err)
 		}
@@ -71,7 +73,8 @@ func TestSkewedClocks(t *testing.T) {
 		if got := l.SkewedClocks(); len(got) != 1 || got[string(m.server.self)].Round(time.Second) != 2*time.Hour {
 			t.Errorf("skewed clocks: %v; want 2h of one node", got)
 		}
-		l.wantLine("WARN", `msg="a node's clock differs too much from the leader's"`, "node="+m.o.NodeID, "ahead=2h0m0s")
+		l.wantLine("WARN", `msg="a node's clock differs too much from the leader's"`, "node="+m.o.NodeID,
+			"ahead=2h0m0s")
 		h.mustPropose(m, monitor("m", 100))
 		m.restart()
 		h.eventually("it is back", func() bool { return m.State().MasterCount() == 1 })

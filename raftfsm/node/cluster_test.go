@@ -39,7 +39,8 @@ func TestProposeFromEveryNode(t *testing.T) {
 				t.Errorf("n%d: incomplete result %+v; want a change with its term and index", m.number, res)
 			}
 			if _, ok := m.State().Master(name); !ok || m.State().Index() < res.Index {
-				t.Errorf("n%d: its own state does not include the index that Propose returned; want index at least %v", m.number, res.Index)
+				t.Errorf("n%d: its own state does not include the index that Propose returned; want index at least %v",
+					m.number, res.Index)
 			}
 		}
 		m := h.members[0]
@@ -54,7 +55,8 @@ func TestProposeFromEveryNode(t *testing.T) {
 		c.Header = &raftlogv1.Header{Level: raftfsm.Level + 1}
 		before := m.State().Index()
 		if _, err := m.Propose(t.Context(), c); err == nil || m.State().Index() != before {
-			t.Errorf("a command above the cluster's level: error %v, index %d → %d; want an error and index %v", err, before, m.State().Index(), before)
+			t.Errorf("a command above the cluster's level: error %v, index %d → %d; want an error and index %v", err,
+				before, m.State().Index(), before)
 		}
 	})
 }
@@ -100,7 +102,8 @@ func TestFollowersLearnOfCommitsAtOnce(t *testing.T) {
 		synctest.Wait()
 		for _, f := range h.others(l) {
 			if f.State().MasterCount() != 4 {
-				t.Errorf("n%d knows %d of 4 masters after %v; want 4", f.number, f.State().MasterCount(), time.Since(begun))
+				t.Errorf("n%d knows %d of 4 masters after %v; want 4", f.number, f.State().MasterCount(),
+					time.Since(begun))
 			}
 		}
 		for _, f := range h.others(l) {
@@ -111,7 +114,8 @@ func TestFollowersLearnOfCommitsAtOnce(t *testing.T) {
 			}
 		}
 		if took := time.Since(begun); took > 10*time.Millisecond {
-			t.Errorf("reads on followers took %v: they wait for CommitTimeout; want at most %v", took, 10*time.Millisecond)
+			t.Errorf("reads on followers took %v: they wait for CommitTimeout; want at most %v", took,
+				10*time.Millisecond)
 		}
 		time.Sleep(10 * time.Second)
 		if n := l.State().Index() - last; n != 6 {
@@ -135,11 +139,13 @@ func TestLeaderIsolated(t *testing.T) {
 		}
 		next := h.leader(h.others(old)...)
 		h.mustPropose(next, monitor("m", 100))
-		if _, err := old.Propose(t.Context(), monitor("n", 101)); !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrUnknownOutcome) {
+		if _, err := old.Propose(t.Context(), monitor("n", 101)); !errors.Is(err, ErrNoLeader) &&
+			!errors.Is(err, ErrUnknownOutcome) {
 			t.Errorf("proposal on an isolated node: %v", err)
 		}
 		if s, age, err := old.Local(); err != nil || s.MasterCount() != 0 || age == 0 {
-			t.Errorf("local read on an isolated node: %v old, %v; want an old state without masters, and no error", age, err)
+			t.Errorf("local read on an isolated node: %v old, %v; want an old state without masters, and no error", age,
+				err)
 		}
 		h.isolate(old, false)
 		h.eventually("the old leader has caught up", func() bool { return old.State().MasterCount() == 1 })
@@ -203,7 +209,9 @@ func TestLinearizableReadsAreNeverStale(t *testing.T) {
 // it.
 func TestNonVotersConfirmNothing(t *testing.T) {
 	b := newAckTracker()
-	config := raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d", Suffrage: raft.Nonvoter}}}
+	config := raft.Configuration{
+		Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d", Suffrage: raft.Nonvoter}},
+	}
 	get := func() raft.Configuration { return config }
 	asked := func(question uint64) bool {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -394,7 +402,8 @@ func TestStoppingTransfersLeadership(t *testing.T) {
 		}
 		h.leader(h.others(l)...)
 		if took := time.Since(begun); took > TimingDefault.Heartbeat {
-			t.Errorf("another node led after %v: leadership was not transferred; want at most %v", took, TimingDefault.Heartbeat)
+			t.Errorf("another node led after %v: leadership was not transferred; want at most %v", took,
+				TimingDefault.Heartbeat)
 		}
 	})
 }
@@ -429,7 +438,8 @@ func TestReportsExpireUnlessRenewed(t *testing.T) {
 		if n := votes(l, "m"); n != 2 {
 			t.Fatalf("%d votes after a minute of renewals, want 2", n)
 		}
-		if r := l.Renewals(); len(r) != 3 || time.Since(r[string(a.server.self)].At) > renewInterval || r[string(a.server.self)].Base != base(a) {
+		if r := l.Renewals(); len(r) != 3 || time.Since(r[string(a.server.self)].At) > renewInterval ||
+			r[string(a.server.self)].Base != base(a) {
 			t.Errorf("renewals %+v; want three, that of this node new", r)
 		}
 		if a.Renewals() != nil {
@@ -540,7 +550,8 @@ func TestRestart(t *testing.T) {
 				for _, m := range h.members {
 					s, _, err := m.Local()
 					if err != nil || s.MasterCount() != 1 || s.Index() < index {
-						t.Errorf("n%d after the restart: %v; want no error, 1 masters and index at least %v", m.number, err, index)
+						t.Errorf("n%d after the restart: %v; want no error, 1 masters and index at least %v",
+							m.number, err, index)
 					}
 				}
 				h.mustPropose(h.members[0], monitor("n", 101))
@@ -582,7 +593,8 @@ func TestRestartPublishesTheState(t *testing.T) {
 		begun := time.Now()
 		m.start()
 		if err := <-woken; err != nil || time.Since(begun) > time.Second {
-			t.Errorf("the state was published after %v: %v; want no error and at most %v", time.Since(begun), err, time.Second)
+			t.Errorf("the state was published after %v: %v; want no error and at most %v", time.Since(begun),
+				err, time.Second)
 		}
 	})
 }
@@ -600,7 +612,8 @@ func TestLogIsCompacted(t *testing.T) {
 		for _, m := range h.members {
 			metas, err := m.stores.snaps.List()
 			if err != nil || len(metas) != 1 || metas[0].Index < snapshotThreshold {
-				t.Errorf("n%d: snapshots %v, %v; want one at index %d or above, and no error", m.number, metas, err, snapshotThreshold)
+				t.Errorf("n%d: snapshots %v, %v; want one at index %d or above, and no error", m.number, metas, err,
+					snapshotThreshold)
 			}
 			first, err := m.stores.logs.FirstIndex()
 			if err != nil || first <= 1 {
@@ -619,7 +632,8 @@ func TestLocalReadsWithoutALeader(t *testing.T) {
 		}
 		h.converge()
 		m := h.members[0]
-		if err := m.server.raft.Load().Snapshot().Error(); err != nil { // half of the masters are in a snapshot, half in the log
+		// half of the masters are in a snapshot, half in the log
+		if err := m.server.raft.Load().Snapshot().Error(); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 20 {
@@ -645,8 +659,10 @@ func TestLocalReadsWithoutALeader(t *testing.T) {
 			t.Errorf("linearizable read without a leader: %v; want %v", err, ErrNoLeader)
 		}
 		begun := time.Now()
-		if _, err := m.Propose(t.Context(), monitor("o", 300)); !errors.Is(err, ErrNoLeader) || time.Since(begun) > 1500*time.Millisecond {
-			t.Errorf("proposal without a leader: %v after %v; want %v and after at most %v", err, time.Since(begun), ErrNoLeader, 1500*time.Millisecond)
+		if _, err := m.Propose(t.Context(), monitor("o", 300)); !errors.Is(err, ErrNoLeader) ||
+			time.Since(begun) > 1500*time.Millisecond {
+			t.Errorf("proposal without a leader: %v after %v; want %v and after at most %v", err, time.Since(begun),
+				ErrNoLeader, 1500*time.Millisecond)
 		}
 		for _, o := range h.others(m) {
 			o.restart()
@@ -700,7 +716,8 @@ func TestUnknownEntryStopsTheNode(t *testing.T) {
 		stopped := 0
 		for _, m := range h.members {
 			if m.State().Index() > last {
-				t.Errorf("n%d has applied %d after the entry that it does not understand; want at most %v", m.number, m.State().Index(), last)
+				t.Errorf("n%d has applied %d after the entry that it does not understand; want at most %v", m.number,
+					m.State().Index(), last)
 			}
 			select {
 			case err := <-m.done:
@@ -730,8 +747,10 @@ func TestStatus(t *testing.T) {
 			if m == l {
 				role = "leader"
 			}
-			if s.Role != role || s.LeaderID != string(l.server.self) || s.Leader != l.o.Raft || s.Peers != 3 || s.Loading || s.Term == 0 || s.AppliedIndex == 0 {
-				t.Errorf("n%d: got %+v; want a %s of three that follows %s at %s, with a term and an applied index", m.number, s, role, l.server.self, l.o.Raft)
+			if s.Role != role || s.LeaderID != string(l.server.self) || s.Leader != l.o.Raft || s.Peers != 3 ||
+				s.Loading || s.Term == 0 || s.AppliedIndex == 0 {
+				t.Errorf("n%d: got %+v; want a %s of three that follows %s at %s, with a term and an applied index",
+					m.number, s, role, l.server.self, l.o.Raft)
 			}
 		}
 	})

@@ -23,7 +23,12 @@ type follower struct {
 	holds map[int]chan struct{}
 }
 
-func (f *follower) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (f *follower) AppendEntries(
+	_ raft.ServerID,
+	_ raft.ServerAddress,
+	req *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse,
+) error {
 	f.mu.Lock()
 	hold := f.holds[len(f.got)]
 	f.got = append(f.got, *req)

@@ -160,7 +160,8 @@ func (n *Node) Heard() []string {
 	}
 	out := []string{string(n.server.self)}
 	for _, v := range n.State().Servers() {
-		if id := raft.ServerID(v.ID); id != n.server.self && time.Since(n.server.acks.latest(id).at) <= n.o.Timing.HeardWithin() {
+		if id := raft.ServerID(v.ID); id != n.server.self &&
+			time.Since(n.server.acks.latest(id).at) <= n.o.Timing.HeardWithin() {
 			out = append(out, v.ID)
 		}
 	}

@@ -21,7 +21,8 @@ func TestContacts(t *testing.T) {
 			t.Helper()
 			c, known := m.Contacts()[string(of.server.self)]
 			if age := time.Since(c.At); !known || c.Reachable != heard || age < least || age > most {
-				t.Errorf("node %d of %d: %+v known=%v, %v ago, want heard=%v between %v and %v", m.number, of.number, c, known, age, heard, least, most)
+				t.Errorf("node %d of %d: %+v known=%v, %v ago, want heard=%v between %v and %v", m.number, of.number, c,
+					known, age, heard, least, most)
 			}
 		}
 		others := h.others(l)
@@ -88,8 +89,10 @@ func TestLaggingAndJoining(t *testing.T) {
 			h.mustPropose(l, monitor(fmt.Sprintf("m%d", i), 100+i))
 		}
 		h.converge()
-		if lag, joining := l.Lagging(), l.Joining(); len(lag) != 0 || len(joining) != 0 || one.Lagging() != nil || one.Joining() != nil {
-			t.Errorf("lagging %v, joining %v; on a follower %v, %v; want none", lag, joining, one.Lagging(), one.Joining())
+		if lag, joining := l.Lagging(), l.Joining(); len(lag) != 0 || len(joining) != 0 || one.Lagging() != nil ||
+			one.Joining() != nil {
+			t.Errorf("lagging %v, joining %v; on a follower %v, %v; want none", lag, joining, one.Lagging(),
+				one.Joining())
 		}
 		// The member is reachable, but its acknowledged index is old.
 		l.server.acks.mu.Lock()
@@ -116,6 +119,8 @@ func TestLaggingAndJoining(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.start()
-		h.eventually("it votes", func() bool { return len(l.Joining()) == 0 && l.State().IsVoter(string(m.server.self)) })
+		h.eventually("it votes", func() bool {
+			return len(l.Joining()) == 0 && l.State().IsVoter(string(m.server.self))
+		})
 	})
 }

@@ -14,7 +14,8 @@ const diskFullRetryDelay = time.Second
 // isDiskFull reports whether err was caused by a full disk or an exceeded quota. It compares error
 // messages because hashicorp/raft does not wrap errors.
 func isDiskFull(err error) bool {
-	return err != nil && (strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), syscall.EDQUOT.Error()))
+	return err != nil && (strings.Contains(err.Error(), syscall.ENOSPC.Error()) ||
+		strings.Contains(err.Error(), syscall.EDQUOT.Error()))
 }
 
 // retryWhileDiskFull calls write until it succeeds, fails for a reason other than a full disk, or
@@ -31,7 +32,9 @@ func (sto *storage) retryWhileDiskFull(done <-chan struct{}, write func() error)
 		if !logged {
 			sto.log.Error("the disk is full; this node resumes when space is freed", "dir", sto.o.Dir, "error", err)
 		}
-		why := fmt.Sprintf("the disk of data directory %s is full: free disk space, and this node resumes automatically", sto.o.Dir)
+		why := fmt.Sprintf(
+			"the disk of data directory %s is full: free disk space, and this node resumes automatically", sto.o.Dir,
+		)
 		sto.diskFullReason.Store(&why)
 		select {
 		case <-time.After(diskFullRetryDelay):

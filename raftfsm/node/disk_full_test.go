@@ -69,7 +69,8 @@ func TestFullDiskIsForFailovers(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
 		l.storage.lowOnDisk.Store(true)
-		if _, err := l.Propose(t.Context(), monitor("m", 100)); !errors.Is(err, ErrDiskFull) || l.State().MasterCount() != 0 {
+		if _, err := l.Propose(t.Context(), monitor("m", 100)); !errors.Is(err, ErrDiskFull) ||
+			l.State().MasterCount() != 0 {
 			t.Errorf("got %v and %d masters; want that the disk is full, and none", err, l.State().MasterCount())
 		}
 		h.mustPropose(h.others(l)[0], monitor("m", 100))
@@ -151,7 +152,9 @@ func TestLeaderOnFullDiskStopsSending(t *testing.T) {
 		})
 		stable.full.Store(true)
 		o := h.others(l)[0]
-		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(o.server.self), Addr: []byte(o.o.Raft.String())}
+		header := raft.RPCHeader{
+			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(o.server.self), Addr: []byte(o.o.Raft.String()),
+		}
 		err := o.trans.RequestVote(l.server.self, raft.ServerAddress(l.o.Raft.String()), &raft.RequestVoteRequest{
 			RPCHeader: header, Term: l.server.raft.Load().CurrentTerm() + 1, LeadershipTransfer: true,
 		}, &raft.RequestVoteResponse{})

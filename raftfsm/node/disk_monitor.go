@@ -158,7 +158,8 @@ type monitoredSnapshotStore struct {
 
 // Create implements raft.SnapshotStore.
 func (s monitoredSnapshotStore) Create(
-	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport,
+	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64,
+	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
 	defer s.disk.beginCall()()
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)

@@ -13,7 +13,9 @@ import (
 )
 
 func drain(m *member, end bool) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: string(m.server.self), End: end}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: string(m.server.self), End: end}},
+	}
 }
 
 // drained drains a member once the feature level allows it.
@@ -33,7 +35,8 @@ func TestDrainedNodeDoesNotLead(t *testing.T) {
 		rest := h.others(m)
 		l := h.leader(rest...)
 		if took := time.Since(begun); took > 500*time.Millisecond {
-			t.Errorf("another node leads after %v: there was an election timeout; want at most %v", took, 500*time.Millisecond)
+			t.Errorf("another node leads after %v: there was an election timeout; want at most %v", took,
+				500*time.Millisecond)
 		}
 		for range 3 {
 			if err := l.TransferLeadership(t.Context(), string(m.server.self)); !errors.Is(err, ErrNoSuccessor) {
@@ -87,7 +90,10 @@ func TestStoppingLeaderWaitsForItsSuccessor(t *testing.T) {
 		h.drained(drained)
 		h.converge()
 		h.isolate(next, true)
-		h.eventually("it is not heard", func() bool { _, err := l.handover.bestSuccessor(l.server.raft.Load()); return err != nil })
+		h.eventually("it is not heard", func() bool {
+			_, err := l.handover.bestSuccessor(l.server.raft.Load())
+			return err != nil
+		})
 		time.AfterFunc(100*time.Millisecond, func() { h.isolate(next, false) })
 		if err := l.halt(); err != nil {
 			t.Fatal(err)
@@ -97,7 +103,8 @@ func TestStoppingLeaderWaitsForItsSuccessor(t *testing.T) {
 			t.Fatal("leadership was transferred to a drained node")
 		}
 		if took := time.Since(begun); took > 400*time.Millisecond {
-			t.Errorf("another node leads after %v: there was an election timeout; want at most %v", took, 400*time.Millisecond)
+			t.Errorf("another node leads after %v: there was an election timeout; want at most %v", took,
+				400*time.Millisecond)
 		}
 		l.restart()
 	})
@@ -196,7 +203,12 @@ type silentTransport struct {
 	silent *atomic.Bool
 }
 
-func (t silentTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (t silentTransport) TimeoutNow(
+	id raft.ServerID,
+	target raft.ServerAddress,
+	req *raft.TimeoutNowRequest,
+	resp *raft.TimeoutNowResponse,
+) error {
 	if t.silent.Load() {
 		return errors.New("lost")
 	}

@@ -39,7 +39,9 @@ var (
 	ErrNotTaken = errors.New("leadership was not taken over")
 	// errCannotApply stops Run after an entry or snapshot that this build cannot apply. If the node
 	// continued, its state would diverge from that of the other nodes.
-	errCannotApply = errors.New("this node is stopping so that its state does not diverge from the other nodes; run the version that wrote the entry")
+	errCannotApply = errors.New(
+		"this node is stopping so that its state does not diverge from the other nodes; run the version that wrote the entry",
+	)
 	// errStopping is the cause with which all work is canceled when the node stops.
 	errStopping = errors.New("the node is stopping")
 )

@@ -104,7 +104,12 @@ func (lf *leaderFinder) hasLeader(r *raft.Raft) bool {
 // records in asked when each address responded, and skips addresses that are already there. It
 // reports whether a leader confirmed this node's membership or removal. In the latter case it marks
 // the node as removed.
-func (lf *leaderFinder) askPeer(ctx context.Context, log *sparselog.Logger, address string, asked map[string]time.Time) bool {
+func (lf *leaderFinder) askPeer(
+	ctx context.Context,
+	log *sparselog.Logger,
+	address string,
+	asked map[string]time.Time,
+) bool {
 	if _, ok := asked[address]; ok || address == lf.o.GRPC.String() {
 		return false
 	}
@@ -115,7 +120,10 @@ func (lf *leaderFinder) askPeer(ctx context.Context, log *sparselog.Logger, addr
 	if err != nil {
 		return false
 	}
-	resp, err := c.Join(call, &peerv1.JoinRequest{Node: lf.registrar.registration(), ClusterName: lf.o.ClusterName, ClusterId: lf.server.state().Cluster().ID})
+	resp, err := c.Join(call,
+		&peerv1.JoinRequest{
+			Node: lf.registrar.registration(), ClusterName: lf.o.ClusterName, ClusterId: lf.server.state().Cluster().ID,
+		})
 	if err != nil {
 		return false
 	}
@@ -130,7 +138,8 @@ func (lf *leaderFinder) askPeer(ctx context.Context, log *sparselog.Logger, addr
 		return lf.askPeer(ctx, log, raftfsm.AddrOf(resp.GetLeaderGrpc()).String(), asked)
 	}
 	if !resp.GetNotLeader() {
-		log.Warn(resp.GetReason(), "the leader refuses to readmit this node", "reason", resp.GetReason(), "asked", address)
+		log.Warn(resp.GetReason(), "the leader refuses to readmit this node", "reason", resp.GetReason(),
+			"asked", address)
 	}
 	return false
 }

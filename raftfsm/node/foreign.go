@@ -42,8 +42,13 @@ func (fm *foreignNodeMonitor) watchForeignNodes(ctx context.Context) error {
 		found := fm.findForeignNodes(ctx)
 		for _, peer := range found {
 			if !slices.Contains(known, peer) {
-				fm.log.Warn("cluster-peers lists a node of another cluster: remove it from cluster-peers, or empty its data directory so that it joins this cluster",
-					"peer", peer, "cluster_id", fm.server.id.Get().ClusterID)
+				fm.log.Warn(
+					"cluster-peers lists a node of another cluster: remove it from cluster-peers, or empty its data directory so that it joins this cluster",
+					"peer",
+					peer,
+					"cluster_id",
+					fm.server.id.Get().ClusterID,
+				)
 			}
 		}
 		known = found

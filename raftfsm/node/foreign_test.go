@@ -23,7 +23,9 @@ func TestForeignNodes(t *testing.T) {
 		if err := m.server.id.Join("c2"); err != nil {
 			t.Fatal(err)
 		}
-		m.hooks.voters = []raft.Server{{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter}}
+		m.hooks.voters = []raft.Server{
+			{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter},
+		}
 		m.start()
 		h.eventually("it finds them", func() bool { return len(m.ForeignNodes()) == 3 })
 		who := "n1 (" + h.members[0].o.GRPC.String() + "), of cluster c1"

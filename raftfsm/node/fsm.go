@@ -52,7 +52,9 @@ type stateChange struct {
 var _ raft.BatchingFSM = (*fsm)(nil)
 
 func newFSM(applied appliedStore, onPublished func(stateChange)) *fsm {
-	f := &fsm{applied: applied, onPublished: onPublished, snaps: raft.NewDiscardSnapshotStore(), failed: make(chan struct{})}
+	f := &fsm{
+		applied: applied, onPublished: onPublished, snaps: raft.NewDiscardSnapshotStore(), failed: make(chan struct{}),
+	}
 	f.state.Store(raftfsm.New())
 	f.members.Store(&memberConfig{})
 	return f
@@ -139,7 +141,8 @@ func applyEntry(b *raftfsm.Batch, l *raft.Log) (res raftfsm.Result, err error) {
 	case raft.LogCommand:
 		c, err := raftfsm.Decode(l.Data)
 		if err != nil {
-			return res, fmt.Errorf("log entry %d (term %d) cannot be applied: %w: %w", l.Index, l.Term, err, errCannotApply)
+			return res,
+				fmt.Errorf("log entry %d (term %d) cannot be applied: %w: %w", l.Index, l.Term, err, errCannotApply)
 		}
 		res = b.Apply(l.Index, c)
 		res.Term = l.Term

@@ -29,7 +29,9 @@ func history(t *testing.T) []*raft.Log {
 	return []*raft.Log{
 		{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: config},
 		{Index: 2, Term: 1, Type: raft.LogNoop},
-		entry(t, 3, &raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c"}}}),
+		entry(t, 3, &raftlogv1.Command{
+			Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c"}},
+		}),
 		entry(t, 4, monitor("m", 100)),
 		entry(t, 5, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}}),
 		entry(t, 6, &raftlogv1.Command{Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{}}}),
@@ -76,7 +78,8 @@ func TestEntriesAreAppliedOnce(t *testing.T) {
 		})
 		state, minIndex, err := f.load(raft.NewInmemSnapshotStore(), store)
 		if err != nil || minIndex != index {
-			t.Fatalf("applied index %d: load returned minIndex %d, %v; want no error and %v", index, minIndex, err, index)
+			t.Fatalf("applied index %d: load returned minIndex %d, %v; want no error and %v", index,
+				minIndex, err, index)
 		}
 		f.setState(state)
 		last = f.State().Index()
@@ -121,15 +124,18 @@ func TestSnapshotPersistAndRestore(t *testing.T) {
 		}
 	}
 	g := newFSM(&appliedMemory{}, func(stateChange) {})
-	if err := g.Restore(io.NopCloser(bytes.NewReader(good.Bytes()))); err != nil || !bytes.Equal(bytesOf(t, g.State()), bytesOf(t, f.State())) {
+	if err := g.Restore(io.NopCloser(bytes.NewReader(good.Bytes()))); err != nil ||
+		!bytes.Equal(bytesOf(t, g.State()), bytesOf(t, f.State())) {
 		t.Errorf("restore: %v", err)
 	}
-	if err := g.Restore(io.NopCloser(bytes.NewReader(good.Bytes()[:good.Len()-3]))); !errors.Is(err, raftfsm.ErrDamaged) || g.State().Index() != 6 {
+	if err := g.Restore(io.NopCloser(bytes.NewReader(good.Bytes()[:good.Len()-3]))); !errors.Is(err,
+		raftfsm.ErrDamaged) || g.State().Index() != 6 {
 		t.Errorf("restore of half a snapshot: %v; want %v and index 6", err, raftfsm.ErrDamaged)
 	}
 	f.ApplyBatch([]*raft.Log{entry(t, 7, monitor("n", 101))})
 	if err := f.Restore(io.NopCloser(bytes.NewReader(good.Bytes()))); err != nil || f.State().Index() != 7 {
-		t.Errorf("an old snapshot has set the state back to index %d, %v; want no error and index 7", f.State().Index(), err)
+		t.Errorf("an old snapshot has set the state back to index %d, %v; want no error and index 7",
+			f.State().Index(), err)
 	}
 	// The same applies to a snapshot with another public ID, taken before a backup was restored.
 	backup := raftfsm.Backup{State: f.State()}
@@ -138,12 +144,20 @@ func TestSnapshotPersistAndRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.ApplyBatch([]*raft.Log{
-		entry(t, 8, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: "a", NodeId: "a", MaxLevel: 4}}}),
-		entry(t, 9, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: 4}}}),
+		entry(t, 8, &raftlogv1.Command{
+			Op: &raftlogv1.Command_RegisterNode{
+				RegisterNode: &raftlogv1.RegisterNode{RaftId: "a", NodeId: "a", MaxLevel: 4},
+			},
+		}),
+		entry(t, 9, &raftlogv1.Command{
+			Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: 4}},
+		}),
 		entry(t, 10, &raftlogv1.Command{Op: &raftlogv1.Command_Restore{Restore: restore}}),
 	})
-	if err := f.Restore(io.NopCloser(bytes.NewReader(good.Bytes()))); err != nil || f.State().Index() != 10 || f.State().Cluster().PublicID != "public-2" {
-		t.Errorf("a snapshot from before a restore has set the state back to index %d, public id %s, %v", f.State().Index(), f.State().Cluster().PublicID, err)
+	if err := f.Restore(io.NopCloser(bytes.NewReader(good.Bytes()))); err != nil || f.State().Index() != 10 ||
+		f.State().Cluster().PublicID != "public-2" {
+		t.Errorf("a snapshot from before a restore has set the state back to index %d, public id %s, %v",
+			f.State().Index(), f.State().Cluster().PublicID, err)
 	}
 }
 

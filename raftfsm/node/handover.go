@@ -69,11 +69,20 @@ func (ho *handover) chooseTarget(r *raft.Raft, raftID string) (raft.Server, erro
 	case target.ID == ho.server.self:
 		return target, fmt.Errorf("%w: %s is already the leader", ErrNoSuccessor, name)
 	case s.Drained(raftID):
-		return target, fmt.Errorf("%w: node %s is drained: undrain it first, or choose another node", ErrNoSuccessor, name)
+		return target,
+			fmt.Errorf("%w: node %s is drained: undrain it first, or choose another node", ErrNoSuccessor, name)
 	case !ho.server.isReachable(target.ID, r):
-		return target, fmt.Errorf("%w: node %s is unreachable: start it or fix its network connection first, or choose another node", ErrNoSuccessor, name)
+		return target,
+			fmt.Errorf(
+				"%w: node %s is unreachable: start it or fix its network connection first, or choose another node",
+				ErrNoSuccessor, name,
+			)
 	case !ho.server.hasRecentLog(target.ID, r):
-		return target, fmt.Errorf("%w: node %s has not caught up with the leader's log: try again when it has, or choose another node", ErrNoSuccessor, name)
+		return target,
+			fmt.Errorf(
+				"%w: node %s has not caught up with the leader's log: try again when it has, or choose another node",
+				ErrNoSuccessor, name,
+			)
 	}
 	return target, nil
 }
@@ -85,7 +94,8 @@ func (ho *handover) bestSuccessor(r *raft.Raft) (raft.Server, error) {
 	var best raft.Server
 	var match uint64
 	for _, v := range r.GetConfiguration().Configuration().Servers {
-		if v.ID == ho.server.self || v.Suffrage != raft.Voter || s.Drained(string(v.ID)) || !ho.server.isReachable(v.ID, r) {
+		if v.ID == ho.server.self || v.Suffrage != raft.Voter || s.Drained(string(v.ID)) ||
+			!ho.server.isReachable(v.ID, r) {
 			continue
 		}
 		if a := ho.server.acks.latest(v.ID); best.ID == "" || a.match > match {
@@ -142,7 +152,12 @@ func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Serv
 	case ho.leader.reestablish <- struct{}{}:
 	default:
 	}
-	return fmt.Errorf("%w by node %s: %v", ErrNotTaken, ho.server.state().NodeName(string(target.ID)), err) //nolint:errorlint // not wrapped: a timeout here does not mean that the outcome is unknown
+	return fmt.Errorf(
+		"%w by node %s: %v",
+		ErrNotTaken,
+		ho.server.state().NodeName(string(target.ID)),
+		err,
+	) //nolint:errorlint // not wrapped: a timeout here does not mean that the outcome is unknown
 }
 
 // triggerElection waits until target has every entry, sends it TimeoutNow so that it starts an
@@ -165,9 +180,12 @@ func (ho *handover) triggerElection(ctx context.Context, r *raft.Raft, target ra
 	}
 	trans := *ho.server.trans.Load()
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(ho.server.self), Addr: trans.EncodePeer(ho.server.self, trans.LocalAddr()),
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(ho.server.self),
+		Addr: trans.EncodePeer(ho.server.self, trans.LocalAddr()),
 	}}
-	err := ho.server.awaitCall(ctx, func() error { return trans.TimeoutNow(target.ID, target.Address, req, &raft.TimeoutNowResponse{}) })
+	err := ho.server.awaitCall(ctx, func() error {
+		return trans.TimeoutNow(target.ID, target.Address, req, &raft.TimeoutNowResponse{})
+	})
 	if err != nil {
 		return fmt.Errorf("it could not be reached: %w", err)
 	}

@@ -22,14 +22,16 @@ func TestTransferToADeadNodeBlocksNothing(t *testing.T) {
 		h.isolate(dead, true)
 		h.mustPropose(l, monitor("a", 100)) // the dead node lacks it
 		for i := range 2 {
-			if err := l.TransferLeadership(t.Context(), string(dead.server.self)); !errors.Is(err, ErrNotTaken) && !errors.Is(err, ErrNoSuccessor) {
+			if err := l.TransferLeadership(t.Context(), string(dead.server.self)); !errors.Is(err, ErrNotTaken) &&
+				!errors.Is(err, ErrNoSuccessor) {
 				t.Errorf("transfer to a dead node: %v", err)
 			}
 			h.mustPropose(h.leader(l), monitor(fmt.Sprint("m", i), 101+i))
 		}
 		time.Sleep(10 * time.Second)
 		err := l.TransferLeadership(t.Context(), string(dead.server.self))
-		if want := "node " + dead.o.NodeID + " is unreachable: start it"; !errors.Is(err, ErrNoSuccessor) || !strings.Contains(err.Error(), want) {
+		if want := "node " + dead.o.NodeID + " is unreachable: start it"; !errors.Is(err, ErrNoSuccessor) ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 		if err := l.TransferLeadership(t.Context(), string(other.server.self)); err != nil {
@@ -60,7 +62,8 @@ func TestDutyTransfersLeadership(t *testing.T) {
 			t.Error(err)
 		}
 		if now := h.leader(); now != next || now.server.raft.Load().CurrentTerm() != term+1 {
-			t.Errorf("%s leads in term %d, want %s in term %d", now.server.self, now.server.raft.Load().CurrentTerm(), next.server.self, term+1)
+			t.Errorf("%s leads in term %d, want %s in term %d", now.server.self, now.server.raft.Load().CurrentTerm(),
+				next.server.self, term+1)
 		}
 		stop()
 		<-ended
@@ -74,7 +77,12 @@ type dyingTransport struct {
 	late bool
 }
 
-func (t dyingTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (t dyingTransport) TimeoutNow(
+	id raft.ServerID,
+	target raft.ServerAddress,
+	req *raft.TimeoutNowRequest,
+	resp *raft.TimeoutNowResponse,
+) error {
 	if !t.late {
 		t.dies()
 	}
@@ -108,7 +116,8 @@ func TestInterruptedTransferBlocksNothing(t *testing.T) {
 					lead := func() {
 						h.eventually("it leads", func() bool {
 							if l.leader.slot.get() == nil {
-								_ = h.leader().TransferLeadership(t.Context(), string(l.server.self)) // the result is checked below
+								// the result is checked below
+								_ = h.leader().TransferLeadership(t.Context(), string(l.server.self))
 							}
 							return l.leader.slot.get() != nil
 						})
@@ -117,7 +126,8 @@ func TestInterruptedTransferBlocksNothing(t *testing.T) {
 					armed.Store(true)
 					_ = l.TransferLeadership(t.Context(), string(target.server.self)) // it may succeed or not
 					time.Sleep(5 * time.Second)
-					h.mustPropose(h.leader(h.others(map[string]*member{"target": target, "leader": l}[who])...), monitor("a", 100))
+					h.mustPropose(h.leader(h.others(map[string]*member{"target": target, "leader": l}[who])...),
+						monitor("a", 100))
 					h.isolate(target, false)
 					h.isolate(l, false)
 					h.converge()
@@ -149,7 +159,8 @@ func TestTransferToANodeThatIsBehind(t *testing.T) {
 			h.mustPropose(l, monitor(fmt.Sprint("m", i), 100+i))
 		}
 		err := l.TransferLeadership(t.Context(), string(behind.server.self))
-		if want := "node " + behind.o.NodeID + " has not caught up"; !errors.Is(err, ErrNoSuccessor) || !strings.Contains(err.Error(), want) {
+		if want := "node " + behind.o.NodeID + " has not caught up"; !errors.Is(err, ErrNoSuccessor) ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 		store.full.Store(false)
@@ -168,7 +179,9 @@ func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 				h.mustPropose(l, monitor("a", 100))
 				time.Sleep(away)
 				h.isolate(back, false)
-				h.eventually("it is heard", func() bool { return l.server.isReachable(back.server.self, l.server.raft.Load()) })
+				h.eventually("it is heard", func() bool {
+					return l.server.isReachable(back.server.self, l.server.raft.Load())
+				})
 				h.isolate(next, true)
 				begun := time.Now()
 				h.mustPropose(h.leader(l, back), monitor("b", 101))

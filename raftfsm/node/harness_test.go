@@ -100,7 +100,8 @@ func newHarness(t *testing.T, size int) *harness {
 		if err := m.server.id.Join("c1"); err != nil {
 			t.Fatal(err)
 		}
-		voters = append(voters, raft.Server{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter})
+		voters = append(voters,
+			raft.Server{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter})
 	}
 	for _, m := range h.members {
 		m.hooks.voters = voters
@@ -126,12 +127,14 @@ func (m *member) create(id *identity.Identity, voters []raft.Server) {
 	m.h.t.Helper()
 	log := slog.New(slog.NewTextHandler(&m.log, nil))
 	if os.Getenv("NODE_TEST_LOG") != "" {
-		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", m.number)
+		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node",
+			m.number)
 	}
 	host := cmp.Or(m.host, m.number)
 	n, err := newNode(Options{
 		NodeID: fmt.Sprintf("n%d", m.number), ClusterName: "test", Timing: TimingDefault, Log: log,
-		Peers: m.peers, BootstrapExpect: m.expect, Observer: m.watches, Raft: addr(host, 26579+m.moved), GRPC: addr(host, 26479+m.moved), Version: "test",
+		Peers: m.peers, BootstrapExpect: m.expect, Observer: m.watches, Raft: addr(host, 26579+m.moved),
+		GRPC: addr(host, 26479+m.moved), Version: "test",
 		ConfirmsVote: func(raftfsm.Vote) bool { return !m.blind.Load() },
 		Probes: func(*raftfsm.State) Probes {
 			if p := m.probes.Load(); p != nil {
@@ -178,7 +181,9 @@ func (m *member) wantLine(level string, parts ...string) {
 	m.h.t.Helper()
 	synctest.Wait()
 	for line := range strings.Lines(m.log.String()) {
-		if strings.Contains(line, "level="+level+" ") && !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(line, p) }) {
+		if strings.Contains(line, "level="+level+" ") && !slices.ContainsFunc(parts, func(p string) bool {
+			return !strings.Contains(line, p)
+		}) {
 			return
 		}
 	}
@@ -226,7 +231,12 @@ func (t boundTransport) AppendEntries(
 	return t.raftTransport.AppendEntries(id, at, req, resp)
 }
 
-func (t boundTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (t boundTransport) RequestVote(
+	id raft.ServerID,
+	at raft.ServerAddress,
+	req *raft.RequestVoteRequest,
+	resp *raft.RequestVoteResponse,
+) error {
 	if err := t.find(id, at); err != nil {
 		return err
 	}
@@ -382,7 +392,8 @@ func (h *harness) converge() {
 
 func monitor(name string, number int) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-		Name: name, Address: addr(number, 6379).Proto(), Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}},
+		Name: name, Address: addr(number, 6379).Proto(),
+		Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}},
 	}}}
 }
 
@@ -471,7 +482,12 @@ func (c memClient) hung() bool {
 	return m != nil && m.hangs.Load()
 }
 
-func call[Req, Resp any](ctx context.Context, c memClient, req Req, f func(peerv1.PeerServiceServer, context.Context, Req) (Resp, error)) (Resp, error) {
+func call[Req, Resp any](
+	ctx context.Context,
+	c memClient,
+	req Req,
+	f func(peerv1.PeerServiceServer, context.Context, Req) (Resp, error),
+) (Resp, error) {
 	var zero Resp
 	if c.hung() {
 		<-ctx.Done()
@@ -488,37 +504,69 @@ func call[Req, Resp any](ctx context.Context, c memClient, req Req, f func(peerv
 	return resp, err
 }
 
-func (c memClient) Describe(ctx context.Context, r *peerv1.DescribeRequest, _ ...grpc.CallOption) (*peerv1.DescribeResponse, error) {
+func (c memClient) Describe(
+	ctx context.Context,
+	r *peerv1.DescribeRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.DescribeResponse, error) {
 	return call(ctx, c, r, peerv1.PeerServiceServer.Describe)
 }
 
-func (c memClient) Promise(ctx context.Context, r *peerv1.PromiseRequest, _ ...grpc.CallOption) (*peerv1.PromiseResponse, error) {
+func (c memClient) Promise(
+	ctx context.Context,
+	r *peerv1.PromiseRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.PromiseResponse, error) {
 	return call(ctx, c, r, peerv1.PeerServiceServer.Promise)
 }
 
-func (c memClient) Join(ctx context.Context, r *peerv1.JoinRequest, _ ...grpc.CallOption) (*peerv1.JoinResponse, error) {
+func (c memClient) Join(
+	ctx context.Context,
+	r *peerv1.JoinRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.JoinResponse, error) {
 	return call(ctx, c, r, peerv1.PeerServiceServer.Join)
 }
 
-func (c memClient) Propose(ctx context.Context, r *peerv1.ProposeRequest, _ ...grpc.CallOption) (*peerv1.ProposeResponse, error) {
+func (c memClient) Propose(
+	ctx context.Context,
+	r *peerv1.ProposeRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.ProposeResponse, error) {
 	return call(ctx, c, r, peerv1.PeerServiceServer.Propose)
 }
 
-func (c memClient) ReadIndex(ctx context.Context, r *peerv1.ReadIndexRequest, _ ...grpc.CallOption) (*peerv1.ReadIndexResponse, error) {
+func (c memClient) ReadIndex(
+	ctx context.Context,
+	r *peerv1.ReadIndexRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.ReadIndexResponse, error) {
 	if m := c.member(); m != nil {
 		m.asked.Add(1)
 	}
 	return call(ctx, c, r, peerv1.PeerServiceServer.ReadIndex)
 }
 
-func (c memClient) Renew(ctx context.Context, r *peerv1.RenewRequest, _ ...grpc.CallOption) (*peerv1.RenewResponse, error) {
+func (c memClient) Renew(
+	ctx context.Context,
+	r *peerv1.RenewRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.RenewResponse, error) {
 	return call(ctx, c, r, peerv1.PeerServiceServer.Renew)
 }
 
-func (c memClient) ReadState(ctx context.Context, r *peerv1.ReadStateRequest, _ ...grpc.CallOption) (*peerv1.ReadStateResponse, error) {
+func (c memClient) ReadState(
+	ctx context.Context,
+	r *peerv1.ReadStateRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.ReadStateResponse, error) {
 	return call(ctx, c, r, peerv1.PeerServiceServer.ReadState)
 }
 
-func (c memClient) TellProbes(ctx context.Context, r *peerv1.TellProbesRequest, _ ...grpc.CallOption) (*peerv1.TellProbesResponse, error) {
+func (c memClient) TellProbes(
+	ctx context.Context,
+	r *peerv1.TellProbesRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.TellProbesResponse, error) {
 	return call(ctx, c, r, peerv1.PeerServiceServer.TellProbes)
 }

@@ -94,7 +94,11 @@ func (lr *leaderRole) lead(ctx context.Context, duties func(ctx context.Context,
 // runDutiesOnce calls duties with a context that is canceled when l ends. The caller must have
 // entered l. If duties fails while l is still current, runDutiesOnce waits for dutyRestartDelay and
 // returns true to request a restart.
-func (lr *leaderRole) runDutiesOnce(ctx context.Context, l *leadership, duties func(context.Context, uint64) error) (restart bool) {
+func (lr *leaderRole) runDutiesOnce(
+	ctx context.Context,
+	l *leadership,
+	duties func(context.Context, uint64) error,
+) (restart bool) {
 	dutyCtx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(l.ctx, func() { cancel(context.Cause(l.ctx)) })
 	err := func() error {
@@ -175,7 +179,9 @@ func (lr *leaderRole) establish(ctx context.Context, r *raft.Raft) error {
 	if err != nil {
 		return err
 	}
-	l := &leadership{term: res.Term, since: time.Now(), renewed: map[string]Renewal{}, probes: map[string]reportedProbes{}}
+	l := &leadership{
+		term: res.Term, since: time.Now(), renewed: map[string]Renewal{}, probes: map[string]reportedProbes{},
+	}
 	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	// From here on, the commit index always refers to an entry that the FSM sees. Raft's own no-op
 	// entry of the term precedes the Mark, and this package appends no barriers.
@@ -235,7 +241,8 @@ func (lr *leaderRole) awaitLeadership(ctx context.Context) (*leadership, error) 
 // checkQuorum confirms that no node is the leader of a later term. It waits until a majority of the
 // voters has acknowledged requests that were sent after the call began.
 func (lr *leaderRole) checkQuorum(r *raft.Raft, l *leadership) error {
-	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmTimeout, errors.New("a majority of voters did not respond in time"))
+	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmTimeout,
+		errors.New("a majority of voters did not respond in time"))
 	defer cancel()
 	check := lr.server.acks.beginCheck()
 	// VerifyLeader is called only to make Raft send heartbeats immediately. Its result is not used.

@@ -57,7 +57,15 @@ func TestLevelRisesWithTheLastVoter(t *testing.T) {
 				before := m.State().Index()
 				res, err := m.Propose(t.Context(), configure("yes"))
 				if err != nil || res.Code != raftfsm.LevelTooHigh || m.State().Index() != before {
-					t.Errorf("%s: a command above the level: %+v, %v, index %d, before %d; want it refused with code %v, and the same index", why, res, err, m.State().Index(), before, raftfsm.LevelTooHigh)
+					t.Errorf(
+						"%s: a command above the level: %+v, %v, index %d, before %d; want it refused with code %v, and the same index",
+						why,
+						res,
+						err,
+						m.State().Index(),
+						before,
+						raftfsm.LevelTooHigh,
+					)
 				}
 			}
 		}
@@ -109,9 +117,12 @@ func TestOlderNodesStopAfterTheRaise(t *testing.T) {
 		h.eventually("the level has risen", func() bool { return h.level() == raftfsm.Level })
 		h.converge()
 		l := h.leader()
-		raised, fence := l.entry(func(c *raftlogv1.Command) bool { return c.GetSetFeatureLevel() != nil }), l.entry(atLevel)
+		raised, fence := l.entry(func(c *raftlogv1.Command) bool {
+			return c.GetSetFeatureLevel() != nil
+		}), l.entry(atLevel)
 		if raised == 0 || fence <= raised {
-			t.Errorf("raised at entry %d, and an older node stops at %d; want it to stop at a later entry", raised, fence)
+			t.Errorf("raised at entry %d, and an older node stops at %d; want it to stop at a later entry",
+				raised, fence)
 		}
 		if err := l.halt(); err != nil {
 			t.Fatal(err)

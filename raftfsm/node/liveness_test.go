@@ -84,7 +84,8 @@ func TestApplyStuck(t *testing.T) {
 					defer close(done)
 					c.work(f)
 				}()
-				if longest := stuck(f.loop.Stuck, long); longest > 50*time.Second != c.want || longest > 2*time.Second && !c.want {
+				if longest := stuck(f.loop.Stuck, long); longest > 50*time.Second != c.want ||
+					longest > 2*time.Second && !c.want {
 					t.Errorf("stuck for %v; want more than 50s: %t, else 2s at most", longest, c.want)
 				}
 				<-done
@@ -128,8 +129,9 @@ func TestRaftStuck(t *testing.T) {
 		defer writer.Close()
 		answer := make(chan raft.RPCResponse, 1)
 		request := &raft.InstallSnapshotRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, SnapshotVersion: raft.SnapshotVersionMax,
-			Term: r.CurrentTerm(), LastLogIndex: 1 << 40, LastLogTerm: r.CurrentTerm(), Size: 1 << 20,
+			RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+			SnapshotVersion: raft.SnapshotVersionMax,
+			Term:            r.CurrentTerm(), LastLogIndex: 1 << 40, LastLogTerm: r.CurrentTerm(), Size: 1 << 20,
 			Configuration: raft.EncodeConfiguration(r.GetConfiguration().Configuration()),
 		}
 		m.server.liveness.Load().requests <- raft.RPC{Command: request, Reader: reader, RespChan: answer}
@@ -163,7 +165,8 @@ func TestHangingStoreIsNotStuck(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l, hang := h.hangingLeader()
 		h.mustPropose(h.leader(h.others(l)...), monitor("m", 100))
-		if longest := max(stuck(l.RaftStuck, tier.Pick(5*time.Minute, time.Hour)), l.ApplyStuck()); longest > 2*time.Second {
+		if longest := max(stuck(l.RaftStuck, tier.Pick(5*time.Minute, time.Hour)),
+			l.ApplyStuck()); longest > 2*time.Second {
 			t.Errorf("stuck for %v; want at most %v", longest, 2*time.Second)
 		}
 		if !l.storage.disk.stalled() {

@@ -48,7 +48,8 @@ func isRoutine(msg string, args []any) bool {
 	}
 	for _, a := range args {
 		err, ok := a.(error)
-		if ok && (strings.Contains(err.Error(), link.ErrNoState.Error()) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled)) {
+		if ok && (strings.Contains(err.Error(), link.ErrNoState.Error()) || errors.Is(err, net.ErrClosed) ||
+			errors.Is(err, context.Canceled)) {
 			return true // this node is stopping, or the other node was just admitted
 		}
 	}

@@ -31,7 +31,10 @@ func TestRaftLogIsSparse(t *testing.T) {
 			log.Warn("heartbeat timeout reached, starting election", "last-leader-id", "n2-b", "backoff time", i)
 			time.Sleep(time.Second)
 		}
-		for line, want := range map[string]int{"n2-b at n2-b:1": 3, "n3-c at n3-c:1": 3, "heartbeat timeout reached": 3, "left_out=59": 8, "restarting election": 3, "last_leader_id": 3, "backoff_time": 3} {
+		for line, want := range map[string]int{
+			"n2-b at n2-b:1": 3, "n3-c at n3-c:1": 3, "heartbeat timeout reached": 3, "left_out=59": 8,
+			"restarting election": 3, "last_leader_id": 3, "backoff_time": 3,
+		} {
 			if got := strings.Count(out.String(), line); got != want {
 				t.Errorf("%q is there %d times, want %d", line, got, want)
 			}
@@ -47,7 +50,8 @@ func TestRaftLogIsSparse(t *testing.T) {
 func TestRaftLogHidesOrdinaryLines(t *testing.T) {
 	var out bytes.Buffer
 	log := newRaftLog(slog.New(slog.NewTextHandler(&out, nil)))
-	log.Error("failed to appendEntries to", "peer", "n2:1", "error", errors.New("refused by the other node: "+link.ErrNoState.Error()))
+	log.Error("failed to appendEntries to", "peer", "n2:1", "error",
+		errors.New("refused by the other node: "+link.ErrNoState.Error()))
 	log.Error("failed to decode incoming command", "error", errors.New("transport shutdown"))
 	log.Error("failed to make requestVote RPC", "target", "n2:1", "error", &net.OpError{Op: "dial", Err: net.ErrClosed})
 	log.Warn("appendEntries rejected, sending older logs", "peer", "n2:1", "next", 1)

@@ -80,12 +80,19 @@ type membership struct {
 // majority of the future voters is replicating the log. Without that majority nothing could be
 // committed afterwards, not even the reverse change. After any error other than ErrUnknownOutcome,
 // nothing was changed.
-func (ms *membership) changeMembers(ctx context.Context, l *leadership, decidedFor *memberConfig, c memberChange) error {
+func (ms *membership) changeMembers(
+	ctx context.Context,
+	l *leadership,
+	decidedFor *memberConfig,
+	c memberChange,
+) error {
 	r := ms.server.raft.Load()
 	if r == nil {
 		return ErrNotLeader
 	}
-	at := slices.IndexFunc(decidedFor.servers, func(v raft.Server) bool { return v.Address == c.member.Address && v.ID != c.member.ID })
+	at := slices.IndexFunc(decidedFor.servers, func(v raft.Server) bool {
+		return v.Address == c.member.Address && v.ID != c.member.ID
+	})
 	if at >= 0 {
 		return fmt.Errorf("the address %s belongs to the member %s", c.member.Address, decidedFor.servers[at].ID)
 	}
@@ -152,12 +159,19 @@ func (ms *membership) verifyReplication(ctx context.Context, r *raft.Raft, l *le
 		return err
 	}
 	if err != nil { // the Mark may be committed, but the change was certainly not made
-		return fmt.Errorf("%w: log entries are not reaching a majority of voters: %v", ErrQuorum, err) //nolint:errorlint // the outcome of the change is known
+		return fmt.Errorf(
+			"%w: log entries are not reaching a majority of voters: %v",
+			ErrQuorum,
+			err,
+		) //nolint:errorlint // the outcome of the change is known
 	}
 	config := func() raft.Configuration { return raft.Configuration{Servers: voters} }
-	took, all, err := ms.server.acks.awaitMajority(ctx, ms.server.self, config, func(a ack) bool { return a.term == l.term && a.match >= mark.Index })
+	took, all, err := ms.server.acks.awaitMajority(ctx, ms.server.self, config, func(a ack) bool {
+		return a.term == l.term && a.match >= mark.Index
+	})
 	if err != nil {
-		return fmt.Errorf("%w: it would have %d voters, and only %d of them are replicating the log", ErrQuorum, all, took)
+		return fmt.Errorf("%w: it would have %d voters, and only %d of them are replicating the log",
+			ErrQuorum, all, took)
 	}
 	return nil
 }

@@ -85,11 +85,13 @@ func TestOutdatedChangeIsRefused(t *testing.T) {
 		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
-		if l.membership.promote(t.Context(), l.leader.slot.get(), present, member) || isMember(l.State(), m.server.self) {
+		if l.membership.promote(t.Context(), l.leader.slot.get(), present, member) ||
+			isMember(l.State(), m.server.self) {
 			t.Error("a removed node is a voter again")
 		}
 		// Raft itself also refuses the change if the configuration changes at the last moment.
-		if err := (memberChange{member: member}).apply(l.server.raft.Load(), present.index); err == nil || isMember(l.State(), m.server.self) {
+		if err := (memberChange{member: member}).apply(l.server.raft.Load(), present.index); err == nil ||
+			isMember(l.State(), m.server.self) {
 			t.Errorf("raft accepted a change of the outdated configuration at index %d: %v", present.index, err)
 		}
 	})
@@ -131,7 +133,8 @@ func TestMembersAreKnownFromASnapshot(t *testing.T) {
 			known := l.server.fsm.members.Load()
 			latest := l.server.raft.Load().GetConfiguration().Configuration()
 			if known.index == 0 || fmt.Sprint(known.servers) != fmt.Sprint(latest.Servers) {
-				t.Errorf("n%d: members at index %d are %v, want %v", l.number, known.index, known.servers, latest.Servers)
+				t.Errorf("n%d: members at index %d are %v, want %v", l.number, known.index, known.servers,
+					latest.Servers)
 			}
 			rest := h.others(l)
 			gone := rest[len(rest)-1]

@@ -101,7 +101,13 @@ func (m *addressOverrides) isHeld(id raft.ServerID, target raft.ServerAddress) b
 // relocate commits a new Raft address for member v. Raft's configuration cannot contain an address
 // twice, and containers that restart together may swap addresses. If another member is configured
 // at that address but now runs elsewhere, it is therefore moved to a placeholder address first.
-func (ms *membership) relocate(ctx context.Context, l *leadership, config *memberConfig, v raft.Server, to raft.ServerAddress) error {
+func (ms *membership) relocate(
+	ctx context.Context,
+	l *leadership,
+	config *memberConfig,
+	v raft.Server,
+	to raft.ServerAddress,
+) error {
 	at := slices.IndexFunc(config.servers, func(o raft.Server) bool { return o.Address == to && o.ID != v.ID })
 	if at >= 0 {
 		former := config.servers[at]
@@ -185,7 +191,8 @@ func (t overrideTransport) RequestPreVote(
 
 // InstallSnapshot implements raft.Transport.
 func (t overrideTransport) InstallSnapshot(
-	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
+	data io.Reader,
 ) error {
 	return t.raftTransport.InstallSnapshot(id, t.overrides.resolve(id, target), req, resp, data)
 }

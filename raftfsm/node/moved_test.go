@@ -61,7 +61,9 @@ func TestLeaderMovesToAMembersAddress(t *testing.T) {
 		h.drop(dead)
 		m.host = dead.number
 		m.restart()
-		h.eventually("it is heard at its new address", func() bool { return l.leader.slot.get() != nil && slices.Contains(l.Heard(), string(m.server.self)) })
+		h.eventually("it is heard at its new address", func() bool {
+			return l.leader.slot.get() != nil && slices.Contains(l.Heard(), string(m.server.self))
+		})
 		h.eventually("it leads", func() bool {
 			if m.leader.slot.get() == nil {
 				_ = l.TransferLeadership(t.Context(), string(m.server.self)) // the result is checked below
@@ -77,7 +79,9 @@ func TestLeaderMovesToAMembersAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.eventually("its address is committed", func() bool {
-			return slices.ContainsFunc(m.State().Servers(), func(v raftfsm.Server) bool { return v.ID == string(m.server.self) && v.Address == m.o.Raft.String() })
+			return slices.ContainsFunc(m.State().Servers(), func(v raftfsm.Server) bool {
+				return v.ID == string(m.server.self) && v.Address == m.o.Raft.String()
+			})
 		})
 	})
 }
@@ -93,11 +97,14 @@ func TestCopiedMemberIsRefused(t *testing.T) {
 		node := m.registrar.registration()
 		node.Raft, node.Grpc = addr(77, 26579).Proto(), addr(77, 26479).Proto()
 		c := memClient{memPeers{h, m.number}, l.o.GRPC.String()}
-		resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID})
+		resp, err := c.Join(t.Context(),
+			&peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID})
 		if err != nil || resp.GetAdmitted() || !strings.Contains(resp.GetReason(), "its data directory was copied") {
 			t.Errorf("got %v, %+v; want it refused because its data directory was copied", err, resp)
 		}
-		if s := l.State().Servers(); !slices.ContainsFunc(s, func(v raftfsm.Server) bool { return v.ID == string(m.server.self) && v.Address == here }) {
+		if s := l.State().Servers(); !slices.ContainsFunc(s, func(v raftfsm.Server) bool {
+			return v.ID == string(m.server.self) && v.Address == here
+		}) {
 			t.Errorf("members %v; want %s at %s among them", s, m.server.self, here)
 		}
 		if at := l.membership.overrides.resolve(m.server.self, raft.ServerAddress(here)); string(at) != here {
@@ -105,7 +112,9 @@ func TestCopiedMemberIsRefused(t *testing.T) {
 		}
 		// A member that has changed only its Raft port is not a copy.
 		node.Grpc = m.o.GRPC.Proto()
-		if resp, err = c.Join(t.Context(), &peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID}); err != nil || !resp.GetAdmitted() {
+		if resp, err = c.Join(t.Context(),
+			&peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID}); err != nil ||
+			!resp.GetAdmitted() {
 			t.Errorf("got %v, %+v; want it admitted", err, resp)
 		}
 	})
@@ -169,7 +178,10 @@ func TestJoinAtAMembersAddress(t *testing.T) {
 		req := &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: "test"}
 		req.Node.Raft = old.o.Raft.Proto()
 		resp, err := l.admission.join(t.Context(), req)
-		want := fmt.Sprintf("belongs to the member %s (%s): if %[1]s is permanently gone, run: sentinelctl node remove %[1]s", old.o.NodeID, old.server.self)
+		want := fmt.Sprintf(
+			"belongs to the member %s (%s): if %[1]s is permanently gone, run: sentinelctl node remove %[1]s",
+			old.o.NodeID, old.server.self,
+		)
 		if err != nil || resp.GetAdmitted() || !strings.Contains(resp.GetReason(), want) {
 			t.Errorf("%v, %q, want %q", err, resp.GetReason(), want)
 		}
@@ -226,7 +238,8 @@ func TestMemberClaimsAnAddressInUse(t *testing.T) {
 			node := m.registrar.registration()
 			node.Raft = at.o.Raft.Proto()
 			c := memClient{memPeers{h, m.number}, l.o.GRPC.String()}
-			resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID})
+			resp, err := c.Join(t.Context(),
+				&peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -143,7 +143,8 @@ func (pc *peerClient) describe(ctx context.Context, address string) (*peerv1.Des
 	if err != nil {
 		return nil, err
 	}
-	return c.Describe(ctx, &peerv1.DescribeRequest{ClusterName: pc.o.ClusterName, NodeId: pc.o.NodeID, RaftId: string(pc.server.self)})
+	return c.Describe(ctx,
+		&peerv1.DescribeRequest{ClusterName: pc.o.ClusterName, NodeId: pc.o.NodeID, RaftId: string(pc.server.self)})
 }
 
 // peerAddresses returns the gRPC addresses at which other nodes may be found: the addresses that
@@ -204,7 +205,8 @@ const reportTimeout, reportRetryDelay = time.Second, 100 * time.Millisecond
 // another node becomes the leader, and again after each delay that send returns. It does nothing
 // while this node is the leader or no leader is known.
 func (pc *peerClient) reportToLeader(
-	ctx context.Context, r *raft.Raft, send func(context.Context, *raftfsm.State, peerv1.PeerServiceClient) (pause time.Duration, err error),
+	ctx context.Context, r *raft.Raft,
+	send func(context.Context, *raftfsm.State, peerv1.PeerServiceClient) (pause time.Duration, err error),
 ) {
 	var reportedTo raft.ServerID
 	for due := time.Now(); ; {

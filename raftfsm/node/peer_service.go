@@ -46,7 +46,8 @@ func (p peerService) Describe(ctx context.Context, _ *peerv1.DescribeRequest) (*
 	d := &peerv1.DescribeResponse{
 		ClusterName: n.o.ClusterName, NodeId: n.o.NodeID, RaftId: string(n.server.self), ClusterId: rec.ClusterID,
 		BootstrapExpect: uint32(n.o.BootstrapExpect), Raft: n.o.Raft.Proto(), Grpc: n.o.GRPC.Proto(),
-		PromisedTo: string(rec.PromisedTo), Version: n.o.Version, MaxLevel: raftfsm.Level, Removed: rec.Removed || n.server.isRemoved(), Observer: n.o.Observer,
+		PromisedTo: string(rec.PromisedTo), Version: n.o.Version, MaxLevel: raftfsm.Level, Removed: rec.Removed ||
+			n.server.isRemoved(), Observer: n.o.Observer,
 		NowMs: n.hooks.now().UnixMilli(),
 	}
 	if r := n.server.raft.Load(); r != nil {
@@ -114,7 +115,8 @@ func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*
 		return nil, toStatus(err)
 	}
 	return &peerv1.ProposeResponse{
-		Index: res.Index, Code: uint32(res.Code), Detail: res.Detail, Epoch: res.Epoch, Changed: res.Changed, Term: res.Term,
+		Index: res.Index, Code: uint32(res.Code), Detail: res.Detail, Epoch: res.Epoch, Changed: res.Changed,
+		Term: res.Term,
 	}, nil
 }
 
@@ -153,7 +155,10 @@ func (p peerService) Renew(ctx context.Context, req *peerv1.RenewRequest) (*peer
 }
 
 // TellProbes records the caller's probe status on the leader.
-func (p peerService) TellProbes(ctx context.Context, req *peerv1.TellProbesRequest) (*peerv1.TellProbesResponse, error) {
+func (p peerService) TellProbes(
+	ctx context.Context,
+	req *peerv1.TellProbesRequest,
+) (*peerv1.TellProbesResponse, error) {
 	if err := p.checkCaller(ctx, req.GetRaftId()); err != nil {
 		return nil, err
 	}

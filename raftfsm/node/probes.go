@@ -88,18 +88,20 @@ func (rp *reporter) reportProbes(ctx context.Context, r *raft.Raft) {
 	if rp.o.Probes == nil {
 		return
 	}
-	rp.client.reportToLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
-		p := rp.o.Probes(s)
-		if len(p.Unjudged) > maxUnjudged {
-			p = Probes{All: true}
-		}
-		_, err := leader.TellProbes(ctx, &peerv1.TellProbesRequest{RaftId: string(rp.server.self), Unjudged: p.Unjudged, All: p.All})
-		switch {
-		case status.Code(err) == codes.Unimplemented: // the leader runs an older version
+	rp.client.reportToLeader(ctx,
+		r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
+			p := rp.o.Probes(s)
+			if len(p.Unjudged) > maxUnjudged {
+				p = Probes{All: true}
+			}
+			_, err := leader.TellProbes(ctx,
+				&peerv1.TellProbesRequest{RaftId: string(rp.server.self), Unjudged: p.Unjudged, All: p.All})
+			switch {
+			case status.Code(err) == codes.Unimplemented: // the leader runs an older version
+				return probeReportInterval, nil
+			case err != nil, p.All, len(p.Unjudged) > 0:
+				return probeReportRetryDelay, err
+			}
 			return probeReportInterval, nil
-		case err != nil, p.All, len(p.Unjudged) > 0:
-			return probeReportRetryDelay, err
-		}
-		return probeReportInterval, nil
-	})
+		})
 }

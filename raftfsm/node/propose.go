@@ -100,7 +100,8 @@ func (pr *proposer) forward(ctx context.Context, c *raftlogv1.Command) (raftfsm.
 		Changed: resp.GetChanged(), Epoch: resp.GetEpoch(),
 	}
 	if err := pr.server.waitApplied(ctx, res.Index); err != nil {
-		return res, fmt.Errorf("%w: committed at index %d, but not yet applied on this node: %w", ErrUnknownOutcome, res.Index, err)
+		return res, fmt.Errorf("%w: committed at index %d, but not yet applied on this node: %w", ErrUnknownOutcome,
+			res.Index, err)
 	}
 	return res, nil
 }

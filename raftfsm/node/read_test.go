@@ -28,7 +28,8 @@ func TestConfirmerSharesRounds(t *testing.T) {
 			return func() {
 				got, err := c.await(t.Context(), run)
 				if got != index || !errors.Is(err, want) || time.Since(begun) != after {
-					t.Errorf("%s: %d, %v after %v; want %d, %v after %v", who, got, err, time.Since(begun), index, want, after)
+					t.Errorf("%s: %d, %v after %v; want %d, %v after %v", who, got, err, time.Since(begun),
+						index, want, after)
 				}
 			}
 		}

@@ -55,12 +55,14 @@ func (p *process) start() {
 	p.t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	if os.Getenv("NODE_TEST_LOG") != "" {
-		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", p.name)
+		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node",
+			p.name)
 	}
 	rl, gl := listen(p.t, p.raft), listen(p.t, p.grpc)
 	n, err := New(Options{
 		NodeID: p.name, ClusterName: "test", Dir: p.dir, Peers: p.peers, BootstrapExpect: len(p.peers),
-		Secret: raftfsm.NewSecret(cmp.Or(p.secret, "a secret that nobody guesses")), RaftListener: rl, Raft: parseAddr(p.t, p.raft), GRPC: parseAddr(p.t, p.grpc),
+		Secret: raftfsm.NewSecret(cmp.Or(p.secret, "a secret that nobody guesses")), RaftListener: rl,
+		Raft: parseAddr(p.t, p.raft), GRPC: parseAddr(p.t, p.grpc),
 		Version: "test", Log: log,
 	})
 	if err != nil {
@@ -203,7 +205,10 @@ func TestRealCluster(t *testing.T) {
 		p.start()
 		realTime.True(t, p.name+" answers alone", func() bool { _, _, err := p.Local(); return err == nil })
 		if s, _, err := p.Local(); err != nil || s.Index() < answered[i] || s.MasterCount() != next {
-			t.Errorf("%s alone: index %d after it has answered with %d, %v; want no error, index at least %v and %v masters", p.name, s.Index(), answered[i], err, answered[i], next)
+			t.Errorf(
+				"%s alone: index %d after it has answered with %d, %v; want no error, index at least %v and %v masters",
+				p.name, s.Index(), answered[i], err, answered[i], next,
+			)
 		}
 		if _, err := p.Propose(t.Context(), monitor("x", 200)); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("%s alone: propose: %v; want %v", p.name, err, ErrNoLeader)
@@ -224,7 +229,8 @@ func TestRealCluster(t *testing.T) {
 func TestMemoryCluster(t *testing.T) {
 	l := listen(t, "127.0.0.1:0")
 	n, err := New(Options{
-		NodeID: "dev", ClusterName: "dev", Timing: TimingDev, RaftListener: l, Raft: parseAddr(t, l.Addr().String()), GRPC: parseAddr(t, "127.0.0.1:1"),
+		NodeID: "dev", ClusterName: "dev", Timing: TimingDev, RaftListener: l, Raft: parseAddr(t, l.Addr().String()),
+		GRPC: parseAddr(t, "127.0.0.1:1"),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -273,7 +279,8 @@ func TestCloseWithoutRun(t *testing.T) {
 		l := listen(t, "127.0.0.1:0")
 		at := l.Addr().String()
 		n, err := New(Options{
-			NodeID: "n1", ClusterName: "test", Dir: dir, RaftListener: l, Raft: parseAddr(t, at), GRPC: parseAddr(t, "127.0.0.1:1"),
+			NodeID: "n1", ClusterName: "test", Dir: dir, RaftListener: l, Raft: parseAddr(t, at),
+			GRPC: parseAddr(t, "127.0.0.1:1"),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -316,12 +323,15 @@ func TestRemoveDeadNodesKeepsNodeWithOtherSecret(t *testing.T) {
 	if !ok {
 		t.Fatal("not registered")
 	}
-	if err := l.membership.removeUnreachable(t.Context(), s, dead); err == nil || !strings.Contains(err.Error(), "secrets differ") || !isMember(l.State(), other.Node.server.self) {
-		t.Errorf("got %v; members %v; want an error because the secrets differ, and %s still a member", err, l.State().Servers(), other.Node.server.self)
+	if err := l.membership.removeUnreachable(t.Context(), s, dead); err == nil ||
+		!strings.Contains(err.Error(), "secrets differ") || !isMember(l.State(), other.Node.server.self) {
+		t.Errorf("got %v; members %v; want an error because the secrets differ, and %s still a member", err,
+			l.State().Servers(), other.Node.server.self)
 	}
 	other.end()
 	realTime.True(t, "it is removed once it has stopped", func() bool {
 		l := leader()
-		return l.membership.removeUnreachable(t.Context(), l.State(), dead) == nil && !isMember(l.State(), other.Node.server.self)
+		return l.membership.removeUnreachable(t.Context(), l.State(), dead) == nil &&
+			!isMember(l.State(), other.Node.server.self)
 	})
 }

@@ -80,7 +80,8 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 		return nil, err
 	}
 	if r.state.Cluster().ID == "" || len(r.state.Servers()) == 0 {
-		return nil, fmt.Errorf("%w in %s: node %s never received its cluster's state", ErrNothingToRecover, o.Dir, r.id.Get().RaftID)
+		return nil, fmt.Errorf("%w in %s: node %s never received its cluster's state", ErrNothingToRecover, o.Dir,
+			r.id.Get().RaftID)
 	}
 	return r, nil
 }
@@ -157,7 +158,11 @@ func (r *Recovery) Run() (changed bool, err error) {
 	if err := r.id.Recover(cluster); err != nil {
 		return false, err
 	}
-	voters := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(self.ID), Address: raft.ServerAddress(self.Address), Suffrage: raft.Voter}}}
+	voters := raft.Configuration{
+		Servers: []raft.Server{
+			{ID: raft.ServerID(self.ID), Address: raft.ServerAddress(self.Address), Suffrage: raft.Voter},
+		},
+	}
 	// The snapshot store needs a transport to encode addresses.
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(self.Address))
 	sink, err := r.st.snaps.Create(raft.SnapshotVersionMax, index, r.term, voters, index, trans)

@@ -19,7 +19,8 @@ func lostCluster(t *testing.T) []*process {
 	for _, p := range procs {
 		realTime.True(t, p.name+" knows three registered voters", func() bool {
 			s, _, err := p.Local()
-			return err == nil && s.Voters() == 3 && len(slices.Collect(s.Nodes())) == 3 && s.FeatureLevel() == raftfsm.Level
+			return err == nil && s.Voters() == 3 && len(slices.Collect(s.Nodes())) == 3 &&
+				s.FeatureLevel() == raftfsm.Level
 		})
 	}
 	procs[0].mustMonitor(1)
@@ -73,15 +74,19 @@ func TestRecoverOnOneSurvivor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if lost := r.LostMembers(); !slices.Equal(lost, []string{"n1", "n2"}) || r.IsOnlyMember() || r.State().MasterCount() != 2 || r.State().Index() < before.Index() {
-		t.Errorf("lost %v, alone %t, %d masters at %d; want n1 and n2 lost, not alone, 2 masters at %d or above", lost, r.IsOnlyMember(), r.State().MasterCount(), r.State().Index(), before.Index())
+	if lost := r.LostMembers(); !slices.Equal(lost, []string{"n1", "n2"}) || r.IsOnlyMember() ||
+		r.State().MasterCount() != 2 || r.State().Index() < before.Index() {
+		t.Errorf("lost %v, alone %t, %d masters at %d; want n1 and n2 lost, not alone, 2 masters at %d or above", lost,
+			r.IsOnlyMember(), r.State().MasterCount(), r.State().Index(), before.Index())
 	}
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
 	after := survivor.recovered()
-	if after.Cluster().ID == before.Cluster().ID || after.Index() <= before.Index() || !after.RecoveredFrom(before.Cluster().ID) {
-		t.Errorf("got %+v at %d, before %+v at %d; want another id that knows the former one, at a higher index", after.Cluster(), after.Index(), before.Cluster(), before.Index())
+	if after.Cluster().ID == before.Cluster().ID || after.Index() <= before.Index() ||
+		!after.RecoveredFrom(before.Cluster().ID) {
+		t.Errorf("got %+v at %d, before %+v at %d; want another id that knows the former one, at a higher index",
+			after.Cluster(), after.Index(), before.Cluster(), before.Index())
 	}
 	if r, err = survivor.recovery(); err != nil || !r.IsOnlyMember() {
 		t.Fatalf("got %+v, %v; want a recovery alone", r, err)
@@ -98,9 +103,12 @@ func TestRecoverOnOneSurvivor(t *testing.T) {
 	survivor.start()
 	survivor.mustMonitor(3)
 	if s := survivor.State(); s.MasterCount() != 3 || s.Cluster() != after.Cluster() || s.Voters() != 1 {
-		t.Errorf("got %d masters, %+v, %d voters; want 3 masters, %+v, one voter", s.MasterCount(), s.Cluster(), s.Voters(), after.Cluster())
+		t.Errorf("got %d masters, %+v, %d voters; want 3 masters, %+v, one voter", s.MasterCount(), s.Cluster(),
+			s.Voters(), after.Cluster())
 	}
-	old := &process{t: t, name: "n1", dir: procs[1].dir, raft: procs[1].raft, grpc: procs[1].grpc, peers: survivor.peers}
+	old := &process{
+		t: t, name: "n1", dir: procs[1].dir, raft: procs[1].raft, grpc: procs[1].grpc, peers: survivor.peers,
+	}
 	procs[1].reset()
 	procs[2].reset()
 	for _, p := range procs[1:] {
@@ -157,7 +165,8 @@ func TestInterruptedRecovery(t *testing.T) {
 	}
 	after := p.recovered()
 	if after.MasterCount() != 2 || after.Cluster().ID == "half" {
-		t.Errorf("got %d masters, %+v; want 2 masters, and another cluster than half", after.MasterCount(), after.Cluster())
+		t.Errorf("got %d masters, %+v; want 2 masters, and another cluster than half", after.MasterCount(),
+			after.Cluster())
 	}
 	// The log was not emptied. All of its entries are in the snapshot.
 	if err := copyFile(kept, log); err != nil {
@@ -205,10 +214,14 @@ func TestNothingToRecover(t *testing.T) {
 		t.Fatal(err)
 	}
 	for dir, want := range map[string]string{
-		empty: "not the data directory", reset: "never belonged", removed: "was removed", learned: "never received its cluster's state", filepath.Join(empty, "none"): "not the data directory",
+		empty: "not the data directory", reset: "never belonged", removed: "was removed",
+		learned: "never received its cluster's state", filepath.Join(empty, "none"): "not the data directory",
 	} {
-		_, err := OpenRecovery(RecoverOptions{Dir: dir, NodeID: "n0", ClusterName: "test", Raft: raftfsm.Addr{Host: "127.0.0.1", Port: 1}})
-		if !errors.Is(err, ErrNothingToRecover) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), dir) {
+		_, err := OpenRecovery(RecoverOptions{
+			Dir: dir, NodeID: "n0", ClusterName: "test", Raft: raftfsm.Addr{Host: "127.0.0.1", Port: 1},
+		})
+		if !errors.Is(err, ErrNothingToRecover) || !strings.Contains(err.Error(), want) ||
+			!strings.Contains(err.Error(), dir) {
 			t.Errorf("want %q: %v", want, err)
 		}
 	}

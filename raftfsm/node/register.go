@@ -30,7 +30,8 @@ type registrar struct {
 // registration returns the command that registers this node's current name, addresses and version.
 func (rg *registrar) registration() *raftlogv1.RegisterNode {
 	return &raftlogv1.RegisterNode{
-		RaftId: string(rg.server.self), NodeId: rg.o.NodeID, Raft: rg.o.Raft.Proto(), Grpc: rg.o.GRPC.Proto(), Resp: rg.resp.Load().Proto(),
+		RaftId: string(rg.server.self), NodeId: rg.o.NodeID, Raft: rg.o.Raft.Proto(), Grpc: rg.o.GRPC.Proto(),
+		Resp: rg.resp.Load().Proto(),
 		Http: rg.o.HTTP.Proto(), Version: rg.o.Version, MaxLevel: raftfsm.Level,
 	}
 }
@@ -50,12 +51,15 @@ func (rg *registrar) keepRegistered(ctx context.Context) {
 	for warned := false; ; {
 		changed, announced := rg.server.changed(), rg.announced.next()
 		if rg.o.Observer && !warned && rg.server.state().IsVoter(string(rg.server.self)) {
-			rg.log.Warn("node-role is observer, but this node is a voter: it stays a voter until it is removed and joins again")
+			rg.log.Warn(
+				"node-role is observer, but this node is a voter: it stays a voter until it is removed and joins again",
+			)
 			warned = true
 		}
 		wait := (<-chan time.Time)(nil)
 		if s := rg.server.state(); isMember(s, rg.server.self) && s.Cluster().ID != "" && !rg.isRegistered(s) {
-			res, err := rg.proposer.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: rg.registration()}})
+			res, err := rg.proposer.propose(ctx,
+				&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: rg.registration()}})
 			if err == nil {
 				err = res.Err()
 			}

@@ -134,22 +134,23 @@ func hasVotes(s *raftfsm.State, node string) bool {
 // leader change, until ctx is done. It sends nothing if the node has no votes or its observations
 // do not confirm them. A committed report also counts as a renewal.
 func (rp *reporter) renewReports(ctx context.Context, r *raft.Raft) {
-	rp.client.reportToLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
-		if !hasVotes(s, string(rp.server.self)) {
+	rp.client.reportToLeader(ctx,
+		r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
+			if !hasVotes(s, string(rp.server.self)) {
+				return renewInterval, nil
+			}
+			if !rp.confirmsVotes(s) {
+				return renewRetryDelay, errNotConfirmed
+			}
+			req := &peerv1.RenewRequest{RaftId: string(rp.server.self)}
+			if node, ok := s.Node(string(rp.server.self)); ok {
+				req.Base = node.ReportBase
+			}
+			if _, err := leader.Renew(ctx, req); err != nil {
+				return renewRetryDelay, err
+			}
 			return renewInterval, nil
-		}
-		if !rp.confirmsVotes(s) {
-			return renewRetryDelay, errNotConfirmed
-		}
-		req := &peerv1.RenewRequest{RaftId: string(rp.server.self)}
-		if node, ok := s.Node(string(rp.server.self)); ok {
-			req.Base = node.ReportBase
-		}
-		if _, err := leader.Renew(ctx, req); err != nil {
-			return renewRetryDelay, err
-		}
-		return renewInterval, nil
-	})
+		})
 }
 
 // expireReports runs on the leader, and removes the reports of nodes that have not renewed them
@@ -177,7 +178,8 @@ func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 				continue
 			}
 			expire := &raftlogv1.ExpireReports{Node: node.RaftID, Base: node.ReportBase}
-			res, err := rp.leader.proposeIn(ctx, l.term, &raftlogv1.Command{Op: &raftlogv1.Command_ExpireReports{ExpireReports: expire}})
+			res, err := rp.leader.proposeIn(ctx, l.term,
+				&raftlogv1.Command{Op: &raftlogv1.Command_ExpireReports{ExpireReports: expire}})
 			if err != nil {
 				return err
 			}

@@ -44,10 +44,17 @@ func (sto *storage) reserveLogSpace(ctx context.Context) {
 // manual failovers, pauses and maintenance.
 func (sto *storage) checkDiskSpace(c *raftlogv1.Command) error {
 	switch c.GetOp().(type) {
-	case *raftlogv1.Command_Monitor, *raftlogv1.Command_Remove, *raftlogv1.Command_Set, *raftlogv1.Command_Reset_, *raftlogv1.Command_Configure,
+	case *raftlogv1.Command_Monitor, *raftlogv1.Command_Remove, *raftlogv1.Command_Set, *raftlogv1.Command_Reset_,
+		*raftlogv1.Command_Configure,
 		*raftlogv1.Command_SetUser, *raftlogv1.Command_SetProxy, *raftlogv1.Command_Restore:
 		if sto.lowOnDisk.Load() {
-			return fmt.Errorf("node %s: %w, and the space left in the Raft log is reserved for failovers; free %d MiB in data directory %s, or use another node", sto.o.NodeID, ErrDiskFull, logReserve>>20, sto.o.Dir)
+			return fmt.Errorf(
+				"node %s: %w, and the space left in the Raft log is reserved for failovers; free %d MiB in data directory %s, or use another node",
+				sto.o.NodeID,
+				ErrDiskFull,
+				logReserve>>20,
+				sto.o.Dir,
+			)
 		}
 	}
 	return nil

@@ -46,7 +46,8 @@ func (t retryTransport) AppendEntries(
 // InstallSnapshot implements raft.Transport. The snapshot can be read only once and cannot be
 // retried, so a heartbeat is retried first until the follower responds.
 func (t retryTransport) InstallSnapshot(
-	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
+	data io.Reader,
 ) error {
 	beat := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}
 	if err := t.retry(id, target, beat, &raft.AppendEntriesResponse{}); err != nil {

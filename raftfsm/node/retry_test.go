@@ -12,7 +12,12 @@ import (
 // deadEnd reaches no node.
 type deadEnd struct{ raftTransport }
 
-func (deadEnd) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
+func (deadEnd) AppendEntries(
+	raft.ServerID,
+	raft.ServerAddress,
+	*raft.AppendEntriesRequest,
+	*raft.AppendEntriesResponse,
+) error {
 	return errors.New("unreachable")
 }
 
@@ -25,7 +30,8 @@ func TestRetriesEndWithLeadership(t *testing.T) {
 			return p.AppendEntries("n2", "10.0.0.2:1", entry, &raft.AppendEntriesResponse{})
 		},
 		"snapshot": func(p retryTransport) error {
-			return p.InstallSnapshot("n2", "10.0.0.2:1", &raft.InstallSnapshotRequest{Term: 1}, &raft.InstallSnapshotResponse{}, nil)
+			return p.InstallSnapshot("n2", "10.0.0.2:1", &raft.InstallSnapshotRequest{Term: 1},
+				&raft.InstallSnapshotResponse{}, nil)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -121,7 +121,12 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	case has || n.hooks.voters != nil:
 		return false, nil
 	case rec.HasState:
-		return false, fmt.Errorf("data directory %s: the Raft log of node %s is missing: remove the node from the cluster, empty the directory and let it join again", n.o.Dir, rec.RaftID)
+		return false,
+			fmt.Errorf(
+				"data directory %s: the Raft log of node %s is missing: remove the node from the cluster, empty the directory and let it join again",
+				n.o.Dir,
+				rec.RaftID,
+			)
 	case rec.ClusterID != "":
 		return false, nil
 	}
@@ -146,7 +151,8 @@ const (
 func (n *Node) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = n.server.self
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.o.Timing.Heartbeat, n.o.Timing.Election, n.o.Timing.Lease
+	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.o.Timing.Heartbeat, n.o.Timing.Election,
+		n.o.Timing.Lease
 	c.MaxAppendEntries = maxAppendEntries
 	// Followers do not depend on this: the commit notifier is faster, and heartbeats keep the
 	// contact.
@@ -177,7 +183,9 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo})
 	began := time.Now()
-	trans = drainTransport{raftTransport: liveness, abstains: func() bool { return n.server.abstainsFromElections(began) }}
+	trans = drainTransport{raftTransport: liveness, abstains: func() bool {
+		return n.server.abstainsFromElections(began)
+	}}
 	conf := n.raftConfig()
 	begin := n.hooks.voters
 	if founded {
@@ -186,14 +194,17 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	if begin != nil {
 		err := n.storage.retryWhileDiskFull(ctx.Done(), func() error {
 			return n.bootstrap(st, founded, func() error {
-				return raft.BootstrapCluster(conf, cached, st.stable, st.snaps, trans, raft.Configuration{Servers: begin})
+				return raft.BootstrapCluster(conf, cached, st.stable, st.snaps, trans,
+					raft.Configuration{Servers: begin})
 			})
 		})
 		if err != nil {
 			return nil, errors.Join(err, trans.Close())
 		}
 	}
-	r, err := raft.NewRaft(conf, n.server.fsm, cached, monitoredStableStore{st.stable, &n.storage.disk, n.storage.writeTerm}, monitoredSnapshotStore{st.snaps, &n.storage.disk}, trans)
+	r, err := raft.NewRaft(conf, n.server.fsm, cached,
+		monitoredStableStore{st.stable, &n.storage.disk, n.storage.writeTerm},
+		monitoredSnapshotStore{st.snaps, &n.storage.disk}, trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}

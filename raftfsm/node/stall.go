@@ -8,7 +8,9 @@ import (
 )
 
 // errStalled is returned instead of sending a leader's request while its log store is stalled.
-var errStalled = errors.New("log store is stalled: this node sends no entries or heartbeats until the write completes, so that another node can become the leader")
+var errStalled = errors.New(
+	"log store is stalled: this node sends no entries or heartbeats until the write completes, so that another node can become the leader",
+)
 
 // raftTransport is the interface that each transport layer wraps and implements.
 type raftTransport interface {
@@ -45,7 +47,8 @@ func (stallTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (
 // InstallSnapshot implements raft.Transport. A follower also counts a snapshot as contact with its
 // leader.
 func (t stallTransport) InstallSnapshot(
-	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
+	data io.Reader,
 ) error {
 	if t.stalled() {
 		return errStalled

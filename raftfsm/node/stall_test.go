@@ -80,10 +80,12 @@ func stallCluster(t *testing.T, limit time.Duration) []*stallNode {
 		timed := monitoredLogStore{store, disk}
 		conf := raft.DefaultConfig()
 		conf.LocalID = servers[i].ID
-		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 500*time.Millisecond, 500*time.Millisecond, 250*time.Millisecond
+		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 500*time.Millisecond,
+			500*time.Millisecond, 250*time.Millisecond
 		conf.Logger = hclog.NewNullLogger()
 		snaps := raft.NewInmemSnapshotStore()
-		if err := raft.BootstrapCluster(conf, timed, store, snaps, a, raft.Configuration{Servers: servers}); err != nil {
+		if err := raft.BootstrapCluster(conf, timed, store, snaps, a,
+			raft.Configuration{Servers: servers}); err != nil {
 			t.Fatal(err)
 		}
 		r, err := raft.NewRaft(conf, nullFSM{}, timed, store, snaps, stallTransport{a, disk.stalled})
@@ -97,7 +99,12 @@ func stallCluster(t *testing.T, limit time.Duration) []*stallNode {
 
 // leaderBut waits until a node other than but is the leader and accepts a command, and returns how
 // long that took.
-func leaderBut(t *testing.T, nodes []*stallNode, but *stallNode, within time.Duration) (leader *stallNode, took time.Duration) {
+func leaderBut(
+	t *testing.T,
+	nodes []*stallNode,
+	but *stallNode,
+	within time.Duration,
+) (leader *stallNode, took time.Duration) {
 	t.Helper()
 	begun := time.Now()
 	err := wait.Poller{Limit: within}.Until(t.Context(), func(context.Context) error {
@@ -190,7 +197,8 @@ func TestShortStallChangesNothing(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		if old.raft.State() != raft.Leader || old.raft.CurrentTerm() != term {
-			t.Errorf("a stall of 900 ms cost the leadership: %v in term %d, was %d", old.raft.State(), old.raft.CurrentTerm(), term)
+			t.Errorf("a stall of 900 ms cost the leadership: %v in term %d, was %d", old.raft.State(),
+				old.raft.CurrentTerm(), term)
 		}
 	})
 }

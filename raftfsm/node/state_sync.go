@@ -46,7 +46,8 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 		rd.knownLeaderIndex.Store(known)
 		index, err := rd.adoptLeaderStateIfBehind(ctx, known)
 		if err != nil && rd.server.state().Index() < known {
-			log.Warn("", "this node's log is behind, and the leader's state cannot be read", "index", rd.server.state().Index(), "leader_index", known, "error", err)
+			log.Warn("", "this node's log is behind, and the leader's state cannot be read", "index",
+				rd.server.state().Index(), "leader_index", known, "error", err)
 		}
 		known, pause = max(known, index), stateCompareInterval
 		if err == nil {

@@ -39,8 +39,10 @@ type Status struct {
 func (n *Node) Status() Status {
 	s := n.State()
 	st := Status{
-		Role: "none", RaftID: string(n.server.self), NodeID: n.o.NodeID, AppliedIndex: s.Index(), LastContact: n.LastContact(),
-		ClusterID: cmp.Or(s.Cluster().PublicID, n.server.id.Get().ClusterID), Peers: len(s.Servers()), Loading: !n.reader.canServe(s),
+		Role: "none", RaftID: string(n.server.self), NodeID: n.o.NodeID, AppliedIndex: s.Index(),
+		LastContact: n.LastContact(),
+		ClusterID:   cmp.Or(s.Cluster().PublicID, n.server.id.Get().ClusterID), Peers: len(s.Servers()),
+		Loading:  !n.reader.canServe(s),
 		FsyncP50: n.storage.disk.medianLatency(),
 	}
 	st.Waiting = n.formation.Waiting()

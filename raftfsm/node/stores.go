@@ -55,7 +55,8 @@ func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
 	})
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, fmt.Errorf("%s is locked by another process: is another sentineld running with this data directory?", path)
+		return nil,
+			fmt.Errorf("%s is locked by another process: is another sentineld running with this data directory?", path)
 	case err != nil:
 		return nil, fmt.Errorf("open log %s: %w", path, err)
 	}
@@ -116,7 +117,8 @@ func (s fileSnapshotStore) removeUnfinished(prefix string) {
 
 // Create implements raft.SnapshotStore.
 func (s fileSnapshotStore) Create(
-	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport,
+	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64,
+	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
 	sink, err := s.FileSnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {

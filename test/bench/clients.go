@@ -19,11 +19,13 @@ import (
 func clientRows() []row {
 	return []row{
 		{
-			name: "event", what: "Master crash (SIGKILL) + down-after", until: "A subscriber on every node receives `+switch-master`", median: 25 * time.Millisecond,
+			name: "event", what: "Master crash (SIGKILL) + down-after",
+			until: "A subscriber on every node receives `+switch-master`", median: 25 * time.Millisecond,
 			timing: "default", sentinel: true, round: measureSwitchEvent,
 		},
 		{
-			name: "outage", what: "Last acknowledged write of a go-redis `FailoverClient` before a master crash", until: "Next acknowledged write (includes down-after)",
+			name: "outage", what: "Last acknowledged write of a go-redis `FailoverClient` before a master crash",
+			until:  "Next acknowledged write (includes down-after)",
 			median: 1150 * time.Millisecond, timing: "default", sentinel: true,
 			round: func(ctx context.Context, l *lab.Site) (time.Duration, error) { return measureOutage(ctx, l, 0) },
 		},
@@ -97,7 +99,9 @@ func untilLine(in *bufio.Reader, begin string) error {
 func measureOutage(ctx context.Context, l *lab.Site, redial time.Duration) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
-	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: lab.MasterName, SentinelAddrs: l.Addrs(), DialerRetryTimeout: redial})
+	client := redis.NewFailoverClient(&redis.FailoverOptions{
+		MasterName: lab.MasterName, SentinelAddrs: l.Addrs(), DialerRetryTimeout: redial,
+	})
 	defer func() { _ = client.Close() }()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()

@@ -28,7 +28,10 @@ func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, e
 			return nil, err
 		}
 	}
-	until := fmt.Sprintf("Next acknowledged write (sentineld: `crash-after-milliseconds` 100; redis-sentinel: `down-after-milliseconds` %d)", least)
+	until := fmt.Sprintf(
+		"Next acknowledged write (sentineld: `crash-after-milliseconds` 100; redis-sentinel: `down-after-milliseconds` %d)",
+		least,
+	)
 	after := func(redial time.Duration) func(context.Context, *lab.Site) (time.Duration, error) {
 		return func(ctx context.Context, l *lab.Site) (time.Duration, error) {
 			option, value := "crash-after-milliseconds", 100
@@ -43,11 +46,14 @@ func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, e
 	}
 	return []row{
 		{
-			name: "crash-after", what: "Last acknowledged write before a master crash, `DialerRetryTimeout` 10 ms", until: until,
+			name: "crash-after", what: "Last acknowledged write before a master crash, `DialerRetryTimeout` 10 ms",
+			until:  until,
 			median: 200 * time.Millisecond, timing: "default", sentinel: true, round: after(10 * time.Millisecond),
 		},
 		{
-			name: "crash-after-usual", what: "Last acknowledged write before a master crash, default `DialerRetryTimeout` (100 ms)", until: "Next acknowledged write (same settings)",
+			name:   "crash-after-usual",
+			what:   "Last acknowledged write before a master crash, default `DialerRetryTimeout` (100 ms)",
+			until:  "Next acknowledged write (same settings)",
 			median: 200 * time.Millisecond, timing: "default", round: after(0),
 		},
 	}, nil
@@ -61,7 +67,8 @@ func leastDownAfter(ctx context.Context, progress io.Writer) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		fmt.Fprintf(progress, "redis-sentinel, down-after-milliseconds %d, overloaded for %v: %s failovers\n", ms, stableFor, failovers)
+		fmt.Fprintf(progress, "redis-sentinel, down-after-milliseconds %d, overloaded for %v: %s failovers\n", ms,
+			stableFor, failovers)
 		if failovers == "0" {
 			return ms, nil
 		}

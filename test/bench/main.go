@@ -55,15 +55,20 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f.SetOutput(stderr)
 	f.IntVar(&o.rounds, "rounds", 20, "rounds of each row")
 	f.StringVar(&o.write, "write", "", "document to put the table into")
-	f.StringVar(&o.only, "only", "", "only rows whose name contains this; with -protocol or -proxy, "+unpipelined+" is the rate at -P 1 alone")
+	f.StringVar(&o.only, "only", "",
+		"only rows whose name contains this; with -protocol or -proxy, "+unpipelined+" is the rate at -P 1 alone")
 	f.BoolVar(&o.sentinel, "sentinel", true, "measure redis-sentinel beside")
-	f.BoolVar(&o.protocol, "protocol", false, "measure the Sentinel protocol: look-ups, subscribers, and what clients see of a crash")
-	f.BoolVar(&o.switchover, "switchover", false, "measure planned switchovers under writes: what is lost, and how long writes stop")
-	f.BoolVar(&o.crash, "crash", false, "measure a writer's outage with the shortest times after which a crash may count")
+	f.BoolVar(&o.protocol, "protocol", false,
+		"measure the Sentinel protocol: look-ups, subscribers, and what clients see of a crash")
+	f.BoolVar(&o.switchover, "switchover", false,
+		"measure planned switchovers under writes: what is lost, and how long writes stop")
+	f.BoolVar(&o.crash, "crash", false,
+		"measure a writer's outage with the shortest times after which a crash may count")
 	f.BoolVar(&o.proxy, "proxy", false, "measure clients that know one address, by way of a proxy and of HAProxy")
 	f.BoolVar(&o.scale, "scale", false, "measure clusters of many masters, beside redis-sentinel; -rounds are its runs")
 	f.DurationVar(&o.rest, "rest", 10*time.Minute, "how long 9,000 masters are watched at rest")
-	f.StringVar(&o.profiles, "profiles", "", "directory for profiles of sentineld while many masters are measured; they cost a little")
+	f.StringVar(&o.profiles, "profiles", "",
+		"directory for profiles of sentineld while many masters are measured; they cost a little")
 	f.DurationVar(&o.steady, "steady", 0, "watch for false elections for so long, beside two busy threads")
 	if err := f.Parse(args); err != nil || f.NArg() > 0 {
 		return 2
@@ -194,7 +199,13 @@ func (r *report) measure(ctx context.Context, row row, programs binaries, o opti
 }
 
 // rounds runs n rounds of one row on the same cluster and group, and returns their times.
-func rounds(ctx context.Context, n int, row row, progress io.Writer, begin func(*lab.Lab) (lab.Watcher, error)) ([]time.Duration, error) {
+func rounds(
+	ctx context.Context,
+	n int,
+	row row,
+	progress io.Writer,
+	begin func(*lab.Lab) (lab.Watcher, error),
+) ([]time.Duration, error) {
 	s, err := lab.New("")
 	if err != nil {
 		return nil, err
@@ -217,7 +228,8 @@ func rounds(ctx context.Context, n int, row row, progress io.Writer, begin func(
 		if err != nil {
 			return nil, withLogs(s, fmt.Errorf("round %d: %w", i+1, err))
 		}
-		fmt.Fprintf(progress, "%-22s %-14s %2d/%d %8.1f ms\n", row.name, w.Name(), i+1, n, float64(d.Microseconds())/1000)
+		fmt.Fprintf(progress, "%-22s %-14s %2d/%d %8.1f ms\n", row.name, w.Name(), i+1, n,
+			float64(d.Microseconds())/1000)
 		took = append(took, d)
 	}
 	return took, nil

@@ -96,7 +96,12 @@ func measureFailover(ctx context.Context, from string, nodes []string, harm func
 
 // measureAddressChange calls change, and returns the time from just before the call until all
 // listed nodes return a master other than from.
-func measureAddressChange(ctx context.Context, from string, nodes []string, change func() error) (time.Duration, error) {
+func measureAddressChange(
+	ctx context.Context,
+	from string,
+	nodes []string,
+	change func() error,
+) (time.Duration, error) {
 	pollers := make([]*poller, len(nodes))
 	for i, n := range nodes {
 		p, err := newPoller(ctx, n)

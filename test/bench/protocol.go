@@ -55,7 +55,9 @@ func benchProtocol(ctx context.Context, binary, only string, rounds int, progres
 		}
 	}
 	var b strings.Builder
-	b.WriteString("| `SENTINEL GET-MASTER-ADDR-BY-NAME` load | sentineld (lookups/s) | redis-sentinel (lookups/s) | sentineld ÷ redis-sentinel |\n|---|---|---|---|\n")
+	b.WriteString(
+		"| `SENTINEL GET-MASTER-ADDR-BY-NAME` load | sentineld (lookups/s) | redis-sentinel (lookups/s) | sentineld ÷ redis-sentinel |\n|---|---|---|---|\n",
+	)
 	for _, load := range []lookups{
 		{pipeline: 1, requests: 200_000},
 		{pipeline: 16, requests: 2_000_000},
@@ -115,8 +117,11 @@ func (l *lookups) run(ctx context.Context, node string) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	args := append([]string{"-h", host, "-p", port, "-c", "50", "-n", strconv.Itoa(l.requests), "-P", strconv.Itoa(l.pipeline), "--csv"}, l.tls...)
-	out, err := exec.CommandContext(ctx, "redis-benchmark", append(args, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", lab.MasterName)...).Output()
+	args := append([]string{
+		"-h", host, "-p", port, "-c", "50", "-n", strconv.Itoa(l.requests), "-P", strconv.Itoa(l.pipeline), "--csv",
+	}, l.tls...)
+	out, err := exec.CommandContext(ctx, "redis-benchmark",
+		append(args, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", lab.MasterName)...).Output()
 	if err != nil {
 		return 0, fmt.Errorf("redis-benchmark against %s: %w", node, err)
 	}
@@ -212,5 +217,6 @@ func median(values []float64) float64 {
 }
 
 func thousands(values []float64) string {
-	return fmt.Sprintf("%.0fk / **%.0fk** / %.0fk", slices.Min(values)/1000, median(values)/1000, slices.Max(values)/1000)
+	return fmt.Sprintf("%.0fk / **%.0fk** / %.0fk", slices.Min(values)/1000, median(values)/1000,
+		slices.Max(values)/1000)
 }

@@ -70,7 +70,9 @@ func benchProxy(ctx context.Context, binary, only string, rounds int, progress i
 		return "", withLogs(s, err)
 	}
 	var b strings.Builder
-	b.WriteString("| `redis-benchmark -t set -c 50` | Direct | HAProxy | sentineld proxy | sentineld proxy ÷ HAProxy |\n|---|---|---|---|---|\n")
+	b.WriteString(
+		"| `redis-benchmark -t set -c 50` | Direct | HAProxy | sentineld proxy | sentineld proxy ÷ HAProxy |\n|---|---|---|---|---|\n",
+	)
 	for _, load := range []struct{ pipeline, requests int }{{1, 50_000}, {16, 800_000}} {
 		text, err := w.load(ctx, load.pipeline, load.requests, rounds, progress)
 		if err != nil {
@@ -133,7 +135,8 @@ func newRoutes(ctx context.Context, s *lab.Lab, binary string) (*routes, error) 
 		{harness.ProgramOptions{Name: "haproxy", Path: program, Args: []string{"-db", "-f", file}}, &w.haproxyPID},
 		{harness.ProgramOptions{
 			Name: "alone", Path: binary,
-			Args: append([]string{"proxy", "--proxy", lab.MasterName, strconv.Itoa(ports[2]), "--endpoints"}, d.GRPCAddrs()...),
+			Args: append([]string{"proxy", "--proxy", lab.MasterName, strconv.Itoa(ports[2]), "--endpoints"},
+				d.GRPCAddrs()...),
 		}, &w.standalonePID},
 	} {
 		p, err := s.Program(o.ProgramOptions)
@@ -184,7 +187,8 @@ func (w *routes) load(ctx context.Context, pipeline, requests, rounds int, progr
 			}
 			rates[j], tails[j] = append(rates[j], rate), append(tails[j], p99)
 		}
-		fmt.Fprintf(progress, "-P %-2d %2d/%d  direct %.0f/s, HAProxy %.0f/s, proxy %.0f/s\n", pipeline, i+1, rounds, rates[0][i], rates[1][i], rates[2][i])
+		fmt.Fprintf(progress, "-P %-2d %2d/%d  direct %.0f/s, HAProxy %.0f/s, proxy %.0f/s\n", pipeline, i+1, rounds,
+			rates[0][i], rates[1][i], rates[2][i])
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "| `-P %d`: requests per second |", pipeline)
@@ -205,7 +209,8 @@ func benchmark(ctx context.Context, addr string, pipeline, requests int) (rate, 
 	if err != nil {
 		return 0, 0, err
 	}
-	out, err := exec.CommandContext(ctx, "redis-benchmark", "-h", host, "-p", port, "-c", "50", "-n", strconv.Itoa(requests),
+	out, err := exec.CommandContext(ctx, "redis-benchmark", "-h", host, "-p", port, "-c", "50", "-n",
+		strconv.Itoa(requests),
 		"-P", strconv.Itoa(pipeline), "-t", "set", "--csv").Output()
 	if err != nil {
 		return 0, 0, fmt.Errorf("redis-benchmark at %s: %w", addr, err)
@@ -242,13 +247,19 @@ func (w *routes) memory(ctx context.Context, progress io.Writer) (string, error)
 			all[i].close()
 		}
 		each[addr] = float64(after-before) * 1024 / idleClients
-		fmt.Fprintf(progress, "%d idle clients at %s: %d MiB before, %d MiB with them\n", idleClients, addr, before, after)
+		fmt.Fprintf(progress, "%d idle clients at %s: %d MiB before, %d MiB with them\n", idleClients, addr,
+			before, after)
 		if err := ctx.Err(); err != nil {
 			return "", err
 		}
 	}
-	return fmt.Sprintf("| %d idle clients: resident memory per client (KiB) | | %.1f | %.1f (`sentineld proxy`) | %.2f |\n", idleClients, each[w.haproxy], each[w.standalone],
-		each[w.standalone]/each[w.haproxy]), nil
+	return fmt.Sprintf(
+		"| %d idle clients: resident memory per client (KiB) | | %.1f | %.1f (`sentineld proxy`) | %.2f |\n",
+		idleClients,
+		each[w.haproxy],
+		each[w.standalone],
+		each[w.standalone]/each[w.haproxy],
+	), nil
 }
 
 // wrongMaster forces failovers while clients write, and measures how long writes still reach the
@@ -279,10 +290,12 @@ func (w *routes) wrongMaster(ctx context.Context, rounds int, progress io.Writer
 		for addr, at := range last {
 			took[addr] = append(took[addr], max(0, at.Sub(promoted)))
 		}
-		fmt.Fprintf(progress, "wrong master %2d/%d  HAProxy %v, proxy %v\n", i+1, rounds, took[w.haproxy][i], took[w.proxy][i])
+		fmt.Fprintf(progress, "wrong master %2d/%d  HAProxy %v, proxy %v\n", i+1, rounds, took[w.haproxy][i],
+			took[w.proxy][i])
 	}
 	_, _, most := quantiles(took[w.proxy])
-	checkTarget(progress, "wrong master", fmt.Sprintf("max ≤ %d", wrongMasterTarget.Milliseconds()), most <= wrongMasterTarget)
+	checkTarget(progress, "wrong master", fmt.Sprintf("max ≤ %d", wrongMasterTarget.Milliseconds()),
+		most <= wrongMasterTarget)
 	return fmt.Sprintf("\n| After a failover | HAProxy | sentineld proxy |\n|---|---|---|\n"+
 		"| Time that writes still reach the old master (ms) | %s | %s |\n",
 		formatSpread(took[w.haproxy]), formatSpread(took[w.proxy])), nil

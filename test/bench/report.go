@@ -31,12 +31,14 @@ type report struct {
 // String returns the report in Markdown.
 func (r *report) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d rounds each. Values are min / median / max, and times are in milliseconds.\n%s", r.rounds, describeMachine(r.fsync))
+	fmt.Fprintf(&b, "%d rounds each. Values are min / median / max, and times are in milliseconds.\n%s", r.rounds,
+		describeMachine(r.fsync))
 	if len(r.results) > 0 {
 		b.WriteString("| From | To | sentineld | redis-sentinel |\n|---|---|---|---|\n")
 	}
 	for _, res := range r.results {
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", res.what, res.until, formatSpread(res.ours), formatSpread(res.theirs))
+		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", res.what, res.until, formatSpread(res.ours),
+			formatSpread(res.theirs))
 	}
 	gap := "\n"
 	if len(r.results) == 0 {
@@ -54,7 +56,8 @@ func (r *report) String() string {
 // describeMachine returns a sentence with the date and the machine of the measurement.
 func describeMachine(fsync time.Duration) string {
 	return fmt.Sprintf("Measured on %s (%s/%s, %d cores, fsync p50 %.2f ms).\n\n",
-		time.Now().UTC().Format(time.DateOnly), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), float64(fsync.Microseconds())/1000)
+		time.Now().UTC().Format(time.DateOnly), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(),
+		float64(fsync.Microseconds())/1000)
 }
 
 // checkTarget reports a missed target on the progress output. The tables contain only measurements.

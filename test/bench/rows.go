@@ -36,11 +36,13 @@ func rows() []row {
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	return []row{
 		{
-			name: "crash", what: "Master crash (SIGKILL) + down-after", until: all, median: ms(20), max: ms(60), timing: "default",
+			name: "crash", what: "Master crash (SIGKILL) + down-after", until: all, median: ms(20), max: ms(60),
+			timing:   "default",
 			sentinel: true, round: crash,
 		},
 		{
-			name: "hang", what: "Master hang (SIGSTOP) + down-after", until: all, median: ms(75), max: ms(150), timing: "default",
+			name: "hang", what: "Master hang (SIGSTOP) + down-after", until: all, median: ms(75), max: ms(150),
+			timing:   "default",
 			sentinel: true, round: hang,
 		},
 		{
@@ -48,17 +50,21 @@ func rows() []row {
 			timing: "default", sentinel: true, round: crashWithLeader,
 		},
 		{
-			name: "together-lan", what: "Master and leader crash + down-after, `raft-timing lan`", until: survivors, median: ms(30), timing: "lan", round: crashWithLeader,
+			name: "together-lan", what: "Master and leader crash + down-after, `raft-timing lan`", until: survivors,
+			median: ms(30), timing: "lan", round: crashWithLeader,
 		},
 		{
-			name: "leader", what: "Leader crash", until: writes, median: ms(1100), timing: "default", round: leaderKilled,
+			name: "leader", what: "Leader crash", until: writes, median: ms(1100), timing: "default",
+			round: leaderKilled,
 		},
 		{
-			name: "leader-lan", what: "Leader crash, `raft-timing lan`", until: writes, median: ms(500), timing: "lan", round: leaderKilled,
+			name: "leader-lan", what: "Leader crash, `raft-timing lan`", until: writes, median: ms(500), timing: "lan",
+			round: leaderKilled,
 		},
 		{
-			name: "stall", what: "Leader's disk hangs", until: writes, max: ms(3000), timing: "default", failpoints: true,
-			round: storeHangs,
+			name: "stall", what: "Leader's disk hangs", until: writes, max: ms(3000), timing: "default",
+			failpoints: true,
+			round:      storeHangs,
 		},
 	}
 }

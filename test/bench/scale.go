@@ -12,7 +12,8 @@ import (
 // benchScale runs the benchmarks of package scale.
 func benchScale(ctx context.Context, o options, dir string, stdout, stderr io.Writer) error {
 	so := scale.Options{
-		Node: filepath.Join(dir, "sentineld"), Control: filepath.Join(dir, "sentinelctl"), Farm: filepath.Join(dir, "farm"),
+		Node: filepath.Join(dir, "sentineld"), Control: filepath.Join(dir, "sentinelctl"),
+		Farm: filepath.Join(dir, "farm"),
 		Runs: o.rounds, Only: o.only, Sentinel: o.sentinel, Rest: o.rest, Profiles: o.profiles,
 		Progress: stderr,
 	}
@@ -34,7 +35,8 @@ func benchScale(ctx context.Context, o options, dir string, stdout, stderr io.Wr
 	for _, target := range t.Missed() {
 		fmt.Fprintln(stderr, "missed target:", target)
 	}
-	text := fmt.Sprintf("Median of %d runs, with the individual runs in parentheses.\n%s", o.rounds, describeMachine(sync)) + t.String()
+	text := fmt.Sprintf("Median of %d runs, with the individual runs in parentheses.\n%s", o.rounds,
+		describeMachine(sync)) + t.String()
 	fmt.Fprint(stdout, text)
 	if o.write == "" {
 		return nil

@@ -78,7 +78,8 @@ func countIdleElections(ctx context.Context, binary string, d time.Duration) (an
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("Elections in %v at rest beside two busy threads, default timing: %d.", d, after-before), ctx.Err()
+	return fmt.Sprintf("Elections in %v at rest beside two busy threads, default timing: %d.", d, after-before),
+		ctx.Err()
 }
 
 func term(ctx context.Context, o *lab.Sentineld) (uint64, error) {

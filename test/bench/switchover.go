@@ -62,7 +62,13 @@ func benchSwitchovers(ctx context.Context, binary string, rounds int, progress i
 	return r.table(progress), nil
 }
 
-func (r *switchoverResults) rounds(ctx context.Context, l *lab.Site, cluster *client.Client, rounds int, progress io.Writer) error {
+func (r *switchoverResults) rounds(
+	ctx context.Context,
+	l *lab.Site,
+	cluster *client.Client,
+	rounds int,
+	progress io.Writer,
+) error {
 	if err := l.Settle(ctx); err != nil {
 		return err
 	}
@@ -78,8 +84,21 @@ func (r *switchoverResults) rounds(ctx context.Context, l *lab.Site, cluster *cl
 		if err != nil {
 			return fmt.Errorf("round %d: %w", i+1, err)
 		}
-		fmt.Fprintf(progress, "switchover %2d/%d: paused %s ms, switched after %s ms, outages %s and %s ms, answers %s ms; of %d writes %d lost so far, %d refused; ended at%s\n",
-			i+1, rounds, formatTenths(r.paused[i]), formatTenths(r.unannounced[i]), formatTenths(r.outages[0][i]), formatTenths(r.outages[1][i]), formatTenths(r.answers[i]), len(r.all), r.lost, r.refused, formatStepTimes(row.GetSteps()))
+		fmt.Fprintf(
+			progress,
+			"switchover %2d/%d: paused %s ms, switched after %s ms, outages %s and %s ms, answers %s ms; of %d writes %d lost so far, %d refused; ended at%s\n",
+			i+1,
+			rounds,
+			formatTenths(r.paused[i]),
+			formatTenths(r.unannounced[i]),
+			formatTenths(r.outages[0][i]),
+			formatTenths(r.outages[1][i]),
+			formatTenths(r.answers[i]),
+			len(r.all),
+			r.lost,
+			r.refused,
+			formatStepTimes(row.GetSteps()),
+		)
 	}
 	if err := settle(ctx, l); err != nil {
 		return fmt.Errorf("after the last round: %w", err)
@@ -103,7 +122,12 @@ func (r *switchoverResults) rounds(ctx context.Context, l *lab.Site, cluster *cl
 
 // round runs one switchover and returns its record. It verifies the round's acknowledged writes on
 // the new master.
-func (r *switchoverResults) round(ctx context.Context, l *lab.Site, cluster *client.Client, n int) (*sentinelv1.Failover, error) {
+func (r *switchoverResults) round(
+	ctx context.Context,
+	l *lab.Site,
+	cluster *client.Client,
+	n int,
+) (*sentinelv1.Failover, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
 	w := startApplications(ctx, cluster, n)
@@ -137,13 +161,19 @@ func (r *switchoverResults) round(ctx context.Context, l *lab.Site, cluster *cli
 		return nil, err
 	}
 	r.all, r.lost, r.refused = append(r.all, acked...), r.lost+len(gone), r.refused+refused
-	r.paused, r.unannounced, r.answers = append(r.paused, paused), append(r.unannounced, unannounced), append(r.answers, answers)
+	r.paused, r.unannounced, r.answers = append(r.paused, paused), append(r.unannounced, unannounced),
+		append(r.answers, answers)
 	return row, nil
 }
 
 // switchOver requests a switchover and waits until it finishes. answers is the time from just
 // before the request until the last node returns the new address.
-func switchOver(ctx context.Context, l *lab.Site, cluster *client.Client, id string) (answers time.Duration, row *sentinelv1.Failover, err error) {
+func switchOver(
+	ctx context.Context,
+	l *lab.Site,
+	cluster *client.Client,
+	id string,
+) (answers time.Duration, row *sentinelv1.Failover, err error) {
 	answers, err = measureAddressChange(ctx, l.Master.Addr(), l.Addrs(), func() error {
 		_, err := cluster.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: lab.MasterName, RequestId: id})
 		if err != nil {
@@ -179,9 +209,14 @@ func pauseOf(steps []*sentinelv1.Step) (paused, unannounced time.Duration, err e
 		}
 	}
 	if from < 0 || made < from || announced < made {
-		return 0, 0, fmt.Errorf("the record does not tell when writes were paused, the new master made, and clients informed: %v", steps)
+		return 0, 0,
+			fmt.Errorf(
+				"the record does not tell when writes were paused, the new master made, and clients informed: %v",
+				steps,
+			)
 	}
-	return time.Duration((made - from) * float64(time.Millisecond)), time.Duration((announced - from) * float64(time.Millisecond)), nil
+	return time.Duration((made - from) * float64(time.Millisecond)),
+		time.Duration((announced - from) * float64(time.Millisecond)), nil
 }
 
 // formatStepTimes lists when each step finished, in milliseconds since the decision.
@@ -205,16 +240,29 @@ func (r *switchoverResults) table(progress io.Writer) string {
 		row
 		took []time.Duration
 	}{
-		{"From pausing writes until the new master accepts writes (`promote`)", row{median: ms(10), max: ms(50)}, r.paused},
-		{"From pausing writes until the new master is announced and waiting clients are released (`switch`)", row{}, r.unannounced},
-		{"Write outage of a client that uses the watch stream (`api/client/goredis`)", row{median: ms(25), max: ms(150)}, r.outages[0]},
+		{
+			"From pausing writes until the new master accepts writes (`promote`)",
+			row{median: ms(10), max: ms(50)},
+			r.paused,
+		},
+		{
+			"From pausing writes until the new master is announced and waiting clients are released (`switch`)",
+			row{},
+			r.unannounced,
+		},
+		{
+			"Write outage of a client that uses the watch stream (`api/client/goredis`)",
+			row{median: ms(25), max: ms(150)},
+			r.outages[0],
+		},
 		{"Write outage with go-redis's default `MinRetryBackoff` (8 ms) and `MaxRetries` (3)", row{}, r.outages[1]},
 		{"From the command until every node returns the new address", row{median: ms(80)}, r.answers},
 	} {
 		res := result{row: row.row, ours: row.took}
 		least, median, most := quantiles(row.took)
 		checkTarget(progress, row.what, res.targetText(), res.meetsTarget())
-		fmt.Fprintf(&b, "| %s | %s / **%s** / %s |\n", row.what, formatTenths(least), formatTenths(median), formatTenths(most))
+		fmt.Fprintf(&b, "| %s | %s / **%s** / %s |\n", row.what, formatTenths(least), formatTenths(median),
+			formatTenths(most))
 	}
 	fmt.Fprintf(&b, "| Full resyncs caused | **%d** |\n", r.fullSyncs)
 	checkTarget(progress, "full resyncs", "0", r.fullSyncs == 0)

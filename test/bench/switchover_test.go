@@ -16,7 +16,8 @@ func TestPauseOf(t *testing.T) {
 		{Name: "promote", AtMs: 8.25, TookMs: 1},
 		{Name: "switch", AtMs: 12, TookMs: 3},
 	}
-	if paused, unannounced, err := pauseOf(steps); err != nil || paused != 4750*time.Microsecond || unannounced != 8500*time.Microsecond {
+	if paused, unannounced, err := pauseOf(steps); err != nil || paused != 4750*time.Microsecond ||
+		unannounced != 8500*time.Microsecond {
 		t.Errorf("got %v, %v, %v; want 4.75ms, 8.5ms", paused, unannounced, err)
 	}
 	for i := range steps {

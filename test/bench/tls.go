@@ -37,7 +37,8 @@ func enableTLS(s *lab.Lab, files [2]string) (out tlsSetup, err error) {
 			return out, err
 		}
 		out.addrs[i] = fmt.Sprint("127.0.0.1:", port)
-		if err := appendLines(file, fmt.Sprint("tls-port ", port), "tls-cert-file "+cert, "tls-key-file "+key, "tls-ca-cert-file "+ca); err != nil {
+		if err := appendLines(file, fmt.Sprint("tls-port ", port), "tls-cert-file "+cert, "tls-key-file "+key,
+			"tls-ca-cert-file "+ca); err != nil {
 			return out, err
 		}
 	}

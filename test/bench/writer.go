@@ -39,7 +39,8 @@ func startApplications(ctx context.Context, cluster *client.Client, round int) *
 	} {
 		a.clients[i] = goredis.New(cluster, lab.MasterName, o)
 		a.writers[i] = writer.Start(ctx, writer.Options{
-			Prefix: fmt.Sprintf("written:%d:%d", round, i), Workers: workers, Period: time.Millisecond, ValueSize: valueSize,
+			Prefix: fmt.Sprintf("written:%d:%d", round, i), Workers: workers, Period: time.Millisecond,
+			ValueSize: valueSize,
 		}, writer.To(a.clients[i]))
 	}
 	return a

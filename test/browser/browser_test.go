@@ -22,7 +22,8 @@ import (
 )
 
 var (
-	modules  = flag.String("modules", "", "`DIR` with Playwright and axe, as make test-browser has it; without it nothing is tested")
+	modules = flag.String("modules", "",
+		"`DIR` with Playwright and axe, as make test-browser has it; without it nothing is tested")
 	pictures = flag.String("pictures", "", "write a screenshot of each page to `DIR`")
 )
 
@@ -105,7 +106,8 @@ func monitorAnother(t *testing.T, s *lab.Lab, nodes *lab.Sentineld, name string)
 	t.Helper()
 	g, err := s.StartGroup(t.Context(), name, 1)
 	if err == nil {
-		err = nodes.Nodes[0].Monitor(t.Context(), g, &sentinelv1.MasterOptions{Quorum: new(int32(2)), DownAfterMs: new(int64(5000))})
+		err = nodes.Nodes[0].Monitor(t.Context(), g,
+			&sentinelv1.MasterOptions{Quorum: new(int32(2)), DownAfterMs: new(int64(5000))})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -164,9 +166,12 @@ func TestOrders(t *testing.T) {
 		t.Fatal("docs/guides/dashboard.md has no user reader with the password a-long-secret")
 	}
 	for _, user := range [][]string{
-		append([]string{"reader", "on", ">looks"}, strings.Fields(string(reader[1]))...), {"ada", "on", ">orders", "&*", "+@all"}, {"default", "on", ">door", "&*", "+@all"},
+		append([]string{"reader", "on", ">looks"}, strings.Fields(string(reader[1]))...),
+		{"ada", "on", ">orders", "&*", "+@all"},
+		{"default", "on", ">door", "&*", "+@all"},
 	} {
-		if _, err := nodes.Nodes[0].Admin.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: user[0], Rules: user[1:]}); err != nil {
+		if _, err := nodes.Nodes[0].Admin.SetUser(t.Context(),
+			&sentinelv1.SetUserRequest{Name: user[0], Rules: user[1:]}); err != nil {
 			t.Fatal(err)
 		}
 	}

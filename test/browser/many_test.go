@@ -63,7 +63,10 @@ func (n *singleNode) Contacts() map[string]api.Contact {
 }
 
 func (n *singleNode) Status() api.NodeStatus {
-	return api.NodeStatus{Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Peers: 1, Heard: []string{"a-1"}}
+	return api.NodeStatus{
+		Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Peers: 1,
+		Heard: []string{"a-1"},
+	}
 }
 
 // alwaysReady reports that every master can be failed over.
@@ -84,15 +87,22 @@ func TestTenThousand(t *testing.T) {
 	}
 	do(&raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1"}}})
 	n.set(raftfsm.ApplyServers(n.st, n.st.Index()+1, []raftfsm.Server{{ID: "a-1", Voter: true}}))
-	do(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: "a-1", NodeId: "a", MaxLevel: raftfsm.Level}}})
-	do(&raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	do(&raftlogv1.Command{
+		Op: &raftlogv1.Command_RegisterNode{
+			RegisterNode: &raftlogv1.RegisterNode{RaftId: "a-1", NodeId: "a", MaxLevel: raftfsm.Level},
+		},
+	})
+	do(&raftlogv1.Command{
+		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
+	})
 	name := func(i int) string { return fmt.Sprintf("master-%05d", i) }
 	addr := func(i, port int) *raftlogv1.Address {
 		return raftfsm.Addr{Host: fmt.Sprintf("10.0.%d.%d", i/250, i%250+1), Port: uint16(port)}.Proto()
 	}
 	for i := range masterCount {
 		do(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-			Name: name(i), Address: addr(i, 6379), Replicas: []*raftlogv1.Address{addr(i, 6380)}, Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
+			Name: name(i), Address: addr(i, 6379), Replicas: []*raftlogv1.Address{addr(i, 6380)},
+			Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
 		}}})
 		do(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 			Master: name(i), Generation: generation(n.st, name(i)),
@@ -100,7 +110,9 @@ func TestTenThousand(t *testing.T) {
 		}}})
 	}
 	log := slog.New(slog.DiscardHandler)
-	server, err := api.New(api.Options{Node: n, Failovers: alwaysReady{}, Classify: func(error) api.Failure { return api.FailureOther }, Log: log})
+	server, err := api.New(api.Options{
+		Node: n, Failovers: alwaysReady{}, Classify: func(error) api.Failure { return api.FailureOther }, Log: log,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +142,8 @@ func TestTenThousand(t *testing.T) {
 			node, _ := n.State().Node("a-1")
 			return name(i), n.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{
 				Node: "a-1", Base: node.ReportBase, Down: []*raftlogv1.Verdict{{
-					Master: name(i), Instance: addr(i, 6379), Generation: generation(n.State(), name(i)), Cause: raftfsm.CauseTimeout, SinceMs: 1000,
+					Master: name(i), Instance: addr(i, 6379), Generation: generation(n.State(), name(i)),
+					Cause: raftfsm.CauseTimeout, SinceMs: 1000,
 				}},
 			}}})
 		},

@@ -87,8 +87,10 @@ func attributeLosses(lost []write, h history, c stepFacts) losses {
 	for _, p := range promises {
 		if ws := wrong[p]; len(ws) > 0 {
 			first, last := ws[0], ws[len(ws)-1]
-			out.violations = append(out.violations, violation{p, fmt.Sprintf("%d writes, from %s (%s at %s) to %s (%s at %s)%s",
-				len(ws), first.Key, first.Server, formatTime(first.Acked), last.Key, last.Server, formatTime(last.Acked), h)})
+			out.violations = append(out.violations,
+				violation{p, fmt.Sprintf("%d writes, from %s (%s at %s) to %s (%s at %s)%s",
+					len(ws), first.Key, first.Server, formatTime(first.Acked), last.Key, last.Server,
+					formatTime(last.Acked), h)})
 		}
 	}
 	return out
@@ -104,7 +106,8 @@ func (h history) findExplainingFailover(w write, used map[*sentinelv1.Failover]i
 		if !f.GetSwitched() {
 			continue
 		}
-		replaced = replaced || client.HostPort(f.GetFrom()) == w.Server && !promotedBefore(h.failovers[i:], w.Server, w.Sent)
+		replaced = replaced ||
+			client.HostPort(f.GetFrom()) == w.Server && !promotedBefore(h.failovers[i:], w.Server, w.Sent)
 		if !replaced || f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED {
 			continue
 		}
@@ -138,8 +141,10 @@ func requiresLostWritesFile(f *sentinelv1.Failover) bool {
 func (h history) String() string {
 	var b strings.Builder
 	for _, f := range h.failovers {
-		fmt.Fprintf(&b, "\n\t%s epoch %d, %s, %s to %s, %s; lost: %s; kept: %s; %s", formatTime(f.GetBegunAt().AsTime()), f.GetEpoch(), render.Kind(f),
-			client.HostPort(f.GetFrom()), client.HostPort(f.GetTo()), render.Outcome(f.GetOutcome()), render.Loss(f.GetLossKind(), f.GetLossBytes()),
+		fmt.Fprintf(&b, "\n\t%s epoch %d, %s, %s to %s, %s; lost: %s; kept: %s; %s",
+			formatTime(f.GetBegunAt().AsTime()), f.GetEpoch(), render.Kind(f),
+			client.HostPort(f.GetFrom()), client.HostPort(f.GetTo()), render.Outcome(f.GetOutcome()),
+			render.Loss(f.GetLossKind(), f.GetLossBytes()),
 			f.GetKeptWrites(), f.GetReason())
 		for _, s := range f.GetSteps() {
 			fmt.Fprintf(&b, "\n\t\t%s", render.Step(s))

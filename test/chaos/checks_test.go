@@ -27,7 +27,8 @@ func TestExplain(t *testing.T) {
 	)
 	failover := func(from, to string, second int64, kind sentinelv1.LossKind, bytes int64) *sentinelv1.Failover {
 		return &sentinelv1.Failover{
-			Kind: sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC, Switched: true, SwitchedAt: timestamppb.New(at(second)), LossKind: kind, LossBytes: &bytes,
+			Kind: sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC, Switched: true,
+			SwitchedAt: timestamppb.New(at(second)), LossKind: kind, LossBytes: &bytes,
 			From: &sentinelv1.Address{Host: from, Port: 1}, To: &sentinelv1.Address{Host: to, Port: 1},
 		}
 	}
@@ -44,39 +45,69 @@ func TestExplain(t *testing.T) {
 		by      [numCauses]int
 		broken  []promise
 	}{
-		"no failover":          {lost: []write{w}, by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported}},
-		"an unknown loss":      {lost: []write{w}, history: of(failover("a", "b", 11, unknown, 0)), by: [numCauses]int{reportedByFailover: 1}},
-		"an aborted failover":  {lost: []write{w}, history: of(aborted), by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported}},
-		"another master's":     {lost: []write{w}, history: of(failover("b", "a", 9, unknown, 0)), by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported}},
-		"a later failover":     {lost: []write{w}, history: of(failover("a", "b", 11, exact, 0), failover("b", "c", 12, unknown, 0)), by: [numCauses]int{reportedByFailover: 1}},
-		"a switchover":         {lost: []write{w}, history: of(planned), known: stepFacts{planned: true}, by: [numCauses]int{bySwitchover: 1}, broken: []promise{switchoverLost}},
-		"what all servers had": {lost: []write{replicated}, history: of(failover("a", "b", 11, unknown, 0)), by: [numCauses]int{reportedByFailover: 1}, broken: []promise{replicatedLost}},
+		"no failover": {
+			lost: []write{w}, by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported},
+		},
+		"an unknown loss": {
+			lost: []write{w}, history: of(failover("a", "b", 11, unknown, 0)),
+			by: [numCauses]int{reportedByFailover: 1},
+		},
+		"an aborted failover": {
+			lost: []write{w}, history: of(aborted), by: [numCauses]int{unreported: 1},
+			broken: []promise{lossUnreported},
+		},
+		"another master's": {
+			lost: []write{w}, history: of(failover("b", "a", 9, unknown, 0)), by: [numCauses]int{unreported: 1},
+			broken: []promise{lossUnreported},
+		},
+		"a later failover": {
+			lost: []write{w}, history: of(failover("a", "b", 11, exact, 0), failover("b", "c", 12, unknown, 0)),
+			by: [numCauses]int{reportedByFailover: 1},
+		},
+		"a switchover": {
+			lost: []write{w}, history: of(planned), known: stepFacts{planned: true},
+			by: [numCauses]int{bySwitchover: 1}, broken: []promise{switchoverLost},
+		},
+		"what all servers had": {
+			lost: []write{replicated}, history: of(failover("a", "b", 11, unknown, 0)),
+			by: [numCauses]int{reportedByFailover: 1}, broken: []promise{replicatedLost},
+		},
 		"its master's earlier failover": {
-			lost: []write{w}, history: of(failover("a", "b", 8, unknown, 0), failover("b", "a", 9, unknown, 0)), by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported},
+			lost: []write{w}, history: of(failover("a", "b", 8, unknown, 0), failover("b", "a", 9, unknown, 0)),
+			by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported},
 		},
 		"one byte too few": {
-			lost: []write{w, w}, history: of(failover("a", "b", 11, exact, 2*w.Bytes()-1)), by: [numCauses]int{reportedByFailover: 1, unreported: 1}, broken: []promise{lossUnreported},
+			lost: []write{w, w}, history: of(failover("a", "b", 11, exact, 2*w.Bytes()-1)),
+			by: [numCauses]int{reportedByFailover: 1, unreported: 1}, broken: []promise{lossUnreported},
 		},
 		"not in the file": {
-			lost: []write{w}, history: of(failover("a", "b", 11, exact, 99)), known: stepFacts{keepsLostWrites: true}, by: [numCauses]int{reportedByFailover: 1}, broken: []promise{notKept},
+			lost: []write{w}, history: of(failover("a", "b", 11, exact, 99)), known: stepFacts{keepsLostWrites: true},
+			by: [numCauses]int{reportedByFailover: 1}, broken: []promise{notKept},
 		},
 		"a restart that is told": {
-			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}}, known: stepFacts{restarted: "a:1", wiped: true}, by: [numCauses]int{reportedAsRestart: 2},
+			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}},
+			known: stepFacts{restarted: "a:1", wiped: true}, by: [numCauses]int{reportedAsRestart: 2},
 		},
 		"a restart with a disk that had the write": {
-			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}}, known: stepFacts{restarted: "a:1"},
-			by: [numCauses]int{reportedAsRestart: 1, unreported: 1}, broken: []promise{lossUnreported},
+			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}},
+			known: stepFacts{restarted: "a:1"},
+			by:    [numCauses]int{reportedAsRestart: 1, unreported: 1}, broken: []promise{lossUnreported},
 		},
 		"a failover in a step of switchovers": {
 			lost: []write{w}, history: of(failover("a", "b", 11, unknown, 0)), known: stepFacts{planned: true},
 			by: [numCauses]int{bySwitchover: 1}, broken: []promise{switchoverLost},
 		},
-		"a restart that is not told": {lost: []write{w}, known: stepFacts{restarted: "a:1"}, by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported}},
+		"a restart that is not told": {
+			lost: []write{w}, known: stepFacts{restarted: "a:1"}, by: [numCauses]int{unreported: 1},
+			broken: []promise{lossUnreported},
+		},
 		"a restart that a guard covers": {
-			lost: []write{w}, history: history{restarted: []string{"a:1"}}, by: [numCauses]int{unreported: 1}, broken: []promise{lossUnreported},
+			lost: []write{w}, history: history{restarted: []string{"a:1"}}, by: [numCauses]int{unreported: 1},
+			broken: []promise{lossUnreported},
 		},
 	} {
-		if got := attributeLosses(c.lost, c.history, c.known); got.byCause != c.by || !slices.Equal(broken(got.violations), c.broken) {
+		if got := attributeLosses(c.lost, c.history, c.known); got.byCause != c.by ||
+			!slices.Equal(broken(got.violations), c.broken) {
 			t.Errorf("%s: %v, %q; want %v, %q", name, got.byCause, broken(got.violations), c.by, c.broken)
 		}
 	}
@@ -88,12 +119,21 @@ func TestNamed(t *testing.T) {
 		do   func(n *masterTracker)
 		want []promise
 	}{
-		"the master of its epoch":      {func(n *masterTracker) { n.recordArrival(arrival{"w", 1, "a"}) }, nil},
-		"the master of a later epoch":  {func(n *masterTracker) { n.recordArrival(arrival{"w", 1, "b"}) }, nil},
-		"a former master":              {func(n *masterTracker) { n.recordArrival(arrival{"w", 2, "a"}) }, []promise{misrouted}},
-		"a server that was not named":  {func(n *masterTracker) { n.recordArrival(arrival{"w", 0, "c"}) }, []promise{misrouted}},
-		"another master for one epoch": {func(n *masterTracker) { n.recordMaster("n2", 2, "c") }, []promise{twoMasters}},
-		"a node that goes back":        {func(n *masterTracker) { n.recordEpoch(by, epochReport{7, 2}); n.recordEpoch(by, epochReport{7, 1}) }, []promise{misrouted}},
+		"the master of its epoch":     {func(n *masterTracker) { n.recordArrival(arrival{"w", 1, "a"}) }, nil},
+		"the master of a later epoch": {func(n *masterTracker) { n.recordArrival(arrival{"w", 1, "b"}) }, nil},
+		"a former master": {func(n *masterTracker) {
+			n.recordArrival(arrival{"w", 2, "a"})
+		}, []promise{misrouted}},
+		"a server that was not named": {func(n *masterTracker) {
+			n.recordArrival(arrival{"w", 0, "c"})
+		}, []promise{misrouted}},
+		"another master for one epoch": {
+			func(n *masterTracker) { n.recordMaster("n2", 2, "c") }, []promise{twoMasters},
+		},
+		"a node that goes back": {func(n *masterTracker) {
+			n.recordEpoch(by, epochReport{7, 2})
+			n.recordEpoch(by, epochReport{7, 1})
+		}, []promise{misrouted}},
 	} {
 		var n masterTracker
 		n.recordMaster("n1", 1, "a")

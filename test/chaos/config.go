@@ -89,7 +89,10 @@ func findPrograms(ctx context.Context, dirs []string) (redises, valkeys []progra
 		}
 	}
 	if len(redises) == 0 || len(valkeys) == 0 {
-		return nil, nil, errors.New("name a directory with Redis and one with Valkey at least, as scripts/get-servers.sh prints them")
+		return nil, nil,
+			errors.New(
+				"name a directory with Redis and one with Valkey at least, as scripts/get-servers.sh prints them",
+			)
 	}
 	return redises, valkeys, nil
 }

@@ -30,7 +30,9 @@ type fault struct {
 }
 
 var faults = []fault{
-	{name: "kill: master", inSync: true, prepare: func(ctx context.Context, s *step) error { return s.setDownAfter(ctx, 10*waitLimit) }, inject: killMasters},
+	{name: "kill: master", inSync: true, prepare: func(ctx context.Context, s *step) error {
+		return s.setDownAfter(ctx, 10*waitLimit)
+	}, inject: killMasters},
 	{name: "kill: replica and node", inSync: true, inject: func(ctx context.Context, s *step) error {
 		victims, which := []*member{&s.node.member}, s.rand.IntN(2)
 		for _, g := range s.groups {
@@ -133,7 +135,8 @@ func (s *step) sleepIntoFailover(ctx context.Context) {
 func (s *step) cutOffMasters(ctx context.Context, with ...string) error {
 	side := append(hostsOf(s.masters()), with...)
 	others := s.hostsExcept(side)
-	if err := errors.Join(s.net.Part(side, others), checkUnreachable(ctx, others[0], s.masters()), s.awaitNewMasters(ctx)); err != nil {
+	if err := errors.Join(s.net.Part(side, others), checkUnreachable(ctx, others[0], s.masters()),
+		s.awaitNewMasters(ctx)); err != nil {
 		return err
 	}
 	return s.forEachGroup(func(g *group) error {
@@ -202,11 +205,15 @@ func killAheadOfReplicas(ctx context.Context, s *step) error {
 		if !g.guards.has(maxLoss) {
 			return nil
 		}
-		return until(ctx, "explain says that no replica may take over", func() error { return s.system.(*sentineld).checkFailoverBlocked(ctx, g) })
+		return until(ctx, "explain says that no replica may take over", func() error {
+			return s.system.(*sentineld).checkFailoverBlocked(ctx, g)
+		})
 	}); err != nil {
 		return err
 	}
-	if err := errors.Join(kill(s.masters()...), s.forEachGroup(func(g *group) error { return s.net.Admit(g.master.host) })); err != nil {
+	if err := errors.Join(kill(s.masters()...), s.forEachGroup(func(g *group) error {
+		return s.net.Admit(g.master.host)
+	})); err != nil {
 		return err
 	}
 	wait.Sleep(ctx, 2*downAfter)
@@ -301,7 +308,8 @@ func restart(ctx context.Context, g *group, empty bool) error {
 // setSyncDelay sets repl-diskless-sync-delay and saves it, so that it survives a restart.
 func setSyncDelay(ctx context.Context, s *server, seconds string) error {
 	return until(ctx, "repl-diskless-sync-delay is set", func() error {
-		return errors.Join(s.client.ConfigSet(ctx, "repl-diskless-sync-delay", seconds).Err(), s.client.ConfigRewrite(ctx).Err())
+		return errors.Join(s.client.ConfigSet(ctx, "repl-diskless-sync-delay", seconds).Err(),
+			s.client.ConfigRewrite(ctx).Err())
 	})
 }
 

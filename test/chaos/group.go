@@ -54,7 +54,10 @@ func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group,
 		}
 		name := fmt.Sprint(g.Name, "-", s.port)
 		data := filepath.Join(w.lab.Dir(), name, "data")
-		o := harness.RedisOptions{Name: name, Binary: p.program.path, Host: s.host, Port: s.port, Config: []string{fmt.Sprintf("dir %q", data), "save 86400 1"}}
+		o := harness.RedisOptions{
+			Name: name, Binary: p.program.path, Host: s.host, Port: s.port,
+			Config: []string{fmt.Sprintf("dir %q", data), "save 86400 1"},
+		}
 		if p.appendOnly {
 			o.Config = append(o.Config[:1], "appendonly yes", "auto-aof-rewrite-min-size 4mb")
 		}
@@ -149,12 +152,15 @@ func (s *server) recoverFromFullDisk(ctx context.Context) error {
 
 // rewriteAOF runs BGREWRITEAOF and waits until the rewrite has finished.
 func (s *server) rewriteAOF(ctx context.Context) error {
-	if err := until(ctx, "BGREWRITEAOF is taken", func() error { return s.client.BgRewriteAOF(ctx).Err() }); err != nil {
+	if err := until(ctx, "BGREWRITEAOF is taken", func() error {
+		return s.client.BgRewriteAOF(ctx).Err()
+	}); err != nil {
 		return err
 	}
 	return until(ctx, "the append-only file is written", func() error {
 		info, err := s.client.InfoMap(ctx, "persistence").Result()
-		if p := info["Persistence"]; err == nil && (p["aof_rewrite_in_progress"] != "0" || p["aof_rewrite_scheduled"] != "0") {
+		if p := info["Persistence"]; err == nil &&
+			(p["aof_rewrite_in_progress"] != "0" || p["aof_rewrite_scheduled"] != "0") {
 			return errors.New("it is being written")
 		}
 		return err

@@ -44,7 +44,8 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "only the faults whose names have this text")
 	flag.StringVar(&o.node, "sentineld", "", "the program of the nodes; by default it is built")
 	flag.StringVar(&o.ctl, "sentinelctl", "", "the program that shows their history; by default it is built")
-	flag.BoolVar(&o.redisSentinel, "redis-sentinel", false, "run redis-sentinel in their place, and report what would fail")
+	flag.BoolVar(&o.redisSentinel, "redis-sentinel", false,
+		"run redis-sentinel in their place, and report what would fail")
 	flag.BoolVar(&o.keep, "keep", false, "keep the logs of a run that passes, too")
 	check := flag.Bool("check", false, "only say whether this machine can run it")
 	flag.Parse()

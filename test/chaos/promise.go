@@ -20,7 +20,10 @@ const (
 	notStabilized      promise = "a group did not come to rest after the fault"
 )
 
-var promises = []promise{switchoverLost, lossUnreported, replicatedLost, notKept, unfenced, lossLimitExceeded, crashIgnored, twoMasters, misrouted, writesUnavailable, needlessQuarantine, notStabilized}
+var promises = []promise{
+	switchoverLost, lossUnreported, replicatedLost, notKept, unfenced, lossLimitExceeded, crashIgnored, twoMasters,
+	misrouted, writesUnavailable, needlessQuarantine, notStabilized,
+}
 
 // violation is a broken promise with its details.
 type violation struct {
@@ -36,5 +39,6 @@ type violationError struct {
 }
 
 func (b *violationError) Error() string {
-	return fmt.Sprintf("BROKEN in %s (%s) by %q: %s: %s", b.group.Name, b.group.groupConfig, b.fault, b.promise, b.detail)
+	return fmt.Sprintf("BROKEN in %s (%s) by %q: %s: %s", b.group.Name, b.group.groupConfig, b.fault,
+		b.promise, b.detail)
 }

@@ -29,14 +29,17 @@ func newRedisSentinel(ctx context.Context, w *world, server program) (*redisSent
 		name := fmt.Sprint("n", i+1)
 		data := filepath.Join(w.lab.Dir(), name, "data")
 		conf := filepath.Join(data, "sentinel.conf")
-		p, err := w.lab.Program(harness.ProgramOptions{Name: name, Path: server.path, Args: []string{conf, "--sentinel"}})
+		p, err := w.lab.Program(harness.ProgramOptions{
+			Name: name, Path: server.path, Args: []string{conf, "--sentinel"},
+		})
 		if err != nil {
 			return nil, err
 		}
 		if err := n.attach(ctx, p, n.host+":26379", data); err != nil {
 			return nil, err
 		}
-		if err := os.WriteFile(conf, fmt.Appendf(nil, "bind %s\nport 26379\nprotected-mode no\n", n.host), 0o600); err != nil {
+		if err := os.WriteFile(conf, fmt.Appendf(nil, "bind %s\nport 26379\nprotected-mode no\n", n.host),
+			0o600); err != nil {
 			return nil, err
 		}
 		if err := p.Via(network.On(n.host)...); err != nil {
@@ -53,7 +56,8 @@ func (r *redisSentinel) monitor(ctx context.Context, g *group) error {
 		if err != nil && !strings.Contains(err.Error(), "Duplicate") {
 			return err
 		}
-		return n.client.Do(ctx, "SENTINEL", "SET", g.Name, "down-after-milliseconds", downAfter.Milliseconds(), "failover-timeout", failoverTimeout.Milliseconds()).Err()
+		return n.client.Do(ctx, "SENTINEL", "SET", g.Name, "down-after-milliseconds", downAfter.Milliseconds(),
+			"failover-timeout", failoverTimeout.Milliseconds()).Err()
 	})
 }
 
@@ -68,7 +72,8 @@ func (r *redisSentinel) switchover(ctx context.Context, at *node, g *group) erro
 func (r *redisSentinel) checkStable(ctx context.Context, g *group, master *server) error {
 	for _, n := range r.nodes {
 		m := fieldsByName(n.client.Do(ctx, "SENTINEL", "MASTERS"))[g.Name]
-		if m["ip"] != master.host || m["flags"] != "master" || m["num-slaves"] != "2" || m["num-other-sentinels"] != "2" {
+		if m["ip"] != master.host || m["flags"] != "master" || m["num-slaves"] != "2" ||
+			m["num-other-sentinels"] != "2" {
 			return fmt.Errorf("%s: %v", n.Name(), m)
 		}
 		for _, v := range fieldsByName(n.client.Do(ctx, "SENTINEL", "REPLICAS", g.Name)) {
@@ -106,7 +111,8 @@ func logsReboot(n *node, s *server, since time.Time) bool {
 	for line := range strings.Lines(n.Log(1 << 20)) {
 		// 7:X 02 Jan 2026 15:04:05.000 * +reboot master g1 10.77.0.7 7011
 		if words := strings.Fields(line); len(words) >= 11 && words[6] == "+reboot" && words[9] == s.host {
-			if at, err := time.ParseInLocation("02 Jan 2006 15:04:05.000", strings.Join(words[1:5], " "), time.Local); err == nil && at.After(since) {
+			if at, err := time.ParseInLocation("02 Jan 2006 15:04:05.000", strings.Join(words[1:5], " "),
+				time.Local); err == nil && at.After(since) {
 				return true
 			}
 		}

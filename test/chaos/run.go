@@ -51,7 +51,8 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 	}
 	if err == nil { // Also verify the writes made since the last checks.
 		last := &step{world: w, fault: fault{name: "end"}, since: r.checked, injectedAt: time.Now()}
-		err = errors.Join(w.forEachGroup(func(g *group) error { return last.check(ctx, g) }), r.firstViolation(), w.tally.checkSwitchoverRate())
+		err = errors.Join(w.forEachGroup(func(g *group) error { return last.check(ctx, g) }), r.firstViolation(),
+			w.tally.checkSwitchoverRate())
 	}
 	w.tally.write(out, o, time.Since(began))
 	if o.redisSentinel && w.tally.isBroken(notStabilized) {
@@ -130,7 +131,8 @@ func (r *runner) runStep(ctx context.Context, f fault) (err error) {
 		s := &step{world: r.world, fault: f, since: r.checked, rand: rand.New(rand.NewPCG(r.seed+try, 1+r.steps))}
 		began := time.Now()
 		r.checked, err = s.execute(ctx)
-		fmt.Fprintf(r.out, "%s %-42s %5.1f s, %d writes lost\n", formatTime(began), f.name, time.Since(began).Seconds(), s.lost.Load())
+		fmt.Fprintf(r.out, "%s %-42s %5.1f s, %d writes lost\n", formatTime(began), f.name, time.Since(began).Seconds(),
+			s.lost.Load())
 		if broken := r.firstViolation(); broken != nil {
 			return errors.Join(broken, err)
 		}

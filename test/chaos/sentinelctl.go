@@ -12,7 +12,8 @@ import (
 
 // sentinelctl runs sentinelctl and returns its human-readable output.
 func (d *sentineld) sentinelctl(ctx context.Context, args ...string) (string, error) {
-	out, err := exec.CommandContext(ctx, d.ctl, append([]string{"--endpoints", d.endpoints, "--output", "table"}, args...)...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, d.ctl,
+		append([]string{"--endpoints", d.endpoints, "--output", "table"}, args...)...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("sentinelctl %s: %w: %s", strings.Join(args, " "), err, out)
 	}

@@ -46,7 +46,9 @@ func newSentineld(ctx context.Context, w *world, binary, ctl string) (*sentineld
 	if err != nil {
 		return nil, err
 	}
-	d := &sentineld{nodes: w.nodes, api: map[*node]*lab.Node{}, cluster: c, ctl: ctl, endpoints: strings.Join(c.GRPCAddrs(), ",")}
+	d := &sentineld{
+		nodes: w.nodes, api: map[*node]*lab.Node{}, cluster: c, ctl: ctl, endpoints: strings.Join(c.GRPCAddrs(), ","),
+	}
 	for i, n := range w.nodes {
 		p := c.Nodes[i]
 		if err := n.attach(ctx, p.Process, p.Addr(), filepath.Join(p.Dir(), "data")); err != nil {
@@ -69,11 +71,13 @@ func (d *sentineld) monitor(ctx context.Context, g *group) error {
 	_, err := d.api[d.nodes[0]].Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
 		Name: g.Name, Address: lab.Address(g.master.addr),
 		Options: &sentinelv1.MasterOptions{
-			Quorum: new(int32(2)), DownAfterMs: new(downAfter.Milliseconds()), FailoverTimeoutMs: new(failoverTimeout.Milliseconds()),
+			Quorum: new(int32(2)), DownAfterMs: new(downAfter.Milliseconds()),
+			FailoverTimeoutMs: new(failoverTimeout.Milliseconds()),
 			// Otherwise a master that fails every few seconds would count as flapping.
 			FailoverCooldownMs: new(int64(0)),
 			CrashAfterMs:       milliseconds(crashAfter, 500), MaxFailoverLossMs: milliseconds(maxLoss, 1000),
-			RestartGuard: new(g.guards.has(restartGuard)), Fence: new(g.guards.has(fence)), KeepLostWrites: new(g.guards.has(keepLost)),
+			RestartGuard: new(g.guards.has(restartGuard)), Fence: new(g.guards.has(fence)),
+			KeepLostWrites: new(g.guards.has(keepLost)),
 		},
 	})
 	return err
@@ -103,7 +107,8 @@ func (d *sentineld) checkStable(ctx context.Context, g *group, master *server) e
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, n := range d.nodes {
-		r, err := d.api[n].Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+		r, err := d.api[n].Masters.GetMaster(ctx,
+			&sentinelv1.GetMasterRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
 		if err != nil {
 			return fmt.Errorf("%s: %w", n.Name(), err)
 		}
@@ -131,9 +136,11 @@ func (d *sentineld) checkFailoverBlocked(ctx context.Context, g *group) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return lab.Each(d.nodes, func(n *node) error {
-		x, err := d.api[n].Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+		x, err := d.api[n].Admin.ExplainMaster(ctx,
+			&sentinelv1.ExplainMasterRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 		if err == nil && !slices.ContainsFunc(x.GetFailoverBlockers(), func(b *sentinelv1.Blocker) bool {
-			return strings.Contains(b.GetDetail(), "max-failover-loss-milliseconds") || strings.Contains(b.GetDetail(), "option fence")
+			return strings.Contains(b.GetDetail(), "max-failover-loss-milliseconds") ||
+				strings.Contains(b.GetDetail(), "option fence")
 		}) {
 			return fmt.Errorf("%s has in the way: %v", n.Name(), x.GetFailoverBlockers())
 		}
@@ -168,7 +175,8 @@ func (d *sentineld) discardQuarantined(ctx context.Context, g *group) (discarded
 		if in.GetQuarantine() == nil {
 			continue
 		}
-		if _, err := api.Admin.DiscardQuarantine(ctx, &sentinelv1.DiscardQuarantineRequest{Name: g.Name, Instance: in.GetAddress()}); err == nil {
+		if _, err := api.Admin.DiscardQuarantine(ctx,
+			&sentinelv1.DiscardQuarantineRequest{Name: g.Name, Instance: in.GetAddress()}); err == nil {
 			discarded = append(discarded, in)
 		}
 	}
@@ -179,7 +187,8 @@ func (d *sentineld) history(ctx context.Context, g *group, since time.Time) (his
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var h history
-	r, err := d.api[d.nodes[0]].Admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+	r, err := d.api[d.nodes[0]].Admin.ListFailovers(ctx,
+		&sentinelv1.ListFailoversRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
 	if err != nil {
 		return h, err
 	}

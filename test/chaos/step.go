@@ -45,7 +45,10 @@ const leadIn = 5
 // execute runs the step and returns the time at which its checks began.
 func (s *step) execute(ctx context.Context) (checked time.Time, err error) {
 	s.node = s.nodes[s.rand.IntN(len(s.nodes))]
-	if err := until(ctx, "a node leads", func() (err error) { s.leader, err = s.system.leader(ctx, s.node); return err }); err != nil {
+	if err := until(ctx, "a node leads", func() (err error) {
+		s.leader, err = s.system.leader(ctx, s.node)
+		return err
+	}); err != nil {
 		return checked, err
 	}
 	if s.fault.prepare != nil {
@@ -142,7 +145,8 @@ func (s *step) reportViolations(g *group, all ...violation) {
 	for _, v := range all {
 		b := &violationError{v, g, s.fault.name}
 		s.tally.addViolation(b)
-		if _, expected := s.system.(*redisSentinel); expected && (v.promise == switchoverLost || v.promise == lossUnreported) {
+		if _, expected := s.system.(*redisSentinel); expected &&
+			(v.promise == switchoverLost || v.promise == lossUnreported) {
 			continue // The tables show these losses.
 		}
 		fmt.Fprintln(s.out, formatTime(time.Now()), b)
@@ -159,7 +163,8 @@ func (s *step) heal(ctx context.Context) error {
 	})
 	for _, n := range s.nodes {
 		if code := n.ExitCode(); code >= 0 {
-			err = errors.Join(err, fmt.Errorf("%s has ended by itself with status %d:\n%s", n.Name(), code, n.Log(4000)))
+			err = errors.Join(err,
+				fmt.Errorf("%s has ended by itself with status %d:\n%s", n.Name(), code, n.Log(4000)))
 		}
 	}
 	err = errors.Join(err, s.net.Heal())
@@ -186,14 +191,17 @@ func (s *step) awaitStable(ctx context.Context) error {
 			}
 			master, err := g.intactMaster(ctx)
 			if err != nil {
-				return errors.Join(err, lab.Each(g.servers, func(v *server) error { return v.recoverFromFullDisk(ctx) }))
+				return errors.Join(err, lab.Each(g.servers, func(v *server) error {
+					return v.recoverFromFullDisk(ctx)
+				}))
 			}
 			for _, w := range g.writers {
 				if err := w.checkServed(since, func(server string) bool { return server == master.addr }); err != nil {
 					return err
 				}
 			}
-			if err := errors.Join(g.tracker.checkAgreement(s.nodes, master.addr), g.checkFence(ctx, master)); err != nil {
+			if err := errors.Join(g.tracker.checkAgreement(s.nodes, master.addr),
+				g.checkFence(ctx, master)); err != nil {
 				return err
 			}
 			if err := s.system.checkStable(ctx, g, master); err != nil {
@@ -219,7 +227,8 @@ func (s *step) discardQuarantined(ctx context.Context, g *group) {
 	for _, in := range d.discardQuarantined(ctx, g) {
 		s.tally.quarantined(s.fault.name, g.guards)
 		if s.fault.inSync || s.fault.planned {
-			s.reportIfError(g, needlessQuarantine, fmt.Errorf("%s: %v", client.HostPort(in.GetAddress()), in.GetQuarantine()))
+			s.reportIfError(g, needlessQuarantine,
+				fmt.Errorf("%s: %v", client.HostPort(in.GetAddress()), in.GetQuarantine()))
 		}
 	}
 }
@@ -229,11 +238,17 @@ func (s *step) discardQuarantined(ctx context.Context, g *group) {
 func (s *step) check(ctx context.Context, g *group) error {
 	writes, arrivals := g.takeWrites(), g.tracker.takeArrivals()
 	var found, lost []write
-	if err := until(ctx, "all servers have the same writes", func() (err error) { found, lost, err = g.verifyWrites(ctx, writes); return err }); err != nil {
+	if err := until(ctx, "all servers have the same writes", func() (err error) {
+		found, lost, err = g.verifyWrites(ctx, writes)
+		return err
+	}); err != nil {
 		return err
 	}
 	var h history
-	if err := until(ctx, "history is read", func() (err error) { h, err = s.system.history(ctx, g, s.since); return err }); err != nil {
+	if err := until(ctx, "history is read", func() (err error) {
+		h, err = s.system.history(ctx, g, s.since)
+		return err
+	}); err != nil {
 		return err
 	}
 	for _, f := range h.failovers {
@@ -254,7 +269,8 @@ func (s *step) check(ctx context.Context, g *group) error {
 	s.reportViolations(g, l.violations...)
 	s.reportViolations(g, g.tracker.takeViolations(arrivals, g.tracker.epochAt(s.nodes[0]))...)
 	s.lost.Add(int64(len(lost)))
-	s.tally.add(s.fault.name, g.guards, writes, l, [numRoutes]time.Duration{longestGap(found, bySentinel, s.injectedAt), longestGap(found, byProxy, s.injectedAt)})
+	s.tally.add(s.fault.name, g.guards, writes, l,
+		[numRoutes]time.Duration{longestGap(found, bySentinel, s.injectedAt), longestGap(found, byProxy, s.injectedAt)})
 	g.carryOver(ctx, found)
 	return nil
 }

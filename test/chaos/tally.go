@@ -138,8 +138,18 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 	if o.redisSentinel {
 		watcher, tellsRestart, columns = "redis-sentinel", "+reboot", []guards{noGuard}
 	}
-	fmt.Fprintf(out, "\n%s, seed %d, %v, down-after %v: %d faults; %d of %d switchovers moved the master; groups held for a person: %d\n",
-		watcher, o.seed, took.Round(time.Second), downAfter, t.faults(), t.switched, t.ordered, t.holds.Load())
+	fmt.Fprintf(
+		out,
+		"\n%s, seed %d, %v, down-after %v: %d faults; %d of %d switchovers moved the master; groups held for a person: %d\n",
+		watcher,
+		o.seed,
+		took.Round(time.Second),
+		downAfter,
+		t.faults(),
+		t.switched,
+		t.ordered,
+		t.holds.Load(),
+	)
 	var names []string
 	for _, f := range append([]fault{switchovers}, faults...) {
 		if t.taken[f.name] > 0 {
@@ -147,10 +157,12 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		}
 	}
 
-	writeTableHeader(out, "fault, in all groups at once", "times", "acknowledged writes", "lost by switchovers", "lost by a failover, told by history", "of these kept in a file",
+	writeTableHeader(out, "fault, in all groups at once", "times", "acknowledged writes", "lost by switchovers",
+		"lost by a failover, told by history", "of these kept in a file",
 		"lost by a restart, told by "+tellsRestart, "lost, not told", "quarantines")
 	writes := func(name string, times int, c cell) {
-		writeTableRow(out, name, times, c.acked, c.lost[bySwitchover], c.lost[reportedByFailover], c.kept, c.lost[reportedAsRestart], c.lost[unreported], c.quarantines)
+		writeTableRow(out, name, times, c.acked, c.lost[bySwitchover], c.lost[reportedByFailover], c.kept,
+			c.lost[reportedAsRestart], c.lost[unreported], c.quarantines)
 	}
 	for _, name := range names {
 		writes(name, t.taken[name], t.sum(name))
@@ -172,13 +184,22 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		}
 	}
 	if o.redisSentinel {
-		byGuards("longest time without a master, s; guards:", func(c *cell) string { return fmt.Sprintf("%.1f", c.gap[bySentinel].Seconds()) })
+		byGuards("longest time without a master, s; guards:", func(c *cell) string {
+			return fmt.Sprintf("%.1f", c.gap[bySentinel].Seconds())
+		})
 	} else {
 		byGuards("longest time without a master, s, by Sentinel / through a proxy; guards:", func(c *cell) string {
 			return fmt.Sprintf("%.1f / %.1f", c.gap[bySentinel].Seconds(), c.gap[byProxy].Seconds())
 		})
 		byGuards("writes that one fault lost in one group, on average; guards:", func(c *cell) string {
-			return fmt.Sprintf("%.0f", float64(c.lost[bySwitchover]+c.lost[reportedByFailover]+c.lost[reportedAsRestart]+c.lost[unreported])/float64(c.checks))
+			return fmt.Sprintf(
+				"%.0f",
+				float64(
+					c.lost[bySwitchover]+c.lost[reportedByFailover]+c.lost[reportedAsRestart]+c.lost[unreported],
+				)/float64(
+					c.checks,
+				),
+			)
 		})
 	}
 

@@ -47,7 +47,8 @@ func (n *masterTracker) recordMaster(who string, epoch uint64, master string) {
 		n.masters = map[uint64]string{}
 	}
 	if other, ok := n.masters[epoch]; ok && other != master {
-		n.violations = append(n.violations, violation{twoMasters, fmt.Sprintf("%s names %s for epoch %d, which had %s", who, master, epoch, other)})
+		n.violations = append(n.violations,
+			violation{twoMasters, fmt.Sprintf("%s names %s for epoch %d, which had %s", who, master, epoch, other)})
 	}
 	n.masters[epoch] = master
 }
@@ -61,7 +62,8 @@ func (n *masterTracker) recordEpoch(by *node, a epochReport) {
 		n.newest = map[*node]epochReport{}
 	}
 	if before := n.newest[by]; before.pid == a.pid && before.epoch > a.epoch {
-		n.violations = append(n.violations, violation{misrouted, fmt.Sprintf("%s tells epoch %d after %d", by.addr, a.epoch, before.epoch)})
+		n.violations = append(n.violations,
+			violation{misrouted, fmt.Sprintf("%s tells epoch %d after %d", by.addr, a.epoch, before.epoch)})
 	}
 	n.newest[by] = a
 }
@@ -125,7 +127,11 @@ func (n *masterTracker) takeViolations(arrivals map[arrival]bool, epoch uint64) 
 			right = right || e >= a.epoch && master == a.server
 		}
 		if !right {
-			broken = append(broken, violation{misrouted, fmt.Sprintf("%s arrived at %s, which is not the master of epoch %d or of a later one", a.writer, a.server, a.epoch)})
+			broken = append(broken,
+				violation{
+					misrouted, fmt.Sprintf("%s arrived at %s, which is not the master of epoch %d or of a later one",
+						a.writer, a.server, a.epoch),
+				})
 		}
 	}
 	return broken

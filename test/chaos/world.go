@@ -181,7 +181,9 @@ func (w *world) forEachGroup(do func(*group) error) error {
 // until polls check for up to waitLimit. If the run is interrupted, it returns only the cause of
 // the interruption.
 func until(ctx context.Context, what string, check func() error) error {
-	err := wait.Poller{Limit: waitLimit, Interval: 100 * time.Millisecond}.Until(ctx, func(context.Context) error { return check() })
+	err := wait.Poller{
+		Limit: waitLimit, Interval: 100 * time.Millisecond,
+	}.Until(ctx, func(context.Context) error { return check() })
 	switch {
 	case err == nil:
 		return nil

@@ -48,7 +48,8 @@ type application struct {
 
 func (w *world) addWriters(g *group, r route) {
 	for i, n := range w.nodes {
-		g.writers = append(g.writers, &application{name: fmt.Sprintf("%c%d", "sp"[r], i+1), group: g, route: r, node: n})
+		g.writers = append(g.writers,
+			&application{name: fmt.Sprintf("%c%d", "sp"[r], i+1), group: g, route: r, node: n})
 	}
 }
 
@@ -70,7 +71,8 @@ func (w *application) connect(nodes []*node) *redis.Client {
 	// unresponsive node and query the others.
 	o := &redis.FailoverOptions{
 		MasterName: w.group.Name, Dialer: w.dial, Protocol: 2, DisableIdentity: true, MaxRetries: -1, DialerRetries: 1,
-		PoolSize: lab.Plain("").PoolSize, PipelinePoolSize: -1, DialTimeout: 3 * time.Second, ReadTimeout: 500 * time.Millisecond,
+		PoolSize: lab.Plain("").PoolSize, PipelinePoolSize: -1, DialTimeout: 3 * time.Second,
+		ReadTimeout: 500 * time.Millisecond,
 	}
 	for _, n := range nodes {
 		o.SentinelAddrs = append(o.SentinelAddrs, n.addr)
@@ -88,15 +90,16 @@ func (w *application) start(ctx context.Context, in *world) {
 		return idlePause
 	}
 	w.epoch, w.client = w.group.tracker.epochAt(w.node), w.connect(in.nodes)
-	w.Writer = writer.Start(ctx, writer.Options{Prefix: w.name, Pause: pause}, func(ctx context.Context, next *writer.Write) error {
-		if w.route == bySentinel {
-			w.epoch = w.group.tracker.epochAtRest()
-		} else if w.failed || next.Seq%50 == 0 {
-			_ = w.client.Close()
-			w.epoch, w.client = w.group.tracker.epochAt(w.node), w.connect(in.nodes)
-		}
-		return w.send(ctx, next)
-	})
+	w.Writer = writer.Start(ctx,
+		writer.Options{Prefix: w.name, Pause: pause}, func(ctx context.Context, next *writer.Write) error {
+			if w.route == bySentinel {
+				w.epoch = w.group.tracker.epochAtRest()
+			} else if w.failed || next.Seq%50 == 0 {
+				_ = w.client.Close()
+				w.epoch, w.client = w.group.tracker.epochAt(w.node), w.connect(in.nodes)
+			}
+			return w.send(ctx, next)
+		})
 }
 
 func (w *application) stop() {

@@ -60,7 +60,8 @@ func (g *group) verifyWrites(ctx context.Context, writes []write) (found, lost [
 		case len(g.servers):
 			lost = append(lost, w)
 		default:
-			return nil, nil, fmt.Errorf("%d of the servers are missing %s, which %s acknowledged at %s", missingOn[w.Key], w.Key, w.Server, formatTime(w.Acked))
+			return nil, nil, fmt.Errorf("%d of the servers are missing %s, which %s acknowledged at %s",
+				missingOn[w.Key], w.Key, w.Server, formatTime(w.Acked))
 		}
 	}
 	return found, lost, nil
@@ -93,5 +94,7 @@ func baseWrites(writes []write) []writer.Write {
 // longestGap returns the longest interval after since in which none of the writes on route r was
 // acknowledged.
 func longestGap(writes []write, r route, since time.Time) time.Duration {
-	return writer.LongestGap(baseWrites(slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.route != r })), since)
+	return writer.LongestGap(
+		baseWrites(slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.route != r })), since,
+	)
 }

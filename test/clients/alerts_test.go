@@ -35,10 +35,14 @@ func TestAlerts(t *testing.T) {
 // releasedAnchors are the anchors that troubleshooting.md had in earlier releases. Deployed alert
 // rules link to them, so none may be removed.
 var releasedAnchors = []string{
-	"sentinelctl-or-a-client-gets-no-answer", "no-cluster-or-no-leader", "an-alert-names-a-code", "prometheus-gets-no-metrics",
-	"a-master-is-down-and-nobody-takes-over", "a-master-is-held", "an-instance-is-quarantined", "a-master-rejects-the-password",
-	"failovers-without-a-crash", "a-former-master-does-not-come-back-as-a-replica", "clients-stay-with-the-former-master",
-	"masters-move-back-and-forth", "a-master-refuses-writes-noreplicas", "writes-are-missing", "a-warning-about-the-nodes",
+	"sentinelctl-or-a-client-gets-no-answer", "no-cluster-or-no-leader", "an-alert-names-a-code",
+	"prometheus-gets-no-metrics",
+	"a-master-is-down-and-nobody-takes-over", "a-master-is-held", "an-instance-is-quarantined",
+	"a-master-rejects-the-password",
+	"failovers-without-a-crash", "a-former-master-does-not-come-back-as-a-replica",
+	"clients-stay-with-the-former-master",
+	"masters-move-back-and-forth", "a-master-refuses-writes-noreplicas", "writes-are-missing",
+	"a-warning-about-the-nodes",
 	"a-node-does-not-start", "nothing-of-this-helps",
 }
 
@@ -47,7 +51,8 @@ var releasedAnchors = []string{
 func TestAlertLinks(t *testing.T) {
 	t.Parallel()
 	rules := read(t, deploy+"prometheus/sentineld.rules.yml")
-	if alerts, links := strings.Count(rules, "- alert:"), strings.Count(rules, "runbook_url: "); alerts == 0 || alerts != links {
+	if alerts, links := strings.Count(rules, "- alert:"), strings.Count(rules, "runbook_url: "); alerts == 0 ||
+		alerts != links {
 		t.Errorf("%d alerts have %d runbook links", alerts, links)
 	}
 	links := regexp.MustCompile(`/blob/main/(docs/[\w/.-]+\.md)(?:#([\w-]+))?`)
@@ -60,7 +65,9 @@ func TestAlertLinks(t *testing.T) {
 	for code := range doctor.Catalogue {
 		codes = append(codes, code)
 	}
-	for page, wanted := range map[string][]string{"docs/troubleshooting.md": releasedAnchors, "docs/reference/findings.md": codes} {
+	for page, wanted := range map[string][]string{
+		"docs/troubleshooting.md": releasedAnchors, "docs/reference/findings.md": codes,
+	} {
 		known := anchors(t, page)
 		for _, anchor := range wanted {
 			if !slices.Contains(known, anchor) {
@@ -74,7 +81,8 @@ func TestAlertLinks(t *testing.T) {
 func anchors(t *testing.T, page string) (all []string) {
 	t.Helper()
 	punctuation := regexp.MustCompile(`[^\w -]`)
-	for _, m := range regexp.MustCompile(`(?m)^## (.+)$|<a id="(.+?)">`).FindAllStringSubmatch(read(t, "../../"+page), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^## (.+)$|<a id="(.+?)">`).FindAllStringSubmatch(read(t, "../../"+page),
+		-1) {
 		all = append(all, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")+m[2])
 	}
 	return all

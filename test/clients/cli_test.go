@@ -56,7 +56,8 @@ func checkReadmeCommands(t *testing.T, l *lab.Site) {
 			}
 		}
 		// With -e, redis-cli fails if the node replies with an error.
-		out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"), append([]string{"-e"}, args...)...).CombinedOutput()
+		out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"),
+			append([]string{"-e"}, args...)...).CombinedOutput()
 		if err != nil || len(out) == 0 {
 			t.Errorf("%s: got %v: %q; want an answer and no error", command, err, out)
 		}
@@ -74,7 +75,8 @@ func portOf(addr string) string {
 // redisCLI runs one command with redis-cli and returns the output as a terminal would show it.
 func redisCLI(t *testing.T, addr string, args ...string) string {
 	t.Helper()
-	out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"), append([]string{"--no-raw", "-p", portOf(addr)}, args...)...).Output()
+	out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"),
+		append([]string{"--no-raw", "-p", portOf(addr)}, args...)...).Output()
 	if err != nil {
 		t.Fatalf("redis-cli %v: %v", args, err)
 	}
@@ -84,9 +86,11 @@ func redisCLI(t *testing.T, addr string, args ...string) string {
 // These are the fields of each reply, in the order that Redis Sentinel uses. Client libraries read
 // them by name, but people and scripts rely on their positions.
 const (
-	everyField    = "name ip port runid flags link-pending-commands link-refcount last-ping-sent last-ok-ping-reply last-ping-reply "
-	masterField   = everyField + "down-after-milliseconds info-refresh role-reported role-reported-time config-epoch num-slaves num-other-sentinels quorum failover-timeout parallel-syncs"
-	replicaField  = everyField + "down-after-milliseconds info-refresh role-reported role-reported-time master-link-down-time master-link-status master-host master-port slave-priority slave-repl-offset replica-announced"
+	everyField  = "name ip port runid flags link-pending-commands link-refcount last-ping-sent last-ok-ping-reply last-ping-reply "
+	masterField = everyField +
+		"down-after-milliseconds info-refresh role-reported role-reported-time config-epoch num-slaves num-other-sentinels quorum failover-timeout parallel-syncs"
+	replicaField = everyField +
+		"down-after-milliseconds info-refresh role-reported role-reported-time master-link-down-time master-link-status master-host master-port slave-priority slave-repl-offset replica-announced"
 	sentinelField = everyField + "down-after-milliseconds last-hello-message voted-leader voted-leader-epoch"
 	debugField    = "INFO-PERIOD PING-PERIOD ASK-PERIOD PUBLISH-PERIOD DEFAULT-DOWN-AFTER DEFAULT-FAILOVER-TIMEOUT TILT-TRIGGER TILT-PERIOD SLAVE-RECONF-TIMEOUT MIN-LINK-RECONNECT-PERIOD ELECTION-TIMEOUT SCRIPT-MAX-RUNTIME SCRIPT-RETRY-DELAY"
 )
@@ -118,8 +122,11 @@ var commandCases = []commandCase{
 	{command: "AUTH default anything", answer: `OK`},
 	{command: "HELLO", maps: 1, fields: "server version proto id mode modules"},
 	{command: "ROLE", answer: `1\) "sentinel"\n2\) 1\) "mymaster"`},
-	{command: "INFO", answer: `# Server\n.*\nredis_mode:sentinel\n.*# Sentinel\nsentinel_masters:1\nsentinel_tilt:0\n.*` +
-		`master0:name=mymaster,status=ok,address=127.0.0.1:PORT,slaves=2,sentinels=3.*`},
+	{
+		command: "INFO",
+		answer: `# Server\n.*\nredis_mode:sentinel\n.*# Sentinel\nsentinel_masters:1\nsentinel_tilt:0\n.*` +
+			`master0:name=mymaster,status=ok,address=127.0.0.1:PORT,slaves=2,sentinels=3.*`,
+	},
 	{command: "INFO server", answer: `# Server\n.*\nredis_mode:sentinel\n.*`},
 	{command: "INFO nothing", answer: `(nothing)?`},
 	{command: "SENTINEL MASTERS", maps: 1, fields: masterField},
@@ -139,13 +146,28 @@ var commandCases = []commandCase{
 	{command: "sentinel get-master-addr-by-name mymaster", answer: masterAddr},
 	{command: "SENTINEL GET-PRIMARY-ADDR-BY-NAME mymaster", answer: masterAddr, sentineldOnly: true},
 	{command: "SENTINEL GET-MASTER-ADDR-BY-NAME nobody", answer: `\(nil\)`},
-	{command: "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 PORT 0 *", answer: `1\) \(integer\) 0\n2\) "\*"\n3\) \(integer\) 0`},
-	{command: "SENTINEL IS-PRIMARY-DOWN-BY-ADDR 127.0.0.1 PORT 0 *", answer: `1\) \(integer\) 0\n2\) "\*"\n3\) \(integer\) 0`, sentineldOnly: true},
-	{command: "SENTINEL CKQUORUM mymaster", answer: `OK 3 usable Sentinels. Quorum and failover authorization can be reached`},
+	{
+		command: "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 PORT 0 *",
+		answer:  `1\) \(integer\) 0\n2\) "\*"\n3\) \(integer\) 0`,
+	},
+	{
+		command: "SENTINEL IS-PRIMARY-DOWN-BY-ADDR 127.0.0.1 PORT 0 *",
+		answer:  `1\) \(integer\) 0\n2\) "\*"\n3\) \(integer\) 0`, sentineldOnly: true,
+	},
+	{
+		command: "SENTINEL CKQUORUM mymaster",
+		answer:  `OK 3 usable Sentinels. Quorum and failover authorization can be reached`,
+	},
 	{command: "SENTINEL CKQUORUM nobody", answer: noSuchName},
 	{command: "SENTINEL SET mymaster down-after-milliseconds 1000 parallel-syncs 1", answer: `OK`},
-	{command: "SENTINEL SET mymaster quorum none", answer: `\(error\) ERR Invalid argument 'none' for SENTINEL SET 'quorum'`},
-	{command: "SENTINEL SET mymaster colour red", answer: `\(error\) ERR Unknown option or number of arguments for SENTINEL SET 'colour'`},
+	{
+		command: "SENTINEL SET mymaster quorum none",
+		answer:  `\(error\) ERR Invalid argument 'none' for SENTINEL SET 'quorum'`,
+	},
+	{
+		command: "SENTINEL SET mymaster colour red",
+		answer:  `\(error\) ERR Unknown option or number of arguments for SENTINEL SET 'colour'`,
+	},
 	{command: "SENTINEL SET mymaster", answer: `\(error\) ERR wrong number of arguments for 'sentinel\|set' command`},
 	{command: "SENTINEL MONITOR other 127.0.0.1 OTHER 2", answer: `OK`},
 	{command: "SENTINEL MONITOR other 127.0.0.1 1 2", answer: `\(error\) ERR Duplicate master name\..*`},
@@ -158,23 +180,38 @@ var commandCases = []commandCase{
 	{command: "SENTINEL RESET nobody", answer: `\(integer\) 0`},
 	{command: "SENTINEL REMOVE other", answer: `OK`},
 	{command: "SENTINEL REMOVE other", answer: noSuchName},
-	{command: "SENTINEL CONFIG GET *", answer: `1\) "resolve-hostnames"\n +2\) "no"\n +3\) "announce-hostnames"\n +4\) "no"\n` +
-		` +5\) "announce-ip"\n +6\) ""\n +7\) "announce-port"\n +8\) "0"\n +9\) "sentinel-user"\n10\) ""\n11\) "sentinel-pass"\n12\) ""` +
-		`(\n13\) "loglevel"\n14\) "notice")?`},
+	{
+		command: "SENTINEL CONFIG GET *",
+		answer: `1\) "resolve-hostnames"\n +2\) "no"\n +3\) "announce-hostnames"\n +4\) "no"\n` +
+			` +5\) "announce-ip"\n +6\) ""\n +7\) "announce-port"\n +8\) "0"\n +9\) "sentinel-user"\n10\) ""\n11\) "sentinel-pass"\n12\) ""` +
+			`(\n13\) "loglevel"\n14\) "notice")?`,
+	},
 	{command: "SENTINEL CONFIG GET resolve-*", answer: `1\) "resolve-hostnames"\n2\) "no"`},
 	{command: "SENTINEL CONFIG GET nothing", answer: emptyArray},
 	{command: "SENTINEL CONFIG SET resolve-hostnames no", answer: `OK`},
-	{command: "SENTINEL CONFIG SET nothing no", answer: `\(error\) ERR Invalid argument 'nothing' to SENTINEL CONFIG SET`},
+	{
+		command: "SENTINEL CONFIG SET nothing no",
+		answer:  `\(error\) ERR Invalid argument 'nothing' to SENTINEL CONFIG SET`,
+	},
 	{command: "SENTINEL FLUSHCONFIG", answer: `OK`},
-	{command: "SENTINEL INFO-CACHE mymaster", answer: `1\) "mymaster"\n2\) 1\) 1\) \(integer\) [0-9]+\n *2\) "# Server.*\n *2\) 1\) \(integer\) [0-9]+\n.*\n *3\) 1\) \(integer\) [0-9]+\n.*`},
+	{
+		command: "SENTINEL INFO-CACHE mymaster",
+		answer:  `1\) "mymaster"\n2\) 1\) 1\) \(integer\) [0-9]+\n *2\) "# Server.*\n *2\) 1\) \(integer\) [0-9]+\n.*\n *3\) 1\) \(integer\) [0-9]+\n.*`,
+	},
 	{command: "SENTINEL INFO-CACHE nobody", answer: emptyArray},
 	{command: "SENTINEL PENDING-SCRIPTS", answer: emptyArray},
 	{command: "SENTINEL SIMULATE-FAILURE HELP", answer: `1\) .*crash-after-election.*\n2\) .*crash-after-promotion.*`},
 	{command: "SENTINEL SIMULATE-FAILURE nothing", answer: `\(error\) ERR Unknown failure simulation specified`},
 	{command: "SENTINEL DEBUG", maps: 1, fields: debugField},
 	{command: "SENTINEL DEBUG script-max-runtime 60000", answer: `OK`},
-	{command: "SENTINEL DEBUG info-period 10000", answer: `\(error\) ERR INFO-PERIOD cannot be set here: .*`, sentineldOnly: true},
-	{command: "SENTINEL DEBUG nothing 1", answer: `\(error\) ERR Unknown option or number of arguments for SENTINEL DEBUG 'nothing'`},
+	{
+		command: "SENTINEL DEBUG info-period 10000", answer: `\(error\) ERR INFO-PERIOD cannot be set here: .*`,
+		sentineldOnly: true,
+	},
+	{
+		command: "SENTINEL DEBUG nothing 1",
+		answer:  `\(error\) ERR Unknown option or number of arguments for SENTINEL DEBUG 'nothing'`,
+	},
 	{command: "SENTINEL HELP", answer: `.*SENTINEL <subcommand> .*`},
 	{command: "SENTINEL", answer: `\(error\) ERR wrong number of arguments for 'sentinel' command`},
 	{command: "SENTINEL NOTHING", answer: `\(error\) ERR unknown subcommand 'NOTHING'. Try SENTINEL HELP.`},
@@ -185,7 +222,10 @@ var commandCases = []commandCase{
 	{command: "CLIENT LIST", answer: `.*id=[0-9]+ addr=127.0.0.1:.*`},
 	{command: "COMMAND COUNT", answer: `\(integer\) [0-9]+`},
 	{command: "ACL WHOAMI", answer: `"default"`},
-	{command: "PUBLISH channel message", answer: `\(error\) ERR Only HELLO messages are accepted by Sentinel instances.`},
+	{
+		command: "PUBLISH channel message",
+		answer:  `\(error\) ERR Only HELLO messages are accepted by Sentinel instances.`,
+	},
 	{command: "QUIT", answer: `OK`, sentineldOnly: true},
 }
 
@@ -200,12 +240,15 @@ func checkSubcommands(t *testing.T, l *lab.Site, other *harness.Redis) {
 		}
 		got := redisCLI(t, l.Addrs()[0], strings.Fields(ports.Replace(q.command))...)
 		if q.fields != "" {
-			if names := strings.TrimSpace(strings.Repeat(q.fields+" ", q.maps)); strings.Join(fieldNamesOf(got), " ") != names {
-				t.Errorf("%s: fields\n%s\nwant\n%s\nin\n%s", q.command, strings.Join(fieldNamesOf(got), " "), names, got)
+			if names := strings.TrimSpace(strings.Repeat(q.fields+" ", q.maps)); strings.Join(fieldNamesOf(got),
+				" ") != names {
+				t.Errorf("%s: fields\n%s\nwant\n%s\nin\n%s", q.command,
+					strings.Join(fieldNamesOf(got), " "), names, got)
 			}
 			continue
 		}
-		if !regexp.MustCompile(`(?s)^` + ports.Replace(q.answer) + `$`).MatchString(strings.ReplaceAll(got, "\r\n", "\n")) {
+		if !regexp.MustCompile(`(?s)^` + ports.Replace(q.answer) + `$`).
+			MatchString(strings.ReplaceAll(got, "\r\n", "\n")) {
 			t.Errorf("%s:\n%s\nwant\n%s", q.command, got, ports.Replace(q.answer))
 		}
 	}
@@ -261,7 +304,8 @@ func checkSubscriber(t *testing.T, s *lab.Lab, l *lab.Site, other *harness.Redis
 func checkShutdown(t *testing.T, l *lab.Site) {
 	t.Helper()
 	last := l.Procs()[2]
-	out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"), "-p", portOf(l.Addrs()[2]), "SHUTDOWN").CombinedOutput()
+	out, err := exec.Command(filepath.Join(clientsDir, "redis-cli"), "-p", portOf(l.Addrs()[2]),
+		"SHUTDOWN").CombinedOutput()
 	if err != nil {
 		t.Fatalf("SHUTDOWN: %v: %s", err, out)
 	}

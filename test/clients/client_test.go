@@ -159,7 +159,9 @@ func startGoRedis(t *testing.T, s *lab.Lab, sentinels []string) *client {
 	const prefix = "go-redis"
 	c := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: lab.MasterName, SentinelAddrs: sentinels})
 	s.Own(c)
-	return startLoop(t, prefix, func(ctx context.Context, n int) error { return c.Set(ctx, fmt.Sprintf("%s:%d", prefix, n), n, 0).Err() })
+	return startLoop(t, prefix, func(ctx context.Context, n int) error {
+		return c.Set(ctx, fmt.Sprintf("%s:%d", prefix, n), n, 0).Err()
+	})
 }
 
 // startLoop calls run repeatedly until the test ends, and reports each outcome in the same form as
@@ -168,17 +170,18 @@ func startLoop(t *testing.T, prefix string, run func(ctx context.Context, n int)
 	t.Helper()
 	var mu sync.Mutex
 	var unread []write
-	t.Cleanup(writer.Start(t.Context(), writer.Options{Interval: writeEvery}, func(ctx context.Context, next *writer.Write) error {
-		w := write{n: next.Seq + 1}
-		err := run(ctx, w.n)
-		if w.at = time.Now(); err != nil {
-			w.error = err.Error()
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		unread = append(unread, w)
-		return err
-	}).Stop)
+	t.Cleanup(writer.Start(t.Context(),
+		writer.Options{Interval: writeEvery}, func(ctx context.Context, next *writer.Write) error {
+			w := write{n: next.Seq + 1}
+			err := run(ctx, w.n)
+			if w.at = time.Now(); err != nil {
+				w.error = err.Error()
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			unread = append(unread, w)
+			return err
+		}).Stop)
 	return &client{prefix: prefix, read: func() ([]write, error) {
 		mu.Lock()
 		defer mu.Unlock()

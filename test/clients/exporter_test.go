@@ -37,7 +37,8 @@ func TestExporter(t *testing.T) {
 		`redis_sentinel_master_sentinels` + of + ` 3`,
 		`redis_sentinel_master_ok_sentinels` + of + ` 3`,
 		`redis_sentinel_master_ckquorum_status{` +
-			`master_name="` + lab.MasterName + `",message="OK 3 usable Sentinels. Quorum and failover authorization can be reached"} 1`,
+			`master_name="` + lab.MasterName +
+			`",message="OK 3 usable Sentinels. Quorum and failover authorization can be reached"} 1`,
 	}
 	var metrics string
 	lab.Poll.For(t, "the exporter scrapes", func(context.Context) error {
@@ -62,6 +63,7 @@ func TestExporter(t *testing.T) {
 		}
 	}
 	if t.Failed() {
-		t.Log(strings.Join(regexp.MustCompile(`(?m)^redis_(sentinel|up|exporter_last).*$`).FindAllString(metrics, -1), "\n"))
+		t.Log(strings.Join(regexp.MustCompile(`(?m)^redis_(sentinel|up|exporter_last).*$`).FindAllString(metrics, -1),
+			"\n"))
 	}
 }

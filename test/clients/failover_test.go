@@ -49,7 +49,8 @@ func TestClientsGoOn(t *testing.T) {
 		}
 		for _, c := range clients {
 			d := c.outage(begun, time.Now())
-			t.Logf("%s: %s wrote nothing for %d ms; errors: %v", round.name, c.prefix, d.Milliseconds(), c.errorCounts(begun))
+			t.Logf("%s: %s wrote nothing for %d ms; errors: %v", round.name, c.prefix, d.Milliseconds(),
+				c.errorCounts(begun))
 			if d > maxOutage {
 				t.Errorf("%s: %s wrote nothing for %v, want at most %v", round.name, c.prefix, d, maxOutage)
 			}
@@ -98,7 +99,9 @@ func TestCopyTakesLong(t *testing.T) {
 	// The master accepts a write that no replica receives, so that it needs a full resync later.
 	// The replicas must fail at authentication. A replica that is denied only SYNC reports a resync
 	// in progress between attempts, and is then not a candidate.
-	for _, command := range [][]any{{"ACL", "SETUSER", "replica", "off"}, {"CLIENT", "KILL", "TYPE", "replica"}, {"INCR", "diverging"}} {
+	for _, command := range [][]any{
+		{"ACL", "SETUSER", "replica", "off"}, {"CLIENT", "KILL", "TYPE", "replica"}, {"INCR", "diverging"},
+	} {
 		if err := old.Client.Do(t.Context(), command...).Err(); err != nil {
 			t.Fatal(err)
 		}
@@ -124,12 +127,14 @@ func TestCopyTakesLong(t *testing.T) {
 	}
 	lab.Poll.For(t, "the former master still copies", func(context.Context) error {
 		info, err := old.Client.InfoMap(t.Context(), "replication").Result()
-		if err == nil && (info["Replication"]["role"] != "slave" || info["Replication"]["master_link_status"] != "down") {
+		if err == nil && (info["Replication"]["role"] != "slave" ||
+			info["Replication"]["master_link_status"] != "down") {
 			err = fmt.Errorf("it is %v", info)
 		}
 		return err
 	})
-	r, err := l.Watcher.(*lab.Sentineld).Nodes[0].Masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: lab.MasterName})
+	r, err := l.Watcher.(*lab.Sentineld).Nodes[0].Masters.GetMaster(t.Context(),
+		&sentinelv1.GetMasterRequest{Name: lab.MasterName})
 	if err != nil || r.GetMaster().GetFailover() == nil {
 		t.Errorf("got %v, %v; want a failover that is still open", r, err)
 	}

@@ -51,7 +51,8 @@ func TestHAProxy(t *testing.T) {
 	for i, addr := range l.Addrs() {
 		servers += fmt.Sprintf("\tserver n%d %s check inter 200ms fall 2 rise 1\n", i+1, addr)
 	}
-	if err := os.WriteFile(config, fmt.Appendf(nil, haproxyConfig, socket, lab.MasterName, servers), 0o600); err != nil {
+	if err := os.WriteFile(config, fmt.Appendf(nil, haproxyConfig, socket, lab.MasterName, servers),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	p := start(t, s, "haproxy", "-db", "-f", config)

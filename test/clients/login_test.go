@@ -50,7 +50,8 @@ func appUser(t *testing.T) string {
 func newSecuredWatcher(t *testing.T, s *lab.Lab, p pki) securedWatcher {
 	t.Helper()
 	c, err := s.NewCluster(3, harness.ClusterOptions{Binary: sentineld(t), Config: []string{
-		"requirepass door", appUser(t), "tls-cert-file " + p.file("node.crt"), "tls-key-file " + p.file("node.key"), "tls-ca-cert-file " + p.file("ca.crt"),
+		"requirepass door", appUser(t), "tls-cert-file " + p.file("node.crt"), "tls-key-file " + p.file("node.key"),
+		"tls-ca-cert-file " + p.file("ca.crt"),
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -73,12 +74,16 @@ func TestLoginByTLS(t *testing.T) {
 	t.Parallel()
 	s, p := newLab(t), newPKI(t)
 	l := startSite(t, s, newSecuredWatcher(t, s, p))
-	named := redis.NewSentinelClient(&redis.Options{Addr: l.Addrs()[0], Username: "app", Password: "another-secret", ClientName: "shop", TLSConfig: p.config(t, tlsWithCert)})
+	named := redis.NewSentinelClient(&redis.Options{
+		Addr: l.Addrs()[0], Username: "app", Password: "another-secret", ClientName: "shop",
+		TLSConfig: p.config(t, tlsWithCert),
+	})
 	defer func() { _ = named.Close() }()
 	if _, err := named.GetMasterAddrByName(t.Context(), lab.MasterName).Result(); err != nil {
 		t.Errorf("go-redis with a name: %v", err)
 	}
-	clients := startScripts(t, s, l.Addrs(), "SENTINEL_USER=app", "SENTINEL_PASSWORD=another-secret", "SENTINEL_TLS="+p.dir)
+	clients := startScripts(t, s, l.Addrs(), "SENTINEL_USER=app", "SENTINEL_PASSWORD=another-secret",
+		"SENTINEL_TLS="+p.dir)
 	waitWriting(t, clients)
 	if err := l.Master.Kill(); err != nil {
 		t.Fatal(err)

@@ -96,7 +96,8 @@ func newBalancer(t *testing.T, s *lab.Lab, name, config string, servers []string
 			return err
 		}
 		for range 6 { // more attempts than there are servers
-			if err := runExpecting(t.Context(), "OK", "redis-cli", "-p", strconv.Itoa(port), "SET", "found", "x"); err != nil {
+			if err := runExpecting(t.Context(), "OK", "redis-cli", "-p", strconv.Itoa(port), "SET", "found",
+				"x"); err != nil {
 				return err
 			}
 		}
@@ -145,7 +146,8 @@ func startPlainClients(t *testing.T, s *lab.Lab, way, addr string) (writers, oth
 	return writers, []*client{
 		python("subscriber", "subscribe"), python("brpop", "pop"),
 		startLoop(t, way+"redis-benchmark", func(ctx context.Context, _ int) error {
-			return runExpecting(ctx, "requests per second", "redis-benchmark", "-h", host, "-p", port, "-c", "5", "-n", "500", "-t", "set", "-q")
+			return runExpecting(ctx, "requests per second", "redis-benchmark", "-h", host, "-p", port, "-c", "5", "-n",
+				"500", "-t", "set", "-q")
 		}),
 	}
 }
@@ -181,7 +183,8 @@ func feed(t *testing.T, sentinels []string, to []*client) {
 func TestPlainPrograms(t *testing.T) {
 	s, l, at := newProxies(t)
 	writers, others := startPlainClients(t, s, "proxy:", at[2])
-	hisWriters, hisOthers := startPlainClients(t, s, "haproxy:", newBalancer(t, s, "haproxy", roleCheckConfig, withHealthCheck(l.Group.Addrs())))
+	hisWriters, hisOthers := startPlainClients(t, s, "haproxy:",
+		newBalancer(t, s, "haproxy", roleCheckConfig, withHealthCheck(l.Group.Addrs())))
 	feed(t, l.Addrs(), []*client{others[0], others[1], hisOthers[0], hisOthers[1]})
 	ours := slices.Concat(writers, others)
 	all := slices.Concat(ours, hisWriters, hisOthers)
@@ -209,7 +212,8 @@ func TestPlainPrograms(t *testing.T) {
 		}
 		waitProgress(t, all, seen, 3)
 		for _, c := range all {
-			t.Logf("| %s | %s | %d ms | %v |", round.name, c.prefix, c.outage(begun, time.Now()).Milliseconds(), c.errorCounts(begun))
+			t.Logf("| %s | %s | %d ms | %v |", round.name, c.prefix, c.outage(begun, time.Now()).Milliseconds(),
+				c.errorCounts(begun))
 		}
 		for _, c := range ours {
 			for text := range c.errorCounts(begun) {
@@ -278,7 +282,8 @@ func TestOneAddress(t *testing.T) {
 	for i, n := range nodes {
 		words = append(words, fmt.Sprintf("10.0.0.%d:6400", i+1), at[i]+" port "+portOf(n.HTTPAddr()))
 	}
-	writers, others := startPlainClients(t, s, "", newBalancer(t, s, "haproxy", documentedConfig(t, "guides/proxy.md", words...), nil))
+	writers, others := startPlainClients(t, s, "",
+		newBalancer(t, s, "haproxy", documentedConfig(t, "guides/proxy.md", words...), nil))
 	feed(t, l.Addrs(), others[:2])
 	all := slices.Concat(writers, others)
 	for i, round := range []struct {
@@ -302,7 +307,8 @@ func TestOneAddress(t *testing.T) {
 			}
 			waitProgress(t, all, time.Now(), 3)
 			for _, c := range all {
-				t.Logf("| %s | %s | %s | %d ms | %v |", round.name, n.Name(), c.prefix, c.outage(begun, time.Now()).Milliseconds(), c.errorCounts(begun))
+				t.Logf("| %s | %s | %s | %d ms | %v |", round.name, n.Name(), c.prefix,
+					c.outage(begun, time.Now()).Milliseconds(), c.errorCounts(begun))
 			}
 		}
 	}
@@ -348,7 +354,9 @@ func TestBalancedRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	nodes, checks, reads := l.Watcher.(*lab.Sentineld).Nodes, freePort(t, s), freePort(t, s)
-	words := []string{"bind :6379", "bind 127.0.0.1:%d", "bind :6380", "bind 127.0.0.1:" + reads, "26670", checks, "%[", "%%["}
+	words := []string{
+		"bind :6379", "bind 127.0.0.1:%d", "bind :6380", "bind 127.0.0.1:" + reads, "26670", checks, "%[", "%%[",
+	}
 	for i, n := range nodes {
 		words = append(words, fmt.Sprintf("10.0.0.%d:26679", i+1), n.HTTPAddr())
 	}

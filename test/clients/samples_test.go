@@ -44,11 +44,15 @@ const (
 // test replaces only the ports 26379 and 26380, the path /etc/redis and the master's address
 // 10.0.0.5 6379.
 var samples = map[string][]caller{
-	"requirepass.conf":             {{password: "correct-horse-battery"}, {user: "default", password: "correct-horse-battery"}},
-	"quoted.conf":                  {{password: `tin & "copper" #9`}},
-	"named-users.conf":             {{user: "shop", password: "shop-word"}, {user: "peer", password: "peer-word"}},
-	"rewritten.conf":               {{password: "written by hand"}},
-	"aclfile.conf":                 {{password: "by the list"}, {user: "billing", password: "one"}, {user: "billing", password: "another"}},
+	"requirepass.conf": {
+		{password: "correct-horse-battery"}, {user: "default", password: "correct-horse-battery"},
+	},
+	"quoted.conf":      {{password: `tin & "copper" #9`}},
+	"named-users.conf": {{user: "shop", password: "shop-word"}, {user: "peer", password: "peer-word"}},
+	"rewritten.conf":   {{password: "written by hand"}},
+	"aclfile.conf": {
+		{password: "by the list"}, {user: "billing", password: "one"}, {user: "billing", password: "another"},
+	},
 	"aclfile-and-requirepass.conf": {{password: "by the list"}},
 	"two-passwords.conf":           {{password: "spring"}, {password: "summer"}},
 	"categories.conf":              {{}, {user: "keeper", password: "all-keys"}},
@@ -57,7 +61,9 @@ var samples = map[string][]caller{
 	"tls.conf":                     {{tls: tlsWithCert}},
 	"tls-and-password.conf":        {{password: "through the wire", tls: tlsWithoutCert}},
 	"tls-beside.conf": {
-		{password: "either-way"}, {password: "either-way", tls: tlsWithCert, usesSecondPort: true}, {password: "either-way", tls: tlsWithoutCert, usesSecondPort: true},
+		{password: "either-way"},
+		{password: "either-way", tls: tlsWithCert, usesSecondPort: true},
+		{password: "either-way", tls: tlsWithoutCert, usesSecondPort: true},
 	},
 	"tls-replication.conf": {{user: "app", password: "front", tls: tlsWithCert}},
 	"tls-1.2.conf":         {{tls: tlsWithCert}},
@@ -111,7 +117,8 @@ func TestSamples(t *testing.T) {
 			}
 			first, second := freePort(t, s), freePort(t, s)
 			conf := filepath.Join(t.TempDir(), name)
-			written := strings.NewReplacer("26379", first, "26380", second, "/etc/redis", pki.dir, "10.0.0.5 6379", "127.0.0.1 "+port).Replace(string(text))
+			written := strings.NewReplacer("26379", first, "26380", second, "/etc/redis", pki.dir, "10.0.0.5 6379",
+				"127.0.0.1 "+port).Replace(string(text))
 			if err := os.WriteFile(conf, []byte(written), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -134,7 +141,8 @@ func TestSamples(t *testing.T) {
 // settings, and override those that would reach outside the test.
 func startSample(t *testing.T, s *lab.Lab, name, conf string) *harness.Process {
 	t.Helper()
-	path, args := sentineld(t), []string{conf, "--grpc-port", freePort(t, s), "--raft-port", freePort(t, s), "--http-port", "0"}
+	path, args := sentineld(t),
+		[]string{conf, "--grpc-port", freePort(t, s), "--raft-port", freePort(t, s), "--http-port", "0"}
 	if *useRedisSentinel {
 		redisServer, err := harness.FindRedis(t.TempDir())
 		if err != nil {
@@ -143,7 +151,8 @@ func startSample(t *testing.T, s *lab.Lab, name, conf string) *harness.Process {
 		path, args = redisServer, []string{conf, "--sentinel", "--daemonize", "no"}
 	}
 	p, err := s.Program(harness.ProgramOptions{
-		Name: strings.TrimSuffix(name, ".conf"), Path: path, Args: append(args, "--bind", "127.0.0.1", "--dir", t.TempDir()),
+		Name: strings.TrimSuffix(name, ".conf"), Path: path,
+		Args: append(args, "--bind", "127.0.0.1", "--dir", t.TempDir()),
 	})
 	if err == nil {
 		err = p.Launch()
@@ -176,7 +185,8 @@ func newPKI(t *testing.T) pki {
 			a.Issue(p.file("client.crt"), p.file("client.key"), "client"), os.Mkdir(p.file("authorities"), 0o700))
 	}
 	if err == nil {
-		err = errors.Join(os.WriteFile(p.file("authorities", "ca.crt"), a.PEM, 0o600), p.encryptKey("node.key", "locked.key", "open sesame"))
+		err = errors.Join(os.WriteFile(p.file("authorities", "ca.crt"), a.PEM, 0o600),
+			p.encryptKey("node.key", "locked.key", "open sesame"))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -248,7 +258,9 @@ func (p pki) redis(t *testing.T, s *lab.Lab, config ...string) server {
 func (p pki) checkLookup(t *testing.T, node *harness.Process, at string, c caller, port string) {
 	t.Helper()
 	goRedis := func(user, password string) ([]string, error) {
-		client := redis.NewSentinelClient(&redis.Options{Addr: at, Username: user, Password: password, TLSConfig: p.config(t, c.tls), MaxRetries: -1})
+		client := redis.NewSentinelClient(&redis.Options{
+			Addr: at, Username: user, Password: password, TLSConfig: p.config(t, c.tls), MaxRetries: -1,
+		})
 		defer func() { _ = client.Close() }()
 		ctx, cancel := context.WithTimeout(t.Context(), lab.Limit)
 		defer cancel()

@@ -60,7 +60,8 @@ func TestLinksBetweenPages(t *testing.T) {
 }
 
 func TestPagesNamedInOtherFiles(t *testing.T) {
-	for _, name := range files(t, ".md", ".go", ".proto", ".yml", ".yaml", ".json", ".txt", ".tsx", ".service", ".sh", ".8") {
+	for _, name := range files(t, ".md", ".go", ".proto", ".yml", ".yaml", ".json", ".txt", ".tsx", ".service",
+		".sh", ".8") {
 		for _, match := range pagePath.FindAllStringSubmatch(read(t, name), -1) {
 			checkLink(t, name, match[1], match[2])
 		}
@@ -70,7 +71,8 @@ func TestPagesNamedInOtherFiles(t *testing.T) {
 func TestIndexListsEveryPage(t *testing.T) {
 	index := read(t, "docs/README.md")
 	for _, page := range files(t, ".md") {
-		if name, ok := strings.CutPrefix(page, "docs/"); ok && name != "README.md" && !strings.Contains(index, "]("+name+")") {
+		if name, ok := strings.CutPrefix(page, "docs/"); ok && name != "README.md" &&
+			!strings.Contains(index, "]("+name+")") {
 			t.Errorf("docs/README.md does not link to %s", name)
 		}
 	}

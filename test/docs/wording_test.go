@@ -52,7 +52,8 @@ func checkWording(t *testing.T, source, text string) {
 // generated.
 func TestWordingOfPages(t *testing.T) {
 	for _, name := range files(t, ".md", ".yml", ".yaml", ".json", ".txt", ".8") {
-		if strings.HasPrefix(name, "docs/") || strings.HasPrefix(name, "deploy/") || name == "README.md" || name == "CHANGELOG.md" {
+		if strings.HasPrefix(name, "docs/") || strings.HasPrefix(name, "deploy/") || name == "README.md" ||
+			name == "CHANGELOG.md" {
 			checkWording(t, name, read(t, name))
 		}
 	}

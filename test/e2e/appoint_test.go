@@ -21,7 +21,9 @@ import (
 func TestNobodyIsTheMaster(t *testing.T) {
 	l := newLab(t, "failover-brake 0")
 	for name, try := range map[string]func(s *group){
-		"fresh": freshInstallOfReplicas, "restarted": allRestartAsReplicas, "outside": masterReplicatesForeignData, "unseen": masterDiesAfterFirstStart, "emptied": formerMasterReturnsWithData, "copied": replicaAnnouncesOtherAddress,
+		"fresh": freshInstallOfReplicas, "restarted": allRestartAsReplicas, "outside": masterReplicatesForeignData,
+		"unseen": masterDiesAfterFirstStart, "emptied": formerMasterReturnsWithData,
+		"copied":  replicaAnnouncesOtherAddress,
 		"missing": oneInstanceStartsLate, "misconfigured": masterRestartsAsReplica, "keyless": keylessGroupCrashes,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -61,7 +63,8 @@ func (s *group) monitorWithReplicas() {
 	s.t.Helper()
 	quorum, after := int32(2), downAfter.Milliseconds()
 	q := &sentinelv1.MonitorMasterRequest{
-		Name: s.Name, Address: lab.Address(s.Servers[0].At), Options: &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after},
+		Name: s.Name, Address: lab.Address(s.Servers[0].At),
+		Options: &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after},
 	}
 	for _, v := range s.Servers[1:] {
 		q.Replicas = append(q.Replicas, lab.Address(v.At))
@@ -192,7 +195,9 @@ func masterDiesAfterFirstStart(s *group) {
 	s.must(replica.Start(s.t.Context()))
 	s.must(master.Start(s.t.Context()))
 	s.must(master.Client.Set(s.t.Context(), "key", "value", 0).Err())
-	s.eventually("the replica has the data", waitLimit, func(ctx context.Context) error { return replica.Client.Get(ctx, "key").Err() })
+	s.eventually("the replica has the data", waitLimit, func(ctx context.Context) error {
+		return replica.Client.Get(ctx, "key").Err()
+	})
 	s.must(master.Kill())
 	if to := s.waitNewMaster(master); to != replica {
 		s.t.Errorf("%s is the master", to.Name())
@@ -235,7 +240,8 @@ func formerMasterReturnsWithData(s *group) {
 func replicaAnnouncesOtherAddress(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1}).Servers
 	s.emptyGroup("twin").add(harness.RedisOptions{
-		Name: "twin", ReplicaOf: s.Servers[0].At, Config: []string{fmt.Sprint("replica-announce-port ", s.Servers[1].Port())},
+		Name: "twin", ReplicaOf: s.Servers[0].At,
+		Config: []string{fmt.Sprint("replica-announce-port ", s.Servers[1].Port())},
 	})
 	s.waitExplains("announces the address of another instance, " + s.Servers[1].At)
 }

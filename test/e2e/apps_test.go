@@ -80,7 +80,8 @@ func (a *app) checkNoLoss(v *server) {
 	lost, err := writer.Missing(t.Context(), v.Client, writes)
 	a.group.must(err)
 	if len(lost) > 0 {
-		t.Errorf("%s has lost %d of %d acknowledged writes, the first of them %+v; want none", v.Name(), len(lost), len(writes), lost[0])
+		t.Errorf("%s has lost %d of %d acknowledged writes, the first of them %+v; want none", v.Name(), len(lost),
+			len(writes), lost[0])
 	}
 }
 
@@ -104,11 +105,14 @@ type goredisApp struct {
 func (s *group) newApp(endpoints ...string) *goredisApp {
 	s.t.Helper()
 	cluster := s.dial(endpoints)
-	rdb := goredis.New(cluster, s.Name, &redis.Options{ClientName: "app", DialTimeout: waitLimit, ReadTimeout: time.Second})
+	rdb := goredis.New(cluster, s.Name,
+		&redis.Options{ClientName: "app", DialTimeout: waitLimit, ReadTimeout: time.Second})
 	s.t.Cleanup(func() { _ = rdb.Close() })
 	// Two applications of one test must not overwrite each other's keys, or the second would hide a
 	// loss.
-	o := writer.Options{Prefix: fmt.Sprint("app-", time.Now().UnixNano()), Workers: appWorkers, Interval: appWorkers * busyInterval}
+	o := writer.Options{
+		Prefix: fmt.Sprint("app-", time.Now().UnixNano()), Workers: appWorkers, Interval: appWorkers * busyInterval,
+	}
 	a := &goredisApp{&app{s.startWriter(o, writer.To(rdb)), s, 100}, cluster, rdb}
 	a.waitProgress()
 	return a
@@ -191,16 +195,17 @@ func (s *group) newTransactionApp(to *server, prefix string, databases []int) *t
 		clients = append(clients, s.inDatabase(to.Addr(), db))
 	}
 	// No interval: a write should arrive between the leader's last reading and the demotion.
-	w := s.startWriter(writer.Options{Prefix: prefix, StopOnError: true}, func(ctx context.Context, w *writer.Write) error {
-		ctx = context.WithoutCancel(ctx)
-		_, err := clients[w.Seq%len(clients)].TxPipelined(ctx, func(p redis.Pipeliner) error {
-			for _, key := range transactionKeys(*w) {
-				p.Set(ctx, key, value, 0)
-			}
-			return nil
+	w := s.startWriter(writer.Options{Prefix: prefix, StopOnError: true},
+		func(ctx context.Context, w *writer.Write) error {
+			ctx = context.WithoutCancel(ctx)
+			_, err := clients[w.Seq%len(clients)].TxPipelined(ctx, func(p redis.Pipeliner) error {
+				for _, key := range transactionKeys(*w) {
+					p.Set(ctx, key, value, 0)
+				}
+				return nil
+			})
+			return err
 		})
-		return err
-	})
 	return &transactionApp{w, databases}
 }
 
@@ -239,29 +244,30 @@ func (s *group) newMigratingApp(addrs []string) *migratingApp {
 		sentinels = append(sentinels, s.client(addr, ""))
 	}
 	var master *server
-	w := s.startWriter(writer.Options{Prefix: "migrating", Interval: appWorkers * busyInterval}, func(ctx context.Context, w *writer.Write) error {
-		if master == nil {
-			if master = s.lookUp(ctx, sentinels); master == nil {
-				return errors.New("no Sentinel reports a master")
+	w := s.startWriter(writer.Options{Prefix: "migrating", Interval: appWorkers * busyInterval},
+		func(ctx context.Context, w *writer.Write) error {
+			if master == nil {
+				if master = s.lookUp(ctx, sentinels); master == nil {
+					return errors.New("no Sentinel reports a master")
+				}
 			}
-		}
-		replicas := int64(2)
-		if master != s.Servers[0] {
-			replicas = 1 // the first master stays down
-		}
-		// WAIT counts the writes of its own connection, so the two commands share a pipeline.
-		p := master.Client.Pipeline()
-		p.Set(ctx, w.Key, w.Value(), 0)
-		waited := p.Do(ctx, "WAIT", replicas, 100)
-		if _, err := p.Exec(ctx); err != nil {
-			master = nil
-			return err
-		}
-		if n, _ := waited.Int64(); n < replicas {
-			return fmt.Errorf("%d of %d replicas have the write", n, replicas)
-		}
-		return nil
-	})
+			replicas := int64(2)
+			if master != s.Servers[0] {
+				replicas = 1 // the first master stays down
+			}
+			// WAIT counts the writes of its own connection, so the two commands share a pipeline.
+			p := master.Client.Pipeline()
+			p.Set(ctx, w.Key, w.Value(), 0)
+			waited := p.Do(ctx, "WAIT", replicas, 100)
+			if _, err := p.Exec(ctx); err != nil {
+				master = nil
+				return err
+			}
+			if n, _ := waited.Int64(); n < replicas {
+				return fmt.Errorf("%d of %d replicas have the write", n, replicas)
+			}
+			return nil
+		})
 	a := &migratingApp{app: &app{w, s, 1}}
 	a.stopWatching = s.repeat(pollEvery, func(ctx context.Context) {
 		// The servers are asked one after the other, so two may report the role in turn. Only a

@@ -27,7 +27,9 @@ const disconnectDuration = 21 * time.Second
 const immediateFailoverLimit = 12 * time.Second
 
 var (
-	withPersistence    = []string{"appendonly yes", "appendfsync no", `save ""`, "repl-diskless-sync-delay 0", "repl-backlog-size 16kb"}
+	withPersistence = []string{
+		"appendonly yes", "appendfsync no", `save ""`, "repl-diskless-sync-delay 0", "repl-backlog-size 16kb",
+	}
 	withoutPersistence = []string{"appendonly no", `save ""`, "repl-diskless-sync-delay 0"}
 )
 
@@ -178,7 +180,8 @@ func (s *group) makeReplicaLag(master, replica *server) {
 func (s *group) waitMasterAwaited() {
 	s.t.Helper()
 	s.eventually("the wait is explained", waitLimit, func(context.Context) error {
-		if _, said, _ := execute(s.t, paths.ctl, "--endpoints", s.Nodes[0].GRPCAddr(), "explain", s.Name); !strings.Contains(said, "sentinelctl failover "+s.Name+" --force --to") {
+		if _, said, _ := execute(s.t, paths.ctl, "--endpoints", s.Nodes[0].GRPCAddr(), "explain",
+			s.Name); !strings.Contains(said, "sentinelctl failover "+s.Name+" --force --to") {
 			return fmt.Errorf("explain says %q", said)
 		}
 		return nil
@@ -201,7 +204,8 @@ func (s *group) restartAwaitedMaster(master *server) {
 // [immediateFailoverLimit].
 func (s *group) waitReplacedBy(by *server) {
 	s.t.Helper()
-	s.eventually(by.Name()+" takes over at once", immediateFailoverLimit, func(ctx context.Context) error { return s.masterIs(ctx, by) })
+	s.eventually(by.Name()+" takes over at once",
+		immediateFailoverLimit, func(ctx context.Context) error { return s.masterIs(ctx, by) })
 }
 
 // checkHasKey fails the test if the server does not have the key.
@@ -218,7 +222,8 @@ func (s *group) killAndWaitLateFailover(master, by *server) {
 	s.t.Helper()
 	began := time.Now()
 	s.must(master.Kill())
-	s.eventually(by.Name()+" takes over in the end", time.Minute, func(ctx context.Context) error { return s.masterIs(ctx, by) })
+	s.eventually(by.Name()+" takes over in the end",
+		time.Minute, func(ctx context.Context) error { return s.masterIs(ctx, by) })
 	if took := time.Since(began); took < immediateFailoverLimit {
 		s.t.Errorf("replaced after %v; want the master waited for as long as is at stake", took)
 	}
@@ -263,7 +268,8 @@ func (s *group) restartEmpty(v *server) {
 func TestNobodyHasAnyData(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
-	both, turns := l.newGroup("both", groupOptions{replicas: 1, config: withoutPersistence}), l.newGroup("turns", groupOptions{replicas: 1, config: withoutPersistence})
+	both, turns := l.newGroup("both", groupOptions{replicas: 1, config: withoutPersistence}),
+		l.newGroup("turns", groupOptions{replicas: 1, config: withoutPersistence})
 	for _, s := range []*group{both, turns} {
 		s.waitNoPersistenceKnown()
 		s.waitDataKnown(s.Servers[0])
@@ -272,14 +278,20 @@ func TestNobodyHasAnyData(t *testing.T) {
 	l.must(master.Kill())
 	l.must(replica.Kill())
 	both.restartEmpty(replica)
-	l.eventually("the replica that is back is the master", waitLimit, func(ctx context.Context) error { return both.masterIs(ctx, replica) })
+	l.eventually("the replica that is back is the master", waitLimit, func(ctx context.Context) error {
+		return both.masterIs(ctx, replica)
+	})
 
 	master, replica = turns.Servers[0], turns.Servers[1]
 	l.must(master.Kill())
-	l.eventually("the replica takes over", waitLimit, func(ctx context.Context) error { return turns.masterIs(ctx, replica) })
+	l.eventually("the replica takes over", waitLimit, func(ctx context.Context) error {
+		return turns.masterIs(ctx, replica)
+	})
 	l.must(replica.Kill())
 	turns.restartEmpty(master)
-	l.eventually("the first master is the master again", waitLimit, func(ctx context.Context) error { return turns.masterIs(ctx, master) })
+	l.eventually("the first master is the master again", waitLimit, func(ctx context.Context) error {
+		return turns.masterIs(ctx, master)
+	})
 }
 
 // TestWaitOutlivesLeaders repeatedly kills a master while it loads its data, each time under a new
@@ -317,7 +329,9 @@ func TestWaitOutlivesLeaders(t *testing.T) {
 		died = time.Now()
 		l.must(master.Kill())
 	}
-	s.eventually("the replica takes over in the end", time.Minute, func(ctx context.Context) error { return s.masterIs(ctx, replica) })
+	s.eventually("the replica takes over in the end", time.Minute, func(ctx context.Context) error {
+		return s.masterIs(ctx, replica)
+	})
 	var until time.Time
 	for _, e := range s.events(s.Name) {
 		switch at := e.GetAt().AsTime(); {
@@ -327,7 +341,8 @@ func TestWaitOutlivesLeaders(t *testing.T) {
 			until, err = time.Parse(time.RFC3339, words[len(words)-1])
 			l.must(err)
 		case e.GetKind() == "+switch-master" && (at.Before(until) || at.After(until.Add(died.Sub(began)/2))):
-			t.Errorf("replaced at %v; want the wait to go on from when the master died first, until %v:%s", at, until, formatEvents(s.events(s.Name)))
+			t.Errorf("replaced at %v; want the wait to go on from when the master died first, until %v:%s", at, until,
+				formatEvents(s.events(s.Name)))
 		}
 	}
 }

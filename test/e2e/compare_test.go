@@ -26,14 +26,19 @@ func TestCompare(t *testing.T) {
 	list, err := master.Client.Do(ctx, "ACL", "LIST").StringSlice()
 	l.must(err)
 	l.must(os.WriteFile(users, []byte(list[0]+"\n"), 0o600))
-	other := s.add(harness.RedisOptions{Name: "alike-2", ReplicaOf: master.At, Config: []string{"aclfile " + users, "requirepass " + password, "masterauth " + password}})
+	other := s.add(harness.RedisOptions{
+		Name: "alike-2", ReplicaOf: master.At,
+		Config: []string{"aclfile " + users, "requirepass " + password, "masterauth " + password},
+	})
 	s.monitor(l.Nodes[0], groupOptions{downAfter: steady.downAfter})
 	s.waitSettled(master)
 	s.fill(master)
-	s.configure(master, "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru", "save", "3600 1", "masterauth", "", "min-replicas-max-lag", "7")
+	s.configure(master, "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru", "save", "3600 1", "masterauth", "",
+		"min-replicas-max-lag", "7")
 	s.configure(small, "maxmemory", "50mb", "timeout", "300", "masterauth", former, "replica-priority", "50")
 	s.configure(other, "appendonly", "yes", "client-output-buffer-limit", "replica 1mb 1mb 60")
-	l.must(master.Client.Do(ctx, "ACL", "SETUSER", "app", "on", ">"+appPassword, "~app:*", "+get", "+set", "+ping").Err())
+	l.must(master.Client.Do(ctx, "ACL", "SETUSER", "app", "on", ">"+appPassword, "~app:*", "+get", "+set",
+		"+ping").Err())
 	l.must(small.Client.Do(ctx, "ACL", "SETUSER", "app", "on", ">"+former, "~app:*", "+get", "+set", "+ping").Err())
 	l.must(other.Client.Do(ctx, "ACL", "SETUSER", "left", "on", ">"+former).Err())
 
@@ -43,7 +48,8 @@ func TestCompare(t *testing.T) {
 		t.Logf("%s", out)
 		all := out + l.ctl(l.Nodes[1], exit, "diff", s.Name, "-o", "json")
 		for _, secret := range []string{password, appPassword, former} {
-			if strings.Contains(all, secret) || strings.Contains(all, fmt.Sprintf("%x", sha256.Sum256([]byte(secret)))[:12]) {
+			if strings.Contains(all, secret) ||
+				strings.Contains(all, fmt.Sprintf("%x", sha256.Sum256([]byte(secret)))[:12]) {
 				t.Errorf("%s or its hash is in\n%s", secret, all)
 			}
 		}
@@ -57,7 +63,9 @@ func TestCompare(t *testing.T) {
 	paste := func(out string) {
 		t.Helper()
 		sh := exec.CommandContext(ctx, "sh")
-		sh.Stdin = strings.NewReader(out[strings.Index(out, "# Run these commands in order"):strings.LastIndex(out, "sentinelctl: ")])
+		sh.Stdin = strings.NewReader(
+			out[strings.Index(out, "# Run these commands in order"):strings.LastIndex(out, "sentinelctl: ")],
+		)
 		sh.Env = append(os.Environ(), "REDISCLI_AUTH="+password)
 		said, err := sh.CombinedOutput()
 		if rest := strings.Trim(strings.ReplaceAll(string(said), "OK", ""), "1\n"); err != nil || rest != "" {
@@ -81,7 +89,8 @@ func TestCompare(t *testing.T) {
 	l.ctl(l.Nodes[0], 0, "switchover", s.Name, "--to", other.At)
 	s.waitSettled(other)
 	for _, v := range s.Servers {
-		l.eventually(v.Name()+" has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, v) })
+		l.eventually(v.Name()+" has the keys",
+			waitLimit, func(ctx context.Context) error { return checkFilled(ctx, v) })
 		l.must(l.client(v.At, password).Do(ctx, "AUTH", "app", appPassword).Err())
 	}
 	if got := small.Client.ConfigGet(ctx, "replica-priority").Val()["replica-priority"]; got != "50" {

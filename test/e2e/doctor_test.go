@@ -44,14 +44,17 @@ func (d diagnosis) codes() []string {
 // hasFinding reports whether a finding with the code has all the words in its subject or text.
 func (d diagnosis) hasFinding(code string, words ...string) bool {
 	return slices.ContainsFunc(d.Findings, func(f struct{ Severity, Code, Subject, What string }) bool {
-		return f.Code == code && !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(f.Subject+" "+f.What, w) })
+		return f.Code == code && !slices.ContainsFunc(words, func(w string) bool {
+			return !strings.Contains(f.Subject+" "+f.What, w)
+		})
 	})
 }
 
 // doctor asks a node for a diagnosis.
 func (l *testLab) doctor(n *node, args ...string) (diagnosis, int) {
 	l.t.Helper()
-	code, stdout, stderr := execute(l.t, paths.ctl, append([]string{"doctor", "-o", "json", "--endpoints", n.GRPCAddr()}, args...)...)
+	code, stdout, stderr := execute(l.t, paths.ctl,
+		append([]string{"doctor", "-o", "json", "--endpoints", n.GRPCAddr()}, args...)...)
 	var d diagnosis
 	if err := json.Unmarshal([]byte(stdout), &d); err != nil {
 		l.t.Fatalf("doctor: exit %d: %v in %s%s", code, err, stdout, stderr)
@@ -83,7 +86,8 @@ func (l *testLab) waitDiagnosis(n *node, want ...string) diagnosis {
 // the loss of the leader. It also checks that a debug bundle covers every running node, names the
 // missing node and contains no secret.
 func TestDoctor(t *testing.T) {
-	const password, clusterSecret, hookPath, hookToken, hookSecret = "geheim-password", "geheim-cluster-0123456789", "geheim-path",
+	const password, clusterSecret, hookPath, hookToken, hookSecret = "geheim-password", "geheim-cluster-0123456789",
+		"geheim-path",
 		"geheim-token", "geheim-hook-0123456789"
 	dir := t.TempDir()
 	for name, text := range map[string]string{"secret": clusterSecret, "hook": hookSecret} {
@@ -91,7 +95,8 @@ func TestDoctor(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l := newLab(t, "cluster-secret-file "+filepath.Join(dir, "secret"), "webhook-secret-file "+filepath.Join(dir, "hook"),
+	l := newLab(t, "cluster-secret-file "+filepath.Join(dir, "secret"),
+		"webhook-secret-file "+filepath.Join(dir, "hook"),
 		"webhook http://127.0.0.1:1/"+hookPath+"?token="+hookToken)
 	s := l.newGroup("patient", groupOptions{password: password})
 	asked, dead := l.leader(), l.follower()
@@ -100,12 +105,15 @@ func TestDoctor(t *testing.T) {
 	// Faults in a configuration file that was edited without a reload.
 	before, err := os.ReadFile(dead.ConfigPath())
 	l.must(err)
-	l.must(os.WriteFile(dead.ConfigPath(), append(bytes.Clone(before), "\nloglevel warning\nraft-timing lan\n"...), 0o600))
-	if d := l.waitDiagnosis(asked); !d.hasFinding("reload_pending", "node "+dead.Name(), "loglevel") || !d.hasFinding("restart_pending", "raft-timing") {
+	l.must(os.WriteFile(dead.ConfigPath(),
+		append(bytes.Clone(before), "\nloglevel warning\nraft-timing lan\n"...), 0o600))
+	if d := l.waitDiagnosis(asked); !d.hasFinding("reload_pending", "node "+dead.Name(), "loglevel") ||
+		!d.hasFinding("restart_pending", "raft-timing") {
 		t.Errorf("got %+v; want reload_pending with loglevel, and restart_pending with raft-timing", d.Findings)
 	}
 	l.must(os.WriteFile(dead.ConfigPath(), append(bytes.Clone(before), "\nprot 7\n"...), 0o600))
-	if d := l.waitDiagnosis(asked, "config_fault"); !d.hasFinding("config_fault", "node "+dead.Name(), "prot", dead.ConfigPath()) {
+	if d := l.waitDiagnosis(asked, "config_fault"); !d.hasFinding("config_fault", "node "+dead.Name(), "prot",
+		dead.ConfigPath()) {
 		t.Errorf("got %+v; want config_fault of node %s with prot", d.Findings, dead.Name())
 	}
 	l.must(os.WriteFile(dead.ConfigPath(), before, 0o600))
@@ -137,10 +145,13 @@ func TestDoctor(t *testing.T) {
 		})
 	}
 	quorum(7)
-	if d := l.waitDiagnosis(asked, "quorum_unreachable"); !d.hasFinding("quorum_unreachable", "master patient", "7", "3") {
+	if d := l.waitDiagnosis(asked, "quorum_unreachable"); !d.hasFinding("quorum_unreachable",
+		"master patient", "7", "3") {
 		t.Errorf("got %+v; want quorum_unreachable of master patient", d.Findings)
 	}
-	if d, exit := l.doctor(asked, s.Name, "--all"); exit != 5 || !d.hasFinding("ports", "node "+dead.Name(), "every port of the other nodes") || !d.hasFinding("replicas", "master patient") {
+	if d, exit := l.doctor(asked, s.Name, "--all"); exit != 5 ||
+		!d.hasFinding("ports", "node "+dead.Name(), "every port of the other nodes") ||
+		!d.hasFinding("replicas", "master patient") {
 		t.Errorf("exit %d, %+v", exit, d.Findings)
 	}
 	quorum(2)
@@ -199,9 +210,12 @@ func (l *testLab) checkBundle(asked, dead *node, secrets ...string) {
 	}
 	for _, n := range l.Running() {
 		for name, want := range map[string]string{
-			"version.json": `"go": "go1.`, "config.conf": "node-id " + n.Name(), "status.json": `"leader_node_id"`, "nodes.json": dead.Name(),
-			"masters.json": `"patient"`, "history.json": `"failovers"`, "events.json": "+monitor", "raft.json": "commit_index",
-			"metrics.txt": "sentineld_", "log.txt": "starting", "goroutines.txt": "goroutine ", "heap.pprof": "", "examination.json": `"ports"`,
+			"version.json": `"go": "go1.`, "config.conf": "node-id " + n.Name(), "status.json": `"leader_node_id"`,
+			"nodes.json":   dead.Name(),
+			"masters.json": `"patient"`, "history.json": `"failovers"`, "events.json": "+monitor",
+			"raft.json":   "commit_index",
+			"metrics.txt": "sentineld_", "log.txt": "starting", "goroutines.txt": "goroutine ", "heap.pprof": "",
+			"examination.json": `"ports"`,
 		} {
 			text, there := files[n.Name()+"/"+name]
 			if !there || len(text) == 0 || !bytes.Contains(text, []byte(want)) {
@@ -209,7 +223,9 @@ func (l *testLab) checkBundle(asked, dead *node, secrets ...string) {
 			}
 		}
 	}
-	for name, want := range map[string]string{"doctor.json": "node_silent", "manifest.json": `"node_id": "` + dead.Name() + `"`} {
+	for name, want := range map[string]string{
+		"doctor.json": "node_silent", "manifest.json": `"node_id": "` + dead.Name() + `"`,
+	} {
 		if !bytes.Contains(files[name], []byte(want)) {
 			l.t.Errorf("%s: got %s; want %q in it", name, files[name], want)
 		}

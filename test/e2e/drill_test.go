@@ -84,14 +84,18 @@ func TestDrill(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	l.must(os.WriteFile(file, []byte("its-own\n"), 0o600))
 	drill := func(more ...string) *runningCommand {
-		return l.start(append([]string{"drill", "m", "--redis-user", "drill", "--redis-password-file", file}, more...)...)
+		return l.start(
+			append([]string{"drill", "m", "--redis-user", "drill", "--redis-password-file", file}, more...)...,
+		)
 	}
 	s.waitHealthy(master)
 	l.start("drill", "m").expectExit(7, "REDISCLI_AUTH")
 	other := l.emptyGroup("other")
-	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).At).expectExit(4, "is missing")
+	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).At).expectExit(4,
+		"is missing")
 	drill("--sentinel", "", "--proxy", "").expectExit(2, "no node has a Sentinel port")
-	drill("--crash", "true", "--yes").expectExit(4, "nothing was changed", "Every replica of m that could take over is also on")
+	drill("--crash", "true", "--yes").expectExit(4, "nothing was changed",
+		"Every replica of m that could take over is also on")
 	drill("--crash", "true $PORT").expectExit(2, "unable to write for about", "--yes")
 	drill("--crash", "true $PORT", "--yes").expectExit(4, "nothing was changed", "client|pause")
 	l.start("pause", "m").expectExit(0)
@@ -101,7 +105,8 @@ func TestDrill(t *testing.T) {
 
 	s.waitHealthy(master)
 	report := drill("-o", "json").expectExit(0).report()
-	if c := report.Stages[0].Clients; !report.Passed || len(report.Stages) != 2 || len(c) != 2 || c[0].Via != "sentinel" || c[1].Via != "proxy "+front.at {
+	if c := report.Stages[0].Clients; !report.Passed || len(report.Stages) != 2 || len(c) != 2 ||
+		c[0].Via != "sentinel" || c[1].Via != "proxy "+front.at {
 		t.Errorf("got %+v; want two stages, each by Sentinel and by the proxy", report)
 	}
 	s.waitHealthy(master)
@@ -143,13 +148,16 @@ func TestDrillCrash(t *testing.T) {
 		a.checkNoLoss(successor)
 		a.Stop()
 		for _, c := range report.Stages[0].Clients {
-			t.Logf("round %d, %d killed: %s waited %d ms, the application %d ms", round+1, len(victims), c.Via, c.LongestWaitMs, outage.Milliseconds())
+			t.Logf("round %d, %d killed: %s waited %d ms, the application %d ms", round+1, len(victims), c.Via,
+				c.LongestWaitMs, outage.Milliseconds())
 			// One client may resume up to one timeout later than another.
-			if waited := time.Duration(c.LongestWaitMs) * time.Millisecond; waited < 2*time.Second || (waited-outage).Abs() > 1500*time.Millisecond {
+			if waited := time.Duration(c.LongestWaitMs) * time.Millisecond; waited < 2*time.Second ||
+				(waited-outage).Abs() > 1500*time.Millisecond {
 				t.Errorf("%s: got %v; want the application's outage of %v", c.Via, waited, outage)
 			}
 		}
-		if f := s.failovers()[0]; !f.GetDrill() || f.GetKind() != sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC || f.GetOperationId() != report.Stages[0].Operations[0] {
+		if f := s.failovers()[0]; !f.GetDrill() || f.GetKind() != sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC ||
+			f.GetOperationId() != report.Stages[0].Operations[0] {
 			t.Errorf("got %v; want the automatic failover of the report, marked as a drill", f)
 		}
 		if len(victims) > 1 {
@@ -184,12 +192,17 @@ func TestDrillWithoutFailover(t *testing.T) {
 	for _, tt := range []struct{ command, limit, says string }{
 		{"true $PORT; exit 3", "20s", "failed: exit status 3"},
 		{"true $PORT", "3s", "was still running 3s after the command"},
-		{l.serviceManager("$PORT", func(string) error { return master.Restart(t.Context()) }), "20s", "the service manager restarted Redis first"},
+		{l.serviceManager("$PORT", func(string) error {
+			return master.Restart(t.Context())
+		}), "20s", "the service manager restarted Redis first"},
 	} {
 		s.waitHealthy(master)
-		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o", "json").expectExit(5, tt.says, "saved an RDB file").report()
-		if waited := report.Stages[0].Clients[0].LongestWaitMs; report.Passed || tt.limit == "3s" && waited > 7000 || waited > 20000 {
-			t.Errorf("%s: got %+v; want it not passed, and the pause lifted before it ends by itself", tt.command, report)
+		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o",
+			"json").expectExit(5, tt.says, "saved an RDB file").report()
+		if waited := report.Stages[0].Clients[0].LongestWaitMs; report.Passed || tt.limit == "3s" && waited > 7000 ||
+			waited > 20000 {
+			t.Errorf("%s: got %+v; want it not passed, and the pause lifted before it ends by itself",
+				tt.command, report)
 		}
 		l.must(master.Client.Set(t.Context(), "key", "value", 0).Err())
 	}

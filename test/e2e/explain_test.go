@@ -34,7 +34,8 @@ var replicaFaults = []struct {
 }{
 	{name: "behind", cause: func(ctx context.Context, v *server) error {
 		// The replica cannot reconnect to its master, so it misses all later writes.
-		return errors.Join(v.Client.ConfigSet(ctx, "masterauth", "wrong").Err(), v.Client.Do(ctx, "CLIENT", "KILL", "TYPE", "master").Err())
+		return errors.Join(v.Client.ConfigSet(ctx, "masterauth", "wrong").Err(),
+			v.Client.Do(ctx, "CLIENT", "KILL", "TYPE", "master").Err())
 	}},
 	{name: "dead", silent: true, cause: func(_ context.Context, v *server) error { return v.Kill() }},
 	{name: "frozen", silent: true, cause: func(_ context.Context, v *server) error { return v.Freeze() }},
@@ -131,7 +132,11 @@ func (s *group) injectReplicaFaults(r *rand.Rand) (silent map[string]bool, what 
 
 // checkExplanationCurrent returns an error unless the explanation comes from the leader and matches
 // the current state of every replica.
-func (s *group) checkExplanationCurrent(ctx context.Context, x *sentinelv1.ExplainMasterResponse, silent map[string]bool) error {
+func (s *group) checkExplanationCurrent(
+	ctx context.Context,
+	x *sentinelv1.ExplainMasterResponse,
+	silent map[string]bool,
+) error {
 	if !x.GetFromLeader() || len(x.GetCandidates()) != len(s.Servers)-1 {
 		return fmt.Errorf("from the leader: %v, %d candidates", x.GetFromLeader(), len(x.GetCandidates()))
 	}
@@ -168,7 +173,8 @@ func (s *group) checkMasterUnchanged(what string) {
 	for _, n := range s.Cluster.Running() {
 		m, err := n.Master(s.t.Context(), s.Name)
 		if err != nil || client.HostPort(m.GetAddress()) != s.Servers[0].At {
-			s.t.Errorf("%s names %s, %v; %s; want no error and %v", n.Name(), client.HostPort(m.GetAddress()), err, what, s.Servers[0].At)
+			s.t.Errorf("%s names %s, %v; %s; want no error and %v", n.Name(), client.HostPort(m.GetAddress()), err,
+				what, s.Servers[0].At)
 		}
 	}
 }

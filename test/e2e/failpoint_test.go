@@ -176,7 +176,8 @@ func (s *group) waitReplIDKnown(master *server) {
 				return err
 			}
 			for _, in := range m.GetInstances() {
-				if client.HostPort(in.GetAddress()) == master.At && !strings.Contains(info, "master_replid:"+in.GetReplId()) {
+				if client.HostPort(in.GetAddress()) == master.At &&
+					!strings.Contains(info, "master_replid:"+in.GetReplId()) {
 					return fmt.Errorf("%s knows %s", n.Name(), in.GetReplId())
 				}
 			}

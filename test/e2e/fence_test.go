@@ -38,7 +38,8 @@ func TestFence(t *testing.T) {
 		s.waitMinReplicas(master, "1 4")
 		s.eventually("writes continue", waitLimit, w.Progress(2))
 		w.Stop()
-		t.Logf("round %d: writes were refused for %v after a replica had died", round, writer.LongestGap(w.Acknowledged(), time.Time{}))
+		t.Logf("round %d: writes were refused for %v after a replica had died", round,
+			writer.LongestGap(w.Acknowledged(), time.Time{}))
 		s.must(replica.Restart(t.Context()))
 		s.waitMinReplicas(master, "2 4")
 
@@ -62,7 +63,8 @@ func TestFence(t *testing.T) {
 		s.waitMinReplicas(v, "0 7")
 		dir, err := v.Client.ConfigGet(t.Context(), "dir").Result()
 		s.must(err)
-		if text, err := os.ReadFile(filepath.Join(dir["dir"], "redis.conf")); err != nil || strings.Contains(string(text), "min-replicas-to-write 2") {
+		if text, err := os.ReadFile(filepath.Join(dir["dir"], "redis.conf")); err != nil ||
+			strings.Contains(string(text), "min-replicas-to-write 2") {
 			t.Errorf("%s: %v: its file still has what the fence wanted:\n%s", v.Name(), err, text)
 		}
 	}
@@ -73,7 +75,8 @@ func TestFence(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, v := range s.Servers { // No node would restore the setting after the removal.
-		if c, err := v.Client.ConfigGet(t.Context(), "min-replicas-to-write").Result(); err != nil || c["min-replicas-to-write"] != "0" {
+		if c, err := v.Client.ConfigGet(t.Context(), "min-replicas-to-write").Result(); err != nil ||
+			c["min-replicas-to-write"] != "0" {
 			t.Errorf("%s was left with %v, %v; want 0", v.Name(), c, err)
 		}
 	}
@@ -84,7 +87,8 @@ func (s *group) setFence(on bool) {
 	s.t.Helper()
 	s.eventually("the fence is set", waitLimit, func(ctx context.Context) error {
 		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
-			Name: s.Name, Options: &sentinelv1.MasterOptions{Fence: &on}, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"fence"}},
+			Name: s.Name, Options: &sentinelv1.MasterOptions{Fence: &on},
+			UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"fence"}},
 		})
 		return err
 	})
@@ -143,7 +147,10 @@ func TestFenceInAPartition(t *testing.T) {
 					both := old.Acknowledged()[old.Count()-1].Acked.Sub(now.Acknowledged()[0].Acked)
 					t.Logf("round %d: two masters acknowledged writes together for %v", round, both)
 					if fence == (both > 5*time.Second) {
-						t.Errorf("round %d: want as long as the partition lasts without a fence, and much less with one", round)
+						t.Errorf(
+							"round %d: want as long as the partition lasts without a fence, and much less with one",
+							round,
+						)
 					}
 					s.must(net.Heal())
 					s.waitSettled(to)

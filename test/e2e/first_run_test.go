@@ -45,20 +45,28 @@ func TestFirstMistakes(t *testing.T) {
 	f.endpoints = []string{fmt.Sprint("127.0.0.1:", grpc)}
 	lines := append(f.tlsDirectives(resp), "tls-cluster yes", "http-tls yes", "requirepass door",
 		fmt.Sprint("grpc-port ", grpc), fmt.Sprint("raft-port ", f.port()), fmt.Sprint("http-port ", web))
-	f.startAndWaitLog("node", fmt.Sprintf("sentinelctl --endpoints %s monitor mymaster 127.0.0.1 6379 1\nDashboard: https://127.0.0.1:%d/\n", f.endpoints[0], web),
+	f.startAndWaitLog("node",
+		fmt.Sprintf("sentinelctl --endpoints %s monitor mymaster 127.0.0.1 6379 1\nDashboard: https://127.0.0.1:%d/\n",
+			f.endpoints[0], web),
 		strings.Fields("--dev --"+strings.Join(lines, " --"))...)
 	f.waitHealthy("the node leads")
 
 	const nodeRequiresTLS, portRequiresTLS = "this node requires TLS", "this port requires TLS"
-	f.startAndWaitLog("proxy", nodeRequiresTLS, "proxy", "--endpoints", f.endpoints[0], "--proxy", "m", fmt.Sprint(f.port()))
+	f.startAndWaitLog("proxy", nodeRequiresTLS, "proxy", "--endpoints", f.endpoints[0], "--proxy", "m",
+		fmt.Sprint(f.port()))
 	f.waitOutput("sentinelctl", nodeRequiresTLS, func(context.Context) string {
 		_, _, stderr := execute(t, paths.ctl, "masters", "--endpoints", f.endpoints[0])
 		return stderr
 	})
-	f.waitOutput("the Sentinel port", "-ERR "+portRequiresTLS, func(context.Context) string { return sendPlaintext(resp, "PING\r\n") })
-	f.waitOutput("the HTTP port", "400 Bad Request\r\n\r\n"+portRequiresTLS, func(context.Context) string { return sendPlaintext(web, "GET /readyz HTTP/1.0\r\n\r\n") })
+	f.waitOutput("the Sentinel port", "-ERR "+portRequiresTLS, func(context.Context) string {
+		return sendPlaintext(resp, "PING\r\n")
+	})
+	f.waitOutput("the HTTP port", "400 Bad Request\r\n\r\n"+portRequiresTLS, func(context.Context) string {
+		return sendPlaintext(web, "GET /readyz HTTP/1.0\r\n\r\n")
+	})
 
-	if out := f.adminCtl("monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "1"); !strings.Contains(out, "does not respond yet: connection refused") {
+	if out := f.adminCtl("monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "1"); !strings.Contains(out,
+		"does not respond yet: connection refused") {
 		t.Errorf("monitor at a wrong port: got %q; want the cause", out)
 	}
 	for _, command := range []string{"masters", "explain m", "doctor"} {
@@ -76,9 +84,18 @@ func TestOneNodeWithAPassword(t *testing.T) {
 	grpc, dir := fmt.Sprint(f.port()), t.TempDir()
 	password, backup := filepath.Join(dir, "password"), filepath.Join(dir, "backup")
 	f.must(os.WriteFile(password, []byte("door"), 0o600))
-	f.startAndWaitLog("node", "feature level raised", "--dev", "--requirepass", "door", "--port", "0", "--http-port", "0", "--grpc-port", grpc, "--raft-port", fmt.Sprint(f.port()))
-	f.startAndWaitLog("proxy", "authentication required: provide a password, and a user name unless you use the default user; use --password-file FILE and --login USER",
-		"proxy", "--endpoints", "127.0.0.1:"+grpc, "--proxy", "m", fmt.Sprint(f.port()))
+	f.startAndWaitLog("node", "feature level raised", "--dev", "--requirepass", "door", "--port", "0", "--http-port",
+		"0", "--grpc-port", grpc, "--raft-port", fmt.Sprint(f.port()))
+	f.startAndWaitLog(
+		"proxy",
+		"authentication required: provide a password, and a user name unless you use the default user; use --password-file FILE and --login USER",
+		"proxy",
+		"--endpoints",
+		"127.0.0.1:"+grpc,
+		"--proxy",
+		"m",
+		fmt.Sprint(f.port()),
+	)
 
 	for _, step := range []struct {
 		args []string
@@ -89,7 +106,8 @@ func TestOneNodeWithAPassword(t *testing.T) {
 		{[]string{"backup", backup}, "1 master of cluster"},
 	} {
 		f.waitOutput(step.args[0], step.want, func(context.Context) string {
-			_, stdout, stderr := execute(t, paths.ctl, append(step.args, "--endpoints", "127.0.0.1:"+grpc, "--password-file", password)...)
+			_, stdout, stderr := execute(t, paths.ctl,
+				append(step.args, "--endpoints", "127.0.0.1:"+grpc, "--password-file", password)...)
 			return stdout + stderr
 		})
 	}

@@ -111,7 +111,9 @@ func TestNodesDoubtThemselves(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(x.GetFailoverBlockers(), func(b *sentinelv1.Blocker) bool { return b.GetCode() == "brake" }) {
+			if !slices.ContainsFunc(x.GetFailoverBlockers(), func(b *sentinelv1.Blocker) bool {
+				return b.GetCode() == "brake"
+			}) {
 				return fmt.Errorf("%v stand in the way", x.GetFailoverBlockers())
 			}
 			return nil

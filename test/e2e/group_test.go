@@ -75,7 +75,9 @@ func (l *testLab) newServers(name string, o groupOptions) *group {
 		l.must(master.Client.ConfigSet(l.t.Context(), "replica-announce-port", port).Err())
 	}
 	for i := range o.replicas {
-		s.add(harness.RedisOptions{Name: fmt.Sprintf("%s-%d", name, i+1), Host: o.replicaHost, ReplicaOf: master.At, Config: o.config})
+		s.add(harness.RedisOptions{
+			Name: fmt.Sprintf("%s-%d", name, i+1), Host: o.replicaHost, ReplicaOf: master.At, Config: o.config,
+		})
 	}
 	// The rules are stricter for a group that has never had a write, because its replicas cannot be
 	// distinguished from replicas that lost their data.
@@ -108,9 +110,12 @@ func (s *group) monitor(n *node, o groupOptions) {
 	if o.downAfter == 0 {
 		o.downAfter = downAfter
 	}
-	quorum, after, timeout := cmp.Or(o.quorum, int32(len(s.Nodes)/2+1)), o.downAfter.Milliseconds(), failoverTimeout.Milliseconds()
+	quorum, after, timeout := cmp.Or(o.quorum, int32(len(s.Nodes)/2+1)), o.downAfter.Milliseconds(),
+		failoverTimeout.Milliseconds()
 	cooldown := int64(0) // Tests crash masters repeatedly, which must not count as flapping.
-	opts := &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after, FailoverTimeoutMs: &timeout, FailoverCooldownMs: &cooldown}
+	opts := &sentinelv1.MasterOptions{
+		Quorum: &quorum, DownAfterMs: &after, FailoverTimeoutMs: &timeout, FailoverCooldownMs: &cooldown,
+	}
 	// A slow restart on a busy machine must not count as a crash.
 	if o.downAfter > downAfter && !o.defaultCrashAfter {
 		opts.CrashAfterMs = new(int64(0))
@@ -124,7 +129,9 @@ func (s *group) monitor(n *node, o groupOptions) {
 // waitSettled waits until the group is stable with the given master: see [lab.Cluster.Settled].
 func (s *group) waitSettled(master *server) {
 	s.t.Helper()
-	s.eventually(s.Name+" is settled with "+master.Name(), waitLimit, func(ctx context.Context) error { return s.Settled(ctx, s.Group, master) })
+	s.eventually(s.Name+" is settled with "+master.Name(), waitLimit, func(ctx context.Context) error {
+		return s.Settled(ctx, s.Group, master)
+	})
 }
 
 // waitNewMaster waits until all running nodes agree on a master other than from, and returns it.
@@ -209,7 +216,8 @@ func (s *group) checkSwitchCount(n int) {
 	}
 	events := s.events(s.Name)
 	if got != n || countEvents(events, "+switch-master") != n {
-		s.t.Errorf("%s: %d failovers switched and %d +switch-master, want %d: %v%s", s.Name, got, countEvents(events, "+switch-master"), n,
+		s.t.Errorf("%s: %d failovers switched and %d +switch-master, want %d: %v%s", s.Name, got,
+			countEvents(events, "+switch-master"), n,
 			rows, formatEvents(events))
 	}
 }

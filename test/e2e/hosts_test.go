@@ -53,7 +53,8 @@ func runInNamespaces(t *testing.T) {
 		t.Skip("only root makes hosts with a network of their own")
 	}
 	var out bytes.Buffer
-	code, err := network.Enclose(t.Context(), &out, &out, []string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=0"},
+	code, err := network.Enclose(t.Context(), &out, &out,
+		[]string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=0"},
 		namespaceEnv+"="+paths.node+string(os.PathListSeparator)+paths.ctl)
 	t.Logf("in namespaces of its own:\n%s", &out)
 	switch {
@@ -78,7 +79,9 @@ func TestOwnAddress(t *testing.T) {
 	net, err := network.New()
 	l.must(err)
 	l.must(net.Join(host, 1))
-	n, err := l.stage.NewNode(harness.NodeOptions{Binary: paths.node, Host: host, Config: []string{"bind *", "protected-mode no"}})
+	n, err := l.stage.NewNode(harness.NodeOptions{
+		Binary: paths.node, Host: host, Config: []string{"bind *", "protected-mode no"},
+	})
 	l.must(err)
 	l.Nodes = []*node{n}
 	l.must(l.Start(t.Context()))

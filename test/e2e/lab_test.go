@@ -58,7 +58,8 @@ func newLabOn(t *testing.T, hosts []string, config ...string) *testLab {
 	t.Helper()
 	l := newEmptyLab(t)
 	var err error
-	l.Cluster, err = l.stage.NewCluster(3, harness.ClusterOptions{Binary: paths.node, Config: append([]string{"loglevel debug"}, config...), Hosts: hosts})
+	l.Cluster, err = l.stage.NewCluster(3,
+		harness.ClusterOptions{Binary: paths.node, Config: append([]string{"loglevel debug"}, config...), Hosts: hosts})
 	l.must(err)
 	l.must(l.Start(t.Context()))
 	l.waitFormed()
@@ -91,7 +92,8 @@ func (l *testLab) dumpState(w io.Writer) {
 	defer cancel()
 	for _, n := range l.Running() {
 		once, cancelOnce := context.WithTimeout(ctx, callLimit)
-		r, err := n.Masters.ListMasters(once, &sentinelv1.ListMastersRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+		r, err := n.Masters.ListMasters(once,
+			&sentinelv1.ListMastersRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 		fmt.Fprintf(w, "--- %s: %v\n", n.Name(), err)
 		for _, m := range r.GetMasters() {
 			e, err := n.Admin.ExplainMaster(once, &sentinelv1.ExplainMasterRequest{
@@ -196,7 +198,8 @@ func countEvents(events []*sentinelv1.Event, kind string) int {
 func formatEvents(events []*sentinelv1.Event) string {
 	var b strings.Builder
 	for _, e := range events {
-		fmt.Fprintf(&b, "\n  %s %s %s %s", e.GetAt().AsTime().Format("15:04:05.000"), e.GetKind(), e.GetPayload(), e.GetDetail())
+		fmt.Fprintf(&b, "\n  %s %s %s %s", e.GetAt().AsTime().Format("15:04:05.000"), e.GetKind(), e.GetPayload(),
+			e.GetDetail())
 	}
 	return b.String()
 }

@@ -16,7 +16,9 @@ func TestLossIsTold(t *testing.T) {
 	l := newLab(t)
 	turn := parallelLimiter(2)
 	for n := range rounds(t, 1) {
-		for name, round := range map[string]func(*testLab, string){"cut-off": (*testLab).checkLossInPartition, "crashed": (*testLab).checkLossInCrash} {
+		for name, round := range map[string]func(*testLab, string){
+			"cut-off": (*testLab).checkLossInPartition, "crashed": (*testLab).checkLossInCrash,
+		} {
 			name = fmt.Sprintf("%s-%d", name, n+1)
 			t.Run(name, func(t *testing.T) {
 				turn(t)
@@ -36,7 +38,8 @@ func (l *testLab) checkLossInPartition(name string) {
 	}})
 	defer s.remove()
 	master := s.Servers[0]
-	w := s.writeTo(master, writer.Options{Prefix: "stray", Interval: busyInterval, ValueSize: len(value), StopOnError: true})
+	w := s.writeTo(master,
+		writer.Options{Prefix: "stray", Interval: busyInterval, ValueSize: len(value), StopOnError: true})
 	p.block(allClients)
 	to := s.waitNewMaster(master)
 	p.block(noClients)
@@ -57,7 +60,8 @@ func (l *testLab) checkLossInPartition(name string) {
 	// The last write may have been executed, but the demotion closed the connection before the
 	// reply was sent.
 	if got := recorded.GetLossBytes(); got != want && got != want+failedWriteBytes(w) {
-		l.t.Errorf("history says that %d bytes are lost; %s lacks %d: %v", recorded.GetLossBytes(), to.Name(), want, recorded)
+		l.t.Errorf("history says that %d bytes are lost; %s lacks %d: %v", recorded.GetLossBytes(), to.Name(),
+			want, recorded)
 	}
 }
 
@@ -67,7 +71,8 @@ func (l *testLab) checkLossInCrash(name string) {
 	s := l.newGroup(name, groupOptions{config: withoutReplPings()})
 	defer s.remove()
 	master := s.Servers[0]
-	w := s.writeTo(master, writer.Options{Prefix: "stray", Interval: busyInterval, ValueSize: len(value), StopOnError: true})
+	w := s.writeTo(master,
+		writer.Options{Prefix: "stray", Interval: busyInterval, ValueSize: len(value), StopOnError: true})
 	l.sleep(downAfter / 2)
 	l.must(master.Kill())
 	to := s.waitNewMaster(master)
@@ -77,12 +82,14 @@ func (l *testLab) checkLossInCrash(name string) {
 	l.must(master.Restart(l.t.Context()))
 	s.waitSettled(to)
 	recorded := s.failovers()[0]
-	l.t.Logf("history shows %v, %d bytes; the new master lacks %d at most", recorded.GetLossKind(), recorded.GetLossBytes(), most)
+	l.t.Logf("history shows %v, %d bytes; the new master lacks %d at most", recorded.GetLossKind(),
+		recorded.GetLossBytes(), most)
 	switch kind := recorded.GetLossKind(); {
 	case kind == sentinelv1.LossKind_LOSS_KIND_UNKNOWN:
 	case kind == sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND && recorded.GetLossBytes() <= most:
 	default:
-		l.t.Errorf("history shows %v, %d bytes; %s lacks %d at most: %v", kind, recorded.GetLossBytes(), to.Name(), most, recorded)
+		l.t.Errorf("history shows %v, %d bytes; %s lacks %d at most: %v", kind, recorded.GetLossBytes(), to.Name(),
+			most, recorded)
 	}
 }
 

@@ -53,7 +53,8 @@ func (l *testLab) checkKeepingRefused(name string) {
 	replica := s.Servers[1]
 	l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-psync").Err())
 	s.eventually("the option is refused", waitLimit, func(ctx context.Context) error {
-		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{KeepLostWrites: new(true)}})
+		_, err := s.Nodes[0].Admin.UpdateMaster(ctx,
+			&sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{KeepLostWrites: new(true)}})
 		if err == nil {
 			l.t.Fatal("it is not")
 		}
@@ -93,7 +94,8 @@ func (l *testLab) checkLostWritesKept(name string, databases []int) {
 
 	// Before Redis 6.2, min-replicas-to-write is what made the old master reject writes.
 	s.eventually("the old master has its own settings", waitLimit, func(ctx context.Context) error {
-		if has, err := old.Client.ConfigGet(ctx, "min-replicas-to-write").Result(); err != nil || has["min-replicas-to-write"] != "0" {
+		if has, err := old.Client.ConfigGet(ctx, "min-replicas-to-write").Result(); err != nil ||
+			has["min-replicas-to-write"] != "0" {
 			return fmt.Errorf("%v, %w", has, err)
 		}
 		return nil
@@ -105,7 +107,8 @@ func (l *testLab) checkLostWritesKept(name string, databases []int) {
 		}
 	}
 	if len(want) == 0 || len(want) == len(alone.keys()) {
-		l.t.Fatalf("%s lacks %d of %d writes: the partition did not take effect", to.Name(), len(want), len(alone.keys()))
+		l.t.Fatalf("%s lacks %d of %d writes: the partition did not take effect", to.Name(), len(want),
+			len(alone.keys()))
 	}
 	failover := s.failovers()[0]
 	told := failover.GetKeptWrites()
@@ -118,7 +121,8 @@ func (l *testLab) checkLostWritesKept(name string, databases []int) {
 	}
 	got := s.keysAfterPipe(kept[3])
 	if !reflect.DeepEqual(got, want) || kept[1] != strconv.Itoa(len(want)) {
-		l.t.Errorf("%s holds %d writes, history says %s; %s lacks %d: %s", kept[3], len(got), kept[1], to.Name(), len(want), keyDiff(got, want))
+		l.t.Errorf("%s holds %d writes, history says %s; %s lacks %d: %s", kept[3], len(got), kept[1], to.Name(),
+			len(want), keyDiff(got, want))
 	}
 	if file, err := os.Stat(kept[3]); err != nil || fmt.Sprint(file.Size()) != kept[2] || file.Mode() != 0o600 {
 		l.t.Errorf("got %v, %v; want a file of %s bytes for its owner alone", file, err, kept[2])
@@ -143,7 +147,8 @@ func (s *group) checkReplay(file string, master *server, want map[string]bool) {
 		want[key] = true
 	}
 	commands := s.waitFindingShown("lost_writes", file).GetCommands()
-	if !slices.Equal(commands, []string{"sentinelctl lost-writes show " + file, "sentinelctl lost-writes replay " + file}) {
+	if !slices.Equal(commands,
+		[]string{"sentinelctl lost-writes show " + file, "sentinelctl lost-writes replay " + file}) {
 		s.t.Fatalf("got %q; want the file shown, then replayed", commands)
 	}
 	defer s.eventually("status forgets the file", waitLimit, func(ctx context.Context) error {
@@ -160,7 +165,8 @@ func (s *group) checkReplay(file string, master *server, want map[string]bool) {
 				_, name, _ := strings.Cut(key, " ")
 				s.ctl(n, 0, "lost-writes", "replay", file, "--only-missing", "--match", name, "--yes")
 				if now := s.keys(master); !now[key] || len(now) != len(has)+1 || !waits() {
-					s.t.Errorf("after the replay of %s: %q, and the file is listed: %t", key, keyDiff(now, want), waits())
+					s.t.Errorf("after the replay of %s: %q, and the file is listed: %t", key,
+						keyDiff(now, want), waits())
 				}
 				break
 			}
@@ -184,10 +190,11 @@ func TestLateWritesAreKept(t *testing.T) {
 	late := 0
 	for n := range rounds(t, 2) {
 		var p *faultProxy
-		s := l.newGroup(fmt.Sprintf("late-%d", n+1), groupOptions{replicas: 1, config: []string{"repl-backlog-size 64mb"}, proxied: func(addr string) string {
-			p = newFaultProxy(t, addr)
-			return p.addr()
-		}})
+		s := l.newGroup(fmt.Sprintf("late-%d", n+1),
+			groupOptions{replicas: 1, config: []string{"repl-backlog-size 64mb"}, proxied: func(addr string) string {
+				p = newFaultProxy(t, addr)
+				return p.addr()
+			}})
 		s.setOption("keep_lost_writes", &sentinelv1.MasterOptions{KeepLostWrites: new(true)})
 		old, leader := s.Servers[0], l.leader()
 		var blind []func(net.Conn) bool
@@ -213,7 +220,8 @@ func TestLateWritesAreKept(t *testing.T) {
 		}
 		for key := range alone.keys() {
 			if has[key] == kept[key] {
-				t.Fatalf("round %d: key %q is on %s: %t; in the file: %t; history says %v", n, key, to.Name(), has[key], kept[key], f)
+				t.Fatalf("round %d: key %q is on %s: %t; in the file: %t; history says %v", n, key, to.Name(),
+					has[key], kept[key], f)
 			}
 		}
 		for key := range kept { // The file may also have writes that were never acknowledged.

@@ -21,7 +21,8 @@ func TestMaintenance(t *testing.T) {
 	master, aside, other := s.Servers[0], s.Servers[1], s.Servers[2]
 	// Retry until the feature level allows maintenance mode.
 	l.eventually("maintenance begins", waitLimit, func(ctx context.Context) error {
-		_, err := l.follower().Admin.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{Instance: lab.Address(aside.At), Reason: "new memory"})
+		_, err := l.follower().Admin.StartMaintenance(ctx,
+			&sentinelv1.StartMaintenanceRequest{Instance: lab.Address(aside.At), Reason: "new memory"})
 		return err
 	})
 	l.must(aside.Kill())
@@ -50,7 +51,9 @@ func TestMaintenance(t *testing.T) {
 	l.must(old.Restart(t.Context()))
 	l.waitFormed()
 	l.must(aside.Restart(t.Context()))
-	s.eventually("it follows as it was left", waitLimit, func(ctx context.Context) error { return s.Replicating(ctx, master) })
+	s.eventually("it follows as it was left", waitLimit, func(ctx context.Context) error {
+		return s.Replicating(ctx, master)
+	})
 
 	l.must(master.Kill())
 	if to := s.waitNewMaster(master); to != other {
@@ -151,7 +154,8 @@ func TestHostDrain(t *testing.T) {
 			}
 		}
 	}
-	code, _, stderr = execute(t, paths.ctl, "--endpoints", asked.GRPCAddr(), "host", "undrain", far, "--wait", "--max-wait", "30s")
+	code, _, stderr = execute(t, paths.ctl, "--endpoints", asked.GRPCAddr(), "host", "undrain", far, "--wait",
+		"--max-wait", "30s")
 	if code != 0 {
 		t.Fatalf("exit %d: %s; want exit code 0", code, stderr)
 	}

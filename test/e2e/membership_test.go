@@ -54,7 +54,8 @@ func (l *testLab) waitVoter(n *node, but string) {
 
 func (l *testLab) raftID(n *node) string {
 	l.t.Helper()
-	s, err := n.Cluster.GetStatus(l.t.Context(), &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	s, err := n.Cluster.GetStatus(l.t.Context(),
+		&sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	l.must(err)
 	return s.GetRaftId()
 }
@@ -73,7 +74,8 @@ func TestDrainedNode(t *testing.T) {
 		return nil
 	})
 	for _, said := range []string{"is drained; ", "is already drained; nothing was changed"} {
-		if out := l.ctl(l.follower(), 0, "node", "drain", first.Name(), "--reason", "new disk"); !strings.Contains(out, said) {
+		if out := l.ctl(l.follower(), 0, "node", "drain", first.Name(), "--reason",
+			"new disk"); !strings.Contains(out, said) {
 			t.Errorf("%q, want %q", out, said)
 		}
 	}
@@ -84,7 +86,8 @@ func TestDrainedNode(t *testing.T) {
 	if out := l.ctl(first, 0, "nodes"); !strings.Contains(out, "voter, drained") || strings.Contains(out, "?") {
 		t.Errorf("nodes:\n%s", out)
 	}
-	if out := l.ctl(first, 4, "node", "transfer-leadership", first.Name()); !strings.Contains(out, "is drained; undrain it first") {
+	if out := l.ctl(first, 4, "node", "transfer-leadership", first.Name()); !strings.Contains(out,
+		"is drained; undrain it first") {
 		t.Errorf("transfer: %q; want \"is drained; undrain it first\" in it", out)
 	}
 	l.must(first.Restart(t.Context()))
@@ -94,7 +97,8 @@ func TestDrainedNode(t *testing.T) {
 	if third == first {
 		t.Fatal("a drained node was elected")
 	}
-	if out := l.ctl(first, 4, "node", "drain", third.Name()); !strings.Contains(out, "no voter other than node "+third.Name()) {
+	if out := l.ctl(first, 4, "node", "drain", third.Name()); !strings.Contains(out,
+		"no voter other than node "+third.Name()) {
 		t.Errorf("drain of the last one: %q; want \"no voter other than\" in it", out)
 	}
 	l.must(s.Servers[0].Kill())
@@ -164,8 +168,11 @@ func (l *testLab) checkRemovedNodeRefuses(n *node, s *group) {
 	})
 	ctx, cancel := context.WithTimeout(l.t.Context(), callLimit)
 	defer cancel()
-	for _, c := range []sentinelv1.Consistency{sentinelv1.Consistency_CONSISTENCY_LOCAL, sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE} {
-		if r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: s.Name, Consistency: c}); err == nil || !strings.Contains(err.Error(), "was removed") {
+	for _, c := range []sentinelv1.Consistency{
+		sentinelv1.Consistency_CONSISTENCY_LOCAL, sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE,
+	} {
+		if r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: s.Name, Consistency: c}); err == nil ||
+			!strings.Contains(err.Error(), "was removed") {
 			l.t.Errorf("gRPC, %v: %v, %v; want an error with \"was removed\"", c, r, err)
 		}
 		if r, err := n.Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: c}); err == nil {
@@ -173,7 +180,9 @@ func (l *testLab) checkRemovedNodeRefuses(n *node, s *group) {
 		}
 	}
 	client := l.client(n.Addr(), "")
-	for _, command := range [][]any{{"SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name}, {"SENTINEL", "MASTERS"}, {"SENTINEL", "REPLICAS", s.Name}} {
+	for _, command := range [][]any{
+		{"SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name}, {"SENTINEL", "MASTERS"}, {"SENTINEL", "REPLICAS", s.Name},
+	} {
 		if r, err := client.Do(ctx, command...).Result(); err == nil {
 			l.t.Errorf("%v: got %v; want an error", command, r)
 		}
@@ -181,7 +190,9 @@ func (l *testLab) checkRemovedNodeRefuses(n *node, s *group) {
 	_, port, _ := strings.Cut(n.Addr(), ":")
 	sentinel, err := strconv.Atoi(port)
 	l.must(err)
-	for _, path := range []string{"/v1/masters/" + s.Name, "/v1/masters/" + s.Name + "/is-master?addr=" + s.Servers[0].At, "/readyz"} {
+	for _, path := range []string{
+		"/v1/masters/" + s.Name, "/v1/masters/" + s.Name + "/is-master?addr=" + s.Servers[0].At, "/readyz",
+	} {
 		code, err := httpStatus(ctx, fmt.Sprintf("http://127.0.0.1:%d%s", sentinel+300, path))
 		if err != nil || code != http.StatusServiceUnavailable {
 			l.t.Errorf("%s: got %d, %v; want %d and no error", path, code, err, http.StatusServiceUnavailable)

@@ -30,7 +30,8 @@ func newMigration(t *testing.T) *migration {
 	for _, o := range []struct{ name, password string }{{"guarded", "opensesame"}, {"gap", ""}, {"after", ""}} {
 		s := m.newServers(o.name, groupOptions{password: o.password})
 		m.groups = append(m.groups, s)
-		lines = append(lines, fmt.Sprintf("sentinel monitor %s %s 2", s.Name, strings.Replace(s.Servers[0].At, ":", " ", 1)),
+		lines = append(lines,
+			fmt.Sprintf("sentinel monitor %s %s 2", s.Name, strings.Replace(s.Servers[0].At, ":", " ", 1)),
 			fmt.Sprintf("sentinel down-after-milliseconds %s %d", s.Name, downAfter.Milliseconds()),
 			fmt.Sprintf("sentinel failover-timeout %s 20000", s.Name))
 		if o.password != "" {
@@ -60,7 +61,8 @@ func (m *migration) waitSentinelsKnow(s *group) {
 			if err != nil {
 				return err
 			}
-			if want := "name=" + s.Name + ",status=ok,address=" + s.Servers[0].At + ",slaves=2,sentinels=3"; !strings.Contains(info, want) {
+			if want := "name=" + s.Name + ",status=ok,address=" + s.Servers[0].At +
+				",slaves=2,sentinels=3"; !strings.Contains(info, want) {
 				return fmt.Errorf("%s: %s", v.Name(), info)
 			}
 		}
@@ -117,13 +119,17 @@ func TestMovingALiveSystem(t *testing.T) {
 	// The import pauses all masters, and asks for the passwords, which Sentinels do not reveal.
 	m.ctl(5, []string{"create"}, append(importing, "--dry-run")...)
 	m.ctl(0, []string{"created", "sentinelctl set guarded auth-pass=-"}, importing...)
-	m.ctl(4, []string{"authentication failed on " + guarded.Servers[0].At, "sentinelctl set guarded auth-pass=-"}, "resume", "guarded")
+	m.ctl(4, []string{"authentication failed on " + guarded.Servers[0].At, "sentinelctl set guarded auth-pass=-"},
+		"resume", "guarded")
 	with := filepath.Join(t.TempDir(), "with.conf")
 	m.must(os.WriteFile(with, []byte("sentinel auth-pass guarded opensesame\n"), 0o600))
 	importing = append(importing, "--with="+with)
 	m.ctl(0, []string{"auth-pass"}, importing...)
 	m.ctl(0, []string{"same"}, append(importing, "--dry-run")...)
-	m.ctl(4, []string{"Sentinels are still monitoring guarded: 127.0.0.1:", "Sentinels are still monitoring gap: 127.0.0.1:", "no master was resumed"}, "resume", "--all")
+	m.ctl(4, []string{
+		"Sentinels are still monitoring guarded: 127.0.0.1:", "Sentinels are still monitoring gap: 127.0.0.1:",
+		"no master was resumed",
+	}, "resume", "--all")
 	m.takeOverPorts()
 	m.eventually("the port is in use", waitLimit, func(context.Context) error {
 		for _, n := range m.Nodes {

@@ -33,7 +33,8 @@ func TestNoCrash(t *testing.T) {
 	var groups []*group
 	for i := range masters {
 		s := l.newGroup(fmt.Sprintf("m%d", i), groupOptions{
-			replicas: 1, quorum: 1, downAfter: 10 * time.Second, masterHost: masterHost, replicaHost: replicaHost, config: []string{"appendonly yes"},
+			replicas: 1, quorum: 1, downAfter: 10 * time.Second, masterHost: masterHost, replicaHost: replicaHost,
+			config:            []string{"appendonly yes"},
 			defaultCrashAfter: usual,
 		})
 		groups = append(groups, s)

@@ -54,7 +54,8 @@ func TestOneNodeIsCutOff(t *testing.T) {
 	s.waitSettled(s.Servers[0])
 	s.checkNoFailover()
 	for _, e := range s.events(s.Name) {
-		if e.GetKind() == "+sdown" && (e.GetNodeId() != lonely.Name() || client.HostPort(e.GetInstance()) != s.Servers[0].At) {
+		if e.GetKind() == "+sdown" &&
+			(e.GetNodeId() != lonely.Name() || client.HostPort(e.GetInstance()) != s.Servers[0].At) {
 			t.Errorf("+sdown of %s by %s", client.HostPort(e.GetInstance()), e.GetNodeId())
 		}
 	}
@@ -106,7 +107,8 @@ func (l *testLab) checkLocalRead(n *node, s *group, master *server, revision uin
 			return err
 		}
 		if r.GetRevision() < revision || client.HostPort(r.GetMaster().GetAddress()) != master.At {
-			l.t.Fatalf("%s names %s at revision %d; before it was %s at %d", n.Name(), client.HostPort(r.GetMaster().GetAddress()), r.GetRevision(),
+			l.t.Fatalf("%s names %s at revision %d; before it was %s at %d", n.Name(),
+				client.HostPort(r.GetMaster().GetAddress()), r.GetRevision(),
 				master.At, revision)
 		}
 		return nil
@@ -166,7 +168,8 @@ func TestWrongPassword(t *testing.T) {
 			}
 			rejected := false
 			for _, in := range m.GetInstances() {
-				rejected = rejected || client.HostPort(in.GetAddress()) == s.Servers[0].At && in.GetObservation().GetAuthRejected()
+				rejected = rejected ||
+					client.HostPort(in.GetAddress()) == s.Servers[0].At && in.GetObservation().GetAuthRejected()
 			}
 			if !rejected {
 				return fmt.Errorf("%s: %v", n.Name(), m.GetInstances())
@@ -251,7 +254,8 @@ func (s *group) waitODown() {
 	s.t.Helper()
 	s.eventually(s.Name+" is objectively down", waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Cluster.Running() {
-			if m, err := n.Master(ctx, s.Name); err != nil || m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_ODOWN {
+			if m, err := n.Master(ctx, s.Name); err != nil ||
+				m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_ODOWN {
 				return fmt.Errorf("%s: %v, %w", n.Name(), m.GetStatus(), err)
 			}
 		}

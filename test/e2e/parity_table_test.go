@@ -361,7 +361,10 @@ var differences = []difference{
 	{"RESET", "+RESET", "connection pools send it: " + harmless},
 	{"CLIENT SETINFO lib-name x", "+OK", newer},
 	{"CLIENT PAUSE 9223372036854775807", "-ERR timeout is not an integer or out of range", "it overflows there"},
-	{"SENTINEL MONITOR mymaster 127.0.0.1 1 1", "-ERR Duplicate master name. It is monitored at ", "it says how to move the master"},
+	{
+		"SENTINEL MONITOR mymaster 127.0.0.1 1 1", "-ERR Duplicate master name. It is monitored at ",
+		"it says how to move the master",
+	},
 	{"SENTINEL FAILOVER mymaster COORDINATED", "+OK", "Valkey 9 answers so"},
 	{"SENTINEL FAILOVER mymaster FOO", "-ERR Unknown failover option specified", newer},
 	{"SENTINEL PRIMARIES", "*[", newer},
@@ -369,8 +372,17 @@ var differences = []difference{
 	{"SENTINEL MONITOR a 127.0.0.1 0 1", "-ERR Invalid port number.", "nothing can listen at port 0"},
 	{"SENTINEL CONFIG GET", "-ERR wrong number of arguments for 'sentinel|config' command", newer},
 	{"SENTINEL CONFIG SET loglevel foo", "-ERR Invalid value 'foo' to SENTINEL CONFIG SET 'loglevel'", newer},
-	{"SENTINEL CONFIG SET resolve-hostnames no resolve-hostnames no", "-ERR Duplicate argument 'resolve-hostnames'", newer},
+	{
+		"SENTINEL CONFIG SET resolve-hostnames no resolve-hostnames no",
+		"-ERR Duplicate argument 'resolve-hostnames'", newer,
+	},
 	{"SENTINEL CONFIG FOO x", "-ERR Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET", newer},
-	{"SENTINEL CONFIG SET sentinel-pass x", "-ERR sentinel-pass does not apply to sentineld", "nodes authenticate each other with cluster-secret-file"},
-	{"SENTINEL DEBUG PING-PERIOD 1000", "-ERR PING-PERIOD cannot be set here", "it follows from down-after-milliseconds"},
+	{
+		"SENTINEL CONFIG SET sentinel-pass x", "-ERR sentinel-pass does not apply to sentineld",
+		"nodes authenticate each other with cluster-secret-file",
+	},
+	{
+		"SENTINEL DEBUG PING-PERIOD 1000", "-ERR PING-PERIOD cannot be set here",
+		"it follows from down-after-milliseconds",
+	},
 }

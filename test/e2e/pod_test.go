@@ -22,7 +22,8 @@ func TestPod(t *testing.T) {
 	step := func(name string, v *server, want int) func(context.Context) error {
 		return func(context.Context) error {
 			host, port, _ := net.SplitHostPort(v.At)
-			code, stdout, stderr := execute(t, "env", "POD_HOST="+host, filepath.Join(tools, "sentinelctl"), "--endpoints", l.Nodes[0].GRPCAddr(), "pod", name, s.Name, port)
+			code, stdout, stderr := execute(t, "env", "POD_HOST="+host, filepath.Join(tools, "sentinelctl"),
+				"--endpoints", l.Nodes[0].GRPCAddr(), "pod", name, s.Name, port)
 			if code != want {
 				return fmt.Errorf("pod %s: exit %d, want %d: %s%s", name, code, want, stdout, stderr)
 			}

@@ -75,7 +75,9 @@ func TestConfigurationFaults(t *testing.T) {
 		if code != 2 || stdout != "" {
 			t.Errorf("%v: status %d, stdout %q", args, code, stdout)
 		}
-		for _, want := range []string{":2: unknown directive", ":3: dir /tmp", ":4: sentinel monitor m", ":6: unbalanced quotes"} {
+		for _, want := range []string{
+			":2: unknown directive", ":3: dir /tmp", ":4: sentinel monitor m", ":6: unbalanced quotes",
+		} {
 			if !strings.Contains(stderr, conf+want) {
 				t.Errorf("%v: no %q in\n%s", args, conf+want, stderr)
 			}
@@ -93,7 +95,8 @@ func TestConfigurationFaults(t *testing.T) {
 	if err := os.WriteFile(conf, []byte("port 26379\ncluster-secret-file /nowhere/secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, stderr := execute(t, paths.node, "--check-config", conf); code != 2 || !strings.Contains(stderr, ":2: cluster-secret-file: ") {
+	if code, _, stderr := execute(t, paths.node, "--check-config", conf); code != 2 ||
+		!strings.Contains(stderr, ":2: cluster-secret-file: ") {
 		t.Errorf("a missing secret: status %d, %q; want 2 and the line", code, stderr)
 	}
 }
@@ -135,13 +138,15 @@ func TestWrongRequests(t *testing.T) {
 			}
 			code, stdout, stderr := execute(t, paths.ctl, args...)
 			if code != tt.code || !strings.Contains(stderr, tt.want) || stdout != "" {
-				t.Errorf("status %d, want %d; stdout %q; stderr without %q:\n%s", code, tt.code, stdout, tt.want, stderr)
+				t.Errorf("status %d, want %d; stdout %q; stderr without %q:\n%s", code, tt.code, stdout,
+					tt.want, stderr)
 			}
 		})
 	}
 	after, err := l.Nodes[0].Master(t.Context(), s.Name)
 	l.must(err)
 	if before.GetRevision() != after.GetRevision() || countEvents(s.events(""), "+monitor") != 1 {
-		t.Errorf("something changed: revision %d, then %d%s", before.GetRevision(), after.GetRevision(), formatEvents(s.events("")))
+		t.Errorf("something changed: revision %d, then %d%s", before.GetRevision(), after.GetRevision(),
+			formatEvents(s.events("")))
 	}
 }

@@ -67,11 +67,15 @@ func TestProxies(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
 	last := l.Nodes[2]
-	master, readers, alone, aloneReaders := l.newProxyClient(), l.newProxyClient(), l.newProxyClient(), l.newProxyClient()
+	master, readers, alone, aloneReaders := l.newProxyClient(), l.newProxyClient(), l.newProxyClient(),
+		l.newProxyClient()
 	l.reloadWith(last, "proxy m "+master.port(), "proxy m "+readers.port()+" replicas")
 	endpoints := l.GRPCAddrs()
 	p, err := l.stage.Program(harness.ProgramOptions{
-		Name: "alone", Path: paths.node, Args: append([]string{"proxy", "--proxy", "m", alone.port(), "--proxy", "m", aloneReaders.port(), "replicas", "--endpoints"}, endpoints...),
+		Name: "alone", Path: paths.node,
+		Args: append([]string{
+			"proxy", "--proxy", "m", alone.port(), "--proxy", "m", aloneReaders.port(), "replicas", "--endpoints",
+		}, endpoints...),
 	})
 	l.must(err)
 	l.must(p.Launch())
@@ -151,7 +155,10 @@ func TestProxyFaults(t *testing.T) {
 	l.reloadWith(n, fmt.Sprintf("proxy m %d", inUse), fmt.Sprintf("proxy m %d", ofRedis), "proxy n "+wrong.port())
 	l.eventually("the doctor finds both", waitLimit, func(context.Context) error {
 		d, _ := l.doctor(n)
-		for _, words := range []string{fmt.Sprintf("port %d is in use", inUse), fmt.Sprintf("port %d belongs to Redis instance %s of m", ofRedis, replica.At)} {
+		for _, words := range []string{
+			fmt.Sprintf("port %d is in use", inUse),
+			fmt.Sprintf("port %d belongs to Redis instance %s of m", ofRedis, replica.At),
+		} {
 			if !d.hasFinding("proxy_closed", words) {
 				return fmt.Errorf("it does not say %q: %+v", words, d.Findings)
 			}
@@ -195,7 +202,8 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	l.must(s.Servers[1].Kill()) // The replica will need its port again.
 	// Ask a remote node, and the node on the replica's host.
 	for _, asked := range []*node{l.Nodes[0], l.Nodes[2]} {
-		want := "node " + l.Nodes[2].Name() + ": port " + taken + " belongs to Redis instance " + s.Servers[1].At + " of m"
+		want := "node " + l.Nodes[2].Name() + ": port " + taken + " belongs to Redis instance " +
+			s.Servers[1].At + " of m"
 		l.eventually("it is refused, for its port", waitLimit, func(context.Context) error {
 			if out := l.ctl(asked, 4, "proxy", "add", "m", taken); !strings.Contains(out, want) {
 				// The feature level may not allow the command yet.
@@ -210,7 +218,12 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	port, err := l.stage.Port()
 	l.must(err)
 	at := fmt.Sprint(port)
-	for _, want := range [][]string{{"port " + at + " on every node routes to m (master)", "could not check whether node " + down.Name() + " can open port " + at}, {"nothing was changed"}} {
+	for _, want := range [][]string{
+		{
+			"port " + at + " on every node routes to m (master)",
+			"could not check whether node " + down.Name() + " can open port " + at,
+		}, {"nothing was changed"},
+	} {
 		out := l.ctl(l.Nodes[0], 0, "proxy", "add", "m", at)
 		for _, words := range want {
 			if !strings.Contains(out, words) {
@@ -238,7 +251,8 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	for _, f := range fronts {
 		f.waitRoutesTo(next)
 	}
-	if out, want := l.ctl(l.Nodes[0], 0, "proxy", "remove", at), "node "+down.Name()+" still serves port "+at; !strings.Contains(out, want) {
+	if out, want := l.ctl(l.Nodes[0], 0, "proxy", "remove",
+		at), "node "+down.Name()+" still serves port "+at; !strings.Contains(out, want) {
 		t.Errorf("got %q, want %q in it", out, want)
 	}
 	for _, f := range []*proxyClient{fronts[0], fronts[2]} {

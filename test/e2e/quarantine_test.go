@@ -47,7 +47,8 @@ func TestQuarantine(t *testing.T) {
 		s, f := l.in(t).newQuarantinedGroup("copy")
 		master, kept := s.Servers[0], s.Servers[1]
 		s.configure(kept, "replica-serve-stale-data", "no")
-		if out := s.ctl(s.leader(), 1, "lost-writes", "copy", s.Name, kept.At, "--yes"); !strings.Contains(out, "CONFIG SET replica-serve-stale-data yes") {
+		if out := s.ctl(s.leader(), 1, "lost-writes", "copy", s.Name, kept.At, "--yes"); !strings.Contains(out,
+			"CONFIG SET replica-serve-stale-data yes") {
 			t.Errorf("got %q, want advice on replica-serve-stale-data", out)
 		}
 		s.configure(kept, "replica-serve-stale-data", "yes")
@@ -76,7 +77,8 @@ func (l *testLab) newQuarantinedGroup(name string) (*group, *sentinelv1.Finding)
 	for i := range quarantinedKeys - 1 { // newServers has written one
 		pairs = append(pairs, fmt.Sprint("old:", i), i)
 	}
-	s.must(errors.Join(master.Client.MSet(ctx, pairs...).Err(), master.Client.ConfigRewrite(ctx).Err(), kept.Client.ConfigRewrite(ctx).Err()))
+	s.must(errors.Join(master.Client.MSet(ctx, pairs...).Err(), master.Client.ConfigRewrite(ctx).Err(),
+		kept.Client.ConfigRewrite(ctx).Err()))
 	s.monitor(l.Nodes[0], groupOptions{})
 	s.waitSettled(master)
 	s.must(master.Kill())
@@ -98,7 +100,8 @@ func (s *group) waitQuarantined(v *server) {
 			}
 		}
 		role, err := v.Role(ctx)
-		if keys := v.Client.DBSize(ctx).Val(); !strings.HasPrefix(role, "slave 127.0.0.1:1 ") || keys != quarantinedKeys {
+		if keys := v.Client.DBSize(ctx).Val(); !strings.HasPrefix(role, "slave 127.0.0.1:1 ") ||
+			keys != quarantinedKeys {
 			return fmt.Errorf("it reports %q and %d keys, %w", role, keys, err)
 		}
 		return nil
@@ -110,7 +113,8 @@ func (s *group) waitQuarantined(v *server) {
 func (s *group) checkServesNoClients(v *server) {
 	s.t.Helper()
 	ctx, n := s.t.Context(), s.leader()
-	if replicas, err := s.client(n.Addr(), "").Do(ctx, "SENTINEL", "REPLICAS", s.Name).Slice(); !strings.Contains(fmt.Sprint(replicas), "flags s_down,slave,disconnected") {
+	if replicas, err := s.client(n.Addr(), "").Do(ctx, "SENTINEL", "REPLICAS",
+		s.Name).Slice(); !strings.Contains(fmt.Sprint(replicas), "flags s_down,slave,disconnected") {
 		s.t.Errorf("got replicas %v, %v; want the flags s_down and disconnected", replicas, err)
 	}
 	readers := s.newProxyClient()
@@ -125,7 +129,8 @@ func (s *group) checkServesNoClients(v *server) {
 		}
 	}
 	host, port, _ := net.SplitHostPort(v.At)
-	if code, _, stderr := execute(s.t, "env", "POD_HOST="+host, paths.ctl, "--endpoints", n.GRPCAddr(), "pod", "ready", s.Name, port); code != 0 {
+	if code, _, stderr := execute(s.t, "env", "POD_HOST="+host, paths.ctl, "--endpoints", n.GRPCAddr(), "pod", "ready",
+		s.Name, port); code != 0 {
 		s.t.Errorf("pod ready: got exit %d, %s; want 0", code, stderr)
 	}
 }

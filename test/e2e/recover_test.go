@@ -25,7 +25,8 @@ func (l *testLab) recover(n *node, status int, want string, args ...string) {
 
 // clusterID returns the cluster ID in a node's local state.
 func clusterID(ctx context.Context, n *node) (string, error) {
-	s, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	s, err := n.Cluster.GetStatus(ctx,
+		&sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	return s.GetClusterId(), err
 }
 
@@ -56,7 +57,8 @@ func TestRecover(t *testing.T) {
 	if said := l.ctl(survivor, 0, "backup", alone); !strings.Contains(said, "local") {
 		t.Errorf("a backup without a leader says %q", said)
 	}
-	if stdout := l.ctl(survivor, 0, "inspect", alone); !strings.Contains(stdout, "local state (no leader)") || !strings.Contains(stdout, s.Servers[0].At) {
+	if stdout := l.ctl(survivor, 0, "inspect", alone); !strings.Contains(stdout, "local state (no leader)") ||
+		!strings.Contains(stdout, s.Servers[0].At) {
 		t.Errorf("inspect says %s; want \"local state (no leader)\" and %v in it", stdout, s.Servers[0].At)
 	}
 	l.must(survivor.Stop())
@@ -79,7 +81,8 @@ func TestRecover(t *testing.T) {
 	if m.GetEpoch() < 1_000_000 || after == before || after == "" {
 		t.Errorf("epoch %d, cluster %s, before %s", m.GetEpoch(), after, before)
 	}
-	if events := s.events(""); countEvents(events, "+recovered") != 1 || countEvents(events, "+adopt-master") != 1 || countEvents(events, "+odown") != 0 {
+	if events := s.events(""); countEvents(events, "+recovered") != 1 || countEvents(events, "+adopt-master") != 1 ||
+		countEvents(events, "+odown") != 0 {
 		t.Errorf("events:%s", formatEvents(events))
 	}
 
@@ -144,7 +147,8 @@ func TestRestore(t *testing.T) {
 	if !strings.Contains(stdout, "1 master of cluster sentineld") {
 		t.Errorf("backup says %q; want \"1 master of cluster sentineld\" in it", stdout)
 	}
-	if stdout = l.ctl(l.Nodes[0], 0, "inspect", file); !strings.Contains(stdout, first.At) || strings.Contains(stdout, s.Password) || !strings.Contains(stdout, "ada") {
+	if stdout = l.ctl(l.Nodes[0], 0, "inspect", file); !strings.Contains(stdout, first.At) ||
+		strings.Contains(stdout, s.Password) || !strings.Contains(stdout, "ada") {
 		t.Errorf("inspect says %s", stdout)
 	}
 	l.ctl(l.Nodes[0], 4, "restore", file, "--yes") // The cluster still has masters.
@@ -176,14 +180,17 @@ func TestRestore(t *testing.T) {
 		t.Errorf("restored again: %q; want \"nothing was changed\" in it", stdout)
 	}
 	for _, n := range l.Nodes {
-		l.eventually("ada logs in at "+n.Name(), waitLimit, func(ctx context.Context) error { return l.stage.Login(n.Addr(), "ada", "late").Ping(ctx).Err() })
+		l.eventually("ada logs in at "+n.Name(), waitLimit, func(ctx context.Context) error {
+			return l.stage.Login(n.Addr(), "ada", "late").Ping(ctx).Err()
+		})
 		l.eventually(n.Name()+" has it, paused", waitLimit, func(ctx context.Context) error {
 			m, err := n.Master(ctx, s.Name)
 			if err != nil {
 				return err
 			}
 			id, err := clusterID(ctx, n)
-			if client.HostPort(m.GetAddress()) != first.At || !strings.HasPrefix(m.GetPause().GetReason(), "restored from a backup of ") || m.GetEpoch() <= epoch ||
+			if client.HostPort(m.GetAddress()) != first.At ||
+				!strings.HasPrefix(m.GetPause().GetReason(), "restored from a backup of ") || m.GetEpoch() <= epoch ||
 				len(m.GetInstances()) != 3 || id == before {
 				return fmt.Errorf("%v, cluster %s, %w", m, id, err)
 			}
@@ -201,7 +208,8 @@ func TestRestore(t *testing.T) {
 	if now := look(); now != seen {
 		t.Errorf("%s was touched: %+v, then %+v", second.Name(), seen, now)
 	}
-	if events := s.events(s.Name); countEvents(events, "+adopt-master") != 1 || countEvents(events, "+convert-to-slave") != 0 || countEvents(events, "+fix-slave-config") != 0 {
+	if events := s.events(s.Name); countEvents(events, "+adopt-master") != 1 ||
+		countEvents(events, "+convert-to-slave") != 0 || countEvents(events, "+fix-slave-config") != 0 {
 		t.Errorf("events:%s", formatEvents(events))
 	}
 	// The restored group fails over normally.

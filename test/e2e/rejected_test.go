@@ -21,7 +21,8 @@ func TestWhatAMasterRejects(t *testing.T) {
 	locked.monitor(l.Nodes[0], groupOptions{})
 	l.ctl(l.Nodes[0], 0, "set", "plain", "tls=yes", "--force")
 	for name, want := range map[string]string{
-		"plain": "TLS handshake failed: the port does not use TLS (n1, n2, n3)", "locked": "requires a password, but auth-pass is not set (n1, n2, n3)",
+		"plain":  "TLS handshake failed: the port does not use TLS (n1, n2, n3)",
+		"locked": "requires a password, but auth-pass is not set (n1, n2, n3)",
 	} {
 		l.eventually(want, waitLimit, func(context.Context) error {
 			for line := range strings.Lines(l.ctl(l.Nodes[1], 0, "masters")) {

@@ -21,7 +21,8 @@ func TestKeptBackups(t *testing.T) {
 		path, err := filepath.Abs(file)
 		l.must(err)
 		l.eventually("the level of backups, and a leader", waitLimit, func(context.Context) error {
-			code, out, errs := execute(t, paths.ctl, "restore", path, "--replace", "--yes", "--endpoints="+l.Nodes[0].GRPCAddr())
+			code, out, errs := execute(t, paths.ctl, "restore", path, "--replace", "--yes",
+				"--endpoints="+l.Nodes[0].GRPCAddr())
 			if code != 0 {
 				return errors.New(errs)
 			}
@@ -34,11 +35,13 @@ func TestKeptBackups(t *testing.T) {
 			return nil
 		})
 		// The next backup has the same user.
-		if code, _, errs := execute(t, paths.ctl, "user", "remove", "ada", "--endpoints="+l.Nodes[0].GRPCAddr()); code != 0 && filepath.Base(file) >= "v0.6" {
+		if code, _, errs := execute(t, paths.ctl, "user", "remove", "ada",
+			"--endpoints="+l.Nodes[0].GRPCAddr()); code != 0 && filepath.Base(file) >= "v0.6" {
 			t.Fatalf("user ada is not removed: %s", errs)
 		}
 		r, err := l.Nodes[0].Masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "mymaster"})
-		if m := r.GetMaster(); err != nil || m.GetAddress().GetPort() != 36002 || len(m.GetInstances()) != 2 || m.GetPause() == nil {
+		if m := r.GetMaster(); err != nil || m.GetAddress().GetPort() != 36002 || len(m.GetInstances()) != 2 ||
+			m.GetPause() == nil {
 			t.Errorf("%s: got %v, %v; want a paused master at port 36002 with one replica, and no error", file, m, err)
 		}
 	}

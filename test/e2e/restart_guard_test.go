@@ -45,7 +45,8 @@ func TestEmptyRestart(t *testing.T) {
 				l.must(err)
 				l.must(master.Kill())
 				// A full resync leaves an RDB file even without persistence.
-				if err := os.Remove(filepath.Join(dir["dir"], "dump.rdb")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				if err := os.Remove(filepath.Join(dir["dir"], "dump.rdb")); err != nil &&
+					!errors.Is(err, fs.ErrNotExist) {
 					t.Fatal(err)
 				}
 				began := time.Now()
@@ -93,7 +94,11 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 	const large = 4 << 20
 	var groups []*group
 	for _, aof := range []string{"no", "yes"} {
-		s := l.newGroup("aof-"+aof, groupOptions{replicas: 1, config: append([]string{"appendonly " + aof}, defaultResyncConfig...), downAfter: 30 * time.Second})
+		s := l.newGroup("aof-"+aof,
+			groupOptions{
+				replicas: 1, config: append([]string{"appendonly " + aof}, defaultResyncConfig...),
+				downAfter: 30 * time.Second,
+			})
 		l.must(s.Servers[0].Client.SetRange(t.Context(), "key", large-1, "x").Err())
 		l.eventually("the replica has the value", waitLimit, func(ctx context.Context) error {
 			if n, err := s.Servers[1].Client.StrLen(ctx, "key").Result(); err != nil || n != large {
@@ -174,7 +179,9 @@ func TestRestartWithAnOldFile(t *testing.T) {
 	to := s.waitNewMaster(master)
 	l.must(checkFilled(t.Context(), to))
 	s.waitSettled(to)
-	l.eventually("the master of before has the keys again", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, master) })
+	l.eventually("the master of before has the keys again", waitLimit, func(ctx context.Context) error {
+		return checkFilled(ctx, master)
+	})
 }
 
 // TestCrashCountsAtOnce checks that crash-after-milliseconds replaces a master whose process has
@@ -272,7 +279,8 @@ func TestHistoryTellsOfARestart(t *testing.T) {
 	l.must(master.Kill())
 	s.restartEmpty(master)
 	l.eventually("history names the restart", waitLimit, func(context.Context) error {
-		if got := l.ctl(l.Nodes[1], 0, "history", s.Name); !strings.Contains(got, "master unguarded at "+master.At+" restarted and remained the master") {
+		if got := l.ctl(l.Nodes[1], 0, "history", s.Name); !strings.Contains(got,
+			"master unguarded at "+master.At+" restarted and remained the master") {
 			return fmt.Errorf("it says %q", got)
 		}
 		return nil

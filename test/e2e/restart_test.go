@@ -38,7 +38,8 @@ func (s *group) fill(master *server) {
 			if err != nil {
 				return err
 			}
-			if !strings.Contains(text, "aof_rewrite_in_progress:0") || !strings.Contains(text, "aof_rewrite_scheduled:0") {
+			if !strings.Contains(text, "aof_rewrite_in_progress:0") ||
+				!strings.Contains(text, "aof_rewrite_scheduled:0") {
 				return fmt.Errorf("%s rewrites its file", v.Name())
 			}
 			if err := checkFilled(ctx, v); err != nil {
@@ -91,13 +92,17 @@ func TestRestartWithoutRoles(t *testing.T) {
 	l := newLab(t)
 	s := l.emptyGroup("roles")
 	for i := range 3 {
-		s.add(harness.RedisOptions{Name: fmt.Sprint("roles-", i), Config: []string{"appendonly yes", `rename-command CONFIG ""`}})
+		s.add(harness.RedisOptions{
+			Name: fmt.Sprint("roles-", i), Config: []string{"appendonly yes", `rename-command CONFIG ""`},
+		})
 	}
 	master := s.Servers[0]
 	for _, v := range s.Servers[1:] {
 		l.must(v.ReplicaOf(t.Context(), master))
 	}
-	l.eventually("the replicas follow", waitLimit, func(ctx context.Context) error { return s.Replicating(ctx, master) })
+	l.eventually("the replicas follow", waitLimit, func(ctx context.Context) error {
+		return s.Replicating(ctx, master)
+	})
 	s.monitor(l.Nodes[0], groupOptions{})
 	s.fill(master)
 	s.waitSettled(master)
@@ -124,7 +129,10 @@ func (s *group) waitDataKnown(master *server) {
 		s.eventually(n.Name()+" has read the instances anew", waitLimit, func(ctx context.Context) error {
 			// ExplainMaster makes the node read the instances now. Otherwise it reads them every 10
 			// s.
-			if _, err := n.Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL}); err != nil {
+			if _, err := n.Admin.ExplainMaster(ctx,
+				&sentinelv1.ExplainMasterRequest{
+					Name: s.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL,
+				}); err != nil {
 				return err
 			}
 			most := time.Since(began).Milliseconds()

@@ -25,7 +25,8 @@ func TestResumeOfADeadMaster(t *testing.T) {
 			}
 			return nil
 		})
-		got, want := l.ctl(n, 0, "resume", "--", s.Name), "its master is down, and it cannot fail over now: no replica can be promoted"
+		got, want := l.ctl(n, 0, "resume", "--", s.Name),
+			"its master is down, and it cannot fail over now: no replica can be promoted"
 		if priority != "0" {
 			want = "it is failing over to " + s.waitNewMaster(old).At + " now"
 		} else if !strings.Contains(got, "sentinelctl explain -- '-dead*'") {

@@ -49,7 +49,8 @@ func (l *testLab) serviceManager(variables string, do func(told string) error) (
 			})
 		}
 	})
-	return fmt.Sprintf(`bash -c 'exec 3<>/dev/tcp/%s; echo "%s" >&3; ! grep . <&3'`, strings.Replace(listener.Addr().String(), ":", "/", 1), variables)
+	return fmt.Sprintf(`bash -c 'exec 3<>/dev/tcp/%s; echo "%s" >&3; ! grep . <&3'`,
+		strings.Replace(listener.Addr().String(), ":", "/", 1), variables)
 }
 
 // runningCommand is a sentinelctl process that may run for minutes.
@@ -62,7 +63,8 @@ type runningCommand struct {
 func (l *testLab) start(args ...string) *runningCommand {
 	l.t.Helper()
 	endpoints := l.GRPCAddrs()
-	return l.startProgram(paths.ctl, append([]string{"--endpoints", strings.Join(endpoints, ","), "--timeout", "20s"}, args...)...)
+	return l.startProgram(paths.ctl,
+		append([]string{"--endpoints", strings.Join(endpoints, ","), "--timeout", "20s"}, args...)...)
 }
 
 func (l *testLab) startProgram(path string, args ...string) *runningCommand {
@@ -82,8 +84,10 @@ func (r *runningCommand) expectExit(status int, words ...string) *runningCommand
 	r.t.Helper()
 	_ = r.Wait() // The exit status is checked below.
 	printed := r.stdout.String() + r.stderr.String()
-	if r.ProcessState.ExitCode() != status || slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(printed, w) }) {
-		r.t.Fatalf("%v: got exit %d; want %d and %q in\n%s", r.Args[1:], r.ProcessState.ExitCode(), status, words, printed)
+	if r.ProcessState.ExitCode() != status ||
+		slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(printed, w) }) {
+		r.t.Fatalf("%v: got exit %d; want %d and %q in\n%s", r.Args[1:], r.ProcessState.ExitCode(), status,
+			words, printed)
 	}
 	return r
 }
@@ -162,8 +166,10 @@ func TestRollHosts(t *testing.T) {
 				role, err := v.Role(t.Context())
 				at, _, _ := strings.Cut(v.At, ":")
 				switch {
-				case err != nil || role == "master" && (at == host || len(restarted) < 3 && slices.Contains(restarted, at)):
-					errs = append(errs, fmt.Errorf("%s says %q, %w, when %v are restarted", v.Name(), role, err, restarted))
+				case err != nil || role == "master" &&
+					(at == host || len(restarted) < 3 && slices.Contains(restarted, at)):
+					errs = append(errs,
+						fmt.Errorf("%s says %q, %w, when %v are restarted", v.Name(), role, err, restarted))
 				case at == host:
 					if newer != "" {
 						v.SetProgram(newer)
@@ -174,7 +180,8 @@ func TestRollHosts(t *testing.T) {
 		}
 		return errors.Join(errs...)
 	})
-	l.start("roll", "--all", "--exec", command, "--dry-run").expectExit(0, "switch over from "+groups[0].Servers[0].At, "restart "+groups[2].Servers[2].At)
+	l.start("roll", "--all", "--exec", command, "--dry-run").expectExit(0, "switch over from "+groups[0].Servers[0].At,
+		"restart "+groups[2].Servers[2].At)
 	if len(restarted) > 0 || len(groups[0].failovers()) > 0 {
 		t.Fatal("a dry run has done something")
 	}
@@ -186,7 +193,8 @@ func TestRollHosts(t *testing.T) {
 	for i, s := range groups {
 		l.must(s.Replicating(t.Context(), s.Servers[0]))
 		s.checkCleanRoll()
-		t.Logf("%s: %d switchovers, longest pause %v, %d writes", s.Name, len(s.failovers()), apps[i].stopAndMeasureOutage(), apps[i].Count())
+		t.Logf("%s: %d switchovers, longest pause %v, %d writes", s.Name, len(s.failovers()),
+			apps[i].stopAndMeasureOutage(), apps[i].Count())
 		apps[i].checkNoLoss(s.Servers[0])
 		apps[i].checkNoFailures()
 	}
@@ -198,8 +206,10 @@ func TestRollHosts(t *testing.T) {
 	s := groups[0]
 	command = l.serviceManager("$HOST:$PORT", func(string) error {
 		s.Servers[1].SetProgram(older)
-		return errors.Join(s.Servers[1].Stop(), os.Remove(filepath.Join(s.Servers[1].Dir(), "dump.rdb")), os.WriteFile(filepath.Join(s.Servers[1].Dir(), "redis.conf"),
-			fmt.Appendf(nil, "bind %s\nport %d\n", hosts[1], s.Servers[1].Port()), 0o600), s.Servers[1].Start(t.Context()))
+		return errors.Join(s.Servers[1].Stop(), os.Remove(filepath.Join(s.Servers[1].Dir(), "dump.rdb")),
+			os.WriteFile(filepath.Join(s.Servers[1].Dir(), "redis.conf"),
+				fmt.Appendf(nil, "bind %s\nport %d\n", hosts[1], s.Servers[1].Port()), 0o600),
+			s.Servers[1].Start(t.Context()))
 	})
 	l.start("roll", s.Name, "--exec", command).expectExit(5, "too old for a full resync from its master")
 }
@@ -254,7 +264,8 @@ func TestRollIsKilled(t *testing.T) {
 	r := l.start("roll", s.Name, "--exec", command, "--return")
 	first <- r
 	r.expectExit(-1)
-	if in, err := s.instance(t.Context(), l.leader(), s.Servers[0]); err != nil || in.GetMaintenance().GetUntil() == nil {
+	if in, err := s.instance(t.Context(), l.leader(), s.Servers[0]); err != nil ||
+		in.GetMaintenance().GetUntil() == nil {
 		t.Errorf("got %v, %v; want a maintenance that ends by itself", in, err)
 	}
 	l.start("roll", s.Name, "--exec", command).expectExit(4, "is in maintenance mode (sentinelctl roll --since")
@@ -310,7 +321,8 @@ func TestRollKeepsOtherMaintenance(t *testing.T) {
 	command, counts := s.restartCommand(func(v *server) error {
 		switch runs.Add(1) {
 		case 1:
-			return errors.Join(l.tryCtl("maintenance", "start", v.At, "--reason", "new disk"), errors.New("not restarted"))
+			return errors.Join(l.tryCtl("maintenance", "start", v.At, "--reason", "new disk"),
+				errors.New("not restarted"))
 		case 2:
 			return l.tryCtl("maintenance", "start", v.At, "--reason", "bad memory")
 		}
@@ -330,7 +342,8 @@ func TestRollKeepsOtherMaintenance(t *testing.T) {
 	if got := counts(); !slices.Equal(got, []int{1, 1, 1, 1}) {
 		t.Errorf("got %v restarts; want one of each", got)
 	}
-	if in, err := s.instance(t.Context(), l.leader(), broken); err != nil || in.GetMaintenance().GetReason() != "bad memory" {
+	if in, err := s.instance(t.Context(), l.leader(), broken); err != nil ||
+		in.GetMaintenance().GetReason() != "bad memory" {
 		t.Errorf("got %v, %v; want the maintenance for bad memory", in, err)
 	}
 }
@@ -382,7 +395,10 @@ func TestRollStops(t *testing.T) {
 func TestRollPairs(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
-	groups := []*group{l.newGroup("m", groupOptions{replicas: 1, downAfter: 5 * time.Second}), l.newGroup("n", groupOptions{replicas: 1, downAfter: 5 * time.Second})}
+	groups := []*group{
+		l.newGroup("m", groupOptions{replicas: 1, downAfter: 5 * time.Second}),
+		l.newGroup("n", groupOptions{replicas: 1, downAfter: 5 * time.Second}),
+	}
 	l.start("set", "n", "fence=on").expectExit(0)
 	a := groups[1].newApp(l.GRPCAddrs()...)
 	both := l.emptyGroup("both")
@@ -397,7 +413,8 @@ func TestRollPairs(t *testing.T) {
 		}
 		return nil
 	})
-	l.start("roll", "m", "n", "--exec", command, "--parallel", "2").expectExit(4, "no replica can take over during this step", "--force")
+	l.start("roll", "m", "n", "--exec", command, "--parallel", "2").expectExit(4,
+		"no replica can take over during this step", "--force")
 	l.start("roll", "m", "n", "--exec", command, "--parallel", "2", "--force").expectExit(0)
 	if got := counts(); !slices.Equal(got, []int{1, 1, 1, 1}) {
 		t.Errorf("got %v restarts; want one of each", got)

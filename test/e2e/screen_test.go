@@ -75,7 +75,9 @@ func screenOfHeldGroup(l *testLab) {
 	s.monitor(l.Nodes[0], steady)
 	s.waitSettled(master)
 	s.setOption("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
-	l.eventually("the replica has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, replica) })
+	l.eventually("the replica has the keys", waitLimit, func(ctx context.Context) error {
+		return checkFilled(ctx, replica)
+	})
 	l.must(master.Kill())
 	l.must(replica.Client.Do(ctx, "REPLICAOF", "127.0.0.1", "0").Err())
 	l.must(master.Start(ctx))

@@ -47,7 +47,8 @@ func (f *secureLab) ctl(user, password string, args ...string) (string, error) {
 	f.must(os.WriteFile(secret, []byte(password+"\n"), 0o600))
 	global := []string{"--endpoints", strings.Join(f.endpoints, ","), "--password-file", secret}
 	if !f.plain {
-		global = append(global, "--cacert", f.file("ca.crt"), "--cert", f.file("client", "client.crt"), "--key", f.file("client", "client.key"))
+		global = append(global, "--cacert", f.file("ca.crt"), "--cert", f.file("client", "client.crt"), "--key",
+			f.file("client", "client.key"))
 	}
 	if user != "" {
 		global = append(global, "--user", user)
@@ -69,7 +70,8 @@ func (f *secureLab) port() int {
 func newSecureLab(t *testing.T, cluster string) *secureLab {
 	t.Helper()
 	f := &secureLab{testLab: newEmptyLab(t), certs: t.TempDir()}
-	if out, err := exec.CommandContext(t.Context(), paths.ctl, "tls", "init", "--dir", f.certs, "node.example").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), paths.ctl, "tls", "init", "--dir", f.certs,
+		"node.example").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	f.secret = f.file("secret")
@@ -84,17 +86,28 @@ func newSecureLab(t *testing.T, cluster string) *secureLab {
 	}
 	dirs := [3]string{t.TempDir(), t.TempDir(), t.TempDir()}
 	f.configure = func(i int, cluster string) {
-		lines := append(f.tlsDirectives(resp[i]),
-			fmt.Sprint("node-id n", i+1), fmt.Sprint("grpc-port ", grpc[i]), fmt.Sprint("raft-port ", raft[i]), "http-port 0", "dir "+dirs[i],
-			"cluster-peers "+strings.Join(f.endpoints, " "), "bootstrap-expect 3", "cluster-secret-file "+f.secret, "tls-cluster "+cluster,
-			"requirepass door", "user app on >hush &* +ping +subscribe +psubscribe +sentinel|get-master-addr-by-name +sentinel|sentinels +sentinel|replicas",
+		lines := append(
+			f.tlsDirectives(resp[i]),
+			fmt.Sprint("node-id n", i+1),
+			fmt.Sprint("grpc-port ", grpc[i]),
+			fmt.Sprint("raft-port ", raft[i]),
+			"http-port 0",
+			"dir "+dirs[i],
+			"cluster-peers "+strings.Join(f.endpoints, " "),
+			"bootstrap-expect 3",
+			"cluster-secret-file "+f.secret,
+			"tls-cluster "+cluster,
+			"requirepass door",
+			"user app on >hush &* +ping +subscribe +psubscribe +sentinel|get-master-addr-by-name +sentinel|sentinels +sentinel|replicas",
 		)
 		f.must(os.WriteFile(filepath.Join(dirs[i], "node.conf"), []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 	}
 	for i := range f.nodes {
 		f.configure(i, cluster)
 		var err error
-		f.nodes[i], err = f.stage.Program(harness.ProgramOptions{Name: fmt.Sprint("n", i+1), Path: paths.node, Args: []string{filepath.Join(dirs[i], "node.conf")}})
+		f.nodes[i], err = f.stage.Program(harness.ProgramOptions{
+			Name: fmt.Sprint("n", i+1), Path: paths.node, Args: []string{filepath.Join(dirs[i], "node.conf")},
+		})
 		f.must(err)
 		f.must(f.nodes[i].Launch())
 	}
@@ -116,7 +129,8 @@ func (f *secureLab) waitHealthy(what string) {
 // tlsDirectives returns TLS configuration lines that both Redis and sentineld accept.
 func (f *secureLab) tlsDirectives(port int) []string {
 	return []string{
-		"port 0", fmt.Sprint("tls-port ", port), "tls-cert-file " + f.file("node.example", "node.crt"), "tls-key-file " + f.file("node.example", "node.key"),
+		"port 0", fmt.Sprint("tls-port ", port), "tls-cert-file " + f.file("node.example", "node.crt"),
+		"tls-key-file " + f.file("node.example", "node.key"),
 		"tls-ca-cert-file " + f.file("ca.crt"), "tls-replication yes",
 	}
 }
@@ -203,7 +217,8 @@ func TestSecureCluster(t *testing.T) {
 	f := newSecureLab(t, "yes")
 	f.waitHealthy("the cluster is formed")
 	servers := f.startServers()
-	if out, err := f.ctl("app", "hush", "monitor", "m", "127.0.0.1", fmt.Sprint(servers[0].Port()), "2"); err == nil || !strings.Contains(out, "sentinel monitor") {
+	if out, err := f.ctl("app", "hush", "monitor", "m", "127.0.0.1", fmt.Sprint(servers[0].Port()), "2"); err == nil ||
+		!strings.Contains(out, "sentinel monitor") {
 		t.Errorf("a user without the right to it put a master under watch: %v, %s", err, out)
 	}
 	if out, err := f.ctl("", "wrong", "masters"); err == nil || !strings.Contains(out, "wrong password") {
@@ -213,7 +228,8 @@ func TestSecureCluster(t *testing.T) {
 	f.adminCtl("set", "m", "down-after-milliseconds=1000")
 
 	app := redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName: "m", SentinelAddrs: f.sentinels, SentinelUsername: "app", SentinelPassword: "hush", TLSConfig: f.clientTLS(),
+		MasterName: "m", SentinelAddrs: f.sentinels, SentinelUsername: "app", SentinelPassword: "hush",
+		TLSConfig: f.clientTLS(),
 	})
 	defer func() { _ = app.Close() }()
 	write := func(key string) {
@@ -249,7 +265,10 @@ func TestSecureCluster(t *testing.T) {
 		t.Helper()
 		f.eventually(what, waitLimit, func(ctx context.Context) error {
 			for _, at := range f.sentinels {
-				c := redis.NewClient(&redis.Options{Addr: at, Username: "ada", Password: "late", TLSConfig: f.clientTLS(), MaxRetries: -1, DialTimeout: time.Second})
+				c := redis.NewClient(&redis.Options{
+					Addr: at, Username: "ada", Password: "late", TLSConfig: f.clientTLS(), MaxRetries: -1,
+					DialTimeout: time.Second,
+				})
 				err := c.Ping(ctx).Err()
 				_ = c.Close()
 				if (err == nil) != in {
@@ -315,7 +334,8 @@ func TestRotation(t *testing.T) {
 	}
 
 	f.must(os.RemoveAll(f.file("node.example")))
-	if out, err := exec.CommandContext(t.Context(), paths.ctl, "tls", "init", "--dir", f.certs, "node.example").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), paths.ctl, "tls", "init", "--dir", f.certs,
+		"node.example").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	dead := die("the certificate")

@@ -23,7 +23,8 @@ func TestSimulatedFailures(t *testing.T) {
 		if got := askNode(t, leader, "SENTINEL SIMULATE-FAILURE "+flag); got != "+OK" {
 			t.Fatalf("got %q; want +OK", got)
 		}
-		if got := askNode(t, leader, "INFO sentinel"); !strings.Contains(got, "sentinel_simulate_failure_flags:"+[]string{"1", "2"}[i]+"\r\n") {
+		if got := askNode(t, leader, "INFO sentinel"); !strings.Contains(got,
+			"sentinel_simulate_failure_flags:"+[]string{"1", "2"}[i]+"\r\n") {
 			t.Errorf("got %q; want the flag of %s", got, flag)
 		}
 		l.must(master.Kill())

@@ -25,7 +25,8 @@ func TestStuckFailover(t *testing.T) {
 			}
 			told := false
 			for _, p := range st.GetProblemDetails() {
-				told = told || p.GetCode() == "failover_stuck" && !p.GetSettling() && strings.Contains(p.GetText(), replica.At) && strings.Contains(p.GetText(), "NOPERM")
+				told = told || p.GetCode() == "failover_stuck" && !p.GetSettling() &&
+					strings.Contains(p.GetText(), replica.At) && strings.Contains(p.GetText(), "NOPERM")
 			}
 			if !told {
 				return fmt.Errorf("%s: %v", n.Name(), st.GetProblemDetails())

@@ -48,7 +48,9 @@ func TestSupervised(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	manager := &notifySocket{t, conn}
-	n, err := s.Node(harness.NodeOptions{Binary: paths.node, Env: []string{"NOTIFY_SOCKET=" + path, "WATCHDOG_USEC=1000000"}})
+	n, err := s.Node(harness.NodeOptions{
+		Binary: paths.node, Env: []string{"NOTIFY_SOCKET=" + path, "WATCHDOG_USEC=1000000"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,8 @@ func (s *group) waitFinding(code string, words ...string) *sentinelv1.Finding {
 			v, err := s.verdict(ctx, n)
 			i := slices.IndexFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool {
 				lacks := func(w string) bool { return !strings.Contains(f.GetText()+"; "+f.GetAdvice(), w) }
-				return f.GetCode() == code && f.GetSeverity() == sentinelv1.Severity_SEVERITY_PROBLEM && !f.GetSettling() && !slices.ContainsFunc(words, lacks)
+				return f.GetCode() == code && f.GetSeverity() == sentinelv1.Severity_SEVERITY_PROBLEM &&
+					!f.GetSettling() && !slices.ContainsFunc(words, lacks)
 			})
 			if i < 0 {
 				return fmt.Errorf("%s says %v, %w; want %q", n.Name(), v, err, words)
@@ -65,7 +66,9 @@ func (s *group) waitSurfacesAgree(code string, commands ...[]string) {
 		if i < 0 || !strings.Contains(v.GetHeadline(), "problem") {
 			return fmt.Errorf("the verdict is %v, %w", v, err)
 		}
-		if !slices.ContainsFunc(s.Cluster.Running(), func(n *node) bool { return strings.Contains(metricsOf(ctx, n), `code="`+code+`"`) }) {
+		if !slices.ContainsFunc(s.Cluster.Running(), func(n *node) bool {
+			return strings.Contains(metricsOf(ctx, n), `code="`+code+`"`)
+		}) {
 			return fmt.Errorf("no node's metrics have %s", code)
 		}
 		for _, args := range commands {
@@ -73,7 +76,8 @@ func (s *group) waitSurfacesAgree(code string, commands ...[]string) {
 			lacks := func(command string) bool { // a command does not recommend itself
 				return !strings.HasPrefix(command, "sentinelctl "+args[0]) && !strings.Contains(out, command)
 			}
-			if !strings.HasPrefix(out, v.GetHeadline()+"\n") || slices.ContainsFunc(v.GetFindings()[i].GetCommands(), lacks) {
+			if !strings.HasPrefix(out, v.GetHeadline()+"\n") ||
+				slices.ContainsFunc(v.GetFindings()[i].GetCommands(), lacks) {
 				return fmt.Errorf("%s says:\n%s%s\nthe verdict is %v", args[0], out, errs, v)
 			}
 		}
@@ -109,7 +113,8 @@ func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentine
 	_, out, errs := execute(s.t, paths.ctl, "status", "--endpoints", n.GRPCAddr())
 	lacks := func(line string) bool { return !strings.Contains(out, " "+line+"\n") }
 	filled := !strings.Contains(out, "\nwarning  ") && !lacks("more; run sentinelctl doctor to see all findings")
-	if !strings.HasPrefix(out, headline+"\n") || !filled && (lacks(f.GetText()) || slices.ContainsFunc(f.GetCommands(), lacks)) {
+	if !strings.HasPrefix(out, headline+"\n") ||
+		!filled && (lacks(f.GetText()) || slices.ContainsFunc(f.GetCommands(), lacks)) {
 		return fmt.Errorf("it says:\n%s%s\nwant %q and %v", out, errs, headline, f)
 	}
 	return nil
@@ -119,7 +124,8 @@ func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentine
 func (s *group) onMasters(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
 	_, out, errs := execute(s.t, paths.ctl, "masters", "--endpoints", n.GRPCAddr())
 	row := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(s.Name) + ` +(\S+)`).FindStringSubmatch(out)
-	if !strings.Contains("\n"+errs, "\n"+headline+"; for details, run: sentinelctl status\n") || row == nil || f.GetMaster() != "" && row[1] == "ok" {
+	if !strings.Contains("\n"+errs, "\n"+headline+"; for details, run: sentinelctl status\n") || row == nil ||
+		f.GetMaster() != "" && row[1] == "ok" {
 		return fmt.Errorf("it says:\n%s%s\nwant %q", errs, out, headline)
 	}
 	return nil
@@ -264,7 +270,8 @@ func (s *group) survivesRestart(f *sentinelv1.Finding) {
 func (s *group) sentinelctl(args ...string) (printed string) {
 	s.t.Helper()
 	s.eventually(strings.Join(args, " "), waitLimit, func(context.Context) error {
-		code, out, errs := execute(s.t, paths.ctl, append([]string{"--endpoints", s.Cluster.Running()[0].GRPCAddr()}, args...)...)
+		code, out, errs := execute(s.t, paths.ctl,
+			append([]string{"--endpoints", s.Cluster.Running()[0].GRPCAddr()}, args...)...)
 		if printed = out + errs; code != 0 {
 			return fmt.Errorf("exit %d: %s", code, printed)
 		}

@@ -25,7 +25,8 @@ func (s *group) switchover(id string, to *sentinelv1.Address) {
 		var errs []error
 		for _, n := range s.Cluster.Running() {
 			once, cancel := context.WithTimeout(ctx, time.Second)
-			stream, err := n.Admin.SwitchoverMaster(once, &sentinelv1.SwitchoverMasterRequest{Name: s.Name, To: to, RequestId: id})
+			stream, err := n.Admin.SwitchoverMaster(once,
+				&sentinelv1.SwitchoverMasterRequest{Name: s.Name, To: to, RequestId: id})
 			if err == nil {
 				_, err = stream.Recv()
 			}
@@ -99,7 +100,9 @@ func (l *testLab) waitFrozen(n *node) {
 	l.t.Helper()
 	// The interval is short because the test's next step must happen while the writes of clients
 	// are paused.
-	wait.Poller{Limit: waitLimit, Interval: 200 * time.Microsecond}.True(l.t, n.Name()+" reaches its failpoint", func() bool { return isStopped(n.PID()) })
+	wait.Poller{
+		Limit: waitLimit, Interval: 200 * time.Microsecond,
+	}.True(l.t, n.Name()+" reaches its failpoint", func() bool { return isStopped(n.PID()) })
 }
 
 // waitFailpoint waits until a node has frozen or exited at its failpoint.
@@ -148,8 +151,10 @@ func TestSwitchoverUnderWrites(t *testing.T) {
 		s.switchover(id, nil)
 		row := s.waitSwitchoverEnd(id)
 		to := s.waitAgreedMaster(nil)
-		if row.GetSwitched() != (to != from) || !row.GetSwitched() && !strings.Contains(row.GetEndReason(), "Redis before 6.2") {
-			t.Errorf("%v, %s; the master was %s and is %s", row.GetOutcome(), row.GetEndReason(), from.Name(), to.Name())
+		if row.GetSwitched() != (to != from) ||
+			!row.GetSwitched() && !strings.Contains(row.GetEndReason(), "Redis before 6.2") {
+			t.Errorf("%v, %s; the master was %s and is %s", row.GetOutcome(), row.GetEndReason(),
+				from.Name(), to.Name())
 		}
 		t.Logf("%s: switched %v %s", id, row.GetSwitched(), row.GetEndReason())
 		w.waitProgress()
@@ -165,8 +170,13 @@ func TestSwitchoverLosesItsLeader(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
 	for name, points := range map[string][]executor.Point{
-		"early": {executor.BeforePause, executor.AfterPause, executor.BeforeStepDown, executor.AfterStepDown, executor.AfterCheck, executor.BeforePromote},
-		"late":  {executor.AfterPromote, executor.BeforeSwitch, executor.AfterSwitch, executor.BeforeMove, executor.AfterMove},
+		"early": {
+			executor.BeforePause, executor.AfterPause, executor.BeforeStepDown, executor.AfterStepDown,
+			executor.AfterCheck, executor.BeforePromote,
+		},
+		"late": {
+			executor.AfterPromote, executor.BeforeSwitch, executor.AfterSwitch, executor.BeforeMove, executor.AfterMove,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
@@ -217,7 +227,8 @@ func TestSwitchoverLosesAnInstance(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
 	points := []executor.Point{
-		executor.AfterPause, executor.BeforeStepDown, executor.AfterStepDown, executor.AfterCheck, executor.BeforePromote, executor.AfterPromote, executor.BeforeSwitch,
+		executor.AfterPause, executor.BeforeStepDown, executor.AfterStepDown, executor.AfterCheck,
+		executor.BeforePromote, executor.AfterPromote, executor.BeforeSwitch,
 	}
 	for _, name := range []string{"candidate", "master"} {
 		t.Run(name, func(t *testing.T) {
@@ -280,7 +291,8 @@ func (s *group) losesInstance(w *app, n *node, p executor.Point, master *server,
 	}
 	s.waitSettled(to)
 	w.checkNoLoss(to)
-	s.t.Logf("%s: %v (%s), the master is %s, in %v", id, row.GetOutcome(), row.GetEndReason(), to.Name(), time.Since(began).Truncate(time.Millisecond))
+	s.t.Logf("%s: %v (%s), the master is %s, in %v", id, row.GetOutcome(), row.GetEndReason(), to.Name(),
+		time.Since(began).Truncate(time.Millisecond))
 	return to
 }
 
@@ -349,7 +361,8 @@ func (s *group) losesLeaderOnTheWayBack(w *app, n *node, point string) {
 	s.thawIfFrozen(n, freeze)
 	awake.waitSettled(master)
 	w.checkNoLoss(master)
-	s.t.Logf("%s: %v (%s), in %v", point, row.GetOutcome(), row.GetEndReason(), time.Since(began).Truncate(time.Millisecond))
+	s.t.Logf("%s: %v (%s), in %v", point, row.GetOutcome(), row.GetEndReason(),
+		time.Since(began).Truncate(time.Millisecond))
 }
 
 // TestCommandComesAfterTheRollback freezes an instance so that it executes a command only after the
@@ -365,7 +378,9 @@ func TestCommandComesAfterTheRollback(t *testing.T) {
 			s := l.newGroup("late", groupOptions{downAfter: 20 * time.Second})
 			w := s.newWatchingApp()
 			master := s.Servers[0]
-			for _, still := range []time.Duration{600 * time.Millisecond, 1600 * time.Millisecond, 2500 * time.Millisecond} {
+			for _, still := range []time.Duration{
+				600 * time.Millisecond, 1600 * time.Millisecond, 2500 * time.Millisecond,
+			} {
 				master = s.freezeDuringSwitchover(w, l.Nodes[0], point, master, still)
 				if t.Failed() {
 					t.Fatalf("frozen for %s", still)
@@ -419,6 +434,7 @@ func (s *group) freezeDuringSwitchover(w *app, n *node, p executor.Point, master
 	s.waitSettled(master)
 	w.waitProgress()
 	w.checkNoLoss(master)
-	s.t.Logf("%s: %v (%s), right again after %v", id, row.GetOutcome(), row.GetEndReason(), took.Truncate(time.Millisecond))
+	s.t.Logf("%s: %v (%s), right again after %v", id, row.GetOutcome(), row.GetEndReason(),
+		took.Truncate(time.Millisecond))
 	return master
 }

@@ -85,7 +85,12 @@ func (s *group) startWriters(v *server) {
 
 // waitReported waits until every running node has a finding with the severity, the code and the
 // words, and returns it.
-func (s *group) waitReported(limit time.Duration, severity sentinelv1.Severity, code string, words ...string) (found *sentinelv1.Finding) {
+func (s *group) waitReported(
+	limit time.Duration,
+	severity sentinelv1.Severity,
+	code string,
+	words ...string,
+) (found *sentinelv1.Finding) {
 	s.t.Helper()
 	began := time.Now()
 	s.eventually("status reports "+code, limit, func(ctx context.Context) error {
@@ -249,7 +254,9 @@ func writesToReplica(l *testLab) {
 	conn, err := new(net.Dialer).DialContext(l.t.Context(), "tcp", s.Servers[1].At)
 	l.must(err)
 	l.stage.Own(conn)
-	defer l.repeat(500*time.Millisecond, func(context.Context) { _, _ = io.WriteString(conn, "CLIENT SETNAME shop\r\nSET key x\r\n") })()
+	defer l.repeat(500*time.Millisecond, func(context.Context) {
+		_, _ = io.WriteString(conn, "CLIENT SETNAME shop\r\nSET key x\r\n")
+	})()
 	f := s.waitReported(2*reportLimit, warning, "readonly_errors", s.Servers[1].At, "127.0.0.1 shop (SET)")
 	s.checkHealthyWithout()
 	s.runCommands(f)
@@ -265,7 +272,8 @@ func failsOverTwice(l *testLab) {
 		s.waitSettled(next)
 		master = next
 	}
-	s.runCommands(s.waitReported(reportLimit, warning, "recent_failover", "2 times", " UTC from "+s.Servers[1].At, "refused connections", "data loss"))
+	s.runCommands(s.waitReported(reportLimit, warning, "recent_failover", "2 times", " UTC from "+s.Servers[1].At,
+		"refused connections", "data loss"))
 }
 
 func cannotSaveAndExits(l *testLab) {
@@ -301,7 +309,8 @@ func onlyReplicaResyncs(l *testLab) {
 	l.must(replica.Start(l.t.Context()))
 	s.eventually("the first line mentions the replica", waitLimit, func(ctx context.Context) error {
 		v, err := s.verdict(ctx, l.Nodes[0])
-		if !strings.Contains(v.GetHeadline(), "no usable replica") || v.GetFindings()[0].GetCode() != "replica_syncing" {
+		if !strings.Contains(v.GetHeadline(), "no usable replica") ||
+			v.GetFindings()[0].GetCode() != "replica_syncing" {
 			return fmt.Errorf("got %v, %w", v, err)
 		}
 		return nil
@@ -323,7 +332,9 @@ func makesOwnMistakes(l *testLab) {
 	for end := time.Now().Add(reportLimit); time.Now().Before(end); l.sleep(500 * time.Millisecond) {
 		v, err := s.verdict(l.t.Context(), l.Nodes[0])
 		// The other incidents stop servers, which can cause findings about the nodes.
-		if err != nil || slices.ContainsFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool { return f.IsProblem() && f.GetMaster() == s.Name }) {
+		if err != nil || slices.ContainsFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool {
+			return f.IsProblem() && f.GetMaster() == s.Name
+		}) {
 			l.t.Fatalf("got %v, %v", v, err)
 		}
 	}

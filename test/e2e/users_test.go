@@ -27,7 +27,8 @@ func TestUsersOfOneNode(t *testing.T) {
 		"user ada on >keep &* +@all"))
 	l.must(closed.Restart(t.Context()))
 
-	nobody, least, ada := l.stage.Login(closed.Addr(), "", ""), l.stage.Login(closed.Addr(), "least", "look"), l.stage.Login(closed.Addr(), "ada", "keep")
+	nobody, least, ada := l.stage.Login(closed.Addr(), "", ""), l.stage.Login(closed.Addr(), "least", "look"),
+		l.stage.Login(closed.Addr(), "ada", "keep")
 	ask := func(c *redis.Client, command string) string {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), callLimit)
@@ -59,8 +60,10 @@ func TestUsersOfOneNode(t *testing.T) {
 		says(c, ckquorum, "OK 3 usable Sentinels")
 	}
 	for _, command := range []string{
-		"SENTINEL MASTERS", "SENTINEL MASTER m", "SENTINEL REPLICAS m", "SENTINEL SENTINELS m", "SENTINEL MYID", "SENTINEL CONFIG GET *", "INFO", "ROLE",
-		"COMMAND COUNT", "CLIENT LIST", "ACL WHOAMI", "ACL LIST", "SENTINEL SET m quorum 2", "SENTINEL RESET nothing", "SENTINEL REMOVE nothing",
+		"SENTINEL MASTERS", "SENTINEL MASTER m", "SENTINEL REPLICAS m", "SENTINEL SENTINELS m", "SENTINEL MYID",
+		"SENTINEL CONFIG GET *", "INFO", "ROLE",
+		"COMMAND COUNT", "CLIENT LIST", "ACL WHOAMI", "ACL LIST", "SENTINEL SET m quorum 2", "SENTINEL RESET nothing",
+		"SENTINEL REMOVE nothing",
 		"SENTINEL FAILOVER nothing", "ACL DELUSER nobody",
 	} {
 		if got := ask(least, command); !strings.HasPrefix(got, "NOPERM ") {
@@ -109,7 +112,8 @@ func TestDefaultUserKeepsItsPassword(t *testing.T) {
 	var printed string
 	l.eventually("the feature level allows users", waitLimit, func(context.Context) error {
 		var code int
-		if code, _, printed = execute(t, paths.ctl, "--endpoints", n.GRPCAddr(), "user", "set", "app", "off"); code != 0 {
+		if code, _, printed = execute(t, paths.ctl, "--endpoints", n.GRPCAddr(), "user", "set", "app",
+			"off"); code != 0 {
 			return fmt.Errorf("exit %d: %s", code, printed)
 		}
 		return nil
@@ -118,7 +122,8 @@ func TestDefaultUserKeepsItsPassword(t *testing.T) {
 	password, _, _ := strings.Cut(printed, "\n")
 	file := filepath.Join(t.TempDir(), "password")
 	l.must(os.WriteFile(file, []byte(password), 0o600))
-	if out := l.ctl(n, 4, "--password-file", file, "user", "remove", "default"); !strings.Contains(out, "cannot be removed") {
+	if out := l.ctl(n, 4, "--password-file", file, "user", "remove", "default"); !strings.Contains(out,
+		"cannot be removed") {
 		t.Errorf("got %q; want a refusal to remove the default user", out)
 	}
 	l.ctl(n, 7, "user", "list")

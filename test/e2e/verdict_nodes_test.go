@@ -37,7 +37,8 @@ func TestVerdictOnNodes(t *testing.T) {
 	away, full := l.Nodes[0], l.Nodes[1]
 	data := dataDir(full)
 	l.must(full.Stop())
-	run("sh", "-ec", `mv "$0" "$0.disk"; mkdir "$0"; mount -t tmpfs -o size=160m,mode=700 none "$0"; cp -a "$0.disk/." "$0"`, data)
+	run("sh", "-ec",
+		`mv "$0" "$0.disk"; mkdir "$0"; mount -t tmpfs -o size=160m,mode=700 none "$0"; cp -a "$0.disk/." "$0"`, data)
 	defer run("umount", "-l", data)
 	l.must(full.Start(t.Context()))
 	l.waitFormed()
@@ -49,7 +50,8 @@ func TestVerdictOnNodes(t *testing.T) {
 		for _, args := range all {
 			began := time.Now()
 			_, out, _ := execute(t, paths.ctl, args[0], "--endpoints", l.Nodes[2].GRPCAddr())
-			if took := time.Since(began); out == "" || containsAny(out, "node remove", "recover") || took > 5*time.Second {
+			if took := time.Since(began); out == "" || containsAny(out, "node remove", "recover") ||
+				took > 5*time.Second {
 				t.Errorf("%s says after %v:\n%s", args[0], took, out)
 			}
 		}
@@ -64,14 +66,23 @@ func TestVerdictOnNodes(t *testing.T) {
 
 	// The Raft log's file has reserved space, inside it and beyond its end. Take that space away,
 	// as months of entries would.
-	run("sh", "-c", `cat /dev/zero >>"$0/fill"; for i in 1 2; do truncate -s +0 "$0"/*.db; fallocate --dig-holes "$0"/*.db; cat /dev/zero >>"$0/fill"; done; true`, data)
+	run(
+		"sh",
+		"-c",
+		`cat /dev/zero >>"$0/fill"; for i in 1 2; do truncate -s +0 "$0"/*.db; fallocate --dig-holes "$0"/*.db; cat /dev/zero >>"$0/fill"; done; true`,
+		data,
+	)
 	timeout := failoverTimeout.Milliseconds()
 	stop := l.repeat(pollEvery, func(ctx context.Context) {
 		timeout++
-		_, _ = l.Nodes[2].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: s.Name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}})
+		_, _ = l.Nodes[2].Admin.UpdateMaster(ctx,
+			&sentinelv1.UpdateMasterRequest{
+				Name: s.Name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout},
+			})
 	})
 	defer stop()
-	f = s.waitFinding("no_majority", "the disk is full on "+full.Name(), "down or unreachable: "+away.Name(), "start sentineld on "+away.Name())
+	f = s.waitFinding("no_majority", "the disk is full on "+full.Name(), "down or unreachable: "+away.Name(),
+		"start sentineld on "+away.Name())
 	stop()
 	s.waitSurfacesAgree("no_majority", all...)
 	harmless(f)
@@ -108,7 +119,8 @@ func TestVerdictOnACertificate(t *testing.T) {
 		f.eventually(surface+" names the certificate", waitLimit, func(context.Context) error {
 			out, _ := f.ctl("", "door", surface)
 			if !strings.HasPrefix(out, "1 problem needs attention\n") || !strings.Contains(out, command+"\n") ||
-				!strings.Contains(out, "node n3: its certificate expired on "+old.Leaf.NotAfter.UTC().Format("2006-01-02 15:04")) {
+				!strings.Contains(out,
+					"node n3: its certificate expired on "+old.Leaf.NotAfter.UTC().Format("2006-01-02 15:04")) {
 				return fmt.Errorf("it says:\n%s", out)
 			}
 			return nil
@@ -122,8 +134,11 @@ func TestVerdictOnACertificate(t *testing.T) {
 	})
 	f.must(os.WriteFile(f.file("password"), []byte("door\n"), 0o600))
 	top := fmt.Sprintf("sentinelctl top --endpoints %s --password-file %s --cacert %s --cert %s --key %s",
-		f.endpoints[0], f.file("password"), f.file("ca.crt"), f.file("client", "client.crt"), f.file("client", "client.key"))
-	f.eventually("top has the command", waitLimit, func(ctx context.Context) error { return f.atTerminal(ctx, top, command, "q") })
+		f.endpoints[0], f.file("password"), f.file("ca.crt"), f.file("client", "client.crt"),
+		f.file("client", "client.key"))
+	f.eventually("top has the command", waitLimit, func(ctx context.Context) error {
+		return f.atTerminal(ctx, top, command, "q")
+	})
 	renew := exec.CommandContext(t.Context(), paths.ctl, strings.Fields(command)[1:]...)
 	renew.Dir = t.TempDir()
 	f.must(os.Symlink(f.certs, filepath.Join(renew.Dir, "sentineld-tls")))

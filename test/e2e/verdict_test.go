@@ -89,9 +89,11 @@ func deadWithoutDisk(l *testLab) {
 }
 
 func deadWithDisk(l *testLab) {
-	s := l.newGroup("disk", groupOptions{replicas: 1, config: []string{"replica-priority 0", "appendonly yes", "appendfsync always"}})
+	s := l.newGroup("disk",
+		groupOptions{replicas: 1, config: []string{"replica-priority 0", "appendonly yes", "appendfsync always"}})
 	l.must(s.Servers[0].Kill())
-	s.runCommands(s.waitFindingShown("master_down", "start Redis on "+s.Servers[0].At+" first", "most recent data", s.Servers[1].At))
+	s.runCommands(s.waitFindingShown("master_down", "start Redis on "+s.Servers[0].At+" first", "most recent data",
+		s.Servers[1].At))
 	l.must(s.Servers[0].Start(l.t.Context()))
 	s.waitFindingGone("master_down")
 	s.checkHasKey(s.Servers[0], "key")
@@ -177,7 +179,8 @@ func resyncsNeverFinish(l *testLab) {
 	s := l.newGroup("copies", steady)
 	master, replica := s.Servers[0], s.Servers[1]
 	s.breakReplication(replica)
-	s.configure(master, "repl-backlog-size", "16kb", "client-output-buffer-limit", "replica 256kb 0 0", "rdb-key-save-delay", "999000")
+	s.configure(master, "repl-backlog-size", "16kb", "client-output-buffer-limit", "replica 256kb 0 0",
+		"rdb-key-save-delay", "999000")
 	big := strings.Repeat("x", 100_000)
 	for _, key := range []string{"a", "b", "c"} { // Each key takes a second to transfer.
 		l.must(master.Client.Set(l.t.Context(), key, big, 0).Err())
@@ -185,8 +188,10 @@ func resyncsNeverFinish(l *testLab) {
 	defer l.repeat(100*time.Millisecond, func(ctx context.Context) { master.Client.Set(ctx, "a", big, 0) })()
 	s.hideSettings(master)
 	s.restoreReplication(replica)
-	s.runCommands(s.waitFindingShown("copies_repeat", "full resyncs since", replica.At, "not allowed to read the master's limits"))
-	s.resolve(s.waitFindingShown("copies_repeat", "full resyncs since", replica.At, "client-output-buffer-limit of 262144 bytes"))
+	s.runCommands(s.waitFindingShown("copies_repeat", "full resyncs since", replica.At,
+		"not allowed to read the master's limits"))
+	s.resolve(s.waitFindingShown("copies_repeat", "full resyncs since", replica.At,
+		"client-output-buffer-limit of 262144 bytes"))
 	s.waitSettled(master)
 }
 
@@ -224,7 +229,8 @@ func commandBlocksMasters(l *testLab) {
 		s.waitSettled(next)
 		master = next
 	}
-	f := s.waitFindingShown("failovers_repeat", "accepted connections but did not respond", `EVAL "orders" from client 127.0.0.1:`, "report took")
+	f := s.waitFindingShown("failovers_repeat", "accepted connections but did not respond",
+		`EVAL "orders" from client 127.0.0.1:`, "report took")
 	if containsAny(f.String(), "a-value", "redis.call") {
 		l.t.Errorf("a value is shown: %v", f)
 	}
@@ -298,7 +304,9 @@ func heldMasterIsEmpty(l *testLab) {
 	s.monitor(l.Nodes[0], steady)
 	s.waitSettled(master)
 	s.setOption("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
-	l.eventually("the replica has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, replica) })
+	l.eventually("the replica has the keys", waitLimit, func(ctx context.Context) error {
+		return checkFilled(ctx, replica)
+	})
 	l.must(master.Kill())
 	l.must(replica.Client.Do(ctx, "REPLICAOF", "127.0.0.1", "0").Err())
 	l.must(master.Start(ctx))
@@ -314,7 +322,9 @@ func heldMasterIsEmpty(l *testLab) {
 	l.must(replica.Client.Do(ctx, "REPLICAOF", "NO", "ONE").Err())
 	s.sentinelctl("resume", s.Name, "--adopt", replica.At, "--yes")
 	s.waitSettled(replica)
-	l.eventually("the former master has the keys", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, master) })
+	l.eventually("the former master has the keys", waitLimit, func(ctx context.Context) error {
+		return checkFilled(ctx, master)
+	})
 }
 
 // newMisconfiguredGroup starts a group, calls spoil, and only then monitors the group, so that the
@@ -328,20 +338,25 @@ func (l *testLab) newMisconfiguredGroup(name string, spoil func(s *group, master
 
 func replicaDenies(l *testLab) {
 	s := l.newMisconfiguredGroup("denies", func(_ *group, _, replica *server) {
-		l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|get", "+config|set").Err())
+		l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|get",
+			"+config|set").Err())
 	})
 	s.resolve(s.waitFindingShown("command_denied", s.Servers[1].At, "CONFIG REWRITE"))
 }
 
 func replicaSavesNothing(l *testLab) {
-	s := l.newMisconfiguredGroup("unsaved", func(s *group, master, _ *server) { s.configure(master, "save", "3600 1 300 100") })
+	s := l.newMisconfiguredGroup("unsaved", func(s *group, master, _ *server) {
+		s.configure(master, "save", "3600 1 300 100")
+	})
 	f := s.waitFindingShown("persistence_missing", s.Servers[1].At)
 	s.resolve(f)
 	s.survivesRestart(f)
 }
 
 func noPriority(l *testLab) {
-	s := l.newMisconfiguredGroup("barred", func(s *group, _, replica *server) { s.configure(replica, "replica-priority", "0") })
+	s := l.newMisconfiguredGroup("barred", func(s *group, _, replica *server) {
+		s.configure(replica, "replica-priority", "0")
+	})
 	f := s.waitFindingShown("no_promotable", "set replica-priority above 0 on "+s.Servers[1].At, "usually deliberate")
 	s.resolve(f)
 	s.survivesRestart(f)

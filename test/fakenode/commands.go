@@ -30,7 +30,9 @@ func (n *Node[Contact]) Register(t testing.TB, member *raftlogv1.RegisterNode) {
 // SetFeatureLevel raises the feature level of the cluster. All members must be registered.
 func (n *Node[Contact]) SetFeatureLevel(t testing.TB, level uint32) {
 	t.Helper()
-	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}}})
+	n.MustCommit(t, &raftlogv1.Command{
+		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}},
+	})
 }
 
 // Master returns a monitored master from the latest state.
@@ -45,7 +47,13 @@ func (n *Node[Contact]) Master(t testing.TB, name string) *raftfsm.Master {
 
 // ReportInstance records the role and run ID of an instance of a master, and adds the instance if
 // it is new.
-func (n *Node[Contact]) ReportInstance(t testing.TB, master string, instance raftfsm.Addr, role raftfsm.Role, runID string) {
+func (n *Node[Contact]) ReportInstance(
+	t testing.TB,
+	master string,
+	instance raftfsm.Addr,
+	role raftfsm.Role,
+	runID string,
+) {
 	t.Helper()
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: master, Generation: n.Master(t, master).Generation,
@@ -59,7 +67,8 @@ func (n *Node[Contact]) ReportDown(t testing.TB, raftID, master string, instance
 	member, _ := n.State().Node(raftID)
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{
 		Node: raftID, Base: member.ReportBase, Down: []*raftlogv1.Verdict{{
-			Master: master, Instance: instance.Proto(), Generation: n.Master(t, master).Generation, Cause: cause, SinceMs: 1000,
+			Master: master, Instance: instance.Proto(), Generation: n.Master(t, master).Generation, Cause: cause,
+			SinceMs: 1000,
 		}},
 	}}})
 }

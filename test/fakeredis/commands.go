@@ -104,9 +104,10 @@ func (c *client) clientList() string {
 			flags = "P"
 		}
 		age := int64(time.Since(o.opened) / time.Second)
-		fmt.Fprintf(&b, "id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=0 flags=%s db=0 sub=%d psub=0 ssub=0 multi=-1 "+
-			"qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=1024 rbp=0 obl=0 oll=0 omem=0 tot-mem=1800 events=r "+
-			"cmd=ping user=%s redir=-1 resp=2\n",
+		fmt.Fprintf(&b,
+			"id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=0 flags=%s db=0 sub=%d psub=0 ssub=0 multi=-1 "+
+				"qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=1024 rbp=0 obl=0 oll=0 omem=0 tot-mem=1800 events=r "+
+				"cmd=ping user=%s redir=-1 resp=2\n",
 			o.id, o.conn.RemoteAddr(), o.conn.LocalAddr(), o.id+5, o.name, age, flags, len(o.channels), o.user)
 	}
 	return bulk(b.String())
@@ -209,7 +210,10 @@ func (i *Instance) configSet(name, value string) (refusal string) {
 	if name == "replica-priority" || name == "slave-priority" {
 		p, err := strconv.Atoi(value)
 		if err != nil || p < 0 {
-			return errorReply("ERR CONFIG SET failed (possibly related to argument '%s') - argument couldn't be parsed into an integer", name)
+			return errorReply(
+				"ERR CONFIG SET failed (possibly related to argument '%s') - argument couldn't be parsed into an integer",
+				name,
+			)
 		}
 		i.priority = p
 		return ""

@@ -201,8 +201,9 @@ func (c *client) record(args []string, reply string) {
 		return
 	}
 	entry := Command{
-		At: time.Now(), Instance: c.instance.addr, Host: c.host, Client: c.name, ClientID: c.id, Args: args, InMulti: c.inExec,
-		Offset: c.instance.offset,
+		At: time.Now(), Instance: c.instance.addr, Host: c.host, Client: c.name, ClientID: c.id, Args: args,
+		InMulti: c.inExec,
+		Offset:  c.instance.offset,
 	}
 	if text, isError := strings.CutPrefix(reply, "-"); isError {
 		entry.Err = strings.TrimRight(text, "\r\n")

@@ -67,7 +67,8 @@ func TestReplicationTakesItsTime(t *testing.T) {
 			synctest.Wait()
 			s := r.State()
 			i, err := c.Info(t.Context())
-			if err != nil || s.LinkUp != step.up || i.SyncInProgress != step.syncing || i.Offset != step.shown || s.Offset != step.offset {
+			if err != nil || s.LinkUp != step.up || i.SyncInProgress != step.syncing || i.Offset != step.shown ||
+				s.Offset != step.offset {
 				t.Errorf("after %v: %+v, %+v, %v", step.after, s, i, err)
 			}
 		}
@@ -132,8 +133,10 @@ func TestPartialResyncAdoptsTheHistory(t *testing.T) {
 		old := m.State()
 		do(t, connect(t, n, m, ""), "REPLICAOF 10.0.0.2 6379")
 		time.Sleep(101 * time.Millisecond)
-		if s := m.State(); !s.LinkUp || s.ReplID != r.State().ReplID || s.ReplID2 != old.ReplID || s.Second != 1001 || s.Offset != 1010 {
-			t.Errorf("got %+v; want a link, offset 1010 in history %s, and up to 1001 in %s", s, r.State().ReplID, old.ReplID)
+		if s := m.State(); !s.LinkUp || s.ReplID != r.State().ReplID || s.ReplID2 != old.ReplID || s.Second != 1001 ||
+			s.Offset != 1010 {
+			t.Errorf("got %+v; want a link, offset 1010 in history %s, and up to 1001 in %s", s,
+				r.State().ReplID, old.ReplID)
 		}
 	})
 }
@@ -270,7 +273,8 @@ func TestNetworkFaults(t *testing.T) {
 		m.Restart(false)
 		c = connect(t, n, m, "x")
 		m.Crash()
-		if _, err := c.Ping(within(time.Second)); !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
+		if _, err := c.Ping(within(time.Second)); !errors.Is(err, syscall.EPIPE) &&
+			!errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("crashed: %v", err)
 		}
 	})
@@ -320,7 +324,8 @@ func TestClientsAndPublish(t *testing.T) {
 		if got := do(t, a, "CLIENT KILL TYPE pubsub"); got != int64(1) {
 			t.Errorf("got %v; want 1", got)
 		}
-		if _, err := b.Do(t.Context(), "PING"); err == nil || errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		if _, err := b.Do(t.Context(), "PING"); err == nil ||
+			errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Error(err)
 		}
 		if got := do(t, a, "CLIENT KILL TYPE normal"); got != int64(0) {

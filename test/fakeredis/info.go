@@ -239,7 +239,8 @@ func (c *client) role([]string) string {
 		for _, r := range i.replicas() {
 			r.catchUp(0)
 			if r.link.up {
-				list = append(list, array(bulk(r.addr.Host), bulk(fmt.Sprint(r.addr.Port)), bulk(fmt.Sprint(r.reportedOffset()))))
+				list = append(list,
+					array(bulk(r.addr.Host), bulk(fmt.Sprint(r.addr.Port)), bulk(fmt.Sprint(r.reportedOffset()))))
 			}
 		}
 		return array(bulk("master"), integer(i.offset), array(list...))

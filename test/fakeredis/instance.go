@@ -357,7 +357,8 @@ func (i *Instance) Write(bytes int64) {
 
 func (i *Instance) acceptsWrites(now time.Time) bool {
 	p := i.process
-	return p != nil && i.follows.IsZero() && !i.frozen() && !i.loading && !now.Before(p.pausedUntil) && !i.hasTooFewReplicas(now)
+	return p != nil && i.follows.IsZero() && !i.frozen() && !i.loading && !now.Before(p.pausedUntil) &&
+		!i.hasTooFewReplicas(now)
 }
 
 // hasTooFewReplicas reports whether min-replicas-to-write makes a master reject writes.
@@ -444,7 +445,8 @@ func (i *Instance) State() State {
 	i.catchUp(0)
 	s := State{
 		Running: i.process != nil, Master: i.follows.IsZero(), Follows: i.follows, LinkUp: i.link.up,
-		Syncing: i.link.syncing, Offset: i.offset, ReplID: i.replID, ReplID2: i.replID2, Second: i.second, Empty: i.keys == 0, Keys: i.keys,
+		Syncing: i.link.syncing, Offset: i.offset, ReplID: i.replID, ReplID2: i.replID2, Second: i.second,
+		Empty: i.keys == 0, Keys: i.keys,
 		Saved: i.saved,
 	}
 	if p := i.process; p != nil {

@@ -64,8 +64,10 @@ func (a *actor) scene(ctx context.Context, t *testing.T, k int) string {
 	if i.SecondOffset >= 0 {
 		second = fmt.Sprint(i.SecondOffset <= i.Offset+1)
 	}
-	return fmt.Sprintln("role", i.Role, "ids", a.letter(i.ReplID), a.letter(i.ReplID2), "second", second, "written", i.Offset > 1,
-		"master", number(i.MasterHost, i.MasterPort), "up", i.MasterLinkUp, "down", i.MasterLinkDown >= 0, "io", i.MasterLastIO >= 0,
+	return fmt.Sprintln("role", i.Role, "ids", a.letter(i.ReplID), a.letter(i.ReplID2), "second", second,
+		"written", i.Offset > 1,
+		"master", number(i.MasterHost, i.MasterPort), "up", i.MasterLinkUp, "down", i.MasterLinkDown >= 0, "io",
+		i.MasterLastIO >= 0,
 		"sync", i.SyncInProgress, "priority", i.Priority, "unannounced", i.Unannounced, "failover", i.FailoverState,
 		"replicas", replicas, "version", i.Version != "", "run", len(i.RunID), "loading", i.Loading,
 		"| ROLE", roleIn(role, number)) +
@@ -219,11 +221,13 @@ func sections(ctx context.Context, t *testing.T, genuine, fake *actor) {
 		}
 	}
 	for _, command := range []string{
-		"FOO a b", "PING a b c", "REPLICAOF x", "REPLICAOF a 99999999", "EXEC", "DISCARD", "AUTH x", "AUTH u x", "CLIENT FOO",
+		"FOO a b", "PING a b c", "REPLICAOF x", "REPLICAOF a 99999999", "EXEC", "DISCARD", "AUTH x",
+		"AUTH u x", "CLIENT FOO",
 		"CLIENT SETNAME a\tb", "CLIENT KILL 1.1.1.1:1", "CLIENT KILL ID 999999", "CONFIG FOO", "CONFIG SET nosuch 1",
 		"CONFIG GET replica-priority", "SCRIPT KILL", "PUBLISH a b", "SUBSCRIBE", "PUBSUB NUMSUB a", "PUBSUB FOO",
 		"COMMAND INFO nosuch", "COMMAND FOO", "EXEC -", "CLIENT PAUSE 1 WRITE", "CLIENT UNPAUSE",
-		"CLIENT GETNAME", "PING hello", "REPLICAOF 127.0.0.1 1", "REPLICAOF 127.0.0.1 1", "MULTI", "MULTI", "FOO", "EXEC",
+		"CLIENT GETNAME", "PING hello", "REPLICAOF 127.0.0.1 1", "REPLICAOF 127.0.0.1 1", "MULTI", "MULTI",
+		"FOO", "EXEC",
 	} {
 		args := strings.Split(command, " ")
 		rr, rerr := r.Do(ctx, args...)

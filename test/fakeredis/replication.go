@@ -140,7 +140,8 @@ func (i *Instance) scheduleCatchUp(d time.Duration) {
 // canPartialResync reports whether i can resume from its offset, assuming that m has an unlimited
 // backlog (Redis replication.c, masterTryPartialResync).
 func (i *Instance) canPartialResync(m *Instance) bool {
-	return !i.link.offsetDiscarded && (i.replID == m.replID && i.offset <= m.offset || i.replID == m.replID2 && i.offset < m.second)
+	return !i.link.offsetDiscarded &&
+		(i.replID == m.replID && i.offset <= m.offset || i.replID == m.replID2 && i.offset < m.second)
 }
 
 // attach brings the link up, and discards any writes that m never had. The first replica of a

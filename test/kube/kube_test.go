@@ -18,7 +18,9 @@ const downAfter = 5 * time.Second
 var (
 	installed = fault{name: "fresh install", maxPause: 15 * time.Second, fromLastPod: true, do: (*release).waitReady}
 
-	masterDeleted = fault{name: "master's pod deleted", maxPause: 2 * time.Second, do: func(r *release) { r.run("kubectl delete pod " + r.master()) }}
+	masterDeleted = fault{name: "master's pod deleted", maxPause: 2 * time.Second, do: func(r *release) {
+		r.run("kubectl delete pod " + r.master())
+	}}
 
 	upgraded = fault{name: "upgrade of every pod", maxPause: time.Second, do: func(r *release) {
 		uids := "kubectl get pods -o jsonpath={.items[*].metadata.uid}" + r.selector()
@@ -42,29 +44,38 @@ var (
 		r.run("kubectl uncordon " + host)
 	}}
 
-	hostLost = fault{name: "master's host lost", maxPause: downAfter + 2*time.Second, serviceExtra: 8 * time.Second, mayLose: 200, do: func(r *release) {
-		master := r.master()
-		n := strings.TrimPrefix(r.run("kubectl get pod -o jsonpath={.spec.nodeName} "+master), "node")
-		// In the worst case, the lost host also runs the leader and the Sentinel to which an
-		// application is subscribed.
-		sentinel := master + "." + r.name + "-redis"
-		if r.chart != usualChart {
-			node := r.run("kubectl get pods -o jsonpath={.items[0].metadata.name} --field-selector spec.nodeName=node" + n + r.selector() + ",app.kubernetes.io/component=nodes")
-			r.run(r.ctl("node transfer-leadership " + node))
-			sentinel = node + "." + r.name + "-nodes"
-		}
-		r.writeBySentinel(sentinel)
-		r.waitWriting()
-		container := "kubectl get pod -o jsonpath={.status.containerStatuses[0].containerID} " + master
-		before := r.run(container)
-		r.run(*lab + "/bin/node.sh kill " + n)
-		defer func() {
-			r.run(*lab + "/bin/node.sh start " + n)
-			// Kubernetes shows the old state of the pods until the host's kubelet reports.
-			r.retry(container + " | grep -v " + before)
-		}()
-		r.waitWriting()
-	}}
+	hostLost = fault{
+		name:         "master's host lost",
+		maxPause:     downAfter + 2*time.Second,
+		serviceExtra: 8 * time.Second,
+		mayLose:      200,
+		do: func(r *release) {
+			master := r.master()
+			n := strings.TrimPrefix(r.run("kubectl get pod -o jsonpath={.spec.nodeName} "+master), "node")
+			// In the worst case, the lost host also runs the leader and the Sentinel to which an
+			// application is subscribed.
+			sentinel := master + "." + r.name + "-redis"
+			if r.chart != usualChart {
+				node := r.run(
+					"kubectl get pods -o jsonpath={.items[0].metadata.name} --field-selector spec.nodeName=node" +
+						n + r.selector() + ",app.kubernetes.io/component=nodes",
+				)
+				r.run(r.ctl("node transfer-leadership " + node))
+				sentinel = node + "." + r.name + "-nodes"
+			}
+			r.writeBySentinel(sentinel)
+			r.waitWriting()
+			container := "kubectl get pod -o jsonpath={.status.containerStatuses[0].containerID} " + master
+			before := r.run(container)
+			r.run(*lab + "/bin/node.sh kill " + n)
+			defer func() {
+				r.run(*lab + "/bin/node.sh start " + n)
+				// Kubernetes shows the old state of the pods until the host's kubelet reports.
+				r.retry(container + " | grep -v " + before)
+			}()
+			r.waitWriting()
+		},
+	}
 
 	allDeleted = fault{name: "all pods deleted", maxPause: 15 * time.Second, fromLastPod: true, do: func(r *release) {
 		// No pod may start before the last one is gone. Otherwise the old nodes would appoint a
@@ -72,12 +83,20 @@ var (
 		r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.selector() + " && kubectl uncordon node{1,2,3}")
 	}}
 
-	allDeletedWithoutVolumes = fault{name: "all pods deleted without volumes", maxPause: allDeleted.maxPause, fromLastPod: true, mayLose: math.MaxInt, do: allDeleted.do}
+	allDeletedWithoutVolumes = fault{
+		name: "all pods deleted without volumes", maxPause: allDeleted.maxPause, fromLastPod: true,
+		mayLose: math.MaxInt, do: allDeleted.do,
+	}
 
-	volumeLost = fault{name: "all nodes deleted, one with its volume", maxPause: 15 * time.Second, fromLastPod: true, do: func(r *release) {
-		r.run("kubectl delete pvc data-a-nodes-1 --wait=false")
-		r.run("kubectl delete pods" + r.selector() + ",app.kubernetes.io/component=nodes")
-	}}
+	volumeLost = fault{
+		name:        "all nodes deleted, one with its volume",
+		maxPause:    15 * time.Second,
+		fromLastPod: true,
+		do: func(r *release) {
+			r.run("kubectl delete pvc data-a-nodes-1 --wait=false")
+			r.run("kubectl delete pods" + r.selector() + ",app.kubernetes.io/component=nodes")
+		},
+	}
 
 	scaled = fault{name: "scaled to five and back", maxPause: time.Second, do: func(r *release) {
 		r.helm("redis.replicas=5,nodes.replicas=5")
@@ -112,21 +131,35 @@ func TestFaults(t *testing.T) {
 // TestOtherValues runs Valkey without volumes, with TLS, an ACL user and an existing Secret.
 func TestOtherValues(t *testing.T) {
 	r := newRelease(t, "b", "chart")
-	names := "DNS:" + strings.Join([]string{"*.b-redis", "*.b-nodes", "b-sentinel", "b-master", "b-replicas"}, domain+",DNS:") + domain
+	names := "DNS:" + strings.Join([]string{"*.b-redis", "*.b-nodes", "b-sentinel", "b-master", "b-replicas"},
+		domain+",DNS:") + domain
 	in := "cd " + t.TempDir() + " && "
-	r.run(in + "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=b -keyout tls.key -out tls.crt -addext 'subjectAltName=" + names + "'")
+	r.run(
+		in +
+			"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=b -keyout tls.key -out tls.crt -addext 'subjectAltName=" + names + "'",
+	)
 	r.run(in + "kubectl create secret generic b-tls --from-file=tls.key,tls.crt,ca.crt=tls.crt")
-	r.run("kubectl create secret generic b --from-literal={password='a $ecret #1',password-app='of the app',cluster-secret=" + strings.Repeat("secret", 6) + "}")
+	r.run(
+		"kubectl create secret generic b --from-literal={password='a $ecret #1',password-app='of the app',cluster-secret=" + strings.Repeat(
+			"secret",
+			6,
+		) + "}",
+	)
 	r.user, r.password, r.tls = "app", "of the app", &tls.Config{RootCAs: x509.NewCertPool()}
 	r.tls.RootCAs.AppendCertsFromPEM([]byte(r.run(in + "cat tls.crt")))
-	r.helm("redis.image=localhost/valkey:8,redis.persistence.enabled=false,nodes.persistence.enabled=false,redis.antiAffinity=required," +
-		"existingSecret=b,tlsSecret=b-tls,users.app=~b* +@all -@admin,networkPolicy.enabled=true")
+	r.helm(
+		"redis.image=localhost/valkey:8,redis.persistence.enabled=false,nodes.persistence.enabled=false,redis.antiAffinity=required," +
+			"existingSecret=b,tlsSecret=b-tls,users.app=~b* +@all -@admin,networkPolicy.enabled=true",
+	)
 	r.startWriters()
 	r.runFaults(installed, masterDeleted)
 	if tier.Long() {
 		r.runFaults(allDeletedWithoutVolumes)
 	}
-	for addr, command := range map[string][]any{"b-master" + domain + ":6379": {"GET", "other"}, "b-sentinel" + domain + ":26379": {"SENTINEL", "REMOVE", "mymaster"}} {
+	for addr, command := range map[string][]any{
+		"b-master" + domain + ":6379":    {"GET", "other"},
+		"b-sentinel" + domain + ":26379": {"SENTINEL", "REMOVE", "mymaster"},
+	} {
 		c := r.client(addr)
 		if err := c.Do(t.Context(), command...).Err(); !strings.HasPrefix(fmt.Sprint(err), "NOPERM") {
 			t.Errorf("%v as app: %v; want NOPERM", command, err)
@@ -141,7 +174,9 @@ func TestApart(t *testing.T) {
 	nodes, r := newRelease(t, "c", "chart"), newRelease(t, "d", "chart")
 	// A master whose hostname does not resolve must not keep the proxies from opening their ports.
 	nodes.helm("redis.enabled=false,nodes.replicas=1,nodes.config=sentinel monitor other pending" + domain + " 6379 1")
-	r.helm("nodes.enabled=false,redis.replicas=1,redis.image=localhost/redis:8,redis.endpoints={c-sentinel:26479},existingSecret=c-sentineld")
+	r.helm(
+		"nodes.enabled=false,redis.replicas=1,redis.image=localhost/redis:8,redis.endpoints={c-sentinel:26479},existingSecret=c-sentineld",
+	)
 	r.password = r.secret("c-sentineld", "password")
 	monitor := strings.Replace(r.run("helm get notes d | grep ^kubectl"), "6379 2", "6379 1", 1)
 	r.retry(monitor)
@@ -166,15 +201,19 @@ func TestApart(t *testing.T) {
 func TestRendered(t *testing.T) {
 	r := newRelease(t, "e", "chart")
 	chart := *lab + "/bin/chart --set "
-	r.run("helm lint --strict " + chart + "monitoring.enabled=true,monitoring.rules=true,networkPolicy.enabled=true,tlsSecret=x")
-	r.run("helm template e " + chart + "networkPolicy.enabled=true,tlsSecret=x,redis.pod.nodeSelector.a=b | kubectl create --dry-run=server --validate=strict -f -")
-	got := r.run("helm template e " + chart + "monitoring.enabled=true,monitoring.rules=true -s templates/monitoring.yaml | " +
+	r.run("helm lint --strict " + chart +
+		"monitoring.enabled=true,monitoring.rules=true,networkPolicy.enabled=true,tlsSecret=x")
+	r.run("helm template e " + chart +
+		"networkPolicy.enabled=true,tlsSecret=x,redis.pod.nodeSelector.a=b | kubectl create --dry-run=server --validate=strict -f -")
+	got := r.run("helm template e " + chart +
+		"monitoring.enabled=true,monitoring.rules=true -s templates/monitoring.yaml | " +
 		"kubectl label --local -f - a=b -o jsonpath='{.kind} {.spec.endpoints[*].port} {.spec.groups[*].rules[*].alert} '")
 	if !strings.Contains(got, "ServiceMonitor http") || !strings.Contains(got, " RedisMasterDown ") {
 		t.Errorf("monitoring: %s", got)
 	}
 	for values, want := range map[string]string{
-		"redis.replica=2": "'replica' not allowed", "nodes.replicas=2": "/nodes/replicas", "users.default=+@all": "'default'", "nodes.enabled=false": "redis.endpoints",
+		"redis.replica=2": "'replica' not allowed", "nodes.replicas=2": "/nodes/replicas",
+		"users.default=+@all": "'default'", "nodes.enabled=false": "redis.endpoints",
 	} {
 		if _, err := try("helm template e " + chart + values); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v; want an error with %q", values, err, want)

@@ -95,7 +95,8 @@ func (r *release) ctl(args string) string {
 
 func (r *release) describe() {
 	for _, line := range []string{
-		"kubectl get pods -o wide", "kubectl events --types=Warning | tail -n 15", r.ctl("status"), r.ctl("history"), r.ctl("events | tail -n 80"), "kubectl logs --prefix --tail 20" + r.selector(),
+		"kubectl get pods -o wide", "kubectl events --types=Warning | tail -n 15", r.ctl("status"), r.ctl("history"),
+		r.ctl("events | tail -n 80"), "kubectl logs --prefix --tail 20" + r.selector(),
 	} {
 		out, _ := try(line + " 2>&1")
 		r.Logf("%s\n%s", line, strings.ReplaceAll(out, domain, ""))
@@ -105,7 +106,8 @@ func (r *release) describe() {
 // helm installs the chart, or changes some of its values.
 func (r *release) helm(values string) {
 	r.Helper()
-	r.run(fmt.Sprintf("helm upgrade --install --reuse-values %s %s/bin/%s --set 'nodes.image=localhost/sentineld:1,%s'", r.name, *lab, r.chart, values))
+	r.run(fmt.Sprintf("helm upgrade --install --reuse-values %s %s/bin/%s --set 'nodes.image=localhost/sentineld:1,%s'",
+		r.name, *lab, r.chart, values))
 }
 
 func (r *release) secret(name, key string) string {
@@ -153,7 +155,8 @@ func (r *release) host(pod string) string { return pod + "." + r.name + "-redis"
 func (r *release) master() string {
 	r.Helper()
 	var masters []string
-	for pod := range strings.FieldsSeq(r.run("kubectl get pods -o jsonpath={.items[*].metadata.name}" + r.selector() + ",app.kubernetes.io/component=redis")) {
+	for pod := range strings.FieldsSeq(r.run("kubectl get pods -o jsonpath={.items[*].metadata.name}" + r.selector() +
+		",app.kubernetes.io/component=redis")) {
 		if r.info(r.host(pod), "Replication", "role") == "master" {
 			masters = append(masters, pod)
 		}
@@ -178,7 +181,8 @@ func (r *release) info(host, section, field string) (value string) {
 
 func (r *release) client(addr string) *redis.Client {
 	return redis.NewClient(&redis.Options{
-		Addr: addr, Username: r.user, Password: r.password, TLSConfig: r.tls, DialTimeout: time.Second, ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1,
+		Addr: addr, Username: r.user, Password: r.password, TLSConfig: r.tls, DialTimeout: time.Second,
+		ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1,
 	})
 }
 
@@ -200,10 +204,13 @@ func (r *release) writeBySentinel(host string) {
 	if r.tls != nil {
 		dial = (&tls.Dialer{NetDialer: dialer, Config: r.tls}).DialContext
 	}
-	r.writers = append(r.writers, startApplication(r.T, "by Sentinel "+host, redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName: "mymaster", SentinelAddrs: []string{host + domain + ":26379"}, SentinelUsername: r.user, SentinelPassword: r.password,
-		Username: r.user, Password: r.password, Dialer: dial, ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1,
-	})))
+	r.writers = append(r.writers,
+		startApplication(r.T, "by Sentinel "+host, redis.NewFailoverClient(&redis.FailoverOptions{
+			MasterName: "mymaster", SentinelAddrs: []string{host + domain + ":26379"}, SentinelUsername: r.user,
+			SentinelPassword: r.password,
+			Username:         r.user, Password: r.password, Dialer: dial, ReadTimeout: time.Second, MaxRetries: -1,
+			DialerRetries: 1,
+		})))
 }
 
 // waitWriting waits until every application writes.
@@ -252,8 +259,12 @@ func (r *release) measure(f fault) {
 		if w.name == byService {
 			bound += f.serviceExtra
 		}
-		poll.For(r.T, "the writes are read back", func(ctx context.Context) (err error) { lost, err = w.lost(ctx); return err })
-		r.Logf("%s: longest pause %d ms, counted %d ms, bound %v; %d writes lost", w.name, w.longestPause(begun).Milliseconds(), pause.Milliseconds(), bound, lost)
+		poll.For(r.T, "the writes are read back", func(ctx context.Context) (err error) {
+			lost, err = w.lost(ctx)
+			return err
+		})
+		r.Logf("%s: longest pause %d ms, counted %d ms, bound %v; %d writes lost", w.name,
+			w.longestPause(begun).Milliseconds(), pause.Milliseconds(), bound, lost)
 		if r.chart != usualChart && (pause >= bound || lost > f.mayLose) {
 			r.Errorf("%s: beyond the bound", w.name)
 		}

@@ -29,7 +29,9 @@ func installUsual(t *testing.T, name, values string) *release {
 // are in sync.
 func (r *release) sentinelsAgree(ctx context.Context) error {
 	for i := range 3 {
-		c := redis.NewSentinelClient(&redis.Options{Addr: r.host(fmt.Sprint(r.name, "-redis-", i)) + ":26379", Password: r.password})
+		c := redis.NewSentinelClient(&redis.Options{
+			Addr: r.host(fmt.Sprint(r.name, "-redis-", i)) + ":26379", Password: r.password,
+		})
 		all := append(c.Replicas(ctx, "mymaster").Val(), c.Sentinels(ctx, "mymaster").Val()...)
 		_ = c.Close()
 		well := 0
@@ -61,13 +63,22 @@ func TestUsualWithoutVolumes(t *testing.T) {
 func TestMoveFromUsual(t *testing.T) {
 	old, r := installUsual(t, "old", "volumes=false"), newRelease(t, "new", "chart")
 	r.password = old.password
-	r.run("kubectl create secret generic moved --from-literal=password=usual --from-literal=cluster-secret=$(openssl rand -hex 24)")
+	r.run(
+		"kubectl create secret generic moved --from-literal=password=usual --from-literal=cluster-secret=$(openssl rand -hex 24)",
+	)
 	r.helm("redis.enabled=false,existingSecret=moved,redis.image=localhost/redis:8")
 	old.waitHealthy()
 	r.waitReady()
 	pods := []string{"old-redis-0", "old-redis-1", "old-redis-2"}
-	r.run("echo sentinel auth-pass mymaster usual | " + r.ctl(fmt.Sprintf("import --with - --sentinel-password-file /secret/password --from-sentinel %s:26379,%s:26379,%s:26379",
-		old.host(pods[0]), old.host(pods[1]), old.host(pods[2]))))
+	r.run("echo sentinel auth-pass mymaster usual | " +
+		r.ctl(
+			fmt.Sprintf(
+				"import --with - --sentinel-password-file /secret/password --from-sentinel %s:26379,%s:26379,%s:26379",
+				old.host(pods[0]),
+				old.host(pods[1]),
+				old.host(pods[2]),
+			),
+		))
 	r.startWriters()
 	r.waitWriting()
 	r.runFaults(fault{name: "moved", maxPause: time.Second, do: func(r *release) {

@@ -88,7 +88,8 @@ func (c *Cluster) Formed(ctx context.Context) error {
 		}
 		own := status.GetLeaderNodeId()
 		if own == "" || leader != "" && leader != own || status.GetLoading() || len(voters) != len(c.Nodes) {
-			return fmt.Errorf("%s: leader %q, others report %q, loading %v, %d voters registered", n.Name(), own, leader, status.GetLoading(), len(voters))
+			return fmt.Errorf("%s: leader %q, others report %q, loading %v, %d voters registered", n.Name(), own,
+				leader, status.GetLoading(), len(voters))
 		}
 		leader = own
 	}
@@ -97,7 +98,8 @@ func (c *Cluster) Formed(ctx context.Context) error {
 
 // Voters returns the Raft IDs of the registered voters in the node's local state.
 func (n *Node) Voters(ctx context.Context) ([]string, error) {
-	r, err := n.Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	r, err := n.Cluster.ListNodes(ctx,
+		&sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", n.Name(), err)
 	}
@@ -125,7 +127,8 @@ func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
 // master. It waits until the cluster accepts changes.
 func (n *Node) Monitor(ctx context.Context, g *Group, options *sentinelv1.MasterOptions) error {
 	return Poll.Until(ctx, func(ctx context.Context) error {
-		_, err := n.Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{Name: g.Name, Address: Address(g.Servers[0].At), Options: options})
+		_, err := n.Admin.MonitorMaster(ctx,
+			&sentinelv1.MonitorMasterRequest{Name: g.Name, Address: Address(g.Servers[0].At), Options: options})
 		return err
 	})
 }

@@ -232,7 +232,8 @@ func (g *Group) InSync(m *sentinelv1.Master, master *Server) error {
 		case len(in.GetVotes()) > 0:
 			return fmt.Errorf("%s is considered down: %v", s.Name(), in.GetVotes())
 		case s != master && (history == "" || in.GetSyncedReplId() != history):
-			return fmt.Errorf("%s is not known to be in sync with %s: %q, want %q", s.Name(), master.Name(), in.GetSyncedReplId(), history)
+			return fmt.Errorf("%s is not known to be in sync with %s: %q, want %q", s.Name(), master.Name(),
+				in.GetSyncedReplId(), history)
 		}
 	}
 	return nil

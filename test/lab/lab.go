@@ -24,7 +24,9 @@ import (
 const Limit = 60 * time.Second
 
 // Poll waits for a condition of real processes.
-var Poll = wait.Poller{Limit: Limit, Interval: 20 * time.Millisecond, MaxInterval: 250 * time.Millisecond, CheckLimit: 3 * time.Second}
+var Poll = wait.Poller{
+	Limit: Limit, Interval: 20 * time.Millisecond, MaxInterval: 250 * time.Millisecond, CheckLimit: 3 * time.Second,
+}
 
 // Lab owns processes, their ports and files, and the connections to them.
 type Lab struct {
@@ -112,7 +114,8 @@ func (l *Lab) Close() error {
 func Plain(addr string) *redis.Options {
 	return &redis.Options{
 		Addr: addr, Protocol: 2, DisableIdentity: true, MaxRetries: -1, ContextTimeoutEnabled: true,
-		DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second, DialerRetries: 1, PoolSize: neverFull,
+		DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second, DialerRetries: 1,
+		PoolSize:                 neverFull,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	}
 }

@@ -46,7 +46,9 @@ func DialAddr(addr string, more ...grpc.DialOption) (API, error) {
 	conn, err := grpc.NewClient("passthrough:///"+addr, append([]grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond},
+			Backoff: backoff.Config{
+				BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond,
+			},
 			MinConnectTimeout: time.Second,
 		}),
 	}, more...)...)
@@ -54,7 +56,8 @@ func DialAddr(addr string, more ...grpc.DialOption) (API, error) {
 		return API{}, err
 	}
 	return API{
-		conn, sentinelv1.NewSentinelServiceClient(conn), sentinelv1.NewAdminServiceClient(conn), sentinelv1.NewClusterServiceClient(conn),
+		conn, sentinelv1.NewSentinelServiceClient(conn), sentinelv1.NewAdminServiceClient(conn),
+		sentinelv1.NewClusterServiceClient(conn),
 	}, nil
 }
 
@@ -107,7 +110,8 @@ func (n *Node) Reload() error { return n.Signal(syscall.SIGHUP) }
 
 // Master returns a master from the node's local state, without asking the leader.
 func (n *Node) Master(ctx context.Context, name string) (*sentinelv1.Master, error) {
-	r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	r, err := n.Masters.GetMaster(ctx,
+		&sentinelv1.GetMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", n.Name(), err)
 	}
@@ -118,7 +122,8 @@ func (n *Node) Master(ctx context.Context, name string) (*sentinelv1.Master, err
 func (n *Node) Events(ctx context.Context, master string) ([]*sentinelv1.Event, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w, err := n.Masters.WatchEvents(ctx, &sentinelv1.WatchEventsRequest{After: &sentinelv1.EventCursor{}, Master: master})
+	w, err := n.Masters.WatchEvents(ctx,
+		&sentinelv1.WatchEventsRequest{After: &sentinelv1.EventCursor{}, Master: master})
 	if err != nil {
 		return nil, err
 	}

@@ -79,7 +79,8 @@ func (r *RedisSentinel) Monitor(ctx context.Context, g *Group) error {
 		if err := c.Monitor(ctx, g.Name, host, port, "2").Err(); err != nil {
 			return err
 		}
-		if err := c.Set(ctx, g.Name, "down-after-milliseconds", fmt.Sprint(DownAfter.Milliseconds())).Err(); err != nil {
+		if err := c.Set(ctx, g.Name, "down-after-milliseconds",
+			fmt.Sprint(DownAfter.Milliseconds())).Err(); err != nil {
 			return err
 		}
 	}
@@ -102,7 +103,8 @@ func (r *RedisSentinel) Settled(ctx context.Context, g *Group, master *Server) e
 		if err != nil {
 			return err
 		}
-		if net.JoinHostPort(m["ip"], m["port"]) != master.At || m["flags"] != "master" || m["num-slaves"] != strconv.Itoa(len(g.Servers)-1) ||
+		if net.JoinHostPort(m["ip"], m["port"]) != master.At || m["flags"] != "master" ||
+			m["num-slaves"] != strconv.Itoa(len(g.Servers)-1) ||
 			m["num-other-sentinels"] != "2" {
 			return fmt.Errorf("sentinel %d: %v", i+1, m)
 		}
@@ -111,7 +113,8 @@ func (r *RedisSentinel) Settled(ctx context.Context, g *Group, master *Server) e
 			return err
 		}
 		for _, v := range replicas {
-			if v["flags"] != "slave" || v["master-link-status"] != "ok" || net.JoinHostPort(v["master-host"], v["master-port"]) != master.At {
+			if v["flags"] != "slave" || v["master-link-status"] != "ok" ||
+				net.JoinHostPort(v["master-host"], v["master-port"]) != master.At {
 				return fmt.Errorf("sentinel %d: %v", i+1, v)
 			}
 		}

@@ -30,7 +30,9 @@ func main() {
 
 func run(ctx context.Context, out io.Writer, only string) error {
 	began := time.Now()
-	chosen := slices.DeleteFunc(slices.Clone(mutants), func(m mutant) bool { return !strings.Contains(m.fault, only) && !strings.Contains(m.file, only) })
+	chosen := slices.DeleteFunc(slices.Clone(mutants), func(m mutant) bool {
+		return !strings.Contains(m.fault, only) && !strings.Contains(m.file, only)
+	})
 	if len(chosen) == 0 {
 		return fmt.Errorf("no mutant has %q in its fault or file", only)
 	}
@@ -57,7 +59,8 @@ func run(ctx context.Context, out io.Writer, only string) error {
 		_, _ = fmt.Fprintf(out, "%s: %s: %s\n", m.file, m.fault, test)
 		rows = append(rows, fmt.Sprintf("| %s | `%s` | `%s` |\n", m.fault, m.file, test))
 	}
-	_, _ = fmt.Fprintf(out, "%d of %d caught in %v\n", len(chosen)-len(failures), len(chosen), time.Since(began).Round(time.Second))
+	_, _ = fmt.Fprintf(out, "%d of %d caught in %v\n", len(chosen)-len(failures), len(chosen),
+		time.Since(began).Round(time.Second))
 	if len(failures) > 0 || only != "" {
 		return errors.Join(failures...)
 	}

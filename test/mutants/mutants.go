@@ -51,7 +51,8 @@ var mutants = []mutant{
 	},
 
 	{
-		"down-after is counted from the last valid reply, so a node votes too early", "detector/track.go",
+		"down-after is counted from the last valid reply, so a node votes too early",
+		"detector/track.go",
 		"t.silenceSince, t.silenceCause = now, raftfsm.CauseTimeout",
 		"t.silenceSince, t.silenceCause = now, raftfsm.CauseTimeout\nif !t.lastReply.IsZero() {\nt.silenceSince = t.lastReply\n}",
 	},
@@ -117,7 +118,8 @@ var mutants = []mutant{
 		"max(uint32(len(counted)), own.ToWrite)", "max(uint32(min(len(counted), 1)), own.ToWrite)",
 	},
 	{
-		"a promoted replica with the only copy of the data is made to resync from an empty master", "failover/topology/empty.go",
+		"a promoted replica with the only copy of the data is made to resync from an empty master",
+		"failover/topology/empty.go",
 		"(its.PromotedFrom(master.ReplID) || unused)", "(!its.PromotedFrom(master.ReplID) && unused)",
 	},
 	{
@@ -126,10 +128,12 @@ var mutants = []mutant{
 	},
 	{
 		"a leader reconfigures instances without confirming its leadership", "failover/executor/control.go",
-		"d.e.passPoint(BeforeFence)\n\tif err := d.verifyLeadership(ctx); err != nil {\n\t\treturn nil, err\n\t}", "d.e.passPoint(BeforeFence)",
+		"d.e.passPoint(BeforeFence)\n\tif err := d.verifyLeadership(ctx); err != nil {\n\t\treturn nil, err\n\t}",
+		"d.e.passPoint(BeforeFence)",
 	},
 	{
-		"a switchover promotes a replica that is missing the old master's last writes", "failover/executor/switchover.go",
+		"a switchover promotes a replica that is missing the old master's last writes",
+		"failover/executor/switchover.go",
 		"h.waitForCatchUp(ctx, finalCheckTimeout)", "h.readBoth(ctx)",
 	},
 }

@@ -26,7 +26,8 @@ func (m mutant) mutatedSource(root string) (string, error) {
 		return "", err
 	}
 	if n := strings.Count(string(data), m.text); n != 1 {
-		return "", fmt.Errorf("%s has %q %d times, want once: bring test/mutants/mutants.go up to date", m.file, m.text, n)
+		return "",
+			fmt.Errorf("%s has %q %d times, want once: bring test/mutants/mutants.go up to date", m.file, m.text, n)
 	}
 	return strings.Replace(string(data), m.text, m.replacement, 1), nil
 }
@@ -64,7 +65,8 @@ func (m mutant) try(ctx context.Context, root string) (string, error) {
 	defer func() { _ = os.RemoveAll(dir) }()
 	faulty, overlay := filepath.Join(dir, filepath.Base(m.file)), filepath.Join(dir, "overlay.json")
 	replace, err := json.Marshal(map[string]map[string]string{"Replace": {m.file: faulty}})
-	if err := errors.Join(err, os.WriteFile(faulty, []byte(source), 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
+	if err := errors.Join(err, os.WriteFile(faulty, []byte(source), 0o600),
+		os.WriteFile(overlay, replace, 0o600)); err != nil {
 		return "", err
 	}
 	test, err := firstFailure(ctx, root, m.testPackage(), "-overlay", overlay)
@@ -77,7 +79,8 @@ func (m mutant) try(ctx context.Context, root string) (string, error) {
 // firstFailure returns the first failing test of a package, or "" if all tests pass. It returns an
 // error if the package fails without a failed test, as after a compile error or a timeout.
 func firstFailure(ctx context.Context, root, pkg string, flags ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./" + pkg, "-json", "-failfast", "-count", "1", "-skip", skippedTest}, flags...)...)
+	cmd := exec.CommandContext(ctx, "go",
+		append([]string{"test", "./" + pkg, "-json", "-failfast", "-count", "1", "-skip", skippedTest}, flags...)...)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	// Use a process group, so that an interrupt also stops the test binary.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -25,7 +25,8 @@ func TestOnlyAFailedTestIsACatch(t *testing.T) {
 	}
 	write("go.mod", "module small\n")
 	write("small.go", "package small\nconst quorum = 2")
-	write("small_test.go", `package small; import "testing"; func TestQuorum(t *testing.T) { if quorum < 2 { t.Fail() } }`)
+	write("small_test.go",
+		`package small; import "testing"; func TestQuorum(t *testing.T) { if quorum < 2 { t.Fail() } }`)
 	for _, c := range []struct{ text, replacement, test, err string }{
 		{"2", "1", "TestQuorum", ""},
 		{"2", "3", "", errSurvived.Error()},

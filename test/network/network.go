@@ -71,8 +71,13 @@ func (n *Network) Part(side, others []string) error {
 
 // Lose drops half of the packets that a host sends and receives.
 func (n *Network) Lose(name string) error {
-	return nft(nil, fmt.Sprintf("add rule bridge lab loss iifname %[1]s numgen random mod 2 < 1 drop\nadd rule bridge lab loss oifname %[1]s numgen random mod 2 < 1 drop",
-		portOf(name)))
+	return nft(
+		nil,
+		fmt.Sprintf(
+			"add rule bridge lab loss iifname %[1]s numgen random mod 2 < 1 drop\nadd rule bridge lab loss oifname %[1]s numgen random mod 2 < 1 drop",
+			portOf(name),
+		),
+	)
 }
 
 // Heal undoes CutOff, Part and Lose.

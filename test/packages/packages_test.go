@@ -69,7 +69,9 @@ func TestPackages(t *testing.T) {
 		t.Skip("builds the packages, for minutes: make test-packages runs it")
 	}
 	dist := build(t)
-	t.Run("deb", func(t *testing.T) { testDeb(t, filepath.Join(dist, "sentineld_"+debVersion+"_"+runtime.GOARCH+".deb")) })
+	t.Run("deb", func(t *testing.T) {
+		testDeb(t, filepath.Join(dist, "sentineld_"+debVersion+"_"+runtime.GOARCH+".deb"))
+	})
 	rpmArch := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
 	t.Run("rpm", func(t *testing.T) { testRPM(t, filepath.Join(dist, "sentineld-"+debVersion+"-1."+rpmArch+".rpm")) })
 	t.Run("tarball", func(t *testing.T) {
@@ -128,7 +130,9 @@ func untar(t *testing.T, archive []byte) map[string]file {
 func testDeb(t *testing.T, deb string) {
 	control := untar(t, run(t, "dpkg-deb", "--ctrl-tarfile", deb))
 	fields := string(control["/control"].content)
-	for _, want := range []string{"Package: sentineld\n", "Version: " + debVersion + "\n", "Architecture: " + runtime.GOARCH + "\n"} {
+	for _, want := range []string{
+		"Package: sentineld\n", "Version: " + debVersion + "\n", "Architecture: " + runtime.GOARCH + "\n",
+	} {
 		if !strings.Contains(fields, want) {
 			t.Errorf("no %q in\n%s", want, fields)
 		}
@@ -248,7 +252,8 @@ func testContents(t *testing.T, files map[string]file) {
 	if got := string(run(t, filepath.Join(dir, "sentineld"), "--version")); got != "sentineld "+version+"\n" {
 		t.Errorf("sentineld --version: %q; want %v", got, "sentineld "+version+"\n")
 	}
-	if got := string(run(t, filepath.Join(dir, "sentinelctl"), "version")); !strings.HasPrefix(got, "sentinelctl "+version+" ") {
+	if got := string(run(t, filepath.Join(dir, "sentinelctl"), "version")); !strings.HasPrefix(got,
+		"sentinelctl "+version+" ") {
 		t.Errorf("sentinelctl version: %q; want %v at its beginning", got, "sentinelctl "+version+" ")
 	}
 	run(t, filepath.Join(dir, "sentineld"), "--check-config", unpack("/etc/sentineld/sentineld.conf"))
@@ -272,8 +277,10 @@ func testTarball(t *testing.T, tarball string) {
 	root := "/" + strings.TrimSuffix(filepath.Base(tarball), ".tar.gz")
 	files := untar(t, run(t, "gzip", "-dc", tarball))
 	for _, name := range []string{
-		"sentineld", "sentinelctl", "sentineld.conf", "LICENSE", "README.md", "CHANGELOG.md", "docs/guides/install.md", "man/sentineld.8.gz",
-		"man/sentineld.conf.5.gz", "man/sentinelctl.1.gz", "completions/sentinelctl.bash", "completions/sentinelctl.zsh",
+		"sentineld", "sentinelctl", "sentineld.conf", "LICENSE", "README.md", "CHANGELOG.md", "docs/guides/install.md",
+		"man/sentineld.8.gz",
+		"man/sentineld.conf.5.gz", "man/sentinelctl.1.gz", "completions/sentinelctl.bash",
+		"completions/sentinelctl.zsh",
 		"completions/sentinelctl.fish", "systemd/sentineld.service", "systemd/sentineld.sysusers.conf",
 	} {
 		if len(files[root+"/"+name].content) == 0 {
@@ -288,7 +295,9 @@ func testTarball(t *testing.T, tarball string) {
 }
 
 func testSBOM(t *testing.T, dist string) {
-	for program, links := range map[string]string{"sentineld": "github.com/hashicorp/raft", "sentinelctl": "github.com/spf13/cobra"} {
+	for program, links := range map[string]string{
+		"sentineld": "github.com/hashicorp/raft", "sentinelctl": "github.com/spf13/cobra",
+	} {
 		text, err := os.ReadFile(filepath.Join(dist, program+"-"+version+".cdx.json"))
 		if err != nil {
 			t.Error(err)
@@ -306,9 +315,12 @@ func testSBOM(t *testing.T, dist string) {
 			continue
 		}
 		linked := func(name string) bool {
-			return slices.ContainsFunc(bom.Components, func(c struct{ Name, Version string }) bool { return c.Name == name && c.Version != "" })
+			return slices.ContainsFunc(bom.Components, func(c struct{ Name, Version string }) bool {
+				return c.Name == name && c.Version != ""
+			})
 		}
-		if bom.BOMFormat != "CycloneDX" || bom.Metadata.Component.Version != "v"+version || !linked(links) || !linked("std") {
+		if bom.BOMFormat != "CycloneDX" || bom.Metadata.Component.Version != "v"+version || !linked(links) ||
+			!linked("std") {
 			t.Errorf("%s: got %s; want a CycloneDX list for v%s with what is linked", program, text, version)
 		}
 	}

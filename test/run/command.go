@@ -60,7 +60,8 @@ func (c command) rerun(pkg, test string) string {
 		if i := slices.Index(flags, "-run"); i >= 0 {
 			flags = slices.Concat(flags[:i], flags[min(i+2, len(flags)):])
 		}
-		flags = slices.Concat(flags, []string{"-run", "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"})
+		flags = slices.Concat(flags,
+			[]string{"-run", "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"})
 	}
 	var words []string
 	for _, v := range c.env {

@@ -35,7 +35,8 @@ func TestReport(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	for name, text := range sample {
 		path := filepath.Join(dir, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700),
+			os.WriteFile(path, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -56,9 +57,12 @@ func TestReport(t *testing.T) {
 		return found
 	}
 
-	matches(summary(nil, "./good"), `NOT RUN  ./good TestSkips: .*no such tool\n1 passed, 0 failed, 1 not run, in \w+; 1 more belong`)
-	matches(summary(errFailed, "./crash"), `(?s)\nFAIL  ./crash TestCrashes\npanic: in a goroutine\n.*Rerun: go test -count 1 ./crash\n`)
-	matches(summary(errFailed, "./broken"), `(?s)\nFAIL  ./broken\n.*undefined: undefinedName\nRerun: go test -count 1 ./broken\n`)
+	matches(summary(nil, "./good"),
+		`NOT RUN  ./good TestSkips: .*no such tool\n1 passed, 0 failed, 1 not run, in \w+; 1 more belong`)
+	matches(summary(errFailed, "./crash"),
+		`(?s)\nFAIL  ./crash TestCrashes\npanic: in a goroutine\n.*Rerun: go test -count 1 ./crash\n`)
+	matches(summary(errFailed, "./broken"),
+		`(?s)\nFAIL  ./broken\n.*undefined: undefinedName\nRerun: go test -count 1 ./broken\n`)
 
 	found := matches(summary(errFailed, "TEST_VALUE=one two", "-run", "Table", "./bad"),
 		`\n\nFAIL  ./bad TestTable/it's_\(1\)\n +bad_test.go:4: got one two, want 2\nRerun: (.*)\n\nLogs: (.*)\n$`)
@@ -67,7 +71,8 @@ func TestReport(t *testing.T) {
 	}
 	rerun := exec.CommandContext(t.Context(), "sh", "-c", found[1]+" -v")
 	rerun.Dir = dir
-	if out, _ := rerun.CombinedOutput(); !strings.Contains(string(out), "got one two, want 2") || strings.Contains(string(out), "too") {
+	if out, _ := rerun.CombinedOutput(); !strings.Contains(string(out), "got one two, want 2") ||
+		strings.Contains(string(out), "too") {
 		t.Errorf("%s must run exactly the failed test:\n%s", found[1], out)
 	}
 }

@@ -74,7 +74,9 @@ func dial(ctx context.Context, addr, method string, request []byte) (*caller, er
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	c := &caller{conn: conn, out: bufio.NewWriter(conn), calls: map[uint32]*call{}, stream: 1, sendWindow: initialWindow}
+	c := &caller{
+		conn: conn, out: bufio.NewWriter(conn), calls: map[uint32]*call{}, stream: 1, sendWindow: initialWindow,
+	}
 	c.framer = http2.NewFramer(c.out, bufio.NewReaderSize(c, readBufferSize))
 	c.framer.SetReuseFrames()
 	c.decoder = hpack.NewDecoder(tableSize, c.recordField)
@@ -82,7 +84,8 @@ func dial(ctx context.Context, addr, method string, request []byte) (*caller, er
 	c.head, c.nextHead = encodeHeaders(method, addr)
 	_, err = c.out.WriteString(http2.ClientPreface)
 	err = errors.Join(err,
-		c.framer.WriteSettings(http2.Setting{ID: http2.SettingEnablePush, Val: 0}, http2.Setting{ID: http2.SettingInitialWindowSize, Val: streamWindow}),
+		c.framer.WriteSettings(http2.Setting{ID: http2.SettingEnablePush, Val: 0},
+			http2.Setting{ID: http2.SettingInitialWindowSize, Val: streamWindow}),
 		c.framer.WriteWindowUpdate(0, connWindow-initialWindow))
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())

@@ -60,7 +60,13 @@ func (w *setup) measureFailovers(ctx context.Context, groups []*group) ([]time.D
 // recordSwitches stores in when the time at which one node has both announced a group's switch and
 // returned the new address. It looks up all announced groups in one pipeline, so that no lookup
 // waits for another.
-func (w *setup) recordSwitches(ctx context.Context, n *redis.Client, sub *redis.PubSub, old map[string]string, when map[string]time.Time) error {
+func (w *setup) recordSwitches(
+	ctx context.Context,
+	n *redis.Client,
+	sub *redis.PubSub,
+	old map[string]string,
+	when map[string]time.Time,
+) error {
 	messages := sub.Channel(redis.WithChannelSize(2 * len(old)))
 	due := map[string]bool{}
 	for len(when) < len(old) {
@@ -94,7 +100,13 @@ func markDue(m *redis.Message, old map[string]string, due map[string]bool) {
 }
 
 // confirmSwitches looks up the masters in due, and moves those with a new address to when.
-func (w *setup) confirmSwitches(ctx context.Context, n *redis.Client, old map[string]string, due map[string]bool, when map[string]time.Time) error {
+func (w *setup) confirmSwitches(
+	ctx context.Context,
+	n *redis.Client,
+	old map[string]string,
+	due map[string]bool,
+	when map[string]time.Time,
+) error {
 	pipe := n.Pipeline()
 	asked := map[string]*redis.Cmd{}
 	for name := range due {

@@ -42,7 +42,9 @@ func newFarm(ctx context.Context, s *lab.Lab, program string, k, groups int) (*f
 	control := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	f.Process, err = s.Program(harness.ProgramOptions{
 		Name: fmt.Sprintf("farm-%d", k), Path: program,
-		Args: []string{"-host", f.host, "-port", strconv.Itoa(firstPort), "-sets", strconv.Itoa(groups), "-control", control},
+		Args: []string{
+			"-host", f.host, "-port", strconv.Itoa(firstPort), "-sets", strconv.Itoa(groups), "-control", control,
+		},
 	})
 	if err != nil {
 		return nil, err

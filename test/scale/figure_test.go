@@ -27,7 +27,9 @@ func TestTable(t *testing.T) {
 	if strings.Contains(text, "900 of 9,000") {
 		t.Error("a line for what was not measured")
 	}
-	if got, want := tab.Missed(), []string{"rest-cpu: ≤ redis-sentinel", "rest-memory: ≤ 64 MiB"}; !slices.Equal(got, want) {
+	if got, want := tab.Missed(), []string{
+		"rest-cpu: ≤ redis-sentinel", "rest-memory: ≤ 64 MiB",
+	}; !slices.Equal(got, want) {
 		t.Errorf("got missed targets %q; want %q", got, want)
 	}
 }

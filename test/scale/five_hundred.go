@@ -49,7 +49,8 @@ func fiveHundred(ctx context.Context, o Options, theirs bool) (out sample, err e
 	}
 	o.logf("%s: at rest: %v", w.Name(), out)
 	err = w.changeEach(ctx, w.groups, func(ctx context.Context, n *redis.Client, s *group) error {
-		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds", fmt.Sprint(shortDownAfter.Milliseconds())).Err()
+		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds",
+			fmt.Sprint(shortDownAfter.Milliseconds())).Err()
 	})
 	if err != nil {
 		return nil, err
@@ -63,7 +64,8 @@ func fiveHundred(ctx context.Context, o Options, theirs bool) (out sample, err e
 		return nil, err
 	}
 	out["fifty-median"], out["fifty-max"] = medianAndMax(took, shortDownAfter)
-	o.logf("%s: %d of %d died: median %.0f, max %.0f ms", w.Name(), someReal, someGroups, out["fifty-median"], out["fifty-max"])
+	o.logf("%s: %d of %d died: median %.0f, max %.0f ms", w.Name(), someReal, someGroups, out["fifty-median"],
+		out["fifty-max"])
 	if theirs {
 		return out, nil
 	}

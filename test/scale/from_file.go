@@ -20,7 +20,8 @@ func fromFile(ctx context.Context, o Options, _ bool) (out sample, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	one, err := w.lab.NewCluster(1, harness.ClusterOptions{Prefix: "single", Binary: o.Node, Config: []string{"raft-timing wan"}})
+	one, err := w.lab.NewCluster(1,
+		harness.ClusterOptions{Prefix: "single", Binary: o.Node, Config: []string{"raft-timing wan"}})
 	if err != nil {
 		return nil, err
 	}

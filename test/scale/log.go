@@ -34,7 +34,8 @@ func longLog(ctx context.Context, o Options, _ bool) (out sample, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	_, err = w.importAll(ctx, w.groups, fmt.Sprintf("down-after-milliseconds %d", downAfter.Milliseconds()), "failover-cooldown 0")
+	_, err = w.importAll(ctx, w.groups, fmt.Sprintf("down-after-milliseconds %d", downAfter.Milliseconds()),
+		"failover-cooldown 0")
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +91,9 @@ func (w *setup) restartOldMasters(ctx context.Context) error {
 	}
 	for _, n := range w.nodes {
 		for _, s := range w.groups {
-			if err := poll.Until(ctx, func(ctx context.Context) error { return checkReplicating(ctx, n, s) }); err != nil {
+			if err := poll.Until(ctx, func(ctx context.Context) error {
+				return checkReplicating(ctx, n, s)
+			}); err != nil {
 				return err
 			}
 		}
@@ -106,7 +109,8 @@ func checkReplicating(ctx context.Context, n *redis.Client, s *group) error {
 		return fmt.Errorf("%s: %d replicas: %w", s.name, len(replicas), err)
 	}
 	r := fields(replicas[0])
-	if at := net.JoinHostPort(r["ip"], r["port"]); at != s.replica || r["flags"] != "slave" || r["master-link-status"] != "ok" {
+	if at := net.JoinHostPort(r["ip"], r["port"]); at != s.replica || r["flags"] != "slave" ||
+		r["master-link-status"] != "ok" {
 		return fmt.Errorf("%s: replica %s: flags %s, link %s", s.name, at, r["flags"], r["master-link-status"])
 	}
 	m, err := n.Do(ctx, "SENTINEL", "MASTER", s.name).Result()

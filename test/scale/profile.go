@@ -36,9 +36,11 @@ func (w *setup) profile(ctx context.Context, name string, d time.Duration) (wait
 	var wg sync.WaitGroup
 	errs := make([]error, len(ours.Nodes))
 	for i, n := range ours.Nodes {
-		client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(n.Dir(), "pprof"))
-		}}}
+		client := http.Client{
+			Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+				return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(n.Dir(), "pprof"))
+			}},
+		}
 		wg.Go(func() {
 			for _, ask := range []string{fmt.Sprintf("profile?seconds=%d", int(d.Seconds())), "heap"} {
 				kind, _, _ := strings.Cut(ask, "?")

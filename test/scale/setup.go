@@ -135,7 +135,9 @@ func (w *setup) startRealGroups(ctx context.Context, n int) error {
 		if err != nil {
 			return err
 		}
-		r, err := g.Add(harness.RedisOptions{Name: fmt.Sprintf("r%d", i), Host: host, Port: firstPort + 2*i + 1, ReplicaOf: m.Addr()})
+		r, err := g.Add(harness.RedisOptions{
+			Name: fmt.Sprintf("r%d", i), Host: host, Port: firstPort + 2*i + 1, ReplicaOf: m.Addr(),
+		})
 		if err != nil {
 			return err
 		}
@@ -165,7 +167,8 @@ func (w *setup) startFarm(ctx context.Context, k, groups int) error {
 	for i := range groups {
 		at := func(n int) string { return net.JoinHostPort(f.host, strconv.Itoa(firstPort+n)) }
 		w.groups = append(w.groups, &group{
-			name: fmt.Sprintf("set-%05d", len(w.groups)), master: at(2 * i), replica: at(2*i + 1), farm: f, server: 2 * i,
+			name: fmt.Sprintf("set-%05d", len(w.groups)), master: at(2 * i), replica: at(2*i + 1), farm: f,
+			server: 2 * i,
 		})
 	}
 	return nil
@@ -184,7 +187,11 @@ func (w *setup) monitor(ctx context.Context, groups []*group) error {
 }
 
 // changeEach calls change for one group at a time, on every node that needs the change.
-func (w *setup) changeEach(ctx context.Context, groups []*group, change func(context.Context, *redis.Client, *group) error) error {
+func (w *setup) changeEach(
+	ctx context.Context,
+	groups []*group,
+	change func(context.Context, *redis.Client, *group) error,
+) error {
 	nodes := w.nodes
 	if !w.changeEveryNode {
 		nodes = nodes[:1]
@@ -243,7 +250,8 @@ func (w *setup) settled(ctx context.Context) error {
 		for _, m := range masters {
 			f := fields(m)
 			if f["flags"] != "master" || f["num-slaves"] != "1" || f["num-other-sentinels"] != "2" {
-				return fmt.Errorf("node %d: %s: flags %s, %s replicas, %s other nodes", i+1, f["name"], f["flags"], f["num-slaves"], f["num-other-sentinels"])
+				return fmt.Errorf("node %d: %s: flags %s, %s replicas, %s other nodes", i+1, f["name"], f["flags"],
+					f["num-slaves"], f["num-other-sentinels"])
 			}
 		}
 	}

@@ -57,7 +57,8 @@ func (o Options) measureWatches(ctx context.Context, out sample, name string, co
 		return err
 	}
 	err = w.changeEach(ctx, w.groups, func(ctx context.Context, n *redis.Client, s *group) error {
-		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds", fmt.Sprint(shortDownAfter.Milliseconds())).Err()
+		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds",
+			fmt.Sprint(shortDownAfter.Milliseconds())).Err()
 	})
 	if err != nil {
 		return err

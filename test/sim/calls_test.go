@@ -46,19 +46,29 @@ func hasOperation(name, id string) func(*raftfsm.State) bool {
 }
 
 func switchover(name, id string) *command {
-	return &command{kind: "switchover", subject: name + " " + id, isApplied: hasOperation(name, id), send: func(ctx context.Context, s services) (revisioned, error) {
-		stream, err := s.SwitchoverMaster(ctx, &sentinelv1.SwitchoverMasterRequest{Name: name, RequestId: id})
-		if err != nil {
-			return nil, err
-		}
-		return stream.Recv()
-	}}
+	return &command{
+		kind:      "switchover",
+		subject:   name + " " + id,
+		isApplied: hasOperation(name, id),
+		send: func(ctx context.Context, s services) (revisioned, error) {
+			stream, err := s.SwitchoverMaster(ctx, &sentinelv1.SwitchoverMasterRequest{Name: name, RequestId: id})
+			if err != nil {
+				return nil, err
+			}
+			return stream.Recv()
+		},
+	}
 }
 
 func forceFailover(name, id string) *command {
-	return &command{kind: "forced failover", subject: name + " " + id, isApplied: hasOperation(name, id), send: func(ctx context.Context, s services) (revisioned, error) {
-		return s.FailoverMaster(ctx, &sentinelv1.FailoverMasterRequest{Name: name, RequestId: id, Force: true})
-	}}
+	return &command{
+		kind:      "forced failover",
+		subject:   name + " " + id,
+		isApplied: hasOperation(name, id),
+		send: func(ctx context.Context, s services) (revisioned, error) {
+			return s.FailoverMaster(ctx, &sentinelv1.FailoverMasterRequest{Name: name, RequestId: id, Force: true})
+		},
+	}
 }
 
 func setTimeout(name string, d time.Duration) *command {
@@ -66,7 +76,10 @@ func setTimeout(name string, d time.Duration) *command {
 		kind: "set", subject: "failover-timeout of " + name,
 		isApplied: masterMatches(name, func(m *raftfsm.Master) bool { return m.Options.FailoverTimeout == d }),
 		send: func(ctx context.Context, s services) (revisioned, error) {
-			return s.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: new(d.Milliseconds())}})
+			return s.UpdateMaster(ctx,
+				&sentinelv1.UpdateMasterRequest{
+					Name: name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: new(d.Milliseconds())},
+				})
 		},
 	}
 }
@@ -79,21 +92,38 @@ func hasSpare(want bool) func(*raftfsm.State) bool {
 }
 
 func monitorSpare() *command {
-	return &command{kind: "monitor", subject: spare, isApplied: hasSpare(true), send: func(ctx context.Context, s services) (revisioned, error) {
-		return s.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{Name: spare, Address: protoAddr(spareAddr), Options: &sentinelv1.MasterOptions{Quorum: new(int32(2))}})
-	}}
+	return &command{
+		kind:      "monitor",
+		subject:   spare,
+		isApplied: hasSpare(true),
+		send: func(ctx context.Context, s services) (revisioned, error) {
+			return s.MonitorMaster(ctx,
+				&sentinelv1.MonitorMasterRequest{
+					Name:    spare,
+					Address: protoAddr(spareAddr),
+					Options: &sentinelv1.MasterOptions{Quorum: new(int32(2))},
+				})
+		},
+	}
 }
 
 func removeSpare() *command {
-	return &command{kind: "remove", subject: spare, isApplied: hasSpare(false), send: func(ctx context.Context, s services) (revisioned, error) {
-		return s.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: spare})
-	}}
+	return &command{
+		kind:      "remove",
+		subject:   spare,
+		isApplied: hasSpare(false),
+		send: func(ctx context.Context, s services) (revisioned, error) {
+			return s.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: spare})
+		},
+	}
 }
 
 func pauseGroup(name, reason string) *command {
 	return &command{
 		kind: "pause", subject: "pause of " + name,
-		isApplied: masterMatches(name, func(m *raftfsm.Master) bool { return m.Pause != nil && m.Pause.Reason == reason }),
+		isApplied: masterMatches(name, func(m *raftfsm.Master) bool {
+			return m.Pause != nil && m.Pause.Reason == reason
+		}),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.PauseMaster(ctx, &sentinelv1.PauseMasterRequest{Name: name, Reason: reason})
 		},
@@ -150,7 +180,8 @@ func discardQuarantine(name string, in raftfsm.Instance) *command {
 			return !m.Quarantined(in.Addr) || m.InstanceRef(in.Addr).Quarantine.SinceMs != in.Quarantine.SinceMs
 		}),
 		send: func(ctx context.Context, s services) (revisioned, error) {
-			return s.DiscardQuarantine(ctx, &sentinelv1.DiscardQuarantineRequest{Name: name, Instance: protoAddr(in.Addr)})
+			return s.DiscardQuarantine(ctx,
+				&sentinelv1.DiscardQuarantineRequest{Name: name, Instance: protoAddr(in.Addr)})
 		},
 	}
 }
@@ -190,7 +221,11 @@ func removeMember(raftID string) *command {
 }
 
 func transferLeadership() *command {
-	return &command{kind: "transfer leadership", subject: "leadership", send: func(ctx context.Context, s services) (revisioned, error) {
-		return s.TransferLeadership(ctx, &sentinelv1.TransferLeadershipRequest{})
-	}}
+	return &command{
+		kind:    "transfer leadership",
+		subject: "leadership",
+		send: func(ctx context.Context, s services) (revisioned, error) {
+			return s.TransferLeadership(ctx, &sentinelv1.TransferLeadershipRequest{})
+		},
+	}
 }

@@ -63,8 +63,10 @@ type nodeGroup struct {
 
 func newChecker() checker {
 	return checker{
-		masters: map[groupEpoch]raftfsm.Addr{}, epochs: map[nodeGroup]uint64{}, states: map[uint64][sha256.Size]byte{}, hashed: map[*simNode]*raftfsm.State{},
-		terms: map[raftfsm.Addr]uint64{}, steppedDown: map[raftfsm.Addr]fakeredis.Command{}, reachableSince: map[direction]time.Time{},
+		masters: map[groupEpoch]raftfsm.Addr{}, epochs: map[nodeGroup]uint64{}, states: map[uint64][sha256.Size]byte{},
+		hashed: map[*simNode]*raftfsm.State{},
+		terms:  map[raftfsm.Addr]uint64{}, steppedDown: map[raftfsm.Addr]fakeredis.Command{},
+		reachableSince: map[direction]time.Time{},
 	}
 }
 
@@ -101,7 +103,8 @@ func (w *harness) checkAcknowledgedChanges() string {
 	for _, n := range w.alive() {
 		s := n.State()
 		if o := w.commands.findLost(s); o != nil {
-			return fmt.Sprintf("%v lacks at index %d what was acknowledged at %d: %s, %s", n, s.Index(), o.revision, o.kind, o.subject)
+			return fmt.Sprintf("%v lacks at index %d what was acknowledged at %d: %s, %s", n, s.Index(), o.revision,
+				o.kind, o.subject)
 		}
 	}
 	return ""
@@ -197,7 +200,8 @@ func (w *harness) checkTermOrder() string {
 			return fmt.Sprintf("a control connection is named %q", cmd.Client)
 		}
 		if term < c.terms[cmd.Instance] {
-			return fmt.Sprintf("%s obeyed term %d after term %d: %v", cmd.Instance, term, c.terms[cmd.Instance], cmd.Args)
+			return fmt.Sprintf("%s obeyed term %d after term %d: %v", cmd.Instance, term,
+				c.terms[cmd.Instance], cmd.Args)
 		}
 		c.terms[cmd.Instance] = term
 	}
@@ -212,7 +216,8 @@ func (w *harness) failoverOfPromotion(cmd fakeredis.Command) *raftfsm.Failover {
 		return nil
 	}
 	for _, f := range slices.Backward(failoversOf(m)) {
-		if at := cmd.At.UnixMilli(); f.To == cmd.Instance && f.BegunAtMs <= at && (!f.Switched || at <= f.SwitchedAtMs) && (f.EndedAtMs == 0 || at <= f.EndedAtMs) {
+		if at := cmd.At.UnixMilli(); f.To == cmd.Instance && f.BegunAtMs <= at &&
+			(!f.Switched || at <= f.SwitchedAtMs) && (f.EndedAtMs == 0 || at <= f.EndedAtMs) {
 			return f
 		}
 	}
@@ -232,7 +237,8 @@ func (w *harness) checkSwitchoversLossless() string {
 			continue
 		}
 		if down := c.steppedDown[f.From]; down.At.UnixMilli() < f.BegunAtMs || down.Offset > cmd.Offset {
-			return fmt.Sprintf("%s was promoted at offset %d, and the last that %s obeyed is %+v", cmd.Instance, cmd.Offset, f.From, down)
+			return fmt.Sprintf("%s was promoted at offset %d, and the last that %s obeyed is %+v", cmd.Instance,
+				cmd.Offset, f.From, down)
 		}
 	}
 	return ""
@@ -256,7 +262,8 @@ func (w *harness) checkHealthyMasterKept() string {
 		m, _ := w.state().Owner(f.From)
 		unanswered := slices.DeleteFunc(w.nodeHosts(), answered)
 		if answered(cmd.Host) && len(unanswered) < m.Options.Quorum && held.Master && held.Keys > promoted.Keys+1 {
-			return fmt.Sprintf("%s was promoted with %d keys, and %s had %d and answered all but %v", cmd.Instance, promoted.Keys, f.From, held.Keys, unanswered)
+			return fmt.Sprintf("%s was promoted with %d keys, and %s had %d and answered all but %v", cmd.Instance,
+				promoted.Keys, f.From, held.Keys, unanswered)
 		}
 	}
 	for _, g := range w.groups {
@@ -264,7 +271,8 @@ func (w *harness) checkHealthyMasterKept() string {
 			a, master := in.Addr(), in.State().Master
 			for _, n := range w.nodes {
 				m, known := n.State().Master(g.name)
-				if !known || m.Address != a || !master || !w.redis.Reaches(n.host, a) || !w.links.isHealthy(n.host, a.Host) || n.process.isPaused() {
+				if !known || m.Address != a || !master || !w.redis.Reaches(n.host, a) ||
+					!w.links.isHealthy(n.host, a.Host) || n.process.isPaused() {
 					delete(c.reachableSince, direction{a.Host, n.host})
 				} else if c.reachableSince[direction{a.Host, n.host}].IsZero() {
 					c.reachableSince[direction{a.Host, n.host}] = time.Now()

@@ -61,12 +61,15 @@ var ambiguousReasons = []sentinelv1.ErrorReason{
 }
 
 func (w *harness) dialOption() grpc.DialOption {
-	return grpc.WithContextDialer(func(ctx context.Context, at string) (net.Conn, error) { return w.net.From("10.2.0.2")(ctx, "tcp", at) })
+	return grpc.WithContextDialer(func(ctx context.Context, at string) (net.Conn, error) {
+		return w.net.From("10.2.0.2")(ctx, "tcp", at)
+	})
 }
 
 // connect returns an operator's connection to a host.
 func (w *harness) connect(host string) (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+host+":26479", w.dialOption(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	return grpc.NewClient("passthrough:///"+host+":26479", w.dialOption(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()))
 }
 
 // submit sends a command to a node without waiting for the response. It does nothing if the node is
@@ -76,7 +79,9 @@ func (w *harness) submit(o *command, via *simNode) {
 	s := &w.commands
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !via.up || slices.ContainsFunc(s.all, func(p *command) bool { return p.subject == o.subject && p.outcome == pending }) {
+	if !via.up || slices.ContainsFunc(s.all, func(p *command) bool {
+		return p.subject == o.subject && p.outcome == pending
+	}) {
 		return
 	}
 	conn, err := w.connect(via.host)
@@ -89,7 +94,9 @@ func (w *harness) submit(o *command, via *simNode) {
 		defer conn.Close()
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
-		r, err := o.send(ctx, services{sentinelv1.NewAdminServiceClient(conn), sentinelv1.NewClusterServiceClient(conn)})
+		r, err := o.send(ctx, services{
+			sentinelv1.NewAdminServiceClient(conn), sentinelv1.NewClusterServiceClient(conn),
+		})
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch {
@@ -196,7 +203,9 @@ func (w *harness) pendingCommands() (open []*command) {
 func (w *harness) discardOldMaster(old *fakeredis.Instance) {
 	w.t.Helper()
 	keys := old.State().Keys
-	w.until("the old master is quarantined", time.Minute, func() bool { return old.State().Follows == raftfsm.QuarantineAddr })
+	w.until("the old master is quarantined", time.Minute, func() bool {
+		return old.State().Follows == raftfsm.QuarantineAddr
+	})
 	w.advance(10 * time.Second)
 	m := w.master(w.leader())
 	if !m.Quarantined(old.Addr()) || old.State().Keys < keys {
@@ -212,6 +221,8 @@ func (g *group) mayBeHeld(m *raftfsm.Master) bool {
 	return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
 		is := in.State()
 		return in.Addr() != m.Address && is.Master && is.Offset >= is.Second &&
-			slices.ContainsFunc(failoversOf(m), func(f *raftfsm.Failover) bool { return !f.Switched && f.To == in.Addr() })
+			slices.ContainsFunc(failoversOf(m), func(f *raftfsm.Failover) bool {
+				return !f.Switched && f.To == in.Addr()
+			})
 	})
 }

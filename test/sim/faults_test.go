@@ -81,7 +81,10 @@ func (w *harness) nodesLeaderFirst() []*simNode {
 // each with a probability of at least one half.
 func (w *harness) randomTarget(r rng) target {
 	g := w.groups[r.IntN(len(w.groups))]
-	at := target{node: w.nodesLeaderFirst()[r.IntN(2)*r.IntN(len(w.nodes))], instance: g.instances[r.IntN(len(g.instances))], rng: r}
+	at := target{
+		node:     w.nodesLeaderFirst()[r.IntN(2)*r.IntN(len(w.nodes))],
+		instance: g.instances[r.IntN(len(g.instances))], rng: r,
+	}
 	if r.IntN(2) == 0 {
 		at.instance = w.masterOf(g)
 	}
@@ -233,12 +236,17 @@ func cutAtRandom(w *harness, at target) func() bool {
 // slowLinks delays the packets to and from a node by 10 to 600 ms.
 func slowLinks(w *harness, at target) func() bool {
 	latency := 10*time.Millisecond + at.rng.Duration(590*time.Millisecond)
-	return w.breakLinks(&linkFault{directions: directionsBetween([]string{at.node.host}, w.allHosts()), latency: latency})
+	return w.breakLinks(&linkFault{
+		directions: directionsBetween([]string{at.node.host}, w.allHosts()), latency: latency,
+	})
 }
 
 // lossyLinks drops 5 to 40% of the packets to and from a node.
 func lossyLinks(w *harness, at target) func() bool {
-	return w.breakLinks(&linkFault{directions: directionsBetween([]string{at.node.host}, w.allHosts()), loss: 0.05 + 0.35*at.rng.Float64(), rng: at.rng})
+	return w.breakLinks(&linkFault{
+		directions: directionsBetween([]string{at.node.host}, w.allHosts()),
+		loss:       0.05 + 0.35*at.rng.Float64(), rng: at.rng,
+	})
 }
 
 // slowDisk delays each write by 20 to 800 ms.

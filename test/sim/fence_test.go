@@ -49,7 +49,12 @@ func TestFenceInAPartition(t *testing.T) {
 						}
 						most := fence.MaxLag(raftfsm.Options{DownAfter: downAfter}) + fence.Slack
 						if option == "on" && both > most || option == "off" && both < 10*time.Second {
-							t.Errorf("two masters took writes for %v; want at most %v with a fence, and as long as the partition lasts without\n%s", both, most, w.describe())
+							t.Errorf(
+								"two masters took writes for %v; want at most %v with a fence, and as long as the partition lasts without\n%s",
+								both,
+								most,
+								w.describe(),
+							)
 						}
 						w.partition(with, beside, false)
 						if option == "off" {

@@ -110,7 +110,10 @@ func simulate(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 	if _, err := os.Stat(base); err != nil {
 		base = ""
 	}
-	dir, err := os.MkdirTemp(base, "sim") //nolint:usetesting // prefer tmpfs, because real disk I/O only slows the simulation
+	dir, err := os.MkdirTemp(
+		base,
+		"sim",
+	) //nolint:usetesting // prefer tmpfs, because real disk I/O only slows the simulation
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +122,10 @@ func simulate(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		w := &harness{t: t, net: NewNetwork(200 * time.Microsecond), redis: fakeredis.NewNet(), log: &logBuffer{}, dir: dir, size: nodes, holds: map[groupEpoch]bool{}}
+		w := &harness{
+			t: t, net: NewNetwork(200 * time.Microsecond), redis: fakeredis.NewNet(), log: &logBuffer{}, dir: dir,
+			size: nodes, holds: map[groupEpoch]bool{},
+		}
 		w.net.SetDelay(w.links.delay)
 		w.redis.SetDelay(w.links.delay)
 		w.checker = newChecker()
@@ -171,7 +177,8 @@ func (w *harness) start() {
 	}
 	w.until("a cluster", time.Minute, func() bool {
 		for _, n := range w.nodes {
-			if s := n.State(); s.Voters() != len(w.nodes) || len(slices.Collect(s.Nodes())) != len(w.nodes) || n.Status().LeaderID == "" {
+			if s := n.State(); s.Voters() != len(w.nodes) || len(slices.Collect(s.Nodes())) != len(w.nodes) ||
+				n.Status().LeaderID == "" {
 				return false
 			}
 		}
@@ -484,13 +491,14 @@ func (w *harness) groupProblem(g *group) string {
 // converge waits until every group has converged. If limit is 0, they must have converged already.
 func (w *harness) converge(limit time.Duration) {
 	w.t.Helper()
-	w.poll(wait.Poller{Limit: max(limit, time.Nanosecond), Interval: 20 * time.Millisecond}, "convergence", func() error {
-		w.checkInvariants()
-		if missing := w.convergenceProblem(); missing != "" {
-			return errors.New(missing)
-		}
-		return nil
-	})
+	w.poll(wait.Poller{Limit: max(limit, time.Nanosecond), Interval: 20 * time.Millisecond},
+		"convergence", func() error {
+			w.checkInvariants()
+			if missing := w.convergenceProblem(); missing != "" {
+				return errors.New(missing)
+			}
+			return nil
+		})
 }
 
 // controlCommands returns the commands that changed or could have changed a role, starting at index
@@ -544,12 +552,14 @@ func (w *harness) describe() string {
 			continue
 		}
 		st := n.Status()
-		fmt.Fprintf(&b, "n%d (%s at %s) %s term %d leader %s applied %d commit %d contact %s %s\n", n.number, st.RaftID, n.host, st.Role, st.Term, st.LeaderID,
+		fmt.Fprintf(&b, "n%d (%s at %s) %s term %d leader %s applied %d commit %d contact %s %s\n", n.number, st.RaftID,
+			n.host, st.Role, st.Term, st.LeaderID,
 			st.AppliedIndex, st.CommitIndex, st.LastContact, st.Waiting)
 	}
 	for _, g := range w.groups {
 		if m, ok := w.state().Master(g.name); ok {
-			fmt.Fprintf(&b, "%s: master %s epoch %d odown %d pause %+v hold %+v votes %+v\nrow %+v\n", g.name, m.Address, m.Epoch, m.ODown, m.Pause, m.Hold, m.Votes, m.Failover)
+			fmt.Fprintf(&b, "%s: master %s epoch %d odown %d pause %+v hold %+v votes %+v\nrow %+v\n", g.name,
+				m.Address, m.Epoch, m.ODown, m.Pause, m.Hold, m.Votes, m.Failover)
 			for _, in := range m.Instances {
 				fmt.Fprintf(&b, "%s fact %+v\n", in.Addr, in)
 			}

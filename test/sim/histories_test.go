@@ -160,7 +160,10 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r rng) {
 		}
 		// The name changes every 5 s, so that calls with an unknown outcome do not accumulate for
 		// one master. Each such call doubles the orderings that Porcupine must try.
-		c := call{verbs[r.IntN(len(verbs))], fmt.Sprint("h", int(time.Since(h.began)/(5*time.Second))), 1000 + h.values.Add(1)}
+		c := call{
+			verbs[r.IntN(len(verbs))], fmt.Sprint("h", int(time.Since(h.began)/(5*time.Second))),
+			1000 + h.values.Add(1),
+		}
 		if c.verb == "epoch" {
 			c.name = "m"
 		}
@@ -168,7 +171,8 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r rng) {
 		a, err := sendCall(ctx, conn, c)
 		o.Return = int64(time.Since(h.began))
 		switch reason := apierror.ReasonOf(err); {
-		case err == nil, reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, reason == sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER:
+		case err == nil, reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND,
+			reason == sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER:
 		case c.verb == "get" || c.verb == "epoch" || slices.Contains(noChangeReasons, reason):
 			continue
 		default:
@@ -184,7 +188,8 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r rng) {
 // noChangeReasons lists the errors that guarantee that nothing was changed. Such calls are omitted
 // from the history, so a change that was made anyway shows up as a violation.
 var noChangeReasons = []sentinelv1.ErrorReason{
-	sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_LOADING, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT,
+	sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_LOADING,
+	sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT,
 	sentinelv1.ErrorReason_ERROR_REASON_CONFLICT, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
 }
 
@@ -196,7 +201,8 @@ func sendCall(ctx context.Context, conn *grpc.ClientConn, c call) (answer, error
 	case "monitor":
 		options.Quorum = new(int32(2))
 		r, err := admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
-			Name: c.name, Address: &sentinelv1.Address{Host: "10.8.0." + c.name[1:], Port: 6379}, Options: options, PausedReason: "no Redis is there", Force: true,
+			Name: c.name, Address: &sentinelv1.Address{Host: "10.8.0." + c.name[1:], Port: 6379}, Options: options,
+			PausedReason: "no Redis is there", Force: true,
 		})
 		return answer{changed: r.GetChanged()}, err
 	case "set":
@@ -251,7 +257,8 @@ func (h *history) check(t *testing.T, brief bool, sum *stats) {
 			linearizable = false
 			t.Errorf("got %v; want a linearizable history", result)
 			for i := 0; i < len(part) && !brief; i++ {
-				t.Logf("%v to %v: %+v: %+v", time.Duration(part[i].Call), time.Duration(part[i].Return), part[i].Input, part[i].Output)
+				t.Logf("%v to %v: %+v: %+v", time.Duration(part[i].Call), time.Duration(part[i].Return), part[i].Input,
+					part[i].Output)
 			}
 		}
 	}
@@ -320,14 +327,19 @@ func (s *watches) check() int {
 	defer s.mu.Unlock()
 	for i, seen := range s.seen {
 		from := slices.IndexFunc(seen, func(e *sentinelv1.Event) bool {
-			return e.GetCursor().GetIndex() == kept[0].Cursor.Index && e.GetCursor().GetOrdinal() == kept[0].Cursor.Ordinal
+			return e.GetCursor().GetIndex() == kept[0].Cursor.Index &&
+				e.GetCursor().GetOrdinal() == kept[0].Cursor.Ordinal
 		})
 		if from < 0 || len(seen)-from < len(kept) {
-			s.w.t.Fatalf("watch %d lacks events: it has %d, from %d on those of the %d that are kept", i+1, len(seen), from, len(kept))
+			s.w.t.Fatalf("watch %d lacks events: it has %d, from %d on those of the %d that are kept", i+1, len(seen),
+				from, len(kept))
 		}
 		for k, want := range kept {
 			got := seen[from+k]
-			if at := got.GetCursor(); !proto.Equal(at, &sentinelv1.EventCursor{ClusterId: at.GetClusterId(), Index: want.Cursor.Index, Ordinal: want.Cursor.Ordinal}) || got.GetKind() != want.Kind {
+			if at := got.GetCursor(); !proto.Equal(at,
+				&sentinelv1.EventCursor{
+					ClusterId: at.GetClusterId(), Index: want.Cursor.Index, Ordinal: want.Cursor.Ordinal,
+				}) || got.GetKind() != want.Kind {
 				s.w.t.Fatalf("watch %d: got %v; want %+v", i+1, got, want)
 			}
 		}

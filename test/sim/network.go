@@ -33,7 +33,8 @@ type direction struct{ from, to string }
 // NewNetwork returns an empty network that delivers each write after the given latency.
 func NewNetwork(latency time.Duration) *Network {
 	return &Network{
-		listeners: map[netip.AddrPort]*listener{}, conns: map[*conn]struct{}{}, cuts: map[direction]bool{}, down: map[string]bool{},
+		listeners: map[netip.AddrPort]*listener{}, conns: map[*conn]struct{}{}, cuts: map[direction]bool{},
+		down:   map[string]bool{},
 		healed: make(chan struct{}), latency: latency, ports: 40000,
 	}
 }
@@ -55,7 +56,10 @@ func (n *Network) Listen(_ context.Context, network, address string) (net.Listen
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.listeners[at] != nil {
-		return nil, &net.OpError{Op: "listen", Net: network, Addr: net.TCPAddrFromAddrPort(at), Err: os.NewSyscallError("bind", syscall.EADDRINUSE)}
+		return nil, &net.OpError{
+			Op: "listen", Net: network, Addr: net.TCPAddrFromAddrPort(at),
+			Err: os.NewSyscallError("bind", syscall.EADDRINUSE),
+		}
 	}
 	l := &listener{net: n, at: at, backlog: make(chan *conn, 128), closed: make(chan struct{})}
 	n.listeners[at] = l
@@ -380,7 +384,8 @@ func (c *conn) Write(b []byte) (int, error) {
 // this connection, which never ends in virtual time.
 func (c *conn) allDataArrived(now time.Time) bool {
 	in := c.in
-	return !c.net.cuts[in.direction] && !now.Before(in.stall) && (len(in.chunks) == 0 || !now.Before(in.chunks[len(in.chunks)-1].at))
+	return !c.net.cuts[in.direction] && !now.Before(in.stall) &&
+		(len(in.chunks) == 0 || !now.Before(in.chunks[len(in.chunks)-1].at))
 }
 
 func (c *conn) Close() error {
@@ -402,9 +407,11 @@ func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) 
 func (c *conn) SetDeadline(t time.Time) error {
 	return c.updateDeadlines(func() { c.readDeadline, c.writeDeadline = t, t })
 }
+
 func (c *conn) SetReadDeadline(t time.Time) error {
 	return c.updateDeadlines(func() { c.readDeadline = t })
 }
+
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	return c.updateDeadlines(func() { c.writeDeadline = t })
 }

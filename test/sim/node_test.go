@@ -84,7 +84,8 @@ func (n *simNode) start() {
 	p := newProcess(n.host, &n.w.links)
 	n.w.net.Revive(n.host)
 	d, err := daemon.New(daemon.Options{
-		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + " "}, Dialer: redisconn.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
+		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + " "},
+		Dialer: redisconn.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
 		Listen: p.listen(n.w.net), DialContext: p.dialer(n.w.net.From(n.host)), WrapStores: n.disk.wrapStores(p),
 	})
 	if err != nil {

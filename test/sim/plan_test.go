@@ -55,7 +55,8 @@ func (w *harness) fillLog() {
 	for i := range 50 {
 		each.Go(func() {
 			for k := range 45 {
-				if _, err := w.sendCommand(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs", strconv.Itoa(2+45*i+k)); err != nil {
+				if _, err := w.sendCommand(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs",
+					strconv.Itoa(2+45*i+k)); err != nil {
 					w.t.Error(err)
 					return
 				}
@@ -80,7 +81,9 @@ type step struct {
 func (w *harness) plan(r rng) (steps []step) {
 	add := func(f fault, at, lasts time.Duration, aim func(rng) target) {
 		own, stop := r.fork(), func() {}
-		steps = append(steps, step{at, func() { stop = w.injectFault(f, aim(own)) }}, step{min(at+lasts, faultPhaseDuration), func() { stop() }})
+		steps = append(steps, step{at, func() {
+			stop = w.injectFault(f, aim(own))
+		}}, step{min(at+lasts, faultPhaseDuration), func() { stop() }})
 	}
 	// The first fault takes a master down for long enough to require a failover.
 	add(faults[r.IntN(3)], r.Duration(faultPhaseDuration*2/3), 3*downAfter+r.Duration(7*time.Second), w.masterTarget)
@@ -249,7 +252,9 @@ func (w *harness) checkFinalState() {
 	}
 	w.until("all nodes have applied the same, and all that was acknowledged", 10*time.Second, func() bool {
 		index := w.state().Index()
-		return index >= newest && !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return n.State().Index() != index })
+		return index >= newest && !slices.ContainsFunc(w.nodes, func(n *simNode) bool {
+			return n.State().Index() != index
+		})
 	})
 	w.checker.compared = time.Time{}
 	w.checkInvariants()

@@ -30,8 +30,10 @@ func (w *harness) runProxyClient(ctx context.Context, host string, d *daemon.Dae
 		}
 		w.proxyHits.Add(1)
 		for _, in := range after.Instances {
-			if in.Addr != before.Address && in.Addr != after.Address && w.redis.Instance(in.Addr).State().RunID == reached {
-				w.t.Errorf("the proxy of %s led to %s, and the master was %s before and %s after", host, in.Addr, before.Address, after.Address)
+			if in.Addr != before.Address && in.Addr != after.Address &&
+				w.redis.Instance(in.Addr).State().RunID == reached {
+				w.t.Errorf("the proxy of %s led to %s, and the master was %s before and %s after", host, in.Addr,
+					before.Address, after.Address)
 			}
 		}
 	}

@@ -91,7 +91,8 @@ func (rec *record) read(ctx context.Context, get func(context.Context) (string, 
 	defer cancel()
 	began := time.Since(rec.began)
 	if value, err := get(ctx); err == nil {
-		rec.all = append(rec.all, porcupine.Operation{Output: value, Call: int64(began), Return: int64(time.Since(rec.began))})
+		rec.all = append(rec.all,
+			porcupine.Operation{Output: value, Call: int64(began), Return: int64(time.Since(rec.began))})
 		rec.complete = true
 	}
 }
@@ -179,7 +180,8 @@ func (h *history) checkRaces(t *testing.T, sum *stats) {
 		t.Errorf("race %q: the history is not linearizable", rec.kind)
 		for _, o := range rec.all {
 			e, _ := o.Input.(edit)
-			t.Logf("%v to %v: %s: %#v", time.Duration(o.Call), time.Duration(o.Return), cmp.Or(e.name, "read"), o.Output)
+			t.Logf("%v to %v: %s: %#v", time.Duration(o.Call), time.Duration(o.Return),
+				cmp.Or(e.name, "read"), o.Output)
 		}
 	}
 	// Faults can prevent every race of one kind, so only the total is required.
@@ -279,14 +281,17 @@ func (x *racer) pause(ctx context.Context) {
 	const indefinite = "indefinite"
 	pause := func(via int, reason string, d time.Duration) func(context.Context) error {
 		return func(ctx context.Context) error {
-			_, err := x.admin[via].PauseMaster(ctx, &sentinelv1.PauseMasterRequest{Name: x.name, Reason: reason, DurationMs: d.Milliseconds()})
+			_, err := x.admin[via].PauseMaster(ctx,
+				&sentinelv1.PauseMasterRequest{Name: x.name, Reason: reason, DurationMs: d.Milliseconds()})
 			return err
 		}
 	}
 	x.withMaster(ctx, func() {
 		x.run(ctx,
 			edit{"pause", becomes(indefinite), pause(0, indefinite, 0)},
-			edit{"pause --for", func(value string) (string, bool) { return "", value != indefinite }, pause(1, "timed", time.Hour)})
+			edit{"pause --for", func(value string) (string, bool) {
+				return "", value != indefinite
+			}, pause(1, "timed", time.Hour)})
 	}, func(m *sentinelv1.Master) string {
 		if m.GetPause().GetUntil() == nil {
 			return indefinite
@@ -331,7 +336,8 @@ func (x *racer) maintenanceEnd(ctx context.Context) {
 	end := edit{"end " + rollReason, func(value string) (string, bool) {
 		return strings.TrimPrefix(value, rollReason), true
 	}, func(ctx context.Context) error {
-		_, err := x.admin[0].EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: x.address(6380), Reason: new(rollReason)})
+		_, err := x.admin[0].EndMaintenance(ctx,
+			&sentinelv1.EndMaintenanceRequest{Instance: x.address(6380), Reason: new(rollReason)})
 		return err
 	}}
 	x.withMaster(ctx, func() {

@@ -40,7 +40,8 @@ func TestCrashFailover(t *testing.T) {
 			w.advanceCoarsely(time.Minute)
 			w.converge(0)
 			m := w.master(w.nodes[0])
-			if len(m.History) != 1 || m.History[0].Outcome != raftfsm.OutcomeCompleted || m.History[0].To != address(3) || m.Epoch != 1 {
+			if len(m.History) != 1 || m.History[0].Outcome != raftfsm.OutcomeCompleted ||
+				m.History[0].To != address(3) || m.Epoch != 1 {
 				t.Errorf("%d nodes:\n%s", nodes, w.describe())
 			}
 			promotions := 0
@@ -107,7 +108,8 @@ func TestNodesDieInsideAFailover(t *testing.T) {
 				}
 				for _, f := range m.History {
 					if f.Outcome != raftfsm.OutcomeAborted {
-						t.Errorf("the failover ended as %v:\n%s\nwant %v", f.Outcome, w.describe(), raftfsm.OutcomeAborted)
+						t.Errorf("the failover ended as %v:\n%s\nwant %v", f.Outcome, w.describe(),
+							raftfsm.OutcomeAborted)
 					}
 				}
 				if got := w.controlCommands(0); len(got) != 0 {
@@ -131,7 +133,8 @@ func TestOneNodeCannotReachTheMaster(t *testing.T) {
 			w.setUnreachable(blind, address(1), true)
 			w.advance(downAfter + 500*time.Millisecond)
 			for _, n := range w.nodes {
-				if votes := w.master(n).VotesAgainst(address(1)); len(votes) != 1 || votes[0].Node != blind.Status().RaftID {
+				if votes := w.master(n).VotesAgainst(address(1)); len(votes) != 1 ||
+					votes[0].Node != blind.Status().RaftID {
 					t.Errorf("leads %v: n%d has votes %+v", leads, n.number, votes)
 				}
 			}
@@ -226,7 +229,9 @@ func TestLeaderIsolatedWithTheMaster(t *testing.T) {
 			w.redis.Drop(in.Addr().Host, address(1))
 		}
 		before := len(w.redis.Log())
-		w.until("the majority fails over", 15*time.Second, func() bool { return w.master(rest[0]).Address != address(1) })
+		w.until("the majority fails over", 15*time.Second, func() bool {
+			return w.master(rest[0]).Address != address(1)
+		})
 		if _, err := w.sendCommand(old, "SENTINEL", "SET", "m", "parallel-syncs", "2"); err == nil {
 			t.Error("the minority accepted a change")
 		}
@@ -271,7 +276,8 @@ func TestFlappingLink(t *testing.T) {
 		}
 		after := w.restingGoroutines()
 		if n := len(w.events(w.nodes[0], raftfsm.EventSDown)); n != 0 || w.master(w.nodes[0]).Address != address(1) {
-			t.Errorf("%d reports of pauses shorter than down-after:\n%s\nwant 0 and master %v", n, w.describe(), address(1))
+			t.Errorf("%d reports of pauses shorter than down-after:\n%s\nwant 0 and master %v", n,
+				w.describe(), address(1))
 		}
 		if grown := w.nodes[0].State().Index() - index; grown > tier.Pick[uint64](66, 200) {
 			t.Errorf("%d entries were written for nothing", grown)
@@ -378,7 +384,9 @@ func TestReturningNodeCatchesUp(t *testing.T) {
 			w.mustSendCommand(leader, "SENTINEL", "SET", "m", "parallel-syncs", "2")
 			w.advanceCoarsely(away)
 			one.start()
-			w.until("it has what it missed", 1500*time.Millisecond, func() bool { return one.State().Index() >= leader.State().Index() })
+			w.until("it has what it missed", 1500*time.Millisecond, func() bool {
+				return one.State().Index() >= leader.State().Index()
+			})
 			other.crash()
 			began := time.Now()
 			w.mustSendCommand(leader, "SENTINEL", "SET", "m", "parallel-syncs", "3")
@@ -422,7 +430,9 @@ func TestOldMasterIsNoSuccessor(t *testing.T) {
 			t.Fatalf("%s is the master, which was replaced by %s:\n%s", m.Address, present.Addr(), w.describe())
 		}
 		present.Restart(false)
-		w.until("the master is well", 10*time.Second, func() bool { return len(w.master(w.nodes[0]).VotesAgainst(present.Addr())) == 0 })
+		w.until("the master is well", 10*time.Second, func() bool {
+			return len(w.master(w.nodes[0]).VotesAgainst(present.Addr())) == 0
+		})
 		for _, in := range w.instances {
 			if in != frozen && in != present {
 				in.Restart(false)

@@ -64,8 +64,13 @@ func runSeeds(t *testing.T, name string, first, count int, sum *stats, test seed
 	t.Helper()
 	failed := runParallel(t, "seed", first, count, func(t *testing.T, seed int) { test(t, seed, false, sum) })
 	for _, seed := range failed[:min(len(failed), replayedSeeds)] {
-		again := runParallel(t, fmt.Sprint("replay of ", seed), 1, *replays, func(t *testing.T, _ int) { test(t, seed, true, new(stats)) })
-		t.Errorf("seed %d fails in %d of %d more runs: go test ./test/sim -run %s -seed %[1]d -schedules 1 -histories 1", seed, len(again), *replays, name)
+		again := runParallel(t, fmt.Sprint("replay of ", seed), 1, *replays, func(t *testing.T, _ int) {
+			test(t, seed, true, new(stats))
+		})
+		t.Errorf(
+			"seed %d fails in %d of %d more runs: go test ./test/sim -run %s -seed %[1]d -schedules 1 -histories 1",
+			seed, len(again), *replays, name,
+		)
 	}
 	if len(failed) > 0 {
 		t.Errorf("these seeds have failed: %v", failed)

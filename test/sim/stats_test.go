@@ -128,9 +128,14 @@ func (f *stats) print(to io.Writer) {
 			fmt.Fprint(out, "0\t-\t-\n")
 			continue
 		}
-		fmt.Fprintf(out, "%d\t%.2f s\t%.2f s\n", len(times), times[len(times)/2].Seconds(), times[len(times)-1].Seconds())
+		fmt.Fprintf(out, "%d\t%.2f s\t%.2f s\n", len(times), times[len(times)/2].Seconds(),
+			times[len(times)-1].Seconds())
 	}
-	fmt.Fprintf(out, "Alone, a fault of Redis hits a master. Any other hits the leader, and a master crashes at the same moment. down-after is %v.\n", downAfter)
+	fmt.Fprintf(
+		out,
+		"Alone, a fault of Redis hits a master. Any other hits the leader, and a master crashes at the same moment. down-after is %v.\n",
+		downAfter,
+	)
 
 	fmt.Fprint(out, "\norder\tacknowledged\trefused\tunknown outcome\n")
 	kinds := map[string]bool{}
@@ -138,7 +143,8 @@ func (f *stats) print(to io.Writer) {
 		kinds[o.kind] = true
 	}
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
-		fmt.Fprintf(out, "%s\t%d\t%d\t%d\n", kind, f.commands[commandKey{kind, acknowledged}], f.commands[commandKey{kind, refused}], f.commands[commandKey{kind, unknown}])
+		fmt.Fprintf(out, "%s\t%d\t%d\t%d\n", kind, f.commands[commandKey{kind, acknowledged}],
+			f.commands[commandKey{kind, refused}], f.commands[commandKey{kind, unknown}])
 	}
 	fmt.Fprintln(out)
 }
@@ -147,8 +153,10 @@ func (f *stats) print(to io.Writer) {
 func (f *stats) printHistories(to io.Writer) {
 	out := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
 	defer func() { _ = out.Flush() }()
-	fmt.Fprintf(out, "histories\t%d; seeds from %d; %.2f virtual hours, %d faults that took effect\n", total(f.sizes), *firstSeed, f.virtual.Hours(), total(f.faults))
-	fmt.Fprintf(out, "operations checked\t%d, of them %d acknowledged changes and %d of unknown outcome\n", f.operations, f.changed, f.unknown)
+	fmt.Fprintf(out, "histories\t%d; seeds from %d; %.2f virtual hours, %d faults that took effect\n", total(f.sizes),
+		*firstSeed, f.virtual.Hours(), total(f.faults))
+	fmt.Fprintf(out, "operations checked\t%d, of them %d acknowledged changes and %d of unknown outcome\n",
+		f.operations, f.changed, f.unknown)
 	fmt.Fprintf(out, "events checked in watches\t%d\n", f.events)
 	fmt.Fprintf(out, "histories not shown to be linearizable\t%d\n\n", f.broken[notLinearizable])
 }

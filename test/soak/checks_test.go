@@ -58,7 +58,8 @@ func (l *fixture) checkReconnect(ctx context.Context) error {
 			}
 			for _, in := range m.GetInstances() {
 				o := in.GetObservation()
-				if client.HostPort(in.GetAddress()) == l.Master.Addr() && (!o.GetConnected() || o.GetLastReplyAgeMs() >= time.Since(broken).Milliseconds()) {
+				if client.HostPort(in.GetAddress()) == l.Master.Addr() &&
+					(!o.GetConnected() || o.GetLastReplyAgeMs() >= time.Since(broken).Milliseconds()) {
 					return fmt.Errorf("%s is not connected to %s", n.Name(), l.Master.Addr())
 				}
 			}
@@ -80,7 +81,8 @@ func (l *fixture) checkCommit(ctx context.Context) error {
 		for _, n := range l.nodes {
 			m, err := n.Master(ctx, lab.MasterName)
 			if err != nil || m.GetOptions().GetFailoverTimeoutMs() != timeout {
-				return fmt.Errorf("%s has %d, want %d, %w", n.Name(), m.GetOptions().GetFailoverTimeoutMs(), timeout, err)
+				return fmt.Errorf("%s has %d, want %d, %w", n.Name(),
+					m.GetOptions().GetFailoverTimeoutMs(), timeout, err)
 			}
 		}
 		return nil

@@ -53,7 +53,11 @@ func (l *fixture) start(t *testing.T, binary string) {
 	must(t, l.writeHooks())
 	l.sparePort, err = s.Port()
 	must(t, err)
-	l.cluster, err = s.NewCluster(len(hosts), harness.ClusterOptions{Binary: binary, Hosts: hosts, Config: []string{"failover-brake 0", "scripts-dir " + s.Dir(), "deny-scripts-reconfig no"}})
+	l.cluster, err = s.NewCluster(len(hosts),
+		harness.ClusterOptions{
+			Binary: binary, Hosts: hosts,
+			Config: []string{"failover-brake 0", "scripts-dir " + s.Dir(), "deny-scripts-reconfig no"},
+		})
 	must(t, err)
 	for _, member := range l.cluster.Nodes {
 		text, err := os.ReadFile(member.ConfigPath())

@@ -42,7 +42,8 @@ func churnHooks(ctx context.Context, l *fixture) (int, error) {
 	// Each poll makes one change, so that the nodes do not log more per round on a faster machine.
 	err = lab.Poll.Until(ctx, func(ctx context.Context) error {
 		timeout := int64(300000 + l.next())
-		if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{NotificationScript: &script, FailoverTimeoutMs: &timeout}); err != nil {
+		if err := l.set(ctx, lab.MasterName,
+			&sentinelv1.MasterOptions{NotificationScript: &script, FailoverTimeoutMs: &timeout}); err != nil {
 			return err
 		}
 		size, err := os.Stat(ran)
@@ -54,7 +55,8 @@ func churnHooks(ctx context.Context, l *fixture) (int, error) {
 		}
 		return nil
 	})
-	return n, errors.Join(err, l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{NotificationScript: &none}), l.configure())
+	return n, errors.Join(err, l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{NotificationScript: &none}),
+		l.configure())
 }
 
 // writeHooks writes the script and the webhook secret once for all rounds. Nodes may still be

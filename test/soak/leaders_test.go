@@ -25,7 +25,10 @@ func churnLeaders(ctx context.Context, l *fixture) (int, error) {
 	if err := last.Kill(); err != nil {
 		return 0, err
 	}
-	if err := lab.Poll.Until(ctx, func(ctx context.Context) error { _, err := l.cluster.Leader(ctx); return err }); err != nil {
+	if err := lab.Poll.Until(ctx, func(ctx context.Context) error {
+		_, err := l.cluster.Leader(ctx)
+		return err
+	}); err != nil {
 		return 0, err
 	}
 	if err := os.Remove(profileSocket(last)); err != nil {

@@ -45,7 +45,8 @@ func (l *fixture) newFakeNet() *fakeredis.Net { return fakeredis.NewNetNamed(fmt
 func (l *fixture) monitor(ctx context.Context, name, host string) error {
 	quorum, after := int32(2), int64(300)
 	_, err := l.nextNode().Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
-		Name: name, Address: &sentinelv1.Address{Host: host, Port: 6379}, Options: &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after}, Force: true,
+		Name: name, Address: &sentinelv1.Address{Host: host, Port: 6379},
+		Options: &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after}, Force: true,
 	})
 	return err
 }

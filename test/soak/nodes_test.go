@@ -41,7 +41,8 @@ func churnNodes(ctx context.Context, l *fixture) (_ int, err error) {
 		return 0, err
 	}
 	return 1, lab.Poll.Until(ctx, func(ctx context.Context) error {
-		_, err := l.nextNode().Cluster.RemoveNode(ctx, &sentinelv1.RemoveNodeRequest{Node: x.Name(), AllowMissing: true})
+		_, err := l.nextNode().Cluster.RemoveNode(ctx,
+			&sentinelv1.RemoveNodeRequest{Node: x.Name(), AllowMissing: true})
 		return err
 	})
 }

@@ -22,8 +22,12 @@ func churnOptions(ctx context.Context, l *fixture) (int, error) {
 		}
 		for range changes {
 			after := int64(600)
-			_, set := l.nextNode().Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{DownAfterMs: &after}})
-			_, unset := l.nextNode().Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"down_after_ms"}}})
+			_, set := l.nextNode().Admin.UpdateMaster(ctx,
+				&sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{DownAfterMs: &after}})
+			_, unset := l.nextNode().Admin.UpdateMaster(ctx,
+				&sentinelv1.UpdateMasterRequest{
+					Name: name, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"down_after_ms"}},
+				})
 			_, reset := l.nextNode().Admin.ResetMasters(ctx, &sentinelv1.ResetMastersRequest{Pattern: name})
 			if err := errors.Join(set, unset, reset); err != nil {
 				return err

@@ -20,11 +20,16 @@ func churnProxies(ctx context.Context, l *fixture) (int, error) {
 		clients[i] = redis.NewClient(lab.Plain(fmt.Sprintf("%s:%d", hosts[i%len(hosts)], l.sparePort)))
 		defer func() { _ = clients[i].Close() }()
 	}
-	if _, err := l.nextNode().Admin.AddProxy(ctx, &sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: lab.MasterName, Port: uint32(l.sparePort)}}); err != nil {
+	if _, err := l.nextNode().Admin.AddProxy(ctx,
+		&sentinelv1.AddProxyRequest{
+			Proxy: &sentinelv1.Proxy{Name: lab.MasterName, Port: uint32(l.sparePort)},
+		}); err != nil {
 		return 0, err
 	}
 	err := runConcurrently(n, func(i int) error {
-		return lab.Poll.Until(ctx, func(ctx context.Context) error { return clients[i].Set(ctx, "through", "a proxy", 0).Err() })
+		return lab.Poll.Until(ctx, func(ctx context.Context) error {
+			return clients[i].Set(ctx, "through", "a proxy", 0).Err()
+		})
 	})
 	_, removed := l.nextNode().Admin.RemoveProxy(ctx, &sentinelv1.RemoveProxyRequest{Port: uint32(l.sparePort)})
 	return n, errors.Join(err, removed)

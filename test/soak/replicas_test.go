@@ -21,7 +21,9 @@ import (
 // do.
 func churnReplicas(ctx context.Context, l *fixture) (int, error) {
 	const n = 30
-	return n, l.withFakeReplicas(ctx, n, false, func(ctx context.Context, addrs []string) error { return l.checkReplicasKnown(ctx, addrs) })
+	return n, l.withFakeReplicas(ctx, n, false, func(ctx context.Context, addrs []string) error {
+		return l.checkReplicasKnown(ctx, addrs)
+	})
 }
 
 // churnFencedReplicas is like churnReplicas with the fence enabled, so the master's writes depend
@@ -31,7 +33,8 @@ func churnFencedReplicas(ctx context.Context, l *fixture) (int, error) {
 	return n, l.withFakeReplicas(ctx, n, true, func(ctx context.Context, addrs []string) error {
 		settings, err := l.Master.Client.ConfigGet(ctx, "min-replicas-to-write").Result()
 		if want := fmt.Sprint(n + 2); err != nil || settings["min-replicas-to-write"] != want {
-			return fmt.Errorf("min-replicas-to-write of the master is %q, want %s, %w", settings["min-replicas-to-write"], want, errors.Join(err, l.checkReplicasKnown(ctx, addrs)))
+			return fmt.Errorf("min-replicas-to-write of the master is %q, want %s, %w",
+				settings["min-replicas-to-write"], want, errors.Join(err, l.checkReplicasKnown(ctx, addrs)))
 		}
 		return nil
 	})
@@ -39,7 +42,12 @@ func churnFencedReplicas(ctx context.Context, l *fixture) (int, error) {
 
 // withFakeReplicas attaches n fake replicas to the master, polls taken until it succeeds, and then
 // disconnects the replicas.
-func (l *fixture) withFakeReplicas(ctx context.Context, n int, fence bool, taken func(ctx context.Context, addrs []string) error) error {
+func (l *fixture) withFakeReplicas(
+	ctx context.Context,
+	n int,
+	fence bool,
+	taken func(ctx context.Context, addrs []string) error,
+) error {
 	if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{Fence: &fence}); err != nil {
 		return err
 	}
@@ -80,7 +88,8 @@ func connectAsReplica(ctx context.Context, master, host, history string, offset 
 	context.AfterFunc(ctx, func() { _ = c.Close() })
 	in := bufio.NewReader(c)
 	for _, command := range []string{
-		"REPLCONF listening-port 6379", "REPLCONF ip-address " + host, "REPLCONF capa psync2", fmt.Sprintf("PSYNC %s %d", history, offset+1),
+		"REPLCONF listening-port 6379", "REPLCONF ip-address " + host, "REPLCONF capa psync2",
+		fmt.Sprintf("PSYNC %s %d", history, offset+1),
 	} {
 		if _, err := fmt.Fprintf(c, "%s\r\n", command); err != nil {
 			return err
@@ -111,7 +120,8 @@ func (l *fixture) forgetDeadReplicas(ctx context.Context) error {
 			return nil
 		}
 		return lab.Poll.Until(ctx, func(ctx context.Context) error {
-			_, err := l.nextNode().Admin.ForgetReplica(ctx, &sentinelv1.ForgetReplicaRequest{Address: known[i].GetAddress()})
+			_, err := l.nextNode().Admin.ForgetReplica(ctx,
+				&sentinelv1.ForgetReplicaRequest{Address: known[i].GetAddress()})
 			return err
 		})
 	})
@@ -120,7 +130,8 @@ func (l *fixture) forgetDeadReplicas(ctx context.Context) error {
 // checkReplicasKnown returns an error unless all addrs are known instances of the group. It first
 // calls ExplainMaster, which makes the leader query the master.
 func (l *fixture) checkReplicasKnown(ctx context.Context, addrs []string) error {
-	if _, err := l.nextNode().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: lab.MasterName}); err != nil {
+	if _, err := l.nextNode().Admin.ExplainMaster(ctx,
+		&sentinelv1.ExplainMasterRequest{Name: lab.MasterName}); err != nil {
 		return err
 	}
 	r, err := l.nextNode().Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: lab.MasterName})

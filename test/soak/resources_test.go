@@ -77,9 +77,14 @@ func readProfileNumber(ctx context.Context, n *node, profile, number string) (in
 }
 
 func getProfile(ctx context.Context, n *node, profile string) ([]byte, error) {
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", profileSocket(n))
-	}}}
+	client := http.Client{
+		Transport: &http.Transport{
+			DisableKeepAlives: true,
+			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+				return new(net.Dialer).DialContext(ctx, "unix", profileSocket(n))
+			},
+		},
+	}
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node/debug/pprof/"+profile, nil)
 	if err != nil {
 		return nil, err
@@ -116,7 +121,9 @@ func diskUsage(n *node) (files, size int, err error) {
 func (l *fixture) checkResourceUsage(t *testing.T, when string) {
 	t.Helper()
 	before, node := l.usage, 0
-	err := wait.Poller{Limit: 30 * time.Second, Interval: 200 * time.Millisecond}.Until(t.Context(), func(context.Context) error {
+	err := wait.Poller{
+		Limit: 30 * time.Second, Interval: 200 * time.Millisecond,
+	}.Until(t.Context(), func(context.Context) error {
 		// Connections between nodes close when idle. ListNodes opens them for every measurement.
 		for _, n := range l.nodes {
 			_, err := n.Cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
@@ -165,7 +172,8 @@ func (l *fixture) findGrowth(before []resourceUsage) (what []string, node int) {
 	for i := range before {
 		for k, f := range resources {
 			if now, then := l.usage[i].values[k], before[i].values[k]; now > then+f.slack {
-				what, node = append(what, fmt.Sprintf("%s has %d %s, %d more than before", l.nodes[i].Name(), now, f.name, now-then)), i
+				what, node = append(what,
+					fmt.Sprintf("%s has %d %s, %d more than before", l.nodes[i].Name(), now, f.name, now-then)), i
 			}
 		}
 	}
@@ -179,6 +187,7 @@ func logProfileDiff(t *testing.T, before, after resourceUsage) {
 		dir := t.TempDir()
 		must(t, os.WriteFile(dir+"/before", before.profiles[kind], 0o600))
 		must(t, os.WriteFile(dir+"/after", after.profiles[kind], 0o600))
-		t.Log(run(t, "go", "tool", "pprof", "-top", order, "-nodecount", "30", "-diff_base", dir+"/before", dir+"/after"))
+		t.Log(run(t, "go", "tool", "pprof", "-top", order, "-nodecount", "30", "-diff_base", dir+"/before",
+			dir+"/after"))
 	}
 }

@@ -17,7 +17,8 @@ func churnUsers(ctx context.Context, l *fixture) (int, error) {
 	const n = 20
 	return n, runConcurrently(n, func(int) error {
 		name := fmt.Sprintf("user%d", l.next())
-		if _, err := l.nextNode().Admin.SetUser(ctx, &sentinelv1.SetUserRequest{Name: name, Rules: []string{"on", ">secret", "+@all", "&*"}}); err != nil {
+		if _, err := l.nextNode().Admin.SetUser(ctx,
+			&sentinelv1.SetUserRequest{Name: name, Rules: []string{"on", ">secret", "+@all", "&*"}}); err != nil {
 			return err
 		}
 		o := lab.Plain(l.nextNode().Addr())

@@ -33,7 +33,8 @@ func failover(t *testing.T, l *lab) {
 	begun := time.Now()
 	sh(t, master, "systemctl", "kill", "--signal=KILL", redisUnit)
 	next := l.awaitNewMaster(t, master, l.hosts...)
-	l.logf(t, "%s: its Redis was killed; %.2f s later, with down-after %v, every node names %s", master.name, time.Since(begun).Seconds(),
+	l.logf(t, "%s: its Redis was killed; %.2f s later, with down-after %v, every node names %s", master.name,
+		time.Since(begun).Seconds(),
 		downAfter, next.name)
 	sh(t, master, "systemctl", "reset-failed", redisUnit)
 	sh(t, master, "systemctl", "start", redisUnit)
@@ -53,7 +54,8 @@ func kill(t *testing.T, l *lab) {
 	since, n := journalCursor(t, leader), restartCount(t, leader)
 	sh(t, leader, "systemctl", "kill", "--signal=KILL", sentineld)
 	awaitRestart(t, leader, n)
-	l.logf(t, "%s: killed and back; %s; %s leads", leader.name, journalLine(t, leader, sentineld, since, "Scheduled restart job"), l.leader(t).name)
+	l.logf(t, "%s: killed and back; %s; %s leads", leader.name,
+		journalLine(t, leader, sentineld, since, "Scheduled restart job"), l.leader(t).name)
 	l.awaitHealthy(t, leader)
 	l.checkNoFailover(t, leader, before)
 }
@@ -72,7 +74,8 @@ func freeze(t *testing.T, l *lab) {
 	others := l.others(leader)
 	next := l.leader(t, others...)
 	l.logf(t, "%s: frozen; %s leads after %.1f s", leader.name, next.name, time.Since(begun).Seconds())
-	sh(t, others[0], "sentinelctl", "set", masterName, fmt.Sprintf("down-after-milliseconds=%d", downAfter.Milliseconds()+1))
+	sh(t, others[0], "sentinelctl", "set", masterName,
+		fmt.Sprintf("down-after-milliseconds=%d", downAfter.Milliseconds()+1))
 	l.logf(t, "%s: a change of an option is committed meanwhile", others[0].name)
 	line := journalLine(t, leader, sentineld, since, "(?i)watchdog timeout")
 	awaitRestart(t, leader, n)
@@ -136,7 +139,8 @@ func powerCut(t *testing.T, l *lab) {
 	first := before.master
 	must(t, first.boot(t.Context()))
 	checkUnit(t, first, sentineld, "ActiveState=active", "SubState=running")
-	l.logf(t, "%s: alone after the power cut, ready, STATUS=%s", first.name, awaitStatus(t, first, "waiting for a leader"))
+	l.logf(t, "%s: alone after the power cut, ready, STATUS=%s", first.name,
+		awaitStatus(t, first, "waiting for a leader"))
 	poll.For(t, first.name+" names the master", func(ctx context.Context) error {
 		named, err := l.lookupMaster(ctx, first)
 		if err == nil && named != before.master {
@@ -144,7 +148,8 @@ func powerCut(t *testing.T, l *lab) {
 		}
 		return err
 	})
-	if f := mustFail(t, first, "sentinelctl", "status", "--wait", "healthy", "--max-wait", "1s"); f.code != 5 && f.code != 3 {
+	if f := mustFail(t, first, "sentinelctl", "status", "--wait", "healthy", "--max-wait", "1s"); f.code != 5 &&
+		f.code != 3 {
 		t.Errorf("got %v; want exit code 3 or 5", f)
 	}
 	boot(t, l.others(first))
@@ -167,7 +172,8 @@ func partition(t *testing.T, l *lab) {
 	begun := time.Now()
 	must(t, l.network.CutOff(alone.name, others[0].name, others[1].name))
 	next := l.awaitNewMaster(t, alone, others...)
-	l.logf(t, "%s: cut off; %s is the master after %.1f s, %s leads", alone.name, next.name, time.Since(begun).Seconds(),
+	l.logf(t, "%s: cut off; %s is the master after %.1f s, %s leads", alone.name, next.name,
+		time.Since(begun).Seconds(),
 		l.leader(t, others...).name)
 	if named, err := l.lookupMaster(t.Context(), alone); err != nil || named != alone {
 		t.Fatalf("%s names %v, %v; want no error and %s", alone.name, named, err, alone.name)

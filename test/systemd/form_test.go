@@ -80,16 +80,19 @@ func replace(t *testing.T, l *lab) {
 	configure(t, lost, config("n1", "n2", "n3"))
 	l.startNode(t, lost)
 	startRedis(t, lost, before.master)
-	l.logf(t, "%s: a blank host asks to join, STATUS=%s", lost.name, sh(t, lost, "systemctl", "show", "--property=StatusText", "--value", sentineld))
+	l.logf(t, "%s: a blank host asks to join, STATUS=%s", lost.name,
+		sh(t, lost, "systemctl", "show", "--property=StatusText", "--value", sentineld))
 	var n *sentinelv1.Node
-	poll.Within(longTimeout).For(t, "the new "+lost.name+" is a voter and the old one no member", func(context.Context) error {
-		if n = l.member(t, asked, lost.name); n.GetRaftId() == id || !n.GetVoter() {
-			return fmt.Errorf("%v", n)
-		}
-		return nil
-	})
+	poll.Within(longTimeout).For(t,
+		"the new "+lost.name+" is a voter and the old one no member", func(context.Context) error {
+			if n = l.member(t, asked, lost.name); n.GetRaftId() == id || !n.GetVoter() {
+				return fmt.Errorf("%v", n)
+			}
+			return nil
+		})
 	took := time.Since(crashed)
-	l.logf(t, "%s: a blank host is a voter %.1f s after the crash, %s instead of %s", lost.name, took.Seconds(), n.GetRaftId(), id)
+	l.logf(t, "%s: a blank host is a voter %.1f s after the crash, %s instead of %s", lost.name, took.Seconds(),
+		n.GetRaftId(), id)
 	if took < 10*time.Second {
 		t.Errorf("it took the place of one that might have lived")
 	}
@@ -104,7 +107,8 @@ func (l *lab) member(t *testing.T, asked *host, name string) *sentinelv1.Node {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	r, err := asked.api.Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	r, err := asked.api.Cluster.ListNodes(ctx,
+		&sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	must(t, err)
 	var found *sentinelv1.Node
 	for _, n := range r.GetNodes() {

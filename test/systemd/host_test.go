@@ -76,7 +76,8 @@ func (h *host) cgroups() []string {
 // resetDisk gives a powered-off host a fresh overlay of the root file system.
 func (h *host) resetDisk() error {
 	root := h.path("/")
-	if err := syscall.Unmount(root, 0); err != nil && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, syscall.ENOENT) {
+	if err := syscall.Unmount(root, 0); err != nil && !errors.Is(err, syscall.EINVAL) &&
+		!errors.Is(err, syscall.ENOENT) {
 		return fmt.Errorf("%s: take its disk away: %w", h.name, err)
 	}
 	if err := os.RemoveAll(h.dir); err != nil {
@@ -237,7 +238,8 @@ func (h *host) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	}
 	enter := []string{
 		"-t", strconv.Itoa(pid), "-m", "-u", "-i", "-n", "-p", "-C", "-r", "-w", "--",
-		"env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8", "DEBIAN_FRONTEND=noninteractive",
+		"env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8",
+		"DEBIAN_FRONTEND=noninteractive",
 	}
 	return exec.CommandContext(ctx, "nsenter", append(enter, args...)...), nil
 }
@@ -253,7 +255,9 @@ func (h *host) run(ctx context.Context, args ...string) (string, error) {
 	var out, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		return out.String(), &commandError{h.name, args, cmd.ProcessState.ExitCode(), strings.TrimSpace(stderr.String()), err}
+		return out.String(), &commandError{
+			h.name, args, cmd.ProcessState.ExitCode(), strings.TrimSpace(stderr.String()), err,
+		}
 	}
 	return out.String(), nil
 }

@@ -54,7 +54,8 @@ func install(t *testing.T, l *lab) {
 	l.logf(t, "%s: %s, and nothing was started", h.name, sh(t, h, "sentineld", "--version"))
 	// systemd 253 and later can wait until a reload has finished.
 	kind := "notify"
-	if _, err := h.run(t.Context(), "sh", "-c", "test $(systemctl --version | awk 'NR == 1 {print int($2)}') -ge 253"); err == nil {
+	if _, err := h.run(t.Context(), "sh", "-c",
+		"test $(systemctl --version | awk 'NR == 1 {print int($2)}') -ge 253"); err == nil {
 		kind = "notify-reload"
 	}
 	checkUnit(t, h, sentineld, "Type="+kind)
@@ -69,10 +70,12 @@ func install(t *testing.T, l *lab) {
 			t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}
-	if out := sh(t, h, "dpkg-query", "--show", "--showformat=${Conffiles}", "sentineld"); !strings.Contains(out, configFile) {
+	if out := sh(t, h, "dpkg-query", "--show", "--showformat=${Conffiles}",
+		"sentineld"); !strings.Contains(out, configFile) {
 		t.Errorf("the configuration is no conffile: %q", out)
 	}
-	units := strings.Fields(sh(t, h, "sh", "-c", "dpkg -L sentineld | grep -E '/systemd/system/[^/]*[.](service|timer)$'"))
+	units := strings.Fields(sh(t, h, "sh", "-c",
+		"dpkg -L sentineld | grep -E '/systemd/system/[^/]*[.](service|timer)$'"))
 	sh(t, h, append([]string{"systemd-analyze", "verify", "--man=no", "--recursive-errors=yes"}, units...)...)
 	exposure, err := h.run(t.Context(), "systemd-analyze", "security", "--no-pager", "--threshold=15", sentineld)
 	exposure = lastLine(exposure)
@@ -100,7 +103,8 @@ func badConfiguration(t *testing.T, l *lab) {
 	configure(t, h, "bind *\nbootstrap-expect many\n")
 	f := mustFail(t, h, "systemctl", "start", sentineld)
 	checkUnit(t, h, sentineld, "ActiveState=failed", "SubState=failed", "ExecMainStatus=2", "NRestarts=0")
-	l.logf(t, "%s: systemctl start ends with %d; %s", h.name, f.code, journalLine(t, h, sentineld, since, regexp.QuoteMeta(configFile)+":2:"))
+	l.logf(t, "%s: systemctl start ends with %d; %s", h.name, f.code,
+		journalLine(t, h, sentineld, since, regexp.QuoteMeta(configFile)+":2:"))
 	sh(t, h, "systemctl", "reset-failed", sentineld)
 }
 
@@ -123,14 +127,16 @@ func upgrade(t *testing.T, l *lab) {
 			}
 			return err
 		})
-		if is.GetRaftId() != was.GetRaftId() || is.GetClusterId() != was.GetClusterId() || sh(t, h, "md5sum", configFile) != configured {
+		if is.GetRaftId() != was.GetRaftId() || is.GetClusterId() != was.GetClusterId() ||
+			sh(t, h, "md5sum", configFile) != configured {
 			t.Fatalf("%s is another node: %v, before it %v", h.name, is, was)
 		}
 		checkUnit(t, h, sentineld, "ActiveState=active", "UnitFileState=enabled", "NRestarts=0")
 		if n := countJournalLines(t, h, sentineld, since, "^Started "); n != 1 {
 			t.Errorf("%s was started %d times; want 1", h.name, n)
 		}
-		l.logf(t, "%s: dpkg -i, %s to %s, %.1f s", h.name, was.GetVersion(), is.GetVersion(), time.Since(begun).Seconds())
+		l.logf(t, "%s: dpkg -i, %s to %s, %.1f s", h.name, was.GetVersion(), is.GetVersion(),
+			time.Since(begun).Seconds())
 		l.awaitHealthy(t, h)
 	}
 	l.checkNoFailover(t, leader, before)

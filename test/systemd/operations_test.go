@@ -83,7 +83,8 @@ func reload(t *testing.T, l *lab) {
 	since := journalCursor(t, h)
 	configure(t, h, good+"loglevel debug\n")
 	sh(t, h, "systemctl", "reload", sentineld)
-	if level := sh(t, h, "redis-cli", "-p", "26379", "SENTINEL", "CONFIG", "GET", "loglevel"); level != "loglevel\ndebug" {
+	if level := sh(t, h, "redis-cli", "-p", "26379", "SENTINEL", "CONFIG", "GET",
+		"loglevel"); level != "loglevel\ndebug" {
 		t.Fatalf("%s: it has the log level %q; want %q", h.name, level, "loglevel\ndebug")
 	}
 	l.logf(t, "%s: reloaded; %s", h.name, journalLine(t, h, sentineld, since, "configuration reloaded"))
@@ -92,7 +93,8 @@ func reload(t *testing.T, l *lab) {
 	configure(t, h, good+"loglevel deafening\n")
 	f := mustFail(t, h, "systemctl", "reload", sentineld)
 	checkUnit(t, h, sentineld, "ActiveState=active", "SubState=running", "MainPID="+pid)
-	l.logf(t, "%s: a bad file, systemctl reload ends with %d; %s", h.name, f.code, journalLine(t, h, sentineld, since, regexp.QuoteMeta(configFile)+":6:"))
+	l.logf(t, "%s: a bad file, systemctl reload ends with %d; %s", h.name, f.code,
+		journalLine(t, h, sentineld, since, regexp.QuoteMeta(configFile)+":6:"))
 
 	configure(t, h, good)
 	sh(t, h, "systemctl", "reload", sentineld)
@@ -185,12 +187,16 @@ func reboot(t *testing.T, l *lab) {
 	w.Stop()
 	acked := w.Acknowledged()
 	lost := next.countMissing(t, acked)
-	l.logf(t, "%s: rebooted in %.1f s; the master is %s; of %d acknowledged writes %d are lost, the longest pause was %d ms", h.name,
+	l.logf(t,
+		"%s: rebooted in %.1f s; the master is %s; of %d acknowledged writes %d are lost, the longest pause was %d ms",
+		h.name,
 		booted.Seconds(), next.name, len(acked), lost, writer.LongestGap(acked, time.Time{}).Milliseconds())
 	if lost > 0 {
 		t.Errorf("%d writes are lost; want none", lost)
 	}
-	poll.Within(longTimeout).For(t, h.name+" is given back", func(ctx context.Context) error { return l.checkUndrained(ctx, h) })
+	poll.Within(longTimeout).For(t, h.name+" is given back", func(ctx context.Context) error {
+		return l.checkUndrained(ctx, h)
+	})
 	l.logf(t, "%s: undrained after %.1f s", h.name, time.Since(begun).Seconds())
 	f, err := h.api.Admin.ListFailovers(t.Context(), &sentinelv1.ListFailoversRequest{Name: masterName})
 	must(t, err)

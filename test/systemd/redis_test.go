@@ -131,7 +131,8 @@ func (l *lab) awaitInSync(t *testing.T, master *host) {
 func (l *lab) checkNoFailover(t *testing.T, asked *host, before groupState) {
 	t.Helper()
 	if now := l.groupState(t, asked); now != before {
-		t.Fatalf("the master is %s of epoch %d after %d failovers; it was %s of %d after %d", now.master.name, now.epoch, now.failovers,
+		t.Fatalf("the master is %s of epoch %d after %d failovers; it was %s of %d after %d", now.master.name,
+			now.epoch, now.failovers,
 			before.master.name, before.epoch, before.failovers)
 	}
 }

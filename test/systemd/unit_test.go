@@ -57,7 +57,8 @@ func awaitStatus(t *testing.T, h *host, pattern string) string {
 	t.Helper()
 	var out string
 	poll.For(t, h.name+" tells systemd how it is", func(ctx context.Context) (err error) {
-		if out, err = property(ctx, h, sentineld, "StatusText"); err == nil && !regexp.MustCompile(pattern).MatchString(out) {
+		if out, err = property(ctx, h, sentineld, "StatusText"); err == nil &&
+			!regexp.MustCompile(pattern).MatchString(out) {
 			err = fmt.Errorf("STATUS is %q", out)
 		}
 		return err

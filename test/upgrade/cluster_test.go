@@ -211,8 +211,10 @@ func (c *cluster) rollNode(n *node, version string, level uint32) {
 		c.lookUpAs(n, fileUser)
 	}
 	c.checkClusterUsers()
-	c.t.Logf("%s from %s to %s: %v in all: away %v, failovers over after %v, healthy %v later; %s leads, at level %d", n.Name(), from, version,
-		time.Since(begun).Round(time.Millisecond), back.Sub(away).Round(time.Millisecond), over.Sub(begun).Round(time.Millisecond),
+	c.t.Logf("%s from %s to %s: %v in all: away %v, failovers over after %v, healthy %v later; %s leads, at level %d",
+		n.Name(), from, version,
+		time.Since(begun).Round(time.Millisecond), back.Sub(away).Round(time.Millisecond),
+		over.Sub(begun).Round(time.Millisecond),
 		time.Since(over).Round(time.Millisecond), leader, level)
 }
 
@@ -258,11 +260,14 @@ func (c *cluster) waitHealthy(level uint32) (leader string) {
 	for _, s := range c.groups {
 		for _, n := range c.nodes {
 			if at, err := lab.LookUp(c.t.Context(), n.Client, s.Name); err != nil || at != s.master().Addr() {
-				c.t.Errorf("healthy, and %s names %s as the master of %s, %v; it is %s", n.Name(), at, s.Name, err, s.master().Addr())
+				c.t.Errorf("healthy, and %s names %s as the master of %s, %v; it is %s", n.Name(), at, s.Name, err,
+					s.master().Addr())
 			}
 			for _, consistency := range []sentinelv1.Consistency{local, linearizable} {
-				if m, err := getMaster(c.t.Context(), n, s.Name, consistency); err != nil || client.HostPort(m.GetAddress()) != s.master().Addr() {
-					c.t.Errorf("healthy, and %s knows %s as the master of %s, %v; it is %s", n.Name(), client.HostPort(m.GetAddress()), s.Name, err, s.master().Addr())
+				if m, err := getMaster(c.t.Context(), n, s.Name, consistency); err != nil ||
+					client.HostPort(m.GetAddress()) != s.master().Addr() {
+					c.t.Errorf("healthy, and %s knows %s as the master of %s, %v; it is %s", n.Name(),
+						client.HostPort(m.GetAddress()), s.Name, err, s.master().Addr())
 				}
 			}
 		}
@@ -293,7 +298,8 @@ func (c *cluster) ctl(args ...string) (code int, stdout, stderr string) {
 	c.t.Helper()
 	at := c.all().GRPCAddrs()
 	var out, errs bytes.Buffer
-	cmd := exec.CommandContext(c.t.Context(), c.ctlPath, append([]string{"--endpoints", strings.Join(at, ",")}, args...)...)
+	cmd := exec.CommandContext(c.t.Context(), c.ctlPath,
+		append([]string{"--endpoints", strings.Join(at, ",")}, args...)...)
 	cmd.Stdout, cmd.Stderr, cmd.Dir = &out, &errs, c.lab.Dir()
 	err := cmd.Run()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
@@ -345,12 +351,14 @@ func (c *cluster) waitSnapshot(n *node) {
 	begun := time.Now()
 	poll := wait.Poller{Limit: 90 * time.Second, Interval: 200 * time.Millisecond}
 	poll.True(c.t, n.Name()+" of "+n.version+" writes a snapshot", func() bool {
-		return slices.ContainsFunc(must(os.ReadDir(filepath.Join(n.Dir(), "data", "snapshots")))(c.t), func(e os.DirEntry) bool {
-			info, err := e.Info()
-			return err == nil && info.ModTime().After(n.begun) && !strings.HasSuffix(e.Name(), ".tmp")
-		})
+		return slices.ContainsFunc(must(os.ReadDir(filepath.Join(n.Dir(), "data", "snapshots")))(c.t),
+			func(e os.DirEntry) bool {
+				info, err := e.Info()
+				return err == nil && info.ModTime().After(n.begun) && !strings.HasSuffix(e.Name(), ".tmp")
+			})
 	})
-	c.t.Logf("%s of %s has made a snapshot, waited for %v", n.Name(), n.version, time.Since(begun).Round(time.Millisecond))
+	c.t.Logf("%s of %s has made a snapshot, waited for %v", n.Name(), n.version,
+		time.Since(begun).Round(time.Millisecond))
 }
 
 // verify compares the cluster's history with what the test observed. Every failover must have a
@@ -359,19 +367,23 @@ func (c *cluster) verify() {
 	c.t.Helper()
 	asked, failovers, writes := 0, 0, 0
 	for i, s := range c.groups {
-		r, err := c.nodes[0].Admin.ListFailovers(c.t.Context(), &sentinelv1.ListFailoversRequest{Name: s.Name, Consistency: linearizable, PageSize: 1000})
+		r, err := c.nodes[0].Admin.ListFailovers(c.t.Context(),
+			&sentinelv1.ListFailoversRequest{Name: s.Name, Consistency: linearizable, PageSize: 1000})
 		if err != nil {
 			c.t.Fatal(err)
 		}
 		records := r.GetFailovers()
-		slices.SortFunc(records, func(a, b *sentinelv1.Failover) int { return int(int64(a.GetEpoch()) - int64(b.GetEpoch())) })
+		slices.SortFunc(records, func(a, b *sentinelv1.Failover) int {
+			return int(int64(a.GetEpoch()) - int64(b.GetEpoch()))
+		})
 		kept := []string{s.Servers[0].Addr()}
 		for _, f := range records {
 			if !f.GetSwitched() {
 				continue
 			}
 			if from := kept[len(kept)-1]; client.HostPort(f.GetFrom()) != from {
-				c.t.Errorf("%s: failover %d is from %s, and the master was %s", s.Name, f.GetEpoch(), client.HostPort(f.GetFrom()), from)
+				c.t.Errorf("%s: failover %d is from %s, and the master was %s", s.Name, f.GetEpoch(),
+					client.HostPort(f.GetFrom()), from)
 			}
 			if f.GetOutcome() == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED || f.GetEndedAt() == nil {
 				c.t.Errorf("%s: failover %d has not ended", s.Name, f.GetEpoch())

@@ -18,7 +18,8 @@ import (
 // directory, and VERSION.backup.
 var archives = filepath.Join("..", "..", "raftfsm", "node", "testdata")
 
-var keep = flag.String("keep", "", "the `VERSION` of which a data directory and a backup are written to raftfsm/node/testdata")
+var keep = flag.String("keep", "",
+	"the `VERSION` of which a data directory and a backup are written to raftfsm/node/testdata")
 
 // TestKeep writes the data directory and a backup of a release to [archives]. The data has a master
 // that has failed over once, a removed master, a cluster user if the release supports users, a
@@ -66,7 +67,8 @@ func TestKeep(t *testing.T) {
 		return err
 	})
 	if supportsUsers(*keep) {
-		if err := n.Client.Do(t.Context(), "ACL", "SETUSER", "ada", "on", ">"+password, "&*", "+@all").Err(); err != nil {
+		if err := n.Client.Do(t.Context(), "ACL", "SETUSER", "ada", "on", ">"+password, "&*",
+			"+@all").Err(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -87,7 +89,8 @@ func TestKeep(t *testing.T) {
 	if err := n.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command("tar", "--owner=0", "--group=0", "--numeric-owner", "--exclude=lock", "-czf", file+".tar.gz", "-C", filepath.Join(n.Dir(), "data"), ".").CombinedOutput()
+	out, err := exec.Command("tar", "--owner=0", "--group=0", "--numeric-owner", "--exclude=lock", "-czf",
+		file+".tar.gz", "-C", filepath.Join(n.Dir(), "data"), ".").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

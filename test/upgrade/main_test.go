@@ -16,7 +16,8 @@ import (
 )
 
 // releases is where scripts/get-releases.sh has built the released programs.
-var releases = flag.String("releases", "", "the `directory` that holds VERSION/sentineld of each release; without it nothing is tried")
+var releases = flag.String("releases", "",
+	"the `directory` that holds VERSION/sentineld of each release; without it nothing is tried")
 
 // present is the version name of this build in these tests.
 const present = "present"
@@ -26,7 +27,10 @@ func TestMain(m *testing.M) { os.Exit(run(m)) }
 func run(m *testing.M) int {
 	flag.Parse()
 	if *releases == "" {
-		fmt.Fprintln(os.Stderr, "Nothing is tried: this needs the programs of released versions. make test-upgrade builds them and tries it.")
+		fmt.Fprintln(
+			os.Stderr,
+			"Nothing is tried: this needs the programs of released versions. make test-upgrade builds them and tries it.",
+		)
 		return 0
 	}
 	logging.Disable()

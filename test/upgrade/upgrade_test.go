@@ -24,7 +24,8 @@ func TestFromTheOldest(t *testing.T) {
 	old := must(released())(t)[0]
 	kept := c.add(old, harness.NodeOptions{Name: "kept", Config: []string{"cluster-name kept"}})
 	archive := filepath.Join(archives, old+".tar.gz")
-	if out, err := exec.Command("tar", "-xzf", archive, "-C", filepath.Join(kept.Dir(), "data")).CombinedOutput(); err != nil {
+	if out, err := exec.Command("tar", "-xzf", archive, "-C",
+		filepath.Join(kept.Dir(), "data")).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v: %s", archive, err, out)
 	}
 	c.start(kept)
@@ -112,12 +113,16 @@ func (c *cluster) upgradeLast(n *node, before uint32) {
 	}
 	c.checkDowngradeRefused(n, old)
 	blank := c.add(old, harness.NodeOptions{
-		Name: "blank", Peers: []string{n.GRPCAddr()}, Config: []string{"cluster-name " + c.name(), "bootstrap-expect 0"},
+		Name: "blank", Peers: []string{n.GRPCAddr()},
+		Config: []string{"cluster-name " + c.name(), "bootstrap-expect 0"},
 	})
 	if err := blank.Launch(); err != nil {
 		c.t.Fatal(err)
 	}
-	want := fmt.Sprintf("the cluster is at feature level %d but node blank only supports level %d: upgrade the node first", raftfsm.Level, before)
+	want := fmt.Sprintf(
+		"the cluster is at feature level %d but node blank only supports level %d: upgrade the node first",
+		raftfsm.Level, before,
+	)
 	lab.Poll.For(c.t, "a blank node of "+old+" is refused", func(context.Context) error {
 		if log := blank.Log(1 << 20); !strings.Contains(log, want) {
 			return fmt.Errorf("it does not say %q:\n%s", want, log)
@@ -148,10 +153,12 @@ func (c *cluster) checkDowngradeRefused(n *node, old string) {
 	// The program exits at the newer entry, or at a snapshot if the node has written one since.
 	// Releases up to v0.13.0 advise to "start the version that wrote the entry", later ones to
 	// "run" it.
-	advised := strings.Contains(log, "start the version that wrote the entry") || strings.Contains(log, "run the version that wrote the entry") ||
+	advised := strings.Contains(log, "start the version that wrote the entry") ||
+		strings.Contains(log, "run the version that wrote the entry") ||
 		strings.Contains(log, "upgrade this node")
 	if n.ExitCode() <= 0 || !strings.Contains(log, "written at a newer feature level") || !advised {
-		c.t.Errorf("%s ended with %d and did not say that a newer version wrote its log, and what to do:\n%s", old, n.ExitCode(), log)
+		c.t.Errorf("%s ended with %d and did not say that a newer version wrote its log, and what to do:\n%s", old,
+			n.ExitCode(), log)
 	}
 	c.setVersion(n, present)
 	c.start(n)

@@ -57,7 +57,10 @@ func (w *witness) logIn(ctx context.Context, n *node, client *redis.Client, s *g
 			continue
 		}
 		_, err := lab.LookUp(ctx, client, s.Name)
-		if err != nil && n.hasFileUser.Load() && slices.ContainsFunc([]string{"WRONGPASS", "NOPERM", "NOAUTH"}, func(p string) bool { return strings.HasPrefix(err.Error(), p) }) {
+		if err != nil && n.hasFileUser.Load() &&
+			slices.ContainsFunc([]string{"WRONGPASS", "NOPERM", "NOAUTH"}, func(p string) bool {
+				return strings.HasPrefix(err.Error(), p)
+			}) {
 			w.fault("%s refuses the user of its file: %v", n.Name(), err)
 		}
 	}

@@ -68,7 +68,8 @@ func (w *witness) record(n *node, m *sentinelv1.Master) {
 	w.asked++
 	w.mu.Unlock()
 	if known && before != at {
-		w.fault("%s answered that epoch %d of %s made %s the master, and before that %s is", n.Name(), m.GetEpoch(), m.GetName(), at, before)
+		w.fault("%s answered that epoch %d of %s made %s the master, and before that %s is", n.Name(), m.GetEpoch(),
+			m.GetName(), at, before)
 	}
 }
 

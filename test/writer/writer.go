@@ -37,7 +37,9 @@ func (w Write) Value() string { return w.Key + strings.Repeat("x", max(0, w.size
 // Bytes returns the size of the write in the replication stream.
 func (w Write) Bytes() int64 {
 	value := w.Value()
-	return int64(len(fmt.Sprintf("*3\r\n$3\r\nset\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(w.Key), w.Key, len(value), value)))
+	return int64(
+		len(fmt.Sprintf("*3\r\n$3\r\nset\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(w.Key), w.Key, len(value), value)),
+	)
 }
 
 // Send sends one write, and returns nil if it was acknowledged. The context is cancelled when the
@@ -108,7 +110,8 @@ func (w *Writer) work(ctx context.Context, worker int) {
 	defer stop()
 	for seq := 0; ctx.Err() == nil; seq++ {
 		write := Write{
-			Key: fmt.Sprintf("%s:%d:%d", w.options.Prefix, worker, seq), Worker: worker, Seq: seq, Sent: time.Now(), size: w.options.ValueSize,
+			Key: fmt.Sprintf("%s:%d:%d", w.options.Prefix, worker, seq), Worker: worker, Seq: seq, Sent: time.Now(),
+			size: w.options.ValueSize,
 		}
 		err := w.send(ctx, &write)
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {

@@ -16,15 +16,18 @@ var errRefused = errors.New("refused")
 
 func TestFailedWritesMakeAGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := writer.Start(t.Context(), writer.Options{Prefix: "k", Interval: time.Second}, func(_ context.Context, w *writer.Write) error {
-			if w.Seq == 2 || w.Seq == 3 {
-				return errRefused
-			}
-			return nil
-		})
+		w := writer.Start(t.Context(),
+			writer.Options{Prefix: "k", Interval: time.Second}, func(_ context.Context, w *writer.Write) error {
+				if w.Seq == 2 || w.Seq == 3 {
+					return errRefused
+				}
+				return nil
+			})
 		lab.Poll.For(t, "four writes", w.Progress(4))
 		w.Stop()
-		if got, want := writer.Keys(w.Acknowledged()), []string{"k:0:0", "k:0:1", "k:0:4", "k:0:5"}; !slices.Equal(got, want) {
+		if got, want := writer.Keys(w.Acknowledged()), []string{
+			"k:0:0", "k:0:1", "k:0:4", "k:0:5",
+		}; !slices.Equal(got, want) {
 			t.Errorf("got %v acknowledged, want %v", got, want)
 		}
 		if n, first := w.Failures(); n != 2 || first.Seq != 2 || !errors.Is(first.Err, errRefused) {

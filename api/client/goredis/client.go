@@ -86,7 +86,9 @@ func dialer(opt *redis.Options) func(ctx context.Context, network, addr string) 
 	if opt.Dialer != nil {
 		return opt.Dialer
 	}
-	d := &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}}
+	d := &net.Dialer{
+		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3},
+	}
 	if opt.TLSConfig != nil {
 		return (&tls.Dialer{NetDialer: d, Config: opt.TLSConfig}).DialContext
 	}

@@ -61,7 +61,9 @@ func masterAt(addr string, revision uint64) *sentinelv1.Master {
 		return nil
 	}
 	n, _ := strconv.ParseUint(port, 10, 16)
-	return &sentinelv1.Master{Name: "m", Address: &sentinelv1.Address{Host: host, Port: uint32(n)}, Epoch: revision, Revision: revision}
+	return &sentinelv1.Master{
+		Name: "m", Address: &sentinelv1.Address{Host: host, Port: uint32(n)}, Epoch: revision, Revision: revision,
+	}
 }
 
 func (c *cluster) GetMaster(context.Context, *sentinelv1.GetMasterRequest) (*sentinelv1.GetMasterResponse, error) {
@@ -74,7 +76,10 @@ func (c *cluster) GetMaster(context.Context, *sentinelv1.GetMasterRequest) (*sen
 	return &sentinelv1.GetMasterResponse{ClusterId: "c", Revision: c.at, Master: c.master}, nil
 }
 
-func (c *cluster) WatchMasters(_ *sentinelv1.WatchMastersRequest, s grpc.ServerStreamingServer[sentinelv1.WatchMastersResponse]) error {
+func (c *cluster) WatchMasters(
+	_ *sentinelv1.WatchMastersRequest,
+	s grpc.ServerStreamingServer[sentinelv1.WatchMastersResponse],
+) error {
 	sent, synced := uint64(0), false
 	for {
 		c.mu.Lock()
@@ -136,9 +141,10 @@ func newHarness(t *testing.T) *harness {
 	go func() { _ = s.Serve(lis) }()
 	t.Cleanup(s.Stop)
 	var err error
-	r.client, err = client.Dial([]string{"node"}, grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-		return lis.DialContext(ctx)
-	}))
+	r.client, err = client.Dial([]string{"node"},
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			return lis.DialContext(ctx)
+		}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -87,7 +87,8 @@ func TestBlockedCommand(t *testing.T) {
 				if retries > 0 && (at != addrB || err != nil) {
 					t.Errorf("it went to %s: %v; want %s and no error", at, err, addrB)
 				}
-				if want := "the master of m changed from " + addrA + " to " + addrB; retries < 0 && (err == nil || !strings.Contains(err.Error(), want)) {
+				if want := "the master of m changed from " + addrA + " to " + addrB; retries < 0 &&
+					(err == nil || !strings.Contains(err.Error(), want)) {
 					t.Errorf("it says %v, want %q", err, want)
 				}
 				r.wantPing(c, addrB)
@@ -175,7 +176,8 @@ func TestDroppedBetweenStepsOfTheHandshake(t *testing.T) {
 	_, read := c.Read(make([]byte, 1))
 	_, wrote := c.Write([]byte("*1\r\n$5\r\nHELLO\r\n"))
 	for what, err := range map[string]error{
-		"read": read, "write": wrote, "deadline": c.SetDeadline(time.Now()), "read deadline": c.SetReadDeadline(time.Now()),
+		"read": read, "write": wrote, "deadline": c.SetDeadline(time.Now()),
+		"read deadline": c.SetReadDeadline(time.Now()),
 	} {
 		var marked interface{ Timeout() bool }
 		if err == nil || errors.As(err, &marked) || errors.Is(err, io.EOF) {
@@ -203,7 +205,8 @@ func TestFirstMaster(t *testing.T) {
 		if took := time.Since(begun); took != 3*time.Second {
 			t.Errorf("it took %v; want %v", took, 3*time.Second)
 		}
-		if err == nil || !strings.Contains(err.Error(), "the master of m is not known") || status.Code(err) != codes.NotFound {
+		if err == nil || !strings.Contains(err.Error(), "the master of m is not known") ||
+			status.Code(err) != codes.NotFound {
 			t.Errorf("it says %v; want with %q", err, "the master of m is not known")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -305,7 +308,8 @@ func TestUnreachableMaster(t *testing.T) {
 		c := r.follow(noRetry)
 		begun := time.Now()
 		_, err := r.ping(c)
-		if took := time.Since(begun); took != dialTimeout || err == nil || !strings.Contains(err.Error(), "connection refused") {
+		if took := time.Since(begun); took != dialTimeout || err == nil ||
+			!strings.Contains(err.Error(), "connection refused") {
 			t.Errorf("got %v after %v; want %v, with %q", err, took, dialTimeout, "connection refused")
 		}
 	})
@@ -375,9 +379,13 @@ func TestTroubleIsNotPolled(t *testing.T) {
 func TestKeepsTheMaster(t *testing.T) {
 	for name, happens := range map[string]func(c *cluster){
 		"the master is removed": func(c *cluster) { c.report("") },
-		"the watch is closed":   func(c *cluster) { c.change(func() { c.refuse = status.Error(codes.PermissionDenied, "not you") }) },
-		"no node works":         func(c *cluster) { c.change(func() { c.refuse = status.Error(codes.Unavailable, "leaving") }) },
-		"an older value":        func(c *cluster) { c.change(func() { c.at, c.master = 1, masterAt(addrB, 1) }) },
+		"the watch is closed": func(c *cluster) {
+			c.change(func() { c.refuse = status.Error(codes.PermissionDenied, "not you") })
+		},
+		"no node works": func(c *cluster) {
+			c.change(func() { c.refuse = status.Error(codes.Unavailable, "leaving") })
+		},
+		"an older value": func(c *cluster) { c.change(func() { c.at, c.master = 1, masterAt(addrB, 1) }) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -465,13 +473,19 @@ func TestOptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
 		given := redis.Options{
-			Addr: "elsewhere:1", PoolSize: 3, MinIdleConns: 2, DB: 4, Username: "u", Password: "p", ReadTimeout: time.Minute, DialTimeout: time.Hour,
+			Addr: "elsewhere:1", PoolSize: 3, MinIdleConns: 2, DB: 4, Username: "u", Password: "p",
+			ReadTimeout: time.Minute, DialTimeout: time.Hour,
 			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeEnabled},
 		}
 		o := r.follow(given).Options()
-		if o.Addr != "m" || o.PoolSize != 3 || o.MinIdleConns != 2 || o.DB != 4 || o.Username != "u" || o.Password != "p" ||
-			o.ReadTimeout != time.Minute || o.DialTimeout != time.Hour || o.DialerRetries != 1 || o.MaintNotificationsConfig.Mode != maintnotifications.ModeDisabled {
-			t.Errorf("got %+v; want the given options, addressed to m, with one try to dial and without maintenance notifications", o)
+		if o.Addr != "m" || o.PoolSize != 3 || o.MinIdleConns != 2 || o.DB != 4 || o.Username != "u" ||
+			o.Password != "p" ||
+			o.ReadTimeout != time.Minute || o.DialTimeout != time.Hour || o.DialerRetries != 1 ||
+			o.MaintNotificationsConfig.Mode != maintnotifications.ModeDisabled {
+			t.Errorf(
+				"got %+v; want the given options, addressed to m, with one try to dial and without maintenance notifications",
+				o,
+			)
 		}
 		if given.Addr != "elsewhere:1" || given.Dialer != nil {
 			t.Error("the caller's options were changed")

@@ -51,7 +51,12 @@ type masterTracker struct {
 	conns map[*conn]bool
 }
 
-func newMasterTracker(c *client.Client, name string, connect func(context.Context, string, string) (net.Conn, error), timeout time.Duration) *masterTracker {
+func newMasterTracker(
+	c *client.Client,
+	name string,
+	connect func(context.Context, string, string) (net.Conn, error),
+	timeout time.Duration,
+) *masterTracker {
 	f := &masterTracker{
 		cluster: c, name: name, connect: connect, timeout: timeout, recheckRequests: make(chan struct{}, 1),
 		unknownReason: errors.New("no node has reported it yet"), conns: map[*conn]bool{},

@@ -26,12 +26,20 @@ type action struct {
 // allActions returns the actions that the page can perform, keyed by their names in its requests.
 func (d *Dashboard) allActions() map[string]action {
 	return map[string]action{
-		"switchover":        {sentinelv1.AdminService_SwitchoverMaster_FullMethodName, withJSONRequest(d.switchOver)},
-		"failover":          {sentinelv1.AdminService_FailoverMaster_FullMethodName, withJSONRequest(d.admin.FailoverMaster)},
-		"pause":             {sentinelv1.AdminService_PauseMaster_FullMethodName, withJSONRequest(d.admin.PauseMaster)},
-		"resume":            {sentinelv1.AdminService_ResumeMaster_FullMethodName, withJSONRequest(d.admin.ResumeMaster)},
-		"start-maintenance": {sentinelv1.AdminService_StartMaintenance_FullMethodName, withJSONRequest(d.admin.StartMaintenance)},
-		"end-maintenance":   {sentinelv1.AdminService_EndMaintenance_FullMethodName, withJSONRequest(d.admin.EndMaintenance)},
+		"switchover": {sentinelv1.AdminService_SwitchoverMaster_FullMethodName, withJSONRequest(d.switchOver)},
+		"failover": {
+			sentinelv1.AdminService_FailoverMaster_FullMethodName, withJSONRequest(d.admin.FailoverMaster),
+		},
+		"pause": {sentinelv1.AdminService_PauseMaster_FullMethodName, withJSONRequest(d.admin.PauseMaster)},
+		"resume": {
+			sentinelv1.AdminService_ResumeMaster_FullMethodName, withJSONRequest(d.admin.ResumeMaster),
+		},
+		"start-maintenance": {
+			sentinelv1.AdminService_StartMaintenance_FullMethodName, withJSONRequest(d.admin.StartMaintenance),
+		},
+		"end-maintenance": {
+			sentinelv1.AdminService_EndMaintenance_FullMethodName, withJSONRequest(d.admin.EndMaintenance),
+		},
 	}
 }
 
@@ -52,7 +60,11 @@ func withJSONRequest[Q any, P interface {
 
 // switchOver returns once a switchover is committed. The page learns of its steps through the
 // watch.
-func (d *Dashboard) switchOver(ctx context.Context, q *sentinelv1.SwitchoverMasterRequest, _ ...grpc.CallOption) (*sentinelv1.SwitchoverMasterResponse, error) {
+func (d *Dashboard) switchOver(
+	ctx context.Context,
+	q *sentinelv1.SwitchoverMasterRequest,
+	_ ...grpc.CallOption,
+) (*sentinelv1.SwitchoverMasterResponse, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := d.admin.SwitchoverMaster(ctx, q)
@@ -72,7 +84,8 @@ func (d *Dashboard) performAction(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, s := d.callerContext(r)
 	if s.user == "" {
-		writeError(w, status.Error(codes.Unauthenticated, "you must log in to perform this action; nothing was changed"))
+		writeError(w,
+			status.Error(codes.Unauthenticated, "you must log in to perform this action; nothing was changed"))
 		return
 	}
 	request, err := io.ReadAll(r.Body)

@@ -52,12 +52,18 @@ type Dashboard struct {
 func New(conn grpc.ClientConnInterface, gate *access.Gate) *Dashboard {
 	d := &Dashboard{
 		access: gate, app: sentinelv1.NewSentinelServiceClient(conn), admin: sentinelv1.NewAdminServiceClient(conn),
-		cluster: sentinelv1.NewClusterServiceClient(conn), sessions: sessionStore{byKey: map[string]session{}}, watchSlots: make(chan struct{}, maxWatches),
-		mux: http.NewServeMux(),
+		cluster: sentinelv1.NewClusterServiceClient(conn), sessions: sessionStore{byKey: map[string]session{}},
+		watchSlots: make(chan struct{}, maxWatches),
+		mux:        http.NewServeMux(),
 	}
 	d.actions = d.allActions()
-	for path, file := range map[string]string{"/{$}": "index.html", "/dashboard/app.js": "app.js", "/dashboard/app.css": "app.css", "/dashboard/icon.svg": "icon.svg"} {
-		d.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/"+file) })
+	for path, file := range map[string]string{
+		"/{$}": "index.html", "/dashboard/app.js": "app.js", "/dashboard/app.css": "app.css",
+		"/dashboard/icon.svg": "icon.svg",
+	} {
+		d.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
+			http.ServeFileFS(w, r, page, "page/"+file)
+		})
 	}
 	d.mux.HandleFunc("GET /dashboard/watch", d.watch)
 	d.mux.HandleFunc("POST /dashboard/login", sameOriginOnly(d.login))
@@ -74,9 +80,13 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	if d.access.Users().Default().Open() && !isRebindingSafe(r.Host) {
-		http.Error(w, "the default user has no password, so the dashboard is only served by IP address or by a host name without a dot. "+
-			"This prevents DNS rebinding, in which another site points its own name at this node and reads the page through your browser. "+
-			"Use the IP address, or set a password.", http.StatusForbidden)
+		http.Error(
+			w,
+			"the default user has no password, so the dashboard is only served by IP address or by a host name without a dot. "+
+				"This prevents DNS rebinding, in which another site points its own name at this node and reads the page through your browser. "+
+				"Use the IP address, or set a password.",
+			http.StatusForbidden,
+		)
 		return
 	}
 	d.mux.ServeHTTP(w, r)
@@ -98,7 +108,10 @@ func sameOriginOnly(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, err := url.Parse(r.Header.Get("Origin"))
 		if err != nil || from.Host == "" || from.Host != r.Host {
-			writeError(w, status.Errorf(codes.PermissionDenied, "cross-origin request rejected: the origin is %q, but the dashboard is at %q; nothing was changed", r.Header.Get("Origin"), r.Host))
+			writeError(w,
+				status.Errorf(codes.PermissionDenied,
+					"cross-origin request rejected: the origin is %q, but the dashboard is at %q; nothing was changed",
+					r.Header.Get("Origin"), r.Host))
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
@@ -124,9 +137,12 @@ func (d *Dashboard) callerContext(r *http.Request) (context.Context, session) {
 // httpStatusByCode maps the gRPC codes of failed calls to HTTP statuses. Any other code is an
 // internal error.
 var httpStatusByCode = map[codes.Code]int{
-	codes.InvalidArgument: http.StatusBadRequest, codes.Unauthenticated: http.StatusUnauthorized, codes.PermissionDenied: http.StatusForbidden,
-	codes.NotFound: http.StatusNotFound, codes.FailedPrecondition: http.StatusConflict, codes.Aborted: http.StatusConflict,
-	codes.ResourceExhausted: http.StatusServiceUnavailable, codes.Unavailable: http.StatusServiceUnavailable, codes.DeadlineExceeded: http.StatusGatewayTimeout,
+	codes.InvalidArgument: http.StatusBadRequest, codes.Unauthenticated: http.StatusUnauthorized,
+	codes.PermissionDenied: http.StatusForbidden,
+	codes.NotFound:         http.StatusNotFound, codes.FailedPrecondition: http.StatusConflict,
+	codes.Aborted:           http.StatusConflict,
+	codes.ResourceExhausted: http.StatusServiceUnavailable, codes.Unavailable: http.StatusServiceUnavailable,
+	codes.DeadlineExceeded: http.StatusGatewayTimeout,
 }
 
 func writeError(w http.ResponseWriter, err error) {

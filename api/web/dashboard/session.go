@@ -75,7 +75,10 @@ func (s *sessionStore) create(user, password string) (key string) {
 		}
 		delete(s.byKey, oldest)
 	}
-	s.byKey[key] = session{user: user, authorization: "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password)), began: time.Now()}
+	s.byKey[key] = session{
+		user: user, authorization: "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password)),
+		began: time.Now(),
+	}
 	return key
 }
 
@@ -99,7 +102,8 @@ func (d *Dashboard) login(w http.ResponseWriter, r *http.Request) {
 		writeError(w, status.Error(codes.Unauthenticated, "wrong password, or the user does not exist or is disabled"))
 		return
 	case user.Open():
-		writeError(w, status.Errorf(codes.Unauthenticated, "user %s has no password and cannot log in to the dashboard; set a password for this user", user.Name))
+		writeError(w, status.Errorf(codes.Unauthenticated,
+			"user %s has no password and cannot log in to the dashboard; set a password for this user", user.Name))
 		return
 	}
 	d.sessions.remove(r)
@@ -115,6 +119,7 @@ func (d *Dashboard) logout(w http.ResponseWriter, r *http.Request) {
 
 func sessionCookie(r *http.Request, value string, age int) *http.Cookie {
 	return &http.Cookie{
-		Name: cookieName(r), Value: value, MaxAge: age, Path: "/dashboard/", HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
+		Name: cookieName(r), Value: value, MaxAge: age, Path: "/dashboard/", HttpOnly: true, Secure: r.TLS != nil,
+		SameSite: http.SameSiteStrictMode,
 	}
 }

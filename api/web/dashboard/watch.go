@@ -63,7 +63,8 @@ type masterRow struct {
 
 func rowOf(m *sentinelv1.Master) masterRow {
 	r := masterRow{
-		Name: m.GetName(), Address: hostPort(m.GetAddress()), Votes: m.GetDownVotes(), Quorum: m.GetOptions().GetQuorum(), Replicas: m.GetReplicaCount(),
+		Name: m.GetName(), Address: hostPort(m.GetAddress()), Votes: m.GetDownVotes(),
+		Quorum: m.GetOptions().GetQuorum(), Replicas: m.GetReplicaCount(),
 		Epoch: m.GetEpoch(), Status: strings.ToLower(strings.TrimPrefix(m.GetStatus().String(), "MASTER_STATUS_")),
 	}
 	for _, in := range m.GetInstances() {
@@ -110,7 +111,8 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	w := &pageStream{
-		Dashboard: d, session: s, request: r, master: r.FormValue("master"), out: out, wakeOverview: make(chan struct{}, 1), wakeDetail: make(chan struct{}, 1), wakeExplain: make(chan struct{}, 1),
+		Dashboard: d, session: s, request: r, master: r.FormValue("master"), out: out,
+		wakeOverview: make(chan struct{}, 1), wakeDetail: make(chan struct{}, 1), wakeExplain: make(chan struct{}, 1),
 	}
 	out.Header().Set("Content-Type", "text/event-stream")
 	out.Header().Set("X-Accel-Buffering", "no") // Otherwise nginx would buffer the events.
@@ -123,7 +125,9 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	case d.watchSlots <- struct{}{}:
 		defer func() { <-d.watchSlots }()
 	default:
-		cancel(status.Errorf(codes.ResourceExhausted, "this node has reached its limit of %d open dashboard pages; use the dashboard of another node", maxWatches))
+		cancel(status.Errorf(codes.ResourceExhausted,
+			"this node has reached its limit of %d open dashboard pages; use the dashboard of another node",
+			maxWatches))
 	}
 	after, err := strconv.ParseUint(cmp.Or(r.FormValue("after"), "0"), 10, 64)
 	if err != nil {
@@ -136,7 +140,8 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 		}
 	}
 	part(func() error {
-		return w.streamMasters(ctx, &sentinelv1.WatchMastersRequest{AfterClusterId: r.FormValue("cluster"), AfterRevision: after})
+		return w.streamMasters(ctx,
+			&sentinelv1.WatchMastersRequest{AfterClusterId: r.FormValue("cluster"), AfterRevision: after})
 	})
 	part(func() error { return w.poll(ctx, "overview", w.wakeOverview, w.overview) })
 	if w.master != "" {
@@ -220,7 +225,12 @@ func (w *pageStream) streamMasters(ctx context.Context, q *sentinelv1.WatchMaste
 // poll sends the result of ask immediately, after each change, and every [pollInterval], at the
 // same moments as other pages. After each query, it pauses for at least as long as the query took.
 // It returns if the session has expired.
-func (w *pageStream) poll(ctx context.Context, event string, changed <-chan struct{}, ask func(context.Context) ([]byte, error)) error {
+func (w *pageStream) poll(
+	ctx context.Context,
+	event string,
+	changed <-chan struct{},
+	ask func(context.Context) ([]byte, error),
+) error {
 	for {
 		if s, _ := w.sessions.lookup(w.request); s != w.session {
 			return status.Error(codes.Unauthenticated, "the session has expired")
@@ -253,7 +263,11 @@ func (w *pageStream) poll(ctx context.Context, event string, changed <-chan stru
 
 // sharedQuery calls ask, or waits for the result of an identical query from another page. With
 // 10,000 masters, each query costs the leader tens of milliseconds.
-func (w *pageStream) sharedQuery(ctx context.Context, event string, ask func(context.Context) ([]byte, error)) ([]byte, error) {
+func (w *pageStream) sharedQuery(
+	ctx context.Context,
+	event string,
+	ask func(context.Context) ([]byte, error),
+) ([]byte, error) {
 	question := fmt.Sprintf("%s\n%s\n%s\n%d", event, w.master, w.session.authorization, w.revision.Load())
 	asked := w.sharedQueries.DoChan(question, func() (any, error) { return ask(context.WithoutCancel(ctx)) })
 	select {
@@ -272,13 +286,17 @@ func (w *pageStream) overview(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := leaderOrLocal(ctx, func(ctx context.Context, c sentinelv1.Consistency) (*sentinelv1.ListNodesResponse, error) {
-		return w.cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: c})
-	})
+	nodes, err := leaderOrLocal(ctx,
+		func(ctx context.Context, c sentinelv1.Consistency) (*sentinelv1.ListNodesResponse, error) {
+			return w.cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: c})
+		})
 	if err != nil {
 		return nil, err
 	}
-	last, err := w.admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, PageSize: maxOverviewFailovers})
+	last, err := w.admin.ListFailovers(ctx,
+		&sentinelv1.ListFailoversRequest{
+			Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, PageSize: maxOverviewFailovers,
+		})
 	if err != nil {
 		return nil, err
 	}
@@ -291,7 +309,9 @@ func (w *pageStream) overview(ctx context.Context) ([]byte, error) {
 		u, _ := users.Get(name)
 		login = login || u.On && !u.Open()
 	}
-	who, err := json.Marshal(map[string]any{"user": w.session.user, "may": w.permittedActions(w.session), "login": login})
+	who, err := json.Marshal(map[string]any{
+		"user": w.session.user, "may": w.permittedActions(w.session), "login": login,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -299,7 +319,8 @@ func (w *pageStream) overview(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, `{"who":%s,"status":%s,"worst":%s,"nodes":%s,"failovers":%s}`, who, sentinelv1.JSON(s), worst, sentinelv1.JSON(nodes),
+	return fmt.Appendf(nil, `{"who":%s,"status":%s,"worst":%s,"nodes":%s,"failovers":%s}`, who, sentinelv1.JSON(s),
+		worst, sentinelv1.JSON(nodes),
 		sentinelv1.JSON(last)), nil
 }
 
@@ -328,7 +349,8 @@ func trimFindings(v *sentinelv1.Verdict, master string) map[string]problem {
 
 // detail returns JSON with the page's master, its options and its recent failovers.
 func (w *pageStream) detail(ctx context.Context) ([]byte, error) {
-	m, err := w.app.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: w.master, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	m, err := w.app.GetMaster(ctx,
+		&sentinelv1.GetMasterRequest{Name: w.master, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil {
 		return nil, err
 	}
@@ -343,15 +365,17 @@ func (w *pageStream) detail(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, `{"now_ms":%d,"master":%s,"options":%s,"failovers":%s}`, now, sentinelv1.JSON(m.GetMaster()), shownOptions, sentinelv1.JSON(f)), nil
+	return fmt.Appendf(nil, `{"now_ms":%d,"master":%s,"options":%s,"failovers":%s}`, now,
+		sentinelv1.JSON(m.GetMaster()), shownOptions, sentinelv1.JSON(f)), nil
 }
 
 // explain returns JSON that tells which replica a failover would promote, and why the others would
 // lose.
 func (w *pageStream) explain(ctx context.Context) ([]byte, error) {
-	x, err := leaderOrLocal(ctx, func(ctx context.Context, c sentinelv1.Consistency) (*sentinelv1.ExplainMasterResponse, error) {
-		return w.admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: w.master, Consistency: c})
-	})
+	x, err := leaderOrLocal(ctx,
+		func(ctx context.Context, c sentinelv1.Consistency) (*sentinelv1.ExplainMasterResponse, error) {
+			return w.admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: w.master, Consistency: c})
+		})
 	if err != nil {
 		return nil, err
 	}
@@ -366,7 +390,10 @@ func isMissingMaster(err error) bool {
 
 // leaderOrLocal queries the leader, and falls back to this node if no leader responds within
 // leaderTimeout.
-func leaderOrLocal[A any](ctx context.Context, ask func(context.Context, sentinelv1.Consistency) (A, error)) (A, error) {
+func leaderOrLocal[A any](
+	ctx context.Context,
+	ask func(context.Context, sentinelv1.Consistency) (A, error),
+) (A, error) {
 	soon, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	answer, err := ask(soon, sentinelv1.Consistency_CONSISTENCY_UNSPECIFIED)

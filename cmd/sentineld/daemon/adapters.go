@@ -33,9 +33,12 @@ func (m nodeAdapter) Renewed() map[string]bool {
 func (m nodeAdapter) Status() api.NodeStatus {
 	st := m.Node.Status()
 	return api.NodeStatus{
-		Role: st.Role, RaftID: st.RaftID, NodeID: st.NodeID, LeaderID: st.LeaderID, Term: st.Term, CommitIndex: st.CommitIndex,
-		AppliedIndex: st.AppliedIndex, LastContact: st.LastContact, ClusterID: st.ClusterID, Peers: st.Peers, Loading: st.Loading,
-		FsyncP50: st.FsyncP50, Heard: m.Heard(), Lagging: m.Lagging(), Joining: m.Joining(), Awaited: m.Awaited(), SkewedClocks: m.SkewedClocks(),
+		Role: st.Role, RaftID: st.RaftID, NodeID: st.NodeID, LeaderID: st.LeaderID, Term: st.Term,
+		CommitIndex:  st.CommitIndex,
+		AppliedIndex: st.AppliedIndex, LastContact: st.LastContact, ClusterID: st.ClusterID, Peers: st.Peers,
+		Loading:  st.Loading,
+		FsyncP50: st.FsyncP50, Heard: m.Heard(), Lagging: m.Lagging(), Joining: m.Joining(), Awaited: m.Awaited(),
+		SkewedClocks: m.SkewedClocks(),
 		ForeignNodes: m.ForeignNodes(), Waiting: st.Waiting,
 	}
 }
@@ -64,7 +67,8 @@ func classifyNodeError(err error) api.Failure {
 		return api.FailureLoading
 	case errors.Is(err, node.ErrRemoved):
 		return api.FailureRemoved
-	case errors.Is(err, node.ErrQuorum), errors.Is(err, node.ErrChanging), errors.Is(err, node.ErrNoSuccessor), errors.Is(err, node.ErrNotTaken),
+	case errors.Is(err, node.ErrQuorum), errors.Is(err, node.ErrChanging), errors.Is(err, node.ErrNoSuccessor),
+		errors.Is(err, node.ErrNotTaken),
 		errors.Is(err, node.ErrDiskFull):
 		return api.FailureRefused
 	}
@@ -74,7 +78,12 @@ func classifyNodeError(err error) api.Failure {
 // executorDialer opens the executor's connections to Redis instances.
 type executorDialer struct{ dialer *redisconn.Dialer }
 
-func (c executorDialer) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (executor.Conn, error) {
+func (c executorDialer) dial(
+	ctx context.Context,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	name string,
+) (executor.Conn, error) {
 	conn, err := c.dialer.Dial(ctx, redisconn.TargetOf(m, a), name)
 	if err != nil {
 		return nil, err

@@ -191,7 +191,9 @@ func New(o Options) (_ *Daemon, err error) {
 	options.ConfirmsVote = func(v raftfsm.Vote) bool { return d.fleet.StandsBy(v) }
 	if o.Config.NodeRole != conf.RoleObserver {
 		options.Probes = func(st *raftfsm.State) node.Probes {
-			return node.Probes{Unjudged: d.fleet.Unjudged(st), All: d.fleet.Braked() != "" || d.fleet.Stuck() > stuckTimeout}
+			return node.Probes{
+				Unjudged: d.fleet.Unjudged(st), All: d.fleet.Braked() != "" || d.fleet.Stuck() > stuckTimeout,
+			}
 		}
 	}
 	d.node, err = node.New(options)
@@ -244,7 +246,8 @@ func nodeOptions(c *conf.Config, log *slog.Logger, host string, secret raftfsm.S
 	o := node.Options{
 		NodeID: c.NodeID, ClusterName: c.ClusterName, Dir: c.Dir, Peers: c.Peers, BootstrapExpect: c.BootstrapExpect,
 		Observer: c.NodeRole == conf.RoleObserver,
-		Secret:   secret, Timing: raftTiming(c), RaftListener: raft, Raft: at(c.RaftPort), GRPC: at(c.GRPCPort), RESP: sentinelAddr(c, host),
+		Secret:   secret, Timing: raftTiming(c), RaftListener: raft, Raft: at(c.RaftPort), GRPC: at(c.GRPCPort),
+		RESP:    sentinelAddr(c, host),
 		Version: version.String(), Log: log,
 	}
 	if c.HTTPPort != 0 {
@@ -267,8 +270,9 @@ func sentinelAddr(c *conf.Config, host string) raftfsm.Addr {
 func (d *Daemon) wire(o Options) error {
 	self := nodeAdapter{d.node}
 	d.fds = ports.Budget{
-		Limit: ports.DescriptorLimit(), Probed: func() int { return d.fleet.Probed() }, Sentinel: d.sentinel.connections,
-		GRPC: func() int { return d.api.Connections() }, Proxies: func() int { return 2 * d.proxy.OpenClients() },
+		Limit: ports.DescriptorLimit(), Probed: func() int { return d.fleet.Probed() },
+		Sentinel: d.sentinel.connections,
+		GRPC:     func() int { return d.api.Connections() }, Proxies: func() int { return 2 * d.proxy.OpenClients() },
 	}
 	d.limiters = d.fds.Limiters(d.log)
 	var err error
@@ -280,7 +284,8 @@ func (d *Daemon) wire(o Options) error {
 	}
 	inspector := inspect.New(&o.Dialer)
 	d.executor, err = executor.New(executor.Options{
-		Cluster: self, Fleet: d.fleet, Dial: executorDialer{&o.Dialer}.dial, LookupHost: o.LookupHost, Find: inspector.Find,
+		Cluster: self, Fleet: d.fleet, Dial: executorDialer{&o.Dialer}.dial, LookupHost: o.LookupHost,
+		Find:    inspector.Find,
 		Keep:    store.New(d.config.Dir).Save,
 		OnPoint: d.simulator.onPoint, Log: d.log,
 	})
@@ -292,14 +297,16 @@ func (d *Daemon) wire(o Options) error {
 	d.access.SetFileUsers(d.config.Users)
 	d.api, err = api.New(api.Options{
 		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: inspector, Classify: classifyNodeError,
-		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.GRPC, UsersFile: d.usersFile, Proxies: proxiesAdapter{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
+		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.GRPC, UsersFile: d.usersFile,
+		Proxies: proxiesAdapter{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
 		FromNode: node.FromNode, LevelWait: time.Second / 2, Version: version.String(), Log: d.log,
 	})
 	if err != nil {
 		return err
 	}
 	d.diagnosis = diagnosis.New(diagnosis.Options{
-		API: d.api, Node: self, Fleet: d.observations(), Inspector: inspector, Process: processInfo{d}, Version: version.String(), Log: d.log,
+		API: d.api, Node: self, Fleet: d.observations(), Inspector: inspector, Process: processInfo{d},
+		Version: version.String(), Log: d.log,
 		Borrow: d.fleet.Lend,
 	})
 	d.seeder = seeding.New(self, inspector, d.log)
@@ -309,7 +316,9 @@ func (d *Daemon) wire(o Options) error {
 	if err != nil {
 		return err
 	}
-	d.webhooks, err = notify.NewWebhooks(notify.WebhookOptions{Node: self, CommitDelivered: webhookCursor{self}.commit, Log: d.log})
+	d.webhooks, err = notify.NewWebhooks(notify.WebhookOptions{
+		Node: self, CommitDelivered: webhookCursor{self}.commit, Log: d.log,
+	})
 	if err != nil {
 		return err
 	}
@@ -335,12 +344,18 @@ func (d *Daemon) observations() api.Fleet {
 // newSentinelServer builds a Sentinel protocol server for l, without starting it.
 func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 	o := resp.Options{
-		Listener: l, Node: nodeAdapter{d.node}, API: d.api.Direct(), Switchover: d.api.Switchover, Fleet: d.observations(), Classify: classifyNodeError,
-		LookupHost: d.options.LookupHost, Local: localSettings{d}, Scripts: scriptsAdapter{d.scripts}, CertificateUsers: d.certificateUsers,
-		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.Sentinel, Shutdown: d.shutdown, ConfigFile: d.options.ConfigFile,
+		Listener: l, Node: nodeAdapter{d.node}, API: d.api.Direct(), Switchover: d.api.Switchover,
+		Fleet: d.observations(), Classify: classifyNodeError,
+		LookupHost: d.options.LookupHost, Local: localSettings{d}, Scripts: scriptsAdapter{d.scripts},
+		CertificateUsers: d.certificateUsers,
+		Access:           d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.Sentinel,
+		Shutdown:       d.shutdown,
+		ConfigFile:     d.options.ConfigFile,
 		ContactTimeout: raftTiming(d.config).HeardWithin(),
-		Periods:        resp.Periods{Info: probe.InfoEvery, Ping: detector.LongestProbePeriod, Election: raftTiming(d.config).Election},
-		Version:        version.String(), Log: d.log,
+		Periods: resp.Periods{
+			Info: probe.InfoEvery, Ping: detector.LongestProbePeriod, Election: raftTiming(d.config).Election,
+		},
+		Version: version.String(), Log: d.log,
 	}
 	if d.options.Reload != nil {
 		o.HasUsersFile, o.ReadUsers = func() bool { return d.live.Load().ACLFile != "" }, d.reloadUsers

@@ -27,8 +27,12 @@ func TestNewRollsBack(t *testing.T) {
 		want  string
 		fault bool // of the configuration
 	}{
-		{"log file", func(w *harness, c *conf.Config) { c.LogFile = filepath.Join(w.dir, "none", "log") }, "logfile", false},
-		{"secret file", func(w *harness, c *conf.Config) { c.ClusterSecretFile = filepath.Join(w.dir, "none") }, "cluster-secret-file", true},
+		{"log file", func(w *harness, c *conf.Config) {
+			c.LogFile = filepath.Join(w.dir, "none", "log")
+		}, "logfile", false},
+		{"secret file", func(w *harness, c *conf.Config) {
+			c.ClusterSecretFile = filepath.Join(w.dir, "none")
+		}, "cluster-secret-file", true},
 		{"secret file's line", func(w *harness, c *conf.Config) {
 			*c = *w.config(1, 1, "cluster-secret-file "+filepath.Join(w.dir, "none"))
 		}, "test.conf:6: cluster-secret-file: stat ", true},
@@ -37,8 +41,12 @@ func TestNewRollsBack(t *testing.T) {
 			c.Peers = []string{"192.0.2.1:99999"}
 		}, "announce-ip", false},
 		{"Sentinel port", func(w *harness, c *conf.Config) { w.occupyPort(c.Port) }, "port 26379 is in use", false},
-		{"gRPC port", func(w *harness, c *conf.Config) { w.occupyPort(c.GRPCPort) }, "grpc-port 26479 is in use", false},
-		{"Raft port", func(w *harness, c *conf.Config) { w.occupyPort(c.RaftPort) }, "raft-port 26579 is in use", false},
+		{"gRPC port", func(w *harness, c *conf.Config) {
+			w.occupyPort(c.GRPCPort)
+		}, "grpc-port 26479 is in use", false},
+		{"Raft port", func(w *harness, c *conf.Config) {
+			w.occupyPort(c.RaftPort)
+		}, "raft-port 26579 is in use", false},
 		{"dir", func(w *harness, c *conf.Config) { c.Dir = filepath.Join(w.dir, "none", "n1") }, "dir: mkdir", true},
 		{"node", func(_ *harness, c *conf.Config) { c.NodeID = "" }, "node-id", false},
 		{"locked dir", func(w *harness, c *conf.Config) {
@@ -73,14 +81,17 @@ func TestNewRollsBack(t *testing.T) {
 // occupyPort occupies a port of the node under test.
 func (w *harness) occupyPort(port int) {
 	w.t.Helper()
-	if _, err := w.net.Listen(context.Background(), "tcp", net.JoinHostPort("127.0.1.1", strconv.Itoa(port))); err != nil {
+	if _, err := w.net.Listen(context.Background(), "tcp",
+		net.JoinHostPort("127.0.1.1", strconv.Itoa(port))); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
 // Run returns promptly whenever it is stopped, even with connected clients, and leaks no goroutine.
 func TestRunEnds(t *testing.T) {
-	for _, after := range []time.Duration{0, 20 * time.Millisecond, 300 * time.Millisecond, 3 * time.Second, time.Minute} {
+	for _, after := range []time.Duration{
+		0, 20 * time.Millisecond, 300 * time.Millisecond, 3 * time.Second, time.Minute,
+	} {
 		simulate(t, func(t *testing.T, w *harness) {
 			alone := w.run(w.config(1, 1))
 			waits := w.run(w.config(2, 3)) // finds nobody
@@ -109,7 +120,9 @@ func TestRunOfThreeEnds(t *testing.T) {
 		for i := range 3 {
 			nodes = append(nodes, w.run(w.config(i+1, 3)))
 		}
-		w.waitUntil("a cluster", func() bool { return nodes[0].State().Voters() == 3 && nodes[0].Status().LeaderID != "" })
+		w.waitUntil("a cluster", func() bool {
+			return nodes[0].State().Voters() == 3 && nodes[0].Status().LeaderID != ""
+		})
 		for _, n := range nodes {
 			n.stop()
 		}
@@ -124,7 +137,9 @@ func watch(ctx context.Context, t *testing.T, w *harness, r *runner) *grpc.Clien
 	t.Helper()
 	_, at := r.Addr()
 	cc, err := grpc.NewClient("passthrough:///"+at.String(), grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, a string) (net.Conn, error) { return w.net.From("127.0.2.1")(ctx, "tcp", a) }))
+		grpc.WithContextDialer(func(ctx context.Context, a string) (net.Conn, error) {
+			return w.net.From("127.0.2.1")(ctx, "tcp", a)
+		}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -116,7 +116,10 @@ func (w *harness) config(n, size int, more ...string) *conf.Config {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		w.t.Fatal(err)
 	}
-	lines := []string{fmt.Sprintf("bind 127.0.1.%d", n), fmt.Sprint("node-id n", n), "dir " + dir, fmt.Sprint("bootstrap-expect ", size)}
+	lines := []string{
+		fmt.Sprintf("bind 127.0.1.%d", n), fmt.Sprint("node-id n", n), "dir " + dir,
+		fmt.Sprint("bootstrap-expect ", size),
+	}
 	peers := "cluster-peers"
 	for i := range size {
 		peers += fmt.Sprintf(" 127.0.1.%d:26479", i+1)

@@ -33,7 +33,8 @@ func TestAMasterThatTooFewProbeIsNotHealthy(t *testing.T) {
 			t.Fatalf("there are verdicts already: %v", votes)
 		}
 		for _, n := range nodes {
-			if _, err := n.command("SENTINEL", "CKQUORUM", "m"); err == nil || !strings.Contains(err.Error(), "NOQUORUM 1 usable Sentinels. ") {
+			if _, err := n.command("SENTINEL", "CKQUORUM", "m"); err == nil ||
+				!strings.Contains(err.Error(), "NOQUORUM 1 usable Sentinels. ") {
 				t.Errorf("got %v; want an error, %q in it", err, "NOQUORUM 1 usable Sentinels. ")
 			}
 		}

@@ -48,7 +48,9 @@ func TestObserver(t *testing.T) {
 			got, err := observer.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m")
 			return fmt.Sprint(got, err)
 		}
-		w.waitUntil("the observer returns the new master", func() bool { return strings.Contains(lookup(), replica.Host) })
+		w.waitUntil("the observer returns the new master", func() bool {
+			return strings.Contains(lookup(), replica.Host)
+		})
 		if n := observer.fleet.Probed(); n != 0 {
 			t.Errorf("it probes %d instances; want 0", n)
 		}

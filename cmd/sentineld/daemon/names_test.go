@@ -45,8 +45,10 @@ func TestANameIsAnnouncedAsItsAddress(t *testing.T) {
 		_ = conn.Close()
 		silent.Store(true)
 		// Nothing listens at this address, but the error shows that it was dialed.
-		if _, err := d.dialInstance(t.Context(), "tcp", name.String()); err == nil || !strings.Contains(err.Error(), "10.9.0.1:6379") {
-			t.Errorf("a proxy's connection to %s while the name server is silent: got %v, want one to 10.9.0.1:6379", name, err)
+		if _, err := d.dialInstance(t.Context(), "tcp", name.String()); err == nil ||
+			!strings.Contains(err.Error(), "10.9.0.1:6379") {
+			t.Errorf("a proxy's connection to %s while the name server is silent: got %v, want one to 10.9.0.1:6379",
+				name, err)
 		}
 		r.stopAndCheck()
 	})

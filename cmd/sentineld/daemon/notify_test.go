@@ -78,20 +78,29 @@ func TestNodeDeliversWebhooks(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("0123456789abcdef\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, _, err := conf.Parse(conf.Input{Args: []string{"--dev", "--port", "0", "--node-id", "n1"}, HostName: "test", WorkDir: "/"})
+	c, _, err := conf.Parse(conf.Input{
+		Args: []string{"--dev", "--port", "0", "--node-id", "n1"}, HostName: "test", WorkDir: "/",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Webhooks, c.WebhookSecretFile = []string{server.URL + "/hook"}, secret
-	d, err := New(Options{Config: c, Stderr: io.Discard, Listen: func(ctx context.Context, network, _ string) (net.Listener, error) {
-		return new(net.ListenConfig).Listen(ctx, network, "127.0.0.1:0")
-	}})
+	d, err := New(
+		Options{
+			Config: c,
+			Stderr: io.Discard,
+			Listen: func(ctx context.Context, network, _ string) (net.Listener, error) {
+				return new(net.ListenConfig).Listen(ctx, network, "127.0.0.1:0")
+			},
+		},
+	)
 	if err != nil {
 		t.Fatal(err)
 	}
 	without := *c
 	without.WebhookSecretFile += ".none"
-	if err := d.setWebhooks(&without); !errors.Is(err, setup.ErrConfig) || !strings.Contains(err.Error(), "webhook-secret-file") {
+	if err := d.setWebhooks(&without); !errors.Is(err, setup.ErrConfig) ||
+		!strings.Contains(err.Error(), "webhook-secret-file") {
 		t.Errorf("without the secret's file: got %v, want an error that names webhook-secret-file", err)
 	}
 	broken := *c
@@ -100,7 +109,8 @@ func TestNodeDeliversWebhooks(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{broken.WebhookTemplates[0] + ":1", "no such file"} {
-		if err := d.setWebhooks(&broken); !errors.Is(err, setup.ErrConfig) || !strings.Contains(err.Error(), "webhook-template: ") || !strings.Contains(err.Error(), want) {
+		if err := d.setWebhooks(&broken); !errors.Is(err, setup.ErrConfig) ||
+			!strings.Contains(err.Error(), "webhook-template: ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error of webhook-template with %q", err, want)
 		}
 		_ = os.Remove(broken.WebhookTemplates[0])
@@ -112,7 +122,8 @@ func TestNodeDeliversWebhooks(t *testing.T) {
 	poll.True(t, "a first place in the log", func() bool { return d.State().Delivered().Index > 0 })
 	first := d.State().Delivered()
 	if _, err := d.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-		Name: "m", Address: &raftlogv1.Address{Host: "127.0.0.1", Port: 1}, Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
+		Name: "m", Address: &raftlogv1.Address{Host: "127.0.0.1", Port: 1},
+		Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
 	}}}); err != nil {
 		t.Fatal(err)
 	}

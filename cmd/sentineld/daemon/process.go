@@ -31,7 +31,8 @@ func (h processInfo) Config() doctor.Config {
 	live := h.d.live.Load()
 	out := doctor.Config{
 		File: h.d.options.ConfigFile, ClusterName: live.ClusterName, RaftTiming: live.RaftTiming,
-		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeder.Pending(), CertificateExpiry: h.d.certs.Expiry(),
+		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeder.Pending(),
+		CertificateExpiry: h.d.certs.Expiry(),
 	}
 	st, _, loading := h.d.node.Local()
 	for _, s := range h.d.proxy.Status() {
@@ -114,9 +115,11 @@ func (h processInfo) writeVersion(w io.Writer) error {
 		host = err.Error()
 	}
 	about := map[string]any{
-		"version": version.String(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH, "cpus": runtime.NumCPU(),
-		"pid": os.Getpid(), "host": host, "feature_level": raftfsm.Level, "started_at": h.d.startedAt.UTC().Format(time.RFC3339Nano),
-		"now": time.Now().UTC().Format(time.RFC3339Nano),
+		"version": version.String(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH,
+		"cpus": runtime.NumCPU(),
+		"pid":  os.Getpid(), "host": host, "feature_level": raftfsm.Level,
+		"started_at": h.d.startedAt.UTC().Format(time.RFC3339Nano),
+		"now":        time.Now().UTC().Format(time.RFC3339Nano),
 	}
 	if info, ok := debug.ReadBuildInfo(); ok {
 		modules := map[string]string{}
@@ -138,7 +141,8 @@ func (h processInfo) writeConfig(w io.Writer) error {
 	if h.d.options.ConfigFile != "" {
 		from = "# " + h.d.options.ConfigFile
 	}
-	_, err := fmt.Fprintf(w, "%s; effective configuration, including flags, environment variables and defaults\n%s\n", from,
+	_, err := fmt.Fprintf(w,
+		"%s; effective configuration, including flags, environment variables and defaults\n%s\n", from,
 		strings.Join(h.d.live.Load().Show(), "\n"))
 	return err
 }

@@ -26,13 +26,21 @@ func TestProcessConfig(t *testing.T) {
 		}
 		next = live
 		got := processInfo{d}.Config()
-		if got.File != o.ConfigFile || got.ClusterName != "prod" || got.RaftTiming != "default" || got.BootstrapExpect != 1 ||
-			len(got.Peers) != 1 || len(got.Faults)+len(got.Warnings)+len(got.ReloadPending)+len(got.RestartPending) != 0 {
-			t.Errorf("got %+v; want file %v, cluster name prod, raft timing default, bootstrap expect 1, number of peers 1, number of restart pending 0", got, o.ConfigFile)
+		if got.File != o.ConfigFile || got.ClusterName != "prod" || got.RaftTiming != "default" ||
+			got.BootstrapExpect != 1 ||
+			len(got.Peers) != 1 ||
+			len(got.Faults)+len(got.Warnings)+len(got.ReloadPending)+len(got.RestartPending) != 0 {
+			t.Errorf(
+				"got %+v; want file %v, cluster name prod, raft timing default, bootstrap expect 1, number of peers 1, number of restart pending 0",
+				got,
+				o.ConfigFile,
+			)
 		}
-		next, warnings = w.config(1, 1, "cluster-name test", "loglevel debug"), []conf.Warning{{Text: "odd"}, {Text: "does not apply to sentineld", Ignored: true}}
+		next, warnings = w.config(1, 1, "cluster-name test", "loglevel debug"),
+			[]conf.Warning{{Text: "odd"}, {Text: "does not apply to sentineld", Ignored: true}}
 		got = processInfo{d}.Config()
-		if fmt.Sprint(got.ReloadPending, got.RestartPending, got.Warnings) != "[loglevel] [cluster-name] [configuration: odd]" || got.ClusterName != "prod" {
+		if fmt.Sprint(got.ReloadPending, got.RestartPending,
+			got.Warnings) != "[loglevel] [cluster-name] [configuration: odd]" || got.ClusterName != "prod" {
 			t.Errorf("got %+v; want cluster name prod", got)
 		}
 		next, fault = nil, conf.Faults{{Text: "one"}, {Text: "two"}}
@@ -43,13 +51,16 @@ func TestProcessConfig(t *testing.T) {
 		if got = (processInfo{d}).Config(); fmt.Sprint(got.Faults) != "[no working directory]" {
 			t.Errorf("got %+v; want faults [no working directory]", got)
 		}
-		if disk := (processInfo{d}).Files().Disk; disk.Dir != live.Dir || disk.Unknown != "" || disk.Free <= 0 || disk.Size < disk.Free {
-			t.Errorf("got %+v; want dir %v, unknown empty, free more than 0, size at least %v", disk, live.Dir, disk.Free)
+		if disk := (processInfo{d}).Files().Disk; disk.Dir != live.Dir || disk.Unknown != "" || disk.Free <= 0 ||
+			disk.Size < disk.Free {
+			t.Errorf("got %+v; want dir %v, unknown empty, free more than 0, size at least %v", disk,
+				live.Dir, disk.Free)
 		}
 		if disk := diskusage.Of(filepath.Join(live.Dir, "none")); disk.Unknown == "" {
 			t.Errorf("got %+v; want unknown not empty", disk)
 		}
-		if err := errors.Join(d.node.Close(), d.logSink.Close(), d.sentinel.current.listener.Close(), d.grpcListener.Close(), d.httpListener.Close()); err != nil {
+		if err := errors.Join(d.node.Close(), d.logSink.Close(), d.sentinel.current.listener.Close(),
+			d.grpcListener.Close(), d.httpListener.Close()); err != nil {
 			t.Error(err)
 		}
 	})

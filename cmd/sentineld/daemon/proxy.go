@@ -26,7 +26,8 @@ const lookupTimeout = time.Second
 func (d *Daemon) newProxy() (err error) {
 	d.proxySource = source.NewLocal(d.node, d.observations(), d.fleet.Changed, d.live.Load)
 	d.proxy, err = proxy.New(proxy.Options{
-		Source: d.proxySource, Listen: d.listenProxy, Dial: setup.ProxyDialer(d.dialInstance, d.certs), Limit: d.fds.ProxyClients, Log: d.log,
+		Source: d.proxySource, Listen: d.listenProxy, Dial: setup.ProxyDialer(d.dialInstance, d.certs),
+		Limit: d.fds.ProxyClients, Log: d.log,
 	}, d.proxySettings(d.config))
 	return err
 }
@@ -90,8 +91,10 @@ func (p proxiesAdapter) CheckPort(ctx context.Context, wanted raftfsm.Proxy) err
 	s := proxy.Service(wanted)
 	for _, here := range p.d.proxy.Status() {
 		switch {
-		case here.Service != s && wanted.Overlaps(raftfsm.Proxy(here.Service)) && p.IsFromFile(raftfsm.Proxy(here.Service)):
-			return fmt.Errorf("port %s is used by a proxy in this node's configuration file, which routes to %s (%s)", here.Address(), here.Name, here.To)
+		case here.Service != s && wanted.Overlaps(raftfsm.Proxy(here.Service)) &&
+			p.IsFromFile(raftfsm.Proxy(here.Service)):
+			return fmt.Errorf("port %s is used by a proxy in this node's configuration file, which routes to %s (%s)",
+				here.Address(), here.Name, here.To)
 		case here.Service != s:
 		case here.ListenError != "":
 			return errors.New(here.ListenError)

@@ -12,9 +12,15 @@ import (
 func TestTryBesideAProxyOfTheFile(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		r := w.run(w.config(1, 1, "proxy m 10.0.0.1:6400"))
-		w.waitUntil("the port is open", func() bool { s := r.proxy.Status(); return len(s) == 1 && s[0].ListenError == "" })
-		for host, want := range map[string]string{"": "is used by a proxy in this node's configuration file, which routes to m", "10.0.0.2": ""} {
-			err := proxiesAdapter{r.Daemon}.CheckPort(t.Context(), raftfsm.Proxy{Name: "n", Host: host, Port: 6400, To: raftfsm.ProxyMaster})
+		w.waitUntil("the port is open", func() bool {
+			s := r.proxy.Status()
+			return len(s) == 1 && s[0].ListenError == ""
+		})
+		for host, want := range map[string]string{
+			"": "is used by a proxy in this node's configuration file, which routes to m", "10.0.0.2": "",
+		} {
+			err := proxiesAdapter{r.Daemon}.CheckPort(t.Context(),
+				raftfsm.Proxy{Name: "n", Host: host, Port: 6400, To: raftfsm.ProxyMaster})
 			if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("host %q: got %v, want %q", host, err, want)
 			}

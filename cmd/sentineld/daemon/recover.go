@@ -28,13 +28,18 @@ func OpenRecovery(ctx context.Context, c *conf.Config) (*Recovery, error) {
 	case c.Dir == "":
 		return nil, fmt.Errorf("%w: a node without a data directory has nothing to recover", setup.ErrConfig)
 	case c.NodeRole == conf.RoleObserver:
-		return nil, setup.ConfigError(c, "node-role", errors.New("an observer cannot lead a cluster; run the recovery on a voter, or make this node a voter first"))
+		return nil,
+			setup.ConfigError(c, "node-role",
+				errors.New(
+					"an observer cannot lead a cluster; run the recovery on a voter, or make this node a voter first",
+				))
 	}
 	host, err := ports.AnnouncedHost(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	return node.OpenRecovery(node.RecoverOptions{
-		Dir: c.Dir, NodeID: c.NodeID, ClusterName: c.ClusterName, Raft: raftfsm.Addr{Host: host, Port: uint16(c.RaftPort)},
+		Dir: c.Dir, NodeID: c.NodeID, ClusterName: c.ClusterName,
+		Raft: raftfsm.Addr{Host: host, Port: uint16(c.RaftPort)},
 	})
 }

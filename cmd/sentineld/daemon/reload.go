@@ -118,7 +118,11 @@ func (d *Daemon) applyConfig(ctx context.Context, next *conf.Config, reading uin
 	port, moves := sentinelEndpoint{}, after.Port != before.Port || after.TLS.Port != before.TLS.Port
 	for directive, n := range map[string]int{"port": after.Port, "tls-port": after.TLS.Port} {
 		if moves && n != 0 && (n == before.Port || n == before.TLS.Port) {
-			return setup.DirectiveError(next, directive, fmt.Errorf("this node already listens on port %d and releases it only on restart; restart the node, or choose a different port", n))
+			return setup.DirectiveError(next, directive,
+				fmt.Errorf(
+					"this node already listens on port %d and releases it only on restart; restart the node, or choose a different port",
+					n,
+				))
 		}
 	}
 	if moves && (after.Port != 0 || after.TLS.Port != 0) {
@@ -192,7 +196,8 @@ func mergeReloadable(before, next *conf.Config) conf.Config {
 	after.ClusterSecretFile = next.ClusterSecretFile
 	after.Users, after.ACLFile = next.Users, next.ACLFile
 	after.TLS = next.TLS
-	after.TLS.Cluster, after.TLS.HTTP, after.TLS.Replication = before.TLS.Cluster, before.TLS.HTTP, before.TLS.Replication
+	after.TLS.Cluster, after.TLS.HTTP, after.TLS.Replication = before.TLS.Cluster, before.TLS.HTTP,
+		before.TLS.Replication
 	after.Proxy = next.Proxy
 	after.ScriptsDir, after.Webhooks, after.WebhookSecretFile = next.ScriptsDir, next.Webhooks, next.WebhookSecretFile
 	after.WebhookTemplates = next.WebhookTemplates

@@ -26,9 +26,12 @@ import (
 
 // liveFields are the fields of a configuration that a reload changes.
 var liveFields = []string{
-	"AnnounceIP", "AnnouncePort", "Port", "LogLevel", "LogFile", "ScriptsDir", "Webhooks", "WebhookSecretFile", "WebhookTemplates",
-	"ClusterSecretFile", "Users", "ACLFile", "TLS.Port", "TLS.Cert", "TLS.Key", "TLS.KeyPass", "TLS.ClientCert", "TLS.ClientKey", "TLS.ClientKeyPass",
-	"TLS.CAFile", "TLS.CADir", "TLS.AuthClients", "TLS.ClientUser", "TLS.Versions", "TLS.Ciphers", "TLS.VerifyHostnames", "TLS.Proxy", "Proxy",
+	"AnnounceIP", "AnnouncePort", "Port", "LogLevel", "LogFile", "ScriptsDir", "Webhooks", "WebhookSecretFile",
+	"WebhookTemplates",
+	"ClusterSecretFile", "Users", "ACLFile", "TLS.Port", "TLS.Cert", "TLS.Key", "TLS.KeyPass", "TLS.ClientCert",
+	"TLS.ClientKey", "TLS.ClientKeyPass",
+	"TLS.CAFile", "TLS.CADir", "TLS.AuthClients", "TLS.ClientUser", "TLS.Versions", "TLS.Ciphers",
+	"TLS.VerifyHostnames", "TLS.Proxy", "Proxy",
 }
 
 // Each configuration field is either applied by a reload, or reported as requiring a restart.
@@ -38,8 +41,9 @@ func TestEveryFieldIsReloadedOrNeedsARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	values := map[string]any{
-		"Users": users, "Proxy": conf.ProxyConfig{Wait: 7}, "TLS.AuthClients": conf.AuthOptional, "TLS.Versions": []string{"1.3"},
-		"TLS.Ciphers": []string{"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"},
+		"Users": users, "Proxy": conf.ProxyConfig{Wait: 7}, "TLS.AuthClients": conf.AuthOptional,
+		"TLS.Versions": []string{"1.3"},
+		"TLS.Ciphers":  []string{"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"},
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[conf.Config]()) {
 		if !f.IsExported() || f.Name == "Seeds" || f.Name == "Settings" {
@@ -79,7 +83,8 @@ func checkField(t *testing.T, name string, index []int, value any) {
 		t.Errorf("%s: waits for a reload: got %t, want %t", name, pending, live)
 	}
 	after := mergeReloadable(&a, &b)
-	changes := reflect.DeepEqual(reflect.ValueOf(after).FieldByIndex(index).Interface(), reflect.ValueOf(b).FieldByIndex(index).Interface())
+	changes := reflect.DeepEqual(reflect.ValueOf(after).FieldByIndex(index).Interface(),
+		reflect.ValueOf(b).FieldByIndex(index).Interface())
 	if waits == live || changes != live {
 		t.Errorf("%s: got needs a restart %t, changed by a reload %t; want %t, %t", name, waits, changes, !live, live)
 	}
@@ -184,15 +189,19 @@ func TestReloadTakesOverThePort(t *testing.T) {
 		}
 		if log := r.with("port 26379", "loglevel debug"); !strings.Contains(log, "test.conf:6: port 26379 is in use") ||
 			!strings.Contains(log, "nothing was changed") {
-			t.Errorf("in use: got %s; want %q in it, %q in it", log, "test.conf:6: port 26379 is in use", "nothing was changed")
+			t.Errorf("in use: got %s; want %q in it, %q in it", log, "test.conf:6: port 26379 is in use",
+				"nothing was changed")
 		}
-		if a, _ := r.Addr(); a != nil || r.live.Load().LogLevel != "notice" || r.logLevel.Level() != logging.Level("notice") {
-			t.Errorf("it serves at %v, log level %s; want no value, log level notice, %v", a, r.logLevel.Level(), logging.Level("notice"))
+		if a, _ := r.Addr(); a != nil || r.live.Load().LogLevel != "notice" ||
+			r.logLevel.Level() != logging.Level("notice") {
+			t.Errorf("it serves at %v, log level %s; want no value, log level notice, %v", a, r.logLevel.Level(),
+				logging.Level("notice"))
 		}
 		if err := old.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if log := r.with("port 26379", "loglevel debug"); strings.Contains(log, "level=ERROR") || strings.Contains(log, "restart") {
+		if log := r.with("port 26379", "loglevel debug"); strings.Contains(log, "level=ERROR") ||
+			strings.Contains(log, "restart") {
 			t.Errorf("free: got %s; want no %q in it, no %q in it", log, "level=ERROR", "restart")
 		}
 		r.mustCommand("PING")
@@ -208,9 +217,12 @@ func TestReloadTakesOverThePort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		log := r.with("port 26400", "grpc-port 26479", "raft-port 26579", "announce-port 7", "announce-ip redis.example")
-		if !strings.Contains(log, "announce-ip now applies to the sentinel protocol") || !strings.Contains(log, `directives=http-port`) {
-			t.Errorf("moved: got %s; want %q in it, %q in it", log, "announce-ip now applies to the sentinel protocol", `directives=http-port`)
+		log := r.with("port 26400", "grpc-port 26479", "raft-port 26579", "announce-port 7",
+			"announce-ip redis.example")
+		if !strings.Contains(log, "announce-ip now applies to the sentinel protocol") ||
+			!strings.Contains(log, `directives=http-port`) {
+			t.Errorf("moved: got %s; want %q in it, %q in it", log, "announce-ip now applies to the sentinel protocol",
+				`directives=http-port`)
 		}
 		r.mustCommand("PING")
 		w.waitUntil("the new announce-ip is announced", at("redis.example", 7))
@@ -254,7 +266,8 @@ func TestReloadRefuses(t *testing.T) {
 		r := w.reloadable("port 26379")
 		r.file.set(nil, conf.Faults{{Text: "one"}, {Text: "two"}}, conf.Warning{Text: "odd"})
 		r.reload(context.Background())
-		if log := r.log.take(); strings.Count(log, "level=ERROR") != 2 || !strings.Contains(log, "one") || !strings.Contains(log, "two") ||
+		if log := r.log.take(); strings.Count(log, "level=ERROR") != 2 || !strings.Contains(log, "one") ||
+			!strings.Contains(log, "two") ||
 			!strings.Contains(log, "odd") {
 			t.Errorf("faults: got %s; want %q in it, %q in it, %q in it", log, "one", "two", "odd")
 		}
@@ -271,7 +284,8 @@ func TestReloadRefuses(t *testing.T) {
 				t.Errorf("%s: got %s; want %q in it", what, log, "nothing was changed")
 			}
 			if a, _ := r.Addr(); a.String() != "127.0.1.1:26379" || len(w.net.Listening("127.0.1.1")) != open {
-				t.Errorf("got %s: it serves at %v; open are %v; want 127.0.1.1:26379, length %v", what, a, w.net.Listening("127.0.1.1"), open)
+				t.Errorf("got %s: it serves at %v; open are %v; want 127.0.1.1:26379, length %v", what, a,
+					w.net.Listening("127.0.1.1"), open)
 			}
 		}
 		r.mustCommand("PING")
@@ -291,7 +305,8 @@ func TestRefusedReloadKeepsTheCertificate(t *testing.T) {
 			if err := authority.Issue(file+".crt", file+".key", name, name); err != nil {
 				t.Fatal(err)
 			}
-			return fmt.Sprintf("tls-cert-file %s.crt\ntls-key-file %[1]s.key\ntls-ca-cert-file %s", file, filepath.Join(w.dir, "ca.crt"))
+			return fmt.Sprintf("tls-cert-file %s.crt\ntls-key-file %[1]s.key\ntls-ca-cert-file %s", file,
+				filepath.Join(w.dir, "ca.crt"))
 		}
 		secret := filepath.Join(w.dir, "secret")
 		if err := os.WriteFile(secret, []byte("sixteen-characters"), 0o600); err != nil {
@@ -299,15 +314,18 @@ func TestRefusedReloadKeepsTheCertificate(t *testing.T) {
 		}
 		r := w.reloadable(with("former"))
 		next := with("next")
-		log := r.with(next, "webhook http://10.0.0.1/", "webhook-secret-file "+secret, "webhook-template "+filepath.Join(w.dir, "none"))
-		if name := r.certs.Client("").Certificates[0].Leaf.Subject.CommonName; name != "former" || !strings.Contains(log, "nothing was changed") {
+		log := r.with(next, "webhook http://10.0.0.1/", "webhook-secret-file "+secret,
+			"webhook-template "+filepath.Join(w.dir, "none"))
+		if name := r.certs.Client("").Certificates[0].Leaf.Subject.CommonName; name != "former" ||
+			!strings.Contains(log, "nothing was changed") {
 			t.Errorf("refused: got the certificate of %s, and the log %s; want that of former", name, log)
 		}
 		r.with(next)
 		if name := r.certs.Client("").Certificates[0].Leaf.Subject.CommonName; name != "next" {
 			t.Errorf("reloaded: got the certificate of %s, want that of next", name)
 		}
-		if log := r.with(next, "port 0", "tls-port 26379"); !strings.Contains(log, "this node already listens on port 26379") {
+		if log := r.with(next, "port 0", "tls-port 26379"); !strings.Contains(log,
+			"this node already listens on port 26379") {
 			t.Errorf("its port is to take TLS: got %s; want that it is this node that has the port", log)
 		}
 		r.stopAndCheck()
@@ -356,7 +374,8 @@ func TestReloadOfTheRest(t *testing.T) {
 		text, err := os.ReadFile(file)
 		if err != nil || !strings.Contains(string(text), `directives="log-format, protected-mode"`) ||
 			!strings.Contains(string(text), "sentinelctl apply") {
-			t.Errorf("got %s, %v; want no error, %q in it, %q in it", text, err, `directives="log-format, protected-mode"`, "sentinelctl apply")
+			t.Errorf("got %s, %v; want no error, %q in it, %q in it", text, err,
+				`directives="log-format, protected-mode"`, "sentinelctl apply")
 		}
 		// The log file is rotated even if the configuration is refused.
 		if err := os.Rename(file, file+".1"); err != nil {
@@ -367,7 +386,8 @@ func TestReloadOfTheRest(t *testing.T) {
 		if text, err = os.ReadFile(file); err != nil || !strings.Contains(string(text), "no directory") {
 			t.Errorf("rotated: got %s, %v; want no error, %q in it", text, err, "no directory")
 		}
-		if err := r.checkScript(filepath.Join(dir, "..", "x")); err == nil || !strings.Contains(err.Error(), "is not inside scripts-dir "+dir) {
+		if err := r.checkScript(filepath.Join(dir, "..", "x")); err == nil ||
+			!strings.Contains(err.Error(), "is not inside scripts-dir "+dir) {
 			t.Errorf("a script outside: got %v; want an error, %q in it", err, "is not inside scripts-dir "+dir)
 		}
 		if log := r.with(); !strings.Contains(log, "configuration reloaded") {

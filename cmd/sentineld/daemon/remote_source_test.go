@@ -21,14 +21,17 @@ func TestFollowedAfterAReload(t *testing.T) {
 		r := w.run(w.config(1, 1))
 		w.waitUntil("it leads", func() bool { return r.Status().Role == "leader" })
 		r.mustCommand("SENTINEL", "MONITOR", "m", "10.9.0.1", "6379", "1")
-		cluster, err := client.Dial([]string{"127.0.1.1:26479"}, grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) {
-			return w.net.From("127.0.2.1")(ctx, "tcp", to)
-		}))
+		cluster, err := client.Dial([]string{"127.0.1.1:26479"},
+			grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) {
+				return w.net.From("127.0.2.1")(ctx, "tcp", to)
+			}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		serving := func(name string) *conf.Config {
-			return &conf.Config{Proxy: conf.ProxyConfig{Services: []raftfsm.Proxy{{Name: name, Port: 6400, To: raftfsm.ProxyMaster}}}}
+			return &conf.Config{
+				Proxy: conf.ProxyConfig{Services: []raftfsm.Proxy{{Name: name, Port: 6400, To: raftfsm.ProxyMaster}}},
+			}
 		}
 		f := source.NewRemote(cluster, serving("m"), slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())

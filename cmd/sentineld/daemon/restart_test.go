@@ -21,7 +21,8 @@ func TestRestartsMoveNoMaster(t *testing.T) {
 		well := func() bool {
 			return !slices.ContainsFunc(nodes, func(r *runner) bool {
 				m, ok := r.State().Master("m")
-				return !ok || len(m.Replicas()) != 1 || r.State().Voters() != 3 || r.Status().LeaderID == "" || r.Status().Loading
+				return !ok || len(m.Replicas()) != 1 || r.State().Voters() != 3 || r.Status().LeaderID == "" ||
+					r.Status().Loading
 			})
 		}
 		w.waitUntil("a cluster with a master", well)
@@ -46,7 +47,8 @@ func TestRestartsMoveNoMaster(t *testing.T) {
 		for _, r := range nodes {
 			m := r.master()
 			if m.Address != first || m.Epoch != 0 || len(m.History) != 0 || len(m.Votes) != 0 {
-				t.Errorf("master %s, epoch %d, %d failovers, votes %v; want %v, 0, 0, number of votes 0", m.Address, m.Epoch, len(m.History), m.Votes, first)
+				t.Errorf("master %s, epoch %d, %d failovers, votes %v; want %v, 0, 0, number of votes 0", m.Address,
+					m.Epoch, len(m.History), m.Votes, first)
 			}
 			for _, kind := range []string{"+sdown", "+odown", "+try-failover", "+switch-master"} {
 				if n := r.count(kind); n != 0 {
@@ -69,7 +71,10 @@ func TestRestartedFollowerProbesAtOnce(t *testing.T) {
 		w.redis.Add(first.String())
 		nodes := w.runThreeNodes(seedLine)
 		w.waitUntil("all know the master", func() bool {
-			return !slices.ContainsFunc(nodes, func(r *runner) bool { _, known := r.State().Master("m"); return !known })
+			return !slices.ContainsFunc(nodes, func(r *runner) bool {
+				_, known := r.State().Master("m")
+				return !known
+			})
 		})
 		time.Sleep(time.Minute)
 		i := slices.IndexFunc(nodes, func(r *runner) bool { return !nodeAdapter{r.node}.Leading() })

@@ -24,8 +24,10 @@ const grpcStopTimeout = 500 * time.Millisecond
 // all components have exited. The servers stop last, after the node has transferred its leadership,
 // so that clients get a response instead of a broken connection.
 func (d *Daemon) Run(ctx context.Context) error {
-	d.log.Info("starting", "version", version.String(), "node", d.config.NodeID, "raft_id", d.node.RaftID(), "grpc", d.grpcListener.Addr(), "dir", d.config.Dir)
-	d.log.Info("file descriptor limit is shared between the node and its clients", "limit", d.fds.Limit, "for_clients", d.fds.Limit*3/4)
+	d.log.Info("starting", "version", version.String(), "node", d.config.NodeID, "raft_id", d.node.RaftID(), "grpc",
+		d.grpcListener.Addr(), "dir", d.config.Dir)
+	d.log.Info("file descriptor limit is shared between the node and its clients", "limit", d.fds.Limit, "for_clients",
+		d.fds.Limit*3/4)
 	fresh := d.node.Status().ClusterID == ""
 
 	hup := make(chan os.Signal, 1)
@@ -67,7 +69,9 @@ func (d *Daemon) Run(ctx context.Context) error {
 	start(&workers, working, "fleet", d.fleet.Run)
 	start(&workers, working, "executor", func(ctx context.Context) error { return d.node.Lead(ctx, d.executor.Duties) })
 	start(&workers, working, "files", d.diagnosis.Run)
-	start(&workers, working, "examinations", func(ctx context.Context) error { return d.node.Lead(ctx, d.diagnosis.Duties) })
+	start(&workers, working, "examinations", func(ctx context.Context) error {
+		return d.node.Lead(ctx, d.diagnosis.Duties)
+	})
 	start(&workers, working, "seeds", func(ctx context.Context) error {
 		d.seeder.Run(ctx, d.config.Seeds, d.config.Settings, fresh)
 		return nil

@@ -32,12 +32,28 @@ func TestCrashAfterOfNewMasters(t *testing.T) {
 		{"a file", []string{seedLine}, nil, 2 * time.Second},
 		{"a file that turns it off", []string{seedLine, "sentinel crash-after-milliseconds m 0"}, nil, 0},
 		{"a file with a long down-after", []string{seedLine, "sentinel down-after-milliseconds m 30001"}, nil, 0},
-		{"a file with both", []string{seedLine, "sentinel down-after-milliseconds m 30001", "sentinel crash-after-milliseconds m 500"}, nil, 500 * time.Millisecond},
+		{
+			"a file with both", []string{
+				seedLine, "sentinel down-after-milliseconds m 30001", "sentinel crash-after-milliseconds m 500",
+			}, nil, 500 * time.Millisecond,
+		},
 		{"monitor, twice", nil, []string{monitor, monitor}, 2 * time.Second},
-		{"then a short down-after", nil, []string{monitor, "SENTINEL SET m down-after-milliseconds 5000"}, 2 * time.Second},
+		{
+			"then a short down-after", nil,
+			[]string{monitor, "SENTINEL SET m down-after-milliseconds 5000"},
+			2 * time.Second,
+		},
 		{"then a long one", nil, []string{monitor, long, monitor}, 0},
-		{"then both", nil, []string{monitor, long + " crash-after-milliseconds 2000", "SENTINEL SET m down-after-milliseconds 60000"}, 2 * time.Second},
-		{"then a value of its own", nil, []string{monitor, "SENTINEL SET m crash-after-milliseconds 500", long}, 500 * time.Millisecond},
+		{
+			"then both", nil, []string{
+				monitor, long + " crash-after-milliseconds 2000", "SENTINEL SET m down-after-milliseconds 60000",
+			}, 2 * time.Second,
+		},
+		{
+			"then a value of its own", nil,
+			[]string{monitor, "SENTINEL SET m crash-after-milliseconds 500", long},
+			500 * time.Millisecond,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *harness) {
@@ -68,8 +84,10 @@ func TestSeedIsProposedOnce(t *testing.T) {
 			nodes = append(nodes, w.run(w.config(i+1, 3, seedLine, "sentinel down-after-milliseconds m 4321")))
 		}
 		m := nodes[2].verifiedMaster()
-		if m.Address != first || m.Pause != nil || m.Options.Quorum != 2 || m.Options.DownAfter != 4321*time.Millisecond {
-			t.Errorf("seeded as %+v; want address %v, no pause, quorum 2, down after %v", m, first, 4321*time.Millisecond)
+		if m.Address != first || m.Pause != nil || m.Options.Quorum != 2 ||
+			m.Options.DownAfter != 4321*time.Millisecond {
+			t.Errorf("seeded as %+v; want address %v, no pause, quorum 2, down after %v", m, first,
+				4321*time.Millisecond)
 		}
 		log := &logBuffer{}
 		restart := func() {
@@ -90,8 +108,10 @@ func TestSeedIsProposedOnce(t *testing.T) {
 		if m := nodes[0].master(); m.Options.DownAfter != 5*time.Second {
 			t.Errorf("got down-after %s from the file, want the cluster's 5s", m.Options.DownAfter)
 		}
-		if text := log.take(); strings.Count(text, "option=down-after-milliseconds") != 3 || strings.Count(text, `to_apply="sentinelctl apply `) != 3 {
-			t.Errorf("want one line from each of 3 nodes with the option that differs and how to apply it, got\n%s", text)
+		if text := log.take(); strings.Count(text, "option=down-after-milliseconds") != 3 ||
+			strings.Count(text, `to_apply="sentinelctl apply `) != 3 {
+			t.Errorf("want one line from each of 3 nodes with the option that differs and how to apply it, got\n%s",
+				text)
 		}
 		nodes[1].mustCommand("SENTINEL", "REMOVE", "m")
 		restart()
@@ -119,17 +139,24 @@ func TestSeedIsVisited(t *testing.T) {
 			a.Replicate(second)
 		}, second, ""},
 		{"loading", func(w *harness) { w.redis.Add(first.String()).SetLoading(true) }, first, ""},
-		{"Sentinels are active", func(w *harness) {
-			w.redis.Add(first.String())
-			w.sentinel("10.8.0.3", first, "sentinel-0cdc4d47")
-			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
-		}, first, "Redis Sentinels are still monitoring this master: 10.8.0.2 (63db1fac), 10.8.0.3 (0cdc4d47); stop them, then resume"},
-		{"Sentinels that speak", func(w *harness) {
-			w.redis.Add(first.String())
-			w.sentinel("10.8.0.3", first, "sentinel-0cdc4d47")
-			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
-			w.hello(first, "nonsense", "10.8.0.9,0,,0,m,10.0.0.1,6379,0", "10.7.0.2,26380,63db1fac11,0,m,10.0.0.1,6379,0")
-		}, first, "Redis Sentinels are still monitoring this master: 10.7.0.2:26380, 10.8.0.3 (0cdc4d47); stop them, then resume"},
+		{
+			"Sentinels are active", func(w *harness) {
+				w.redis.Add(first.String())
+				w.sentinel("10.8.0.3", first, "sentinel-0cdc4d47")
+				w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
+			}, first,
+			"Redis Sentinels are still monitoring this master: 10.8.0.2 (63db1fac), 10.8.0.3 (0cdc4d47); stop them, then resume",
+		},
+		{
+			"Sentinels that speak", func(w *harness) {
+				w.redis.Add(first.String())
+				w.sentinel("10.8.0.3", first, "sentinel-0cdc4d47")
+				w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
+				w.hello(first, "nonsense", "10.8.0.9,0,,0,m,10.0.0.1,6379,0",
+					"10.7.0.2,26380,63db1fac11,0,m,10.0.0.1,6379,0")
+			}, first,
+			"Redis Sentinels are still monitoring this master: 10.7.0.2:26380, 10.8.0.3 (0cdc4d47); stop them, then resume",
+		},
 		{"Sentinels without names", func(w *harness) {
 			w.redis.Add(first.String())
 			w.sentinel("10.8.0.2", first, "")
@@ -149,7 +176,8 @@ func TestSeedIsVisited(t *testing.T) {
 		}, first, "monitoring this master: 10.7.0.2:26379, 10.7.0.3:26379; stop"},
 		{"another node that listens to Sentinels", func(w *harness) {
 			w.redis.Add(first.String())
-			c, err := (&redisconn.Dialer{DialContext: w.redis.From("10.8.0.1")}).Dial(context.Background(), redisconn.Target{Addr: first}, listenerName)
+			c, err := (&redisconn.Dialer{DialContext: w.redis.From("10.8.0.1")}).Dial(context.Background(),
+				redisconn.Target{Addr: first}, listenerName)
 			if err == nil {
 				_, err = c.Do(context.Background(), "SUBSCRIBE", helloChannel)
 			}
@@ -159,7 +187,8 @@ func TestSeedIsVisited(t *testing.T) {
 			w.t.Cleanup(func() { _ = c.Close() })
 		}, first, ""},
 		{"Sentinels, and the rights that Redis documents for theirs", func(w *harness) {
-			w.redis.Add(first.String()).Allow("multi", "slaveof", "ping", "exec", "subscribe", "config|rewrite", "publish", "info", "client|setname", "client|kill")
+			w.redis.Add(first.String()).Allow("multi", "slaveof", "ping", "exec", "subscribe", "config|rewrite",
+				"publish", "info", "client|setname", "client|kill")
 			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
 		}, first, "one at an unknown address"},
 		{"no right to see Sentinels", func(w *harness) {
@@ -200,7 +229,9 @@ func TestSeedIsVisited(t *testing.T) {
 func (w *harness) named(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if w.unknown.Load() && address == first.String() {
-			return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "no such host", Name: first.Host, IsNotFound: true}}
+			return nil, &net.OpError{
+				Op: "dial", Net: network, Err: &net.DNSError{Err: "no such host", Name: first.Host, IsNotFound: true},
+			}
 		}
 		return dial(ctx, network, address)
 	}
@@ -222,19 +253,25 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 	}{
 		{
 			"it starts later", func(*harness) {},
-			"10.9.0.1:6379 does not respond: connection refused", "s_down,o_down,master,disconnected", func(w *harness) { w.redis.Add(first.String()) }, first,
+			"10.9.0.1:6379 does not respond: connection refused",
+			"s_down,o_down,master,disconnected", func(w *harness) { w.redis.Add(first.String()) }, first,
 		},
 		{
 			"its name does not resolve", func(w *harness) { w.redis.Add(first.String()); w.unknown.Store(true) },
-			"10.9.0.1:6379 does not respond", "s_down,o_down,master,disconnected", func(w *harness) { w.unknown.Store(false) }, first,
+			"10.9.0.1:6379 does not respond",
+			"s_down,o_down,master,disconnected", func(w *harness) { w.unknown.Store(false) }, first,
 		},
 		{
 			"it rejects the password", func(w *harness) { w.redis.Add(first.String()).SetAuth("", "another") },
-			"10.9.0.1:6379 rejects sentineld (wrong credentials", "master,disconnected", func(w *harness) { w.redis.Instance(first).SetAuth("", "given") }, first,
+			"10.9.0.1:6379 rejects sentineld (wrong credentials", "master,disconnected", func(w *harness) {
+				w.redis.Instance(first).SetAuth("", "given")
+			}, first,
 		},
 		{
 			"it is frozen", func(w *harness) { w.redis.Add(first.String()).Hang() },
-			"10.9.0.1:6379 does not respond: timeout", "s_down,o_down,master,disconnected", func(w *harness) { w.redis.Instance(first).Resume() }, first,
+			"10.9.0.1:6379 does not respond: timeout", "s_down,o_down,master,disconnected", func(w *harness) {
+				w.redis.Instance(first).Resume()
+			}, first,
 		},
 		{
 			"its master comes back later", func(w *harness) {
@@ -243,7 +280,8 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				b.Crash()
 			},
-			"10.9.0.1:6379 is a replica of 10.9.0.2:6379, which does not respond: connection refused", "s_down,master", func(w *harness) { w.redis.Instance(second).Restart(false) }, second,
+			"10.9.0.1:6379 is a replica of 10.9.0.2:6379, which does not respond: connection refused",
+			"s_down,master", func(w *harness) { w.redis.Instance(second).Restart(false) }, second,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -253,20 +291,26 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 				if strings.Contains(c.waits, "credentials") {
 					lines = append(lines, "sentinel auth-pass m given")
 				}
-				n := w.run(w.config(1, 1, lines...), func(o *Options) { o.Dialer.DialContext = w.named(o.Dialer.DialContext) })
+				n := w.run(w.config(1, 1, lines...), func(o *Options) {
+					o.Dialer.DialContext = w.named(o.Dialer.DialContext)
+				})
 				defer n.stopAndCheck()
 				began := time.Now()
 				if m := n.master(); m.Address != first || m.Pause != nil || time.Since(began) > 2*time.Second {
-					t.Errorf("after %v: master %s, pause %+v; want %s within 2s, no pause", time.Since(began), m.Address, m.Pause, first)
+					t.Errorf("after %v: master %s, pause %+v; want %s within 2s, no pause", time.Since(began),
+						m.Address, m.Pause, first)
 				}
 				time.Sleep(time.Minute)
-				if got, err := n.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m"); err != nil || fmt.Sprint(got) != "[10.9.0.1 6379]" {
+				if got, err := n.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m"); err != nil ||
+					fmt.Sprint(got) != "[10.9.0.1 6379]" {
 					t.Errorf("clients are given %v, %v; want the address of the file", got, err)
 				}
-				if got, err := n.command("SENTINEL", "MASTER", "m"); err != nil || !strings.Contains(fmt.Sprint(got), " flags "+c.flags+" ") {
+				if got, err := n.command("SENTINEL", "MASTER", "m"); err != nil ||
+					!strings.Contains(fmt.Sprint(got), " flags "+c.flags+" ") {
 					t.Errorf("got %v, %v; want flags %s", got, err, c.flags)
 				}
-				if _, err := n.command("SENTINEL", "CKQUORUM", "m"); err == nil || !strings.Contains(err.Error(), c.waits) {
+				if _, err := n.command("SENTINEL", "CKQUORUM", "m"); err == nil ||
+					!strings.Contains(err.Error(), c.waits) {
 					t.Errorf("got %v; want an error with %q", err, c.waits)
 				}
 				before := n.State().Index()
@@ -282,8 +326,10 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 				}
 				c.after(w)
 				began = time.Now()
-				if m := n.verifiedMaster(); m.Address != c.at || m.Pause != nil || m.Options.ParallelSyncs != 3 || time.Since(began) > 6*time.Second {
-					t.Errorf("after %v: master %s, pause %+v, parallel-syncs %d; want %v within 6s, no pause, 3", time.Since(began), m.Address, m.Pause, m.Options.ParallelSyncs, c.at)
+				if m := n.verifiedMaster(); m.Address != c.at || m.Pause != nil || m.Options.ParallelSyncs != 3 ||
+					time.Since(began) > 6*time.Second {
+					t.Errorf("after %v: master %s, pause %+v, parallel-syncs %d; want %v within 6s, no pause, 3",
+						time.Since(began), m.Address, m.Pause, m.Options.ParallelSyncs, c.at)
 				}
 			})
 		})
@@ -293,7 +339,9 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 // A master is chosen even if every instance is configured as a replica and no master responds.
 func TestAFreshInstallGetsAMaster(t *testing.T) {
 	third := raftfsm.Addr{Host: "10.9.0.3", Port: 6379}
-	for name, follows := range map[string]raftfsm.Addr{"of an address where nobody is": third, "of each other": second} {
+	for name, follows := range map[string]raftfsm.Addr{
+		"of an address where nobody is": third, "of each other": second,
+	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *harness) {
 				a, b := w.redis.Add(first.String()), w.redis.Add(second.String())
@@ -309,7 +357,8 @@ func TestAFreshInstallGetsAMaster(t *testing.T) {
 				defer n.stopAndCheck()
 				m := n.verifiedMaster()
 				if got := a.State(); m.Address != first || !got.Master {
-					t.Errorf("the master is %s, and the first instance is one: %v; want %s, true", m.Address, got.Master, first)
+					t.Errorf("the master is %s, and the first instance is one: %v; want %s, true", m.Address,
+						got.Master, first)
 				}
 				w.waitUntil("the other one is its replica", func() bool {
 					in, known := n.master().Instance(second)
@@ -349,9 +398,13 @@ func TestSeedWithAPasswordThatIsNoUTF8(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		w.redis.Add(first.String()).SetAuth("", "p\xe9ss")
 		w.redis.Add(second.String())
-		n := w.run(w.config(1, 1, "sentinel monitor m 10.9.0.1 6379 1", "sentinel auth-pass m p\xe9ss", "sentinel monitor n 10.9.0.2 6379 1"))
+		n := w.run(w.config(1, 1, "sentinel monitor m 10.9.0.1 6379 1", "sentinel auth-pass m p\xe9ss",
+			"sentinel monitor n 10.9.0.2 6379 1"))
 		w.waitUntil("both are watched", func() bool { return n.State().MasterCount() == 2 })
-		w.waitUntil("it takes the password", func() bool { o, _ := n.fleet.Observe(first); return !o.LastAnyReply.IsZero() && !o.AuthRejected })
+		w.waitUntil("it takes the password", func() bool {
+			o, _ := n.fleet.Observe(first)
+			return !o.LastAnyReply.IsZero() && !o.AuthRejected
+		})
 		n.stopAndCheck()
 		n = w.run(n.config)
 		if m := n.master(); m.Options.AuthPass.Reveal() != "p\xe9ss" {
@@ -383,7 +436,8 @@ func TestSettingsAreSeeded(t *testing.T) {
 			t.Errorf("%d lines about settings that differ from the file; want 1", got)
 		}
 		if given("resolve-hostnames") != "yestrue" || n.count(raftfsm.EventConfigure) != configured {
-			t.Errorf("got resolve-hostnames %s from the file, %d events; want the cluster's value", given("resolve-hostnames"), n.count(raftfsm.EventConfigure))
+			t.Errorf("got resolve-hostnames %s from the file, %d events; want the cluster's value",
+				given("resolve-hostnames"), n.count(raftfsm.EventConfigure))
 		}
 		n.stopAndCheck()
 	})

@@ -22,7 +22,8 @@ type failureSimulator struct {
 func (c *failureSimulator) arm(afterElection, afterPromotion bool) {
 	c.afterElection.Store(afterElection)
 	c.afterPromotion.Store(afterPromotion)
-	c.log.Warn("failure simulation changed", "crash_after_election", afterElection, "crash_after_promotion", afterPromotion)
+	c.log.Warn("failure simulation changed", "crash_after_election", afterElection, "crash_after_promotion",
+		afterPromotion)
 }
 
 // onPoint is called at each point of a failover, and exits the process if that point is armed.

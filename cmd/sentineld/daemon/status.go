@@ -130,6 +130,7 @@ func (d *Daemon) logLiveness(err error) {
 		d.log.Info("all components are responding again")
 		return
 	}
-	d.log.Error("a component is unresponsive; the service manager will kill this process unless it recovers", "error", err,
+	d.log.Error("a component is unresponsive; the service manager will kill this process unless it recovers", "error",
+		err,
 		"watchdog_ms", d.notifier.Watchdog.Milliseconds())
 }

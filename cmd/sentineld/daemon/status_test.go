@@ -86,7 +86,8 @@ func TestServiceManagerGetsTheStatus(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		var m fakeServiceManager
 		w.redis.Add(first.String())
-		a := w.run(w.config(1, 3, "sentinel monitor m 10.9.0.1 6379 2", "sentinel down-after-milliseconds m 1000"), m.supervises(0))
+		a := w.run(w.config(1, 3, "sentinel monitor m 10.9.0.1 6379 2", "sentinel down-after-milliseconds m 1000"),
+			m.supervises(0))
 		w.waitUntil("it is up", m.ready)
 		if s := a.Status(); s.LeaderID != "" || s.Waiting == "" {
 			t.Errorf("got status %+v, want the node up before it has a cluster", s)
@@ -98,7 +99,8 @@ func TestServiceManagerGetsTheStatus(t *testing.T) {
 		waits("waiting for a cluster: ")
 		b, c := w.run(w.config(2, 3)), w.run(w.config(3, 3))
 		w.waitUntil("its place", func() bool {
-			return strings.HasPrefix(m.status(), "leader; 3 nodes, 1 master") || regexp.MustCompile(`^follower of n[23]; 3 nodes, 1 master`).MatchString(m.status())
+			return strings.HasPrefix(m.status(), "leader; 3 nodes, 1 master") ||
+				regexp.MustCompile(`^follower of n[23]; 3 nodes, 1 master`).MatchString(m.status())
 		})
 		w.waitUntil("no problem", func() bool { return !strings.Contains(m.status(), "problem") })
 		quiet := len(m.all())
@@ -172,7 +174,8 @@ func TestReadyAloneAfterARestart(t *testing.T) {
 			t.Errorf("the node is up and answers no look-up: got %v; want no error, leader id empty", err)
 		}
 		w.waitUntil("its word", func() bool {
-			return strings.HasPrefix(m.status(), "waiting for a leader, serving the last known state; 3 nodes, 0 masters")
+			return strings.HasPrefix(m.status(),
+				"waiting for a leader, serving the last known state; 3 nodes, 0 masters")
 		})
 		a.stopAndCheck()
 	})
@@ -203,7 +206,8 @@ func TestReloadIsReported(t *testing.T) {
 			before := len(m.all())
 			file.set(good, c.err)
 			reload()
-			if got := m.all()[before:]; len(got) < 2 || got[0] != "RELOADING=1\nMONOTONIC_USEC=N" || !strings.HasPrefix(got[1], "READY=1") {
+			if got := m.all()[before:]; len(got) < 2 || got[0] != "RELOADING=1\nMONOTONIC_USEC=N" ||
+				!strings.HasPrefix(got[1], "READY=1") {
 				t.Errorf("%v: got %q, want RELOADING=1, then READY=1", c.err, got)
 			}
 			if got := m.status(); !strings.HasPrefix(got, c.want) {
@@ -234,7 +238,8 @@ func TestWatchdog(t *testing.T) {
 		var since atomic.Int64 // a part's being stuck
 		var hang atomic.Pointer[chan struct{}]
 		options := d.webOptions(nodeAdapter{d.node})
-		options.LivenessChecks = append(options.LivenessChecks, progressCheck("part", "it does nothing", func() time.Duration { return time.Duration(since.Load()) }),
+		options.LivenessChecks = append(options.LivenessChecks,
+			progressCheck("part", "it does nothing", func() time.Duration { return time.Duration(since.Load()) }),
 			web.Check{Name: "other", Run: func() error {
 				if h := hang.Load(); h != nil {
 					<-*h

@@ -28,7 +28,8 @@ func TestSilentClients(t *testing.T) {
 			}
 			began := time.Now()
 			reply, err := io.ReadAll(c)
-			if took := time.Since(began); err != nil || took != want.within || !strings.Contains(string(reply), want.reply) {
+			if took := time.Since(began); err != nil || took != want.within ||
+				!strings.Contains(string(reply), want.reply) {
 				t.Errorf("%s: %q, %v after %v; want %q after %v", port, reply, err, took, want.reply, want.within)
 			}
 			_ = c.Close()

@@ -31,7 +31,10 @@ const certCheckInterval = 10 * time.Second
 // repeated error is logged only once.
 func (d *Daemon) watchCertificates(ctx context.Context) error {
 	if end := d.certs.Expiry(); !end.IsZero() && time.Now().After(end) {
-		d.log.Error("certificate has expired; clients and other nodes cannot connect over TLS until the files are replaced", "end", end)
+		d.log.Error(
+			"certificate has expired; clients and other nodes cannot connect over TLS until the files are replaced",
+			"end", end,
+		)
 	}
 	tick := time.NewTicker(certCheckInterval)
 	defer tick.Stop()

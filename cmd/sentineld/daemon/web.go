@@ -21,9 +21,11 @@ const stuckTimeout = 5 * time.Second
 // webOptions returns the options of the HTTP server, including its liveness checks.
 func (d *Daemon) webOptions(self nodeAdapter) web.Options {
 	o := web.Options{
-		Node: self, API: d.api.Direct(), Clients: d.sentinel.clientCounts, Scripts: d.scriptCounts, Proxies: d.proxy.Status,
-		Access: d.access, Protected: d.config.ProtectedMode, MetricsLogin: d.config.MetricsLogin,
-		Limiter: d.limiters.HTTP, AllLimiters: []*access.Limiter{d.limiters.GRPC, d.limiters.HTTP, d.limiters.Sentinel}, CertificateExpiry: d.certs.Expiry, Version: version.String(), Log: d.log,
+		Node: self, API: d.api.Direct(), Clients: d.sentinel.clientCounts, Scripts: d.scriptCounts,
+		Proxies: d.proxy.Status,
+		Access:  d.access, Protected: d.config.ProtectedMode, MetricsLogin: d.config.MetricsLogin,
+		Limiter: d.limiters.HTTP, AllLimiters: []*access.Limiter{d.limiters.GRPC, d.limiters.HTTP, d.limiters.Sentinel},
+		CertificateExpiry: d.certs.Expiry, Version: version.String(), Log: d.log,
 		LivenessChecks: []web.Check{
 			progressCheck("apply", "Raft log entries are not being applied", d.node.ApplyStuck),
 			progressCheck("raft", "the Raft main loop is stuck", d.node.RaftStuck),
@@ -32,7 +34,8 @@ func (d *Daemon) webOptions(self nodeAdapter) web.Options {
 	}
 	if d.config.NodeRole != conf.RoleObserver {
 		o.Fleet, o.CountUnprobed, o.Outlook = d.fleet, d.fleet.CountUnprobed, outlookFunc(d.executor)
-		o.LivenessChecks = append(o.LivenessChecks, progressCheck("probes", "probing or reporting of instances is stuck", d.fleet.Stuck))
+		o.LivenessChecks = append(o.LivenessChecks,
+			progressCheck("probes", "probing or reporting of instances is stuck", d.fleet.Stuck))
 	}
 	return o
 }
@@ -60,7 +63,9 @@ func (d *Daemon) scriptCounts() web.Scripts {
 func outlookFunc(policy *executor.Executor) func(*raftfsm.State, *raftfsm.Master) web.Outlook {
 	return func(st *raftfsm.State, m *raftfsm.Master) web.Outlook {
 		e := policy.ExplainCached(st, m)
-		out := web.Outlook{LossBytes: -1, FailoverBlockers: blockerCodes(e.Failover), SwitchoverBlockers: blockerCodes(e.Switchover)}
+		out := web.Outlook{
+			LossBytes: -1, FailoverBlockers: blockerCodes(e.Failover), SwitchoverBlockers: blockerCodes(e.Switchover),
+		}
 		if e.Loss.Kind == raftfsm.LossLowerBound {
 			out.LossBytes = e.Loss.Bytes
 		}

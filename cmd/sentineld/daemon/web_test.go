@@ -51,7 +51,10 @@ func TestHTTP(t *testing.T) {
 		}
 		w.redis.Instance(second).Replicate(first)
 		w.redis.Instance(second).SetLinkDelay(0, 0)
-		seed := []string{"sentinel monitor m 10.9.0.1 6379 2", "sentinel auth-pass m " + secret, "sentinel down-after-milliseconds m 1000"}
+		seed := []string{
+			"sentinel monitor m 10.9.0.1 6379 2", "sentinel auth-pass m " + secret,
+			"sentinel down-after-milliseconds m 1000",
+		}
 		var nodes []*runner
 		for i := range 3 {
 			nodes = append(nodes, w.run(w.config(i+1, 3, seed...)))
@@ -69,7 +72,8 @@ func TestHTTP(t *testing.T) {
 			n, ok := a.State().Node(nodes[2].Status().RaftID)
 			return ok && n.HTTP == raftfsm.Addr{Host: "127.0.1.3", Port: 26679}
 		})
-		const isMaster, isReplica = "/v1/masters/m/is-master?addr=", "/v1/masters/m/is-replica?max-lag-bytes=1000000&addr="
+		const isMaster, isReplica = "/v1/masters/m/is-master?addr=",
+			"/v1/masters/m/is-replica?max-lag-bytes=1000000&addr="
 		w.waitUntil("the replica is seen", func() bool { return status(isReplica+second.String()) == 200 })
 		if one, two := status(isMaster+first.String()), status(isMaster+second.String()); one != 200 || two != 503 {
 			t.Errorf("is-master: got %d %d; want 200, 503", one, two)
@@ -85,16 +89,21 @@ func TestHTTP(t *testing.T) {
 		}
 		has := func(samples ...string) bool {
 			_, body := a.mustGet("/metrics")
-			return !slices.ContainsFunc(samples, func(x string) bool { return !strings.Contains(body, "\nsentineld_master_"+x+"\n") })
+			return !slices.ContainsFunc(samples, func(x string) bool {
+				return !strings.Contains(body, "\nsentineld_master_"+x+"\n")
+			})
 		}
 		w.waitUntil("a failover is possible", func() bool {
 			return has(`failover_ready{master="m"} 1`, `predicted_loss_bytes{master="m"} 0`)
 		})
-		if code, body, err := a.get("10.9.9.9", "/metrics"); err != nil || code != 403 || strings.Contains(body, "sentineld_") {
-			t.Errorf("from another machine: got %d %s %v; want no error, 403, no %q in it", code, body, err, "sentineld_")
+		if code, body, err := a.get("10.9.9.9", "/metrics"); err != nil || code != 403 ||
+			strings.Contains(body, "sentineld_") {
+			t.Errorf("from another machine: got %d %s %v; want no error, 403, no %q in it", code, body,
+				err, "sentineld_")
 		}
 		_, master := a.mustGet("/v1/masters/m")
-		if strings.Contains(body, secret) || strings.Contains(master, secret) || !strings.Contains(master, `"auth_pass_set":true`) {
+		if strings.Contains(body, secret) || strings.Contains(master, secret) ||
+			!strings.Contains(master, `"auth_pass_set":true`) {
 			t.Error("the answer contains the password, or lacks auth_pass_set")
 		}
 
@@ -127,7 +136,8 @@ func TestHTTPOff(t *testing.T) {
 		r := w.run(w.config(1, 1, "http-port 0"))
 		w.waitUntil("registered", func() bool { _, ok := r.State().Node(r.Status().RaftID); return ok })
 		n, _ := r.State().Node(r.Status().RaftID)
-		if open := w.net.Listening("127.0.1.1"); !n.HTTP.IsZero() || r.HTTPAddr() != nil || slices.Contains(open, 26679) {
+		if open := w.net.Listening("127.0.1.1"); !n.HTTP.IsZero() || r.HTTPAddr() != nil ||
+			slices.Contains(open, 26679) {
 			t.Errorf("HTTP at %v, announced %v, open %v; want none of them", r.HTTPAddr(), n.HTTP, open)
 		}
 		r.stopAndCheck()

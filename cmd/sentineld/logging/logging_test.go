@@ -33,8 +33,10 @@ func TestLogTail(t *testing.T) {
 		}
 	}
 	got := tail()
-	if !strings.HasSuffix(all.String(), got) || !strings.HasPrefix(got, "line ") || len(got) < tailSize-100 || len(got) > 2*tailSize {
-		t.Errorf("got %d bytes, from %q; want %q at the end, %q at the beginning, at least %v, at most %v", len(got), got[:min(50, len(got))], got, "line ", tailSize-100, 2*tailSize)
+	if !strings.HasSuffix(all.String(), got) || !strings.HasPrefix(got, "line ") || len(got) < tailSize-100 ||
+		len(got) > 2*tailSize {
+		t.Errorf("got %d bytes, from %q; want %q at the end, %q at the beginning, at least %v, at most %v", len(got),
+			got[:min(50, len(got))], got, "line ", tailSize-100, 2*tailSize)
 	}
 	if _, err := l.Write(bytes.Repeat([]byte("x"), 3*tailSize)); err != nil || len(l.tail) > 2*tailSize {
 		t.Errorf("got %d bytes are kept, %v; want no error, at most %v", len(l.tail), err, 2*tailSize)

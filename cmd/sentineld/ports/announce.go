@@ -70,7 +70,10 @@ func announcedHost(ctx context.Context, c *conf.Config, own func(context.Context
 			return ip, nil
 		}
 	}
-	return "", errors.New("cannot determine the address to announce to other machines: no peer could be resolved, or there is no route to one; set announce-ip")
+	return "",
+		errors.New(
+			"cannot determine the address to announce to other machines: no peer could be resolved, or there is no route to one; set announce-ip",
+		)
 }
 
 // listensAt reports whether the bind addresses may cover the local address ip. A machine can send

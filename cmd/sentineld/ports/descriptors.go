@@ -67,8 +67,10 @@ type Limiters struct{ Sentinel, GRPC, HTTP *access.Limiter }
 func (d *Budget) Limiters(log *slog.Logger) Limiters {
 	spare := max(1, d.Limit/64)
 	return Limiters{
-		Sentinel: access.NewLimiter("sentinel", func() int { return min(maxClients, d.available(d.Sentinel)) }, spare, log),
-		GRPC:     access.NewLimiter("grpc", func() int { return min(maxClients, d.available(d.GRPC)) }, spare, log),
-		HTTP:     access.NewLimiter("http", d.httpClients, spare, log),
+		Sentinel: access.NewLimiter("sentinel", func() int {
+			return min(maxClients, d.available(d.Sentinel))
+		}, spare, log),
+		GRPC: access.NewLimiter("grpc", func() int { return min(maxClients, d.available(d.GRPC)) }, spare, log),
+		HTTP: access.NewLimiter("http", d.httpClients, spare, log),
 	}
 }

@@ -23,7 +23,10 @@ func TestDescriptors(t *testing.T) {
 		"hardly any":               {10, 0, 0, 0, 0, [4]int{7, 7, 1, 2}},
 	} {
 		is := func(n int) func() int { return func() int { return n } }
-		d := &Budget{Limit: c.limit, Probed: is(c.probed), Sentinel: is(c.sentinel), GRPC: is(c.grpc), Proxies: is(2 * c.proxied)}
+		d := &Budget{
+			Limit: c.limit, Probed: is(c.probed), Sentinel: is(c.sentinel), GRPC: is(c.grpc),
+			Proxies: is(2 * c.proxied),
+		}
 		p := d.Limiters(slog.New(slog.DiscardHandler))
 		if got := [4]int{p.Sentinel.Limit(), p.GRPC.Limit(), p.HTTP.Limit(), d.ProxyClients()}; got != c.most {
 			t.Errorf("%s: got %v, want %v", name, got, c.most)

@@ -41,7 +41,8 @@ func Listen(ctx context.Context, open ListenFunc, c *conf.Config, directive stri
 		}
 	}
 	if len(all) == 0 {
-		return nil, setup.DirectiveError(c, "bind", fmt.Errorf("none of the addresses is available on this machine for %s %d", directive, port))
+		return nil, setup.DirectiveError(c, "bind",
+			fmt.Errorf("none of the addresses is available on this machine for %s %d", directive, port))
 	}
 	if len(all) == 1 {
 		return all[0], nil
@@ -72,10 +73,19 @@ func bindError(c *conf.Config, directive, host string, port int, err error) erro
 		if p := c.Location(directive); p.File != "" {
 			at = p.String() + ": "
 		}
-		return fmt.Errorf("%s%s %d is in use at %s by another process (find it with ss -ltnp); stop that process, or choose a different %s: %w",
-			at, directive, port, host, directive, err)
+		return fmt.Errorf(
+			"%s%s %d is in use at %s by another process (find it with ss -ltnp); stop that process, or choose a different %s: %w",
+			at,
+			directive,
+			port,
+			host,
+			directive,
+			err,
+		)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return setup.DirectiveError(c, "bind", fmt.Errorf("%s is not an address of this machine; to make the address optional, write -%[1]s: %w", host, err))
+		return setup.DirectiveError(c, "bind",
+			fmt.Errorf("%s is not an address of this machine; to make the address optional, write -%[1]s: %w", host,
+				err))
 	}
 	if dns := (*net.DNSError)(nil); errors.As(err, &dns) {
 		return setup.DirectiveError(c, "bind", err)
@@ -85,7 +95,13 @@ func bindError(c *conf.Config, directive, host string, port int, err error) erro
 
 // ListenSentinel opens port and tls-port, and returns a single listener for the Sentinel protocol.
 // It returns nil if both ports are disabled.
-func ListenSentinel(ctx context.Context, open ListenFunc, c *conf.Config, own *certs.Store, log *slog.Logger) (net.Listener, error) {
+func ListenSentinel(
+	ctx context.Context,
+	open ListenFunc,
+	c *conf.Config,
+	own *certs.Store,
+	log *slog.Logger,
+) (net.Listener, error) {
 	var all []net.Listener
 	for _, port := range []struct {
 		directive string

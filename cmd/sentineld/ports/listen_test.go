@@ -40,7 +40,10 @@ func TestAcceptAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		began := time.Now()
-		l := &retryListener{Listener: &recoveringListener{times: 2400}, directive: "grpc-port", log: slog.New(slog.NewTextHandler(&log, nil))}
+		l := &retryListener{
+			Listener: &recoveringListener{times: 2400}, directive: "grpc-port",
+			log: slog.New(slog.NewTextHandler(&log, nil)),
+		}
 		if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) || time.Since(began) != 2*time.Minute {
 			t.Errorf("got %v after %v; want to hear after two minutes that it is closed", err, time.Since(began))
 		}
@@ -53,7 +56,10 @@ func TestAcceptAgain(t *testing.T) {
 // Accept returns errors so that its caller can back off. Nothing spins, before or after Close.
 func TestListenersReturnErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fanIn{listeners: []net.Listener{failingListener{}, failingListener{}}, conns: make(chan acceptResult), closed: make(chan struct{})}
+		f := &fanIn{
+			listeners: []net.Listener{failingListener{}, failingListener{}}, conns: make(chan acceptResult),
+			closed: make(chan struct{}),
+		}
 		for range 5 {
 			if c, err := f.Accept(); c != nil || !errors.Is(err, syscall.EMFILE) {
 				t.Errorf("got %v, %v; want no connection", c, err)

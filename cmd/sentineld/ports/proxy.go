@@ -24,9 +24,15 @@ func ListenProxy(ctx context.Context, open ListenFunc, config *conf.Config, s pr
 	dns, unresolved := errors.AsType[*net.DNSError](err)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, fmt.Errorf("port %s is in use (find the process with ss -ltnp); free it, or choose a different port for the proxy", s.Address())
+		return nil,
+			fmt.Errorf(
+				"port %s is in use (find the process with ss -ltnp); free it, or choose a different port for the proxy",
+				s.Address(),
+			)
 	case errors.Is(err, syscall.EADDRNOTAVAIL) && s.Host != "":
-		return nil, fmt.Errorf("%s is not an address of this machine; specify only the port to listen on the bind addresses", s.Host)
+		return nil,
+			fmt.Errorf("%s is not an address of this machine; specify only the port to listen on the bind addresses",
+				s.Host)
 	case unresolved && s.Host != "":
 		return nil, fmt.Errorf("port %s cannot be opened: %w", s.Address(), dns)
 	}
@@ -39,7 +45,8 @@ func ListenProxy(ctx context.Context, open ListenFunc, config *conf.Config, s pr
 func CheckProxyPort(st *raftfsm.State, seeds []conf.Seed, s proxy.Service) error {
 	for _, other := range st.Proxies() {
 		if p := raftfsm.Proxy(s); p != other && p.Overlaps(other) {
-			return fmt.Errorf("port %s is used by a cluster-wide proxy, which routes to %s (%s)", s.Address(), other.Name, other.To)
+			return fmt.Errorf("port %s is used by a cluster-wide proxy, which routes to %s (%s)", s.Address(),
+				other.Name, other.To)
 		}
 	}
 	own, _ := net.InterfaceAddrs()
@@ -47,7 +54,8 @@ func CheckProxyPort(st *raftfsm.State, seeds []conf.Seed, s proxy.Service) error
 		if int(at.Port) != s.Port || !mayBeLocal(ip, own) {
 			return nil
 		}
-		return fmt.Errorf("port %s belongs to Redis instance %s of %s; choose a different port for the proxy", s.Address(), at, master)
+		return fmt.Errorf("port %s belongs to Redis instance %s of %s; choose a different port for the proxy",
+			s.Address(), at, master)
 	}
 	for m := range st.Masters() {
 		for _, in := range m.Instances {

@@ -14,7 +14,8 @@ func CertFiles(t conf.TLS) certs.Files {
 		Client: certs.Pair{Cert: t.ClientCert, Key: t.ClientKey, Password: t.ClientKeyPass},
 		CAFile: t.CAFile, CADir: t.CADir, VerifyHostname: t.VerifyHostnames,
 		ClientAuth: map[string]tls.ClientAuthType{
-			conf.AuthYes: tls.RequireAndVerifyClientCert, conf.AuthNo: tls.NoClientCert, conf.AuthOptional: tls.VerifyClientCertIfGiven,
+			conf.AuthYes: tls.RequireAndVerifyClientCert, conf.AuthNo: tls.NoClientCert,
+			conf.AuthOptional: tls.VerifyClientCertIfGiven,
 		}[t.AuthClients],
 	}
 	versions := map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}

@@ -41,7 +41,9 @@ func ReadSecret(path string) (raftfsm.Secret, error) {
 		return raftfsm.Secret{}, err
 	}
 	if info.Mode().Perm()&0o007 != 0 {
-		return raftfsm.Secret{}, fmt.Errorf("%s: the file is accessible to all users (mode %04o); run chmod 600 on it", path, info.Mode().Perm())
+		return raftfsm.Secret{},
+			fmt.Errorf("%s: the file is accessible to all users (mode %04o); run chmod 600 on it", path,
+				info.Mode().Perm())
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 // certificate in own.
 func ProxySettings(c *conf.Config, own *certs.Store) proxy.Settings {
 	s := proxy.Settings{
-		Wait: time.Duration(c.Proxy.Wait) * time.Second, Grace: time.Duration(c.Proxy.Grace) * time.Second, Allow: c.Proxy.Allow,
+		Wait: time.Duration(c.Proxy.Wait) * time.Second, Grace: time.Duration(c.Proxy.Grace) * time.Second,
+		Allow: c.Proxy.Allow,
 	}
 	if c.TLS.Proxy {
 		s.TLS = own.Server()
@@ -27,7 +28,10 @@ func ProxySettings(c *conf.Config, own *certs.Store) proxy.Settings {
 
 // ProxyDialer returns the function with which a proxy connects to instances, over TLS if the proxy
 // asks for it.
-func ProxyDialer(dial certs.DialFunc, own *certs.Store) func(ctx context.Context, addr string, secure bool) (net.Conn, error) {
+func ProxyDialer(
+	dial certs.DialFunc,
+	own *certs.Store,
+) func(ctx context.Context, addr string, secure bool) (net.Conn, error) {
 	overTLS := certs.Dialer(dial, own.Client, func() bool { return false })
 	return func(ctx context.Context, addr string, secure bool) (net.Conn, error) {
 		if secure {

@@ -19,9 +19,11 @@ func TestRunnable(t *testing.T) {
 		return path
 	}
 	for path, want := range map[string]string{
-		write("good", 0o700): "", write("plain", 0o600): "is not executable (mode 0600)", dir: "is not a regular file", filepath.Join(dir, "x"): "no such file",
+		write("good", 0o700): "", write("plain", 0o600): "is not executable (mode 0600)", dir: "is not a regular file",
+		filepath.Join(dir, "x"): "no such file",
 	} {
-		if err := CheckExecutable(path); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := CheckExecutable(path); (err == nil) != (want == "") ||
+			err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", path, err, want)
 		}
 	}
@@ -29,9 +31,12 @@ func TestRunnable(t *testing.T) {
 
 func TestPermissionsOfTheFile(t *testing.T) {
 	c, _, err := conf.Parse(conf.Input{
-		Args: []string{"test.conf", "--dev"}, HostName: "test", WorkDir: "/", Open: func(name string) ([]conf.File, error) {
-			return []conf.File{{Path: name, Text: "sentinel monitor m 10.0.0.1 6379 1\nsentinel client-reconfig-script m /reconfig\n" +
-				"sentinel monitor n 10.0.0.2 6379 1\nsentinel notification-script n /notify"}}, nil
+		Args: []string{"test.conf", "--dev"}, HostName: "test", WorkDir: "/",
+		Open: func(name string) ([]conf.File, error) {
+			return []conf.File{
+				{Path: name, Text: "sentinel monitor m 10.0.0.1 6379 1\nsentinel client-reconfig-script m /reconfig\n" +
+					"sentinel monitor n 10.0.0.2 6379 1\nsentinel notification-script n /notify"},
+			}, nil
 		},
 	})
 	if err != nil {
@@ -41,7 +46,13 @@ func TestPermissionsOfTheFile(t *testing.T) {
 	for _, try := range []struct {
 		master, path string
 		may          bool
-	}{{"m", "/reconfig", true}, {"m", "/notify", false}, {"n", "/notify", true}, {"n", "/reconfig", false}, {"o", "/notify", false}} {
+	}{
+		{"m", "/reconfig", true},
+		{"m", "/notify", false},
+		{"n", "/notify", true},
+		{"n", "/reconfig", false},
+		{"o", "/notify", false},
+	} {
 		if _, err := p.Permit(try.master, try.path); (err == nil) != try.may {
 			t.Errorf("%s for %s: got %v; want permitted: %v", try.path, try.master, err, try.may)
 		}

@@ -74,7 +74,8 @@ func Run(ctx context.Context, o Options) error {
 		return ports.ListenProxy(ctx, listenTCP, c, s)
 	}
 	srv.proxy, err = proxy.New(proxy.Options{
-		Source: srv.source, Listen: listenProxy, Dial: setup.ProxyDialer(new(net.Dialer).DialContext, srv.certs), Limit: maxClients, Log: srv.log,
+		Source: srv.source, Listen: listenProxy, Dial: setup.ProxyDialer(new(net.Dialer).DialContext, srv.certs),
+		Limit: maxClients, Log: srv.log,
 	}, setup.ProxySettings(c, srv.certs))
 	if err != nil {
 		return err
@@ -94,7 +95,8 @@ func Run(ctx context.Context, o Options) error {
 		gate := access.New(srv.log)
 		gate.SetFileUsers(c.Users)
 		s := web.NewStandalone(web.StandaloneOptions{
-			Proxies: srv.proxy.Status, Ready: srv.source.Ready, Access: gate, Protected: c.ProtectedMode, Version: version.String(), Log: srv.log,
+			Proxies: srv.proxy.Status, Ready: srv.source.Ready, Access: gate, Protected: c.ProtectedMode,
+			Version: version.String(), Log: srv.log,
 			Limiter: access.NewLimiter("http", func() int { return reservedDescriptors / 2 }, 1, srv.log),
 		})
 		serving.Go(func() { cancel(s.Run(ctx, l)) })
@@ -143,7 +145,9 @@ func (srv *server) reloadOnSignal(ctx context.Context) {
 		}
 		srv.source.SetConfig(next)
 		srv.proxy.Set(setup.ProxySettings(next, srv.certs))
-		srv.log.Info("configuration reloaded; proxy directives and certificates were applied, other changes require a restart")
+		srv.log.Info(
+			"configuration reloaded; proxy directives and certificates were applied, other changes require a restart",
+		)
 	}
 }
 

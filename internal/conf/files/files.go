@@ -49,9 +49,11 @@ func Read(r io.Reader) (string, error) {
 		text.Write(part)
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
-			return "", fmt.Errorf("line %d is longer than the limit of %d KiB; check that this is the right file", line, maxLine>>10)
+			return "", fmt.Errorf("line %d is longer than the limit of %d KiB; check that this is the right file",
+				line, maxLine>>10)
 		case text.Len() > maxFile:
-			return "", fmt.Errorf("the file is larger than the limit of %d MiB; check that this is the right file", maxFile>>20)
+			return "", fmt.Errorf("the file is larger than the limit of %d MiB; check that this is the right file",
+				maxFile>>20)
 		case errors.Is(err, io.EOF):
 			return text.String(), nil
 		case err != nil:

@@ -15,7 +15,8 @@ func TestOpen(t *testing.T) {
 		}
 	}
 	got, err := Open(filepath.Join(dir, "*.conf"))
-	if err != nil || len(got) != 2 || got[0].Text != "port 1\n" || got[1].Text != "port 2" || filepath.Base(got[1].Path) != "b.conf" {
+	if err != nil || len(got) != 2 || got[0].Text != "port 1\n" || got[1].Text != "port 2" ||
+		filepath.Base(got[1].Path) != "b.conf" {
 		t.Errorf("got %+v, %v; want both files", got, err)
 	}
 	for _, none := range []string{"none.conf", "none*", "[", ""} {
@@ -51,7 +52,8 @@ func TestBounds(t *testing.T) {
 		device := &endless{text: tt.text}
 		got, err := Read(device)
 		if err == nil || !strings.Contains(err.Error(), tt.want) || device.read > tt.most {
-			t.Errorf("read %d bytes and gave %d, %v; want at most %d and %q", device.read, len(got), err, tt.most, tt.want)
+			t.Errorf("read %d bytes and gave %d, %v; want at most %d and %q", device.read, len(got), err,
+				tt.most, tt.want)
 		}
 	}
 	long := strings.Repeat("x", 64<<10-1) + "\n"

@@ -25,10 +25,14 @@ import (
 
 // API is the part of the gRPC API that an [Applier] uses.
 type API interface {
-	MonitorMaster(context.Context, *sentinelv1.MonitorMasterRequest, ...grpc.CallOption) (*sentinelv1.MonitorMasterResponse, error)
-	UpdateMaster(context.Context, *sentinelv1.UpdateMasterRequest, ...grpc.CallOption) (*sentinelv1.UpdateMasterResponse, error)
-	RemoveMaster(context.Context, *sentinelv1.RemoveMasterRequest, ...grpc.CallOption) (*sentinelv1.RemoveMasterResponse, error)
-	UpdateSettings(context.Context, *sentinelv1.UpdateSettingsRequest, ...grpc.CallOption) (*sentinelv1.UpdateSettingsResponse, error)
+	MonitorMaster(context.Context, *sentinelv1.MonitorMasterRequest,
+		...grpc.CallOption) (*sentinelv1.MonitorMasterResponse, error)
+	UpdateMaster(context.Context, *sentinelv1.UpdateMasterRequest,
+		...grpc.CallOption) (*sentinelv1.UpdateMasterResponse, error)
+	RemoveMaster(context.Context, *sentinelv1.RemoveMasterRequest,
+		...grpc.CallOption) (*sentinelv1.RemoveMasterResponse, error)
+	UpdateSettings(context.Context, *sentinelv1.UpdateSettingsRequest,
+		...grpc.CallOption) (*sentinelv1.UpdateSettingsResponse, error)
 }
 
 // Cluster reads the state that changes are compared with. [session.Session] implements it.
@@ -93,9 +97,11 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	var removals []*plan.Change
 	switch {
 	case prune && len(extra) > 0 && !dryRun:
-		err = a.Console.Confirm(yes, "stop monitoring %s on every node, so they will no longer be failed over", strings.Join(extra, ", "))
+		err = a.Console.Confirm(yes, "stop monitoring %s on every node, so they will no longer be failed over",
+			strings.Join(extra, ", "))
 	case !prune && len(extra) > 0:
-		a.Console.Noticef("these masters are not in the file and were not changed (use --prune to remove them): %s", render.Printable(strings.Join(extra, ", ")))
+		a.Console.Noticef("these masters are not in the file and were not changed (use --prune to remove them): %s",
+			render.Printable(strings.Join(extra, ", ")))
 	}
 	if err != nil {
 		return err
@@ -131,7 +137,8 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 				renamed = append(renamed, c)
 				continue
 			}
-			c.Err, c.Error = err, "could not replace "+old.Name+", so "+old.Name+" was not removed: "+a.Console.Describe(err)
+			c.Err, c.Error = err,
+				"could not replace "+old.Name+", so "+old.Name+" was not removed: "+a.Console.Describe(err)
 		}
 		if c.Err != nil {
 			failed = append(failed, c)
@@ -153,7 +160,8 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 		}
 		a.attempt(ctx, a.sendWithScriptFallback, c, false)
 		// A removal with an unknown outcome may have taken effect.
-		if old := c.FindReplaced(removals); c.Err != nil && (old.Done || exit.Code(old.Err, true, false) == exit.Unknown) {
+		if old := c.FindReplaced(removals); c.Err != nil &&
+			(old.Done || exit.Code(old.Err, true, false) == exit.Unknown) {
 			a.undoRemoval(context.WithoutCancel(ctx), c, old)
 		}
 	}
@@ -168,7 +176,11 @@ func (a *Applier) validateReplacement(ctx context.Context, c, old *plan.Change) 
 	}
 	resp, err := a.API.UpdateMaster(ctx, q)
 	if w := resp.GetWarnings(); err == nil && len(w) > 0 && old.Master.GetOptions().GetAuthPassSet() {
-		return fmt.Errorf("the credentials could not be tested on every instance, and the password of %s cannot be retrieved for a rollback: %s", old.Name, text.JoinFirstFew(w, "; "))
+		return fmt.Errorf(
+			"the credentials could not be tested on every instance, and the password of %s cannot be retrieved for a rollback: %s",
+			old.Name,
+			text.JoinFirstFew(w, "; "),
+		)
 	}
 	return err
 }
@@ -205,13 +217,18 @@ func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 		old.Error = "removed, and may not have been added back; check whether " + old.Address + " is monitored"
 		c.Error += "; " + old.Error
 	default:
-		c.Error += "; " + old.Name + " was removed and could not be added back, so " + old.Address + " is no longer monitored: " + a.Console.Describe(err)
+		c.Error += "; " + old.Name + " was removed and could not be added back, so " + old.Address +
+			" is no longer monitored: " + a.Console.Describe(err)
 	}
 }
 
 // changedPasswords reports, by master name, whether the password in the file differs from the
 // stored one. The cluster never reveals a password, so this is detected by validating an update.
-func (a *Applier) changedPasswords(ctx context.Context, seeds []conf.Seed, masters map[string]*sentinelv1.Master) (map[string]bool, error) {
+func (a *Applier) changedPasswords(
+	ctx context.Context,
+	seeds []conf.Seed,
+	masters map[string]*sentinelv1.Master,
+) (map[string]bool, error) {
 	checks, err := plan.PasswordChecks(seeds, masters)
 	if err != nil {
 		return nil, err

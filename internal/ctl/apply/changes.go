@@ -56,7 +56,8 @@ func (a *Applier) call(ctx context.Context, request proto.Message, validate bool
 // again without them, if the change allows that.
 func (a *Applier) sendWithScriptFallback(ctx context.Context, c *plan.Change, validate bool) (bool, error) {
 	changed, err := a.send(ctx, c, c.Request, validate)
-	if why, meta := exit.Reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") && c.LeaveOutScripts(a.Console.Describe(err)) {
+	if why, meta := exit.Reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") &&
+		c.LeaveOutScripts(a.Console.Describe(err)) {
 		if c.Request == nil {
 			return false, nil
 		}
@@ -99,7 +100,9 @@ const maxConcurrentChanges = 32
 // attemptAll sends the first change alone, to learn whether the cluster is reachable, and then the
 // others concurrently. Once the cluster is unreachable, it marks the remaining changes as skipped.
 func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Change, dryRun bool) {
-	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool { return c.Request == nil || c.Err != nil })
+	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool {
+		return c.Request == nil || c.Err != nil
+	})
 	var fatal atomic.Pointer[plan.Change]
 	one := func(c *plan.Change) {
 		if !a.attempt(ctx, try, c, dryRun) {
@@ -155,8 +158,9 @@ func overallError(changes []*plan.Change, dryRun bool) error {
 	}
 	switch {
 	case len(unknown) > 0:
-		return exit.With(exit.Unknown, fmt.Errorf("the changes to %s may or may not have been applied (definitely failed: %s)",
-			strings.Join(unknown, ", "), cmp.Or(strings.Join(without(failed, unknown), ", "), "none")))
+		return exit.With(exit.Unknown,
+			fmt.Errorf("the changes to %s may or may not have been applied (definitely failed: %s)",
+				strings.Join(unknown, ", "), cmp.Or(strings.Join(without(failed, unknown), ", "), "none")))
 	case len(failed) > 0 && !done && len(slices.Compact(states)) == 1:
 		return exit.With(states[0], fmt.Errorf("failed: %s; nothing was changed", strings.Join(failed, ", ")))
 	case len(failed) > 0:
@@ -173,7 +177,8 @@ func overallError(changes []*plan.Change, dryRun bool) error {
 func dryRunError(todo, differ, failed []string, states []int) error {
 	for _, s := range states {
 		if s == exit.Unreachable || s == exit.Unknown || s == exit.Forbidden || s == exit.Interrupted {
-			return exit.With(s, fmt.Errorf("could not check: %s; nothing was changed", strings.Join(slices.Concat(todo, differ, failed), ", ")))
+			return exit.With(s, fmt.Errorf("could not check: %s; nothing was changed",
+				strings.Join(slices.Concat(todo, differ, failed), ", ")))
 		}
 	}
 	var parts []string

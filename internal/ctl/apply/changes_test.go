@@ -38,31 +38,79 @@ func TestVerdict(t *testing.T) {
 		says    string
 		not     string
 	}{
-		{"unknown", []*plan.Change{made("m", codes.DeadlineExceeded)}, false, exit.Unknown, "the changes to m may or may not have been applied", "nothing was changed"},
+		{
+			"unknown",
+			[]*plan.Change{made("m", codes.DeadlineExceeded)},
+			false, exit.Unknown,
+			"the changes to m may or may not have been applied", "nothing was changed",
+		},
 		{
 			"unknown and refused",
 			[]*plan.Change{made("m", codes.DeadlineExceeded), made("n", codes.NotFound), made("o", codes.OK)},
 			false, exit.Unknown, "definitely failed: n", "everything else",
 		},
-		{"one refused", []*plan.Change{made("m", codes.NotFound), made("o", codes.OK)}, false, exit.Failed, "everything else is up to date", ""},
+		{
+			"one refused",
+			[]*plan.Change{made("m", codes.NotFound), made("o", codes.OK)},
+			false, exit.Failed,
+			"everything else is up to date", "",
+		},
 		{
 			"one refused, one left",
 			[]*plan.Change{made("m", codes.NotFound), made("o", codes.OK), left},
 			false, exit.Failed, "differences remain in: left", "everything else",
 		},
-		{"dry, refused", []*plan.Change{made("m", codes.NotFound)}, true, exit.CheckFailed, "would fail: m; nothing was changed", "the dry run found no errors"},
-		{"dry, differs", []*plan.Change{made("m", codes.OK)}, true, exit.CheckFailed, "the dry run found no errors, and nothing was changed; pending changes: m", ""},
-		{"dry, one of each", []*plan.Change{made("m", codes.OK), made("n", codes.NotFound), left}, true, exit.CheckFailed, "pending changes: m; differences would remain in: left; would fail: n; nothing was changed", "the dry run found no errors"},
-		{"dry, no leader", []*plan.Change{made("m", codes.Unavailable)}, true, exit.Unreachable, "could not check: m", ""},
-		{"dry, forbidden", []*plan.Change{made("o", codes.OK), made("m", codes.PermissionDenied)}, true, exit.Forbidden, "could not check", ""},
-		{"dry, no answer", []*plan.Change{made("m", codes.DeadlineExceeded)}, true, exit.Unknown, "could not check: m", ""},
-		{"dry, broken off", []*plan.Change{made("m", codes.Canceled)}, true, exit.Interrupted, "could not check: m", ""},
+		{
+			"dry, refused",
+			[]*plan.Change{made("m", codes.NotFound)},
+			true, exit.CheckFailed,
+			"would fail: m; nothing was changed", "the dry run found no errors",
+		},
+		{
+			"dry, differs",
+			[]*plan.Change{made("m", codes.OK)},
+			true, exit.CheckFailed,
+			"the dry run found no errors, and nothing was changed; pending changes: m", "",
+		},
+		{
+			"dry, one of each",
+			[]*plan.Change{made("m", codes.OK), made("n", codes.NotFound), left},
+			true,
+			exit.CheckFailed,
+			"pending changes: m; differences would remain in: left; would fail: n; nothing was changed",
+			"the dry run found no errors",
+		},
+		{
+			"dry, no leader",
+			[]*plan.Change{made("m", codes.Unavailable)},
+			true, exit.Unreachable,
+			"could not check: m", "",
+		},
+		{
+			"dry, forbidden",
+			[]*plan.Change{made("o", codes.OK), made("m", codes.PermissionDenied)},
+			true,
+			exit.Forbidden, "could not check", "",
+		},
+		{
+			"dry, no answer",
+			[]*plan.Change{made("m", codes.DeadlineExceeded)},
+			true, exit.Unknown,
+			"could not check: m", "",
+		},
+		{
+			"dry, broken off",
+			[]*plan.Change{made("m", codes.Canceled)},
+			true, exit.Interrupted,
+			"could not check: m", "",
+		},
 	} {
 		err := overallError(c.changes, c.dry)
 		if err == nil {
 			err = errors.New("no error")
 		}
-		if s := exit.Code(err, true, false); s != c.status || !strings.Contains(err.Error(), c.says) || c.not != "" && strings.Contains(err.Error(), c.not) {
+		if s := exit.Code(err, true, false); s != c.status || !strings.Contains(err.Error(), c.says) ||
+			c.not != "" && strings.Contains(err.Error(), c.not) {
 			t.Errorf("%s: got exit %d, %q; want %d, with %q and without %q", c.name, s, err, c.status, c.says, c.not)
 		}
 	}
@@ -76,7 +124,8 @@ func TestAttemptAll(t *testing.T) {
 		met.Add(maxConcurrentChanges)
 		var changes []*plan.Change
 		for i := range 3 * maxConcurrentChanges {
-			changes = append(changes, &plan.Change{Name: strconv.Itoa(i), Action: "set", Request: &sentinelv1.UpdateMasterRequest{}})
+			changes = append(changes,
+				&plan.Change{Name: strconv.Itoa(i), Action: "set", Request: &sentinelv1.UpdateMasterRequest{}})
 		}
 		try := func(_ context.Context, c *plan.Change, _ bool) (bool, error) {
 			i := slices.Index(changes, c)
@@ -93,13 +142,17 @@ func TestAttemptAll(t *testing.T) {
 			return true, nil
 		}
 		(&Applier{Console: &console.Console{}}).attemptAll(t.Context(), try, changes, false)
-		tried := slices.IndexFunc(changes, func(d *plan.Change) bool { return strings.HasPrefix(d.Error, "skipped: no leader") })
+		tried := slices.IndexFunc(changes, func(d *plan.Change) bool {
+			return strings.HasPrefix(d.Error, "skipped: no leader")
+		})
 		if tried <= maxConcurrentChanges || tried > 2*maxConcurrentChanges {
-			t.Errorf("got %d tried, want more than %d and at most %d", tried, maxConcurrentChanges, 2*maxConcurrentChanges)
+			t.Errorf("got %d tried, want more than %d and at most %d", tried, maxConcurrentChanges,
+				2*maxConcurrentChanges)
 		}
 		for i, d := range changes {
 			if d.Done != (i != maxConcurrentChanges && i < tried) || (d.Err == nil) != d.Done {
-				t.Errorf("change %d: got done %t, error %v; want done %t", i, d.Done, d.Err, i != maxConcurrentChanges && i < tried)
+				t.Errorf("change %d: got done %t, error %v; want done %t", i, d.Done, d.Err,
+					i != maxConcurrentChanges && i < tried)
 			}
 		}
 	})
@@ -116,7 +169,11 @@ func TestAttemptAgain(t *testing.T) {
 		tries   int
 	}{
 		{"known then", []error{status.Error(codes.DeadlineExceeded, "why"), nil}, false, true, 2},
-		{"unknown still", []error{status.Error(codes.DeadlineExceeded, "why"), status.Error(codes.DeadlineExceeded, "why")}, false, false, 2},
+		{
+			"unknown still", []error{
+				status.Error(codes.DeadlineExceeded, "why"), status.Error(codes.DeadlineExceeded, "why"),
+			}, false, false, 2,
+		},
 		{"refused", []error{status.Error(codes.NotFound, "why")}, false, false, 1},
 		{"dry", []error{status.Error(codes.DeadlineExceeded, "why")}, true, false, 1},
 	} {
@@ -127,7 +184,8 @@ func TestAttemptAgain(t *testing.T) {
 		}
 		(&Applier{Console: &console.Console{}}).attempt(t.Context(), try, d, c.dry)
 		if d.Done != c.done || (d.Err == nil) != c.done || tries != c.tries || d.Action != "set" {
-			t.Errorf("%s: got done %t, action %s, error %v, %d tries; want done %t, action set, %d tries", c.name, d.Done, d.Action, d.Err, tries, c.done, c.tries)
+			t.Errorf("%s: got done %t, action %s, error %v, %d tries; want done %t, action set, %d tries", c.name,
+				d.Done, d.Action, d.Err, tries, c.done, c.tries)
 		}
 	}
 }

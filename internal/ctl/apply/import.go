@@ -103,12 +103,15 @@ func (a *Applier) querySentinels(ctx context.Context, at []string, login Sentine
 		case err == nil:
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case redis.HasErrorPrefix(err, "NOAUTH"), redis.HasErrorPrefix(err, "WRONGPASS"), redis.HasErrorPrefix(err, "NOPERM"):
-			return nil, exit.With(exit.Forbidden, fmt.Errorf("the Sentinel at %s denied access: %w; nothing was imported; "+
-				"provide its password with --sentinel-password-file", at[i], err))
+		case redis.HasErrorPrefix(err, "NOAUTH"), redis.HasErrorPrefix(err, "WRONGPASS"),
+			redis.HasErrorPrefix(err, "NOPERM"):
+			return nil,
+				exit.With(exit.Forbidden, fmt.Errorf("the Sentinel at %s denied access: %w; nothing was imported; "+
+					"provide its password with --sentinel-password-file", at[i], err))
 		default:
-			return nil, exit.With(exit.Unreachable, fmt.Errorf("cannot query the Sentinel at %s: %w; nothing was imported; "+
-				"make sure that it is reachable, or remove it from --from-sentinel", at[i], err))
+			return nil,
+				exit.With(exit.Unreachable, fmt.Errorf("cannot query the Sentinel at %s: %w; nothing was imported; "+
+					"make sure that it is reachable, or remove it from --from-sentinel", at[i], err))
 		}
 	}
 	return out, nil
@@ -118,7 +121,8 @@ func (a *Applier) querySentinels(ctx context.Context, at []string, login Sentine
 func querySentinel(ctx context.Context, at string, login SentinelLogin) (plan.Sentinel, error) {
 	c := redis.NewSentinelClient(&redis.Options{
 		Addr: at, Username: login.User, Password: login.Password, Protocol: 2, ContextTimeoutEnabled: true,
-		MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second, DisableIdentity: true,
+		MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second,
+		DisableIdentity:          true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 	defer func() { _ = c.Close() }()

@@ -32,7 +32,8 @@ func parseBackup(file string, data []byte) (*raftfsm.Backup, error) {
 	b, err := raftfsm.ReadBackup(bytes.NewReader(data))
 	switch {
 	case errors.Is(err, raftfsm.ErrTooNew):
-		return nil, exit.Failedf("%s: %w; or use the sentinelctl version of the cluster that the backup came from", render.Printable(file), err)
+		return nil, exit.Failedf("%s: %w; or use the sentinelctl version of the cluster that the backup came from",
+			render.Printable(file), err)
 	case err != nil:
 		return nil, exit.Checkf("%s: %w", render.Printable(file), err)
 	}
@@ -55,7 +56,8 @@ func readBackupFile(stdin io.Reader, file string) ([]byte, error) {
 	case err != nil:
 		return nil, exit.Failedf("read the backup: %w", err)
 	case len(data) > raftfsm.MaxBackupBytes:
-		return nil, exit.Checkf("%s is not a backup: it exceeds the maximum backup size of %d bytes", render.Printable(file), raftfsm.MaxBackupBytes)
+		return nil, exit.Checkf("%s is not a backup: it exceeds the maximum backup size of %d bytes",
+			render.Printable(file), raftfsm.MaxBackupBytes)
 	}
 	return data, nil
 }
@@ -79,7 +81,8 @@ type summaryJSON struct {
 func summaryOf(b *raftfsm.Backup, size int) summaryJSON {
 	c := b.State.Cluster()
 	return summaryJSON{
-		ClusterName: c.Name, ClusterID: c.PublicID, Revision: b.State.Index(), TakenAt: formatUnixMs(b.TakenAtMs), NodeID: b.Node, Version: b.Version,
+		ClusterName: c.Name, ClusterID: c.PublicID, Revision: b.State.Index(), TakenAt: formatUnixMs(b.TakenAtMs),
+		NodeID: b.Node, Version: b.Version,
 		Local: b.Local, AgeMs: b.AgeMs, FeatureLevel: b.State.FeatureLevel(), Epoch: b.State.Epoch(),
 		MasterCount: b.State.MasterCount(), SizeBytes: size,
 	}
@@ -90,5 +93,6 @@ func formatUnixMs(ms int64) string { return render.Time(timestamppb.New(time.Uni
 // String returns the summary as one line.
 func (s summaryJSON) String() string {
 	return fmt.Sprintf("%s of cluster %s (%s) at revision %d, %d bytes",
-		text.Count(s.MasterCount, "master"), render.Printable(s.ClusterName), render.Printable(s.ClusterID), s.Revision, s.SizeBytes)
+		text.Count(s.MasterCount, "master"), render.Printable(s.ClusterName), render.Printable(s.ClusterID),
+		s.Revision, s.SizeBytes)
 }

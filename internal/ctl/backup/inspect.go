@@ -65,7 +65,8 @@ type inspectedOption struct {
 
 func inspectBackup(b *raftfsm.Backup, size int) inspection {
 	out := inspection{
-		summaryJSON: summaryOf(b, size), Settings: []inspectedOption{}, Nodes: []string{}, Users: []string{}, Proxies: []string{}, Removed: []string{},
+		summaryJSON: summaryOf(b, size), Settings: []inspectedOption{}, Nodes: []string{}, Users: []string{},
+		Proxies: []string{}, Removed: []string{},
 		Masters: []inspectedMaster{},
 	}
 	for _, u := range b.State.Users() {
@@ -90,8 +91,9 @@ func inspectBackup(b *raftfsm.Backup, size int) inspection {
 
 func inspectMaster(m *raftfsm.Master) inspectedMaster {
 	out := inspectedMaster{
-		Name: m.Name, Address: inspectedAddress(m.Address), Epoch: m.Epoch, Replicas: []inspectedAddress{}, Options: []inspectedOption{},
-		Paused: pauseReason(m.Pause), Held: pauseReason(m.Hold), Failovers: len(m.History),
+		Name: m.Name, Address: inspectedAddress(m.Address), Epoch: m.Epoch, Replicas: []inspectedAddress{},
+		Options: []inspectedOption{},
+		Paused:  pauseReason(m.Pause), Held: pauseReason(m.Hold), Failovers: len(m.History),
 	}
 	for _, in := range m.Replicas() {
 		out.Replicas = append(out.Replicas, inspectedAddress(in.Addr))
@@ -171,7 +173,8 @@ func (i inspection) mastersTable() *render.Table {
 		if m.Held != nil {
 			notes = append(notes, "held: "+*m.Held)
 		}
-		t.Add(m.Name, raftfsm.Addr(m.Address), m.Epoch, strings.Join(replicas, ","), m.Failovers, strings.Join(notes, "; "), formatOptions(m.Options))
+		t.Add(m.Name, raftfsm.Addr(m.Address), m.Epoch, strings.Join(replicas, ","), m.Failovers,
+			strings.Join(notes, "; "), formatOptions(m.Options))
 	}
 	return t
 }

@@ -25,7 +25,10 @@ const chunkSize = 256 << 10
 
 // API is the part of the gRPC API that a restore uses.
 type API interface {
-	RestoreBackup(context.Context, ...grpc.CallOption) (grpc.ClientStreamingClient[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse], error)
+	RestoreBackup(context.Context,
+		...grpc.CallOption) (
+		grpc.ClientStreamingClient[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse], error,
+	)
 	AddProxy(context.Context, *sentinelv1.AddProxyRequest, ...grpc.CallOption) (*sentinelv1.AddProxyResponse, error)
 	ListUsers(context.Context, *sentinelv1.ListUsersRequest, ...grpc.CallOption) (*sentinelv1.ListUsersResponse, error)
 	SetUser(context.Context, *sentinelv1.SetUserRequest, ...grpc.CallOption) (*sentinelv1.SetUserResponse, error)
@@ -67,13 +70,15 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 		return r.printRestored(plan, summary, true)
 	}
 	if !plan.GetChanged() {
-		return errors.Join(r.printRestored(plan, summary, false), r.restoreProxies(ctx, b.State), r.restoreUsers(ctx, b.State.Users()))
+		return errors.Join(r.printRestored(plan, summary, false), r.restoreProxies(ctx, b.State),
+			r.restoreUsers(ctx, b.State.Users()))
 	}
 	gone := ""
 	if names := plan.GetRemoved(); len(names) > 0 {
 		gone = ". It will also stop monitoring " + render.Printable(strings.Join(names, ", "))
 	}
-	if err := r.Console.Confirm(r.Yes, "restore %s, taken at %s, with all masters paused%s", summary, summary.TakenAt, gone); err != nil {
+	if err := r.Console.Confirm(r.Yes, "restore %s, taken at %s, with all masters paused%s", summary, summary.TakenAt,
+		gone); err != nil {
 		return err
 	}
 	done, err := r.sendBackup(ctx, data, false)
@@ -84,7 +89,8 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.printRestored(done, summary, false), r.restoreProxies(ctx, b.State), r.restoreUsers(ctx, b.State.Users()))
+	return errors.Join(r.printRestored(done, summary, false), r.restoreProxies(ctx, b.State),
+		r.restoreUsers(ctx, b.State.Users()))
 }
 
 func (r *Restorer) printRestored(m *sentinelv1.RestoreBackupResponse, summary summaryJSON, dryRun bool) error {
@@ -97,17 +103,26 @@ func (r *Restorer) printRestored(m *sentinelv1.RestoreBackupResponse, summary su
 			r.Console.Noticef("masters that the restore removes: %s", render.Printable(strings.Join(names, ", ")))
 		}
 		if dryRun {
-			r.Console.Noticef("the masters would stay paused until you run sentinelctl resume NAME or sentinelctl resume --all")
+			r.Console.Noticef(
+				"the masters would stay paused until you run sentinelctl resume NAME or sentinelctl resume --all",
+			)
 		} else {
-			r.Console.Noticef("the masters are paused; check them with sentinelctl masters and sentinelctl explain, then run sentinelctl resume NAME or sentinelctl resume --all")
+			r.Console.Noticef(
+				"the masters are paused; check them with sentinelctl masters and sentinelctl explain, then run sentinelctl resume NAME or sentinelctl resume --all",
+			)
 		}
 	}
-	return r.Console.PrintChange(m, fmt.Sprintf("%s: %s", done, summary), "the cluster was already restored from this backup; nothing was changed")
+	return r.Console.PrintChange(m, fmt.Sprintf("%s: %s", done, summary),
+		"the cluster was already restored from this backup; nothing was changed")
 }
 
 // sendBackup uploads a backup to be restored, or only validated. The time limit is one request
 // timeout, plus one for each full MiB.
-func (r *Restorer) sendBackup(ctx context.Context, data []byte, validate bool) (*sentinelv1.RestoreBackupResponse, error) {
+func (r *Restorer) sendBackup(
+	ctx context.Context,
+	data []byte,
+	validate bool,
+) (*sentinelv1.RestoreBackupResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout*time.Duration(1+len(data)>>20))
 	defer cancel()
 	stream, err := r.API.RestoreBackup(ctx)
@@ -115,7 +130,9 @@ func (r *Restorer) sendBackup(ctx context.Context, data []byte, validate bool) (
 		return nil, err
 	}
 	for part := range slices.Chunk(data, chunkSize) {
-		if stream.Send(&sentinelv1.RestoreBackupRequest{Replace: r.Replace, ValidateOnly: validate, Data: part}) != nil {
+		if stream.Send(&sentinelv1.RestoreBackupRequest{
+			Replace: r.Replace, ValidateOnly: validate, Data: part,
+		}) != nil {
 			break // CloseAndRecv returns the reason.
 		}
 	}
@@ -139,13 +156,16 @@ func (r *Restorer) restoreProxies(ctx context.Context, backup *raftfsm.State) er
 		case err != nil:
 			errs = append(errs, fmt.Errorf("proxy %s: %s", p, exit.Message(err)))
 		case resp.GetChanged():
-			r.Console.Noticef("restored proxy %s", strings.Join(append([]string{p.String()}, resp.GetWarnings()...), "; "))
+			r.Console.Noticef("restored proxy %s",
+				strings.Join(append([]string{p.String()}, resp.GetWarnings()...), "; "))
 		}
 	}
 	if len(errs) == 0 {
 		return nil
 	}
-	return exit.With(exit.Failed, fmt.Errorf("the masters were restored, but some proxies were not: %w; see sentinelctl proxy add", errors.Join(errs...)))
+	return exit.With(exit.Failed,
+		fmt.Errorf("the masters were restored, but some proxies were not: %w; see sentinelctl proxy add",
+			errors.Join(errs...)))
 }
 
 // restoreUsers adds the backup's users that the cluster does not have. A default user without a
@@ -161,7 +181,8 @@ func (r *Restorer) restoreUsers(ctx context.Context, users []raftfsm.User) error
 	}
 	stays := map[string]bool{}
 	for _, u := range all.GetUsers() {
-		stays[u.GetName()] = u.GetName() != acl.DefaultUser || u.GetFromFile() || !slices.Contains(strings.Fields(u.GetRules()), "nopass")
+		stays[u.GetName()] = u.GetName() != acl.DefaultUser || u.GetFromFile() ||
+			!slices.Contains(strings.Fields(u.GetRules()), "nopass")
 	}
 	users = slices.DeleteFunc(slices.Clone(users), func(u raftfsm.User) bool { return stays[u.Name] })
 	if i := slices.IndexFunc(users, func(u raftfsm.User) bool { return u.Name == acl.DefaultUser }); i >= 0 {
@@ -180,5 +201,6 @@ func (r *Restorer) restoreUsers(ctx context.Context, users []raftfsm.User) error
 }
 
 func usersNotRestoredError(err error) error {
-	return exit.With(exit.Code(err, true, false), errors.New("the masters were restored, but some users were not: "+exit.Message(err)+"; repeat the command"))
+	return exit.With(exit.Code(err, true, false),
+		errors.New("the masters were restored, but some users were not: "+exit.Message(err)+"; repeat the command"))
 }

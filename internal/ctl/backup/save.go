@@ -79,7 +79,9 @@ func refuseExisting(file string, force bool) error {
 	}
 	switch _, err := os.Lstat(file); {
 	case err == nil:
-		return exit.With(exit.Refused, fmt.Errorf("%s already exists; specify a different file, or use --force to overwrite it", render.Printable(file)))
+		return exit.With(exit.Refused,
+			fmt.Errorf("%s already exists; specify a different file, or use --force to overwrite it",
+				render.Printable(file)))
 	case !errors.Is(err, fs.ErrNotExist):
 		return exit.Failedf("write the backup: %w", err)
 	}

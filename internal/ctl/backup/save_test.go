@@ -25,7 +25,8 @@ func TestInvalidBackupDoesNotReplaceAFile(t *testing.T) {
 	for force, want := range map[bool]int{false: exit.Refused, true: exit.Failed} {
 		err := Save(t.Context(), fakeSource("garbage"), &console.Console{}, file, force)
 		if got, _ := os.ReadFile(file); exit.Code(err, false, false) != want || string(got) != "old" {
-			t.Errorf("force %t: got %v and the contents %q; want exit code %d and the old contents", force, err, got, want)
+			t.Errorf("force %t: got %v and the contents %q; want exit code %d and the old contents", force,
+				err, got, want)
 		}
 	}
 }

@@ -49,13 +49,19 @@ type archive struct {
 
 func newArchive(w io.Writer, now time.Time, m *manifest) *archive {
 	zip := gzip.NewWriter(w)
-	return &archive{zip: zip, tar: tar.NewWriter(zip), now: now, root: "sentineld-debug-" + now.Format("20060102T150405Z"), manifest: m}
+	return &archive{
+		zip: zip, tar: tar.NewWriter(zip), now: now,
+		root: "sentineld-debug-" + now.Format("20060102T150405Z"), manifest: m,
+	}
 }
 
 // addNodeFiles adds the files from a stream, starting with part. It writes each file once its last
 // part has arrived. If the stream breaks, it keeps the data so far and records the error in the
 // manifest.
-func (b *archive) addNodeFiles(part *sentinelv1.CollectBundleResponse, next func() (*sentinelv1.CollectBundleResponse, error)) error {
+func (b *archive) addNodeFiles(
+	part *sentinelv1.CollectBundleResponse,
+	next func() (*sentinelv1.CollectBundleResponse, error),
+) error {
 	var node *nodeEntry
 	var file *fileEntry
 	var text bytes.Buffer
@@ -108,7 +114,9 @@ func (b *archive) addDiagnosis(text []byte, err error) error {
 }
 
 func (b *archive) addFile(name string, text []byte) error {
-	err := b.tar.WriteHeader(&tar.Header{Name: path.Join(b.root, name), Mode: 0o600, Size: int64(len(text)), ModTime: b.now})
+	err := b.tar.WriteHeader(&tar.Header{
+		Name: path.Join(b.root, name), Mode: 0o600, Size: int64(len(text)), ModTime: b.now,
+	})
 	if err != nil {
 		return err
 	}

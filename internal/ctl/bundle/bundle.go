@@ -21,7 +21,8 @@ import (
 
 // API is the part of the gRPC API that a [Collector] uses.
 type API interface {
-	CollectBundle(context.Context, *sentinelv1.CollectBundleRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.CollectBundleResponse], error)
+	CollectBundle(context.Context, *sentinelv1.CollectBundleRequest,
+		...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.CollectBundleResponse], error)
 }
 
 // Collector writes debug bundles.
@@ -52,7 +53,12 @@ type bundleJSON struct {
 }
 
 // writeBundle writes a bundle to a new file. If it fails, it removes the file.
-func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time, limit time.Duration) (_ *bundleJSON, err error) {
+func (c *Collector) writeBundle(
+	ctx context.Context,
+	file string,
+	now time.Time,
+	limit time.Duration,
+) (_ *bundleJSON, err error) {
 	longer, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stream, err := c.API.CollectBundle(longer, &sentinelv1.CollectBundleRequest{OwnOnly: c.Local})
@@ -68,7 +74,8 @@ func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time,
 	}
 	out, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return nil, exit.With(exit.Refused, fmt.Errorf("%s already exists, so nothing was written; specify a different file", file))
+		return nil, exit.With(exit.Refused,
+			fmt.Errorf("%s already exists, so nothing was written; specify a different file", file))
 	}
 	if err != nil {
 		return nil, exit.Failedf("%w", err)
@@ -80,7 +87,8 @@ func (c *Collector) writeBundle(ctx context.Context, file string, now time.Time,
 	}()
 	done := &bundleJSON{File: file, manifest: manifest{MadeAt: now, MadeBy: "sentinelctl " + version.String()}}
 	b := newArchive(out, now, &done.manifest)
-	err = errors.Join(b.addNodeFiles(first, stream.Recv), b.addDiagnosis(c.diagnosisJSON(longer)), b.close(), out.Close(), ctx.Err())
+	err = errors.Join(b.addNodeFiles(first, stream.Recv), b.addDiagnosis(c.diagnosisJSON(longer)), b.close(),
+		out.Close(), ctx.Err())
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +116,8 @@ func (c *Collector) printBundle(m *bundleJSON) error {
 		}
 		for _, f := range n.Files {
 			if f.Error != "" {
-				c.Console.Noticef("warning: node %s: %s: %s", render.Printable(n.NodeID), render.Printable(f.Name), render.Printable(f.Error))
+				c.Console.Noticef("warning: node %s: %s: %s", render.Printable(n.NodeID), render.Printable(f.Name),
+					render.Printable(f.Error))
 			}
 		}
 	}

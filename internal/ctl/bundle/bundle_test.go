@@ -32,7 +32,11 @@ func (s *fakeStream) Recv() (*sentinelv1.CollectBundleResponse, error) {
 
 type fakeCluster struct{ stream *fakeStream }
 
-func (f *fakeCluster) CollectBundle(context.Context, *sentinelv1.CollectBundleRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.CollectBundleResponse], error) {
+func (f *fakeCluster) CollectBundle(
+	context.Context,
+	*sentinelv1.CollectBundleRequest,
+	...grpc.CallOption,
+) (grpc.ServerStreamingClient[sentinelv1.CollectBundleResponse], error) {
 	return f.stream, nil
 }
 
@@ -49,7 +53,9 @@ func TestBundleSurvivesFailures(t *testing.T) {
 	if err := c.Run(t.Context(), filepath.Join(t.TempDir(), "b.tar.gz"), time.Now(), time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"node n1: the transfer was interrupted: connection reset", "doctor checks: no doctor", "wrote "} {
+	for _, want := range []string{
+		"node n1: the transfer was interrupted: connection reset", "doctor checks: no doctor", "wrote ",
+	} {
 		if got := stderr.String() + stdout.String(); !strings.Contains(got, want) {
 			t.Errorf("got %q; want it to contain %q", got, want)
 		}

@@ -14,7 +14,8 @@ func TestConfirmOnATerminal(t *testing.T) {
 	for answer, want := range map[string]int{"y\n": 0, "YES\n": 0, "n\n": 1, "\n": 1, "": 1} {
 		var stderr strings.Builder
 		c := &Console{In: strings.NewReader(answer), Err: &stderr, IsTerminal: func(any) bool { return true }}
-		if got := exit.Code(c.Confirm(false, "do it"), true, false); got != want || !strings.Contains(stderr.String(), "This will do it.") {
+		if got := exit.Code(c.Confirm(false, "do it"), true, false); got != want ||
+			!strings.Contains(stderr.String(), "This will do it.") {
 			t.Errorf("%q: %d, %q; want %d", answer, got, stderr.String(), want)
 		}
 	}
@@ -24,7 +25,8 @@ func TestConfirmOnATerminal(t *testing.T) {
 func TestHowToLogIn(t *testing.T) {
 	err := status.Error(codes.Unauthenticated, "authentication required")
 	for file, want := range map[string]string{
-		"": "authentication required; authenticate with --password-file FILE and --user NAME", "/a/file": "authentication required",
+		"":        "authentication required; authenticate with --password-file FILE and --user NAME",
+		"/a/file": "authentication required",
 	} {
 		if got := (&Console{HasPassword: file != ""}).Describe(err); got != want {
 			t.Errorf("with password file %q: %q; want %q", file, got, want)

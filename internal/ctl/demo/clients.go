@@ -64,7 +64,9 @@ type ack struct {
 // watchClients starts the watches and the writer. They run until [clientView.stop] is called.
 func (d *demo) watchClients(ctx context.Context, old string) *clientView {
 	ctx, cancel := context.WithCancel(ctx)
-	v := &clientView{cancel: cancel, reported: make([]time.Time, len(d.nodeClients)), target: old, moved: make(chan struct{})}
+	v := &clientView{
+		cancel: cancel, reported: make([]time.Time, len(d.nodeClients)), target: old, moved: make(chan struct{}),
+	}
 	for i, c := range d.nodeClients {
 		v.work.Go(func() {
 			for u, err := range c.Watch(ctx, masterName) {
@@ -174,7 +176,11 @@ func (v *clientView) awaitWrites(ctx context.Context) error {
 
 // awaitNewMaster waits until every watch has reported the new master and the writer has written to
 // it.
-func (v *clientView) awaitNewMaster(ctx context.Context, d *demo, to string) (reported []time.Time, w writes, err error) {
+func (v *clientView) awaitNewMaster(
+	ctx context.Context,
+	d *demo,
+	to string,
+) (reported []time.Time, w writes, err error) {
 	err = await(ctx, "clients reach the new master", 5*time.Second, func(context.Context) error {
 		reported, w := v.results()
 		for i, at := range reported {
@@ -258,7 +264,9 @@ func (d *demo) streamEvents(ctx context.Context) (*eventStream, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	s := &eventStream{cancel: cancel, ch: make(chan *sentinelv1.Event, 256)}
-	from := &sentinelv1.EventCursor{ClusterId: status.GetClusterId(), Index: status.GetRevision(), Ordinal: math.MaxInt32}
+	from := &sentinelv1.EventCursor{
+		ClusterId: status.GetClusterId(), Index: status.GetRevision(), Ordinal: math.MaxInt32,
+	}
 	s.work.Go(func() { s.read(ctx, d.clusterClient, from) })
 	return s, nil
 }

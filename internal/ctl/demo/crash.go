@@ -128,12 +128,14 @@ func (d *demo) printCandidates(ctx context.Context, l timeline, e *sentinelv1.Ev
 	}
 	for _, c := range f.GetCandidates() {
 		if c.GetChosen() {
-			l.print(e.GetAt().AsTime(), fmt.Sprintf("candidate %s: %s", client.HostPort(c.GetAddress()), render.Candidate(c)))
+			l.print(e.GetAt().AsTime(),
+				fmt.Sprintf("candidate %s: %s", client.HostPort(c.GetAddress()), render.Candidate(c)))
 		}
 	}
 	for _, c := range f.GetCandidates() {
 		if !c.GetChosen() {
-			d.printf("  %11s  %12s  not chosen: %s: %s\n", "", "", client.HostPort(c.GetAddress()), render.Printable(render.Candidate(c)))
+			d.printf("  %11s  %12s  not chosen: %s: %s\n", "", "", client.HostPort(c.GetAddress()),
+				render.Printable(render.Candidate(c)))
 		}
 	}
 	return nil
@@ -143,7 +145,8 @@ func (d *demo) printCandidates(ctx context.Context, l timeline, e *sentinelv1.Ev
 func (d *demo) failoverByEpoch(ctx context.Context, epoch uint64) (*sentinelv1.Failover, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	r, err := sentinelv1.NewAdminServiceClient(d.clusterClient).ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: masterName})
+	r, err := sentinelv1.NewAdminServiceClient(d.clusterClient).ListFailovers(ctx,
+		&sentinelv1.ListFailoversRequest{Name: masterName})
 	if err != nil {
 		return nil, fmt.Errorf("read the record of failover %d: %w", epoch, err)
 	}
@@ -160,7 +163,9 @@ func (d *demo) failoverByEpoch(ctx context.Context, epoch uint64) (*sentinelv1.F
 func (d *demo) completedFailover(ctx context.Context, p progress) (*sentinelv1.Failover, error) {
 	switch {
 	case len(p.reporters) < quorum || !p.odown:
-		return nil, fmt.Errorf("%d nodes reported the master down (quorum reached: %t), which is not enough for a failover", len(p.reporters), p.odown)
+		return nil,
+			fmt.Errorf("%d nodes reported the master down (quorum reached: %t), which is not enough for a failover",
+				len(p.reporters), p.odown)
 	case p.selected == nil:
 		return nil, errors.New("the failover ended without a candidate")
 	case p.switched == nil:
@@ -171,7 +176,8 @@ func (d *demo) completedFailover(ctx context.Context, p progress) (*sentinelv1.F
 		return nil, err
 	}
 	if f.GetOutcome() != sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED {
-		return nil, fmt.Errorf("failover %d ended as %s: %s", f.GetEpoch(), render.Outcome(f.GetOutcome()), f.GetEndReason())
+		return nil,
+			fmt.Errorf("failover %d ended as %s: %s", f.GetEpoch(), render.Outcome(f.GetOutcome()), f.GetEndReason())
 	}
 	return f, nil
 }
@@ -182,13 +188,15 @@ func (d *demo) printSteps(f *sentinelv1.Failover) {
 	if f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED {
 		what = "switchover"
 	}
-	d.printf("\nSteps of %s %d, led by %s, timed from the decision\n\n  %11s  %12s\n", what, f.GetEpoch(), f.GetLeaderNodeId(), "ended", "took")
+	d.printf("\nSteps of %s %d, led by %s, timed from the decision\n\n  %11s  %12s\n", what, f.GetEpoch(),
+		f.GetLeaderNodeId(), "ended", "took")
 	for _, s := range f.GetSteps() {
 		what := strings.TrimSpace(render.StepName(s) + " " + client.HostPort(s.GetInstance()))
 		if s.GetDetail() != "" {
 			what += ": " + s.GetDetail()
 		}
-		d.printf("  %11s  %12s  %s\n", fmt.Sprintf("%+.1f ms", s.GetAtMs()), fmt.Sprintf("%.1f ms", s.GetTookMs()), render.Printable(what))
+		d.printf("  %11s  %12s  %s\n", fmt.Sprintf("%+.1f ms", s.GetAtMs()), fmt.Sprintf("%.1f ms", s.GetTookMs()),
+			render.Printable(what))
 	}
 	if lost := render.Loss(f.GetLossKind(), f.GetLossBytes()); lost != "" {
 		d.printf("  %11s  %12s  writes lost, as measured by the cluster: %s\n", "", "", lost)
@@ -199,7 +207,8 @@ func (d *demo) printSteps(f *sentinelv1.Failover) {
 func (d *demo) checkSwitched(ctx context.Context, f *sentinelv1.Failover, p progress) error {
 	to := client.HostPort(f.GetTo())
 	if to != client.HostPort(p.selected.GetInstance()) || to != client.HostPort(p.switched.GetTo()) {
-		return fmt.Errorf("the failover record names %s as the new master, but the events name %s and %s", to, client.HostPort(p.selected.GetInstance()),
+		return fmt.Errorf("the failover record names %s as the new master, but the events name %s and %s", to,
+			client.HostPort(p.selected.GetInstance()),
 			client.HostPort(p.switched.GetTo()))
 	}
 	if to == d.redis[0].Addr() || !slices.Contains(d.addrs(), to) {
@@ -246,7 +255,8 @@ func (d *demo) rejoinOldMaster(ctx context.Context) error {
 	if err := old.Kill(); err != nil { // This reaps the process that was killed earlier.
 		return err
 	}
-	d.printf("\nRestarting the old master %s, which is still configured as a master.\n\n  %11s\n", old.Addr(), "from start")
+	d.printf("\nRestarting the old master %s, which is still configured as a master.\n\n  %11s\n",
+		old.Addr(), "from start")
 	began := time.Now()
 	if err := old.Start(ctx); err != nil {
 		return err

@@ -59,7 +59,8 @@ type ShowFunc func(ctx context.Context, cluster *client.Client, master string, c
 func Run(signals context.Context, o Options) (err error) {
 	signals, interrupt := context.WithCancel(signals)
 	defer interrupt()
-	ctx, cancel := context.WithTimeoutCause(signals, demoTimeout, fmt.Errorf("the demo did not finish within %v", demoTimeout))
+	ctx, cancel := context.WithTimeoutCause(signals, demoTimeout,
+		fmt.Errorf("the demo did not finish within %v", demoTimeout))
 	defer cancel()
 	redis.SetLogger(discardLogger{})
 	s, err := harness.New("")
@@ -91,7 +92,8 @@ func Run(signals context.Context, o Options) (err error) {
 			}
 			return nil
 		},
-		d.pauseForViewer, d.crash, d.pauseForViewer, d.rejoinOldMaster, d.switchover, d.pauseForViewer, d.emptyRestart, d.pauseForViewer, d.quickCrash, d.pauseForViewer,
+		d.pauseForViewer, d.crash, d.pauseForViewer, d.rejoinOldMaster, d.switchover, d.pauseForViewer, d.emptyRestart,
+		d.pauseForViewer, d.quickCrash, d.pauseForViewer,
 	} {
 		if err := step(ctx); err != nil {
 			if cause := context.Cause(ctx); cause != nil {
@@ -152,7 +154,10 @@ func (d *demo) start(ctx context.Context, node string) error {
 		}
 		d.redis = append(d.redis, r)
 	}
-	nodes, err := d.harness.Cluster(3, harness.ClusterOptions{Prefix: "node-", Binary: node}) //nolint:contextcheck // it only looks for free ports
+	nodes, err := d.harness.Cluster(
+		3,
+		harness.ClusterOptions{Prefix: "node-", Binary: node},
+	) //nolint:contextcheck // it only looks for free ports
 	if err != nil {
 		return err
 	}
@@ -245,9 +250,11 @@ func (d *demo) awaitHealthy(ctx context.Context) error {
 		if n.Name() == status.GetLeaderNodeId() {
 			role = ", leader"
 		}
-		t.Add("  "+n.Name(), fmt.Sprintf("gRPC %s, Sentinel protocol %s%s", n.GRPCAddr(), d.nodes.Nodes[i].Addr(), role))
+		t.Add("  "+n.Name(),
+			fmt.Sprintf("gRPC %s, Sentinel protocol %s%s", n.GRPCAddr(), d.nodes.Nodes[i].Addr(), role))
 	}
-	t.Add("  monitored as", fmt.Sprintf("%s, quorum %d, down-after %d ms", masterName, quorum, downAfter.Milliseconds()))
+	t.Add("  monitored as",
+		fmt.Sprintf("%s, quorum %d, down-after %d ms", masterName, quorum, downAfter.Milliseconds()))
 	if err := t.Write(d.out); err != nil {
 		return err
 	}
@@ -287,7 +294,8 @@ func (d *demo) checkFormed(ctx context.Context) error {
 		case s.GetVoters() != 3 || s.GetLeaderNodeId() == "" || s.GetAgeMs() < 0:
 			return fmt.Errorf("%s knows %d of 3 voters and leader %q", name, s.GetVoters(), s.GetLeaderNodeId())
 		case leader != "" && leader != s.GetLeaderNodeId():
-			return fmt.Errorf("%s reports %s as the leader, but another node reports %s", name, s.GetLeaderNodeId(), leader)
+			return fmt.Errorf("%s reports %s as the leader, but another node reports %s", name,
+				s.GetLeaderNodeId(), leader)
 		default:
 			leader = s.GetLeaderNodeId()
 		}
@@ -328,7 +336,8 @@ func checkAllUp(m *sentinelv1.Master, master string, replicas int) error {
 			return fmt.Errorf("%s does not respond to the node yet", addr)
 		case in.GetReportedRole() != in.GetRole():
 			return fmt.Errorf("%s is not yet a %s", addr, render.Enum(in.GetRole()))
-		case in.GetRole() == sentinelv1.Role_ROLE_REPLICA && (!o.GetLinkUp() || client.HostPort(o.GetFollows()) != master):
+		case in.GetRole() == sentinelv1.Role_ROLE_REPLICA &&
+			(!o.GetLinkUp() || client.HostPort(o.GetFollows()) != master):
 			return fmt.Errorf("%s does not replicate from %s yet", addr, master)
 		case in.GetRole() == sentinelv1.Role_ROLE_REPLICA && in.GetSyncedReplId() == "":
 			return fmt.Errorf("%s has not been seen in sync yet", addr)
@@ -344,7 +353,10 @@ func (d *demo) printNextSteps(ctx context.Context, o Options) {
 		d.printf("\nWhat to try next\n")
 		for _, next := range [][2]string{
 			{ctl + "demo --keep", "run the demo and keep the cluster running until Ctrl-C"},
-			{text.Shell(o.Programs+"sentineld") + " --dev", "run one in-memory node for your own Redis; then, in another terminal:"},
+			{
+				text.Shell(o.Programs+"sentineld") + " --dev",
+				"run one in-memory node for your own Redis; then, in another terminal:",
+			},
 			{ctl + "monitor mymaster 127.0.0.1 6379 1", "monitor a master"},
 			{ctl + "masters", "list the monitored masters and their status"},
 			{ctl + "explain mymaster", "show which replica would be promoted, and why"},
@@ -359,8 +371,10 @@ func (d *demo) printNextSteps(ctx context.Context, o Options) {
 	for _, line := range []string{
 		"export SENTINELCTL_ENDPOINTS=" + strings.Join(d.nodes.GRPCAddrs(), ","),
 		"# open the dashboard in a browser: http://" + node.HTTPAddr() + "/",
-		ctl + "masters", ctl + "replicas " + masterName, ctl + "explain " + masterName, ctl + "history " + masterName + " --steps", ctl + "events -f",
-		"redis-cli -p " + node.Addr()[strings.LastIndex(node.Addr(), ":")+1:] + " SENTINEL GET-MASTER-ADDR-BY-NAME " + masterName,
+		ctl + "masters", ctl + "replicas " + masterName, ctl + "explain " + masterName,
+		ctl + "history " + masterName + " --steps", ctl + "events -f",
+		"redis-cli -p " + node.Addr()[strings.LastIndex(node.Addr(), ":")+1:] +
+			" SENTINEL GET-MASTER-ADDR-BY-NAME " + masterName,
 		fmt.Sprintf("kill -9 %d   # kill the current master", d.masterPID(ctx)),
 	} {
 		d.printf("  %s\n", line)

@@ -86,9 +86,13 @@ func TestAllUp(t *testing.T) {
 		m := &sentinelv1.Master{
 			Address: addr("h", 1), Status: sentinelv1.MasterStatus_MASTER_STATUS_OK, ReplicaCount: 1,
 			Instances: []*sentinelv1.Instance{
-				{Address: addr("h", 1), Role: sentinelv1.Role_ROLE_MASTER, ReportedRole: sentinelv1.Role_ROLE_MASTER, Observation: o()},
 				{
-					Address: addr("h", 2), Role: sentinelv1.Role_ROLE_REPLICA, ReportedRole: sentinelv1.Role_ROLE_REPLICA,
+					Address: addr("h", 1), Role: sentinelv1.Role_ROLE_MASTER, ReportedRole: sentinelv1.Role_ROLE_MASTER,
+					Observation: o(),
+				},
+				{
+					Address: addr("h", 2), Role: sentinelv1.Role_ROLE_REPLICA,
+					ReportedRole: sentinelv1.Role_ROLE_REPLICA,
 					SyncedReplId: "id", Observation: o(),
 				},
 			},
@@ -125,7 +129,8 @@ func TestNextCommands(t *testing.T) {
 	var out strings.Builder
 	(&demo{out: &out}).printNextSteps(t.Context(), Options{})
 	const stubs = `sentinelctl() { echo sentinelctl "$@"; }; sentineld() { echo sentineld "$@"; }`
-	got, err := exec.CommandContext(t.Context(), "sh", "-ec", stubs+strings.TrimPrefix(out.String(), "\nWhat to try next")).CombinedOutput()
+	got, err := exec.CommandContext(t.Context(), "sh", "-ec",
+		stubs+strings.TrimPrefix(out.String(), "\nWhat to try next")).CombinedOutput()
 	const want = `sentinelctl demo --keep
 sentineld --dev
 sentinelctl monitor mymaster 127.0.0.1 6379 1
@@ -145,7 +150,9 @@ func run(t *testing.T, node string) (out, log string, err error) {
 		t.Skipf("%v; make test brings one", err)
 	}
 	var o, l strings.Builder
-	err = Run(t.Context(), Options{Out: &o, Logf: func(format string, args ...any) { fmt.Fprintf(&l, format, args...) }, Node: node})
+	err = Run(t.Context(), Options{Out: &o, Logf: func(format string, args ...any) {
+		fmt.Fprintf(&l, format, args...)
+	}, Node: node})
 	return o.String(), l.String(), err
 }
 
@@ -160,7 +167,11 @@ func TestDemo(t *testing.T) {
 	if err != nil {
 		t.Fatalf("got %v, want no error; %s", err, log)
 	}
-	for _, want := range []string{"All green", "SIGKILL", "candidate", "switched: the new master is", "What clients saw", "as a replica of", "Steps of switchover", " was restarted and came back with ", "without waiting for down-after", "The demo succeeded"} {
+	for _, want := range []string{
+		"All green", "SIGKILL", "candidate", "switched: the new master is", "What clients saw", "as a replica of",
+		"Steps of switchover", " was restarted and came back with ", "without waiting for down-after",
+		"The demo succeeded",
+	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q", want)
 		}

@@ -39,7 +39,11 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 	}); err != nil {
 		return fmt.Errorf("write %d keys: %w", keyCount, err)
 	}
-	d.printf("\nKilling and immediately restarting the master %s. It has no persistence, so it comes back empty.\n\n  %11s\n", old.Addr(), "from kill")
+	d.printf(
+		"\nKilling and immediately restarting the master %s. It has no persistence, so it comes back empty.\n\n  %11s\n",
+		old.Addr(),
+		"from kill",
+	)
 	began := time.Now()
 	if err := errors.Join(old.Kill(), old.Launch()); err != nil {
 		return err
@@ -59,7 +63,8 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.printf("  %11s  the master is %s, with %d keys\n  %11s  %s\n", formatOffset(took), next, size, "", render.Printable(f.GetReason()))
+	d.printf("  %11s  the master is %s, with %d keys\n  %11s  %s\n", formatOffset(took), next, size, "",
+		render.Printable(f.GetReason()))
 	if size < keyCount {
 		return fmt.Errorf("only %d of %d keys are left", size, keyCount)
 	}
@@ -75,7 +80,9 @@ func (d *demo) quickCrash(ctx context.Context) error {
 		return err
 	}
 	if _, err := sentinelv1.NewAdminServiceClient(d.clusterClient).UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
-		Name: masterName, Options: &sentinelv1.MasterOptions{CrashAfterMs: new(int64(crashAfter)), FailoverCooldownMs: new(int64(0))},
+		Name: masterName, Options: &sentinelv1.MasterOptions{
+			CrashAfterMs: new(int64(crashAfter)), FailoverCooldownMs: new(int64(0)),
+		},
 		UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"crash_after_ms", "failover_cooldown_ms"}},
 	}); err != nil {
 		return fmt.Errorf("set crash-after-milliseconds: %w", err)
@@ -83,8 +90,13 @@ func (d *demo) quickCrash(ctx context.Context) error {
 	if err := d.awaitSync(ctx, old.Addr()); err != nil {
 		return err
 	}
-	d.printf("\nWith crash-after-milliseconds=%d, a crash is detected without waiting for down-after (%d ms). Killing %s permanently.\n\n  %11s\n",
-		crashAfter, downAfter.Milliseconds(), old.Addr(), "from kill")
+	d.printf(
+		"\nWith crash-after-milliseconds=%d, a crash is detected without waiting for down-after (%d ms). Killing %s permanently.\n\n  %11s\n",
+		crashAfter,
+		downAfter.Milliseconds(),
+		old.Addr(),
+		"from kill",
+	)
 	began := time.Now()
 	if err := old.Kill(); err != nil {
 		return err
@@ -113,7 +125,11 @@ func (d *demo) currentMaster(ctx context.Context) (*harness.Redis, error) {
 
 // awaitReplacement waits until old has been replaced, and returns the new master and the time since
 // began.
-func (d *demo) awaitReplacement(ctx context.Context, old *harness.Redis, began time.Time) (addr string, took time.Duration, err error) {
+func (d *demo) awaitReplacement(
+	ctx context.Context,
+	old *harness.Redis,
+	began time.Time,
+) (addr string, took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	for {
@@ -131,7 +147,8 @@ func (d *demo) awaitReplacement(ctx context.Context, old *harness.Redis, began t
 
 // newestFailover returns the record of the newest failover.
 func (d *demo) newestFailover(ctx context.Context) (*sentinelv1.Failover, error) {
-	r, err := sentinelv1.NewAdminServiceClient(d.clusterClient).ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: masterName})
+	r, err := sentinelv1.NewAdminServiceClient(d.clusterClient).ListFailovers(ctx,
+		&sentinelv1.ListFailoversRequest{Name: masterName})
 	if err != nil {
 		return nil, err
 	}

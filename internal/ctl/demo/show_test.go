@@ -14,17 +14,18 @@ func TestShow(t *testing.T) {
 	var out strings.Builder
 	d := &demo{out: &out}
 	seen := make(chan string, 10)
-	end := d.startLiveView(t.Context(), func(ctx context.Context, _ *client.Client, master string, captions <-chan string) error {
-		seen <- master
-		for {
-			select {
-			case c := <-captions:
-				seen <- c
-			case <-ctx.Done():
-				return context.Cause(ctx)
+	end := d.startLiveView(t.Context(),
+		func(ctx context.Context, _ *client.Client, master string, captions <-chan string) error {
+			seen <- master
+			for {
+				select {
+				case c := <-captions:
+					seen <- c
+				case <-ctx.Done():
+					return context.Cause(ctx)
+				}
 			}
-		}
-	}, func() { t.Error("the end of the demonstration was taken for an interrupt") })
+		}, func() { t.Error("the end of the demonstration was taken for an interrupt") })
 	d.printf("\nThe master dies.\n\n  +1 ms  a detail\n")
 	for _, want := range []string{masterName, "The master dies."} {
 		if got := <-seen; got != want {
@@ -46,7 +47,9 @@ func TestShow(t *testing.T) {
 func TestShowInterrupted(t *testing.T) {
 	interrupted := false
 	d := &demo{out: &strings.Builder{}}
-	d.startLiveView(t.Context(), func(context.Context, *client.Client, string, <-chan string) error { return context.Canceled }, func() { interrupted = true })
+	d.startLiveView(t.Context(), func(context.Context, *client.Client, string, <-chan string) error {
+		return context.Canceled
+	}, func() { interrupted = true })
 	<-d.viewClosed
 	if !interrupted {
 		t.Error("the demonstration goes on")

@@ -21,7 +21,8 @@ func (d *demo) switchover(ctx context.Context) error {
 	if err := seen.awaitWrites(ctx); err != nil {
 		return err
 	}
-	d.printf("\nRunning a planned switchover (sentinelctl switchover %s) while a client writes to %s.\n", masterName, m.Addr)
+	d.printf("\nRunning a planned switchover (sentinelctl switchover %s) while a client writes to %s.\n",
+		masterName, m.Addr)
 	ordered := time.Now()
 	f, err := d.runSwitchover(ctx)
 	if err != nil {
@@ -49,7 +50,8 @@ func (d *demo) switchover(ctx context.Context) error {
 // runSwitchover requests the switchover and returns its record once it has completed.
 func (d *demo) runSwitchover(ctx context.Context) (*sentinelv1.Failover, error) {
 	const id = "demo-switchover"
-	if _, err := d.clusterClient.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: masterName, RequestId: id}); err != nil {
+	if _, err := d.clusterClient.Switchover(ctx,
+		&sentinelv1.SwitchoverMasterRequest{Name: masterName, RequestId: id}); err != nil {
 		return nil, fmt.Errorf("start the switchover: %w", err)
 	}
 	var f *sentinelv1.Failover

@@ -32,11 +32,13 @@ const (
 	maxAttempts = 5
 )
 
-var errNoProgress = exit.With(exit.Unknown, fmt.Errorf("the node that runs the drain has reported no progress for %v; run the command again", idleTimeout))
+var errNoProgress = exit.With(exit.Unknown,
+	fmt.Errorf("the node that runs the drain has reported no progress for %v; run the command again", idleTimeout))
 
 // API is the part of the gRPC API that a drain uses.
 type API interface {
-	DrainHost(context.Context, *sentinelv1.DrainHostRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.DrainHostResponse], error)
+	DrainHost(context.Context, *sentinelv1.DrainHostRequest,
+		...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.DrainHostResponse], error)
 }
 
 // Run drains a host and prints the result for each instance. If the node that runs the drain
@@ -52,7 +54,9 @@ func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.Drain
 		}
 		out.Progressf("lost contact with the node that runs the drain; continuing on another node")
 	}
-	slices.SortStableFunc(results, func(x, y *sentinelv1.DrainHostResponse) int { return strings.Compare(x.GetMaster(), y.GetMaster()) })
+	slices.SortStableFunc(results, func(x, y *sentinelv1.DrainHostResponse) int {
+		return strings.Compare(x.GetMaster(), y.GetMaster())
+	})
 	if len(results) > 0 {
 		if printed := printResults(out, q, results); printed != nil {
 			return printed
@@ -65,13 +69,20 @@ func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.Drain
 		return err
 	}
 	if n := countRefusals(results); n > 0 {
-		return exit.With(exit.Refused, fmt.Errorf("%d of %d instances on %s could not be drained", n, len(results), q.GetHost()))
+		return exit.With(exit.Refused,
+			fmt.Errorf("%d of %d instances on %s could not be drained", n, len(results), q.GetHost()))
 	}
 	return nil
 }
 
 // drainOnce follows one attempt, and merges its responses into the results of earlier attempts.
-func drainOnce(ctx context.Context, api API, out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) ([]*sentinelv1.DrainHostResponse, error) {
+func drainOnce(
+	ctx context.Context,
+	api API,
+	out *console.Console,
+	q *sentinelv1.DrainHostRequest,
+	results []*sentinelv1.DrainHostResponse,
+) ([]*sentinelv1.DrainHostResponse, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idleTimer := time.AfterFunc(idleTimeout, func() { cancel(errNoProgress) })
@@ -91,7 +102,9 @@ func drainOnce(ctx context.Context, api API, out *console.Console, q *sentinelv1
 			return results, err
 		}
 		idleTimer.Reset(idleTimeout)
-		at := slices.IndexFunc(results, func(x *sentinelv1.DrainHostResponse) bool { return proto.Equal(x.GetInstance(), d.GetInstance()) })
+		at := slices.IndexFunc(results, func(x *sentinelv1.DrainHostResponse) bool {
+			return proto.Equal(x.GetInstance(), d.GetInstance())
+		})
 		if at >= 0 {
 			d.Changed = d.GetChanged() || results[at].GetChanged()
 			results[at] = d
@@ -139,7 +152,10 @@ type drainJSON struct {
 
 func printResults(out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) error {
 	if out.JSON {
-		document := drainJSON{Host: q.GetHost(), RequestID: q.GetRequestId(), DryRun: q.GetValidateOnly(), Refused: countRefusals(results)}
+		document := drainJSON{
+			Host: q.GetHost(), RequestID: q.GetRequestId(), DryRun: q.GetValidateOnly(),
+			Refused: countRefusals(results),
+		}
 		for _, d := range results {
 			document.Changed = document.Changed || d.GetChanged()
 			document.Instances = append(document.Instances, sentinelv1.JSON(d))

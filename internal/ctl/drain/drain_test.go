@@ -34,7 +34,11 @@ func (s *fakeStream) Recv() (*sentinelv1.DrainHostResponse, error) {
 // fakeCluster responds to each drain with the next of its streams.
 type fakeCluster struct{ streams []*fakeStream }
 
-func (f *fakeCluster) DrainHost(context.Context, *sentinelv1.DrainHostRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.DrainHostResponse], error) {
+func (f *fakeCluster) DrainHost(
+	context.Context,
+	*sentinelv1.DrainHostRequest,
+	...grpc.CallOption,
+) (grpc.ServerStreamingClient[sentinelv1.DrainHostResponse], error) {
 	s := f.streams[0]
 	f.streams = f.streams[1:]
 	return s, nil
@@ -43,7 +47,10 @@ func (f *fakeCluster) DrainHost(context.Context, *sentinelv1.DrainHostRequest, .
 func TestDrainContinuesOnAnotherNode(t *testing.T) {
 	at := &sentinelv1.Address{Host: "10.0.0.1", Port: 6379}
 	f := &fakeCluster{streams: []*fakeStream{
-		{messages: []*sentinelv1.DrainHostResponse{{Instance: at, Changed: true}}, err: status.Error(codes.Unavailable, "gone")},
+		{
+			messages: []*sentinelv1.DrainHostResponse{{Instance: at, Changed: true}},
+			err:      status.Error(codes.Unavailable, "gone"),
+		},
 		{messages: []*sentinelv1.DrainHostResponse{{Instance: at, InMaintenance: true}}, err: io.EOF},
 	}}
 	var stdout bytes.Buffer
@@ -59,7 +66,8 @@ func TestDrainContinuesOnAnotherNode(t *testing.T) {
 
 func TestUndrainDoesNotWaitForQuarantinedInstances(t *testing.T) {
 	in := &sentinelv1.Instance{Address: &sentinelv1.Address{Host: "10.0.0.2", Port: 6379}}
-	masters, undrained := []*sentinelv1.Master{{Instances: []*sentinelv1.Instance{in}}}, []*sentinelv1.Address{in.GetAddress()}
+	masters, undrained := []*sentinelv1.Master{{Instances: []*sentinelv1.Instance{in}}},
+		[]*sentinelv1.Address{in.GetAddress()}
 	if left := notReplicating(masters, undrained); len(left) != 1 {
 		t.Errorf("undrain waits for %v; want the disconnected replica", left)
 	}

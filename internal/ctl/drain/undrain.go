@@ -23,7 +23,12 @@ type Reader interface {
 // AwaitReplication waits up to limit until each instance replicates from its master. Unlike
 // [operation.Tracker.AwaitInSync], it does not compare offsets, and it gives up if no node is
 // reachable.
-func AwaitReplication(ctx context.Context, newReader func() Reader, instances []*sentinelv1.Address, limit time.Duration) error {
+func AwaitReplication(
+	ctx context.Context,
+	newReader func() Reader,
+	instances []*sentinelv1.Address,
+	limit time.Duration,
+) error {
 	within, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var failed error
@@ -32,7 +37,8 @@ func AwaitReplication(ctx context.Context, newReader func() Reader, instances []
 		if err != nil && !exit.IsNoLeader(err) {
 			failed = err
 		} else if left := notReplicating(all.GetMasters(), instances); err != nil || len(left) > 0 {
-			return poll.NotYet("still not replicating from the master after %v: %s", limit, text.JoinFirstFew(left, ", "))
+			return poll.NotYet("still not replicating from the master after %v: %s", limit,
+				text.JoinFirstFew(left, ", "))
 		}
 		return nil
 	})

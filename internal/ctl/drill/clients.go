@@ -77,7 +77,8 @@ func (d *Runner) findRoutes(ctx context.Context) error {
 	}
 	sentinels, proxies := map[string]*tls.Config{}, d.Proxies
 	f := redis.FailoverOptions{
-		MasterName: d.Master, SentinelAddrs: d.Sentinels, SentinelUsername: d.SentinelUser, Username: o.Username, Password: o.Password,
+		MasterName: d.Master, SentinelAddrs: d.Sentinels, SentinelUsername: d.SentinelUser, Username: o.Username,
+		Password:   o.Password,
 		MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeTimeout, DisableIdentity: true,
 	}
 	if f.SentinelPassword, err = d.Nodes.Password(); err != nil {
@@ -89,7 +90,8 @@ func (d *Runner) findRoutes(ctx context.Context) error {
 		}
 		if d.Proxies == nil {
 			if proxies, err = d.appendProxies(ctx, proxies, n); err != nil {
-				return fmt.Errorf("cannot list the proxies of node %s: %s; specify them with --proxy", n.GetNodeId(), exit.Message(err))
+				return fmt.Errorf("cannot list the proxies of node %s: %s; specify them with --proxy", n.GetNodeId(),
+					exit.Message(err))
 			}
 		}
 	}
@@ -119,13 +121,18 @@ func (d *Runner) findRoutes(ctx context.Context) error {
 	for _, at := range proxies {
 		d.routes = append(d.routes, route{"proxy " + at, func() *redis.Client {
 			return redis.NewClient(&redis.Options{
-				Addr: at, Username: o.Username, Password: o.Password, Dialer: f.Dialer, MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeTimeout,
-				DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+				Addr: at, Username: o.Username, Password: o.Password, Dialer: f.Dialer, MaxRetries: -1,
+				DialerRetries: 1, ReadTimeout: writeTimeout,
+				DisableIdentity:          true,
+				MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 			})
 		}})
 	}
 	if len(d.routes) == 0 {
-		return exit.Usagef("no node has a Sentinel port or a proxy for %s; specify the address that clients use with --proxy HOST:PORT", d.Master)
+		return exit.Usagef(
+			"no node has a Sentinel port or a proxy for %s; specify the address that clients use with --proxy HOST:PORT",
+			d.Master,
+		)
 	}
 	return nil
 }
@@ -164,7 +171,12 @@ func (d *Runner) runStage(ctx context.Context, name string, act func(context.Con
 		end()
 		// Only deletes the keys, which would otherwise expire.
 		_ = d.countLost(ctx, s.Clients, true)
-		return exit.With(exit.Refused, fmt.Errorf("drill stage %s was not started: %s. Check that the Redis user may write to sentineld:drill:*. To use other ports, set --sentinel or --proxy", name, exit.Message(err)))
+		return exit.With(exit.Refused,
+			fmt.Errorf(
+				"drill stage %s was not started: %s. Check that the Redis user may write to sentineld:drill:*. To use other ports, set --sentinel or --proxy",
+				name,
+				exit.Message(err),
+			))
 	}
 	err := act(ctx, &s)
 	if exit.Code(err, false, false) == exit.Refused && len(d.stages) == 0 {
@@ -198,7 +210,8 @@ func (c *testClient) writeUntilDone(ctx context.Context, r route) {
 			c.LongestWaitMs = max(c.LongestWaitMs, time.Since(c.lastAcked).Milliseconds())
 		}
 		if c.lastErr = err; err == nil {
-			c.Acknowledged, c.ackedNumbers, c.lastSent, c.lastAcked = c.Acknowledged+1, append(c.ackedNumbers, number), sent, time.Now()
+			c.Acknowledged, c.ackedNumbers, c.lastSent, c.lastAcked = c.Acknowledged+1, append(c.ackedNumbers, number),
+				sent, time.Now()
 		} else if ctx.Err() == nil {
 			c.Failed++
 		}
@@ -224,7 +237,8 @@ func awaitWrites(ctx context.Context, clients []*testClient, limit time.Duration
 			sent, err := c.lastSent, c.lastErr
 			c.mu.Unlock()
 			if sent.Before(now) {
-				return poll.NotYet("the client that connects through %s cannot write: %v", c.Via, cmp.Or(err, errors.New("no response")))
+				return poll.NotYet("the client that connects through %s cannot write: %v", c.Via,
+					cmp.Or(err, errors.New("no response")))
 			}
 		}
 		return nil
@@ -255,9 +269,15 @@ func (d *Runner) countLost(ctx context.Context, clients []*testClient, last bool
 			return redislogin.WithLoginHint(err)
 		}
 		slices.Sort(has)
-		missing := len(slices.DeleteFunc(numbers, func(n string) bool { _, found := slices.BinarySearch(has, n); return found }))
+		missing := len(slices.DeleteFunc(numbers, func(n string) bool {
+			_, found := slices.BinarySearch(has, n)
+			return found
+		}))
 		if missing > 0 {
-			lost = exit.Checkf("the master %s is missing %d writes that were acknowledged to the client that connects through %s", master.Addr, missing, c.Via)
+			lost = exit.Checkf(
+				"the master %s is missing %d writes that were acknowledged to the client that connects through %s",
+				master.Addr, missing, c.Via,
+			)
 		}
 		if last {
 			c.Lost = &missing

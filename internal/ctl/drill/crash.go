@@ -28,8 +28,13 @@ import (
 func (d *Runner) crashMaster(ctx context.Context) error {
 	o := d.original.GetOptions()
 	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
-	what := fmt.Sprintf("kill the process of %s, the master of %s. Clients will be unable to write for about %v, and for up to %v longer if the replicas, the disk or the command are slow",
-		client.HostPort(d.original.GetAddress()), d.Master, down, 2*d.MaxWait)
+	what := fmt.Sprintf(
+		"kill the process of %s, the master of %s. Clients will be unable to write for about %v, and for up to %v longer if the replicas, the disk or the command are slow",
+		client.HostPort(d.original.GetAddress()),
+		d.Master,
+		down,
+		2*d.MaxWait,
+	)
 	if err := d.checkHost(ctx); err != nil {
 		return err
 	}
@@ -45,7 +50,9 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 		return err
 	}
 	if !proto.Equal(now.GetMaster().GetAddress(), d.original.GetAddress()) {
-		return exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: the master of %s has changed since the drill started", d.Master))
+		return exit.With(exit.Refused,
+			fmt.Errorf("drill refused, nothing was changed: the master of %s has changed since the drill started",
+				d.Master))
 	}
 	d.original = now.GetMaster()
 	if _, err := d.checkPreconditions(ctx); err != nil {
@@ -68,8 +75,13 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 		_, _ = master.Do(ctx, "CLIENT", "SETNAME", doctor.DrillClientName)
 		// The pause expires automatically in case sentinelctl is killed.
 		lease := 2*d.MaxWait + 2*time.Second
-		if _, err := master.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE"); err != nil {
-			return exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: cannot pause writes (requires Redis 6.2 or later and the ACL permission client|pause): %w", err))
+		if _, err := master.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10),
+			"WRITE"); err != nil {
+			return exit.With(exit.Refused,
+				fmt.Errorf(
+					"drill refused, nothing was changed: cannot pause writes (requires Redis 6.2 or later and the ACL permission client|pause): %w",
+					err,
+				))
 		}
 		lift := func() {
 			if _, err := master.Do(context.WithoutCancel(ctx), "CLIENT", "UNPAUSE"); err != nil {
@@ -87,7 +99,8 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 		defer command.Wait()
 		failed := make(chan error, 1)
 		command.Go(func() {
-			failed <- hook.Run(running, d.Console.Err, d.Crash, d.original.GetAddress().GetHost(), d.original.GetAddress().GetPort())
+			failed <- hook.Run(running, d.Console.Err, d.Crash, d.original.GetAddress().GetHost(),
+				d.original.GetAddress().GetPort())
 		})
 		if err := d.awaitProcessExit(ctx, process["run_id"], failed); err != nil {
 			stop()
@@ -182,7 +195,8 @@ func (d *Runner) awaitWritesSafe(ctx context.Context, master *replay.Server) err
 		}
 		err = poll.Until(ctx, func() error {
 			info, err := replica.Info(ctx, "replication")
-			if offset, _ := strconv.ParseInt(info["slave_repl_offset"], 10, 64); err == nil && (offset < goal || info["master_replid"] != has["master_replid"]) {
+			if offset, _ := strconv.ParseInt(info["slave_repl_offset"], 10, 64); err == nil &&
+				(offset < goal || info["master_replid"] != has["master_replid"]) {
 				return poll.NotYet("replica %s did not catch up within %v (--max-wait)", replica.Addr, d.MaxWait)
 			}
 			return err
@@ -209,7 +223,10 @@ func (d *Runner) awaitWritesSafe(ctx context.Context, master *replay.Server) err
 			}
 			d.savedRDB = true
 		}
-		return poll.NotYet("the master did not save its data within %v; check its log, then increase --max-wait or use --no-save", d.MaxWait)
+		return poll.NotYet(
+			"the master did not save its data within %v; check its log, then increase --max-wait or use --no-save",
+			d.MaxWait,
+		)
 	})
 	return cmp.Or(err, ctx.Err())
 }
@@ -228,7 +245,11 @@ func (d *Runner) awaitProcessExit(ctx context.Context, process string, ended <-c
 		if d.originalRunID(ctx) != process {
 			return ctx.Err()
 		}
-		return cmp.Or(failed, poll.NotYet("the master's process was still running %v after the command started; writes are no longer paused", d.MaxWait))
+		return cmp.Or(failed,
+			poll.NotYet(
+				"the master's process was still running %v after the command started; writes are no longer paused",
+				d.MaxWait,
+			))
 	})
 }
 
@@ -243,7 +264,9 @@ func (d *Runner) awaitFailover(ctx context.Context, s *stage, crashed string) er
 		if err != nil {
 			return err
 		}
-		since := slices.DeleteFunc(past.GetFailovers(), func(f *sentinelv1.Failover) bool { return f.GetBegunRevision() <= d.original.GetRevision() })
+		since := slices.DeleteFunc(past.GetFailovers(), func(f *sentinelv1.Failover) bool {
+			return f.GetBegunRevision() <= d.original.GetRevision()
+		})
 		if slices.ContainsFunc(since, (*sentinelv1.Failover).GetSwitched) {
 			for _, f := range slices.Backward(since) {
 				d.recordFailover(ctx, s, f)
@@ -260,7 +283,9 @@ func (d *Runner) awaitFailover(ctx context.Context, s *stage, crashed string) er
 		stillMaster := err == nil && m.GetEpoch() == d.original.GetEpoch() && m.GetFailover() == nil
 		if stillMaster && e.GetCanSwitchover() && render.InstanceAt(m, m.GetAddress()).GetRunId() != crashed {
 			s.Happened = "Redis restarted before the failover and is still the master"
-			return exit.Checkf("no failover was attempted, because the service manager restarted Redis first; use a command that keeps Redis stopped")
+			return exit.Checkf(
+				"no failover was attempted, because the service manager restarted Redis first; use a command that keeps Redis stopped",
+			)
 		}
 		return cmp.Or(err, poll.NotYet("no replica has taken over; see sentinelctl status"))
 	})

@@ -31,8 +31,10 @@ const recoveryTimeout = 30 * time.Second
 // API is the part of the gRPC API that a drill uses.
 type API interface {
 	GetMaster(context.Context, *sentinelv1.GetMasterRequest, ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error)
-	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest, ...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
-	ListFailovers(context.Context, *sentinelv1.ListFailoversRequest, ...grpc.CallOption) (*sentinelv1.ListFailoversResponse, error)
+	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest,
+		...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
+	ListFailovers(context.Context, *sentinelv1.ListFailoversRequest,
+		...grpc.CallOption) (*sentinelv1.ListFailoversResponse, error)
 	ListNodes(context.Context, *sentinelv1.ListNodesRequest, ...grpc.CallOption) (*sentinelv1.ListNodesResponse, error)
 	MarkDrill(context.Context, *sentinelv1.MarkDrillRequest, ...grpc.CallOption) (*sentinelv1.MarkDrillResponse, error)
 }
@@ -166,7 +168,10 @@ func (d *Runner) checkPreconditions(ctx context.Context) (string, error) {
 		objection = cmp.Or(objection, v.GetFindings()[0].GetText())
 	}
 	if objection != "" {
-		return "", exit.With(exit.Refused, fmt.Errorf("drill refused, nothing was changed: %s; see sentinelctl explain %s", objection, text.Args(d.Master)))
+		return "",
+			exit.With(exit.Refused,
+				fmt.Errorf("drill refused, nothing was changed: %s; see sentinelctl explain %s", objection,
+					text.Args(d.Master)))
 	}
 	return client.HostPort(e.GetPlannedWinner()), nil
 }
@@ -199,21 +204,24 @@ func (d *Runner) switchOverAndBack(ctx context.Context, successor string) error 
 func (d *Runner) recordFailover(ctx context.Context, s *stage, f *sentinelv1.Failover) {
 	s.Operations = append(s.Operations, f.GetOperationId())
 	if f.GetSwitched() {
-		s.Happened = fmt.Sprintf("%s replaced %s: %s", client.HostPort(f.GetTo()), client.HostPort(f.GetFrom()), f.GetReason())
+		s.Happened = fmt.Sprintf("%s replaced %s: %s", client.HostPort(f.GetTo()), client.HostPort(f.GetFrom()),
+			f.GetReason())
 	}
 	err := poll.Until(ctx, func() error {
 		_, err := d.API.MarkDrill(ctx, &sentinelv1.MarkDrillRequest{Name: d.Master, Epoch: f.GetEpoch()})
 		return err
 	})
 	if err != nil {
-		d.Console.Noticef("warning: could not mark epoch %d as a drill in the history: %s", f.GetEpoch(), exit.Message(err))
+		d.Console.Noticef("warning: could not mark epoch %d as a drill in the history: %s", f.GetEpoch(),
+			exit.Message(err))
 	}
 }
 
 // report prints the stages, the result and any cleanup advice. failed is the error that stopped the
 // drill. If it is not nil, report returns a failed check or the interrupt.
 func (d *Runner) report(ctx context.Context, failed error) error {
-	t, summary := render.NewTable("STAGE", "CLIENT", "LONGEST WAIT", "ACKNOWLEDGED", "FAILED", "LOST"), render.NewTable()
+	t, summary := render.NewTable("STAGE", "CLIENT", "LONGEST WAIT", "ACKNOWLEDGED", "FAILED", "LOST"),
+		render.NewTable()
 	for _, s := range d.stages {
 		summary.Add(s.Name, cmp.Or(s.Happened, "did not take place"))
 		for _, c := range s.Clients {
@@ -224,7 +232,10 @@ func (d *Runner) report(ctx context.Context, failed error) error {
 			t.Add(s.Name, c.Via, render.Age(ms(c.LongestWaitMs)), c.Acknowledged, c.Failed, lost)
 		}
 	}
-	out := result{Master: d.Master, ID: d.id, Passed: failed == nil, Result: "passed: no acknowledged write was lost", Stages: d.stages}
+	out := result{
+		Master: d.Master, ID: d.id, Passed: failed == nil, Result: "passed: no acknowledged write was lost",
+		Stages: d.stages,
+	}
 	if failed != nil {
 		out.Result = "not passed: " + exit.Message(failed)
 	}
@@ -241,11 +252,19 @@ func (d *Runner) report(ctx context.Context, failed error) error {
 	}
 	// An error only suppresses the advice.
 	now, _ := d.API.GetMaster(context.WithoutCancel(ctx), &sentinelv1.GetMasterRequest{Name: d.Master})
-	if first := client.HostPort(d.original.GetAddress()); now != nil && client.HostPort(now.GetMaster().GetAddress()) != first {
-		d.Console.Noticef("%s is no longer the master. When it is running, in sync and has a replica-priority above 0, switch back with: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
+	if first := client.HostPort(d.original.GetAddress()); now != nil &&
+		client.HostPort(now.GetMaster().GetAddress()) != first {
+		d.Console.Noticef(
+			"%s is no longer the master. When it is running, in sync and has a replica-priority above 0, switch back with: sentinelctl switchover %s",
+			first,
+			text.Args(d.Master, "--to", first),
+		)
 	} else if d.savedRDB && d.originalRunID(context.WithoutCancel(ctx)) != "" {
 		// A master that is still down needs its RDB file.
-		d.Console.Noticef(`warning: %s saved an RDB file, which it will load at every start. If it runs with save "", delete that file. Otherwise its replicas would resync from stale data after a crash`, first)
+		d.Console.Noticef(
+			`warning: %s saved an RDB file, which it will load at every start. If it runs with save "", delete that file. Otherwise its replicas would resync from stale data after a crash`,
+			first,
+		)
 	}
 	if failed != nil {
 		return cmp.Or(ctx.Err(), exit.With(exit.CheckFailed, errors.New("the drill failed")))

@@ -57,11 +57,19 @@ type fakeCluster struct {
 	verdict     *sentinelv1.Verdict
 }
 
-func (f *fakeCluster) GetMaster(_ context.Context, q *sentinelv1.GetMasterRequest, _ ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error) {
+func (f *fakeCluster) GetMaster(
+	_ context.Context,
+	q *sentinelv1.GetMasterRequest,
+	_ ...grpc.CallOption,
+) (*sentinelv1.GetMasterResponse, error) {
 	return &sentinelv1.GetMasterResponse{Master: &sentinelv1.Master{Name: q.GetName()}}, nil
 }
 
-func (f *fakeCluster) ExplainMaster(_ context.Context, _ *sentinelv1.ExplainMasterRequest, _ ...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error) {
+func (f *fakeCluster) ExplainMaster(
+	_ context.Context,
+	_ *sentinelv1.ExplainMasterRequest,
+	_ ...grpc.CallOption,
+) (*sentinelv1.ExplainMasterResponse, error) {
 	return f.explanation, nil
 }
 
@@ -69,12 +77,21 @@ func (f *fakeCluster) Verdict(context.Context, ...string) *sentinelv1.Verdict { 
 
 func TestDrillIsRefusedBeforeAnyChange(t *testing.T) {
 	for want, f := range map[string]*fakeCluster{
-		"it is paused":   {explanation: &sentinelv1.ExplainMasterResponse{FailoverBlockers: []*sentinelv1.Blocker{{Detail: "it is paused"}}}},
-		"a replica lags": {explanation: &sentinelv1.ExplainMasterResponse{Warnings: []*sentinelv1.Blocker{{Detail: "a replica lags"}}}},
-		"a disk is full": {verdict: &sentinelv1.Verdict{Problems: 1, Findings: []*sentinelv1.Finding{{Text: "a disk is full"}}}},
+		"it is paused": {
+			explanation: &sentinelv1.ExplainMasterResponse{
+				FailoverBlockers: []*sentinelv1.Blocker{{Detail: "it is paused"}},
+			},
+		},
+		"a replica lags": {
+			explanation: &sentinelv1.ExplainMasterResponse{Warnings: []*sentinelv1.Blocker{{Detail: "a replica lags"}}},
+		},
+		"a disk is full": {
+			verdict: &sentinelv1.Verdict{Problems: 1, Findings: []*sentinelv1.Finding{{Text: "a disk is full"}}},
+		},
 	} {
 		d := &Runner{Options: Options{Master: "m"}, API: f, NewReader: func() Reader { return f }}
-		if err := d.Run(t.Context()); exit.Code(err, false, false) != exit.Refused || !strings.Contains(err.Error(), want) {
+		if err := d.Run(t.Context()); exit.Code(err, false, false) != exit.Refused ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("got %v; want a refusal with %q", err, want)
 		}
 	}

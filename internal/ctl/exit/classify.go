@@ -21,7 +21,8 @@ func Message(err error) string {
 	}
 	if s, ok := status.FromError(err); ok && err != nil {
 		if s.Code() == codes.Unimplemented {
-			return "the reachable nodes run an older version that does not support this command; upgrade them first (" + s.Message() + ")"
+			return "the reachable nodes run an older version that does not support this command; upgrade them first (" +
+				s.Message() + ")"
 		}
 		return s.Message()
 	}

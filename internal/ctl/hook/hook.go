@@ -31,7 +31,11 @@ func Run(ctx context.Context, out io.Writer, command, host string, port uint32) 
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Second
 	switch err := cmd.Run(); {
 	case err != nil && ctx.Err() != nil:
-		return exit.Failedf("the command with HOST=%s PORT=%d timed out (--max-wait). Its shell was stopped, but processes that the shell started may still be running", host, port)
+		return exit.Failedf(
+			"the command with HOST=%s PORT=%d timed out (--max-wait). Its shell was stopped, but processes that the shell started may still be running",
+			host,
+			port,
+		)
 	case err != nil:
 		return exit.Failedf("the command with HOST=%s PORT=%d failed: %w", host, port, err)
 	}

@@ -43,8 +43,12 @@ func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) 
 		return err
 	}
 	from := client.HostPort(at)
-	if from == client.HostPort(m.GetAddress()) || !slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return client.HostPort(in.GetAddress()) == from }) {
-		return exit.With(exit.Refused, fmt.Errorf("%s is not a replica of %s; see sentinelctl replicas %s", from, name, text.Args(name)))
+	if from == client.HostPort(m.GetAddress()) ||
+		!slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool {
+			return client.HostPort(in.GetAddress()) == from
+		}) {
+		return exit.With(exit.Refused,
+			fmt.Errorf("%s is not a replica of %s; see sentinelctl replicas %s", from, name, text.Args(name)))
 	}
 	quarantined := render.InstanceAt(m, at).GetQuarantine() != nil
 	if quarantined {
@@ -67,11 +71,15 @@ func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) 
 	err = c.Run(ctx)
 	save := cp.Redis.CLICommand(m, at)
 	if errors.Is(err, replay.ErrNotInSync) {
-		err = fmt.Errorf("%w. Increase --timeout, or save the replica's data and copy its RDB file: %s BGSAVE", err, save)
+		err = fmt.Errorf("%w. Increase --timeout, or save the replica's data and copy its RDB file: %s BGSAVE", err,
+			save)
 	}
 	lines, document := copyReport(&c, "differs; unchanged on both instances: ")
 	if len(c.Differ)+len(c.NotCompared) > 0 {
-		lines = append(lines, "the replica will lose its own values at its next full resync; to save them, run: "+save+" --rdb replica.rdb")
+		lines = append(
+			lines,
+			"the replica will lose its own values at its next full resync; to save them, run: "+save+" --rdb replica.rdb",
+		)
 	}
 	return cmp.Or(redislogin.WithLoginHint(err), cp.Console.PrintLines(document, lines...))
 }
@@ -86,20 +94,36 @@ func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Maste
 		}
 		then = ", and then end its quarantine. If a key exists on both, the master's value stays and the quarantined value is permanently deleted"
 	}
-	cp.Console.Noticef("warning: %s is quarantined, so it has not received recent deletions. Keys that were deleted on the master will come back.", client.HostPort(at))
-	return cp.Console.Confirm(cp.Yes, "copy the missing keys from %s to the master %s%s", quarantine.WithKeyCount(m, at), quarantine.WithKeyCount(m, m.GetAddress()), then)
+	cp.Console.Noticef(
+		"warning: %s is quarantined, so it has not received recent deletions. Keys that were deleted on the master will come back.",
+		client.HostPort(at),
+	)
+	return cp.Console.Confirm(cp.Yes, "copy the missing keys from %s to the master %s%s",
+		quarantine.WithKeyCount(m, at), quarantine.WithKeyCount(m, m.GetAddress()), then)
 }
 
 // copyQuarantined copies the missing keys of a quarantined instance, and ends the quarantine only
 // if the copy is complete.
-func (cp *Copier) copyQuarantined(ctx context.Context, c *replay.Copy, m *sentinelv1.Master, at *sentinelv1.Address) error {
+func (cp *Copier) copyQuarantined(
+	ctx context.Context,
+	c *replay.Copy,
+	m *sentinelv1.Master,
+	at *sentinelv1.Address,
+) error {
 	c.Detached = true
 	err := c.Run(ctx)
 	switch {
 	case redis.HasErrorPrefix(err, "MASTERDOWN"):
-		err = fmt.Errorf("%w\nallow reads on the quarantined instance, and repeat the command: %s CONFIG SET replica-serve-stale-data yes", err, cp.Redis.CLICommand(m, at))
+		err = fmt.Errorf(
+			"%w\nallow reads on the quarantined instance, and repeat the command: %s CONFIG SET replica-serve-stale-data yes",
+			err,
+			cp.Redis.CLICommand(m, at),
+		)
 	case redis.HasErrorPrefix(err, "NOREPLICAS"):
-		err = fmt.Errorf("%w\nallow writes without replicas, and repeat the command: %s CONFIG SET min-replicas-to-write 0", err, cp.Redis.CLICommand(m, m.GetAddress()))
+		err = fmt.Errorf(
+			"%w\nallow writes without replicas, and repeat the command: %s CONFIG SET min-replicas-to-write 0", err,
+			cp.Redis.CLICommand(m, m.GetAddress()),
+		)
 	case errors.Is(err, replay.ErrEvicted):
 		err = fmt.Errorf("%w\nraise the master's maxmemory, and repeat the command", err)
 	}
@@ -115,7 +139,14 @@ func (cp *Copier) copyQuarantined(ctx context.Context, c *replay.Copy, m *sentin
 	if ends {
 		lines = append(lines, quarantine.EndedMessage(at))
 	} else if err == nil {
-		lines = append(lines, "the instance stays quarantined; to resync it: sentinelctl quarantine discard "+text.Args(m.GetName())+" "+text.Shell(client.HostPort(at)))
+		lines = append(
+			lines,
+			"the instance stays quarantined; to resync it: sentinelctl quarantine discard "+text.Args(
+				m.GetName(),
+			)+" "+text.Shell(
+				client.HostPort(at),
+			),
+		)
 	}
 	document["quarantine_ended"] = ends
 	return cmp.Or(redislogin.WithLoginHint(err), cp.Console.PrintLines(document, lines...))
@@ -124,12 +155,22 @@ func (cp *Copier) copyQuarantined(ctx context.Context, c *replay.Copy, m *sentin
 // copyReport returns the result of a copy as text and as JSON. differs is printed before each key
 // whose values differ.
 func copyReport(c *replay.Copy, differs string) (lines []string, document map[string]any) {
-	lines = []string{fmt.Sprintf("copied %s from %s to the master %s", text.Count(c.Copied, "key"), c.Replica.Addr, c.Master.Addr)}
+	lines = []string{
+		fmt.Sprintf("copied %s from %s to the master %s", text.Count(c.Copied, "key"), c.Replica.Addr, c.Master.Addr),
+	}
 	for _, k := range c.Differ {
 		lines = append(lines, differs+k.String())
 	}
 	if len(c.NotCompared) > 0 {
-		lines = append(lines, "not compared (larger than 1 MiB, or modified during the comparison): "+text.JoinFirstFew(toStrings(c.NotCompared), ", "))
+		lines = append(
+			lines,
+			"not compared (larger than 1 MiB, or modified during the comparison): "+text.JoinFirstFew(
+				toStrings(c.NotCompared),
+				", ",
+			),
+		)
 	}
-	return lines, map[string]any{"copied": c.Copied, "differ": toStrings(c.Differ), "not_compared": toStrings(c.NotCompared)}
+	return lines, map[string]any{
+		"copied": c.Copied, "differ": toStrings(c.Differ), "not_compared": toStrings(c.NotCompared),
+	}
 }

@@ -37,7 +37,9 @@ func List(out *console.Console, dir string) (err error) {
 		if err != nil {
 			return err
 		}
-		files = append(files, map[string]any{"file": path, "bytes": info.Size(), "written_at": info.ModTime().UTC().Format(time.RFC3339)})
+		files = append(files, map[string]any{
+			"file": path, "bytes": info.Size(), "written_at": info.ModTime().UTC().Format(time.RFC3339),
+		})
 		t.Add(render.Time(timestamppb.New(info.ModTime())), render.Bytes(info.Size()), path)
 	}
 	if len(files) == 0 {
@@ -79,7 +81,10 @@ func MarkDone(out *console.Console, file string) error {
 // noteDeletions points the user to the companion file with deletions, if path has one.
 func noteDeletions(out *console.Console, path string) {
 	if second := lostwrites.DeletionsPath(path); second != "" {
-		out.Noticef("keys that the old master ended up deleting are in a separate file: sentinelctl lost-writes show %s", text.Args(second))
+		out.Noticef(
+			"keys that the old master ended up deleting are in a separate file: sentinelctl lost-writes show %s",
+			text.Args(second),
+		)
 	}
 }
 
@@ -92,7 +97,10 @@ func withFileHint(err error) error {
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
-		return exit.Failedf("%w; run this command as root or as the sentineld user, on the node shown by sentinelctl history --steps", err)
+		return exit.Failedf(
+			"%w; run this command as root or as the sentineld user, on the node shown by sentinelctl history --steps",
+			err,
+		)
 	}
 	return err
 }

@@ -17,7 +17,8 @@ type Cluster interface {
 
 // History reads past failovers. [session.Reader] implements it.
 type History interface {
-	Failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest, limit int) (*sentinelv1.ListFailoversResponse, error)
+	Failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest,
+		limit int) (*sentinelv1.ListFailoversResponse, error)
 }
 
 // Redis connects to the instances of a master. [redislogin.Dialer] implements it.

@@ -26,9 +26,15 @@ func TestNamesKeptFile(t *testing.T) {
 		named, unknown bool
 	}{
 		{"typed", &sentinelv1.Failover{KeptFiles: []string{dir + "other.resp", dir + file}}, true, false},
-		{"typed, unknown database", &sentinelv1.Failover{KeptFiles: []string{dir + file}, KeptDatabaseUnknown: true}, true, true},
+		{
+			"typed, unknown database",
+			&sentinelv1.Failover{KeptFiles: []string{dir + file}, KeptDatabaseUnknown: true}, true, true,
+		},
 		{"typed, longer name", &sentinelv1.Failover{KeptFiles: []string{dir + "my" + file}}, false, false},
-		{"typed fields override the text", &sentinelv1.Failover{KeptFiles: []string{dir + "other.resp"}, KeptWrites: oldUnknown}, false, false},
+		{
+			"typed fields override the text",
+			&sentinelv1.Failover{KeptFiles: []string{dir + "other.resp"}, KeptWrites: oldUnknown}, false, false,
+		},
 		{"older server", &sentinelv1.Failover{KeptWrites: oldNamed}, true, false},
 		{"older server, unknown database", &sentinelv1.Failover{KeptWrites: oldUnknown}, true, true},
 		{"older server, longer name", &sentinelv1.Failover{KeptWrites: oldNamed + ".done"}, false, false},

@@ -155,7 +155,9 @@ func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
 	for _, f := range history.GetFailovers() {
 		if named, databaseUnknown := recordsFile(f, file); named {
 			if databaseUnknown && p.Database < 0 {
-				p.Console.Noticef("warning: the database of the first writes is unknown; if the preview shows them in the wrong database, specify --database N")
+				p.Console.Noticef(
+					"warning: the database of the first writes is unknown; if the preview shows them in the wrong database, specify --database N",
+				)
 			}
 			return f.GetMaster(), nil
 		}
@@ -170,7 +172,9 @@ func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
 		rest, is := strings.CutPrefix(file, replaced.ReplaceAllString(name, "_")+"-")
 		_, rest, _ = strings.Cut(rest, "-") // Skip the epoch.
 		for _, in := range m.GetInstances() {
-			if at := in.GetAddress(); is && strings.HasPrefix(rest, fmt.Sprintf("%s-%d-", replaced.ReplaceAllString(at.GetHost(), "_"), at.GetPort())) {
+			if at := in.GetAddress(); is &&
+				strings.HasPrefix(rest,
+					fmt.Sprintf("%s-%d-", replaced.ReplaceAllString(at.GetHost(), "_"), at.GetPort())) {
 				return name, nil
 			}
 		}
@@ -228,11 +232,16 @@ func (p *Replayer) selectKeys(names []string) error {
 		}
 	}
 	if len(unknown) > 0 {
-		return exit.Usagef("the file has no writes left to replay for %s; nothing was changed", text.JoinFirstFew(unknown, ", "))
+		return exit.Usagef("the file has no writes left to replay for %s; nothing was changed",
+			text.JoinFirstFew(unknown, ", "))
 	}
 	also := p.plan.Skip(others)
 	if slices.ContainsFunc(also, func(k replay.Key) bool { return isNamed[k] }) {
-		return exit.Usagef("%s can be replayed only together with other keys that the same command uses; nothing was changed. List those keys too; see sentinelctl lost-writes show %s", text.JoinFirstFew(toStrings(also), ", "), text.Args(p.Path))
+		return exit.Usagef(
+			"%s can be replayed only together with other keys that the same command uses; nothing was changed. List those keys too; see sentinelctl lost-writes show %s",
+			text.JoinFirstFew(toStrings(also), ", "),
+			text.Args(p.Path),
+		)
 	}
 	p.addNote("skipping keys that share a command with a key that does not match", also)
 	return nil
@@ -267,7 +276,8 @@ func (p *Replayer) preview(ctx context.Context) error {
 			}
 			if p.Console.JSON {
 				p.out.Keys = append(p.out.Keys, map[string]string{"key": k.String(), "now": now, "would_be": then})
-			} else if err := p.Console.PrintLines(nil, k.String(), "  now       "+now, "  would be  "+then); err != nil {
+			} else if err := p.Console.PrintLines(nil, k.String(), "  now       "+now,
+				"  would be  "+then); err != nil {
 				return err
 			}
 		}
@@ -282,9 +292,13 @@ func (p *Replayer) preview(ctx context.Context) error {
 func (p *Replayer) decideMissing() (err error) {
 	wanted := p.Missing != "skip"
 	if len(p.missingKeys) > 0 && p.Missing == "ask" && !p.DryRun {
-		what := fmt.Sprintf("master %s is missing %s: %s. A missing key is either new or was deleted since the failover", p.Master, text.Count(len(p.missingKeys), "key"), text.JoinFirstFew(toStrings(p.missingKeys), ", "))
+		what := fmt.Sprintf(
+			"master %s is missing %s: %s. A missing key is either new or was deleted since the failover", p.Master,
+			text.Count(len(p.missingKeys), "key"), text.JoinFirstFew(toStrings(p.missingKeys), ", "),
+		)
 		if p.Yes || !p.Console.IsTerminal(p.Console.In) {
-			return exit.Usagef("%s; nothing was changed. Specify --yes together with --missing play or --missing skip", what)
+			return exit.Usagef("%s; nothing was changed. Specify --yes together with --missing play or --missing skip",
+				what)
 		}
 		p.Console.Noticef("%s", what)
 		if wanted, err = terminal.Ask(p.Console.In, p.Console.Err, "Replay the missing keys too?"); err != nil {
@@ -300,7 +314,8 @@ func (p *Replayer) decideMissing() (err error) {
 // printWarnings reports the skipped keys, and the writes whose effect may differ from that on the
 // old master.
 func (p *Replayer) printWarnings() {
-	p.addNote("warning: some transactions will be replayed only in part, because these keys are skipped", p.plan.Split())
+	p.addNote("warning: some transactions will be replayed only in part, because these keys are skipped",
+		p.plan.Split())
 	p.addNote("warning: a later FLUSHDB or FLUSHALL deleted the writes to these keys. "+
 		"The flush is not replayed, so the replay restores deleted data", p.plan.Flushed())
 	for _, note := range p.notes {
@@ -319,7 +334,8 @@ func (p *Replayer) confirm() error {
 		return nil
 	}
 	what := fmt.Sprintf("write %s on %s, the master of %s, %s",
-		text.Count(len(p.plan.Keys), "key"), p.server.Addr, p.Master, describeOverwrites(p.plan.FilterPlanned(p.existingKeys)))
+		text.Count(len(p.plan.Keys), "key"), p.server.Addr, p.Master,
+		describeOverwrites(p.plan.FilterPlanned(p.existingKeys)))
 	switch {
 	case p.DryRun:
 		p.Console.Noticef("a replay would %s", what)
@@ -354,7 +370,8 @@ func (p *Replayer) replayWrites(ctx context.Context) error {
 	}
 	defer server.Close()
 	if server.Addr != p.server.Addr {
-		return exit.With(exit.Refused, fmt.Errorf("the master of %s is now %s; nothing was changed. Run the command again", p.Master, server.Addr))
+		return exit.With(exit.Refused,
+			fmt.Errorf("the master of %s is now %s; nothing was changed. Run the command again", p.Master, server.Addr))
 	}
 	// The operator has agreed to overwrite only the keys in the question. --yes agrees to any key.
 	guard := replay.Guard{RequireWatch: p.OnlyMissing}
@@ -363,19 +380,26 @@ func (p *Replayer) replayWrites(ctx context.Context) error {
 	}
 	result, err := server.Play(ctx, p.plan, p.journal, guard)
 	if len(result.Appeared) > 0 {
-		p.Console.Noticef("skipped keys that a client created after the preview, or that share a command with such a key: %s",
-			text.JoinFirstFew(toStrings(result.Appeared), ", "))
+		p.Console.Noticef(
+			"skipped keys that a client created after the preview, or that share a command with such a key: %s",
+			text.JoinFirstFew(toStrings(result.Appeared), ", "),
+		)
 	}
 	// These lists ignore --limit, because the run cannot be repeated to see the rest.
 	p.out.Partial, p.out.Split = toStrings(result.Partial), toStrings(result.Split)
 	if len(p.out.Partial) > 0 {
-		p.Console.Noticef("warning: these keys were replayed only in part, because their remaining writes depend on a key "+
-			"that a client created after the preview: %s. To preview the remaining writes, "+
-			"run the command again with --dry-run and without --only-missing", strings.Join(p.out.Partial, ", "))
+		p.Console.Noticef(
+			"warning: these keys were replayed only in part, because their remaining writes depend on a key "+
+				"that a client created after the preview: %s. To preview the remaining writes, "+
+				"run the command again with --dry-run and without --only-missing",
+			strings.Join(p.out.Partial, ", "),
+		)
 	}
 	if len(p.out.Split) > 0 {
-		p.Console.Noticef("warning: some transactions were replayed only in part, without their writes to these keys: %s",
-			strings.Join(p.out.Split, ", "))
+		p.Console.Noticef(
+			"warning: some transactions were replayed only in part, without their writes to these keys: %s",
+			strings.Join(p.out.Split, ", "),
+		)
 	}
 	p.out.Played, p.out.Left = result.Played, p.out.Left-result.Played
 	line := fmt.Sprintf("replayed %s on %s", text.Count(result.Played, "write"), server.Addr)
@@ -384,7 +408,8 @@ func (p *Replayer) replayWrites(ctx context.Context) error {
 		err = exit.With(exit.Unknown, err)
 	case err != nil:
 	case p.out.Left > 0:
-		line += fmt.Sprintf("; %d left. If you do not need the remaining writes, run: sentinelctl lost-writes done %s", p.out.Left, text.Args(p.Path))
+		line += fmt.Sprintf("; %d left. If you do not need the remaining writes, run: sentinelctl lost-writes done %s",
+			p.out.Left, text.Args(p.Path))
 	case strings.HasSuffix(p.Path, ".resp"):
 		if p.Path, err = lostwrites.MarkDone(p.Path); err == nil {
 			line += "; the file is resolved and was renamed to " + p.Path

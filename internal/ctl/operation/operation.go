@@ -42,7 +42,11 @@ func NewID() string {
 
 // AwaitEnd follows an operation that has just started, and returns its last record. Any failure to
 // observe its end, except an interrupt, is reported as an unknown outcome.
-func (t *Tracker) AwaitEnd(ctx context.Context, f *sentinelv1.Failover, limit time.Duration) (*sentinelv1.Failover, error) {
+func (t *Tracker) AwaitEnd(
+	ctx context.Context,
+	f *sentinelv1.Failover,
+	limit time.Duration,
+) (*sentinelv1.Failover, error) {
 	last, err := t.Follow(ctx, f.GetOperationId(), &sentinelv1.WatchOperationResponse{Failover: f}, limit)
 	if _, known := errors.AsType[*exit.Error](err); err != nil && !known && ctx.Err() == nil {
 		err = exit.With(exit.Unknown, errors.New(exit.Message(err)))
@@ -56,7 +60,12 @@ func (t *Tracker) AwaitEnd(ctx context.Context, f *sentinelv1.Failover, limit ti
 //
 // When limit expires, Follow returns the last response if the master has been switched, and an
 // error otherwise. A limit of 0 means no limit.
-func (t *Tracker) Follow(ctx context.Context, id string, first *sentinelv1.WatchOperationResponse, limit time.Duration) (*sentinelv1.WatchOperationResponse, error) {
+func (t *Tracker) Follow(
+	ctx context.Context,
+	id string,
+	first *sentinelv1.WatchOperationResponse,
+	limit time.Duration,
+) (*sentinelv1.WatchOperationResponse, error) {
 	c, err := t.Session.Client()
 	if err != nil {
 		return nil, err
@@ -134,9 +143,11 @@ func Outcome(f *sentinelv1.Failover) error {
 	case planned && f.GetOutcome() == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED:
 		return exit.With(exit.Refused, fmt.Errorf("rolled back, nothing was changed: %s", f.GetEndReason()))
 	case planned:
-		return exit.Failedf("the switchover of %s ended as %s: %s", f.GetMaster(), render.Outcome(f.GetOutcome()), f.GetEndReason())
+		return exit.Failedf("the switchover of %s ended as %s: %s", f.GetMaster(), render.Outcome(f.GetOutcome()),
+			f.GetEndReason())
 	}
-	return exit.Failedf("the failover of %s ended as %s: %s", f.GetMaster(), render.Outcome(f.GetOutcome()), f.GetEndReason())
+	return exit.Failedf("the failover of %s ended as %s: %s", f.GetMaster(), render.Outcome(f.GetOutcome()),
+		f.GetEndReason())
 }
 
 // ReportID tells the user how to look up an operation if err leaves its outcome unknown or is an
@@ -144,7 +155,8 @@ func Outcome(f *sentinelv1.Failover) error {
 func (t *Tracker) ReportID(ctx context.Context, err error, id string) error {
 	switch exit.Code(err, true, ctx.Err() != nil) {
 	case exit.Unknown, exit.Interrupted:
-		t.Console.Noticef("the operation ID is %s; to check the outcome, run: sentinelctl operation %s", id, text.Args(id, "--wait"))
+		t.Console.Noticef("the operation ID is %s; to check the outcome, run: sentinelctl operation %s", id,
+			text.Args(id, "--wait"))
 	}
 	return err
 }

@@ -48,7 +48,8 @@ func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bo
 	case p.idleSince.IsZero():
 		p.idleSince = time.Now()
 	case time.Since(p.idleSince) > unreachableGrace:
-		p.tracker.Console.Progressf("unresponsive instances will be reconfigured when they return: %s", text.JoinFirstFew(unreachable, ", "))
+		p.tracker.Console.Progressf("unresponsive instances will be reconfigured when they return: %s",
+			text.JoinFirstFew(unreachable, ", "))
 		return true
 	}
 	return false
@@ -73,7 +74,8 @@ func (t *Tracker) unreachableInstances(ctx context.Context, f *sentinelv1.Failov
 	for _, in := range resp.GetMaster().GetInstances() {
 		o, name := in.GetObservation(), client.HostPort(in.GetAddress())
 		switch {
-		case proto.Equal(in.GetAddress(), f.GetTo()), in.GetQuarantine() != nil, o.GetLinkUp() && proto.Equal(o.GetFollows(), f.GetTo()):
+		case proto.Equal(in.GetAddress(), f.GetTo()), in.GetQuarantine() != nil, o.GetLinkUp() &&
+			proto.Equal(o.GetFollows(), f.GetTo()):
 		case o != nil && (o.GetDown() || !o.GetConnected()):
 			unreachable = append(unreachable, name)
 		default:

@@ -20,7 +20,11 @@ const switchoverWait = 5 * time.Second
 // AwaitInSync waits until the wanted replicas of a master are replicating, and have all writes that
 // the master had when the wait began. It ignores replicas in maintenance mode or quarantine, and
 // returns the master as last read.
-func (t *Tracker) AwaitInSync(ctx context.Context, name string, wanted func(address string) bool) (m *sentinelv1.Master, err error) {
+func (t *Tracker) AwaitInSync(
+	ctx context.Context,
+	name string,
+	wanted func(address string) bool,
+) (m *sentinelv1.Master, err error) {
 	goal := int64(-1)
 	err = poll.Until(ctx, func() error {
 		resp, err := t.Session.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
@@ -35,7 +39,8 @@ func (t *Tracker) AwaitInSync(ctx context.Context, name string, wanted func(addr
 				continue
 			}
 			if !slices.Contains([]string{"", "outranked", "priority"}, c.GetRejection()) {
-				return poll.NotYet("replica %s of %s: %s; see sentinelctl explain %s", at, name, render.RejectionReason(c), text.Args(name))
+				return poll.NotYet("replica %s of %s: %s; see sentinelctl explain %s", at, name,
+					render.RejectionReason(c), text.Args(name))
 			}
 			if goal < 0 && c.GetBehindBytes() >= 0 {
 				goal = c.GetOffsetBytes() + c.GetBehindBytes()
@@ -47,7 +52,8 @@ func (t *Tracker) AwaitInSync(ctx context.Context, name string, wanted func(addr
 			// with priority 0. The contacted node's observation can be up to 10 seconds old.
 			o := in.GetObservation()
 			if c.GetRejection() == "priority" && !o.GetLinkUp() || o.GetRunId() != c.GetRunId() || !caughtUp {
-				return poll.NotYet("replica %s of %s has not caught up; see sentinelctl replicas %s", at, name, text.Args(name))
+				return poll.NotYet("replica %s of %s has not caught up; see sentinelctl replicas %s", at, name,
+					text.Args(name))
 			}
 		}
 		return err
@@ -56,7 +62,10 @@ func (t *Tracker) AwaitInSync(ctx context.Context, name string, wanted func(addr
 }
 
 // BeginSwitchover requests a switchover within the request timeout.
-func (t *Tracker) BeginSwitchover(ctx context.Context, q *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
+func (t *Tracker) BeginSwitchover(
+	ctx context.Context,
+	q *sentinelv1.SwitchoverMasterRequest,
+) (*sentinelv1.SwitchoverMasterResponse, error) {
 	c, err := t.Session.Client()
 	if err != nil {
 		return nil, err
@@ -75,7 +84,10 @@ func (t *Tracker) SwitchTo(ctx context.Context, name, to, requestID string) (*se
 	}
 	var resp *sentinelv1.SwitchoverMasterResponse
 	err = poll.Until(ctx, func() (err error) { // The request ID makes retries idempotent.
-		resp, err = t.BeginSwitchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: name, To: at, RequestId: requestID, MaxWaitMs: switchoverWait.Milliseconds()})
+		resp, err = t.BeginSwitchover(ctx,
+			&sentinelv1.SwitchoverMasterRequest{
+				Name: name, To: at, RequestId: requestID, MaxWaitMs: switchoverWait.Milliseconds(),
+			})
 		return err
 	})
 	if err != nil {
@@ -92,7 +104,8 @@ func (t *Tracker) SwitchTo(ctx context.Context, name, to, requestID string) (*se
 		return nil, t.ReportID(ctx, err, requestID)
 	}
 	if !f.GetSwitched() {
-		return f, exit.Checkf("the switchover of %s to %s ended as %s: %s", name, to, render.Outcome(f.GetOutcome()), f.GetEndReason())
+		return f, exit.Checkf("the switchover of %s to %s ended as %s: %s", name, to, render.Outcome(f.GetOutcome()),
+			f.GetEndReason())
 	}
 	return f, nil
 }

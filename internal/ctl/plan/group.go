@@ -49,8 +49,11 @@ func (g group) values(name string) []string {
 // putOptions copies the named options into o and returns their field names.
 func (g group) putOptions(o *sentinelv1.MasterOptions, named []string) ([]string, error) {
 	if slices.Contains(named, passOption) && !utf8.ValidString(g.options.AuthPass.Reveal()) {
-		return nil, errors.New("option auth-pass: the password is not valid UTF-8, which gRPC requires; set it with SENTINEL SET, " +
-			"or in the configuration file of a node that does not monitor the master yet")
+		return nil,
+			errors.New(
+				"option auth-pass: the password is not valid UTF-8, which gRPC requires; set it with SENTINEL SET, " +
+					"or in the configuration file of a node that does not monitor the master yet",
+			)
 	}
 	return options.Put(o, g.options, named...), nil
 }
@@ -139,7 +142,9 @@ func (c *Change) buildRequest(named []string) {
 	if g.imported && o.CrashAfterMs == nil {
 		o.CrashAfterMs = new(int64(0)) // Behave as Redis Sentinel did.
 	}
-	q := &sentinelv1.MonitorMasterRequest{Name: g.name, Address: addressProto(g.address), Options: o, PausedReason: g.pauseReason, Epoch: g.epoch}
+	q := &sentinelv1.MonitorMasterRequest{
+		Name: g.name, Address: addressProto(g.address), Options: o, PausedReason: g.pauseReason, Epoch: g.epoch,
+	}
 	for _, r := range g.replicas {
 		q.Replicas = append(q.Replicas, addressProto(r))
 	}
@@ -148,14 +153,20 @@ func (c *Change) buildRequest(named []string) {
 
 // PasswordChecks returns validate-only requests whose responses show whether the passwords in a
 // file differ from those in the cluster.
-func PasswordChecks(seeds []conf.Seed, masters map[string]*sentinelv1.Master) ([]*sentinelv1.UpdateMasterRequest, error) {
+func PasswordChecks(
+	seeds []conf.Seed,
+	masters map[string]*sentinelv1.Master,
+) ([]*sentinelv1.UpdateMasterRequest, error) {
 	var out []*sentinelv1.UpdateMasterRequest
 	for _, seed := range seeds {
 		g := groupOf(seed)
-		if !slices.Contains(g.named, passOption) || g.options.AuthPass.IsZero() || !masters[g.name].GetOptions().GetAuthPassSet() {
+		if !slices.Contains(g.named, passOption) || g.options.AuthPass.IsZero() ||
+			!masters[g.name].GetOptions().GetAuthPassSet() {
 			continue
 		}
-		q := &sentinelv1.UpdateMasterRequest{Name: g.name, Options: &sentinelv1.MasterOptions{}, ValidateOnly: true, Force: true}
+		q := &sentinelv1.UpdateMasterRequest{
+			Name: g.name, Options: &sentinelv1.MasterOptions{}, ValidateOnly: true, Force: true,
+		}
 		if _, err := g.putOptions(q.GetOptions(), []string{passOption}); err != nil {
 			return nil, err
 		}

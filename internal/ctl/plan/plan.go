@@ -121,7 +121,10 @@ func Apply(seeds []conf.Seed, masters map[string]*sentinelv1.Master, passwords m
 		}
 		c := g.compare(m, passwords[g.name])
 		if !hasInstance(m, g.address.String()) {
-			c.Note("the address in the file, %s, is neither this master nor one of its replicas; apply never changes the address of a master", g.address)
+			c.Note(
+				"the address in the file, %s, is neither this master nor one of its replicas; apply never changes the address of a master",
+				g.address,
+			)
 			c.markUnresolved()
 		}
 		out = append(out, c)
@@ -162,9 +165,10 @@ func (c *Change) markUnresolved() {
 
 // hasInstance reports whether address belongs to the master m or one of its replicas.
 func hasInstance(m *sentinelv1.Master, address string) bool {
-	return addressOf(m.GetAddress()).String() == address || slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool {
-		return addressOf(in.GetAddress()).String() == address
-	})
+	return addressOf(m.GetAddress()).String() == address ||
+		slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool {
+			return addressOf(in.GetAddress()).String() == address
+		})
 }
 
 func addressOf(a *sentinelv1.Address) raftfsm.Addr {

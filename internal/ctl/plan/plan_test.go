@@ -15,7 +15,8 @@ func master(name, host string) *sentinelv1.Master {
 	return &sentinelv1.Master{
 		Name: name, Address: &sentinelv1.Address{Host: host, Port: 6379},
 		Options: &sentinelv1.MasterOptions{
-			Quorum: new(int32(2)), DownAfterMs: new(int64(30000)), AuthPassSet: true, RenameCommand: map[string]string{"role": "ROLLE"},
+			Quorum: new(int32(2)), DownAfterMs: new(int64(30000)), AuthPassSet: true,
+			RenameCommand: map[string]string{"role": "ROLLE"},
 		},
 		Revision: 7,
 	}
@@ -46,32 +47,41 @@ func TestApply(t *testing.T) {
 			&sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{Quorum: new(int32(3))}},
 		},
 		{
-			"an option back at its default", "sentinel monitor m 10.0.0.1 6379 2\nsentinel failover-cooldown m 10000", false, set, "failover-cooldown 0 -> 10000",
-			&sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{FailoverCooldownMs: new(int64(10000))}},
+			"an option back at its default", "sentinel monitor m 10.0.0.1 6379 2\nsentinel failover-cooldown m 10000",
+			false, set, "failover-cooldown 0 -> 10000",
+			&sentinelv1.UpdateMasterRequest{
+				Name: "m", Options: &sentinelv1.MasterOptions{FailoverCooldownMs: new(int64(10000))},
+			},
 		},
 		{"the same password", "sentinel monitor m 10.0.0.1 6379 2\nsentinel auth-pass m sesame", false, None, "", nil},
 		{
-			"another password", "sentinel monitor m 10.0.0.1 6379 2\nsentinel auth-pass m sesame", true, set, "auth-pass differs",
+			"another password", "sentinel monitor m 10.0.0.1 6379 2\nsentinel auth-pass m sesame", true, set,
+			"auth-pass differs",
 			&sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new("sesame")}},
 		},
 		{
-			"a renamed command leaves the others", "sentinel monitor m 10.0.0.1 6379 2\nsentinel rename-command m CONFIG GUESSME", false, set,
+			"a renamed command leaves the others",
+			"sentinel monitor m 10.0.0.1 6379 2\nsentinel rename-command m CONFIG GUESSME", false, set,
 			"rename-command config none -> GUESSME",
 			&sentinelv1.UpdateMasterRequest{
 				Name: "m", ExpectedRevision: 7,
-				Options: &sentinelv1.MasterOptions{RenameCommand: map[string]string{"role": "ROLLE", "config": "GUESSME"}},
+				Options: &sentinelv1.MasterOptions{
+					RenameCommand: map[string]string{"role": "ROLLE", "config": "GUESSME"},
+				},
 			},
 		},
 		{"another address stays", "sentinel monitor m 10.0.0.9 6379 2", false, differs, "", nil},
 		{
 			"a new one", "sentinel monitor n 10.0.0.2 6379 2", false, create, "quorum 2",
 			&sentinelv1.MonitorMasterRequest{
-				Name: "n", Address: &sentinelv1.Address{Host: "10.0.0.2", Port: 6379}, Options: &sentinelv1.MasterOptions{Quorum: new(int32(2))},
+				Name: "n", Address: &sentinelv1.Address{Host: "10.0.0.2", Port: 6379},
+				Options: &sentinelv1.MasterOptions{Quorum: new(int32(2))},
 			},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			changes := Apply(seeds(t, c.file), map[string]*sentinelv1.Master{"m": master("m", "10.0.0.1")}, map[string]bool{"m": c.other})
+			changes := Apply(seeds(t, c.file), map[string]*sentinelv1.Master{"m": master("m", "10.0.0.1")},
+				map[string]bool{"m": c.other})
 			if len(changes) != 1 {
 				t.Fatalf("got %d changes, want one", len(changes))
 			}
@@ -79,8 +89,10 @@ func TestApply(t *testing.T) {
 			if q, ok := got.Request.(*sentinelv1.UpdateMasterRequest); ok {
 				q.UpdateMask = nil
 			}
-			if got.Action != c.action || got.Detail() != c.detail || (got.Request == nil) != (c.want == nil) || !proto.Equal(got.Request, c.want) {
-				t.Errorf("got %s, %q, %v\nwant %s, %q, %v", got.Action, got.Detail(), got.Request, c.action, c.detail, c.want)
+			if got.Action != c.action || got.Detail() != c.detail || (got.Request == nil) != (c.want == nil) ||
+				!proto.Equal(got.Request, c.want) {
+				t.Errorf("got %s, %q, %v\nwant %s, %q, %v", got.Action, got.Detail(), got.Request, c.action,
+					c.detail, c.want)
 			}
 		})
 	}
@@ -99,7 +111,9 @@ func TestRestoreKeepsPause(t *testing.T) {
 		{"endless", nil, "the master was already paused before it was added back"},
 	} {
 		m := master("old", "10.0.0.9")
-		m.Instances = []*sentinelv1.Instance{{Address: m.GetAddress()}, {Address: &sentinelv1.Address{Host: "10.0.0.8", Port: 6379}}}
+		m.Instances = []*sentinelv1.Instance{
+			{Address: m.GetAddress()}, {Address: &sentinelv1.Address{Host: "10.0.0.8", Port: 6379}},
+		}
 		m.Pause = &sentinelv1.Pause{Until: c.until}
 		q, err := Remove(m).Recreate(m, now)
 		if err != nil || q.GetPausedReason() != c.reason || len(q.GetReplicas()) != 1 {
@@ -110,14 +124,22 @@ func TestRestoreKeepsPause(t *testing.T) {
 
 // An imported master has crash-after disabled, as under Redis Sentinel, unless the file sets it.
 func TestCrashAfterOfAnImport(t *testing.T) {
-	from := []Sentinel{{Addr: "10.0.0.9:26379", Masters: map[string]SentinelMaster{"m": {Fields: map[string]string{"ip": "10.0.0.1", "port": "6379", "quorum": "2"}}}}}
+	from := []Sentinel{
+		{
+			Addr: "10.0.0.9:26379",
+			Masters: map[string]SentinelMaster{
+				"m": {Fields: map[string]string{"ip": "10.0.0.1", "port": "6379", "quorum": "2"}},
+			},
+		},
+	}
 	const monitor = "sentinel monitor m 10.0.0.1 6379 2\n"
 	for file, want := range map[string]int64{monitor: 0, monitor + "sentinel crash-after-milliseconds m 500": 500} {
 		changes, _, err := Import(from, seeds(t, file), nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if o := changes[0].Request.(*sentinelv1.MonitorMasterRequest).GetOptions(); o.CrashAfterMs == nil || o.GetCrashAfterMs() != want {
+		if o := changes[0].Request.(*sentinelv1.MonitorMasterRequest).GetOptions(); o.CrashAfterMs == nil ||
+			o.GetCrashAfterMs() != want {
 			t.Errorf("%q: got %v, want crash_after_ms %d", file, o, want)
 		}
 	}
@@ -129,7 +151,8 @@ func TestApplyLeavesCrashAfter(t *testing.T) {
 	for _, ms := range []int64{0, 2000} {
 		m := master("m", "10.0.0.1")
 		m.Options.CrashAfterMs = &ms
-		if c := Apply(seeds(t, "sentinel monitor m 10.0.0.1 6379 2"), map[string]*sentinelv1.Master{"m": m}, nil)[0]; c.Action != None {
+		if c := Apply(seeds(t, "sentinel monitor m 10.0.0.1 6379 2"), map[string]*sentinelv1.Master{"m": m},
+			nil)[0]; c.Action != None {
 			t.Errorf("%d: got %s %s, want no change", ms, c.Action, c.Detail())
 		}
 	}

@@ -33,7 +33,9 @@ func (c *Change) ValidationRequest(holder *sentinelv1.Master) (*sentinelv1.Updat
 			named = append(named, name)
 		}
 	}
-	q := &sentinelv1.UpdateMasterRequest{Name: holder.GetName(), Options: &sentinelv1.MasterOptions{}, ValidateOnly: true}
+	q := &sentinelv1.UpdateMasterRequest{
+		Name: holder.GetName(), Options: &sentinelv1.MasterOptions{}, ValidateOnly: true,
+	}
 	fields, err := c.group.putOptions(q.GetOptions(), named)
 	q.UpdateMask = &fieldmaskpb.FieldMask{Paths: fields}
 	return q, err
@@ -56,7 +58,8 @@ func recreateRequest(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMas
 	}
 	q.Options.AuthPassSet = false
 	if p := m.GetPause(); p != nil && (p.GetUntil() == nil || now.Before(p.GetUntil().AsTime())) {
-		q.PausedReason, q.PausedUntil = cmp.Or(p.GetReason(), "the master was already paused before it was added back"), p.GetUntil()
+		q.PausedReason, q.PausedUntil = cmp.Or(p.GetReason(), "the master was already paused before it was added back"),
+			p.GetUntil()
 	}
 	for _, in := range m.GetInstances() {
 		if addressOf(in.GetAddress()) != addressOf(m.GetAddress()) {

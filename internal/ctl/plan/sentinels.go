@@ -70,7 +70,8 @@ func (d Disagreement) String() string {
 	for _, s := range d.Says {
 		says = append(says, s.Sentinel+" reports "+orNone(s.Value))
 	}
-	return fmt.Sprintf("%s disagree on %s: %s; imported value: %s", cmp.Or(d.sources, "the Sentinels"), d.What, strings.Join(says, ", "), orNone(d.Taken))
+	return fmt.Sprintf("%s disagree on %s: %s; imported value: %s", cmp.Or(d.sources, "the Sentinels"), d.What,
+		strings.Join(says, ", "), orNone(d.Taken))
 }
 
 // Import compares the masters of Redis Sentinels with those in the cluster. file supplies the
@@ -111,7 +112,9 @@ type merged struct {
 
 // merge combines what the Sentinels report about the named master.
 func merge(name string, all []Sentinel) *merged {
-	m := &merged{group: group{name: name, imported: true, options: raftfsm.DefaultOptions(), pauseReason: pauseReason(all)}}
+	m := &merged{
+		group: group{name: name, imported: true, options: raftfsm.DefaultOptions(), pauseReason: pauseReason(all)},
+	}
 	var known []Statement
 	var having []Sentinel
 	for _, s := range all {
@@ -122,9 +125,11 @@ func merge(name string, all []Sentinel) *merged {
 		known = append(known, Statement{s.Addr, map[bool]string{true: "known", false: "unknown"}[ok]})
 	}
 	if len(having) < len(all) {
-		m.disagreements = append(m.disagreements, Disagreement{Master: name, What: "whether it exists", Says: known, Taken: "known"})
+		m.disagreements = append(m.disagreements,
+			Disagreement{Master: name, What: "whether it exists", Says: known, Taken: "known"})
 	}
-	at, same := m.reconcile(having, "the master's address", func(s SentinelMaster) string { return hostPort(s.Fields) }, noValue)
+	at, same := m.reconcile(having,
+		"the master's address", func(s SentinelMaster) string { return hostPort(s.Fields) }, noValue)
 	if !same {
 		m.err = errors.New("the Sentinels disagree on the master's address")
 		return m
@@ -136,15 +141,25 @@ func merge(name string, all []Sentinel) *merged {
 	m.mergeReplicas(having)
 	m.addWarnings(having, len(all))
 	if err := raftfsm.CheckNewName(name); err != nil { // Redis Sentinel accepts any name.
-		m.err = fmt.Errorf("%w; monitor it under a different name (sentinelctl monitor NAME %s %d %d), and configure its clients to use that name",
-			err, text.Shell(m.address.Host), m.address.Port, m.options.Quorum)
+		m.err = fmt.Errorf(
+			"%w; monitor it under a different name (sentinelctl monitor NAME %s %d %d), and configure its clients to use that name",
+			err,
+			text.Shell(m.address.Host),
+			m.address.Port,
+			m.options.Quorum,
+		)
 	}
 	return m
 }
 
 // reconcile returns the value that get extracts from each Sentinel, and true if all values are
 // equal. Otherwise it records a disagreement and returns the value that safest chooses.
-func (m *merged) reconcile(having []Sentinel, what string, get func(SentinelMaster) string, safest func([]string) string) (string, bool) {
+func (m *merged) reconcile(
+	having []Sentinel,
+	what string,
+	get func(SentinelMaster) string,
+	safest func([]string) string,
+) (string, bool) {
 	var says []Statement
 	var values []string
 	for _, s := range having {
@@ -202,14 +217,18 @@ func (m *merged) mergeOptions(having []Sentinel) {
 		}
 		m.options, m.named = options, append(m.named, o.name)
 	}
-	epoch, _ := m.reconcile(having, "config-epoch", func(s SentinelMaster) string { return s.Fields["config-epoch"] }, largest)
+	epoch, _ := m.reconcile(having, "config-epoch", func(s SentinelMaster) string {
+		return s.Fields["config-epoch"]
+	}, largest)
 	m.epoch, _ = strconv.ParseUint(epoch, 10, 64)
 }
 
 // mergeReplicas imports every replica that any Sentinel knows. The cluster later drops those that
 // the master does not list.
 func (m *merged) mergeReplicas(having []Sentinel) {
-	m.reconcile(having, "replicas", func(s SentinelMaster) string { return strings.Join(s.replicas(), " ") }, func([]string) string { return "all of them" })
+	m.reconcile(having, "replicas", func(s SentinelMaster) string {
+		return strings.Join(s.replicas(), " ")
+	}, func([]string) string { return "all of them" })
 	var all []string
 	for _, s := range having {
 		all = append(all, s.Masters[m.name].replicas()...)
@@ -233,7 +252,9 @@ func (m *merged) addWarnings(having []Sentinel, asked int) {
 		fields := s.Masters[m.name].Fields
 		flags := strings.Split(fields["flags"], ",")
 		for _, f := range []struct{ flag, words string }{
-			{"failover_in_progress", "a failover is in progress"}, {"o_down", "the master is objectively down"}, {"s_down", "the master is down"},
+			{"failover_in_progress", "a failover is in progress"},
+			{"o_down", "the master is objectively down"},
+			{"s_down", "the master is down"},
 		} {
 			if slices.Contains(flags, f.flag) {
 				m.notes = append(m.notes, fmt.Sprintf("%s reports that %s", s.Addr, f.words))
@@ -241,8 +262,15 @@ func (m *merged) addWarnings(having []Sentinel, asked int) {
 			}
 		}
 		if others, err := strconv.Atoi(fields["num-other-sentinels"]); err == nil && others+1 > asked {
-			m.notes = append(m.notes, fmt.Sprintf("%s knows of %d Sentinels for this master, but --from-sentinel lists only %d; stop all of them before you resume the master",
-				s.Addr, others+1, asked))
+			m.notes = append(
+				m.notes,
+				fmt.Sprintf(
+					"%s knows of %d Sentinels for this master, but --from-sentinel lists only %d; stop all of them before you resume the master",
+					s.Addr,
+					others+1,
+					asked,
+				),
+			)
 		}
 	}
 }
@@ -252,8 +280,11 @@ func (m *merged) applyFile(seed conf.Seed) error {
 	if !seed.Address.IsZero() && m.err == nil && seed.Address != m.address {
 		// The file may predate the last failover, so trust the Sentinels.
 		m.disagreements = append(m.disagreements, Disagreement{
-			Master: m.name, What: "the master's address", Taken: m.address.String(), sources: "the file and the Sentinels",
-			Says: []Statement{{seed.Location.String(), seed.Address.String()}, {"every Sentinel", m.address.String()}},
+			Master: m.name, What: "the master's address", Taken: m.address.String(),
+			sources: "the file and the Sentinels",
+			Says: []Statement{
+				{seed.Location.String(), seed.Address.String()}, {"every Sentinel", m.address.String()},
+			},
 		})
 	}
 	file := groupOf(seed)
@@ -292,7 +323,10 @@ func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change 
 		c.Note("the master is not paused, so it was compared but not updated")
 	}
 	if !hasInstance(present, m.address.String()) {
-		c.Note("the Sentinels report %s as the master, but this cluster does not know that address as the master or one of its replicas", m.address)
+		c.Note(
+			"the Sentinels report %s as the master, but this cluster does not know that address as the master or one of its replicas",
+			m.address,
+		)
 		c.markUnresolved()
 	}
 	return c

@@ -45,7 +45,8 @@ const (
 type API interface {
 	drain.API
 	GetMaster(context.Context, *sentinelv1.GetMasterRequest, ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error)
-	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest, ...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
+	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest,
+		...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
 }
 
 // Hooks are the hooks that contact the cluster.
@@ -82,10 +83,16 @@ func Start(file string) error {
 	}
 	for _, name := range []string{"valkey-server", "redis-server"} {
 		if server, err := exec.LookPath(name); err == nil {
-			return fmt.Errorf("%s: %w", server, syscall.Exec(server, []string{name, file}, os.Environ())) //nolint:gosec // the image's own server
+			return fmt.Errorf(
+				"%s: %w",
+				server,
+				syscall.Exec(server, []string{name, file}, os.Environ()),
+			) //nolint:gosec // the image's own server
 		}
 	}
-	return errors.New("the image has neither redis-server nor valkey-server in its PATH; set redis.image to a Redis or Valkey image")
+	return errors.New(
+		"the image has neither redis-server nor valkey-server in its PATH; set redis.image to a Redis or Valkey image",
+	)
 }
 
 // Ready is the readiness probe of the pod at addr. It succeeds if the pod's Redis is a master, has
@@ -126,7 +133,8 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 			return fmt.Errorf("%s: %w", addr, err)
 		}
 	}
-	return exit.Checkf("%s is not the master and is not in sync yet; if this persists, run: sentinelctl explain %s", addr, text.Args(name))
+	return exit.Checkf("%s is not the master and is not in sync yet; if this persists, run: sentinelctl explain %s",
+		addr, text.Args(name))
 }
 
 // checkResyncSafe keeps the probe from overwriting a volume that has significantly more keys than
@@ -147,16 +155,26 @@ func checkResyncSafe(addr string, info map[string]map[string]string, m *sentinel
 	if more := keys - masterKeys; keys == 0 || masterKeys > 0 && (more < 100 || more < masterKeys/10) {
 		return nil
 	}
-	return exit.Checkf("%s has %s, and the master %s has %d. The cluster does not know this pod, so it is not resynced automatically. "+
-		"To discard its data, delete its volume, or run REPLICAOF %s %d on it",
-		addr, text.Count(keys, "key"), client.HostPort(m.GetAddress()), masterKeys, m.GetAddress().GetHost(), m.GetAddress().GetPort())
+	return exit.Checkf(
+		"%s has %s, and the master %s has %d. The cluster does not know this pod, so it is not resynced automatically. "+
+			"To discard its data, delete its volume, or run REPLICAOF %s %d on it",
+		addr,
+		text.Count(keys, "key"),
+		client.HostPort(m.GetAddress()),
+		masterKeys,
+		m.GetAddress().GetHost(),
+		m.GetAddress().GetPort(),
+	)
 }
 
 // dialRedis returns a client for the pod's own Redis, with the password and TLS settings of the
 // nodes. It uses the loopback address, because DNS may still return the address of the previous
 // pod.
 func (h *Hooks) dialRedis(self *sentinelv1.Address) (*redis.Client, error) {
-	o := &redis.Options{Addr: net.JoinHostPort("127.0.0.1", fmt.Sprint(self.GetPort())), Protocol: 2, DisableIdentity: true, MaxRetries: -1}
+	o := &redis.Options{
+		Addr: net.JoinHostPort("127.0.0.1", fmt.Sprint(self.GetPort())), Protocol: 2, DisableIdentity: true,
+		MaxRetries: -1,
+	}
 	var err error
 	if o.TLSConfig, err = h.TLSConfig(self.GetHost()); err != nil {
 		return nil, err
@@ -172,7 +190,8 @@ func (h *Hooks) dialRedis(self *sentinelv1.Address) (*redis.Client, error) {
 
 // committedMaster returns a master as confirmed by the leader.
 func (h *Hooks) committedMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
-	resp, err := h.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+	resp, err := h.API.GetMaster(ctx,
+		&sentinelv1.GetMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
 	return resp.GetMaster(), err
 }
 
@@ -189,12 +208,14 @@ func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 	}
 	for possible := time.Now(); ; {
 		refused := drain.Run(ctx, h.API, h.Console, &sentinelv1.DrainHostRequest{
-			Host: self.GetHost(), Reason: "its pod is stopping", DurationMs: maintenanceDuration.Milliseconds(), RequestId: operation.NewID(),
+			Host: self.GetHost(), Reason: "its pod is stopping", DurationMs: maintenanceDuration.Milliseconds(),
+			RequestId: operation.NewID(),
 		})
 		if refused == nil {
 			return nil
 		}
-		e, err := h.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+		e, err := h.API.ExplainMaster(ctx,
+			&sentinelv1.ExplainMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
 		if err != nil {
 			return err
 		}

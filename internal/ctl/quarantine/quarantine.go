@@ -18,7 +18,8 @@ import (
 
 // API is the part of the gRPC API that a discard uses.
 type API interface {
-	DiscardQuarantine(context.Context, *sentinelv1.DiscardQuarantineRequest, ...grpc.CallOption) (*sentinelv1.DiscardQuarantineResponse, error)
+	DiscardQuarantine(context.Context, *sentinelv1.DiscardQuarantineRequest,
+		...grpc.CallOption) (*sentinelv1.DiscardQuarantineResponse, error)
 }
 
 // DiscardRequest returns the request that ends a quarantine. It is valid only for the generation of
@@ -68,5 +69,7 @@ func ConfirmDisabling(out *console.Console, yes bool, masters ...*sentinelv1.Mas
 	if len(copies) == 0 {
 		return nil
 	}
-	return out.Confirm(yes, "end the quarantine of %s, and permanently delete the quarantined data by a resync from the master", strings.Join(copies, ", "))
+	return out.Confirm(yes,
+		"end the quarantine of %s, and permanently delete the quarantined data by a resync from the master",
+		strings.Join(copies, ", "))
 }

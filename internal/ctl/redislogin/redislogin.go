@@ -63,7 +63,9 @@ func (d *Dialer) CLICommand(m *sentinelv1.Master, at *sentinelv1.Address) string
 	if d.usesTLS(m) {
 		line += " --tls"
 	}
-	for _, flag := range [][2]string{{"--user", d.User}, {"--cacert", d.CAFile}, {"--cert", d.Pair.Cert}, {"--key", d.Pair.Key}} {
+	for _, flag := range [][2]string{
+		{"--user", d.User}, {"--cacert", d.CAFile}, {"--cert", d.Pair.Cert}, {"--key", d.Pair.Key},
+	} {
 		if flag[1] != "" {
 			line += " " + flag[0] + " " + text.Shell(flag[1])
 		}
@@ -79,10 +81,14 @@ func (d *Dialer) Options(m *sentinelv1.Master, at *sentinelv1.Address) (o redis.
 		}
 	}
 	o = redis.Options{
-		Addr: client.HostPort(at), Username: d.User, Password: cmp.Or(d.filePassword, d.typedPassword, os.Getenv("REDISCLI_AUTH")), DialTimeout: d.Timeout, ReadTimeout: d.Timeout,
+		Addr: client.HostPort(at), Username: d.User,
+		Password: cmp.Or(d.filePassword, d.typedPassword, os.Getenv("REDISCLI_AUTH")), DialTimeout: d.Timeout,
+		ReadTimeout: d.Timeout,
 	}
 	if d.User != "" && o.Password == "" {
-		return o, exit.Usagef("--redis-user %s requires a password; set REDISCLI_AUTH or use --redis-password-file FILE", d.User)
+		return o,
+			exit.Usagef("--redis-user %s requires a password; set REDISCLI_AUTH or use --redis-password-file FILE",
+				d.User)
 	}
 	if (d.Pair.Cert == "") != (d.Pair.Key == "") {
 		return o, exit.Usagef("--redis-cert and --redis-key must be used together")
@@ -99,7 +105,12 @@ func (d *Dialer) Options(m *sentinelv1.Master, at *sentinelv1.Address) (o redis.
 
 // Dial connects to an instance of m, and checks that it has the given role ("master" or "slave").
 // If Redis requires a password and none was given, Dial prompts for it on the terminal.
-func (d *Dialer) Dial(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.Address, role string) (*replay.Server, error) {
+func (d *Dialer) Dial(
+	ctx context.Context,
+	m *sentinelv1.Master,
+	at *sentinelv1.Address,
+	role string,
+) (*replay.Server, error) {
 	o, err := d.Options(m, at)
 	if err != nil {
 		return nil, err
@@ -113,7 +124,11 @@ func (d *Dialer) Dial(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.
 	}
 	var broken net.Error
 	if errors.As(err, &broken) || errors.Is(err, io.EOF) || errors.As(err, new(*tls.CertificateVerificationError)) {
-		return nil, exit.Failedf("%w; if Redis is running at that address and uses TLS, specify --redis-cacert FILE, --redis-cert FILE and --redis-key FILE", err)
+		return nil,
+			exit.Failedf(
+				"%w; if Redis is running at that address and uses TLS, specify --redis-cacert FILE, --redis-cert FILE and --redis-key FILE",
+				err,
+			)
 	}
 	return s, WithLoginHint(err)
 }
@@ -121,9 +136,12 @@ func (d *Dialer) Dial(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.
 // WithLoginHint adds instructions and the exit code [exit.Forbidden] to an authentication or ACL
 // error from Redis. Other errors are returned unchanged.
 func WithLoginHint(err error) error {
-	if redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS") || redis.HasErrorPrefix(err, "NOPERM") {
-		return exit.With(exit.Forbidden, fmt.Errorf("%w\nauthenticate as a Redis user that may read and write the keys: "+
-			"pass the user with --redis-user NAME, and the password with REDISCLI_AUTH or --redis-password-file FILE", err))
+	if redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS") ||
+		redis.HasErrorPrefix(err, "NOPERM") {
+		return exit.With(exit.Forbidden,
+			fmt.Errorf("%w\nauthenticate as a Redis user that may read and write the keys: "+
+				"pass the user with --redis-user NAME, and the password with REDISCLI_AUTH or --redis-password-file FILE",
+				err))
 	}
 	return err
 }

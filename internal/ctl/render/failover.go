@@ -36,7 +36,8 @@ func Failover(f *sentinelv1.Failover) *Table {
 	t.Add("leader", f.GetLeaderNodeId())
 	t.Add("operation", f.GetOperationId())
 	for _, v := range f.GetVotes() {
-		t.Add("vote", fmt.Sprintf("%s: %s since %s, reported %s", v.GetNodeId(), Enum(v.GetCause()), Time(v.GetSince()), Time(v.GetReportedAt())))
+		t.Add("vote", fmt.Sprintf("%s: %s since %s, reported %s", v.GetNodeId(), Enum(v.GetCause()), Time(v.GetSince()),
+			Time(v.GetReportedAt())))
 	}
 	for _, c := range f.GetCandidates() {
 		t.Add("candidate", client.HostPort(c.GetAddress())+": "+Candidate(c))

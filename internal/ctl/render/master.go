@@ -27,7 +27,9 @@ func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem
 		return "sdown"
 	case code == "master_silent":
 		return "silent"
-	case slices.ContainsFunc(check.GetBlockers(), func(b *sentinelv1.Blocker) bool { return b.GetCode() != "no_replica" }):
+	case slices.ContainsFunc(check.GetBlockers(), func(b *sentinelv1.Blocker) bool {
+		return b.GetCode() != "no_replica"
+	}):
 		return "no-failover"
 	case problem != nil:
 		return "problem"
@@ -61,7 +63,8 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 	notes = append(notes, maintenanceNotes(m)...)
 	for _, in := range m.GetInstances() {
 		at := client.HostPort(in.GetAddress())
-		if in.GetQuarantine() != nil && (!shown || problem.GetCode() != "quarantined" || !proto.Equal(problem.GetInstance(), in.GetAddress())) {
+		if in.GetQuarantine() != nil &&
+			(!shown || problem.GetCode() != "quarantined" || !proto.Equal(problem.GetInstance(), in.GetAddress())) {
 			notes = append(notes, at+" quarantined "+Quarantine(in.GetQuarantine()))
 		}
 	}
@@ -88,7 +91,8 @@ func nodeErrorNotes(m *sentinelv1.Master) []string {
 	switch {
 	case o.GetAuthRejected():
 	case o.GetDown() && m.GetDownVotes() == 0:
-		notes = append(notes, fmt.Sprintf("the queried node considers it down (%s)", cmp.Or(o.GetLastError(), Enum(o.GetCause()))))
+		notes = append(notes,
+			fmt.Sprintf("the queried node considers it down (%s)", cmp.Or(o.GetLastError(), Enum(o.GetCause()))))
 	case o.GetLastError() != "":
 		notes = append(notes, "last error: "+o.GetLastError())
 	}

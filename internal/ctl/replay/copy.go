@@ -84,7 +84,8 @@ func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 			continue
 		}
 		for cursor := ""; cursor != "0"; {
-			replies, err := c.Replica.sendChecked(ctx, selectCommand(database), []string{"SCAN", cmp.Or(cursor, "0"), "COUNT", strconv.Itoa(batchSize)})
+			replies, err := c.Replica.sendChecked(ctx, selectCommand(database),
+				[]string{"SCAN", cmp.Or(cursor, "0"), "COUNT", strconv.Itoa(batchSize)})
 			if err != nil {
 				return err
 			}
@@ -121,11 +122,13 @@ func (c *Copy) awaitCatchUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if has, err := strconv.ParseInt(replica["slave_repl_offset"], 10, 64); err == nil && has >= want && replica["master_replid"] == master["master_replid"] {
+		if has, err := strconv.ParseInt(replica["slave_repl_offset"], 10, 64); err == nil && has >= want &&
+			replica["master_replid"] == master["master_replid"] {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s has not caught up with %s within %v, so %w", c.Replica.Addr, c.Master.Addr, c.Wait, ErrNotInSync)
+	return fmt.Errorf("%s has not caught up with %s within %v, so %w", c.Replica.Addr, c.Master.Addr,
+		c.Wait, ErrNotInSync)
 }
 
 // copyMissing copies the keys that are missing on the master from before the replica catches up

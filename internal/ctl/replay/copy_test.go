@@ -17,7 +17,10 @@ import (
 // command must not report success.
 func TestCopyFailsIfTheReplicaResyncs(t *testing.T) {
 	r := newRig(t)
-	c := Copy{Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}), Wait: 3 * time.Second}
+	c := Copy{
+		Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}),
+		Wait: 3 * time.Second,
+	}
 	r.do(c.Replica, "SET", "only-here", "value")
 	operator := redis.NewClient(&redis.Options{Addr: c.Replica.Addr})
 	defer func() { _ = operator.Close() }()
@@ -40,7 +43,8 @@ func TestValuesAreComparedAtMaxmemory(t *testing.T) {
 	r := newRig(t)
 	c := Copy{Master: r.start("master", harness.RedisOptions{}), Wait: 20 * time.Second}
 	r.do(c.Master, "SET", "k", "master")
-	c.Replica = r.start("slave", harness.RedisOptions{ReplicaOf: c.Master.Addr, Config: []string{"replica-read-only no"}})
+	c.Replica = r.start("slave",
+		harness.RedisOptions{ReplicaOf: c.Master.Addr, Config: []string{"replica-read-only no"}})
 	// A master changes its replication ID when its first replica connects, and awaitCatchUp reads
 	// that ID only once.
 	wait.Poller{Limit: c.Wait}.True(t, "the replica is connected", func() bool {
@@ -59,13 +63,17 @@ func TestValuesAreComparedAtMaxmemory(t *testing.T) {
 
 func TestDetachedCopy(t *testing.T) {
 	r := newRig(t)
-	c := Copy{Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}), Detached: true}
+	c := Copy{
+		Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}),
+		Detached: true,
+	}
 	r.do(c.Master, "SET", "both", "master")
 	r.do(c.Replica, "MSET", "both", "replica", "missing", "replica")
 	r.do(c.Replica, "SETRANGE", "large", "8000000", "x")
 	r.do(c.Replica, "REPLICAOF", "127.0.0.1", "1")
 	if err := c.Run(t.Context()); err != nil || c.Copied != 2 || !slices.Equal(c.Differ, []Key{{0, "both"}}) {
-		t.Errorf("got %d copied, differing keys %v, error %v; want 2 copied, and both to differ", c.Copied, c.Differ, err)
+		t.Errorf("got %d copied, differing keys %v, error %v; want 2 copied, and both to differ", c.Copied,
+			c.Differ, err)
 	}
 
 	r.do(c.Master, "FLUSHALL")

@@ -243,10 +243,15 @@ func (s *Server) watchMissing(ctx context.Context, keys []Key, g *Guard) (presen
 
 // playBatch replays writes in one transaction, and returns descriptions of the rejected ones. It
 // records the writes in the journal before EXEC, so that a crash cannot cause a second replay.
-func (s *Server) playBatch(ctx context.Context, writes []lostwrites.Write, j *lostwrites.Journal) (refusals []string, err error) {
+func (s *Server) playBatch(
+	ctx context.Context,
+	writes []lostwrites.Write,
+	j *lostwrites.Journal,
+) (refusals []string, err error) {
 	var commands, selects [][]string
 	for _, w := range writes {
-		commands, selects = append(commands, selectCommand(w.Database), w.Args), append(selects, selectCommand(w.Database))
+		commands, selects = append(commands, selectCommand(w.Database), w.Args),
+			append(selects, selectCommand(w.Database))
 	}
 	// Test each SELECT first, because a transaction would continue in the wrong database.
 	if _, err := s.sendChecked(ctx, slices.CompactFunc(selects, slices.Equal)...); err != nil {
@@ -263,7 +268,8 @@ func (s *Server) playBatch(ctx context.Context, writes []lostwrites.Write, j *lo
 		return nil, errors.Join(err, j.Record(writes, false))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("writes %d to %d got no response (%w): %w", writes[0].Number, writes[len(writes)-1].Number, err, ErrUnknownOutcome)
+		return nil, fmt.Errorf("writes %d to %d got no response (%w): %w", writes[0].Number,
+			writes[len(writes)-1].Number, err, ErrUnknownOutcome)
 	}
 	if replies == nil {
 		return nil, cmp.Or(j.Record(writes, false), errConflict)

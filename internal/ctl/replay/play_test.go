@@ -103,7 +103,12 @@ func TestPlayRetriesConflicts(t *testing.T) {
 		err           error
 		values        string
 	}{
-		{"each batch has its own limit", [2]int{maxConflicts, maxConflicts}, 2*maxConflicts + 2, batchSize + 1, nil, "[250 1]"},
+		{
+			"each batch has its own limit",
+			[2]int{maxConflicts, maxConflicts},
+			2*maxConflicts + 2, batchSize + 1,
+			nil, "[250 1]",
+		},
 		{"too many conflicts", [2]int{0, maxConflicts + 1}, maxConflicts + 2, batchSize, errConflict, "[250 <nil>]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -130,7 +135,8 @@ func TestPlayRetriesConflicts(t *testing.T) {
 			}))
 			result, err := s.Play(t.Context(), p, journal, Guard{Missing: p.FilterPlanned(p.Keys)})
 			if !errors.Is(err, c.err) || execs != c.execs || result.Played != c.played {
-				t.Errorf("got %+v, %v after %d EXECs; want %d writes, %v after %d", result, err, execs, c.played, c.err, c.execs)
+				t.Errorf("got %+v, %v after %d EXECs; want %d writes, %v after %d", result, err, execs, c.played,
+					c.err, c.execs)
 			}
 			values := fmt.Sprint(client.MGet(t.Context(), keys...).Val())
 			if recorded := journal.Played(last); values != c.values || recorded != (c.err == nil) {

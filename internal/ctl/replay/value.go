@@ -151,7 +151,8 @@ func (s *Server) Preview(ctx context.Context, p *Plan, k Key) (now, then string,
 // affectsOnlyItsKey reports whether a single-key command is known to change nothing but that key.
 // Module commands, which have a dot in their names, are not.
 func affectsOnlyItsKey(command string) bool {
-	return !strings.Contains(command, ".") && !slices.Contains([]string{"MOVE", "EVAL", "EVALSHA", "FCALL", "XGROUP"}, command)
+	return !strings.Contains(command, ".") &&
+		!slices.Contains([]string{"MOVE", "EVAL", "EVALSHA", "FCALL", "XGROUP"}, command)
 }
 
 // simulate applies writes to a temporary copy of a key in the selected database, and returns the

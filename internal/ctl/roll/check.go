@@ -23,16 +23,28 @@ func (p *planner) checkGroup(g *group) error {
 		case in.GetQuarantine() != nil && (in.Restarts || in.unitIndex != noUnit):
 			return CheckQuarantine(g.GetName(), in.Instance)
 		case p.isExcluded(in.Instance) && in.Restarts:
-			return fmt.Errorf("instance %s of %s is in maintenance mode (%s), which this rolling restart did not start. "+
-				"Wait until that maintenance ends, or use --host to restart other hosts. "+
-				"Ending it may undo another operator's change, and allows the instance to be restarted and promoted. "+
-				"If that operator agrees, run: sentinelctl maintenance end %s",
-				at, g.GetName(), in.GetMaintenance().GetReason(), text.Args(at))
+			return fmt.Errorf(
+				"instance %s of %s is in maintenance mode (%s), which this rolling restart did not start. "+
+					"Wait until that maintenance ends, or use --host to restart other hosts. "+
+					"Ending it may undo another operator's change, and allows the instance to be restarted and promoted. "+
+					"If that operator agrees, run: sentinelctl maintenance end %s",
+				at,
+				g.GetName(),
+				in.GetMaintenance().GetReason(),
+				text.Args(at),
+			)
 		case p.isExcluded(in.Instance):
 		case !o.GetConnected() || o.GetDown() || o.GetAuthRejected() || o.GetInfoAgeMs() < 0:
-			return fmt.Errorf("instance %s of %s does not respond; start it, or if it is permanently gone, run: sentinelctl forget %s", at, g.GetName(), text.Args(at))
+			return fmt.Errorf(
+				"instance %s of %s does not respond; start it, or if it is permanently gone, run: sentinelctl forget %s",
+				at,
+				g.GetName(),
+				text.Args(at),
+			)
 		case o.GetRunId() == "":
-			return fmt.Errorf("the queried node does not report the run ID of %s; upgrade the nodes to v0.12.0 or later", at)
+			return fmt.Errorf(
+				"the queried node does not report the run ID of %s; upgrade the nodes to v0.12.0 or later", at,
+			)
 		}
 	}
 	return nil
@@ -61,8 +73,12 @@ func CheckQuarantine(name string, in *sentinelv1.Instance) error {
 	if in.GetQuarantine() == nil {
 		return nil
 	}
-	return fmt.Errorf("instance %s of %s is quarantined, and a restart could delete its data. End the quarantine first; see sentinelctl explain %s",
-		address(in), name, text.Args(name))
+	return fmt.Errorf(
+		"instance %s of %s is quarantined, and a restart could delete its data. End the quarantine first; see sentinelctl explain %s",
+		address(in),
+		name,
+		text.Args(name),
+	)
 }
 
 // isExcluded reports whether an instance is quarantined, or in a maintenance that this roll did not
@@ -75,7 +91,8 @@ func (p *planner) isExcluded(in *sentinelv1.Instance) bool {
 // conditions such as lag. An instance in the master role reports no priority, so it is assumed to
 // be eligible.
 func (p *planner) mayBeMaster(in *instance) bool {
-	return !p.isExcluded(in.Instance) && (in.GetObservation().GetFollows() == nil || in.GetObservation().GetPriority() > 0)
+	return !p.isExcluded(in.Instance) &&
+		(in.GetObservation().GetFollows() == nil || in.GetObservation().GetPriority() > 0)
 }
 
 // CheckVersions returns an error if a replica runs an older release than the instance at the
@@ -86,17 +103,24 @@ func CheckVersions(m *sentinelv1.Master, master string, restarted []Member) erro
 	if at < 0 {
 		return fmt.Errorf("%s is no longer an instance of %s", master, m.GetName())
 	}
-	return checkVersions(m.GetName(), m.GetInstances()[at], slices.DeleteFunc(slices.Clone(m.GetInstances()), func(in *sentinelv1.Instance) bool {
-		return slices.Contains(restarted, Member{m.GetName(), address(in), true})
-	}))
+	return checkVersions(m.GetName(), m.GetInstances()[at],
+		slices.DeleteFunc(slices.Clone(m.GetInstances()), func(in *sentinelv1.Instance) bool {
+			return slices.Contains(restarted, Member{m.GetName(), address(in), true})
+		}))
 }
 
 // checkVersions returns an error for the first replica that runs an older release than master.
 func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentinelv1.Instance) error {
 	for _, in := range replicas {
 		if IsOlder(in, master) {
-			return fmt.Errorf("instance %s of %s runs %s, which is too old for a full resync from %s (%s); upgrade the older instance first",
-				address(in), name, Version(in), address(master), Version(master))
+			return fmt.Errorf(
+				"instance %s of %s runs %s, which is too old for a full resync from %s (%s); upgrade the older instance first",
+				address(in),
+				name,
+				Version(in),
+				address(master),
+				Version(master),
+			)
 		}
 	}
 	return nil

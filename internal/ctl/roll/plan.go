@@ -107,7 +107,10 @@ func New(masters []*sentinelv1.Master, o Options, now time.Time) (Plan, error) {
 	}
 	for _, g := range p.groups {
 		if g.returnTo != nil && g.master != g.returnTo {
-			p.addStep(Step{Switchovers: []Switchover{p.planSwitchover(g, g.returnTo)}, Members: []Member{}, Unprotected: []string{}}, g)
+			p.addStep(Step{
+				Switchovers: []Switchover{p.planSwitchover(g, g.returnTo)}, Members: []Member{},
+				Unprotected: []string{},
+			}, g)
 		}
 	}
 	return p.Plan, nil
@@ -171,7 +174,9 @@ func (p *planner) newGroup(m *sentinelv1.Master, now time.Time) *group {
 	g := &group{Master: m}
 	named := len(p.Names) == 0 || slices.Contains(p.Names, m.GetName())
 	for _, of := range m.GetInstances() {
-		in := &instance{Instance: of, Member: Member{Master: m.GetName(), Address: address(of)}, group: g, unitIndex: noUnit}
+		in := &instance{
+			Instance: of, Member: Member{Master: m.GetName(), Address: address(of)}, group: g, unitIndex: noUnit,
+		}
 		switch {
 		case !named || len(p.Host) > 0 && !IsOn(of, p.Host...):
 		case startedSince(of.GetObservation(), p.Since, now):
@@ -208,7 +213,9 @@ func (p *planner) planRestart(index int, unit []*instance) error {
 			continue
 		}
 		groups = append(groups, g)
-		eligible := slices.DeleteFunc(slices.Clone(g.instances), func(x *instance) bool { return x.unitIndex == index || !p.mayBeMaster(x) })
+		eligible := slices.DeleteFunc(slices.Clone(g.instances), func(x *instance) bool {
+			return x.unitIndex == index || !p.mayBeMaster(x)
+		})
 		if g.master.unitIndex == index {
 			to, err := p.chooseSuccessor(g, eligible, index)
 			if err != nil {
@@ -229,8 +236,9 @@ func (p *planner) planRestart(index int, unit []*instance) error {
 // master must not be upgraded before its replicas.
 func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*instance, error) {
 	if len(eligible) == 0 {
-		return nil, fmt.Errorf("no replica of %s can take over while the command runs for %s; see sentinelctl explain %s",
-			g.GetName(), g.master.Member.Address, text.Args(g.GetName()))
+		return nil,
+			fmt.Errorf("no replica of %s can take over while the command runs for %s; see sentinelctl explain %s",
+				g.GetName(), g.master.Member.Address, text.Args(g.GetName()))
 	}
 	var unchanged []*sentinelv1.Instance
 	for _, in := range g.instances {
@@ -255,7 +263,9 @@ func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*i
 		if in == g.returnTo {
 			away = 0
 		}
-		return []int{-max(in.unitIndex, index), away, int(in.GetObservation().GetPriority()), p.mastersOn[Host(in.Instance)]}
+		return []int{
+			-max(in.unitIndex, index), away, int(in.GetObservation().GetPriority()), p.mastersOn[Host(in.Instance)],
+		}
 	}
 	return slices.MinFunc(eligible, func(a, b *instance) int { return slices.Compare(rank(a), rank(b)) }), nil
 }
@@ -285,6 +295,8 @@ func (p *planner) addStep(s Step, groups ...*group) {
 	for _, g := range groups {
 		g.lastStep = s.Number
 	}
-	behind, _ := slices.BinarySearchFunc(p.Steps, s.Number+1, func(s Step, number int) int { return cmp.Compare(s.Number, number) })
+	behind, _ := slices.BinarySearchFunc(p.Steps, s.Number+1, func(s Step, number int) int {
+		return cmp.Compare(s.Number, number)
+	})
 	p.Steps = slices.Insert(p.Steps, behind, s)
 }

@@ -20,7 +20,10 @@ func master(line string) *sentinelv1.Master {
 	m := &sentinelv1.Master{Name: words[0], Status: sentinelv1.MasterStatus_MASTER_STATUS_OK}
 	for i, word := range words[1:] {
 		o := &sentinelv1.Observation{Connected: true, RunId: word, UptimeMs: 3_600_000, Version: "7.0.15"}
-		in := &sentinelv1.Instance{Address: &sentinelv1.Address{Host: word[:1], Port: uint32(word[1] - '0')}, Role: sentinelv1.Role_ROLE_REPLICA, Observation: o}
+		in := &sentinelv1.Instance{
+			Address: &sentinelv1.Address{Host: word[:1], Port: uint32(word[1] - '0')},
+			Role:    sentinelv1.Role_ROLE_REPLICA, Observation: o,
+		}
 		if i == 0 {
 			m.Address, in.Role = in.GetAddress(), sentinelv1.Role_ROLE_MASTER
 		} else {
@@ -88,7 +91,12 @@ func TestNew(t *testing.T) {
 	}{
 		{"replicas first", []string{"m a1 b1 c1"}, Options{}, "1 b1; 2 c1; 3 a1>b1 a1", ""},
 		{"the priority counts", []string{"m a1 b1 c1,priority=10"}, Options{}, "1 b1; 2 c1; 3 a1>c1 a1", ""},
-		{"priority 0 is restarted and protects nobody", []string{"m a1 b1,priority=0 c1"}, Options{}, "1 b1; 2 c1 !m; 3 a1>c1 a1 !m", ""},
+		{
+			"priority 0 is restarted and protects nobody",
+			[]string{"m a1 b1,priority=0 c1"},
+			Options{},
+			"1 b1; 2 c1 !m; 3 a1>c1 a1 !m", "",
+		},
 		{"a pair", []string{"m a1 b1"}, Options{}, "1 b1 !m; 2 a1>b1 a1 !m", ""},
 		{"and back", []string{"m a1 b1 c1"}, Options{Return: true}, "1 b1; 2 c1; 3 a1>b1 a1; 4 b1>a1", ""},
 		{
@@ -96,15 +104,29 @@ func TestNew(t *testing.T) {
 			Options{},
 			"1 b2>a2 b1 b2 b3; 2 c3>a3 c1 c2 c3; 3 a1>b1 a2>b2 a3>c3 a1 a2 a3", "",
 		},
-		{"a master that may go home does", crossed, Options{Return: true}, "1 b2>a2 b1 b2 b3; 2 c3>a3 c1 c2 c3; 3 a1>b1 a2>b2 a3>c3 a1 a2 a3; 4 b1>a1", ""},
+		{
+			"a master that may go home does", crossed,
+			Options{Return: true},
+			"1 b2>a2 b1 b2 b3; 2 c3>a3 c1 c2 c3; 3 a1>b1 a2>b2 a3>c3 a1 a2 a3; 4 b1>a1", "",
+		},
 		{
 			"a command for a host moves masters of any name",
 			[]string{"m a1 b1 c1", "n b2 d2 e2"},
 			Options{Names: []string{"m"}},
 			"1 b2>d2 b1 (b2); 2 c1; 3 a1>b1 a1", "",
 		},
-		{"one for a port does not", []string{"m a1 b1 c1", "n b2 d2 e2"}, Options{Names: []string{"m"}, ByInstance: true}, "1 b1; 2 c1; 3 a1>c1 a1", ""},
-		{"two names of one host", []string{"m a1 b1,ip=z c1", "n d2,ip=z e2 f2"}, Options{Host: []string{"b"}}, "1 d2>e2 b1 (d2)", ""},
+		{
+			"one for a port does not",
+			[]string{"m a1 b1 c1", "n b2 d2 e2"},
+			Options{Names: []string{"m"}, ByInstance: true},
+			"1 b1; 2 c1; 3 a1>c1 a1", "",
+		},
+		{
+			"two names of one host",
+			[]string{"m a1 b1,ip=z c1", "n d2,ip=z e2 f2"},
+			Options{Host: []string{"b"}},
+			"1 d2>e2 b1 (d2)", "",
+		},
 		{"one host", crossed, Options{Host: []string{"B"}}, "1 b2>a2 b1 b2 b3", ""},
 		{
 			"in parallel, never two of one master",
@@ -112,30 +134,103 @@ func TestNew(t *testing.T) {
 			Options{ByInstance: true, Parallel: 2},
 			"1 b1; 1 b2; 2 c1; 2 c2; 3 a1>b1 a1; 3 a2>c2 a2; 4 b3; 5 c3; 6 a3>b3 a3", "",
 		},
-		{"hosts that share a master are not parallel", crossed, Options{Parallel: 3}, "1 b2>a2 b1 b2 b3; 2 c3>a3 c1 c2 c3; 3 a1>b1 a2>b2 a3>c3 a1 a2 a3", ""},
-		{"young processes count only with a time", []string{"m a1 b1,young c1"}, Options{}, "1 b1; 2 c1; 3 a1>b1 a1", ""},
-		{"goes on", []string{"m a1 b1,young,redis=8.0.2 c1,maintenance=roll"}, Options{Since: since}, "1 c1; 2 a1>b1 a1", ""},
+		{
+			"hosts that share a master are not parallel", crossed,
+			Options{Parallel: 3},
+			"1 b2>a2 b1 b2 b3; 2 c3>a3 c1 c2 c3; 3 a1>b1 a2>b2 a3>c3 a1 a2 a3", "",
+		},
+		{
+			"young processes count only with a time",
+			[]string{"m a1 b1,young c1"},
+			Options{},
+			"1 b1; 2 c1; 3 a1>b1 a1", "",
+		},
+		{
+			"goes on",
+			[]string{"m a1 b1,young,redis=8.0.2 c1,maintenance=roll"},
+			Options{Since: since},
+			"1 c1; 2 a1>b1 a1", "",
+		},
 		{
 			"goes on after the switchover, and knows the first master",
 			[]string{"m b1,young,redis=8.0.2 a1 c1,young,redis=8.0.2"},
 			Options{Since: since, Return: true, First: map[string]string{"m": "a:1"}},
 			"1 a1; 2 b1>a1", "",
 		},
-		{"the oldest takes over from a host", []string{"m a1 b1,redis=8.0.2 c1"}, Options{Host: []string{"a"}}, "1 a1>c1 a1", ""},
-		{"the last number of a version does not count", []string{"m a1 b1,redis=7.0.16 c1"}, Options{Host: []string{"a"}}, "1 a1>b1 a1", ""},
-		{"somebody works on another host", []string{"m a1 b1 c1,down,maintenance=disk d1"}, Options{Host: []string{"a"}}, "1 a1>b1 a1", ""},
-		{"a quarantined instance on another host is no successor", []string{"m a1 b1,quarantined c1"}, Options{Host: []string{"a"}}, "1 a1>c1 a1 !m", ""},
+		{
+			"the oldest takes over from a host",
+			[]string{"m a1 b1,redis=8.0.2 c1"},
+			Options{Host: []string{"a"}},
+			"1 a1>c1 a1", "",
+		},
+		{
+			"the last number of a version does not count",
+			[]string{"m a1 b1,redis=7.0.16 c1"},
+			Options{Host: []string{"a"}},
+			"1 a1>b1 a1", "",
+		},
+		{
+			"somebody works on another host",
+			[]string{"m a1 b1 c1,down,maintenance=disk d1"},
+			Options{Host: []string{"a"}},
+			"1 a1>b1 a1", "",
+		},
+		{
+			"a quarantined instance on another host is no successor",
+			[]string{"m a1 b1,quarantined c1"},
+			Options{Host: []string{"a"}},
+			"1 a1>c1 a1 !m", "",
+		},
 
-		{"a quarantined instance is not restarted", []string{"m a1 b1,quarantined c1"}, Options{}, "", "b:1 of m is quarantined"},
-		{"nor is its host", []string{"m a1 b1 c1", "n d2 b2,quarantined e2"}, Options{Names: []string{"m"}}, "", "b:2 of n is quarantined"},
-		{"an older replica would be left", []string{"m a1 b1,redis=8.0.2 c1,priority=0"}, Options{Host: []string{"a"}}, "", "c:1 of m runs Redis 7.0.15, which is too old for a full resync from b:1"},
-		{"so with Valkey", []string{"m a1,valkey=8.1.1 b1,valkey=9.0.0 c1,valkey=8.1.1,priority=0"}, Options{Host: []string{"a"}}, "", "runs Valkey 8.1.1"},
+		{
+			"a quarantined instance is not restarted",
+			[]string{"m a1 b1,quarantined c1"},
+			Options{},
+			"",
+			"b:1 of m is quarantined",
+		},
+		{
+			"nor is its host",
+			[]string{"m a1 b1 c1", "n d2 b2,quarantined e2"},
+			Options{Names: []string{"m"}},
+			"",
+			"b:2 of n is quarantined",
+		},
+		{
+			"an older replica would be left",
+			[]string{"m a1 b1,redis=8.0.2 c1,priority=0"},
+			Options{Host: []string{"a"}},
+			"", "c:1 of m runs Redis 7.0.15, which is too old for a full resync from b:1",
+		},
+		{
+			"so with Valkey",
+			[]string{"m a1,valkey=8.1.1 b1,valkey=9.0.0 c1,valkey=8.1.1,priority=0"},
+			Options{Host: []string{"a"}},
+			"", "runs Valkey 8.1.1",
+		},
 		{"no replica", []string{"m a1"}, Options{}, "", "no replica of m can take over"},
 		{"all on one host", []string{"m a1 a2 a3"}, Options{}, "", "no replica of m can take over"},
-		{"another master on the host has no replica", []string{"m a1 b1 c1", "n b2"}, Options{Names: []string{"m"}}, "", "no replica of n"},
+		{
+			"another master on the host has no replica",
+			[]string{"m a1 b1 c1", "n b2"},
+			Options{Names: []string{"m"}},
+			"", "no replica of n",
+		},
 		{"a dead replica", []string{"m a1 b1 c1,down"}, Options{}, "", "c:1 of m does not respond"},
-		{"a young process that has died", []string{"m a1 b1 c1,young,down"}, Options{Since: since}, "", "c:1 of m does not respond"},
-		{"somebody else's maintenance", []string{"m a1 b1 c1,maintenance=disk"}, Options{}, "", "c:1 of m is in maintenance mode (disk)"},
+		{
+			"a young process that has died",
+			[]string{"m a1 b1 c1,young,down"},
+			Options{Since: since},
+			"",
+			"c:1 of m does not respond",
+		},
+		{
+			"somebody else's maintenance",
+			[]string{"m a1 b1 c1,maintenance=disk"},
+			Options{},
+			"",
+			"c:1 of m is in maintenance mode (disk)",
+		},
 		{
 			"another maintenance of an instance that has restarted, but is down",
 			[]string{"m a1 b1 c1,young,down,maintenance=disk"},
@@ -152,7 +247,8 @@ func TestNew(t *testing.T) {
 			}
 			tt.o.Reason, tt.o.Parallel = "roll", max(1, tt.o.Parallel)
 			p, err := New(masters, tt.o, now)
-			if got := written(p); got != tt.want || (err != nil) != (tt.refusal != "") || err != nil && !strings.Contains(err.Error(), tt.refusal) {
+			if got := written(p); got != tt.want || (err != nil) != (tt.refusal != "") ||
+				err != nil && !strings.Contains(err.Error(), tt.refusal) {
 				t.Errorf("got  %q, %v\nwant %q, %q", got, err, tt.want, tt.refusal)
 			}
 			if printed, _ := json.Marshal(p); err == nil && strings.Contains(string(printed), "null") {
@@ -170,7 +266,8 @@ func TestCheckVersions(t *testing.T) {
 	if err := CheckVersions(m, "b:1", leaving); err != nil {
 		t.Errorf("both are restarted: got %v; want no error", err)
 	}
-	if err := CheckVersions(m, "b:1", slices.Clip(leaving[:1])); err == nil || !strings.HasPrefix(err.Error(), "instance c:1 of m runs Redis 7.0.15") {
+	if err := CheckVersions(m, "b:1", slices.Clip(leaving[:1])); err == nil ||
+		!strings.HasPrefix(err.Error(), "instance c:1 of m runs Redis 7.0.15") {
 		t.Errorf("c:1 stays: got %v; want it named", err)
 	}
 	if err := CheckVersions(m, "d:1", leaving); err == nil {

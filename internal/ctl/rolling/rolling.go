@@ -26,16 +26,20 @@ import (
 // API is the part of the gRPC API that a rolling restart uses.
 type API interface {
 	GetMaster(context.Context, *sentinelv1.GetMasterRequest, ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error)
-	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest, ...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
-	StartMaintenance(context.Context, *sentinelv1.StartMaintenanceRequest, ...grpc.CallOption) (*sentinelv1.StartMaintenanceResponse, error)
-	EndMaintenance(context.Context, *sentinelv1.EndMaintenanceRequest, ...grpc.CallOption) (*sentinelv1.EndMaintenanceResponse, error)
+	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest,
+		...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
+	StartMaintenance(context.Context, *sentinelv1.StartMaintenanceRequest,
+		...grpc.CallOption) (*sentinelv1.StartMaintenanceResponse, error)
+	EndMaintenance(context.Context, *sentinelv1.EndMaintenanceRequest,
+		...grpc.CallOption) (*sentinelv1.EndMaintenanceResponse, error)
 }
 
 // Reader reads the cluster state. [session.Reader] implements it.
 type Reader interface {
 	Master(ctx context.Context, name string) (*sentinelv1.GetMasterResponse, error)
 	Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error)
-	Failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest, limit int) (*sentinelv1.ListFailoversResponse, error)
+	Failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest,
+		limit int) (*sentinelv1.ListFailoversResponse, error)
 	IsLocal() bool
 }
 
@@ -93,8 +97,14 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 	for _, s := range plan.Steps {
 		if len(s.Unprotected) > 0 && !r.Force {
-			return exit.With(exit.Refused, fmt.Errorf("nothing was changed: during step %d, no replica could take over if the master of %s failed; use --force to accept this risk",
-				s.Number, text.JoinFirstFew(s.Unprotected, ", ")))
+			return exit.With(
+				exit.Refused,
+				fmt.Errorf(
+					"nothing was changed: during step %d, no replica could take over if the master of %s failed; use --force to accept this risk",
+					s.Number,
+					text.JoinFirstFew(s.Unprotected, ", "),
+				),
+			)
 		}
 	}
 	if r.DryRun {
@@ -106,7 +116,8 @@ func (r *Runner) Run(ctx context.Context) error {
 			r.Console.Noticef("resume with: %s", r.ResumeCommand)
 			return ctx.Err()
 		}
-		return exit.With(exit.Code(err, false, false), fmt.Errorf("the rolling restart stopped: %s\nresume with: %s", r.Console.Describe(err), r.ResumeCommand))
+		return exit.With(exit.Code(err, false, false),
+			fmt.Errorf("the rolling restart stopped: %s\nresume with: %s", r.Console.Describe(err), r.ResumeCommand))
 	}
 	r.Console.Progressf("done: all instances were restarted, and all replicas have caught up")
 	return nil
@@ -121,7 +132,11 @@ func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) 
 		return nil, err
 	}
 	if state.IsLocal() {
-		return nil, exit.With(exit.Unreachable, errors.New("nothing was changed: a rolling restart requires a leader and cannot be used with --local; see sentinelctl status"))
+		return nil,
+			exit.With(exit.Unreachable,
+				errors.New(
+					"nothing was changed: a rolling restart requires a leader and cannot be used with --local; see sentinelctl status",
+				))
 	}
 	for _, name := range r.Plan.Names {
 		if _, err := state.Master(ctx, name); err != nil {
@@ -151,7 +166,9 @@ func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) 
 // printPlan prints the plan, or refuses if the options select no instance.
 func (r *Runner) printPlan(plan roll.Plan) error {
 	if len(plan.Steps)+len(plan.Done) == 0 {
-		return exit.With(exit.Refused, fmt.Errorf("nothing was changed: none of these masters has an instance on %s; see sentinelctl masters", cmp.Or(r.Host, "any host")))
+		return exit.With(exit.Refused,
+			fmt.Errorf("nothing was changed: none of these masters has an instance on %s; see sentinelctl masters",
+				cmp.Or(r.Host, "any host")))
 	}
 	if r.Console.JSON {
 		return r.Console.WriteValue(plan)

@@ -124,7 +124,10 @@ func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 			return exit.Checkf("%w", err)
 		}
 		if now.GetMaintenance() != nil || now.GetObservation().GetRunId() == "" {
-			return exit.Checkf("instance %s of %s was put into maintenance mode or forgotten during the rolling restart", in.Address, in.Master)
+			return exit.Checkf(
+				"instance %s of %s was put into maintenance mode or forgotten during the rolling restart",
+				in.Address, in.Master,
+			)
 		}
 		// Record it first, because a request may take effect even if its response is lost.
 		before[in] = now
@@ -191,9 +194,13 @@ func (r *Runner) checkMaintenance(m *sentinelv1.Master, at *sentinelv1.Address) 
 	if p == nil || p.GetReason() == r.Plan.Reason {
 		return nil
 	}
-	return exit.Checkf("instance %s of %s was put into maintenance mode for another reason (%q), and stays in maintenance mode. "+
-		"If the instance has not restarted or is unreachable, wait until that maintenance ends before you resume",
-		client.HostPort(at), m.GetName(), p.GetReason())
+	return exit.Checkf(
+		"instance %s of %s was put into maintenance mode for another reason (%q), and stays in maintenance mode. "+
+			"If the instance has not restarted or is unreachable, wait until that maintenance ends before you resume",
+		client.HostPort(at),
+		m.GetName(),
+		p.GetReason(),
+	)
 }
 
 // awaitSafeToRestart waits until no master needs a member of the step to accept writes, as a fenced
@@ -203,7 +210,9 @@ func (r *Runner) awaitSafeToRestart(ctx context.Context, s roll.Step, host strin
 	for _, in := range s.Members {
 		err := poll.Until(ctx, func() error {
 			e, err := r.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: in.Master})
-			if slices.ContainsFunc(e.GetWritesNeed(), func(a *sentinelv1.Address) bool { return client.HostPort(a) == in.Address }) {
+			if slices.ContainsFunc(e.GetWritesNeed(), func(a *sentinelv1.Address) bool {
+				return client.HostPort(a) == in.Address
+			}) {
 				return poll.NotYet("the master of %s would reject writes without replica %s", in.Master, in.Address)
 			}
 			return err
@@ -219,7 +228,8 @@ func (r *Runner) awaitSafeToRestart(ctx context.Context, s roll.Step, host strin
 	for _, m := range all.GetMasters() {
 		for _, in := range m.GetInstances() {
 			if roll.IsOn(in, host) && in.GetMaintenance() == nil {
-				return exit.Checkf("instance %s of %s is on the same host, but is not in the plan", client.HostPort(in.GetAddress()), m.GetName())
+				return exit.Checkf("instance %s of %s is on the same host, but is not in the plan",
+					client.HostPort(in.GetAddress()), m.GetName())
 			}
 		}
 	}
@@ -240,12 +250,18 @@ func (r *Runner) awaitNewProcess(ctx context.Context, s roll.Step, name string, 
 		case !o.GetConnected() || o.GetAuthRejected() || o.GetRunId() == "":
 			return poll.NotYet("instance %s of %s has not come back; check its log and start it", at, name)
 		case o.GetRunId() == before.GetObservation().GetRunId():
-			return poll.NotYet("instance %s of %s is still the same process; the --exec command must restart it", at, name)
+			return poll.NotYet("instance %s of %s is still the same process; the --exec command must restart it", at,
+				name)
 		case o.GetLoading():
 			return poll.NotYet("instance %s of %s is still loading its data; increase --max-wait", at, name)
 		case roll.IsOlder(in, master):
-			return exit.Checkf("instance %s of %s came back with %s, which is too old for a full resync from its master (%s); upgrade the instance",
-				at, name, roll.Version(in), roll.Version(master))
+			return exit.Checkf(
+				"instance %s of %s came back with %s, which is too old for a full resync from its master (%s); upgrade the instance",
+				at,
+				name,
+				roll.Version(in),
+				roll.Version(master),
+			)
 		}
 		r.Console.Progressf("step %d: %s is back, running %s", s.Number, at, roll.Version(in))
 		return nil
@@ -262,7 +278,8 @@ func (r *Runner) awaitMembersInSync(ctx context.Context, members []roll.Member) 
 		}
 		for _, now := range m.GetInstances() {
 			if client.HostPort(now.GetAddress()) == in.Address && now.GetQuarantine() != nil {
-				return exit.Checkf("instance %s of %s was quarantined after its restart; see sentinelctl status", in.Address, in.Master)
+				return exit.Checkf("instance %s of %s was quarantined after its restart; see sentinelctl status",
+					in.Address, in.Master)
 			}
 		}
 	}

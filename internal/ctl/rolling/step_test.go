@@ -20,7 +20,11 @@ type fakeCluster struct {
 	err    error
 }
 
-func (f *fakeCluster) GetMaster(_ context.Context, _ *sentinelv1.GetMasterRequest, _ ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error) {
+func (f *fakeCluster) GetMaster(
+	_ context.Context,
+	_ *sentinelv1.GetMasterRequest,
+	_ ...grpc.CallOption,
+) (*sentinelv1.GetMasterResponse, error) {
 	return &sentinelv1.GetMasterResponse{Master: f.master}, f.err
 }
 
@@ -30,14 +34,17 @@ func TestRollSaysWhichMaintenanceIsLeft(t *testing.T) {
 	var stderr strings.Builder
 	r := &Runner{API: &fakeCluster{err: context.DeadlineExceeded}, Console: &console.Console{Err: &stderr}}
 	err := r.endMaintenance(t.Context(), "cache", replica)
-	if want := "even if another operator started it, run: sentinelctl maintenance end 10.0.0.2:6379\n"; err == nil || !strings.HasSuffix(stderr.String(), want) {
+	if want := "even if another operator started it, run: sentinelctl maintenance end 10.0.0.2:6379\n"; err == nil ||
+		!strings.HasSuffix(stderr.String(), want) {
 		t.Errorf("got %v and %q; want an error and %q", err, &stderr, want)
 	}
 }
 
 // A node before v0.14.0 would end any maintenance, so roll must not send the request.
 func TestRollDoesNotEndOtherMaintenance(t *testing.T) {
-	m := &sentinelv1.Master{Instances: []*sentinelv1.Instance{{Address: replica, Maintenance: &sentinelv1.Pause{Reason: "bad memory"}}}}
+	m := &sentinelv1.Master{
+		Instances: []*sentinelv1.Instance{{Address: replica, Maintenance: &sentinelv1.Pause{Reason: "bad memory"}}},
+	}
 	r := &Runner{API: &fakeCluster{master: m}, Timeout: time.Minute}
 	r.Plan.Reason = "sentinelctl roll"
 	if err := r.endMaintenance(t.Context(), "cache", replica); exit.Code(err, true, false) != exit.CheckFailed {

@@ -45,7 +45,12 @@ func (l lazyConn) Invoke(ctx context.Context, method string, request, reply any,
 }
 
 // NewStream opens a stream without a timeout.
-func (l lazyConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
+func (l lazyConn) NewStream(
+	ctx context.Context,
+	desc *grpc.StreamDesc,
+	method string,
+	options ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	c, err := l.session.Client()
 	if err != nil {
 		return nil, err
@@ -63,7 +68,11 @@ func (s *Session) Status(ctx context.Context) (*sentinelv1.GetStatusResponse, er
 }
 
 // Diagnose runs the doctor's checks within limit, and merges the streamed parts into one response.
-func (s *Session) Diagnose(ctx context.Context, q *sentinelv1.DiagnoseRequest, limit time.Duration) (*sentinelv1.DiagnoseResponse, error) {
+func (s *Session) Diagnose(
+	ctx context.Context,
+	q *sentinelv1.DiagnoseRequest,
+	limit time.Duration,
+) (*sentinelv1.DiagnoseResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stream, err := s.API.Diagnose(ctx, q)

@@ -14,9 +14,10 @@ import (
 
 // Backup downloads a backup. The request timeout applies to each chunk, not to the whole download.
 func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
-	resp, err := readWithFallback(ctx, r, func(first context.Context, c *client.Client, consistency sentinelv1.Consistency) (*backupDownload, error) {
-		return r.downloadBackup(ctx, first, c, consistency)
-	})
+	resp, err := readWithFallback(ctx,
+		r, func(first context.Context, c *client.Client, consistency sentinelv1.Consistency) (*backupDownload, error) {
+			return r.downloadBackup(ctx, first, c, consistency)
+		})
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +26,11 @@ func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
 
 // downloadBackup makes one attempt to download a backup. The context first limits the wait for the
 // first chunk, and the request timeout limits the wait for each later chunk.
-func (r *Reader) downloadBackup(ctx, first context.Context, c *client.Client, consistency sentinelv1.Consistency) (*backupDownload, error) {
+func (r *Reader) downloadBackup(
+	ctx, first context.Context,
+	c *client.Client,
+	consistency sentinelv1.Consistency,
+) (*backupDownload, error) {
 	call, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	begun := context.AfterFunc(first, func() { cancel(context.Cause(first)) })
@@ -36,7 +41,8 @@ func (r *Reader) downloadBackup(ctx, first context.Context, c *client.Client, co
 		}
 		return err
 	}
-	stream, err := sentinelv1.NewClusterServiceClient(c).CreateBackup(call, &sentinelv1.CreateBackupRequest{Consistency: consistency})
+	stream, err := sentinelv1.NewClusterServiceClient(c).CreateBackup(call,
+		&sentinelv1.CreateBackupRequest{Consistency: consistency})
 	if err != nil {
 		return nil, failed(err)
 	}

@@ -39,7 +39,12 @@ func (s *Session) CommittedMaster(ctx context.Context, name string) (*sentinelv1
 	case r.IsLocal():
 		return nil, exit.With(exit.Unreachable, errors.New("no leader is known; nothing was changed"))
 	case f != nil && f.GetSwitchedAt() == nil:
-		return nil, exit.With(exit.Refused, fmt.Errorf("a failover of %s is in progress; nothing was changed. Run the command again when the failover has finished", name))
+		return nil,
+			exit.With(exit.Refused,
+				fmt.Errorf(
+					"a failover of %s is in progress; nothing was changed. Run the command again when the failover has finished",
+					name,
+				))
 	}
 	return resp.GetMaster(), nil
 }

@@ -21,7 +21,8 @@ func (r *Reader) Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, 
 
 // Replicas reads all replicas of a master.
 func (r *Reader) Replicas(ctx context.Context, name string) (*sentinelv1.ListReplicasResponse, error) {
-	return readPages(ctx, r, API.ListReplicas, &sentinelv1.ListReplicasRequest{Name: name, PageSize: PageSize}, "replicas", 0)
+	return readPages(ctx, r, API.ListReplicas, &sentinelv1.ListReplicasRequest{Name: name, PageSize: PageSize},
+		"replicas", 0)
 }
 
 // Nodes reads the members of the cluster.
@@ -35,7 +36,11 @@ func (r *Reader) Settings(ctx context.Context) (*sentinelv1.GetSettingsResponse,
 }
 
 // Failovers reads up to limit failovers that match q, newest first. A limit of 0 reads all.
-func (r *Reader) Failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest, limit int) (*sentinelv1.ListFailoversResponse, error) {
+func (r *Reader) Failovers(
+	ctx context.Context,
+	q *sentinelv1.ListFailoversRequest,
+	limit int,
+) (*sentinelv1.ListFailoversResponse, error) {
 	return readPages(ctx, r, API.ListFailovers, q, "failovers", limit)
 }
 
@@ -61,7 +66,8 @@ func (r *Reader) Verdict(ctx context.Context, names ...string) *sentinelv1.Verdi
 	ctx, cancel := r.session.WithTimeout(ctx)
 	defer cancel()
 	// A status needs no leader, so it is local only where the user says so.
-	s, err := sentinelv1.StatusWithAllProblems(ctx, r.session.API, &sentinelv1.GetStatusRequest{Consistency: r.session.Consistency(), Names: names})
+	s, err := sentinelv1.StatusWithAllProblems(ctx, r.session.API,
+		&sentinelv1.GetStatusRequest{Consistency: r.session.Consistency(), Names: names})
 	if err != nil {
 		r.session.console.Noticef("warning: could not check for problems: %s", r.session.console.Describe(err))
 	}

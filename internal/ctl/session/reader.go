@@ -62,7 +62,11 @@ type agedResponse interface{ GetAgeMs() int64 }
 
 // readWithFallback performs one read within the request timeout. It spends up to two fifths of that
 // time on a linearizable read. If no leader responds, it switches r to local reads and tries again.
-func readWithFallback[R agedResponse](ctx context.Context, r *Reader, call func(context.Context, *client.Client, sentinelv1.Consistency) (R, error)) (R, error) {
+func readWithFallback[R agedResponse](
+	ctx context.Context,
+	r *Reader,
+	call func(context.Context, *client.Client, sentinelv1.Consistency) (R, error),
+) (R, error) {
 	var none R
 	c, err := r.session.Client()
 	if err != nil {
@@ -91,10 +95,11 @@ type method[Q, A any] = func(API, context.Context, Q, ...grpc.CallOption) (A, er
 
 // read calls an API method through [readWithFallback], and sets the consistency of the request.
 func read[Q proto.Message, A agedResponse](ctx context.Context, r *Reader, m method[Q, A], req Q) (A, error) {
-	return readWithFallback(ctx, r, func(ctx context.Context, c *client.Client, consistency sentinelv1.Consistency) (A, error) {
-		setField(req, "consistency", protoreflect.ValueOfEnum(consistency.Number()))
-		return m(newAPI(c), ctx, req)
-	})
+	return readWithFallback(ctx,
+		r, func(ctx context.Context, c *client.Client, consistency sentinelv1.Consistency) (A, error) {
+			setField(req, "consistency", protoreflect.ValueOfEnum(consistency.Number()))
+			return m(newAPI(c), ctx, req)
+		})
 }
 
 // setField sets a field of a message by its protobuf name.

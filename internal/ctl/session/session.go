@@ -121,7 +121,9 @@ func (s *Session) TLSConfig(host string) (*tls.Config, error) {
 	if (set.CertFile == "") != (set.KeyFile == "") {
 		return nil, exit.Usagef("--cert and --key must be used together")
 	}
-	store, err := certs.New(certs.Files{Server: certs.Pair{Cert: set.CertFile, Key: set.KeyFile}, CAFile: set.CAFile, VerifyHostname: true})
+	store, err := certs.New(certs.Files{
+		Server: certs.Pair{Cert: set.CertFile, Key: set.KeyFile}, CAFile: set.CAFile, VerifyHostname: true,
+	})
 	if err != nil {
 		return nil, exit.Usagef("%w", err)
 	}

@@ -173,7 +173,8 @@ func (a *fetcher) pollOnce(ctx context.Context) *PollResult {
 	}
 	if err == nil {
 		err = a.call(ctx, &how, func(ctx context.Context) error {
-			r, err := admin.CheckFailovers(ctx, &sentinelv1.CheckFailoversRequest{Consistency: how}, grpc.MaxCallRecvMsgSize(maxChecksResponse))
+			r, err := admin.CheckFailovers(ctx, &sentinelv1.CheckFailoversRequest{Consistency: how},
+				grpc.MaxCallRecvMsgSize(maxChecksResponse))
 			out.Checks = r.GetMasters()
 			if status.Code(err) == codes.Unimplemented { // The node runs an older version.
 				return nil
@@ -198,7 +199,8 @@ func (a *fetcher) fetchDetail(ctx context.Context, how sentinelv1.Consistency, n
 	d := &Detail{Name: name}
 	admin := sentinelv1.NewAdminServiceClient(a.cluster)
 	err := a.call(ctx, &how, func(ctx context.Context) error {
-		r, err := sentinelv1.NewSentinelServiceClient(a.cluster).GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: how})
+		r, err := sentinelv1.NewSentinelServiceClient(a.cluster).GetMaster(ctx,
+			&sentinelv1.GetMasterRequest{Name: name, Consistency: how})
 		d.Master = r.GetMaster()
 		return err
 	})
@@ -210,7 +212,8 @@ func (a *fetcher) fetchDetail(ctx context.Context, how sentinelv1.Consistency, n
 	}
 	if err == nil {
 		err = a.call(ctx, &how, func(ctx context.Context) error {
-			r, err := admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: name, Consistency: how, PageSize: shownFailovers})
+			r, err := admin.ListFailovers(ctx,
+				&sentinelv1.ListFailoversRequest{Name: name, Consistency: how, PageSize: shownFailovers})
 			d.Failovers = r.GetFailovers()
 			return err
 		})

@@ -29,11 +29,15 @@ func (p pausedMasters) ListNodes(context.Context, *sentinelv1.ListNodesRequest) 
 	return &sentinelv1.ListNodesResponse{}, nil
 }
 
-func (p pausedMasters) CheckFailovers(context.Context, *sentinelv1.CheckFailoversRequest) (*sentinelv1.CheckFailoversResponse, error) {
+func (p pausedMasters) CheckFailovers(
+	context.Context,
+	*sentinelv1.CheckFailoversRequest,
+) (*sentinelv1.CheckFailoversResponse, error) {
 	out := &sentinelv1.CheckFailoversResponse{}
 	for i := range p.many {
 		out.Masters = append(out.Masters, &sentinelv1.FailoverCheck{
-			Name: fmt.Sprint("m", i), Blockers: []*sentinelv1.Blocker{{Code: "paused", Detail: strings.Repeat("x", 512)}},
+			Name:     fmt.Sprint("m", i),
+			Blockers: []*sentinelv1.Blocker{{Code: "paused", Detail: strings.Repeat("x", 512)}},
 		})
 	}
 	return out, nil

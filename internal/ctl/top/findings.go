@@ -19,7 +19,10 @@ func (m *Model) headline() line {
 	text := " " + render.Printable(v.GetHeadline())
 	switch {
 	case !m.failingSince.IsZero():
-		return line{bad, fmt.Sprintf(" No response for %s, showing stale data: %s", render.Age(m.now.Sub(m.failingSince).Truncate(time.Second)), m.pollError)}
+		return line{
+			bad, fmt.Sprintf(" No response for %s, showing stale data: %s",
+				render.Age(m.now.Sub(m.failingSince).Truncate(time.Second)), m.pollError),
+		}
 	case v == nil:
 		return line{busy, " Querying the nodes"}
 	case v.GetNeedOperator() > 0:

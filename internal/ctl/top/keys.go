@@ -98,7 +98,9 @@ func (m *Model) handlePromptKey(name, text string) bool {
 // pages.
 func (m *Model) move(name string) {
 	const far = 1 << 30
-	by := map[string]int{"up": -1, "down": 1, "pgup": 1 - m.bodyHeight(), "pgdown": m.bodyHeight() - 1, "home": -far, "end": far}[strings.ToLower(name)]
+	by := map[string]int{
+		"up": -1, "down": 1, "pgup": 1 - m.bodyHeight(), "pgdown": m.bodyHeight() - 1, "home": -far, "end": far,
+	}[strings.ToLower(name)]
 	switch {
 	case by == 0:
 	case m.page == pageMasters:

@@ -23,8 +23,10 @@ func (m *Model) masterPage() []line {
 		}
 		return []line{{busy, " " + render.Printable(m.selected) + ": no master with this name is monitored"}}
 	}
-	out := []line{{head, fmt.Sprintf(" %s  %s  %s  epoch %d  quorum %d of %d", r.name, r.status, r.address, r.m.GetEpoch(),
-		r.m.GetOptions().GetQuorum(), r.m.GetVoters())}}
+	out := []line{
+		{head, fmt.Sprintf(" %s  %s  %s  epoch %d  quorum %d of %d", r.name, r.status, r.address, r.m.GetEpoch(),
+			r.m.GetOptions().GetQuorum(), r.m.GetVoters())},
+	}
 	out = append(out, m.problemsOf(m.selected)...)
 	if r.note != render.Printable(r.problem.GetText()) && r.note != "" {
 		out = append(out, m.wrap(busy, 1, r.note)...)
@@ -47,7 +49,12 @@ func (m *Model) instanceTable(now, seen *sentinelv1.Master) []line {
 	for _, in := range now.GetInstances() {
 		at := client.HostPort(in.GetAddress())
 		o := render.InstanceAt(seen, in.GetAddress()).GetObservation()
-		row := []string{at, render.Enum(in.GetRole()), render.InstanceStatus(&sentinelv1.Instance{Observation: o, Unconfirmed: in.GetUnconfirmed(), Quarantine: in.GetQuarantine()}), "?", "?", "?", "?"}
+		row := []string{
+			at, render.Enum(in.GetRole()),
+			render.InstanceStatus(&sentinelv1.Instance{
+				Observation: o, Unconfirmed: in.GetUnconfirmed(), Quarantine: in.GetQuarantine(),
+			}), "?", "?", "?", "?",
+		}
 		s := plain
 		if o != nil && o.GetInfoAgeMs() >= 0 {
 			row = append(row[:3], client.HostPort(o.GetFollows()), render.Link(o), "", "?")
@@ -60,7 +67,8 @@ func (m *Model) instanceTable(now, seen *sentinelv1.Master) []line {
 			if o.GetDown() || !o.GetConnected() || o.GetFollows() != nil && !o.GetLinkUp() {
 				s = busy
 			}
-			if now.GetHold() != nil && in.GetRole() == sentinelv1.Role_ROLE_REPLICA && row[2] == "ok" && o.GetFollows() == nil {
+			if now.GetHold() != nil && in.GetRole() == sentinelv1.Role_ROLE_REPLICA && row[2] == "ok" &&
+				o.GetFollows() == nil {
 				row[2], s = "claims master", bad
 			}
 		}
@@ -136,7 +144,8 @@ func (m *Model) candidateLines(e *sentinelv1.ExplainMasterResponse) []line {
 	}
 	for _, c := range e.GetCandidates() {
 		if !c.GetChosen() {
-			out = append(out, m.wrap(plain, 1, "not chosen: "+client.HostPort(c.GetAddress())+": "+render.RejectionReason(c))...)
+			out = append(out,
+				m.wrap(plain, 1, "not chosen: "+client.HostPort(c.GetAddress())+": "+render.RejectionReason(c))...)
 		}
 	}
 	return out
@@ -146,8 +155,10 @@ func failoverTable(all []*sentinelv1.Failover) []line {
 	rows, styles := [][]string{{"FAILOVERS", "EPOCH", "KIND", "TO", "OUTCOME", "TOOK", "LOST", "FROM"}}, []style{head}
 	for _, f := range all {
 		rows = append(rows, []string{
-			f.GetBegunAt().AsTime().UTC().Format(time.DateTime)[5:], fmt.Sprint(f.GetEpoch()), render.Enum(f.GetKind()), client.HostPort(f.GetTo()),
-			render.Outcome(f.GetOutcome()), render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()), client.HostPort(f.GetFrom()),
+			f.GetBegunAt().AsTime().UTC().Format(time.DateTime)[5:], fmt.Sprint(f.GetEpoch()), render.Enum(f.GetKind()),
+			client.HostPort(f.GetTo()),
+			render.Outcome(f.GetOutcome()), render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()),
+			client.HostPort(f.GetFrom()),
 		})
 		styles = append(styles, plain)
 	}

@@ -206,17 +206,20 @@ func sameCheck(a, b *sentinelv1.FailoverCheck) bool {
 	equal := func(a, b *sentinelv1.Blocker) bool {
 		return a.GetCode() == b.GetCode() && a.GetDetail() == b.GetDetail()
 	}
-	return slices.EqualFunc(a.GetBlockers(), b.GetBlockers(), equal) && slices.EqualFunc(a.GetWarnings(), b.GetWarnings(), equal)
+	return slices.EqualFunc(a.GetBlockers(), b.GetBlockers(), equal) &&
+		slices.EqualFunc(a.GetWarnings(), b.GetWarnings(), equal)
 }
 
 func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) *row {
 	r := &row{
-		m: m, check: check, problem: problem, name: render.Printable(m.GetName()), status: render.MasterStatus(m, check, problem),
+		m: m, check: check, problem: problem, name: render.Printable(m.GetName()),
+		status:  render.MasterStatus(m, check, problem),
 		address: client.HostPort(m.GetAddress()), note: render.Printable(render.MasterNote(m, check, problem)),
 	}
 	up := m.GetReplicaCount()
 	for _, in := range m.GetInstances() {
-		if in.GetRole() == sentinelv1.Role_ROLE_REPLICA && slices.ContainsFunc(in.GetVotes(), (*sentinelv1.Vote).GetCounts) {
+		if in.GetRole() == sentinelv1.Role_ROLE_REPLICA &&
+			slices.ContainsFunc(in.GetVotes(), (*sentinelv1.Vote).GetCounts) {
 			up--
 		}
 	}

@@ -32,7 +32,8 @@ type terminal struct {
 
 func (m *terminal) do(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), m.path, append([]string{"-N", "-S", m.socket}, args...)...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), m.path,
+		append([]string{"-N", "-S", m.socket}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("tmux %q: %v: %s", args, err, out)
 	}
@@ -179,7 +180,9 @@ func TestTerminal(t *testing.T) {
 		servers[0].Addr(), "A", servers[1].Addr(), "B", servers[2].Addr(), "C", "leader "+leader, "leader LEADER",
 		"-h "+strings.Replace(servers[0].Addr(), ":", " -p ", 1), "A",
 	)}
-	server, err := h.Program(harness.ProgramOptions{Name: "terminal", Path: path, Args: []string{"-S", m.socket, "-f", "/dev/null", "-D"}})
+	server, err := h.Program(harness.ProgramOptions{
+		Name: "terminal", Path: path, Args: []string{"-S", m.socket, "-f", "/dev/null", "-D"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,7 +43,8 @@ func Run(ctx context.Context, o Options) error {
 		updateReady: make(chan struct{}, 1), pollNow: make(chan struct{}, 1),
 	}
 	asking, stop := context.WithCancel(ctx)
-	p := tea.NewProgram(&screen{model: NewModel(o.Master), setOpenMaster: a.setOpenMaster}, tea.WithContext(ctx), tea.WithInput(o.In), tea.WithOutput(o.Out),
+	p := tea.NewProgram(&screen{model: NewModel(o.Master), setOpenMaster: a.setOpenMaster}, tea.WithContext(ctx),
+		tea.WithInput(o.In), tea.WithOutput(o.Out),
 		tea.WithoutSignalHandler())
 	a.send = func(n Update) { p.Send(n) }
 	group.Go(func() error {

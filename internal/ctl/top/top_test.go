@@ -28,7 +28,8 @@ func addr(host string, port uint32) *sentinelv1.Address {
 // group is a master on 10.0.n.1 with two replicas.
 func group(name string, n int) *sentinelv1.Master {
 	m := &sentinelv1.Master{
-		Name: name, Status: sentinelv1.MasterStatus_MASTER_STATUS_OK, ReplicaCount: 2, Voters: 3, Address: addr(fmt.Sprintf("10.0.%d.1", n), 6379),
+		Name: name, Status: sentinelv1.MasterStatus_MASTER_STATUS_OK, ReplicaCount: 2, Voters: 3,
+		Address: addr(fmt.Sprintf("10.0.%d.1", n), 6379),
 		Options: &sentinelv1.MasterOptions{Quorum: new(int32(2))},
 	}
 	for i := range 3 {
@@ -36,7 +37,8 @@ func group(name string, n int) *sentinelv1.Master {
 		if i == 0 {
 			role = sentinelv1.Role_ROLE_MASTER
 		}
-		m.Instances = append(m.Instances, &sentinelv1.Instance{Address: addr(fmt.Sprintf("10.0.%d.%d", n, i+1), 6379), Role: role})
+		m.Instances = append(m.Instances,
+			&sentinelv1.Instance{Address: addr(fmt.Sprintf("10.0.%d.%d", n, i+1), 6379), Role: role})
 	}
 	return m
 }
@@ -48,7 +50,9 @@ func at(ms int) *timestamppb.Timestamp {
 // only is a verdict with one problem, of the master orders.
 func only(f *sentinelv1.Finding) *sentinelv1.Verdict {
 	f.Severity, f.Master = sentinelv1.Severity_SEVERITY_PROBLEM, "orders"
-	v := &sentinelv1.Verdict{Headline: "1 problem needs attention", Problems: 1, NeedOperator: 1, Findings: []*sentinelv1.Finding{f}}
+	v := &sentinelv1.Verdict{
+		Headline: "1 problem needs attention", Problems: 1, NeedOperator: 1, Findings: []*sentinelv1.Finding{f},
+	}
 	if f.GetSettling() {
 		v.Headline, v.NeedOperator = "1 problem, which the cluster is resolving automatically", 0
 	}
@@ -63,8 +67,10 @@ func healthy() Update {
 	}}
 	for i := range 3 {
 		a.Nodes = append(a.Nodes, &sentinelv1.Node{
-			NodeId: fmt.Sprintf("n%d", i+1), Voter: true, Leader: i == 0, Version: "v0.8.0", Grpc: addr(fmt.Sprintf("10.0.0.%d", i+1), 26479),
-			Heard: new(true), Role: new(sentinelv1.NodeRole_NODE_ROLE_FOLLOWER), LagEntries: new(uint64(0)), UptimeMs: new(int64(3_600_000)),
+			NodeId: fmt.Sprintf("n%d", i+1), Voter: true, Leader: i == 0, Version: "v0.8.0",
+			Grpc:  addr(fmt.Sprintf("10.0.0.%d", i+1), 26479),
+			Heard: new(true), Role: new(sentinelv1.NodeRole_NODE_ROLE_FOLLOWER), LagEntries: new(uint64(0)),
+			UptimeMs: new(int64(3_600_000)),
 		})
 	}
 	n := Update{Masters: map[string]*sentinelv1.Master{}, Poll: a}
@@ -82,20 +88,24 @@ func crash() Update {
 	m.Failover = &sentinelv1.Failover{Epoch: 1, To: addr("10.0.2.3", 6379)}
 	n := healthy()
 	for _, node := range []string{"n1", "n3"} {
-		m.Instances[0].Votes = append(m.Instances[0].Votes, &sentinelv1.Vote{Counts: true, NodeId: node, Cause: sentinelv1.Cause_CAUSE_REFUSED})
+		m.Instances[0].Votes = append(m.Instances[0].Votes,
+			&sentinelv1.Vote{Counts: true, NodeId: node, Cause: sentinelv1.Cause_CAUSE_REFUSED})
 		n.Events = append(n.Events, &sentinelv1.Event{
-			Kind: "+sdown", At: at(1000), Master: "orders", NodeId: node, Instance: m.GetAddress(), MasterAddress: m.GetAddress(),
-			Cause: sentinelv1.Cause_CAUSE_REFUSED,
+			Kind: "+sdown", At: at(1000), Master: "orders", NodeId: node, Instance: m.GetAddress(),
+			MasterAddress: m.GetAddress(),
+			Cause:         sentinelv1.Cause_CAUSE_REFUSED,
 		})
 	}
-	n.Events = append(n.Events, &sentinelv1.Event{Kind: "+odown", At: at(1003), Master: "orders", Detail: "#quorum 2/2"},
+	n.Events = append(n.Events,
+		&sentinelv1.Event{Kind: "+odown", At: at(1003), Master: "orders", Detail: "#quorum 2/2"},
 		&sentinelv1.Event{Kind: "+new-epoch", At: at(1004)},
 		&sentinelv1.Event{Kind: "+try-failover", At: at(1004), Master: "orders", Epoch: 1, Detail: "2 of 2 votes"})
 	n.Masters = map[string]*sentinelv1.Master{"orders": m}
 	s := n.Poll.Status
 	s.MastersOk, s.MastersOdown, s.FailoversOpen, s.Healthy = 2, 1, 1, false
 	s.Verdict = only(&sentinelv1.Finding{
-		Code: "master_down", Text: "master orders at 10.0.2.1:6379 is down: 2 votes, quorum 2", Effect: "clients cannot write", Settling: true,
+		Code: "master_down", Text: "master orders at 10.0.2.1:6379 is down: 2 votes, quorum 2",
+		Effect: "clients cannot write", Settling: true,
 	})
 	return n
 }
@@ -106,33 +116,43 @@ func switched() Update {
 	m.Epoch, m.Address = 1, addr("10.0.2.3", 6379)
 	m.Instances[0].Role, m.Instances[2].Role = sentinelv1.Role_ROLE_REPLICA, sentinelv1.Role_ROLE_MASTER
 	m.Instances[0].Votes = []*sentinelv1.Vote{
-		{Counts: true, NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_REFUSED}, {Counts: true, NodeId: "n3", Cause: sentinelv1.Cause_CAUSE_REFUSED},
+		{Counts: true, NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_REFUSED},
+		{Counts: true, NodeId: "n3", Cause: sentinelv1.Cause_CAUSE_REFUSED},
 	}
 	n := healthy()
 	n.Masters = map[string]*sentinelv1.Master{"orders": m}
 	n.Poll.Status.Verdict = only(&sentinelv1.Finding{
-		Code: "instance_silent", Text: "instance 10.0.2.1:6379 of orders does not respond", Advice: "start Redis, or forget the instance if it is permanently gone",
+		Code: "instance_silent", Text: "instance 10.0.2.1:6379 of orders does not respond",
+		Advice:   "start Redis, or forget the instance if it is permanently gone",
 		Commands: []string{"sentinelctl forget 10.0.2.1:6379"},
 	})
 	n.Poll.Checks = []*sentinelv1.FailoverCheck{{
-		Name: "orders", Warnings: []*sentinelv1.Blocker{{Code: "replica_down", Detail: "replica 10.0.2.1:6379 is down: refused"}},
+		Name: "orders", Warnings: []*sentinelv1.Blocker{
+			{Code: "replica_down", Detail: "replica 10.0.2.1:6379 is down: refused"},
+		},
 	}}
 	n.Events = []*sentinelv1.Event{{Kind: "+switch-master", At: at(1019), Master: "orders", To: m.GetAddress()}}
 	seen := group("orders", 2)
 	seen.Instances[0].Observation = &sentinelv1.Observation{Down: true, InfoAgeMs: 1000}
-	seen.Instances[1].Observation = &sentinelv1.Observation{Connected: true, LinkUp: true, Follows: m.GetAddress(), LagBytes: 42, PingMs: 0.25}
+	seen.Instances[1].Observation = &sentinelv1.Observation{
+		Connected: true, LinkUp: true, Follows: m.GetAddress(), LagBytes: 42, PingMs: 0.25,
+	}
 	seen.Instances[2].Observation = &sentinelv1.Observation{Connected: true, PingMs: 0.2}
 	n.Poll.Detail = &Detail{
 		Name: "orders", Master: seen,
 		Explain: &sentinelv1.ExplainMasterResponse{
-			Winner: addr("10.0.2.2", 6379), PredictedLossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND, PredictedLossBytes: new(int64(42)),
+			Winner: addr("10.0.2.2", 6379), PredictedLossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND,
+			PredictedLossBytes: new(int64(42)),
 			Candidates: []*sentinelv1.Candidate{
-				{Address: addr("10.0.2.1", 6379), Rejection: "down", Detail: "it is down: refused"}, {Address: addr("10.0.2.2", 6379), Chosen: true},
+				{Address: addr("10.0.2.1", 6379), Rejection: "down", Detail: "it is down: refused"},
+				{Address: addr("10.0.2.2", 6379), Chosen: true},
 			},
 		},
 		Failovers: []*sentinelv1.Failover{{
-			Epoch: 1, Kind: sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC, From: addr("10.0.2.1", 6379), To: addr("10.0.2.3", 6379), BegunAt: at(1004),
-			SwitchedAt: at(1019), Outcome: sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED, LossKind: sentinelv1.LossKind_LOSS_KIND_EXACT,
+			Epoch: 1, Kind: sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC, From: addr("10.0.2.1", 6379),
+			To: addr("10.0.2.3", 6379), BegunAt: at(1004),
+			SwitchedAt: at(1019), Outcome: sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED,
+			LossKind: sentinelv1.LossKind_LOSS_KIND_EXACT,
 		}},
 	}
 	return n
@@ -146,10 +166,14 @@ func held() Update {
 	m.Instances[0].Votes = nil
 	blockers := []*sentinelv1.Blocker{{Code: "held", Detail: "the master is held: " + m.GetHold().GetReason()}}
 	n.Poll.Checks = []*sentinelv1.FailoverCheck{{Name: "orders", Blockers: blockers}}
-	n.Poll.Status.Verdict = only(&sentinelv1.Finding{Code: "held", Text: "master orders is held: " + m.GetHold().GetReason()})
+	n.Poll.Status.Verdict = only(&sentinelv1.Finding{
+		Code: "held", Text: "master orders is held: " + m.GetHold().GetReason(),
+	})
 	d := n.Poll.Detail
 	d.Master.Instances[1].Observation = &sentinelv1.Observation{Connected: true, PingMs: 0.25}
-	d.Master.Instances[0].Observation = &sentinelv1.Observation{Connected: true, Follows: m.GetAddress(), LinkDownMs: 2000}
+	d.Master.Instances[0].Observation = &sentinelv1.Observation{
+		Connected: true, Follows: m.GetAddress(), LinkDownMs: 2000,
+	}
 	d.Explain = &sentinelv1.ExplainMasterResponse{
 		FailoverBlockers: blockers, WritesNeed: []*sentinelv1.Address{addr("10.0.2.1", 6379), addr("10.0.2.2", 6379)},
 	}
@@ -179,13 +203,20 @@ func TestView(t *testing.T) {
 		{name: "healthy", news: []Update{healthy()}},
 		{name: "crash", news: []Update{healthy(), crash()}},
 		{name: "switched", news: []Update{healthy(), crash(), switched()}},
-		{name: "master", news: []Update{healthy(), crash(), switched()}, keys: []string{"f3", "text:ord", "enter", "enter"}},
+		{
+			name: "master", news: []Update{healthy(), crash(), switched()},
+			keys: []string{"f3", "text:ord", "enter", "enter"},
+		},
 		{name: "held", news: []Update{healthy(), held()}, keys: []string{"f3", "text:ord", "enter", "enter"}},
 		{name: "problems", news: []Update{healthy(), crash()}, keys: []string{"f5"}},
 		{name: "events", news: []Update{healthy(), crash(), switched()}, keys: []string{"f7"}},
 		{name: "help", news: []Update{healthy()}, keys: []string{"f1"}},
 		{name: "filter", news: []Update{healthy()}, keys: []string{"f4", "text:10.0.3", "enter"}},
-		{name: "lost", news: []Update{healthy(), {Poll: &PollResult{Err: "no node reachable: 10.0.0.1:26479: connection refused"}}}},
+		{
+			name: "lost", news: []Update{
+				healthy(), {Poll: &PollResult{Err: "no node reachable: 10.0.0.1:26479: connection refused"}},
+			},
+		},
 	} {
 		for _, size := range [][2]int{{80, 24}, {120, 40}} {
 			for _, colour := range []bool{false, true} {
@@ -273,7 +304,10 @@ func TestFirstLine(t *testing.T) {
 	}{
 		{healthy(), " No problems found\n"},
 		{switched(), " 1 problem needs attention\n"},
-		{Update{Poll: &PollResult{Err: "no node reachable"}}, " No response for 4.0 s, showing stale data: no node reachable\n"},
+		{
+			Update{Poll: &PollResult{Err: "no node reachable"}},
+			" No response for 4.0 s, showing stale data: no node reachable\n",
+		},
 		{healthy(), " No problems found\n"},
 		{old, " Problems reported by this node (which runs an older version): 1\n problem: node n2 is not heard\n"},
 	} {
@@ -295,7 +329,8 @@ func TestCommandsCanBePasted(t *testing.T) {
 		for _, l := range m.wrapCommand(command) {
 			pasted.WriteString(m.paint(l) + "\n")
 		}
-		if got, err := exec.CommandContext(t.Context(), "sh", "-c", pasted.String()).CombinedOutput(); err != nil || string(got) != want {
+		if got, err := exec.CommandContext(t.Context(), "sh", "-c", pasted.String()).CombinedOutput(); err != nil ||
+			string(got) != want {
 			t.Errorf("%s: got %q, %v; want %q", pasted.String(), got, err, want)
 		}
 	}
@@ -305,12 +340,15 @@ func TestCommandsCanBePasted(t *testing.T) {
 func TestProblems(t *testing.T) {
 	m := NewModel("")
 	m.Apply(healthy())
-	for code, want := range map[string]string{"master_silent": "silent", "master_down": "sdown", "sentinels_active": "problem"} {
+	for code, want := range map[string]string{
+		"master_silent": "silent", "master_down": "sdown", "sentinels_active": "problem",
+	} {
 		a := healthy().Poll
 		a.Status.Verdict = only(&sentinelv1.Finding{Code: code, Text: "why"})
 		m.Apply(Update{Poll: a})
 		if got := m.shown[0]; got.status != want || got.note != "why" || m.okCount != 2 {
-			t.Errorf("%s: the first master is %s (%s), and %d are ok; want %s (why), and 2", code, got.status, got.note, m.okCount, want)
+			t.Errorf("%s: the first master is %s (%s), and %d are ok; want %s (why), and 2", code, got.status, got.note,
+				m.okCount, want)
 		}
 	}
 	if m.Apply(held()); m.okCount != 2 {
@@ -381,7 +419,10 @@ func thousands() Update {
 	for i := range 10_000 {
 		name := fmt.Sprintf("master-%05d", i)
 		n.Masters[name] = group(name, i%250)
-		n.Poll.Checks = append(n.Poll.Checks, &sentinelv1.FailoverCheck{Name: name, Blockers: []*sentinelv1.Blocker{{Code: "no_replica", Detail: "none"}}})
+		n.Poll.Checks = append(n.Poll.Checks,
+			&sentinelv1.FailoverCheck{
+				Name: name, Blockers: []*sentinelv1.Blocker{{Code: "no_replica", Detail: "none"}},
+			})
 	}
 	return n
 }

@@ -109,10 +109,23 @@ func (m *Model) clusterSummary() []line {
 	if s == nil {
 		return nil
 	}
-	out := []line{{plain, fmt.Sprintf(" %s: %d of %d masters ok, %d down, %d failing over; leader %s; %s UTC", render.Printable(s.GetClusterName()),
-		m.okCount, len(m.rows), s.GetMastersSdown()+s.GetMastersOdown(), s.GetFailoversOpen(), cmp.Or(s.GetLeaderNodeId(), "unknown"),
-		m.now.UTC().Format(time.TimeOnly))}}
-	rows, styles := [][]string{{"NODE", "ROLE", "REACHABLE", "LAG", "UPTIME", "SEES DOWN", "GRPC", "VERSION"}}, []style{head}
+	out := []line{
+		{
+			plain,
+			fmt.Sprintf(
+				" %s: %d of %d masters ok, %d down, %d failing over; leader %s; %s UTC",
+				render.Printable(s.GetClusterName()),
+				m.okCount,
+				len(m.rows),
+				s.GetMastersSdown()+s.GetMastersOdown(),
+				s.GetFailoversOpen(),
+				cmp.Or(s.GetLeaderNodeId(), "unknown"),
+				m.now.UTC().Format(time.TimeOnly),
+			),
+		},
+	}
+	rows, styles := [][]string{{"NODE", "ROLE", "REACHABLE", "LAG", "UPTIME", "SEES DOWN", "GRPC", "VERSION"}},
+		[]style{head}
 	nodes := slices.Clone(m.lastPoll.Nodes)
 	missing := func(n *sentinelv1.Node) bool { return n.Role == nil || n.Heard != nil && !n.GetHeard() }
 	// List unreachable nodes first, because not all nodes may fit.
@@ -131,13 +144,15 @@ func (m *Model) clusterSummary() []line {
 			heard = map[bool]string{true: "yes", false: "no"}[n.GetHeard()]
 		}
 		if n.Role != nil {
-			lag, uptime = fmt.Sprint(n.GetLagEntries()), render.Age((time.Duration(n.GetUptimeMs()) * time.Millisecond).Truncate(time.Second))
+			lag, uptime = fmt.Sprint(n.GetLagEntries()),
+				render.Age((time.Duration(n.GetUptimeMs()) * time.Millisecond).Truncate(time.Second))
 		}
 		if missing(n) {
 			s = bad
 		}
 		rows = append(rows, []string{
-			cmp.Or(n.GetNodeId(), n.GetRaftId()), render.Member(n), heard, lag, uptime, fmt.Sprint(n.GetVotes()), client.HostPort(n.GetGrpc()), n.GetVersion(),
+			cmp.Or(n.GetNodeId(), n.GetRaftId()), render.Member(n), heard, lag, uptime, fmt.Sprint(n.GetVotes()),
+			client.HostPort(n.GetGrpc()), n.GetVersion(),
 		})
 		styles = append(styles, s)
 	}
@@ -160,7 +175,9 @@ func (m *Model) masterList() []line {
 		if m.scroll+i == at {
 			name, s = "> "+name[2:], marked
 		}
-		rows = append(rows, []string{name, r.status, r.address, fmt.Sprint(r.m.GetEpoch()), r.replicas, cmp.Or(r.note, " ")})
+		rows = append(rows, []string{
+			name, r.status, r.address, fmt.Sprint(r.m.GetEpoch()), r.replicas, cmp.Or(r.note, " "),
+		})
 		styles = append(styles, s)
 	}
 	heads[0] = "  " + heads[0]
@@ -230,7 +247,10 @@ func (m *Model) footer() []line {
 	case m.page != pageMasters:
 		return append(out, line{marked, " F1Help  EscBack  F5Problems  F7Events  Up/Down/PgUp/PgDnScroll  F10Quit"})
 	case m.filter != "":
-		return append(out, line{marked, fmt.Sprintf(" Filter: %s (%d of %d)  F4Change  EscClear  F1Help  F10Quit", m.filter, len(m.shown), len(m.rows))})
+		return append(out, line{
+			marked, fmt.Sprintf(" Filter: %s (%d of %d)  F4Change  EscClear  F1Help  F10Quit", m.filter,
+				len(m.shown), len(m.rows)),
+		})
 	}
 	return append(out, line{marked, " F1Help  F3Search  F4Filter  F5Problems  F6Sort  F7Events  EnterMaster  F10Quit"})
 }

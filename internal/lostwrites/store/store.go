@@ -49,7 +49,8 @@ func (l Store) Save(name string, write func(io.Writer) error) (path string, err 
 		return "", err
 	}
 	if disk := diskusage.Of(l.dir); disk.Unknown == "" && disk.Free < reservedBytes {
-		return "", fmt.Errorf("%s has only %d MiB free, and %d MiB are reserved for the Raft log; free up disk space", l.dir, disk.Free>>20, reservedBytes>>20)
+		return "", fmt.Errorf("%s has only %d MiB free, and %d MiB are reserved for the Raft log; free up disk space",
+			l.dir, disk.Free>>20, reservedBytes>>20)
 	}
 	path = filepath.Join(l.dir, name)
 	tmp := path + ".tmp"

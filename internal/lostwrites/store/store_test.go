@@ -26,13 +26,15 @@ func TestLostWritesAreFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	no := errors.New("no")
-	if path, err := l.Save("a", func(out io.Writer) error { return errors.Join(says("two")(out), no) }); path != "" || !errors.Is(err, no) {
+	if path, err := l.Save("a", func(out io.Writer) error { return errors.Join(says("two")(out), no) }); path != "" ||
+		!errors.Is(err, no) {
 		t.Errorf("got %q, %v; want no file and %v", path, err, no)
 	}
 	file, statErr := os.Stat(path)
 	text, err := os.ReadFile(path)
 	if statErr != nil || err != nil || string(text) != "one" || file.Mode() != 0o600 {
-		t.Errorf("got %v, %q, %v; want a file of the first write for its owner alone", file, text, errors.Join(statErr, err))
+		t.Errorf("got %v, %q, %v; want a file of the first write for its owner alone", file, text,
+			errors.Join(statErr, err))
 	}
 	if all, err := os.ReadDir(l.dir); err != nil || len(all) != 1 {
 		t.Errorf("got %v, %v; want one file", all, err)
@@ -62,7 +64,8 @@ func TestLostWritesAreBounded(t *testing.T) {
 			}
 			for i := range c.files {
 				path, at := filepath.Join(l.dir, fmt.Sprint(i)), time.Now().Add(-time.Duration(i+1)*time.Hour)
-				if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, c.size), os.Chtimes(path, at, at)); err != nil {
+				if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, c.size),
+					os.Chtimes(path, at, at)); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -102,7 +105,9 @@ func TestLostWritesWait(t *testing.T) {
 		}
 	}
 	waits("a.resp", "b-deletions.resp")
-	for name, ok := range map[string]bool{"a.resp": true, "c.resp": true, "c.resp.done": true, "b.resp": false, "d.resp.tmp": false} {
+	for name, ok := range map[string]bool{
+		"a.resp": true, "c.resp": true, "c.resp.done": true, "b.resp": false, "d.resp.tmp": false,
+	} {
 		if _, err := lostwrites.MarkDone(filepath.Join(l.dir, name)); (err == nil) != ok {
 			t.Errorf("done %s: %v", name, err)
 		}

@@ -24,7 +24,8 @@ func VerdictOf(s *GetStatusResponse) *Verdict {
 	v := &Verdict{}
 	for _, p := range ProblemsOf(s) {
 		v.Findings = append(v.Findings, &Finding{
-			Severity: Severity_SEVERITY_PROBLEM, Code: p.GetCode(), Master: p.GetMaster(), NodeId: p.GetNode(), What: p.GetText(), Text: p.GetText(),
+			Severity: Severity_SEVERITY_PROBLEM, Code: p.GetCode(), Master: p.GetMaster(), NodeId: p.GetNode(),
+			What: p.GetText(), Text: p.GetText(),
 			Settling: p.GetSettling(),
 		})
 		v.Problems++

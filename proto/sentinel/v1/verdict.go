@@ -13,7 +13,11 @@ const maxStatus = 128 << 20
 
 // StatusWithAllProblems requests the status. If the verdict omits any problems, it repeats the
 // request with all findings included.
-func StatusWithAllProblems(ctx context.Context, c ClusterServiceClient, q *GetStatusRequest) (*GetStatusResponse, error) {
+func StatusWithAllProblems(
+	ctx context.Context,
+	c ClusterServiceClient,
+	q *GetStatusRequest,
+) (*GetStatusResponse, error) {
 	s, err := c.GetStatus(ctx, q)
 	var listed uint32
 	for _, f := range s.GetVerdict().GetFindings() {

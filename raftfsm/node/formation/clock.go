@@ -35,6 +35,12 @@ func ClockSkew(there, here time.Time) (ahead time.Duration, tooLarge bool) {
 // after the first colon, so that sparselog.Key ignores them.
 func ClockSkewReason(one string, at time.Time, other string, otherAt time.Time) string {
 	const layout = "2006-01-02 15:04:05Z"
-	return fmt.Sprintf("the clocks of %s and %s are too far apart: %s and %s; the limit is %v; synchronize them, for example with NTP",
-		one, other, at.UTC().Format(layout), otherAt.UTC().Format(layout), maxClockSkew)
+	return fmt.Sprintf(
+		"the clocks of %s and %s are too far apart: %s and %s; the limit is %v; synchronize them, for example with NTP",
+		one,
+		other,
+		at.UTC().Format(layout),
+		otherAt.UTC().Format(layout),
+		maxClockSkew,
+	)
 }

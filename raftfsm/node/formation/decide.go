@@ -96,7 +96,8 @@ func decide(self nodeInfo, peers []nodeInfo, unknown int) decision {
 	for _, p := range peers {
 		switch {
 		case p.clusterName != self.clusterName:
-			return blocked("cluster-name is %q here and %q on %s: cluster-peers must list only nodes of this cluster", self.clusterName, p.clusterName, p)
+			return blocked("cluster-name is %q here and %q on %s: cluster-peers must list only nodes of this cluster",
+				self.clusterName, p.clusterName, p)
 		case p.clusterID != "" || p.removed:
 			members = append(members, p)
 		default:
@@ -107,7 +108,10 @@ func decide(self nodeInfo, peers []nodeInfo, unknown int) decision {
 		return decideJoin(members)
 	}
 	if self.expect == 0 {
-		return waiting("this node can only join an existing cluster (bootstrap-expect is 0, or it is an observer), and none of the %d reachable nodes belongs to one", len(peers))
+		return waiting(
+			"this node can only join an existing cluster (bootstrap-expect is 0, or it is an observer), and none of the %d reachable nodes belongs to one",
+			len(peers),
+		)
 	}
 	if d := checkFounders(self, free, unknown); d.needsOperator {
 		return d
@@ -119,7 +123,8 @@ func decide(self nodeInfo, peers []nodeInfo, unknown int) decision {
 func distinctPeers(self nodeInfo, peers []nodeInfo) []nodeInfo {
 	peers = slices.Clone(peers)
 	slices.SortFunc(peers, func(a, b nodeInfo) int {
-		return cmp.Or(cmp.Compare(a.nodeID, b.nodeID), cmp.Compare(a.raftID, b.raftID), cmp.Compare(a.address, b.address))
+		return cmp.Or(cmp.Compare(a.nodeID, b.nodeID), cmp.Compare(a.raftID, b.raftID),
+			cmp.Compare(a.address, b.address))
 	})
 	peers = slices.CompactFunc(peers, func(a, b nodeInfo) bool { return a.raftID == b.raftID })
 	return slices.DeleteFunc(peers, func(p nodeInfo) bool { return p.raftID == self.raftID })
@@ -134,12 +139,18 @@ func decideJoin(members []nodeInfo) decision {
 			continue
 		}
 		if len(via) > 0 && via[0].clusterID != m.clusterID {
-			return blocked("%s and %s belong to different clusters, %s and %s: cluster-peers must list nodes of a single cluster", via[0], m, via[0].clusterID, m.clusterID)
+			return blocked(
+				"%s and %s belong to different clusters, %s and %s: cluster-peers must list nodes of a single cluster",
+				via[0], m, via[0].clusterID, m.clusterID,
+			)
 		}
 		via = append(via, m)
 	}
 	if len(via) == 0 {
-		return blocked("%s was removed from its cluster, and no other member is reachable: add a member to cluster-peers, or empty the data directory of the removed node", members[0])
+		return blocked(
+			"%s was removed from its cluster, and no other member is reachable: add a member to cluster-peers, or empty the data directory of the removed node",
+			members[0],
+		)
 	}
 	// Ask the members that know a leader first.
 	slices.SortStableFunc(via, func(a, b nodeInfo) int {
@@ -160,7 +171,8 @@ func checkFounders(self nodeInfo, free []nodeInfo, unknown int) decision {
 	byName := map[string]nodeInfo{self.nodeID: self}
 	for _, p := range free {
 		if p.expect != 0 && p.expect != self.expect {
-			return blocked("bootstrap-expect is %d here and %d on %s: set the same value on every node", self.expect, p.expect, p)
+			return blocked("bootstrap-expect is %d here and %d on %s: set the same value on every node",
+				self.expect, p.expect, p)
 		}
 		if q, taken := byName[p.nodeID]; taken {
 			return blocked("%s and %s have the same node-id: give each node a unique node-id", q, p)
@@ -168,7 +180,12 @@ func checkFounders(self nodeInfo, free []nodeInfo, unknown int) decision {
 		byName[p.nodeID] = p
 	}
 	if all := 1 + len(free) + unknown; 2*self.expect <= all {
-		return blocked("bootstrap-expect %d is not more than half of the %d nodes in cluster-peers, including this node: set it to %d or more on every node", self.expect, all, all/2+1)
+		return blocked(
+			"bootstrap-expect %d is not more than half of the %d nodes in cluster-peers, including this node: set it to %d or more on every node",
+			self.expect,
+			all,
+			all/2+1,
+		)
 	}
 	return decision{}
 }
@@ -178,7 +195,10 @@ func checkFounders(self nodeInfo, free []nodeInfo, unknown int) decision {
 // unless a node has already begun to do so.
 func decideFounding(self nodeInfo, free []nodeInfo) decision {
 	if self.promisedTo != "" && self.promisedTo != self.raftID {
-		return waiting("this node has agreed to join the cluster that %s is bootstrapping, and is waiting for that node. Only if that node is permanently gone and never created the cluster, stop all nodes that have no cluster, empty their data directories, and start them again", self.promisedTo)
+		return waiting(
+			"this node has agreed to join the cluster that %s is bootstrapping, and is waiting for that node. Only if that node is permanently gone and never created the cluster, stop all nodes that have no cluster, empty their data directories, and start them again",
+			self.promisedTo,
+		)
 	}
 	var candidates, available []nodeInfo // available: not promised to another founder
 	clockSkewed := decision{}            // set if clock skew excludes a candidate
@@ -204,9 +224,14 @@ func decideFounding(self nodeInfo, free []nodeInfo) decision {
 	case len(candidates) < self.expect && clockSkewed.needsOperator:
 		return clockSkewed
 	case len(candidates) < self.expect:
-		return waiting("only %d of the %d nodes that bootstrap-expect requires are reachable: %s", len(candidates), self.expect, formatNodes(candidates))
+		return waiting("only %d of the %d nodes that bootstrap-expect requires are reachable: %s", len(candidates),
+			self.expect, formatNodes(candidates))
 	case len(available) < self.expect:
-		return waiting("%d nodes are needed, but all except %s have agreed to join a cluster that another node is bootstrapping. Only if that node is permanently gone and never created the cluster, stop all nodes that have no cluster, empty their data directories, and start them again", self.expect, formatNodes(available))
+		return waiting(
+			"%d nodes are needed, but all except %s have agreed to join a cluster that another node is bootstrapping. Only if that node is permanently gone and never created the cluster, stop all nodes that have no cluster, empty their data directories, and start them again",
+			self.expect,
+			formatNodes(available),
+		)
 	case self.promisedTo == "" && available[0].raftID != self.raftID:
 		return waiting("%s has the lowest node-id and will bootstrap the cluster", available[0])
 	}

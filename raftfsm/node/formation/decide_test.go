@@ -14,7 +14,9 @@ import (
 
 // nodeOf is a node without state that expects three.
 func nodeOf(name string, change ...func(*nodeInfo)) nodeInfo {
-	d := nodeInfo{address: name + ":1", raftID: raft.ServerID(name + "-x"), nodeID: name, clusterName: "prod", expect: 3}
+	d := nodeInfo{
+		address: name + ":1", raftID: raft.ServerID(name + "-x"), nodeID: name, clusterName: "prod", expect: 3,
+	}
 	for _, c := range change {
 		c(&d)
 	}
@@ -50,45 +52,175 @@ func TestDecide(t *testing.T) {
 	}{
 		{"alone", nodeOf("n1", expecting(1)), nil, 0, "found n1"},
 		{"alone and listed", nodeOf("n1", expecting(1)), []nodeInfo{nodeOf("n1", expecting(1))}, 0, "found n1"},
-		{"alone, peers silent", nodeOf("n1", expecting(1)), nil, 2, "!bootstrap-expect 1 is not more than half of the 3 nodes"},
-		{"only joins", nodeOf("n1", expecting(0)), []nodeInfo{nodeOf("n2", expecting(0))}, 0, "reachable nodes belongs to one"},
+		{
+			"alone, peers silent", nodeOf("n1", expecting(1)), nil, 2,
+			"!bootstrap-expect 1 is not more than half of the 3 nodes",
+		},
+		{
+			"only joins", nodeOf("n1", expecting(0)),
+			[]nodeInfo{nodeOf("n2", expecting(0))},
+			0,
+			"reachable nodes belongs to one",
+		},
 		{"three see each other, lowest", n1, []nodeInfo{n3, n2, n1}, 0, "found n1 n2 n3"},
 		{"three see each other, not lowest", n2, []nodeInfo{n1, n2, n3}, 0, "n1 (n1:1) has the lowest node-id"},
-		{"one is missing", n1, []nodeInfo{n1, n2}, 1, "only 2 of the 3 nodes that bootstrap-expect requires are reachable"},
+		{
+			"one is missing", n1,
+			[]nodeInfo{n1, n2},
+			1,
+			"only 2 of the 3 nodes that bootstrap-expect requires are reachable",
+		},
 		{"one node under two addresses", n1, []nodeInfo{n1, n2, nodeOf("n2", at("other:1"))}, 0, "2 of the 3 nodes"},
 		{"two of three suffice", nodeOf("n2", expecting(2)), []nodeInfo{nodeOf("n3", expecting(2))}, 1, "found n2 n3"},
-		{"half is not enough", nodeOf("n1", expecting(2)), []nodeInfo{nodeOf("n2", expecting(2))}, 2, "!bootstrap-expect 2 is not more than half of the 4 nodes in cluster-peers, including this node: set it to 3 or more"},
+		{
+			"half is not enough", nodeOf("n1", expecting(2)),
+			[]nodeInfo{nodeOf("n2", expecting(2))},
+			2,
+			"!bootstrap-expect 2 is not more than half of the 4 nodes in cluster-peers, including this node: set it to 3 or more",
+		},
 		{"more than are needed", n1, []nodeInfo{n2, n3, n4}, 0, "found n1 n2 n3 n4"},
-		{"joiners count as nodes and found nothing", nodeOf("n2"), []nodeInfo{nodeOf("n1", expecting(0)), n3, n4}, 0, "found n2 n3 n4"},
+		{
+			"joiners count as nodes and found nothing", nodeOf("n2"),
+			[]nodeInfo{nodeOf("n1", expecting(0)), n3, n4},
+			0,
+			"found n2 n3 n4",
+		},
 		{"joiners are no founders", nodeOf("n2"), []nodeInfo{nodeOf("n1", expecting(0)), n3}, 0, "2 of the 3 nodes"},
-		{"expects differ", n1, []nodeInfo{n2, nodeOf("n3", expecting(2))}, 0, "!bootstrap-expect is 3 here and 2 on n3 (n3:1)"},
-		{"two nodes, one name", n1, []nodeInfo{n2, nodeOf("n2", incarnation("y"))}, 0, "!n2 (n2:1) and n2 (n2:1) have the same node-id"},
-		{"another has this node's name", n1, []nodeInfo{nodeOf("n1", incarnation("y")), n2}, 0, "!n1 (this node) and n1 (n1:1) have the same node-id"},
-		{"another cluster's name", n1, []nodeInfo{n2, nodeOf("n3", named)}, 0, `!cluster-name is "prod" here and "staging" on n3`},
+		{
+			"expects differ", n1,
+			[]nodeInfo{n2, nodeOf("n3", expecting(2))},
+			0,
+			"!bootstrap-expect is 3 here and 2 on n3 (n3:1)",
+		},
+		{
+			"two nodes, one name", n1,
+			[]nodeInfo{n2, nodeOf("n2", incarnation("y"))},
+			0,
+			"!n2 (n2:1) and n2 (n2:1) have the same node-id",
+		},
+		{
+			"another has this node's name", n1,
+			[]nodeInfo{nodeOf("n1", incarnation("y")), n2},
+			0,
+			"!n1 (this node) and n1 (n1:1) have the same node-id",
+		},
+		{
+			"another cluster's name", n1,
+			[]nodeInfo{n2, nodeOf("n3", named)},
+			0,
+			`!cluster-name is "prod" here and "staging" on n3`,
+		},
 
-		{"a clock hours off", n1, []nodeInfo{nodeOf("n2", clockAhead(time.Second)), nodeOf("n3", clockAhead(3*time.Hour))}, 0, "!the clocks of n1 (this node) and n3 (n3:1) are too far apart: 2026-11-28 09:00:00Z and 2026-11-28 12:00:00Z; the limit is 5m0s"},
-		{"a clock hours behind", n1, []nodeInfo{nodeOf("n2", clockAhead(-3*time.Hour)), n3}, 0, "!the clocks of n1 (this node) and n2 (n2:1) are too far apart: 2026-11-28 09:00:00Z and 2026-11-28 06:00:00Z"},
-		{"clocks minutes apart", n1, []nodeInfo{nodeOf("n2", clockAhead(5*time.Minute)), nodeOf("n3", clockAhead(-5*time.Minute))}, 0, "found n1 n2 n3"},
-		{"the clock of the lowest is wrong, two of three suffice", nodeOf("n2", expecting(2)), []nodeInfo{nodeOf("n1", expecting(2), clockAhead(time.Hour)), nodeOf("n3", expecting(2))}, 0, "found n2 n3"},
-		{"its clock differs from all others", nodeOf("n1", expecting(2)), []nodeInfo{nodeOf("n2", expecting(2), clockAhead(-time.Hour)), nodeOf("n3", expecting(2), clockAhead(-time.Hour))}, 0, "!the clocks of n1 (this node) and n"},
-		{"a joiner's clock does not matter to founders", n1, []nodeInfo{nodeOf("n0", expecting(0), clockAhead(time.Hour)), n2, n3}, 0, "found n1 n2 n3"},
+		{
+			"a clock hours off", n1,
+			[]nodeInfo{nodeOf("n2", clockAhead(time.Second)), nodeOf("n3", clockAhead(3*time.Hour))},
+			0,
+			"!the clocks of n1 (this node) and n3 (n3:1) are too far apart: 2026-11-28 09:00:00Z and 2026-11-28 12:00:00Z; the limit is 5m0s",
+		},
+		{
+			"a clock hours behind", n1,
+			[]nodeInfo{nodeOf("n2", clockAhead(-3*time.Hour)), n3},
+			0,
+			"!the clocks of n1 (this node) and n2 (n2:1) are too far apart: 2026-11-28 09:00:00Z and 2026-11-28 06:00:00Z",
+		},
+		{
+			"clocks minutes apart", n1,
+			[]nodeInfo{nodeOf("n2", clockAhead(5*time.Minute)), nodeOf("n3", clockAhead(-5*time.Minute))},
+			0,
+			"found n1 n2 n3",
+		},
+		{
+			"the clock of the lowest is wrong, two of three suffice", nodeOf("n2", expecting(2)),
+			[]nodeInfo{nodeOf("n1", expecting(2), clockAhead(time.Hour)), nodeOf("n3", expecting(2))},
+			0, "found n2 n3",
+		},
+		{
+			"its clock differs from all others", nodeOf("n1", expecting(2)),
+			[]nodeInfo{
+				nodeOf("n2", expecting(2), clockAhead(-time.Hour)), nodeOf("n3", expecting(2), clockAhead(-time.Hour)),
+			},
+			0, "!the clocks of n1 (this node) and n",
+		},
+		{
+			"a joiner's clock does not matter to founders", n1,
+			[]nodeInfo{nodeOf("n0", expecting(0), clockAhead(time.Hour)), n2, n3},
+			0, "found n1 n2 n3",
+		},
 
 		{"a cluster is there", n1, []nodeInfo{n2, nodeOf("n3", inCluster("c1"))}, 0, "join n3"},
-		{"a cluster is there, expects differ", n1, []nodeInfo{nodeOf("n3", inCluster("c1"), expecting(5))}, 0, "join n3"},
-		{"a cluster is there, promised to another", nodeOf("n1", promisedTo("n2")), []nodeInfo{nodeOf("n3", inCluster("c1"))}, 0, "join n3"},
-		{"members that know the leader first", n1, []nodeInfo{nodeOf("n2", inCluster("c1")), nodeOf("n3", inCluster("c1"), knowsLeader)}, 0, "join n3 n2"},
-		{"a removed member admits nobody", n1, []nodeInfo{nodeOf("n2", inCluster("c1"), removedNode), nodeOf("n3", inCluster("c1"))}, 0, "join n3"},
-		{"only removed members", n1, []nodeInfo{nodeOf("n2", inCluster("c1"), removedNode), n3, n4}, 0, "!n2 (n2:1) was removed"},
-		{"two clusters", n1, []nodeInfo{nodeOf("n2", inCluster("c1")), nodeOf("n3", inCluster("c2"))}, 0, "!n2 (n2:1) and n3 (n3:1) belong to different clusters"},
+		{
+			"a cluster is there, expects differ", n1,
+			[]nodeInfo{nodeOf("n3", inCluster("c1"), expecting(5))},
+			0, "join n3",
+		},
+		{
+			"a cluster is there, promised to another", nodeOf("n1", promisedTo("n2")),
+			[]nodeInfo{nodeOf("n3", inCluster("c1"))},
+			0, "join n3",
+		},
+		{
+			"members that know the leader first", n1,
+			[]nodeInfo{nodeOf("n2", inCluster("c1")), nodeOf("n3", inCluster("c1"), knowsLeader)},
+			0, "join n3 n2",
+		},
+		{
+			"a removed member admits nobody", n1,
+			[]nodeInfo{nodeOf("n2", inCluster("c1"), removedNode), nodeOf("n3", inCluster("c1"))},
+			0, "join n3",
+		},
+		{
+			"only removed members", n1,
+			[]nodeInfo{nodeOf("n2", inCluster("c1"), removedNode), n3, n4},
+			0,
+			"!n2 (n2:1) was removed",
+		},
+		{
+			"two clusters", n1,
+			[]nodeInfo{nodeOf("n2", inCluster("c1")), nodeOf("n3", inCluster("c2"))},
+			0,
+			"!n2 (n2:1) and n3 (n3:1) belong to different clusters",
+		},
 
-		{"promised to another", nodeOf("n1", promisedTo("n9")), []nodeInfo{n2, n3}, 0, "has agreed to join the cluster that n9-x is bootstrapping"},
-		{"founder again after a crash", nodeOf("n2", promisedTo("n2")), []nodeInfo{nodeOf("n3", promisedTo("n2")), n4}, 0, "found n2 n3 n4"},
-		{"founder again, a lower one came", nodeOf("n2", promisedTo("n2")), []nodeInfo{n1, nodeOf("n3", promisedTo("n2"))}, 0, "found n1 n2 n3"},
-		{"lowest, but another is founding", n1, []nodeInfo{nodeOf("n2", promisedTo("n2")), n3}, 0, "n2 (n2:1) is about to bootstrap"},
-		{"lowest, but too many follow another", n1, []nodeInfo{nodeOf("n3", promisedTo("n2")), n4}, 0, "3 nodes are needed, but all except n1 (this node), n4 (n4:1) have agreed to join"},
+		{
+			"promised to another", nodeOf("n1", promisedTo("n9")),
+			[]nodeInfo{n2, n3},
+			0,
+			"has agreed to join the cluster that n9-x is bootstrapping",
+		},
+		{
+			"founder again after a crash", nodeOf("n2", promisedTo("n2")),
+			[]nodeInfo{nodeOf("n3", promisedTo("n2")), n4},
+			0, "found n2 n3 n4",
+		},
+		{
+			"founder again, a lower one came", nodeOf("n2", promisedTo("n2")),
+			[]nodeInfo{n1, nodeOf("n3", promisedTo("n2"))},
+			0, "found n1 n2 n3",
+		},
+		{
+			"lowest, but another is founding", n1,
+			[]nodeInfo{nodeOf("n2", promisedTo("n2")), n3},
+			0,
+			"n2 (n2:1) is about to bootstrap",
+		},
+		{
+			"lowest, but too many follow another", n1,
+			[]nodeInfo{nodeOf("n3", promisedTo("n2")), n4},
+			0,
+			"3 nodes are needed, but all except n1 (this node), n4 (n4:1) have agreed to join",
+		},
 		{"lowest, one follows another", n1, []nodeInfo{n2, n3, nodeOf("n4", promisedTo("n9"))}, 0, "found n1 n2 n3"},
-		{"two founders, one node left", nodeOf("n1", promisedTo("n1")), []nodeInfo{nodeOf("n2", promisedTo("n2")), n3, n4}, 0, "found n1 n3 n4"},
-		{"two founders, outvoted", nodeOf("n1", promisedTo("n1")), []nodeInfo{nodeOf("n2", promisedTo("n2")), n3}, 0, "all except n1 (this node), n3 (n3:1) have agreed to join"},
+		{
+			"two founders, one node left", nodeOf("n1", promisedTo("n1")),
+			[]nodeInfo{nodeOf("n2", promisedTo("n2")), n3, n4},
+			0, "found n1 n3 n4",
+		},
+		{
+			"two founders, outvoted", nodeOf("n1", promisedTo("n1")),
+			[]nodeInfo{nodeOf("n2", promisedTo("n2")), n3},
+			0,
+			"all except n1 (this node), n3 (n3:1) have agreed to join",
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.self.address = ""
@@ -104,7 +236,8 @@ func TestDecide(t *testing.T) {
 			if d.needsOperator {
 				got = "!" + got
 			}
-			if act := d.action != actionWait; act && got != tc.want || !act && (!strings.Contains(got, tc.want) || d.needsOperator != strings.HasPrefix(tc.want, "!")) {
+			if act := d.action != actionWait; act && got != tc.want ||
+				!act && (!strings.Contains(got, tc.want) || d.needsOperator != strings.HasPrefix(tc.want, "!")) {
 				t.Errorf("got %q, want %q", got, tc.want)
 			}
 		})
@@ -142,7 +275,8 @@ func TestSilence(t *testing.T) {
 		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.9:1: connect: no route to host"`: "10.0.0.9:1: no route to host: is the host up, and does every firewall",
 		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp: lookup n9: no such host"`:              "10.0.0.9:1: Error while dialing: dial tcp: lookup n9: no such host",
 	} {
-		if got := explainNoResponse("10.0.0.9:1", errors.New(text)); !strings.Contains(got, want) || strings.Contains(got, "rpc error") {
+		if got := explainNoResponse("10.0.0.9:1", errors.New(text)); !strings.Contains(got, want) ||
+			strings.Contains(got, "rpc error") {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}

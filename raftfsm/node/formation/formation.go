@@ -147,7 +147,8 @@ func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, er
 func (f *Formation) describeSelf() nodeInfo {
 	rec := f.id.Get()
 	return nodeInfo{
-		raftID: rec.RaftID, nodeID: f.o.NodeID, clusterName: f.o.ClusterName, clusterID: rec.ClusterID, expect: f.o.Expect,
+		raftID: rec.RaftID, nodeID: f.o.NodeID, clusterName: f.o.ClusterName, clusterID: rec.ClusterID,
+		expect:     f.o.Expect,
 		promisedTo: rec.PromisedTo, removed: rec.Removed,
 	}
 }
@@ -276,9 +277,11 @@ func (f *Formation) describe(ctx context.Context, address string) (nodeInfo, err
 			err = errors.New("its response has no node-id or no Raft ID")
 		}
 		d = nodeInfo{
-			address: address, raftID: raft.ServerID(r.GetRaftId()), nodeID: r.GetNodeId(), clusterName: r.GetClusterName(),
-			clusterID: r.GetClusterId(), expect: int(r.GetBootstrapExpect()), promisedTo: raft.ServerID(r.GetPromisedTo()),
-			removed: r.GetRemoved(), leader: raftfsm.AddrOf(r.GetLeaderGrpc()),
+			address: address, raftID: raft.ServerID(r.GetRaftId()), nodeID: r.GetNodeId(),
+			clusterName: r.GetClusterName(),
+			clusterID:   r.GetClusterId(), expect: int(r.GetBootstrapExpect()),
+			promisedTo: raft.ServerID(r.GetPromisedTo()),
+			removed:    r.GetRemoved(), leader: raftfsm.AddrOf(r.GetLeaderGrpc()),
 			// midpoint of the call
 			clock: ReportedClock(r.GetNowMs()), localClock: begun.Add(f.o.Now().Sub(begun) / 2),
 		}
@@ -493,7 +496,8 @@ func (f *Formation) join(ctx context.Context, via []nodeInfo) (clusterID string,
 // requestAdmission sends one Join request to the node at an address.
 func (f *Formation) requestAdmission(ctx context.Context, address string) (resp *peerv1.JoinResponse, err error) {
 	err = f.call(ctx, address, joinTimeout, func(ctx context.Context, c peerv1.PeerServiceClient) (err error) {
-		resp, err = c.Join(ctx, &peerv1.JoinRequest{Node: f.o.Self, ClusterName: f.o.ClusterName, NowMs: f.o.Now().UnixMilli()})
+		resp, err = c.Join(ctx,
+			&peerv1.JoinRequest{Node: f.o.Self, ClusterName: f.o.ClusterName, NowMs: f.o.Now().UnixMilli()})
 		return err
 	})
 	return resp, err
@@ -519,7 +523,9 @@ func (f *Formation) reportWait(d decision) {
 func (f *Formation) reportPeerError(operation, address string, err error) {
 	prefix := operation + " " + address + " "
 	if err == nil {
-		maps.DeleteFunc(f.reasons, func(what string, r reasonRecord) bool { return strings.HasPrefix(what, prefix) && !r.logged })
+		maps.DeleteFunc(f.reasons, func(what string, r reasonRecord) bool {
+			return strings.HasPrefix(what, prefix) && !r.logged
+		})
 		return
 	}
 	// Identify the error by its last clause, the cause. The rest may contain ports that differ each

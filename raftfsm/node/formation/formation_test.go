@@ -72,7 +72,10 @@ func newHarness(t *testing.T, size, expect int) (*harness, []*testNode) {
 		peers = append(peers, fmt.Sprintf("10.0.0.%d:1", i))
 	}
 	for i, p := range peers {
-		n := &testNode{h: h, name: fmt.Sprintf("n%d", i+1), address: p, dir: t.TempDir(), expect: expect, peers: peers, refusal: func(string) string { return "" }}
+		n := &testNode{
+			h: h, name: fmt.Sprintf("n%d", i+1), address: p, dir: t.TempDir(), expect: expect, peers: peers,
+			refusal: func(string) string { return "" },
+		}
 		h.nodes[p] = n
 		all = append(all, n)
 	}
@@ -94,7 +97,8 @@ func (n *testNode) start() {
 		n.h.t.Fatal(err)
 	}
 	self := &raftlogv1.RegisterNode{
-		RaftId: string(id.Get().RaftID), NodeId: n.name, Grpc: &raftlogv1.Address{Host: addr.Addr().String(), Port: uint32(addr.Port())},
+		RaftId: string(id.Get().RaftID), NodeId: n.name,
+		Grpc: &raftlogv1.Address{Host: addr.Addr().String(), Port: uint32(addr.Port())},
 	}
 	f := New(id, Options{
 		NodeID: n.name, ClusterName: "prod", Expect: n.expect, Peers: n.peers, Self: self, Dial: n.dial,
@@ -204,19 +208,28 @@ func (w memClient) answer(to *testNode, method string) error {
 	return nil
 }
 
-func (w memClient) Describe(ctx context.Context, _ *peerv1.DescribeRequest, _ ...grpc.CallOption) (*peerv1.DescribeResponse, error) {
+func (w memClient) Describe(
+	ctx context.Context,
+	_ *peerv1.DescribeRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.DescribeResponse, error) {
 	to, f, err := w.find(ctx)
 	if err != nil {
 		return nil, err
 	}
 	d := f.describeSelf()
 	return &peerv1.DescribeResponse{
-		ClusterName: d.clusterName, NodeId: d.nodeID, RaftId: string(d.raftID), ClusterId: d.clusterID, BootstrapExpect: uint32(d.expect),
-		PromisedTo: string(d.promisedTo), Removed: d.removed, NowMs: f.o.Now().UnixMilli(),
+		ClusterName: d.clusterName, NodeId: d.nodeID, RaftId: string(d.raftID), ClusterId: d.clusterID,
+		BootstrapExpect: uint32(d.expect),
+		PromisedTo:      string(d.promisedTo), Removed: d.removed, NowMs: f.o.Now().UnixMilli(),
 	}, w.answer(to, "describe")
 }
 
-func (w memClient) Promise(ctx context.Context, req *peerv1.PromiseRequest, _ ...grpc.CallOption) (*peerv1.PromiseResponse, error) {
+func (w memClient) Promise(
+	ctx context.Context,
+	req *peerv1.PromiseRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.PromiseResponse, error) {
 	to, f, err := w.find(ctx)
 	if err != nil {
 		return nil, err
@@ -229,7 +242,11 @@ func (w memClient) Promise(ctx context.Context, req *peerv1.PromiseRequest, _ ..
 }
 
 // Join is answered by the founder; the others name it.
-func (w memClient) Join(ctx context.Context, req *peerv1.JoinRequest, _ ...grpc.CallOption) (*peerv1.JoinResponse, error) {
+func (w memClient) Join(
+	ctx context.Context,
+	req *peerv1.JoinRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.JoinResponse, error) {
 	to, _, err := w.find(ctx)
 	if err != nil {
 		return nil, err
@@ -239,7 +256,9 @@ func (w memClient) Join(ctx context.Context, req *peerv1.JoinRequest, _ ...grpc.
 	if to.members == nil {
 		for _, n := range to.h.nodes {
 			if n.members != nil && n.cluster == to.cluster {
-				return &peerv1.JoinResponse{NotLeader: true, Reason: "this node is not the leader", LeaderGrpc: n.formation.o.Self.GetGrpc()}, nil
+				return &peerv1.JoinResponse{
+					NotLeader: true, Reason: "this node is not the leader", LeaderGrpc: n.formation.o.Self.GetGrpc(),
+				}, nil
 			}
 		}
 		return &peerv1.JoinResponse{NotLeader: true, Reason: "this node is not the leader"}, nil
@@ -255,7 +274,8 @@ func wantOneCluster(t *testing.T, all []*testNode) {
 	for _, n := range all {
 		founders += n.founded
 		if n.cluster == "" || n.cluster != all[0].cluster {
-			t.Errorf("%s is in cluster %q, %s in %q\n%s", n.name, n.cluster, all[0].name, all[0].cluster, n.log.String())
+			t.Errorf("%s is in cluster %q, %s in %q\n%s", n.name, n.cluster, all[0].name, all[0].cluster,
+				n.log.String())
 		}
 	}
 	if founders != 1 {
@@ -283,7 +303,9 @@ func TestFormationInAnyOrder(t *testing.T) {
 	orders := [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
 	for _, expect := range []int{2, 3} {
 		for _, order := range orders {
-			for _, gap := range []time.Duration{0, 10 * time.Millisecond, time.Second, tier.Pick(time.Minute, 5*time.Minute)} {
+			for _, gap := range []time.Duration{
+				0, 10 * time.Millisecond, time.Second, tier.Pick(time.Minute, 5*time.Minute),
+			} {
 				t.Run(fmt.Sprint(expect, order, gap), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						_, all := newHarness(t, 3, expect)
@@ -371,7 +393,8 @@ func TestFormationWaitsForDiskSpace(t *testing.T) {
 			h.mu.Lock()
 			wantNoCluster(t, n, "no space left on device", 1)
 			h.mu.Unlock()
-			if why := n.formation.waiting.Load(); why == nil || !strings.Contains(*why, "this node cannot write to its data directory: ") {
+			if why := n.formation.waiting.Load(); why == nil ||
+				!strings.Contains(*why, "this node cannot write to its data directory: ") {
 				t.Errorf("waiting: got %v, want that it cannot write", why)
 			}
 			release()
@@ -397,7 +420,9 @@ func fillDisk(t *testing.T, dir string) (release func()) {
 }
 
 func TestFormationAlone(t *testing.T) {
-	for name, peers := range map[string][]string{"no peers": nil, "itself": {"10.0.0.1:1"}, "itself by name and address": {"10.0.0.1:1", "10.0.0.1:1"}} {
+	for name, peers := range map[string][]string{
+		"no peers": nil, "itself": {"10.0.0.1:1"}, "itself by name and address": {"10.0.0.1:1", "10.0.0.1:1"},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				_, all := newHarness(t, 1, 1)
@@ -429,7 +454,9 @@ func TestFormationLogsTheReasonOnce(t *testing.T) {
 		}, "bootstrap-expect 2 is not more than half of the 4 nodes", "WARN"},
 		{"expects differ", 3, func(all []*testNode) { all[1].expect = 2 }, "bootstrap-expect is", "WARN"},
 		{"same node-id", 3, func(all []*testNode) { all[2].name = "n1" }, "have the same node-id", "WARN"},
-		{"a clock hours off", 3, func(all []*testNode) { all[1].ahead = -3 * time.Hour }, "are too far apart: ", "WARN"},
+		{"a clock hours off", 3, func(all []*testNode) {
+			all[1].ahead = -3 * time.Hour
+		}, "are too far apart: ", "WARN"},
 		{"only joiners", 3, func(all []*testNode) {
 			for _, n := range all {
 				n.expect = 0
@@ -453,7 +480,8 @@ func TestFormationLogsTheReasonOnce(t *testing.T) {
 						continue
 					}
 					wantNoCluster(t, n, tc.why, 1)
-					if line := "level=" + tc.level + ` msg="no cluster yet" reason="`; !strings.Contains(n.log.String(), line) {
+					if line := "level=" + tc.level +
+						` msg="no cluster yet" reason="`; !strings.Contains(n.log.String(), line) {
 						t.Errorf("%s: want a line with %s:\n%s", n.name, line, n.log.String())
 					}
 				}
@@ -753,10 +781,34 @@ func TestSurveyCountsNodesNotAddresses(t *testing.T) {
 	}{
 		{"all answer", []string{"10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"}, nil, []int{2, 3}, []string{"n2", "n3"}, 0},
 		{"one is silent", []string{"10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"}, nil, []int{2}, []string{"n2"}, 1},
-		{"one silent node with two entries", []string{"10.0.0.2:1", "b:1"}, map[string][]string{"b": {"10.0.0.2"}}, nil, nil, 1},
-		{"one name for all", []string{"all:1"}, map[string][]string{"all": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}}, []int{2}, []string{"n1", "n2"}, 1},
-		{"a name of two families, one silent", []string{"b:1"}, map[string][]string{"b": {"10.0.0.2", "fd00::2"}}, []int{2}, []string{"n2"}, 0},
-		{"a name of two families, both silent", []string{"b:1"}, map[string][]string{"b": {"10.0.0.2", "fd00::2"}}, nil, nil, 1},
+		{
+			"one silent node with two entries",
+			[]string{"10.0.0.2:1", "b:1"},
+			map[string][]string{"b": {"10.0.0.2"}},
+			nil, nil, 1,
+		},
+		{
+			"one name for all",
+			[]string{"all:1"},
+			map[string][]string{"all": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}},
+			[]int{2},
+			[]string{"n1", "n2"},
+			1,
+		},
+		{
+			"a name of two families, one silent",
+			[]string{"b:1"},
+			map[string][]string{"b": {"10.0.0.2", "fd00::2"}},
+			[]int{2},
+			[]string{"n2"},
+			0,
+		},
+		{
+			"a name of two families, both silent",
+			[]string{"b:1"},
+			map[string][]string{"b": {"10.0.0.2", "fd00::2"}},
+			nil, nil, 1,
+		},
 		{"an unknown name", []string{"nowhere:1", "10.0.0.2:1"}, nil, []int{2}, []string{"n2"}, 1},
 		{"an invalid address", []string{"10.0.0.2"}, nil, []int{2}, nil, 1},
 	} {
@@ -786,7 +838,9 @@ func TestSurveyCountsNodesNotAddresses(t *testing.T) {
 
 func TestPromiseIsRefused(t *testing.T) {
 	good := func() *peerv1.PromiseRequest {
-		return &peerv1.PromiseRequest{ClusterName: "prod", FounderNodeId: "n1", FounderRaftId: "n1-x", BootstrapExpect: 3}
+		return &peerv1.PromiseRequest{
+			ClusterName: "prod", FounderNodeId: "n1", FounderRaftId: "n1-x", BootstrapExpect: 3,
+		}
 	}
 	for _, tc := range []struct {
 		name   string
@@ -797,16 +851,27 @@ func TestPromiseIsRefused(t *testing.T) {
 	}{
 		{"given", 3, nil, nil, ""},
 		{"given again", 3, func(i *identity.Identity) error { _, err := i.Promise("n1-x"); return err }, nil, ""},
-		{"given to another", 3, func(i *identity.Identity) error { _, err := i.Promise("n9-x"); return err }, nil, "has agreed to join the cluster that n9-x is bootstrapping"},
+		{"given to another", 3, func(i *identity.Identity) error {
+			_, err := i.Promise("n9-x")
+			return err
+		}, nil, "has agreed to join the cluster that n9-x is bootstrapping"},
 		{"has state", 3, func(i *identity.Identity) error { return i.Join("c1") }, nil, "belongs to cluster c1"},
 		{"removed", 3, func(i *identity.Identity) error { return i.Remove() }, nil, "removed"},
-		{"other expect", 3, nil, func(r *peerv1.PromiseRequest) { r.BootstrapExpect = 2 }, "bootstrap-expect is 3 here and 2 there"},
+		{"other expect", 3, nil, func(r *peerv1.PromiseRequest) {
+			r.BootstrapExpect = 2
+		}, "bootstrap-expect is 3 here and 2 there"},
 		{"joiner", 0, nil, nil, "can only join an existing cluster"},
 		{"other cluster", 3, nil, func(r *peerv1.PromiseRequest) { r.ClusterName = "staging" }, "cluster-name"},
 		{"same node-id", 3, nil, func(r *peerv1.PromiseRequest) { r.FounderNodeId = "n2" }, "node-id"},
-		{"a clock hours off", 3, nil, func(r *peerv1.PromiseRequest) { r.NowMs = time.Now().Add(3 * time.Hour).UnixMilli() }, "the clocks of n2 and n1 are too far apart: "},
-		{"a clock minutes off", 3, nil, func(r *peerv1.PromiseRequest) { r.NowMs = time.Now().Add(-3 * time.Minute).UnixMilli() }, ""},
-		{"a founder without a raft id", 3, nil, func(r *peerv1.PromiseRequest) { r.FounderRaftId = "" }, "the bootstrap request has no Raft ID"},
+		{"a clock hours off", 3, nil, func(r *peerv1.PromiseRequest) {
+			r.NowMs = time.Now().Add(3 * time.Hour).UnixMilli()
+		}, "the clocks of n2 and n1 are too far apart: "},
+		{"a clock minutes off", 3, nil, func(r *peerv1.PromiseRequest) {
+			r.NowMs = time.Now().Add(-3 * time.Minute).UnixMilli()
+		}, ""},
+		{"a founder without a raft id", 3, nil, func(r *peerv1.PromiseRequest) {
+			r.FounderRaftId = ""
+		}, "the bootstrap request has no Raft ID"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			id, err := identity.Open("", "n2", "prod")
@@ -824,14 +889,17 @@ func TestPromiseIsRefused(t *testing.T) {
 			}
 			var log bytes.Buffer
 			f := New(id, Options{
-				NodeID: "n2", ClusterName: "prod", Expect: tc.expect, Now: time.Now, Log: slog.New(slog.NewTextHandler(&log, nil)),
+				NodeID: "n2", ClusterName: "prod", Expect: tc.expect, Now: time.Now,
+				Log: slog.New(slog.NewTextHandler(&log, nil)),
 			})
 			resp, err := f.Promise(req)
 			if err != nil || resp.GetGiven() != (tc.want == "") || !strings.Contains(resp.GetReason(), tc.want) {
 				t.Errorf("got %v, %v, want %q", resp, err, tc.want)
 			}
-			if logged := strings.Contains(log.String(), `level=WARN msg="refused a bootstrap request"`); logged == resp.GetGiven() {
-				t.Errorf("promise given: %v, log: %s; want a warning where none was given, and only there", resp.GetGiven(), log.String())
+			if logged := strings.Contains(log.String(),
+				`level=WARN msg="refused a bootstrap request"`); logged == resp.GetGiven() {
+				t.Errorf("promise given: %v, log: %s; want a warning where none was given, and only there",
+					resp.GetGiven(), log.String())
 			}
 			if resp.GetGiven() && id.Get().PromisedTo != "n1-x" {
 				t.Errorf("given to n1-x, but the identity says %q", id.Get().PromisedTo)

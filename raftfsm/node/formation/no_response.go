@@ -20,7 +20,8 @@ func explainNoResponse(address string, err error) string {
 		why = strings.Trim(cause, `"`)
 	}
 	switch {
-	case errors.Is(err, context.DeadlineExceeded), status.Code(err) == codes.DeadlineExceeded, strings.Contains(text, "i/o timeout"):
+	case errors.Is(err, context.DeadlineExceeded), status.Code(err) == codes.DeadlineExceeded,
+		strings.Contains(text, "i/o timeout"):
 		why = "no response: is the host up, and does every firewall allow its grpc-port?"
 	case strings.Contains(text, "no route to host"): // this is how firewalld rejects connections
 		why = "no route to host: is the host up, and does every firewall allow its grpc-port?"

@@ -163,13 +163,25 @@ func (i *Identity) load(nodeID, clusterName string) error {
 	}
 	rec, err := parseRecord(data)
 	if err != nil {
-		return fmt.Errorf("identity of this node: %s is damaged: %w; restore the file, or empty %s and let the node join as a new one", path, err, i.dir)
+		return fmt.Errorf(
+			"identity of this node: %s is damaged: %w; restore the file, or empty %s and let the node join as a new one",
+			path,
+			err,
+			i.dir,
+		)
 	}
 	bound := rec.ClusterID != "" || rec.PromisedTo != "" || rec.Removed
 	if name := NodeID(rec.RaftID); name != nodeID {
 		if bound {
-			return fmt.Errorf("data directory %s belongs to the node %s (Raft ID %s), but the configuration has node-id %s; "+
-				"correct the name, or run: sentinelctl node remove %[5]s, empty %[1]s and let %[4]s join as a new node", i.dir, name, rec.RaftID, nodeID, text.Args(name))
+			return fmt.Errorf(
+				"data directory %s belongs to the node %s (Raft ID %s), but the configuration has node-id %s; "+
+					"correct the name, or run: sentinelctl node remove %[5]s, empty %[1]s and let %[4]s join as a new node",
+				i.dir,
+				name,
+				rec.RaftID,
+				nodeID,
+				text.Args(name),
+			)
 		}
 		return i.store(newRecord(nodeID, clusterName))
 	}
@@ -178,8 +190,12 @@ func (i *Identity) load(nodeID, clusterName string) error {
 		return nil
 	}
 	if bound {
-		return fmt.Errorf("data directory %s belongs to the cluster named %q, but the configuration has cluster-name %q; correct the name, or empty %[1]s and let the node join as a new one",
-			i.dir, rec.ClusterName, clusterName)
+		return fmt.Errorf(
+			"data directory %s belongs to the cluster named %q, but the configuration has cluster-name %q; correct the name, or empty %[1]s and let the node join as a new one",
+			i.dir,
+			rec.ClusterName,
+			clusterName,
+		)
 	}
 	rec.ClusterName = clusterName
 	return i.store(rec)
@@ -193,7 +209,8 @@ func parseRecord(text []byte) (Record, error) {
 		return Record{}, err
 	}
 	if env.Version != formatVersion {
-		return Record{}, fmt.Errorf("format version %d, but this sentineld supports version %d", env.Version, formatVersion)
+		return Record{},
+			fmt.Errorf("format version %d, but this sentineld supports version %d", env.Version, formatVersion)
 	}
 	if sum := crc32.ChecksumIEEE(env.Record); sum != env.CRC32 {
 		return Record{}, fmt.Errorf("checksum is %08x, expected %08x", sum, env.CRC32)
@@ -237,7 +254,8 @@ func (i *Identity) store(rec Record) error {
 	}
 	if i.dir != "" {
 		path := filepath.Join(i.dir, File)
-		if err := atomicfile.Write(path, path+".tmp", func(out io.Writer) error { return writeRecord(out, rec) }); err != nil {
+		if err := atomicfile.Write(path,
+			path+".tmp", func(out io.Writer) error { return writeRecord(out, rec) }); err != nil {
 			return fmt.Errorf("identity of this node: %w", err)
 		}
 	}
@@ -294,7 +312,10 @@ func (i *Identity) Promise(founder raft.ServerID) (raft.ServerID, error) {
 func (i *Identity) Found(clusterID string) error {
 	return i.update(func(r *Record) error {
 		if r.ClusterID != "" || r.Removed || r.PromisedTo != r.RaftID {
-			return fmt.Errorf("bootstrap a cluster: this node belongs to cluster %q and has accepted the bootstrap request of %q", r.ClusterID, r.PromisedTo)
+			return fmt.Errorf(
+				"bootstrap a cluster: this node belongs to cluster %q and has accepted the bootstrap request of %q",
+				r.ClusterID, r.PromisedTo,
+			)
 		}
 		r.ClusterID, r.Founding = clusterID, true
 		return nil

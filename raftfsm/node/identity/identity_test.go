@@ -47,7 +47,9 @@ func TestSurvivesRestart(t *testing.T) {
 		{"found", func() error { return i.Found("c1") }, Record{PromisedTo: self, ClusterID: "c1", Founding: true}},
 		{"bootstrap", func() error { return i.MarkState() }, Record{PromisedTo: self, ClusterID: "c1", HasState: true}},
 		{"join again", func() error { return i.Join("c1") }, Record{PromisedTo: self, ClusterID: "c1", HasState: true}},
-		{"remove", func() error { return i.Remove() }, Record{PromisedTo: self, ClusterID: "c1", HasState: true, Removed: true}},
+		{"remove", func() error {
+			return i.Remove()
+		}, Record{PromisedTo: self, ClusterID: "c1", HasState: true, Removed: true}},
 	}
 	for _, s := range steps {
 		if err := s.do(); err != nil {
@@ -211,7 +213,9 @@ func TestKeepsNodeID(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Open(i.dir, "a", "prod")
-	for _, want := range []string{i.dir, "the node a-b ", string(i.Get().RaftID), "node-id a;", "sentinelctl node remove a-b", "let a join"} {
+	for _, want := range []string{
+		i.dir, "the node a-b ", string(i.Get().RaftID), "node-id a;", "sentinelctl node remove a-b", "let a join",
+	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("another name: %v, want %q", err, want)
 		}

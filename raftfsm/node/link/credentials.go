@@ -66,7 +66,9 @@ func (c *Credentials) recordDial(address string, err error) {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.refused, func(of string, r refusedDial) bool { return of == address || now.Sub(r.at) >= refusalTTL })
+	maps.DeleteFunc(c.refused, func(of string, r refusedDial) bool {
+		return of == address || now.Sub(r.at) >= refusalTTL
+	})
 	if r, ok := errors.AsType[refusal](err); ok {
 		c.refused[address] = refusedDial{now, r.reason}
 	}
@@ -83,7 +85,11 @@ func (c *Credentials) Check(conn net.Conn) error {
 }
 
 // ClientHandshake implements credentials.TransportCredentials. It gives up when ctx is done.
-func (c *Credentials) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (c *Credentials) ClientHandshake(
+	ctx context.Context,
+	_ string,
+	conn net.Conn,
+) (net.Conn, credentials.AuthInfo, error) {
 	limit := time.Now().Add(handshakeTimeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(limit) {
 		limit = d

@@ -178,7 +178,10 @@ func (a Auth) checkHello(h helloMsg, purpose string, remote net.Addr) error {
 	case h.Purpose != purpose:
 		return refusal{fmt.Sprintf("this is a node's %s port, not its %s port", purpose, sparselog.Quote(h.Purpose))}
 	case h.ClusterName != a.ClusterName:
-		return refusal{fmt.Sprintf("cluster-name is %s on %s and %s on %s", a.ClusterName, a.RaftID, quoteIfNeeded(h.ClusterName), quoteIfNeeded(string(h.From)))}
+		return refusal{
+			fmt.Sprintf("cluster-name is %s on %s and %s on %s", a.ClusterName, a.RaftID, quoteIfNeeded(h.ClusterName),
+				quoteIfNeeded(string(h.From))),
+		}
 	case h.From == "":
 		return refusal{"the handshake has no Raft ID"}
 	case len(h.Nonce) < nonceSize:

@@ -163,7 +163,8 @@ func (l *Link) addPending(conn *trackedConn) {
 	}
 	l.mu.Unlock()
 	if oldest != nil {
-		l.log.Warn("full", "raft connection dropped: too many others have not authenticated", "remote", oldest.RemoteAddr().String())
+		l.log.Warn("full", "raft connection dropped: too many others have not authenticated", "remote",
+			oldest.RemoteAddr().String())
 		_ = oldest.Close()
 	}
 }
@@ -196,7 +197,10 @@ func (l *Link) checkTarget(conn *trackedConn, h helloMsg) error {
 	case h.To != l.auth.Load().RaftID:
 		return refusal{fmt.Sprintf("this is node %s, not %s", l.auth.Load().RaftID, sparselog.Quote(string(h.To)))}
 	case open >= maxInboundPerNode:
-		return refusal{fmt.Sprintf("%d connections from node %s are still waiting for a response: the log store may be stalled", open, h.From)}
+		return refusal{
+			fmt.Sprintf("%d connections from node %s are still waiting for a response: the log store may be stalled",
+				open, h.From),
+		}
 	}
 	conn.from = h.From
 	return nil

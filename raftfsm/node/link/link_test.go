@@ -61,7 +61,13 @@ func admitAll(helloMsg) error { return nil }
 
 // handshake connects two nodes in memory and returns the acceptor's connection and the error of
 // either.
-func handshake(t *testing.T, dialler, acceptor Auth, hello helloMsg, purpose string, remote net.Addr) (tap *tapConn, derr, aerr error) {
+func handshake(
+	t *testing.T,
+	dialler, acceptor Auth,
+	hello helloMsg,
+	purpose string,
+	remote net.Addr,
+) (tap *tapConn, derr, aerr error) {
 	t.Helper()
 	near, far := net.Pipe()
 	deadline := time.Now().Add(5 * time.Second)
@@ -94,27 +100,42 @@ func TestHandshake(t *testing.T) {
 		want              string // in the error of both sides; "" for admitted
 	}{
 		{"same secret", authOf("n1-a", "s3cret"), authOf("n2-b", "s3cret"), purposeRaft, far, ""},
-		{"other secret", authOf("n1-a", "s3cret"), authOf("n2-b", "hunter2"), purposeRaft, far, "cluster secrets differ"},
+		{
+			"other secret", authOf("n1-a", "s3cret"), authOf("n2-b", "hunter2"), purposeRaft, far,
+			"cluster secrets differ",
+		},
 		{"no secret there", authOf("n1-a", ""), authOf("n2-b", "s3cret"), purposeRaft, near, "no cluster-secret-file"},
 		{"no secret here", authOf("n1-a", "s3cret"), authOf("n2-b", ""), purposeRaft, near, "no cluster-secret-file"},
 		{"no secret, same machine", authOf("n1-a", ""), authOf("n2-b", ""), purposeRaft, near, ""},
-		{"no secret, far away", authOf("n1-a", ""), authOf("n2-b", ""), purposeRaft, far, "only nodes on the same machine"},
-		{"other cluster name", other, authOf("n2-b", "s3cret"), purposeRaft, far, `cluster-name is prod on n2-b and staging on n1-a`},
+		{
+			"no secret, far away", authOf("n1-a", ""), authOf("n2-b", ""), purposeRaft, far,
+			"only nodes on the same machine",
+		},
+		{
+			"other cluster name", other, authOf("n2-b", "s3cret"), purposeRaft, far,
+			`cluster-name is prod on n2-b and staging on n1-a`,
+		},
 		{"other purpose", authOf("n1-a", "s3cret"), authOf("n2-b", "s3cret"), purposeGRPC, far, "grpc port"},
-		{"the node itself", authOf("n2-b", "s3cret"), authOf("n2-b", "s3cret"), purposeRaft, far, "this node connected to itself"},
+		{
+			"the node itself", authOf("n2-b", "s3cret"), authOf("n2-b", "s3cret"), purposeRaft, far,
+			"this node connected to itself",
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tap, derr, aerr := handshake(t, tc.dialler, tc.acceptor, helloMsg{Purpose: purposeRaft}, tc.purpose, tc.remote)
+			tap, derr, aerr := handshake(t, tc.dialler, tc.acceptor, helloMsg{Purpose: purposeRaft},
+				tc.purpose, tc.remote)
 			for side, err := range map[string]error{"dialler": derr, "acceptor": aerr} {
 				switch {
 				case tc.want == "" && err != nil:
 					t.Errorf("%s: got %v; want no error", side, err)
-				case tc.want != "" && (err == nil || !strings.Contains(strings.ReplaceAll(err.Error(), `\"`, `"`), tc.want)):
+				case tc.want != "" && (err == nil ||
+					!strings.Contains(strings.ReplaceAll(err.Error(), `\"`, `"`), tc.want)):
 					t.Errorf("%s: %v, want %q", side, err, tc.want)
 				}
 			}
 			for _, secret := range []string{"s3cret", "hunter2"} {
-				if bytes.Contains(tap.read.Bytes(), []byte(secret)) || bytes.Contains(tap.wrote.Bytes(), []byte(secret)) {
+				if bytes.Contains(tap.read.Bytes(), []byte(secret)) ||
+					bytes.Contains(tap.wrote.Bytes(), []byte(secret)) {
 					t.Errorf("the secret %q went over the wire", secret)
 				}
 			}
@@ -222,7 +243,8 @@ func linkPair(t *testing.T, log *slog.Logger) (dialling, accepting *Link, l *pip
 	t.Helper()
 	l = newPipeListener()
 	accepting = New(l, authOf("n2-b", "s3cret"), raftfsm.Addr{Host: "n2", Port: 1}, nil, log)
-	dialling = New(newPipeListener(), authOf("n1-a", "s3cret"), raftfsm.Addr{Host: "n1", Port: 1}, l.dial, slog.New(slog.DiscardHandler))
+	dialling = New(newPipeListener(), authOf("n1-a", "s3cret"), raftfsm.Addr{Host: "n1", Port: 1}, l.dial,
+		slog.New(slog.DiscardHandler))
 	dialling.Open("c1")
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -269,7 +291,8 @@ func TestLinkChecksTheTarget(t *testing.T) {
 						t.Errorf("dial: %v, want %q", err, tc.want)
 					}
 					synctest.Wait()
-					if strings.Contains(log.String(), "level=WARN") == (tc.open == "") && strings.Contains(tc.target, "@") {
+					if strings.Contains(log.String(), "level=WARN") == (tc.open == "") &&
+						strings.Contains(tc.target, "@") {
 						t.Errorf("log: %s; want a warning, unless the other side merely has no state yet", log.String())
 					}
 					if strings.Contains(tc.target, "@") && !strings.Contains(log.String(), tc.want) {
@@ -302,7 +325,8 @@ func TestLinkLogsRefusalsOnceAMinute(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if got := strings.Count(log.String(), "belongs to cluster c9"); got != 2 || !strings.Contains(log.String(), "left_out=59") {
+		if got := strings.Count(log.String(), "belongs to cluster c9"); got != 2 ||
+			!strings.Contains(log.String(), "left_out=59") {
 			t.Errorf("%d lines in 90 s, want 2, and the second with what was left out:\n%s", got, log.String())
 		}
 	})
@@ -404,7 +428,8 @@ func TestLinkBoundsConnectionsOfOneNode(t *testing.T) {
 			}
 			_ = conn.Close()
 		}
-		if _, err := dialling.Dial("n2-b@n2:1", time.Second); err == nil || !strings.Contains(err.Error(), "log store may be stalled") {
+		if _, err := dialling.Dial("n2-b@n2:1", time.Second); err == nil ||
+			!strings.Contains(err.Error(), "log store may be stalled") {
 			t.Errorf("%d connections are open; one more: got %v, want a refusal", maxInboundPerNode, err)
 		}
 		synctest.Wait()
@@ -426,7 +451,8 @@ func TestLinkDialHonoursTimeout(t *testing.T) {
 			return near, nil
 		}
 		begun := time.Now()
-		if _, err := link.Dial("n2-b@n2:1", time.Second); err == nil || !strings.Contains(err.Error(), "did not respond") {
+		if _, err := link.Dial("n2-b@n2:1", time.Second); err == nil ||
+			!strings.Contains(err.Error(), "did not respond") {
 			t.Errorf("a silent peer: got %v, want \"did not answer\"", err)
 		}
 		if took := time.Since(begun); took != time.Second {
@@ -503,13 +529,15 @@ func TestTransportSendsLargeEntries(t *testing.T) {
 	go func() {
 		for rpc := range transports[1].Consumer() {
 			req := rpc.Command.(*raft.AppendEntriesRequest)
-			rpc.Respond(&raft.AppendEntriesResponse{Term: 7, Success: true, LastLog: uint64(len(req.Entries[0].Data))}, nil)
+			rpc.Respond(&raft.AppendEntriesResponse{Term: 7, Success: true, LastLog: uint64(len(req.Entries[0].Data))},
+				nil)
 		}
 	}()
 	for _, size := range []int{1, 1 << 20, 1} {
 		req := &raft.AppendEntriesRequest{Term: 7, Entries: []*raft.Log{{Data: make([]byte, size)}}}
 		var resp raft.AppendEntriesResponse
-		if err := transports[0].AppendEntries("n2-b", transports[1].LocalAddr(), req, &resp); err != nil || resp.LastLog != uint64(size) {
+		if err := transports[0].AppendEntries("n2-b", transports[1].LocalAddr(), req, &resp); err != nil ||
+			resp.LastLog != uint64(size) {
 			t.Errorf("got %d bytes: %+v, %v; want no error and %v", size, resp, err, uint64(size))
 		}
 	}
@@ -546,7 +574,8 @@ func TestTransportForgetsFormerNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialling, accepting, _ := linkPair(t, slog.New(slog.DiscardHandler))
 		accepting.Open("c1")
-		from, to := NewTransport(dialling, time.Second, hclog.NewNullLogger()), NewTransport(accepting, time.Second, hclog.NewNullLogger())
+		from, to := NewTransport(dialling, time.Second, hclog.NewNullLogger()),
+			NewTransport(accepting, time.Second, hclog.NewNullLogger())
 		defer func() { _, _ = from.Close(), to.Close() }()
 		var takes atomic.Int64
 		go func() {
@@ -579,7 +608,8 @@ func TestTransportForgetsFormerNodes(t *testing.T) {
 			}
 			time.Sleep(senderIdleTimeout - time.Second)
 		}
-		if now := open(); len(first) != 2 || len(now) != 2 || !slices.Contains(now, first[0]) || !slices.Contains(now, first[1]) {
+		if now := open(); len(first) != 2 || len(now) != 2 || !slices.Contains(now, first[0]) ||
+			!slices.Contains(now, first[1]) {
 			t.Errorf("connections %v, and after nine more rounds %v; want the same two", first, now)
 		}
 		takes.Store(int64(senderIdleTimeout + time.Second))
@@ -590,9 +620,11 @@ func TestTransportForgetsFormerNodes(t *testing.T) {
 		takes.Store(0)
 		time.Sleep(senderIdleTimeout)
 		if left := open(); len(left) != 0 || len(from.senders) != 0 {
-			t.Errorf("%d connections and %d senders are left %v after the last request; want none", len(left), len(from.senders), senderIdleTimeout)
+			t.Errorf("%d connections and %d senders are left %v after the last request; want none", len(left),
+				len(from.senders), senderIdleTimeout)
 		}
-		if err := from.AppendEntries("n2-b", "n2:1", new(raft.AppendEntriesRequest), new(raft.AppendEntriesResponse)); err != nil {
+		if err := from.AppendEntries("n2-b", "n2:1", new(raft.AppendEntriesRequest),
+			new(raft.AppendEntriesResponse)); err != nil {
 			t.Errorf("after a while: %v; want no error", err)
 		}
 	})
@@ -622,7 +654,8 @@ func TestTransportBindsConnectionsToServers(t *testing.T) {
 	to := transports[1].LocalAddr()
 	for range 3 {
 		var resp raft.AppendEntriesResponse
-		if err := transports[0].AppendEntries("n2-b", to, &raft.AppendEntriesRequest{Term: 7}, &resp); err != nil || resp.Term != 7 {
+		if err := transports[0].AppendEntries("n2-b", to, &raft.AppendEntriesRequest{Term: 7}, &resp); err != nil ||
+			resp.Term != 7 {
 			t.Errorf("to the right server: %+v, %v; want no error and term 7", resp, err)
 		}
 		err := transports[0].AppendEntries("n3-c", to, &raft.AppendEntriesRequest{Term: 7}, &resp)
@@ -630,7 +663,8 @@ func TestTransportBindsConnectionsToServers(t *testing.T) {
 			t.Errorf("to a server that is not there: %v; want an error and this is node n2-b in it", err)
 		}
 	}
-	if _, err := transports[0].AppendEntriesPipeline("n2-b", to); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
+	if _, err := transports[0].AppendEntriesPipeline("n2-b", to); !errors.Is(err,
+		raft.ErrPipelineReplicationNotSupported) {
 		t.Errorf("pipelining: %v; want %v", err, raft.ErrPipelineReplicationNotSupported)
 	}
 	if got := transports[0].EncodePeer("n2-b", to); string(got) != string(to) {

@@ -63,7 +63,9 @@ func (p *Pool) newConn(address string) (*grpc.ClientConn, error) {
 			// The backoff is short because it cannot be reset safely:
 			// ClientConn.ResetConnectBackoff reads a map that the connection's own goroutine writes
 			// (grpc-go 1.85). A node is dialed only when it is called.
-			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 100 * time.Millisecond},
+			Backoff: backoff.Config{
+				BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 100 * time.Millisecond,
+			},
 			MinConnectTimeout: ConnectTimeout,
 		}),
 	}

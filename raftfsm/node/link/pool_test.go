@@ -33,16 +33,18 @@ func TestPoolForgetsFormerNodes(t *testing.T) {
 		log := slog.New(slog.DiscardHandler)
 		l, peer := newPipeListener(), &slowPeer{}
 		server := grpc.NewServer(
-			grpc.Creds(NewCredentials(authOf("n2-b", "s3cret"), log)), grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}),
+			grpc.Creds(NewCredentials(authOf("n2-b", "s3cret"), log)),
+			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}),
 		)
 		peerv1.RegisterPeerServiceServer(server, peer)
 		go func() { _ = server.Serve(l) }()
 		defer server.Stop()
 		dials := 0
-		p := NewPool(NewCredentials(authOf("n1-a", "s3cret"), log), func(ctx context.Context, network, address string) (net.Conn, error) {
-			dials++
-			return l.dial(ctx, network, address)
-		})
+		p := NewPool(NewCredentials(authOf("n1-a", "s3cret"), log),
+			func(ctx context.Context, network, address string) (net.Conn, error) {
+				dials++
+				return l.dial(ctx, network, address)
+			})
 		defer func() { _ = p.Close() }()
 		call := func() {
 			t.Helper()

@@ -95,7 +95,8 @@ func NewTransport(l *Link, timeout time.Duration, log hclog.Logger) *Transport {
 // newSender returns a sender for a route. The caller must hold mu.
 func (t *Transport) newSender(to route) *sender {
 	config := &raft.NetworkTransportConfig{
-		Stream: dialOnlyStream{t.link, t.timeout, make(chan struct{})}, Logger: t.log, Timeout: t.timeout, MaxPool: 3, MaxRPCsInFlight: 1,
+		Stream: dialOnlyStream{t.link, t.timeout, make(chan struct{})}, Logger: t.log, Timeout: t.timeout, MaxPool: 3,
+		MaxRPCsInFlight: 1,
 	}
 	if to.bulk {
 		config.Timeout, config.MaxPool = bulkFactor*t.timeout, 1
@@ -189,7 +190,8 @@ func (t *Transport) RequestPreVote(
 
 // InstallSnapshot implements raft.Transport.
 func (t *Transport) InstallSnapshot(
-	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
+	data io.Reader,
 ) error {
 	to := route{target: joinTarget(id, target)}
 	return t.send(to, func(s *sender) error { return s.InstallSnapshot(id, to.target, req, resp, data) })

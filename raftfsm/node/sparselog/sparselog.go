@@ -69,7 +69,9 @@ func (s *Logger) allow(key string, now time.Time) (suppressed int, allowed bool)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, known := s.last[key]; !known && len(s.last) >= maxKeys {
-		maps.DeleteFunc(s.last, func(k string, v keyState) bool { return k != overflowKey && now.Sub(v.at) >= interval })
+		maps.DeleteFunc(s.last, func(k string, v keyState) bool {
+			return k != overflowKey && now.Sub(v.at) >= interval
+		})
 		if len(s.last) >= maxKeys {
 			key = overflowKey
 		}

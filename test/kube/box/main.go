@@ -23,13 +23,19 @@ func main() {
 }
 
 func run(pidFile string, args []string) error {
-	c := exec.Command(args[0], args[1:]...) //nolint:gosec,noctx // the command is the caller's, and ends with this process
+	c := exec.Command(
+		args[0],
+		args[1:]...) //nolint:gosec,noctx // the command is the caller's, and ends with this process
 	c.Stdin, c.Stdout, c.Stderr = os.Stdin, os.Stdout, os.Stderr
 	ids := []syscall.SysProcIDMap{{ContainerID: 0, HostID: 100000, Size: 65536}}
 	c.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWUSER | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWIPC | syscall.CLONE_NEWUTS |
 			syscall.CLONE_NEWCGROUP,
-		UidMappings: ids, GidMappings: ids, GidMappingsEnableSetgroups: true, Credential: &syscall.Credential{}, Pdeathsig: syscall.SIGKILL,
+		UidMappings:                ids,
+		GidMappings:                ids,
+		GidMappingsEnableSetgroups: true,
+		Credential:                 &syscall.Credential{},
+		Pdeathsig:                  syscall.SIGKILL,
 	}
 	if err := c.Start(); err != nil {
 		return err
