@@ -39,8 +39,8 @@ func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 	out := &recordWriter{w: bufio.NewWriterSize(w, 64<<10)}
 	head := &raftlogv1.SnapshotHeader{
 		Format: snapshotFormat, Index: s.index, Level: s.level, ClusterId: s.cluster.ID, ClusterName: s.cluster.Name,
-		Epoch: s.epoch,
-		Term:  s.term, AtMs: s.atMs, Settings: s.settings.values(), Users: mapSlice(s.users, User.record),
+		Epoch: s.epoch, Term: s.term, AtMs: s.atMs, Settings: s.settings.values(),
+		Users:   mapSlice(s.users, User.record),
 		Proxies: mapSlice(s.proxies, Proxy.Command), Delivered: deliveredRecord(s.delivered),
 		EventsDropped:    &raftlogv1.EventRecord{Index: s.events.dropped.Index, Ordinal: s.events.dropped.Ordinal},
 		FormerClusterIds: s.formerClusterIDs, Backup: backup,

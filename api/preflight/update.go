@@ -91,9 +91,8 @@ func (c *Checker) checkCredentials(
 		v.objections = append(v.objections, objection{Error: sentinelsActiveError(
 			m.Name,
 			active,
-			"pause the master first, or both they and sentineld could start a failover: sentinelctl pause "+text.Args(
-				m.Name,
-			),
+			"pause the master first, or both they and sentineld could start a failover: sentinelctl pause "+
+				text.Args(m.Name),
 		)})
 	}
 	return v.resolveObjections()

@@ -141,11 +141,8 @@ func (cp *Copier) copyQuarantined(
 	} else if err == nil {
 		lines = append(
 			lines,
-			"the instance stays quarantined; to resync it: sentinelctl quarantine discard "+text.Args(
-				m.GetName(),
-			)+" "+text.Shell(
-				client.HostPort(at),
-			),
+			"the instance stays quarantined; to resync it: sentinelctl quarantine discard "+
+				text.Args(m.GetName())+" "+text.Shell(client.HostPort(at)),
 		)
 	}
 	document["quarantine_ended"] = ends
