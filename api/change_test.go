@@ -443,11 +443,17 @@ func TestLoginInTwoSteps(t *testing.T) {
 type slowInspector struct {
 	loginInspector
 	takes time.Duration
+	// hung is the host of an instance that never responds.
+	hung string
 }
 
 func (s *slowInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
+	takes := s.takes
+	if a.Host == s.hung {
+		takes = time.Hour
+	}
 	select {
-	case <-time.After(s.takes):
+	case <-time.After(takes):
 		return s.loginInspector.Inspect(ctx, a, o)
 	case <-ctx.Done():
 		return preflight.Inspection{}, ctx.Err()
@@ -455,14 +461,16 @@ func (s *slowInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.O
 }
 
 // TestPasswordRotationWithSlowInstances checks that the time to verify the previous password does
-// not grow with the number of instances.
+// not grow with the number of instances, and that a hung instance does not use it up.
 func TestPasswordRotationWithSlowInstances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newHarness(t, func(o *Options) { o.Inspector = &slowInspector{takes: preflight.InspectTimeout / 3} })
+		inspector := &slowInspector{takes: preflight.InspectTimeout / 3, hung: "10.0.0.4"}
+		r := newHarness(t, func(o *Options) { o.Inspector = inspector })
 		r.node.SetFeatureLevel(t, raftfsm.Level)
 		r.monitor(t, "m", "10.0.0.1")
 		r.replica(t, "10.0.0.2")
 		r.replica(t, "10.0.0.3")
+		r.replica(t, "10.0.0.4")
 		_, err := r.admin.UpdateMaster(t.Context(),
 			&sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new("next")}})
 		if err != nil {

@@ -71,7 +71,7 @@ func (c *Checker) checkCredentials(
 			sentinels.add(a, f.inspection.Sentinels)
 		}
 	}
-	if len(authFailed) > 0 && o.TLS == m.Options.TLS && c.canFallBack(inspectCtx, m, set, rejecting) {
+	if len(authFailed) > 0 && o.TLS == m.Options.TLS && c.canFallBack(ctx, m, set, rejecting) {
 		v.warn(
 			"the new credentials are not accepted yet by %s; until they are, the nodes keep using the last credentials that worked there",
 			text.JoinFirstFew(authFailed, ", "),
@@ -168,6 +168,9 @@ func (c *Checker) canFallBack(
 	if c.State().FeatureLevel() < raftfsm.FormerCredentialsLevel {
 		return false
 	}
+	// An unresponsive instance may have used up the time of the first test.
+	ctx, cancel := WithTimeout(ctx)
+	defer cancel()
 	accepted := func(o raftfsm.Options) bool {
 		return !slices.ContainsFunc(c.inspectAll(ctx, rejecting, o), func(f inspectResult) bool {
 			return f.err != nil || f.inspection.AuthRejected != ""
