@@ -399,7 +399,16 @@ func masterIsFull(l *testLab) {
 		s.configure(master, "maxmemory", "4mb")
 		s.configure(replica, "maxmemory", "4mb")
 	})
-	f := s.waitFindingShown("master_full", s.Servers[0].At)
+	s.waitFindingShown("master_full", s.Servers[0].At)
+	// The first health check may have run before the replica was discovered.
+	var f *sentinelv1.Finding
+	l.eventually("the commands include the replica", waitLimit, func(context.Context) error {
+		f = s.waitFinding("master_full")
+		if !strings.Contains(strings.Join(f.GetCommands(), "\n"), fmt.Sprint("-p ", s.Servers[1].Port())) {
+			return fmt.Errorf("got %q", f.GetCommands())
+		}
+		return nil
+	})
 	s.resolve(f)
 	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
 	for _, v := range s.Servers {
