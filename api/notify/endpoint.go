@@ -36,7 +36,8 @@ const timeFormat = "2006-01-02T15:04:05.000Z07:00"
 // may fail for every event.
 const templateErrorLogInterval = time.Minute
 
-// maxResponseBytes limits how much of a response is read so that the connection can be reused.
+// maxResponseBytes limits how much of a response body is drained. A connection can be reused only
+// if the whole body was read.
 const maxResponseBytes = 64 << 10
 
 // endpoint delivers events to one URL, in order.
@@ -76,7 +77,8 @@ func newEndpoint(w *Webhooks, target string, body *Template, secret raftfsm.Secr
 }
 
 // progress returns the cursor up to which events were delivered. counts is false if the endpoint
-// has been failing for excludeFailingAfter or longer.
+// has been failing for excludeFailingAfter or longer; progress logs a warning when that first
+// happens.
 func (e *endpoint) progress(now time.Time) (c raftfsm.Cursor, counts bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -122,7 +124,8 @@ func (e *endpoint) run(ctx context.Context) {
 }
 
 // deliver posts the pending events and then the new events of st, and stops at the first failure.
-// took reports whether it delivered any. If st is of another cluster, deliver skips to its end.
+// took reports whether it delivered any. If st belongs to another cluster, deliver drops the
+// pending events and skips all events of st.
 func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, err error) {
 	// Only this goroutine changes the position, so no lock is needed.
 	if !e.position.belongsTo(st) {
@@ -152,7 +155,8 @@ func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, e
 	}
 }
 
-// advance sets the position. If delivered is true, it also ends a period of failures.
+// advance sets the position. If delivered is true, it also clears failingSince and logs the
+// recovery.
 func (e *endpoint) advance(p position, delivered bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -163,8 +167,8 @@ func (e *endpoint) advance(p position, delivered bool) {
 	}
 }
 
-// recordFailure logs a failed delivery: the first of a series as a warning, and the rest at debug
-// level.
+// recordFailure logs a failed delivery. The first failure of a series sets failingSince and is a
+// warning; later ones are logged at debug level. wait is only logged.
 func (e *endpoint) recordFailure(err error, wait time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -176,7 +180,8 @@ func (e *endpoint) recordFailure(err error, wait time.Duration) {
 	e.log.Debug("webhook delivery failed; retrying", "error", err, "delay", wait)
 }
 
-// post sends one event. It returns nil without sending if the body is empty.
+// post makes one attempt to send an event, and returns an error unless the response is 2xx. If the
+// template fails or produces nothing, post returns nil without sending.
 func (e *endpoint) post(ctx context.Context, st *raftfsm.State, ev raftfsm.Event) error {
 	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
@@ -212,7 +217,7 @@ func (e *endpoint) post(ctx context.Context, st *raftfsm.State, ev raftfsm.Event
 }
 
 // body returns the request body for an event. It is empty if the template produces nothing or
-// fails.
+// fails. A template failure is logged, not returned.
 func (e *endpoint) body(m message) ([]byte, error) {
 	if e.template == nil {
 		return json.Marshal(m)
@@ -269,6 +274,7 @@ type message struct {
 	Payload string `json:"payload"`
 }
 
+// messageOf converts an event into a webhook message, with the addresses that clients were given.
 func messageOf(st *raftfsm.State, e raftfsm.Event) message {
 	e = e.Announced()
 	m := message{

@@ -24,7 +24,7 @@ type Permissions struct {
 
 // Permit returns the file to execute for a script path, or an error if the script may not run. For
 // a script that is allowed by Dir, it resolves symbolic links, so that changing a link later has no
-// effect.
+// effect. Any other allowed path is returned unchanged, without checking that the file exists.
 func (p Permissions) Permit(master, path string) (file string, err error) {
 	switch {
 	case slices.Contains(p.Configured[master], path):

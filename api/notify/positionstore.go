@@ -30,7 +30,8 @@ type positionRecord struct {
 // errCorrupt reports that the position file cannot be parsed.
 var errCorrupt = errors.New("damaged")
 
-// load returns the last saved position, or the zero position if none was saved.
+// load returns the last saved position, or the zero position if none was saved. If the file cannot
+// be parsed, the error wraps errCorrupt.
 func (l positionStore) load() (position, error) {
 	if l.dir == "" {
 		return position{}, nil
@@ -50,7 +51,8 @@ func (l positionStore) load() (position, error) {
 	return position{r.ClusterID, raftfsm.Cursor{Index: r.Index, Ordinal: r.Ordinal}}, nil
 }
 
-// save writes p durably. After an error, the file holds either p or its previous contents.
+// save writes p durably, or does nothing if dir is empty. After an error, the file holds either p
+// or its previous contents.
 func (l positionStore) save(p position) error {
 	if l.dir == "" {
 		return nil

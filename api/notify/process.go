@@ -30,8 +30,8 @@ type process struct {
 	kill func(syscall.Signal)
 }
 
-// launch starts a script with its standard streams connected to the null device. A pipe would tie
-// any background process that the script leaves behind to this process.
+// launch starts a script in a new process group, with its standard streams connected to the null
+// device. A pipe would tie any background process that the script leaves behind to sentineld.
 func launch(file string, argv, environ []string) (*process, error) {
 	cmd := &exec.Cmd{Path: file, Args: argv, Env: environ, SysProcAttr: &syscall.SysProcAttr{Setpgid: true}}
 	if err := cmd.Start(); err != nil {

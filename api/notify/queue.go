@@ -22,8 +22,8 @@ type job struct {
 	argv   []string
 	// file is the file to execute. argv[0] is the path as the master's option gives it.
 	file string
-	// announces is the result of the switch that a client-reconfig-script reports. It is nil for a
-	// notification.
+	// announces is the new master that a client-reconfig-script reports. It is nil for a
+	// notification script.
 	announces *announcement
 	// runs is how often the job has been started.
 	runs int
@@ -97,8 +97,8 @@ func (q *queue) nextRunnable(now time.Time) *job {
 	return nil
 }
 
-// mustWait reports whether j is a client-reconfig-script and another one is running for the same
-// master. They must not overlap, or the older one could finish last.
+// mustWait reports whether j is a client-reconfig-script and another such script is running for the
+// same master. The two must not overlap, or the older one could finish last.
 func (q *queue) mustWait(j *job) bool {
 	return j.announces != nil && slices.ContainsFunc(q.jobs, func(other *job) bool {
 		return other.running && other.announces != nil && other.master == j.master
@@ -111,8 +111,9 @@ func (j *job) startRun(now time.Time) {
 	j.runs++
 }
 
-// finishRun records the end of a run. It either schedules a retry and returns its delay, or removes
-// the job from the queue.
+// finishRun records the end of a run. If the status is retriable and the job has run fewer than
+// maxRuns times, it schedules a retry and returns the delay, which starts at retryDelay and doubles
+// with each run. Otherwise it removes the job from the queue.
 func (q *queue) finishRun(
 	j *job,
 	e exitStatus,
@@ -143,8 +144,8 @@ func (q *queue) overdue(now time.Time, limit time.Duration) []*job {
 	return out
 }
 
-// nextDeadline returns the earliest time at which a running job times out or a retry is due. ok is
-// false if there is no such time.
+// nextDeadline returns the earliest time at which a running job reaches the time limit or a retry
+// becomes due. It ignores jobs that are already due. ok is false if there is no such time.
 func (q *queue) nextDeadline(now time.Time, limit time.Duration) (at time.Time, ok bool) {
 	for _, j := range q.jobs {
 		var t time.Time

@@ -20,8 +20,8 @@ const (
 	maxLoggedRefusals = 1024
 )
 
-// eventReader turns the events of the state into jobs, at most once in the life of the data
-// directory.
+// eventReader turns the events of the state into jobs. It handles each event at most once, even
+// across restarts, as long as the data directory is kept.
 //
 // It keeps two invariants. First, it returns a job only after the position past the job's event is
 // on disk. Second, the saved position is never before the point at which a script was configured:
@@ -37,7 +37,7 @@ type eventReader struct {
 	// lastState is the state that was read last. It still has the masters that were removed since.
 	lastState      *raftfsm.State
 	loggedRefusals map[[2]string]bool // The keys are master and path.
-	// saveFailing is true if the last save failed, which has then been logged.
+	// saveFailing is true if the last save failed. It suppresses repeated log lines.
 	saveFailing bool
 	// skippedLate counts the notifications that the current read skipped as too old. An event's
 	// time comes from the clock of the node that proposed it, and clocks differ. The age is
@@ -48,8 +48,9 @@ type eventReader struct {
 	wasAway     bool
 }
 
-// read returns the jobs for the events since the last call. ok is false if the caller should retry
-// soon, because the state is unavailable or the position could not be saved.
+// read returns the jobs for the events since the last call, after saving the new position to disk.
+// If there is no position for this cluster yet, it skips all existing events. ok is false if the
+// caller should retry soon, because the state is unavailable or the position could not be saved.
 func (r *eventReader) read() (jobs []*job, ok bool) {
 	st, _, err := r.node.Local()
 	if err != nil {
@@ -112,15 +113,17 @@ func (r *eventReader) save(p position) bool {
 	return err == nil
 }
 
-// close saves the position if the store is behind, so that the next start finds no gap in the event
-// ring.
+// close saves the position if the saved one is older, so that the next start does not mistake
+// events that were read and then compacted for lost ones. It does nothing if no position was ever
+// saved.
 func (r *eventReader) close() {
 	if r.saved.cluster != "" && r.saved != r.position {
 		r.save(r.position)
 	}
 }
 
-// jobsFor returns the notification and client-reconfig jobs for one event of a master.
+// jobsFor returns the notification jobs for one event of a master, and a client-reconfig job if the
+// event is a switch. It omits scripts that may not run on this node.
 func (r *eventReader) jobsFor(st *raftfsm.State, m *raftfsm.Master, e raftfsm.Event) []*job {
 	out := r.notificationJobs(st, m, e)
 	e = e.Announced()
@@ -140,8 +143,8 @@ func (r *eventReader) jobsFor(st *raftfsm.State, m *raftfsm.Master, e raftfsm.Ev
 	return out
 }
 
-// notificationJobs returns a job for each warning-level notice of an event, unless the event is too
-// old.
+// notificationJobs returns a job for each warning-level notice of an event. If the event became too
+// old while this node was unavailable, it counts the notices in skippedLate instead.
 func (r *eventReader) notificationJobs(st *raftfsm.State, m *raftfsm.Master, e raftfsm.Event) []*job {
 	path := m.Options.NotificationScript
 	if path == "" {
@@ -163,7 +166,8 @@ func (r *eventReader) notificationJobs(st *raftfsm.State, m *raftfsm.Master, e r
 	return out
 }
 
-// newJob returns a job for a script of m, or nil if the script may not run on this node.
+// newJob returns a job for a script of m. If the script may not run on this node, newJob logs the
+// refusal and returns nil.
 func (r *eventReader) newJob(m *raftfsm.Master, path string, args ...string) *job {
 	file, err := r.permit(m.Name, path)
 	if err != nil {

@@ -77,7 +77,8 @@ type Scripts struct {
 	stopping bool
 }
 
-// NewScripts validates the options and loads the saved event position. It starts nothing.
+// NewScripts validates the options and loads the saved event position. It starts nothing. A corrupt
+// position file is only logged, and scripts then run only for new events.
 func NewScripts(o ScriptOptions) (*Scripts, error) {
 	if o.Node == nil || o.Permit == nil || o.Log == nil {
 		return nil, errors.New("scripts: Node, Permit and Log are required")
@@ -118,7 +119,7 @@ type Job struct {
 	Runs int
 }
 
-// Pending returns the jobs in queue order.
+// Pending returns the running and waiting jobs in queue order.
 func (s *Scripts) Pending() []Job {
 	now := time.Now()
 	s.mu.Lock()
@@ -188,8 +189,8 @@ func (s *Scripts) SetScriptRetryDelay(d time.Duration) {
 }
 
 // Run follows the events and runs scripts until ctx is done. It then terminates the running scripts
-// and waits for them. It gives up after a second if the kernel cannot kill one, for example on a
-// hung file system.
+// and waits up to a second for them, because the kernel may be unable to kill a script on a hung
+// file system. Waiting jobs are discarded. Run always returns nil.
 func (s *Scripts) Run(ctx context.Context) error {
 	var follower, runs sync.WaitGroup
 	follower.Go(func() { s.followEvents(ctx) })
@@ -229,6 +230,8 @@ func (s *Scripts) followEvents(ctx context.Context) {
 	}
 }
 
+// enqueue queues the jobs and wakes the dispatcher. If the queue is full, the oldest waiting jobs
+// are dropped and logged.
 func (s *Scripts) enqueue(jobs []*job) {
 	dropped := map[string]int{}
 	s.mu.Lock()
@@ -261,7 +264,8 @@ func (s *Scripts) logDropped(dropped map[string]int) {
 	s.droppedLoggedAt = time.Now()
 }
 
-// dispatch starts the jobs that are due and kills those that run too long, until ctx is done.
+// dispatch starts the jobs that are due and kills those that run too long, until ctx is done. Each
+// run is a goroutine in runs, and dispatch does not wait for it.
 func (s *Scripts) dispatch(ctx context.Context, runs *sync.WaitGroup) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -290,8 +294,8 @@ func (s *Scripts) dispatch(ctx context.Context, runs *sync.WaitGroup) {
 	}
 }
 
-// takeDueJobs marks the jobs that may start now as running, and returns them. It drops those that
-// announce a superseded switch.
+// takeDueJobs marks the jobs that may start now as running, and returns them; the caller must start
+// them. It drops jobs that announce a superseded switch.
 func (s *Scripts) takeDueJobs(now time.Time) []*job {
 	st := s.o.Node.State()
 	var out, old []*job
@@ -341,8 +345,9 @@ func (s *Scripts) isStopping() bool {
 	return s.stopping
 }
 
-// recordExit schedules a retry of the job or removes it, and logs and publishes a failure. err is
-// set if the script could not be started.
+// recordExit schedules a retry of the job or removes the job. Except during shutdown, it counts and
+// logs a failure. It publishes -script-error only if there is no retry or no process could be
+// created. err is set if the script could not be started.
 func (s *Scripts) recordExit(j *job, e exitStatus, err error) {
 	s.mu.Lock()
 	delay, again := s.queue.finishRun(j, e, time.Now(), s.retryDelay)
@@ -371,6 +376,8 @@ func (s *Scripts) recordExit(j *job, e exitStatus, err error) {
 	}
 }
 
+// killOverdue publishes -script-timeout for each script that has reached the time limit, and sends
+// SIGKILL to its process group. It does not wait; runJob records the exit.
 func (s *Scripts) killOverdue(now time.Time) {
 	s.mu.Lock()
 	limit := s.maxRuntime

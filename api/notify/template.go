@@ -23,7 +23,8 @@ type Template struct {
 var eventKindPattern = regexp.MustCompile("[\"`]([+-][a-z-]+)[\"`]")
 
 // ParseTemplate parses a template, and tests it with a sample event of each kind that it mentions
-// and of one other kind. A syntax or execution error includes the line.
+// and of one other kind. Each test must produce valid JSON or nothing. A syntax or execution error
+// includes the line number.
 func ParseTemplate(name, text string) (*Template, error) {
 	t, err := template.New(name).Option("missingkey=error").
 		Funcs(template.FuncMap{"add": addTime, "shell": shellWord}).Parse(text)
@@ -54,8 +55,8 @@ func addTime(at, span string) (string, error) {
 	return t.Add(d).Format(timeFormat), err
 }
 
-// shellWord quotes a value for a shell. Both its argument and its result are escaped for a JSON
-// string.
+// shellWord quotes a value for a shell, and puts "--" before a value that starts with "-". Both its
+// argument and its result are escaped for a JSON string.
 func shellWord(escaped string) (string, error) {
 	var word string
 	err := json.Unmarshal([]byte(`"`+escaped+`"`), &word)
@@ -64,7 +65,7 @@ func shellWord(escaped string) (string, error) {
 
 var errInvalidJSON = errors.New("the template does not produce valid JSON; put values in quotes")
 
-// body renders an event. The result is either empty or valid JSON.
+// body renders an event. It returns an error unless the output is empty or valid JSON.
 func (t *Template) body(m message) ([]byte, error) {
 	values, err := templateValues(m)
 	if err != nil {

@@ -54,6 +54,7 @@ type targets struct {
 	secret    raftfsm.Secret
 }
 
+// template returns the template for URL i, or nil if events are sent as plain JSON.
 func (t targets) template(i int) *Template {
 	if len(t.templates) == 0 {
 		return nil
@@ -115,12 +116,13 @@ func (w *Webhooks) currentTargets() (targets, <-chan struct{}) {
 	return w.targets, w.changed
 }
 
-// Duties delivers events for one term of leadership, starting at the replicated position, until ctx
-// is done. Call it after this node has applied all earlier entries, which include the previous
-// leader's position.
+// Duties delivers events for one term of leadership, starting at the replicated position. It blocks
+// until ctx is done, and always returns nil. Call it after this node has applied all earlier
+// entries, which include the previous leader's position.
 func (w *Webhooks) Duties(ctx context.Context, _ uint64) error {
 	defer w.client.CloseIdleConnections()
-	// By URL, so that a URL keeps its position when the targets change.
+	// reached holds the previous endpoints by URL, so that a URL keeps its position when the
+	// targets change.
 	reached := map[string]*endpoint{}
 	for ctx.Err() == nil {
 		t, changed := w.currentTargets()
@@ -137,8 +139,9 @@ func (w *Webhooks) Duties(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-// deliver runs one endpoint per target until ctx is done. Each continues from its entry in reached,
-// if it has one, and is stored there afterwards.
+// deliver runs one endpoint per URL and replicates the delivery position, until ctx is done. An
+// endpoint continues from its URL's entry in reached, or else from the replicated position. If t
+// has any URLs, the new endpoints then replace the contents of reached.
 func (w *Webhooks) deliver(ctx context.Context, t targets, reached map[string]*endpoint) {
 	if len(t.urls) == 0 {
 		// The position is enough to continue, and an old state wastes memory.
@@ -173,7 +176,7 @@ func (w *Webhooks) deliver(ctx context.Context, t targets, reached map[string]*e
 
 // replicatePosition periodically commits the position of the slowest endpoint, until ctx is done.
 // kept is the position that is already committed. next is the starting position, which is committed
-// first if it is later.
+// immediately if it is after kept.
 func (w *Webhooks) replicatePosition(ctx context.Context, endpoints []*endpoint, kept, next raftfsm.Cursor) {
 	tick := time.NewTicker(replicateInterval)
 	defer tick.Stop()

@@ -65,7 +65,8 @@ func (s *Server) aclSetUser(ctx context.Context, _ *conn, args []string) reply {
 	return simple("OK")
 }
 
-// aclDelUser removes users and returns how many of them existed, as Redis does.
+// aclDelUser removes users and returns how many of them existed. It removes them one at a time, so
+// after an error, such as for the default user, the earlier users stay removed.
 func (s *Server) aclDelUser(ctx context.Context, _ *conn, args []string) reply {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -100,6 +101,7 @@ func (s *Server) aclSave(context.Context, *conn, []string) reply {
 	return simple("OK")
 }
 
+// aclLoad reloads this node's ACL file. It returns an error reply if none is configured.
 func (s *Server) aclLoad(context.Context, *conn, []string) reply {
 	if s.o.HasUsersFile == nil || !s.o.HasUsersFile() {
 		return errNoACLFile
@@ -110,6 +112,8 @@ func (s *Server) aclLoad(context.Context, *conn, []string) reply {
 	return simple("OK")
 }
 
+// aclDryRun reports whether a user may run a command, without running it. A denial is a bulk
+// string, not an error. Channel permissions are not checked.
 func (s *Server) aclDryRun(_ context.Context, _ *conn, args []string) reply {
 	user, exists := s.o.Access.Users().Get(args[0])
 	if !exists {
@@ -198,9 +202,13 @@ const errUsersUnknown = errorReply("LOADING this node has not loaded the cluster
 
 const errNoAuth = errorReply("NOAUTH Authentication required.")
 
-// checkAccess returns an error reply if the connection's user may not run the command, and nil
-// otherwise. The texts and the order of the checks are those of Redis (server.c, processCommand). A
-// user that was removed counts as not authenticated.
+// checkAccess returns an error reply if the connection's user may not run the command or subscribe
+// to its channels, and nil otherwise. Denials go to the ACL log. A removed user counts as not
+// authenticated. The texts and the order of the checks are those of Redis (server.c,
+// processCommand).
+//
+// Unless the command reads locally, checkAccess waits for the cluster's users to load. Once they
+// have loaded, it resets a provisional login.
 func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 	if slices.Contains([]string{"auth", "hello", "quit", "reset", "host:", "post"}, cmd.name) {
 		return nil
@@ -208,7 +216,7 @@ func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 	if !cmd.readsLocally && !s.o.Access.AwaitUsers(c.ctx) {
 		return errUsersUnknown
 	}
-	// The default user may have turned out to need a password.
+	// The users that have loaded since the login may give the default user a password.
 	if c.provisionalLogin && s.o.Access.UsersLoaded() {
 		c.logout()
 	}
@@ -234,7 +242,8 @@ func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 
 // disconnectUnauthorized closes the connections whose user was removed or may no longer use one of
 // the subscribed channels, as Redis does. A user that is later created with the same name does not
-// inherit the connections. The reply to a running command is still sent.
+// inherit the connections. It only expires their read deadlines, so the reply to a running command
+// is still sent.
 func (s *Server) disconnectUnauthorized(users acl.Users) {
 	for _, c := range s.clients() {
 		if user, known := users.Get(snapshotOf(c).info.user); !known || !s.subscribers.allPermitted(c, user) {
@@ -301,7 +310,8 @@ type denialLog struct {
 	nextID  int64
 }
 
-// add records a denial at the head of the log, merging it with a recent one of the same kind.
+// add records a denial at the head of the log, merging it with a recent one that has the same
+// reason, object and user. It sets the ID, count and times of the entry.
 func (l *denialLog) add(d denial) {
 	now := time.Now()
 	l.mu.Lock()

@@ -50,8 +50,8 @@ func apiErrorReply(err error) reply {
 	}
 }
 
-// rejectControlChars returns an error reply if an argument contains a control character, which
-// could break a line. first is the index of args[0] within the whole command.
+// rejectControlChars returns an error reply if an argument contains a control character, such as a
+// line break, and nil otherwise. first is the index of args[0] within the whole command.
 func rejectControlChars(command string, first int, args []string) reply {
 	for i, a := range args {
 		if strings.ContainsFunc(a, func(r rune) bool { return r < ' ' || r == 0x7f }) {
@@ -137,8 +137,9 @@ const errHost = errorReply("ERR Invalid IP address or hostname specified")
 // dnsTimeout limits a host name lookup, so that most of changeTimeout is left for the change.
 const dnsTimeout = 500 * time.Millisecond
 
-// isUnknownHost reports whether DNS says that a host name does not exist. It returns false for an
-// IP address, and if the resolver fails or times out.
+// isUnknownHost looks up a host name, for at most dnsTimeout, and reports whether the resolver
+// returned "no such host". It returns false for an IP address, and after a timeout or any other
+// resolver error.
 func (s *Server) isUnknownHost(ctx context.Context, host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return false
@@ -150,6 +151,8 @@ func (s *Server) isUnknownHost(ctx context.Context, host string) bool {
 	return ok && none.IsNotFound
 }
 
+// remove handles SENTINEL REMOVE, which stops monitoring a master on all nodes. An unknown name is
+// an error.
 func (s *Server) remove(ctx context.Context, _ *conn, args []string) reply {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -163,7 +166,8 @@ func (s *Server) remove(ctx context.Context, _ *conn, args []string) reply {
 	return simple("OK")
 }
 
-// set handles SENTINEL SET. Unlike Redis, it changes either all options or none.
+// set handles SENTINEL SET, which changes a master's options on all nodes. Unlike Redis, it changes
+// either all the given options or none.
 func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 	if errReply := rejectControlChars("SET", 2, args); errReply != nil {
 		return errReply
@@ -213,11 +217,14 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 }
 
 // updateRequest returns the request that sets the given options and the renamed commands to their
-// values in wanted. It names nothing else, because m is this node's copy and may be outdated.
+// values in wanted. It omits other options, because m is this node's copy and may be outdated.
+// There is one exception: if down-after-milliseconds is raised above its default while crash-after
+// has its default and is not given, the request also disables crash-after and requires m's
+// revision.
 func updateRequest(m *raftfsm.Master, wanted raftfsm.Options, given, renamed []string) *sentinelv1.UpdateMasterRequest {
 	req := &sentinelv1.UpdateMasterRequest{Name: m.Name, Options: &sentinelv1.MasterOptions{}}
-	// SENTINEL MONITOR takes no options, so a long down-after is set when crash-after already has
-	// its default. Tools for Redis Sentinel do not know crash-after, so it is disabled for them.
+	// SENTINEL MONITOR takes no options, so crash-after already has its default when a tool sets a
+	// long down-after. Tools for Redis Sentinel do not know crash-after and would never disable it.
 	setsOnlyDownAfter := slices.Contains(given, "down-after-milliseconds") &&
 		!slices.Contains(given, raftfsm.CrashAfterOption)
 	becomesLong := !m.Options.HasRaisedDownAfter() && wanted.HasRaisedDownAfter()
@@ -237,7 +244,7 @@ const errScripts = errorReply("ERR Reconfiguration of scripts path is denied for
 	"deny-scripts-reconfig configuration directive in your Sentinel configuration")
 
 // ckquorum handles SENTINEL CKQUORUM. It asks the leader, which knows which voters are reachable.
-// If there is no leader, this node responds from its own knowledge.
+// If there is no leader, this node uses its own contacts with the voters.
 func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
 	if _, _, errReply := s.lookupMaster(c, args[0]); errReply != nil {
 		return errReply

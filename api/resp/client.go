@@ -76,6 +76,8 @@ func (s *Server) clientSetInfo(_ context.Context, c *conn, args []string) reply 
 	return simple("OK")
 }
 
+// clientReply handles CLIENT REPLY. OFF and SKIP get no reply, and SKIP also suppresses the reply
+// to the next command.
 func (s *Server) clientReply(_ context.Context, c *conn, args []string) reply {
 	switch strings.ToLower(args[0]) {
 	case "on":
@@ -113,8 +115,9 @@ func (s *Server) clientUnblock(_ context.Context, _ *conn, args []string) reply 
 	return integer(0)
 }
 
-// clientPause delays all commands for the given time. WRITE mode has no effect, because there are
-// no write commands.
+// clientPause delays the commands of all clients of this node, except CLIENT UNPAUSE, for the given
+// milliseconds but at most for maxPause. WRITE mode has no effect, because there are no write
+// commands.
 func (s *Server) clientPause(_ context.Context, _ *conn, args []string) reply {
 	all := true
 	switch {

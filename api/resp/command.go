@@ -91,6 +91,8 @@ func withFullNames(prefix string, table map[string]command) map[string]command {
 }
 
 // execute resolves, authorizes and runs one command. It returns the reply, or nil if there is none.
+// Unless the command reads locally, execute first flushes the earlier replies and releases the
+// pinned state. It blocks while CLIENT PAUSE is in effect.
 func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
 	cmd, rest, errReply := resolveCommand(args)
 	if errReply != nil {

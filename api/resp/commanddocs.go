@@ -94,6 +94,7 @@ func newCatalogue() catalogue {
 	return out
 }
 
+// withoutUnlisted returns a copy of table without the unlisted commands and subcommands.
 func withoutUnlisted(table map[string]command) map[string]command {
 	out := map[string]command{}
 	for name, cmd := range table {
@@ -146,6 +147,8 @@ func (s *Server) commandAll(context.Context, *conn, []string) reply {
 	return out
 }
 
+// commandInfo handles COMMAND INFO. An unknown name yields a null. Without names, it describes all
+// top-level commands.
 func (s *Server) commandInfo(ctx context.Context, c *conn, args []string) reply {
 	if len(args) > maxCommandNames {
 		return errTooManyNames
@@ -231,6 +234,8 @@ func (s *Server) commandGetKeys(_ context.Context, _ *conn, args []string) reply
 	return errorReply("ERR The command has no key arguments")
 }
 
+// commandDocs handles COMMAND DOCS. It omits unknown names. Without names, it describes all
+// top-level commands.
 func (s *Server) commandDocs(_ context.Context, _ *conn, args []string) reply {
 	if len(args) > maxCommandNames {
 		return errTooManyNames
@@ -251,6 +256,7 @@ func (s *Server) commandDocs(_ context.Context, _ *conn, args []string) reply {
 	return out
 }
 
+// docsReply returns the COMMAND DOCS entry of a command, including its subcommands.
 func (t catalogue) docsReply(e catalogueEntry) reply {
 	out := mapping{bulk("summary"), bulk(e.summary), bulk("since"), bulk(e.since), bulk("group"), bulk(e.group)}
 	if e.complexity != "" {
@@ -273,6 +279,7 @@ func (t catalogue) docsReply(e catalogueEntry) reply {
 	return out
 }
 
+// argumentsReply returns the "arguments" field of a COMMAND DOCS entry.
 func argumentsReply(args []arg) reply {
 	out := array{}
 	for _, a := range args {
@@ -330,6 +337,7 @@ func usage(args []arg) string {
 	return strings.Join(out, " ")
 }
 
+// usage returns the syntax of one argument, such as "[ID <id> [<id> ...]]".
 func (a arg) usage() string {
 	text := "<" + a.name + ">"
 	switch a.kind {

@@ -49,6 +49,7 @@ var parameters = []string{
 // clusterParameters lists the parameters that apply to the whole cluster.
 var clusterParameters = []string{paramResolve, paramAnnounceNames, paramBrake, paramRemoveDead}
 
+// config handles SENTINEL CONFIG GET and SET.
 func (s *Server) config(ctx context.Context, _ *conn, args []string) reply {
 	switch verb := strings.ToLower(args[0]); {
 	case verb == "get":
@@ -61,8 +62,9 @@ func (s *Server) config(ctx context.Context, _ *conn, args []string) reply {
 	)
 }
 
-// configGet returns the parameters that match any of the patterns. Each appears once, in the order
-// of the patterns.
+// configGet returns the parameters that match any of the patterns, with the values known to this
+// node. Each appears once, in the order of the patterns. Parameters that only sentineld has match
+// only their exact name.
 func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 	var names []string
 	for _, pattern := range patterns {
@@ -105,7 +107,8 @@ func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 }
 
 // configSet validates all parameters before it changes any. It changes the cluster-wide parameters
-// first, because that step fails without a majority.
+// first, because that step fails without a majority. If a later step fails, the earlier changes
+// stay, and the error reply lists them.
 func (s *Server) configSet(ctx context.Context, args []string) reply {
 	if errReply := rejectControlChars("CONFIG SET", 3, args); errReply != nil {
 		return errReply
@@ -152,6 +155,8 @@ func (s *Server) setSettings(ctx context.Context, values map[string]string) erro
 	return err
 }
 
+// setAnnounce applies announce-ip and announce-port. If one is missing from values, it keeps its
+// current value.
 func (s *Server) setAnnounce(ctx context.Context, values map[string]string) error {
 	var ip *string
 	var announced *int
@@ -193,8 +198,9 @@ func parseParameters(args []string) (map[string]string, reply) {
 // logLevels lists the valid values of loglevel.
 var logLevels = []string{"debug", "verbose", "notice", "warning", "nothing"}
 
-// parseParameter validates a value and returns its normal form. asked is the name as the client
-// spelled it.
+// parseParameter validates a value and returns its normal form, or an error reply. sentinel-user
+// and sentinel-pass accept only the empty string. name must be in lower case, and asked is the name
+// as the client spelled it.
 func parseParameter(name, asked, value string) (string, reply) {
 	good := false
 	switch name {

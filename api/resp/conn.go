@@ -19,7 +19,7 @@ import (
 const (
 	// writeTimeout is how long a client may leave its replies unread.
 	writeTimeout = 10 * time.Second
-	// loginTimeout is how long a client may take to authenticate, if it has to.
+	// loginTimeout is how long a client may take to authenticate, if authentication is required.
 	loginTimeout = time.Minute
 	// maxQueuedMessageBytes limits the messages that are queued for one subscriber. All subscribers
 	// share the memory of a message.
@@ -33,7 +33,8 @@ var bufferPool = sync.Pool{New: func() any { return new([bufferSize]byte) }}
 
 func getBuffer() []byte { return bufferPool.Get().(*[bufferSize]byte)[:0] }
 
-// putBuffer returns a buffer to the pool, unless the buffer has grown.
+// putBuffer returns a buffer to the pool, unless the buffer has grown. The caller must not use b
+// afterwards.
 func putBuffer(b []byte) {
 	if cap(b) == bufferSize {
 		bufferPool.Put((*[bufferSize]byte)(b[:bufferSize]))
@@ -76,8 +77,8 @@ type conn struct {
 	tracking      tracking
 	lastCommand   string // The name of the last command.
 	user          string // Empty if the client is not authenticated.
-	// pinnedState is the state that answers consecutive lookups from one read. If it is nil, the
-	// next lookup uses the latest state.
+	// pinnedState is the state from which consecutive lookups of one socket read are served. If it
+	// is nil, the next lookup uses the latest state.
 	pinnedState *raftfsm.State
 	traffic     traffic
 
@@ -99,7 +100,8 @@ type queuedWrite struct {
 	isMessage bool
 }
 
-// clientInfo is what CLIENT LIST shows about a connection. It is guarded by the connection's mu.
+// clientInfo holds the changing CLIENT LIST fields of a connection. It is guarded by the
+// connection's mu.
 type clientInfo struct {
 	name, libName, libVersion string
 	user                      string
@@ -111,6 +113,8 @@ type clientInfo struct {
 	tracking                  bool
 }
 
+// newConn wraps nc without registering or serving it. The connection is logged in as the default
+// user if that user needs no password; otherwise the login timeout starts.
 func newConn(ctx context.Context, s *Server, id int64, nc net.Conn) *conn {
 	now := time.Now()
 	c := &conn{
@@ -139,7 +143,8 @@ func (c *conn) serve() {
 	}
 }
 
-// readLoop reads and runs commands until the connection fails or must be closed.
+// readLoop reads and runs commands until the connection fails or must be closed. On a TLS
+// connection, it first tries to authenticate the client by its certificate.
 func (c *conn) readLoop() error {
 	if c.raw != nil {
 		return c.raw.Read(c.onReadable)
@@ -184,7 +189,7 @@ func (c *conn) readSpace() []byte {
 }
 
 // releaseBuffers frees the buffers until more input arrives. It keeps an input buffer that holds an
-// incomplete command.
+// incomplete command. The replies must have been flushed.
 func (c *conn) releaseBuffers() {
 	if len(c.in) == 0 && c.in != nil {
 		putBuffer(c.in)
@@ -197,9 +202,9 @@ func (c *conn) releaseBuffers() {
 	c.parser.releaseLargeArgs()
 }
 
-// processInput runs all commands that are complete after n more bytes were read. Their replies are
-// sent together, without waiting for the rest of an incomplete command. It returns false if the
-// connection must be closed.
+// processInput runs all commands that are complete after n more bytes were read into readSpace. It
+// flushes their replies together, which may block, without waiting for the rest of an incomplete
+// command. It returns false if the connection must be closed.
 func (c *conn) processInput(n int) bool {
 	c.in = c.in[:len(c.in)+n]
 	if c.out == nil {
@@ -251,7 +256,8 @@ func (c *conn) keepUnparsed(rest []byte) {
 	c.in = c.in[:copy(c.in, rest)]
 }
 
-// appendReply adds a reply to the output buffer, unless it is nil or CLIENT REPLY suppresses it.
+// appendReply adds a reply to the output buffer, unless the reply is nil or CLIENT REPLY suppresses
+// it. It also counts errors and advances CLIENT REPLY SKIP, so call it once per command.
 func (c *conn) appendReply(r reply) {
 	muted := c.mute || c.skip
 	c.skip, c.skipNext = c.skipNext, false
@@ -302,8 +308,8 @@ func (c *conn) sendMessage(b []byte) {
 }
 
 // tryWrite writes as much of b as the socket accepts without blocking, and returns the number of
-// bytes. It writes nothing if output is already queued or nc is not a plain socket. The caller must
-// hold mu.
+// bytes. It writes nothing if output is already queued or nc is not a plain socket. A write error
+// kills the connection. The caller must hold mu.
 func (c *conn) tryWrite(b []byte) int {
 	if c.raw == nil || c.drained != nil || c.ended.Load() {
 		return 0
@@ -327,8 +333,9 @@ func (c *conn) tryWrite(b []byte) int {
 	return sent
 }
 
-// enqueue queues b and starts a goroutine to write the queue, if none is running. The caller must
-// hold mu.
+// enqueue queues b without copying it, and starts a goroutine to write the queue if none is
+// running. message marks b as a Pub/Sub message. enqueue does not check the size limit. The caller
+// must hold mu.
 func (c *conn) enqueue(b []byte, message bool) {
 	if c.ended.Load() {
 		return
@@ -344,7 +351,8 @@ func (c *conn) enqueue(b []byte, message bool) {
 	}
 }
 
-// drainQueue writes the queue until it is empty or the connection ends.
+// drainQueue writes the queue until it is empty or the connection is closing, and then closes
+// drained. A write that fails or exceeds writeTimeout kills the connection.
 func (c *conn) drainQueue() {
 	for {
 		c.mu.Lock()
@@ -375,14 +383,16 @@ func (c *conn) drainQueue() {
 	}
 }
 
-// killLocked makes the connection's goroutines return. The caller must hold mu.
+// killLocked marks the connection as ended, and interrupts its running command and I/O. The
+// connection's own goroutine closes the socket later. The caller must hold mu.
 func (c *conn) killLocked() {
 	c.ended.Store(true)
 	c.cancel() // This also cancels the running command.
 	_ = c.nc.SetDeadline(time.Unix(1, 0))
 }
 
-// kill ends the connection from another goroutine.
+// kill is killLocked for a caller that does not hold mu. Any goroutine may call it, and it does not
+// wait for the connection to close.
 func (c *conn) kill() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -403,7 +413,7 @@ func (c *conn) close() {
 	_ = c.nc.Close()
 }
 
-// updateInfo changes, under mu, what CLIENT LIST shows about the connection.
+// updateInfo calls change, under mu, to modify the connection's CLIENT LIST fields.
 func (c *conn) updateInfo(change func(*clientInfo)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -136,7 +136,8 @@ var debugSettings = []debugSetting{
 }
 
 // debug handles SENTINEL DEBUG. Without arguments, it lists the settings. Otherwise it changes all
-// the given settings or none. A change lasts until the node restarts.
+// the given settings or none. Only the script settings are writable, and a change lasts until this
+// node restarts.
 func (s *Server) debug(_ context.Context, _ *conn, args []string) reply {
 	if len(args) == 0 {
 		var out fields
@@ -215,6 +216,7 @@ func (s *Server) simulateFailure(_ context.Context, _ *conn, args []string) repl
 	return simple("OK")
 }
 
+// setSimulatedFailures replaces the simulated crash points. Options.Simulate must not be nil.
 func (s *Server) setSimulatedFailures(flags int) {
 	s.simulatedFailures.Store(int64(flags))
 	s.o.Simulate(flags&crashAfterElection != 0, flags&crashAfterPromotion != 0)

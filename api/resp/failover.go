@@ -18,7 +18,7 @@ const errInProgress = errorReply("INPROG Failover already in progress")
 
 // failover handles SENTINEL FAILOVER. If the master is up, it starts a switchover, which loses no
 // writes. If the master is down, it forces a failover, unless COORDINATED is given. It replies once
-// the failover is committed.
+// the start of the failover is committed, without waiting for the promotion.
 func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 	switch {
 	case len(args) > 2:
@@ -58,8 +58,9 @@ func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 	return failoverReply(resp, err)
 }
 
-// failoverReply converts the result of a failover request into a reply. The same request may have
-// been made before, by this client or through another node.
+// failoverReply converts the result of a failover request into a reply. It is OK if this request
+// started the failover. A repeated request, from this client or through another node, gets OK if
+// the master was switched, NOGOODSLAVE if the failover was aborted, and otherwise INPROG.
 func failoverReply(resp interface {
 	GetChanged() bool
 	GetFailover() *sentinelv1.Failover

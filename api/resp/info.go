@@ -60,8 +60,8 @@ func infoSection(title string, lines ...string) string {
 // infoLine formats one field of INFO.
 func infoLine(name string, value any) string { return fmt.Sprintf("%s:%v", name, value) }
 
-// infoServer returns the same fields as Redis Sentinel. hz is 0, because there is no periodic
-// timer.
+// infoServer returns the Server section, with Redis Sentinel's fields and sentineld_version. hz is
+// 0, because there is no periodic timer.
 func (s *Server) infoServer(*conn) string {
 	now, up := time.Now(), time.Since(s.started)
 	program, _ := os.Executable()
@@ -149,6 +149,8 @@ func zeroFields(names ...string) []string {
 	return out
 }
 
+// infoStats returns the Stats section. The instantaneous rates are averages since an earlier INFO;
+// see rateMeter.measure.
 func (s *Server) infoStats(*conn) string {
 	t, accepted, rejected := s.totalTraffic()
 	rate := s.rates.measure(time.Now(), t)
@@ -181,7 +183,8 @@ func (s *Server) infoStats(*conn) string {
 	)...)
 }
 
-// infoCPU returns the CPU section. It has no fields for the main thread, because there is none.
+// infoCPU returns the CPU section, or "" if getrusage fails. Redis's fields for the main thread are
+// omitted, because sentineld has no such thread.
 func (s *Server) infoCPU(*conn) string {
 	var self, children syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &self) != nil ||
@@ -197,6 +200,8 @@ func (s *Server) infoCPU(*conn) string {
 	)
 }
 
+// infoSentinel returns the Sentinel section, with one line per master, or "" if this node cannot
+// serve lookups.
 func (s *Server) infoSentinel(c *conn) string {
 	st, errReply := s.localState(c)
 	if errReply != nil {
@@ -251,6 +256,7 @@ func leaderName(st *raftfsm.State, status api.NodeStatus) string {
 	return st.NodeName(status.LeaderID)
 }
 
+// contactMs returns d in milliseconds, or -1 if d is negative, which means no contact.
 func contactMs(d time.Duration) int64 {
 	if d < 0 {
 		return -1

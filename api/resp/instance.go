@@ -74,6 +74,8 @@ func (s *Server) replicas(_ context.Context, c *conn, args []string) reply {
 	return out
 }
 
+// masterReply returns a master's fields for SENTINEL MASTER and MASTERS. others is the number of
+// other nodes.
 func (s *Server) masterReply(st *raftfsm.State, m *raftfsm.Master, others int) reply {
 	l := s.viewMaster(st, m)
 	f := l.commonFields(m.Name)
@@ -123,6 +125,8 @@ func (l instanceView) commonFields(name string) fields {
 	return f
 }
 
+// replicaReply returns a replica's entry in SENTINEL REPLICAS. The replication fields come from the
+// last INFO that this node received.
 func (l instanceView) replicaReply() reply {
 	f := l.commonFields(l.st.Announced(l.addr).String())
 	// Until the first INFO, a replica has Redis's defaults and an unknown master.
@@ -196,6 +200,8 @@ func (l instanceView) hasFailoverKind(k raftfsm.FailoverKind) bool {
 	return l.m.Failover != nil && l.m.Failover.Kind == k
 }
 
+// isAnnounced reports whether the replica may be listed to clients. It is true unless the last INFO
+// reports replica-announced no.
 func (l instanceView) isAnnounced() bool {
 	return l.observed.Info == nil || !l.observed.Info.Unannounced
 }
@@ -225,8 +231,9 @@ func (l instanceView) flags() string {
 	return strings.Join(out, ",")
 }
 
-// reconfFlag returns the flag for a replica's progress in replicating from the new master. It
-// returns "" if no failover is past its switch, or if this node has not seen the replica start.
+// reconfFlag returns "reconf_inprog" or "reconf_done" for a replica that a failover in progress has
+// pointed at the new master. It returns "" for the master, before the switch, and if neither the
+// failover's steps nor the replica's INFO show the reconfiguration.
 func (l instanceView) reconfFlag() string {
 	if l.isMaster() || l.m.Failover == nil || !l.m.Failover.Switched {
 		return ""
@@ -248,8 +255,8 @@ func (l instanceView) reconfFlag() string {
 }
 
 // isStaleMaster reports whether the instance claims the master role but is not the recorded master,
-// such as an old master that is back and not yet demoted. Its data is not that of the recorded
-// master.
+// such as an old master that is back and not yet demoted. Such an instance may have stale or
+// diverged data.
 func (l instanceView) isStaleMaster() bool {
 	return !l.isMaster() && l.observed.Info != nil && l.observed.Info.Role == raftfsm.RoleMaster
 }
@@ -266,6 +273,7 @@ func (l instanceView) role() string {
 	return "slave"
 }
 
+// pendingPings returns 1 if a probe awaits its reply, and otherwise 0.
 func (l instanceView) pendingPings() int64 {
 	if l.observed.LastPingSent.IsZero() {
 		return 0
@@ -276,6 +284,7 @@ func (l instanceView) pendingPings() int64 {
 // msSince returns the milliseconds since t, or 0 if t is zero, as in Redis.
 func (l instanceView) msSince(t time.Time) int64 { return ageMs(l.now, t) }
 
+// ageMs returns the milliseconds from t to now, or 0 if t is zero or in the future.
 func ageMs(now, t time.Time) int64 {
 	if t.IsZero() {
 		return 0

@@ -8,8 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// localState returns the state to answer a lookup from, or an error reply if this node cannot serve
-// lookups. Consecutive lookups from one read get the same state, so that their replies agree.
+// localState returns the state for a lookup, or an error reply if this node cannot serve lookups.
+// It pins the state in c, so that consecutive lookups from one socket read get consistent replies.
 func (s *Server) localState(c *conn) (*raftfsm.State, reply) {
 	if c.pinnedState != nil {
 		return c.pinnedState, nil
@@ -48,6 +48,8 @@ func (s *Server) myid(context.Context, *conn, []string) reply {
 	return bulk(api.SentinelID(s.o.Node.Status().NodeID))
 }
 
+// masterAddr handles SENTINEL GET-MASTER-ADDR-BY-NAME. It returns the announced address even if the
+// master is down, and a null for an unknown name.
 func (s *Server) masterAddr(_ context.Context, c *conn, args []string) reply {
 	st, m, errReply := s.lookupMaster(c, args[0])
 	switch {
@@ -70,7 +72,7 @@ func (r addrReply) append(b []byte, _ int) []byte {
 	return append(b, "\r\n"...)
 }
 
-// role answers ROLE as a Sentinel does, with the names of the masters.
+// role handles ROLE. Like Redis Sentinel, it returns "sentinel" and the names of the masters.
 func (s *Server) role(_ context.Context, c *conn, _ []string) reply {
 	st, errReply := s.localState(c)
 	if errReply != nil {
@@ -120,7 +122,8 @@ func masterAt(st *raftfsm.State, a raftfsm.Addr) *raftfsm.Master {
 	return nil
 }
 
-// infoCache returns the last INFO of the named masters and their replicas, each with its age.
+// infoCache handles SENTINEL INFO-CACHE. It returns the last INFO that this node received from the
+// named masters and their replicas, each with its age. It skips unknown and repeated names.
 func (s *Server) infoCache(_ context.Context, c *conn, args []string) reply {
 	st, errReply := s.localState(c)
 	if errReply != nil {

@@ -59,8 +59,8 @@ func (p *parser) next(b []byte) (args []string, used int, err error) {
 	return args, used, err
 }
 
-// parseArray parses a command that is an array of bulk strings. A count of 0 or less is an empty
-// command.
+// parseArray parses a command that is an array of bulk strings, with the same results as next. It
+// resumes an incomplete array from the previous call. A count of 0 or less is an empty command.
 func (p *parser) parseArray(b []byte) (args []string, used int, err error) {
 	if p.count == 0 {
 		digits, width, err := cutCount(b, "too big mbulk count string")
@@ -109,8 +109,8 @@ func (p *parser) parseArray(b []byte) (args []string, used int, err error) {
 	return args, p.pos, nil
 }
 
-// setArg sets argument i. It copies b only if it differs from that argument of the previous
-// command.
+// setArg sets argument i, which must be at most len(p.args). It copies b only if b differs from the
+// cached argument i of an earlier command.
 func (p *parser) setArg(i int, b []byte) {
 	switch {
 	case i == len(p.args):
@@ -135,7 +135,7 @@ func (p *parser) releaseLargeArgs() {
 }
 
 // cutLine returns the first line of b without its LF or CRLF. width includes the line ending, and
-// is 0 if the line is incomplete.
+// is 0 if the line is incomplete. A line longer than maxLine is an error.
 func cutLine(b []byte) (text []byte, width int, err error) {
 	i := bytes.IndexByte(b[:min(len(b), maxLine+2)], '\n')
 	if i < 0 && len(b) <= maxLine+1 {
@@ -151,8 +151,9 @@ func cutLine(b []byte) (text []byte, width int, err error) {
 	return text, i + 1, nil
 }
 
-// cutCount returns the bytes between the type marker at the start of b and the next CR. width
-// includes the CR and the byte after it, and is 0 if these have not arrived yet.
+// cutCount returns the bytes between the type marker at the start of b and the next CR, without
+// validating them. width includes the CR and the byte after it, and is 0 if these have not arrived
+// yet. If there is no CR within maxLine bytes, the error is tooLong.
 func cutCount(b []byte, tooLong protocolError) (digits []byte, width int, err error) {
 	i := bytes.IndexByte(b[:min(len(b), maxLine+1)], '\r')
 	switch {

@@ -27,8 +27,7 @@ const (
 var subscriptionCommands = [2]struct{ on, off string }{{"subscribe", "unsubscribe"}, {"psubscribe", "punsubscribe"}}
 
 // subscriptions holds one connection's channels and patterns. Only the connection's own goroutine
-// changes names, under the mutex of subscribers. Other goroutines must hold that mutex to read
-// them.
+// changes names, while holding subscribers.mu. Other goroutines must hold that mutex to read names.
 type subscriptions struct {
 	names [2]map[string]struct{}
 	bytes int
@@ -106,9 +105,10 @@ func (s *Server) punsubscribe(_ context.Context, c *conn, names []string) reply 
 	return byPattern.unsubscribe(s, c, names)
 }
 
-// subscribe handles SUBSCRIBE and PSUBSCRIBE, with one confirmation per name. Confirmations are
-// sent under the same lock as messages, so no message precedes its confirmation and none is missed
-// after it.
+// subscribe handles SUBSCRIBE and PSUBSCRIBE. It sends one confirmation per name directly, and
+// returns nil. Confirmations are sent under the same lock as messages, so no message precedes its
+// confirmation and none is missed afterwards. At maxSubscriptionBytes, subscribe returns an error
+// reply and keeps the earlier subscriptions.
 func (k subscriptionKind) subscribe(s *Server, c *conn, names []string) reply {
 	defer c.updateSubscriptionCounts()
 	own := &c.subscriptions.names[k]
@@ -136,9 +136,9 @@ func (k subscriptionKind) subscribe(s *Server, c *conn, names []string) reply {
 // subscriptionCost estimates the memory that a subscription uses, in bytes.
 func subscriptionCost(name string) int { return len(name) + 256 }
 
-// unsubscribe handles UNSUBSCRIBE and PUNSUBSCRIBE, with one confirmation per name. Without names,
-// it removes all subscriptions of this kind. As in Redis, CLIENT REPLY does not suppress the
-// confirmations.
+// unsubscribe handles UNSUBSCRIBE and PUNSUBSCRIBE. It appends one confirmation per name to the
+// output buffer, and returns nil. Without names, it removes all subscriptions of this kind. As in
+// Redis, CLIENT REPLY does not suppress the confirmations.
 func (k subscriptionKind) unsubscribe(s *Server, c *conn, names []string) reply {
 	own := c.subscriptions.names[k]
 	if len(names) == 0 {
@@ -164,7 +164,8 @@ func (k subscriptionKind) unsubscribe(s *Server, c *conn, names []string) reply 
 	return nil
 }
 
-// setProtocol sets the RESP version, under the lock that publishers hold when they read it.
+// setProtocol sets the RESP version. It locks subscribers.mu, because publishers read the version
+// under that mutex.
 func (c *conn) setProtocol(proto int) {
 	c.s.subscribers.mu.Lock()
 	c.proto = proto
@@ -172,6 +173,7 @@ func (c *conn) setProtocol(proto int) {
 	c.updateInfo(func(t *clientInfo) { t.proto = proto })
 }
 
+// updateSubscriptionCounts copies the numbers of channels and patterns to the CLIENT LIST fields.
 func (c *conn) updateSubscriptionCounts() {
 	c.updateInfo(func(t *clientInfo) {
 		t.channels, t.patterns = len(c.subscriptions.names[byChannel]), len(c.subscriptions.names[byPattern])
@@ -184,6 +186,7 @@ type message struct {
 	frames  [4][]byte // Indexed by RESP version.
 }
 
+// frame returns the message encoded in the given RESP version, and caches the result.
 func (m *message) frame(proto int) []byte {
 	if m.frames[proto] == nil {
 		m.frames[proto] = m.content.append(nil, proto)
@@ -192,7 +195,7 @@ func (m *message) frame(proto int) []byte {
 }
 
 // publish sends a message to the subscribers of the channel, and then to those of matching
-// patterns, as Redis does. It never waits for a subscriber.
+// patterns, as Redis does. It never waits for a subscriber, but disconnects one that is too slow.
 func (s *subscribers) publish(channel, payload string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,6 +216,7 @@ func (s *subscribers) publish(channel, payload string) {
 	}
 }
 
+// count returns the numbers of distinct channels and patterns that have a subscriber.
 func (s *subscribers) count() (channels, patterns int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -254,7 +258,7 @@ func (s *Server) publishEvents(ctx context.Context, started func()) {
 }
 
 // publishBetween publishes the events that occurred after last, up to st. self is this node's Raft
-// ID, which does not change while the node stays in one cluster.
+// ID. Compacted events are skipped silently, except that [api.EventsAfter] reconstructs switches.
 func (s *Server) publishBetween(last, st *raftfsm.State, self string) {
 	if last.Index() == st.Index() || s.subscribers.isEmpty() {
 		return

@@ -109,6 +109,8 @@ func appendAll(b []byte, replies []reply, proto int) []byte {
 	return b
 }
 
+// appendMapHeader appends the header of a map, which is a flat array in RESP2. n counts keys and
+// values, not pairs.
 func appendMapHeader(b []byte, n, proto int) []byte {
 	if proto < 3 {
 		return appendHeader(b, '*', n)

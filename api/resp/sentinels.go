@@ -29,7 +29,8 @@ func (s *Server) countOtherNodes(st *raftfsm.State) int {
 }
 
 // sentinels handles SENTINEL SENTINELS. It lists the other members that have registered a Sentinel
-// protocol address.
+// protocol address. It may wait up to contactQueryTimeout for the leader to report which are
+// reachable.
 func (s *Server) sentinels(ctx context.Context, c *conn, args []string) reply {
 	st, m, errReply := s.lookupMaster(c, args[0])
 	if errReply != nil {
@@ -83,7 +84,8 @@ type contactCache struct {
 	queryDone chan struct{}
 }
 
-// memberContact is what is known about one member. It is the zero value until there is a report.
+// memberContact holds the reachability of one member. Until there is a report, it is the zero
+// value, which counts as reachable.
 type memberContact struct {
 	unreachable bool
 	// lastContact is the time of the last contact, or of the first report if there was none.
@@ -91,9 +93,10 @@ type memberContact struct {
 	lastContact, downSince time.Time
 }
 
-// get returns the contact state of the members, by Raft ID. It uses this node's own contacts if it
-// has them. Otherwise it queries the leader, at most once per contactCacheTTL for all callers. If
-// the leader does not respond, its last report stays in use.
+// get returns the contact state of the members, by Raft ID, in a shared map that the caller must
+// not modify. The leader and a node without a leader use their own contacts. Any other node waits
+// for a query of the leader, made at most once per contactCacheTTL for all callers. If the leader
+// does not respond, the last report stays in use.
 func (h *contactCache) get(ctx context.Context, s *Server) map[string]memberContact {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -119,8 +122,9 @@ func (h *contactCache) get(ctx context.Context, s *Server) map[string]memberCont
 	return h.members
 }
 
-// store records a report. It builds a new map, because callers may still be reading the old one.
-// The caller must hold mu.
+// store records a report. A member that became unreachable counts as down since its last contact
+// plus within, but not later than now. store builds a new map, because callers may still be reading
+// the old one. The caller must hold mu.
 func (h *contactCache) store(now time.Time, contacts map[string]api.Contact, within time.Duration) {
 	members := map[string]memberContact{}
 	for id, c := range contacts {

@@ -45,9 +45,9 @@ type Options struct {
 	// Listener belongs to the Server once New has succeeded. An error from Accept stops the server.
 	Listener net.Listener
 	Node     Node
-	// API takes the changes: [api.Server.Direct].
+	// API is the in-process connection for changes and queries; see [api.Server.Direct].
 	API grpc.ClientConnInterface
-	// Switchover begins one: [api.Server.Switchover].
+	// Switchover starts a switchover and returns once it is committed; see [api.Server.Switchover].
 	Switchover func(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse,
 		error)
 	// Fleet provides this node's observations. It is nil on a node that probes nothing.
@@ -62,8 +62,8 @@ type Options struct {
 	CertificateUsers func(net.Conn) []string
 	// Limiter caps client connections. Nil means unlimited.
 	Limiter *access.Limiter
-	// HasUsersFile reports whether an ACL file is configured, which a reload can change. Nil means
-	// that there never is one. ReadUsers reloads the file.
+	// HasUsersFile reports whether an ACL file is configured, which can change when the
+	// configuration is reloaded. Nil means that there is no ACL file. ReadUsers reloads the file.
 	HasUsersFile func() bool
 	ReadUsers    func() error
 	// LookupHost resolves host names. Nil means the system resolver.
@@ -72,8 +72,8 @@ type Options struct {
 	Local Local
 	// Scripts gives access to this node's script queue.
 	Scripts Scripts
-	// Simulate sets the points at which the node crashes in the next failover that it performs. It
-	// is called for every change. If it is nil, failures cannot be simulated.
+	// Simulate sets the points at which the node crashes in the next failover that it performs.
+	// Each valid SENTINEL SIMULATE-FAILURE calls it. If it is nil, failures cannot be simulated.
 	Simulate func(afterElection, afterPromotion bool)
 	// Shutdown starts the same shutdown as SIGTERM, without waiting for it. If it is nil, SHUTDOWN
 	// is rejected.
@@ -135,8 +135,8 @@ func New(o Options) (*Server, error) {
 	}, nil
 }
 
-// Run serves until ctx is done. It then closes the listener and every connection, and returns after
-// all its goroutines have exited.
+// Run serves until ctx is done, or until Accept fails, whose error it returns. It then closes the
+// listener and every connection, and returns after all its goroutines have exited.
 func (s *Server) Run(ctx context.Context) error {
 	s.started = time.Now()
 	defer s.o.Access.Subscribe(s.disconnectUnauthorized, func(port, from, name string) {
@@ -259,6 +259,8 @@ func (s *Server) clients() []*conn {
 	return out
 }
 
+// isLoopback reports whether a is a loopback address. Any non-TCP address, such as a Unix socket,
+// counts as loopback.
 func isLoopback(a net.Addr) bool {
 	tcp, ok := a.(*net.TCPAddr)
 	return !ok || tcp.IP.IsLoopback()

@@ -42,7 +42,8 @@ func (s *Server) resetConn(_ context.Context, c *conn, _ []string) reply {
 
 const errWrongPass = errorReply("WRONGPASS invalid username-password pair or user is disabled.")
 
-// setUser marks the connection as authenticated as user.
+// setUser marks the connection as authenticated as user, without checking that the user exists.
+// Later changes through the API name that user as their actor.
 func (c *conn) setUser(user string) {
 	c.setAuthenticated(true)
 	c.provisionalLogin = false
@@ -50,8 +51,9 @@ func (c *conn) setUser(user string) {
 	c.updateInfo(func(t *clientInfo) { t.user = user })
 }
 
-// loginByCertificate authenticates the client as the first enabled user that its certificate names,
-// if there is one.
+// loginByCertificate authenticates the client as the first enabled user that its certificate names.
+// It may wait for the cluster's users to load. If there is no such user, the connection is
+// unchanged.
 func (c *conn) loginByCertificate() {
 	if c.s.o.CertificateUsers == nil {
 		return
@@ -69,7 +71,8 @@ func (c *conn) loginByCertificate() {
 }
 
 // logout returns the connection to the default user if that user needs no password, and otherwise
-// leaves it unauthenticated.
+// leaves the connection unauthenticated. If the cluster's users have not loaded yet, the result is
+// provisional; see checkAccess.
 func (c *conn) logout() {
 	c.setUser(acl.DefaultUser)
 	if !c.s.o.Access.Users().Default().Open() {
@@ -79,8 +82,9 @@ func (c *conn) logout() {
 	c.provisionalLogin = !c.s.o.Access.UsersLoaded()
 }
 
-// setAuthenticated lifts or imposes the restrictions on an unauthenticated client: the parser's
-// stricter limits and the login timeout.
+// setAuthenticated lifts the restrictions on an unauthenticated client if in is true, and otherwise
+// imposes them. They are the parser's stricter limits and the login timeout. It does not change the
+// user.
 func (c *conn) setAuthenticated(in bool) {
 	if c.parser.unauthenticated != in {
 		return
@@ -116,8 +120,9 @@ func (s *Server) auth(ctx context.Context, c *conn, args []string) reply {
 	return simple("OK")
 }
 
-// login authenticates the connection and returns nil, or returns an error reply. Wrong credentials
-// are recorded in the ACL log.
+// login authenticates the connection and returns nil, or returns an error reply and keeps the
+// current user. Wrong credentials are recorded in the ACL log under command. login blocks while the
+// cluster's users load, and delays its result after repeated failures.
 func (s *Server) login(ctx context.Context, c *conn, command, user, password string) reply {
 	if _, in := s.o.Access.Login(ctx, "", c.addr, user, password); in {
 		c.setUser(user)

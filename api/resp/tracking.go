@@ -19,6 +19,8 @@ type tracking struct {
 // maxPrefixes limits the prefixes that are stored for one connection.
 const maxPrefixes = 16
 
+// clientTracking handles CLIENT TRACKING. It validates and stores the options, but no invalidation
+// is ever sent. If tracking is already on, new prefixes are added to the existing ones.
 func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply {
 	next, errReply := s.parseTrackingOptions(args[1:])
 	if errReply != nil {
@@ -62,7 +64,8 @@ func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply
 	return simple("OK")
 }
 
-// parseTrackingOptions parses the arguments that follow CLIENT TRACKING ON or OFF.
+// parseTrackingOptions parses the arguments that follow CLIENT TRACKING ON or OFF. It checks that a
+// REDIRECT target exists, but not that the options are compatible.
 func (s *Server) parseTrackingOptions(args []string) (t tracking, errReply reply) {
 	for len(args) > 0 {
 		used := 1
@@ -117,6 +120,7 @@ func checkPrefixOverlap(old, added []string) reply {
 	return nil
 }
 
+// clientCaching handles CLIENT CACHING. It only sets a flag that CLIENT TRACKINGINFO shows.
 func (s *Server) clientCaching(_ context.Context, c *conn, args []string) reply {
 	switch word := strings.ToLower(args[0]); {
 	case !c.tracking.on:
@@ -139,8 +143,8 @@ func (s *Server) clientGetRedir(_ context.Context, c *conn, _ []string) reply {
 	return c.tracking.redirectID()
 }
 
-// redirectID returns the client that invalidations would go to. It is -1 if tracking is off, and 0
-// for the client itself.
+// redirectID returns the ID of the client that invalidations would go to. It is -1 if tracking is
+// off, and 0 without REDIRECT.
 func (t tracking) redirectID() integer {
 	if !t.on {
 		return -1

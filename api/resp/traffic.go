@@ -44,8 +44,8 @@ type rateMeter struct {
 
 const minRateInterval = time.Second
 
-// measure returns the average rates since the previous measurement. If that was less than
-// minRateInterval ago, it returns the previous result.
+// measure returns the average rates since the previous measurement, and starts a new interval. If
+// the previous measurement was less than minRateInterval ago, it only returns that result again.
 func (r *rateMeter) measure(now time.Time, t *traffic) rate {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -326,8 +326,8 @@ func failoverBlockers(o *Outlook) []string { return o.FailoverBlockers }
 
 func switchoverBlockers(o *Outlook) []string { return o.SwitchoverBlockers }
 
-// readyValue returns 1 if there are no blockers and 0 if there are. It returns NaN on a node that
-// probes nothing.
+// readyValue returns 1 if there are no blockers and 0 if there are. It returns NaN, which omits the
+// sample, if this node cannot determine the blockers.
 func readyValue(r *masterView, blockers func(*Outlook) []string) float64 {
 	if r.outlook == nil {
 		return math.NaN()
@@ -335,6 +335,7 @@ func readyValue(r *masterView, blockers func(*Outlook) []string) float64 {
 	return boolValue(len(blockers(r.outlook)) == 0)
 }
 
+// addBlockers adds a sample of 1 for each blocker, with the blocker as the reason label.
 func addBlockers(r *masterView, blockers func(*Outlook) []string, add addSample) {
 	if r.outlook == nil {
 		return

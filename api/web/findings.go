@@ -37,7 +37,8 @@ func (m *metrics) fetchVerdict() *sentinelv1.Verdict {
 }
 
 // addFindingCounts adds the number of findings for each set of labels. The instance is not a label,
-// so that a failover does not interrupt a series.
+// so that a failover does not interrupt a series. Findings that the verdict omitted count as
+// warnings without a master or node.
 func addFindingCounts(s *scrape, add addSample) {
 	counts := map[[5]string]uint32{}
 	for _, f := range s.verdict.GetFindings() {

@@ -18,8 +18,9 @@ type Check struct {
 	Run func() error
 }
 
-// runCheck runs a check and waits up to checkTimeout for the result. Concurrent callers share one
-// run, so a hung component costs only one goroutine.
+// runCheck runs a check and returns its result, or an error after checkTimeout. A check that times
+// out keeps running. Concurrent callers share one run, so a hung component costs only one
+// goroutine.
 func (s *Server) runCheck(c Check) error {
 	limit := time.NewTimer(checkTimeout)
 	defer limit.Stop()
@@ -117,7 +118,8 @@ func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 	writeCheckResults(w, r, found)
 }
 
-// checkProxiesListening returns an error that lists the proxies whose port is not open.
+// checkProxiesListening returns an error that lists the proxies whose port is not open, or nil if
+// there are none.
 func checkProxiesListening(all []proxy.Status) error {
 	var errs []error
 	for _, p := range all {

@@ -55,7 +55,8 @@ type balancerCheck struct {
 	ageMs  int64
 }
 
-// isMaster responds with 200 if the address is the recorded or the announced address of the master.
+// isMaster responds with 200 if the addr parameter is the recorded or the announced address of the
+// master, and otherwise with 503. It does not check whether the master is up.
 func (s *Server) isMaster(r *http.Request) response {
 	q, refused := s.parseBalancerCheck(r, "addr")
 	if refused != nil {
@@ -67,8 +68,8 @@ func (s *Server) isMaster(r *http.Request) response {
 	return q.response(fmt.Errorf("the master is %s", q.st.Announced(q.m.Address)), "the master")
 }
 
-// isReplica responds with 200 if this node sees the address as a working replica within the lag
-// limit.
+// isReplica responds with 200 if this node sees the addr parameter as a working replica within the
+// optional max-lag-bytes, and otherwise with 503.
 func (s *Server) isReplica(r *http.Request) response {
 	q, refused := s.parseBalancerCheck(r, "addr", "max-lag-bytes")
 	if refused != nil {
@@ -101,8 +102,8 @@ func (s *Server) checkReplica(q balancerCheck) error {
 	return api.CheckReadable(s.o.Fleet, q.st, q.m, q.m.Instances[i], q.maxLag, time.Now())
 }
 
-// parseBalancerCheck parses a request and looks up its master. On failure, it returns the error
-// response.
+// parseBalancerCheck parses a request and looks up its master in the local state. parameters lists
+// the allowed query parameters. On failure, it returns the error response.
 func (s *Server) parseBalancerCheck(r *http.Request, parameters ...string) (balancerCheck, *response) {
 	refuse := func(a response) (balancerCheck, *response) { return balancerCheck{}, &a }
 	values, err := parseQuery(r, parameters...)

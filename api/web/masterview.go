@@ -17,7 +17,8 @@ type masterView struct {
 	m         *raftfsm.Master
 	announced raftfsm.Addr
 	labels    []*dto.LabelPair
-	// observed is this node's observation of the master, or zero if it does not probe it.
+	// observed is this node's observation of the master, or zero if this node does not probe the
+	// master.
 	observed  api.Observation
 	downVotes int
 	// replicas counts the known replicas, connected those that this node reaches, and inSync those
@@ -64,7 +65,8 @@ func (s *scrape) viewOf(m *raftfsm.Master) masterView {
 	return r
 }
 
-// observe returns this node's observation of an instance, and false if it does not probe it.
+// observe returns this node's observation of an instance, and false if this node does not probe the
+// instance.
 func (s *scrape) observe(a raftfsm.Addr) (api.Observation, bool) {
 	if s.o.Fleet == nil {
 		return api.Observation{}, false
@@ -72,7 +74,8 @@ func (s *scrape) observe(a raftfsm.Addr) (api.Observation, bool) {
 	return s.o.Fleet.Observe(a)
 }
 
-// countReplica adds a replica to the counts and the maximum lag.
+// countReplica adds a replica to the scrape's totals and to the counts in r. It raises r.maxLag
+// only for a connected replica that shares the master's replication history.
 func (s *scrape) countReplica(r *masterView, a raftfsm.Addr, o api.Observation) {
 	s.instances.replicas++
 	r.replicas++
@@ -118,6 +121,8 @@ func (r *masterView) up() bool {
 // sdown reports whether this node considers the master down.
 func (r *masterView) sdown() bool { return r.observed.Down && raftfsm.CountsAsDown(r.observed.Cause) }
 
+// authRejected reports whether the master rejects the credentials of this node or of any node that
+// has voted on it.
 func (r *masterView) authRejected() bool {
 	if r.observed.AuthRejected {
 		return true
@@ -188,6 +193,7 @@ func (t *failoverCounter) update(masters []masterView) {
 }
 
 // add counts a failover, unless it was already seen or ended before began (Unix milliseconds).
+// Failovers must be added in the order of their epochs.
 func (c *failoverCounts) add(f *raftfsm.Failover, began int64) {
 	if f.Epoch <= c.lastEpoch {
 		return

@@ -68,13 +68,14 @@ func newMetrics(o Options, began time.Time) *metrics {
 }
 
 // handler returns the handler for /metrics. If the client disconnects, the scrape stops at the
-// first failed write. That is not logged, because Prometheus reports it.
+// first failed write. The failure is not logged, because Prometheus reports failed scrapes.
 func (m *metrics) handler() http.Handler {
 	return promhttp.HandlerFor(m, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, EnableOpenMetrics: true})
 }
 
-// Gather implements [prometheus.Gatherer]. It builds the families itself, because a registry would
-// check all samples of all masters for duplicates at each scrape.
+// Gather implements [prometheus.Gatherer], and may wait up to statusTimeout for other nodes. It
+// builds the families without a registry, which would check all samples of all masters for
+// duplicates at each scrape.
 func (m *metrics) Gather() ([]*dto.MetricFamily, error) {
 	out, err := m.process.Gather()
 	s := m.scrape()
@@ -92,7 +93,8 @@ func appendFamilies(out []*dto.MetricFamily, s *scrape, families []*family) []*d
 	return out
 }
 
-// WriteMetrics writes the contents of /metrics in the Prometheus text format.
+// WriteMetrics writes the contents of /metrics in the Prometheus text format. It may wait up to
+// statusTimeout for other nodes. It must not be called on a server from [NewStandalone].
 func (s *Server) WriteMetrics(w io.Writer) error {
 	families, err := s.metrics.Gather()
 	if err != nil {
@@ -124,6 +126,9 @@ type scrape struct {
 	verdict    *sentinelv1.Verdict
 }
 
+// scrape collects the data for one scrape and updates the failover counts. It may wait up to
+// statusTimeout for other nodes. If this node cannot serve from its state, the result has no state
+// and no masters.
 func (m *metrics) scrape() *scrape {
 	verdict := m.fetchVerdict() // Fetch it first, because the call may block.
 	s := &scrape{now: time.Now(), o: m.o, status: m.o.Node.Status(), verdict: verdict}

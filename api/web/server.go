@@ -55,7 +55,7 @@ type Node interface {
 // Options configures a server. Node, API and Log are required.
 type Options struct {
 	Node Node
-	// API answers calls: [api.Server.Direct].
+	// API is the in-process connection for queries; see [api.Server.Direct].
 	API grpc.ClientConnInterface
 	// Fleet provides this node's observations. It is nil on a node that probes nothing.
 	Fleet api.Fleet
@@ -81,7 +81,7 @@ type Options struct {
 	Access       *access.Gate
 	Protected    bool
 	MetricsLogin bool
-	// Limiter caps the connections to this port. Nil means unlimited. The next field lists the
+	// Limiter caps the connections to this port. Nil means unlimited. AllLimiters lists the
 	// limiters of all ports, for metrics.
 	Limiter     *access.Limiter
 	AllLimiters []*access.Limiter
@@ -153,7 +153,8 @@ func (s *Server) routes() map[string]route {
 	}
 }
 
-// ServeHTTP implements [http.Handler].
+// ServeHTTP implements [http.Handler]. For every path, including health checks, it responds with
+// 503 on a connection beyond the limit, and with 403 to a client that protected mode excludes.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.requests.Add(1)
 	defer s.requests.Done()

@@ -58,8 +58,8 @@ func withJSONRequest[Q any, P interface {
 	}
 }
 
-// switchOver returns once a switchover is committed. The page learns of its steps through the
-// watch.
+// switchOver starts a switchover and returns once the start is committed, without waiting for the
+// promotion. The page receives the later steps through its event stream.
 func (d *Dashboard) switchOver(
 	ctx context.Context,
 	q *sentinelv1.SwitchoverMasterRequest,
@@ -74,8 +74,8 @@ func (d *Dashboard) switchOver(
 	return stream.Recv()
 }
 
-// performAction runs an action for a logged-in user. Without a login, this port is read-only,
-// whatever the default user may do over gRPC.
+// performAction runs the action that the path names, with the JSON body as its request. It requires
+// a login, whatever the default user may do over gRPC. The API checks the user's permissions.
 func (d *Dashboard) performAction(w http.ResponseWriter, r *http.Request) {
 	o, known := d.actions[r.PathValue("order")]
 	if !known {
@@ -105,6 +105,7 @@ func (d *Dashboard) performAction(w http.ResponseWriter, r *http.Request) {
 }
 
 // permittedActions returns the sorted names of the actions that the session's user may perform.
+// Without a login, the list is empty.
 func (d *Dashboard) permittedActions(s session) []string {
 	out := []string{}
 	user, known := d.access.Users().Get(s.user)

@@ -48,7 +48,8 @@ type Dashboard struct {
 	mux           *http.ServeMux
 }
 
-// New makes a dashboard that calls conn, which is [api.Server.Direct].
+// New returns a dashboard that calls the API through conn, which must come from
+// [api.Server.Direct].
 func New(conn grpc.ClientConnInterface, gate *access.Gate) *Dashboard {
 	d := &Dashboard{
 		access: gate, app: sentinelv1.NewSentinelServiceClient(conn), admin: sentinelv1.NewAdminServiceClient(conn),
@@ -72,7 +73,8 @@ func New(conn grpc.ClientConnInterface, gate *access.Gate) *Dashboard {
 	return d
 }
 
-// ServeHTTP implements [http.Handler].
+// ServeHTTP implements [http.Handler]. It sets the security headers. While the default user has no
+// password, it responds with 403 if the Host header would allow DNS rebinding.
 func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", contentSecurityPolicy)
@@ -92,8 +94,8 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	d.mux.ServeHTTP(w, r)
 }
 
-// isRebindingSafe reports whether host is an IP address or a name without a dot. Another site
-// cannot own such a name, so it cannot use it for DNS rebinding.
+// isRebindingSafe reports whether host, which may include a port, is an IP address or a name
+// without a dot. Another site cannot own such a name, and so cannot use the name for DNS rebinding.
 func isRebindingSafe(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -102,8 +104,8 @@ func isRebindingSafe(host string) bool {
 	return err == nil || !strings.Contains(host, ".")
 }
 
-// sameOriginOnly wraps h so that it rejects requests that another site makes a browser send. It
-// also limits the size of the body.
+// sameOriginOnly wraps h so that it rejects a request whose Origin header is missing or names a
+// different host, which prevents cross-site request forgery. It also limits the body to maxBody.
 func sameOriginOnly(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, err := url.Parse(r.Header.Get("Origin"))
@@ -121,7 +123,8 @@ func sameOriginOnly(h http.HandlerFunc) http.HandlerFunc {
 
 // callerContext returns the request's session, and a context for API calls that carries the
 // client's address and credentials. The API then checks authentication, permissions and protected
-// mode as it does for gRPC.
+// mode as it does for gRPC. Without a valid cookie, the session is zero and there are no
+// credentials.
 func (d *Dashboard) callerContext(r *http.Request) (context.Context, session) {
 	ctx := r.Context()
 	// On error, the zero address does not count as loopback.
@@ -145,6 +148,7 @@ var httpStatusByCode = map[codes.Code]int{
 	codes.DeadlineExceeded: http.StatusGatewayTimeout,
 }
 
+// writeError responds with a gRPC error as JSON, and with the HTTP status for its code.
 func writeError(w http.ResponseWriter, err error) {
 	code, known := httpStatusByCode[status.Code(err)]
 	if !known {

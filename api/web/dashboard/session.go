@@ -23,7 +23,7 @@ const (
 )
 
 // session is a user's login. Its credentials are passed with every API call, so a change of the
-// password or the permissions takes effect on it.
+// password or the permissions also applies to existing sessions.
 type session struct {
 	user          string
 	authorization string // The value of a Basic Authorization header.
@@ -43,7 +43,8 @@ func cookieName(r *http.Request) string {
 	return "sentineld" + port
 }
 
-// lookup returns the session that the request's cookie names, unless it has expired.
+// lookup returns the session that the request's cookie names. It deletes an expired session and
+// returns false. It does not verify the credentials again.
 func (s *sessionStore) lookup(r *http.Request) (session, bool) {
 	cookie, err := r.Cookie(cookieName(r))
 	if err != nil {
@@ -59,7 +60,8 @@ func (s *sessionStore) lookup(r *http.Request) (session, bool) {
 	return found, known
 }
 
-// create starts a session and returns the value for its cookie.
+// create starts a session and returns the value for its cookie. The caller must have verified the
+// password. create removes expired sessions, and evicts the oldest session at maxSessions.
 func (s *sessionStore) create(user, password string) (key string) {
 	key = rand.Text()
 	s.mu.Lock()
@@ -82,6 +84,7 @@ func (s *sessionStore) create(user, password string) (key string) {
 	return key
 }
 
+// remove deletes the session that the request's cookie names, if there is one.
 func (s *sessionStore) remove(r *http.Request) {
 	if cookie, err := r.Cookie(cookieName(r)); err == nil {
 		s.mu.Lock()
@@ -90,6 +93,8 @@ func (s *sessionStore) remove(r *http.Request) {
 	}
 }
 
+// login verifies the user and password in the JSON body, and sets the cookie of a new session,
+// which replaces any current one. A user without a password cannot log in.
 func (d *Dashboard) login(w http.ResponseWriter, r *http.Request) {
 	var given struct{ User, Password string }
 	if err := json.NewDecoder(r.Body).Decode(&given); err != nil {
@@ -117,6 +122,8 @@ func (d *Dashboard) logout(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
+// sessionCookie returns the session cookie. An age of 0 keeps it until the browser closes, and a
+// negative age deletes it.
 func sessionCookie(r *http.Request, value string, age int) *http.Cookie {
 	return &http.Cookie{
 		Name: cookieName(r), Value: value, MaxAge: age, Path: "/dashboard/", HttpOnly: true, Secure: r.TLS != nil,

@@ -102,10 +102,10 @@ type pageStream struct {
 	out http.ResponseWriter
 }
 
-// watch sends server-sent events until the browser disconnects or an API call fails. If the request
-// has the after and cluster values of an earlier message, masters that have not changed since are
-// omitted. An error is sent as an event too, because a browser does not show a page the error
-// response to an event stream request.
+// watch sends server-sent events until the browser disconnects, the session expires or an API call
+// fails. If the request has the after and cluster values of an earlier message, masters that have
+// not changed since are omitted. An error is sent as a final "refused" event with status 200,
+// because a page cannot read the error response to an event stream request.
 func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	ctx, s := d.callerContext(r)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -155,7 +155,8 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// send writes one event. data must not contain a line break.
+// send writes and flushes one event, and blocks for at most sendTimeout doing so. It is safe for
+// concurrent use. data must not contain a line break.
 func (w *pageStream) send(event string, data []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -167,8 +168,8 @@ func (w *pageStream) send(event string, data []byte) error {
 	return c.Flush()
 }
 
-// streamMasters forwards a watch of the masters to the page, and wakes the pollers after each
-// message.
+// streamMasters forwards a watch of the masters to the page until the watch or a send fails. It
+// sends the initial list in batches, and wakes the pollers after each message.
 func (w *pageStream) streamMasters(ctx context.Context, q *sentinelv1.WatchMastersRequest) error {
 	stream, err := w.app.WatchMasters(ctx, q)
 	if err != nil {
@@ -222,9 +223,11 @@ func (w *pageStream) streamMasters(ctx context.Context, q *sentinelv1.WatchMaste
 	}
 }
 
-// poll sends the result of ask immediately, after each change, and every [pollInterval], at the
-// same moments as other pages. After each query, it pauses for at least as long as the query took.
-// It returns if the session has expired.
+// poll sends the result of ask as the named event: immediately, after each signal on changed, and
+// at each multiple of [pollInterval], so that pages can share queries. After each query, it pauses
+// for at least as long as the query took. If the master does not exist, poll sends a "missing"
+// event and continues. It returns on any other error, if the session has expired, or if ctx is
+// done.
 func (w *pageStream) poll(
 	ctx context.Context,
 	event string,
@@ -261,8 +264,9 @@ func (w *pageStream) poll(
 	}
 }
 
-// sharedQuery calls ask, or waits for the result of an identical query from another page. With
-// 10,000 masters, each query costs the leader tens of milliseconds.
+// sharedQuery calls ask, or waits for a running query with the same event, master, credentials and
+// revision from another page. With 10,000 masters, each query costs the leader tens of
+// milliseconds. Canceling ctx stops the wait, but not the query.
 func (w *pageStream) sharedQuery(
 	ctx context.Context,
 	event string,
@@ -330,8 +334,8 @@ type problem struct {
 	Settling bool   `json:"settling"`
 }
 
-// trimFindings reduces v to its first maxFindings findings and those about the given master. It
-// returns the worst problem of every master, determined before trimming.
+// trimFindings modifies v to keep only its first maxFindings findings and those about the given
+// master. It returns the worst problem of every master that has one, determined before trimming.
 func trimFindings(v *sentinelv1.Verdict, master string) map[string]problem {
 	worst := map[string]problem{}
 	for name, f := range v.WorstProblems() {
@@ -369,8 +373,8 @@ func (w *pageStream) detail(ctx context.Context) ([]byte, error) {
 		sentinelv1.JSON(m.GetMaster()), shownOptions, sentinelv1.JSON(f)), nil
 }
 
-// explain returns JSON that tells which replica a failover would promote, and why the others would
-// lose.
+// explain returns JSON that reports which replica a failover of the page's master would promote,
+// and why the others would not be chosen.
 func (w *pageStream) explain(ctx context.Context) ([]byte, error) {
 	x, err := leaderOrLocal(ctx,
 		func(ctx context.Context, c sentinelv1.Consistency) (*sentinelv1.ExplainMasterResponse, error) {
@@ -382,8 +386,8 @@ func (w *pageStream) explain(ctx context.Context) ([]byte, error) {
 	return sentinelv1.JSON(x), nil
 }
 
-// isMissingMaster reports whether err means that the master does not exist. The page then shows
-// that, and keeps waiting for the master.
+// isMissingMaster reports whether err is NotFound or InvalidArgument, which both count as a master
+// that does not exist. The page then shows the master as missing, and keeps waiting for it.
 func isMissingMaster(err error) bool {
 	return status.Code(err) == codes.NotFound || status.Code(err) == codes.InvalidArgument
 }
