@@ -34,7 +34,8 @@ type Proxy struct {
 	services map[Service]*service
 }
 
-// New validates the options and returns a Proxy. No port opens before [Proxy.Run].
+// New checks that the required options are set, and returns a Proxy. The settings are not
+// validated. No port opens before [Proxy.Run].
 func New(o Options, s Settings) (*Proxy, error) {
 	if o.Source == nil || o.Listen == nil || o.Limit == nil || o.Log == nil {
 		return nil, errors.New("proxy: Source, Listen, Limit and Log are required")
@@ -50,8 +51,9 @@ func New(o Options, s Settings) (*Proxy, error) {
 	return p, nil
 }
 
-// Set replaces the settings, which Run applies asynchronously. New services start, removed services
-// stop after their grace period, and the others keep their connections.
+// Set replaces the settings without validating them, and Run applies them asynchronously. New
+// services start. Removed services close their ports immediately and their connections after the
+// grace period. The others keep their connections.
 func (p *Proxy) Set(s Settings) {
 	s.Services = slices.Clone(s.Services)
 	p.settings.Store(&s)
@@ -64,7 +66,8 @@ func (p *Proxy) Set(s Settings) {
 // OpenClients returns the number of connected clients of all services.
 func (p *Proxy) OpenClients() int { return int(p.open.Load()) }
 
-// Reopen closes the port and the connections of a service. The service then calls Listen again.
+// Reopen closes the port and the connections of a service, without a grace period. The service then
+// calls Listen again in the background. An unknown service is ignored.
 func (p *Proxy) Reopen(which Service) {
 	p.mu.Lock()
 	s := p.services[which]
@@ -81,7 +84,8 @@ func (p *Proxy) Reopen(which Service) {
 }
 
 // Run serves until ctx is done. It then closes the ports, and returns when all connections have
-// closed, at the latest after the grace period.
+// closed, at the latest after the grace period. It always returns nil; [Proxy.Status] reports the
+// ports that cannot be opened.
 func (p *Proxy) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()

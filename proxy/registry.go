@@ -14,8 +14,8 @@ type target struct {
 	isMaster bool
 }
 
-// acceptsNew reports whether the target still has its role in g, so that it may get a new
-// connection.
+// acceptsNew reports whether the target may get a new connection: it must still have its role in g,
+// and a master must not be leaving. Group.Unavailable is not checked.
 func (a target) acceptsNew(g Group) bool {
 	if a.isMaster {
 		return a.Backend == g.Master && !g.Leaving
@@ -116,8 +116,8 @@ func (r *registry) reserve(
 }
 
 // choose picks a target for the registry's role: the master, or the replica with the fewest links.
-// It considers only the backends for which may returns true, and returns false if there is none.
-// The caller must hold mu.
+// It skips a master that is unavailable or leaving, and every backend for which may returns false.
+// It returns false if no target remains. The caller must hold mu.
 func (r *registry) choose(g Group, may func(Backend) bool) (target, bool) {
 	if r.role != Master {
 		var best target
@@ -167,7 +167,8 @@ func (r *registry) release(l *link) {
 }
 
 // closeObsolete closes the links to obsolete targets. If another instance is available, it also
-// closes the links to unresponsive replicas. It returns the number of disconnected clients.
+// closes the links to unresponsive replicas. It wakes the waiting clients if the group has changed,
+// and returns the number of disconnected clients.
 func (r *registry) closeObsolete() int {
 	r.mu.Lock()
 	g := r.refresh()

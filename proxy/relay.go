@@ -22,8 +22,10 @@ type buffer [16 << 10]byte
 // buffer only when data has arrived.
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
-// relay copies in both directions until both sides have closed or one side fails. A client that
-// half-closes its connection still gets its replies.
+// relay copies in both directions until both sides have closed or one side fails. It adds the
+// client's bytes to sent and the server's to received. A client that half-closes its connection
+// still gets its replies. After the server closes, the client has lingerTimeout to close too. The
+// caller must close both connections afterwards.
 func relay(client, server net.Conn, sent, received *atomic.Int64) {
 	done := make(chan struct{})
 	go func() {
@@ -47,7 +49,8 @@ func closeBoth(client, server net.Conn) {
 	_ = underlyingConn(server).Close()
 }
 
-// forward copies one direction and adds the bytes to count. At EOF, it half-closes the destination.
+// forward copies one direction until EOF or an error, and adds the number of bytes to count. At
+// EOF, it half-closes the destination, and returns nil if that succeeds.
 func forward(to, from net.Conn, count *atomic.Int64) error {
 	write := writerTo(to)
 	r, err := newReader(from)
@@ -109,6 +112,8 @@ type reader struct {
 	ownBuf []byte
 }
 
+// newReader returns a reader for a connection. Only plain TCP uses the buffer pool; any other
+// connection gets its own 4 KiB buffer.
 func newReader(from net.Conn) (*reader, error) {
 	r := &reader{from: from}
 	tcp, ok := from.(*net.TCPConn)
@@ -122,7 +127,8 @@ func newReader(from net.Conn) (*reader, error) {
 	return r, err
 }
 
-// read waits for at least one byte and stores the bytes in r.data.
+// read waits for at least one byte and stores the bytes in r.data. The caller must call release
+// before the next read; r.data is valid until then.
 func (r *reader) read() error {
 	if r.ownBuf != nil {
 		n, err := r.from.Read(r.ownBuf)
@@ -161,7 +167,7 @@ func (r *reader) receive(fd uintptr) bool {
 	}
 }
 
-// release returns the pooled buffer, if the reader holds one.
+// release puts the reader's pooled buffer, if any, back into the pool.
 func (r *reader) release() {
 	if r.buf != nil {
 		buffers.Put(r.buf)

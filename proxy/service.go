@@ -50,6 +50,7 @@ type service struct {
 	listenErr error
 }
 
+// newService returns a service whose port is not open yet. run opens it.
 func newService(p *Proxy, spec Service) *service {
 	s := &service{
 		Service: spec, proxy: p, log: p.options.Log.With("master", spec.Name, "port", spec.Address(), "to", spec.To),
@@ -61,7 +62,7 @@ func newService(p *Proxy, spec Service) *service {
 }
 
 // stop closes the port, so that it can be reopened immediately, and drops the clients that are
-// still waiting for an instance.
+// still waiting for an instance. It does not close or wait for established connections.
 func (s *service) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,7 +73,8 @@ func (s *service) stop() {
 }
 
 // run accepts clients until stop is called, and reopens the port if necessary. It then waits for
-// the remaining clients, and disconnects them when the grace period expires.
+// the remaining clients, and disconnects them when the grace period expires. Canceling ctx does not
+// stop the service.
 func (s *service) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
@@ -162,7 +164,8 @@ func (s *service) accept(l net.Listener) {
 	}
 }
 
-// refuse counts a rejected client and logs the reason, subject to warnInterval.
+// refuse counts a rejected client and logs the reason, at most once per warnInterval. It does not
+// close the connection.
 func (s *service) refuse(why string, err error) {
 	s.count.refused.Add(1)
 	s.warnNotServing(why, err)
@@ -219,7 +222,8 @@ func (s *service) serve(client net.Conn) {
 	_ = underlyingConn(l.server).Close()
 }
 
-// handshake performs the TLS handshake with a client.
+// handshake performs the TLS handshake with a client, and returns the TLS connection. It gives up
+// after handshakeTimeout or when the service stops.
 func (s *service) handshake(client net.Conn, config *tls.Config) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.serving, handshakeTimeout)
 	defer cancel()
@@ -228,7 +232,8 @@ func (s *service) handshake(client net.Conn, config *tls.Config) (net.Conn, erro
 }
 
 // connect connects a client to an instance, retrying for up to settings.Wait. It returns nil if
-// that time expires, the client disconnects or the service stops.
+// that time expires, the client disconnects or the service stops. Otherwise the caller must release
+// the link and close its server connection.
 func (s *service) connect(client net.Conn, settings *Settings) *link {
 	s.count.waiting.Add(1)
 	defer s.count.waiting.Add(-1)
@@ -275,7 +280,7 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 }
 
 // nextRetryDelay returns the time until the next failed address may be retried, but at most
-// longest. failed maps each address to the time from which it may be retried.
+// longest. failed maps each address to its retry time. Times in the past are ignored.
 func nextRetryDelay(failed map[string]time.Time, longest time.Duration) time.Duration {
 	for _, at := range failed {
 		if d := time.Until(at); d > 0 {
@@ -285,6 +290,8 @@ func nextRetryDelay(failed map[string]time.Time, longest time.Duration) time.Dur
 	return longest
 }
 
+// dial makes one attempt, limited to dialTimeout, to connect to an instance. It requests TLS only
+// if secure is set and the instance requires TLS.
 func (s *service) dial(ctx context.Context, at target, secure bool) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

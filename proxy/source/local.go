@@ -33,13 +33,15 @@ type Local struct {
 }
 
 // NewLocal returns a source for the proxies of a node. fleet is nil on an observer. fleetChanged
-// returns a channel that signals changed observations, and config returns the configuration in
-// effect.
+// returns a channel that signals changed observations, and live returns the configuration in
+// effect. Changes are signaled only while [Local.Run] runs.
 func NewLocal(node Node, fleet api.Fleet, fleetChanged func() <-chan struct{}, live func() *conf.Config) *Local {
 	return &Local{node: node, fleet: fleet, fleetChanged: fleetChanged, config: live, changed: make(chan struct{})}
 }
 
-// Group implements [proxy.Source].
+// Group implements [proxy.Source]. It returns the zero Group if the name is unknown, or if the node
+// is loading or was removed. An observer has no probes, so it lists no replicas and never reports
+// the master as unavailable.
 func (s *Local) Group(name string) proxy.Group {
 	st, age, err := s.node.Local()
 	if err != nil {

@@ -49,7 +49,9 @@ func NewRemote(cluster *client.Client, c *conf.Config, log *slog.Logger) *Remote
 	}
 }
 
-// Group implements [proxy.Source].
+// Group implements [proxy.Source]. It returns the last known addresses without contacting a node,
+// or the zero Group for an unknown name. It never sets Unavailable, and sets Leaving only while a
+// leader confirms the addresses.
 func (r *Remote) Group(name string) proxy.Group {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -65,7 +67,8 @@ func (r *Remote) Changed() <-chan struct{} {
 	return r.changed
 }
 
-// updateGroup applies edit to the named group and signals Changed.
+// updateGroup applies edit to the named group, which it creates if necessary, and signals Changed.
+// edit runs with mu held.
 func (r *Remote) updateGroup(name string, edit func(*proxy.Group)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,6 +80,7 @@ func (r *Remote) updateGroup(name string, edit func(*proxy.Group)) {
 }
 
 // Ready returns nil if the master of every configured proxy is known, and otherwise the reason.
+// Once the addresses are known, it returns nil even if no node is reachable.
 func (r *Remote) Ready() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -96,9 +100,9 @@ func (r *Remote) Ready() error {
 	return nil
 }
 
-// logRoutingError logs why clients cannot be routed, unless the same error was logged last or
-// errorLogInterval has not passed. A nil err marks a recovery, after which the same error may be
-// logged again.
+// logRoutingError logs why clients cannot be routed. It logs nothing if err repeats the last logged
+// error, or within errorLogInterval of the last line. A nil err marks a recovery, after which the
+// same error may be logged again.
 func (r *Remote) logRoutingError(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -113,8 +117,9 @@ func (r *Remote) logRoutingError(err error) {
 	}
 }
 
-// markSynced records that a new watch has delivered its initial list of masters, which is named. It
-// drops all other groups, because they would no longer be updated.
+// markSynced records that a new watch has delivered its initial list of masters, and signals
+// Changed. named holds the names in that list. All other groups are dropped, because they would no
+// longer be updated.
 func (r *Remote) markSynced(named map[string]bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -161,7 +166,8 @@ func (r *Remote) Run(ctx context.Context) {
 	}
 }
 
-// watchMasters applies the updates of one watch, until the watch fails or ctx is done.
+// watchMasters opens a watch on the masters of the proxies in c, and applies its updates to
+// r.groups until the watch fails or ctx is done.
 func (r *Remote) watchMasters(ctx context.Context, c *conf.Config) error {
 	var names []string
 	for _, s := range c.Proxy.Services {
@@ -200,8 +206,8 @@ func (r *Remote) watchMasters(ctx context.Context, c *conf.Config) error {
 	return ctx.Err()
 }
 
-// diagnoseUnreachable records why no node is reachable, if the watch has never synced. The watch
-// itself retries without reporting the reason.
+// diagnoseUnreachable makes a test call if no watch has synced yet. If no node is reachable, it
+// records the reason for [Remote.Ready]. The watch itself retries without reporting the reason.
 func (r *Remote) diagnoseUnreachable(ctx context.Context, c *conf.Config) {
 	r.mu.Lock()
 	synced := r.synced
@@ -250,8 +256,8 @@ func (r *Remote) pollReplicas(ctx context.Context, c *conf.Config) {
 	}
 }
 
-// listReplicas returns the replicas of a master that can serve reads, and the addresses of those
-// that are down for a reason other than authentication.
+// listReplicas asks a node for the replicas of a master. found lists those that can serve reads,
+// and silent the addresses of those that are down for a reason other than authentication.
 func (r *Remote) listReplicas(
 	ctx context.Context,
 	c *conf.Config,

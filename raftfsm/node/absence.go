@@ -32,7 +32,7 @@ type absences struct {
 	durations map[raft.ServerID]time.Duration
 }
 
-// update adds the time since the last check to every member that was unreachable during that time,
+// update adds elapsed, the time since the last check, to the absence of every unreachable member,
 // and resets the others. One call adds at most two check intervals, because a longer gap means that
 // this process was not running.
 func (a *absences) update(elapsed time.Duration, members []raft.Server, reachable func(raft.ServerID) bool) {
@@ -103,9 +103,9 @@ func (ms *membership) removeDead(ctx context.Context, l *leadership, log *sparse
 
 var errStillRunning = errors.New("it responds at its gRPC address; only its Raft port is unreachable")
 
-// removeUnreachable removes a member that does not respond to Raft. It returns an error instead if
-// a node still responds at the member's gRPC address, or if a master could never reach its quorum
-// without the member.
+// removeUnreachable removes a member that the caller has found unreachable over Raft. It returns an
+// error instead if the member still responds at its gRPC address, if a node there refuses the
+// handshake, or if a master could never reach its quorum without the member.
 func (ms *membership) removeUnreachable(ctx context.Context, s *raftfsm.State, dead *raftfsm.Node) error {
 	check := func(s *raftfsm.State) error {
 		if masters := s.MastersNeedingVoter(dead.RaftID); len(masters) > 0 {

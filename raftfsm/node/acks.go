@@ -13,8 +13,8 @@ import (
 // ackTracker records the acknowledgements that followers send to this node while it is the leader.
 // It provides three things that hashicorp/raft does not: which members are reachable, how far each
 // follower's log reaches, and whether a majority of the voters still accepts this term. Raft's
-// VerifyLeader cannot be used for the last, because it counts non-voters and responses to requests
-// that were sent before the call.
+// VerifyLeader cannot confirm the term, because it counts non-voters and responses to requests that
+// were sent before the call.
 type ackTracker struct {
 	// checkSeq numbers the quorum checks. Each acknowledgement is tagged with the number that was
 	// current when its request was sent, and counts for every check up to that number. No clock is
@@ -44,8 +44,9 @@ type ack struct {
 
 func newAckTracker() *ackTracker { return &ackTracker{peers: map[raft.ServerID]ack{}} }
 
-// record stores an acknowledgement. One from a newer term resets the follower's record, and one
-// from an older term is ignored. Within a term, the recorded numbers never decrease.
+// record stores an acknowledgement and signals updated. A newer term resets the follower's record,
+// and an older term is ignored. Within a term, the recorded numbers never decrease, and a higher
+// match clears rejectingSince.
 func (b *ackTracker) record(id raft.ServerID, term, check, match, committed uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -65,8 +66,8 @@ func (b *ackTracker) record(id raft.ServerID, term, check, match, committed uint
 	b.updated.signal()
 }
 
-// recordRejection records that a follower has rejected entries, unless it is already known to be
-// rejecting them.
+// recordRejection records the time at which a follower began to reject entries. It does nothing if
+// that time is already set, or if the follower's record is from another term.
 func (b *ackTracker) recordRejection(id raft.ServerID, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -134,13 +135,14 @@ func (b *ackTracker) awaitMajority(
 	}
 }
 
-// ackTransport records every response to AppendEntries in an [ackTracker] before Raft sees it.
+// ackTransport records the responses to AppendEntries in an [ackTracker] before Raft sees them.
 type ackTransport struct {
 	raftTransport
 	tracker *ackTracker
 }
 
-// AppendEntries implements raft.Transport, for entries and heartbeats.
+// AppendEntries implements raft.Transport, for entries and heartbeats. It records each response
+// that has the request's term, even if the follower rejected the entries.
 func (t ackTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {

@@ -34,7 +34,9 @@ type admission struct {
 }
 
 // join handles a Join request. The leader admits a new node, confirms a current member, or informs
-// a former member of its removal. Any other node responds with the leader's address.
+// a former member of its removal. Any other node responds with the leader's address, if known. A
+// refusal, such as for another cluster or a new node's clock skew, is a response with a Reason, not
+// an error.
 func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
 	if req.GetClusterName() != ad.o.ClusterName {
 		return refuseJoin("this cluster is named %s, not %s", ad.o.ClusterName, req.GetClusterName()), nil
@@ -191,8 +193,8 @@ func (ad *admission) admit(
 
 // recordReportedAddress records the Raft address in a member's Join request, so that the member can
 // be reached before the address is committed. Requests from non-members are ignored. It returns an
-// error if the member also still runs at its old address: both copies could vote in the same term,
-// and only their addresses distinguish them.
+// error if the member also still runs at its old address: both processes could vote in the same
+// term, and only their addresses distinguish them.
 func (ad *admission) recordReportedAddress(ctx context.Context, req *peerv1.JoinRequest) error {
 	r, s, node := ad.server.raft.Load(), ad.server.state(), req.GetNode()
 	if r == nil || req.GetClusterId() != s.Cluster().ID {

@@ -67,8 +67,11 @@ func openApplied(dir string) (*appliedFile, error) {
 	return a, nil
 }
 
+// load returns the index that the file had when it was opened. Later calls of store do not affect
+// the result.
 func (a *appliedFile) load() (uint64, bool) { return a.index, a.known }
 
+// store writes the index to the file without fsyncing it. A write error is reported only by Close.
 func (a *appliedFile) store(index uint64) {
 	var b [12]byte
 	binary.BigEndian.PutUint64(b[:8], index)
@@ -122,7 +125,8 @@ func (a *appliedMemory) Close() error         { return nil }
 
 // load rebuilds the state that was published before a restart, without needing a leader. It replays
 // the node's own log on top of the newest snapshot, up to the applied index. Those entries are
-// known to be committed because they were applied.
+// known to be committed because they were applied. load sets f.snaps and f.members, but does not
+// publish the state.
 //
 // minIndex is the lowest state index that may be served to clients. If the applied index was lost,
 // any entry in the log may have been published, so minIndex is the end of the log.
@@ -147,7 +151,7 @@ func (f *fsm) load(snaps raft.SnapshotStore, logs raft.LogStore) (state *raftfsm
 }
 
 // replay applies the log entries up to index upTo on top of the newest snapshot, or on top of state
-// if there is no snapshot.
+// if there is no snapshot. If the snapshot is newer than upTo, the result is the snapshot's state.
 func replay(state *raftfsm.State, snaps raft.SnapshotStore, logs raft.LogStore, upTo uint64) (*raftfsm.State, error) {
 	metas, err := snaps.List()
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 )
 
 // commitNotifier is a transport layer that sends each new commit index to the followers
-// immediately. hashicorp/raft sends it only with the next entry or after CommitTimeout, which takes
-// one to two lease timeouts here. A shorter timeout would cost 3% of a core while idle, and an
-// extra entry would cost a write on every disk.
+// immediately. hashicorp/raft sends the index only with the next entry, or after a random delay
+// between CommitTimeout and twice that. CommitTimeout equals Timing.Lease here. A shorter timeout
+// would cost 3% of a core while idle, and an extra entry would cost a write on every disk.
 //
 // A notification is what Raft itself would send at CommitTimeout: an AppendEntries request without
 // entries (Raft paper, section 5.3). Its previous entry is the highest one that the follower has
@@ -43,7 +43,9 @@ func newCommitNotifier(inner raftTransport, committed func(term uint64) uint64) 
 	return &commitNotifier{raftTransport: inner, committed: committed, peers: map[raft.ServerID]*followerCommit{}}
 }
 
-// AppendEntries implements raft.Transport.
+// AppendEntries implements raft.Transport. After a successful request other than a heartbeat, it
+// records how far the follower's log reaches, and notifies the follower if the commit index has
+// advanced in the meantime.
 func (c *commitNotifier) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
@@ -83,7 +85,7 @@ func (c *commitNotifier) AppendEntries(
 	return nil
 }
 
-// notifyAll sends the commit index to every follower that may not know it.
+// notifyAll sends the commit index, in the background, to every follower that may not know it.
 func (c *commitNotifier) notifyAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -16,7 +16,8 @@ type Contact struct {
 	At time.Time
 }
 
-// contacts records the contacts with members other than the acknowledgements in [ackTracker].
+// contacts records the contacts that [ackTracker] does not cover: those with former leaders, and
+// with members that responded to a search for the leader.
 type contacts struct {
 	mu          sync.Mutex
 	leader      raft.ServerID
@@ -27,9 +28,9 @@ type contacts struct {
 }
 
 // recordLeader records the current leader. If the leader has changed, last is stored as the last
-// contact with the previous leader, because a new leader has no acknowledgements from it. If this
-// node has voted since, that time is too late by the duration of the election, because Raft counts
-// a vote as contact.
+// contact with the previous leader, because a new leader has no acknowledgements from its
+// predecessor. Raft counts a vote as contact, so if this node has voted since, last is too late by
+// the duration of the election.
 func (c *contacts) recordLeader(leader raft.ServerID, last time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -19,9 +19,10 @@ func isDiskFull(err error) bool {
 }
 
 // retryWhileDiskFull calls write until it succeeds, fails for a reason other than a full disk, or
-// done is closed, and returns its last error. It is for writes that the node cannot continue
-// without. If the process exited instead, its service manager would eventually stop restarting it,
-// and it would not be running when space is freed.
+// done is closed, and returns its last error. While it waits, [Status.Waiting] reports the full
+// disk. It is for writes that the node cannot continue without. If the process exited instead, its
+// service manager would eventually stop restarting it, and it would not be running when space is
+// freed.
 func (sto *storage) retryWhileDiskFull(done <-chan struct{}, write func() error) error {
 	defer sto.diskFullReason.Store(nil)
 	for logged := false; ; logged = true {
@@ -49,8 +50,9 @@ func (sto *storage) retryWhileDiskFull(done <-chan struct{}, write func() error)
 const termKey = "CurrentTerm"
 
 // writeTerm writes Raft's term from Raft's main loop, and retries while the disk is full. It never
-// returns a disk-full error, which would make Raft panic. The wait counts as a log write, so that a
-// leader that is blocked here stops sending.
+// returns a disk-full error, which would make Raft panic: if the node stops first, it terminates
+// the calling goroutine. The wait counts as a log write, so that a leader that is blocked here
+// stops sending.
 func (sto *storage) writeTerm(write func() error) error {
 	defer sto.disk.beginLogWrite()()
 	err := sto.retryWhileDiskFull(sto.stopping, write)

@@ -28,7 +28,8 @@ type diskMonitor struct {
 	next        int             // the index in latencies to overwrite next
 }
 
-// beginCall records the start of a call to a store. The caller must call end when it returns.
+// beginCall records the start of a call to a store. The caller must call end when the store call
+// returns.
 func (d *diskMonitor) beginCall() (end func()) {
 	d.calls.add()
 	return func() {
@@ -137,7 +138,8 @@ func (s monitoredStableStore) Set(key, value []byte) error {
 	return s.StableStore.Set(key, value)
 }
 
-// SetUint64 implements raft.StableStore.
+// SetUint64 implements raft.StableStore. A new term goes through writeTerm, which blocks while the
+// disk is full. A term that is 0 or already stored is not written.
 func (s monitoredStableStore) SetUint64(key []byte, value uint64) error {
 	defer s.disk.beginCall()()
 	write := func() error { return s.StableStore.SetUint64(key, value) }

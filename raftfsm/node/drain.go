@@ -25,8 +25,8 @@ const (
 	drainDelay = 50 * time.Millisecond
 )
 
-// drainTransport answers the node's own pre-vote requests with a rejection while the node abstains
-// from elections. A candidate without pre-votes keeps its term and still votes for others, so it
+// drainTransport rejects the node's own pre-vote requests locally while the node abstains from
+// elections. A candidate without pre-votes keeps its term and still votes for others, so it
 // disturbs no election. Real vote requests pass through: they result from a leadership transfer to
 // this node, which then steps down as soon as it is elected.
 type drainTransport struct {
@@ -34,7 +34,8 @@ type drainTransport struct {
 	abstains func() bool
 }
 
-// RequestPreVote implements raft.WithPreVote.
+// RequestPreVote implements raft.WithPreVote. While the node abstains, it sends nothing and stores
+// a rejection in resp.
 func (t drainTransport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
@@ -92,7 +93,7 @@ func (ho *handover) stepDownWhenDrained(ctx context.Context) {
 }
 
 // transferIfDrained waits for drainDelay, and then transfers leadership if this node is still
-// drained.
+// drained. It returns nil without a transfer if the node was undrained or ctx is done first.
 func (ho *handover) transferIfDrained(ctx context.Context) error {
 	select {
 	case <-time.After(drainDelay):

@@ -52,9 +52,9 @@ func (lf *leaderFinder) watchLeader(ctx context.Context, r *raft.Raft) {
 const findLeaderInterval = time.Second
 
 // findLeader runs until ctx is done. While this node has no leader, or the cluster has an outdated
-// address for it, findLeader periodically sends Join requests to the other nodes. This reports the
-// node's current address, and is also how a removed node learns of its removal: Raft does not
-// inform it that the removal was committed.
+// address for this node, findLeader periodically sends Join requests to the other nodes. The
+// requests report the node's current address. They are also how a removed node learns of its
+// removal, because Raft does not inform the node that the removal was committed.
 func (lf *leaderFinder) findLeader(ctx context.Context, r *raft.Raft) {
 	log := sparselog.New(lf.log)
 	runEvery(ctx, findLeaderInterval, func() {
@@ -85,8 +85,9 @@ func (lf *leaderFinder) askPeers(ctx context.Context, log *sparselog.Logger) map
 	return out
 }
 
-// hasLeader reports whether this node is the leader, or has its current address in the
-// configuration and a known or recently heard leader.
+// hasLeader reports whether this node is the leader, knows one, or had contact with one within two
+// election timeouts. On a node other than the leader, it returns false if the configuration has an
+// outdated address for the node, so that findLeader reports the new address.
 func (lf *leaderFinder) hasLeader(r *raft.Raft) bool {
 	if r.State() == raft.Leader {
 		return true

@@ -51,6 +51,7 @@ type stateChange struct {
 
 var _ raft.BatchingFSM = (*fsm)(nil)
 
+// newFSM returns an fsm with an empty state and no snapshot store. [fsm.load] sets the store.
 func newFSM(applied appliedStore, onPublished func(stateChange)) *fsm {
 	f := &fsm{
 		applied: applied, onPublished: onPublished, snaps: raft.NewDiscardSnapshotStore(), failed: make(chan struct{}),
@@ -60,8 +61,8 @@ func newFSM(applied appliedStore, onPublished func(stateChange)) *fsm {
 	return f
 }
 
-// readMembers loads the configuration from the newest snapshot, because its entry may no longer be
-// in the log.
+// readMembers sets f.members to the configuration in the newest snapshot, if there is one. The log
+// may no longer contain the entry of that configuration.
 func (f *fsm) readMembers() error {
 	metas, err := f.snaps.List()
 	if err != nil {
@@ -93,7 +94,9 @@ func (f *fsm) Err() error {
 // Apply implements raft.FSM; Raft uses ApplyBatch.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch implements raft.BatchingFSM. It publishes the state once, after the last entry.
+// ApplyBatch implements raft.BatchingFSM. It publishes the state once, after the last entry. Each
+// response is a raftfsm.Result or an error. After one entry cannot be applied, all later entries
+// fail too, including those of later batches.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	defer f.loop.Rest()
 	out := make([]any, len(logs))
@@ -172,8 +175,9 @@ func sortedServers(c raft.Configuration) []raftfsm.Server {
 	return out
 }
 
-// publish publishes a state from Raft's apply goroutine. The watchdog does not count the time that
-// it takes to store the applied index.
+// publish stores the index of b.after, makes b.after the latest state (see advance), and calls
+// onPublished. Only Raft's apply goroutine may call it. The watchdog does not count the time that
+// it takes to store the index.
 func (f *fsm) publish(b stateChange) {
 	f.loop.Rest()
 	f.advance(b.after)
@@ -181,7 +185,9 @@ func (f *fsm) publish(b stateChange) {
 	f.onPublished(b)
 }
 
-// adopt publishes a state of the same cluster that was received from another node.
+// adopt publishes a state that was received from another node, unless the latest state is at least
+// as new. It calls onPublished in either case. The caller must check that s is from the same
+// cluster.
 func (f *fsm) adopt(s *raftfsm.State) {
 	before := f.State()
 	f.advance(s)
@@ -200,7 +206,8 @@ func (f *fsm) advance(s *raftfsm.State) {
 	f.setState(s)
 }
 
-// setState makes s the latest state and wakes the goroutines that wait for a change.
+// setState makes s the latest state and wakes the goroutines that wait for a change. Unlike
+// advance, it neither checks nor stores the index.
 func (f *fsm) setState(s *raftfsm.State) {
 	f.state.Store(s)
 	f.changed.signal()
@@ -262,7 +269,8 @@ func (r loopReader) Read(p []byte) (int, error) {
 // snapshot implements raft.FSMSnapshot.
 type snapshot struct{ state *raftfsm.State }
 
-// Persist implements raft.FSMSnapshot. It cancels the sink after every error.
+// Persist implements raft.FSMSnapshot. It writes the state and closes the sink, or cancels the sink
+// after an error.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	err := raftfsm.WriteSnapshot(sink, s.state)
 	if err == nil {

@@ -31,8 +31,10 @@ type handover struct {
 // current leadership ends first, and its duties get half a second to return before the other node
 // is asked to take over.
 //
-// ErrNoSuccessor means that there is no suitable voter and that nothing was attempted. After
-// ErrNotTaken, this node remains the leader and begins a new leadership.
+// A nil error means that this node's term as leader has ended, but not necessarily that the target
+// won the election. ErrNotLeader means that this node is not the leader; the request is not
+// forwarded. ErrNoSuccessor means that there is no suitable voter and that nothing was attempted.
+// After ErrNotTaken, this node remains the leader and begins a new leadership.
 func (n *Node) TransferLeadership(ctx context.Context, raftID string) error {
 	return n.handover.transferLeadership(ctx, raftID)
 }
@@ -126,12 +128,12 @@ func (ho *handover) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Serv
 	}
 }
 
-// transfer waits for running duties and proposals, and then makes target the leader. The caller
-// must have ended the current leadership, so that nothing new is appended. If the transfer fails, a
-// new leadership is requested and ErrNotTaken is returned.
+// transfer waits up to dutyStopTimeout for running duties and proposals, and then makes target
+// start an election. The caller must have ended the current leadership, so that nothing new is
+// appended. If the transfer fails, a new leadership is requested and ErrNotTaken is returned.
 //
-// A duty may call transfer. Because its context is canceled when the leadership ends, the election
-// uses only the deadline of ctx and ignores cancellation.
+// A duty may call transfer. Because a duty's context is canceled when the leadership ends, the
+// election uses only the deadline of ctx and ignores cancellation.
 func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Server) error {
 	until := time.Now().Add(ho.o.Timing.Election + time.Second)
 	if d, ok := ctx.Deadline(); ok && d.Before(until) {

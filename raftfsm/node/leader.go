@@ -92,8 +92,9 @@ func (lr *leaderRole) lead(ctx context.Context, duties func(ctx context.Context,
 }
 
 // runDutiesOnce calls duties with a context that is canceled when l ends. The caller must have
-// entered l. If duties fails while l is still current, runDutiesOnce waits for dutyRestartDelay and
-// returns true to request a restart.
+// registered the task with [leadershipSlot.enter], and runDutiesOnce marks it as done. If duties
+// fails while l is still current, runDutiesOnce waits for dutyRestartDelay and returns true to
+// request a restart.
 func (lr *leaderRole) runDutiesOnce(
 	ctx context.Context,
 	l *leadership,
@@ -239,7 +240,8 @@ func (lr *leaderRole) awaitLeadership(ctx context.Context) (*leadership, error) 
 }
 
 // checkQuorum confirms that no node is the leader of a later term. It waits until a majority of the
-// voters has acknowledged requests that were sent after the call began.
+// voters has acknowledged requests that were sent after the call began. It returns ErrNotLeader if
+// confirmTimeout passes or l ends first.
 func (lr *leaderRole) checkQuorum(r *raft.Raft, l *leadership) error {
 	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmTimeout,
 		errors.New("a majority of voters did not respond in time"))
@@ -272,7 +274,7 @@ func (lr *leaderRole) confirmLeadership(ctx context.Context, l *leadership) (uin
 }
 
 // Verify confirms with a majority of the voters that this node is still the leader in the given
-// term.
+// term. Without a confirmation within a second, it returns ErrNotLeader or a context error.
 func (n *Node) Verify(ctx context.Context, term uint64) error {
 	l := n.leader.slot.get()
 	if l == nil || l.term != term {
@@ -308,8 +310,9 @@ func (lr *leaderRole) proposeIn(ctx context.Context, term uint64, c *raftlogv1.C
 	return lr.proposeAsLeader(ctx, c, data)
 }
 
-// proposeAsLeader commits command c, encoded as data, in the current leadership. A successful
-// Report also counts as a renewal of the reporting node's votes.
+// proposeAsLeader commits command c, encoded as data, in the current leadership. If there is none,
+// it returns ErrNotLeader instead of forwarding c. A successful Report also counts as a renewal of
+// the reporting node's votes.
 func (lr *leaderRole) proposeAsLeader(ctx context.Context, c *raftlogv1.Command, data []byte) (raftfsm.Result, error) {
 	l, err := lr.awaitLeadership(ctx)
 	if err != nil {

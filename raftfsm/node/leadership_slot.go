@@ -20,7 +20,8 @@ func (s *leadershipSlot) get() *leadership {
 	return s.current
 }
 
-// begin makes l the current leadership. It returns false if the slot has been closed.
+// begin makes l the current leadership. The caller must have ended the previous one. It returns
+// false if the slot has been closed.
 func (s *leadershipSlot) begin(l *leadership) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,7 +35,8 @@ func (s *leadershipSlot) begin(l *leadership) bool {
 // end ends the current leadership, and reports whether there was one.
 func (s *leadershipSlot) end(cause error) bool { return s.endIfCurrent(s.get(), cause) }
 
-// endIfCurrent ends l if it is the current leadership, and reports whether it was.
+// endIfCurrent ends l if it is the current leadership, and reports whether it was. It cancels l's
+// context with cause, but does not wait for l's tasks.
 func (s *leadershipSlot) endIfCurrent(l *leadership, cause error) bool {
 	s.mu.Lock()
 	if l == nil || s.current != l {

@@ -28,7 +28,7 @@ func (lr *leaderRole) raiseFeatureLevel(ctx context.Context, r *raft.Raft, l *le
 			err := lr.proposeFeatureLevel(ctx, l, level)
 			if err == nil {
 				lr.log.Info("feature level raised", "from", s.FeatureLevel(), "to", level)
-				// if this fails, the next leadership commits such a Mark
+				// If this Mark fails, the next leadership commits one with the new level.
 				_, _ = lr.commitMark(ctx, r, l.term)
 				continue
 			}

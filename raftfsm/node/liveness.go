@@ -20,7 +20,8 @@ type livenessTransport struct {
 	closeOnce sync.Once
 }
 
-// newLivenessTransport forwards the requests of inner to Raft until it is closed.
+// newLivenessTransport wraps inner, and starts a goroutine that forwards inner's incoming requests
+// to Raft until Close is called.
 func newLivenessTransport(inner raftTransport) *livenessTransport {
 	t := &livenessTransport{raftTransport: inner, requests: make(chan raft.RPC), closed: make(chan struct{})}
 	go t.forward()

@@ -56,7 +56,7 @@ func isRoutine(msg string, args []any) bool {
 	return false
 }
 
-// slogLevel returns the slog level that is one step below Raft's level.
+// slogLevel returns the slog level that is one step below Raft's level, but not below debug.
 func slogLevel(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Error:
@@ -68,7 +68,8 @@ func slogLevel(l hclog.Level) slog.Level {
 	return slog.LevelDebug
 }
 
-// Log implements hclog.Logger, as do the methods below.
+// Log implements hclog.Logger. It lowers the level, converts the attribute keys to snake_case, and
+// rate-limits the messages above debug level.
 func (l raftLog) Log(level hclog.Level, msg string, args ...any) {
 	at := slogLevel(level)
 	if isRoutine(msg, args) {
@@ -106,8 +107,8 @@ var peerKeys = map[any]bool{"peer": true, "target": true, "server_id": true}
 
 var snakeCase = strings.NewReplacer("-", "_", " ", "_")
 
-// formatArgs returns the arguments of an hclog.Format without its format string, which a structured
-// log does not need.
+// formatArgs returns the value to log for an hclog.Format. If there is exactly one argument, it
+// drops the format string. Otherwise it returns the format string and the arguments as a list.
 func formatArgs(f hclog.Format) any {
 	if len(f) == 2 {
 		return f[1]

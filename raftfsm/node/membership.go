@@ -75,11 +75,12 @@ type membership struct {
 	overrides addressOverrides
 }
 
-// changeMembers is the only way to change Raft's configuration. Changes are made one at a time. A
-// change is made only if the configuration is still the one that it was decided for, and only if a
-// majority of the future voters is replicating the log. Without that majority nothing could be
+// changeMembers is the only way to change Raft's configuration. Changes are made one at a time; if
+// ctx is done while another is in progress, it returns ErrChanging. The configuration must still be
+// decidedFor (errMembersChanged), no other member may have the address, and a majority of the
+// future voters must be replicating the log (ErrQuorum). Without that majority nothing could be
 // committed afterwards, not even the reverse change. After any error other than ErrUnknownOutcome,
-// nothing was changed.
+// the configuration is unchanged.
 func (ms *membership) changeMembers(
 	ctx context.Context,
 	l *leadership,

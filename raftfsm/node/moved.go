@@ -71,10 +71,10 @@ const replicationHoldTime = 150 * time.Millisecond
 var errMoving = errors.New("the address of the member is being changed")
 
 // holdReplication calls change, which must change a member's configured address, while no entries
-// are sent to the old address. This avoids a data race in hashicorp/raft: it replaces the address
-// while the replication goroutine reads it without the lock after each successful request
-// (replication.go, updateLastAppended). Heartbeats and requests to the new address are not
-// affected.
+// are sent to the old address. It first sleeps for replicationHoldTime. The hold avoids a data race
+// in hashicorp/raft, which replaces the address while the replication goroutine reads it without
+// the lock after each successful request (replication.go, updateLastAppended). Heartbeats and
+// requests to the new address are not affected.
 func (m *addressOverrides) holdReplication(id raft.ServerID, configured raft.ServerAddress, change func() error) error {
 	m.mu.Lock()
 	if m.held == nil {
@@ -100,7 +100,8 @@ func (m *addressOverrides) isHeld(id raft.ServerID, target raft.ServerAddress) b
 
 // relocate commits a new Raft address for member v. Raft's configuration cannot contain an address
 // twice, and containers that restart together may swap addresses. If another member is configured
-// at that address but now runs elsewhere, it is therefore moved to a placeholder address first.
+// at the new address but is known to run elsewhere, that member is first moved to a placeholder
+// address. If it is not known to have moved, relocate fails.
 func (ms *membership) relocate(
 	ctx context.Context,
 	l *leadership,
@@ -165,7 +166,8 @@ type overrideTransport struct {
 	overrides *addressOverrides
 }
 
-// AppendEntries implements raft.Transport.
+// AppendEntries implements raft.Transport. While holdReplication is in effect for target, it fails
+// with errMoving unless the request is a heartbeat.
 func (t overrideTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {

@@ -95,7 +95,8 @@ func observersAmong(known map[raft.ServerID]nonVoter) *[]raft.ServerID {
 	return &out
 }
 
-// promote makes a member a voter, and reports whether it succeeded.
+// promote makes a member a voter, and reports whether it succeeded. The caller must check that the
+// member has caught up and is not an observer.
 func (ms *membership) promote(ctx context.Context, l *leadership, config *memberConfig, s raft.Server) bool {
 	s.Suffrage = raft.Voter
 	if err := ms.changeMembers(ctx, l, config, memberChange{member: s}); err != nil {
@@ -119,7 +120,8 @@ func (ms *membership) isAbandoned(id raft.ServerID, l *leadership, since time.Ti
 	return time.Since(since) >= unregisteredTimeout
 }
 
-// removeAbandoned removes a non-voter that never registered, and reports whether it succeeded.
+// removeAbandoned removes a non-voter for which isAbandoned returned true, and reports whether it
+// succeeded.
 func (ms *membership) removeAbandoned(ctx context.Context, s raft.Server) bool {
 	if err := ms.removeNode(ctx, string(s.ID), nil); err != nil {
 		ms.log.Debug("lost node not removed", "raft_id", s.ID, "error", err)

@@ -32,9 +32,9 @@ var (
 type Options struct {
 	NodeID      string
 	ClusterName string
-	// Dir is the data directory, which holds the log, the snapshots and the identity. If it is
-	// empty, everything is kept in memory, and a node that is not an observer immediately
-	// bootstraps a single-node cluster.
+	// Dir is the data directory, which holds the log, the snapshots and the identity. If Dir is "",
+	// everything is kept in memory, and a node that is not an observer ignores Peers and
+	// immediately bootstraps a single-node cluster.
 	Dir string
 	// Peers lists other nodes as HOST:GRPCPORT. Names are resolved again for each attempt.
 	Peers []string
@@ -90,7 +90,8 @@ type hooks struct {
 	voters []raft.Server
 }
 
-// complete checks the options and sets defaults.
+// complete checks the options and sets defaults in place. It also overrides BootstrapExpect for an
+// observer, and both BootstrapExpect and Peers for any other node without a data directory.
 func (o *Options) complete(h hooks) error {
 	var errs []error
 	if o.NodeID == "" {

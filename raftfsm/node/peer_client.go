@@ -81,8 +81,9 @@ func (pc *peerClient) leaderClient(ctx context.Context) (peerv1.PeerServiceClien
 }
 
 // LeaderConn returns a gRPC connection to the current leader, for requests that only the leader can
-// serve. On the leader, it connects to the node itself. It returns ErrNoLeader if no leader is
-// known. The Node owns the connection.
+// serve. On the leader, the connection goes to the node itself. LeaderConn does not wait for a
+// leader or for the connection to be ready. It returns ErrNoLeader if no leader is known. The Node
+// owns the connection.
 func (n *Node) LeaderConn(context.Context) (*grpc.ClientConn, error) {
 	a, err := n.client.leaderAddr()
 	if err != nil {

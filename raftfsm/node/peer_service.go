@@ -93,7 +93,8 @@ func (p peerService) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	return resp, toStatus(err)
 }
 
-// Propose commits a command that another node has forwarded to the leader.
+// Propose commits a command that another node has forwarded to the leader. If this node is not the
+// leader, it returns FailedPrecondition instead of forwarding the command again.
 func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*peerv1.ProposeResponse, error) {
 	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err
@@ -137,7 +138,8 @@ func (p peerService) ReadIndex(ctx context.Context, _ *peerv1.ReadIndexRequest) 
 	return &peerv1.ReadIndexResponse{Index: index}, nil
 }
 
-// Renew records on the leader that the caller still confirms its down votes.
+// Renew records on the leader that the caller still confirms its down votes. A renewal from a
+// non-member succeeds but is ignored.
 func (p peerService) Renew(ctx context.Context, req *peerv1.RenewRequest) (*peerv1.RenewResponse, error) {
 	if err := p.checkCaller(ctx, req.GetRaftId()); err != nil {
 		return nil, err
@@ -154,7 +156,8 @@ func (p peerService) Renew(ctx context.Context, req *peerv1.RenewRequest) (*peer
 	return &peerv1.RenewResponse{Term: l.term}, nil
 }
 
-// TellProbes records the caller's probe status on the leader.
+// TellProbes records the caller's probe status on the leader. A report from a non-member succeeds
+// but is ignored.
 func (p peerService) TellProbes(
 	ctx context.Context,
 	req *peerv1.TellProbesRequest,
@@ -190,8 +193,9 @@ func toStatus(err error) error {
 	}
 }
 
-// fromStatus converts the error of a call to the leader. It returns ErrUnknownOutcome unless the
-// status code proves that nothing was appended.
+// fromStatus converts the non-nil error of a call to the leader. FailedPrecondition becomes
+// ErrNotLeader. The result is ErrUnknownOutcome unless the status code proves that nothing was
+// appended.
 func fromStatus(err error) error {
 	switch status.Code(err) {
 	case codes.FailedPrecondition:
@@ -203,8 +207,8 @@ func fromStatus(err error) error {
 	}
 }
 
-// ReadState returns the index of this node's state. If the request asks for a state newer than a
-// given index and this one is, the response also contains a snapshot.
+// ReadState returns the index of this node's state, whether or not this node is the leader. If
+// NewerThan is not 0 and the index exceeds it, the response also contains a snapshot of the state.
 func (p peerService) ReadState(ctx context.Context, req *peerv1.ReadStateRequest) (*peerv1.ReadStateResponse, error) {
 	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err

@@ -83,7 +83,8 @@ func reportsProbes(s *raftfsm.State, id string) bool {
 	return ok && member.MaxLevel >= raftfsm.ProbeReportsLevel
 }
 
-// reportProbes periodically sends this node's probe status to the leader, until ctx is done.
+// reportProbes periodically sends this node's probe status to the leader, until ctx is done. It
+// returns immediately if Options.Probes is nil.
 func (rp *reporter) reportProbes(ctx context.Context, r *raft.Raft) {
 	if rp.o.Probes == nil {
 		return

@@ -36,11 +36,12 @@ type proposer struct {
 }
 
 // Propose commits a command and returns after it has been applied on this node. A follower forwards
-// the command to the leader, and never resends a command that may have been appended.
+// the command to the leader, and never resends a command that may have been appended. If there is
+// no leader, Propose retries for about a second.
 //
-// ErrNoLeader and ErrNotLeader mean that nothing was appended, and ErrUnknownOutcome that the
-// command may have been. A refusal by the state machine is reported in Result.Code, not as an
-// error. If ctx has no deadline, the call times out after five seconds.
+// ErrNoLeader, ErrNotLeader and ErrDiskFull mean that nothing was appended, and ErrUnknownOutcome
+// that the command may have been. A refusal by the state machine is reported in Result.Code, not as
+// an error. If ctx has no deadline, the call times out after five seconds.
 func (n *Node) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
 	return n.proposer.propose(ctx, c)
 }
@@ -82,8 +83,8 @@ func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithTimeout(ctx, defaultCallTimeout)
 }
 
-// forward sends a command to the leader, and waits until it is committed and also applied on this
-// node.
+// forward sends a command to the leader once, and waits until it is committed and also applied on
+// this node. If only the local wait fails, it returns the result together with ErrUnknownOutcome.
 func (pr *proposer) forward(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
 	call, cancel := pr.server.cancelOnNewLeader(ctx)
 	defer cancel()

@@ -61,8 +61,9 @@ func (rd *reader) canServe(s *raftfsm.State) bool {
 	return s.Index() >= rd.minIndex.Load() && s.Cluster().ID != "" && isMember(s, rd.server.self)
 }
 
-// LastContact returns the time since this node last heard from a leader. It returns 0 on the
-// leader, and -1 if there has been no contact since the start.
+// LastContact returns the time since this node's last contact with a leader. It returns 0 on the
+// leader unless its log store is stalled, and -1 if there has been no contact since the start or
+// Raft is not running.
 func (n *Node) LastContact() time.Duration {
 	r := n.server.raft.Load()
 	if r == nil {

@@ -46,8 +46,9 @@ type Recovery struct {
 	endsWithSnapshot bool
 }
 
-// OpenRecovery locks a data directory and reads its state without changing it. [Recovery.Close]
-// unlocks the directory.
+// OpenRecovery locks a data directory and reads its state without changing the state. It returns
+// ErrInUse if the node is running, and ErrNothingToRecover if the node has no cluster state or was
+// removed. [Recovery.Close] unlocks the directory.
 func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -124,7 +125,8 @@ func (r *Recovery) IsOnlyMember() bool {
 	return len(servers) == 1 && servers[0].ID == r.RaftID() && servers[0].Voter
 }
 
-// LostMembers returns the names of the other members.
+// LostMembers returns the names of all other members. It does not check whether they are really
+// lost.
 func (r *Recovery) LostMembers() []string {
 	var out []string
 	for _, v := range r.state.Servers() {
@@ -196,7 +198,7 @@ func (r *Recovery) clearLog() error {
 	return nil
 }
 
-// Close unlocks the directory.
+// Close closes the stores and unlocks the directory.
 func (r *Recovery) Close() error {
 	var err error
 	if r.st != nil {

@@ -30,7 +30,8 @@ var errNotConfirmed = errors.New("this node's current observations do not confir
 
 // Renewal records when a node last confirmed its reports.
 type Renewal struct {
-	// Base is the base of the node's next report, according to that node.
+	// Base is the node's own value of raftfsm.Node.ReportBase: the index of its last applied report
+	// or expiry.
 	Base uint64
 	At   time.Time
 }
@@ -131,8 +132,8 @@ func hasVotes(s *raftfsm.State, node string) bool {
 }
 
 // renewReports renews this node's reports with the leader every second, and immediately after a
-// leader change, until ctx is done. It sends nothing if the node has no votes or its observations
-// do not confirm them. A committed report also counts as a renewal.
+// leader change, until ctx is done. It sends nothing if the node is the leader, has no votes, or
+// has votes that its observations do not confirm. A committed report also counts as a renewal.
 func (rp *reporter) renewReports(ctx context.Context, r *raft.Raft) {
 	rp.client.reportToLeader(ctx,
 		r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
@@ -153,9 +154,9 @@ func (rp *reporter) renewReports(ctx context.Context, r *raft.Raft) {
 		})
 }
 
-// expireReports runs on the leader, and removes the reports of nodes that have not renewed them
-// within reportTTL. The time counts from the last renewal, or from the start of l if there was
-// none.
+// expireReports runs on the leader, and removes the reports of nodes that have down votes and have
+// not renewed them within reportTTL. The time counts from the last renewal, or from the start of l
+// if there was none. It returns when ctx is done, the leadership ends, or a proposal fails.
 func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 	tick := time.NewTicker(expiryCheckInterval)
 	defer tick.Stop()

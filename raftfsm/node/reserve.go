@@ -20,7 +20,7 @@ const (
 
 // reserveLogSpace keeps logReserve bytes preallocated beyond the end of the log file, so that
 // failovers work even if the disks of all nodes are full. It also updates lowOnDisk. It runs until
-// ctx is done.
+// ctx is done, or returns immediately if there is no data directory.
 func (sto *storage) reserveLogSpace(ctx context.Context) {
 	if sto.o.Dir == "" {
 		return

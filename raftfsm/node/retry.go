@@ -56,7 +56,8 @@ func (t retryTransport) InstallSnapshot(
 	return t.raftTransport.InstallSnapshot(id, target, req, resp, data)
 }
 
-// retry sends a request until the follower responds or shouldRetry returns false.
+// retry repeats a request every replicationRetryDelay until the follower responds, even with a
+// rejection. If shouldRetry returns false first, it returns the last error.
 func (t retryTransport) retry(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {

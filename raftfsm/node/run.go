@@ -143,7 +143,8 @@ const (
 	// trailingLogs entries are kept for followers that were down.
 	snapshotThreshold = 1024
 	trailingLogs      = 2048
-	// snapshotInterval controls how often Raft checks the threshold: every one to two intervals.
+	// snapshotInterval is the shortest time between two checks of snapshotThreshold. Raft adds a
+	// random delay, so it checks every 10 to 20 seconds.
 	snapshotInterval = 10 * time.Second
 )
 
@@ -303,10 +304,12 @@ func runAll(ctx context.Context, duties ...func(context.Context) error) error {
 	return g.Wait()
 }
 
-// bootstrap calls begin to write the first entry of Raft's log, unless the log has already been
-// bootstrapped. Raft writes the term before that entry, and refuses to bootstrap if a term exists.
-// A founder with an empty log therefore resets the term first, in case a crash or a full disk
-// interrupted it between the two writes.
+// bootstrap calls begin to write the first entry of Raft's log, and then records in the identity
+// that the node has state. A log that has already been bootstrapped is not an error.
+//
+// Raft writes the term before the first entry, and refuses to bootstrap if a term exists. A founder
+// with an empty log therefore resets the term first, in case a crash or a full disk interrupted it
+// between the two writes.
 func (n *Node) bootstrap(st *stores, founded bool, begin func() error) error {
 	last, err := st.logs.LastIndex()
 	if err == nil && founded && last == 0 {

@@ -86,6 +86,7 @@ func (rs *raftServer) markRemoved() {
 	})
 }
 
+// isRemoved reports whether this node has learned that it was removed from its cluster.
 func (rs *raftServer) isRemoved() bool {
 	select {
 	case <-rs.removed:
@@ -208,7 +209,8 @@ func (rs *raftServer) completeHeader(c *raftlogv1.Command) *raftlogv1.Header {
 }
 
 // retryUntilLeader calls try, and repeats it while it fails with ErrNoLeader or ErrNotLeader. It
-// gives up after [leaderSearchTimeout], when ctx is done, or when the node stops or is removed.
+// gives up with the last error after [leaderSearchTimeout], when ctx is done, or when the node
+// stops. If the node was removed, it returns ErrRemoved.
 func (rs *raftServer) retryUntilLeader(ctx context.Context, try func(context.Context) error) error {
 	until := time.Now().Add(leaderSearchTimeout)
 	for {

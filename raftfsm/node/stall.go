@@ -19,16 +19,17 @@ type raftTransport interface {
 	raft.WithClose
 }
 
-// stallTransport blocks every request that a follower would count as contact with its leader while
-// the log store is stalled, so that the followers elect another node. Vote requests are not
-// blocked. A stalled node does not respond to them in any case, because its main loop is waiting
-// for the write.
+// stallTransport fails every request that a follower would count as contact with its leader while
+// the log store is stalled, so that the followers elect another node. Vote requests pass through. A
+// stalled node does not respond to votes in any case, because its main loop is waiting for the
+// write.
 type stallTransport struct {
 	raftTransport
 	stalled func() bool
 }
 
-// AppendEntries implements raft.Transport.
+// AppendEntries implements raft.Transport. While the log store is stalled, it sends nothing and
+// returns errStalled.
 func (t stallTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
@@ -44,8 +45,8 @@ func (stallTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// InstallSnapshot implements raft.Transport. A follower also counts a snapshot as contact with its
-// leader.
+// InstallSnapshot implements raft.Transport. Like AppendEntries, it fails while the log store is
+// stalled, because a follower also counts a snapshot as contact with its leader.
 func (t stallTransport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
 	data io.Reader,

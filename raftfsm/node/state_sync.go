@@ -27,10 +27,10 @@ const (
 
 var errOtherCluster = errors.New("the leader has the state of another cluster")
 
-// syncWithLeader runs until ctx is done, and replaces the local state with the leader's whenever it
-// has not reached the index that the leader reported in the previous round. That happens if the
-// disk is full or stalled, or if entries do not reach this node. If the leader's state cannot be
-// fetched either, clients get ErrLoading.
+// syncWithLeader runs until ctx is done. If the local state has not reached the index that the
+// leader reported in the previous round, it is replaced with the leader's state. That happens if
+// the disk is full or stalled, or if entries do not reach this node. If the leader's state cannot
+// be fetched either, clients get ErrLoading.
 func (rd *reader) syncWithLeader(ctx context.Context) {
 	log := sparselog.New(rd.log)
 	for known, pause := uint64(0), stateCompareInterval; ; {
@@ -58,7 +58,7 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 
 // adoptLeaderStateIfBehind returns the index of the leader's state. If the local state is older
 // than known, an index that the leader reported earlier, it also fetches and publishes the leader's
-// state.
+// state. On the leader itself, it returns ErrNoLeader.
 func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, known uint64) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, readStateTimeout)
 	defer cancel()

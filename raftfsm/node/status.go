@@ -26,12 +26,14 @@ type Status struct {
 	// ClusterID is the cluster's public ID. Until this node has state, it is the ID of the cluster
 	// that admitted it.
 	ClusterID string
-	Peers     int
+	// Peers is the number of members, including this node and non-voters.
+	Peers int
 	// Waiting explains why this node cannot start or has no cluster yet. It is empty once the node
 	// runs as a member.
 	Waiting string
 	// Loading is set while the local state is too old to be served to clients.
-	Loading  bool
+	Loading bool
+	// FsyncP50 is the median duration of the recent log writes, or 0 before the first.
 	FsyncP50 time.Duration
 }
 

@@ -41,7 +41,8 @@ type stores struct {
 // WrapStores returns replacements for a node's log store and for its store of the term and vote.
 type WrapStores func(raft.LogStore, raft.StableStore) (raft.LogStore, raft.StableStore)
 
-// openStoresIn opens or creates the stores in a data directory.
+// openStoresIn opens or creates the stores in a data directory. It deletes unfinished snapshots,
+// and a log file that is too short to be valid.
 func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
 	path := filepath.Join(dir, "raft.db")
 	if info, err := os.Stat(path); err == nil && info.Size() < minLogFileSize {
@@ -115,7 +116,8 @@ func (s fileSnapshotStore) removeUnfinished(prefix string) {
 	}
 }
 
-// Create implements raft.SnapshotStore.
+// Create implements raft.SnapshotStore. If it fails, it removes the unfinished snapshots with the
+// same term and index.
 func (s fileSnapshotStore) Create(
 	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64,
 	trans raft.Transport,

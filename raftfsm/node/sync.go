@@ -62,6 +62,7 @@ func (t *pendingCounter) add() {
 	t.n++
 }
 
+// done records the end of an operation, and wakes the callers of wait if it was the last one.
 func (t *pendingCounter) done() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -72,6 +73,7 @@ func (t *pendingCounter) done() {
 	}
 }
 
+// busy reports whether any operation is in progress.
 func (t *pendingCounter) busy() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

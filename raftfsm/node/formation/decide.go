@@ -166,7 +166,8 @@ func decideJoin(members []nodeInfo) decision {
 }
 
 // checkFounders returns a blocked decision if the configuration makes it unsafe for any node to
-// found a cluster, and the zero decision otherwise.
+// found a cluster, and the zero decision otherwise. Unsafe means that bootstrap-expect differs
+// between nodes or is not a majority of all nodes, or that a node ID is used twice.
 func checkFounders(self nodeInfo, free []nodeInfo, unknown int) decision {
 	byName := map[string]nodeInfo{self.nodeID: self}
 	for _, p := range free {

@@ -201,8 +201,8 @@ func (f *Formation) surveyPeers(ctx context.Context) (peers []nodeInfo, unknown 
 	return peers, unknown
 }
 
-// resolvePeers resolves all entries of cluster-peers concurrently. An entry that cannot be resolved
-// has no addresses.
+// resolvePeers resolves all entries of cluster-peers concurrently. An entry has no addresses if it
+// cannot be resolved or is this node's own announced address.
 func (f *Formation) resolvePeers(ctx context.Context) []peerEntry {
 	own := raftfsm.AddrOf(f.o.Self.GetGrpc())
 	entries := make([]peerEntry, len(f.o.Peers))
@@ -265,7 +265,8 @@ func (f *Formation) describeAll(ctx context.Context, entries []peerEntry) map[ne
 	return out
 }
 
-// describe calls Describe on the node at an address.
+// describe calls Describe on the node at an address, over a new connection. A response without a
+// node ID or Raft ID is an error.
 func (f *Formation) describe(ctx context.Context, address string) (nodeInfo, error) {
 	var d nodeInfo
 	err := f.call(ctx, address, callTimeout, func(ctx context.Context, c peerv1.PeerServiceClient) error {
@@ -367,7 +368,8 @@ func (f *Formation) Missing() []string {
 	return out
 }
 
-// requestPromise asks a node for its promise, and reports whether that same node gave it.
+// requestPromise asks node d for its promise, and reports whether d gave it. A promise from another
+// node at d's address does not count. Failures are logged once they persist.
 func (f *Formation) requestPromise(ctx context.Context, d nodeInfo) bool {
 	var r *peerv1.PromiseResponse
 	err := f.call(ctx, d.address, callTimeout, func(ctx context.Context, c peerv1.PeerServiceClient) (err error) {
@@ -392,7 +394,8 @@ func (f *Formation) requestPromise(ctx context.Context, d nodeInfo) bool {
 	return false
 }
 
-// Waiting returns the reason why this node has no cluster yet, or "" once it has one.
+// Waiting returns the reason why this node has no cluster yet. It returns "" before the first
+// attempt has failed, and after Run has returned.
 func (f *Formation) Waiting() string {
 	if why := f.waiting.Load(); why != nil {
 		return *why
@@ -446,9 +449,10 @@ func (f *Formation) Promise(req *peerv1.PromiseRequest) (*peerv1.PromiseResponse
 	return resp, nil
 }
 
-// join requests admission, first from the leaders that the members name and then from the members
-// themselves. It records the cluster ID in the identity and returns it. It returns "" and no error
-// if no node has admitted this one yet.
+// join requests admission, first from the leaders that the members in via report and then from the
+// members themselves. It records the cluster ID in the identity and returns it. It returns "" and
+// no error if no node has admitted this one yet. If the cluster has removed this node, join records
+// the removal and returns identity.ErrRemoved.
 func (f *Formation) join(ctx context.Context, via []nodeInfo) (clusterID string, err error) {
 	asked := map[string]bool{}
 	var todo []string
@@ -518,8 +522,8 @@ func (f *Formation) reportWait(d decision) {
 	}
 }
 
-// reportPeerError logs a failing call or lookup once the failure has persisted. A nil error means
-// that it succeeded, and discards the failures that have not been logged yet.
+// reportPeerError logs a failing call or lookup once the failure has persisted. A nil err marks a
+// success, and discards the unlogged failures of the same operation and address.
 func (f *Formation) reportPeerError(operation, address string, err error) {
 	prefix := operation + " " + address + " "
 	if err == nil {

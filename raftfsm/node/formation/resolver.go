@@ -21,8 +21,8 @@ func SystemResolver(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 
-// Addresses returns the distinct addresses of a peer. A name with several addresses may stand for
-// several peers.
+// Addresses resolves a to its distinct IP addresses, each with a's port. An IP literal needs no
+// lookup. A name with several addresses may stand for several peers.
 func (r Resolver) Addresses(ctx context.Context, a raftfsm.Addr) ([]netip.AddrPort, error) {
 	ips := []netip.Addr{}
 	if ip, err := netip.ParseAddr(a.Host); err == nil {

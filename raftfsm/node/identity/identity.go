@@ -68,8 +68,8 @@ type envelope struct {
 // only after their change has been fsynced. If a write fails, the record in memory is unchanged,
 // and a restart finds either the old or the new record.
 type Identity struct {
-	dir  string   // empty if the record is kept only in memory
-	lock *os.File // nil if dir is empty
+	dir  string   // "" if the record is kept only in memory
+	lock *os.File // nil if dir is ""
 
 	mu  sync.Mutex
 	rec Record
@@ -78,9 +78,11 @@ type Identity struct {
 	unwritten bool
 }
 
-// Open locks dir, which must exist, and reads or creates the identity. If dir is empty, the
-// identity is kept in memory. If the disk is too full for a new identity, Open succeeds and the
-// caller must write it later with [Identity.Flush].
+// Open locks dir, which must exist, and reads or creates the identity. If dir is "", the identity
+// is kept in memory. Open fails with ErrInUse if another process holds the lock. It also fails if
+// the node has joined or promised to join a cluster under another node ID or cluster name. If the
+// disk is too full for a new identity, Open succeeds and the caller must write it later with
+// [Identity.Flush].
 func Open(dir, nodeID, clusterName string) (*Identity, error) {
 	i := &Identity{dir: dir}
 	if dir == "" {
@@ -113,8 +115,8 @@ func NodeID(id raft.ServerID) string {
 	return string(id)[:max(0, strings.LastIndexByte(string(id), '-'))]
 }
 
-// lockDir locks dir for this process. The kernel releases the lock when the process exits for any
-// reason.
+// lockDir locks dir for this process, or returns ErrInUse without waiting. The lock is released
+// when the returned file is closed or the process exits for any reason.
 func lockDir(dir string) (*os.File, error) {
 	path := filepath.Join(dir, lockFile)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -145,9 +147,9 @@ func lockOwner(f *os.File) string {
 	return fmt.Sprintf(" (process %s)", text)
 }
 
-// load reads the record, or creates one if the file does not exist. The node ID and the cluster
-// name may differ from the stored ones only if the node has never joined or promised to join a
-// cluster. The record is then rewritten.
+// load reads the record into i.rec, or creates one if the file does not exist. The node ID and the
+// cluster name may differ from the stored ones only if the node has never joined or promised to
+// join a cluster. The record is then rewritten, with a new Raft ID if the node ID has changed.
 func (i *Identity) load(nodeID, clusterName string) error {
 	path := filepath.Join(i.dir, File)
 	data, err := os.ReadFile(path)
@@ -247,7 +249,8 @@ func writeRecord(out io.Writer, rec Record) error {
 	return json.NewEncoder(out).Encode(envelope{Version: formatVersion, CRC32: crc32.ChecksumIEEE(body), Record: body})
 }
 
-// store writes rec to disk, and then to memory. The caller must hold mu or have exclusive access.
+// store writes rec to disk, and then to memory. It does nothing if the same record is already on
+// disk. The caller must hold mu or have exclusive access.
 func (i *Identity) store(rec Record) error {
 	if rec == i.rec && !i.unwritten {
 		return nil
@@ -308,7 +311,8 @@ func (i *Identity) Promise(founder raft.ServerID) (raft.ServerID, error) {
 }
 
 // Found records that this node is founding a cluster. It must be called before Raft is
-// bootstrapped, and after the node has made its promise to itself.
+// bootstrapped. It fails unless the node has made its promise to itself, has no cluster, and was
+// not removed.
 func (i *Identity) Found(clusterID string) error {
 	return i.update(func(r *Record) error {
 		if r.ClusterID != "" || r.Removed || r.PromisedTo != r.RaftID {
@@ -322,7 +326,8 @@ func (i *Identity) Found(clusterID string) error {
 	})
 }
 
-// Join records the cluster that has admitted this node.
+// Join records the cluster that has admitted this node. It fails if the node was removed or belongs
+// to another cluster. A promise to another founder does not prevent joining.
 func (i *Identity) Join(clusterID string) error {
 	return i.update(func(r *Record) error {
 		if r.Removed {
@@ -336,8 +341,8 @@ func (i *Identity) Join(clusterID string) error {
 	})
 }
 
-// MarkState records that Raft's log contains entries. It is called after BootstrapCluster has
-// returned and when the first entry is applied. Repeated calls write nothing.
+// MarkState records that Raft's log contains entries, and clears Founding. It is called after
+// BootstrapCluster has returned and when the first entry is applied. Repeated calls write nothing.
 func (i *Identity) MarkState() error {
 	return i.update(func(r *Record) error {
 		r.HasState, r.Founding = true, false
@@ -345,7 +350,8 @@ func (i *Identity) MarkState() error {
 	})
 }
 
-// Recover records the ID of the new cluster that this node continues alone after a recovery.
+// Recover records the ID of the new cluster that this node continues alone after a recovery. It
+// overwrites the old cluster ID without any check, and clears the promise.
 func (i *Identity) Recover(clusterID string) error {
 	return i.update(func(r *Record) error {
 		r.ClusterID, r.PromisedTo, r.Founding, r.HasState = clusterID, "", false, true

@@ -74,9 +74,9 @@ func (c *Credentials) recordDial(address string, err error) {
 	}
 }
 
-// Check performs a handshake on a connection that is used for nothing else. If the handshake is
-// refused, it returns the reason. It returns nil if the handshake succeeds or no node responds. The
-// caller must set conn's deadline.
+// Check performs a handshake on conn only to test whether the other node accepts it. If the
+// handshake is refused, Check returns the reason. It returns nil if the handshake succeeds or no
+// node responds. The caller must set conn's deadline and close conn.
 func (c *Credentials) Check(conn net.Conn) error {
 	if r, refused := errors.AsType[refusal](c.auth.Load().dial(conn, helloMsg{Purpose: purposeGRPC})); refused {
 		return r
@@ -84,7 +84,8 @@ func (c *Credentials) Check(conn net.Conn) error {
 	return nil
 }
 
-// ClientHandshake implements credentials.TransportCredentials. It gives up when ctx is done.
+// ClientHandshake implements credentials.TransportCredentials. It records the result for
+// [Credentials.Refusal], and gives up after handshakeTimeout or when ctx is done.
 func (c *Credentials) ClientHandshake(
 	ctx context.Context,
 	_ string,

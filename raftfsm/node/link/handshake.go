@@ -134,7 +134,8 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 }
 
 // accept performs the acceptor's side of the handshake. It verifies the dialer's proof, calls
-// admit, and sends this node's proof only if both succeed. The caller must set conn's deadline.
+// admit, and sends this node's proof only if both succeed. Otherwise it sends the reason to the
+// dialer. If accept fails, the returned hello is unverified. The caller must set conn's deadline.
 func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) (helloMsg, error) {
 	magic := make([]byte, len(preamble))
 	if _, err := io.ReadFull(conn, magic); err != nil {
@@ -214,14 +215,15 @@ func (a Auth) mac(role string, hello, challenge []byte) []byte {
 	return m.Sum(nil)
 }
 
-// isLocal reports whether a remote address is on this machine. Addresses other than TCP count as
-// local.
+// isLocal reports whether a remote address is a loopback address. This machine's other IP addresses
+// do not count as local, but addresses other than TCP do.
 func isLocal(remote net.Addr) bool {
 	tcp, ok := remote.(*net.TCPAddr)
 	return !ok || tcp.IP.IsLoopback()
 }
 
-// encodeFrame encodes v as JSON with a two-byte length prefix.
+// encodeFrame encodes v as JSON with a two-byte length prefix. It fails if the JSON exceeds
+// maxFrameSize.
 func encodeFrame(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -242,8 +244,8 @@ func writeFrame(w io.Writer, v any) ([]byte, error) {
 	return frame, err
 }
 
-// readFrame reads and decodes one frame, and returns its bytes for use in the proofs. It never
-// reads beyond the frame.
+// readFrame reads and decodes one frame of at most maxFrameSize, and returns its bytes for use in
+// the proofs. It never reads beyond the frame.
 func readFrame(r io.Reader, into any) ([]byte, error) {
 	frame := make([]byte, 2)
 	if _, err := io.ReadFull(r, frame); err != nil {

@@ -80,7 +80,7 @@ func New(l net.Listener, auth Auth, advertise raftfsm.Addr, dial DialFunc, log *
 }
 
 // Run accepts and authenticates connections until ctx is done or Close is called. It returns after
-// all of its goroutines have exited.
+// all of its goroutines have exited, and always leaves the link closed.
 func (l *Link) Run(ctx context.Context) error {
 	defer func() { _ = l.Close() }()
 	stop := context.AfterFunc(ctx, func() { _ = l.Close() })
@@ -177,8 +177,8 @@ func (l *Link) removePending(conn *trackedConn) {
 }
 
 // checkTarget refuses an authenticated dialer if the link is not open yet, if the dialer meant to
-// reach another node or cluster, or if it has too many connections. Otherwise it attributes conn to
-// the dialer.
+// reach another node or cluster, or if it has too many connections. Otherwise it sets conn.from. It
+// does not check that the dialer is a member.
 func (l *Link) checkTarget(conn *trackedConn, h helloMsg) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -220,7 +220,7 @@ func (l *Link) cluster() string {
 	return l.clusterID
 }
 
-// Accept implements net.Listener.
+// Accept implements net.Listener. It returns only connections that Run has authenticated.
 func (l *Link) Accept() (net.Conn, error) {
 	select {
 	case conn := <-l.accepted:
@@ -256,7 +256,7 @@ func (l *Link) Close() error {
 }
 
 // Dial implements raft.StreamLayer. The address has the form ID@HOST:PORT (see [Transport]). The
-// timeout includes the handshake.
+// timeout includes the handshake. Dial fails until Open has been called.
 func (l *Link) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	id, target, ok := cutTarget(address)
 	if !ok {
@@ -307,6 +307,7 @@ func (l *Link) track(raw net.Conn) (*trackedConn, bool) {
 	return conn, true
 }
 
+// Close closes the connection and removes it from its Link.
 func (c *trackedConn) Close() error {
 	c.link.mu.Lock()
 	delete(c.link.live, c)

@@ -9,7 +9,8 @@ import (
 // canPeek reports whether peek is supported.
 const canPeek = true
 
-// peek returns the next byte without consuming it. It waits until the connection's deadline.
+// peek returns the next byte without consuming it. It blocks until a byte arrives or the
+// connection's deadline passes.
 func peek(conn *net.TCPConn) (byte, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {

@@ -81,8 +81,9 @@ func (p *Pool) newConn(address string) (*grpc.ClientConn, error) {
 	return cc, nil
 }
 
-// Conn returns the connection to the node at an address, whatever its state. The Pool owns the
-// connection and closes it when it is idle, so call Conn again for each request.
+// Conn returns the pooled connection to the node at an address, creating it if necessary. It does
+// not connect or wait. The Pool owns the connection and closes it when it is idle, so call Conn
+// again for each request.
 func (p *Pool) Conn(address string) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -152,7 +153,8 @@ func (p *Pool) Client(ctx context.Context, address string) (peerv1.PeerServiceCl
 	}
 }
 
-// Dial returns a client with its own connection outside the pool. The caller must close it.
+// Dial returns a client with its own connection outside the pool. The client connects at its first
+// call, and the caller must close it.
 func (p *Pool) Dial(address string) (peerv1.PeerServiceClient, io.Closer, error) {
 	cc, err := p.newConn(address)
 	if err != nil {
@@ -161,7 +163,8 @@ func (p *Pool) Dial(address string) (peerv1.PeerServiceClient, io.Closer, error)
 	return peerv1.NewPeerServiceClient(cc), cc, nil
 }
 
-// Close closes every pooled connection. Calls in progress fail.
+// Close closes every pooled connection. Calls in progress fail, and so do later calls of Conn and
+// Client.
 func (p *Pool) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

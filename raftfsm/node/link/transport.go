@@ -50,6 +50,8 @@ type sender struct {
 	idleTimer *time.Timer // calls closeIdle
 }
 
+// close stops the idle timer, and closes the sender and its pooled connections. The Link stays
+// open.
 func (s *sender) close() {
 	s.idleTimer.Stop()
 	_ = s.Close()
@@ -69,7 +71,7 @@ func (o dialOnlyStream) Dial(address raft.ServerAddress, _ time.Duration) (net.C
 	return o.Link.Dial(address, o.timeout)
 }
 
-// Accept implements net.Listener.
+// Accept implements net.Listener. It blocks until Close is called, and then fails.
 func (o dialOnlyStream) Accept() (net.Conn, error) {
 	<-o.closed
 	return nil, net.ErrClosed
@@ -106,7 +108,8 @@ func (t *Transport) newSender(to route) *sender {
 	return s
 }
 
-// send calls request with the sender of a route, and creates the sender if necessary.
+// send calls request with the sender of a route, and creates the sender if necessary. After Close,
+// it returns raft.ErrTransportShutdown.
 func (t *Transport) send(to route, request func(*sender) error) error {
 	t.mu.Lock()
 	if t.senders == nil {
