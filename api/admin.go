@@ -52,8 +52,9 @@ type adminService struct {
 	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
-// MonitorMaster starts monitoring a master. Repeating the request with the same options changes
-// nothing.
+// MonitorMaster inspects an instance and starts monitoring it as a master. If Redis Sentinels still
+// monitor the instance, the master starts paused. Repeating the request with the same options
+// changes nothing.
 func (s *adminService) MonitorMaster(
 	ctx context.Context,
 	req *sentinelv1.MonitorMasterRequest,
@@ -155,7 +156,8 @@ func parseInstanceAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, err
 }
 
 // checkSameOptions refuses to monitor an existing master again with different options. The state
-// machine would refuse too, but its error does not name the options.
+// machine would refuse too, but its error does not name the options. If a is not in the group or
+// values are invalid, checkSameOptions returns nil and leaves the refusal to the state machine.
 func checkSameOptions(m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.OptionValue) error {
 	wanted, err := m.Options.With(values)
 	if _, member := m.Instance(a); !member || err != nil || wanted.Equal(m.Options) {
@@ -190,7 +192,8 @@ func describeOptionDiff(have, want raftfsm.Options) string {
 	return strings.Join(out, "; ")
 }
 
-// UpdateMaster changes the options of a master.
+// UpdateMaster changes the options of a master. It first tests new credentials, TLS settings and
+// command names on the instances, and may refuse the change if they fail.
 func (s *adminService) UpdateMaster(
 	ctx context.Context,
 	req *sentinelv1.UpdateMasterRequest,
@@ -237,8 +240,9 @@ func (s *adminService) UpdateMaster(
 	}, nil
 }
 
-// RemoveMaster stops monitoring a master. Removing a master that was already removed is not an
-// error.
+// RemoveMaster stops monitoring a master. It first waits up to a second for fencing to be undone,
+// and returns a warning for each instance that stays fenced. Removing a master that was already
+// removed is not an error.
 func (s *adminService) RemoveMaster(
 	ctx context.Context,
 	req *sentinelv1.RemoveMasterRequest,
@@ -275,9 +279,10 @@ func (s *adminService) RemoveMaster(
 	}, nil
 }
 
-// revisionAfterUnfence returns the revision to expect after [awaitUnfenced]. Restoring the
-// settings of an instance raises the master's revision, but does not conflict with the caller's
-// request. A failover or a change of options during the wait is still a conflict.
+// revisionAfterUnfence returns the revision to expect after [awaitUnfenced]. Restoring the settings
+// of an instance raises the master's revision, but does not conflict with the caller's request. A
+// failover or a change of options during the wait is still a conflict, so the result is then the
+// old revision. The master must exist in before.
 func revisionAfterUnfence(before, after *raftfsm.State, name string) uint64 {
 	was, _ := before.Master(name)
 	m, ok := after.Master(name)
@@ -291,8 +296,8 @@ func revisionAfterUnfence(before, after *raftfsm.State, name string) uint64 {
 }
 
 // awaitUnfenced waits until every instance of the named master has its own min-replicas-to-write
-// value back, which fencing had overwritten. If ctx ends first, it returns a warning for each
-// instance that is still fenced.
+// value back, which fencing had overwritten. It does not restore the values itself. If ctx ends
+// first, it returns a warning for each instance that is still fenced.
 func awaitUnfenced(ctx context.Context, node Node, name string) (warnings []string) {
 	for {
 		changed := node.Changed()
@@ -316,7 +321,9 @@ func awaitUnfenced(ctx context.Context, node Node, name string) (warnings []stri
 	}
 }
 
-// ResetMasters discards the discovered state of the masters whose names match a glob pattern.
+// ResetMasters discards the discovered state of the masters whose names match a glob pattern. It is
+// not an error if none matches. If the request has an expected revision, no matching master may
+// have a higher one.
 func (s *adminService) ResetMasters(
 	ctx context.Context,
 	req *sentinelv1.ResetMastersRequest,
@@ -357,7 +364,8 @@ func (s *adminService) ResetMasters(
 	return resp, nil
 }
 
-// ForgetReplica removes a replica from the records of its master.
+// ForgetReplica removes a replica from the records of its master. If the request names no master,
+// the master is found by the replica's address, and an unknown address is not an error.
 func (s *adminService) ForgetReplica(
 	ctx context.Context,
 	req *sentinelv1.ForgetReplicaRequest,
@@ -465,7 +473,8 @@ func hasSamePause(m *raftfsm.Master, p *raftlogv1.Pause) bool {
 	return m.Pause != nil && m.Pause.Reason == p.GetReason() && m.Pause.UntilMs == p.GetUntilMs()
 }
 
-// ResumeMaster ends the pause or the hold of a master.
+// ResumeMaster ends the pause or the hold of a master. It first inspects the instances, and may
+// refuse; see [preflight.Checker.CheckResume].
 func (s *adminService) ResumeMaster(
 	ctx context.Context,
 	req *sentinelv1.ResumeMasterRequest,

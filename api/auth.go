@@ -92,7 +92,7 @@ var requiredChannels = map[string]string{
 }
 
 // IsAllowed reports whether the user has the ACL permissions for an RPC, given by its full method
-// name.
+// name. It returns false for an unknown RPC, and also for an RPC that needs no permission.
 func IsAllowed(user acl.User, method string) bool {
 	channel, needsChannel := requiredChannels[method]
 	return user.May(requiredCommands[method]) &&
@@ -106,9 +106,12 @@ type authorizer struct {
 	fromNode  func(ctx context.Context) bool
 }
 
-// authorize authenticates the caller of an RPC and checks its permissions. The returned context
-// identifies the user. Calls from other nodes are trusted. So are calls without a network peer,
-// which come from a server in this process that has already authorized its client.
+// authorize authenticates the caller of an RPC, and checks its permissions, protected mode and the
+// connection limit. It may block until the users are loaded, or to delay a failed login. The
+// returned context identifies the user.
+//
+// Calls from other nodes are trusted. So are calls without a network peer, which come from a server
+// in this process that has already authorized its client.
 func (au *authorizer) authorize(ctx context.Context, method string) (context.Context, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok || au.fromNode != nil && au.fromNode(ctx) {
@@ -168,7 +171,8 @@ func usersNotLoadedError() error {
 type userContextKey struct{}
 
 // reauthorize returns an error if the user that authorize accepted has since been removed, or has
-// lost the permission for the RPC.
+// lost the permission for the RPC. It does not check the password again, or whether the user is
+// still enabled. Calls that needed no user always pass.
 func (au *authorizer) reauthorize(ctx context.Context, method string) error {
 	name, is := ctx.Value(userContextKey{}).(string)
 	if !is {
@@ -226,8 +230,9 @@ func basicCredentials(ctx context.Context) (user, password string, given bool) {
 	return "", "", false
 }
 
-// actor returns the caller to record for a request. For a request that another node forwarded, this
-// is the original caller as reported by that node.
+// actor returns the caller to record for a request, or "local" for an in-process call without
+// [WithActor]. For a request that another node forwarded, the result is the original caller as
+// reported by that node.
 func (au *authorizer) actor(ctx context.Context) string {
 	if named := metadata.ValueFromIncomingContext(ctx, actorKey); len(named) == 1 && au.fromNode != nil &&
 		au.fromNode(ctx) {

@@ -31,7 +31,7 @@ const (
 	maxChunkSize    = 1 << 20
 )
 
-// CreateBackup streams a backup of the replicated state.
+// CreateBackup streams a backup of the replicated state, including the passwords of the masters.
 func (s *clusterService) CreateBackup(
 	req *sentinelv1.CreateBackupRequest,
 	stream grpc.ServerStreamingServer[sentinelv1.CreateBackupResponse],
@@ -74,6 +74,7 @@ func (p *chunkWriter) Write(data []byte) (int, error) {
 	return len(data), p.flush()
 }
 
+// flush sends the buffered bytes, if any. They are discarded even if sending fails.
 func (p *chunkWriter) flush() error {
 	if len(p.buf) == 0 {
 		return nil
@@ -106,7 +107,8 @@ func (s *clusterService) RestoreBackup(
 }
 
 // receiveBackup reads the whole stream. It returns the first message with the data of all messages
-// concatenated.
+// concatenated. It enforces the size limits and rejects an empty stream, but does not parse the
+// data.
 func receiveBackup(
 	stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupRequest, sentinelv1.RestoreBackupResponse],
 ) (*sentinelv1.RestoreBackupRequest, error) {
@@ -220,9 +222,9 @@ func (s *clusterService) restoreAsLeader(
 	return resp, nil
 }
 
-// awaitUnfencedForRestore waits until fencing has been undone on the instances whose original
-// settings the restore would forget. It refuses the restore if an instance is still fenced, because
-// nothing would reset that instance afterwards.
+// awaitUnfencedForRestore waits up to a second until fencing has been undone on the instances whose
+// original settings the restore would forget. It refuses the restore if an instance is still
+// fenced, because nothing would reset that instance afterwards.
 func awaitUnfencedForRestore(ctx context.Context, node Node, now, backup *raftfsm.State) error {
 	ctx, cancel := preflight.WithTimeout(ctx)
 	defer cancel()
@@ -243,6 +245,8 @@ func awaitUnfencedForRestore(ctx context.Context, node Node, now, backup *raftfs
 	return nil
 }
 
+// restoreResponse builds a response with the cluster ID and epoch of st, and the number of masters
+// in from, which is the state in the backup.
 func restoreResponse(st *raftfsm.State, revision uint64, from *raftfsm.State) *sentinelv1.RestoreBackupResponse {
 	return &sentinelv1.RestoreBackupResponse{
 		ClusterId: st.Cluster().PublicID, Revision: revision, Masters: uint32(from.MasterCount()), Epoch: st.Epoch(),

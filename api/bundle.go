@@ -70,6 +70,7 @@ func asMessages[In any, Out proto.Message](items iter.Seq[In], convert func(In) 
 	}
 }
 
+// writeNodes writes the members as JSON, without querying them.
 func (b *bundleWriter) writeNodes(w io.Writer, st *raftfsm.State) error {
 	v, status, contacts := b.reader.view(st), b.node.Status(), b.node.Contacts()
 	return writeList(w, st, "nodes", asMessages(slices.Values(st.Servers()), func(m raftfsm.Server) *sentinelv1.Node {
@@ -81,6 +82,7 @@ func (b *bundleWriter) writeMasters(w io.Writer, st *raftfsm.State) error {
 	return writeList(w, st, "masters", asMessages(st.Masters(), b.reader.view(st).master))
 }
 
+// writeHistory writes the running and finished failovers of all masters as JSON, newest first.
 func (b *bundleWriter) writeHistory(w io.Writer, st *raftfsm.State) error {
 	v := b.reader.view(st)
 	return writeList(w, st, "failovers",

@@ -48,11 +48,13 @@ type committer struct {
 	auth     *authorizer
 }
 
-// commit applies a change. base must come from a linearizable read.
+// commit applies a change, and sets the header of its command. base must come from a linearizable
+// read.
 //
-// The command is first tried on base, so a command that the state machine refuses or that changes
-// nothing never enters the log. Then the preflight runs and the command is proposed. With
-// validateOnly, nothing is proposed and the result has the state that the command would produce.
+// The expected revision is checked and the command is tried on base first, so a command that the
+// state machine refuses or that changes nothing never enters the log. Then the preflight runs, the
+// command is proposed, and commit waits until this node has applied it. With validateOnly, nothing
+// is proposed and the result has the state that the command would produce.
 func (cm *committer) commit(ctx context.Context, base *raftfsm.State, c change) (commitResult, error) {
 	if err := checkRevision(base, c.master, c.expectedRevision); err != nil {
 		return commitResult{}, err
@@ -95,8 +97,8 @@ func (cm *committer) commit(ctx context.Context, base *raftfsm.State, c change) 
 // maxAttempts limits how often [RetryStale] attempts a change.
 const maxAttempts = 5
 
-// RetryStale repeats a change if it is refused because the state that it was derived from is
-// outdated. Each attempt must read the state again.
+// RetryStale calls attempt up to maxAttempts times, without delay, for as long as it fails with
+// REVISION_MISMATCH. It returns the last result. Each attempt must read the state again.
 func RetryStale[R any](attempt func() (R, error)) (R, error) {
 	for n := 1; ; n++ {
 		resp, err := attempt()

@@ -94,7 +94,8 @@ func nodeNotFound(name string) *apierror.Error {
 		apierror.Echo(name))
 }
 
-// RemoveNode removes a member from the cluster. It runs on the leader.
+// RemoveNode removes a member from the cluster, unless [policy.CheckRemoveNode] refuses. It runs on
+// the leader.
 func (s *clusterService) RemoveNode(
 	ctx context.Context,
 	req *sentinelv1.RemoveNodeRequest,
@@ -134,8 +135,9 @@ func (s *clusterService) RemoveNode(
 	return out, nil
 }
 
-// TransferLeadership transfers leadership to the named voter, or to any suitable voter if none is
-// named. Naming the current leader changes nothing.
+// TransferLeadership transfers leadership to the named voter, which must not be drained, or to any
+// suitable voter if none is named. Naming the current leader changes nothing. It runs on the
+// leader.
 func (s *clusterService) TransferLeadership(
 	ctx context.Context,
 	req *sentinelv1.TransferLeadershipRequest,

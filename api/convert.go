@@ -31,7 +31,8 @@ func addressMessage(a raftfsm.Addr) *sentinelv1.Address {
 	return &sentinelv1.Address{Host: a.Host, Port: uint32(a.Port)}
 }
 
-// parseAddress validates a required address. what names the field in errors.
+// parseAddress validates and converts a required address, so nil is an error. It does not resolve
+// host names. what names the field in errors.
 func parseAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 	if a == nil {
 		return raftfsm.Addr{}, apierror.Invalid("%s: an address is required", what)
@@ -66,6 +67,8 @@ func ageMs(now, at time.Time) int64 {
 	return max(0, now.Sub(at).Milliseconds())
 }
 
+// master converts a master with its instances and its running failover. The history is only
+// counted.
 func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 	down := v.st.DownVotes(m, m.Address)
 	out := &sentinelv1.Master{
@@ -125,6 +128,7 @@ func hasAuthVote(m *raftfsm.Master, a raftfsm.Addr) bool {
 	})
 }
 
+// instance converts an instance of m, with the votes against it and this node's observation.
 func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Instance {
 	out := &sentinelv1.Instance{
 		Address: addressMessage(in.Addr), Announced: addressMessage(v.st.Announced(in.Addr)),
@@ -205,6 +209,7 @@ func linkDownMs(in *detector.Info) int64 {
 	return in.MasterLinkDown.Milliseconds()
 }
 
+// failover converts a running or finished failover of the named master.
 func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover {
 	out := &sentinelv1.Failover{
 		OperationId: f.OperationID, Master: master, Epoch: f.Epoch, Kind: sentinelv1.FailoverKind(f.Kind),
@@ -258,6 +263,7 @@ func candidateMessages(in []raftfsm.Candidate) []*sentinelv1.Candidate {
 	return out
 }
 
+// pauseMessage converts a pause, hold, maintenance or node drain. Nil stays nil.
 func pauseMessage(p *raftfsm.Pause) *sentinelv1.Pause {
 	if p == nil {
 		return nil
@@ -267,6 +273,7 @@ func pauseMessage(p *raftfsm.Pause) *sentinelv1.Pause {
 	}
 }
 
+// event converts an event and adds its Sentinel payload.
 func (v view) event(e raftfsm.Event) *sentinelv1.Event {
 	return &sentinelv1.Event{
 		Cursor: v.cursor(e.Cursor), Kind: e.Kind, At: timestampMessage(e.AtMs), Master: e.Master,
@@ -282,7 +289,8 @@ func (v view) cursor(c raftfsm.Cursor) *sentinelv1.EventCursor {
 	return &sentinelv1.EventCursor{ClusterId: v.st.Cluster().PublicID, Index: c.Index, Ordinal: c.Ordinal}
 }
 
-// node converts a member. contacts are the leader's contacts, or nil if they are unknown.
+// node converts a member. status is the status of the local node, not of s. contacts are the
+// leader's contacts, or nil if they are unknown.
 func (v view) node(s raftfsm.Server, status NodeStatus, contacts map[string]Contact) *sentinelv1.Node {
 	out := &sentinelv1.Node{
 		RaftId: s.ID, Voter: s.Voter, Leader: s.ID == status.LeaderID, Self: s.ID == status.RaftID,

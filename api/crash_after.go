@@ -13,10 +13,13 @@ import (
 
 func isCrashAfter(v *raftlogv1.OptionValue) bool { return v.GetName() == raftfsm.CrashAfterOption }
 
-// applyDefaultCrashAfter adds the default crash-after-milliseconds to the command for a new master,
-// and returns the state on which to try the command. No default is added if the cluster does not
-// support the option, or if the master has an epoch or replicas, which means that it is imported
-// from another control plane.
+// applyDefaultCrashAfter adds the default crash-after-milliseconds to the command m for a new
+// master, and returns the state on which to try the command. It may block in
+// [adminService.awaitLevel].
+//
+// No default is added if m sets the option, if the cluster does not support the option, or if the
+// master has an epoch or replicas, which means that it is imported from another control plane. If
+// the option is unsupported, an explicit 0 is removed from m.
 func (s *adminService) applyDefaultCrashAfter(
 	ctx context.Context,
 	st *raftfsm.State,

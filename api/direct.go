@@ -55,6 +55,8 @@ func (d directConn) Invoke(ctx context.Context, method string, args, reply any, 
 	return status.Errorf(codes.Unimplemented, "unknown method %s", method)
 }
 
+// invoke calls the handler of m with a copy of args, through the unary interceptor, and merges the
+// response into reply.
 func (d directConn) invoke(ctx context.Context, impl any, m grpc.MethodDesc, args, reply any) error {
 	out, err := m.Handler(impl, ctx, func(in any) error {
 		proto.Merge(in.(proto.Message), args.(proto.Message))
@@ -101,11 +103,13 @@ type directStream struct {
 
 func (s *directStream) Context() context.Context { return s.ctx }
 
+// SendMsg only stores the request. The method starts at CloseSend.
 func (s *directStream) SendMsg(m any) error {
 	s.request = m.(proto.Message)
 	return nil
 }
 
+// CloseSend starts the method in a new goroutine. Call it exactly once, after SendMsg.
 func (s *directStream) CloseSend() error {
 	go func() {
 		defer close(s.responses)
@@ -114,8 +118,8 @@ func (s *directStream) CloseSend() error {
 	return nil
 }
 
-// RecvMsg waits for the next response. It does not check ctx, because the method returns when ctx
-// ends.
+// RecvMsg waits for the next response. After the last one it returns the method's error, or io.EOF.
+// It does not check ctx, because the method returns when ctx ends.
 func (s *directStream) RecvMsg(m any) error {
 	answer, more := <-s.responses
 	if !more {
@@ -142,6 +146,7 @@ func (a directServerStream) RecvMsg(m any) error {
 	return nil
 }
 
+// SendMsg blocks until the client receives m or the stream's context ends.
 func (a directServerStream) SendMsg(m any) error {
 	select {
 	case a.responses <- m:

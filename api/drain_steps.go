@@ -87,7 +87,8 @@ func (d *drainSteps) Group(ctx context.Context, name string) (*raftfsm.Master, [
 
 // AwaitSwitchover implements [drain.Cluster]. It waits until the switchover has finished, but at
 // most drainReconfigureTimeout after the master has switched. By then the switchover is only
-// waiting for instances that are down.
+// waiting for instances that are down. An aborted switchover is not an error, so the caller must
+// check the returned record.
 func (d *drainSteps) AwaitSwitchover(
 	ctx context.Context,
 	name string,

@@ -131,7 +131,7 @@ func unknownOutcomeError() error {
 		"the request timed out, and the change may or may not have been applied; try again")
 }
 
-// isStatusError reports whether err already has a gRPC status, from this node or another.
+// isStatusError reports whether err is nil or already has a gRPC status, from this node or another.
 func isStatusError(err error) bool {
 	_, ok := status.FromError(err)
 	return ok

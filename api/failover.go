@@ -30,8 +30,9 @@ type failoverStarter struct {
 	examiner Examiner
 }
 
-// FailoverMaster starts a manual failover. Unless the request is forced, the master must be
-// objectively down. The interceptor has already forwarded the request to the leader.
+// FailoverMaster starts a manual failover and returns without waiting for it to finish. Unless the
+// request is forced, the master must be objectively down. The interceptor has already forwarded the
+// request to the leader.
 func (s *adminService) FailoverMaster(
 	ctx context.Context,
 	req *sentinelv1.FailoverMasterRequest,
@@ -74,7 +75,8 @@ type orderRequest interface {
 	GetRequestId() string
 }
 
-// parseOrder validates a request and converts it to an [Order].
+// parseOrder checks the syntax of the request ID and the target address, and converts the request
+// to an [Order]. It does not check that the master or the target exists.
 func (fs *failoverStarter) parseOrder(ctx context.Context, kind raftfsm.FailoverKind, req orderRequest) (Order, error) {
 	order := Order{Master: req.GetName(), Kind: kind, OperationID: req.GetRequestId(), Actor: fs.auth.actor(ctx)}
 	if err := checkText("request_id", order.OperationID, 128); err != nil {
@@ -98,7 +100,9 @@ type orderConditions struct {
 }
 
 // start validates an order and returns as soon as its failover is committed. If the operation ID
-// has been used for this master before, it returns the existing failover instead.
+// has been used for this master before, it returns the existing failover instead. An empty ID is
+// replaced by a random one. If the target is already the master, nothing changes and the response
+// has no failover.
 func (fs *failoverStarter) start(
 	ctx context.Context,
 	order Order,

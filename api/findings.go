@@ -42,9 +42,9 @@ func verdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	return out
 }
 
-// findingsFromStatus extracts the findings from another node's status, which may be nil. Nodes of
-// v0.10.0 or older send no Verdict message, so their problems that concern a node are converted
-// instead.
+// findingsFromStatus extracts the findings from another node's status. A nil status gives an empty
+// list. Nodes of v0.10.0 or older send no Verdict message, so their problems that concern a node
+// are converted instead.
 func findingsFromStatus(s *sentinelv1.GetStatusResponse) *doctor.List {
 	v, l := s.GetVerdict(), &doctor.List{Omitted: map[string]int{}}
 	if v == nil {

@@ -79,9 +79,9 @@ func (f *forwarder) forward(ctx context.Context, req any, method string, change 
 	return reply, nil
 }
 
-// connectToLeader returns the connection to the leader and a context that marks a request as
-// forwarded. It fails if the request has already been forwarded. A read also fails immediately if
-// the leader is lost.
+// connectToLeader returns the shared connection to the leader and a context that marks a request as
+// forwarded. It fails if the request has already been forwarded. If change is false, it also fails
+// immediately if the leader is lost.
 func (f *forwarder) connectToLeader(ctx context.Context, change bool) (*grpc.ClientConn, context.Context, error) {
 	if isForwarded(ctx) {
 		return nil, nil, apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
@@ -156,9 +156,9 @@ func queryLeader[T any](
 	return query(ctx, sentinelv1.NewClusterServiceClient(conn))
 }
 
-// callOtherMembers runs call against all other members concurrently, and returns each call's error
-// by node ID. For a forwarded request it calls no member, because the forwarding node does so
-// itself.
+// callOtherMembers runs call against all other registered members concurrently, with the timeout
+// within, and waits for the calls. It returns each call's error, or nil, by node ID. For a
+// forwarded request it calls no member, because the forwarding node calls them.
 func (f *forwarder) callOtherMembers(
 	ctx context.Context, st *raftfsm.State, within time.Duration,
 	call func(context.Context, *raftfsm.Node, *grpc.ClientConn) error,

@@ -80,6 +80,8 @@ func (s *adminService) DrainHost(
 	return lost
 }
 
+// validateDrainRequest checks the request ID, reason, duration and maximum wait. The host is
+// checked later, by resolveHost.
 func validateDrainRequest(req *sentinelv1.DrainHostRequest) error {
 	if err := checkText("request_id", req.GetRequestId(), maxDrainRequestID); err != nil {
 		return err
@@ -91,8 +93,9 @@ func validateDrainRequest(req *sentinelv1.DrainHostRequest) error {
 	return err
 }
 
-// UndrainHost ends the maintenance of every instance on a host. If the request has a reason, only
-// maintenances with that reason end.
+// UndrainHost ends the maintenance of every instance on a host, one at a time, and stops at the
+// first error. If the request has a reason, only maintenances with that reason end. Masters are not
+// moved back. It is an error if the host has no instances.
 func (s *adminService) UndrainHost(
 	ctx context.Context,
 	req *sentinelv1.UndrainHostRequest,

@@ -74,6 +74,8 @@ func (h *hub) masterUpdatesSince(st *raftfsm.State, after uint64, names []string
 	return frames, err
 }
 
+// cachedUpdates returns the frames that are cached for st and the index after, if any. It advances
+// the cache to st, so the first lookup for a newer state finds nothing.
 func (h *hub) cachedUpdates(st *raftfsm.State, after uint64) ([]frame, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -84,6 +86,7 @@ func (h *hub) cachedUpdates(st *raftfsm.State, after uint64) ([]frame, bool) {
 	return frames, ok
 }
 
+// cacheUpdates stores the frames for st and the index after, unless the cache has a newer state.
 func (h *hub) cacheUpdates(st *raftfsm.State, after uint64, frames []frame) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -160,6 +163,7 @@ func (h *hub) advanceTo(st *raftfsm.State) (newest bool) {
 	return true
 }
 
+// encodeMaster returns the frame with the value of m in st, without this node's observations.
 func encodeMaster(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
 	return encode(&sentinelv1.WatchMastersResponse{
 		ClusterId: st.Cluster().PublicID, Revision: m.Revision,
@@ -167,8 +171,9 @@ func encodeMaster(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
 	})
 }
 
-// encodeRemoval returns the frame that announces the removal of a master. Its revision is that of
-// the removal, or after if the state has no tombstone for the master.
+// encodeRemoval returns the frame that announces the removal of a master. The frame has the
+// revision of the removal. If the state has no tombstone for the master, the argument after is used
+// instead.
 func encodeRemoval(st *raftfsm.State, name string, after uint64) (frame, error) {
 	at, ok := st.Tombstone(name)
 	if !ok {
@@ -180,8 +185,8 @@ func encodeRemoval(st *raftfsm.State, name string, after uint64) (frame, error) 
 	})
 }
 
-// eventFrame returns the frame for events of one log entry. whole must be true only if these are
-// all events of the entry. Only such frames are cached.
+// eventFrame returns the frame for one or more events of one log entry. whole must be true only if
+// these are all events of the entry. Only such frames are cached.
 func (h *hub) eventFrame(st *raftfsm.State, events []raftfsm.Event, whole bool) (frame, error) {
 	index := events[0].Index
 	h.mu.Lock()

@@ -43,8 +43,9 @@ func (i *interceptor) unary(
 	return i.forwarder.forward(ctx, req, info.FullMethod, change)
 }
 
-// stream authorizes a streaming RPC and enforces the stream limit of its connection. A server
-// stream ends when its user loses the permission for it.
+// stream authorizes and handles a streaming RPC, and enforces the stream limit of its connection.
+// Unlike unary, it sets no deadline and never forwards. A server stream ends when its user loses
+// the permission for the RPC.
 func (i *interceptor) stream(
 	srv any,
 	ss grpc.ServerStream,
@@ -106,7 +107,7 @@ func (a *authorizedStream) revocationError() error {
 // Context implements [grpc.ServerStream].
 func (a *authorizedStream) Context() context.Context { return a.ctx }
 
-// SendMsg implements [grpc.ServerStream].
+// SendMsg implements [grpc.ServerStream]. It fails once the user has lost the permission.
 func (a *authorizedStream) SendMsg(m any) error {
 	if err := a.revocationError(); err != nil {
 		return err

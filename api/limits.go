@@ -50,7 +50,8 @@ type limitedListener struct {
 	limiter *connLimiter
 }
 
-// Accept implements [net.Listener]. It closes a rejected connection before it accepts the next one.
+// Accept implements [net.Listener]. Over the limit, it returns a connection only if a spare slot is
+// free. Otherwise it closes the connection and waits for the next one.
 func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
@@ -175,8 +176,8 @@ func rejectIfOverLimit(p *peer.Peer) error {
 func (s *Server) Connections() int { return s.conns.clients.count() }
 
 // clientConns counts client connections. It does not wrap them, because gRPC releases the buffers
-// of an idle connection only if it is a plain socket. It is therefore not notified when a
-// connection closes, and polls for closed connections instead.
+// of an idle connection only if the connection is a plain socket. clientConns is therefore not
+// notified when a connection closes, and polls for closed connections instead.
 type clientConns struct {
 	mu       sync.Mutex
 	open     []net.Conn
@@ -201,6 +202,7 @@ func (c *clientConns) add(conn net.Conn) {
 	c.open = append(c.open, underlyingConn(conn))
 }
 
+// remove stops counting a connection, without closing it.
 func (c *clientConns) remove(conn net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -23,8 +23,10 @@ type maintenanceManager struct {
 	adminClient sentinelv1.AdminServiceClient
 }
 
-// StartMaintenance puts a replica into maintenance mode. A request with the same reason and expiry
-// as the existing maintenance changes nothing, regardless of the caller.
+// StartMaintenance puts a replica into maintenance mode. It refuses the master and, unless forced,
+// the last promotable replica. An existing maintenance is replaced unless the request has
+// keep_existing. A request with the same reason and expiry changes nothing, regardless of the
+// caller.
 func (s *adminService) StartMaintenance(
 	ctx context.Context,
 	req *sentinelv1.StartMaintenanceRequest,

@@ -15,7 +15,8 @@ import (
 const handoverTimeout = 2 * time.Second
 
 // DrainNode makes a member give up leadership and stay a follower. Another voter that can become
-// the leader must be reachable.
+// the leader must be reachable. DrainNode waits up to handoverTimeout for the new leader, and
+// succeeds even if the handover has not finished.
 func (s *clusterService) DrainNode(
 	ctx context.Context,
 	req *sentinelv1.DrainNodeRequest,
@@ -54,8 +55,8 @@ func (s *clusterService) UndrainNode(
 	}, nil
 }
 
-// commitNodeDrain commits c, which starts or ends a drain, for the named member. It also returns
-// that member.
+// commitNodeDrain sets the named member in c, which starts or ends a drain, and commits c. It also
+// returns that member. If validate is true, it is a dry run.
 func (s *clusterService) commitNodeDrain(
 	ctx context.Context,
 	name string,

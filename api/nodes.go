@@ -17,8 +17,9 @@ import (
 // memberStatusTimeout is how long a member may take to report its status.
 const memberStatusTimeout = 500 * time.Millisecond
 
-// ListNodes lists the members in Raft ID order, each with the status that it currently reports.
-// With LOCAL consistency it works without a leader.
+// ListNodes lists the members in Raft ID order, and queries each for its current status. A member
+// that does not respond is listed without a status. With LOCAL consistency ListNodes works without
+// a leader.
 func (s *clusterService) ListNodes(
 	ctx context.Context,
 	req *sentinelv1.ListNodesRequest,

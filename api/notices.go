@@ -27,12 +27,13 @@ type Notice struct {
 	Warning bool
 }
 
-// Notices returns the messages that a Redis Sentinel in place of the node self would publish for an
-// event, in Sentinel's order (see sentinelEvent in sentinel.c). Addresses are the announced ones.
+// Notices returns the messages that a Redis Sentinel would publish for an event, in Sentinel's
+// order (see sentinelEvent in sentinel.c). self is the Raft ID of the publishing node. Addresses
+// are the announced ones.
 //
 // Sentinel passes through states that sentineld does not have, such as the election for a failover.
-// Clients may wait for their messages, so these are published with the corresponding event. An
-// SDOWN or authentication event is published only by the node that reported it.
+// Clients may wait for the messages of those states, so they are published with the corresponding
+// event. An SDOWN or authentication event is published only by the node that reported it.
 func Notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	out := translateEvent(st, self, e.Announced())
 	if m, ok := st.Master(e.Master); ok &&
@@ -212,7 +213,7 @@ func hostPort(a raftfsm.Addr) string {
 	return a.Host + " " + strconv.Itoa(int(a.Port))
 }
 
-// joinFields joins the non-empty parts with spaces.
+// joinFields joins the non-empty parts with spaces. It overwrites the parts slice.
 func joinFields(parts ...string) string {
 	out := parts[:0]
 	for _, p := range parts {

@@ -85,6 +85,9 @@ func (l *watchLoop) runOperation(ctx context.Context, w *operationWatch) error {
 // errOperationEnded stops the watch loop after the final record has been sent.
 var errOperationEnded = errors.New("the operation has ended")
 
+// sendUpdates sends the failover's record if it has progressed, and returns errOperationEnded after
+// the final record. If the master is removed during the watch, the final record has the outcome
+// REMOVED.
 func (w *operationWatch) sendUpdates(st *raftfsm.State, _ time.Duration) error {
 	if st.Index() < w.minRevision {
 		return nil // This node is behind the node that started the operation.

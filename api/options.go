@@ -31,9 +31,10 @@ func monitorOptionValues(o *sentinelv1.MasterOptions) []*raftlogv1.OptionValue {
 }
 
 // updateOptionValues returns the option values of a Set command. With a field mask it converts the
-// listed fields, and resets a listed field that is not set to its default. Without a mask it
-// converts the fields that are set. needsRevision is true if the values were computed from the
-// current options, which therefore must not change before the command is applied.
+// listed fields, and a listed field that is not set gets its default. Without a mask it converts
+// the fields that are set. It validates the mask, but not the values. needsRevision is true if the
+// values were computed from the current options, which therefore must not change before the command
+// is applied.
 func updateOptionValues(
 	now raftfsm.Options,
 	o *sentinelv1.MasterOptions,
@@ -80,7 +81,8 @@ func updateOptionValues(
 	return append(out, renamed...), needsRevision, nil
 }
 
-// renameCommandDiff returns the rename-command values that change the map from into the map to.
+// renameCommandDiff returns the rename-command values that turn the renamings in from into those in
+// to. A renaming is removed by renaming the command to itself.
 func renameCommandDiff(from, to map[string]string) []*raftlogv1.OptionValue {
 	lower := map[string]string{}
 	var out []*raftlogv1.OptionValue

@@ -135,7 +135,7 @@ type Failovers interface {
 	// instance and is cheap.
 	ExplainCached(st *raftfsm.State, m *raftfsm.Master) Explanation
 	// Ready reports whether a failover would succeed, according to this node's latest observations.
-	// Every response that reports a master as healthy is based on it.
+	// Every response that reports a master as healthy is based on this result.
 	Ready(st *raftfsm.State, m *raftfsm.Master) Readiness
 }
 

@@ -41,7 +41,8 @@ func (f *problemList) addFindings(found []doctor.Finding) {
 	}
 }
 
-// add adds problems to their ranks. It skips duplicates and problems whose rank is full.
+// add adds problems to their ranks. It skips duplicates and problems whose rank is full. Without a
+// leader, it clears Settling in the problems that it is passed.
 func (f *problemList) add(more ...*sentinelv1.Problem) {
 	for _, x := range more {
 		x.Settling = x.GetSettling() && f.hasLeader

@@ -51,8 +51,8 @@ func (s *adminService) ListProxies(
 	return out, nil
 }
 
-// AddProxy opens a proxy port on every node. It first checks that every reachable node can open the
-// port.
+// AddProxy records a proxy in the replicated state, and does not wait for the nodes to open its
+// port. It first checks that every reachable node can open the port.
 func (s *adminService) AddProxy(
 	ctx context.Context,
 	req *sentinelv1.AddProxyRequest,
@@ -108,8 +108,8 @@ func checkDistinctHosts(st *raftfsm.State) error {
 	return nil
 }
 
-// checkAdd refuses a proxy if this node or any reachable node cannot open its port. It returns a
-// warning for each node that could not be checked.
+// checkAdd refuses a proxy if two nodes share a host address, or if this node or any reachable node
+// cannot open the port. It returns a warning for each node that could not be checked.
 func (pc *proxyChecker) checkAdd(
 	ctx context.Context,
 	st *raftfsm.State,
@@ -149,7 +149,9 @@ func (pc *proxyChecker) checkAdd(
 	return warnings, nil
 }
 
-// RemoveProxy closes a proxy port on every node. It is not an error if the proxy does not exist.
+// RemoveProxy removes a proxy from the replicated state, which makes the nodes close its port. A
+// node whose configuration file defines the port keeps it open, and the response has a warning. It
+// is not an error if the proxy does not exist.
 func (s *adminService) RemoveProxy(
 	ctx context.Context,
 	req *sentinelv1.RemoveProxyRequest,

@@ -11,7 +11,8 @@ import (
 )
 
 // DiscardQuarantine ends the quarantine of an instance, so that the leader resyncs it from the
-// master.
+// master. The resync deletes any data that exists only on that instance. The request is refused
+// while the master is down.
 func (s *adminService) DiscardQuarantine(
 	ctx context.Context,
 	req *sentinelv1.DiscardQuarantineRequest,

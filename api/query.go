@@ -72,8 +72,9 @@ func findFailovers(st *raftfsm.State, master, operation string) []namedFailover 
 	return out
 }
 
-// MastersNamed returns the named masters in name order, or all masters if names is empty. If a name
-// is unknown, it returns the known masters and an error for the first unknown name.
+// MastersNamed returns the named masters in name order and without duplicates, or all masters if
+// names is empty. If a name is unknown, it returns the known masters and an error for the first
+// unknown name.
 func MastersNamed(st *raftfsm.State, names []string) ([]*raftfsm.Master, error) {
 	if len(names) == 0 {
 		return slices.Collect(st.Masters()), nil
@@ -101,8 +102,8 @@ func oneMaster(st *raftfsm.State, name string) iter.Seq[*raftfsm.Master] {
 }
 
 // CheckQuorum reports whether a failover would succeed, and counts the voters that could agree to
-// it. With LOCAL consistency a follower can only estimate the count: a majority if it has contact
-// with the leader, and otherwise only itself.
+// the failover. With LOCAL consistency a follower can only estimate the count: a majority if it has
+// contact with the leader, and otherwise only itself.
 func (s *adminService) CheckQuorum(
 	ctx context.Context,
 	req *sentinelv1.CheckQuorumRequest,
@@ -126,7 +127,7 @@ func (s *adminService) CheckQuorum(
 }
 
 // CheckFailovers returns the failover blockers and warnings of the named masters, or of all
-// masters. Masters that have neither are omitted.
+// masters. Masters that have neither are omitted, and unknown names are ignored.
 func (s *adminService) CheckFailovers(
 	ctx context.Context,
 	req *sentinelv1.CheckFailoversRequest,
@@ -152,7 +153,7 @@ func (s *adminService) CheckFailovers(
 }
 
 // ExplainMaster reports what a failover and a switchover of a master would do now, and what blocks
-// them.
+// them. It may query the instances, but changes nothing.
 func (s *adminService) ExplainMaster(
 	ctx context.Context,
 	req *sentinelv1.ExplainMasterRequest,

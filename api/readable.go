@@ -8,9 +8,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// CheckReadable returns nil if the instance is a replica of m that clients can read from, and
-// otherwise an error with the reason. maxLag is the maximum replication lag in bytes, or -1 for no
-// limit. f is nil on an observer, which considers no replica readable.
+// CheckReadable returns nil if clients can read from the instance in, which must belong to m.
+// Otherwise it returns an error with the reason. The master itself is never readable. The check
+// uses this node's latest observations and sends no query.
+//
+// maxLag is the maximum replication lag in bytes, or -1 for no limit. f is nil on an observer,
+// which considers no replica readable.
 func CheckReadable(
 	f Fleet,
 	st *raftfsm.State,

@@ -55,7 +55,8 @@ func (r *stateReader) readForChange(ctx context.Context) (*raftfsm.State, error)
 }
 
 // FreshestState returns the state that a leader confirms within leaderLostAfter, or else this
-// node's own state, in which case local is true. It never fails.
+// node's own state, in which case local is true. With LOCAL consistency it does not contact the
+// leader. It never fails.
 func (r *stateReader) FreshestState(
 	ctx context.Context,
 	c sentinelv1.Consistency,

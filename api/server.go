@@ -99,7 +99,8 @@ type Server struct {
 	bundle      *bundleWriter
 }
 
-// New validates the options and creates a server. It starts no goroutine.
+// New checks that the required options are set, and creates a server that subscribes to changes of
+// the users. It starts no goroutine.
 func New(o Options) (*Server, error) {
 	if o.Node == nil || o.Failovers == nil || o.Classify == nil || o.Log == nil {
 		return nil, errors.New("api: Node, Failovers, Classify and Log are required")
@@ -163,9 +164,9 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// SetExaminer sets the examiner. It is not an option, because creating the examiner needs the
-// server. Call it before serving. Without an examiner, a status has only the findings from the
-// state and the probes.
+// SetExaminer sets the examiner, which is not in [Options] because creating the examiner needs the
+// server. Call SetExaminer before serving. Without an examiner, a status has only the findings from
+// the state and the probes.
 func (s *Server) SetExaminer(e Examiner) { s.reporter.examiner, s.starter.examiner = e, e }
 
 // GRPCOptions returns the options that the gRPC server must be created with.
@@ -232,7 +233,8 @@ func (s *Server) setServing(service string, yes bool) {
 }
 
 // FreshestState returns the state that a leader confirms within two seconds, or else this node's
-// own state, in which case local is true. It never fails.
+// own state, in which case local is true. With LOCAL consistency it does not contact the leader. It
+// never fails.
 func (s *Server) FreshestState(
 	ctx context.Context,
 	c sentinelv1.Consistency,
@@ -241,6 +243,7 @@ func (s *Server) FreshestState(
 }
 
 // Findings returns the status without its Verdict field, and the unsorted findings for that field.
+// Unless the consistency is LOCAL, it queries the other members.
 func (s *Server) Findings(
 	ctx context.Context,
 	req *sentinelv1.GetStatusRequest,

@@ -32,7 +32,8 @@ func settingsMessage(s raftfsm.Settings) *sentinelv1.Settings {
 	}
 }
 
-// UpdateSettings changes the cluster-wide settings that are set in the request.
+// UpdateSettings changes the cluster-wide settings that are set in the request. It is an error if
+// none is set.
 func (s *adminService) UpdateSettings(
 	ctx context.Context,
 	req *sentinelv1.UpdateSettingsRequest,

@@ -38,8 +38,8 @@ func (s *clusterService) GetStatus(
 	req *sentinelv1.GetStatusRequest,
 ) (*sentinelv1.GetStatusResponse, error) {
 	out, list := s.reporter.Findings(ctx, req)
-	// Order drops findings whose cause is also listed. A node that requests all findings needs
-	// them, because it may check the cause again and drop it.
+	// PruneAndSort drops findings whose cause is also listed. A node that requests all findings
+	// needs those too, because it may check the cause again and find it resolved.
 	if !req.GetAllFindings() || !isForwarded(ctx) {
 		list.PruneAndSort()
 	}
@@ -133,11 +133,11 @@ func (r *statusReporter) leaderStatus(
 }
 
 // localStatus returns the status and findings that this node knows without querying other nodes. If
-// names is not empty, only those masters are included.
+// names is not empty, only those masters are included, and unknown names are ignored.
 //
-// checkReadiness adds whether each failover would succeed. The leader normally checks this, because
-// it knows which voters are reachable. Another node checks it only if the leader's result is not
-// used.
+// checkReadiness adds whether each failover would succeed. The leader normally checks readiness,
+// because it knows which voters are reachable. Another node checks readiness only if the leader's
+// result is not used.
 func (r *statusReporter) localStatus(
 	checkReadiness bool,
 	names []string,
@@ -259,7 +259,8 @@ func runningVersions(st *raftfsm.State) []*sentinelv1.RunningVersion {
 }
 
 // memberStatuses queries the other members. It returns the statuses of those that responded in
-// time, and the reason for each of the others. Both maps are keyed by Raft ID.
+// time, and the reason for each of the others. Both maps are keyed by Raft ID, and are empty for a
+// forwarded request.
 func (r *statusReporter) memberStatuses(
 	ctx context.Context, st *raftfsm.State, query *sentinelv1.GetStatusRequest,
 ) (statuses map[string]*sentinelv1.GetStatusResponse, unreachable map[string]string) {

@@ -123,8 +123,9 @@ func parseMaxWait(ms int64) (time.Duration, error) {
 	return time.Duration(ms) * time.Millisecond, nil
 }
 
-// successorWarnings returns the problems that clients would have if replica became the master. If
-// replica is zero, it checks every replica of m.
+// successorWarnings inspects the instances and returns the problems that clients would have if
+// replica became the master. If replica is zero, it checks every replica of m. Without an examiner
+// it returns nil.
 func (fs *failoverStarter) successorWarnings(
 	ctx context.Context,
 	m *raftfsm.Master,

@@ -64,7 +64,8 @@ func (um *userManager) userMessage(u acl.User) *sentinelv1.User {
 	}
 }
 
-// SetUser creates a cluster user, or applies ACL rules to an existing one.
+// SetUser creates a cluster user, or applies ACL rules on top of an existing user's rules. It
+// refuses a user that is defined in this node's own files.
 func (s *adminService) SetUser(
 	ctx context.Context,
 	req *sentinelv1.SetUserRequest,
@@ -113,7 +114,8 @@ func (um *userManager) setUser(
 	}, nil
 }
 
-// RemoveUser removes a cluster user. An unknown name is not an error.
+// RemoveUser removes a cluster user. It refuses the default user and users that are defined in this
+// node's own files. An unknown name is not an error.
 func (s *adminService) RemoveUser(
 	ctx context.Context,
 	req *sentinelv1.RemoveUserRequest,

@@ -29,7 +29,8 @@ func (c *leaderContact) nextChange() <-chan struct{} {
 	return c.changed
 }
 
-// update records the current time since the last leader contact. It must be called periodically.
+// update takes the time since the last leader contact, and wakes the watches if the leader has been
+// lost or found since the previous call. It must be called periodically.
 func (c *leaderContact) update(age time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,8 +98,8 @@ func (l *watchLoop) run(ctx context.Context, w watch) error {
 	}
 }
 
-// masterWatch is a [watch] of masters. It buffers nothing, but reads the changes since sent from
-// each state.
+// masterWatch is a [watch] of masters. It buffers nothing, but reads from each state the changes
+// after the revision that the client has.
 type masterWatch struct {
 	hub    *hub
 	stream grpc.ServerStream
@@ -111,6 +112,9 @@ type masterWatch struct {
 	leaderLost bool
 }
 
+// sendUpdates sends the masters that changed after the client's revision, and advances that
+// revision. It sends a progress message if the leader was lost or found, and a synced message the
+// first time it catches up.
 func (w *masterWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
 	if err := w.resetIfClusterChanged(st); err != nil {
 		return err
@@ -167,8 +171,8 @@ func (w *masterWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	})
 }
 
-// sendProgress reports the revision that the client has. This is valid even before the watch is
-// synced: if this node lags, the client received that revision from another node.
+// sendProgress reports the revision that the client has. That revision is valid even before the
+// watch is synced: if this node lags, the client received the revision from another node.
 func (w *masterWatch) sendProgress(_ *raftfsm.State, age time.Duration) error {
 	return w.stream.SendMsg(&sentinelv1.WatchMastersResponse{
 		ClusterId: w.cluster, Revision: w.sent,
@@ -198,6 +202,7 @@ func cursorAfterEntry(index uint64) raftfsm.Cursor {
 	return raftfsm.Cursor{Index: index, Ordinal: math.MaxUint32 - 1}
 }
 
+// sendUpdates sends the new events and then, if the leader was lost or found, a progress message.
 func (w *eventWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
 	if err := w.sendNew(st); err != nil {
 		return err
@@ -210,7 +215,8 @@ func (w *eventWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
 }
 
 // sendNew sends the events after the cursor, in one batch per log entry, and advances the cursor.
-// The first time it catches up, it also sends a synced message.
+// If some of those events are no longer retained, it sends a compacted message first. The first
+// time it catches up, it also sends a synced message.
 func (w *eventWatch) sendNew(st *raftfsm.State) error {
 	if err := w.resetIfClusterChanged(st); err != nil {
 		return err
@@ -277,7 +283,7 @@ func (w *eventWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	})
 }
 
-// sendCompacted tells the client that events after its cursor are no longer retained.
+// sendCompacted reports to the client that events after its cursor are no longer retained.
 func (w *eventWatch) sendCompacted() error {
 	return w.stream.SendMsg(&sentinelv1.WatchEventsResponse{
 		ClusterId: w.cluster, Revision: w.after.Index,
@@ -288,6 +294,7 @@ func (w *eventWatch) sendCompacted() error {
 	})
 }
 
+// sendBatch sends one or more events of one log entry as a single message.
 func (w *eventWatch) sendBatch(st *raftfsm.State, entry []raftfsm.Event) error {
 	whole := w.master == "" && entry[0].Ordinal == 0
 	f, err := w.hub.eventFrame(st, entry, whole)
@@ -297,6 +304,7 @@ func (w *eventWatch) sendBatch(st *raftfsm.State, entry []raftfsm.Event) error {
 	return w.stream.SendMsg(f)
 }
 
+// sendProgress reports the revision of st. It sends nothing until the watch is synced.
 func (w *eventWatch) sendProgress(st *raftfsm.State, age time.Duration) error {
 	if !w.synced {
 		return nil

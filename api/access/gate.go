@@ -88,7 +88,7 @@ func (g *Gate) UsersLoaded() bool {
 }
 
 // AwaitUsers waits up to [usersTimeout] for the cluster's users, and reports whether they are
-// known.
+// loaded.
 func (g *Gate) AwaitUsers(ctx context.Context) bool {
 	if g.UsersLoaded() {
 		return true
@@ -103,8 +103,8 @@ func (g *Gate) AwaitUsers(ctx context.Context) bool {
 	return g.UsersLoaded()
 }
 
-// SetClusterUsers replaces the cluster's users. A user in the node's own files takes precedence
-// over a cluster user with the same name.
+// SetClusterUsers replaces the cluster's users, marks them as loaded and notifies the subscribers.
+// A user in the node's own files takes precedence over a cluster user with the same name.
 func (g *Gate) SetClusterUsers(users acl.Users) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -129,9 +129,10 @@ func (g *Gate) mergeUsers() {
 	}
 }
 
-// Subscribe registers callbacks until leave is called. changed is called synchronously for each
-// change of the users, so it runs before the change is acknowledged. It must not change the users.
-// If refused is not nil, it is called for each failed [Gate.Login] that names a port.
+// Subscribe registers callbacks until leave is called. changed must not be nil. It is called for
+// each later change of the users, before the change is acknowledged. It runs with the gate locked,
+// so it must not call a method that takes the lock. If refused is not nil, it is called for each
+// failed [Gate.Login] that names a port.
 func (g *Gate) Subscribe(changed func(acl.Users), refused func(port, from, name string)) (leave func()) {
 	f := &subscriber{changed, refused}
 	g.mu.Lock()
@@ -151,16 +152,19 @@ func (g *Gate) IsFileUser(name string) bool {
 	return g.fileUsers.Defines(name)
 }
 
-// Users returns the users that can currently log in.
+// Users returns the current users, including disabled ones, from the node's files and the cluster.
 func (g *Gate) Users() acl.Users { return *g.users.Load() }
 
 // FailedLogins returns the number of failed logins since the node started.
 func (g *Gate) FailedLogins() int64 { return g.failed.Load() }
 
 // Login returns the user with this name and password, and reports whether the credentials are
-// valid. If many logins from the client address from have failed, the refusal is delayed. port is
-// the name of the port in ACL LOG. The Sentinel port passes "", because it maintains that log
-// itself.
+// valid. from is the client's address. A failed login is counted and reported to the subscribers,
+// and after many failures from one host the refusal is delayed. If the cluster's users are not
+// loaded yet, Login waits for them before it refuses.
+//
+// port is the name of the port in ACL LOG. The Sentinel port passes "", because it maintains that
+// log itself.
 func (g *Gate) Login(ctx context.Context, port, from, name, password string) (acl.User, bool) {
 	u, in := g.Users().Login(name, password)
 	if !in && !g.UsersLoaded() {

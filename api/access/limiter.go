@@ -10,7 +10,8 @@ import (
 // logInterval is the minimum time between two log messages about rejected connections.
 const logInterval = time.Minute
 
-// Limiter limits the number of client connections of one port. A nil value means no limit.
+// Limiter limits the number of client connections of one port. The caller counts the connections. A
+// nil value means no limit, but does not support Port and Refused.
 type Limiter struct {
 	port     string
 	limit    func() int
@@ -30,7 +31,7 @@ func NewLimiter(port string, limit func() int, spare int, log *slog.Logger) *Lim
 // Port returns the name of the port.
 func (p *Limiter) Port() string { return p.port }
 
-// Limit returns the current connection limit.
+// Limit returns the current connection limit, or math.MaxInt32 if p is nil.
 func (p *Limiter) Limit() int {
 	if p == nil {
 		return math.MaxInt32
@@ -38,7 +39,8 @@ func (p *Limiter) Limit() int {
 	return p.limit()
 }
 
-// Spare returns how many connections over the limit may stay open briefly.
+// Spare returns how many connections over the limit may stay open briefly, or math.MaxInt32 if p is
+// nil.
 func (p *Limiter) Spare() int {
 	if p == nil {
 		return math.MaxInt32

@@ -14,7 +14,8 @@ const ForceHint = frozen.ForceHint
 // WithoutHintKey is the metadata key of the message of a refusal without its [ForceHint].
 const WithoutHintKey = "message_without_hint"
 
-// MessageWithoutHint returns the message of an error for a protocol that has no force option.
+// MessageWithoutHint returns the message of an error without its [ForceHint], for a protocol that
+// has no force option.
 func MessageWithoutHint(err error) string {
 	if message := MetaOf(err, WithoutHintKey); message != "" {
 		return message

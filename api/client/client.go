@@ -45,6 +45,7 @@ type Client struct {
 
 // Dial creates a client for the nodes at endpoints. Each endpoint is HOST:PORT, or HOST to use
 // [DefaultPort]. Dial does not connect; the first call does. The options apply to every connection.
+// By default, connections are unencrypted; see [WithTLS].
 func Dial(endpoints []string, opts ...grpc.DialOption) (*Client, error) {
 	if len(endpoints) == 0 {
 		return nil, errNoEndpoints
@@ -105,8 +106,9 @@ func (c *Client) Close() error {
 func (c *Client) Endpoints() []string { return slices.Clone(c.endpoints) }
 
 // Invoke makes a unary call on the first working node. It tries the next node if a node is
-// unreachable or reports that it is unavailable. All sentinel.v1 changes are idempotent, so it is
-// safe to retry an interrupted call.
+// unreachable, reports that it is unavailable, or does not implement the call. An interrupted
+// change may therefore be sent twice. Set a request ID on a failover, so that a retry cannot start
+// a second one.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	return c.tryNodes(ctx, func(ctx context.Context, i int) error {
 		return c.conns[i].Invoke(ctx, method, args, reply, opts...)
@@ -124,7 +126,10 @@ func (c *Client) NewStream(
 	return (&opener{Client: c}).NewStream(ctx, desc, method, opts...)
 }
 
-// tryNodes runs call on one node after another, passing the node's index in endpoints.
+// tryNodes runs call on one node after another, passing the node's index in endpoints, until the
+// result is neither Unavailable nor Unimplemented. The node that returned that result becomes the
+// preferred node; after a timeout, the next node does. If all nodes fail, tryNodes returns an error
+// that a node reported, or else a [NoNodeError].
 func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i int) error) error {
 	var failed NoNodeError
 	var nodeErr error
@@ -175,8 +180,8 @@ func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i 
 	return &failed
 }
 
-// takeNext removes the next node to try from left. After the first attempt, it prefers a node that
-// is already connected.
+// takeNext returns the next node to try, and removes it from left in place. left must not be empty.
+// After the first attempt, takeNext prefers a node that is already connected.
 func (c *Client) takeNext(left []int) (int, []int) {
 	at := 0
 	if len(left) < len(c.conns) {
@@ -212,9 +217,10 @@ func (c *Client) attemptOrder() []int {
 	return order
 }
 
-// connect waits until the connection is ready or has failed. If that is slow, it also dials the
-// other nodes and gives up on this node as soon as one of them is ready. reached reports whether
-// the connection is ready. If the connection failed, the call that follows returns the reason.
+// connect waits up to connectTimeout until the connection is ready or has failed. If connecting is
+// slow, it also dials the other nodes and gives up on this node as soon as one of them is ready.
+// reached reports whether the connection is ready. If the connection failed, err is nil, because
+// the call that follows returns the reason.
 func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bool, err error) {
 	end := time.Now().Add(connectTimeout)
 	for {
@@ -244,7 +250,8 @@ func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bo
 	}
 }
 
-// awaitStateChange waits up to slowConnectThreshold for the connection to leave state s.
+// awaitStateChange waits up to slowConnectThreshold for the connection to leave state s, and
+// reports whether it did.
 func awaitStateChange(ctx context.Context, conn *grpc.ClientConn, s connectivity.State) bool {
 	ctx, cancel := context.WithTimeout(ctx, slowConnectThreshold)
 	defer cancel()
@@ -285,7 +292,8 @@ func (e *NoNodeError) Error() string {
 // GRPCStatus returns the error as a gRPC status with code UNAVAILABLE.
 func (e *NoNodeError) GRPCStatus() *status.Status { return status.New(codes.Unavailable, e.Error()) }
 
-// plainReason removes gRPC's wrapping from a dial error.
+// plainReason removes gRPC's wrapping from a dial error. It replaces a TLS rejection or a protocol
+// mismatch with an explanation.
 func plainReason(s string) string {
 	for _, wrapping := range []string{"Error while dialing: ", "authentication handshake failed: "} {
 		if _, after, ok := strings.Cut(s, wrapping); ok {
@@ -311,8 +319,9 @@ func isProtocolMismatch(reason string) bool {
 		strings.HasSuffix(reason, "write: connection reset by peer")
 }
 
-// speaksTLS reports whether a node speaks TLS. It is called after a connection without TLS or
-// without a client certificate has failed.
+// speaksTLS opens a new connection to a node and reports whether the node presents a TLS
+// certificate, which is not verified. It is called after a connection without TLS or without a
+// client certificate has failed.
 func speaksTLS(ctx context.Context, endpoint string) bool {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -44,6 +44,8 @@ type opener struct {
 	nodeIndex int
 }
 
+// NewStream opens a stream on the first working node, and sets nodeIndex to the last node on which
+// it tried to open the stream.
 func (o *opener) NewStream(
 	ctx context.Context,
 	desc *grpc.StreamDesc,
@@ -68,8 +70,9 @@ type feed[T any] struct {
 	progress       func(*T) *sentinelv1.WatchProgress
 }
 
-// follow keeps reopening a stream, on one node after another. It yields nil whenever no stream is
-// open, including between attempts.
+// follow yields the messages of a stream, and reopens the stream on the next node, with backoff,
+// whenever it fails with Unavailable. It yields nil, nil after each such failure. Any other error,
+// or the end of ctx, is yielded and ends the sequence.
 func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		pause := minReopenBackoff
@@ -116,8 +119,10 @@ func skipDisconnects[T any](seq iter.Seq2[*T, error]) iter.Seq2[*T, error] {
 	}
 }
 
-// drain forwards the messages of one stream until the stream ends. got reports whether there was at
-// least one message, and goOn whether the caller wants more.
+// drain opens one stream and passes its messages to pass, until the stream ends or pass returns
+// false. got reports whether there was at least one message, and goOn whether the caller wants
+// more. The error is Unavailable if the node closed the stream, stopped responding, or has no
+// leader while another node does.
 func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got, goOn bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := searcher{opener: o, cancelStream: func() { cancel(errNoLeaderContact) }}
@@ -178,8 +183,8 @@ func (s *searcher) observe(ctx context.Context, age time.Duration) {
 }
 
 // search waits until a different node serves a request that requires a leader, and so becomes the
-// preferred node. It returns false if ctx is done first. If no node is in contact with a leader,
-// there is no reason to switch.
+// preferred node. It returns false if ctx is done first. While no node is in contact with a leader,
+// it keeps searching.
 func (s *searcher) search(ctx context.Context) bool {
 	for pause := minSearchBackoff; ; pause = min(2*pause, maxSearchBackoff) {
 		select {
@@ -193,8 +198,8 @@ func (s *searcher) search(ctx context.Context) bool {
 	}
 }
 
-// tryLeaderRead sends a request that requires a leader. The node that serves it becomes the
-// preferred node.
+// tryLeaderRead sends a request that requires a leader, and reports whether it succeeded. The node
+// that serves the request becomes the preferred node.
 func (s *searcher) tryLeaderRead(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()

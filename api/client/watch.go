@@ -55,6 +55,7 @@ type Master struct {
 	Age time.Duration
 }
 
+// masterOf converts a master, preferring its announced address. It does not set Stale or Age.
 func masterOf(m *sentinelv1.Master, cluster string) Master {
 	return Master{
 		Name: m.GetName(), Addr: cmp.Or(HostPort(m.GetAnnounced()), HostPort(m.GetAddress())), Cluster: cluster,
@@ -76,9 +77,9 @@ func HostPort(a *sentinelv1.Address) string {
 
 // Master looks up a master. The result reflects every failover that was committed before the call.
 //
-// If no leader responds within one second, or within half of the time left in ctx if that is shorter, Master returns
-// one node's local view and marks it Stale. If you cannot accept a stale result, call GetMaster through the client
-// instead:
+// If no leader responds within one second, or within half of the time left in ctx if that is
+// shorter, Master returns one node's local view and marks it Stale. If you cannot accept a stale
+// result, call GetMaster through the client instead:
 //
 //	sentinelv1.NewSentinelServiceClient(c).GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
 func (c *Client) Master(ctx context.Context, name string) (Master, error) {
@@ -110,8 +111,8 @@ func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 	return Master{}, err
 }
 
-// queryMaster queries the first reachable node. It waits for the given timeout, but at most half of
-// the time left in ctx.
+// queryMaster queries the first working node. Each node gets the timeout within, but at most half
+// of the time left in ctx. The result has Age set, but never Stale.
 func (c *Client) queryMaster(
 	ctx context.Context,
 	q *sentinelv1.GetMasterRequest,
@@ -161,7 +162,9 @@ type Update struct {
 
 // Watch streams the addresses of the named masters, or of all masters if no names are given. It
 // first delivers every existing master, then an update with Synced set, and then the latest value
-// after each change. It never delivers a value that is older than a previous one.
+// after each change. It never delivers a value that is older than a previous one from the same
+// cluster. If the cluster ID changes, as after a restore, the masters and Synced are delivered
+// again, but masters that no longer exist are not reported as removed.
 //
 // The watch does not need a leader. It reports one node's view, and signals when that view becomes
 // stale and when it is current again. It moves to another node automatically if its node fails, or
@@ -232,8 +235,8 @@ func (w *watcher) updateStaleness(r *sentinelv1.WatchMastersResponse, now time.T
 	}
 }
 
-// toUpdate converts a message into an Update. due is false if the message has nothing new, such as
-// a master at a revision that was already delivered.
+// toUpdate converts a message into an Update and records the master's revision as delivered. due is
+// false if the message has nothing new, such as a master at a revision that was already delivered.
 func (w *watcher) toUpdate(r *sentinelv1.WatchMastersResponse) (u Update, due bool) {
 	if id := r.GetClusterId(); id != "" && id != w.cluster {
 		w.cluster = id
@@ -261,6 +264,8 @@ func (c *Client) WatchMasters(ctx context.Context, names ...string) iter.Seq2[*s
 	return skipDisconnects(follow(ctx, c, mastersFeed(names)))
 }
 
+// mastersFeed returns the feed of a watch of the named masters. The feed stores the position to
+// resume from, so it serves only one watch.
 func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
 	q := &sentinelv1.WatchMastersRequest{Names: names}
 	return feed[sentinelv1.WatchMastersResponse]{

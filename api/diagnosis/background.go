@@ -158,8 +158,8 @@ func (c *findingCache) startDueChecks(
 	return all[:n]
 }
 
-// rank returns the priority of the check; lower runs first. Groups with a new master come first,
-// then groups with symptoms, then groups that changed in another way.
+// rank returns the priority of the check; lower runs first. Groups whose master has been replaced
+// come first, then groups with symptoms, then groups that changed in another way.
 func (t groupCheck) rank() int {
 	switch last := t.state.last; {
 	case last.master != nil && !last.appliesTo(t.master):

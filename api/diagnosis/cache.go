@@ -85,7 +85,7 @@ func (c *findingCache) refusedCommands(m *raftfsm.Master, a raftfsm.Addr) redisc
 }
 
 // invalidate schedules a prompt examination of the nodes and of the given masters. That examination
-// also retries the commands that were refused.
+// also retries the commands that were refused. The cached findings stay until it has finished.
 func (c *findingCache) invalidate(masters []*raftfsm.Master) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,14 +104,17 @@ func (c *findingCache) update(do func()) {
 	do()
 }
 
-// LocalFindings implements [api.Examiner].
+// LocalFindings implements [api.Examiner]. It returns the findings that [Service.Run] has cached.
+// The caller must not modify them.
 func (s *Service) LocalFindings() []doctor.Finding {
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
 	return s.cache.own
 }
 
-// CachedFindings implements [api.Examiner].
+// CachedFindings implements [api.Examiner]. It omits outdated findings, and adds one finding that
+// counts the groups that have not been examined with their current master. All results are marked
+// as Remembered.
 func (s *Service) CachedFindings(masters []*raftfsm.Master) []doctor.Finding {
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()

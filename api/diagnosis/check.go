@@ -54,7 +54,8 @@ func (s *Service) checkGroups(ctx context.Context, masters []*raftfsm.Master) []
 	return out
 }
 
-// CheckCandidates implements [api.Examiner].
+// CheckCandidates implements [api.Examiner]. It skips instances that are down or do not respond
+// within successorTimeout, so an empty result does not prove that the replicas are fine.
 func (s *Service) CheckCandidates(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding {
 	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
 	defer cancel()

@@ -76,7 +76,8 @@ func (s *Service) Diagnose(
 
 // diagnose examines all nodes and checks the instances of masters, in parallel. It returns the
 // findings of a status request, ordered by subject, with fresh findings in place of those that the
-// leader has cached.
+// leader has cached. It also invalidates this node's cache. names are the names that selected
+// masters, or empty for all.
 func (s *Service) diagnose(
 	ctx context.Context,
 	st *raftfsm.State,
@@ -121,8 +122,8 @@ func (s *Service) examineAllNodes(ctx context.Context, st *raftfsm.State, names 
 	return out
 }
 
-// examineMember returns the self-examination of one member. If the member cannot be asked, the
-// result holds the reason.
+// examineMember returns the self-examination of the member with the given Raft ID. If the member
+// cannot be queried, the result holds the reason.
 func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id string, names []string) doctor.Node {
 	self := s.node.Status()
 	if id == self.RaftID {

@@ -74,7 +74,8 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	return out
 }
 
-// checkPorts tries to connect to each port of every other member, in parallel.
+// checkPorts tries to connect to each port of every other registered member, in parallel. It
+// returns a result for every port, including the reachable ones.
 func (s *Service) checkPorts(ctx context.Context, st *raftfsm.State, self string) []*sentinelv1.PortExamination {
 	var out []*sentinelv1.PortExamination
 	var wg sync.WaitGroup
@@ -109,8 +110,8 @@ func (s *Service) checkPorts(ctx context.Context, st *raftfsm.State, self string
 	return out
 }
 
-// unresolvedHosts looks up each host name in peers and of the masters' instances once, and returns
-// the names that failed to resolve.
+// unresolvedHosts looks up the host names of the peers and of the masters' instances, and returns
+// those that failed to resolve. Names that have not been tried within resolveTimeout are omitted.
 func (s *Service) unresolvedHosts(
 	ctx context.Context,
 	peers []string,
@@ -165,7 +166,7 @@ func forEachParallel[T any](limit int, items []T, do func(T)) {
 }
 
 // unreachableInstances lists the instances that do not respond to this node's probes or reject its
-// credentials. more is true if the list was cut off at maxUnreachable.
+// credentials. more is true if the list was truncated at maxUnreachable. s.fleet must not be nil.
 func (s *Service) unreachableInstances(masters []*raftfsm.Master) (out []*sentinelv1.InstanceExamination, more bool) {
 	for _, m := range masters {
 		for _, in := range m.Instances {
@@ -176,7 +177,7 @@ func (s *Service) unreachableInstances(masters []*raftfsm.Master) (out []*sentin
 			case o.AuthRejected:
 				reason = "it " + o.RejectionReason()
 			case o.Down && o.CurrentCause() != raftfsm.CauseReboot &&
-				// with the excluded causes, the instance does respond
+				// With the excluded causes, the instance does respond.
 				(o.CurrentCause() != raftfsm.CauseError || o.LastReplyClass == detector.ReplyProtected):
 				reason = o.DownReason()
 			case o.LastAnyReply.IsZero():

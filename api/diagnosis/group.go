@@ -22,9 +22,10 @@ func (s *Service) observation(a raftfsm.Addr) (o api.Observation) {
 	return o
 }
 
-// examineGroup checks the instances of a group and returns the examination to cache. If nothing
-// calls for a full examination, it runs a cheap check for Sentinels first, and keeps the previous
-// examination if that check finds nothing wrong.
+// examineGroup checks the instances of a group and returns the examination to cache. If no full
+// examination is due, it runs a cheap check for Sentinels first, and keeps the previous examination
+// if that check finds nothing wrong. When it first finds Sentinels, it commits an event; see
+// [Service.recordSentinels].
 func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCheck) examination {
 	m, facts := t.master, s.baseFacts(st)
 	refused := map[raftfsm.Addr]redisconn.Refused{}
@@ -92,8 +93,9 @@ func mayBorrow(st *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 	return a == m.Address && m.Options.Quorum > 1 && st.DownVotes(m, a) == 0
 }
 
-// carryOverHolders returns the clients of a master at maxclients. They are listed once per
-// incident, so if this check has not listed them, it copies them into g from the last examination.
+// carryOverHolders returns the client hosts of a master at maxclients, or nil if the master is
+// below that limit. The hosts are listed once per incident, so if this check has not listed them,
+// they are copied into g from the last examination.
 func carryOverHolders(g *doctor.Group, last examination) []doctor.ClientHost {
 	for i := range g.Instances {
 		if in := &g.Instances[i]; in.Addr == g.Master.Address && in.AtMaxClients {
@@ -132,8 +134,8 @@ func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfs
 	return limits
 }
 
-// recordSentinels logs that Sentinels are active on a group and commits an event about it. It
-// returns false if the proposal failed and should be retried.
+// recordSentinels logs that Sentinels are active on a group and, if the cluster's feature level
+// allows, commits an event. It returns false if the proposal failed and should be retried.
 func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, sentinels string) bool {
 	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name,
 		"sentinels", sentinels)

@@ -57,8 +57,9 @@ type Drain struct {
 	Report func(*sentinelv1.DrainHostResponse)
 }
 
-// Run drains the groups of the named masters and returns the first error. After an error, groups
-// that have been started are finished, but no other group is started.
+// Run drains the groups of the named masters, several at a time, and returns the first error. After
+// an error, groups that have been started are finished, but no other group is started. An instance
+// that cannot be drained is not an error: the refusal is passed to Report.
 func (d *Drain) Run(ctx context.Context, names []string) error {
 	starting, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -184,7 +185,7 @@ func (d *Drain) beginBestSwitchover(
 
 // takeOutOfService puts an instance into maintenance mode, unless it is the last promotable replica
 // or is quarantined with data that may be unsaved. It records the outcome in result and returns the
-// replicas that remain promotable.
+// replicas that remain promotable. A refusal is an outcome, not an error.
 func (d *Drain) takeOutOfService(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -219,7 +220,8 @@ func (d *Drain) takeOutOfService(
 	return left, nil
 }
 
-// quarantineRefusal returns why a quarantined instance must not be stopped, or "" if it may be.
+// quarantineRefusal returns why a quarantined instance must not be stopped. It returns "" if the
+// instance is not quarantined, or if its data is known to be on disk.
 func (d *Drain) quarantineRefusal(m *raftfsm.Master, a raftfsm.Addr) string {
 	if o := d.Cluster.Observe(a); !m.Quarantined(a) || o.Info != nil && !doctor.UnsavedData(o.Info) {
 		return ""
@@ -243,9 +245,10 @@ func refusalMessage(err error) string {
 	return ""
 }
 
-// OperationID returns the operation ID of the switchover of a master in a drain. The ID is
-// deterministic, so a repeated drain finds the switchovers that it has already started. It is at
-// most 128 bytes long if request is at most 95.
+// OperationID returns the operation ID of the switchover of a master in the drain with the ID
+// request. The result is deterministic, so a drain that is repeated with the same ID finds the
+// switchovers that it has already started. The result is at most 128 bytes long if request is at
+// most 95.
 func OperationID(request, master string) string {
 	if id := request + "-" + master; len(id) <= 128 {
 		return id

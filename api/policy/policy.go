@@ -83,8 +83,9 @@ func CheckNotLastReplica(m *raftfsm.Master, a raftfsm.Addr, promotable []raftfsm
 	)
 }
 
-// CheckDiscard refuses to discard a quarantine if the request does not match the current state, or
-// if the master is down. The quarantined instance may then have the only copy of the data.
+// CheckDiscard refuses to discard a quarantine if the request names another master or generation,
+// if the instance is not quarantined, or if the master is down. In the last case the quarantined
+// instance may have the only copy of the data.
 func CheckDiscard(
 	m *raftfsm.Master,
 	status sentinelv1.MasterStatus,

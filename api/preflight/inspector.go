@@ -17,7 +17,7 @@ type Inspector interface {
 	Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (Inspection, error)
 
 	// ListenForSentinels listens to the hello messages that Redis Sentinels publish on the instance
-	// every two seconds. It returns when it has found many Sentinels or ctx ends.
+	// every two seconds. It returns when the number of Sentinels found reaches many, or ctx ends.
 	ListenForSentinels(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) []ActiveSentinel
 }
 

@@ -15,8 +15,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// CheckMonitor checks a new master with the options o. It completes the command: the master is
-// marked as unverified if it could not be confirmed, and paused if Redis Sentinels monitor it.
+// CheckMonitor inspects a new master with the options o, and adds warnings to v. It modifies
+// monitor: the master is marked as unverified if it could not be confirmed, and paused if Redis
+// Sentinels monitor it. An unreachable instance is not an error.
 func (c *Checker) CheckMonitor(
 	ctx context.Context,
 	st *raftfsm.State,
@@ -113,8 +114,9 @@ func (c *Checker) checkNewMaster(
 	return checkLoopbackMaster(v, a, seen.Info)
 }
 
-// respondsWithOppositeTLS reports whether an instance responds if the TLS option is inverted. It
-// sends no credentials, because the connection may be unencrypted.
+// respondsWithOppositeTLS reports whether an instance responds if the TLS option is inverted. An
+// authentication error counts as a response. No credentials are sent, because the connection may be
+// unencrypted.
 func (c *Checker) respondsWithOppositeTLS(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) bool {
 	o.AuthUser, o.AuthPass = "", raftfsm.Secret{}
 	if o.TLS == "yes" {
@@ -146,8 +148,8 @@ func checkNotMonitored(st *raftfsm.State, name string, a raftfsm.Addr, run strin
 	)
 }
 
-// warnLoopback adds a warning for the loopback address a if any node has a non-loopback address.
-// Each such node would monitor an instance on its own machine.
+// warnLoopback adds a warning for the address a, which must be a loopback address, if any node has
+// a non-loopback address. Each such node would monitor an instance on its own machine.
 func warnLoopback(st *raftfsm.State, v *Report, a raftfsm.Addr) {
 	for n := range st.Nodes() {
 		if !n.Raft.IsZero() && !n.Raft.IsLoopback() {
@@ -170,8 +172,8 @@ func notMasterError(a raftfsm.Addr, in *detector.Info) *apierror.Error {
 	return e
 }
 
-// checkLoopbackMaster objects to a loopback address for a master that has remote replicas, because
-// they could not replicate from that address.
+// checkLoopbackMaster refuses a loopback address for a master that has remote replicas, because
+// they could not replicate from that address. With Force it only adds a warning.
 func checkLoopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 	if !a.IsLoopback() {
 		return nil

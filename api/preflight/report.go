@@ -50,7 +50,7 @@ func (v *Report) warn(format string, args ...any) {
 	v.Warnings = append(v.Warnings, fmt.Sprintf(format, args...))
 }
 
-// objection is a failed check. hint tells the operator how to override it, and is empty if it
+// objection is a failed check. hint explains how to override the objection, and is empty if it
 // cannot be overridden.
 type objection struct {
 	*apierror.Error
@@ -105,8 +105,10 @@ func (v *Report) warnUnchecked(a raftfsm.Addr, seen Inspection) {
 	}
 }
 
-// checkPermissions objects if an instance does not grant an ACL permission that an option needs. It
-// reports the first missing permission, with all instances that are missing it.
+// checkPermissions refuses the request if an instance does not grant an ACL permission that an
+// option needs. With Force it only adds a warning. It reports the first missing permission, with
+// all instances that are missing that permission. found has one result per instance, in the same
+// order.
 func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectResult) error {
 	var first MissingPermission
 	var addrs []string

@@ -105,7 +105,8 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 }
 
 // checkAdopt refuses to adopt an instance that is unreachable, rejects the credentials or is a
-// replica. Clients would be sent to it and could not write.
+// replica. Clients would be sent to that instance and could not write. Force does not override this
+// refusal.
 func (c *Checker) checkAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
 	if c.Inspector == nil {
 		return nil

@@ -13,8 +13,8 @@ import (
 )
 
 // CheckSwitchover refuses a switchover that could lose writes, because the master is held, is down
-// or rejects authentication. A paused master can be switched over, because an operator requests the
-// switchover explicitly.
+// or rejects authentication. It sends no query and does not check the replicas. A paused master can
+// be switched over, because an operator requests the switchover explicitly.
 func (c *Checker) CheckSwitchover(m *raftfsm.Master) error {
 	if m.Hold != nil {
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED,

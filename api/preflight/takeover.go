@@ -25,8 +25,8 @@ const (
 )
 
 // CheckFailover refuses a failover or switchover of a paused master that Redis Sentinels monitor,
-// because they would react with a failover of their own. Instances that this node considers down
-// are skipped, because the request may be urgent.
+// because they would react with a failover of their own. A master that is not paused always passes.
+// Instances that this node considers down are skipped, because the request may be urgent.
 func (c *Checker) CheckFailover(ctx context.Context, m *raftfsm.Master) *apierror.Error {
 	if m.Pause == nil || c.Inspector == nil {
 		return nil
@@ -57,7 +57,7 @@ func SentinelsPauseReason(list []ActiveSentinel) string {
 	)
 }
 
-// distinctSentinels returns a sorted copy of list without duplicates. A Sentinel can be listed once
+// distinctSentinels returns a sorted copy of list without duplicates. list may have a Sentinel once
 // for each of its connections.
 func distinctSentinels(list []ActiveSentinel) []ActiveSentinel {
 	list = slices.Clone(list)
@@ -147,6 +147,7 @@ type foundSentinels struct {
 	list []ActiveSentinel
 }
 
+// add appends the Sentinels that were found on the instance at. It keeps duplicates.
 func (m *foundSentinels) add(at raftfsm.Addr, list []ActiveSentinel) {
 	if len(m.list) == 0 {
 		m.at = at

@@ -13,7 +13,8 @@ import (
 )
 
 // CheckUpdate checks that the instances of m work with wanted, the options that result from set. It
-// may set KeepFormerLogin in the command.
+// connects to them only if the update affects credentials, TLS, command names or required ACL
+// permissions. It adds warnings to v, and may set KeepFormerLogin in set.
 func (c *Checker) CheckUpdate(
 	ctx context.Context,
 	v *Report,
@@ -30,9 +31,12 @@ func (c *Checker) CheckUpdate(
 	return c.checkCredentials(ctx, v, m, wanted, set)
 }
 
-// checkCredentials tests a new user, password or TLS setting on every instance of the group. The
-// new credentials may be the first that work, so this can also be the first chance to find Redis
-// Sentinels that monitor the group.
+// checkCredentials tests a new user, password or TLS setting on every instance of the group. If an
+// instance rejects the new credentials, the update is refused unless it is forced or
+// [Checker.canFallBack] applies.
+//
+// The new credentials may be the first that work and so reveal Redis Sentinels that monitor the
+// group. The update is then refused, even if forced, unless the master is paused or held.
 func (c *Checker) checkCredentials(
 	ctx context.Context,
 	v *Report,
@@ -105,8 +109,9 @@ func setsAnyOption(values []*raftlogv1.OptionValue, options ...string) bool {
 	})
 }
 
-// checkRenamedCommands objects to new names for PING and INFO that fail on an instance on which the
-// current names work. That instance would be considered down.
+// checkRenamedCommands refuses new names for PING and INFO that fail on an instance on which the
+// current names work. That instance would be considered down. With Force it only adds a warning.
+// Other commands are not checked.
 func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfsm.Master, o raftfsm.Options) error {
 	now, next := m.Options.RenameCommand, o.RenameCommand
 	if c.Inspector == nil || now["ping"] == next["ping"] && now["info"] == next["info"] {
@@ -135,9 +140,9 @@ func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfs
 	)
 }
 
-// checkOptionPermissions objects if fence or keep-lost-writes is enabled and the Redis user does
-// not have the ACL permissions for it. It checks only if the update sets one of these options, the
-// credentials or command names.
+// checkOptionPermissions refuses the update, unless forced, if fence or keep-lost-writes is enabled
+// and the Redis user does not have the ACL permissions for that option. It checks only if the
+// update sets one of these options, the credentials or command names.
 func (c *Checker) checkOptionPermissions(
 	ctx context.Context,
 	v *Report,
@@ -156,6 +161,7 @@ func (c *Checker) checkOptionPermissions(
 
 // canFallBack reports whether all instances that reject the new credentials accept the current
 // ones, or all accept the former ones. In the second case it sets KeepFormerLogin in the command.
+// It always returns false below [raftfsm.FormerCredentialsLevel].
 //
 // New credentials are rejected temporarily if user and password are changed in separate steps, or
 // are changed in sentineld before they are changed in Redis.

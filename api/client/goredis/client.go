@@ -81,7 +81,8 @@ func (c *Client) Close() error {
 	return err
 }
 
-// dialer returns the dial function that go-redis would use for opt.
+// dialer returns opt.Dialer if it is set. Otherwise it returns a dial function with TCP keepalives,
+// which uses TLS if opt has a TLSConfig.
 func dialer(opt *redis.Options) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	if opt.Dialer != nil {
 		return opt.Dialer

@@ -22,6 +22,7 @@ type conn struct {
 	dropped atomic.Pointer[error]
 }
 
+// Read records whether the server has responded, and passes errors through wrapError.
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
@@ -30,6 +31,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, c.wrapError(err)
 }
 
+// Write records whether the handshake is over, and passes errors through wrapError.
 func (c *conn) Write(b []byte) (int, error) {
 	if !c.used.Load() && !isHandshake(b) {
 		c.used.Store(true)
@@ -45,8 +47,9 @@ func (c *conn) SetDeadline(t time.Time) error { return c.wrapError(c.Conn.SetDea
 
 func (c *conn) SetReadDeadline(t time.Time) error { return c.wrapError(c.Conn.SetReadDeadline(t)) }
 
-// SetWriteDeadline lets the next write report a dropped connection. Only the write can distinguish
-// the handshake from the application's first command, which must be retried.
+// SetWriteDeadline returns no error for a dropped connection, so that the next write reports the
+// drop. Only the write can distinguish the handshake from the application's first command, which
+// must be retried.
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	if err := c.Conn.SetWriteDeadline(t); err != nil && c.dropped.Load() == nil {
 		return c.wrapError(err)
@@ -105,6 +108,7 @@ func (c *conn) SyscallConn() (syscall.RawConn, error) {
 // replies.
 type opaqueRawConn struct{ c *conn }
 
+// err returns net.ErrClosed if the tracker has dropped the connection, and otherwise nil.
 func (o opaqueRawConn) err() error {
 	if o.c.dropped.Load() != nil {
 		return net.ErrClosed

@@ -25,18 +25,21 @@ type errorHook struct{ tracker *masterTracker }
 
 func (errorHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
+// ProcessHook unwraps a command's handshake error, and explains a timeout while no master is known.
 func (u errorHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		return u.tracker.explainTimeout(unwrapHandshakeError(next(ctx, cmd)))
 	}
 }
 
+// ProcessPipelineHook is like ProcessHook, for pipelines.
 func (u errorHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		return u.tracker.explainTimeout(unwrapHandshakeError(next(ctx, cmds)))
 	}
 }
 
+// unwrapHandshakeError returns the cause of a handshakeError, and any other error unchanged.
 func unwrapHandshakeError(err error) error {
 	if u, ok := errors.AsType[*handshakeError](err); ok {
 		return u.err

@@ -51,6 +51,8 @@ type masterTracker struct {
 	conns map[*conn]bool
 }
 
+// newMasterTracker returns a tracker for the named master, which does nothing until start is
+// called. timeout limits each call of dial, including its retries.
 func newMasterTracker(
 	c *client.Client,
 	name string,
@@ -76,7 +78,8 @@ func (f *masterTracker) stop() {
 	f.work.Wait()
 }
 
-// watch receives every master switch from the stream.
+// watch passes each master that the cluster reports to setMaster, until the tracker stops. It
+// restarts a failed watch after watchRetryDelay. The removal of the master is ignored.
 func (f *masterTracker) watch() {
 	for {
 		for u, err := range f.cluster.Watch(f.ctx, f.name) {
@@ -97,8 +100,9 @@ func (f *masterTracker) watch() {
 	}
 }
 
-// recheckLoop queries any working node for the master if there is a connection problem and no
-// switch has been reported.
+// recheckLoop serves requestRecheck until the tracker stops. After a request it waits for
+// recheckDelay and then queries the cluster for the master, unless the address has changed in the
+// meantime.
 func (f *masterTracker) recheckLoop() {
 	for {
 		select {
@@ -121,7 +125,8 @@ func (f *masterTracker) recheckLoop() {
 	}
 }
 
-// requestRecheck records a problem with a connection to the master.
+// requestRecheck asks recheckLoop to query the cluster, after a problem with a connection to the
+// master. It never blocks.
 func (f *masterTracker) requestRecheck() {
 	select {
 	case f.recheckRequests <- struct{}{}:
@@ -129,8 +134,8 @@ func (f *masterTracker) requestRecheck() {
 	}
 }
 
-// setMaster switches to the reported master, unless the report is outdated, and drops the
-// connections to the old master.
+// setMaster records the reported master, unless the report is outdated. If the address has changed,
+// it drops the connections to the old master and cancels the dials in progress.
 func (f *masterTracker) setMaster(m client.Master) {
 	f.mu.Lock()
 	if m.Cluster == f.master.Cluster && m.Revision <= f.master.Revision {
@@ -169,9 +174,9 @@ func (f *masterTracker) currentAddr() (addr string, addrCtx context.Context) {
 	return f.master.Addr, f.addrCtx
 }
 
-// dial is the dialer for go-redis. It returns a connection to the instance that is the master at
-// that moment. It retries until the timeout, because go-redis counts failed dials and then limits
-// its pool to one attempt per second.
+// dial is the dialer for go-redis. It ignores its address argument and returns a connection to the
+// instance that is the master at that moment. It retries until the timeout, because go-redis counts
+// failed dials and then limits its pool to one attempt per second.
 func (f *masterTracker) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
@@ -201,8 +206,8 @@ func (f *masterTracker) dial(ctx context.Context, network, _ string) (net.Conn, 
 	return nil, f.dialError(failed)
 }
 
-// dialAt returns a connection only if addr is still the master. Otherwise it returns nil without an
-// error.
+// dialAt connects to addr once and tracks the connection. It returns nil, nil if addrCtx has been
+// canceled, which means that addr is no longer the master. A failed dial requests a recheck.
 func (f *masterTracker) dialAt(ctx, addrCtx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -226,7 +231,8 @@ func (f *masterTracker) dialAt(ctx, addrCtx context.Context, network, addr strin
 	return c, nil
 }
 
-// dialError returns the reason why no connection could be made.
+// dialError returns the reason why no connection could be made. failed is the error of the last
+// attempt, or nil if there is none.
 func (f *masterTracker) dialError(failed error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
