@@ -37,14 +37,15 @@ const (
 	significantPercent = 10
 )
 
-// Unexpired returns the number of keys without those that the other dataset may have dropped
+// Unexpired returns the number of keys in d, minus those that may be missing from other only
 // because they expired.
 func (d Dataset) Unexpired(other raftfsm.KeyCount) int64 {
 	missing := max(0, d.Expiring-other.Expiring)
 	return d.Keys - min(missing, d.Expiring*other.ExpiredPercent/100)
 }
 
-// HasSignificantlyMore reports whether d has significantly more keys than the other dataset.
+// HasSignificantlyMore reports whether d exceeds other by at least 100 keys and 10 percent. Keys
+// that may have expired in other do not count.
 func (d Dataset) HasSignificantlyMore(other raftfsm.KeyCount) bool {
 	extra := d.Unexpired(other) - other.Total
 	return extra >= significantKeys && 100*extra >= significantPercent*other.Total
@@ -53,8 +54,8 @@ func (d Dataset) HasSignificantlyMore(other raftfsm.KeyCount) bool {
 // ttlSlack allows for the delay of Redis's average TTL, which is a moving average.
 const ttlSlack = 10 * time.Second
 
-// expiredPercent estimates generously how many of the keys with a TTL may expire within a period.
-// Without an average TTL, all of them may.
+// expiredPercent returns a high estimate of the percentage of keys with a TTL that expire within
+// period. Without an average TTL, it returns 100.
 func (d Dataset) expiredPercent(period time.Duration) int64 {
 	reach := 2*period + ttlSlack
 	if reach >= d.AverageTTL {

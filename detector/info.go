@@ -71,7 +71,7 @@ const emptyAOFSize = 512
 // ParseInfo parses an INFO reply. It accepts the sections that [Info] lists in any order, and skips
 // all others. A missing or malformed field gets its zero value, or -1 for offsets and times. The
 // only error is a missing role, without which the other fields cannot be interpreted. The result
-// does not refer to the memory of text.
+// does not refer to the memory of text, and [Info.Text] is left empty; see [KeepText].
 func ParseInfo(text []byte) (*Info, error) {
 	i := &Info{SecondOffset: -1, Offset: -1, MasterLinkDown: -1, MasterLastIO: -1, Keys: -1}
 	var masterOffset, replicaOffset int64 = -1, -1
@@ -213,7 +213,7 @@ type persistence struct {
 	lastSave int64
 }
 
-// setField stores an INFO field, and reports whether the field is one of those in p.
+// setField stores an INFO field in p, and reports whether p has such a field.
 func (p *persistence) setField(name, value []byte) bool {
 	switch string(name) {
 	case "aof_enabled":
@@ -308,6 +308,7 @@ func (i *Info) setReplicationOrKeyspaceField(name, value []byte) {
 const maxTTL = math.MaxInt64 / int64(time.Millisecond)
 
 // addKeys adds the counts of one database, given as keys=1,expires=0,avg_ttl=0, to the totals.
+// AverageTTL becomes the shortest nonzero average of all databases.
 func (i *Info) addKeys(value []byte) {
 	i.Keys = max(i.Keys, 0)
 	for pair := range bytes.SplitSeq(value, []byte(",")) {
@@ -367,6 +368,8 @@ func IsRedis7OrLater(version string) bool {
 	return err == nil && n >= 7
 }
 
+// parseRole converts the role field of INFO. Any other role, such as sentinel, gives
+// [raftfsm.RoleUnknown].
 func parseRole(value string) raftfsm.Role {
 	switch value {
 	case "master":

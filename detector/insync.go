@@ -16,8 +16,8 @@ type Outage struct {
 	// Since is when the instance stopped responding. Last is the latest evidence of the outage.
 	Since, Last time.Time
 	Ongoing     bool
-	// Crash is set if the port refused connections right from the start. The process then took no
-	// writes that this node could not see.
+	// Crash is set if the port refused connections from the start of the outage. The process then
+	// took no writes that this node could not see.
 	Crash bool
 }
 

@@ -111,14 +111,15 @@ func (o Observation) UnresponsiveFor(now time.Time) time.Duration {
 	return 0
 }
 
-// HasEvidence reports whether this node has any evidence that the instance is up or down.
+// HasEvidence reports whether the instance is down or has ever replied, even with an error. Earlier
+// replies do not count while a local error prevents probing.
 func (o Observation) HasEvidence() bool {
 	responded := o.AuthRejected || !o.LastReply.IsZero() || !o.LastAnyReply.IsZero()
 	return o.Down || o.LocalError == "" && responded
 }
 
-// CurrentCause returns why an instance that is down is failing now. Use it for people; decisions
-// use Cause.
+// CurrentCause returns why an instance that is down is failing now. Use it for display and
+// diagnosis; votes use Cause.
 func (o Observation) CurrentCause() raftfsm.Cause { return cmp.Or(o.LatestCause, o.Cause) }
 
 // DownReason describes why an instance that is down is failing now.

@@ -16,12 +16,12 @@ type Start struct {
 	At time.Time
 	// Promoted is set if the process was a replica until At. Otherwise it was started.
 	Promoted bool
-	// Before is the last reading of the previous process, BeforeAt is its time, and Exited is when
-	// that process stopped responding. They are zero after a promotion, and if this node never read
-	// it.
+	// Before is the last reading of the previous process, BeforeAt is the time of that reading, and
+	// Exited is when that process stopped responding. They are zero after a promotion, and if this
+	// node never read the previous process.
 	Before           Dataset
 	BeforeAt, Exited time.Time
-	// Crashed is set if this node saw that process exit, as opposed to losing contact with it.
+	// Crashed is set if this node saw the previous process exit, as opposed to losing contact.
 	Crashed bool
 
 	// Loaded is the first reading since At, and Source is where its data came from.
@@ -29,10 +29,11 @@ type Start struct {
 	Source Source
 	// Keys is the key count at At, as far as it is known.
 	Keys raftfsm.KeyCount
-	// LeastKeys is a lower bound of that count. Clients may have written before the first reading.
+	// LeastKeys is a lower bound of Keys.Total. Clients may have written before the first reading.
 	LeastKeys int64
-	// Parent is a position that the data includes, or zero if there is none. Estimated is set if it
-	// is only the position of Before, because the instance has about as much data as it had then.
+	// Parent is a position that the data includes, or zero if there is none. Estimated is set if
+	// Parent was only copied from Before, because the instance has about as much data as it had
+	// then.
 	Parent    raftfsm.Position
 	Estimated bool
 }
@@ -52,12 +53,12 @@ const (
 	SourceUnproven
 )
 
-// Witnessed reports whether this node read the instance before the restart or promotion, too.
+// Witnessed reports whether this node also read the instance before the restart or promotion.
 // Otherwise Loaded may be from long after At.
 func (s *Start) Witnessed() bool { return s.Promoted || !s.BeforeAt.IsZero() }
 
-// WithInfo returns the observation updated with a new INFO reading that was taken at the given
-// time.
+// WithInfo returns a copy of o with a new INFO reading that was taken at the given time. Only Info,
+// InfoAt and Start are updated.
 func (o Observation) WithInfo(i *Info, at time.Time) Observation {
 	o.Start = o.nextStart(i, at)
 	o.Info, o.InfoAt = i, at
@@ -87,7 +88,8 @@ func (o Observation) nextStart(i *Info, at time.Time) *Start {
 	return s
 }
 
-// startOfNewProcess returns the start of a process that this node has not read before.
+// startOfNewProcess returns the [Start] of a process that this node has not read before. Only the
+// run ID and the facts about the previous process are set; [Start.withFirstReading] adds the rest.
 func (o Observation) startOfNewProcess(i *Info) *Start {
 	s := &Start{RunID: i.RunID}
 	switch {
@@ -106,7 +108,8 @@ func (o Observation) startOfNewProcess(i *Info) *Start {
 // did not see the restart.
 const recentStartUptime = 10 * time.Second
 
-// withFirstReading completes a start with the first reading after the data was loaded.
+// withFirstReading returns a copy of s that is completed with i, the first reading after the data
+// was loaded. began is when the process began to serve, and at is the time of the reading.
 func (s Start) withFirstReading(i *Info, began, at time.Time) *Start {
 	s.At, s.Loaded, s.Source = began, i.Dataset(), sourceOf(i)
 	s.Keys = raftfsm.KeyCount{Total: max(i.Keys, 0), Expiring: i.Expiring}
@@ -154,7 +157,8 @@ func sourceOf(i *Info) Source {
 	return SourceFile
 }
 
-// afterPromotion returns the start of a replica that has become a master between two readings.
+// afterPromotion returns the [Start] of a replica that became a master between the readings was and
+// i.
 func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 	next := &Start{
 		RunID: s.RunID, At: at, Promoted: true, Loaded: i.Dataset(), Source: SourceOffsets, Parent: i.parentPosition(),
@@ -183,9 +187,9 @@ func (i *Info) parentPosition() raftfsm.Position {
 // sizeSlack allows for the buffers and statistics that Redis counts as data.
 const sizeSlack = 1 << 20
 
-// HasLessDataThan reports, by key counts, whether the process started with significantly less than
-// d. Memory size only confirms that a missing key was a large one: the same data can differ
-// sevenfold in size.
+// HasLessDataThan reports whether the process started with significantly less data than d, judging
+// mainly by key counts. Because the same data can differ sevenfold in size, memory use counts only
+// if a key is missing too, or if clients may have created the keys again ([SourceUnproven]).
 func (s *Start) HasLessDataThan(d Dataset) bool {
 	keys := d.Unexpired(s.Keys)
 	smaller := s.Loaded.Size > 0 && 2*s.Loaded.Size+sizeSlack < d.Size
@@ -198,9 +202,9 @@ func (s *Start) HasLessDataThan(d Dataset) bool {
 	return s.Keys.Total < keys && smaller
 }
 
-// Branch returns the branch to append to the lineage of the instance, which is the committed
-// master. It returns false if the lineage is up to date, or if the instance does not serve as a
-// master.
+// Branch returns the branch that l needs in order to end in the instance's current history. The
+// caller must ensure that the instance is the committed master. Branch returns false if l is up to
+// date, or if the instance does not serve as a master.
 func (o Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
 	i, s, last := o.Info, o.Start, l.Last()
 	servingMaster := s != nil && !i.Loading && i.Role == raftfsm.RoleMaster

@@ -22,7 +22,7 @@ type Clients struct {
 // clients in this way, but so does BLPOP with a timeout of 0.
 func (c Clients) Waiting() int64 { return max(0, c.Blocked-c.Timed) }
 
-// setField reads an INFO field, and reports whether the field is one of those in c.
+// setField stores an INFO field in c, and reports whether c has such a field.
 func (c *Clients) setField(name, value []byte) bool {
 	switch string(name) {
 	case "connected_clients":
@@ -54,8 +54,8 @@ func parseErrorCount(value []byte) int64 {
 }
 
 // AwaitsFailover reports whether the instance has paused writes because Redis's own FAILOVER
-// command is waiting for a replica. In the second state, the instance already reports the replica
-// role.
+// command is waiting for a replica. In the state failover-in-progress, the instance already reports
+// the replica role.
 func (i *Info) AwaitsFailover() bool {
 	return i.FailoverState == "waiting-for-sync" || i.FailoverState == "failover-in-progress"
 }
@@ -132,8 +132,8 @@ func (s *Symptoms) Unconfirmed() bool {
 }
 
 // Unsettled reports whether the instance should be read again soon, to confirm or end an episode.
-// An idle queue has waiting clients all the time, so that episode counts only until it is
-// confirmed.
+// An idle job queue has waiting clients all the time, so a [ClientsWaiting] episode counts only
+// until it is confirmed.
 func (s *Symptoms) Unsettled() bool {
 	for kind := range ClientsWaiting {
 		if s.Of(kind).Open() {
@@ -168,7 +168,8 @@ func (s *Symptoms) Next(previous, info *Info, now time.Time) *Symptoms {
 	return new(after)
 }
 
-// nextEpisode compares two consecutive readings of one process in one role.
+// nextEpisode returns e extended, unchanged or ended, depending on whether info shows the symptom.
+// previous must be the preceding reading of the same process in the same role.
 func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) Episode {
 	switch kind {
 	case WritesPaused:
@@ -199,8 +200,8 @@ func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) E
 	return e
 }
 
-// needsHealthCheck reports whether a health check may find something new after an episode has
-// changed.
+// needsHealthCheck reports whether the change of an episode from was to is could alter the result
+// of a health check.
 func needsHealthCheck(kind Symptom, was, is Episode) bool {
 	if kind == ClientsWaiting { // On a busy queue, unconfirmed episodes come and go all the time.
 		return is.Confirmed() != was.Confirmed() || is.Confirmed() && is.Count > was.Count

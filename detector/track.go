@@ -53,10 +53,10 @@ type Track struct {
 	// refusingSince and lastRefusedAt are the first and the latest time in an unbroken series of
 	// refused connections. refusingSince is zero if the port is not refusing connections.
 	refusingSince, lastRefusedAt time.Time
-	// outage is the latest period without service. crashedAt is when, in an ongoing one, the port
-	// first refused a connection or a new process first responded; zero if neither has happened.
-	// crashConfirmedAt is the last refusal or LOADING reply: unlike a timeout, these prove that the
-	// instance does not serve.
+	// outage is the latest period without service. crashedAt is when, during an ongoing outage, the
+	// port first refused a connection or a new process first responded; zero if neither has
+	// happened. crashConfirmedAt is the time of the last refused connection or LOADING reply:
+	// unlike a timeout, these prove that the instance does not serve.
 	outage                      Outage
 	crashedAt, crashConfirmedAt time.Time
 	// runID identifies the last process seen. rebootedAt is when a restart was first noticed, or
@@ -99,7 +99,9 @@ func (t *Track) RecordConnected() {
 	t.connected, t.authRejected[ProbeLogin], t.refusingSince = true, false, time.Time{}
 }
 
-// RecordBreak records that the connection broke or could not be established.
+// RecordBreak records that the connection broke or could not be established. It starts a silence
+// unless one is in progress, and a refused connection also starts the crash timers. The down state
+// changes only in [Track.UpdateDownState].
 func (t *Track) RecordBreak(now time.Time, cause raftfsm.Cause) {
 	t.RecordClosed()
 	t.localError = ""
@@ -123,7 +125,8 @@ func (t *Track) RecordBreak(now time.Time, cause raftfsm.Cause) {
 	}
 }
 
-// noteOutage records that the instance did not serve at now.
+// noteOutage starts or extends an outage at now. It does nothing if this node has never seen the
+// instance serve.
 func (t *Track) noteOutage(now time.Time) {
 	if t.lastPong.IsZero() {
 		return
@@ -155,7 +158,8 @@ func (t *Track) RecordLocalError(now time.Time, why string) {
 
 // RecordReply records a reply. An acceptable reply ends the silence, unless it is the reply to an
 // INFO while PING is failing. An authentication error also ends the silence, because it proves that
-// the process is alive. Any other error lets the silence continue.
+// the process is alive. Any other error lets the silence continue. The down state changes only in
+// [Track.UpdateDownState].
 func (t *Track) RecordReply(now time.Time, kind ProbeKind, class ReplyClass) {
 	t.pendingSince, t.refusingSince, t.localError = time.Time{}, time.Time{}, ""
 	t.lastAnyReply, t.lastClass = now, class
@@ -204,8 +208,7 @@ func (t *Track) RecordRunID(now time.Time, runID string) {
 }
 
 // RestartTimers restarts all running timers at now, because this node was paused for part of the
-// time that they measured. An instance that is already down stays down until a reply proves
-// otherwise.
+// time that they measured. It does nothing if the instance is already down.
 func (t *Track) RestartTimers(now time.Time) {
 	if t.down {
 		return

@@ -52,7 +52,8 @@ const maxMarks = 512
 const pingSize = 14
 
 // Add returns the record updated with a new reading. Marks older than keep are dropped. If the
-// instance is not a master, the result is empty.
+// instance is not a master, the result is empty. A reading is ignored if the instance is loading or
+// reports no replication position.
 func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	if i.Role != raftfsm.RoleMaster {
 		return Writes{}

@@ -57,8 +57,8 @@ func runHealthCheck(ctx context.Context, args []string, stdout, stderr io.Writer
 	return exitDone
 }
 
-// healthURL returns the URL of path on the local node. It replaces a wildcard bind address with
-// loopback.
+// healthURL returns the URL of path at the node's first bind address. It replaces a wildcard
+// address with loopback.
 func healthURL(c *conf.Config, path string) string {
 	scheme, host := "http", c.Bind[0].Host
 	if c.TLS.HTTP {

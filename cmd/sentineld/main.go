@@ -154,7 +154,8 @@ func configFile(args []string) string {
 // saves a quarter of the memory at little cost.
 const gcPercent = 50
 
-// serveNode runs a node until it is stopped or fails, and returns the exit code.
+// serveNode runs a node until it is stopped or fails, and returns the exit code. It also sets the
+// process's signal handlers, traceback mode and default GOGC.
 func serveNode(ctx context.Context, o daemon.Options) int {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -44,8 +44,9 @@ func (r *voteReporter) updateBrake(s *raftfsm.State) bool {
 }
 
 // cachedCensus returns the input for the brake. While the brake is released, the result is cached
-// for a tenth of the shortest down-after. That is safe because a master is unresponsive long before
-// it becomes SDOWN, and it avoids a scan of all instances for each of hundreds of votes per second.
+// for a tenth of the shortest down-after. The cache is safe because a master is unresponsive long
+// before it becomes SDOWN, and it avoids a scan of all instances for each of hundreds of votes per
+// second.
 func (r *voteReporter) cachedCensus(s *raftfsm.State, now time.Time) detector.Census {
 	trusts := r.f.brakeReason.Load() == nil
 	if !trusts || now.Sub(r.lastCensusAt) >= time.Duration(r.f.shortestDownAfter.Load())/10 {
@@ -65,7 +66,8 @@ func (r *voteReporter) releaseBrake() {
 	}
 }
 
-// countMasters returns a census with the numbers of all masters and of the unresponsive masters.
+// countMasters returns a census with the numbers of all masters and of the unresponsive masters. It
+// does not set Reached.
 func (f *Fleet) countMasters(s *raftfsm.State, now time.Time) (c detector.Census) {
 	for m := range s.Masters() {
 		c.Masters++
@@ -113,7 +115,8 @@ func (w *watch) isResponsive(now time.Time) bool {
 		now.Sub(seen.obs.LastAnyReply) <= 2*w.f.budgetedPeriod(seen.plan)
 }
 
-// isLocal reports whether the addresses show that the instance runs on the same machine as node n.
+// isLocal reports whether the addresses show that the instance runs on the same machine as node n,
+// which may be nil. A loopback address always counts as local. Host names are not resolved.
 func isLocal(in raftfsm.Instance, n *raftfsm.Node) bool {
 	if in.Addr.IsLoopback() {
 		return true

@@ -23,8 +23,8 @@ const (
 	maxDialSlotTime = 100 * time.Millisecond
 )
 
-// openConn returns the spare connection if there is one, and otherwise connects. It returns nil if
-// ctx is canceled first.
+// openConn returns the spare connection if there is one, and otherwise dials until it succeeds. It
+// returns nil if ctx is canceled first.
 func (w *watch) openConn(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	conn := w.spare
@@ -176,10 +176,11 @@ func (w *watch) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 	return w.f.opts.Dialer.Dial(ctx, p.target, clientName)
 }
 
-// startSecondConn starts to probe over a second connection while the first is unresponsive, because
-// a firewall may have dropped the established flow. A reply on either connection counts. The first
-// connection is kept until the second gets an acceptable reply, because at maxclients no other can
-// be opened. The caller holds mu.
+// startSecondConn tries a PING over a second connection in the background while the first is
+// unresponsive, because a firewall may have dropped the established flow. A reply on either
+// connection counts. The second connection replaces the first only after an acceptable reply,
+// because at maxclients no other can be opened. The call does nothing if an attempt is pending or
+// the redial rate limit forbids one. The caller holds mu.
 func (w *watch) startSecondConn(ctx context.Context) {
 	now := time.Now()
 	if w.secondConnPending || w.spare != nil ||

@@ -40,7 +40,8 @@ func (w *watch) limits() detector.Limits {
 }
 
 // hasSuccessor reports whether an in-sync replica can take over from a master that exited at the
-// given time, or is taking over already.
+// given time. It also returns true if a failover is in progress and has not yet switched the
+// master.
 func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 	if m.Failover != nil && !m.Failover.Switched {
 		return true

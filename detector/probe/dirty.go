@@ -26,6 +26,7 @@ func (m *dirtyGroups) mark(name string) {
 	m.names[name] = true
 }
 
+// wake signals the comparing goroutine, without blocking.
 func (m *dirtyGroups) wake() {
 	select {
 	case m.woken <- struct{}{}:

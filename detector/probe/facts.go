@@ -51,8 +51,8 @@ const (
 	// maxConcurrentProposals limits concurrent proposals, for times when all groups have changed at
 	// once.
 	maxConcurrentProposals = 64
-	// correctionExpiry is when a [correction] expires, and [maxBackoffDoublings] is how often its
-	// delay can double.
+	// correctionExpiry is how long a [correction] is remembered, and [maxBackoffDoublings] is how
+	// many times a follower's delay can double.
 	correctionExpiry    = time.Hour
 	maxBackoffDoublings = 9
 )
@@ -160,7 +160,7 @@ func (t *factReporter) trackDifference(
 }
 
 // backoffDoublings returns how many times the delay before this node's next proposal for the group
-// is doubled.
+// is doubled: once per recent proposal as a follower. It also deletes an expired [correction].
 func (t *factReporter) backoffDoublings(name string, now time.Time) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -180,7 +180,7 @@ func (t *factReporter) recordCorrection(name string, now time.Time) {
 }
 
 // delayAsFollower returns how long this node, as a follower, waits for other nodes to propose a
-// difference.
+// difference. The delay grows with the node's rank among the voters, so that followers take turns.
 func (t *factReporter) delayAsFollower(s *raftfsm.State) time.Duration {
 	self, rank := t.f.opts.Cluster.RaftID(), 0
 	for _, v := range s.Servers() {
@@ -210,9 +210,12 @@ func (t *factReporter) propose(ctx context.Context, facts *raftlogv1.StateFacts)
 	}
 }
 
-// changedFacts returns the facts in which a group's instances differ from the state, or nil if
-// there are none. It also returns nil while a failover has not yet switched the master: the
-// failover records its own changes, and another log entry would only get in its way.
+// changedFacts compares the latest INFO readings of a group with the state. It returns the update
+// to propose (changed instances, replicas to add or remove, and a missing lineage branch), or nil
+// if nothing differs.
+//
+// It also returns nil during a failover until the master has been switched. The failover records
+// its own changes, and another log entry would only interfere with the switch.
 func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.StateFacts {
 	m, ok := s.Master(name)
 	if !ok || m.Failover != nil && !m.Failover.Switched {
@@ -256,8 +259,8 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 }
 
 // listedReplicas returns the replicas in the recorded master's INFO. It returns nil if there is no
-// reading that is current for m, or if the instance is loading or is not a master. An RDB channel
-// never introduces a new replica, because its address may not be the announced one.
+// reading that is current for m, or if the instance is loading or is not a master. The line of an
+// RDB channel counts only for a known replica, because its address may not be the announced one.
 func (t *factReporter) listedReplicas(m *raftfsm.Master) map[raftfsm.Addr]bool {
 	seen, ok := t.f.currentSnapshot(m, m.Address)
 	if !ok || seen.obs.Info.Role != raftfsm.RoleMaster || seen.obs.Info.Loading {
@@ -324,8 +327,9 @@ func (f *Fleet) reportedFacts(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.I
 }
 
 // currentSnapshot returns the snapshot of the instance at a, provided that its INFO was requested
-// after the last relevant change to m. A plan from an earlier revision does not reflect later
-// removals, so its snapshot is rejected; the group is compared again when the plan is replaced.
+// after the last relevant change to m. It also returns false if the snapshot's plan is from another
+// revision of m, because that plan may miss removals; the group is compared again when the plan is
+// replaced.
 func (f *Fleet) currentSnapshot(m *raftfsm.Master, a raftfsm.Addr) (*snapshot, bool) {
 	w, ok := f.lookupWatch(a)
 	if !ok {
@@ -339,7 +343,8 @@ func (f *Fleet) currentSnapshot(m *raftfsm.Master, a raftfsm.Addr) (*snapshot, b
 	return seen, true
 }
 
-// facts returns the instance's record from the state, updated with its last INFO.
+// facts returns a copy of the instance's record from the state, updated with its last INFO. The
+// record is unchanged if there is no INFO or the instance is loading.
 func (s *snapshot) facts() raftfsm.Instance {
 	in, info := *s.plan.record, s.obs.Info
 	if info == nil || info.Loading {
@@ -375,8 +380,9 @@ func (s *snapshot) missingBranch() *raftlogv1.Branch {
 
 // keptReplID returns the replication ID of the group's data in the instance's AOF: the ID under
 // which the instance was last in sync, if its AOF has been complete since. After a restart, nothing
-// else shows whose data the instance has. The result is "" if a full resync is replacing the data,
-// or if the AOF is disabled or incomplete.
+// else shows which history the data belongs to. The result is "" if a full resync is replacing the
+// data, or if the AOF is disabled. While the instance is in sync or is the master, an incomplete
+// AOF also gives "".
 func (s *snapshot) keptReplID(info *detector.Info) string {
 	switch {
 	case info.SyncInProgress || !info.AOF:

@@ -110,7 +110,8 @@ func New(o Options) (*Fleet, error) {
 	return f, nil
 }
 
-// Run probes until ctx is canceled, and returns after all of its goroutines have exited.
+// Run probes the instances and proposes votes and facts until ctx is canceled. It returns nil after
+// all of its goroutines have exited. On an observer, it only waits.
 func (f *Fleet) Run(ctx context.Context) error {
 	if f.opts.Observer {
 		<-ctx.Done()

@@ -47,7 +47,8 @@ func (f *Fleet) followState(ctx context.Context) {
 	}
 }
 
-// syncGroups updates the watches of all groups that changed after the given revision.
+// syncGroups updates the watches of all groups that changed after the given revision, and records
+// the groups in known. It then recomputes the probe pacing and wakes both reporters.
 func (f *Fleet) syncGroups(ctx context.Context, known groups, s *raftfsm.State, revision uint64) {
 	for name := range s.ChangedSince(revision) {
 		f.syncGroup(ctx, known, s, name)
@@ -65,8 +66,9 @@ func (f *Fleet) syncGroups(ctx context.Context, known groups, s *raftfsm.State, 
 	f.factReporter.wake()
 }
 
-// syncGroup updates the watches of one group. An instance that left the group is no longer probed,
-// unless it now belongs to another group.
+// syncGroup updates the watches of one group and its entry in known, and marks the group for both
+// reporters. An instance that left the group is no longer probed, unless it now belongs to another
+// group.
 func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, name string) {
 	before := known[name]
 	if before == nil {
@@ -107,6 +109,7 @@ func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, n
 }
 
 // syncInstance starts a watch for the instance a of group m, or updates the plan of its watch.
+// members is the number of removals from the group, not its size; see [plan.removals].
 func (f *Fleet) syncInstance(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, members uint64) {
 	p := f.planFor(m, a, members)
 	f.demand += p.rate()

@@ -22,8 +22,8 @@ const (
 	newMasterPeriod = time.Minute
 )
 
-// chooseProbe chooses whether the next probe is PING or INFO, and clears a pending refresh if it
-// chooses INFO. The caller holds mu.
+// chooseProbe chooses whether the next probe is PING or INFO. It chooses INFO if one is due or was
+// requested, or if a failover may be near, and then clears the request. The caller holds mu.
 func (w *watch) chooseProbe(now time.Time) detector.ProbeKind {
 	deciding := w.failoverMayBeNear(now)
 	// While PING fails, send PING every other time, because INFO cannot show a recovery.
@@ -38,9 +38,9 @@ func (w *watch) chooseProbe(now time.Time) detector.ProbeKind {
 }
 
 // failoverMayBeNear reports whether this node is the leader and may soon have to decide on a
-// failover of the group: a failover is in progress, the master has a down vote, or the master has
-// not replied for half of down-after. Every probe is then an INFO, so that the decision does not
-// have to wait for fresh readings. A new leader requests its own readings.
+// failover of the group: a failover is in progress, the master has a down vote, or (for a replica's
+// watch) the master has not replied for half of down-after. Every probe is then an INFO, so that
+// the decision does not have to wait for fresh readings. The caller holds mu.
 func (w *watch) failoverMayBeNear(now time.Time) bool {
 	if !w.f.opts.Cluster.Leading() {
 		return false
@@ -70,9 +70,9 @@ func (w *watch) refresh() {
 	w.wakeUp()
 }
 
-// recordInfo stores the INFO in a reply, if there is one, and schedules the next INFO. The reading
-// is dated to when it was requested, because it may describe any moment since then. The caller
-// holds mu.
+// recordInfo stores the INFO in a reply, if there is one, updates the values derived from it, and
+// schedules the next INFO. The reading is dated to when it was requested, because it may describe
+// any moment since then. The caller holds mu.
 func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeResult) {
 	i := r.info
 	switch {
@@ -108,7 +108,7 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 			w.infoDue = now
 		case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.HasLaggingReplica(), w.symptoms.Unsettled(),
 			w.plan.isMaster && now.Sub(w.roleChangedAt) < newMasterPeriod,
-			// Writes since the last reading would not count toward that limit.
+			// Writes since the last reading would not count toward the failover loss limit.
 			w.plan.isMaster && w.plan.group.Options.MaxFailoverLoss > 0:
 			w.infoDue = now.Add(fastInfoInterval)
 		default:

@@ -14,9 +14,10 @@ const (
 	inspectTick              = time.Second
 	inspectionsPerTick       = 20
 	maxConcurrentInspections = 4
-	// inspectTimeout is the timeout of one inspection. It is repeated after [inspectRetryDelay] if
-	// it failed or found a problem, which an operator is likely to fix soon. Otherwise it is
-	// repeated after [inspectInterval], because ACLs can change without a restart.
+	// inspectTimeout is the timeout of one inspection. An instance is inspected again after
+	// [inspectRetryDelay] if the inspection failed or found denied commands or outdated
+	// credentials, which an operator is likely to fix soon. Otherwise the instance is inspected
+	// again after [inspectInterval], because ACLs can change without a restart.
 	inspectTimeout    = 2 * time.Second
 	inspectRetryDelay = time.Minute
 	inspectInterval   = time.Hour
@@ -38,7 +39,7 @@ type inspection struct {
 
 // runInspections periodically inspects every instance until ctx is canceled. It checks whether
 // sentineld has the ACL permissions for a failover, whether the instance saves its data, and which
-// modules are loaded. Every node does this in advance, because the next leader cannot query an
+// modules are loaded. Every node inspects in advance, because the next leader cannot query an
 // instance that has already failed.
 func (f *Fleet) runInspections(ctx context.Context) {
 	tick := time.NewTicker(inspectTick)
@@ -81,8 +82,9 @@ func (w *watch) needsInspection(now time.Time) bool {
 	return serving && (s.inspection == nil || !now.Before(s.inspection.nextDue))
 }
 
-// inspect inspects the instance and publishes the result. It opens a separate connection, because
-// the permission check leaves a connection unusable.
+// inspect reads the instance's ACL permissions, save setting and modules, and publishes the result.
+// After a failure, the published result is partial or empty. It opens a separate connection,
+// because the permission check leaves a connection unusable.
 func (w *watch) inspect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()

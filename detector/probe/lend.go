@@ -20,9 +20,9 @@ type loan struct {
 }
 
 // Lend hands out the probe connection of the instance at a, for use when no new connection can be
-// opened. No reply is outstanding on the connection. The caller must call giveBack, and the
-// instance is not probed until then. If an exchange on the connection has failed, the watch then
-// reconnects.
+// opened. It blocks until no reply is outstanding or ctx is done, and fails if the probe is not
+// connected. The caller must call giveBack, and the instance is not probed until then. If the
+// caller leaves the connection unusable, the watch reconnects.
 func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error) {
 	w, ok := f.lookupWatch(a)
 	if !ok || !w.snapshot.Load().obs.Connected {
@@ -40,7 +40,8 @@ func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, gi
 	}
 }
 
-// queueLoan queues a loan and wakes the watch, which serves it as soon as no reply is outstanding.
+// queueLoan queues a loan and wakes the watch, which serves the loan as soon as no reply is
+// outstanding. It blocks while another loan is queued, and returns an error only if ctx is done.
 func (w *watch) queueLoan(ctx context.Context, l *loan) error {
 	select {
 	case w.loans <- l:

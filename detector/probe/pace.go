@@ -51,7 +51,7 @@ func (w *watch) period() time.Duration {
 	if w.failoverMayBeNear(time.Now()) {
 		return w.plan.period()
 	}
-	if w.symptoms.Unconfirmed() { // the second reading decides how soon status reports the symptom
+	if w.symptoms.Unconfirmed() { // The second reading decides how soon status reports the symptom.
 		return stretchPeriod(min(fastInfoInterval, w.plan.period()), w.plan.limits.DownAfter, w.f.stretch.Load())
 	}
 	return w.f.budgetedPeriod(w.plan)

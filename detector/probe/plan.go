@@ -38,7 +38,8 @@ type plan struct {
 	restartGuarded bool
 }
 
-// planFor returns the plan for the instance a of group m.
+// planFor returns the plan for the instance a, which must belong to group m. members is the number
+// of removals from the group; see [plan.removals].
 func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan {
 	p := &plan{
 		group:             m,
@@ -76,8 +77,9 @@ func (p *plan) sameConnSettings(q *plan) bool {
 	return !moved && sameLogins && a.TLS == b.TLS && maps.Equal(a.Rename, b.Rename)
 }
 
-// sameRecordedFacts reports whether an INFO requested under q may be compared with the state behind
-// p. A reading from before a state change could only undo that change.
+// sameRecordedFacts reports whether the group's generation, the instance's record and the removal
+// count are the same in both plans. Only then may an INFO requested under q be compared with the
+// state behind p, because a reading from before a state change could only undo that change.
 func (p *plan) sameRecordedFacts(q *plan) bool {
 	return p.group.Generation == q.group.Generation && *p.record == *q.record && p.removals == q.removals
 }

@@ -18,7 +18,7 @@ func (f *Fleet) Unjudged(s *raftfsm.State) []string {
 
 // CountUnprobed returns the number of instances that this node has not yet tried to connect to
 // since it started. Once the result is 0 it stays 0, so that instances added later do not make the
-// node look newly started.
+// node look newly started. On an observer, the result is always 0.
 func (f *Fleet) CountUnprobed(s *raftfsm.State) int {
 	if f.allTried.Load() || f.opts.Observer {
 		return 0

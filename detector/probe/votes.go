@@ -24,6 +24,8 @@ const (
 	stanceAuth
 )
 
+// stanceOf derives this node's stance from an observation. An instance that has given an acceptable
+// reply counts as up until it is SDOWN or rejects sentineld.
 func stanceOf(o detector.Observation) stance {
 	switch {
 	case o.Down:
@@ -115,9 +117,10 @@ func (r *voteReporter) propose(ctx context.Context, report *raftlogv1.Report) bo
 	return true
 }
 
-// pendingReport returns the report that brings this node's votes in line with its observations, or
-// nil if there is nothing to report. Groups without a difference are unmarked. If the brake is
-// engaged, new votes that would count toward a quorum are left out, and withheld is true.
+// pendingReport returns the report that brings this node's votes on the marked groups in line with
+// its observations, or nil if there is nothing to report. Groups without a difference are unmarked.
+// It also updates the brake. If the brake is engaged, new votes that would count toward a quorum
+// are left out, and withheld is true.
 func (r *voteReporter) pendingReport(s *raftfsm.State) (report *raftlogv1.Report, withheld bool) {
 	self := r.f.opts.Cluster.RaftID()
 	node, registered := s.Node(self)

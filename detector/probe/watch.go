@@ -88,6 +88,7 @@ type snapshot struct {
 
 var hashSeed = maphash.MakeSeed()
 
+// newWatch returns a watch with an empty observation. Probing starts with [watch.run].
 func newWatch(ctx context.Context, f *Fleet, p *plan) *watch {
 	w := &watch{
 		f: f, addr: p.target.Addr, seed: maphash.Comparable(hashSeed, p.target.Addr),
@@ -251,9 +252,9 @@ func (b deadlineContext) Deadline() (time.Time, bool) { return b.until, true }
 // lateReadTimeout is the timeout for reading a reply that may already be in the socket.
 const lateReadTimeout = time.Millisecond
 
-// replyDeadline returns how long to wait for a reply before acting. The first wait ends at half of
-// down-after, when a second connection is tried, and the next at the SDOWN deadline. After that,
-// each wait lasts one dial timeout. The caller holds mu.
+// replyDeadline returns when the wait for a reply should be interrupted. The first wait ends at
+// half of down-after, when a second connection is tried, and the next at the SDOWN deadline. After
+// that, each wait lasts one dial timeout. The caller holds mu.
 func (w *watch) replyDeadline(now time.Time) time.Time {
 	later := now.Add(w.plan.dialTimeout())
 	since, silent := w.track.SilenceSince()
@@ -270,8 +271,9 @@ func (w *watch) replyDeadline(now time.Time) time.Time {
 	return later
 }
 
-// recordResult records and publishes the result of a probe, which was sent at the given time under
-// the plan asked. It returns false if the connection is no longer usable.
+// recordResult records and publishes the result of a probe. sent is when the probe was sent, and
+// asked is the plan at that time. It may also request an INFO from other instances of the group. It
+// returns false if the connection is no longer usable.
 func (w *watch) recordResult(
 	ctx context.Context,
 	conn *redisconn.Conn,
@@ -310,7 +312,8 @@ func (w *watch) recordBreak(now time.Time, err error) {
 	w.fault = redisconn.DescribeError(err)
 }
 
-// recordReply records a reply on either connection and updates the down state. The caller holds mu.
+// recordReply records a reply on either connection and updates the down state, but does not publish
+// it. The caller holds mu.
 func (w *watch) recordReply(now time.Time, kind detector.ProbeKind, class detector.ReplyClass) {
 	w.track.RecordReply(now, kind, class)
 	// Keep the fault if INFO succeeds while PING gets MISCONF.
@@ -347,7 +350,7 @@ func (w *watch) handleProcessPause(pause time.Duration) {
 }
 
 // publish stores a new snapshot, and wakes the reporters and the callers of [Fleet.Changed] if the
-// change concerns them. The caller holds mu.
+// change concerns them. It also logs a change of the down state. The caller holds mu.
 func (w *watch) publish() {
 	was := w.snapshot.Load()
 	next := &snapshot{
@@ -393,6 +396,7 @@ func (w *watch) publish() {
 	}
 }
 
+// logDownState logs that the instance has become SDOWN or has recovered. The caller holds mu.
 func (w *watch) logDownState(o detector.Observation) {
 	if !o.Down {
 		w.f.opts.Log.Info("instance is no longer subjectively down", "master", w.plan.group.Name, "instance",
@@ -463,9 +467,9 @@ func (w *watch) wakeUp() {
 	}
 }
 
-// replan switches the watch to a new plan. It aborts the connection only if the connection settings
-// changed, or if the limits changed during a silence. A silence is never reset, and new limits are
-// applied to it immediately.
+// replan switches the watch to a new plan and publishes it. It aborts the connection only if the
+// connection settings changed, or if the limits changed during a silence. A silence is never reset,
+// and new limits apply to it immediately.
 func (w *watch) replan(p *plan) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

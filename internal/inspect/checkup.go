@@ -26,7 +26,8 @@ const (
 	maxListedClients = 1000
 )
 
-// CheckUp implements [diagnosis.Inspector].
+// CheckUp implements [diagnosis.Inspector]. It examines the instance at a over a new connection, as
+// far as v.Scope requires. A failure is recorded in the result.
 func (i Inspector) CheckUp(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -149,8 +150,8 @@ func (c *checkUp) checkPermissions(ctx context.Context, conn *redisconn.Conn) {
 	c.out.OutOfMemory = r.OutOfMemory
 }
 
-// detectSentinels finds the Sentinels of a managed instance. It lists clients only if the hello
-// channel has subscribers.
+// detectSentinels stores the instance's Sentinels in c.sentinels. It does nothing if the group is
+// not managed or writes are paused, and lists clients only if the hello channel has subscribers.
 func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) error {
 	if !c.managed || c.out.Paused() { // counting may need PUBLISH, which blocks during a pause
 		return nil
@@ -164,8 +165,9 @@ func (c *checkUp) detectSentinels(ctx context.Context, conn *redisconn.Conn) err
 	return err
 }
 
-// rejection returns err if it shows that the instance rejects new connections as a whole, and nil
-// if only one command failed. Without a password, the first command is the first sign of that.
+// rejection returns err if it shows that the instance rejects the whole connection (NOAUTH or
+// maxclients), and nil for any other error. If no password is configured, dialing sends no AUTH, so
+// only the first command reveals such a rejection.
 func rejection(err error) error {
 	if reply, ok := errors.AsType[redisconn.ReplyError](err); ok && strings.HasPrefix(reply.Text, "NOAUTH") ||
 		redisconn.AtMaxClients(err) {

@@ -17,9 +17,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// listClients runs CLIENT LIST if a finding may have to name clients. Redis serves no other command
-// while it builds the list, so an instance with many clients is listed only if its clients are
-// already affected.
+// listClients records blocked clients, clients that write to a replica, and connections per host in
+// c.out. It runs CLIENT LIST only if a finding may have to name clients. Redis serves no other
+// command while it builds the list, so an instance with many clients is listed only if its clients
+// are already affected.
 func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
 	out, symptoms := &c.out, c.visit.Observation.Symptoms
 	master, few := out.Role == raftfsm.RoleMaster, out.Clients.Connected <= maxListedClients
@@ -58,9 +59,9 @@ func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
 // pauseTestTimeout is how long a PUBLISH must block to show that writes are paused.
 const pauseTestTimeout = 500 * time.Millisecond
 
-// detectWritePause detects a write pause without CLIENT LIST. A pause also blocks PUBLISH, which
-// changes no data and which the ACL user of a Redis Sentinel may run. If PUBLISH blocks, the
-// connection becomes unusable.
+// detectWritePause detects a write pause without CLIENT LIST, by sending a PUBLISH. A pause also
+// blocks that command, which changes no data and which the ACL user of a Redis Sentinel may run. If
+// PUBLISH blocks, it is recorded in c.out.Blocked and the connection becomes unusable.
 func (c *checkUp) detectWritePause(ctx context.Context, conn *redisconn.Conn) {
 	test, cancel := context.WithTimeout(ctx, pauseTestTimeout)
 	defer cancel()

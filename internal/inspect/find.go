@@ -19,11 +19,11 @@ const (
 )
 
 // Find locates the master of a group whose address comes from a configuration file. If Sentinels
-// still monitor the group, the result holds a reason to pause it.
+// still monitor the group, the result holds a reason to pause the group.
 //
-// If no master responds, Find asks the known replicas. It accepts the configured address if a
-// replica has replicated from it, which proves that it was the master, or if Sentinels monitor a
-// replica, in which case the decision is left to them.
+// If no master responds, Find queries the known replicas. It accepts the configured address if a
+// replica has replicated from that address, which proves that it was the master's. It also accepts
+// the address if Sentinels monitor a replica, and leaves the decision to those Sentinels.
 func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 	at, seen, missing := Locate(ctx, i, m.Address, m.Options)
 	found := executor.Found{
@@ -51,16 +51,17 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 	return found
 }
 
-// Locate follows the replication chain from the instance at a given address to its master. It
-// returns the last address that it reached and the inspection of the last instance that it asked.
-// problem is empty if that instance is the master, and otherwise explains why no master was found.
+// Locate follows the replication chain from the instance at a given address to its master, through
+// at most maxFindHops instances. It returns the last address that it reached and the last
+// inspection. problem is empty if that address is the master's, and otherwise explains why no
+// master was found.
 func Locate(
 	ctx context.Context,
 	i preflight.Inspector,
 	at raftfsm.Addr,
 	o raftfsm.Options,
 ) (_ raftfsm.Addr, seen preflight.Inspection, problem string) {
-	chain := at.String() + " " // describes the chain so far
+	chain := at.String() + " " // chain is the start of the problem text.
 	for range maxFindHops {
 		hop, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
 		var err error

@@ -17,7 +17,10 @@ type Inspector struct{ dialer *redisconn.Dialer }
 // New returns an Inspector that connects with dialer.
 func New(dialer *redisconn.Dialer) Inspector { return Inspector{dialer} }
 
-// Inspect implements [preflight.Inspector].
+// Inspect implements [preflight.Inspector]. It reads the INFO, the missing commands and
+// permissions, and the connected Sentinels of the instance at a, without trying the previous
+// credentials. Rejected credentials, a failed TLS handshake and an instance that is a Sentinel are
+// reported in the result, not as errors.
 func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
 	o.FormerAuthUser, o.FormerAuthPass = "", raftfsm.Secret{}
 	target := redisconn.TargetOf(&raftfsm.Master{Options: o}, a)
@@ -95,8 +98,9 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// explainFailure checks whether an inspection failed with err because the instance is a Sentinel.
-// If so, it returns an inspection with Sentinel set. Otherwise it returns err, reworded for users.
+// explainFailure reconnects to check whether an inspection failed with err because the instance is
+// a Sentinel. If so, it returns an inspection with IsSentinel set. Otherwise it returns a new error
+// that describes err for users and does not wrap it.
 func (i Inspector) explainFailure(
 	ctx context.Context,
 	target redisconn.Target,

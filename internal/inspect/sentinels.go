@@ -21,10 +21,10 @@ func mayBeSentinel(c redisconn.Client) bool {
 	return strings.HasPrefix(c.Name, "sentinel-") || c.Subscribed && (c.Name == "" || c.Name == listenerName)
 }
 
-// activeSentinels returns the Sentinels that are connected to an instance. Client names identify
-// them. Failing that, the subscriber count of the hello channel shows only that some exist. The
-// user may be permitted to read only one of the two, so an error is returned only if both are
-// unknown.
+// activeSentinels returns the Sentinel connections of an instance, identified by their client
+// names. Without such names, it returns the unnamed subscribers if the hello channel has any, or
+// one empty entry if no client is listed. The user may be permitted to read only the client list or
+// only the subscriber count, so an error is returned only if both are unknown.
 func activeSentinels(survey *redisconn.Survey) ([]preflight.ActiveSentinel, error) {
 	listening := survey.Subscribers
 	var named, unnamed []preflight.ActiveSentinel
@@ -54,7 +54,9 @@ func activeSentinels(survey *redisconn.Survey) ([]preflight.ActiveSentinel, erro
 // listenerName is the client name of a node's subscription to the hello channel.
 const listenerName = "sentineld-listen"
 
-// ListenForSentinels implements [preflight.Inspector].
+// ListenForSentinels implements [preflight.Inspector]. It collects distinct hello messages from the
+// instance at a until it has as many as requested or ctx is done. Errors are not reported; they
+// only end the listening early.
 func (i Inspector) ListenForSentinels(
 	ctx context.Context,
 	a raftfsm.Addr,

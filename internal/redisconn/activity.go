@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// InfoCounters returns the named numeric fields from the INFO sections clients, memory and stats.
+// InfoCounters returns the named numeric fields from the INFO sections clients, memory and stats. A
+// field is omitted if the instance does not report it. A rejected INFO is not an error.
 func (c *Conn) InfoCounters(ctx context.Context, names ...string) (map[string]int64, error) {
 	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "clients"}, []string{"INFO", "memory"},
 		[]string{"INFO", "stats"})
@@ -45,7 +46,7 @@ type SlowCall struct {
 	Took                 time.Duration
 }
 
-// Slowlog reads the latest entries of SLOWLOG.
+// Slowlog returns up to 128 of the latest SLOWLOG entries, newest first.
 func (c *Conn) Slowlog(ctx context.Context) ([]SlowCall, error) {
 	reply, err := c.Do(ctx, "SLOWLOG", "GET", "128")
 	entries, _ := reply.([]any)

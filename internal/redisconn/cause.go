@@ -23,8 +23,8 @@ var localErrors = []error{
 	syscall.EPERM, errTooLong,
 }
 
-// IsLocalError reports whether err was caused by this node's own limits or permissions. Such an
-// error is no evidence about the instance.
+// IsLocalError reports whether err was caused by this node's own limits or permissions, including
+// its limit on the size of a reply. Such an error is no evidence about the instance.
 func IsLocalError(err error) bool {
 	return slices.ContainsFunc(localErrors, func(e error) bool { return errors.Is(err, e) })
 }

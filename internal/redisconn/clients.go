@@ -105,8 +105,8 @@ func (c *Conn) Applications(ctx context.Context) ([]int64, error) {
 	return ids, nil
 }
 
-// SetName sets the connection's client name, unless it already has that name. After a [ReplyError],
-// the connection is still usable.
+// SetName sets the connection's client name. It sends nothing if an earlier call has set the same
+// name. After a [ReplyError], the connection is still usable.
 func (c *Conn) SetName(ctx context.Context, name string) error {
 	if name == c.name && c.failed == nil {
 		return nil

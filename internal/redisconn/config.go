@@ -37,7 +37,7 @@ func (c *Conn) configGet(ctx context.Context, names ...string) (values map[strin
 }
 
 // Credentials returns the password that the instance requires, and the credentials that it uses for
-// its master. Values that it does not report are empty.
+// its master. Values that it does not report are empty. A rejected CONFIG GET is not an error.
 func (c *Conn) Credentials(ctx context.Context) (requirepass, masterauth raftfsm.Secret, masteruser string, err error) {
 	values, _, err := c.configGet(ctx, "requirepass", "masterauth", "masteruser")
 	return raftfsm.NewSecret(values["requirepass"]), raftfsm.NewSecret(values["masterauth"]), values["masteruser"], err
@@ -99,7 +99,7 @@ func copyInfoSettings(text string, into map[string]string) {
 }
 
 // SavesNothing reports whether the save setting is empty, so that the instance writes no RDB file
-// even on a clean shutdown.
+// even on a clean shutdown. It returns false if the setting cannot be read.
 func (c *Conn) SavesNothing(ctx context.Context) bool {
 	values, _, _ := c.configGet(ctx, "save")
 	save, known := values["save"]

@@ -91,8 +91,8 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 }
 
 // dial connects by host name. If the DNS lookup fails or uses up half of the available time, it
-// dials the last known IP address instead, because a DNS outage is no evidence about the instance.
-// If DNS reports that the name does not exist, that error is returned.
+// dials t.IP instead, if that is set, because a DNS outage is no evidence about the instance. If
+// DNS reports that the name does not exist, that error is returned.
 func (t Target) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	var dialer net.Dialer
 	if t.IP == "" {
@@ -116,6 +116,7 @@ func (t Target) dial(ctx context.Context, network, address string) (net.Conn, er
 	return new(net.Dialer).DialContext(ctx, network, raftfsm.Addr{Host: t.IP, Port: t.Addr.Port}.String())
 }
 
+// tlsConfig returns the configuration for host from d.TLS, or else one that uses the system CAs.
 func (d *Dialer) tlsConfig(host string) *tls.Config {
 	if d.TLS == nil {
 		return &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
@@ -148,7 +149,9 @@ func (c *Conn) initSession(ctx context.Context, t Target, clientName string) err
 	return err
 }
 
-// auth authenticates with the current credentials, and falls back to the previous ones.
+// auth authenticates with the current credentials, and falls back to the previous ones. If the
+// previous credentials have no password, the fallback succeeds without a check, and the connection
+// stays unauthenticated.
 func (c *Conn) auth(ctx context.Context, t Target) error {
 	err := c.sendAuth(ctx, t.User, t.Pass)
 	if errors.Is(err, errPassword) && (t.FormerUser != "" || !t.FormerPass.IsZero()) {
@@ -164,6 +167,7 @@ func (c *Conn) auth(ctx context.Context, t Target) error {
 }
 
 // sendAuth sends AUTH. As in Redis Sentinel, it is not an error if the instance has no password.
+// Any other error reply is wrapped in errPassword, with the password removed from its text.
 func (c *Conn) sendAuth(ctx context.Context, user string, pass raftfsm.Secret) error {
 	args := []string{"AUTH", pass.Reveal()}
 	if user != "" && user != "default" { // Redis before 6 accepts no user name, not even "default".

@@ -29,10 +29,12 @@ var (
 	}
 )
 
-// These variants add the memory section, which is long. It is read if the key count says little
-// about the amount of data, which is the case up to [fewKeys] keys, and in the first reading, which
-// may be of a restarted process. It is also read from every replica with keys, which may have to be
-// compared with such a process immediately.
+// These variants add the memory section, which is long. That section is read in three cases:
+//   - The instance has 1 to [fewKeys] keys, too few to indicate the amount of data.
+//   - The reading is the first on its connection or follows a reading during loading, so the
+//     process may have restarted.
+//   - The instance is a replica with keys, which may have to be compared with a restarted master
+//     immediately.
 var (
 	infoCommandsWithMemory = append(slices.Clip(infoCommands), []string{"INFO", "memory"})
 	infoCommandWithMemory  = [][]string{append(slices.Clip(infoCommand[0]), "memory")}
@@ -74,7 +76,8 @@ type infoReply struct {
 	replyErr error // The reply was complete, but was an error or could not be parsed.
 }
 
-// read reads the replies and parses them directly from the connection's buffer.
+// read reads the INFO replies and parses them into a, directly from the connection's buffer. It
+// returns only connection errors; an error reply or a parse error goes to a.replyErr.
 func (a *infoReply) read(c *Conn) error {
 	replies, err := c.in.readRepliesInPlace(len(c.nextInfoCommands()))
 	if err != nil {

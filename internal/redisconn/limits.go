@@ -40,7 +40,8 @@ func (c *Conn) WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error) {
 }
 
 // SetWriteLimits sets min-replicas-max-lag and then min-replicas-to-write. In the other order, the
-// new count would briefly apply with the old lag.
+// new count would briefly apply with the old lag. After an error, one of the two may have changed.
+// The configuration file is not rewritten.
 func (c *Conn) SetWriteLimits(ctx context.Context, l raftfsm.WriteLimits) error {
 	replies, err := c.exchange(ctx, maxReply,
 		[]string{"CONFIG", "SET", minReplicasMaxLag, strconv.FormatUint(uint64(l.MaxLag), 10)},

@@ -101,8 +101,8 @@ func (c *Conn) CheckPermissions(ctx context.Context) (r Permissions, err error) 
 	return r, err
 }
 
-// recordReply adds a command to the matching list if its reply says that it is forbidden or
-// unknown. It returns an error if the command was rejected for an unexpected reason.
+// recordReply adds a command to the matching list if the reply rejects it as forbidden or unknown,
+// and sets OutOfMemory after an OOM error. It returns an error for any unexpected rejection.
 func (r *Permissions) recordReply(u commandCheck, reply any) error {
 	refusal, refused := reply.(ReplyError)
 	name := aclName(u.args)
@@ -133,8 +133,9 @@ func aclName(args []string) string {
 	return strings.ToLower(args[0])
 }
 
-// DeniedFailoverCommands returns the rejected commands without which a failover is impossible, in
-// lower case. As with [Conn.CheckPermissions], the connection is unusable afterwards.
+// DeniedFailoverCommands returns those of "info" and "replicaof" that the instance rejects. Only
+// these two are indispensable for a failover. As with [Conn.CheckPermissions], the connection is
+// unusable afterwards.
 func (c *Conn) DeniedFailoverCommands(ctx context.Context) (denied []string, err error) {
 	r, err := c.CheckPermissions(ctx)
 	for _, name := range slices.Concat(r.Denied, r.Missing) {

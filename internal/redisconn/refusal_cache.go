@@ -10,10 +10,11 @@ import (
 type Refused map[string]ReplyError
 
 // CacheRefusals makes the connection answer the commands in r from that cache instead of sending
-// them. New refusals are added to r.
+// them. New refusals are added to r, and nil turns the cache off. [Conn.Info] bypasses the cache.
 func (c *Conn) CacheRefusals(r Refused) { c.refused = r }
 
-// sendUnlessRefused is like [Conn.send], but answers previously refused commands from the cache.
+// sendUnlessRefused is like [Conn.send], but answers previously refused commands from the cache,
+// and adds new refusals to the cache.
 func (c *Conn) sendUnlessRefused(ctx context.Context, limit int, commands [][]string) ([]any, error) {
 	replies := make([]any, len(commands))
 	var fresh [][]string

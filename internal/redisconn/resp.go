@@ -156,7 +156,8 @@ func (r *reader) readPush() ([]any, error) {
 	return list, nil
 }
 
-// readValue parses one reply of any type. depth is the number of enclosing arrays.
+// readValue parses one reply of any type. An error reply is returned as a [ReplyError] value, not
+// as the error. depth is the number of enclosing arrays.
 func (r *reader) readValue(depth int) (any, error) {
 	line, err := r.readLine()
 	if err != nil {
@@ -185,6 +186,7 @@ func (r *reader) readValue(depth int) (any, error) {
 	return nil, fmt.Errorf("%w: the reply starts with %.20q", errProtocol, line)
 }
 
+// readBulk reads the body of a bulk string and returns it as a string, or nil for a null.
 func (r *reader) readBulk(length string) (any, error) {
 	s, err := r.readBulkInPlace(length)
 	if s == nil {
@@ -213,6 +215,7 @@ func (r *reader) readBulkInPlace(length string) ([]byte, error) {
 	return s, nil
 }
 
+// readArray reads the elements of an array and returns them as []any, or nil for a null.
 func (r *reader) readArray(length string, depth int) (any, error) {
 	n, err := r.parseLength(length)
 	if err != nil || n < 0 {

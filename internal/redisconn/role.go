@@ -10,9 +10,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Promote sends REPLICAOF NO ONE and INFO in one write, and returns the INFO. After a [ReplyError],
-// the instance was not promoted; after any other error, the outcome is unknown. Promote does not
-// rewrite the configuration file; see [Conn.SaveConfig].
+// Promote sends REPLICAOF NO ONE and INFO in one write, and returns the INFO. It falls back to
+// SLAVEOF, and fails if the INFO does not show a master. After a [ReplyError], the instance was not
+// promoted; after any other error, the outcome is unknown. Promote does not rewrite the
+// configuration file; see [Conn.SaveConfig].
 func (c *Conn) Promote(ctx context.Context) (*detector.Info, error) {
 	order := replicaOfStep("NO", "ONE")
 	for {
@@ -46,10 +47,10 @@ func (c *Conn) parsePromotionInfo(replies []any) (*detector.Info, error) {
 	return info, err
 }
 
-// Demote makes a master a replica of the instance at a. It disconnects normal clients just before
-// that. Otherwise blocked clients would get UNBLOCKED, and writers would get READONLY until they
+// Demote disconnects a master's normal clients and makes it a replica of the instance at a. Without
+// the disconnect, blocked clients would get UNBLOCKED, and writers would get READONLY until they
 // learn of the new master. Most client libraries raise such errors, but reconnect after a
-// disconnect.
+// disconnect. A rejected CLIENT KILL is ignored, and the configuration file is not rewritten.
 //
 // After a [ReplyError], the instance was not demoted; after any other error, the outcome is
 // unknown. offset is as in [Conn.Follow].

@@ -10,8 +10,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Setup reads the configuration that is checked for drift, including the named settings. The names
-// must not include password settings.
+// Setup reads the configuration that is checked for drift: the named settings, the modules and the
+// ACL users. A rejected command is not an error; its part of the result stays empty. The names must
+// not include password settings, because values are not masked.
 func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, err error) {
 	if s.Settings, _, err = c.configGet(ctx, names...); err != nil {
 		return s, err

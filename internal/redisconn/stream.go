@@ -42,10 +42,11 @@ const helloChannel = "__sentinel__:hello"
 // markerMessage returns the marker message that [Conn.MarkDatabase] publishes from a database.
 func markerMessage(database int) string { return fmt.Sprint("sentineld in database ", database) }
 
-// MarkDatabase publishes a marker message from the given database. Redis puts a SELECT before the
-// message in the replication stream, unless the stream has already selected that database. From
-// this, [Conn.ReadWrites] can infer the database of earlier writes even if their SELECT has left
-// the backlog. Call it before pausing writes, because a pause also blocks PUBLISH.
+// MarkDatabase publishes a marker message from the given database, which stays selected on the
+// connection. Redis puts a SELECT before the message in the replication stream, unless the stream
+// has already selected that database. [Conn.ReadWrites] can thus infer the database of earlier
+// writes even if their SELECT has left the backlog. Call MarkDatabase before pausing writes,
+// because a pause also blocks PUBLISH.
 func (c *Conn) MarkDatabase(ctx context.Context, database int) error {
 	if database != 0 {
 		if _, err := c.Do(ctx, "SELECT", strconv.Itoa(database)); err != nil {
@@ -58,7 +59,7 @@ func (c *Conn) MarkDatabase(ctx context.Context, database int) error {
 
 // ReadWrites copies a master's writes, from position p up to its current offset, in the format of
 // redis-cli --pipe. Writes to keys that were finally deleted go to deletions, and all others to
-// out. The caller must have stopped writes on the master.
+// out. It reads at most [maxStream] bytes. The caller must have stopped writes on the master.
 //
 // The writes come from the replication backlog. A master that cannot continue the stream forks for
 // a full resync, so PSYNC is sent only if the backlog has the offset, and the connection is closed

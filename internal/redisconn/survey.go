@@ -74,8 +74,9 @@ func (c *Conn) parseSubscribers(reply any) (int64, error) {
 	return 0, c.unexpectedReply("pubsub", reply)
 }
 
-// Listen subscribes to a channel and calls handle for each message, until handle returns false or
-// ctx is canceled. The connection is unusable afterwards.
+// Listen subscribes to a channel and calls handle for each message. It returns nil when handle
+// returns false, and an error if ctx is done or the connection fails first. The connection is
+// unusable afterwards.
 func (c *Conn) Listen(ctx context.Context, channel string, handle func(message string) bool) error {
 	if _, err := c.Do(ctx, "SUBSCRIBE", channel); err != nil {
 		return err
@@ -111,7 +112,7 @@ func (c *Conn) commandInfo() []string {
 }
 
 // parseMissingCommands parses the reply to [Conn.commandInfo] and returns the unknown commands in
-// lower case.
+// lower case. "replicaof" is listed only if SLAVEOF is unknown too.
 func (c *Conn) parseMissingCommands(reply any) ([]string, error) {
 	known, ok := reply.([]any)
 	if !ok || len(known) != len(requiredCommands) {

@@ -103,7 +103,8 @@ func inMulti(steps []step) [][]string {
 	return slices.Concat([][]string{{"MULTI"}}, commandsOf(steps), [][]string{{"EXEC"}})
 }
 
-// splitErrors sorts the error replies of executed steps into those of optional and required steps.
+// splitErrors returns the error replies of executed steps: those of optional steps joined in
+// optionalErr, and the last one of a required step in err.
 func (c *Conn) splitErrors(steps []step, replies []any) (optionalErr error, err error) {
 	if len(replies) != len(steps) {
 		return nil, c.wrapError([]string{"exec"},

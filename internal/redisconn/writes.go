@@ -80,9 +80,9 @@ func (p segment) copyTo(out, deletions io.Writer) (Writes, error) {
 }
 
 // scan returns the size of the longest prefix of complete commands and transactions, and the
-// database of the commands before the first SELECT. That is the marked database if no SELECT
-// precedes the marker, or if it is the only database that has keys or is selected. Otherwise it is
-// [unknownDB]. The error explains why the prefix is not the whole data.
+// database of the commands before the first SELECT. db is the marked database if no SELECT precedes
+// the marker, or if no other database has keys or is selected. Otherwise db is [unknownDB]. The
+// error explains why the prefix is not the whole data.
 func (p segment) scan() (size, db int, err error) {
 	db = unknownDB
 	selected := false

@@ -216,7 +216,8 @@ func (s *Seeder) setPending(name, why string) {
 	}
 }
 
-// Pending returns a message for each seed that is not monitored yet, ordered by master name.
+// Pending returns a message for each seed that was refused and is still being retried, ordered by
+// master name. A seed that is only waiting, for example for a leader, is not listed.
 func (s *Seeder) Pending() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -229,7 +230,8 @@ func (s *Seeder) Pending() []string {
 
 // trySeed makes one attempt to add a seed to the cluster. It returns the reason if the seed was
 // refused, an error for a temporary failure, and neither if nothing is left to do. The master is
-// added as unverified, and the leader checks its instance afterwards.
+// added as unverified, and the leader checks its instance afterwards. An existing master may be
+// paused instead; see [Seeder.pauseIfConflicting].
 func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (reason string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 4*leaderTimeout)
 	defer cancel()
@@ -281,10 +283,10 @@ func (s *Seeder) trySeed(ctx context.Context, seed conf.Seed) (reason string, er
 	return "", nil
 }
 
-// pauseIfConflicting pauses an existing master if the seed's address leads to a different group. It
-// does so only on a fresh node, and only if the master is not paused or held and is still at epoch
-// 0. The address of any instance of the group is no conflict. An address that cannot be checked
-// only causes a warning, because the master is already monitored.
+// pauseIfConflicting pauses an existing master if the seed's address belongs to a different group.
+// It does so only on a fresh node, and only if the master is not paused or held and is still at
+// epoch 0. The address of any instance of the group is no conflict. An address that cannot be
+// checked only causes a warning, because the master is already monitored.
 func (s *Seeder) pauseIfConflicting(ctx context.Context, m *raftfsm.Master, seed conf.Seed) error {
 	if _, member := m.Instance(seed.Address); member || !s.fresh || m.PausedOrHeld() || m.Epoch > 0 {
 		return nil

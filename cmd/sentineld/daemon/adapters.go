@@ -78,6 +78,7 @@ func classifyNodeError(err error) api.Failure {
 // executorDialer opens the executor's connections to Redis instances.
 type executorDialer struct{ dialer *redisconn.Dialer }
 
+// dial connects to the instance a of group m, with name as the client name.
 func (c executorDialer) dial(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -94,7 +95,7 @@ func (c executorDialer) dial(
 // scriptsAdapter exposes the script queue to the Sentinel protocol.
 type scriptsAdapter struct{ *notify.Scripts }
 
-// Pending implements resp.Scripts.
+// Pending implements resp.Scripts. It returns the jobs in the script queue.
 func (j scriptsAdapter) Pending() []resp.Script {
 	var out []resp.Script
 	for _, job := range j.Scripts.Pending() {

@@ -109,8 +109,8 @@ type Daemon struct {
 	httpListener net.Listener // nil if http-port is 0
 }
 
-// New validates the options, binds the node's ports and builds all components, but starts nothing.
-// If it fails, it closes everything that it opened.
+// New binds the node's ports, creates and opens its data directory and log file, and builds all
+// components, but starts nothing. If it fails, it closes everything that it opened.
 func New(o Options) (_ *Daemon, err error) {
 	if o.Listen == nil {
 		o.Listen = new(net.ListenConfig).Listen
@@ -211,8 +211,8 @@ func New(o Options) (_ *Daemon, err error) {
 	return d, err
 }
 
-// makeDir creates the data directory if it is missing. It does not create parent directories, so
-// that a misspelled path fails instead of creating a new tree.
+// makeDir creates the data directory if it is missing, and does nothing if path is empty. It does
+// not create parent directories, so that a misspelled path fails instead of creating a new tree.
 func makeDir(path string) error {
 	if path == "" {
 		return nil

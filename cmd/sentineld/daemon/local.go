@@ -15,7 +15,8 @@ type localSettings struct{ d *Daemon }
 // LogLevel implements resp.Local.
 func (l localSettings) LogLevel() string { return l.d.live.Load().LogLevel }
 
-// SetLogLevel implements resp.Local.
+// SetLogLevel implements resp.Local. It does not validate word and always returns nil; see
+// [logging.Level].
 func (l localSettings) SetLogLevel(word string) error {
 	l.d.configMu.Lock()
 	defer l.d.configMu.Unlock()
@@ -36,7 +37,7 @@ func (l localSettings) Announce() (ip string, port int) {
 }
 
 // SetAnnounce implements resp.Local. It changes only the announced Sentinel address, not the Raft
-// and gRPC addresses.
+// and gRPC addresses. A nil argument keeps the current value, and port 0 selects the listen port.
 func (l localSettings) SetAnnounce(ctx context.Context, ip *string, port *int) error {
 	for {
 		before := l.d.live.Load()

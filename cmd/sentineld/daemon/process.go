@@ -26,7 +26,9 @@ import (
 // processInfo describes this process, its files and its machine, for diagnoses and bug reports.
 type processInfo struct{ d *Daemon }
 
-// Config implements [diagnosis.Process].
+// Config implements [diagnosis.Process]. It describes the configuration in effect, and reads the
+// file again to report its errors and the changes that await a reload or restart. It applies
+// nothing.
 func (h processInfo) Config() doctor.Config {
 	live := h.d.live.Load()
 	out := doctor.Config{
@@ -65,7 +67,8 @@ func (h processInfo) Config() doctor.Config {
 	return out
 }
 
-// Files implements [diagnosis.Process].
+// Files implements [diagnosis.Process]. It reports the certificate files, the disk usage of the
+// data directory and the saved lost writes.
 func (h processInfo) Files() doctor.Files {
 	out := doctor.Files{CertificateExpiry: h.d.certs.Expiry()}
 	tls := h.d.live.Load().TLS
@@ -80,7 +83,7 @@ func (h processInfo) Files() doctor.Files {
 	return out
 }
 
-// Reach implements [diagnosis.Process].
+// Reach implements [diagnosis.Process]. It opens a TCP connection to a, without TLS, and closes it.
 func (h processInfo) Reach(ctx context.Context, a raftfsm.Addr) error {
 	dial := h.d.options.DialContext
 	if dial == nil {
@@ -93,7 +96,8 @@ func (h processInfo) Reach(ctx context.Context, a raftfsm.Addr) error {
 	return conn.Close()
 }
 
-// BundleFiles implements [diagnosis.Process].
+// BundleFiles implements [diagnosis.Process]. It lists this process's files for a bug report. Their
+// contents are produced only when they are written.
 func (h processInfo) BundleFiles() []api.BundleFile {
 	return []api.BundleFile{
 		{Name: "version.json", Write: h.writeVersion},

@@ -21,8 +21,8 @@ const portCheckInterval = time.Second
 // lookupTimeout is how long a proxy client waits for DNS before the committed IP address is used.
 const lookupTimeout = time.Second
 
-// newProxy builds the proxy that serves both the configuration file's and the cluster's proxy
-// ports.
+// newProxy sets d.proxy and d.proxySource, without starting them. The proxy serves both the
+// configuration file's and the cluster's proxy ports.
 func (d *Daemon) newProxy() (err error) {
 	d.proxySource = source.NewLocal(d.node, d.observations(), d.fleet.Changed, d.live.Load)
 	d.proxy, err = proxy.New(proxy.Options{
@@ -86,7 +86,8 @@ func (p proxiesAdapter) IsFromFile(of raftfsm.Proxy) bool {
 	return slices.Contains(p.d.live.Load().Proxy.Services, of)
 }
 
-// CheckPort implements [api.Proxies].
+// CheckPort implements [api.Proxies]. It returns an error if this node could not serve the proxy.
+// Unless the proxy already exists here, it tests the port by briefly opening it.
 func (p proxiesAdapter) CheckPort(ctx context.Context, wanted raftfsm.Proxy) error {
 	s := proxy.Service(wanted)
 	for _, here := range p.d.proxy.Status() {

@@ -12,7 +12,8 @@ import (
 )
 
 // listenProxy opens the port of a proxy, unless the port is reserved for another proxy or for a
-// Redis instance. An instance that is restarting must find its port free.
+// Redis instance. An instance that is restarting must find its port free. If the node has just
+// started, listenProxy blocks until the state is available or ctx is done.
 func (d *Daemon) listenProxy(ctx context.Context, s proxy.Service) (net.Listener, error) {
 	st, err := d.waitForState(ctx)
 	if err != nil {

@@ -22,7 +22,7 @@ func RecoveryRefused(err error) bool {
 }
 
 // OpenRecovery opens the data directory of the configured node for recovery. It fails if that node
-// is running or is an observer.
+// is running, is an observer or has no data directory. The caller must close the result.
 func OpenRecovery(ctx context.Context, c *conf.Config) (*Recovery, error) {
 	switch {
 	case c.Dir == "":

@@ -72,9 +72,9 @@ func (d *Daemon) reloadUsers() error {
 	return nil
 }
 
-// setLive makes c the configuration in effect. reading is the sequence number of the file read that
-// produced c. If a later read has already been applied, its users are kept. The caller must hold
-// configMu.
+// setLive makes c the configuration in effect and applies its users. reading is the sequence number
+// of the file read that produced c. If a later read has already been applied, that read's users
+// overwrite c.Users. The caller must hold configMu.
 func (d *Daemon) setLive(c *conf.Config, reading uint64) {
 	if reading < d.usersReadSeq {
 		c.Users = d.live.Load().Users
@@ -84,7 +84,8 @@ func (d *Daemon) setLive(c *conf.Config, reading uint64) {
 	d.access.SetFileUsers(c.Users)
 }
 
-// reopenLogFile reopens the current log file, if there is one, so that it can be rotated.
+// reopenLogFile reopens the current log file, if there is one, so that it can be rotated. On
+// failure, it logs the error and keeps the old file.
 func (d *Daemon) reopenLogFile() {
 	path := d.live.Load().LogFile
 	if path == "" {
@@ -99,7 +100,8 @@ func (d *Daemon) reopenLogFile() {
 }
 
 // applyConfig applies the reloadable differences between the live configuration and next. It runs
-// the steps that can fail first, so that a failed reload leaves the node unchanged.
+// the steps that can fail first, so that a failed reload leaves the node unchanged. If the Sentinel
+// port changes, its clients are disconnected. reading is as in [Daemon.setLive].
 func (d *Daemon) applyConfig(ctx context.Context, next *conf.Config, reading uint64) (err error) {
 	before := d.live.Load()
 	after := mergeReloadable(before, next)

@@ -64,7 +64,8 @@ func (p *sentinelPort) clientCounts() (web.Clients, bool) {
 	return web.Clients(server.Counts()), true
 }
 
-// connections returns the number of connections to the current endpoint.
+// connections returns the number of connections to the current endpoint, or 0 if the port is
+// disabled.
 func (p *sentinelPort) connections() int {
 	p.mu.Lock()
 	server := p.current.server
@@ -132,7 +133,7 @@ type runningEndpoint struct {
 	done   chan error
 }
 
-// start runs the server in a new goroutine.
+// start runs the server in a new goroutine. For a disabled port, it returns the zero handle.
 func (f sentinelEndpoint) start(ctx context.Context) runningEndpoint {
 	if f.server == nil {
 		return runningEndpoint{}

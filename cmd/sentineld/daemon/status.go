@@ -62,7 +62,8 @@ func (d *Daemon) statusKey() string {
 	return fmt.Sprint(s.Role, s.LeaderID, s.AppliedIndex, s.Loading, s.Waiting)
 }
 
-// statusLine returns the text that `systemctl status` shows.
+// statusLine returns the text that `systemctl status` shows: the node's role, the size of the
+// cluster and the first problem, or else the reason why the node is waiting.
 func (d *Daemon) statusLine(ctx context.Context) string {
 	s := d.Status()
 	switch {

@@ -51,6 +51,7 @@ func progressCheck(name, what string, stuck func() time.Duration) web.Check {
 	}}
 }
 
+// scriptCounts returns the script statistics for the HTTP server.
 func (d *Daemon) scriptCounts() web.Scripts {
 	running, queued := d.scripts.Counts()
 	runs, failures := d.scripts.Totals()

@@ -54,7 +54,7 @@ func (l *Sink) SetFile(f *os.File) {
 	l.file = f
 }
 
-// Write implements [io.Writer].
+// Write implements [io.Writer]. It also keeps p in the in-memory tail.
 func (l *Sink) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,7 +106,8 @@ func NewLogger(w io.Writer, c *conf.Config, level slog.Leveler) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, opts))
 }
 
-// Level converts a Redis log level to a slog level. "verbose" lies between debug and info.
+// Level converts a Redis log level to a slog level. "verbose" lies between debug and info. "notice"
+// and any unknown word give info.
 func Level(word string) slog.Level {
 	switch word {
 	case "debug":

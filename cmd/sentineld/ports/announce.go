@@ -76,8 +76,9 @@ func announcedHost(ctx context.Context, c *conf.Config, own func(context.Context
 		)
 }
 
-// listensAt reports whether the bind addresses may cover the local address ip. A machine can send
-// packets from an address that the node does not listen on.
+// listensAt reports whether the bind addresses may cover the local address ip. A host name is
+// assumed to cover it. The check is needed because a machine can send packets from an address that
+// the node does not listen on.
 func listensAt(c *conf.Config, ip string) bool {
 	return slices.ContainsFunc(c.Bind, func(b conf.Bind) bool {
 		bound := net.ParseIP(b.Host)
@@ -112,7 +113,7 @@ func localIP(ctx context.Context, to string) string {
 // defaultLocalIP returns the local address of the default route, or else the machine's first global
 // unicast address. It returns "" if there is neither.
 func defaultLocalIP(ctx context.Context) string {
-	// documentation addresses: RFC 5737, RFC 3849
+	// These addresses are reserved for documentation (RFC 5737, RFC 3849).
 	for _, documentation := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} {
 		if ip := localIP(ctx, documentation); ip != "" {
 			return ip

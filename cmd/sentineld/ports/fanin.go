@@ -22,6 +22,7 @@ func newFanIn(all []net.Listener) *fanIn {
 	return &fanIn{listeners: all, conns: make(chan acceptResult), closed: make(chan struct{})}
 }
 
+// Accept returns the next connection or error from any of the listeners.
 func (f *fanIn) Accept() (net.Conn, error) {
 	f.start.Do(func() {
 		for _, l := range f.listeners {
@@ -72,6 +73,7 @@ func (f *fanIn) Close() error {
 // Addr returns the address of the first listener.
 func (f *fanIn) Addr() net.Addr { return f.listeners[0].Addr() }
 
+// closeAll closes every listener and joins the errors.
 func closeAll(all []net.Listener) error {
 	errs := make([]error, 0, len(all))
 	for _, l := range all {

@@ -20,7 +20,7 @@ type ListenFunc = func(ctx context.Context, network, address string) (net.Listen
 
 // Listen opens one port on all bind addresses of c and returns a single listener for them. An
 // optional address is skipped if the machine does not have it, or if an earlier wildcard covers it.
-// directive names the port in error messages.
+// Port 0 selects one free port for all addresses. directive names the port in error messages.
 func Listen(ctx context.Context, open ListenFunc, c *conf.Config, directive string, port int) (net.Listener, error) {
 	var all []net.Listener
 	for _, b := range c.Bind {

@@ -23,6 +23,8 @@ type retryListener struct {
 	lastLogged time.Time // used only by the single goroutine that accepts
 }
 
+// Accept blocks until there is a connection or the listener is closed. Other errors are logged, at
+// most once per acceptLogInterval, and retried.
 func (p *retryListener) Accept() (net.Conn, error) {
 	for {
 		c, err := p.Listener.Accept()

@@ -7,7 +7,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
-// CertFiles converts the TLS directives to the input of a certificate store.
+// CertFiles converts the TLS directives to the input of a certificate store. It reads no files, and
+// skips cipher names that Go does not know or considers insecure.
 func CertFiles(t conf.TLS) certs.Files {
 	f := certs.Files{
 		Server: certs.Pair{Cert: t.Cert, Key: t.Key, Password: t.KeyPass},

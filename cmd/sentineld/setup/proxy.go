@@ -26,8 +26,8 @@ func ProxySettings(c *conf.Config, own *certs.Store) proxy.Settings {
 	return s
 }
 
-// ProxyDialer returns the function with which a proxy connects to instances, over TLS if the proxy
-// asks for it.
+// ProxyDialer returns the function with which a proxy connects to instances. If its secure argument
+// is true, that function uses TLS with the client configuration of own.
 func ProxyDialer(
 	dial certs.DialFunc,
 	own *certs.Store,

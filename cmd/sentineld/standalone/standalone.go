@@ -124,7 +124,7 @@ func (srv *server) dialOptions() (opts []grpc.DialOption) {
 }
 
 // reloadOnSignal applies the proxy directives and reloads the certificates on each SIGHUP, until
-// ctx is done.
+// ctx is done. Unlike a node, it does not reopen the log file.
 func (srv *server) reloadOnSignal(ctx context.Context) {
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)

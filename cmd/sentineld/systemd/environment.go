@@ -8,7 +8,8 @@ import (
 )
 
 // FromEnvironment returns the service manager that started this process, or the zero Supervisor if
-// NOTIFY_SOCKET is not set.
+// NOTIFY_SOCKET is not set. It removes the watchdog variables from the environment, so call it only
+// once.
 func FromEnvironment() (Supervisor, error) {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return Supervisor{}, nil
