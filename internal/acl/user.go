@@ -67,7 +67,8 @@ var (
 	errSelector = errors.New("selectors are not supported because Sentinel commands have no keys")
 )
 
-// RuleError is an invalid rule. Rules that may contain a password are masked.
+// RuleError is an invalid rule. If the rule starts with a password or hash prefix (>, <, # or !),
+// the rest of Rule is masked.
 type RuleError struct {
 	Rule string
 	Err  error
@@ -82,7 +83,7 @@ func (e *RuleError) Error() string {
 func (e *RuleError) Unwrap() error { return e.Err }
 
 // With returns a copy of the user with the rules applied in order. If any rule is invalid, it
-// returns a [RuleError].
+// returns the zero User and a [RuleError].
 func (u User) With(rules ...string) (User, error) {
 	u.hashes, u.rules, u.keys, u.channels = slices.Clone(u.hashes), slices.Clone(u.rules), slices.Clone(u.keys),
 		slices.Clone(u.channels)
@@ -98,6 +99,7 @@ func (u User) With(rules ...string) (User, error) {
 	return u, nil
 }
 
+// apply applies one ACL rule to u in place. The caller must recompute u.allowed afterwards.
 func (u *User) apply(rule string) error {
 	switch word := strings.ToLower(rule); word {
 	case "on":
@@ -195,6 +197,7 @@ func appendUnique(list []string, s string) []string {
 
 func (u *User) addHash(h string) { u.hashes, u.NoPass = appendUnique(u.hashes, h), false }
 
+// removeHash removes a password hash in place. It is an error if the user does not have the hash.
 func (u *User) removeHash(h string) error {
 	i := slices.Index(u.hashes, h)
 	if i < 0 {
@@ -244,8 +247,9 @@ func Hash(password string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// AcceptsPassword reports whether the user may authenticate with the password. It compares in
-// constant time.
+// AcceptsPassword reports whether the user may authenticate with the password. A disabled user
+// accepts no password, and an enabled nopass user accepts any. Hashes are compared in constant
+// time.
 func (u User) AcceptsPassword(password string) bool {
 	got, right := Hash(password), 0
 	for _, h := range u.hashes {
@@ -260,13 +264,15 @@ func (u User) Open() bool { return u.On && u.NoPass }
 // alwaysAllowed lists the commands that authenticate or end a session. No rule can deny them.
 var alwaysAllowed = []string{"auth", "hello", "quit", "reset"}
 
-// May reports whether the user may run a command, given its full name such as sentinel|set.
+// May reports whether the user may run a command, given its full name in lower case, such as
+// sentinel|set. It does not check that the user is enabled.
 func (u User) May(command string) bool {
 	return u.allowed[command] || slices.Contains(alwaysAllowed, command)
 }
 
-// MaySubscribe reports whether the user may subscribe to a channel. If pattern is true, channel is
-// a pattern, which must equal an allowed pattern exactly. match implements Redis's glob matching.
+// MaySubscribe reports whether the user's channel rules allow a channel. If pattern is true,
+// channel is a pattern, which must equal an allowed pattern exactly unless all channels are
+// allowed. match implements Redis's glob matching.
 func (u User) MaySubscribe(channel string, pattern bool, match func(pattern, s string) bool) bool {
 	return slices.ContainsFunc(u.channels, func(allowed string) bool {
 		return allowed == "*" || allowed == channel || !pattern && match(allowed, channel)
@@ -325,7 +331,7 @@ func hasSpaceOrNUL(s string) bool {
 	return strings.ContainsFunc(s, func(r rune) bool { return r == 0 || unicode.IsSpace(r) })
 }
 
-// CheckName returns an error if name is not a valid user name.
+// CheckName returns an error if a user name is empty or contains whitespace or a NUL byte.
 func CheckName(name string) error {
 	if name == "" || hasSpaceOrNUL(name) {
 		return errors.New("Usernames can't contain spaces or null characters")

@@ -18,7 +18,8 @@ func (s Users) String() string { return fmt.Sprintf("%d users", len(s.byName)) }
 // GoString returns the same text as [Users.String].
 func (s Users) GoString() string { return s.String() }
 
-// Get returns the user with the given name.
+// Get returns the user with the given name, and reports whether that user exists. If the default
+// user was not defined, Get returns [Open] for it.
 func (s Users) Get(name string) (User, bool) {
 	u, known := s.byName[name]
 	if !known && name == DefaultUser {
@@ -43,8 +44,8 @@ func (s Users) With(u User) Users {
 	return Users{byName}
 }
 
-// Defines reports whether a user was explicitly defined. The default user exists even if it was
-// not.
+// Defines reports whether a user was explicitly defined. Unlike [Users.Get], it reports false for
+// the implicit default user.
 func (s Users) Defines(name string) bool {
 	_, is := s.byName[name]
 	return is
@@ -70,8 +71,8 @@ func (s Users) Lines() []string {
 	return lines
 }
 
-// Login returns the named user and reports whether the password is accepted. An unknown name takes
-// as long as a wrong password.
+// Login returns the named user and reports whether the password is accepted. The user is returned
+// even if the password is wrong. An unknown name takes as long as a wrong password.
 func (s Users) Login(name, password string) (User, bool) {
 	u, known := s.Get(name)
 	if !known {
@@ -85,8 +86,9 @@ var (
 	errLine          = errors.New("expected lines of the form: user NAME rules")
 )
 
-// Define returns a copy of the set with a new user. words are the arguments of a "user" line in a
-// configuration or ACL file.
+// Define returns a copy of the set with a new user. words are the name and the rules from a "user"
+// line in a configuration or ACL file. It is an error if the user is already defined. On error, the
+// set is returned unchanged.
 func (s Users) Define(words []string) (Users, error) {
 	if len(words) == 0 {
 		return s, errLine
@@ -110,7 +112,9 @@ func (s Users) Define(words []string) (Users, error) {
 	return s.With(u), nil
 }
 
-// Parse parses an ACL file, which has one line per user. The error has one line per invalid line.
+// Parse parses an ACL file, which has one line per user, and skips blank lines and # comments. If
+// lines are invalid, the error lists all of them, and the users from the valid lines are still
+// returned.
 func Parse(text string) (Users, error) {
 	var users Users
 	var faults []error

@@ -56,7 +56,8 @@ type material struct {
 	stamps         []stamp
 }
 
-// New returns a store with the given files loaded.
+// New returns a store with the given files loaded. It accepts expired certificates. After an error,
+// the store must not be used.
 func New(f Files) (*Store, error) {
 	s := &Store{}
 	return s, s.Use(f)
@@ -70,6 +71,7 @@ func (s *Store) Use(f Files) error {
 	return s.load(f)
 }
 
+// load implements [Store.Use]. The caller must hold loadMu.
 func (s *Store) load(f Files) error {
 	m, err := loadMaterial(f)
 	if err != nil {
@@ -84,7 +86,9 @@ func (s *Store) load(f Files) error {
 	return nil
 }
 
-// Refresh reloads the files if any of them has changed, and reports whether one had changed.
+// Refresh reloads the files if the size or modification time of any of them has changed. If the
+// reload fails, changed is true, the previous certificates stay in use, and the next call tries
+// again.
 func (s *Store) Refresh() (changed bool, err error) {
 	s.loadMu.Lock()
 	defer s.loadMu.Unlock()
@@ -104,6 +108,8 @@ func (m *material) isExpired(now time.Time) bool {
 	return !end.IsZero() && now.After(end)
 }
 
+// earliestExpiry returns the earlier [material.chainExpiry] of the server and client certificates,
+// or zero if neither is configured.
 func (m *material) earliestExpiry() time.Time {
 	var first time.Time
 	for _, c := range []*tls.Certificate{m.server, m.client} {
@@ -117,8 +123,8 @@ func (m *material) earliestExpiry() time.Time {
 	return first
 }
 
-// chainExpiry returns when peers with the same CAs stop accepting c. That is the expiry time of its
-// longest-lived chain.
+// chainExpiry returns when peers with the same CAs stop accepting c: the expiry time of its
+// longest-lived chain. If no chain to a configured CA is found, it returns c's own expiry time.
 func (m *material) chainExpiry(c *tls.Certificate) time.Time {
 	if m.cas == nil {
 		return c.Leaf.NotAfter
@@ -163,11 +169,13 @@ func (s *Store) ServerWithoutClientAuth(protocols ...string) *tls.Config {
 }
 
 // ServerWithClientAuth is like [Store.Server], but always requires a client certificate. It is for
-// ports that only nodes use, because every node has one.
+// ports that only nodes use, because every node has a certificate.
 func (s *Store) ServerWithClientAuth() *tls.Config {
 	return s.server(func(Files) tls.ClientAuthType { return tls.RequireAndVerifyClientCert })
 }
 
+// server returns a configuration that picks up the current certificates at each handshake. The
+// handshake fails if there is no server certificate. auth selects the client certificate policy.
 func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string) *tls.Config {
 	return &tls.Config{
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { //nolint:gosec // the version stands in what it gives
@@ -184,7 +192,8 @@ func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string)
 	}
 }
 
-// Client returns a client configuration for dialing host.
+// Client returns a client configuration for dialing host. Later reloads do not update it, so call
+// Client for each connection. See [Files.VerifyHostname] for when the host name is verified.
 func (s *Store) Client(host string) *tls.Config {
 	m := s.current.Load()
 	c := &tls.Config{
@@ -219,6 +228,7 @@ func (m *material) verifyChain(seen tls.ConnectionState) error {
 	return nil
 }
 
+// loadMaterial reads and parses the certificates, keys and CAs. It does not check expiry.
 func loadMaterial(f Files) (*material, error) {
 	// Take the stamps first, so that a change during the read triggers another reload.
 	m := &material{files: f, stamps: stampsOf(f)}
@@ -236,6 +246,7 @@ func loadMaterial(f Files) (*material, error) {
 	return m, err
 }
 
+// read loads the certificate and its key. It returns nil and no error if p.Cert is empty.
 func (p Pair) read() (*tls.Certificate, error) {
 	if p.Cert == "" {
 		return nil, nil //nolint:nilnil // there is none
@@ -281,8 +292,9 @@ func decryptKey(key []byte, password string) ([]byte, error) {
 	return key, nil
 }
 
-// loadCAs loads the CAs from a file and a directory. If both are empty, it returns nil, which
-// selects the system CAs.
+// loadCAs loads the CAs from a file and a directory. If both names are empty, it returns nil, which
+// selects the system CAs. Files in dir that contain no certificate are skipped, but finding no CA
+// at all is an error.
 func loadCAs(file, dir string) (*x509.CertPool, error) {
 	if file == "" && dir == "" {
 		return nil, nil //nolint:nilnil // there are none
@@ -305,6 +317,7 @@ func loadCAs(file, dir string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
+// caFiles returns file, unless it is empty, followed by the paths of the regular files in dir.
 func caFiles(file, dir string) []string {
 	var names []string
 	if file != "" {
@@ -332,6 +345,8 @@ type stamp struct {
 	at   time.Time
 }
 
+// stampsOf returns a stamp for each certificate, key and CA file. The stamp of a missing file has
+// only a name.
 func stampsOf(f Files) []stamp {
 	var out []stamp
 	for _, name := range append([]string{f.Server.Cert, f.Server.Key, f.Client.Cert, f.Client.Key},

@@ -56,6 +56,8 @@ type serverConn struct {
 // NetConn returns the underlying connection.
 func (c *serverConn) NetConn() net.Conn { return c.Conn }
 
+// Read implements [net.Conn]. The first Read or Write runs detectTLS, and if that fails, every call
+// returns its error.
 func (c *serverConn) Read(b []byte) (int, error) {
 	c.once.Do(c.detectTLS)
 	if c.err != nil {
@@ -84,7 +86,8 @@ func (c *serverConn) Certificate() *x509.Certificate {
 }
 
 // detectTLS reads the client's first byte, and then performs the TLS handshake, or accepts or
-// rejects a plaintext connection.
+// rejects a plaintext connection. It sets c.active and c.err. Only the connection's own deadline
+// limits the wait for the first byte.
 func (c *serverConn) detectTLS() {
 	first := make([]byte, 1)
 	if _, c.err = io.ReadFull(c.Conn, first); c.err != nil {
@@ -105,8 +108,9 @@ func (c *serverConn) detectTLS() {
 	}
 }
 
-// refuse sends the refusal to a plaintext client. It then discards input for a moment, because
-// closing a socket with unread data would reset the connection.
+// refuse sends [Listener.Refusal], if there is one, to a plaintext client. It then discards input
+// for up to refusalLinger, because closing a socket with unread data would reset the connection. It
+// does not close the connection.
 func (c *serverConn) refuse() {
 	if c.l.Refusal == "" {
 		return
@@ -127,8 +131,9 @@ func (c prefixedConn) Read(b []byte) (int, error) { return c.whole.Read(b) }
 // DialFunc opens a connection.
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Dialer returns a function that dials with TLS. If the handshake fails and plain returns true, it
-// dials again without TLS, except after a certificate error or a timeout.
+// Dialer returns a function that dials with TLS. If the handshake fails and plain returns true, the
+// function dials again without TLS. It never falls back after a timeout, or if the server's
+// certificate fails verification.
 func Dialer(dial DialFunc, config func(host string) *tls.Config, plain func() bool) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		raw, err := dial(ctx, network, address)

@@ -31,7 +31,7 @@ type Authority struct {
 }
 
 // OpenAuthority loads the CA from ca.crt and ca.key in dir. If ca.crt does not exist, it creates
-// both files.
+// both files, with name as the CA's common name, and made is true. dir must exist.
 func OpenAuthority(dir, name string) (a *Authority, made bool, err error) {
 	certFile, keyFile := filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key")
 	if _, err := os.Lstat(certFile); err == nil {
@@ -56,8 +56,9 @@ func OpenAuthority(dir, name string) (a *Authority, made bool, err error) {
 	return a, true, err
 }
 
-// Issue writes a new key and a certificate for the given IP addresses and DNS names. The
-// certificate is valid for both server and client authentication.
+// Issue writes a new key and a certificate for the given IP addresses and DNS names, with name as
+// the common name. The certificate is valid for both server and client authentication. Issue fails
+// if either file exists.
 func (a *Authority) Issue(certFile, keyFile, name string, hosts ...string) error {
 	template := newTemplate(name, leafLifetime)
 	// OpenSSL treats a certificate with the same subject as its issuer as self-signed and rejects
@@ -79,6 +80,8 @@ func (a *Authority) Issue(certFile, keyFile, name string, hosts ...string) error
 	return createPair(certFile, keyFile, cert, key)
 }
 
+// newTemplate returns a certificate template with a random serial number and name as the common
+// name. It is valid from an hour ago until life from now.
 func newTemplate(name string, life time.Duration) *x509.Certificate {
 	// crypto/rand never fails.
 	serial, _ := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
@@ -111,7 +114,9 @@ func sign(template *x509.Certificate, by *Authority) (cert, key []byte, err erro
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), nil
 }
 
-// createPair creates the key file and the certificate file. It fails if either exists.
+// createPair creates the key file and then the certificate file. It fails if the key does not match
+// the certificate, or if either file exists. A file that was already created is not removed after
+// an error.
 func createPair(certFile, keyFile string, cert, key []byte) error {
 	if _, err := tls.X509KeyPair(cert, key); err != nil {
 		return err

@@ -30,8 +30,9 @@ func ReadCertificate(file string) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// Renew reissues the certificate in a file and returns its new expiry time. The file may be the
-// CA's own certificate. The names and the key stay the same, so old and new certificates work
+// Renew reissues the certificate in a file, overwrites the file, and returns the new expiry time.
+// The certificate must have been issued by a, and may be the CA's own. Any further certificates in
+// the file are dropped. The names and the key stay the same, so old and new certificates work
 // together and hosts can be updated in any order.
 func (a *Authority) Renew(file string) (time.Time, error) {
 	cert, err := ReadCertificate(file)

@@ -13,8 +13,9 @@ import (
 // unsafeDirs must not hold a node's state, because they are shared or are emptied at a reboot.
 var unsafeDirs = []string{"/", "/tmp", "/var/tmp", "/run", "/dev/shm"}
 
-// check validates the settings against each other. It runs even after faults, so that a single
-// start reports all of them. A check is skipped if a directive that it depends on was rejected.
+// check validates the settings against each other, and records faults and warnings. It runs even
+// after earlier faults, so that a single start reports every fault. A check is skipped if a
+// directive that it depends on was rejected.
 func (p *parser) check(in Input) {
 	for _, c := range []struct {
 		check func()
@@ -59,6 +60,7 @@ type nodePort struct {
 	number int
 }
 
+// nodePorts returns the node's own ports, including disabled ones, but not the proxy ports.
 func (c *Config) nodePorts() []nodePort {
 	return []nodePort{
 		{"port", c.Port},
@@ -69,6 +71,8 @@ func (c *Config) nodePorts() []nodePort {
 	}
 }
 
+// checkPorts records a fault if two of the node's own ports have the same number. It does not check
+// that the ports are free.
 func (p *parser) checkPorts() {
 	taken := map[int]string{}
 	for _, port := range p.config.nodePorts() {
@@ -86,6 +90,7 @@ func (p *parser) checkPorts() {
 	}
 }
 
+// checkDir records a fault if dir is one of unsafeDirs. Their subdirectories are allowed.
 func (p *parser) checkDir() {
 	if slices.Contains(unsafeDirs, p.config.Dir) {
 		p.addFault(
@@ -156,15 +161,15 @@ func (p *parser) checkCluster() {
 	}
 }
 
-// isHostName reports whether a peer is given by a host name, which may resolve to several
-// addresses.
+// isHostName reports whether a peer, as HOST:PORT, has a host name rather than an IP address. A
+// host name may resolve to several nodes.
 func isHostName(peer string) bool {
 	_, err := netip.ParseAddrPort(peer)
 	return err != nil
 }
 
-// checkReachability reports settings that would not work across machines, such as loopback
-// addresses or a missing cluster secret.
+// checkReachability records faults for settings that would not work across machines, such as
+// loopback addresses or a missing cluster secret. It does not use the network.
 func (p *parser) checkReachability() {
 	c := &p.config
 	remote := p.firstRemotePeer()
@@ -206,6 +211,8 @@ func (p *parser) checkReachability() {
 	}
 }
 
+// checkWebhooks records a fault if webhooks have no secret file, or if there are templates but not
+// one per webhook.
 func (p *parser) checkWebhooks() {
 	if c := &p.config; len(c.Webhooks) > 0 && c.WebhookSecretFile == "" {
 		p.addFault(p.locationOf("webhook"),
@@ -245,7 +252,8 @@ func (p *parser) checkScripts(in Input) {
 }
 
 // CheckScriptInDir returns an error if script is not inside dir, the value of scripts-dir. Both
-// paths must be absolute. An empty dir allows every script.
+// paths must be absolute. An empty dir allows every script. Only the paths are compared, so
+// symbolic links are not resolved.
 func CheckScriptInDir(dir, script string) error {
 	if dir == "" || strings.HasPrefix(path.Clean(script), strings.TrimSuffix(dir, "/")+"/") {
 		return nil

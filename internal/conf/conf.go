@@ -70,7 +70,7 @@ type Config struct {
 	// ScriptsReconfig allows script paths to be changed at runtime (deny-scripts-reconfig no).
 	ScriptsReconfig bool
 	// ScriptsDir is the absolute path of the directory that scripts must be in. If it is empty,
-	// they may be anywhere.
+	// scripts may be anywhere.
 	ScriptsDir string
 	// Webhooks lists HTTP or HTTPS URLs, which may contain tokens. If there are any,
 	// WebhookSecretFile is set.
@@ -119,7 +119,8 @@ func (c *Config) BindsBeyondLoopback() bool {
 	return slices.ContainsFunc(c.Bind, func(b Bind) bool { return !b.Loopback() })
 }
 
-// Seed is a master from the configuration. It is proposed only once in the life of a cluster.
+// Seed is a master from the configuration. It is added to the replicated state only once in the
+// life of a cluster.
 type Seed struct {
 	Name    string
 	Address raftfsm.Addr
@@ -154,8 +155,9 @@ func Parse(in Input) (*Config, []Warning, error) {
 	return p.result()
 }
 
-// ParseProxy reads and validates the configuration of a standalone proxy: its proxy ports, and in
-// Peers the nodes that it queries, as HOST[:GRPCPORT]. Other known directives have no effect.
+// ParseProxy reads and validates the configuration of a standalone proxy. In the result, Peers
+// lists the nodes that the proxy queries, as HOST[:GRPCPORT]. Directives that concern only a node
+// are parsed but have no effect. Errors and warnings are as for [Parse].
 func ParseProxy(in Input) (*Config, []Warning, error) {
 	p := newParser(in)
 	p.config.Port = 0
@@ -224,6 +226,7 @@ type parser struct {
 	mastersOnly bool
 }
 
+// newParser returns a parser whose configuration has the fixed defaults. It reads no lines yet.
 func newParser(in Input) *parser {
 	host, _, _ := strings.Cut(in.HostName, ".")
 	return &parser{
@@ -346,7 +349,8 @@ func (p *parser) apply(d directive, l line) {
 	p.rejected[d.name] = false
 }
 
-// addUser applies a user line. There may be many such lines.
+// addUser adds the user that a "user" line defines to p.users, or records a fault. loadUsers later
+// merges p.users into the configuration.
 func (p *parser) addUser(l line) {
 	if _, again := p.applied["user"]; !again {
 		p.applied["user"] = l
@@ -386,6 +390,8 @@ func (p *parser) loadUsers(in Input) {
 	}
 }
 
+// readUsers reads and parses an ACL file. If name is a glob pattern, it must match exactly one
+// file.
 func (p *parser) readUsers(in Input, name string) (acl.Users, error) {
 	files, err := in.Open(name)
 	if err != nil {
@@ -409,7 +415,9 @@ func commentHint(values []string) string {
 	return ""
 }
 
-// applyDefaults fills in the defaults that depend on other settings.
+// applyDefaults fills in the defaults that depend on other settings, adds the gRPC port to peers
+// that have no port, and resolves relative paths. It records a fault if a default port would exceed
+// 65535.
 func (p *parser) applyDefaults(in Input) {
 	c := &p.config
 	base := cmp.Or(c.Port, 26379)
@@ -451,7 +459,8 @@ func (p *parser) applyDefaults(in Input) {
 	p.resolvePaths(in)
 }
 
-// resolvePaths resolves the relative paths of the log file, the TLS files and scripts-dir.
+// resolvePaths resolves the relative paths of the log file and the TLS files against Dir, and that
+// of scripts-dir against the working directory.
 func (p *parser) resolvePaths(in Input) {
 	c := &p.config
 	if c.LogFile != "" {

@@ -143,6 +143,8 @@ func boolDirective(name string, at func(*Config) *bool) directive {
 	return singleValue(name, wantYesNo, at, setYesNo)
 }
 
+// enumDirective returns a directive that takes one of the allowed words in any case, and stores the
+// word in lower case.
 func enumDirective(name string, at func(*Config) *string, allowed ...string) directive {
 	return singleValue(name, "one of "+strings.Join(allowed, ", "), at, func(to *string, v string) error {
 		v = strings.ToLower(v)
@@ -203,6 +205,7 @@ func (c *Config) setClusterSetting(name, value string) {
 	c.Settings[name] = value
 }
 
+// lookupDirective finds a directive by its lower-case name. It also finds ignored directives.
 func lookupDirective(name string) (directive, bool) {
 	i := slices.IndexFunc(directiveTable, func(d directive) bool { return d.name == name })
 	if i < 0 {
@@ -211,6 +214,7 @@ func lookupDirective(name string) (directive, bool) {
 	return directiveTable[i], true
 }
 
+// reportUnknown records a fault for an unknown directive, with a hint at the correct spelling.
 func (p *parser) reportUnknown(l line) {
 	name := l.words[0]
 	if before, _, ok := strings.Cut(name, "="); ok && l.location.precedence == fromFlag {
@@ -272,6 +276,7 @@ func editDistance(a, b string) int {
 	return row[len(b)]
 }
 
+// setName stores v if it is a valid node or cluster name; see wantName.
 func setName(to *string, v string) error {
 	if v == "" || len(v) > 64 || strings.ContainsFunc(v, isInvalidNameRune) {
 		return errInvalidValue
@@ -286,6 +291,7 @@ func isInvalidNameRune(r rune) bool {
 	return !isLetter && !isDigit && !strings.ContainsRune("._-", r)
 }
 
+// setText stores v unless it is empty or contains an ASCII control character.
 func setText(to *string, v string) error {
 	if v == "" || strings.ContainsFunc(v, func(r rune) bool { return r < ' ' || r == 0x7f }) {
 		return errInvalidValue
@@ -294,6 +300,7 @@ func setText(to *string, v string) error {
 	return nil
 }
 
+// setPort stores v if it is a number from least to 65535.
 func setPort(to *int, v string, least int) error {
 	n, err := strconv.ParseUint(v, 10, 16)
 	if err != nil || int(n) < least {
@@ -315,7 +322,8 @@ func setYesNo(to *bool, v string) error {
 	return nil
 }
 
-// setRequirePass sets the password of the default user, as Redis does.
+// setRequirePass replaces the password of the default user, as requirepass does in Redis. An empty
+// value resets c.Users, which leaves a default user without a password.
 func setRequirePass(c *Config, v []string) error {
 	if v[0] == "" {
 		c.Users = acl.Users{} // An empty value cancels an earlier password.
@@ -326,6 +334,7 @@ func setRequirePass(c *Config, v []string) error {
 	return err
 }
 
+// setDenyScripts parses deny-scripts-reconfig and stores the inverse in ScriptsReconfig.
 func setDenyScripts(c *Config, v []string) error {
 	deny := !c.ScriptsReconfig
 	err := setYesNo(&deny, v[0])
@@ -353,6 +362,7 @@ func setWebhooks(c *Config, values []string) error {
 	return nil
 }
 
+// setDev parses --dev. No value means yes.
 func setDev(c *Config, v []string) error {
 	if len(v) == 0 {
 		c.Dev = true
@@ -361,6 +371,7 @@ func setDev(c *Config, v []string) error {
 	return setYesNo(&c.Dev, v[0])
 }
 
+// setBind validates the addresses and replaces c.Bind. A leading dash marks an address as optional.
 func setBind(c *Config, values []string) error {
 	var binds []Bind
 	for _, v := range values {
@@ -381,7 +392,7 @@ func setBind(c *Config, values []string) error {
 }
 
 // mergeWildcards replaces an IPv4 wildcard and an IPv6 wildcard with a single "*" if both are
-// present. "*" covers both families, and a port can be bound only once.
+// present. "*" covers both families, and a port can be bound only once. It modifies binds in place.
 func mergeWildcards(binds []Bind) []Bind {
 	v4 := slices.IndexFunc(binds, func(b Bind) bool { return b.Host == "*" || b.Host == "0.0.0.0" })
 	v6 := func(b Bind) bool { return b.Host == "::" }
@@ -392,7 +403,8 @@ func mergeWildcards(binds []Bind) []Bind {
 	return slices.DeleteFunc(binds, v6)
 }
 
-// checkHost returns an error if host is not a usable IP address or host name.
+// checkHost returns an error if host is not a usable IP address or host name. It does not resolve
+// the name.
 func checkHost(host string) error {
 	if _, err := raftfsm.NewAddr(host, 1); err != nil {
 		return err
@@ -400,6 +412,7 @@ func checkHost(host string) error {
 	return raftfsm.CheckHost(host)
 }
 
+// setAnnounceIP stores v if it is empty or passes checkHost.
 func setAnnounceIP(to *string, v string) error {
 	if v != "" {
 		if err := checkHost(v); err != nil {

@@ -40,7 +40,7 @@ func (p Location) String() string {
 type Fault struct {
 	// Location is zero if the fault is about a missing setting.
 	Location Location
-	// Text describes what was read and what is allowed.
+	// Text describes the invalid input and the allowed values.
 	Text string
 }
 

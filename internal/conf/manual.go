@@ -43,8 +43,8 @@ func entryWithExample(name, value, text string) Entry {
 	return Entry{Name: name, Value: value, Text: text}
 }
 
-// masterOptionEntries documents the per-master options from the option table. The options that
-// concern the master's host come last.
+// masterOptionEntries returns a manual entry for each per-master option that has a help text. The
+// options for reboots, authentication, renamed commands, TLS and scripts come last.
 func masterOptionEntries() (out []Entry) {
 	for _, o := range raftfsm.OptionTable() {
 		if o.Name == raftfsm.CrashAfterOption {

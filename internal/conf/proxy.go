@@ -20,7 +20,7 @@ type ProxyConfig struct {
 	Wait, Grace int
 	// MaxLag is the maximum replication lag of a replica, in bytes. 0 means no limit.
 	MaxLag int64
-	// Allow lists the networks that may connect. If it is empty, all may.
+	// Allow lists the networks that may connect. If it is empty, all networks may connect.
 	Allow []netip.Prefix
 }
 
@@ -49,6 +49,8 @@ func proxyDirectives() []directive {
 	}
 }
 
+// setProxyAllow replaces the allowed networks. A bare address allows only that host, and a prefix
+// with host bits set is an error.
 func setProxyAllow(c *Config, values []string) error {
 	c.Proxy.Allow = nil
 	for _, v := range values {
@@ -68,7 +70,8 @@ func setProxyAllow(c *Config, values []string) error {
 	return nil
 }
 
-// addProxy applies a proxy line, which opens a port. There may be many such lines.
+// addProxy appends the proxy of a "proxy" line to the configuration. It records a fault instead if
+// the line is invalid or an earlier proxy uses the port.
 func (p *parser) addProxy(l line) {
 	if _, again := p.applied["proxy"]; !again {
 		p.applied["proxy"] = l
@@ -92,7 +95,9 @@ func (p *parser) addProxy(l line) {
 	p.config.Proxy.Services = append(p.config.Proxy.Services, v)
 }
 
-// ParseProxyLine parses the arguments of a proxy directive.
+// ParseProxyLine parses the arguments of a proxy directive: NAME [ADDRESS:]PORT, optionally
+// followed by "master" (the default), "replicas" or "replicas master". It does not check that the
+// master is monitored.
 func ParseProxyLine(words []string) (raftfsm.Proxy, error) {
 	p, err := parseProxyArgs(words)
 	if errors.Is(err, errInvalidValue) {
@@ -101,6 +106,8 @@ func ParseProxyLine(words []string) (raftfsm.Proxy, error) {
 	return p, err
 }
 
+// parseProxyArgs is like [ParseProxyLine], but returns errInvalidValue for too few arguments or an
+// unknown target.
 func parseProxyArgs(words []string) (raftfsm.Proxy, error) {
 	if len(words) < 2 {
 		return raftfsm.Proxy{}, errInvalidValue
@@ -116,7 +123,8 @@ func parseProxyArgs(words []string) (raftfsm.Proxy, error) {
 	return p, err
 }
 
-// ParseProxyAddress parses [ADDRESS:]PORT into a proxy that has no master name yet.
+// ParseProxyAddress parses [ADDRESS:]PORT into a proxy that has only Host and Port set. A wildcard
+// address is an error.
 func ParseProxyAddress(at string) (p raftfsm.Proxy, err error) {
 	if !strings.Contains(at, ":") {
 		if setPort(&p.Port, at, 1) != nil {
@@ -150,7 +158,8 @@ func (p *parser) checkProxyPorts() {
 	}
 }
 
-// checkStandaloneProxy validates the configuration of a proxy that runs without a node.
+// checkStandaloneProxy validates the configuration of a proxy that runs without a node. It also
+// sets Port, GRPCPort and RaftPort to 0, because such a proxy does not listen on them.
 func (p *parser) checkStandaloneProxy(in Input) {
 	c := &p.config
 	if len(c.Peers) == 0 {

@@ -54,7 +54,8 @@ func (p *parser) parseSeeds(known ...string) {
 	p.checkSharedAddresses()
 }
 
-// parseMonitor adds a draft for a "sentinel monitor" line.
+// parseMonitor adds a draft for a "sentinel monitor" line. If the address or quorum is invalid, it
+// records a fault but keeps the draft, so that the master's other lines are still checked.
 func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 	if len(l.words) != 6 {
 		p.addFault(l.location, "sentinel monitor: wrong number of arguments (%d); expected NAME HOST PORT QUORUM%s",
@@ -126,7 +127,8 @@ func laterLocation(a, b Location) Location {
 	return b
 }
 
-// markClustered records a line that makes sense only in a cluster of several nodes.
+// markClustered records the first line that makes sense only in a cluster of several nodes.
+// checkCluster reports that line if cluster-peers is not set.
 func (p *parser) markClustered(l line) {
 	if p.firstClusterLine == nil {
 		p.firstClusterLine = &l
@@ -228,6 +230,8 @@ func (p *parser) setOption(d *seedDraft, opt raftfsm.Option, l line) {
 	d.Options = opts
 }
 
+// sentinelDirectiveNames returns the words that may follow "sentinel", except ignored ones, for
+// spelling hints.
 func sentinelDirectiveNames() []string {
 	names := append([]string{"monitor"}, globalSentinelDirectives...)
 	for _, o := range raftfsm.OptionTable() {

@@ -13,9 +13,10 @@ import (
 // withheld is displayed in place of a secret.
 const withheld = "(withheld)"
 
-// Show returns the effective configuration, including defaults, as the lines of a file in the order
-// of the directive table. It shows only the scheme and host of a webhook, a placeholder for a
-// password, and the names of files rather than their contents.
+// Show returns the effective configuration, including defaults, as the lines of a file: the
+// directives in table order, then users, proxies and masters. Passwords are masked or omitted, and
+// webhooks are reduced to scheme and host. TLS directives are omitted unless TLS is used, and users
+// are omitted if they come from an ACL file.
 func (c *Config) Show() []string {
 	var out []string
 	line := func(words ...string) {

@@ -67,8 +67,8 @@ func (r *reader) read(in Input) {
 	r.readFlags(args)
 }
 
-// readFile reads a file, or all files that match a pattern. trail is the chain of including files,
-// which is used to detect cycles.
+// readFile collects the lines of a file, or of all files that match a pattern. Errors are recorded
+// as faults at from. trail is the chain of including files, which is used to detect cycles.
 func (r *reader) readFile(from Location, name string, trail []string) {
 	files, err := r.open(name)
 	if err != nil {
@@ -113,8 +113,9 @@ func (r *reader) readText(f File, trail []string) {
 	}
 }
 
-// split returns the words of a line, with the first in lower case. It returns nil for a comment or
-// a malformed line. The fault does not quote the line, which may contain a password.
+// split returns the words of a line, with the first in lower case. It returns nil for a blank line
+// or a comment. For a malformed line, it returns nil and records a fault, which does not quote the
+// line because the line may contain a password.
 func (r *reader) split(p Location, text string) []string {
 	text = strings.Trim(text, " \t\r\n")
 	if text == "" || text[0] == '#' {
@@ -131,7 +132,8 @@ func (r *reader) split(p Location, text string) []string {
 	return words
 }
 
-// readEnv reads the SENTINELD_CONF_* variables in name order. An empty variable counts as unset.
+// readEnv collects the lines of the SENTINELD_CONF_* variables in name order. Each line of a value
+// counts as one use of the directive, so an empty variable counts as unset.
 func (r *reader) readEnv(env []string) {
 	for _, pair := range slices.Sorted(slices.Values(env)) {
 		name, value, _ := strings.Cut(pair, "=")

@@ -119,8 +119,9 @@ var goCipherNames = map[string]string{
 	"ECDHE-RSA-CHACHA20-POLY1305":   "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
 }
 
-// setCiphers stores the supported ciphers from a list of OpenSSL names. If the list contains an
-// expression such as HIGH:!aNULL, which only OpenSSL can evaluate, Go's defaults apply instead.
+// setCiphers stores the Go names of the supported ciphers in a list of OpenSSL names. It skips
+// unsupported ciphers, and fails if none is left. If the list contains an expression such as
+// HIGH:!aNULL, which only OpenSSL can evaluate, Go's defaults apply instead.
 func setCiphers(to *[]string, v string) error {
 	*to = nil
 	names := strings.FieldsFunc(v, func(r rune) bool { return r == ':' || r == ',' || r == ' ' })
@@ -151,7 +152,8 @@ func (t TLS) Serves() bool { return t.Port != 0 || t.HTTP || t.Proxy || t.Cluste
 // Used reports whether the configuration enables TLS on any port or for connections to Redis.
 func (t TLS) Used() bool { return t.Serves() || t.Replication }
 
-// checkTLS reports certificates, keys and CAs that are missing or unusable.
+// checkTLS records a fault if a required certificate, key or CA is not configured. If TLS is used
+// and there is no fault so far, it also checks the files with in.CheckCertificates.
 func (p *parser) checkTLS(in Input) {
 	t, before := &p.config.TLS, len(p.faults)
 	for _, pair := range []struct{ cert, key, directive string }{

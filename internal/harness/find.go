@@ -8,9 +8,10 @@ import (
 	"path/filepath"
 )
 
-// FindRedis returns the path of redis-server or valkey-server in PATH. Failing that, it uses the
-// check tool from Debian's redis-tools or valkey-tools, which acts as the server when it is run
-// under the server's name, and creates such a link in dir. The error says what to install.
+// FindRedis returns the path of redis-server or valkey-server in PATH. If neither is there, it
+// looks for the RDB check tool from Debian's redis-tools or valkey-tools, which acts as the server
+// when run under the server's name. It then creates a symbolic link with that name in dir, and
+// returns the link. The error names the package to install.
 func FindRedis(dir string) (string, error) {
 	for _, name := range []string{"redis-server", "valkey-server"} {
 		if path, err := exec.LookPath(name); err == nil {

@@ -81,7 +81,8 @@ func (s *Harness) WriteLogs(w io.Writer, limit int64) error {
 	return nil
 }
 
-// add registers a process before it can be started, so that [Harness.Close] will stop it.
+// add registers a process before it can be started, so that [Harness.Close] will stop it. It fails
+// if the harness is closed.
 func (s *Harness) add(p *Process) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,6 +105,7 @@ func (s *Harness) redisServer() (string, error) {
 	return path, err
 }
 
+// createDir creates the directory for a process. It fails if the name is already in use.
 func (s *Harness) createDir(name string) (string, error) {
 	dir := filepath.Join(s.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {

@@ -45,7 +45,7 @@ type Node struct {
 	dir     string
 }
 
-// Node creates a node without starting it.
+// Node creates a node with its directory and configuration file, without starting it.
 func (s *Harness) Node(o NodeOptions) (*Node, error) {
 	var err error
 	if o.Binary == "" {
@@ -86,6 +86,7 @@ func (s *Harness) Node(o NodeOptions) (*Node, error) {
 	return n, s.add(n.Process)
 }
 
+// configLines returns the lines of sentineld.conf. data is the path of the data directory.
 func (o *NodeOptions) configLines(data string) []string {
 	lines := []string{
 		fmt.Sprintf("node-id %s", o.Name),
@@ -183,6 +184,7 @@ func (c *Cluster) Stop() error {
 	return c.each(func(n *Node) error { return n.Stop() })
 }
 
+// each calls do for all nodes concurrently, waits for all calls, and joins their errors.
 func (c *Cluster) each(do func(*Node) error) error {
 	errs := make([]error, len(c.Nodes))
 	var wg sync.WaitGroup

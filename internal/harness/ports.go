@@ -13,9 +13,9 @@ import (
 )
 
 // Ports come from blocks of 400 below the kernel's ephemeral range. A harness reserves one block
-// with a file lock, which the kernel releases if the process dies. Node i of a block listens on i,
-// i+100, i+200 and i+300, like the daemon's defaults. Redis instances use the upper half of each
-// hundred.
+// with a file lock, which the kernel releases if the process dies. Node i listens on offsets i,
+// i+100, i+200 and i+300 of its block, like the daemon's defaults. Redis instances use the upper
+// half of each hundred.
 const (
 	firstBlock = 20000
 	blockSize  = 400
@@ -87,6 +87,8 @@ func (b *portBlock) allocPort() (int, error) {
 	return 0, fmt.Errorf("port of a server: %w from %d to %d", errNoPorts, b.base, b.base+blockSize-1)
 }
 
+// isPortFree reports whether a port on 127.0.0.1 can be bound right now. It does not reserve the
+// port.
 func isPortFree(port int) bool {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp",
 		net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))

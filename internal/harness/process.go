@@ -67,7 +67,8 @@ func (p *Process) Start(ctx context.Context) error {
 	return nil
 }
 
-// Launch starts the process and does not wait for it to be ready.
+// Launch starts the process and does not wait for it to be ready. It fails if the process is
+// already running or the harness is closed.
 func (p *Process) Launch() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,8 +100,9 @@ func (p *Process) Launch() error {
 	return nil
 }
 
-// startAndWait starts the program and waits for it to exit. It stays on one OS thread, because the
-// kernel sends the parent-death signal when the forking thread exits, not when the process does.
+// startAndWait starts the program, sends the result to started, and closes r.done once the program
+// has exited. It stays on one OS thread, because the kernel sends the parent-death signal when the
+// forking thread exits, not when the process does.
 func (r *run) startAndWait(started chan<- error, path string, argv []string, attr *os.ProcAttr) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -175,6 +177,7 @@ func (p *Process) retire() {
 	p.retired = true
 }
 
+// currentRun returns the current or last run, or nil before the first run.
 func (p *Process) currentRun() *run {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,7 +214,7 @@ func (p *Process) Signal(sig os.Signal) error {
 // exited.
 func (p *Process) Kill() error { return KillAll(p) }
 
-// KillAll sends SIGKILL to all processes and then waits for them to exit.
+// KillAll sends SIGKILL to all running processes, and then waits up to 10 s for each to exit.
 func KillAll(procs ...*Process) error {
 	var errs []error
 	for _, p := range procs {
@@ -228,7 +231,8 @@ func KillAll(procs ...*Process) error {
 }
 
 // Stop sends SIGTERM and waits up to 10 s for the process to exit. After that, it kills the process
-// and returns an error. A nonzero exit status is also an error.
+// and returns an error. A nonzero exit status is also an error. Stop does nothing if the process is
+// not running.
 func (p *Process) Stop() error {
 	if !p.Running() {
 		return nil
@@ -245,6 +249,8 @@ func (p *Process) Stop() error {
 	return nil
 }
 
+// awaitExit waits up to limit for the process to exit. It returns nil if the process was never
+// started.
 func (p *Process) awaitExit(limit time.Duration) error {
 	r := p.currentRun()
 	if r == nil {
@@ -268,8 +274,8 @@ func (p *Process) Ended() <-chan struct{} {
 	return nil
 }
 
-// ExitCode returns the exit status of the last run, or -1 if it is still running or was killed by a
-// signal.
+// ExitCode returns the exit status of the last run, or -1 if the process was never started, is
+// still running or was killed by a signal.
 func (p *Process) ExitCode() int {
 	if r := p.currentRun(); r != nil && r.hasExited() && r.endErr == nil {
 		return r.end.ExitCode()
@@ -299,7 +305,8 @@ func (p *Process) SetEnv(env ...string) {
 	p.env = env
 }
 
-// SetProgram replaces the executable for later starts, as in an upgrade or a rollback.
+// SetProgram replaces the executable for later starts, as in an upgrade or a rollback. After
+// [Process.Via], it replaces the wrapper instead.
 func (p *Process) SetProgram(path string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -320,7 +327,8 @@ func (p *Process) Via(command ...string) error {
 	return nil
 }
 
-// writeLines writes a configuration file.
+// writeLines creates or overwrites a file with the given lines. A new file is readable only by its
+// owner.
 func writeLines(path string, lines []string) (err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {

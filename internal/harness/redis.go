@@ -33,7 +33,8 @@ type Redis struct {
 	dir  string
 }
 
-// Redis creates a server without starting it.
+// Redis creates a server with its directory and redis.conf, without starting it. Persistence is off
+// unless o.Config enables it.
 func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
 	var err error
 	if o.Binary == "" {

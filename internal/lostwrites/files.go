@@ -22,7 +22,8 @@ const (
 )
 
 // PendingFiles returns one absolute path per failover in dir that is not marked as done. The path
-// is the file of writes, or the file of deletions if that is the only file.
+// is the file of writes, or the file of deletions if that is the only file. A missing dir is not an
+// error.
 func PendingFiles(dir string) ([]string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -47,7 +48,7 @@ func PendingFiles(dir string) ([]string, error) {
 func OriginalPath(path string) string { return strings.TrimSuffix(path, doneSuffix) }
 
 // DeletionsPath returns the path of the deletions file that belongs to a file of writes, or "" if
-// there is none. Either file may be marked as done.
+// no such file exists on disk. Either file may be marked as done.
 func DeletionsPath(path string) string {
 	name := strings.TrimSuffix(OriginalPath(path), writesSuffix) + deletionsSuffix
 	for _, path := range []string{name, name + doneSuffix} {

@@ -19,7 +19,9 @@ type Journal struct {
 	played map[int]bool
 }
 
-// OpenJournal opens and locks the journal of a file. It fails if another process has it open.
+// OpenJournal opens and locks the journal of the lost-writes file at path, and creates the journal
+// if necessary. It fails without waiting if the journal is already locked, and also if it is
+// corrupt.
 func OpenJournal(path string) (*Journal, error) {
 	f, err := os.OpenFile(OriginalPath(path)+".played", os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -43,10 +45,12 @@ func OpenJournal(path string) (*Journal, error) {
 	return j, nil
 }
 
-// Played reports whether a write was sent and was not rejected.
+// Played reports whether a write is recorded as replayed. That includes a write that was sent but
+// got no reply.
 func (j *Journal) Played(w Write) bool { return j.played[w.Number] }
 
-// Record durably marks the writes as replayed or as not replayed.
+// Record durably marks the writes as replayed or as not replayed. On error, the file is rolled
+// back, but [Journal.Played] already reports the new state.
 func (j *Journal) Record(writes []Write, played bool) error {
 	if len(writes) == 0 {
 		return nil

@@ -49,8 +49,9 @@ func Quote(s string) string {
 	return s
 }
 
-// Read parses the writes in a file. first overrides the database in which the file starts; -1 keeps
-// the file's own.
+// Read parses the writes in a file. SELECT, MULTI and EXEC are not returned, but determine the
+// Database and Transaction of each write. first overrides the database in which the file starts,
+// unless it is -1. A truncated command or transaction is an error.
 func Read(path string, first int) ([]Write, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -90,7 +91,8 @@ var (
 	lineEnd      = []byte("\r\n")
 )
 
-// parseCommand parses one RESP array of bulk strings and returns the remaining input.
+// parseCommand parses one RESP array of bulk strings, and returns it with the command name in upper
+// case, followed by the remaining input.
 func parseCommand(in []byte) (args []string, rest []byte, err error) {
 	n, rest := parseHeader(in, "*")
 	if n < 1 {

@@ -79,7 +79,8 @@ func (opt *Option) Value(o *sentinelv1.MasterOptions) (value string, set bool) {
 	return value, m.Has(opt.field)
 }
 
-// Put copies the option's value from the state machine's options into a message.
+// Put copies the option's value from the state machine's options into a message. A password is
+// copied in plain text.
 func (opt *Option) Put(to *sentinelv1.MasterOptions, from *raftfsm.Options) {
 	var value protoreflect.Value
 	switch v := opt.Pointer(from).(type) {
@@ -103,7 +104,8 @@ func (opt *Option) Put(to *sentinelv1.MasterOptions, from *raftfsm.Options) {
 	to.ProtoReflect().Set(opt.field, value)
 }
 
-// Put copies the named options into a message and returns their field names.
+// Put copies the named options into a message and returns their field names. A password is copied
+// in plain text. Put panics if a name is not in [Table].
 func Put(to *sentinelv1.MasterOptions, from raftfsm.Options, names ...string) (fields []string) {
 	for _, name := range names {
 		i := slices.IndexFunc(table, func(o *Option) bool { return o.Name == name })
@@ -113,7 +115,8 @@ func Put(to *sentinelv1.MasterOptions, from raftfsm.Options, names ...string) (f
 	return fields
 }
 
-// Shown returns the name and display value of each option that has a value. Passwords are masked.
+// Shown returns the name and display value of each option that has a value. The password is masked
+// if AuthPassSet is true, as in a response from the cluster.
 func Shown(o *sentinelv1.MasterOptions) (out [][2]string) {
 	for _, opt := range table {
 		if v := opt.displayValue(o); v != "" {
@@ -123,11 +126,14 @@ func Shown(o *sentinelv1.MasterOptions) (out [][2]string) {
 	return out
 }
 
-// Get returns the display value of an option in a message, or "" if it has none.
+// Get returns the display value of an option in a message, or "" if the option has none. It panics
+// if name is not in [Table].
 func Get(o *sentinelv1.MasterOptions, name string) string {
 	return table[slices.IndexFunc(table, func(o *Option) bool { return o.Name == name })].displayValue(o)
 }
 
+// displayValue returns the option's value as text. It masks the password only if AuthPassSet is
+// true. An unset number is "0", and an unset bool is "".
 func (opt *Option) displayValue(o *sentinelv1.MasterOptions) string {
 	switch {
 	case opt.Name == Rename:

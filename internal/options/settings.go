@@ -6,8 +6,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Settings converts cluster settings to a message. The values must have been validated by
-// internal/conf.
+// Settings converts cluster settings, keyed by their configuration names, to a message. It ignores
+// unknown names and does not validate the values, so they must come from package conf.
 func Settings(values map[string]string) *sentinelv1.Settings {
 	s := &sentinelv1.Settings{}
 	for name, value := range values {
@@ -26,7 +26,8 @@ func Settings(values map[string]string) *sentinelv1.Settings {
 	return s
 }
 
-// SettingValues returns the settings in a message, keyed by their configuration names.
+// SettingValues returns all cluster settings in a message, keyed by their configuration names and
+// in the units of the configuration. An unset field yields "no" or "0".
 func SettingValues(s *sentinelv1.Settings) map[string]string {
 	return map[string]string{
 		"announce-hostnames":      yesNo(s.GetAnnounceHostnames()),

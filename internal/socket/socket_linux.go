@@ -5,11 +5,12 @@ import (
 	"unsafe"
 )
 
-// The sockets never block, so the runtime does not need to know about these system calls. Notifying
-// it costs a third of an address lookup (measured: 16 us of CPU per request with it, 10 us
-// without).
+// The sockets never block, so the Go runtime does not need to know about these system calls.
+// Notifying the runtime costs a third of an address lookup (measured: 16 us of CPU per request with
+// the notification, 10 us without).
 
-// Read reads the available bytes. It returns EAGAIN if there are none.
+// Read reads the available bytes from a non-blocking socket. It returns EAGAIN if there are none,
+// and 0 without an error at EOF. The count is -1 after an error.
 func Read(fd uintptr, b []byte) (int, syscall.Errno) {
 	n, _, e := syscall.RawSyscall(
 		syscall.SYS_READ,
@@ -20,8 +21,8 @@ func Read(fd uintptr, b []byte) (int, syscall.Errno) {
 	return int(n), e
 }
 
-// Write writes as much as the socket accepts without blocking. It returns EAGAIN if that is
-// nothing.
+// Write writes as many bytes as a non-blocking socket accepts, which may be fewer than len(b). It
+// returns EAGAIN if the socket accepts none. The count is -1 after an error.
 func Write(fd uintptr, b []byte) (int, syscall.Errno) {
 	n, _, e := syscall.RawSyscall(
 		syscall.SYS_WRITE,

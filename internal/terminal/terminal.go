@@ -16,8 +16,9 @@ func Confirm(in io.Reader, out io.Writer, what string) (bool, error) {
 	return Ask(in, out, "This will "+what+".\nContinue?")
 }
 
-// Ask prints a question and reports whether the user answers yes. It reads exactly one line,
-// because another question may follow.
+// Ask prints a question and reports whether the user answers y or yes, in any case. It reads
+// exactly one line, because another question may follow. EOF or a read error only ends the answer,
+// and is not returned.
 func Ask(in io.Reader, out io.Writer, question string) (bool, error) {
 	if _, err := fmt.Fprintf(out, "%s [y/N] ", question); err != nil {
 		return false, fmt.Errorf("ask for confirmation: %w", err)
@@ -35,7 +36,8 @@ func Ask(in io.Reader, out io.Writer, question string) (bool, error) {
 	return false, nil
 }
 
-// Password prompts for a password without echo. It returns "" if in is not a terminal.
+// Password prompts for a password without echo. It returns "" if in is not a terminal or cannot be
+// read.
 func Password(in *os.File, out io.Writer, prompt string) string {
 	if !term.IsTerminal(in.Fd()) {
 		return ""
@@ -65,7 +67,8 @@ func IsTerminal(r any) bool {
 const minWidth = 40
 
 // Width returns the number of columns at which to wrap text for w: the value of COLUMNS, or else
-// the width of the terminal. It returns 0 if neither is known, so that scripts get unwrapped lines.
+// the width of the terminal, but at least minWidth. It returns 0 if neither is known, so that
+// scripts get unwrapped lines.
 func Width(w io.Writer) int {
 	width, err := strconv.Atoi(os.Getenv("COLUMNS"))
 	if f, isFile := w.(*os.File); isFile && (err != nil || width <= 0) {

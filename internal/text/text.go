@@ -23,7 +23,8 @@ func Cut(s string, most int) string {
 // error. It may split a character.
 func CutBytes(s string, most int) string { return s[:min(len(s), most)] }
 
-// Shorten is like [Cut], but appends "..." if it truncates.
+// Shorten is like [Cut], but appends "..." if it truncates, so the result can be three bytes longer
+// than most.
 func Shorten(s string, most int) string {
 	if len(s) <= most {
 		return s
@@ -31,7 +32,8 @@ func Shorten(s string, most int) string {
 	return Cut(s, most) + "..."
 }
 
-// Count formats a number with a singular or plural noun, such as "1 master" or "2 masters".
+// Count formats a number with a noun, such as "1 master" or "2 masters". The plural is always word
+// plus "s".
 func Count[N int | int32 | uint32 | int64 | uint64](n N, word string) string {
 	if n == 1 {
 		return "1 " + word

@@ -18,7 +18,8 @@ const (
 	maxFile = 64 << 20
 )
 
-// Open reads a file, or all files that match a glob pattern.
+// Open reads a file, or all files that match a glob pattern. A pattern without a match is opened as
+// a literal name, so it normally fails with a not-found error.
 func Open(name string) ([]conf.File, error) {
 	names, err := filepath.Glob(name)
 	if err != nil || len(names) == 0 {
@@ -39,8 +40,7 @@ func Open(name string) ([]conf.File, error) {
 	return out, nil
 }
 
-// Read reads r to the end. It fails if a line or the whole input is too long for a handwritten
-// file.
+// Read reads r to the end. It fails if a line exceeds 64 KiB or the whole input exceeds 64 MiB.
 func Read(r io.Reader) (string, error) {
 	in := bufio.NewReaderSize(r, maxLine)
 	var text strings.Builder

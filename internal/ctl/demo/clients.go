@@ -24,6 +24,8 @@ type discardLogger struct{}
 
 func (discardLogger) Printf(context.Context, string, ...any) {}
 
+// redisOptions returns the options for a client with one connection, timeouts of one second and no
+// command retries.
 func redisOptions(addr string) *redis.Options {
 	return &redis.Options{
 		Addr: addr, MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second,
@@ -33,7 +35,7 @@ func redisOptions(addr string) *redis.Options {
 }
 
 // clientView records a failover as clients see it, with a watch on each node and a writer that
-// follows the reported master.
+// always writes to the reported master.
 type clientView struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
@@ -61,7 +63,8 @@ type ack struct {
 	value int64
 }
 
-// watchClients starts the watches and the writer. They run until [clientView.stop] is called.
+// watchClients starts the watches and the writer, which run until [clientView.stop] is called. old
+// is the address of the master before the failover.
 func (d *demo) watchClients(ctx context.Context, old string) *clientView {
 	ctx, cancel := context.WithCancel(ctx)
 	v := &clientView{
@@ -92,6 +95,7 @@ func (v *clientView) stop() {
 	v.work.Wait()
 }
 
+// recordReport records when node i reported a new master. Only the node's first report counts.
 func (v *clientView) recordReport(i int, at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -100,6 +104,7 @@ func (v *clientView) recordReport(i int, at time.Time) {
 	}
 }
 
+// setTarget redirects the writer to addr, unless it already writes there.
 func (v *clientView) setTarget(addr string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -123,7 +128,8 @@ func (v *clientView) setKillTime(at time.Time) {
 	v.kill = at
 }
 
-// write increments a key on the current master until ctx is canceled.
+// write increments a key on the current master until ctx is canceled. It records acknowledged
+// writes and ignores errors. old is the address of the master before the failover.
 func (v *clientView) write(ctx context.Context, old string) {
 	tick := time.NewTicker(writeInterval)
 	defer tick.Stop()
@@ -146,6 +152,8 @@ func (v *clientView) write(ctx context.Context, old string) {
 	}
 }
 
+// acknowledge counts an acknowledged write, and keeps the old master's last acknowledgement and the
+// new master's first.
 func (v *clientView) acknowledge(byOld bool, a ack) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -158,13 +166,15 @@ func (v *clientView) acknowledge(byOld bool, a ack) {
 	}
 }
 
+// results returns when each node first reported a new master (zero if it has not yet), and the
+// writes so far.
 func (v *clientView) results() (reported []time.Time, w writes) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return slices.Clone(v.reported), v.writes
 }
 
-// awaitWrites waits until the writer has had 100 writes acknowledged.
+// awaitWrites waits up to 5 s until the writer has had 100 writes acknowledged.
 func (v *clientView) awaitWrites(ctx context.Context) error {
 	return await(ctx, "a client writes", 5*time.Second, func(context.Context) error {
 		if _, w := v.results(); w.acknowledged < 100 {
@@ -174,8 +184,8 @@ func (v *clientView) awaitWrites(ctx context.Context) error {
 	})
 }
 
-// awaitNewMaster waits until every watch has reported the new master and the writer has written to
-// it.
+// awaitNewMaster waits up to 5 s until every watch has reported a new master and the writer has
+// written to it. The address to is used only in the error message.
 func (v *clientView) awaitNewMaster(
 	ctx context.Context,
 	d *demo,
@@ -197,7 +207,8 @@ func (v *clientView) awaitNewMaster(
 	return reported, w, err
 }
 
-// print prints what the clients observed during a crash failover.
+// print waits until the clients have reached the new master, to, and then prints their observations
+// of the crash failover.
 func (v *clientView) print(ctx context.Context, d *demo, to string) error {
 	reported, w, err := v.awaitNewMaster(ctx, d, to)
 	if err != nil {
@@ -246,8 +257,8 @@ func formatFineOffset(d time.Duration) string {
 	return fmt.Sprintf("%+.1f ms", float64(d)/float64(time.Millisecond))
 }
 
-// eventStream delivers cluster events through a buffer, so that a slow reader does not block the
-// watch.
+// eventStream delivers the events of the demo's master through a buffer, so that a slow reader
+// blocks the watch only when the buffer is full.
 type eventStream struct {
 	cancel context.CancelFunc
 	ch     chan *sentinelv1.Event
@@ -256,7 +267,7 @@ type eventStream struct {
 }
 
 // streamEvents starts an event stream at the cluster's current revision, so that no later event is
-// missed.
+// missed. The caller must stop the stream.
 func (d *demo) streamEvents(ctx context.Context) (*eventStream, error) {
 	status, err := sentinelv1.NewClusterServiceClient(d.clusterClient).GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 	if err != nil {
@@ -271,6 +282,8 @@ func (d *demo) streamEvents(ctx context.Context) (*eventStream, error) {
 	return s, nil
 }
 
+// read sends the events after from to s.ch until ctx is canceled or the watch fails, which sets
+// s.err. It then closes s.ch.
 func (s *eventStream) read(ctx context.Context, c *client.Client, from *sentinelv1.EventCursor) {
 	defer close(s.ch)
 	for r, err := range c.WatchEvents(ctx, from, masterName) {

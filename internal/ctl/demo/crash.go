@@ -14,7 +14,9 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// crash kills the master and prints the failover as the cluster reports it.
+// crash kills the master while a client writes, and prints the failover as the cluster and the
+// clients saw it. It returns an error unless the failover completes and all nodes agree on the new
+// master.
 func (d *demo) crash(ctx context.Context) error {
 	old := d.redis[0].Addr()
 	seen := d.watchClients(ctx, old)
@@ -68,6 +70,7 @@ type progress struct {
 	ended     *sentinelv1.Event
 }
 
+// add records e if it is one of the tracked failover events, and ignores other events.
 func (p *progress) add(e *sentinelv1.Event) {
 	switch e.GetKind() {
 	case "+sdown":
@@ -90,6 +93,8 @@ type timeline struct {
 	killed time.Time
 }
 
+// print prints one line of the timeline. The time since down-after is blank until down-after has
+// expired.
 func (l timeline) print(at time.Time, what string) {
 	from := at.Sub(l.killed)
 	past := ""
@@ -111,8 +116,8 @@ func (l timeline) event(e *sentinelv1.Event) {
 	}
 }
 
-// describe returns the description of an event, or "" if it only repeats another event of the
-// failover.
+// describe returns the description of an event, or "" if the event only repeats another event of
+// the failover.
 func describe(e *sentinelv1.Event) string {
 	if e.GetKind() == "+slave" {
 		return ""

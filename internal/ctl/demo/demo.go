@@ -55,7 +55,9 @@ type Options struct {
 // It returns when ctx is canceled or the user quits.
 type ShowFunc func(ctx context.Context, cluster *client.Client, master string, captions <-chan string) error
 
-// Run runs the demo. All processes that it started have exited when it returns.
+// Run runs the demo. If signals is canceled before the demo finishes, the error is
+// [context.Canceled]. All processes that Run started have exited when it returns. It disables the
+// logging of go-redis for the whole process.
 func Run(signals context.Context, o Options) (err error) {
 	signals, interrupt := context.WithCancel(signals)
 	defer interrupt()
@@ -127,6 +129,7 @@ type demo struct {
 	viewClosed <-chan struct{}
 }
 
+// close closes the gRPC clients. It does not stop any process.
 func (d *demo) close() error {
 	var errs []error
 	for _, c := range append(d.nodeClients, d.clusterClient) {
@@ -141,7 +144,9 @@ func (d *demo) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(d.out, format, args...)
 }
 
-// start starts three Redis servers, one of them the master, and three nodes that form a cluster.
+// start starts three Redis servers, the first as the master, and three nodes, and creates their
+// clients. It does not wait for the cluster to form. node is the path of sentineld, or "" for the
+// default.
 func (d *demo) start(ctx context.Context, node string) error {
 	for i := range 3 {
 		o := harness.RedisOptions{Name: fmt.Sprintf("redis-%d", i+1)}
@@ -197,7 +202,9 @@ func errorMessage(err error) string { return status.Convert(err).Message() }
 // errDied makes [await] give up immediately.
 var errDied = errors.New("a node has died")
 
-// await calls check until it succeeds. After limit, it returns an error with the last failure.
+// await calls check until it succeeds or returns errDied. After limit, or when ctx is canceled, it
+// returns a timeout error with the last failure. what describes the awaited condition in that
+// error.
 func await(ctx context.Context, what string, limit time.Duration, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -303,7 +310,8 @@ func (d *demo) checkFormed(ctx context.Context) error {
 	return nil
 }
 
-// checkEveryNode runs check on the master as each node reports it from its local state.
+// checkEveryNode runs check on the master as each node reports it from its local state, and returns
+// the first error.
 func (d *demo) checkEveryNode(ctx context.Context, check func(*sentinelv1.Master) error) error {
 	for i, c := range d.nodeClients {
 		r, err := sentinelv1.NewSentinelServiceClient(c).GetMaster(ctx,
@@ -318,7 +326,8 @@ func (d *demo) checkEveryNode(ctx context.Context, check func(*sentinelv1.Master
 	return nil
 }
 
-// checkAllUp returns nil if a node reports the expected master and replicas, all up and in sync.
+// checkAllUp returns nil if m, one node's report, has the given master address and number of
+// replicas, with all instances up and in sync.
 func checkAllUp(m *sentinelv1.Master, master string, replicas int) error {
 	if got := client.HostPort(m.GetAddress()); got != master {
 		return fmt.Errorf("the node reports %s as the master, expected %s", got, master)
@@ -381,6 +390,7 @@ func (d *demo) printNextSteps(ctx context.Context, o Options) {
 	}
 }
 
+// masterPID returns the process ID of the current master, or 0 if the master cannot be determined.
 func (d *demo) masterPID(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

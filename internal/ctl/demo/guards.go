@@ -18,8 +18,8 @@ import (
 // keyCount is the number of keys that are written before the master restarts without its data.
 const keyCount = 1000
 
-// emptyRestart restarts the master, which has no persistence, and verifies that a replica takes
-// over with all keys.
+// emptyRestart writes keys to the master, then kills and restarts it without persistence, and
+// verifies that a replica takes over with all keys.
 func (d *demo) emptyRestart(ctx context.Context) error {
 	old, err := d.currentMaster(ctx)
 	if err != nil {
@@ -71,8 +71,8 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 	return d.awaitSync(ctx, next)
 }
 
-// quickCrash enables crash-after-milliseconds, kills the master and prints how long the failover
-// took.
+// quickCrash enables crash-after-milliseconds, disables the failover cooldown, kills the master and
+// prints how long the failover took. The killed server is not restarted.
 func (d *demo) quickCrash(ctx context.Context) error {
 	const crashAfter = 200
 	old, err := d.currentMaster(ctx)
@@ -123,8 +123,8 @@ func (d *demo) currentMaster(ctx context.Context) (*harness.Redis, error) {
 	return nil, fmt.Errorf("the master %s is not one of the three servers", m.Addr)
 }
 
-// awaitReplacement waits until old has been replaced, and returns the new master and the time since
-// began.
+// awaitReplacement waits up to 15 s until the cluster reports a master other than old. It returns
+// that master's address and the time since began.
 func (d *demo) awaitReplacement(
 	ctx context.Context,
 	old *harness.Redis,
@@ -145,7 +145,8 @@ func (d *demo) awaitReplacement(
 	}
 }
 
-// newestFailover returns the record of the newest failover.
+// newestFailover returns the record of the failover with the highest epoch. It is an error if there
+// is none.
 func (d *demo) newestFailover(ctx context.Context) (*sentinelv1.Failover, error) {
 	r, err := sentinelv1.NewAdminServiceClient(d.clusterClient).ListFailovers(ctx,
 		&sentinelv1.ListFailoversRequest{Name: masterName})

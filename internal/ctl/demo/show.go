@@ -24,6 +24,7 @@ type reportBuffer struct {
 	released bool
 }
 
+// Write buffers p and sends its captions. After release, it writes directly to b.out.
 func (b *reportBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -49,8 +50,9 @@ func (b *reportBuffer) release() {
 	_, _ = b.text.WriteTo(b.out)
 }
 
-// startLiveView runs the live view until end is called or the user quits. If the user interrupts
-// the view, it calls interrupt to stop the demo.
+// startLiveView runs the live view in the background until end is called or the user quits, and
+// buffers d.out meanwhile. If the user interrupts the view, interrupt is called to stop the demo.
+// end waits for the view to exit.
 func (d *demo) startLiveView(ctx context.Context, show ShowFunc, interrupt func()) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	b := &reportBuffer{out: d.out, captions: make(chan string, 16)}
@@ -71,7 +73,8 @@ func (d *demo) startLiveView(ctx context.Context, show ShowFunc, interrupt func(
 	}
 }
 
-// pauseForViewer pauses so that the user can see the result of a step, if the live view is open.
+// pauseForViewer pauses so that the user can see the result of a step, if the live view is open. It
+// ignores the context and never fails.
 func (d *demo) pauseForViewer(context.Context) error {
 	if d.viewClosed != nil {
 		select {

@@ -10,7 +10,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// switchover runs a switchover while a client writes, and prints the client impact.
+// switchover runs a switchover while a client writes, and prints the client impact. It returns an
+// error if an acknowledged write was lost.
 func (d *demo) switchover(ctx context.Context) error {
 	m, err := d.clusterClient.Master(ctx, masterName)
 	if err != nil {
@@ -47,7 +48,8 @@ func (d *demo) switchover(ctx context.Context) error {
 	return nil
 }
 
-// runSwitchover requests the switchover and returns its record once it has completed.
+// runSwitchover requests the switchover, waits for it to finish and returns its record. Any outcome
+// other than a completed switch is an error.
 func (d *demo) runSwitchover(ctx context.Context) (*sentinelv1.Failover, error) {
 	const id = "demo-switchover"
 	if _, err := d.clusterClient.Switchover(ctx,

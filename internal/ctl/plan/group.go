@@ -32,6 +32,7 @@ type group struct {
 	named []string
 }
 
+// groupOf returns the desired state that a seed describes. The seed's replicas are not included.
 func groupOf(s conf.Seed) group {
 	g := group{name: s.Name, address: s.Address, options: s.Options}
 	for _, n := range s.ExplicitOptions {
@@ -46,7 +47,8 @@ func (g group) values(name string) []string {
 	return opt.Values(&g.options)
 }
 
-// putOptions copies the named options into o and returns their field names.
+// putOptions copies the named options into o and returns their field names. It fails if it would
+// copy a password that is not valid UTF-8.
 func (g group) putOptions(o *sentinelv1.MasterOptions, named []string) ([]string, error) {
 	if slices.Contains(named, passOption) && !utf8.ValidString(g.options.AuthPass.Reveal()) {
 		return nil,
@@ -74,9 +76,9 @@ func (g group) create() *Change {
 	return c
 }
 
-// compare returns the change that updates the named options in which master m differs from g. The
-// cluster never reveals a password, so otherPassword must say whether it differs; see
-// [PasswordChecks].
+// compare returns the change that updates the named options in which master m differs from g. It
+// does not compare addresses. The cluster never reveals a password, so the caller sets
+// otherPassword if the password differs; see [PasswordChecks].
 func (g group) compare(m *sentinelv1.Master, otherPassword bool) *Change {
 	c := newChange(g.name, addressOf(m.GetAddress()).String(), None)
 	c.group, c.Master = g, m
@@ -114,8 +116,9 @@ func (g group) compare(m *sentinelv1.Master, otherPassword bool) *Change {
 	return c
 }
 
-// buildRequest sets c.Request to the create or update request that applies the named options. If
-// that fails, it sets c.Err.
+// buildRequest sets c.Request to the request that applies the named options: an update if c.Master
+// is set, and otherwise a creation. If the request cannot be built, it sets c.Err and c.Error
+// instead.
 func (c *Change) buildRequest(named []string) {
 	g, o := c.group, &sentinelv1.MasterOptions{}
 	update := &sentinelv1.UpdateMasterRequest{Name: g.name, Options: o}
@@ -152,7 +155,8 @@ func (c *Change) buildRequest(named []string) {
 }
 
 // PasswordChecks returns validate-only requests whose responses show whether the passwords in a
-// file differ from those in the cluster.
+// file differ from those in the cluster. It includes only masters that have a password in both
+// places.
 func PasswordChecks(
 	seeds []conf.Seed,
 	masters map[string]*sentinelv1.Master,

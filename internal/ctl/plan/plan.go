@@ -109,8 +109,9 @@ func orNone(s string) string {
 	return s
 }
 
-// Apply compares the masters in a file with those in the cluster. It never changes a master's
-// address. passwords is true for the masters whose password differs, according to [PasswordChecks].
+// Apply compares the masters in a file with those in the cluster, and returns one change per seed.
+// It sends nothing, never changes a master's address, and ignores masters that are not in the file.
+// passwords is true for the masters whose password differs, according to [PasswordChecks].
 func Apply(seeds []conf.Seed, masters map[string]*sentinelv1.Master, passwords map[string]bool) []*Change {
 	out := []*Change{}
 	for _, seed := range seeds {
@@ -132,7 +133,8 @@ func Apply(seeds []conf.Seed, masters map[string]*sentinelv1.Master, passwords m
 	return out
 }
 
-// Settings compares the settings of a file with those of the cluster.
+// Settings returns the change that gives the cluster the wanted settings. Settings that are missing
+// from wanted keep their values. If nothing differs, the action is [None].
 func Settings(wanted map[string]string, now *sentinelv1.Settings) *Change {
 	c := newChange("(cluster)", "", None)
 	have, changed := options.SettingValues(now), map[string]string{}

@@ -24,8 +24,9 @@ func (c *Change) FindReplaced(removals []*Change) *Change {
 	return removals[i]
 }
 
-// ValidationRequest returns a request that validates the new master's options on holder, the master
-// that still has its address. The creation itself cannot be validated until holder is removed.
+// ValidationRequest returns a request that validates the new master's options and credentials on
+// holder, the existing master that still has the new master's address. The creation itself cannot
+// be validated until holder is removed.
 func (c *Change) ValidationRequest(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRequest, error) {
 	named := slices.Clone(c.group.named)
 	for _, name := range loginOptions {
@@ -69,7 +70,8 @@ func recreateRequest(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMas
 	return q
 }
 
-// ExistsIn reports whether the master that c creates exists in masters.
+// ExistsIn reports whether masters has a master with c's name that has c's address as its own or as
+// that of a replica.
 func (c *Change) ExistsIn(masters map[string]*sentinelv1.Master) bool {
 	return masters[c.Name] != nil && hasInstance(masters[c.Name], c.Address)
 }

@@ -30,6 +30,7 @@ type SentinelMaster struct {
 	Replicas []map[string]string
 }
 
+// replicas returns the sorted HOST:PORT addresses of the replicas.
 func (m SentinelMaster) replicas() []string {
 	var out []string
 	for _, r := range m.Replicas {
@@ -39,6 +40,7 @@ func (m SentinelMaster) replicas() []string {
 	return out
 }
 
+// hostPort formats the ip and port fields of a Sentinel reply as HOST:PORT.
 func hostPort(fields map[string]string) string {
 	if strings.Contains(fields["ip"], ":") {
 		return "[" + fields["ip"] + "]:" + fields["port"]
@@ -74,8 +76,9 @@ func (d Disagreement) String() string {
 		strings.Join(says, ", "), orNone(d.Taken))
 }
 
-// Import compares the masters of Redis Sentinels with those in the cluster. file supplies the
-// options that Sentinels do not report, and overrides those that they do. passwords is as for
+// Import compares the masters of Redis Sentinels with those in the cluster, and returns one change
+// per master, sorted by name. A master that cannot be imported has [Change.Err] set. file supplies
+// the options that Sentinels do not report, and overrides those that they do. passwords is as for
 // [Apply].
 func Import(
 	sentinels []Sentinel, file []conf.Seed, masters map[string]*sentinelv1.Master, passwords map[string]bool,
@@ -110,7 +113,9 @@ type merged struct {
 	err error
 }
 
-// merge combines what the Sentinels report about the named master.
+// merge combines the Sentinels' reports of the named master, which at least one of them must know.
+// It sets err in the result if they disagree on the address, or if the address, the name or an
+// option is invalid.
 func merge(name string, all []Sentinel) *merged {
 	m := &merged{
 		group: group{name: name, imported: true, options: raftfsm.DefaultOptions(), pauseReason: pauseReason(all)},
@@ -198,12 +203,15 @@ func smallest(values []string) string { return slices.MinFunc(values, compareNum
 // noValue returns no value, so that a script is not imported unless all Sentinels run it.
 func noValue([]string) string { return "" }
 
+// compareNumbers compares two decimal integers. Text that is not a number counts as 0.
 func compareNumbers(a, b string) int {
 	x, _ := strconv.ParseInt(a, 10, 64)
 	y, _ := strconv.ParseInt(b, 10, 64)
 	return cmp.Compare(x, y)
 }
 
+// mergeOptions sets the options and the epoch from the Sentinels' reports, and chooses the safest
+// value if they disagree. An invalid option value sets m.err.
 func (m *merged) mergeOptions(having []Sentinel) {
 	for _, o := range sentinelOptions {
 		value, _ := m.reconcile(having, o.name, func(s SentinelMaster) string { return s.Fields[o.name] }, o.safest)
@@ -246,7 +254,7 @@ func (m *merged) mergeReplicas(having []Sentinel) {
 }
 
 // addWarnings adds notes if the master is down or failing over, or if it has more Sentinels than
-// were queried.
+// asked, the number that were queried.
 func (m *merged) addWarnings(having []Sentinel, asked int) {
 	for _, s := range having {
 		fields := s.Masters[m.name].Fields
@@ -275,7 +283,8 @@ func (m *merged) addWarnings(having []Sentinel, asked int) {
 	}
 }
 
-// applyFile overrides the merged options with those from a file. The file's address is not used.
+// applyFile overrides the merged options with those that a file sets explicitly. A different
+// address in the file is only recorded as a disagreement.
 func (m *merged) applyFile(seed conf.Seed) error {
 	if !seed.Address.IsZero() && m.err == nil && seed.Address != m.address {
 		// The file may predate the last failover, so trust the Sentinels.
@@ -333,8 +342,8 @@ func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change 
 }
 
 // LeaveOutScripts removes the script options from an import after the cluster has rejected them,
-// and adds a note with the reason. It reports whether there were any. Request becomes nil if no
-// other option remains.
+// and adds a note with the reason. It reports whether it removed any, which it never does for a
+// change that is not from [Import]. Request becomes nil if no other option remains.
 func (c *Change) LeaveOutScripts(why string) bool {
 	isScript := func(name string) bool { return strings.HasSuffix(name, "-script") }
 	if !c.mayDropScripts || !slices.ContainsFunc(c.named, isScript) {

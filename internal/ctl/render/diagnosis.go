@@ -8,8 +8,9 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Diagnosis returns the lines for all findings, under a heading for each subject. The findings of
-// an incident follow their cause, and a finding that only repeats its cause takes one line.
+// Diagnosis returns the lines for all findings, under a heading for each subject. Findings with the
+// same subject must be adjacent. The findings of an incident follow their cause, and a finding that
+// only repeats its cause gets just a reference to it.
 func (s Screen) Diagnosis(findings []*sentinelv1.Finding) (lines []string) {
 	codeWidth := 0
 	for _, f := range findings {

@@ -33,8 +33,9 @@ func Event(e *sentinelv1.Event) string {
 	return strings.TrimSpace(text + " (" + strings.Join(more, ", ") + ")")
 }
 
-// DescribeEvent describes an event in plain words. It returns "" for an event that only repeats
-// another.
+// DescribeEvent describes an event in plain words. It returns "" for +new-epoch and +failover-step,
+// which only repeat other events. An event without a description of its own is shown as its kind
+// followed by [Event].
 func DescribeEvent(e *sentinelv1.Event) string {
 	it := client.HostPort(e.GetInstance())
 	switch e.GetKind() {
@@ -76,6 +77,8 @@ func DescribeEvent(e *sentinelv1.Event) string {
 	return strings.TrimSpace(e.GetKind() + " " + Event(e))
 }
 
+// sinceDecision returns a suffix such as ", 1.5 ms after the decision", or "" if the event has no
+// offset.
 func sinceDecision(e *sentinelv1.Event) string {
 	if e.GetOffsetMs() == 0 {
 		return ""

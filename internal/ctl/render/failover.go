@@ -56,7 +56,8 @@ func Kind(f *sentinelv1.Failover) string {
 	return Enum(f.GetKind())
 }
 
-// Outcome returns how a failover ended, or "open" if it has not.
+// Outcome returns the outcome of a failover as a word, or "open" if the failover is still in
+// progress.
 func Outcome(o sentinelv1.FailoverOutcome) string {
 	if o == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED {
 		return "open"
@@ -131,7 +132,8 @@ func Step(s *sentinelv1.Step) string {
 	return text
 }
 
-// StepName returns the display name of a step. The state, JSON and events keep the original name.
+// StepName returns the display name of a step, such as "caught up" for "level". The state, JSON and
+// events keep the original name.
 func StepName(s *sentinelv1.Step) string {
 	switch s.GetName() {
 	case "level":

@@ -41,7 +41,8 @@ func Ago(ms int64) string {
 	return Age(time.Duration(ms)*time.Millisecond) + " ago"
 }
 
-// Bytes formats a size. A negative size is unknown and is shown as "?".
+// Bytes formats a size in decimal units: B, kB or MB. A negative size is unknown and is shown as
+// "?".
 func Bytes(n int64) string {
 	switch {
 	case n < 0:

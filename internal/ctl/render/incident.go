@@ -19,8 +19,8 @@ type incident struct {
 	related, deferred []*sentinelv1.Finding
 }
 
-// incidents groups findings under their causes. An incident takes the position of its first
-// finding.
+// incidents groups findings under their causes. A finding without a cause is an incident of its
+// own. The incidents are in the order of their first findings.
 func incidents(findings []*sentinelv1.Finding) []*incident {
 	keys := make([]doctor.Finding, len(findings))
 	bySubject := map[doctor.Subject][]int{}
@@ -58,8 +58,8 @@ func incidents(findings []*sentinelv1.Finding) []*incident {
 }
 
 // causeOf returns the first of the candidates that is a cause of finding i, or i if there is none.
-// If the possible causes have different subjects, such as two unreachable nodes, none of them is
-// chosen.
+// candidates and i are indexes into keys. If the possible causes have different subjects, such as
+// two unreachable nodes, it returns i.
 func causeOf(keys []doctor.Finding, i int, candidates []int) (int, doctor.Relation) {
 	cause, relation := i, doctor.Unrelated
 	for _, c := range candidates {

@@ -18,8 +18,8 @@ import (
 var describedBlockers = []string{"paused", "held", "in_progress"}
 
 // MasterStatus returns the status to display for a master. If the API reports ok, a problem or a
-// failover blocker overrides that. Having no replica does not count as a blocker, because it may be
-// intentional.
+// failover blocker changes the status to sdown, silent, no-failover or problem. Having no replica
+// does not count as a blocker, because it may be intentional. check and problem may be nil.
 func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) string {
 	switch code := problem.GetCode(); {
 	case m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_OK:
@@ -37,9 +37,9 @@ func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem
 	return Enum(m.GetStatus())
 }
 
-// MasterNote summarizes anything unusual about a master. check and problem, the master's worst
-// problem, may be nil. If the problem determines the displayed status, it is shown instead of the
-// check.
+// MasterNote summarizes anything unusual about a master on one line, or returns "". check and
+// problem, the master's worst problem, may be nil. If the problem determines the displayed status,
+// the problem's text replaces the blockers and warnings of check.
 func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) string {
 	var notes []string
 	shown := MasterStatus(m, check, problem) != MasterStatus(m, check, nil)
@@ -79,8 +79,8 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 	return strings.Join(notes, "; ")
 }
 
-// nodeErrorNotes returns the errors that individual nodes, including the queried node, have with
-// the master.
+// nodeErrorNotes returns notes on the queried node's errors in reaching the master, and on any
+// node's authentication or TLS failures.
 func nodeErrorNotes(m *sentinelv1.Master) []string {
 	var notes []string
 	in := InstanceAt(m, m.GetAddress())
@@ -131,7 +131,8 @@ func maintenanceNotes(m *sentinelv1.Master) []string {
 	return notes
 }
 
-// Maintenance describes who put an instance into maintenance mode, until when and why.
+// Maintenance describes who put an instance into maintenance mode, until when and why. It returns
+// "" for nil.
 func Maintenance(p *sentinelv1.Pause) string {
 	if p == nil {
 		return ""
@@ -188,7 +189,7 @@ func InstanceStatus(in *sentinelv1.Instance) string {
 // Link describes a replica's link to its master. It returns "" for a master.
 func Link(o *sentinelv1.Observation) string {
 	switch {
-	case o.GetFollows() == nil: // It was a master at the last contact.
+	case o.GetFollows() == nil: // The instance was a master at the last contact.
 		return ""
 	case o.GetLinkUp():
 		return "up"

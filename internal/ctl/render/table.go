@@ -21,7 +21,8 @@ type Table struct {
 // NewTable returns an empty table. The headings are optional.
 func NewTable(head ...string) *Table { return &Table{head: head} }
 
-// Add appends a row.
+// Add appends a row. Cells are formatted with [fmt.Sprint] and made [Printable], and an empty cell
+// is shown as a dash.
 func (t *Table) Add(cells ...any) {
 	row := make([]string, len(cells))
 	for i, c := range cells {

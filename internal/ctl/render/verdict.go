@@ -38,9 +38,9 @@ type Screen struct {
 	Redundant func(f *sentinelv1.Finding, command string) bool
 }
 
-// Verdict returns the headline and about a screenful of findings, and also the findings whose text
-// it includes. It never truncates a problem, but starts no further one after a screenful. Warnings
-// are shown without advice, and only while they fit the screen.
+// Verdict returns the headline and about a screenful of findings as text, and also the findings
+// that the text shows. It never truncates a problem, but starts no further problem after a
+// screenful. Warnings are shown without advice, and only while they fit the screen.
 func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1.Finding) {
 	lines, repeated, warnings := Wrap("", v.GetHeadline(), s.Width), 0, 0
 	for _, in := range s.group(v.GetFindings()) {
@@ -83,7 +83,8 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 // fits reports whether the next lines leave room for the footer on the first screen.
 func fits(lines, next []string) bool { return len(lines)+len(next) <= screenful-footerLines }
 
-// group returns the incidents to show.
+// group groups findings into incidents, or makes each finding an incident of its own if Ungrouped
+// is set.
 func (s Screen) group(findings []*sentinelv1.Finding) []*incident {
 	if !s.Ungrouped {
 		return incidents(findings)
@@ -95,8 +96,8 @@ func (s Screen) group(findings []*sentinelv1.Finding) []*incident {
 	return all
 }
 
-// finding returns the text of a finding after prefix. For a problem it adds the fix, the commands,
-// and the impact unless that is knownEffect.
+// finding returns the text of a finding after prefix. For a problem, it adds the impact, the fix
+// and the commands. An impact that equals knownEffect is omitted.
 func (s Screen) finding(prefix string, f *sentinelv1.Finding, knownEffect string) []string {
 	lines := Wrap(prefix, f.GetText(), s.Width)
 	if !f.IsProblem() {
@@ -109,7 +110,8 @@ func (s Screen) finding(prefix string, f *sentinelv1.Finding, knownEffect string
 	return append(lines, advice...)
 }
 
-// advice returns the lines below the text of a problem.
+// advice returns the impact, the fix and the commands of a problem, indented by margin. An impact
+// that equals knownEffect is omitted.
 func (s Screen) advice(margin string, f *sentinelv1.Finding, knownEffect string) (lines []string) {
 	for _, l := range Advice(f) {
 		if l != knownEffect {
@@ -119,8 +121,9 @@ func (s Screen) advice(margin string, f *sentinelv1.Finding, knownEffect string)
 	return append(lines, s.commands(margin+"  ", f)...)
 }
 
-// commands returns the commands of a finding, one per line. They are never wrapped, so that they
-// can be pasted. If one is too long for the margin, all of them are indented less.
+// commands returns the commands of a finding that are not [Screen.Redundant], one per line after
+// margin. They are never wrapped, so that they can be pasted. If a command does not fit after the
+// margin, all of them are indented less.
 func (s Screen) commands(margin string, f *sentinelv1.Finding) []string {
 	var lines []string
 	for _, c := range f.GetCommands() {
@@ -165,8 +168,8 @@ func Advice(f *sentinelv1.Finding) (lines []string) {
 	return lines
 }
 
-// OmittedFindings returns the line that counts the findings that are not shown, or "" if all are
-// shown.
+// OmittedFindings returns a line such as "and 3 more; ...", given the number of findings that are
+// shown. It returns "" if all are shown.
 func OmittedFindings(v *sentinelv1.Verdict, shown int) string {
 	n := int(v.GetProblems()+v.GetWarnings()) - shown
 	if n <= 0 {

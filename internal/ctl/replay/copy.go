@@ -34,7 +34,9 @@ type Copy struct {
 	Differ, NotCompared []Key
 }
 
-// Run copies the missing keys, and then compares the keys that both instances have.
+// Run copies the keys that are missing on the master, and then compares the keys that both
+// instances have. It does not overwrite a key. The results are in Copied, Differ and NotCompared,
+// and keys that were copied before an error stay on the master.
 func (c *Copy) Run(ctx context.Context) error {
 	if err := c.awaitCatchUp(ctx); err != nil {
 		return err
@@ -58,6 +60,8 @@ func (c *Copy) Run(ctx context.Context) error {
 	return cmp.Or(err, c.awaitCatchUp(ctx))
 }
 
+// copyAndCompare scans the replica twice: first to copy the missing keys, and then to compare
+// values.
 func (c *Copy) copyAndCompare(ctx context.Context) error {
 	err := c.scan(ctx, func(keys []Key) error {
 		_, missing, err := c.Master.PartitionByExistence(ctx, keys)
@@ -72,7 +76,8 @@ func (c *Copy) copyAndCompare(ctx context.Context) error {
 	return c.scan(ctx, func(keys []Key) error { return c.compare(ctx, keys) })
 }
 
-// scan calls visit for all keys of the replica, in batches that each belong to one database.
+// scan calls visit for all keys of the replica, in batches that each belong to one database. As
+// with SCAN, a batch may be empty and a key may be visited more than once.
 func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 	databases, err := c.Replica.Info(ctx, "keyspace")
 	if err != nil {
@@ -103,8 +108,9 @@ func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 	return nil
 }
 
-// awaitCatchUp waits until the replica has all writes that the master has now. For a detached
-// replica, it only checks that the master is still a master.
+// awaitCatchUp waits until the replica has all writes that the master has now, and returns
+// [ErrNotInSync] after c.Wait. For a detached replica, it only checks that the master is still a
+// master.
 func (c *Copy) awaitCatchUp(ctx context.Context) error {
 	master, err := c.Master.Info(ctx, "replication")
 	if err != nil {
@@ -131,8 +137,10 @@ func (c *Copy) awaitCatchUp(ctx context.Context) error {
 		c.Wait, ErrNotInSync)
 }
 
-// copyMissing copies the keys that are missing on the master from before the replica catches up
-// until the write. This rules out a key whose deletion has not yet reached the replica.
+// copyMissing copies keys, which must be in one database, from the replica to the master, and adds
+// them to c.Copied. A key is copied only if it stays missing on the master while the replica
+// catches up and until the write. This avoids restoring a key whose deletion has not yet reached
+// the replica.
 func (c *Copy) copyMissing(ctx context.Context, keys []Key) error {
 	if len(keys) == 0 {
 		return nil
@@ -160,8 +168,9 @@ func (c *Copy) copyMissing(ctx context.Context, keys []Key) error {
 	return c.Master.firstRefusal(commands, replies)
 }
 
-// restoreCommands waits for the replica to catch up, and returns RESTORE commands that recreate its
-// keys with their TTLs.
+// restoreCommands waits for the replica to catch up, and returns RESTORE commands that recreate the
+// given keys with their values and TTLs on the replica. It skips keys that the replica no longer
+// has.
 func (c *Copy) restoreCommands(ctx context.Context, keys []Key) (commands [][]string, err error) {
 	if err := c.awaitCatchUp(ctx); err != nil {
 		return nil, err
@@ -182,8 +191,9 @@ func (c *Copy) restoreCommands(ctx context.Context, keys []Key) (commands [][]st
 	return commands, nil
 }
 
-// compare records which of the keys differ between the instances, and which are too large to
-// compare.
+// compare adds the keys whose values differ between the instances to c.Differ, and those that are
+// too large to compare to c.NotCompared. It skips keys that the master does not have. The keys must
+// be in one database.
 func (c *Copy) compare(ctx context.Context, keys []Key) error {
 	sizes, err := c.Master.sendPerKey(ctx, keys, "MEMORY", "USAGE")
 	if err != nil {
@@ -209,7 +219,9 @@ func (c *Copy) compare(ctx context.Context, keys []Key) error {
 	return err
 }
 
-// compareValues compares the value of a key in the database that both connections have selected.
+// compareValues waits for the replica to catch up, and adds k to c.Differ if its values differ, or
+// to c.NotCompared if it changed on the master meanwhile. TTLs are ignored. Both connections must
+// have selected k's database.
 func (c *Copy) compareValues(ctx context.Context, k Key) error {
 	if _, err := c.Master.sendChecked(ctx, []string{"WATCH", k.Name}); err != nil {
 		return err

@@ -29,7 +29,9 @@ type Plan struct {
 	byKey   map[Key][]lostwrites.Write
 }
 
-// Plan returns a plan with all writes. It asks the server which keys each write affects.
+// Plan returns a plan with all writes, without running any. It finds their keys with COMMAND
+// GETKEYS. If the server rejects that for a write, the write counts as keyless, except that a BUSY
+// reply is an error.
 func (s *Server) Plan(ctx context.Context, writes []lostwrites.Write) (*Plan, error) {
 	commands := make([][]string, len(writes))
 	for i, w := range writes {
@@ -54,7 +56,7 @@ func (s *Server) Plan(ctx context.Context, writes []lostwrites.Write) (*Plan, er
 
 func newPlan() *Plan { return &Plan{keys: map[int][]Key{}, byKey: map[Key][]lostwrites.Write{}} }
 
-// add appends a write, with the names of its keys.
+// add adds a write with the given key names to the plan. A write without keys goes to Keyless.
 func (p *Plan) add(w lostwrites.Write, names []string) {
 	if len(names) == 0 {
 		p.Keyless = append(p.Keyless, w)
@@ -84,8 +86,8 @@ func databaseOfKey(w lostwrites.Write, i int) int {
 	return database
 }
 
-// Skip removes keys from the plan. It also removes and returns the keys that share a command with
-// them, such as the other key of a RENAME.
+// Skip removes keys and their writes from the plan. It also removes and returns the keys that share
+// a command with them, directly or indirectly, such as the other key of a RENAME.
 func (p *Plan) Skip(keys []Key) (also []Key) {
 	skipped := setOf(keys)
 	for next := slices.Clone(keys); len(next) > 0; next = next[1:] {
@@ -137,7 +139,8 @@ func setOf(keys []Key) map[Key]bool {
 	return set
 }
 
-// ErrUnknownOutcome means that writes were sent but no reply arrived.
+// ErrUnknownOutcome means that writes were sent but no reply arrived, so they may or may not have
+// been applied.
 var ErrUnknownOutcome = errors.New("they are recorded as replayed and will not be sent again")
 
 // errConflict means that Redis discarded a transaction because a watched key changed.
@@ -174,8 +177,10 @@ type Guard struct {
 	watchUnavailable bool
 }
 
-// Play replays a plan in the order of the file, and never splits a transaction between batches. It
-// consumes the plan.
+// Play replays a plan in the order of the file, in batches that never split a transaction, and
+// records the writes in j. It does not skip writes that j already has, so the plan must not contain
+// them. Play consumes the plan. A write that fails when it is executed goes to [Result.Refusals]
+// and is not an error. After an error, earlier batches stay applied and r describes them.
 func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Guard) (r Result, err error) {
 	planned, skippedBefore := p.writes, len(p.skipped)
 	defer func() { // This also runs after an error, because earlier batches stay applied.
@@ -223,7 +228,8 @@ func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Gua
 }
 
 // watchMissing makes the next transaction fail if a client creates one of the keys first. If some
-// of the keys exist already, it returns them and watches nothing.
+// of the keys exist already, it returns them and watches nothing. If WATCH is unavailable, it notes
+// that in g, and only checks existence unless g.RequireWatch is set.
 func (s *Server) watchMissing(ctx context.Context, keys []Key, g *Guard) (present []Key, err error) {
 	if !g.watchUnavailable {
 		_, err := s.sendPerKey(ctx, keys, "WATCH")
@@ -242,7 +248,9 @@ func (s *Server) watchMissing(ctx context.Context, keys []Key, g *Guard) (presen
 }
 
 // playBatch replays writes in one transaction, and returns descriptions of the rejected ones. It
-// records the writes in the journal before EXEC, so that a crash cannot cause a second replay.
+// records the writes in the journal before EXEC, so that a crash cannot cause a second replay, and
+// revokes those that are known not to have been applied. It returns errConflict if a watched key
+// changed, and [ErrUnknownOutcome] if EXEC got no reply.
 func (s *Server) playBatch(
 	ctx context.Context,
 	writes []lostwrites.Write,

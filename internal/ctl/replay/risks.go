@@ -8,8 +8,8 @@ import (
 )
 
 // Positional returns the planned commands that select elements by position or range instead of by
-// value, as "LPOP queue". A replay applies them to other elements than the old master did. Commands
-// on existing keys come first, because they can delete newer data.
+// value, in the form "LPOP queue". A replay may apply them to different elements than the old
+// master did. Commands on the keys in existing come first, because they can delete newer data.
 func (p *Plan) Positional(existing []Key) []string {
 	exists, seen := setOf(existing), map[string]bool{}
 	var onExisting, onMissing []string
@@ -29,6 +29,8 @@ func (p *Plan) Positional(existing []Key) []string {
 	return append(onExisting, onMissing...)
 }
 
+// isPositional reports whether a command selects elements by position, by range or at random. That
+// includes XADD with trimming.
 func isPositional(args []string) bool {
 	switch args[0] {
 	case "LPOP", "RPOP", "LMPOP", "LMOVE", "RPOPLPUSH", "LTRIM", "LSET", "SPOP", "XTRIM",

@@ -41,8 +41,9 @@ type Server struct {
 	renamed map[string]string
 }
 
-// Dial connects to a server, and checks that INFO reports the given role. renamed holds the option
-// rename-command.
+// Dial connects to a server, and fails unless INFO reports the given role (master or slave).
+// renamed maps lower-case command names to their names on the server, as set by the rename-command
+// option. The caller must close the server.
 func Dial(ctx context.Context, o redis.Options, renamed map[string]string, role string) (*Server, error) {
 	o.Protocol, o.MaxRetries, o.DisableIdentity = 2, -1, true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
@@ -117,8 +118,9 @@ func (s *Server) firstRefusal(commands [][]string, replies []any) error {
 	return nil
 }
 
-// queue opens a transaction and queues the commands. MULTI is sent separately, because if Redis
-// rejected it, pipelined commands would run immediately.
+// queue opens a transaction and queues the commands, and discards the transaction if Redis rejects
+// one. MULTI is sent separately, because if Redis rejected MULTI, pipelined commands would run
+// immediately.
 func (s *Server) queue(ctx context.Context, commands [][]string) error {
 	if _, err := s.sendChecked(ctx, []string{"MULTI"}); err != nil {
 		return err
@@ -131,8 +133,8 @@ func (s *Server) queue(ctx context.Context, commands [][]string) error {
 	return err
 }
 
-// exec executes the open transaction. Without an error, the replies are nil only if a watched key
-// has changed.
+// exec executes the open transaction. A command that failed has an error value as its reply. If a
+// watched key has changed, the replies and the error are both nil.
 func (s *Server) exec(ctx context.Context) ([]any, error) {
 	reply, err := s.sendChecked(ctx, []string{"EXEC"})
 	if err != nil {
@@ -152,8 +154,9 @@ func (s *Server) transact(ctx context.Context, commands [][]string) ([]any, erro
 
 func selectCommand(database int) []string { return []string{"SELECT", strconv.Itoa(database)} }
 
-// sendPerKey sends the command once for each key, in the key's database, and returns one reply per
-// key.
+// sendPerKey sends the command once for each key, with the key as its last argument, and returns
+// one reply per key. It fails if Redis rejects any command. It selects each key's database, and the
+// last one stays selected.
 func (s *Server) sendPerKey(ctx context.Context, keys []Key, command ...string) ([]any, error) {
 	var commands [][]string
 	at := make([]int, len(keys))
@@ -187,7 +190,8 @@ func (s *Server) PartitionByExistence(ctx context.Context, keys []Key) (present,
 	return present, missing, err
 }
 
-// Do sends one command, and returns the strings of its reply.
+// Do sends one command, and returns the strings of its reply, flattened. Integers and nulls are
+// dropped, and an error reply is returned as an error.
 func (s *Server) Do(ctx context.Context, command ...string) ([]string, error) {
 	replies, err := s.sendChecked(ctx, command)
 	if err != nil {

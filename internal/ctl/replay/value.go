@@ -26,7 +26,8 @@ type value struct {
 	ttl int64
 }
 
-// readCommand returns the command that reads a whole value of the given type.
+// readCommand returns the command that reads a whole value of the given type, or DUMP for an
+// unknown type.
 func readCommand(kind, key string) []string {
 	switch kind {
 	case "string":
@@ -45,8 +46,8 @@ func readCommand(kind, key string) []string {
 	return []string{"DUMP", key}
 }
 
-// readValue returns the value of a key. ask must run commands in the key's database and return
-// their replies.
+// readValue returns the value of a key, whose kind is "none" if the key does not exist. ask is
+// called twice, and must run commands in the key's database and return their replies.
 func readValue(key string, ask func(...[]string) ([]any, error)) (value, error) {
 	replies, err := ask([]string{"TYPE", key})
 	if err != nil {
@@ -84,8 +85,8 @@ func (v value) equal(other value) bool {
 	return v.kind == other.kind && slices.EqualFunc(v.members, other.members, slices.Equal)
 }
 
-// describeAgainst describes a value on one line. If the value has more than three members, it lists
-// only those that other does not have.
+// describeAgainst describes v on one line. If v has more than three members, the description omits
+// those that other also has.
 func (v value) describeAgainst(other value) string {
 	if v.kind == "none" {
 		return "missing"
@@ -115,9 +116,9 @@ func (v value) describeAgainst(other value) string {
 	return line
 }
 
-// Preview describes the current value of a key, and its value after the plan. Redis computes the
-// latter on a temporary copy that exists for one transaction. If that is not possible, Preview
-// lists the writes instead.
+// Preview describes the current value of a key, and its value after the plan, without changing the
+// key. To compute the latter, it writes to a temporary copy on the server, which exists only within
+// one transaction. If that is not possible, Preview lists the writes instead.
 func (s *Server) Preview(ctx context.Context, p *Plan, k Key) (now, then string, err error) {
 	var named []string
 	size, isolated := 0, true
@@ -149,14 +150,15 @@ func (s *Server) Preview(ctx context.Context, p *Plan, k Key) (now, then string,
 }
 
 // affectsOnlyItsKey reports whether a single-key command is known to change nothing but that key.
-// Module commands, which have a dot in their names, are not.
+// It is false for module commands, which have a dot in their names.
 func affectsOnlyItsKey(command string) bool {
 	return !strings.Contains(command, ".") &&
 		!slices.Contains([]string{"MOVE", "EVAL", "EVALSHA", "FCALL", "XGROUP"}, command)
 }
 
 // simulate applies writes to a temporary copy of a key in the selected database, and returns the
-// resulting value.
+// resulting value. The copy starts with ttl, in milliseconds, and is deleted in the same
+// transaction. Each write must have its key as the first argument.
 func (s *Server) simulate(ctx context.Context, key string, ttl int64, writes []lostwrites.Write) (value, error) {
 	dump, err := s.sendChecked(ctx, []string{"DUMP", key})
 	if err != nil {

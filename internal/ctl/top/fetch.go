@@ -53,7 +53,8 @@ func signal(c chan struct{}) {
 	}
 }
 
-// update applies a change to the pending update and schedules its delivery.
+// update applies a change to the pending update and schedules its delivery. change runs with a.mu
+// held.
 func (a *fetcher) update(change func(*Update)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -64,7 +65,8 @@ func (a *fetcher) update(change func(*Update)) {
 	signal(a.updateReady)
 }
 
-// setOpenMaster sets the master whose details are polled, or none if master is empty.
+// setOpenMaster sets the master whose details are polled, or none if master is empty. A change
+// triggers an early poll.
 func (a *fetcher) setOpenMaster(master string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -91,6 +93,8 @@ func (a *fetcher) deliver(ctx context.Context) error {
 	}
 }
 
+// watchMasters adds each change of a master to the pending update and triggers an early poll. It
+// runs until ctx is canceled or the watch fails.
 func (a *fetcher) watchMasters(ctx context.Context) error {
 	for r, err := range a.cluster.WatchMasters(ctx) {
 		if err != nil {
@@ -111,6 +115,8 @@ func (a *fetcher) watchMasters(ctx context.Context) error {
 	return nil
 }
 
+// watchEvents adds the cluster's events to the pending update until ctx is canceled or the watch
+// fails.
 func (a *fetcher) watchEvents(ctx context.Context) error {
 	for r, err := range a.cluster.WatchEvents(ctx, &sentinelv1.EventCursor{}, "") {
 		if err != nil {
@@ -123,7 +129,8 @@ func (a *fetcher) watchEvents(ctx context.Context) error {
 	return nil
 }
 
-// poll polls the cluster until ctx is canceled.
+// poll polls the cluster and adds each result to the pending update, until ctx is canceled. It
+// always returns nil, because a failed poll is reported in [PollResult.Err].
 func (a *fetcher) poll(ctx context.Context) error {
 	for ctx.Err() == nil {
 		began := time.Now()
@@ -150,6 +157,7 @@ func (a *fetcher) poll(ctx context.Context) error {
 }
 
 // pollOnce fetches the status, the nodes, the failover checks and the details of the open master.
+// If one of the first three fails, the result has only Err set.
 func (a *fetcher) pollOnce(ctx context.Context) *PollResult {
 	how := sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE
 	if a.local {
@@ -194,7 +202,8 @@ func (a *fetcher) pollOnce(ctx context.Context) *PollResult {
 	return &out
 }
 
-// fetchDetail fetches the data for the page of one master.
+// fetchDetail fetches the data for the page of one master. It stops at the first error, which it
+// reports in [Detail.Err].
 func (a *fetcher) fetchDetail(ctx context.Context, how sentinelv1.Consistency, name string) *Detail {
 	d := &Detail{Name: name}
 	admin := sentinelv1.NewAdminServiceClient(a.cluster)
@@ -224,8 +233,9 @@ func (a *fetcher) fetchDetail(ctx context.Context, how sentinelv1.Consistency, n
 	return d
 }
 
-// call runs one request. If the leader is unavailable, it changes *how to local consistency and
-// retries, so the rest of the poll also reads the node's local state.
+// call runs one request. If the request times out or fails as unavailable, and *how is not local
+// yet, call changes *how to local consistency and retries once. do must therefore read *how on each
+// attempt. Each attempt gets two fifths of a.timeout.
 func (a *fetcher) call(ctx context.Context, how *sentinelv1.Consistency, do func(context.Context) error) error {
 	once := func() error {
 		ctx, cancel := context.WithTimeout(ctx, a.timeout*2/5)

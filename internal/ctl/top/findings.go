@@ -13,7 +13,8 @@ import (
 // maxFindings is the maximum number of findings on the findings page.
 const maxFindings = 200
 
-// headline returns the first line of every page.
+// headline returns the first line of every page: the verdict's headline, or a notice if polls are
+// failing or none has finished yet.
 func (m *Model) headline() line {
 	v := m.verdict
 	text := " " + render.Printable(v.GetHeadline())
@@ -33,8 +34,8 @@ func (m *Model) headline() line {
 	return line{good, text}
 }
 
-// topProblems returns the problems to show above the master list. It fills up to a third of the
-// screen and then adds the number of remaining findings.
+// topProblems returns the problems to show above the master list, in up to a third of the screen.
+// If findings remain, a last line counts them and names the first.
 func (m *Model) topProblems() (out []line) {
 	left := m.verdict.GetProblems() + m.verdict.GetWarnings()
 	for _, f := range m.verdict.GetFindings() {

@@ -97,14 +97,14 @@ func (m *Model) instanceTable(now, seen *sentinelv1.Master) []line {
 	return out
 }
 
-// fenceLines returns the lines that name the replicas that must be in sync for the master to accept
-// writes under the fence option, and those among them that are not.
+// fenceLines returns the lines that name the replicas that the fence option requires to be in sync
+// for writes, and warns of any that are not in sync. It returns nil if writes require no replica.
 func (m *Model) fenceLines(r *row, d *Detail) []line {
 	var needed, missing []string
 	for _, a := range d.Explain.GetWritesNeed() {
 		needed = append(needed, client.HostPort(a))
 		o := render.InstanceAt(d.Master, a).GetObservation()
-		// The previous master may not have been read since the switch.
+		// The node may not have probed the previous master since the switch.
 		unlinked := !o.GetLinkUp() && (o.GetFollows() != nil || r.m.GetHold() != nil)
 		if o != nil && (o.GetDown() || !o.GetConnected() || unlinked) {
 			missing = append(missing, client.HostPort(a))
@@ -151,6 +151,8 @@ func (m *Model) candidateLines(e *sentinelv1.ExplainMasterResponse) []line {
 	return out
 }
 
+// failoverTable returns the table of a master's failovers, or a heading and "none recorded" if
+// there are none.
 func failoverTable(all []*sentinelv1.Failover) []line {
 	rows, styles := [][]string{{"FAILOVERS", "EPOCH", "KIND", "TO", "OUTCOME", "TOOK", "LOST", "FROM"}}, []style{head}
 	for _, f := range all {

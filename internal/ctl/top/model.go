@@ -28,7 +28,7 @@ type Update struct {
 	Caption string
 }
 
-// PollResult are the results of one poll.
+// PollResult is the result of one poll.
 type PollResult struct {
 	// Err describes why the poll failed. The other fields are then unset.
 	Err    string
@@ -177,7 +177,8 @@ func (m *Model) Apply(n Update) {
 	}
 }
 
-// applyPoll applies the results of a poll, and reports whether any row changed.
+// applyPoll applies the results of a poll, and reports whether any row changed. After a failed
+// poll, it records the error and keeps the previous data.
 func (m *Model) applyPoll(a PollResult) (changed bool) {
 	if a.Err != "" {
 		if m.failingSince.IsZero() {
@@ -210,6 +211,8 @@ func sameCheck(a, b *sentinelv1.FailoverCheck) bool {
 		slices.EqualFunc(a.GetWarnings(), b.GetWarnings(), equal)
 }
 
+// newRow returns the row for a master. check and problem may be nil. Replicas with a counted down
+// vote are not counted as up.
 func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) *row {
 	r := &row{
 		m: m, check: check, problem: problem, name: render.Printable(m.GetName()),
@@ -235,7 +238,7 @@ func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sent
 	return r
 }
 
-// isUp reports whether the master itself is up.
+// isUp reports whether the API reports the master as ok and no problem marks it as sdown or silent.
 func (r *row) isUp() bool {
 	return r.m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK && r.status != "sdown" && r.status != "silent"
 }
@@ -254,7 +257,8 @@ var sortColumns = []sortColumn{
 	{"REPLICAS", func(a, b *row) int { return cmp.Compare(a.m.GetReplicaCount(), b.m.GetReplicaCount()) }},
 }
 
-// filterAndSort filters and sorts the masters.
+// filterAndSort rebuilds m.shown from the rows, the filter and the sort order, and recounts
+// m.okCount.
 func (m *Model) filterAndSort() {
 	m.shown, m.okCount = m.shown[:0], 0
 	words := strings.Fields(strings.ToLower(m.filter))

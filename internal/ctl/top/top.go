@@ -32,9 +32,9 @@ type Options struct {
 	Captions <-chan string
 }
 
-// Run shows the cluster until the user quits or interrupts, or ctx is canceled. Quitting is not an
-// error. If the connection is lost, Run shows that and reconnects. It gives up only on an error
-// that every node would return.
+// Run shows the cluster until the user quits or interrupts, or ctx is canceled. Quitting returns
+// nil, and Ctrl-C returns [context.Canceled]. If the connection is lost, Run shows a notice and
+// reconnects. It gives up only on an error that every node would return.
 func Run(ctx context.Context, o Options) error {
 	left := make(chan struct{})
 	group, ctx := errgroup.WithContext(ctx)
@@ -99,6 +99,8 @@ func (s *screen) Init() tea.Cmd {
 	return nextTick()
 }
 
+// Update implements [tea.Model]. It passes a message to the model, and passes the name of the open
+// master to the fetcher.
 func (s *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	m := s.model
 	switch msg := msg.(type) {

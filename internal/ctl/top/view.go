@@ -32,7 +32,8 @@ type line struct {
 	text  string
 }
 
-// View renders the whole screen.
+// View renders the whole screen. On the master list, it also adjusts the scroll position so that
+// the selection is visible.
 func (m *Model) View() string {
 	top, body, end := []line{m.headline()}, m.pageLines(), m.footer()
 	if m.page == pageMasters {
@@ -81,7 +82,8 @@ func (m *Model) wrap(s style, indent int, text string) []line {
 	return out
 }
 
-// table aligns cells in columns. The first row is the heading.
+// table aligns cells in columns, and shows an empty cell as a dash. styles must have one entry per
+// row. Unlike wrap, table does not replace control characters.
 func table(rows [][]string, styles []style) []line {
 	var width []int
 	for _, row := range rows {
@@ -103,7 +105,8 @@ func table(rows [][]string, styles []style) []line {
 	return out
 }
 
-// clusterSummary returns the summary line and the node table.
+// clusterSummary returns the summary line and the node table, or nil before the first successful
+// poll. The table lists only as many nodes as fit a quarter of the screen.
 func (m *Model) clusterSummary() []line {
 	s := m.lastPoll.Status
 	if s == nil {
@@ -199,7 +202,8 @@ func (m *Model) bodyHeight() int {
 	return max(1, m.height-used)
 }
 
-// lastEvents returns a heading and the n newest events, padded to n lines.
+// lastEvents returns a heading and the n newest events, oldest first. Blank lines stand in for
+// missing events.
 func (m *Model) lastEvents(n int) []line {
 	out := []line{{head, " EVENTS"}}
 	for _, e := range m.events[max(0, len(m.events)-n):] {
@@ -225,6 +229,8 @@ func (m *Model) eventsOf(master string) []line {
 // eventTime is the time layout at the start of an event line.
 const eventTime = " 15:04:05.000  "
 
+// eventText returns an event as one printable line: the UTC time, the master's name and the
+// description.
 func eventText(e *sentinelv1.Event) string {
 	text := e.GetAt().AsTime().UTC().Format(eventTime)
 	if e.GetMaster() != "" {

@@ -38,9 +38,9 @@ func New(dataDir string) Store {
 	return Store{filepath.Join(dataDir, lostwrites.Dir)}
 }
 
-// Save atomically creates the named file with the output of write, and returns its path. It then
-// removes the oldest files that exceed the limits. If only that removal fails, it returns both the
-// path and the error.
+// Save atomically creates the named file with the output of write, and returns its path. It fails
+// if less than reservedBytes of disk space is free. It then removes the oldest files that exceed
+// the limits. If only that removal fails, it returns both the path and the error.
 func (l Store) Save(name string, write func(io.Writer) error) (path string, err error) {
 	if l.dir == "" {
 		return "", errNoDir
@@ -61,16 +61,18 @@ func (l Store) Save(name string, write func(io.Writer) error) (path string, err 
 }
 
 // Pending returns an absolute path for each failover whose lost writes are not yet marked as done.
+// It returns nil if the directory cannot be read.
 func (l Store) Pending() []string {
 	if l.dir == "" {
 		return nil
 	}
-	paths, _ := lostwrites.PendingFiles(l.dir) // Save reports an unreadable directory
+	paths, _ := lostwrites.PendingFiles(l.dir) // Save reports an unreadable directory.
 	return paths
 }
 
-// prune removes the oldest files until the rest is within the limits. Leftovers of interrupted
-// writes count as well.
+// prune removes the oldest files until the rest is within the limits, even files that are not yet
+// marked as done. Every regular file counts, including journals and leftovers of interrupted
+// writes.
 func (l Store) prune() error {
 	entries, err := os.ReadDir(l.dir)
 	if err != nil {
@@ -78,7 +80,7 @@ func (l Store) prune() error {
 	}
 	var files []fs.FileInfo
 	for _, e := range entries {
-		// an error means that the file was just removed
+		// An error means that the file was just removed.
 		if info, err := e.Info(); err == nil && info.Mode().IsRegular() {
 			files = append(files, info)
 		}
