@@ -34,7 +34,8 @@ func (b *backupPlan) add(rep *reporter, w MasterView, in raftfsm.Instance) {
 	}
 }
 
-// advice returns the steps that have no command, as sentences to append to other advice.
+// advice returns the steps that have no command, as sentences to append to other advice. The result
+// begins with ". ", or is empty.
 func (b *backupPlan) advice() (s string) {
 	if len(b.savedOnHost) > 0 {
 		s += ". When BGSAVE has finished on " + text.JoinFirstFew(b.savedOnHost, ", ") +

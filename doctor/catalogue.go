@@ -4,8 +4,8 @@ package doctor
 //
 // Advice and commands may contain placeholders. {master}, {node} and {instance} are replaced by
 // shell-quoted names, {redis-cli} by the command that connects to the instance, and {value} by a
-// value that the check supplies. Steps that lose no data come first, and the advice must say what
-// may be lost.
+// value that the check supplies. Steps that lose no data come first, and the advice must name the
+// data that may be lost.
 type Entry struct {
 	Severity Severity
 	// Condition describes when the finding is reported, in Markdown, for

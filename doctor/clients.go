@@ -41,8 +41,8 @@ func (in Instance) Paused() bool {
 	return in.AwaitsFailover || in.Clients.Paused || len(in.Blocked) > 0
 }
 
-// checkWritePause reports a master whose writes stay paused. sentineld itself pauses writes during
-// a switchover or a drill, and while the master is loading.
+// checkWritePause reports a master whose writes stay paused. It ignores a brief pause, and any
+// pause during a switchover, a drill or loading, when sentineld itself pauses writes.
 func checkWritePause(rep *reporter, m *raftfsm.Master, in Instance) {
 	if !in.Paused() || isSwitchPending(m) || in.Drill || in.Loading {
 		return
@@ -84,7 +84,9 @@ func describeCallers(calls []Call) string {
 	return text.JoinFirstFew(slices.Compact(all), ", ")
 }
 
-// checkReadOnlyErrors reports an application that keeps sending writes to a replica.
+// checkReadOnlyErrors reports an application that keeps sending writes to a replica. It reports
+// nothing during a failover, or if the errors stopped within readOnlyGracePeriod of the last
+// switch.
 func checkReadOnlyErrors(rep *reporter, m *raftfsm.Master, in Instance) {
 	errors := in.Symptoms.Of(detector.ReadOnly)
 	if !errors.Confirmed() || m.Failover != nil {
@@ -102,9 +104,9 @@ func checkReadOnlyErrors(rep *reporter, m *raftfsm.Master, in Instance) {
 		text.Count(errors.Count, "write"), from)
 }
 
-// checkMaxClients reports an instance that rejects new connections. If a slot was free during the
-// inspection, the instance must be close to its limit, because protected mode also raises the
-// counter of rejected connections.
+// checkMaxClients reports an instance that rejects new connections. If the inspection could
+// connect, the instance is reported only at 90% of maxclients or more, because protected mode also
+// raises the counter of rejected connections.
 func checkMaxClients(rep *reporter, g Group, in Instance) {
 	c := in.Clients
 	hovering := in.inspected() && in.Symptoms.Of(detector.RejectedConnections).Confirmed() &&
@@ -131,7 +133,7 @@ func checkMaxClients(rep *reporter, g Group, in Instance) {
 		"has reached maxclients%s, and rejects new connections (ERR max number of clients reached)%s", limit, holders)
 }
 
-// checkLoading reports a master that is loading its data. Only the probes are needed for that.
+// checkLoading reports a master that is loading its data, according to this node's probes.
 func checkLoading(rep *reporter, w MasterView) {
 	m, o := w.Master, w.Seen(w.Master.Address)
 	if o.Info == nil || !o.Info.Loading || !o.Connected || o.Down {
@@ -154,8 +156,9 @@ var liveInstanceCodes = []string{
 	"readonly_errors", "rights_unknown",
 }
 
-// IsOutdated reports whether the state or the probes contradict a finding from an earlier
-// inspection.
+// IsOutdated reports whether a finding from an earlier inspection no longer applies, because the
+// probes show that its instance has exited or hangs, or because a pending failover explains blocked
+// writes. It is always false for codes outside liveInstanceCodes.
 func IsOutdated(f Finding, m *raftfsm.Master, seen func(raftfsm.Addr) detector.Observation) bool {
 	if !slices.Contains(liveInstanceCodes, f.Code) {
 		return false
@@ -165,7 +168,8 @@ func IsOutdated(f Finding, m *raftfsm.Master, seen func(raftfsm.Addr) detector.O
 		f.Code == "writes_blocked" && isSwitchPending(m)
 }
 
-// HurtsClients reports whether any finding is a problem that clients notice now.
+// HurtsClients reports whether any finding is a problem that keeps clients from writing or from
+// connecting. Other effects, such as lost writes, do not count.
 func HurtsClients(found []Finding) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool {
 		return f.Severity == Problem && (f.Effect == effectNoWrites || f.Effect == effectNoConnections)

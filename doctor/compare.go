@@ -43,8 +43,9 @@ type comparer struct {
 	changedUsersOn []raftfsm.Addr
 }
 
-// Compare compares each replica with the master. cli is the shell command with which the user runs
-// redis-cli.
+// Compare compares the version, modules, settings, credentials and ACL users of each replica with
+// the master's, and suggests commands, the safe ones first. It runs no commands, and skips
+// quarantined instances. cli is the shell command with which the user runs redis-cli.
 func Compare(g Group, cli string) Comparison {
 	c := &comparer{group: g, master: g.master(), cli: cli}
 	var inspected []Instance
@@ -124,9 +125,9 @@ func (c *comparer) addStep(in Instance, risk, command string, args ...string) {
 }
 
 // addPipedStep adds a step that copies a secret to an instance inside the user's shell, so that the
-// secret is never shown. The step runs the shell command source, uses sed to replace the prefix
-// from with to in its output, and sends the resulting Redis command to in. If the first command
-// fails, no line matches and nothing is set.
+// secret is never shown. The step is a pipeline: it runs the shell command source, selects the
+// output lines that have the prefix from, replaces that prefix with the text to, and sends the
+// resulting Redis command to the instance. If source fails, no line matches and nothing is set.
 func (c *comparer) addPipedStep(source string, in Instance, risk, from, to string) {
 	escape := strings.NewReplacer(`\`, `\\`, "/", `\/`, "&", `\&`).Replace
 	script := "s/^" + strings.ReplaceAll(from, ".", `\.`) + "/" + escape(to) + "/p"
@@ -152,6 +153,7 @@ func (c *comparer) addPersistSteps(in Instance) {
 	}
 }
 
+// productAndVersion returns a text such as "Redis 7.2.4" or "Valkey 8.0.1".
 func productAndVersion(in Instance) string {
 	if in.Valkey != "" {
 		return "Valkey " + in.Valkey
@@ -159,6 +161,8 @@ func productAndVersion(in Instance) string {
 	return "Redis " + in.Version
 }
 
+// compareVersionAndModules records differences from the master's version and modules, without steps
+// to fix them. It does nothing if either version is unknown.
 func (c *comparer) compareVersionAndModules(in Instance) {
 	if in.Version == "" || c.master.Version == "" { // INFO was denied.
 		return
@@ -254,8 +258,8 @@ func normalizedSettings(in Instance) map[string]string {
 	return all
 }
 
-// compareSettings records each setting in which a replica differs from the master, with the step or
-// the note that fixes it.
+// compareSettings records each of comparedSettings in which a replica differs from the master, with
+// the step or the note that fixes it. It skips settings that are unknown on either instance.
 func (c *comparer) compareSettings(in Instance) {
 	own, masters := normalizedSettings(in), normalizedSettings(c.master)
 	for _, s := range comparedSettings {

@@ -12,7 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// passwordRule returns the rule that ACL LIST shows for a password.
+// passwordRule returns the rule that ACL LIST shows for a password: "#" and its SHA-256 hash, or
+// "nopass" if the password is empty.
 func passwordRule(pass raftfsm.Secret) string {
 	if pass.IsZero() {
 		return "nopass"
@@ -21,7 +22,7 @@ func passwordRule(pass raftfsm.Secret) string {
 }
 
 // describePasswords returns the texts for the actual and the expected value of a password that
-// differs. The arguments say whether each password is set.
+// differs. has and wants are true if the respective password is set.
 func describePasswords(has, wants bool) (string, string) {
 	word := map[bool]string{true: "a password", false: "no password"}
 	if has && wants {
@@ -30,16 +31,18 @@ func describePasswords(has, wants bool) (string, string) {
 	return word[has], word[wants]
 }
 
-// copyPassword adds a step that copies the setting source of the instance from to the setting name
-// of the instance to, without showing the value.
+// copyPassword adds a step that copies a password between instances without showing it. The step
+// reads the setting source on the instance from, and writes the setting name on the instance to.
 func (c *comparer) copyPassword(from Instance, source string, to Instance, name, risk string) {
 	config := c.commandName("CONFIG")
 	c.addPipedStep(c.cliCommand(from, "--csv", config, "GET", source), to, risk, `"`+source+`",`,
 		config+" SET "+name+" ")
 }
 
-// masterMayAccept reports whether nothing shows that the master rejects the credentials of a
-// replica.
+// masterMayAccept reports whether the master might accept a replica's masteruser and masterauth. If
+// the master's ACL users are known, it is the same as masterAccepts. Otherwise it is false only if
+// masterauth is unset, or if there is no masteruser and masterauth differs from a known
+// requirepass.
 func (c *comparer) masterMayAccept(in Instance) bool {
 	if c.master.Setup.Users != nil {
 		return c.masterAccepts(in.Masteruser, in.Masterauth)
@@ -48,9 +51,9 @@ func (c *comparer) masterMayAccept(in Instance) bool {
 	return !in.Masterauth.IsZero() && (in.Masteruser != "" || required.IsZero() || in.Masterauth == required)
 }
 
-// masterAccepts reports whether the master is known to accept credentials for replication. A link
-// that is up proves nothing, because it may be older than a password change. Neither does
-// requirepass alone, because ACL SETUSER does not update it.
+// masterAccepts reports whether the master is known to accept credentials for replication. It is
+// always false for an empty password. A link that is up proves nothing, because it may be older
+// than a password change. Neither does requirepass alone, because ACL SETUSER does not update it.
 func (c *comparer) masterAccepts(user string, pass raftfsm.Secret) bool {
 	user = cmp.Or(user, "default")
 	if pass.IsZero() {

@@ -26,9 +26,10 @@ const (
 	certificateWarn = 30 * 24 * time.Hour
 )
 
-// Diagnose returns the findings of an examination of the nodes and groups: first for the cluster,
-// then for each node, and then for each master. It keeps a finding that the leader remembers only
-// if there was no time to inspect the group, or if a single inspection cannot detect that finding.
+// Diagnose returns the findings of an examination of the nodes and groups, including passed checks
+// and f.Known: first for the cluster, then for each node, and then for each master. It keeps a
+// finding that the leader remembers only if there was no time to inspect the group, or if a single
+// inspection cannot detect that finding.
 func Diagnose(f Facts) *List {
 	groups := map[string]Group{}
 	for _, g := range f.Groups {
@@ -68,7 +69,7 @@ func (g Group) keepsRemembered(f Finding) bool {
 }
 
 // CheckNodes returns the findings about the cluster, followed by those about each node in the order
-// of f.Nodes.
+// of f.Nodes. A check that passes is included with the severity OK.
 func CheckNodes(f Facts) []Finding {
 	r := f.newReport()
 	checkCluster(r, f)
@@ -79,6 +80,7 @@ func CheckNodes(f Facts) []Finding {
 }
 
 // CheckGroups returns the findings from the inspection of the instances, in the order of f.Groups.
+// A check that passes is included with the severity OK.
 func CheckGroups(f Facts) []Finding {
 	r := f.newReport()
 	for _, g := range f.Groups {

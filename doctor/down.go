@@ -12,7 +12,8 @@ import (
 )
 
 // checkMasterDown reports a master that is down, unresponsive, has never been reached, or rejects
-// this node. It returns true if any node considers the master down.
+// this node's credentials. It returns true if any node considers the master down, even without a
+// quorum.
 func checkMasterDown(rep *reporter, w MasterView, blockers []failover.Blocker) bool {
 	m := w.Master
 	seen, votes := w.Seen(m.Address), w.State.DownVotes(m, m.Address)
@@ -79,7 +80,8 @@ func faultSuffix(o detector.Observation) string {
 	return " (" + o.Fault + ")"
 }
 
-// adviseOnDown sets the advice of a master_down finding according to what blocks the failover.
+// adviseOnDown sets the advice and commands of a master_down finding according to the blockers of
+// the failover. If the master is not objectively down, it may narrow the finding's effect instead.
 func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.Blocker) {
 	m := w.Master
 	has := func(codes ...string) bool {
@@ -130,9 +132,9 @@ func overridePriorityAdvice(a raftfsm.Addr) string {
 		" so that it can be promoted. This overrides a setting that is usually deliberate"
 }
 
-// adviseWithoutSuccessor advises whether to restart a failed master that no replica can replace.
-// That depends on the files on its disk, because the replicas will resync from the data that it
-// loads.
+// adviseWithoutSuccessor sets the advice of f on whether to restart a failed master that no replica
+// can replace. The advice depends on the master's RDB and AOF files, because the replicas will
+// resync from the data that the master loads.
 func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
@@ -216,7 +218,8 @@ func backUpFirst(f *Finding, rep *reporter, w MasterView, replicas []raftfsm.Ins
 }
 
 // uncomparedReplicas returns the replicas that may have keys, and whose offsets belong to another
-// replication history than the master's.
+// replication history than the master's. It omits replicas that are quarantined or whose INFO this
+// node has not read.
 func (w MasterView) uncomparedReplicas() (all []raftfsm.Instance) {
 	master := w.Seen(w.Master.Address).Info
 	if master == nil {
@@ -237,8 +240,8 @@ func (w MasterView) uncomparedReplicas() (all []raftfsm.Instance) {
 }
 
 // rdbGap describes the writes that the RDB file of a failed master may be missing. It returns ""
-// only if no replica can be ahead in the master's replication history. The master's last INFO is
-// not enough to tell, because the master may have accepted and replicated writes after it.
+// only if no replica can be ahead in the master's replication history. The master's last INFO must
+// be known, but is not enough, because the master may have accepted and replicated later writes.
 func (w MasterView) rdbGap() string {
 	master := w.Seen(w.Master.Address)
 	if n := master.Info.Written; n > 0 {

@@ -194,7 +194,7 @@ type Instance struct {
 	Options []string
 	// RightsUnknown is the reason why the permissions could not be checked, or "".
 	RightsUnknown string
-	// OutOfMemory is true if it rejected a command of the permission check with OOM.
+	// OutOfMemory is set if the instance rejected a command of the permission check with OOM.
 	OutOfMemory bool
 	// Settings holds redis.conf settings by name. A password is reduced to "set" or "". A setting
 	// that is absent is unknown, and SettingsUnknown gives the reason.
@@ -219,7 +219,7 @@ type Instance struct {
 	InfoValues map[string]int64
 	Sentinels  []Sentinel
 	// Blocked are the writes that are waiting on a master. Drill is set if a drill is connected to
-	// it.
+	// that master.
 	Blocked []Call
 	Drill   bool
 	// ClientHosts are sorted by their number of connections, the largest first.

@@ -116,7 +116,8 @@ func (rep *reporter) skipIfKnown(codes ...string) {
 	}
 }
 
-// withValue returns a copy of the reporter that replaces {value} with the given words.
+// withValue returns a copy of the reporter that replaces {value} with the given words. The copy
+// adds findings to the same report, but has its own skipped flag.
 func (rep *reporter) withValue(words ...string) *reporter {
 	next := *rep
 	next.value = words
@@ -130,7 +131,7 @@ func (rep *reporter) add(code, format string, args ...any) *Finding {
 }
 
 // addForInstance is like add, but the finding is about the instance at a, and the address precedes
-// the message.
+// the message unless a is zero.
 func (rep *reporter) addForInstance(a raftfsm.Addr, code, format string, args ...any) *Finding {
 	f := rep.addVerbatim(a, code, "", format, args...)
 	if !a.IsZero() {
@@ -144,7 +145,8 @@ func (rep *reporter) addForInstance(a raftfsm.Addr, code, format string, args ..
 
 // addVerbatim adds a finding whose message is used without a prefix, so the message must name the
 // subject itself. a may be zero. unhealthy becomes [Finding.Unhealthy], and the severity, effect
-// and advice come from the catalogue.
+// and advice come from the catalogue. If code is not in the catalogue, the severity is 0, and
+// [List.Add] ignores the finding.
 func (rep *reporter) addVerbatim(a raftfsm.Addr, code, unhealthy, format string, args ...any) *Finding {
 	entry, what := Catalogue[code], fmt.Sprintf(format, args...)
 	f := Finding{
@@ -157,8 +159,8 @@ func (rep *reporter) addVerbatim(a raftfsm.Addr, code, unhealthy, format string,
 	return &rep.report.findings[len(rep.report.findings)-1]
 }
 
-// expandCommands expands command templates for an instance. It omits CONFIG REWRITE if that would
-// fail.
+// expandCommands expands command templates for the instance at a. It omits CONFIG REWRITE if the
+// instance is known to have no configuration file.
 func (rep *reporter) expandCommands(a raftfsm.Addr, templates ...string) (out []string) {
 	for _, template := range templates {
 		if template != configRewriteCommand || rep.noConfigFile == nil || !rep.noConfigFile(a) {
@@ -207,7 +209,7 @@ func (rep *reporter) expand(a raftfsm.Addr, template string) string {
 }
 
 // redisCLI returns the redis-cli command line that connects to an instance of m, which may be nil.
-// It uses --askpass, because passwords are never shown.
+// If m has a password, it adds --askpass, because passwords are never shown. It never adds --user.
 func redisCLI(m *raftfsm.Master, a raftfsm.Addr) []string {
 	words := []string{"redis-cli", "-h", a.Host, "-p", strconv.Itoa(int(a.Port))}
 	if m != nil && m.Options.TLS == "yes" {

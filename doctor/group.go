@@ -248,7 +248,8 @@ func (rep *reporter) withACLRules(commands ...string) *reporter {
 }
 
 // checkPermissions reports the commands that sentineld needs but that an instance denies or does
-// not recognize.
+// not recognize. It also reports a permission check that could not run, as a save failure if the
+// reply was MISCONF.
 func checkPermissions(rep *reporter, g Group, in Instance) {
 	if !in.inspected() {
 		return
@@ -285,8 +286,8 @@ func reportSaveFailure(rep *reporter, a raftfsm.Addr) {
 	}
 }
 
-// checkPromotableReplica lets its check pass only if an inspected replica has a nonzero priority
-// and is not quarantined. It adds no finding of its own.
+// checkPromotableReplica marks the check as skipped unless an inspected replica has a nonzero
+// priority and is not quarantined, and no_promotable is not already known. It adds no finding.
 func checkPromotableReplica(rep *reporter, g Group) {
 	rep.skipped = !slices.ContainsFunc(g.Instances, func(in Instance) bool {
 		return in.Addr != g.Master.Address && in.inspected() && in.Priority != 0 && !g.Master.Quarantined(in.Addr)

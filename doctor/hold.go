@@ -9,8 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// reportHold reports a held master. Its commands only make backups. The commands that end a hold
-// exclude each other and lose data, so they appear in the advice.
+// reportHold reports a held master. The finding's commands only make backups. The commands that end
+// a hold exclude each other and lose data, so they appear in the advice.
 func reportHold(rep *reporter, w MasterView) {
 	m := w.Master
 	f := rep.addVerbatim(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)

@@ -10,8 +10,8 @@ const (
 	// Related means that the finding is part of the incident, but has its own facts and its own
 	// fix.
 	Related
-	// Quoted is like Related, but the cause may quote the finding. If it does, its advice also
-	// covers the fix.
+	// Quoted is like Related, but the cause may quote the finding. In that case, the cause's advice
+	// also covers the fix.
 	Quoted
 	// Restated means that the cause reports the same fact in other words.
 	Restated

@@ -23,8 +23,10 @@ type List struct {
 	Partial bool
 }
 
-// Add adds the findings of one node or one examination. If the list already has a finding with the
-// same code, subject and instance, that finding is kept and the new one is ignored.
+// Add adds the findings of one node or one examination, without sorting. It ignores a finding if
+// the list already had one with the same code, subject and instance. Within one call, duplicates
+// are kept unless they have Unhealthy set. Add also ignores findings without a severity, and
+// findings about a master if their code is counted in Omitted.
 func (l *List) Add(found []Finding) {
 	type key struct {
 		findingKey
@@ -152,7 +154,9 @@ func (l *List) Count() Count {
 	return Count{Problems: by[Problem], NeedOperator: by[Problem] - settling, Warnings: by[Warning], Passed: by[OK]}
 }
 
-// Headline returns a one-line summary of the problems and then the warnings.
+// Headline returns a one-line summary of the problems and then the warnings. If there are no
+// problems and healthy is false, the summary is "No problems found so far", unless the list is
+// partial.
 func (l *List) Headline(healthy bool) string {
 	c := l.Count()
 	line := l.summarizeProblems(c, healthy)
@@ -168,7 +172,8 @@ func (l *List) Headline(healthy bool) string {
 	return line
 }
 
-// caveats names the warnings that a reader must not miss when there is no problem.
+// caveats returns a suffix in parentheses for a headline without problems, about masters without a
+// usable replica and unchecked instances. It returns "" if there are none.
 func (l *List) caveats() string {
 	masters, unchecked := 0, false
 	for _, code := range noReplicaCodes {

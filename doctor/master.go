@@ -25,8 +25,8 @@ type MasterView struct {
 	IsLeader bool
 	// Seen returns this node's latest observation of an instance.
 	Seen func(raftfsm.Addr) detector.Observation
-	// Ready says whether a failover would succeed. It is nil if this node leaves that evaluation to
-	// the leader.
+	// Ready reports whether a failover would succeed. It is nil if this node leaves that evaluation
+	// to the leader.
 	Ready *failover.Readiness
 	// Successor returns the replica that a failover would promote, or the zero Addr if there is
 	// none.
@@ -37,7 +37,8 @@ type MasterView struct {
 const usualFailoverTime = 10 * time.Second
 
 // CheckMaster returns the findings about a master that follow from the state and the probes,
-// without contacting any node or instance. It is cheap for a healthy master.
+// without contacting any node or instance. It includes no passed checks, and is cheap for a healthy
+// master.
 func CheckMaster(w MasterView) []Finding {
 	m := w.Master
 	rep := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m, noConfigFile: w.noConfigFile}
@@ -101,8 +102,9 @@ func (w MasterView) noConfigFile(a raftfsm.Addr) bool {
 	return i != nil && i.NoConfigFile
 }
 
-// blockers returns what blocks a failover, as far as this node can know. Lasting blockers come
-// first, because the end of a transient blocker would not help while they remain.
+// blockers returns the conditions that block a failover, or nil if w.Ready is nil. It omits an open
+// failover that is not overdue and, on a follower, unreachable voters. Lasting blockers come first,
+// because the end of a transient blocker would not help while they remain.
 func (w MasterView) blockers() []failover.Blocker {
 	if w.Ready == nil {
 		return nil
@@ -169,9 +171,10 @@ func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 	}
 }
 
-// adviseOnPriority advises on a running master that has no eligible replica, although the replica
-// at excluded only needs a priority. If another replica can be repaired, the override is not among
-// the commands, so that pasting them does not undo a deliberate setting.
+// adviseOnPriority sets the advice of f for a running master that has no eligible replica. excluded
+// is a replica that would be eligible if its priority were not 0. If another replica can be
+// repaired, the commands do not change that priority, so that pasting them does not undo a
+// deliberate setting.
 func adviseOnPriority(f *Finding, rep *reporter, w MasterView, excluded raftfsm.Addr) {
 	var broken []string
 	for _, in := range w.Master.Replicas() {
@@ -219,7 +222,7 @@ func checkOpenFailover(rep *reporter, w MasterView, blockers []failover.Blocker)
 }
 
 // failoverOverdue reports whether the open failover is taking too long, either to reach its switch
-// or to repoint the replicas after it.
+// or to repoint the replicas afterwards. The master must have an open failover.
 func (w MasterView) failoverOverdue() bool {
 	f := w.Master.Failover
 	if !f.Switched {
@@ -233,7 +236,8 @@ func (w MasterView) failoverOverdue() bool {
 func elapsedSince(atMs int64, now time.Time) time.Duration { return now.Sub(time.UnixMilli(atMs)) }
 
 // checkProbedInstances reports the faults that the probes show on instances, and the warnings of
-// the readiness check, whether or not they block a failover.
+// the readiness check, whether or not they block a failover. It skips replicas in maintenance.
+// w.Ready must not be nil.
 func checkProbedInstances(rep *reporter, w MasterView) {
 	m := w.Master
 	if w.Seen(m.Address).Refusal == detector.ReplyMisconf {

@@ -90,8 +90,8 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 	return r.findings
 }
 
-// checkFollowers reports what only the leader knows: nodes that are missing, foreign, unreachable,
-// joining or lagging, or whose clocks are wrong.
+// checkFollowers reports the problems that only the leader can see: nodes that are missing,
+// foreign, unreachable, joining or lagging, or whose clocks are wrong.
 func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 	for _, name := range status.Awaited {
 		r.addForNode(name, "node_awaited", "node_awaited",
@@ -118,7 +118,7 @@ func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 }
 
 // FindingsFromOlderNode converts a health problem, as reported by a version that has no findings,
-// to a finding.
+// to exactly one finding. unhealthy is the problem's code, and words is its message.
 func FindingsFromOlderNode(unhealthy, node, words string) []Finding {
 	var r report
 	other := map[string]string{
@@ -151,7 +151,7 @@ type Files struct {
 	// CertificateExpiry is the earliest expiry time of the node's certificates. It is zero without
 	// TLS.
 	CertificateExpiry time.Time
-	// Certificates are the paths of the certificate files in its configuration.
+	// Certificates are the paths of the certificate files in the node's configuration.
 	Certificates []string
 	// LostWrites lists the paths of the lost-writes files that no operator has handled yet.
 	LostWrites []string
@@ -191,7 +191,7 @@ type Responses struct {
 	// leader can reach.
 	Leader bool
 	Heard  []string
-	// Silent maps the Raft ID of each member that did not respond to the error.
+	// Silent holds the error for each member that did not respond, by Raft ID.
 	Silent map[string]string
 	// Findings holds the findings of all nodes that responded.
 	Findings []Finding
@@ -207,8 +207,8 @@ func CheckLeader(status NodeStatus) []Finding {
 	return r.findings
 }
 
-// CheckResponses reports the members that did not respond, and full disks that leave too few voters
-// to commit anything.
+// CheckResponses reports the members that did not respond, have not registered or have an expired
+// certificate, and full disks that leave too few voters to commit anything.
 func CheckResponses(a Responses) []Finding {
 	var r report
 	st := a.State

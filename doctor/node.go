@@ -75,7 +75,9 @@ func checkNode(r *report, f Facts, n Node) {
 // More are summarized in one finding.
 const maxListedUnreachable = 5
 
-// checkInstanceReachability reports the instances that n cannot reach although another node can.
+// checkInstanceReachability reports the instances that n cannot reach although another node can. It
+// ignores instances that reject n's credentials. More than maxListedUnreachable instances are
+// summarized in one finding.
 func checkInstanceReachability(rep *reporter, f Facts, n Node) {
 	var missed []Unreached
 	for _, u := range n.Unreached {
@@ -224,6 +226,7 @@ func checkDiskSpace(rep *reporter, d Disk) {
 	}
 }
 
+// formatBytes formats n in GiB or MiB, or in bytes if it is below 1 MiB.
 func formatBytes(n int64) string {
 	switch {
 	case n >= 1<<30:
@@ -266,6 +269,7 @@ func (f Facts) isDead(n Node) bool {
 // Facts.Nodes.
 type unreachedSets []map[raftfsm.Addr]bool
 
+// indexUnreached returns the set of Unreached addresses of each node, in the order of nodes.
 func indexUnreached(nodes []Node) unreachedSets {
 	out := make(unreachedSets, len(nodes))
 	for i, n := range nodes {
@@ -277,7 +281,8 @@ func indexUnreached(nodes []Node) unreachedSets {
 	return out
 }
 
-// nodesReaching returns the names of the probing nodes that are known to reach the instance at a.
+// nodesReaching returns the names of the probing nodes whose Unreached list is complete and does
+// not include a. newReport must have been called on f.
 func (f Facts) nodesReaching(a raftfsm.Addr) []string {
 	var out []string
 	for i, n := range f.Nodes {

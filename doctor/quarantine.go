@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// UnsavedData reports whether an instance has data that is in neither an RDB file nor an AOF.
+// UnsavedData reports whether an instance may have data that is in neither an RDB file nor a
+// complete AOF. i must not be nil.
 func UnsavedData(i *detector.Info) bool {
 	return i.Keys != 0 && !i.AOFComplete && (!i.HasRDB || i.Written > 0)
 }
@@ -23,7 +24,7 @@ func allReplicasQuarantined(m *raftfsm.Master) bool {
 }
 
 // reportQuarantine reports a quarantined instance. The finding leaves the cluster healthy, because
-// the decision may take an operator days.
+// an operator may need days to decide whether to keep the instance's data.
 func reportQuarantine(rep *reporter, w MasterView, in raftfsm.Instance) {
 	m := w.Master
 	f := rep.addForInstance(in.Addr, "quarantined", "is quarantined: %s", in.Quarantine.Reason())

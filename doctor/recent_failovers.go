@@ -8,8 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// checkRecentFailovers reports the automatic failovers of the last hour: when, why, and what was
-// lost.
+// checkRecentFailovers reports the automatic failovers of the last hour, except drills, in one
+// finding that lists their times, causes and data loss.
 func checkRecentFailovers(rep *reporter, w MasterView) {
 	all := recentFailovers(w.Master, w.Now)
 	if len(all) == 0 {
@@ -29,7 +29,8 @@ func checkRecentFailovers(rep *reporter, w MasterView) {
 		text.JoinFirstFew(each, ", "))
 }
 
-// describeFailoverCause describes the fault of the former master.
+// describeFailoverCause describes the fault of the former master: a restart with missing data, or
+// else the cause of the first down vote, or else the failover's original reason.
 func describeFailoverCause(f *raftfsm.Failover) string {
 	if f.LostRunID != "" {
 		return "it restarted with missing data"

@@ -32,8 +32,8 @@ func switchedFailovers(m *raftfsm.Master) (all []*raftfsm.Failover) {
 	return all
 }
 
-// recentFailovers returns the automatic failovers of the last hour, the newest first, except
-// drills.
+// recentFailovers returns the automatic failovers that reached their switch in the last hour, the
+// newest first. It omits drills.
 func recentFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	return slices.DeleteFunc(switchedFailovers(m), func(f *raftfsm.Failover) bool {
 		return f.Kind != raftfsm.KindAutomatic || f.Drill || elapsedSince(f.SwitchedAtMs, now) > RepeatWindow
@@ -53,7 +53,7 @@ func RepeatedFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 }
 
 // checkRepeatedFailovers reports repeated failovers, along with the slow commands that may have
-// caused them by blocking the master.
+// caused them by blocking the master. It filters and sorts slow in place.
 func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now time.Time) {
 	all := RepeatedFailovers(m, now)
 	if all == nil {

@@ -29,8 +29,9 @@ const bufferDisconnectsField = "client_output_buffer_limit_disconnections" // si
 // over. It is needed because an inspection may happen between two resyncs.
 const maxResyncGap = 30 * time.Second
 
-// Next returns the count after an inspection. A link that is briefly up between two resyncs does
-// not end the count, but a link that is up without a new resync does.
+// Next returns the count after an inspection, or c unchanged if the master's sync_full is unknown.
+// A link that is briefly up between two resyncs does not end the count, but a link that is up
+// without a new resync does.
 func (c ResyncCounter) Next(g Group, now time.Time) ResyncCounter {
 	master := g.master()
 	full, known := master.InfoValues["sync_full"]
@@ -54,7 +55,8 @@ func (c ResyncCounter) Next(g Group, now time.Time) ResyncCounter {
 	return ResyncCounter{}
 }
 
-// disconnectedReplicas returns the addresses of the replicas whose replication link is broken.
+// disconnectedReplicas returns the addresses of the replicas whose replication link is down, except
+// quarantined ones.
 func (g Group) disconnectedReplicas() (at []string) {
 	for _, in := range g.Instances {
 		if g.linkBroken(in) {
@@ -64,8 +66,8 @@ func (g Group) disconnectedReplicas() (at []string) {
 	return at
 }
 
-// checkResyncLoop reports full resyncs that keep restarting and, if it can tell, the limit that
-// aborts them. One resync per replica is normal, and is not reported.
+// checkResyncLoop reports full resyncs that keep restarting and, if it can be determined, the limit
+// that aborts them. One resync per replica is normal, and is not reported.
 func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 	c, master := g.Resyncs, g.master()
 	n := c.Last - c.First

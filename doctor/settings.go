@@ -134,8 +134,8 @@ func (in Instance) maxMemoryBelow(limit int64) bool {
 	return own != 0 && (limit == 0 || own < limit)
 }
 
-// checkSmallerMaster reports a master that has reached a memory limit, if the previous master had a
-// higher limit or did not evict keys.
+// checkSmallerMaster reports a master that has reached a memory limit, if the previous master has a
+// higher limit or does not evict keys.
 func checkSmallerMaster(rep *reporter, g Group, master Instance) {
 	all := switchedFailovers(g.Master)
 	limit, evicted := intOrZero(master.Settings["maxmemory"]), master.InfoValues["evicted_keys"]
@@ -175,7 +175,8 @@ func checkSmallerMaster(rep *reporter, g Group, master Instance) {
 }
 
 // CheckCandidates returns the problems that the inspected replicas would cause if they were
-// promoted.
+// promoted, by comparing their version, memory and persistence settings with the master's. It omits
+// warnings, and skips replicas that are quarantined or have priority 0.
 func CheckCandidates(g Group) []Finding {
 	rep := &reporter{report: &report{}, subject: Subject{Master: g.Master.Name}, master: g.Master}
 	rep.noConfigFile = g.noConfigFile
@@ -289,6 +290,7 @@ func intOrZero(v string) int64 {
 	return n
 }
 
+// formatMemoryLimit is like formatBytes, but labels 0 as no limit.
 func formatMemoryLimit(n int64) string {
 	if n == 0 {
 		return "0 (no limit)"
@@ -296,7 +298,8 @@ func formatMemoryLimit(n int64) string {
 	return formatBytes(n)
 }
 
-// parseVersion returns the three numbers of a version, or nil if v is not a version.
+// parseVersion returns the three numbers of a version, or nil if v is not a version. It ignores a
+// suffix such as "-rc1".
 func parseVersion(v string) []int {
 	words := strings.SplitN(v, ".", 3)
 	if len(words) != 3 {

@@ -20,7 +20,7 @@ type Addr struct {
 	Port uint16
 }
 
-// ParseAddr parses HOST:PORT or [V6]:PORT.
+// ParseAddr parses HOST:PORT or [V6]:PORT, and validates the parts as [NewAddr] does.
 func ParseAddr(s string) (Addr, error) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
@@ -33,7 +33,8 @@ func ParseAddr(s string) (Addr, error) {
 	return NewAddr(host, int(n))
 }
 
-// NewAddr validates a host and a port, and returns them as an Addr.
+// NewAddr validates the syntax of a host and the range of a port, and returns them as an Addr. It
+// does not resolve or normalize the host, and does not apply the stricter rules of [CheckHost].
 func NewAddr(host string, port int) (Addr, error) {
 	if port < 1 || port > 65535 {
 		return Addr{}, fmt.Errorf("port %d: must be 1 to 65535", port)
@@ -80,7 +81,8 @@ func checkHostChars(host string) error {
 // address, which would be sent to a resolver as a name. (No top-level domain begins with a digit;
 // see RFC 3696, section 2.)
 //
-// CheckHost is for user input. Log entries are not subject to these rules.
+// CheckHost is for user input; log entries are not subject to these rules. It does not check the
+// length or the characters of a name, which [NewAddr] does.
 func CheckHost(host string) error {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		if ip.Unmap().IsUnspecified() {
@@ -102,8 +104,8 @@ func CheckHost(host string) error {
 
 func isLetter(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
 
-// checkedAddrOf converts an address from the log, and returns an error if the address must not be
-// stored in the state.
+// checkedAddrOf converts an address from the log. It returns an error if the port is out of range,
+// or if checkHostChars rejects the host.
 func checkedAddrOf(p *raftlogv1.Address) (Addr, error) {
 	if port := p.GetPort(); port < 1 || port > 65535 {
 		return Addr{}, fmt.Errorf("port %d: must be 1 to 65535", port)
@@ -122,7 +124,8 @@ func (a Addr) String() string {
 // IsZero reports whether a is the zero Addr, which means "no address".
 func (a Addr) IsZero() bool { return a == Addr{} }
 
-// IsLoopback reports whether only processes of the same machine can reach a.
+// IsLoopback reports whether the host is "localhost" or a loopback IP address. It resolves no
+// names.
 func (a Addr) IsLoopback() bool {
 	if strings.EqualFold(a.Host, "localhost") {
 		return true

@@ -80,9 +80,10 @@ func (d *draft) fillAnnouncedIPs(m *Master, e *Event) {
 	}
 }
 
-// announceAddressChanges emits events for the instances of m whose announced address has changed.
+// announceAddressChanges emits +slave for each replica of m whose announced address has changed.
 // before and was are the group and the settings before the change. If the master's announced
-// address has changed, it emits a switch and then announces every replica again.
+// address has changed, it emits a switch and then +slave for every replica. Any such event gives
+// the group a new revision.
 func (d *draft) announceAddressChanges(before, m *Master, was Settings) {
 	now := d.s.Settings()
 	old, _ := before.Instance(m.Address)
@@ -105,8 +106,8 @@ func (d *draft) announceAddressChanges(before, m *Master, was Settings) {
 	}
 }
 
-// resolveHosts records the IP addresses that the leader resolved for host names. It ignores
-// instances that have left the group.
+// resolveHosts records the IP addresses that the leader resolved for host names, and announces the
+// addresses that change for clients. It ignores instances that have left the group.
 func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -143,6 +144,7 @@ func (a Addr) IsHostname() bool {
 // node.
 func IsIP(s string) bool { return isIPv4(s) || isIPv6(s) }
 
+// isIPv4 reports whether s is four dot-separated numbers from 0 to 255, without leading zeros.
 func isIPv4(s string) bool {
 	parts, digits, value := 1, 0, 0
 	for i := range len(s) {
@@ -161,6 +163,7 @@ func isIPv4(s string) bool {
 	return parts == 4 && digits > 0
 }
 
+// isIPv6 reports whether s is an IPv6 address without a zone or brackets.
 func isIPv6(s string) bool {
 	head, tail, gap := strings.Cut(s, "::")
 	if !gap {

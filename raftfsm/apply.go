@@ -70,13 +70,16 @@ type draft struct {
 	changed     bool
 }
 
+// newDraft returns a draft for the entry at index. It starts from a shallow copy of old, with the
+// index and the proposal time already updated.
 func newDraft(old *State, index uint64, head *raftlogv1.Header) *draft {
 	next := *old
 	next.index, next.atMs = index, head.GetProposedAtMs()
 	return &draft{s: &next, index: index, header: head, edited: map[string]*Master{}, reannounced: map[string]bool{}}
 }
 
-// apply checks the command's term, feature level and precondition, and then calls its handler.
+// apply checks the command's term, feature level and precondition, and then calls its handler. The
+// caller must commit the draft, or discard it after a refusal. apply panics on an unknown command.
 func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 	if term := d.header.GetTerm(); term != 0 && term < d.s.term {
 		return refuse(StaleTerm, "the command is from term %d, but term %d has started since", term, d.s.term)
@@ -230,7 +233,8 @@ func (d *draft) emitOn(m *Master, kind string, instance Addr, e Event) {
 }
 
 // commit stores the edited masters in the draft's state and updates the indexes. Each master that
-// really changed gets the entry's index as its revision.
+// really changed gets the entry's index as its revision, and its instances' Member, Replaced and
+// Waiver fields are brought up to date.
 func (d *draft) commit() {
 	entered := make([]*Master, 0, len(d.editOrder))
 	for _, name := range d.editOrder {
@@ -261,8 +265,9 @@ func (d *draft) recordChange(name string) {
 	d.pending.changes = append(d.pending.changes, change{name, d.index})
 }
 
-// sameMaster reports whether b, an edited copy of a, is unchanged. The expensive comparisons come
-// last, because most edits do change something.
+// sameMaster reports whether b, an edited copy of a, is unchanged. Pointer fields are compared by
+// identity, so an equal copy of a failover or a pause counts as a change. The expensive comparisons
+// come last, because most edits do change something.
 func sameMaster(a, b *Master) bool {
 	return a.Generation == b.Generation && a.Address == b.Address && a.Epoch == b.Epoch &&
 		a.ODown == b.ODown && a.Failover == b.Failover && a.Pause == b.Pause && a.Hold == b.Hold &&
@@ -275,7 +280,8 @@ func sameMaster(a, b *Master) bool {
 		slices.Equal(a.History, b.History) && a.Options.Equal(b.Options)
 }
 
-// storeMasters adds or replaces masters, and keeps the index of masters with votes up to date.
+// storeMasters adds or replaces masters, and keeps the index of masters with votes up to date. The
+// caller must update the instance indexes.
 func (s *State) storeMasters(edits []*Master) {
 	if len(edits) == 0 {
 		return

@@ -69,6 +69,7 @@ func (a *Await) Proto(m *Master) *raftlogv1.Await {
 	return c
 }
 
+// awaitRecord returns a as a snapshot stores it, without a master or generation. nil stays nil.
 func awaitRecord(a *Await) *raftlogv1.Await {
 	if a == nil {
 		return nil
@@ -76,6 +77,7 @@ func awaitRecord(a *Await) *raftlogv1.Await {
 	return &raftlogv1.Await{Replica: a.Replica.Proto(), SinceMs: a.SinceMs, UntilMs: a.UntilMs, LacksMs: a.LacksMs}
 }
 
+// awaitOf converts a command or a snapshot record. It returns nil if r names no replica.
 func awaitOf(r *raftlogv1.Await) *Await {
 	if r.GetReplica() == nil {
 		return nil

@@ -8,7 +8,7 @@ import (
 )
 
 // foundCluster gives a new cluster its identity and the first feature level. Repeating the command
-// with the same ID has no effect.
+// with the same ID has no effect, and another ID is refused.
 func (d *draft) foundCluster(c *raftlogv1.FoundCluster) applyStatus {
 	switch d.s.cluster.ID {
 	case "":
@@ -26,7 +26,8 @@ func (d *draft) foundCluster(c *raftlogv1.FoundCluster) applyStatus {
 }
 
 // registerNode records or updates the name, addresses and version that a Raft member reports about
-// itself.
+// itself. It refuses a node that is not a member, does not support the cluster's feature level, or
+// has the name of another member.
 func (d *draft) registerNode(c *raftlogv1.RegisterNode) applyStatus {
 	id := c.GetRaftId()
 	if !slices.ContainsFunc(d.s.servers, func(v Server) bool { return v.ID == id }) {
@@ -122,8 +123,9 @@ func (d *draft) setFeatureLevel(c *raftlogv1.SetFeatureLevel) applyStatus {
 	return accept()
 }
 
-// advanceWebhookCursor records how far events have been delivered to webhooks. The cursor never
-// moves backwards, so delivered events are not sent again.
+// advanceWebhookCursor records how far events have been delivered to webhooks. It ignores an older
+// cursor, so delivered events are not sent again, and refuses a cursor at or after the current
+// entry.
 func (d *draft) advanceWebhookCursor(c *raftlogv1.Delivered) applyStatus {
 	to := Cursor{Index: c.GetIndex(), Ordinal: c.GetOrdinal()}
 	if to.Index >= d.index {

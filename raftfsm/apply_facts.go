@@ -57,9 +57,10 @@ const (
 	legacyMaxConflicts = 64
 )
 
-// addReplica adds a newly listed replica to m, and takes it from another group if it has moved. The
-// replica is not added if its address belongs to another group, if m already has the same process
-// under another address, or if m is full. The reason is then recorded as a conflict.
+// addReplica adds a newly listed replica to m, and takes it from another group if it has moved. If
+// m is full, it evicts a replica that is down. The new replica is not added if its address belongs
+// to another group, if m already has the same process under another address, or if there is no
+// room. The reason is then recorded as a conflict.
 func (d *draft) addReplica(m *Master, in Instance, f *raftlogv1.InstanceFacts) {
 	a := in.Addr
 	other, taken := d.s.Owner(a)
@@ -127,7 +128,7 @@ func (s *State) longestDownReplica(m *Master) (longest Addr, ok bool) {
 // ReplicaMoved reports whether the address a, a replica in the group owner, now belongs to the
 // group m. That is the case if a different process has taken over the address and has m's data. If
 // the process rejects owner's credentials, its data is unknown, and it is enough that m has already
-// recorded a conflict with owner over the address.
+// recorded a conflict with owner over the address. Nothing moves below [AddressReuseLevel].
 //
 // The caller must check that m's master currently lists the address and that owner's master does
 // not.
@@ -232,8 +233,8 @@ func (d *draft) holdIfProcessShared(m *Master, in Instance) {
 	d.emitOn(m, EventHold, in.Addr, Event{Detail: reason})
 }
 
-// dropDuplicateAddress drops one of two instances that are the same process, and reports whether it
-// dropped in.
+// dropDuplicateAddress drops one of two instances that are the same process. It returns true if it
+// dropped the argument in, and false if it dropped other or neither.
 //
 // The address that was known first is kept, and the other is recorded as a conflict because the
 // master keeps listing it. If a voter considers the first address down, the process has moved, and
@@ -262,9 +263,9 @@ func (d *draft) dropDuplicateAddress(m *Master, in, other Instance) (dropped boo
 	return goes == in.Addr
 }
 
-// mergeFacts returns in, updated with the facts that it reports about itself. Being in sync is
-// recorded only under a replication ID of this group, because a replica of a foreign master is in
-// sync with foreign data.
+// mergeFacts returns a copy of in with the facts f, and does not store it in m. It also recomputes
+// RoleBefore and Replaced. Being in sync is recorded only under a replication ID of this group,
+// because a replica of a foreign master is in sync with foreign data.
 func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) Instance {
 	out := withFacts(in, f)
 	if id := f.GetSyncedReplId(); m.IsMasterReplID(id) {
@@ -423,8 +424,8 @@ func (in *Instance) internReplIDs(others []Instance) {
 
 // recordCorrection emits an event for an instance that was reconfigured outside a failover, or for
 // Redis Sentinels that are active on the group. If the command names a failover of which the
-// instance was the old master, the loss in that failover's record is amended. The group's topology
-// does not change.
+// instance was the old master, the loss in that failover's record is amended. If the command has
+// Taken set, the time is added to [Instance.TakenAtMs]. The group's topology does not change.
 func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -459,9 +460,9 @@ func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
 	return accept()
 }
 
-// amendFailoverLoss updates the record of the failover with the given epoch and old master. It
-// replaces the loss if the new report is more informative, and stores where the lost writes were
-// saved. It does nothing if the record is no longer in the history.
+// amendFailoverLoss updates the record of the switched failover with the given epoch and old
+// master, if there is one. It stores where the lost writes were saved. It replaces the loss only if
+// the failover has ended and the new report is more informative.
 func (d *draft) amendFailoverLoss(m *Master, epoch uint64, from Addr, loss Loss, kept string, files KeptFiles) {
 	amended := func(f *Failover) *Failover {
 		if f == nil || f.Epoch != epoch || f.From != from || !f.Switched {
@@ -495,7 +496,8 @@ var correctionEvents = map[raftlogv1.CorrectionKind]string{
 	CorrectionSentinels: EventSentinels,
 }
 
-// RoleName returns the name of a role as INFO and the Sentinel protocol spell it.
+// RoleName returns "master", "slave" or "unknown". INFO and the Sentinel protocol use the first
+// two.
 func RoleName(r Role) string {
 	switch r {
 	case RoleMaster:

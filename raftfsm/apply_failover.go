@@ -11,9 +11,9 @@ import (
 // MaxSteps limits the steps recorded for one failover. A command to record another step is refused.
 const MaxSteps = 128
 
-// beginFailover opens a failover under a new epoch, and closes any open failover of the group as
-// overtaken. If the operation ID is already known, it only returns the epoch of that failover, so a
-// retry is safe.
+// beginFailover opens a failover under a new epoch if checkBeginFailover allows it, and closes any
+// open failover of the group as overtaken. The committed master does not change yet. If the
+// operation ID is already known, it only returns the epoch of that failover, so a retry is safe.
 func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
 	m, status := d.requireMaster(c.GetMaster())
 	if m == nil {
@@ -54,8 +54,12 @@ func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
 
 // checkBeginFailover refuses a failover that must not begin. The proposer must have seen the
 // current generation, no other failover may be waiting for its switch unless this one replaces it,
-// and the candidate must be eligible. An automatic failover also needs a cause: the master is
-// objectively down, reports that it is a replica, or has restarted without its data.
+// and the candidate must be eligible. A switchover needs a master that is not objectively down.
+//
+// An automatic failover also needs a cause: the master is objectively down, reports that it is a
+// replica, or has restarted without its data. A pause or the cooldown blocks only automatic
+// failovers. A hold blocks every failover except an automatic one of a master that is objectively
+// down.
 func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyStatus {
 	automatic := c.GetKind() == raftlogv1.FailoverKind_FAILOVER_KIND_AUTOMATIC
 	open := m.Failover
@@ -183,8 +187,9 @@ func (f *Failover) lastStepAtMs() float64 {
 	return f.Steps[len(f.Steps)-1].AtMs
 }
 
-// recordStep appends a step to the open failover and emits its event. It recomputes an exact loss,
-// because a demotion of the old master invalidates that figure.
+// recordStep appends a step to the open failover and emits its event, or refuses the step beyond
+// [MaxSteps]. It recomputes an exact loss, because a demotion of the old master invalidates that
+// figure.
 func (d *draft) recordStep(c *raftlogv1.RecordStep) applyStatus {
 	m, status := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
@@ -232,6 +237,8 @@ func (d *draft) markDrill(c *raftlogv1.MarkDrill) applyStatus {
 	return accept()
 }
 
+// eventKindOfStep returns Redis Sentinel's event for a repoint or a demotion, and EventStep for any
+// other step.
 func eventKindOfStep(name string) string {
 	switch name {
 	case StepRepoint:
@@ -257,8 +264,8 @@ const (
 	StepDemote  = "demote"
 )
 
-// endFailover closes the open failover. The outcome must be "aborted" if and only if the master has
-// not been switched.
+// endFailover closes the open failover. It refuses the outcome "aborted" after the switch, and any
+// other outcome before the switch.
 func (d *draft) endFailover(c *raftlogv1.EndFailover) applyStatus {
 	m, status := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {

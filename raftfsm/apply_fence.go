@@ -104,7 +104,8 @@ func (m *Master) checkFenceReplicas(c *raftlogv1.Fence) ([]Addr, applyStatus) {
 }
 
 // updateOwnLimits records the write limits that instances had before the fence changed them, and
-// drops the records of instances whose limits have been restored.
+// drops the records of instances whose limits have been restored. An existing record is never
+// overwritten.
 func (d *draft) updateOwnLimits(m *Master, c *raftlogv1.Fence) {
 	for _, f := range c.GetFound() {
 		own := limitsOf(f)
@@ -187,6 +188,8 @@ func fenceRecord(f *Fence) *raftlogv1.Fence {
 	return &raftlogv1.Fence{On: true, Replicas: mapSlice(f.Replicas, Addr.Proto)}
 }
 
+// fenceOf converts a snapshot record, and returns nil for nil. It ignores the On field, so it is
+// not suitable for commands.
 func fenceOf(r *raftlogv1.Fence) *Fence {
 	if r == nil {
 		return nil

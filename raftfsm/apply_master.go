@@ -29,8 +29,9 @@ func CheckName(name string) error {
 	return nil
 }
 
-// monitor adds a master. A seed, which is a command from a configuration file, cannot add a name
-// that an operator has removed.
+// monitor adds a master, with any epoch, replicas and pause that the command carries. If the name
+// exists, checkRepeatedMonitor decides the result. A seed, which is a command from a configuration
+// file, cannot add a name that an operator has removed.
 func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 	name := c.GetName()
 	if err := CheckName(name); err != nil {
@@ -143,7 +144,7 @@ func checkRepeatedMonitor(m *Master, addr Addr, c *raftlogv1.Monitor) applyStatu
 }
 
 // remove stops monitoring a master and leaves a tombstone. It is refused while the fence option is
-// on.
+// on, but not during a failover. The master's history is discarded, and its proxies remain.
 func (d *draft) remove(c *raftlogv1.Remove) applyStatus {
 	m, status := d.requireMaster(c.GetName())
 	if m == nil {
@@ -191,8 +192,9 @@ func (d *draft) addTombstone(name string) {
 	d.s.tombstones, _, _ = d.s.tombstones.Delete(first)
 }
 
-// setOptions changes the options of a master. A change of a detection option begins a new
-// generation, and turning off the quarantine option ends all quarantines of the group.
+// setOptions changes the options of a master, and remembers replaced credentials as the former
+// ones. A change of a detection option begins a new generation, and turning off the quarantine
+// option ends all quarantines of the group.
 func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 	m, status := d.requireMaster(c.GetName())
 	if m == nil {
@@ -277,7 +279,8 @@ func (d *draft) reset(c *raftlogv1.Reset) applyStatus {
 	return applyStatus{detail: strconv.Itoa(n)}
 }
 
-// forget removes a replica from its group. Forgetting an unknown address has no effect.
+// forget removes a replica from its group. Forgetting an unknown address has no effect. It refuses
+// the master, and a replica that is being promoted.
 func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
 	m, status := d.requireMaster(c.GetName())
 	if m == nil {
@@ -301,9 +304,10 @@ func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
 	return accept()
 }
 
-// dropInstance removes an instance from the group, along with the votes against it and its place in
-// the fence. Its original write limits are kept only if it is or was a master, because the fence
-// changes the limits of no other instance.
+// dropInstance removes the instance at a, which must exist, along with the votes against it and its
+// place in the fence. It emits -slave with why as the detail. The instance's original write limits
+// are kept only if it is or was a master, because the fence changes the limits of no other
+// instance.
 func (d *draft) dropInstance(m *Master, a Addr, why string) {
 	// Emit the event first, while the instance's announced address is still known.
 	d.emitOn(m, EventForget, a, Event{Detail: why})
@@ -338,9 +342,9 @@ func (d *draft) pause(c *raftlogv1.Pause) applyStatus {
 	return accept()
 }
 
-// resume ends a pause or a hold. To end a hold, the command must either enforce the committed
-// master or adopt an instance as the master. If the command has an end time, it is refused unless
-// the current pause ends at that time.
+// resume ends both a pause and a hold. To end a hold, the command must either enforce the committed
+// master or adopt an instance as the master. An instance can also be adopted without a hold. If the
+// command has an end time, it is refused unless the current pause ends at that time.
 func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 	m, status := d.requireMaster(c.GetName())
 	if m == nil {
@@ -427,7 +431,8 @@ func (d *draft) hold(c *raftlogv1.Hold) applyStatus {
 }
 
 // adopt accepts another instance of the group as the master, without a failover. It is refused
-// while the group is paused or held.
+// while the group is paused or held, while a failover is waiting for its switch, and if the
+// instance is quarantined or a quorum considers it down.
 func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -453,7 +458,8 @@ func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
 }
 
 // adoptMaster makes another instance the committed master under a new epoch, without a failover. It
-// closes an open failover as overtaken.
+// closes an open failover as overtaken, and sets [Master.Enforce]. The caller must check that the
+// instance is eligible.
 func (d *draft) adoptMaster(m *Master, to Addr, reason string) {
 	from := m.Address
 	if m.Failover != nil {
@@ -469,9 +475,10 @@ func (d *draft) adoptMaster(m *Master, to Addr, reason string) {
 	m.Enforce = d.s.level >= enforceAfterAdoptLevel // The previous master may still report the master role.
 }
 
-// installMaster makes to the committed master, resets the state that applied to the previous
-// master, and begins a new generation. It emits events in the order that clients expect: the
-// switch, and then each replica.
+// installMaster makes the instance at to the committed master, and ends its maintenance or
+// quarantine. It resets the state that applied to the previous master, and begins a new generation;
+// the caller sets the epoch. It emits events in the order that clients expect: the switch, and then
+// each replica.
 func (d *draft) installMaster(m *Master, from, to Addr) {
 	for _, a := range []Addr{from, to} {
 		if in, known := m.Instance(a); known && d.s.level >= roleBeforeRestartLevel {

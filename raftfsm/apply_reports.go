@@ -8,9 +8,10 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// applyReport applies the changes in a node's down verdicts since its previous report. It ignores
-// verdicts for an earlier generation or an unknown instance. The node then sees that they are
-// missing from the state, and evaluates those instances again.
+// applyReport applies the changes in a node's down verdicts since its previous report, and updates
+// ODOWN. It refuses a report that is not based on that previous report. It ignores verdicts for an
+// earlier generation or an unknown instance. The node then sees that they are missing from the
+// state, and evaluates those instances again.
 func (d *draft) applyReport(c *raftlogv1.Report) applyStatus {
 	n, ok := d.s.Node(c.GetNode())
 	if !ok {
@@ -59,7 +60,7 @@ func (d *draft) editMasterOfVerdict(v *raftlogv1.Verdict) *Master {
 }
 
 // withdrawVote removes a node's vote against the instance at a, if there is one, and emits an
-// event.
+// event. It does not update ODOWN.
 func (d *draft) withdrawVote(m *Master, node string, a Addr) {
 	i := slices.IndexFunc(m.Votes, func(v Vote) bool { return v.Node == node && v.Instance == a })
 	if i < 0 {
@@ -74,7 +75,7 @@ func (d *draft) withdrawVote(m *Master, node string, a Addr) {
 }
 
 // recordVote stores a node's verdict that an instance is down or rejects its credentials. It emits
-// an event unless the node already had a vote of that kind.
+// an event unless the node already had a vote of that kind. It does not update ODOWN.
 func (d *draft) recordVote(m *Master, node string, v *raftlogv1.Verdict) {
 	a := AddrOf(v.GetInstance())
 	vote := Vote{

@@ -29,8 +29,8 @@ func archiveKey(name string, f *Failover) []byte {
 	return append(binary.BigEndian.AppendUint64(key, f.Epoch), name...)
 }
 
-// withMaster returns the archive with the records of m added. The archive must not contain any of
-// them yet.
+// withMaster returns the archive with the records of m added, even if it then exceeds ArchiveBytes.
+// The archive must not contain any of those records yet.
 func (a archive) withMaster(m *Master, level uint32) archive {
 	for _, f := range m.History {
 		a.bytes += f.size(level)
@@ -68,9 +68,10 @@ func (d *draft) addHistory(m *Master, f *Failover) {
 	d.dropOldHistory()
 }
 
-// dropOldHistory drops the oldest records until the archive fits into ArchiveBytes. It makes a
-// single pass in key order, so a record that becomes droppable behind the current position stays
-// until the next call. This order affects the state, and so must be the same on every node.
+// dropOldHistory drops the oldest records until the archive fits into ArchiveBytes, but keeps the
+// latest record of each master. It makes a single pass in key order, so a record that becomes
+// droppable behind the current position stays until the next call. This order affects the state,
+// and so must be the same on every node.
 func (d *draft) dropOldHistory() {
 	var from []byte
 	for d.s.archive.bytes > ArchiveBytes {

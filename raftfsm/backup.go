@@ -56,8 +56,9 @@ func WriteBackup(w io.Writer, b *Backup) error {
 	})
 }
 
-// ReadBackup reads a backup that [WriteBackup] wrote, up to the end of r. It returns [ErrNoBackup],
-// [ErrDamaged] (also for a truncated backup), [ErrTooNew], or an error from r.
+// ReadBackup reads a backup that [WriteBackup] wrote, up to the end of r; the caller must limit its
+// size. It returns [ErrNoBackup], [ErrDamaged] (also for a truncated backup) or [ErrTooNew]. An
+// error from r is reported as ErrDamaged, unless it occurs within the first line.
 func ReadBackup(r io.Reader) (*Backup, error) {
 	// With this size, readSnapshot reuses the reader instead of wrapping it and reading ahead.
 	in := bufio.NewReaderSize(r, snapshotBuffer)
@@ -100,9 +101,10 @@ func (s *State) Tombstones() []string {
 // GivenSettings returns the settings that were set explicitly, in name order.
 func (s *State) GivenSettings() []*raftlogv1.OptionValue { return s.settings.values() }
 
-// Restore returns the command that restores the backup under a new public cluster ID. It omits
-// votes, conflicts and events, which are out of date, and the nodes, because only Raft determines
-// membership.
+// Restore returns the command that restores the backup under a new public cluster ID. replace
+// allows the command to replace existing masters. The command omits votes, conflicts and events,
+// which are out of date, and the nodes, because only Raft determines membership. Users and proxies
+// need separate commands. Restore validates nothing, not even [MaxRestoreBytes].
 func (b *Backup) Restore(publicID string, replace bool) (*raftlogv1.Restore, error) {
 	s := b.State
 	c := &raftlogv1.Restore{
@@ -136,7 +138,8 @@ func packMasters(records []*raftlogv1.MasterRecord) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// unpackMasters is the inverse of packMasters.
+// unpackMasters is the inverse of packMasters. It returns an error if the records reach
+// maxMastersBytes, and does not validate their contents.
 func unpackMasters(data []byte) ([]*raftlogv1.MasterRecord, error) {
 	limited := &io.LimitedReader{R: flate.NewReader(bytes.NewReader(data)), N: maxMastersBytes}
 	in := bufio.NewReader(limited)

@@ -47,8 +47,9 @@ func (s *State) isLatestChange(c change) bool {
 	return ok && removed == c.revision
 }
 
-// ChangedSince returns the names of the masters that changed after the given revision, in the order
-// of their last change. If [State.Master] does not find a name, that master was removed.
+// ChangedSince returns the names of the masters that changed after the given revision, each once,
+// in the order of their last change. If [State.Master] does not find a name, that master was
+// removed. A removal is missing if its tombstone has been dropped.
 func (s *State) ChangedSince(revision uint64) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for c := range s.changes.from(func(c change) bool { return c.revision > revision }) {

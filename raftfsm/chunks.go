@@ -37,7 +37,7 @@ func (c chunks[T]) with(items ...T) chunks[T] {
 	return chunks[T]{append(list, last), c.size + len(items)}
 }
 
-// withoutOldest returns the list without its first n items.
+// withoutOldest returns the list without its first n items. n must not exceed the size.
 func (c chunks[T]) withoutOldest(n int) chunks[T] {
 	list, size := c.list, c.size-n
 	for n > 0 && n >= len(list[0]) {
@@ -49,7 +49,7 @@ func (c chunks[T]) withoutOldest(n int) chunks[T] {
 	return chunks[T]{list, size}
 }
 
-// at returns the item at position i, where 0 is the oldest.
+// at returns the item at position i, where 0 is the oldest. It panics if i is out of range.
 func (c chunks[T]) at(i int) T {
 	for _, chunk := range c.list {
 		if i < len(chunk) {

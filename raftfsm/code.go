@@ -42,7 +42,8 @@ const (
 	UnknownNode Code = 14
 	// LevelTooHigh means that the cluster or a node does not support the required feature level.
 	LevelTooHigh Code = 15
-	// Unsettled means that the group is held, and the command does not say how to resolve the hold.
+	// Unsettled means that the group is held, and the command does not specify how to resolve the
+	// hold.
 	Unsettled Code = 16
 	// AlreadyFounded means that the cluster already has another identity.
 	AlreadyFounded Code = 17

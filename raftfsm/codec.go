@@ -30,8 +30,8 @@ func Encode(c *raftlogv1.Command) ([]byte, error) {
 	return data, nil
 }
 
-// Decode parses a log entry. After an error the node must stop, because skipping an entry would
-// make its state diverge.
+// Decode parses a log entry. It returns [ErrTooNew] if this build cannot apply the command. After
+// any error the node must stop, because skipping an entry would make its state diverge.
 func Decode(data []byte) (*raftlogv1.Command, error) {
 	c := &raftlogv1.Command{}
 	if err := proto.Unmarshal(data, c); err != nil {

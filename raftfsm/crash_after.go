@@ -15,7 +15,8 @@ const (
 func (o Options) HasRaisedDownAfter() bool { return o.DownAfter > defaultOptions.DownAfter }
 
 // InitialCrashAfter returns the crash-after-milliseconds for a new master that has these options
-// and does not set that option itself.
+// and does not set that option itself: 0 (off) if down-after-milliseconds is above its default, and
+// DefaultCrashAfter otherwise.
 func (o Options) InitialCrashAfter() time.Duration {
 	if o.HasRaisedDownAfter() {
 		return 0

@@ -153,7 +153,7 @@ const emojiNamesLevel = 10
 const (
 	// drillLevel adds the MarkDrill command.
 	drillLevel = 11
-	// restoreSingularLevel makes the event of a restore say "1 master" instead of "1 masters".
+	// restoreSingularLevel changes "1 masters" to "1 master" in the event of a restore.
 	restoreSingularLevel = 11
 )
 

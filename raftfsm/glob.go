@@ -1,8 +1,8 @@
 package raftfsm
 
 // Glob reports whether s matches a pattern in the syntax of Redis's KEYS: *, ?, [a-z], [^a], and \
-// to escape. Matching is case-sensitive. Glob backtracks only to the last *, so its running time is
-// at most proportional to the product of the two lengths.
+// to escape. Matching is case-sensitive and compares bytes, not characters. Glob backtracks only to
+// the last *, so its running time is at most proportional to the product of the two lengths.
 func Glob(pattern, s string) bool {
 	// star is the position in the pattern after the last *, and from is where the match of that *
 	// currently ends in s.

@@ -32,8 +32,8 @@ type Branch struct {
 	Keys KeyCount
 	// Dropped is the period of the parent's writes that the history is missing.
 	Dropped Dropped
-	// Failover is set if a failover began the history, as opposed to a restart or a promotion by
-	// hand.
+	// Failover is set if a failover began the history, as opposed to a restart or a manual
+	// promotion.
 	Failover bool
 }
 
@@ -47,7 +47,7 @@ type Position struct {
 // EndOfHistory is an offset that covers every write of a history.
 const EndOfHistory = math.MaxInt64
 
-// KeyCount is the size of a dataset that another one is compared with.
+// KeyCount is the number of keys in a dataset, for comparison with another dataset.
 type KeyCount struct {
 	// Total counts all keys, and Expiring those with a TTL.
 	Total, Expiring int64
@@ -62,7 +62,7 @@ type Dropped struct {
 	Period time.Duration
 }
 
-// None reports whether no writes are known to be missing.
+// None reports whether it is known that no writes are missing.
 func (d Dropped) None() bool { return d.Known && d.Period == 0 }
 
 // Proto returns the period in milliseconds, or nil if it is unknown.
@@ -73,6 +73,8 @@ func (d Dropped) Proto() *int64 {
 	return measurementProto(d.Period.Milliseconds())
 }
 
+// droppedOf converts a period in milliseconds. The result is unknown if ms is nil, negative or too
+// large for a Duration.
 func droppedOf(ms *int64) Dropped {
 	if ms == nil || *ms < 0 || *ms > math.MaxInt64/int64(time.Millisecond) {
 		return Dropped{}
@@ -88,8 +90,8 @@ func (l Lineage) Last() Branch {
 	return l[len(l)-1]
 }
 
-// extendLineage appends the branch of the master's present history. A branch of any other history
-// is outdated, and is ignored.
+// extendLineage appends p to the lineage, and drops the oldest branch beyond maxLineage. It ignores
+// p if p is nil, is already the last branch, or does not have the master's current replication ID.
 func (m *Master) extendLineage(p *raftlogv1.Branch) {
 	b := branchOf(p)
 	if b.ReplID == "" || b.ReplID != m.InstanceRef(m.Address).ReplID || b.ReplID == m.Lineage.Last().ReplID {

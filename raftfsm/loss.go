@@ -9,8 +9,8 @@ import (
 // zeroReplID is the master_replid2 that Redis reports if it has no previous replication history.
 const zeroReplID = "0000000000000000000000000000000000000000"
 
-// HandedOver reports whether the old master stepped down before the promotion, at which point the
-// candidate had all of its data.
+// HandedOver reports whether the old master stepped down before the promotion, when the candidate
+// had all of the old master's data. A recorded StepCheck is the evidence.
 func (f *Failover) HandedOver() bool {
 	return slices.ContainsFunc(f.Steps, func(s Step) bool { return s.Name == StepCheck })
 }
@@ -45,9 +45,9 @@ func (f *Failover) MinimumLoss(promoted Instance) Loss {
 	return Loss{Kind: LossLowerBound, Bytes: f.OldOffset - branchOffset}
 }
 
-// lossAtEnd returns the loss to store when a failover ends. It prefers the reported loss, and falls
-// back to the loss recorded earlier. From [lossAtSwitchLevel] on, a failover that has switched gets
-// at least LossUnknown, never an unspecified loss.
+// lossAtEnd returns the loss to store when a failover ends, which is normally the reported loss.
+// From [lossAtSwitchLevel] on, if the failover has switched and the report is not valid, it falls
+// back to the loss recorded earlier, and then to LossUnknown.
 func (d *draft) lossAtEnd(f *Failover, reported Loss) Loss {
 	switch {
 	case d.s.level < lossAtSwitchLevel || !f.Switched || reported.isValid():
@@ -74,9 +74,9 @@ func (l Loss) isValid() bool {
 // isLossImprovedBy reports whether a loss that was reported after the failover ended should replace
 // the recorded one. An exact loss always does, and so does any report if no loss is recorded.
 //
-// A lower bound or an unknown loss otherwise replaces only the zero loss of a handover, for the
-// case that the old master came back as a master. It does not once the old master has been
-// repointed, because writes that it accepted as a master after that were not lost by this failover.
+// A lower bound or an unknown loss otherwise replaces only the zero loss of a handover, in case the
+// old master came back as a master. After the old master has been repointed, the zero loss stays,
+// because any writes that the old master accepted later were not lost by this failover.
 func (f *Failover) isLossImprovedBy(reported Loss) bool {
 	if reported.Kind == LossExact || !f.Loss.isValid() {
 		return true

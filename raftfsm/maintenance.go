@@ -2,8 +2,9 @@ package raftfsm
 
 import raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
-// setMaintenance begins, changes or ends the maintenance of a replica. Nodes do not report an
-// instance in maintenance, so the existing votes against it are withdrawn as meaningless.
+// setMaintenance begins, changes or ends the maintenance of a replica. It refuses to put the
+// master, or a replica that is being promoted, into maintenance. Nodes do not report an instance in
+// maintenance, so the existing votes against it are withdrawn as meaningless.
 func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	a := AddrOf(c.GetInstance())
 	m, ok := d.s.Owner(a)

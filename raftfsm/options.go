@@ -58,8 +58,8 @@ type Options struct {
 	KeepLostWrites bool
 	// RestartGuard replaces a master that restarts without its data.
 	RestartGuard bool
-	// Quarantine keeps an instance with significant data that the master never had from being
-	// resynced.
+	// Quarantine prevents the resync of an instance that has significant data that the master never
+	// had.
 	Quarantine bool
 	// TLS selects whether to connect to the instances over TLS: "yes", "no", or "" to use the
 	// node's tls-replication setting.
@@ -282,7 +282,7 @@ var defaultOptions = func() (o Options) {
 }()
 
 // DefaultOptions returns the default options. They match Redis Sentinel's, except for the cooldown.
-// The quorum has no default.
+// Quorum has no default and is 0. CrashAfter is also 0; see [Options.InitialCrashAfter].
 func DefaultOptions() Options { return defaultOptions }
 
 // ExpectedValue describes the valid values of the option, for help and error messages.
@@ -304,7 +304,8 @@ func (opt Option) ExpectedValue() string {
 	return what
 }
 
-// BoolText returns how a boolean option spells the given value, such as "yes" or "off".
+// BoolText returns how a boolean option spells the given value, such as "yes" or "off". opt must be
+// a boolean option.
 func (opt Option) BoolText(on bool) string {
 	if on {
 		return opt.allowed[1]
@@ -312,8 +313,8 @@ func (opt Option) BoolText(on bool) string {
 	return opt.allowed[0]
 }
 
-// Values returns the option's values in o as text. There is exactly one, unless the option is
-// repeated.
+// Values returns the option's values in o as text, with a secret in plain text. There is exactly
+// one value, unless the option is repeated.
 func (opt Option) Values(o *Options) []string {
 	switch v := opt.Pointer(o).(type) {
 	case *int:
@@ -360,6 +361,8 @@ func (opt Option) set(o *Options, v string) error {
 	return nil
 }
 
+// parseNumber parses a decimal value. It returns errOption unless the value is from minValue to
+// maxNumber, or is "0" and zeroDisables is set.
 func (opt Option) parseNumber(v string) (int64, error) {
 	if opt.zeroDisables && v == "0" {
 		return 0, nil
@@ -394,8 +397,9 @@ func LookupOption(name string) (Option, bool) {
 	return Option{}, false
 }
 
-// With returns a copy of o with the values applied in order. If any value is invalid, it returns
-// only an error.
+// With returns a copy of o with the values applied in order. If any name is unknown or any value is
+// invalid, it returns only an error. It accepts internal options, and does not check feature levels
+// or that a quorum is set.
 func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 	o.RenameCommand = maps.Clone(o.RenameCommand)
 	for _, v := range values {
@@ -452,8 +456,8 @@ func OptionText(v *raftlogv1.OptionValue) string {
 	return v.GetValue()
 }
 
-// Values returns the option values that recreate o, in table order. They include secrets, and are
-// meant for the log and for snapshots.
+// Values returns the option values that recreate o from [DefaultOptions], in table order. They
+// include secrets, and are meant for the log and for snapshots.
 func (o Options) Values() []*raftlogv1.OptionValue {
 	var out []*raftlogv1.OptionValue
 	for _, opt := range optionTable {
@@ -500,6 +504,7 @@ func (o Options) sameDetection(p Options) bool {
 	return true
 }
 
+// optionNames returns the names of all options, including internal ones, separated by commas.
 func optionNames() string {
 	names := make([]string, len(optionTable))
 	for i, o := range optionTable {

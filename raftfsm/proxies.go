@@ -49,7 +49,8 @@ func (p Proxy) Overlaps(other Proxy) bool {
 // Proxies returns the cluster-wide proxies, sorted by port. The caller must not modify the slice.
 func (s *State) Proxies() []Proxy { return s.proxies }
 
-// setProxy adds a cluster-wide proxy, or removes it if the command has no target.
+// setProxy adds a cluster-wide proxy, or removes it if the command has no target. It never replaces
+// a proxy: it refuses one that overlaps a different proxy, or whose master is unknown.
 func (d *draft) setProxy(c *raftlogv1.SetProxy) applyStatus {
 	p := proxyOf(c)
 	if p.To == "" {

@@ -15,8 +15,8 @@ var QuarantineAddr = Addr{Host: "127.0.0.1", Port: 1}
 // Quarantine is the evidence that an instance has significant data that the master never had.
 type Quarantine struct {
 	Cause QuarantineCause
-	// Keys are the keys of the instance. MasterKeys are those that they were compared with, which
-	// is usually the number that the master had when it was promoted or restarted.
+	// Keys is the instance's key count. MasterKeys is the count that Keys was compared with, which
+	// is usually the master's count when it was promoted or restarted.
 	Keys, MasterKeys int64
 	// Dropped is the period of writes that the failover dropped, if that is the cause and it is
 	// known.
@@ -37,7 +37,7 @@ const (
 	QuarantineGuessedMaster   = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_GUESSED_MASTER
 )
 
-// QuarantineEnd is why an instance may be resynced after all.
+// QuarantineEnd is the reason why a quarantine ends.
 type QuarantineEnd = raftlogv1.QuarantineEnd
 
 // The reasons to end a quarantine. raftlog.proto describes them.
@@ -65,8 +65,8 @@ func (m *Master) Quarantined(a Addr) bool {
 	return in != nil && in.Quarantine != nil
 }
 
-// Reason describes the evidence for people. It is the detail of the event, and so part of the
-// state: to reword it needs a new feature level.
+// Reason describes the evidence for operators, or returns "" for an unknown cause. The text is the
+// detail of an event, and so part of the state: rewording it needs a new feature level.
 func (q *Quarantine) Reason() string {
 	counts := fmt.Sprintf("key count %d, master %d", q.Keys, q.MasterKeys)
 	switch q.Cause {
@@ -89,7 +89,9 @@ func (q *Quarantine) Reason() string {
 	return ""
 }
 
-// beginQuarantine begins the quarantine of an instance.
+// beginQuarantine marks a replica as a quarantined member, removes its waiver, and clears
+// [Master.Guessed]. An existing quarantine is kept unchanged. The command is refused if the
+// quarantine option is off, or while a failover is waiting for its switch.
 func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -111,7 +113,7 @@ func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
 	}
 	e := d.edit(m.Name)
 	q.SinceMs = d.header.GetProposedAtMs()
-	// The master no longer lists the instance, so its membership must not depend on that.
+	// The master no longer lists the instance, so its membership must not depend on being listed.
 	in.Quarantine, in.Waiver, in.Member, in.Unconfirmed = q, WaiverNone, true, false
 	d.putInstance(e, in)
 	e.Guessed = false
@@ -130,7 +132,8 @@ var quarantineEnds = map[QuarantineEnd]struct {
 	EndMasterHasData: {WaiverNone, "the master now has all of its data"},
 }
 
-// endQuarantine allows an instance to be resynced.
+// endQuarantine ends the quarantine of a replica, and gives it the waiver for the command's reason.
+// If the replica is not quarantined, only EndWritesSaved has an effect: it grants the waiver.
 func (d *draft) endQuarantine(c *raftlogv1.EndQuarantine) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -155,7 +158,8 @@ func (d *draft) endQuarantine(c *raftlogv1.EndQuarantine) applyStatus {
 	return accept()
 }
 
-// endQuarantines ends all quarantines of a master whose option is turned off.
+// endQuarantines ends all quarantines of m, with waivers that discard the instances' data. It is
+// called when the quarantine option is turned off.
 func (d *draft) endQuarantines(m *Master) {
 	for _, in := range m.Instances {
 		if in.Quarantine != nil {
@@ -171,9 +175,10 @@ func (d *draft) clearQuarantine(m *Master, in Instance, waiver Waiver, detail st
 	d.emitOn(m, EventQuarantineEnd, in.Addr, Event{Detail: detail})
 }
 
-// waiveOthers records that an operator chose the master of m, and so accepted that the other
-// instances are resynced. The operator could not inspect an instance that was down in the state
-// before the command, so that instance keeps its protection.
+// waiveOthers gives WaiverMasterChosen to the replicas of m, because an operator who chose the
+// master accepted that they are resynced. It skips replicas that are quarantined or already have a
+// waiver. It also skips those that a quorum considered down in before, the group before the
+// command, because the operator could not inspect them.
 func (d *draft) waiveOthers(m, before *Master) {
 	for _, in := range m.Replicas() {
 		if in.Quarantine == nil && in.Waiver == WaiverNone && d.s.DownVotes(before, in.Addr) < m.Options.Quorum {
@@ -183,7 +188,7 @@ func (d *draft) waiveOthers(m, before *Master) {
 	}
 }
 
-// voidWaivers removes the waivers that were given in favour of the outgoing master.
+// voidWaivers removes all waivers of the group, because they applied to the outgoing master.
 func (d *draft) voidWaivers(m *Master) {
 	for _, in := range m.Instances {
 		if in.Waiver != WaiverNone {
@@ -193,8 +198,9 @@ func (d *draft) voidWaivers(m *Master) {
 	}
 }
 
-// expireWaivers removes the waivers of instances that are in sync. It removes all of them if the
-// master was restarted, because it may have lost the data that the operator chose.
+// expireWaivers removes the waivers of replicas that have the master's replication ID. It removes
+// all waivers if the master has restarted, because the master may have lost the data that the
+// operator chose. before is the group before the current entry, or nil for a new group.
 func (m *Master) expireWaivers(before *Master) {
 	master := m.InstanceRef(m.Address)
 	restarted := before != nil && before.Address == m.Address && before.InstanceRef(m.Address).RunID != master.RunID
@@ -213,7 +219,8 @@ func (m *Master) expireWaivers(before *Master) {
 	}
 }
 
-// recordGuess records that the next master is chosen by key count.
+// recordGuess sets [Master.Guessed] and emits an event that names the chosen instance, unless
+// Guessed is already set. It does not change the master.
 func (d *draft) recordGuess(c *raftlogv1.Guess) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {

@@ -35,8 +35,8 @@ func (e Event) ReportsOwnRole() bool {
 	return e.Detail == frozen.RoleChange(RoleName(e.Role))
 }
 
-// textForLevel selects a text for Apply to write into the state. Nodes of older releases write the
-// frozen text, so the current one can be used only after the feature level has risen.
+// textForLevel returns frozenText below [TypedReasonsLevel], and current from that level on. Nodes
+// of older releases write the frozen text into the state, and all nodes must write the same text.
 func (d *draft) textForLevel(frozenText, current string) string {
 	if d.s.level < TypedReasonsLevel {
 		return frozenText
@@ -51,7 +51,7 @@ type KeptFiles struct {
 	DatabaseUnknown bool
 }
 
-// Proto returns nil if there are no files.
+// Proto returns k as the log stores it, or nil if there are no files.
 func (k KeptFiles) Proto() *raftlogv1.KeptFiles {
 	if len(k.Paths) == 0 {
 		return nil

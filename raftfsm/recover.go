@@ -13,10 +13,10 @@ const maxFormerClusters = 16
 // Recover returns the state, at the given index, of a new cluster that continues from the state of
 // one member of a lost cluster. Anything that only the other members knew is lost.
 //
-// The given servers are the only members. The epoch jumps above any epoch that the other members
-// may have assigned. Votes are discarded and open failovers are closed, because their nodes are
-// gone. Each group is marked as Restored, so that it is compared with its instances before they are
-// reconfigured.
+// The given servers, which must be sorted by ID, are the only members. The feature level rises to
+// this build's, and the epoch jumps above any epoch that the other members may have assigned. Votes
+// are discarded and open failovers are closed, because their nodes are gone. Each group is marked
+// as Restored, so that it is compared with its instances before they are reconfigured.
 func Recover(old *State, index uint64, clusterID string, servers []Server, atMs int64) *State {
 	d := newDraft(old, index, &raftlogv1.Header{ProposedAtMs: atMs})
 	lost := d.s.cluster

@@ -14,10 +14,11 @@ import (
 // that may have been assigned since the backup was taken, or by the lost majority.
 const epochLeap = 1_000_000
 
-// restore replaces the masters and settings with those of a backup. It is an ordinary log entry, so
-// every node reaches the same state, but clients see a new public cluster ID. Each group starts
-// paused, and is compared with its instances before they are reconfigured. Repeating the command
-// has no effect.
+// restore replaces the masters with those of a backup, and adds the backup's settings and
+// tombstones to the existing ones. It is refused while an existing master has the fence option on.
+// It is an ordinary log entry, so every node reaches the same state, but clients see a new public
+// cluster ID. Each group starts paused, and is compared with its instances before they are
+// reconfigured. Repeating the command has no effect.
 func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 	if c.GetEra() != "" && c.GetEra() == d.s.cluster.PublicID {
 		return accept()

@@ -50,11 +50,13 @@ var numericSettings = map[string]struct {
 	},
 }
 
-// ExpectedSettingValue describes the valid values of a setting, for error messages.
+// ExpectedSettingValue describes the valid values of a setting, for error messages. An unknown name
+// is treated as a yes/no setting.
 func ExpectedSettingValue(name string) string { return cmp.Or(numericSettings[name].want, "yes or no") }
 
 // SettingValue returns a setting's value in the normal form that the state stores, and whether the
-// value is allowed.
+// value is allowed. It does not validate name, which must be in lower case: an unknown name is
+// treated as a yes/no setting.
 func SettingValue(name, value string) (normal string, allowed bool) {
 	number, is := numericSettings[name]
 	if !is {
@@ -84,8 +86,8 @@ func (s *State) Settings() Settings {
 	}
 }
 
-// Setting returns the value of a setting, and whether it was set explicitly. name must be in lower
-// case.
+// Setting returns the value or the default of a setting, and whether it was set explicitly. name
+// must be in lower case. An unknown name returns "no" and false.
 func (s *State) Setting(name string) (value string, given bool) {
 	i := slices.Index(settingNames[:], name)
 	switch number, is := numericSettings[name]; {
@@ -97,8 +99,9 @@ func (s *State) Setting(name string) (value string, given bool) {
 	return "no", false
 }
 
-// with returns t with the values applied in order. If any value is invalid, none is applied. A seed
-// does not override a setting that already has a value.
+// with returns t with the values applied in order. If any value is invalid, none is applied. If
+// seed is set, the values come from a configuration file, and do not override settings that already
+// have a value.
 func (t settingValues) with(values []*raftlogv1.OptionValue, seed bool) (settingValues, error) {
 	next := t
 	for _, v := range values {

@@ -35,6 +35,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // record count and a checksum.
 func WriteSnapshot(w io.Writer, s *State) error { return writeSnapshot(w, s, nil) }
 
+// writeSnapshot implements [WriteSnapshot]. If backup is not nil, it is stored in the header.
 func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 	out := &recordWriter{w: bufio.NewWriterSize(w, 64<<10)}
 	head := &raftlogv1.SnapshotHeader{
@@ -74,8 +75,8 @@ func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 	return out.w.Flush()
 }
 
-// recordWriter writes length-delimited messages and sums them. After the first error it writes
-// nothing more.
+// recordWriter writes length-delimited messages and computes their checksum. After the first error
+// it writes nothing more.
 type recordWriter struct {
 	w       *bufio.Writer
 	records uint64
@@ -89,7 +90,8 @@ func (o *recordWriter) writeRecord(m proto.Message) {
 	o.writeMessage(m)
 }
 
-// writeMessage writes a message and adds it to the checksum, without counting it as a record.
+// writeMessage writes a message and adds it to the checksum, without counting it as a record. An
+// error is stored in o.err.
 func (o *recordWriter) writeMessage(m proto.Message) {
 	if o.err != nil {
 		return
@@ -124,13 +126,16 @@ func (c *crcReader) ReadByte() (byte, error) {
 	return b, err
 }
 
-// ReadSnapshot reads a snapshot that [WriteSnapshot] wrote. It returns an error if the snapshot is
-// truncated, damaged or too new.
+// ReadSnapshot reads a snapshot that [WriteSnapshot] wrote. It returns [ErrTooNew], or [ErrDamaged]
+// if the snapshot is truncated, corrupt or cannot be read. It may read beyond the end of the
+// snapshot.
 func ReadSnapshot(r io.Reader) (*State, error) {
 	s, _, err := readSnapshot(r)
 	return s, err
 }
 
+// readSnapshot implements [ReadSnapshot]. It also returns the backup metadata from the header, or
+// nil if the snapshot is not a backup.
 func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	in := &crcReader{r: bufio.NewReaderSize(r, snapshotBuffer)}
 	opts := protodelim.UnmarshalOptions{MaxSize: maxRecordBytes}
@@ -196,20 +201,24 @@ type snapshotLoader struct {
 	events            []Event
 }
 
+// newLoader returns a loader that modifies s in place, so s must not be published yet.
 func (s *State) newLoader() *snapshotLoader {
 	return &snapshotLoader{
 		State: s, masters: s.masters.Txn(), owners: s.owners.Txn(), processes: s.processes.Txn(),
 	}
 }
 
-// finish stores the indexes, changes and events that load has collected in the state.
+// finish completes the state by storing the masters, indexes, changes and events that load has
+// collected.
 func (l *snapshotLoader) finish() {
 	s := l.State
 	s.masters, s.owners, s.processes = l.masters.Commit(), l.owners.Commit(), l.processes.Commit()
 	s.changes, s.events = sortedChanges(l.changes), s.events.with(l.events)
 }
 
-// load adds one snapshot record to the state that is being built.
+// load adds one snapshot record to the state, which is incomplete until finish is called. It does
+// not check for duplicates or the order of records. It fails only for an unknown kind of record, or
+// a master with invalid options.
 func (l *snapshotLoader) load(rec *raftlogv1.SnapshotRecord) error {
 	s := l.State
 	switch rec := rec.GetRecord().(type) {
@@ -272,6 +281,7 @@ func nodeOf(r *raftlogv1.NodeRecord) *Node {
 	}
 }
 
+// masterRecord returns m as a snapshot stores it, with passwords in plain text.
 func masterRecord(m *Master) *raftlogv1.MasterRecord {
 	r := &raftlogv1.MasterRecord{
 		Name: m.Name, Options: m.Options.Values(), Generation: m.Generation, Revision: m.Revision,
@@ -298,6 +308,8 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 	return r
 }
 
+// masterOf is the inverse of masterRecord. It validates only the options, and returns [ErrDamaged]
+// if they are invalid. See checkMasterRecord for a full validation.
 func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 	opts, err := DefaultOptions().With(r.GetOptions())
 	if err != nil {
@@ -346,6 +358,7 @@ func conflictOf(r *raftlogv1.ConflictRecord) Conflict {
 	return Conflict{Addr: AddrOf(r.GetAddress()), Other: r.GetOther(), Of: AddrOf(r.GetOf())}
 }
 
+// deliveredRecord returns the webhook cursor as a snapshot stores it, or nil if it is zero.
 func deliveredRecord(c Cursor) *raftlogv1.Delivered {
 	if c == (Cursor{}) {
 		return nil

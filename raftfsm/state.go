@@ -115,9 +115,9 @@ type Master struct {
 	// Pause and Hold are set while the group is paused or held. Both suspend automatic actions.
 	Pause *Pause
 	Hold  *Pause
-	// Enforce is set after a hold is resolved or a master is adopted. The instances are then made
-	// to replicate from the committed master, whatever role they report, until they have been seen
-	// to do so.
+	// Enforce is set after a hold is resolved or a master is adopted. The leader then repoints all
+	// other instances to the committed master, even those that report the master role. Enforce is
+	// cleared once the instances have been seen in their committed roles.
 	Enforce bool
 	// Restored is set if the group comes from a backup or a recovered cluster, until its instances
 	// have been seen in their committed roles. Meanwhile no instance is dropped for being absent
@@ -133,8 +133,8 @@ type Master struct {
 	Await *Await
 	// Lineage records where the master's data came from.
 	Lineage Lineage
-	// Guessed is set if the master was chosen by key count alone, until one other copy is
-	// quarantined.
+	// Guessed is set when a master is chosen by key count alone. It is cleared when an instance of
+	// the group is quarantined.
 	Guessed bool
 	// OwnLimits holds the write limits that instances had before the fence changed them, in address
 	// order. A former master's record is kept when it leaves the group, because it may come back
@@ -187,10 +187,10 @@ type Instance struct {
 	// Maintenance is set while the instance is in maintenance mode. It is then not promoted,
 	// repointed or reported as down.
 	Maintenance *Pause
-	// Quarantine is set while the instance keeps data that the master never had. It is not
-	// resynced, gets no clients, and is promoted only by command.
+	// Quarantine is set while the instance keeps data that the master never had. The instance is
+	// not resynced, gets no clients, and is promoted only manually.
 	Quarantine *Quarantine
-	// Waiver allows its next resync without a quarantine.
+	// Waiver allows the instance's next resync without a quarantine.
 	Waiver Waiver
 }
 
@@ -451,8 +451,8 @@ func (s *State) Owner(a Addr) (*Master, bool) {
 	return s.Master(name)
 }
 
-// ProcessOwner finds a group, other than the one named other, that has an instance with the given
-// run ID at any address.
+// ProcessOwner finds a group that has an instance with the given run ID at any address. It skips
+// the group whose name is passed as other. An empty run ID matches nothing.
 func (s *State) ProcessOwner(runID, other string) (*Master, bool) {
 	if runID == "" {
 		return nil, false
@@ -467,8 +467,8 @@ func (s *State) ProcessOwner(runID, other string) (*Master, bool) {
 	return nil, false
 }
 
-// Tombstone returns the log index at which the named master was removed manually, and whether it
-// was.
+// Tombstone returns the log index at which the named master was removed, manually or by a restore,
+// and whether such a removal is recorded.
 func (s *State) Tombstone(name string) (uint64, bool) { return s.tombstones.Get([]byte(name)) }
 
 // treeValues iterates over the values of a tree in key order.
@@ -506,7 +506,8 @@ func (m *Master) Replicas() []Instance {
 	return slices.DeleteFunc(slices.Clone(m.Instances), func(in Instance) bool { return in.Addr == m.Address })
 }
 
-// VotesAgainst returns the votes against the instance at a, in node order.
+// VotesAgainst returns all votes against the instance at a, in node order. Unlike
+// [State.DownVotes], it includes votes of non-voters and votes about rejected credentials.
 func (m *Master) VotesAgainst(a Addr) []Vote {
 	return slices.DeleteFunc(slices.Clone(m.Votes), func(v Vote) bool { return v.Instance != a })
 }
