@@ -39,8 +39,8 @@ func (a *app) tracker(brief bool) *operation.Tracker {
 	return &operation.Tracker{Session: a.session, Console: a.console, Brief: brief}
 }
 
-// changesState annotates commands that change the cluster state. If such a command times out, its
-// outcome is unknown.
+// changesState annotates commands that change the cluster state. If such a command times out, the
+// change may or may not have been applied, and the exit code is [exit.Unknown].
 var changesState = map[string]string{"changes": "state"}
 
 // startsOperation annotates commands that start a failover or switchover. Unlike other changes,
@@ -128,8 +128,8 @@ func flagError(cmd *cobra.Command, err error) error {
 	return exit.Usagef("%w", err)
 }
 
-// requireSubcommand is the RunE of commands that only contain subcommands. It returns a usage error
-// that lists the subcommands, or suggests one if the argument is unknown.
+// requireSubcommand is the RunE of commands that only contain subcommands. It always returns a
+// usage error, which lists the subcommands or suggests a replacement for an unknown one.
 func requireSubcommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return exit.Usagef("a command is required\n\n%s", strings.TrimSpace(cmd.UsageString()))
@@ -206,8 +206,9 @@ func reportUnreachable(out *console.Console, err error) {
 // ms converts milliseconds from the API to a duration.
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// changeAndPrint sends a request that changes the state. It prints done if the response reports a
-// change, and same otherwise.
+// changeAndPrint sends req through call and prints the outcome: the message done if the response
+// reports a change, and the message same otherwise. With JSON output, it prints the response
+// instead.
 func changeAndPrint[Q any, A console.Change](
 	ctx context.Context,
 	out *console.Console,

@@ -6,6 +6,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/apply"
 )
 
+// applyCmd returns "apply", which updates the cluster to match a sentinel.conf file.
 func applyCmd(a *app) *cobra.Command {
 	var dryRun, prune, yes bool
 	cmd := &cobra.Command{

@@ -6,6 +6,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/backup"
 )
 
+// backupCmd returns "backup", which saves the cluster state, but no Redis data, to a file.
 func backupCmd(a *app) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
@@ -30,6 +31,7 @@ copy of the cluster state, which may be stale. The command reports when it has u
 	return cmd
 }
 
+// inspectCmd returns "inspect", which prints a backup without contacting the cluster.
 func inspectCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
@@ -48,6 +50,7 @@ Exits with code 5 if the file is corrupt, truncated or not a backup.`,
 	}
 }
 
+// restoreCmd returns "restore", which loads a backup into the cluster with all masters paused.
 func restoreCmd(a *app) *cobra.Command {
 	var replace, dryRun, yes bool
 	cmd := &cobra.Command{

@@ -14,6 +14,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// settingsCmd returns "settings", which shows or changes the cluster-wide settings.
 func settingsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "settings [NAME=VALUE ...]",
@@ -51,7 +52,8 @@ func showSettings(ctx context.Context, a *app) error {
 	})
 }
 
-// changeSettings applies NAME=VALUE pairs to the cluster-wide settings in one request.
+// changeSettings applies NAME=VALUE pairs to the cluster-wide settings in one request, and prints
+// the outcome. An unknown name or an invalid value is a usage error, and nothing is sent.
 func changeSettings(ctx context.Context, a *app, pairs []string) error {
 	var flags []string
 	for _, pair := range pairs {

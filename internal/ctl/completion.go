@@ -18,6 +18,7 @@ import (
 // completionTimeout limits how long a shell completion waits for the cluster.
 const completionTimeout = time.Second
 
+// completionCmd returns "completion", which prints the completion script for a shell.
 func completionCmd(a *app) *cobra.Command {
 	shells := []string{"bash", "zsh", "fish"}
 	return &cobra.Command{
@@ -50,7 +51,8 @@ It also completes the names of masters and nodes by querying the cluster.`,
 type completer struct{ app *app }
 
 // fromCluster returns the candidates that list reads from a node's local state. If the read fails
-// or is slow, it returns no candidates, because a completion cannot display errors.
+// or is slow, it returns no candidates, because a completion cannot display errors. It changes the
+// session to local reads with completionTimeout.
 func (c completer) fromCluster(
 	cmd *cobra.Command,
 	list func(context.Context, *session.Reader) ([]string, error),

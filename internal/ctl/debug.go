@@ -11,6 +11,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// debugCmd returns "debug", the parent of "debug bundle".
 func debugCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "debug",
@@ -23,6 +24,7 @@ func debugCmd(a *app) *cobra.Command {
 	return cmd
 }
 
+// bundleCmd returns "debug bundle", which writes a diagnostic archive for a bug report.
 func bundleCmd(a *app) *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{

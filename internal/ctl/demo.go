@@ -12,6 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/top"
 )
 
+// demoCmd returns "demo", which starts a temporary cluster on this host and demonstrates a failover
+// and a switchover.
 func demoCmd(a *app) *cobra.Command {
 	o := demo.Options{Out: a.console.Out, Logf: a.console.Noticef}
 	if before, called := strings.CutSuffix(os.Args[0], "sentinelctl"); called {

@@ -13,6 +13,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// diffCmd returns "diff", which shows configuration drift between a master and its replicas.
 func diffCmd(a *app) *cobra.Command {
 	q := &sentinelv1.CompareInstancesRequest{}
 	cmd := &cobra.Command{

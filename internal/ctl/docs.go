@@ -11,8 +11,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/version"
 )
 
-// docsCmd is a hidden command for packagers. It generates its pages from the command tree and the
-// table of directives, so they always match the program.
+// docsCmd returns the hidden command "docs", which prints a man page, a reference page or the
+// sample configuration. The pages are generated from the command tree and the table of directives,
+// so they always match the program.
 func docsCmd(a *app) *cobra.Command {
 	pages := map[string]func(root *cobra.Command) string{
 		"sentinelctl.1":    commandsManPage,
@@ -116,7 +117,7 @@ sentinel monitor mymaster 10.0.0.11 6379 2`)
 	return p.String()
 }
 
-// configurationReference returns docs/reference/configuration.md.
+// configurationReference generates the contents of docs/reference/configuration.md.
 func configurationReference() string {
 	var b strings.Builder
 	b.WriteString(
@@ -153,6 +154,7 @@ const manPageWidth = 72
 // manPage is a man(7) document under construction.
 type manPage struct{ strings.Builder }
 
+// newManPage starts a page with its title line and its NAME section. what is the one-line summary.
 func newManPage(name string, section int, what string) *manPage {
 	p := &manPage{}
 	fmt.Fprintf(p, ".TH %s %d \"\" \"sentineld %s\"\n", escapeRoff(strings.ToUpper(name)), section,

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// commandReference returns docs/reference/commands.md.
+// commandReference generates the contents of docs/reference/commands.md.
 func commandReference(root *cobra.Command) string {
 	var r markdownPage
 	r.WriteString(
@@ -65,7 +65,7 @@ func groupMembers(root *cobra.Command, g *cobra.Group) []*cobra.Command {
 
 func groupTitle(g *cobra.Group) string { return strings.TrimSuffix(g.Title, ":") }
 
-// commandLink returns a link to the section of a command.
+// commandLink returns a Markdown link to a command's section in the command reference.
 func commandLink(c *cobra.Command) string {
 	path := c.CommandPath()
 	return fmt.Sprintf("[%s](#%s)", codeSpan(strings.TrimPrefix(path, "sentinelctl ")),

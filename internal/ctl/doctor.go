@@ -15,6 +15,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// doctorCmd returns "doctor", which runs health checks and fails if they find a problem.
 func doctorCmd(a *app) *cobra.Command {
 	var all bool
 	var limit time.Duration
@@ -92,8 +93,8 @@ func printDiagnosis(out *console.Console, d *sentinelv1.DiagnoseResponse, names 
 	return err
 }
 
-// repeatsDoctor reports whether a command would only repeat the checks that doctor has just run for
-// names.
+// repeatsDoctor reports whether a command that the finding f suggests would only repeat the checks
+// that doctor has just run. names are the masters that were checked, or empty for all.
 func repeatsDoctor(names []string, f *sentinelv1.Finding, command string) bool {
 	if command == "sentinelctl doctor "+text.Args(f.GetMaster()) {
 		// After a timeout, checking one master instead of several is a real fix.

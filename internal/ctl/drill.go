@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
 )
 
+// drillCmd returns "drill", which tests a real switchover or crash and measures the client impact.
 func drillCmd(a *app) *cobra.Command {
 	var d drill.Options
 	var login redislogin.Flags

@@ -19,6 +19,7 @@ import (
 // recentEventCount is the number of past events that --follow prints first on a terminal.
 const recentEventCount = 10
 
+// eventsCmd returns "events", which prints or follows the event log.
 func eventsCmd(a *app) *cobra.Command {
 	var followOn bool
 	var since, master string
@@ -60,7 +61,8 @@ events. No event is lost between the past events and the new events.`,
 	return cmd
 }
 
-// parseSince parses a duration before now, or a timestamp. It returns the zero time for "".
+// parseSince parses the value of --since: a duration, which is subtracted from now, or an RFC 3339
+// timestamp. It returns the zero time for "".
 func parseSince(s string, now time.Time) (time.Time, error) {
 	if s == "" {
 		return time.Time{}, nil
@@ -77,8 +79,10 @@ func parseSince(s string, now time.Time) (time.Time, error) {
 }
 
 // streamEvents prints the events after a cursor, skipping those older than from. A nil cursor
-// starts at the present. If followOn is set, it keeps printing new events. If last is positive, it
-// prints only that many of the past events.
+// starts at the present, and an empty master selects all masters.
+//
+// If followOn is set, it keeps printing new events until ctx is done. A positive last, which
+// requires followOn, limits the past events to that many of the most recent.
 func streamEvents(
 	ctx context.Context,
 	a *app,
@@ -161,7 +165,8 @@ func printEvents(out *console.Console, events []*sentinelv1.Event, from time.Tim
 	return nil
 }
 
-// printEvent writes an event on one line, as JSON or in fixed-width columns.
+// printEvent writes an event to w on one line, as JSON or in fixed-width columns. out only selects
+// the format, and local is the value of the JSON field "local".
 func printEvent(out *console.Console, w io.Writer, e *sentinelv1.Event, local bool) error {
 	if out.JSON {
 		_, err := fmt.Fprintf(w, "%s,\"local\":%t}\n", bytes.TrimSuffix(sentinelv1.JSON(e), []byte("}")), local)

@@ -16,6 +16,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// ckquorumCmd returns "ckquorum", which checks whether a failover would succeed now.
 func ckquorumCmd(a *app) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
@@ -53,8 +54,9 @@ Exits with code 5 if a failover would not succeed.`,
 	return cmd
 }
 
-// printQuorum prints the quorum checks, and fails if any of them is negative. In JSON, --all
-// produces a list with the master names, and a single check is printed as it is.
+// printQuorum prints the quorum checks, and returns a failed check if any failover would not
+// succeed. responses[i] belongs to names[i]. The JSON output is a list if all is set, and otherwise
+// the single response.
 func printQuorum(
 	out *console.Console,
 	r *session.Reader,
@@ -93,6 +95,7 @@ func printQuorum(
 	return exit.Checkf("a failover would not succeed now for %d of %s", bad, text.Count(len(responses), "master"))
 }
 
+// explainCmd returns "explain", which shows the replica that a failover would promote, and why.
 func explainCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain NAME",
@@ -162,12 +165,12 @@ func printExplanation(
 // seeAbove replaces a reason that the output has already given.
 const seeAbove = "see above"
 
-// printedReasons records what explain has printed about a master, so that it gives each reason
-// once.
+// printedReasons records the reasons that explain has printed about a master, so that each reason
+// appears once.
 type printedReasons struct {
 	texts []string
-	// states are the codes of the findings that report the same state as the blocker with that
-	// code.
+	// states are the codes of the printed findings that make a blocker with the same code
+	// redundant.
 	states []string
 }
 
@@ -186,7 +189,7 @@ func newPrintedReasons(master string, shown []*sentinelv1.Finding) *printedReaso
 	return r
 }
 
-// has reports whether a reason has been printed.
+// has reports whether reason is a substring of any text that has been printed.
 func (r *printedReasons) has(reason string) bool {
 	return slices.ContainsFunc(r.texts, func(t string) bool { return strings.Contains(t, reason) })
 }
@@ -200,8 +203,8 @@ func (r *printedReasons) add(b *sentinelv1.Blocker) bool {
 	return true
 }
 
-// explainTable shows whether a failover and a switchover are possible, and the reasons that have
-// not been given yet.
+// explainTable shows the replica that would be promoted, the predicted loss, and the blockers and
+// warnings. It does not repeat the reasons in given, and adds the new reasons to given.
 func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons) *render.Table {
 	t := render.NewTable()
 	winner := "none"
@@ -269,7 +272,8 @@ func addSwitchoverTargets(t *render.Table, e *sentinelv1.ExplainMasterResponse) 
 	}
 }
 
-// candidateTable lists the replicas, and why each would not be promoted.
+// candidateTable lists the replicas, with the reason for each one that would not be promoted. A
+// reason that is already in given is shown as "see above".
 func candidateTable(candidates []*sentinelv1.Candidate, given *printedReasons) *render.Table {
 	t := render.NewTable("REPLICA", "SELECTED", "LAG", "LAST I/O", "OFFSET", "PRIORITY", "MEASURED", "REASON")
 	for _, c := range candidates {

@@ -17,6 +17,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// failoverCmd returns "failover", which promotes a replica and may lose unreplicated writes.
 func failoverCmd(a *app) *cobra.Command {
 	var to string
 	var force, yes bool
@@ -58,7 +59,9 @@ replicas then resync from that instance, which replaces their data.`,
 	return cmd
 }
 
-// runFailover asks for confirmation, starts a manual failover and follows it until it finishes.
+// runFailover asks for confirmation unless yes is set, starts a manual failover, follows it and
+// prints its record. It fails if the master was not switched. If q names the current master, it
+// succeeds without starting a failover.
 func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterRequest, yes bool) error {
 	r := a.session.Reader()
 	before, err := r.Master(ctx, q.GetName())

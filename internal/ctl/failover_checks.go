@@ -18,7 +18,8 @@ import (
 type failoverChecks map[string]*sentinelv1.FailoverCheck
 
 // readFailoverChecks asks the cluster whether failovers of the masters would succeed. If the
-// request fails, it returns nil, so that the masters can still be shown.
+// request fails, it returns nil, so that the masters can still be shown. It then prints a warning,
+// unless the node is too old for the request.
 func readFailoverChecks(
 	ctx context.Context,
 	out *console.Console,

@@ -21,6 +21,8 @@ import (
 // systemConfig is the system-wide configuration file. The user's file overrides it.
 const systemConfig = "/etc/sentineld/sentinelctl.conf"
 
+// registerGlobalFlags adds the persistent flags to root, bound to the session settings and
+// a.format.
 func (a *app) registerGlobalFlags(root *cobra.Command) {
 	f, s := root.PersistentFlags(), &a.session.Settings
 	f.StringVar(&s.Endpoints, "endpoints", "127.0.0.1:26479", "gRPC addresses of the nodes, as `HOST:PORT,...`")
@@ -37,8 +39,9 @@ func (a *app) registerGlobalFlags(root *cobra.Command) {
 	f.StringVar(&s.KeyFile, "key", "", "private key `FILE` for the client certificate")
 }
 
-// resolveGlobalFlags sets the global flags that are not on the command line from the environment
-// and the configuration files. It then validates them and configures the console.
+// resolveGlobalFlags sets the global flags that are not on the command line from the environment,
+// or else from the configuration files. It then validates --output and --timeout, and configures
+// the console. The connection flags are validated only when the session connects.
 func (a *app) resolveGlobalFlags(cmd *cobra.Command) error {
 	files, err := readConfigs()
 	if err != nil {
@@ -110,7 +113,9 @@ func readConfigs() (map[string]configValue, error) {
 	return values, nil
 }
 
-// parseConfig adds the "name value" lines of a file to into. Lines that begin with # are comments.
+// parseConfig adds the "name value" lines from r to into, replacing earlier values. Lines that
+// begin with # are comments. An unknown name or a missing value is a usage error, but the values
+// are not validated. path is used only in messages.
 func parseConfig(r io.Reader, path string, into map[string]configValue) error {
 	raw, err := files.Read(r)
 	if err != nil {

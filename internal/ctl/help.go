@@ -28,7 +28,7 @@ func wrapFlagUsages(root *cobra.Command) {
 		fmt.Sprintf(".FlagUsagesWrapped %d ", helpWidth)))
 }
 
-// visibleCommands returns the documented commands below parent, each followed by its own
+// visibleCommands returns the commands below parent that are not hidden, each followed by its own
 // subcommands.
 func visibleCommands(parent *cobra.Command) []*cobra.Command {
 	var all []*cobra.Command

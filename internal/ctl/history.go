@@ -12,6 +12,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// historyCmd returns "history", which lists past failovers and switchovers.
 func historyCmd(a *app) *cobra.Command {
 	var limit int
 	var steps bool

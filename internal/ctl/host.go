@@ -13,6 +13,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// hostCmd returns "host", the parent of "host drain" and "host undrain".
 func hostCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "host",
@@ -26,6 +27,8 @@ func hostCmd(a *app) *cobra.Command {
 	return cmd
 }
 
+// hostDrainCmd returns "host drain", which switches all masters away from a Redis host and puts the
+// host's instances into maintenance mode.
 func hostDrainCmd(a *app) *cobra.Command {
 	var s maintenanceFlags
 	var dryRun bool
@@ -63,6 +66,8 @@ If a drain is interrupted, run the command again.`,
 	return cmd
 }
 
+// hostUndrainCmd returns "host undrain", which ends maintenance mode for a host's instances. It
+// does not switch any master back.
 func hostUndrainCmd(a *app) *cobra.Command {
 	var wait bool
 	var limit time.Duration

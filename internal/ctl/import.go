@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// importCmd returns "import", which creates paused masters from running Redis Sentinels.
 func importCmd(a *app) *cobra.Command {
 	var from []string
 	var with, passFile string

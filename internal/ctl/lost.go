@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 )
 
+// lostWritesCmd returns "lost-writes" with its subcommands list, show, done, replay and copy.
 func lostWritesCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lost-writes",
@@ -48,6 +49,8 @@ func lostWritesCmd(a *app) *cobra.Command {
 	return cmd
 }
 
+// copyCmd returns "lost-writes copy", which copies the keys that exist only on a replica to its
+// master.
 func copyCmd(a *app) *cobra.Command {
 	var login redislogin.Flags
 	var yes, keep bool
@@ -87,6 +90,7 @@ postpone the resync and review those keys, use --keep-quarantine.`,
 	return cmd
 }
 
+// replayCmd returns "lost-writes replay", which replays a lost-writes file on the current master.
 func replayCmd(a *app) *cobra.Command {
 	var p lost.ReplayOptions
 	var login redislogin.Flags

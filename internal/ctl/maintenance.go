@@ -13,6 +13,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// maintenanceCmd returns "maintenance", the parent of "maintenance start" and "maintenance end".
 func maintenanceCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "maintenance",
@@ -44,6 +45,7 @@ func (s *maintenanceFlags) register(cmd *cobra.Command, ends string) {
 	cmd.Flags().StringVar(&s.reason, "reason", "", "reason for the maintenance, shown to other operators")
 }
 
+// validate returns a usage error if --for is neither 0 nor at least 1ms.
 func (s *maintenanceFlags) validate() error {
 	if s.duration < 0 || s.duration > 0 && s.duration < time.Millisecond {
 		return exit.Usagef("--for %v: must be at least 1ms", s.duration)
@@ -83,6 +85,7 @@ To put the only promotable replica of a master into maintenance mode, you must u
 	return cmd
 }
 
+// startMaintenance sends the request, and prints when the maintenance will end.
 func startMaintenance(ctx context.Context, a *app, q *sentinelv1.StartMaintenanceRequest) error {
 	resp, err := a.session.API.StartMaintenance(ctx, q)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// mastersCmd returns "masters", which lists all monitored masters.
 func mastersCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:        "masters",
@@ -53,6 +54,8 @@ out that it has no replica.`,
 	}
 }
 
+// mastersTable returns one row for each master. c and v refine the status and the note, and either
+// may be nil.
 func mastersTable(masters []*sentinelv1.Master, c failoverChecks, v *sentinelv1.Verdict) *render.Table {
 	worst := v.WorstProblems()
 	t := render.NewTable("NAME", "STATUS", "ADDRESS", "EPOCH", "REPLICAS", "QUORUM", "NOTE")
@@ -69,7 +72,8 @@ func mastersTable(masters []*sentinelv1.Master, c failoverChecks, v *sentinelv1.
 // some are down or not replicating, it returns a ratio, such as "1/2 up".
 func formatReplicaCount(m *sentinelv1.Master) string {
 	up, all := 0, 0
-	// While the master is down, no replica can have a link to it.
+	// While the master is down, no replica can have a replication link, so a missing link is
+	// ignored.
 	down := m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN ||
 		m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN
 	for _, in := range m.GetInstances() {
@@ -93,6 +97,7 @@ func formatReplicaCount(m *sentinelv1.Master) string {
 	return fmt.Sprintf("%d/%d up", up, all)
 }
 
+// masterCmd returns "master", which shows the status and options of one master.
 func masterCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:               "master NAME",
@@ -116,6 +121,8 @@ func masterCmd(a *app) *cobra.Command {
 	}
 }
 
+// masterTable returns the status and options of a master as name-value rows, with passwords masked.
+// c and v refine the status and the note, and either may be nil.
 func masterTable(m *sentinelv1.Master, c failoverChecks, v *sentinelv1.Verdict) *render.Table {
 	worst := v.WorstProblems()
 	t := render.NewTable()
@@ -154,6 +161,8 @@ The values come from the sentineld node that handles the request.`,
 	}
 }
 
+// replicasTable returns one row for each replica. It has a MAINTENANCE column only if a replica is
+// in maintenance mode.
 func replicasTable(replicas []*sentinelv1.Instance) *render.Table {
 	head := []string{"ADDRESS", "STATUS", "LINK", "REPLICA OF", "LAG", "OFFSET", "PRIORITY", "PING", "SEEN AS DOWN BY"}
 	some := slices.ContainsFunc(replicas, func(in *sentinelv1.Instance) bool { return in.GetMaintenance() != nil })
@@ -215,6 +224,7 @@ type masterAddrJSON struct {
 	Local     bool   `json:"local"`
 }
 
+// masterAddrCmd returns "get-master-addr", which prints a master's current address as HOST PORT.
 func masterAddrCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "get-master-addr NAME",

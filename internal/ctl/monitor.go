@@ -21,6 +21,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// monitorCmd returns "monitor", which adds a master and waits briefly for the discovery of its
+// replicas.
 func monitorCmd(a *app) *cobra.Command {
 	var pairs []string
 	var force bool
@@ -74,7 +76,8 @@ defaults to 0, which disables crash detection.`,
 	return cmd
 }
 
-// formatDownTimeouts describes how soon a master with these options is considered down.
+// formatDownTimeouts describes how soon a master with these options is considered down. The result
+// begins with "; ", so that it can be appended to a message.
 func formatDownTimeouts(o *sentinelv1.MasterOptions) string {
 	crash, silence := o.GetCrashAfterMs(), o.GetDownAfterMs()
 	if crash == 0 || crash >= silence {
@@ -91,8 +94,8 @@ func formatDownTimeouts(o *sentinelv1.MasterOptions) string {
 const replicaDiscoveryTimeout = 3 * time.Second
 
 // awaitReplicas waits until the nodes have discovered and probed the replicas of a new master, so
-// that the next command sees the whole group. It gives up silently after replicaDiscoveryTimeout,
-// because the master is monitored either way.
+// that the next command sees the whole group. It gives up silently after an error or after
+// replicaDiscoveryTimeout, because the master is monitored either way.
 func awaitReplicas(ctx context.Context, a *app, name string) {
 	ctx, cancel := context.WithTimeout(ctx, replicaDiscoveryTimeout)
 	defer cancel()
@@ -114,6 +117,7 @@ func awaitReplicas(ctx context.Context, a *app, name string) {
 	}
 }
 
+// setCmd returns "set", which changes the options of one master.
 func setCmd(a *app) *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
@@ -194,8 +198,8 @@ func optionPairs(args []string) []string {
 }
 
 // loadRenamedCommands copies the master's current renamed commands into q if pairs sets
-// rename-command, because an update replaces the whole map. It also sets the expected revision, so
-// that a concurrent update is not overwritten.
+// rename-command, because an update replaces the whole map. In that case, it requires a leader, and
+// also sets the expected revision, so that a concurrent update is not overwritten.
 func loadRenamedCommands(ctx context.Context, a *app, q *sentinelv1.UpdateMasterRequest, pairs []string) error {
 	if !slices.ContainsFunc(pairs, func(p string) bool {
 		return strings.HasPrefix(strings.ToLower(p), "rename-command=")
@@ -216,6 +220,7 @@ func loadRenamedCommands(ctx context.Context, a *app, q *sentinelv1.UpdateMaster
 	return nil
 }
 
+// removeCmd returns "remove", which stops monitoring a master after confirmation.
 func removeCmd(a *app) *cobra.Command {
 	var ifExists, yes bool
 	cmd := &cobra.Command{
@@ -248,6 +253,7 @@ func addYesFlag(cmd *cobra.Command, yes *bool) {
 	cmd.Flags().BoolVar(yes, "yes", false, "do not ask for confirmation")
 }
 
+// resetCmd returns "reset", which rediscovers the replicas of the masters that match a pattern.
 func resetCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "reset PATTERN",
@@ -275,6 +281,7 @@ the master as down (SDOWN), the command also clears that report.`,
 	}
 }
 
+// forgetCmd returns "forget", which stops monitoring a replica.
 func forgetCmd(a *app) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
@@ -304,7 +311,8 @@ the master still lists the replica in INFO replication, sentineld discovers the 
 	return cmd
 }
 
-// confirmForget asks for confirmation if the instance at the address is quarantined.
+// confirmForget validates the removal of a replica with the cluster, and asks for confirmation if
+// the replica is quarantined. If yes is set, it does neither.
 func confirmForget(ctx context.Context, a *app, at *sentinelv1.Address, yes bool) error {
 	if yes {
 		return nil

@@ -9,6 +9,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// nodesCmd returns "nodes", which lists the sentineld nodes of the cluster.
 func nodesCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "nodes",
@@ -58,6 +59,7 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 	return t
 }
 
+// nodeCmd returns "node", the parent of remove, drain, undrain and transfer-leadership.
 func nodeCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
@@ -105,6 +107,7 @@ voters. --force overrides only this quorum check.`,
 	return cmd
 }
 
+// nodeDrainCmd returns "node drain", which keeps a sentineld node from being the Raft leader.
 func nodeDrainCmd(a *app) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
@@ -139,6 +142,7 @@ The command is refused if no other reachable voter can become the leader.`,
 	return cmd
 }
 
+// nodeUndrainCmd returns "node undrain", which allows a drained node to be the Raft leader again.
 func nodeUndrainCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:               "undrain NODE",
@@ -155,6 +159,7 @@ func nodeUndrainCmd(a *app) *cobra.Command {
 	}
 }
 
+// transferCmd returns "node transfer-leadership", which moves Raft leadership to another voter.
 func transferCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leadership [NODE]",

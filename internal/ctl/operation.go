@@ -12,6 +12,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// operationCmd returns "operation", which shows or follows a failover or switchover by its ID.
 func operationCmd(a *app) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
@@ -36,7 +37,8 @@ then the same as for the failover or switchover command that started the operati
 	return cmd
 }
 
-// showOperation prints the current record of an operation.
+// showOperation prints the current record of an operation. It succeeds even if the operation
+// failed. An unknown ID is a refusal.
 func showOperation(ctx context.Context, a *app, id string) error {
 	r := a.session.Reader()
 	all, err := r.Failovers(ctx, &sentinelv1.ListFailoversRequest{OperationId: id}, 1)
@@ -55,7 +57,8 @@ func showOperation(ctx context.Context, a *app, id string) error {
 		func() *render.Table { return render.Failover(f) })
 }
 
-// awaitOperation prints the steps of an operation until it finishes, and returns its outcome.
+// awaitOperation prints the steps of an operation until it finishes, with no time limit, and then
+// prints its record. It fails if the operation did not switch the master.
 func awaitOperation(ctx context.Context, a *app, id string) error {
 	last, err := a.tracker(false).Follow(ctx, id, nil, 0)
 	if err != nil {

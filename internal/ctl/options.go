@@ -12,8 +12,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// setOptions parses OPTION=VALUE pairs into o, and returns the field paths for the update mask. The
-// value @FILE is read from a file and the value - from stdin, which keeps passwords out of the
+// setOptions parses OPTION=VALUE pairs into o, and returns the field paths for the update mask. An
+// unknown option, an invalid value or a repeated option is a usage error. Only rename-command may
+// be repeated, and it extends the renamed commands that o already has.
+//
+// The value @FILE is read from a file and the value - from stdin, which keeps passwords out of the
 // process list.
 func setOptions(out *console.Console, o *sentinelv1.MasterOptions, pairs []string) ([]string, error) {
 	wanted := raftfsm.Options{RenameCommand: o.GetRenameCommand()}

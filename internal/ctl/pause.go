@@ -11,6 +11,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// pauseCmd returns "pause", which suspends failover and reconfiguration for one master or all
+// masters. It does not pause Redis clients.
 func pauseCmd(a *app) *cobra.Command {
 	var all bool
 	var span time.Duration
@@ -61,6 +63,7 @@ safety checks of "sentinelctl resume".`,
 	return cmd
 }
 
+// pauseMaster sends the request, and prints when the pause will end.
 func pauseMaster(ctx context.Context, a *app, q *sentinelv1.PauseMasterRequest) error {
 	resp, err := a.session.API.PauseMaster(ctx, q)
 	if err != nil {
@@ -74,8 +77,9 @@ func pauseMaster(ctx context.Context, a *app, q *sentinelv1.PauseMasterRequest) 
 		q.GetName()+" is already paused; nothing was changed")
 }
 
-// selectMasters returns the master named in args, or all masters if all is set. Exactly one of the
-// two must be given.
+// selectMasters returns the name in args, without checking that the master exists, or the names of
+// all masters if all is set. If both or neither are given, it returns a usage error that quotes
+// usage.
 func selectMasters(ctx context.Context, a *app, all bool, args []string, usage string) ([]string, error) {
 	if all == (len(args) == 1) {
 		return nil, exit.Usagef("usage: %s: specify either a master name or --all", usage)

@@ -12,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// proxyCmd returns "proxy", the parent of list, add and remove.
 func proxyCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "proxy",
@@ -25,6 +26,7 @@ func proxyCmd(a *app) *cobra.Command {
 	return cmd
 }
 
+// proxyListCmd returns "proxy list", which lists the proxies of the contacted node only.
 func proxyListCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
@@ -55,6 +57,7 @@ func proxyListCmd(a *app) *cobra.Command {
 	}
 }
 
+// proxyAddCmd returns "proxy add", which opens a proxy port on every node.
 func proxyAddCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "add NAME [ADDRESS:]PORT [master | replicas [master]]",
@@ -90,6 +93,7 @@ Every reachable node must be able to open the port, or the command is refused.`,
 	}
 }
 
+// proxyRemoveCmd returns "proxy remove", which closes a proxy port on every node.
 func proxyRemoveCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove [ADDRESS:]PORT",

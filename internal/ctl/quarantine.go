@@ -11,6 +11,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// quarantineCmd returns "quarantine" with its only subcommand, discard.
 func quarantineCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quarantine",

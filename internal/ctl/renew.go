@@ -14,12 +14,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
-// renewWithin is how long before its expiry a certificate is renewed. The doctor warns for the same
-// period.
+// renewWithin is the remaining lifetime at which a certificate is renewed. The doctor starts to
+// warn at the same remaining lifetime.
 const renewWithin = 30 * 24 * time.Hour
 
-// renewCertificates renews the expiring certificates that "tls init" created in dir, and prints
-// where to install the new files.
+// renewCertificates renews the expiring certificates that "tls init" created in dir, including the
+// CA certificate, and prints where to install the new files. It also updates the copy of ca.crt in
+// each subdirectory. A failure in one subdirectory does not stop the others.
 func renewCertificates(out *console.Console, dir string) error {
 	caFile := filepath.Join(dir, "ca.crt")
 	if _, err := os.Stat(caFile); err != nil {
@@ -98,8 +99,8 @@ func clientInstallStep(file, setting string) string {
 		"    If your applications use this certificate, replace their copies too.", file, setting, setting)
 }
 
-// renewCertificate renews a certificate if it expires within renewWithin, and reports whether it
-// did.
+// renewCertificate replaces a certificate file if it has expired or expires within renewWithin, and
+// reports whether it did. It prints the expiry date in either case.
 func renewCertificate(out *console.Console, authority *certs.Authority, file string) (bool, error) {
 	cert, err := certs.ReadCertificate(file)
 	if err != nil {

@@ -71,8 +71,8 @@ func retainedEvents(ctx context.Context, a *app, master string) ([]*sentinelv1.E
 	return events, ctx.Err()
 }
 
-// restartsWithoutFailover returns the restarts of masters that no failover responded to, oldest
-// first. It modifies events.
+// restartsWithoutFailover returns the events of master restarts that did not cause a failover,
+// oldest first. It overwrites the elements of events.
 func restartsWithoutFailover(events []*sentinelv1.Event, failovers []*sentinelv1.Failover) []*sentinelv1.Event {
 	restarts := slices.DeleteFunc(events, func(e *sentinelv1.Event) bool {
 		return e.GetKind() != raftfsm.EventReboot || e.GetRole() != sentinelv1.Role_ROLE_MASTER
@@ -80,8 +80,8 @@ func restartsWithoutFailover(events []*sentinelv1.Event, failovers []*sentinelv1
 	replaced := map[*sentinelv1.Event]bool{}
 	for _, f := range failovers {
 		for _, e := range slices.Backward(restarts) {
-			// A failover covers only the latest restart. The writes that earlier restarts lost stay
-			// lost.
+			// A failover covers only the latest restart. It cannot recover the writes that were
+			// lost in earlier restarts.
 			if isFailoverForRestart(f, e) {
 				replaced[e] = true
 				break

@@ -18,6 +18,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// resumeCmd returns "resume", which enables failover again for paused or held masters.
 func resumeCmd(a *app) *cobra.Command {
 	var adopt string
 	var all, enforce, force, incomplete, yes bool
@@ -94,7 +95,9 @@ The overridden check is also recorded in the resume event.`,
 	return cmd
 }
 
-// mastersToResume returns the master named in args, or with all, every paused or held master.
+// mastersToResume returns the name in args or, if all is set, the sorted names of all paused or
+// held masters, which requires a leader. If there are none, it prints a notice and returns no
+// error.
 func mastersToResume(ctx context.Context, a *app, all bool, args []string, usage string) ([]string, error) {
 	if !all || len(args) > 0 {
 		return selectMasters(ctx, a, all, args, usage)
@@ -116,7 +119,8 @@ func mastersToResume(ctx context.Context, a *app, all bool, args []string, usage
 	return names, nil
 }
 
-// resumeEach resumes the named masters. A failure for one master does not stop the others.
+// resumeEach sends q once for each master, overwriting q.Name, and prints each outcome. A failure
+// for one master does not stop the others, but makes resumeEach return an error.
 func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, names []string) error {
 	var failed []string
 	var last error
@@ -151,8 +155,9 @@ func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, 
 // leader takes fresh measurements before it chooses a replica.
 const failoverDecisionWait = 2 * time.Second
 
-// describeResume returns the message for a resumed master. If the master is down, it waits up to
-// wait for a failover, and reports either the new master or the reason why no failover starts.
+// describeResume returns the message for a resumed master. If the master is down or unresponsive
+// and the output is text, it waits up to wait for a failover. The message then names the new
+// master, or the reason why no failover starts.
 func describeResume(
 	ctx context.Context,
 	a *app,

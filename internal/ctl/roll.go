@@ -23,6 +23,7 @@ type rollFlags struct {
 	all   bool
 }
 
+// rollCmd returns "roll", which performs a rolling restart of Redis instances.
 func rollCmd(a *app) *cobra.Command {
 	r := &rollFlags{}
 	cmd := &cobra.Command{

@@ -15,6 +15,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// statusCmd returns "status", which shows the cluster's problems and health, and can wait until the
+// cluster is healthy.
 func statusCmd(a *app) *cobra.Command {
 	var wait string
 	var limit time.Duration
@@ -100,7 +102,8 @@ failed over. The "masters" row of the output shows how many masters have no repl
 }
 
 // awaitHealthy polls the status until the cluster is healthy. After limit, it returns the last
-// response or error. Unreachable nodes and a missing leader do not end the wait.
+// response or error, so a nil error does not imply a healthy cluster. Unreachable nodes and a
+// missing leader do not end the wait, but any other error does.
 func awaitHealthy(ctx context.Context, a *app, limit time.Duration) (*sentinelv1.GetStatusResponse, error) {
 	end := time.Now().Add(limit)
 	for {
@@ -117,7 +120,8 @@ func awaitHealthy(ctx context.Context, a *app, limit time.Duration) (*sentinelv1
 	}
 }
 
-// statusSummary is the default footer. Scripts read its healthy and leader rows.
+// statusSummary returns the short table that status prints below the findings. Scripts read its
+// healthy and leader rows.
 func statusSummary(s *sentinelv1.GetStatusResponse) *render.Table {
 	t := render.NewTable()
 	t.Add("healthy", formatHealth(s))
@@ -126,7 +130,7 @@ func statusSummary(s *sentinelv1.GetStatusResponse) *render.Table {
 	return t
 }
 
-// statusTable is the footer for --verbose.
+// statusTable returns the detailed table that status --verbose prints below the findings.
 func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	t := render.NewTable()
 	t.Add("cluster", fmt.Sprintf("%s (%s)", s.GetClusterName(), s.GetClusterId()))
@@ -154,8 +158,8 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	return t
 }
 
-// formatHealth describes whether it is safe to stop a node. This is independent of the problem
-// count: some problems do not make it unsafe, and some warnings do.
+// formatHealth describes whether it is safe to stop a node. The answer is independent of the
+// problem count: a stop can be safe despite a problem, and unsafe because of a warning.
 func formatHealth(s *sentinelv1.GetStatusResponse) string {
 	switch {
 	case !s.GetHealthy() && sentinelv1.VerdictOf(s).GetProblems() == 0 && len(s.GetProblems()) > 0:
@@ -168,6 +172,8 @@ func formatHealth(s *sentinelv1.GetStatusResponse) string {
 	return "yes"
 }
 
+// formatLeader returns the leader's node ID, or "unknown". If the contacted node is not the leader,
+// it adds the time since that node's last contact with the leader.
 func formatLeader(s *sentinelv1.GetStatusResponse) string {
 	switch {
 	case s.GetLeaderNodeId() == "":
@@ -196,6 +202,8 @@ func formatVersions(versions []*sentinelv1.RunningVersion) string {
 	return strings.Join(words, "; ")
 }
 
+// formatMasterCounts returns the total and the counts by state, such as "3: 2 up, 1 sdown, 0
+// odown". Other states appear only if their count is not 0.
 func formatMasterCounts(s *sentinelv1.GetStatusResponse) string {
 	text := fmt.Sprintf("%d: %d up, %d sdown, %d odown", s.GetMasters(), s.GetMastersOk(), s.GetMastersSdown(),
 		s.GetMastersOdown())

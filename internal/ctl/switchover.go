@@ -15,6 +15,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// switchoverCmd returns "switchover", which promotes a replica without losing writes.
 func switchoverCmd(a *app) *cobra.Command {
 	var to string
 	var dry, verbose bool
@@ -65,7 +66,9 @@ Exit codes:
 	return cmd
 }
 
-// runSwitchover starts a switchover, follows it until it finishes, and prints the result.
+// runSwitchover starts a switchover, follows it until it finishes, and prints the result. It fails
+// if the master was not switched. For a dry run, or if q names the current master, it only prints a
+// message.
 func runSwitchover(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRequest, verbose bool) error {
 	tracker := a.tracker(!verbose)
 	resp, err := tracker.BeginSwitchover(ctx, q)

@@ -12,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 )
 
+// tlsCmd returns "tls" with its only subcommand, init, which creates or renews certificates.
 func tlsCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "tls",
@@ -67,8 +68,9 @@ certificates keep their names and private keys.`,
 // loopbackNames are added to every node certificate, for clients on the node's own host.
 var loopbackNames = []string{"localhost", "127.0.0.1", "::1"}
 
-// makeCertificates creates the CA, a certificate for each host and a client certificate in dir. It
-// keeps those that already exist.
+// makeCertificates creates the CA, a certificate for each host and a client certificate in dir, and
+// prints how to install them. Each element of hosts is a comma-separated list of one node's names.
+// Existing certificates are kept, even if they have expired or have other names.
 func makeCertificates(out *console.Console, dir string, hosts []string) error {
 	for _, h := range hosts {
 		if h == "" || strings.ContainsAny(h, "/\\ ") || strings.HasPrefix(h, ".") || strings.HasPrefix(h, ",") {
@@ -100,7 +102,7 @@ func makeCertificates(out *console.Console, dir string, hosts []string) error {
 			return err
 		}
 		out.Linef("created %s", certFile)
-		return os.WriteFile(filepath.Join(to, "ca.crt"), authority.PEM, 0o644) //nolint:gosec // everybody may know it
+		return os.WriteFile(filepath.Join(to, "ca.crt"), authority.PEM, 0o644) //nolint:gosec // a public certificate
 	}
 	for _, h := range hosts {
 		names := strings.Split(h, ",")

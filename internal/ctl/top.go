@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/top"
 )
 
+// topCmd returns "top", which shows a live view of the cluster and requires a terminal.
 func topCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "top [NAME]",
@@ -47,6 +48,8 @@ the environment variable NO_COLOR.`,
 	}
 }
 
+// topOptions configures the live view from the global flags. master, if not empty, selects the
+// first page. captions is nil except in the demo.
 func topOptions(a *app, c *client.Client, master string, captions <-chan string) top.Options {
 	return top.Options{
 		Cluster: c, In: a.console.In, Out: a.console.Out, Master: master, Local: a.session.Settings.Local,

@@ -14,6 +14,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// userCmd returns "user", the parent of list, set and remove. They manage the users of sentineld,
+// not of Redis.
 func userCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "user",
@@ -55,6 +57,7 @@ SOURCE shows whether a user is stored in the cluster or defined in that node's c
 	}
 }
 
+// userSetCmd returns "user set", which creates a user or adds ACL rules to an existing user.
 func userSetCmd(a *app) *cobra.Command {
 	var generate bool
 	var file string
@@ -116,9 +119,12 @@ To change a user that is defined in a node's configuration file, edit that file.
 	return cmd
 }
 
-// mayBeApplied reports whether a change to a user may have taken effect. Even a refusal or an
-// authentication error does not rule that out: if one node commits the change and its response is
-// lost, the client repeats the request at another node, and returns only that node's error.
+// mayBeApplied reports whether a change to a user may have taken effect, given the request's error.
+// It is false only for a usage error, or if the request was never sent.
+//
+// A refusal or an authentication error proves nothing: if one node commits the change and its
+// response is lost, the client repeats the request at another node, and returns only that node's
+// error.
 func mayBeApplied(err error) bool {
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
 		return none.Sent
@@ -137,6 +143,7 @@ func rulesWithoutHashes(u *sentinelv1.User) []string {
 	return out
 }
 
+// userRemoveCmd returns "user remove", which refuses to remove the default user.
 func userRemoveCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:         "remove NAME",

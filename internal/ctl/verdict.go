@@ -23,7 +23,8 @@ func findingsScreen(out *console.Console) render.Screen {
 	return render.Screen{Width: terminal.Width(out.Out)}
 }
 
-// printVerdict writes a verdict above a table, and returns the findings whose text it wrote.
+// printVerdict writes a verdict to stdout, and returns the findings whose text it wrote. It writes
+// nothing if v is nil or the output is JSON.
 func printVerdict(out *console.Console, v *sentinelv1.Verdict, screen render.Screen) ([]*sentinelv1.Finding, error) {
 	if v == nil || out.JSON {
 		return nil, nil

@@ -1,5 +1,5 @@
 // Package apply implements "sentinelctl apply" and "sentinelctl import". It sends the changes that
-// package plan computes, and reports what became of each.
+// package plan computes, and reports the outcome of each.
 package apply
 
 import (
@@ -61,6 +61,9 @@ type applyJSON struct {
 // Apply updates the masters and settings of the cluster to match a file in sentinel.conf syntax,
 // and prints the outcome. prune also removes the masters that are not in the file, and yes skips
 // the prompts.
+//
+// Apply is not atomic, so some changes may have been made even if it fails. A dry run that finds a
+// difference returns a failed check.
 func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes bool) error {
 	w, err := a.readConfig(file)
 	if err != nil {
@@ -120,8 +123,9 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	return a.printOutcome(&out, &out.Changed, slices.Concat(first, removals), dryRun)
 }
 
-// applyChanges makes the changes in first, and then the removals. It skips the removals if any
-// other change failed, so that a faulty file never removes a master.
+// applyChanges makes the changes in first, and then the removals, and records the outcome in each
+// change. It skips the removals if any other change failed, so that a faulty file never removes a
+// master.
 //
 // A new master that needs the address of a removed master is created after the removal. If that
 // creation fails, the removed master is added back.
@@ -168,7 +172,8 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 }
 
 // validateReplacement checks whether the new master c could replace old, by validating an
-// equivalent update of old.
+// equivalent update of old. If old has a password, which a rollback could not retrieve, even a
+// warning is an error.
 func (a *Applier) validateReplacement(ctx context.Context, c, old *plan.Change) error {
 	q, err := c.ValidationRequest(old.Master)
 	if err != nil {
@@ -185,8 +190,9 @@ func (a *Applier) validateReplacement(ctx context.Context, c, old *plan.Change) 
 	return err
 }
 
-// undoRemoval adds the removed master old back after its replacement c failed, so that its
-// instances do not stay unmonitored. It records the outcome in both changes.
+// undoRemoval adds the removed master old back after its replacement c failed, so that the
+// instances do not stay unmonitored. It records the outcome in both changes. If c turns out to
+// exist after all, it marks c as done instead.
 func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 	q, err := c.Recreate(old.Master, time.Now())
 	if err == nil {
@@ -195,7 +201,8 @@ func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 	why, _ := exit.Reason(err)
 	switch why {
 	case "NOT_A_MASTER", "AUTH_REJECTED", "LOOPBACK_MASTER":
-		// The instances had this problem before the removal, so it must not keep them unmonitored.
+		// The instances had this problem before the removal too, so force the request instead of
+		// leaving them unmonitored.
 		old.Note("added back despite this error: %s", a.Console.Describe(err))
 		q.Force = true
 		_, err = a.send(ctx, old, q, false)
@@ -223,7 +230,8 @@ func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 }
 
 // changedPasswords reports, by master name, whether the password in the file differs from the
-// stored one. The cluster never reveals a password, so this is detected by validating an update.
+// stored one. The cluster never reveals a password, so changedPasswords sends a validate-only
+// update for each password.
 func (a *Applier) changedPasswords(
 	ctx context.Context,
 	seeds []conf.Seed,
@@ -247,7 +255,7 @@ func (a *Applier) changedPasswords(
 }
 
 // readConfig parses a file in sentinel.conf syntax and prints its warnings. The path "-" is stdin.
-// The masters in known need no monitor line.
+// The file may set options for the masters named in known without a "sentinel monitor" line.
 func (a *Applier) readConfig(path string, known ...string) (*conf.DesiredState, error) {
 	w, warnings, err := conf.ParseDesiredState(conf.Input{Args: []string{path}, Open: a.openConfig}, known...)
 	for _, warning := range warnings {

@@ -52,8 +52,8 @@ func (a *Applier) call(ctx context.Context, request proto.Message, validate bool
 	return nil, fmt.Errorf("unsupported request type %T", request)
 }
 
-// sendWithScriptFallback sends a change. If the cluster rejects its scripts, it sends the change
-// again without them, if the change allows that.
+// sendWithScriptFallback sends a change, and reports whether it changes anything. If the cluster
+// rejects the script options of an import, it removes them from c and sends the remaining options.
 func (a *Applier) sendWithScriptFallback(ctx context.Context, c *plan.Change, validate bool) (bool, error) {
 	changed, err := a.send(ctx, c, c.Request, validate)
 	if why, meta := exit.Reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") &&
@@ -69,8 +69,11 @@ func (a *Applier) sendWithScriptFallback(ctx context.Context, c *plan.Change, va
 // sender sends one change. Tests replace [Applier.sendWithScriptFallback] with their own.
 type sender func(ctx context.Context, c *plan.Change, validate bool) (changed bool, err error)
 
-// attempt sends a change and records the outcome in c. It returns false if further changes are
-// pointless, because the cluster is unreachable or the user interrupted the command.
+// attempt sends a change and records the outcome in c. It repeats the change once if the outcome is
+// unknown, and skips a change that has no request or has already failed.
+//
+// The result is not the success of c. It is false only if further changes are pointless, because
+// the cluster is unreachable or the user interrupted the command.
 func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRun bool) bool {
 	if c.Request == nil || c.Err != nil {
 		return true
@@ -98,7 +101,8 @@ func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRu
 const maxConcurrentChanges = 32
 
 // attemptAll sends the first change alone, to learn whether the cluster is reachable, and then the
-// others concurrently. Once the cluster is unreachable, it marks the remaining changes as skipped.
+// others concurrently. It waits for all of them, and records the outcome in each change. Once the
+// cluster is unreachable or the user interrupts, it marks the remaining changes as skipped.
 func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Change, dryRun bool) {
 	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool {
 		return c.Request == nil || c.Err != nil
@@ -213,8 +217,9 @@ func planTable(changes []*plan.Change, dryRun bool) *render.Table {
 	return t
 }
 
-// printOutcome sets *changed, and prints either document as JSON, or a table with the notes on
-// stderr. It returns the overall error.
+// printOutcome prints document as JSON, or else the changes as a table with their notes on stderr,
+// and returns [overallError]. changed must point to a field of document, and is first set to
+// whether any change was made.
 func (a *Applier) printOutcome(document any, changed *bool, changes []*plan.Change, dryRun bool) error {
 	*changed = slices.ContainsFunc(changes, func(c *plan.Change) bool { return c.Done })
 	if a.Console.JSON {

@@ -29,8 +29,9 @@ type importJSON struct {
 	Masters       []*plan.Change      `json:"masters"`
 }
 
-// Import creates paused masters from the Redis Sentinels at the addresses in from, and prints the
-// outcome. with optionally names a file whose options override those of the Sentinels.
+// Import creates paused masters from the Redis Sentinels at the addresses in from, updates existing
+// masters only if they are paused, and prints the outcome. It imports nothing unless every Sentinel
+// responds. with optionally names a file whose options override those of the Sentinels.
 func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin, with string, dryRun bool) error {
 	sentinels, err := a.querySentinels(ctx, from, login)
 	if err != nil {
@@ -61,8 +62,8 @@ func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin
 	return a.printOutcome(&out, &out.Changed, out.Masters, dryRun)
 }
 
-// readOverrides returns the options that the file named by with has for the Sentinels' masters. It
-// reports and drops any other master.
+// readOverrides reads the per-master options from the file named by with, or returns nil if with is
+// empty. Masters that no Sentinel monitors are reported on stderr and dropped.
 func (a *Applier) readOverrides(sentinels []plan.Sentinel, with string) ([]conf.Seed, error) {
 	if with == "" {
 		return nil, nil
@@ -117,7 +118,8 @@ func (a *Applier) querySentinels(ctx context.Context, at []string, login Sentine
 	return out, nil
 }
 
-// querySentinel reads the masters and their replicas from one Sentinel.
+// querySentinel reads the masters and their replicas from one Sentinel, without TLS. Each dial,
+// read and write is limited to one second, in addition to ctx.
 func querySentinel(ctx context.Context, at string, login SentinelLogin) (plan.Sentinel, error) {
 	c := redis.NewSentinelClient(&redis.Options{
 		Addr: at, Username: login.User, Password: login.Password, Protocol: 2, ContextTimeoutEnabled: true,

@@ -40,7 +40,8 @@ func parseBackup(file string, data []byte) (*raftfsm.Backup, error) {
 	return b, nil
 }
 
-// readBackupFile reads at most the maximum size of a backup from a file, or from stdin for "-".
+// readBackupFile reads a whole file, or stdin for "-". Input that exceeds the maximum backup size
+// is a failed check.
 func readBackupFile(stdin io.Reader, file string) ([]byte, error) {
 	in := stdin
 	if file != "-" {

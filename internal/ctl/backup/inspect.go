@@ -63,6 +63,8 @@ type inspectedOption struct {
 	Secret bool    `json:"secret"`
 }
 
+// inspectBackup converts a backup of size bytes to the output of inspect, without secrets. Its
+// slices are never nil, so that JSON shows empty arrays.
 func inspectBackup(b *raftfsm.Backup, size int) inspection {
 	out := inspection{
 		summaryJSON: summaryOf(b, size), Settings: []inspectedOption{}, Nodes: []string{}, Users: []string{},
@@ -89,6 +91,7 @@ func inspectBackup(b *raftfsm.Backup, size int) inspection {
 	return out
 }
 
+// inspectMaster converts a master to the output of inspect, without the values of secret options.
 func inspectMaster(m *raftfsm.Master) inspectedMaster {
 	out := inspectedMaster{
 		Name: m.Name, Address: inspectedAddress(m.Address), Epoch: m.Epoch, Replicas: []inspectedAddress{},
@@ -110,6 +113,7 @@ func inspectMaster(m *raftfsm.Master) inspectedMaster {
 	return out
 }
 
+// pauseReason returns the reason for a pause or hold, or nil if p is nil.
 func pauseReason(p *raftfsm.Pause) *string {
 	if p == nil {
 		return nil
@@ -145,6 +149,8 @@ func (i inspection) summaryTable() *render.Table {
 	return t
 }
 
+// formatAge describes the age of a node's local state. A negative ms means that the node has had no
+// contact with a leader.
 func formatAge(ms int64) string {
 	if ms < 0 {
 		return "with no leader contact since the node started"
@@ -152,6 +158,7 @@ func formatAge(ms int64) string {
 	return fmt.Sprintf("%d ms old", ms)
 }
 
+// formatOptions returns NAME=VALUE pairs separated by spaces, with secrets masked.
 func formatOptions(options []inspectedOption) string {
 	out := make([]string, len(options))
 	for i, o := range options {

@@ -47,8 +47,11 @@ type Restorer struct {
 }
 
 // Run restores the backup in file, or from stdin for "-". The cluster validates the backup first,
-// so that the user is not asked to confirm a restore that would be refused. Proxies and users are
-// restored after the masters.
+// so that the user is not asked to confirm a restore that would be refused.
+//
+// The masters are restored atomically and start paused. Missing proxies and users are added
+// afterwards, so Run can fail after the masters were restored. A dry run does not check proxies or
+// users.
 func (r *Restorer) Run(ctx context.Context, file string) error {
 	data, err := readBackupFile(r.Console.In, file)
 	if err != nil {
@@ -93,6 +96,8 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 		r.restoreUsers(ctx, b.State.Users()))
 }
 
+// printRestored prints the outcome of a restore. If the restore changes anything, it also notes on
+// stderr which masters are removed and how to resume the others.
 func (r *Restorer) printRestored(m *sentinelv1.RestoreBackupResponse, summary summaryJSON, dryRun bool) error {
 	done := "restored"
 	if dryRun {
@@ -116,8 +121,8 @@ func (r *Restorer) printRestored(m *sentinelv1.RestoreBackupResponse, summary su
 		"the cluster was already restored from this backup; nothing was changed")
 }
 
-// sendBackup uploads a backup to be restored, or only validated. The time limit is one request
-// timeout, plus one for each full MiB.
+// sendBackup uploads a backup, which the cluster restores, or only validates if validate is set.
+// The time limit is one request timeout, plus one for each full MiB.
 func (r *Restorer) sendBackup(
 	ctx context.Context,
 	data []byte,

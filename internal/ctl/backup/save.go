@@ -23,7 +23,7 @@ import (
 // Source provides a backup. [session.Reader] implements it.
 type Source interface {
 	Backup(ctx context.Context) ([]byte, error)
-	// NoteIfLocal tells the user if the backup holds a node's local state.
+	// NoteIfLocal prints a notice if the backup holds a node's local state.
 	NoteIfLocal()
 }
 

@@ -55,9 +55,9 @@ func newArchive(w io.Writer, now time.Time, m *manifest) *archive {
 	}
 }
 
-// addNodeFiles adds the files from a stream, starting with part. It writes each file once its last
-// part has arrived. If the stream breaks, it keeps the data so far and records the error in the
-// manifest.
+// addNodeFiles adds the files from a stream, starting with part and calling next for the rest. It
+// buffers each file until the file is complete. If the stream breaks, it keeps the data so far and
+// records the error in the manifest. It returns only errors from writing the archive.
 func (b *archive) addNodeFiles(
 	part *sentinelv1.CollectBundleResponse,
 	next func() (*sentinelv1.CollectBundleResponse, error),
@@ -103,7 +103,8 @@ func (b *archive) addNodeFiles(
 	return finish()
 }
 
-// addDiagnosis adds doctor.json, or records in the manifest why it is missing.
+// addDiagnosis adds text as doctor.json. If err is not nil, it records err in the manifest instead,
+// and returns nil.
 func (b *archive) addDiagnosis(text []byte, err error) error {
 	b.manifest.Doctor = fileEntry{Name: "doctor.json", Bytes: len(text)}
 	if err != nil {
@@ -113,6 +114,7 @@ func (b *archive) addDiagnosis(text []byte, err error) error {
 	return b.addFile("doctor.json", text)
 }
 
+// addFile writes a file below the archive's root directory, without listing it in the manifest.
 func (b *archive) addFile(name string, text []byte) error {
 	err := b.tar.WriteHeader(&tar.Header{
 		Name: path.Join(b.root, name), Mode: 0o600, Size: int64(len(text)), ModTime: b.now,
@@ -124,7 +126,7 @@ func (b *archive) addFile(name string, text []byte) error {
 	return err
 }
 
-// close adds the manifest and finishes the archive.
+// close adds the manifest and finishes the archive. It does not close the underlying writer.
 func (b *archive) close() error {
 	text, err := json.MarshalIndent(b.manifest, "", "  ")
 	if err != nil {

@@ -35,8 +35,9 @@ type Collector struct {
 	Local bool
 }
 
-// Run collects a bundle within limit, writes it to a new file, and prints a summary. now is the
-// timestamp of the archive.
+// Run collects a bundle within limit, writes it to file, which must not exist, and prints a
+// summary. now is the timestamp of the archive. Once any data has arrived, missing data causes only
+// a warning, even if limit expires.
 func (c *Collector) Run(ctx context.Context, file string, now time.Time, limit time.Duration) error {
 	m, err := c.writeBundle(ctx, file, now, limit)
 	if err != nil {
@@ -52,7 +53,8 @@ type bundleJSON struct {
 	manifest
 }
 
-// writeBundle writes a bundle to a new file. If it fails, it removes the file.
+// writeBundle writes a bundle to a new file with mode 0600, and returns its manifest. It refuses an
+// existing file, and removes the new file after an error.
 func (c *Collector) writeBundle(
 	ctx context.Context,
 	file string,

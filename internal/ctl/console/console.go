@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 )
 
-// Console is the standard streams of one command, and its output format.
+// Console holds the standard streams of one command, and its output format.
 type Console struct {
 	In       io.Reader
 	Out, Err io.Writer
@@ -43,8 +43,8 @@ func (c *Console) Progressf(format string, args ...any) {
 // Linef writes a line to stdout, regardless of the output format.
 func (c *Console) Linef(format string, args ...any) { _, _ = fmt.Fprintf(c.Out, format+"\n", args...) }
 
-// NoteLocalState tells the user that the output shows one node's local copy of the cluster state.
-// A negative ageMs means that the node has never been in contact with a leader.
+// NoteLocalState notes on stderr that the output shows one node's local copy of the cluster state.
+// A negative ageMs means that the node has had no contact with a leader since it started.
 func (c *Console) NoteLocalState(ageMs int64) {
 	if ageMs < 0 {
 		c.Noticef("showing the node's local state; the node has had no contact with a leader since it started")
@@ -53,8 +53,8 @@ func (c *Console) NoteLocalState(ageMs int64) {
 	c.Noticef("showing the node's local state, which is %d ms old", ageMs)
 }
 
-// Describe returns the message of an error with a hint, if one applies: the endpoints after a
-// timeout, or the flags for authentication if no password was given.
+// Describe returns the message of a non-nil error with a hint, if one applies: the endpoints after
+// a timeout, or the authentication flags if authentication failed and no password was given.
 func (c *Console) Describe(err error) string {
 	text := exit.Message(err)
 	switch {

@@ -12,8 +12,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
 )
 
-// Confirm describes an action and asks the user to confirm it. It returns nil if the user agrees or
-// yes is set. Otherwise it returns an error, without asking if stdin is not a terminal.
+// Confirm describes an action and blocks until the user confirms or declines it. It returns nil if
+// the user agrees, or immediately if yes is set. If stdin is not a terminal, it returns a usage
+// error without asking. The formatted text must complete the sentence "this will ...".
 func (c *Console) Confirm(yes bool, format string, args ...any) error {
 	what := fmt.Sprintf(format, args...)
 	if yes {

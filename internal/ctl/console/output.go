@@ -17,7 +17,8 @@ type Field struct {
 	Value any
 }
 
-// Print writes m as JSON with the additional fields, or the table that t returns.
+// Print writes to stdout either m as JSON with the additional fields, or the table that t returns.
+// t is not called for JSON output, and may then be nil.
 func (c *Console) Print(m proto.Message, t func() *render.Table, more ...Field) error {
 	if !c.JSON {
 		return t().Write(c.Out)
@@ -42,8 +43,9 @@ type Change interface {
 	GetChanged() bool
 }
 
-// PrintChange writes the warnings of a response to stderr, and then its outcome to stdout. As text,
-// the outcome is done if the request changed something, and same otherwise.
+// PrintChange writes the warnings of a response to stderr, and then its outcome to stdout. The
+// outcome is the message done if the request changed something, and the message same otherwise.
+// With JSON output, it is m itself.
 func (c *Console) PrintChange(m Change, done, same string) error {
 	if w, ok := m.(interface{ GetWarnings() []string }); ok {
 		for _, text := range w.GetWarnings() {

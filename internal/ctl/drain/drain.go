@@ -42,8 +42,9 @@ type API interface {
 }
 
 // Run drains a host and prints the result for each instance. If the node that runs the drain
-// becomes unavailable, Run repeats the request, which is safe because every step is idempotent. It
-// returns a refusal if any instance could not be drained.
+// becomes unavailable, Run sends the request again, up to maxAttempts times in total. Repeating is
+// safe because every step is idempotent. If any instance could not be drained, Run returns a
+// refusal, and the other instances stay drained.
 func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.DrainHostRequest) error {
 	var results []*sentinelv1.DrainHostResponse
 	var err error
@@ -75,7 +76,9 @@ func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.Drain
 	return nil
 }
 
-// drainOnce follows one attempt, and merges its responses into the results of earlier attempts.
+// drainOnce sends the drain request once and prints its progress. It merges the responses into
+// results, one for each instance, and returns them even after an error. It gives up after
+// idleTimeout without a response.
 func drainOnce(
 	ctx context.Context,
 	api API,

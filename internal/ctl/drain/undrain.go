@@ -20,7 +20,8 @@ type Reader interface {
 	Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error)
 }
 
-// AwaitReplication waits up to limit until each instance replicates from its master. Unlike
+// AwaitReplication waits up to limit until each instance replicates from its master, and otherwise
+// returns a failed check. It ignores instances that are masters, quarantined or unknown. Unlike
 // [operation.Tracker.AwaitInSync], it does not compare offsets, and it gives up if no node is
 // reachable.
 func AwaitReplication(

@@ -58,10 +58,11 @@ type testClient struct {
 	lastErr             error
 }
 
-// findRoutes sets up one route through the Sentinel protocol, and one through each proxy that
-// routes to the master. It fails if there is no route.
+// findRoutes fills d.routes with one route through the Sentinel protocol, and one through each
+// proxy that routes to the master. It fails if there is no route, but does not test the routes. It
+// connects to the master, and may prompt for the Redis password.
 func (d *Runner) findRoutes(ctx context.Context) error {
-	// This prompts for the password if necessary.
+	// Dial first, because Dial prompts for the password if necessary.
 	master, err := d.Redis.Dial(ctx, d.original, d.original.GetAddress(), "master")
 	if err != nil {
 		return err
@@ -137,8 +138,9 @@ func (d *Runner) findRoutes(ctx context.Context) error {
 	return nil
 }
 
-// appendProxies adds the addresses of a node's proxies that route to the master. Each node must be
-// queried, because its configuration file may define additional proxies.
+// appendProxies queries the node n, and appends the addresses of its proxies that route to the
+// master, without duplicates. Each node must be queried, because its configuration file may define
+// additional proxies.
 func (d *Runner) appendProxies(ctx context.Context, proxies []string, n *sentinelv1.Node) ([]string, error) {
 	list, err := d.Nodes.NodeProxies(ctx, n)
 	for _, p := range list {
@@ -154,9 +156,11 @@ func (d *Runner) appendProxies(ctx context.Context, proxies []string, n *sentine
 	return proxies, err
 }
 
-// runStage calls act while one test client writes through each route, and then counts lost writes
-// and adds the stage to the report. It calls act only after the writes of all clients have reached
-// the master.
+// runStage calls act while one test client writes through each route. It then waits until the
+// clients can write again, counts lost writes, and adds the stage to d.stages.
+//
+// If the clients' writes do not reach the master beforehand, it returns a refusal without calling
+// act. The stage is not recorded in that case, or if act refuses the first stage.
 func (d *Runner) runStage(ctx context.Context, name string, act func(context.Context, *stage) error) error {
 	s := stage{Name: name, Operations: []string{}}
 	writing, stop := context.WithCancel(ctx)
@@ -169,7 +173,7 @@ func (d *Runner) runStage(ctx context.Context, name string, act func(context.Con
 	}
 	if err := cmp.Or(awaitWrites(ctx, s.Clients, d.Timeout), d.countLost(ctx, s.Clients, false)); err != nil {
 		end()
-		// Only deletes the keys, which would otherwise expire.
+		// Ignore the result: the call only deletes the test keys.
 		_ = d.countLost(ctx, s.Clients, true)
 		return exit.With(exit.Refused,
 			fmt.Errorf(
@@ -194,8 +198,8 @@ func (d *Runner) runStage(ctx context.Context, name string, act func(context.Con
 	return cmp.Or(err, lost) // Prefer err, because it explains why the master could not be queried.
 }
 
-// writeUntilDone adds consecutive numbers to a set until ctx is done. After an error it reconnects,
-// which also looks up the master again.
+// writeUntilDone adds consecutive numbers to a Redis set until ctx is done, and records each result
+// in c. After an error it reconnects, which also looks up the master again.
 func (c *testClient) writeUntilDone(ctx context.Context, r route) {
 	conn := r.dial()
 	for n := 0; ctx.Err() == nil; n++ {
@@ -217,7 +221,7 @@ func (c *testClient) writeUntilDone(ctx context.Context, r route) {
 		}
 		c.mu.Unlock()
 		if err != nil {
-			_ = conn.Close() // The connection is broken, or leads to a replica.
+			_ = conn.Close() // The connection is broken, or its server is now a replica.
 			conn = r.dial()
 		}
 		time.Sleep(writeInterval)
@@ -225,8 +229,8 @@ func (c *testClient) writeUntilDone(ctx context.Context, r route) {
 	_ = conn.Close()
 }
 
-// awaitWrites waits until each client has received an acknowledgement for a write that it sent
-// after the call began.
+// awaitWrites waits up to limit until each client has received an acknowledgement for a write that
+// it sent after awaitWrites was called.
 func awaitWrites(ctx context.Context, clients []*testClient, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -245,8 +249,9 @@ func awaitWrites(ctx context.Context, clients []*testClient, limit time.Duration
 	})
 }
 
-// countLost compares the acknowledged writes with the data on the current master, and fails if any
-// are missing. If last is set, it also records the counts and deletes the keys.
+// countLost compares the acknowledged writes with the data on the current master, and returns a
+// failed check if any are missing. If last is set, it also stores each client's count in Lost and
+// deletes the test keys.
 func (d *Runner) countLost(ctx context.Context, clients []*testClient, last bool) (lost error) {
 	resp, err := d.NewReader().Master(ctx, d.Master)
 	if err != nil {

@@ -23,8 +23,9 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// crashMaster runs the crash stage after confirmation. It pauses writes, waits until all writes are
-// safe, runs the crash command, and waits for the failover.
+// crashMaster runs the crash stage after confirmation. It pauses writes, waits until the crash
+// cannot lose any, runs the crash command, and waits for the failover. It neither restarts the
+// crashed instance nor switches back.
 func (d *Runner) crashMaster(ctx context.Context) error {
 	o := d.original.GetOptions()
 	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
@@ -71,7 +72,8 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// The name keeps the pause from being reported as a problem. The drill works without it.
+		// The client name keeps the nodes from reporting the pause as a problem. The drill also
+		// works without the name.
 		_, _ = master.Do(ctx, "CLIENT", "SETNAME", doctor.DrillClientName)
 		// The pause expires automatically in case sentinelctl is killed.
 		lease := 2*d.MaxWait + 2*time.Second
@@ -112,7 +114,8 @@ func (d *Runner) crashMaster(ctx context.Context) error {
 	})
 }
 
-// checkHost refuses a crash command that may affect the whole host, unless that is safe.
+// checkHost refuses a crash command without $PORT, which may kill every instance on the host, if
+// [hostCrashRisk] finds a risk of data loss.
 func (d *Runner) checkHost(ctx context.Context) error {
 	if hook.UsesPort(d.Crash) {
 		return nil
@@ -153,8 +156,8 @@ func hostCrashRisk(m *sentinelv1.Master, all []*sentinelv1.Master) string {
 	return ""
 }
 
-// isCandidate reports whether an instance is a replica that its priority and maintenance mode allow
-// to be promoted. The priority is known only after the node has observed the instance as a replica.
+// isCandidate reports whether an instance is a replica that is not in maintenance mode and whose
+// priority is above 0 or not yet known. It does not check health, lag or quarantine.
 func isCandidate(in *sentinelv1.Instance) bool {
 	o := in.GetObservation()
 	return in.GetRole() != sentinelv1.Role_ROLE_MASTER && in.GetMaintenance() == nil &&
@@ -173,10 +176,13 @@ func (d *Runner) originalRunID(ctx context.Context) string {
 	return info["run_id"]
 }
 
-// awaitWritesSafe waits until every possible master after the crash has all writes. That includes
-// every candidate replica, because a failover selects by priority first. It also includes the
-// master's own disk: a service manager may restart Redis before the failover, and the replicas then
-// resync from the data that it loaded.
+// awaitWritesSafe waits up to MaxWait until every instance that could be the master after the crash
+// has all writes. The caller must have paused writes.
+//
+// It waits for every candidate replica, because a failover selects by priority first. It also waits
+// for the master's own disk: a service manager may restart Redis before the failover, and the
+// replicas then resync from the data that Redis loaded. If AOF is disabled and there are unsaved
+// changes, it sends BGSAVE, unless NoSave is set.
 func (d *Runner) awaitWritesSafe(ctx context.Context, master *replay.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, d.MaxWait)
 	defer cancel()
@@ -231,8 +237,9 @@ func (d *Runner) awaitWritesSafe(ctx context.Context, master *replay.Server) err
 	return cmp.Or(err, ctx.Err())
 }
 
-// awaitProcessExit waits until the master no longer responds with the run ID process. It gives up
-// if the crash command fails, or after MaxWait.
+// awaitProcessExit waits until the original master no longer responds with the run ID in process.
+// Any failure to query the master counts as an exit. It gives up after MaxWait, or if ended
+// delivers an error from the crash command.
 func (d *Runner) awaitProcessExit(ctx context.Context, process string, ended <-chan error) error {
 	within, cancel := context.WithTimeout(ctx, d.MaxWait)
 	defer cancel()
@@ -253,8 +260,9 @@ func (d *Runner) awaitProcessExit(ctx context.Context, process string, ended <-c
 	})
 }
 
-// awaitFailover waits until the cluster has replaced the crashed master, and records the failovers.
-// It fails if Redis restarted first and remains the master.
+// awaitFailover waits until the cluster has replaced the crashed master, and records the failovers
+// in s. crashed is the run ID of the killed process. It fails if Redis restarted first and remains
+// the master, or after down-after-milliseconds plus recoveryTimeout.
 func (d *Runner) awaitFailover(ctx context.Context, s *stage, crashed string) error {
 	ctx, cancel := context.WithTimeout(ctx, ms(d.original.GetOptions().GetDownAfterMs())+recoveryTimeout)
 	defer cancel()

@@ -52,7 +52,8 @@ type Switcher interface {
 	SwitchTo(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error)
 }
 
-// Nodes tells the test clients how to connect to the nodes. [session.Session] implements it.
+// Nodes provides the test clients' connection settings for the nodes. [session.Session] implements
+// it.
 type Nodes interface {
 	NodeProxies(ctx context.Context, n *sentinelv1.Node) ([]*sentinelv1.Proxy, error)
 	Password() (string, error)
@@ -125,7 +126,8 @@ type stage struct {
 	Clients    []*testClient `json:"clients"`
 }
 
-// Run performs the drill, and prints a report if at least one stage ran.
+// Run performs the drill on the live master, and prints a report if at least one stage ran. After
+// such a report, any failure except an interrupt is returned as a failed check.
 func (d *Runner) Run(ctx context.Context) error {
 	d.id = "drill-" + operation.NewID()[:12]
 	resp, err := d.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: d.Master})
@@ -200,7 +202,8 @@ func (d *Runner) switchOverAndBack(ctx context.Context, successor string) error 
 	return nil
 }
 
-// recordFailover adds a failover to the stage, and marks it as a drill in the cluster's history.
+// recordFailover adds a failover to the stage, and marks it as a drill in the cluster's history. It
+// retries while the cluster is unreachable, until ctx is done. A failure causes only a warning.
 func (d *Runner) recordFailover(ctx context.Context, s *stage, f *sentinelv1.Failover) {
 	s.Operations = append(s.Operations, f.GetOperationId())
 	if f.GetSwitched() {
@@ -218,7 +221,8 @@ func (d *Runner) recordFailover(ctx context.Context, s *stage, f *sentinelv1.Fai
 }
 
 // report prints the stages, the result and any cleanup advice. failed is the error that stopped the
-// drill. If it is not nil, report returns a failed check or the interrupt.
+// drill. If failed is not nil, report returns a failed check, or the error of ctx after an
+// interrupt.
 func (d *Runner) report(ctx context.Context, failed error) error {
 	t, summary := render.NewTable("STAGE", "CLIENT", "LONGEST WAIT", "ACKNOWLEDGED", "FAILED", "LOST"),
 		render.NewTable()

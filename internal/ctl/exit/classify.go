@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 )
 
-// Message returns the text of an error for the user, without the gRPC prefix.
+// Message returns the text of an error for the user, without the gRPC prefix. Timeouts and
+// unimplemented methods get an explanation instead. err must not be nil.
 func Message(err error) string {
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
 		return none.Error()
@@ -45,8 +46,9 @@ func IsNoNode(err error) bool {
 	return is
 }
 
-// IsNoLeader reports whether an error may be due to a missing leader. In that case, a node may
-// still be able to respond from its local state.
+// IsNoLeader reports whether an error may be due to a missing leader: the gRPC code is Unavailable
+// or DeadlineExceeded, and the request may have reached a node. The node may then still be able to
+// respond from its local state.
 func IsNoLeader(err error) bool {
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
 		return none.Sent

@@ -21,9 +21,12 @@ var usesPort = regexp.MustCompile(`\$\{?PORT\b`)
 // instance on its host.
 func UsesPort(command string) bool { return usesPort.MatchString(command) }
 
-// Run runs a shell command for one instance, and sends its output to out. The address is passed in
-// the environment variables HOST and PORT, and is never interpolated into the command. When ctx is
-// done, the shell receives SIGTERM.
+// Run runs a shell command for one instance, sends its output to out, and waits for it to exit. The
+// address is passed in the environment variables HOST and PORT, and is never interpolated into the
+// command.
+//
+// When ctx is done, the shell receives SIGTERM, and SIGKILL one second later. Its child processes
+// are not signalled. The error then reports a timeout, even if ctx was cancelled.
 func Run(ctx context.Context, out io.Writer, command, host string, port uint32) error {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.Env = append(os.Environ(), "HOST="+host, fmt.Sprint("PORT=", port))

@@ -35,8 +35,11 @@ type Copier struct {
 	KeepQuarantine bool
 }
 
-// Run copies the keys that only the replica at the given address has to the master called name, and
-// prints the keys whose values differ.
+// Run copies the keys that exist only on the replica at the given address to the master called
+// name, and prints the keys whose values differ. It never overwrites a key.
+//
+// If the replica is quarantined, Run asks for confirmation first. After a complete copy, it ends
+// the quarantine unless KeepQuarantine is set, and the replica then resyncs.
 func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) error {
 	m, err := cp.Cluster.CommittedMaster(ctx, name)
 	if err != nil {
@@ -85,7 +88,8 @@ func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) 
 }
 
 // confirmQuarantineCopy explains which data a copy from a quarantined instance can destroy, and
-// asks for confirmation.
+// asks for confirmation. Unless KeepQuarantine is set, it first checks that the cluster would end
+// the quarantine.
 func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.Address) error {
 	then := ""
 	if !cp.KeepQuarantine {
@@ -102,8 +106,8 @@ func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Maste
 		quarantine.WithKeyCount(m, at), quarantine.WithKeyCount(m, m.GetAddress()), then)
 }
 
-// copyQuarantined copies the missing keys of a quarantined instance, and ends the quarantine only
-// if the copy is complete.
+// copyQuarantined copies the missing keys of a quarantined instance, and prints the result. It ends
+// the quarantine only if the copy is complete and KeepQuarantine is not set.
 func (cp *Copier) copyQuarantined(
 	ctx context.Context,
 	c *replay.Copy,

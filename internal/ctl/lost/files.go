@@ -69,7 +69,8 @@ func Show(out *console.Console, path string) (err error) {
 	return out.PrintTable(map[string]any{"writes": rows}, t)
 }
 
-// MarkDone marks a lost-writes file as resolved by renaming it.
+// MarkDone marks a lost-writes file and its deletions file as resolved by renaming them, and prints
+// the new path. It does not check that the writes were replayed.
 func MarkDone(out *console.Console, file string) error {
 	path, err := lostwrites.MarkDone(file)
 	if err != nil {
@@ -78,7 +79,7 @@ func MarkDone(out *console.Console, file string) error {
 	return out.PrintLines(map[string]any{"file": path}, "marked as resolved and renamed to "+path)
 }
 
-// noteDeletions points the user to the companion file with deletions, if path has one.
+// noteDeletions prints a notice if the lost-writes file at path has a separate deletions file.
 func noteDeletions(out *console.Console, path string) {
 	if second := lostwrites.DeletionsPath(path); second != "" {
 		out.Noticef(

@@ -65,14 +65,15 @@ type Replayer struct {
 		Keys   []map[string]string `json:"keys"`
 		Played int                 `json:"played"`
 		Left   int                 `json:"left"`
-		// Partial and Split are those of [replay.Result].
+		// Partial and Split list the keys in the fields of the same names in [replay.Result].
 		Partial []string `json:"partial_keys,omitempty"`
 		Split   []string `json:"split_transaction_keys,omitempty"`
 	}
 }
 
 // Run previews the pending writes in the file, asks for confirmation, and replays them. If keys or
-// Patterns are given, it replays only the writes to those keys.
+// Patterns are given, it replays only the writes to those keys. If no writes are left, it renames
+// the file to mark it as resolved. Even a dry run creates and locks the file's journal.
 func (p *Replayer) Run(ctx context.Context, keys []string) error {
 	p.out.Keys = []map[string]string{}
 	writes, err := lostwrites.Read(p.Path, p.Database)
@@ -125,7 +126,8 @@ func (p *Replayer) Run(ctx context.Context, keys []string) error {
 	return p.replayWrites(ctx)
 }
 
-// dialMaster connects to the master that the leader confirms.
+// dialMaster asks the leader for the current address of p.Master, and connects to it. The caller
+// must close the connection.
 func (p *Replayer) dialMaster(ctx context.Context) (*replay.Server, error) {
 	m, err := p.Cluster.CommittedMaster(ctx, p.Master)
 	if err != nil {
@@ -144,8 +146,9 @@ func recordsFile(f *sentinelv1.Failover, file string) (named, databaseUnknown bo
 	return named, f.GetKeptDatabaseUnknown()
 }
 
-// findMasterName returns the master that the file belongs to. It searches the failover history
-// first, and then matches the file name against the names and instances of all masters.
+// findMasterName returns the name of the master that the file belongs to, or a usage error if none
+// matches. It searches the failover history first, and then matches the file name against the names
+// and instances of all masters. It warns if the history reports the database as unknown.
 func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
 	file := filepath.Base(lostwrites.OriginalPath(p.Path))
 	history, err := p.History.Failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
@@ -182,7 +185,8 @@ func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
 	return "", exit.Usagef("cannot determine which master %s belongs to; specify --master NAME", file)
 }
 
-// addNote records a message about keys, unless there are none.
+// addNote queues a message followed by the keys for [Replayer.printWarnings]. It does nothing if
+// keys is empty.
 func (p *Replayer) addNote(message string, keys []replay.Key) {
 	if len(keys) > 0 {
 		p.notes = append(p.notes, message+": "+p.formatList(toStrings(keys), ", "))
@@ -198,8 +202,12 @@ func (p *Replayer) formatList(items []string, separator string) string {
 	return few + " (use --limit 0 to list all)"
 }
 
-// selectKeys reduces the plan to the keys that match --match or are named, either literally or as
-// they are printed. Without names and patterns, it keeps all keys.
+// selectKeys reduces the plan to the keys that match Patterns or are in names, either literally or
+// in their printed form. Without names and patterns, it keeps all keys. It may overwrite the
+// elements of names.
+//
+// It returns a usage error if a name or pattern matches nothing, or if a named key shares a command
+// with a key that is not selected.
 func (p *Replayer) selectKeys(names []string) error {
 	if len(names)+len(p.Patterns) == 0 {
 		if len(p.plan.Keyless) > 0 {
@@ -247,7 +255,9 @@ func (p *Replayer) selectKeys(names []string) error {
 	return nil
 }
 
-// skipExisting removes the existing keys from the plan. played are the writes of earlier runs.
+// skipExisting removes from the plan the keys that exist on the master, and the keys that share a
+// command with them. played are the writes of earlier runs, and are used to warn about keys that
+// stay incomplete.
 func (p *Replayer) skipExisting(ctx context.Context, played []lostwrites.Write) error {
 	earlier, err := p.server.Plan(ctx, played)
 	if err != nil {
@@ -260,8 +270,9 @@ func (p *Replayer) skipExisting(ctx context.Context, played []lostwrites.Write) 
 	return nil
 }
 
-// preview shows the keys of the plan. Existing keys come last, so that they stay on the screen.
-// JSON lists them first, as released versions do.
+// preview prints the current and the predicted value of up to Limit missing and Limit existing
+// keys. Existing keys come last, so that they stay on the screen. For JSON output, it only adds the
+// keys to p.out, existing keys first, as released versions do.
 func (p *Replayer) preview(ctx context.Context) error {
 	lists := [][]replay.Key{p.plan.FilterPlanned(p.missingKeys), p.plan.FilterPlanned(p.existingKeys)}
 	if p.Console.JSON {
@@ -288,7 +299,9 @@ func (p *Replayer) preview(ctx context.Context) error {
 	return nil
 }
 
-// decideMissing removes the missing keys from the plan, unless the operator wants them replayed.
+// decideMissing removes the missing keys from the plan if Missing is "skip" or the operator
+// declines them. For "ask", it prompts unless this is a dry run, and returns a usage error if Yes
+// is set or stdin is not a terminal.
 func (p *Replayer) decideMissing() (err error) {
 	wanted := p.Missing != "skip"
 	if len(p.missingKeys) > 0 && p.Missing == "ask" && !p.DryRun {
@@ -311,8 +324,8 @@ func (p *Replayer) decideMissing() (err error) {
 	return nil
 }
 
-// printWarnings reports the skipped keys, and the writes whose effect may differ from that on the
-// old master.
+// printWarnings reports the skipped keys, and the writes that may have a different effect than they
+// had on the old master.
 func (p *Replayer) printWarnings() {
 	p.addNote("warning: some transactions will be replayed only in part, because these keys are skipped",
 		p.plan.Split())
@@ -360,8 +373,8 @@ func describeOverwrites(keys []replay.Key) string {
 	return fmt.Sprintf("overwriting %s: %s", text.Count(len(keys), "existing key"), list)
 }
 
-// replayWrites replays the plan and prints the result. It marks the file as resolved if no writes
-// are left.
+// replayWrites replays the plan over a new connection and prints the result. It refuses if the
+// master has changed since the preview. It marks the file as resolved if no writes are left.
 func (p *Replayer) replayWrites(ctx context.Context) error {
 	// Connect again, because the master may have changed while a prompt was open.
 	server, err := p.dialMaster(ctx)

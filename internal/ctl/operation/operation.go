@@ -40,8 +40,9 @@ func NewID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// AwaitEnd follows an operation that has just started, and returns its last record. Any failure to
-// observe its end, except an interrupt, is reported as an unknown outcome.
+// AwaitEnd follows an operation that has just started, as [Tracker.Follow] does, and returns its
+// last record. Any failure to observe its end, except an interrupt, is reported as an unknown
+// outcome. A nil error does not mean that the operation succeeded; see [Outcome].
 func (t *Tracker) AwaitEnd(
 	ctx context.Context,
 	f *sentinelv1.Failover,
@@ -150,8 +151,8 @@ func Outcome(f *sentinelv1.Failover) error {
 		f.GetEndReason())
 }
 
-// ReportID tells the user how to look up an operation if err leaves its outcome unknown or is an
-// interrupt. It returns err.
+// ReportID prints the command that looks up the operation id, if err leaves the outcome unknown or
+// is an interrupt. It returns err.
 func (t *Tracker) ReportID(ctx context.Context, err error, id string) error {
 	switch exit.Code(err, true, ctx.Err() != nil) {
 	case exit.Unknown, exit.Interrupted:

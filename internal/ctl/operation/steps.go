@@ -19,14 +19,15 @@ type stepPrinter struct {
 	printedHeading bool
 	printedSteps   int
 	// switched is set once the new master is committed. From then on, unreachable instances do not
-	// keep the command waiting. idleSince is when they became all that the failover waits for, or
-	// zero if other work remains.
+	// keep the command waiting. idleSince is the time since which only unreachable instances remain
+	// to be reconfigured, or zero if other work remains.
 	switched  bool
 	idleSince time.Time
 }
 
 // print prints the new steps of a failover, and reports whether the command should stop following
-// it.
+// it: the failover has finished, or has waited only for unreachable instances for unreachableGrace.
+// After the switch, each call queries the cluster.
 func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bool) {
 	if !p.printedHeading && !p.tracker.Brief {
 		p.printedHeading = true
@@ -55,8 +56,8 @@ func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bo
 	return false
 }
 
-// recheckTimer fires when the remaining instances should be checked again. Before the switch, it is
-// nil and never fires.
+// recheckTimer returns a channel that fires when the remaining instances should be checked again.
+// Before the switch, it returns nil, which never fires.
 func (p *stepPrinter) recheckTimer() <-chan time.Time {
 	if !p.switched {
 		return nil
@@ -64,8 +65,9 @@ func (p *stepPrinter) recheckTimer() <-chan time.Time {
 	return time.After(poll.Interval)
 }
 
-// unreachableInstances returns the instances that an open failover still has to reconfigure but
-// that are down. busy is set unless such instances are known to be the only remaining work.
+// unreachableInstances queries the cluster for the instances that an open failover still has to
+// reconfigure. If there are some and all of them are down, it returns their addresses. Otherwise,
+// or if the query fails, it returns nil and sets busy.
 func (t *Tracker) unreachableInstances(ctx context.Context, f *sentinelv1.Failover) (unreachable []string, busy bool) {
 	resp, err := t.Session.Reader().Master(ctx, f.GetMaster())
 	if err != nil {

@@ -18,8 +18,9 @@ import (
 const switchoverWait = 5 * time.Second
 
 // AwaitInSync waits until the wanted replicas of a master are replicating, and have all writes that
-// the master had when the wait began. It ignores replicas in maintenance mode or quarantine, and
-// returns the master as last read.
+// the master had when the wait began. It returns the master as last read. Only ctx limits the wait.
+//
+// It ignores replicas in maintenance mode or quarantine, and succeeds if wanted matches no replica.
 func (t *Tracker) AwaitInSync(
 	ctx context.Context,
 	name string,
@@ -61,7 +62,8 @@ func (t *Tracker) AwaitInSync(
 	return m, err
 }
 
-// BeginSwitchover requests a switchover within the request timeout.
+// BeginSwitchover requests a switchover within the request timeout, and does not wait for the
+// switchover to finish.
 func (t *Tracker) BeginSwitchover(
 	ctx context.Context,
 	q *sentinelv1.SwitchoverMasterRequest,
@@ -76,7 +78,10 @@ func (t *Tracker) BeginSwitchover(
 }
 
 // SwitchTo switches a master over to the address to, and returns the record of the finished
-// switchover. It fails if the switchover did not switch the master.
+// switchover. While no node or leader is reachable, it retries the request until ctx is done.
+//
+// It returns a failed check if to is already the master, or if the switchover ended without
+// switching the master. In the second case, it also returns the record.
 func (t *Tracker) SwitchTo(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error) {
 	at, err := session.ParseAddress(to)
 	if err != nil {

@@ -98,8 +98,9 @@ func Start(file string) error {
 // Ready is the readiness probe of the pod at addr. It succeeds if the pod's Redis is a master, has
 // a replication link, or is quarantined.
 //
-// If the cluster does not know the pod, Ready sends REPLICAOF to it, so that the nodes discover it
-// through the master. Known pods are reconfigured only by the leader.
+// If the cluster does not know the pod, the master is up and [checkResyncSafe] passes, Ready sends
+// REPLICAOF to the pod, so that the nodes discover it through the master. That probe still fails.
+// Known pods are reconfigured only by the leader.
 func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	self, err := session.ParseAddress(addr)
 	if err != nil {
@@ -137,9 +138,10 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 		addr, text.Args(name))
 }
 
-// checkResyncSafe keeps the probe from overwriting a volume that has significantly more keys than
-// the master. The leader cannot quarantine a pod that it does not know, so the probe applies the
-// same limits itself: 10% and 100 keys, or an empty master.
+// checkResyncSafe returns a failed check if the pod's Redis is still loading, or if a resync would
+// delete significant data: the pod has at least 100 and at least 10% more keys than the master, or
+// has keys while the master has none. The leader cannot quarantine a pod that it does not know, so
+// the probe applies the quarantine limits itself.
 func checkResyncSafe(addr string, info map[string]map[string]string, m *sentinelv1.Master) error {
 	if info["Persistence"]["loading"] == "1" {
 		return exit.Checkf("%s is loading its data", addr)
@@ -198,6 +200,9 @@ func (h *Hooks) committedMaster(ctx context.Context, name string) (*sentinelv1.M
 // Stop is the preStop hook of the pod at addr. It drains the pod, and retries while the pod is the
 // master and a switchover may still become possible. A replica is drained too, so that a master
 // that stops at the same time does not switch over to it.
+//
+// Stop succeeds without draining if the cluster does not know the pod, or if the pod is the last
+// promotable replica.
 func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 	self, err := session.ParseAddress(addr)
 	if err != nil {

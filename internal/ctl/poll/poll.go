@@ -23,9 +23,11 @@ func (e notYetError) Error() string { return string(e) }
 // NotYet returns an error that makes [Until] try again. It describes the unmet condition.
 func NotYet(format string, args ...any) error { return notYetError(fmt.Sprintf(format, args...)) }
 
-// Until calls ask repeatedly while it returns [NotYet], times out, or finds no node or no leader.
-// It returns the first other result. If ctx expires, Until returns the last NotYet error as a
-// failed check, or else the last error.
+// Until calls ask every [Interval] while ask returns [NotYet], times out, or finds no node or no
+// leader. It returns the first other result, including nil. ask is called at least once.
+//
+// If ctx expires, Until returns the last NotYet error as a failed check, or else the last error. If
+// ctx is cancelled, it returns [context.Canceled].
 func Until(ctx context.Context, ask func() error) error {
 	var last error
 	for {

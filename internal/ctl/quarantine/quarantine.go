@@ -22,8 +22,8 @@ type API interface {
 		...grpc.CallOption) (*sentinelv1.DiscardQuarantineResponse, error)
 }
 
-// DiscardRequest returns the request that ends a quarantine. It is valid only for the generation of
-// the master that the operator confirmed.
+// DiscardRequest returns the request that ends the quarantine of an instance. The cluster refuses
+// the request if the master's generation has changed since m was read.
 func DiscardRequest(m *sentinelv1.Master, at *sentinelv1.Address) *sentinelv1.DiscardQuarantineRequest {
 	return &sentinelv1.DiscardQuarantineRequest{Name: m.GetName(), Instance: at, ExpectedGeneration: m.GetGeneration()}
 }

@@ -46,6 +46,7 @@ type Dialer struct {
 	typedPassword, filePassword string
 }
 
+// usesTLS reports whether a TLS flag is set, or the master's tls option is yes.
 func (d *Dialer) usesTLS(m *sentinelv1.Master) bool {
 	return d.TLS || cmp.Or(d.CAFile, d.Pair.Cert) != "" || m.GetOptions().GetTls() == sentinelv1.TlsMode_TLS_MODE_YES
 }
@@ -73,7 +74,9 @@ func (d *Dialer) CLICommand(m *sentinelv1.Master, at *sentinelv1.Address) string
 	return line
 }
 
-// Options returns the client options for the instance of m at the given address.
+// Options returns the client options for the instance of m at the given address, without connecting
+// or prompting. The password comes from PasswordFile, an earlier prompt or REDISCLI_AUTH, in that
+// order. With CAFile, the server's certificate chain is verified, but its host name is not.
 func (d *Dialer) Options(m *sentinelv1.Master, at *sentinelv1.Address) (o redis.Options, err error) {
 	if d.PasswordFile != "" && d.filePassword == "" {
 		if d.filePassword, err = d.Console.ReadValue("@" + d.PasswordFile); err != nil {
@@ -146,8 +149,8 @@ func WithLoginHint(err error) error {
 	return err
 }
 
-// SilenceClientLog disables the log of go-redis. The returned errors contain all that the user
-// needs.
+// SilenceClientLog disables the log of go-redis for the whole process. The errors that go-redis
+// returns are sufficient.
 var SilenceClientLog = sync.OnceFunc(func() { redis.SetLogger(discardLogger{}) })
 
 // discardLogger is a go-redis logger that prints nothing.

@@ -12,7 +12,9 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// checkGroup returns an error if no instance of a group may be restarted now.
+// checkGroup returns an error if the group is not ready for a rolling restart: [CheckMaster] fails,
+// an instance is unresponsive or has no run ID, a step affects a quarantined instance, or an
+// instance to restart is in a maintenance that this roll did not start.
 func (p *planner) checkGroup(g *group) error {
 	if err := CheckMaster(g.Master); err != nil {
 		return err
@@ -95,9 +97,9 @@ func (p *planner) mayBeMaster(in *instance) bool {
 		(in.GetObservation().GetFollows() == nil || in.GetObservation().GetPriority() > 0)
 }
 
-// CheckVersions returns an error if a replica runs an older release than the instance at the
-// address master, because that replica could not load a full resync. Members that are about to be
-// restarted are ignored.
+// CheckVersions returns an error if an instance of m runs an older release than the instance at the
+// address master, because it could not load a full resync. Members of restarted are ignored if
+// their Restarts field is set. It also fails if m has no instance at the address master.
 func CheckVersions(m *sentinelv1.Master, master string, restarted []Member) error {
 	at := slices.IndexFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return address(in) == master })
 	if at < 0 {
@@ -146,8 +148,9 @@ func Version(in *sentinelv1.Instance) string {
 	return "Redis " + in.GetObservation().GetVersion()
 }
 
-// startedSince reports whether a process started at or after since. It uses only ages, so it does
-// not depend on the clocks of other hosts.
+// startedSince reports whether a process started at or after since. It returns false if since is
+// zero or the instance is not connected. It uses only ages, so it does not depend on the clocks of
+// other hosts.
 func startedSince(o *sentinelv1.Observation, since, now time.Time) bool {
 	age := time.Duration(o.GetUptimeMs()+o.GetInfoAgeMs()) * time.Millisecond
 	return !since.IsZero() && o.GetRunId() != "" && o.GetConnected() && !now.Add(-age).Before(since)

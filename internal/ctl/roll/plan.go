@@ -18,7 +18,7 @@ type Options struct {
 	// Names selects masters. Host selects one host by all its names and addresses. An empty list
 	// selects everything.
 	Names, Host []string
-	// ByInstance is set if the command restarts only one instance. Otherwise the command may
+	// ByInstance is set if the restart command affects only one instance. Otherwise the command may
 	// restart any instance on the host.
 	ByInstance bool
 	// Since skips instances whose process started at or after this time. Zero skips none.
@@ -40,8 +40,8 @@ type Plan struct {
 	Done []Member `json:"done"`
 }
 
-// Step is one run of the command, preceded by its switchovers. A step without a Host only switches
-// a master back.
+// Step is one run of the restart command, preceded by its switchovers. A step without a Host only
+// switches a master back.
 type Step struct {
 	// Number is the position in the order. Steps with the same number share no group and run
 	// concurrently.
@@ -92,8 +92,12 @@ type instance struct {
 // noUnit sorts after every real unit index.
 const noUnit = math.MaxInt
 
-// New plans a rolling restart from the current state of all masters. It returns an error if no safe
-// plan exists.
+// New plans a rolling restart from the current state of all masters. o.Parallel must be at least 1,
+// and unknown names in o.Names are ignored.
+//
+// It returns an error if an affected group is unhealthy, or if no replica can take over from a
+// master. A step that leaves a master without a promotable replica is not an error; see
+// [Step.Unprotected].
 func New(masters []*sentinelv1.Master, o Options, now time.Time) (Plan, error) {
 	p := planner{Options: o, Plan: Plan{[]Step{}, []Member{}}, mastersOn: map[string]int{}, stepsAt: map[int]int{}}
 	units, err := p.orderUnits(masters, now)
@@ -127,9 +131,10 @@ type planner struct {
 	fullThrough int
 }
 
-// orderUnits returns the units in restart order. A unit is the set of instances that one run of the
-// command may restart. With ByInstance, replicas come before their master. Otherwise hosts with
-// fewer masters come first.
+// orderUnits adds all groups to the planner and returns the units in restart order, or an error if
+// an affected group fails checkGroup. A unit is the set of instances that one run of the command
+// may restart. With ByInstance, replicas come before their master. Otherwise hosts with fewer
+// masters come first.
 func (p *planner) orderUnits(masters []*sentinelv1.Master, now time.Time) ([][]*instance, error) {
 	var keys []string
 	at, moves := map[string][]*instance{}, map[string]int{}
@@ -201,7 +206,8 @@ func (p *planner) newGroup(m *sentinelv1.Master, now time.Time) *group {
 	return g
 }
 
-// planRestart adds the step for one unit, including a switchover for each master in the unit.
+// planRestart adds the step for the unit at the given index in the restart order, including a
+// switchover for each master in the unit. It fails if such a master has no successor.
 func (p *planner) planRestart(index int, unit []*instance) error {
 	first := unit[slices.IndexFunc(unit, isRestarted)].GetAddress()
 	s := Step{Host: first.GetHost(), Port: first.GetPort(), Switchovers: []Switchover{}, Unprotected: []string{}}
@@ -234,6 +240,9 @@ func (p *planner) planRestart(index int, unit []*instance) error {
 // chooseSuccessor picks the replica that takes over while the master's unit restarts. It prefers an
 // instance that restarts late or never, because the command may install a newer version, and a
 // master must not be upgraded before its replicas.
+//
+// It fails if eligible is empty, or if every choice is too new for a replica that has not restarted
+// yet. It may overwrite the elements of eligible.
 func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*instance, error) {
 	if len(eligible) == 0 {
 		return nil,
@@ -270,7 +279,8 @@ func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*i
 	return slices.MinFunc(eligible, func(a, b *instance) int { return slices.Compare(rank(a), rank(b)) }), nil
 }
 
-// planSwitchover makes to the master in the model, and returns the switchover.
+// planSwitchover records in the model that the instance to becomes the master of g, and returns the
+// switchover.
 func (p *planner) planSwitchover(g *group, to *instance) Switchover {
 	from := g.master
 	g.master = to
@@ -279,8 +289,8 @@ func (p *planner) planSwitchover(g *group, to *instance) Switchover {
 	return Switchover{g.GetName(), from.Member.Address, to.Member.Address}
 }
 
-// addStep inserts a step at the lowest number that has room and follows all earlier steps of its
-// groups.
+// addStep inserts a step at the lowest number that has fewer than Parallel steps and follows all
+// earlier steps of the given groups.
 func (p *planner) addStep(s Step, groups ...*group) {
 	s.Number = p.fullThrough + 1
 	for _, g := range groups {

@@ -81,8 +81,9 @@ type Runner struct {
 	Timeout time.Duration
 }
 
-// Run plans the rolling restart, prints the plan, and performs it unless DryRun is set. If it stops
-// early, it tells the user how to resume.
+// Run plans the rolling restart, prints the plan, and performs it unless DryRun is set. Without
+// Force, it refuses a plan that leaves a master without a promotable replica, even in a dry run. If
+// it stops early, it undoes no switchover and reports ResumeCommand.
 func (r *Runner) Run(ctx context.Context) error {
 	masters, err := r.readMasters(ctx)
 	if err != nil {
@@ -124,7 +125,8 @@ func (r *Runner) Run(ctx context.Context) error {
 }
 
 // readMasters returns all masters, because any of them may have an instance on an affected host. It
-// also resolves Host and, for a resumed restart, finds the original masters in the history.
+// fails if there is no leader or a name in r.Plan.Names is unknown. It also resolves Host into
+// r.Plan.Host and, for a resumed restart with Return, sets r.Plan.First from the failover history.
 func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) {
 	state := r.NewReader()
 	all, err := state.Masters(ctx)

@@ -21,6 +21,9 @@ import (
 
 // runPlan performs the steps of a plan, running steps with the same number concurrently. After an
 // error, the running steps finish and no new step starts.
+//
+// For a resumed restart, it first ends any maintenance that the earlier run left behind, and
+// finally waits until the instances in plan.Done are in sync.
 func (r *Runner) runPlan(ctx context.Context, plan roll.Plan, masters []*sentinelv1.Master) error {
 	// End the maintenance that an earlier, killed run of this restart left behind.
 	for _, m := range masters {
@@ -152,8 +155,9 @@ func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 	return nil
 }
 
-// startMaintenance puts an instance into maintenance mode. It fails if the instance is already in
-// maintenance mode for another reason.
+// startMaintenance puts an instance into maintenance mode for MaxWait, and retries while the
+// cluster is unreachable. force allows the last promotable replica. It fails if the instance is
+// already in maintenance mode for another reason.
 func (r *Runner) startMaintenance(ctx context.Context, at *sentinelv1.Address, force bool) error {
 	q := &sentinelv1.StartMaintenanceRequest{
 		Instance: at, Reason: r.Plan.Reason, DurationMs: r.MaxWait.Milliseconds(), Force: force, KeepExisting: true,
@@ -164,8 +168,9 @@ func (r *Runner) startMaintenance(ctx context.Context, at *sentinelv1.Address, f
 	})
 }
 
-// endMaintenance ends the maintenance that this roll started, even after an interrupt or during an
-// election. If another maintenance has replaced it, that maintenance is kept and the roll stops.
+// endMaintenance ends the maintenance that this roll started. It ignores the cancellation of ctx,
+// and retries for up to Timeout, for example during an election. If another maintenance has
+// replaced this roll's, endMaintenance keeps that maintenance and returns a failed check.
 func (r *Runner) endMaintenance(ctx context.Context, name string, at *sentinelv1.Address) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.Timeout)
 	defer cancel()
@@ -203,9 +208,10 @@ func (r *Runner) checkMaintenance(m *sentinelv1.Master, at *sentinelv1.Address) 
 	)
 }
 
-// awaitSafeToRestart waits until no master needs a member of the step to accept writes, as a fenced
-// master can. If the command affects the whole host, it also fails if an instance on that host is
-// not in maintenance mode, such as one added after planning.
+// awaitSafeToRestart waits until every affected master can accept writes without the members of the
+// step. A fenced master may depend on a particular replica. If the command affects the whole host,
+// awaitSafeToRestart also fails if an instance on that host is not in maintenance mode, such as one
+// added after planning.
 func (r *Runner) awaitSafeToRestart(ctx context.Context, s roll.Step, host string) error {
 	for _, in := range s.Members {
 		err := poll.Until(ctx, func() error {

@@ -8,7 +8,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// ParseAddress parses HOST:PORT. An IPv6 address must be in brackets.
+// ParseAddress parses HOST:PORT, or returns a usage error. An IPv6 address must be in brackets. The
+// host must not be empty, but is neither resolved nor validated.
 func ParseAddress(s string) (*sentinelv1.Address, error) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
@@ -17,8 +18,8 @@ func ParseAddress(s string) (*sentinelv1.Address, error) {
 	return NewAddress(host, port)
 }
 
-// NewAddress builds an address from a non-empty host and a valid port. The cluster does all further
-// validation.
+// NewAddress builds an address. It returns a usage error if the host is empty or the port is not
+// between 1 and 65535. The cluster does all further validation.
 func NewAddress(host, port string) (*sentinelv1.Address, error) {
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || n == 0 {

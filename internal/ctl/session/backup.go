@@ -12,7 +12,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Backup downloads a backup. The request timeout applies to each chunk, not to the whole download.
+// Backup downloads a backup into memory, without verifying it. The request timeout applies to each
+// chunk, not to the whole download.
 func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
 	resp, err := readWithFallback(ctx,
 		r, func(first context.Context, c *client.Client, consistency sentinelv1.Consistency) (*backupDownload, error) {
@@ -24,8 +25,9 @@ func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
 	return resp.data, nil
 }
 
-// downloadBackup makes one attempt to download a backup. The context first limits the wait for the
-// first chunk, and the request timeout limits the wait for each later chunk.
+// downloadBackup makes one attempt to download a backup. ctx limits the whole download, and the
+// parameter first limits only the wait for the first chunk. The request timeout limits the wait for
+// each later chunk.
 func (r *Reader) downloadBackup(
 	ctx, first context.Context,
 	c *client.Client,

@@ -35,7 +35,8 @@ func (r *Reader) Settings(ctx context.Context) (*sentinelv1.GetSettingsResponse,
 	return read(ctx, r, API.GetSettings, &sentinelv1.GetSettingsRequest{})
 }
 
-// Failovers reads up to limit failovers that match q, newest first. A limit of 0 reads all.
+// Failovers reads up to limit failovers that match q, newest first. A limit of 0 reads all. It
+// overwrites the consistency and the page token in q.
 func (r *Reader) Failovers(
 	ctx context.Context,
 	q *sentinelv1.ListFailoversRequest,
@@ -65,7 +66,7 @@ func (r *Reader) CheckFailovers(ctx context.Context, names []string) (*sentinelv
 func (r *Reader) Verdict(ctx context.Context, names ...string) *sentinelv1.Verdict {
 	ctx, cancel := r.session.WithTimeout(ctx)
 	defer cancel()
-	// A status needs no leader, so it is local only where the user says so.
+	// A status request needs no leader, so it uses local consistency only with --local.
 	s, err := sentinelv1.StatusWithAllProblems(ctx, r.session.API,
 		&sentinelv1.GetStatusRequest{Consistency: r.session.Consistency(), Names: names})
 	if err != nil {

@@ -27,7 +27,8 @@ type Reader struct {
 func (s *Session) Reader() *Reader { return &Reader{session: s, consistency: s.Consistency()} }
 
 // LeaderReader returns a reader that asks the leader first, even with --local. Commands use it for
-// the state that a change is based on.
+// the state that a change is based on. It still falls back to local state if no leader responds;
+// check [Reader.IsLocal] after the read.
 func (s *Session) LeaderReader() *Reader {
 	return &Reader{session: s, consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE}
 }
@@ -44,7 +45,7 @@ func (s *Session) Consistency() sentinelv1.Consistency {
 // IsLocal reports whether the reader uses a node's local state.
 func (r *Reader) IsLocal() bool { return r.consistency == sentinelv1.Consistency_CONSISTENCY_LOCAL }
 
-// NoteIfLocal tells the user on stderr if the results came from a node's local state.
+// NoteIfLocal prints a notice on stderr if the results came from a node's local state.
 func (r *Reader) NoteIfLocal() {
 	if r.IsLocal() {
 		r.session.console.NoteLocalState(r.ageMs)
@@ -60,8 +61,9 @@ func (r *Reader) Print(m proto.Message, t func() *render.Table, more ...console.
 // agedResponse is a response that reports how stale it may be.
 type agedResponse interface{ GetAgeMs() int64 }
 
-// readWithFallback performs one read within the request timeout. It spends up to two fifths of that
-// time on a linearizable read. If no leader responds, it switches r to local reads and tries again.
+// readWithFallback performs one read within the request timeout. Unless r is already local, it
+// spends up to two fifths of that time on a linearizable read. If no leader responds, it switches r
+// to local reads permanently and tries again.
 func readWithFallback[R agedResponse](
 	ctx context.Context,
 	r *Reader,
@@ -93,7 +95,8 @@ func readWithFallback[R agedResponse](
 // method is a method expression of the API, such as API.GetMaster.
 type method[Q, A any] = func(API, context.Context, Q, ...grpc.CallOption) (A, error)
 
-// read calls an API method through [readWithFallback], and sets the consistency of the request.
+// read calls an API method through [readWithFallback]. It overwrites the field "consistency" of
+// req, and panics if req has no such field.
 func read[Q proto.Message, A agedResponse](ctx context.Context, r *Reader, m method[Q, A], req Q) (A, error) {
 	return readWithFallback(ctx,
 		r, func(ctx context.Context, c *client.Client, consistency sentinelv1.Consistency) (A, error) {
@@ -108,7 +111,8 @@ func setField(m proto.Message, field protoreflect.Name, v protoreflect.Value) {
 }
 
 // readPages reads all pages of a list and merges them into one response. list names the repeated
-// field. A positive limit caps the number of items.
+// field. A positive limit caps the number of items. It modifies req. Each page is a separate read
+// with its own timeout, so the pages may come from different revisions.
 func readPages[Q proto.Message, A interface {
 	proto.Message
 	agedResponse

@@ -58,7 +58,8 @@ func New(c *console.Console) *Session {
 	return s
 }
 
-// Client returns the client for the cluster, and creates it on the first call.
+// Client returns the client for the cluster, and creates it on the first call. A nil error does not
+// mean that a node is reachable. Invalid connection settings are a usage error.
 func (s *Session) Client() (*client.Client, error) {
 	if s.cluster != nil {
 		return s.cluster, nil
@@ -79,7 +80,8 @@ func (s *Session) Client() (*client.Client, error) {
 	return c, nil
 }
 
-// loginOptions returns the dial options for authentication, or nil if there are no credentials.
+// loginOptions returns the dial options for authentication, or nil if there are no credentials. A
+// user without a password file is a usage error.
 func (s *Session) loginOptions() ([]grpc.DialOption, error) {
 	if s.Settings.User == "" && s.Settings.PasswordFile == "" {
 		return nil, nil
@@ -112,7 +114,7 @@ func (s *Session) tlsOptions() ([]grpc.DialOption, error) {
 }
 
 // TLSConfig returns the TLS configuration for a host, or nil if TLS is disabled. An empty host
-// stands for whichever host is dialled.
+// stands for whichever host is dialled. Each call reads the certificate files again.
 func (s *Session) TLSConfig(host string) (*tls.Config, error) {
 	set := s.Settings
 	if !set.TLS && set.CAFile == "" && set.CertFile == "" && set.KeyFile == "" {
