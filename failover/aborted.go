@@ -36,11 +36,11 @@ func instancesToRecheck(v observed.View) []raftfsm.Addr {
 	return out
 }
 
-// recheckAfterAbort is the rule that reads [instancesToRecheck] again, because the master may still
-// step down or a candidate may still become a master. A frozen process executes a queued command
-// when it resumes, even after the failover has ended. A former leader that could not be locked out
-// may send a command late. And an INFO from before this leadership does not show what the last
-// leader did.
+// recheckAfterAbort is the rule that requests INFO from [instancesToRecheck], because the master
+// may still step down or a candidate may still become a master. A frozen process executes a queued
+// command when it resumes, even after the failover has ended. A former leader that could not be
+// locked out may send a command late. And an INFO from before this leadership does not show what
+// the last leader did.
 //
 // Each instance is read twice, because a process that resumes may send its first reply before it
 // executes the command. The rule does not wait for instances that are down or cannot be read.

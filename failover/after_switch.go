@@ -42,16 +42,19 @@ func clientsMayBeMisdirected(v observed.View, f *raftfsm.Failover) bool {
 // saveAttempts is how often one leader tries to make a new master save its configuration.
 const saveAttempts = 3
 
-// needsConfigSave reports whether the new master must be told to save its role to its configuration
-// file. Each leader does this once, because repeating it is harmless.
+// needsConfigSave reports whether the new master should be sent CONFIG REWRITE now. Each leader
+// does this once per failover, with up to [saveAttempts] tries, because repeating it is harmless.
+// The result is false while the master does not respond or has a vote against it, or the group is
+// suspended.
 func needsConfigSave(v observed.View, f *raftfsm.Failover) bool {
 	m := v.Master
 	pending := v.Memory.Follow.SaveFailures < saveAttempts && v.Memory.Follow.SavedEpoch != f.Epoch
 	return pending && v.Responds(m.Address) && len(m.VotesAgainst(m.Address)) == 0 && !topology.IsSuspended(m)
 }
 
-// finishFailover returns the step that records progress in a switched failover, or ends it. It
-// returns nil while the failover waits for replicas.
+// finishFailover returns the step that records progress in a switched failover, or ends the
+// failover because all replicas are done or failover-timeout has expired. It returns nil while the
+// failover waits for replicas, and a Rest while some nodes have not learned of the switch.
 func finishFailover(v observed.View, r topology.Plan) steps.Step {
 	m, f := v.Master, v.Master.Failover
 	if limit := observed.FailoverTimeout(m.Options); !r.Done && v.Now.Sub(v.Memory.Open.SwitchedSince) > limit {

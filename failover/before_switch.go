@@ -85,7 +85,8 @@ func failoverTimedOut(v observed.View) bool {
 
 // promoteOrReplace returns the step that promotes the failover's candidate c. It tries the next
 // candidate instead if c is no longer eligible, or if its promotion has failed and another replica
-// now ranks higher. A better replica alone never displaces c.
+// now ranks higher. A better replica alone never displaces c. If c only lacks a fresh INFO, it
+// returns a Measure during the first two probe periods of the failover.
 func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate, sel candidates.Selection) steps.Step {
 	period := v.ProbePeriod()
 	switch {
@@ -113,7 +114,8 @@ const namedAttempts = 3
 
 // tryNextCandidate returns the step that replaces the open failover with one to the best other
 // replica. If promoting that replica has failed before, it first waits for a growing delay. If the
-// operator named the candidate, it aborts the failover instead.
+// operator named the candidate, it aborts the failover instead. If there is no other replica, it
+// returns [transferOrRemeasure].
 func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why string) steps.Step {
 	if candidates.HasNamedCandidate(f) {
 		return steps.End{

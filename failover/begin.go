@@ -16,10 +16,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// beginIfDue is the rule that starts an automatic failover. A failover is due if a quorum of
-// confirmed votes considers the master down, or if the master restarted without its data. If this
-// node has long been in the minority that cannot reach the master, the rule transfers leadership
-// instead. Otherwise it returns nil.
+// beginIfDue is the rule that returns the next step toward an automatic failover, which may be a
+// wait or a quarantine instead of a Begin. A failover is due if a quorum of confirmed votes
+// considers the master down, or if the master restarted without its data. If this node has long
+// been in the minority that cannot reach the master, the rule transfers leadership instead.
+// Otherwise, and in a suspended group, it returns nil.
 func beginIfDue(v observed.View) steps.Step {
 	m := v.Master
 	if isSuspended(v) {
@@ -193,8 +194,8 @@ func adoptExternalPromotion(v observed.View) steps.Step {
 }
 
 // isUsedAsMaster reports whether a promoted instance has accepted writes, or another member
-// replicates from it. This distinguishes it from a replica that was merely restarted as a master,
-// which looks promoted but has no clients.
+// replicates from it. A replica that was merely restarted as a master also looks promoted, but
+// meets neither condition.
 func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 	i, _ := v.Info(successor)
 	if i == nil {
@@ -216,9 +217,10 @@ func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 	return false
 }
 
-// describeMissingData describes the data that another member has and the promoted instance never
-// had. It returns "" if there is none. Offsets are comparable only within one history, so if both
-// have a history that the master has lost, they are compared in that history.
+// describeMissingData describes the data that the member other (with INFO o) has and the promoted
+// successor (with INFO i) never had. It returns "" if there is none. Data that cannot be compared
+// counts as missing. If both instances have a history that the master has lost, their offsets are
+// compared in that history.
 func describeMissingData(
 	v observed.View,
 	successor raftfsm.Instance,
@@ -243,8 +245,8 @@ func describeMissingData(
 }
 
 // transferOrRemeasure returns the step for a due failover that has no candidate. It transfers
-// leadership if another node can reach a replica that this node cannot. Otherwise it reads the
-// replicas again.
+// leadership if [longWithoutCandidate] is true and another node may reach a replica that this node
+// cannot. Otherwise it returns a Measure of the replicas.
 func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 	for _, c := range sel.Candidates {
 		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen &&
@@ -285,8 +287,8 @@ func isOutdated(i *detector.Info, fact raftfsm.Instance) bool {
 	return i.Role == raftfsm.RoleReplica && fact.Role == raftfsm.RoleMaster && i.ReplID != fact.ReplID
 }
 
-// candidatesForLevel returns the candidates without their replication lag if the cluster's feature
-// level cannot record it.
+// candidatesForLevel returns the candidates unchanged or, if the cluster's feature level cannot
+// record replication lag, a copy with the lag set to -1.
 func candidatesForLevel(v observed.View, all []raftfsm.Candidate) []raftfsm.Candidate {
 	if v.State.FeatureLevel() >= raftfsm.SwitchoverLevel {
 		return all

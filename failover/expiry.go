@@ -26,8 +26,8 @@ func endMaintenance(v observed.View) steps.Step {
 	return nil
 }
 
-// timeToNextExpiry returns the time until the group's pause or the first maintenance expires, or 0
-// if none has an expiry time.
+// timeToNextExpiry returns the time until the group's pause or the first maintenance expires, but
+// at least 1 ms. It returns 0 if none has an expiry time.
 func timeToNextExpiry(v observed.View) time.Duration {
 	var first int64
 	sooner := func(p *raftfsm.Pause) {

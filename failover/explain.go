@@ -53,8 +53,8 @@ func Explain(v observed.View) Explanation {
 	return e
 }
 
-// lossOf returns a lower bound for what promoting the selected replica would lose, if its lag is
-// known.
+// lossOf returns the replication lag of the selected replica as a lower bound for the loss. The
+// loss is unknown if the lag is unknown or no replica was selected.
 func lossOf(sel candidates.Selection) raftfsm.Loss {
 	for _, c := range sel.Candidates {
 		if c.Chosen && c.BehindBytes >= 0 {

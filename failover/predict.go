@@ -61,7 +61,8 @@ func withInstanceDown(
 	}
 }
 
-// replacesMaster reports whether a step gives the group another master.
+// replacesMaster reports whether a step is a Begin or an Adopt, which give the group another
+// master.
 func replacesMaster(step steps.Step) bool {
 	switch step.(type) {
 	case steps.Begin, steps.Adopt:
@@ -85,8 +86,8 @@ func dataWaitReason(step steps.Step) string {
 }
 
 // predictedBlockers turns the predicted step into a blocker if that step would prevent or delay the
-// failover. [Ready] calls it if it has found no other blocker. A step that only does something else
-// first, such as ending a maintenance, is no blocker.
+// failover. [Ready] calls it only after finding no other blocker. A step that only does something
+// else first, such as ending a maintenance, is no blocker.
 func predictedBlockers(v observed.View, next steps.Step) []Blocker {
 	var why string
 	switch step := next.(type) {

@@ -84,7 +84,8 @@ func (r Readiness) Faults() []Blocker {
 }
 
 // CheckQuorum returns the answer to SENTINEL CKQUORUM in Redis Sentinel's form, without the leading
-// OK or NOQUORUM.
+// OK or NOQUORUM. Unlike in Sentinel, ok is also false if the quorum is met but [Readiness.Faults]
+// has another reason, which text then includes.
 func (r Readiness) CheckQuorum() (ok bool, text string) {
 	var why []string
 	summary := "A failover would lose writes now"
@@ -107,9 +108,9 @@ func (r Readiness) CheckQuorum() (ok bool, text string) {
 	return false, text + ". " + summary + ": " + strings.Join(why, "; ")
 }
 
-// Ready predicts, from the state and the latest observations, whether a failover would succeed. It
-// finds no blockers only if [Next] would replace the master. Next stops at the first obstacle, but
-// Ready lists all of them.
+// Ready predicts, from the state and the latest observations, whether a failover would succeed if
+// the master failed now. [Next] stops at the first obstacle, but Ready lists all of them. For an
+// unverified group, it does not check the replicas.
 func Ready(v observed.View) Readiness {
 	r := Readiness{Blockers: groupBlockers(v), Quorum: quorumCheckOf(v, v.Master.Options.Quorum)}
 	if v.Master.Unverified {
@@ -240,8 +241,8 @@ func quorumCheckOf(v observed.View, quorum int) QuorumCheck {
 }
 
 // votersNotProbing returns the names of the reachable voters that would not notice a failure of the
-// master, because they already get no replies from it. It returns nil on a follower. It also
-// returns nil if the master is objectively down, because the voters have then done their part.
+// master, because they already get no replies from it. It returns nil on a follower, and if the
+// master is already objectively down.
 func votersNotProbing(v observed.View) []string {
 	m := v.Master
 	if m.IsODown() {
@@ -264,8 +265,9 @@ func votersNotProbing(v observed.View) []string {
 	return out
 }
 
-// unknownReplicaBlocker returns a blocker if the state records no replica but the master may have
-// one: the master has not been read yet, or it lists a replica that is not monitored yet.
+// unknownReplicaBlocker returns a blocker if the master may have a replica that the state does not
+// record: the master has not been read yet, or it lists a replica that is not monitored yet. Call
+// it only if the state records no replica.
 func unknownReplicaBlocker(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, _ := v.Observe(m.Address)
@@ -322,7 +324,8 @@ func replicaBlockers(v observed.View) (blockers, warnings []Blocker) {
 	}
 	blockers = noCandidateBlockers(v, candidates.Select(v, raftfsm.Addr{}), raftfsm.Addr{})
 	return append(blockers, slices.DeleteFunc(broken, func(b Blocker) bool {
-		return len(blockers) > 0 && b.Code == BlockReplicaDown // the first blocker already says so
+		// the first blocker already reports this
+		return len(blockers) > 0 && b.Code == BlockReplicaDown
 	})...), nil
 }
 

@@ -99,8 +99,9 @@ func compareRoles(v observed.View) steps.Step {
 		))
 }
 
-// rememberRoles records whether the committed master was seen to be the only master since its last
-// absence.
+// rememberRoles returns the updated [observed.Roles]. SoleMaster stays set until the master is
+// absent, or the group is paused or held. The argument absence is the already updated record of the
+// master's last absence.
 func rememberRoles(v observed.View, absence observed.Absence) observed.Roles {
 	if v.Master.PausedOrHeld() {
 		return observed.Roles{SuspendedAt: v.Now, EmptyMasterRunID: topology.RememberEmptyMaster(v)}
@@ -217,8 +218,8 @@ func masterUnusedSinceRestart(v observed.View, master detector.Observation, succ
 }
 
 // hasNothingPastPromotion reports whether a master came back without keys, or with no data past the
-// point at which the promoted instance branched off. The argument back is the master's first INFO
-// after its return, because PINGs alone raise its offset later.
+// point at which the promoted instance branched off. The argument back must be the master's first
+// INFO after its return, because PINGs raise the offset in any later INFO.
 //
 // A master that loaded an RDB file has begun a new history, and its previous history ends where the
 // file does. An AOF stores no history, so data from an AOF cannot be compared.
@@ -252,10 +253,10 @@ func demotionRacedFailover(v observed.View) bool {
 		len(all) > 0 && v.Memory.Master.ReplicaSince.Sub(time.UnixMilli(all[0].EndedAtMs)) < racedFailoverWindow
 }
 
-// handleMasterAsReplica returns the step for a committed master that reports the replica role. The
-// argument masters lists the other instances that report the master role. If there is one, it is
-// adopted or the group is held, unless an operator has enforced the committed master. If there is
-// none, a master is appointed after a wait.
+// handleMasterAsReplica returns the step for a committed master that reports the replica role, and
+// never returns nil. The argument masters lists the other instances that report the master role. If
+// there is one, it is adopted or the group is held, unless an operator has enforced the committed
+// master. If there is none, a master is appointed after a wait.
 func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	m := v.Master
 	if v.MasterRecord().Role != raftfsm.RoleReplica {
@@ -325,9 +326,9 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	return appointMaster(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
 }
 
-// awaitsDemotion reports whether the master at address a is left over from a failover, and no
-// operator has failed back to it. The committed master must replicate from a different member, and
-// must not have resynced from a.
+// awaitsDemotion reports whether the second master at address a is left over from a failover, and
+// no operator has failed back to it. That requires that the committed master, whose INFO is master,
+// replicates from a member other than a and does not have the history of a.
 func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	i, _ := v.Info(a)
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
@@ -369,11 +370,11 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 	return nil
 }
 
-// appointMaster returns the step for a group that has no master, because the committed master
-// responds but reports the replica role. The committed master is promoted again unless a replica
-// has better data, in which case the group fails over. An instance that has replicated from an
-// outside master since it started is left to an operator, and so is any instance that has resynced
-// from it.
+// appointMaster returns the step for a group that has had no master since the given time, because
+// the committed master responds but reports the replica role. The committed master is promoted
+// again unless a replica has better data, in which case the group fails over. The step may first
+// wait, up to failover-timeout, for an instance that may have more data. An instance with the data
+// of a master outside the group is never promoted automatically.
 func appointMaster(v observed.View, since time.Time, reason string) steps.Step {
 	master, _ := v.Info(v.Master.Address)
 	own, sel := candidates.ReappointRelation(v, master), candidates.Select(v, raftfsm.Addr{})

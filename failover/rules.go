@@ -37,8 +37,9 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 	return false
 }
 
-// Next returns the next step for a group. It depends only on the view, so a new leader continues
-// wherever the previous one stopped.
+// Next returns the next step for a group, and never nil. It depends only on the view, so a new
+// leader continues wherever the previous one stopped. Update the view's memory with [Remember]
+// first.
 func Next(v observed.View) steps.Step {
 	for _, rule := range rules {
 		if step := rule(v); step != nil {
@@ -160,7 +161,8 @@ func reconcileReplicas(v observed.View) steps.Step {
 	return nil
 }
 
-// rememberFollow discards the progress that was recorded for another master or another failover.
+// rememberFollow returns the Follow part of the memory, without the progress that was recorded for
+// another master or another failover.
 func rememberFollow(v observed.View) observed.Follow {
 	mem := v.Memory.Follow
 	if v.MasterChanged() {

@@ -22,8 +22,9 @@ const (
 	appointEmptyAfter, appointWithDataAfter = 4 * time.Second, 10 * time.Second
 )
 
-// findMaster is the rule that searches for the master of an unverified group, and appoints one if
-// there is none. It returns nil for a verified, paused or held group.
+// findMaster is the rule for an unverified group. It returns a Verify when a search for the master
+// is due, a step that appoints a master if searches find none, and otherwise a step that waits. It
+// returns nil for a verified, paused or held group.
 func findMaster(v observed.View) steps.Step {
 	if !v.Master.Unverified || v.Master.PausedOrHeld() {
 		return nil

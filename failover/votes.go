@@ -56,8 +56,9 @@ func longInMinority(v observed.View) bool {
 	return !v.Memory.Master.MinoritySince.IsZero() && v.Now.Sub(v.Memory.Master.MinoritySince) >= wait
 }
 
-// longWithoutCandidate reports whether the failover has been due for so long that the other nodes
-// know which instances are down.
+// longWithoutCandidate reports whether the failover has been due or open for two probe periods, and
+// at least a second, so that the other nodes know which instances are down. It does not check
+// whether there is a candidate.
 func longWithoutCandidate(v observed.View) bool {
 	began := v.Memory.Master.DownSince
 	if began.IsZero() || !v.Memory.Open.Since.IsZero() && v.Memory.Open.Since.Before(began) {
@@ -66,9 +67,10 @@ func longWithoutCandidate(v observed.View) bool {
 	return !began.IsZero() && v.Now.Sub(began) >= max(2*v.ProbePeriod(), time.Second)
 }
 
-// betterLeader returns the node that should lead if this node needs the instance at address a but
-// gets no reply from it. It considers the other reachable voters that are not drained and have not
-// voted a down, and picks the one with the fewest down votes in the group.
+// betterLeader returns the Raft server ID of the node that should lead if this node gets no reply
+// from the instance at address a. Among the other reachable voters that are not drained and have
+// not voted that instance down, it picks the one with the fewest down votes in the group. The
+// result ok is false if there is none, or if the instance responds to this node.
 func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
 	if v.Responds(a) {
 		return "", false

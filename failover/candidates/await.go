@@ -74,8 +74,8 @@ func MaxImmediateLoss(o raftfsm.Options) time.Duration {
 }
 
 // IsLagging reports whether a replica was certainly missing more than [MaxImmediateLoss] when it
-// was read. [MissingWrites] cannot show that, because it grows with the age of the reading even if
-// the write was merely in transit.
+// was read. The replica's INFO must not be nil. [MissingWrites] is no substitute, because its
+// result grows with the age of the reading even if the write was merely in transit.
 func IsLagging(v observed.View, replica detector.Observation) bool {
 	master, _ := v.Observe(v.Master.Address)
 	first, _ := master.Writes.OldestMissingWrite(replica.Info.History(),
@@ -83,9 +83,9 @@ func IsLagging(v observed.View, replica detector.Observation) bool {
 	return !first.IsZero()
 }
 
-// persistedCopyHolder returns an instance that may have the writes that a replica is missing on
-// disk: the master, or another replica that does not respond either. It returns the zero address if
-// there is none.
+// persistedCopyHolder returns an instance whose disk may hold the writes that are missing from the
+// replica with INFO i: the master, or a replica that does not respond. It returns the zero address
+// if there is none.
 func persistedCopyHolder(v observed.View, i *detector.Info) raftfsm.Addr {
 	master, _ := v.Observe(v.Master.Address)
 	if master.Info == nil || survivesRestart(master) || master.Writes.RDBIsAheadOf(i.History()) {
@@ -106,9 +106,9 @@ func survivesRestart(o detector.Observation) bool {
 	return o.Info.AOF || !o.SavesNothing || o.Info.Keys == 0
 }
 
-// PlanAwait returns how long the failover waits for the master before it promotes the best replica,
-// or nil if it does not wait. An UntilMs of 0 means indefinitely, because the loss would exceed
-// max-failover-loss-milliseconds.
+// PlanAwait returns how long the failover waits for an objectively down master before it promotes
+// the best replica, or nil if it does not wait. UntilMs may already be in the past. An UntilMs of 0
+// means indefinitely, because the loss would exceed max-failover-loss-milliseconds.
 func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	m := v.Master
 	i, _ := v.Info(best)
@@ -139,7 +139,8 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	return &out
 }
 
-// AwaitReason tells the operator why the failover waits, until when, and how to end the wait.
+// AwaitReason returns the message that explains why the failover waits, until when, and how to end
+// the wait.
 func AwaitReason(v observed.View, a *raftfsm.Await) string {
 	m := v.Master
 	until := "until " + time.UnixMilli(a.UntilMs).UTC().Format(observed.TimeFormat)
@@ -160,9 +161,9 @@ func AwaitReason(v observed.View, a *raftfsm.Await) string {
 	)
 }
 
-// LastResortWait returns the deadline, and the reason, if a last-resort candidate must wait for
-// another instance that may have more data. It returns the zero time if the candidate can be
-// promoted.
+// LastResortWait returns the given deadline, and the reason, if a last-resort candidate must wait
+// for an instance that may have more data. It returns the zero time if the candidate can be
+// promoted. The caller must check whether the deadline has passed.
 func LastResortWait(
 	v observed.View,
 	best raftfsm.Addr,

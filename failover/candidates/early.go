@@ -39,8 +39,8 @@ func EarlyFailoverWait(v observed.View, best raftfsm.Addr) (until time.Time, why
 		)
 }
 
-// isUpToDate reports whether a replica is in sync, or offsets prove that it is ahead of a replica
-// that is.
+// isUpToDate reports whether a replica is in sync according to [lineage.InSync], or has a higher
+// offset in the same history than another replica that is in sync.
 func isUpToDate(v observed.View, a raftfsm.Addr) bool {
 	own, _ := v.Info(a)
 	return lineage.InSync(v, a) || own != nil && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
@@ -72,7 +72,9 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// DroppedWrites returns the period of writes that a failover to a replica would drop.
+// DroppedWrites returns the period of writes that a failover to a replica would drop. The period is
+// 0 for an up-to-date replica within [ToleratedLag]. Known is false if this node has not observed
+// enough.
 func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	if o, _ := v.Observe(replica); o.Info == nil {
 		return raftfsm.Dropped{}

@@ -99,9 +99,9 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	return "", ""
 }
 
-// followsOutsider reports whether a replica of the given address has left the group. An unknown
-// address may be another name of the committed master or of another member. In that case the
-// replica has the master's replication ID.
+// followsOutsider reports whether a replica that replicates from the address follows has left the
+// group. An address that belongs to no group may be another name of a member, and counts as outside
+// only if the replica does not have the master's replication ID.
 func followsOutsider(v observed.View, follows raftfsm.Addr, i *detector.Info) bool {
 	if follows == v.Master.Address {
 		return false

@@ -40,7 +40,7 @@ func LagBytes(a raftfsm.Addr, master, replica detector.Observation, now time.Tim
 	return -1
 }
 
-// behindBytes returns [LagBytes] for a replica of the group.
+// behindBytes returns [LagBytes] for a replica of the group, or -1 if the lag is unknown.
 func behindBytes(v observed.View, in raftfsm.Instance, o detector.Observation) int64 {
 	master, _ := v.Observe(v.Master.Address)
 	return LagBytes(in.Addr, master, o, v.Now, v.MaxInfoAge())

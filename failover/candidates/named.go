@@ -51,7 +51,8 @@ func IsForcedToNamed(f *raftfsm.Failover) bool {
 }
 
 // HasNamedCandidate reports whether f is a manual failover or switchover that has no alternative to
-// its candidate: every other replica was rejected because the operator did not ask for it.
+// its candidate: every other replica was rejected because the operator did not ask for it. With
+// only one replica, it is true even if the operator named none.
 func HasNamedCandidate(f *raftfsm.Failover) bool {
 	for _, c := range f.Candidates {
 		if c.Addr != f.To && c.Rejection != RejectNotAsked {
@@ -61,7 +62,9 @@ func HasNamedCandidate(f *raftfsm.Failover) bool {
 	return f.Kind != raftfsm.KindAutomatic
 }
 
-// Reselect repeats the selection for an open failover, with the checks that apply to its kind.
+// Reselect repeats the selection for an open failover, with the checks that apply to its kind. The
+// result may prefer another replica to f.To. A switchover gets the checks of [SelectManual], not
+// [CheckPlanned].
 func Reselect(v observed.View, f *raftfsm.Failover) Selection {
 	switch {
 	case IsForcedToNamed(f):

@@ -92,9 +92,9 @@ func StageOf(v observed.View, f *raftfsm.Failover, old, candidate *detector.Info
 	return StageBegin, ""
 }
 
-// CheckPromotable returns why the instance at address a cannot be promoted according to its current
-// INFO, or "" if it can. The result already is true if the instance has already been promoted from
-// this group.
+// CheckPromotable returns why the instance at address a cannot be promoted according to the INFO i,
+// or "" if it can. It does not check maintenance mode, quarantine, down votes or the fence. The
+// result already is true if the instance has already been promoted from this group.
 func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already bool, why string) {
 	in, member := v.Master.Instance(a)
 	if !member {

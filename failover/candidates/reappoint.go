@@ -59,8 +59,9 @@ func ReappointObstacle(v observed.View, master *detector.Info) string {
 	return ""
 }
 
-// HoldObstacle returns why a hold prevents the failover even though the master is down. It returns
-// "" if the group is not held, or if the failover may proceed.
+// HoldObstacle returns why a hold prevents the failover even though the master is down: the
+// selected replica does not have the master's current data, or another master has taken over. It
+// returns "" if the group is not held, or if the failover may proceed.
 func HoldObstacle(v observed.View, sel Selection) string {
 	m := v.Master
 	switch {

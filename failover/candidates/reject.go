@@ -30,8 +30,8 @@ const (
 	RejectSaving      = "saving"       // switchover only: it is writing its data to disk
 )
 
-// rejectNotRequested returns the rejection of a replica when the operator asked for the replica to.
-// The argument detail is any other objection to the rejected replica.
+// rejectNotRequested returns the rejection of a replica other than the one at address to, which the
+// operator asked for. The argument detail is any other objection to the rejected replica.
 func rejectNotRequested(to raftfsm.Addr, detail string) (code, _ string) {
 	if detail != "" {
 		detail = "; also, " + detail

@@ -166,7 +166,8 @@ func newCandidate(v observed.View, in raftfsm.Instance, o detector.Observation) 
 	return c
 }
 
-// linkDownTime returns how long the replica's link to its master has been down, or 0 if it is up.
+// linkDownTime returns how long the replica's link to its master has been down. It returns 0 if the
+// link is up, and the maximum duration if it has never been up.
 func linkDownTime(v observed.View, o detector.Observation) time.Duration {
 	switch {
 	case o.Info.MasterLinkUp:
@@ -177,8 +178,8 @@ func linkDownTime(v observed.View, o detector.Observation) time.Duration {
 	return o.Info.MasterLinkDown + v.Now.Sub(o.InfoAt)
 }
 
-// rank sorts the contenders, best first. It first computes how much longer each one was
-// disconnected than the best of them.
+// rank sorts the contenders in place, best first. It first sets extraDisconnected and
+// longDisconnected, relative to the contender that was disconnected for the shortest time.
 func rank(eligible []contender, o raftfsm.Options) {
 	best := time.Duration(math.MaxInt64)
 	for _, c := range eligible {

@@ -97,7 +97,8 @@ func (b *borrowedConn) Close() error {
 
 // borrow returns the probe's connection to an instance that accepts no new connection, for example
 // because it has reached maxclients, its name no longer resolves, or its password has changed. The
-// argument dialErr is the error of the failed dial.
+// argument dialErr is the error of the failed dial. The loan lasts until the connection is closed
+// or passed to keepConn.
 func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, dialErr error) (Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
@@ -143,9 +144,9 @@ func (d *duties) establishControl(ctx context.Context, s *group, a raftfsm.Addr,
 	return info, nil
 }
 
-// nameConn gives a connection the name by which the next leader finds it. This is a separate round
-// trip, because the name must be set before leadership is confirmed. A dialled connection already
-// has the name.
+// nameConn gives a connection the name by which the next leader finds it. An error reply from Redis
+// is returned as refused, not as err. Naming is a separate round trip, because it must precede the
+// confirmation of leadership. It is repeated on a dialled connection, which already has the name.
 func (d *duties) nameConn(ctx context.Context, c Conn) (refused, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
@@ -182,10 +183,11 @@ func (d *duties) verifyLeadership(ctx context.Context) error {
 	return nil
 }
 
-// lockOut closes this cluster's control connections of other terms on an instance, once per term.
-// The result refused is set if the instance did not allow a complete lockout. The argument unnamed
-// is the instance's refusal to name a connection, if any. It counts as such a refusal, because
-// unnamed connections cannot be found.
+// lockOut closes this cluster's control connections of other terms on an instance, unless the group
+// records a complete lockout of that instance in this term. The caller records the result. The
+// result refused is set if the instance did not allow a complete lockout. The argument unnamed is
+// the instance's refusal to name a connection, if any. It is returned as refused, because unnamed
+// connections cannot be found.
 func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, unnamed error) (refused, err error) {
 	if tried, refused := s.lockout(a); tried && refused == nil {
 		return nil, nil
@@ -211,12 +213,13 @@ func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, 
 	return unnamed, nil
 }
 
-// killUserConns is the fallback lockout for an instance that refuses CLIENT LIST. It closes all
-// other connections of sentineld's user, and the nodes reconnect their probes.
+// killUserConns is the fallback lockout for an instance that refuses CLIENT LIST with the error
+// unlisted. It closes all other connections of sentineld's user, and the nodes reconnect their
+// probes.
 //
-// It closes nothing and returns the refusal unlisted in two cases. If c is borrowed, the nodes
-// could not reconnect and would consider the instance down. If the user is "default", applications
-// may share it.
+// In two cases it closes nothing and returns unlisted as refused. If c is borrowed, the nodes could
+// not reconnect and would consider the instance down. If the user is unset or "default",
+// applications may share it.
 func (d *duties) killUserConns(
 	ctx context.Context,
 	s *group,
@@ -238,16 +241,18 @@ func (d *duties) killUserConns(
 	return nil, nil
 }
 
-// reachable reports whether an instance is worth dialling, according to this node's last
-// observation.
+// reachable reports whether this node probes an instance, does not consider it down, and has not
+// had its credentials rejected. It does not contact the instance.
 func (d *duties) reachable(a raftfsm.Addr) bool {
 	o, ok := d.e.o.Fleet.Observe(a)
 	return ok && !o.Down && !o.AuthRejected
 }
 
-// lockOutAll locks former leaders out of all reachable instances of a group. It runs before this
-// leader continues a failover that an earlier leader opened, and before a failover is closed. An
-// unreachable instance gets its lockout before the first command to it.
+// lockOutAll locks former leaders out of all reachable instances of a group, concurrently, and
+// waits for the result. It skips instances whose lockout is already recorded, and only logs
+// failures. It runs before this leader continues a failover that an earlier leader opened, and
+// before a failover is closed. An unreachable instance gets its lockout before the first command to
+// it.
 func (d *duties) lockOutAll(ctx context.Context, s *group, m *raftfsm.Master) {
 	var each sync.WaitGroup
 	for _, in := range m.Instances {

@@ -27,8 +27,9 @@ type duties struct {
 	workers   sync.WaitGroup
 }
 
-// Duties does the leader's work in the given term until ctx is done, and returns after all of its
-// goroutines have exited. The term's Mark entry must already be applied on this node.
+// Duties does the leader's work in the given term until ctx is done. It returns the cause of ctx
+// after all of its goroutines have exited. The term's Mark entry must already be applied on this
+// node.
 func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	d := &duties{
 		e: e, term: term, startIndex: e.o.Cluster.State().Index(), groups: map[string]*group{},
@@ -79,8 +80,8 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 // dueGroups holds the names of the groups that must be evaluated. Groups without a master go first.
 type dueGroups struct{ masterless, others map[string]bool }
 
-// markDue queues a group for evaluation. Its priority can only change with the state, and a change
-// of the state marks the group again.
+// markDue queues a group for evaluation, with priority if it has no master. The priority cannot
+// become outdated, because every change of the group's state queues the group again.
 func (d *duties) markDue(st *raftfsm.State, name string) {
 	delete(d.due.masterless, name)
 	delete(d.due.others, name)
@@ -103,9 +104,9 @@ func (d *duties) markAllDue(st *raftfsm.State) {
 	}
 }
 
-// markObserved queues the groups that have new observations, if those can affect the next step.
-// That is the case if the group depends on observations, or if its master is unresponsive or has
-// restarted. In the last two cases, the resulting INFO requests produce further observations.
+// markObserved queues the groups whose new observations can affect the next step: groups that
+// depend on observations, and groups whose master is unresponsive or has restarted. It consumes the
+// fleet's list of changed groups.
 func (d *duties) markObserved(now time.Time) {
 	st := d.e.o.Cluster.State()
 	for _, name := range d.e.o.Fleet.TakeChangedMasters() {
@@ -198,7 +199,9 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 	}
 }
 
-// startWorker performs one step of a group in a new goroutine, limited to stepTimeout.
+// startWorker marks a group as busy and performs one step in a new goroutine, limited to
+// stepTimeout. A failed step delays the group's next one. The goroutine finally sends the group to
+// d.done.
 func (d *duties) startWorker(ctx context.Context, s *group, step steps.Step) {
 	s.busy = true
 	d.running++

@@ -186,7 +186,8 @@ type decisionInputs struct {
 // operation identifies an operator's request for a group.
 type operation struct{ master, id string }
 
-// New validates the options and returns an Executor. It starts no goroutine.
+// New returns an Executor, with defaults for Parallel and Deadline if they are not positive. It
+// fails if a required option is missing. It starts no goroutine.
 func New(o Options) (*Executor, error) {
 	if o.Cluster == nil || o.Fleet == nil || o.Dial == nil || o.LookupHost == nil || o.Log == nil {
 		return nil, errOptions
@@ -236,7 +237,7 @@ func (e *Executor) passPoint(p Point) {
 }
 
 // reserveTransfer reports whether leadership may be transferred now. If so, it records the attempt,
-// which blocks others for transferInterval.
+// and returns false for the next transferInterval, whichever group asks.
 func (e *Executor) reserveTransfer(now time.Time) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -247,8 +248,8 @@ func (e *Executor) reserveTransfer(now time.Time) bool {
 	return true
 }
 
-// noteFailedTransfer records that a voter did not take over leadership. Another voter may be
-// offered it immediately.
+// noteFailedTransfer records that a voter did not take over leadership. It clears the reservation
+// of [Executor.reserveTransfer], so that another voter may be tried immediately.
 func (e *Executor) noteFailedTransfer(voter string) {
 	now := time.Now()
 	e.mu.Lock()
@@ -372,8 +373,9 @@ func (e *Executor) explainView(s *raftfsm.State, m *raftfsm.Master) observed.Vie
 	return v
 }
 
-// usableNodes returns the reachable nodes that a failover can rely on. A node that rejects log
-// entries still counts, as long as the other voters form a majority that can commit its vote.
+// usableNodes returns the reachable nodes that a failover can rely on, or nil if this node is not
+// the leader. A node that rejects log entries still counts, as long as the other voters form a
+// majority that can commit its vote.
 func (e *Executor) usableNodes(s *raftfsm.State) []string {
 	heard := e.o.Cluster.Heard()
 	if !slices.ContainsFunc(heard, e.o.Cluster.Refuses) {

@@ -70,8 +70,9 @@ func newGroup(name string) *group {
 	}
 }
 
-// decide updates the group's memory and returns the next step for a worker. It handles steps that
-// only wait or request INFO itself, and then returns nil.
+// decide updates the group's memory and wakeAt, and returns the next step for a worker. It returns
+// nil if no worker is needed: the step only waits or requests INFO, which decide does itself, or
+// the group is backing off after a failure or is no longer monitored.
 func (d *duties) decide(s *group) steps.Step {
 	now := time.Now()
 	st := d.e.o.Cluster.State()
@@ -183,8 +184,9 @@ func followsMaster(v observed.View, a raftfsm.Addr) bool {
 }
 
 // idle schedules the next evaluation of a group that has nothing to do, and closes its idle
-// connections unless a failover is open or a vote is cast. It logs the reason once, and only if it
-// lasts for a second, because short waits are normal.
+// connections unless a failover is open or the group has down votes. With a wait of 0, the group
+// waits for a change. The reason is logged once, and only if it lasts for a second, because short
+// waits are normal.
 func (d *duties) idle(s *group, m *raftfsm.Master, reason string, wait time.Duration) {
 	s.wakeAfter(wait)
 	if len(m.Votes) == 0 && m.Failover == nil {
@@ -210,9 +212,10 @@ func (s *group) wakeAfter(wait time.Duration) {
 // urgentRefresh is the minimum interval between urgent INFO requests to an instance.
 const urgentRefresh = 50 * time.Millisecond
 
-// refresh requests INFO from the instances, at most once in half a probe period unless it is
-// urgent. An urgent request within [urgentRefresh] of the last one is postponed, and the group's
-// next evaluation is scheduled for the end of that time.
+// refresh requests INFO from the instances without waiting for it. Unless urgent is set, it skips
+// an instance that was asked or read within half a probe period. An urgent request within
+// [urgentRefresh] of the last one is skipped too, and the group's next evaluation is scheduled for
+// the end of that time.
 func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, urgent bool) {
 	now, least := time.Now(), detector.ProbePeriod(m.Options.DownAfter)/2
 	for _, a := range instances {
@@ -265,8 +268,8 @@ func (s *group) recordInfo(a raftfsm.Addr, i *detector.Info) {
 	s.readings[a] = reading{info: i, at: time.Now()}
 }
 
-// noteLockout records that former leaders were locked out of an instance, or why the instance
-// refused that.
+// noteLockout records a lockout attempt on an instance. The argument refused is nil if former
+// leaders were locked out, and otherwise the instance's refusal.
 func (s *group) noteLockout(a raftfsm.Addr, refused error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -290,6 +293,8 @@ func (s *group) lockoutDetail(a raftfsm.Addr) string {
 	return ""
 }
 
+// connected reports whether the group has an idle connection to an instance. The connection may
+// have broken.
 func (s *group) connected(a raftfsm.Addr) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -306,8 +311,8 @@ func (s *group) takeConn(a raftfsm.Addr) Conn {
 	return c
 }
 
-// keepConn stores a connection for the next step. A borrowed connection is returned to its probe
-// instead.
+// keepConn stores a connection for the next step, and closes any connection to the instance that
+// was stored before. A borrowed connection is returned to its probe instead.
 func (s *group) keepConn(a raftfsm.Addr, c Conn) {
 	if b, ok := c.(*borrowedConn); ok {
 		b.release()
@@ -350,7 +355,7 @@ func (s *group) delayRetry(a raftfsm.Addr, wait time.Duration) {
 	s.memory.Follow.RetryAt = cloneWith(s.memory.Follow.RetryAt, a, time.Now().Add(wait))
 }
 
-// noteRepointed records when an instance was told to replicate from the master.
+// noteRepointed records when an instance was repointed to the master.
 func (s *group) noteRepointed(a raftfsm.Addr, at time.Time) {
 	s.memory.Follow.RepointedAt = cloneWith(s.memory.Follow.RepointedAt, a, at)
 }

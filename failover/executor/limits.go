@@ -64,6 +64,8 @@ func (d *duties) getLimits(ctx context.Context, c Conn) (raftfsm.WriteLimits, er
 	return c.WriteLimits(ctx)
 }
 
+// setLimits changes the min-replicas settings of the instance behind c. It does not save them to
+// the configuration file.
 func (d *duties) setLimits(ctx context.Context, c Conn, limits raftfsm.WriteLimits) error {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
@@ -87,8 +89,9 @@ func (d *duties) allowWritesWithoutReplicas(ctx context.Context, s *group, m *ra
 	}
 }
 
-// commitLimits commits the fence f, or no fence if f is nil. The command also records the original
-// settings that were found on instances, and the instances that have their original settings back.
+// commitLimits commits f as the group's fence, and removes the fence if f is nil. The command also
+// records the original settings in found, and that the instances in back have their original
+// settings again.
 func (d *duties) commitLimits(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -108,7 +111,7 @@ func (d *duties) commitLimits(
 }
 
 // readLimits reads and commits the original min-replicas settings of instances, before anything
-// changes them. An instance that fails is retried later.
+// changes them. An instance that fails causes no error, and is retried after [limitsRetry].
 func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
 	var found []*raftlogv1.WriteLimits
 	for _, a := range instances {
@@ -151,7 +154,8 @@ func hasRecordedLimits(m *raftfsm.Master, a raftfsm.Addr) bool {
 }
 
 // putBackLimits restores the original min-replicas settings of instances. If the option fence is
-// off, it also commits that they are restored. An instance that fails is retried later.
+// off, it also commits that they are restored. An instance that fails causes no error, and is
+// retried after [limitsRetry].
 func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
 	var back []*raftlogv1.Address
 	for _, a := range instances {
@@ -171,7 +175,7 @@ func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master,
 }
 
 // putBackInstanceLimits restores the original min-replicas settings of one instance, and saves them
-// to its configuration file.
+// to its configuration file. A failed save is only logged.
 func (d *duties) putBackInstanceLimits(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
 	c, _, err := d.openControl(ctx, s, m, a)
 	if err != nil {

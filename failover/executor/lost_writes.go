@@ -52,7 +52,8 @@ type keepTask struct {
 }
 
 // keepWrites stops writes on a master that is about to be demoted, and starts to save the writes
-// that the committed master never had. It returns when the task is done, or after keepTimeout.
+// that the committed master never had. It does neither if the point of divergence is unknown. It
+// returns when the task is done, or after keepTimeout. The caller must then call allowWrites.
 func (d *duties) keepWrites(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -99,8 +100,8 @@ func (d *duties) keepWrites(
 // diskTimeout is how long a worker waits for this node's disk.
 const diskTimeout = 5 * time.Second
 
-// wait waits up to diskTimeout for the task, and returns a description of what was saved. It
-// returns "" if no writes were lost.
+// wait waits for the task, and returns a description of what was saved, or "" if no writes were
+// lost. After diskTimeout, it returns a note that the result is still pending.
 func (k *keepTask) wait() string {
 	if k == nil {
 		return ""
@@ -140,8 +141,9 @@ func (k *keepTask) savedAll() bool {
 	}
 }
 
-// allowWrites lifts the write pause that stopWrites has set. This is needed after a demotion too,
-// because a paused replica does not apply its master's writes.
+// allowWrites lifts the write pause that stopWrites has set, even if ctx is canceled, and only logs
+// a failure. It does not restore min-replicas-to-write. Call it after a demotion too, because a
+// paused replica does not apply its master's writes.
 func (d *duties) allowWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline)
 	defer cancel()
@@ -153,10 +155,10 @@ func (d *duties) allowWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 // unreachableMinReplicas is a min-replicas-to-write that no master can satisfy.
 const unreachableMinReplicas = 1000
 
-// stopWrites pauses client writes on an instance until its clients are disconnected. If the pause
-// is unavailable, before Redis 6.2 or without the ACL permission, it makes the instance reject
-// writes through min-replicas-to-write and returns true. Like the fence, it first commits the
-// original settings, which are restored once the instance is a replica.
+// stopWrites pauses client writes on an instance for long enough to save its lost writes and demote
+// it. If the pause is unavailable, before Redis 6.2 or without the ACL permission, it makes the
+// instance reject writes through min-replicas-to-write and returns true. In that case it first
+// commits the original settings, which are restored once the instance is a replica.
 func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) (limited bool, err error) {
 	refused, err := splitRefusal(c.PauseWrites(ctx, keepTimeout+d.e.o.Deadline+pauseSlack))
 	if refused == nil {
@@ -175,9 +177,10 @@ func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	return true, d.setLimits(ctx, c, raftfsm.WriteLimits{ToWrite: unreachableMinReplicas, MaxLag: 10})
 }
 
-// saveWrites reads the lost writes of an instance from position p and saves them to files. The file
-// name identifies the loss, so a second attempt to demote the instance, which finds the same writes
-// and possibly more, uses the same name.
+// saveWrites reads the lost writes of an instance from position p, on a new connection, and saves
+// them to files. After an error, which is in the result, the files may hold some of the writes. The
+// file name identifies the loss, so a second attempt to demote the instance, which finds the same
+// writes and possibly more, uses the same name.
 func (d *duties) saveWrites(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -219,8 +222,8 @@ func (d *duties) saveWrites(
 // maxFileName limits the length of a file name in bytes. File systems allow 255.
 const maxFileName = 200
 
-// fileName returns a name for a lost-writes file. It replaces characters that are unsafe in file
-// systems or shells, and keeps only the end of a long name.
+// fileName returns the name of a lost-writes file, with the extension .resp. It replaces characters
+// that are unsafe in file systems or shells, and keeps only the end of a long name.
 func fileName(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if unicode.In(r, unicode.L, unicode.M, unicode.N) || strings.ContainsRune("._-", r) {
@@ -232,6 +235,7 @@ func fileName(name string) string {
 	return strings.ToValidUTF8(name[max(0, len(name)-maxFileName):], "") + ".resp"
 }
 
+// files returns the paths of the saved files, in the form that the state records.
 func (l lostWrites) files() raftfsm.KeptFiles {
 	paths := slices.DeleteFunc([]string{sanitize(l.file), sanitize(l.deletionsFile)}, func(path string) bool {
 		return path == ""

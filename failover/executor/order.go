@@ -16,10 +16,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Begin commits the failover or switchover that an operator has requested, and [Executor.Duties]
-// then performs it. Call it on the leader. It first reads the instances, which the executor's
-// deadline limits. If the rules or the state machine refuse the request, the error is a
-// [raftfsm.Refusal].
+// Begin commits the failover or switchover that an operator has requested, and returns without
+// waiting for [Executor.Duties] to perform it. Call it on the leader. It first waits for a new INFO
+// from the instances: see [Executor.planOrder]. If the rules or the state machine refuse the
+// request, the error is a [raftfsm.Refusal].
 func (e *Executor) Begin(ctx context.Context, o failover.Order) (raftfsm.Result, error) {
 	_, b, err := e.planOrder(ctx, o)
 	if err != nil {
@@ -42,8 +42,8 @@ func (e *Executor) Begin(ctx context.Context, o failover.Order) (raftfsm.Result,
 	return res, res.Err()
 }
 
-// DryRun is a dry run of [Executor.Begin]. It returns the failover that Begin would commit, or
-// the same refusal.
+// DryRun returns the failover that [Executor.Begin] would commit, or the same refusal. It waits for
+// a new INFO from the instances, but commits nothing.
 func (e *Executor) DryRun(ctx context.Context, o failover.Order) (*raftfsm.Failover, error) {
 	st, b, err := e.planOrder(ctx, o)
 	if err != nil {
@@ -178,8 +178,10 @@ func (e *Executor) ExplainCached(s *raftfsm.State, m *raftfsm.Master) failover.E
 	return failover.Explain(v)
 }
 
-// measure requests a new INFO from every responding instance of a group, and waits for them until a
-// timeout. It then returns the result of selects, or an empty selection if selects is nil.
+// measure requests a new INFO from every responding instance of a group, and waits for the replies
+// for at most the executor's deadline. A timeout is not an error. It then returns the result of
+// selects, or an empty selection if selects is nil. It fails if ctx is done or the group is not
+// monitored.
 func (e *Executor) measure(
 	ctx context.Context,
 	name string,
@@ -241,6 +243,7 @@ func hasOperation(m *raftfsm.Master, operationID string) bool {
 	return false
 }
 
+// noGoodReplicaReason explains why a selection has no replica to promote.
 func noGoodReplicaReason(name string, sel candidates.Selection) string {
 	if len(sel.Candidates) == 0 {
 		return fmt.Sprintf("master %s has no replica", name)
@@ -252,6 +255,7 @@ func noGoodReplicaReason(name string, sel candidates.Selection) string {
 	return fmt.Sprintf("no replica of %s can be promoted (%s)", name, text.JoinFirstFew(why, "; "))
 }
 
+// actorName returns actor, or "an operator" if actor is empty.
 func actorName(actor string) string {
 	if actor == "" {
 		return "an operator"

@@ -15,8 +15,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// perform executes one step. After an error, the group is evaluated again after a short delay, and
-// that evaluation sees whatever part of the step took effect.
+// perform executes one step, and does nothing if the group is no longer monitored. After an error,
+// the group is evaluated again after a short delay, and that evaluation sees whatever part of the
+// step took effect.
 func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	st := d.e.o.Cluster.State()
 	m, ok := st.Master(s.name)
@@ -130,8 +131,8 @@ func (d *duties) claimOrder(s *group, m *raftfsm.Master) {
 	}
 }
 
-// transfer hands leadership to another voter. If that fails, the voter is not offered it again for
-// transferRetryDelay.
+// transfer hands leadership to another voter, and waits for the result. A voter that fails to take
+// over is not chosen again for transferRetryDelay.
 func (d *duties) transfer(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, step steps.Transfer) error {
 	d.e.o.Log.Warn("transferring leadership", "master", m.Name, "to", st.NodeName(step.To), "reason", step.Reason)
 	ctx, cancel := context.WithTimeout(ctx, proposeDeadline)
@@ -158,8 +159,8 @@ func (d *duties) predial(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	return nil
 }
 
-// beginFailover commits an automatic failover, or the replacement of an open one, which names the
-// candidate.
+// beginFailover commits the start of an automatic failover, or the replacement of an open failover,
+// and notes in the group that this leader opened it. It sends nothing to Redis.
 func (d *duties) beginFailover(ctx context.Context, s *group, b steps.Begin) error {
 	d.e.o.Log.Info("failover begins", "master", s.name, "from", b.From.String(), "to", b.To.String(),
 		"reason", b.Reason,
@@ -188,6 +189,8 @@ func newOperationID() (string, error) {
 	return hex.EncodeToString(b[:]), nil
 }
 
+// beginCommand returns the log command for a Begin step. The actor is "" if no operator requested
+// the failover.
 func beginCommand(master, operation, actor string, b steps.Begin) *raftlogv1.Command {
 	c := &raftlogv1.BeginFailover{
 		Master: master, Generation: b.Generation, OperationId: operation, Kind: b.Kind, From: b.From.Proto(),
@@ -220,10 +223,10 @@ func describeCandidates(cs []raftfsm.Candidate) []string {
 	return out
 }
 
-// endFailover locks former leaders out of the instances, and commits the end of the failover. An
-// aborted failover stays open until the lockout was attempted on its candidate, because a former
-// leader may still be about to promote it. That does not apply if the candidate is unreachable or
-// the failover has timed out.
+// endFailover locks former leaders out of the instances, and commits the end of the failover. If
+// the failover has not switched and no lockout of its candidate is recorded, it returns
+// errNotLockedOut instead, because a former leader may still be about to promote the candidate.
+// That check is skipped if the candidate is unreachable or the failover has timed out.
 func (d *duties) endFailover(ctx context.Context, s *group, m *raftfsm.Master, step steps.End) error {
 	d.lockOutAll(ctx, s, m)
 	if f := m.Failover; f != nil && !f.Switched && d.reachable(f.To) && !step.TimedOut {

@@ -17,8 +17,9 @@ import (
 )
 
 // promote makes the failover's candidate a master, unless it already is one, and commits the
-// switch. A failure of the candidate is recorded in the memory and is not an error. The next
-// evaluation then chooses another candidate under a new epoch, or retries this one after a delay.
+// switch. If [failover.MayHandOver] is true, it tries a lossless handover first. A failure of the
+// candidate is recorded in the memory and is not an error. The next evaluation then chooses another
+// candidate under a new epoch, or retries this one after a delay.
 func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step steps.Promote) error {
 	f := step.Failover
 	if s.begunEpoch != f.Epoch {
@@ -75,8 +76,9 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 	return d.recordSteps(ctx, s, f, stepLog.newStep(raftfsm.StepSwitch, f.To, began, ""))
 }
 
-// controlCandidate opens the control connection to the candidate. It returns a nil connection and
-// no error if the candidate failed, or if the failover was aborted in the meantime.
+// controlCandidate opens the control connection to the candidate, and adds that step to t. It
+// returns a nil connection and no error if the failover is no longer wanted, or if the candidate
+// cannot be reached, which counts as a failed promotion.
 func (d *duties) controlCandidate(
 	ctx context.Context,
 	s *group,
@@ -147,9 +149,9 @@ func rewriteFailure(rewriteErr error) string {
 	return "configuration not saved: " + rewriteErr.Error()
 }
 
-// isStillWanted reports whether the failover is still open, has not switched, and would not be
-// aborted by the rules now. Until the switch is committed, the committed master remains
-// authoritative.
+// isStillWanted reports whether f is still the open failover, has not switched, and would not get
+// an End step from the rules now. A switchover that the rules would roll back still counts as
+// wanted.
 func (d *duties) isStillWanted(s *group, f *raftfsm.Failover) bool {
 	st := d.e.o.Cluster.State()
 	m, ok := st.Master(s.name)
@@ -246,14 +248,17 @@ func (d *duties) saveMasterConfig(ctx context.Context, s *group, m *raftfsm.Mast
 	return d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepSave, f.To, began, rewriteFailure(err)))
 }
 
+// saveConfig makes the instance behind c rewrite its configuration file.
 func (d *duties) saveConfig(ctx context.Context, c Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
 	return c.SaveConfig(ctx)
 }
 
-// reappoint promotes the committed master again after it has become a replica. It first checks,
-// with the INFO from the control connection, that the rules still call for that.
+// reappoint promotes the committed master again after it has become a replica, and saves its
+// configuration. It commits nothing, and only logs a failed save. If the INFO from the control
+// connection shows that the rules no longer call for the promotion, it does nothing and returns
+// nil.
 func (d *duties) reappoint(ctx context.Context, s *group, m *raftfsm.Master, step steps.Reappoint) error {
 	c, _, err := d.openControl(ctx, s, m, m.Address)
 	if err != nil {

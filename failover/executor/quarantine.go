@@ -10,8 +10,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// quarantine commits the quarantine of an instance. The commit comes before the REPLICAOF, so the
-// next leader isolates the instance if this one dies in between.
+// quarantine commits the quarantine of an instance, and sends nothing to Redis. The caller sends
+// the REPLICAOF afterwards, so that the next leader isolates the instance if this leader dies in
+// between.
 func (d *duties) quarantine(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, q *raftfsm.Quarantine) error {
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Quarantine{Quarantine: &raftlogv1.Quarantine{
 		Master: m.Name, Generation: m.Generation, Instance: a.Proto(), Evidence: q.Proto(),
@@ -40,8 +41,8 @@ func (d *duties) endQuarantine(
 	return err
 }
 
-// isolate makes a quarantined instance replicate from nowhere again. An instance that fails is
-// skipped for a while, so that it does not delay the rest of its group.
+// isolate calls [duties.tryIsolate]. A failure of the instance is logged and causes no error. The
+// instance is then skipped for a while, so that it does not delay the rest of its group.
 func (d *duties) isolate(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
 	switch err := d.tryIsolate(ctx, s, m, a); {
 	case errors.Is(err, errChanged) || ctx.Err() != nil:
@@ -56,8 +57,9 @@ func (d *duties) isolate(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	return nil
 }
 
-// tryIsolate points a quarantined instance at [raftfsm.QuarantineAddr], if the INFO from the
-// control connection shows that this is still needed.
+// tryIsolate points a quarantined instance at [raftfsm.QuarantineAddr] and disconnects its clients,
+// if the INFO from the control connection shows that this is still needed. It returns errChanged if
+// the quarantine has ended or the group is suspended.
 func (d *duties) tryIsolate(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
 	c, info, err := d.openControl(ctx, s, m, a)
 	if err != nil {

@@ -67,9 +67,9 @@ func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actio
 	return failed
 }
 
-// recordRepoint commits that an instance was repointed. A demotion is always recorded. Outside a
-// failover, a repointed replica is recorded as a correction. During a failover it is recorded
-// later, once it is in sync.
+// recordRepoint commits that an instance was repointed. A demotion goes to [duties.recordDemotion].
+// Outside a failover, a repointed replica is recorded as a correction, unless it was quarantined.
+// During a failover it is recorded later, once it is in sync.
 func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o repointResult) error {
 	m, ok := d.e.o.Cluster.State().Master(s.name)
 	switch {
@@ -185,7 +185,8 @@ func (d *duties) repointOnConn(
 }
 
 // recheckAction decides again how to reconfigure an instance, from its current INFO and the
-// master's. It returns errChanged if the group has changed or is suspended.
+// master's. If the instance is a master, it first reads the committed master on a control
+// connection. It returns errChanged if the group has changed or is suspended.
 func (d *duties) recheckAction(
 	ctx context.Context,
 	s *group,
@@ -205,8 +206,8 @@ func (d *duties) recheckAction(
 	return v, master, topology.ActionFor(v, a, info, master), nil
 }
 
-// withOffsetAtLeast returns the INFO with its offset raised to had, if that is higher. Clients may
-// have written to the instance between the INFO and its demotion.
+// withOffsetAtLeast returns a copy of the INFO with its offset raised to had, or the INFO itself if
+// had is not higher. Clients may have written to the instance between the INFO and its demotion.
 func withOffsetAtLeast(was *detector.Info, had int64) *detector.Info {
 	if had <= was.Offset {
 		return was
@@ -277,10 +278,10 @@ func (d *duties) recordDemotion(
 	return d.recordCorrection(ctx, s, m, a, c)
 }
 
-// recordCorrection commits that the instance at address a was reconfigured outside a failover. It
-// does so only once until the instance is seen to replicate from the master. If the state machine
-// refuses the command, because the group has changed or the cluster is not upgraded yet, the
-// correction is not recorded.
+// recordCorrection completes the command c, and commits that the instance at address a was
+// reconfigured. It tries only once, even if the commit fails, until the instance is seen to
+// replicate from the master or the master changes. A refusal by the state machine, because the
+// group has changed or the cluster is not upgraded yet, is not an error.
 func (d *duties) recordCorrection(
 	ctx context.Context,
 	s *group,
@@ -314,6 +315,7 @@ func lastSwitchFrom(m *raftfsm.Master, a raftfsm.Addr) *raftfsm.Failover {
 	return nil
 }
 
+// describeLoss formats a loss for a message, for example "12 bytes or more".
 func describeLoss(l raftfsm.Loss) string {
 	if l.Kind == raftfsm.LossExact {
 		return fmt.Sprintf("%d bytes", l.Bytes)

@@ -62,8 +62,9 @@ func (d *duties) runResolver(ctx context.Context) {
 	}
 }
 
-// resolveGroups looks up the host names of the changed groups, or of all groups, and commits the
-// addresses that differ.
+// resolveGroups looks up the host names of the changed groups, or of all groups, commits the
+// addresses that differ, and waits for both. It does nothing if the cluster's feature level is too
+// low.
 func (r *resolver) resolveGroups(ctx context.Context, all bool) {
 	st := r.d.e.o.Cluster.State()
 	if st.CheckLevel(resolveCommand("", 0, nil)) != nil {
@@ -171,9 +172,9 @@ func excludesLoopback(host string, st *raftfsm.State) bool {
 	})
 }
 
-// replacementIP returns the address from ips that should replace the committed one, or "" to keep
-// it. A committed address stays while it is in ips, and a routable address is never replaced by a
-// loopback address.
+// replacementIP returns the address from ips, which must not be empty, that should replace the
+// committed one, or "" to keep it. A committed address stays while it is in ips, and a routable
+// address is never replaced by a loopback address.
 func replacementIP(committed string, ips []string) string {
 	if slices.Contains(ips, committed) {
 		return ""
@@ -188,8 +189,9 @@ func replacementIP(committed string, ips []string) string {
 	return ips[i]
 }
 
-// commit updates the committed IP addresses of the group's instances on one host. An instance keeps
-// its address as long as the host still resolves to it.
+// commit updates the committed IP addresses of the group's instances on one host, and only logs a
+// failure. An instance keeps its address as long as the host still resolves to it. Otherwise commit
+// prefers an address at which the instance responds: see [duties.respondingIPs].
 func (r *resolver) commit(ctx context.Context, name, host string, ips []string) {
 	m, ok := r.d.e.o.Cluster.State().Master(name)
 	if !ok {
@@ -219,16 +221,17 @@ func (r *resolver) commit(ctx context.Context, name, host string, ips []string) 
 	r.d.e.o.Log.Info("address of a host name committed", "master", name, "host", host, "ip", hosts[0].GetIp())
 }
 
+// resolveCommand returns the log command that records the IP addresses of a group's host names.
 func resolveCommand(master string, generation uint64, hosts []*raftlogv1.ResolvedHost) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
 		Master: master, Generation: generation, Hosts: hosts,
 	}}}
 }
 
-// replicaOfAddr returns the address to use in a REPLICAOF command that points at instance a. That
-// is normally a itself. If a is a host name with several IP addresses and only some respond, it is
-// the first that responds. Redis tries only one address of a name, and never connects if nothing
-// listens there.
+// replicaOfAddr returns the address to use in a REPLICAOF command that points at instance a, which
+// is normally a itself. If a is a host name, it is looked up first. If the name has several IP
+// addresses and only some respond, the result is the first that responds, because Redis tries only
+// one address of a name. The lookup and the dials may each take exchangeTimeout.
 func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr {
 	if !a.IsHostname() {
 		return a
@@ -243,8 +246,9 @@ func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm
 	return a
 }
 
-// respondingIPs returns the addresses in ips at which the instance responds. It returns all of them
-// if there is only one, or if none responds.
+// respondingIPs dials the addresses in ips concurrently, for up to exchangeTimeout, and returns
+// those at which the instance responds. It returns all of them if there is only one, or if none
+// responds.
 func (d *duties) respondingIPs(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, ips []string) []string {
 	if len(ips) < 2 {
 		return ips

@@ -70,7 +70,8 @@ type handover struct {
 type infoPair struct{ old, cand *detector.Info }
 
 // switchOver continues a switchover from its current stage until the switch is committed, or rolls
-// it back. If unpaused writes made the handover fail, it tries once more.
+// it back. A successful rollback returns nil. If unpaused writes made the handover fail, it tries
+// once more.
 func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
 	if s.begunEpoch != f.Epoch {
 		d.e.o.Log.Info("switchover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
@@ -108,9 +109,9 @@ func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f 
 }
 
 // tryHandOver attempts a lossless handover in an automatic failover, when this node can still reach
-// the old master. It returns the connection to the candidate, or nil if that was lost. It also
-// returns the INFO of the promoted candidate, or nil if the handover failed and the caller must
-// promote the candidate.
+// the old master. It does not commit the switch. It returns the connection to the candidate, or nil
+// if that connection was lost. It also returns the INFO of the promoted candidate, or nil if the
+// handover failed and the caller must promote the candidate.
 func (d *duties) tryHandOver(
 	ctx context.Context,
 	s *group,
@@ -147,8 +148,9 @@ func (d *duties) tryHandOver(
 	return h.cand, nil
 }
 
-// connect opens control connections to both instances concurrently, and returns their INFO. The old
-// master may be unreachable if an earlier leader has already promoted the candidate.
+// connect opens control connections to both instances concurrently, and returns their INFO. The
+// connections stay in h even after an error. An unreachable old master is no error if the candidate
+// is already promoted, and its INFO is then nil.
 func (h *handover) connect(ctx context.Context) (infoPair, error) {
 	var both infoPair
 	var oldErr, candErr error
@@ -185,10 +187,11 @@ func (h *handover) keepConns() {
 	h.old, h.cand = nil, nil
 }
 
-// proceed runs the remaining stages of the handover. It returns the candidate's INFO once the
-// candidate is the master and has all of the old master's data. The argument limit is the time that
-// the candidate has to catch up. Once begun, proceed continues within its own timeouts even if ctx
-// is canceled, so that less remains for the next leader.
+// proceed runs the remaining stages of the handover, and returns the candidate's INFO once the
+// candidate is the master and has all of the old master's data. It neither commits the switch nor
+// lifts the write pause, and undoes nothing after an error. The argument limit is the time that the
+// candidate has to catch up. Once begun, proceed continues within its own timeouts even if ctx is
+// canceled, so that less remains for the next leader.
 func (h *handover) proceed(ctx context.Context, limit time.Duration, both infoPair) (*detector.Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -235,9 +238,10 @@ var errUnpausedWrites = errors.New(
 	"new writes arrived because they could not be paused (Redis before 6.2, or no ACL permission for CLIENT PAUSE)",
 )
 
-// startOver prepares a second attempt at the handover. It promotes the old master again if it has
-// stepped down, and waits up to max-wait for the candidate to catch up. No client waits in the
-// meantime. If leadership is lost, both instances have their original roles.
+// startOver prepares a second attempt at the handover, after the first failed with the error why.
+// It promotes the old master again if it has stepped down, and waits for the candidate to catch up.
+// If max-wait expires first, it returns why. During the wait, no client is blocked and both
+// instances have their original roles.
 func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err error) {
 	h.d.e.o.Log.Info("retrying the switchover", "master", h.s.name, "epoch", h.f.Epoch, "reason", why.Error())
 	if h.steppedDown {
@@ -269,9 +273,9 @@ func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err
 }
 
 // commitHistory commits the new replication ID of an old master that this or an earlier leader has
-// promoted again. The next leader needs that ID to recognize that the candidate was promoted from
-// this group. A probe may never see this short history, so its lineage branch is committed here
-// too.
+// promoted again, unless the state already has that ID. The next leader needs the ID to recognize
+// that the candidate was promoted from this group. A probe may never see this short history, so its
+// lineage branch is committed here too.
 func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error {
 	st := h.d.e.o.Cluster.State()
 	m, ok := st.Master(h.m.Name)
@@ -296,8 +300,8 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 	return err
 }
 
-// stepDown pauses writes, waits for the candidate to catch up, and makes the old master a replica
-// of the candidate.
+// stepDown pauses writes, waits up to limit for the candidate to catch up, and makes the old master
+// a replica of the candidate. It does not lift the pause, even after an error.
 func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 	to := h.d.replicaOfAddr(ctx, h.m, h.f.To)
 	if err := h.pause(ctx, limit); err != nil {
@@ -376,8 +380,8 @@ func (h *handover) waitForCatchUp(ctx context.Context, limit time.Duration) (inf
 	}
 }
 
-// readBoth reads the INFO of both instances. It reads the candidate last, so that it has had time
-// to receive what the old master reported.
+// readBoth reads the INFO of the old master and then of the candidate, so that the candidate has
+// had time to reach the offset that the old master reported.
 func (h *handover) readBoth(ctx context.Context) (both infoPair, err error) {
 	if both.old, err = h.info(ctx, h.old); err != nil {
 		return both, fmt.Errorf("master %s does not respond: %w", h.f.From, err)
@@ -388,6 +392,7 @@ func (h *handover) readBoth(ctx context.Context) (both infoPair, err error) {
 	return both, nil
 }
 
+// info reads the INFO of the instance behind c, within exchangeTimeout.
 func (h *handover) info(ctx context.Context, c Conn) (*detector.Info, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
@@ -503,8 +508,9 @@ func (d *duties) rollBack(
 }
 
 // moveClients disconnects the clients of the old master, so that they reconnect to the new one, and
-// records that step. If some nodes did not know of the switch yet and may have sent clients back,
-// it notes in the memory that a second pass is needed.
+// records that step. A failure to disconnect them is not returned as an error. If some nodes did
+// not know of the switch yet and may have sent clients back, moveClients notes in the memory that a
+// second pass is needed.
 func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
 	again := s.memory.Move.Epoch == f.Epoch
 	if !again {
@@ -530,8 +536,9 @@ func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f
 
 // disconnectClients lifts the write pause on a former master, which rejects the waiting writes, and
 // closes its application connections in batches. The first pass also saves the configuration. A
-// second pass, with again set, closes only the connections opened since the first. It does nothing
-// if the instance is not a replica.
+// second pass, with again set, closes only the connections opened since the first. If the instance
+// refuses to list its clients, the nodes' connections are closed too. It does nothing if the
+// instance is not a replica.
 func (d *duties) disconnectClients(
 	ctx context.Context,
 	s *group,

@@ -13,8 +13,8 @@ import (
 // to respond, and must not delay its own failover.
 const pauseTimeout = 250 * time.Millisecond
 
-// pauseWrites pauses the writes of a master that is loading. A failure is no error, because the
-// restart guard works without the pause.
+// pauseWrites pauses the writes of a master that is loading. It records the pause in the memory
+// even if the command fails, because the restart guard works without the pause.
 func (d *duties) pauseWrites(ctx context.Context, s *group, m *raftfsm.Master, step steps.PauseWrites) {
 	d.sendToMaster(ctx, s, m, func(ctx context.Context, c Conn) error { return c.PauseWrites(ctx, step.For) })
 	s.memory.WritePause = observed.WritePause{RunID: step.RunID, PausedAt: time.Now()}

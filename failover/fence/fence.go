@@ -76,7 +76,8 @@ func Remember(v observed.View) observed.Fence {
 }
 
 // LimitWrites returns the next step that brings the min-replicas settings of the instances in line
-// with the option fence, or nil if they already are.
+// with the option fence. It returns nil if they already are, and also if they cannot be changed
+// now, for example while a failover has not switched yet.
 func LimitWrites(v observed.View) steps.Step {
 	m := v.Master
 	if v.State.FeatureLevel() < raftfsm.FenceLevel || m.Failover != nil && !m.Failover.Switched {
@@ -109,9 +110,9 @@ func LimitWrites(v observed.View) steps.Step {
 }
 
 // limitMaster returns the step that updates the master's min-replicas settings, or nil if they are
-// up to date. A new master accepts writes without replicas until the first one is in sync, and
-// until then the fence excludes no replica. After that, the master's original min-replicas-to-write
-// is the minimum.
+// up to date. Unchanged settings are sent again every [reapplyInterval]. A new master accepts
+// writes without replicas until the first one is in sync, and until then the fence excludes no
+// replica. After that, the master's original min-replicas-to-write is the minimum.
 func limitMaster(v observed.View, master *detector.Info) steps.Step {
 	m := v.Master
 	step := steps.LimitWrites{
@@ -142,7 +143,8 @@ func hasRecordedLimits(v observed.View, a raftfsm.Addr) bool {
 }
 
 // liftFence returns the next step that removes the fence and restores the original settings of the
-// instances, or nil. An instance that does not respond is handled when it is back.
+// instances, or nil if nothing is left to do. An instance that does not respond is handled when it
+// is back.
 func liftFence(v observed.View) steps.Step {
 	if v.Master.Fence != nil {
 		return steps.LiftFence{}

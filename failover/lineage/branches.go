@@ -52,7 +52,8 @@ func (l branches) ancestry() (branches []int) {
 	return branches
 }
 
-// departure returns the branch at which the master's ancestry left a history.
+// departure returns the branch at which the master's ancestry left the history replID. It returns
+// false if replID is not the parent of any branch in that ancestry.
 func (l branches) departure(replID string) (raftfsm.Branch, bool) {
 	for _, n := range l.ancestry() {
 		if observed.IsKnownID(replID) && l[n].Parent.ReplID == replID {
@@ -62,8 +63,9 @@ func (l branches) departure(replID string) (raftfsm.Branch, bool) {
 	return raftfsm.Branch{}, false
 }
 
-// successor returns the branch of the master's ancestry that replaced an abandoned branch. For -1,
-// an unknown history, it returns the newest branch.
+// successor returns the branch of the master's ancestry that replaced the branch at index
+// abandoned. If the index is -1 (an unknown history) or there is no such branch, it returns the
+// newest branch.
 func (l branches) successor(abandoned int) raftfsm.Branch {
 	for _, n := range slices.Backward(l.ancestry()) {
 		if abandoned >= 0 && n > abandoned {

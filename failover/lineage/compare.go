@@ -73,9 +73,9 @@ func compareWithAncestry(v observed.View, in raftfsm.Instance, i *detector.Info)
 	}
 }
 
-// withBaseline returns c with its baseline set from the master's key count. If the master has all
-// the data that the instance began its own history with, only the keys that the instance has gained
-// since then count.
+// withBaseline returns c with its baseline set to the master's key count. Unless c is Ahead, the
+// baseline is at least c.baseKeys, so that only the keys that the instance has gained since Base
+// count as extra.
 func (c Comparison) withBaseline(master raftfsm.KeyCount) Comparison {
 	c.Baseline = master
 	if !c.Ahead {
@@ -96,9 +96,9 @@ func branchIncludes(b raftfsm.Branch, p raftfsm.Position) bool {
 	return p.Offset <= b.Parent.Offset
 }
 
-// locatePosition finds the position of an instance in the histories of the group. It uses the best
-// available evidence: the instance's replication IDs, then this node's last reading before a
-// restart, then the state.
+// locatePosition returns a partial [Comparison], without Ahead, Baseline or Departure, that locates
+// an instance in the histories of the group. It uses the best available evidence: the instance's
+// replication IDs, then this node's last reading before a restart, then the state.
 func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) Comparison {
 	o, _ := v.Observe(in.Addr)
 	s := o.WithInfo(i, o.InfoAt).Start
@@ -137,8 +137,9 @@ func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detecto
 	return Comparison{Base: l.lastRecorded(in), OwnWrites: !restarted}
 }
 
-// hidesOffset reports whether the offset of a replica says nothing about its data. Redis before 7.0
-// resets the offset when a full resync begins, and does not restore it if the resync is aborted.
+// hidesOffset reports whether the offset of a replica, if it is 0 or 1, may understate its data.
+// Redis before 7.0 resets the offset when a full resync begins, and does not restore it if the
+// resync is aborted.
 func hidesOffset(v observed.View, i *detector.Info) bool {
 	if i.Role != raftfsm.RoleReplica || i.Offset > 1 {
 		return false

@@ -36,8 +36,8 @@ type RestartLoss struct {
 }
 
 // FindRestartLoss checks whether the committed master restarted without data that a replica still
-// has. If not, the result has no RunID, but it may still list stale replicas that could reveal such
-// a loss.
+// has. If not, the result has no RunID, but may still list stale replicas that could reveal such a
+// loss. The result is zero if the guard is disabled or [inGuardWindow] is false for another reason.
 func FindRestartLoss(v observed.View) RestartLoss {
 	if !inGuardWindow(v) {
 		return RestartLoss{}
@@ -88,7 +88,9 @@ func GuardEnabled(v observed.View) bool {
 		!m.InMaintenance(m.Address)
 }
 
-// inGuardWindow reports whether the master has just been restarted, so that the guard may act.
+// inGuardWindow reports whether the restart guard is enabled and may act now. It may act for
+// [GuardWindow] after a restarted master has loaded its data. There is no time limit while the
+// guard's failover is open, or if the master came back empty as a disconnected replica.
 func inGuardWindow(v observed.View) bool {
 	m := v.Master
 	master, _ := v.Info(m.Address)
@@ -144,10 +146,10 @@ func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync 
 	return (inSync || probablyEmpty) && start.HasLessDataThan(i.Dataset())
 }
 
-// isProvenAhead reports whether offsets show that an instance has all data up to a position. The
+// isProvenAhead reports whether offsets show that an instance has all data up to position p. The
 // caller has established that the instance is not merely behind the master. A position that was
 // recorded before a restart counts only if the instance restarted with about as much data as it had
-// there.
+// at that position.
 func isProvenAhead(v observed.View, a raftfsm.Addr, c Comparison, p raftfsm.Position) bool {
 	o, _ := v.Observe(a)
 	reached := c.Exact || o.Start.Estimated && c.Base == o.Start.Parent
@@ -164,8 +166,8 @@ func hasResynced(v observed.View, i *detector.Info) bool {
 	return i.History().Continues(master.Info.ReplID) || committed || unknown
 }
 
-// readSinceRestart reports whether an instance was read recently, and since the master serves
-// again.
+// readSinceRestart reports whether an instance has a fresh INFO that was read after the master's
+// new process began to serve.
 func readSinceRestart(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	master, _ := v.Observe(v.Master.Address)
@@ -173,8 +175,8 @@ func readSinceRestart(v observed.View, a raftfsm.Addr) bool {
 	return fresh && !o.InfoAt.Before(master.Start.At) && o.InfoAt.After(master.Start.Exited)
 }
 
-// unreadSinceRestart returns the replicas that respond and were last read before the master served
-// again. They may have received the lost writes after that reading.
+// unreadSinceRestart returns the replicas that respond and were last read before the master's new
+// process began to serve. They may have received the lost writes after that reading.
 func unreadSinceRestart(v observed.View) []raftfsm.Addr {
 	master, _ := v.Observe(v.Master.Address)
 	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
@@ -215,15 +217,16 @@ func describeLoss(master *detector.Start, a raftfsm.Addr, replica *detector.Info
 	return fmt.Sprintf("%d KiB of data; %s has %d KiB", master.Loaded.Size>>10, a, replica.Size>>10)
 }
 
-// HasNoneOfLostData reports whether the master must be replaced because it lost data, and the
-// instance does not have that data either.
+// HasNoneOfLostData reports whether [FindRestartLoss] finds a loss, and the instance is not among
+// the holders of the lost data. It is false if the master has lost nothing.
 func HasNoneOfLostData(v observed.View, a raftfsm.Addr) bool {
 	lost := FindRestartLoss(v)
 	return lost.RunID != "" && !slices.Contains(lost.Holders, a)
 }
 
-// MasterLostCandidateData reports whether the master restarted during an open failover, without
-// data that the candidate has. The candidate may already be promoted.
+// MasterLostCandidateData reports whether the master restarted during the open failover f, without
+// data that the candidate has. The candidate may already be promoted. If [CameBackEmpty] is true,
+// so is the result, whatever the candidate has.
 func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 	master, _ := v.Info(v.Master.Address)
 	candidate, _ := v.Info(f.To)
@@ -237,7 +240,8 @@ func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 }
 
 // ReplacesLossyMaster reports whether f is a failover that has not switched yet, and that replaces
-// the committed master's current process because that process lost data.
+// the committed master's current process because that process lost data. A master that is down or
+// unread is assumed to still be that process. The result is false if f is nil.
 func ReplacesLossyMaster(v observed.View, f *raftfsm.Failover) bool {
 	if f == nil || f.Switched || f.LostRunID == "" {
 		return false
@@ -247,8 +251,8 @@ func ReplacesLossyMaster(v observed.View, f *raftfsm.Failover) bool {
 }
 
 // FailoverRescuesData reports whether an open or due failover serves to rescue data that the
-// committed master has lost. An automatic failover that is already open does that even without
-// restart-guard.
+// committed master has lost. An automatic failover that is already open can qualify even if
+// restart-guard is off.
 func FailoverRescuesData(v observed.View) bool {
 	f := v.Master.Failover
 	automaticOpen := f != nil && !f.Switched && f.Kind == raftfsm.KindAutomatic

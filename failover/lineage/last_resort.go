@@ -38,7 +38,7 @@ func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) 
 }
 
 // loadedOldFile reports whether a replica of the master was restarted from an RDB file of the group
-// that is older than its last sync. Nothing shows how old the file is, so it does not count if
+// that is older than its last sync. The age of the file is unknown, so the result is false if
 // max-failover-loss-milliseconds is set.
 func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	older := observed.IsKnownID(in.SyncedReplID) && !i.History().Continues(in.SyncedReplID) &&
@@ -47,9 +47,9 @@ func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 	return older && v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && unsyncedSinceStart
 }
 
-// isOnlyOneWithKeys reports whether a replica of the master is the only responding member that has
-// keys. Nothing shows how old the keys are, so it does not count if max-failover-loss-milliseconds
-// is set.
+// isOnlyOneWithKeys reports whether the instance is a replica of the master that is not resyncing,
+// and every other responding instance is empty. The caller checks that the replica itself has keys.
+// Their age is unknown, so the result is false if max-failover-loss-milliseconds is set.
 func isOnlyOneWithKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	return v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && !i.SyncInProgress &&
 		!slices.ContainsFunc(v.Instances(), func(in raftfsm.Instance) bool {
@@ -60,7 +60,8 @@ func isOnlyOneWithKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 }
 
 // NoneHasData reports whether no instance of the group can have any data. Each one was empty when
-// it was last read and is not loading, or has exited without persisting anything.
+// it was last read and is not loading, or has exited without persisting anything. Quarantined
+// instances are ignored.
 func NoneHasData(v observed.View) bool {
 	for _, in := range v.Instances() {
 		o, _ := v.Observe(in.Addr)

@@ -37,8 +37,8 @@ func Loss(f *raftfsm.Failover, promoted raftfsm.Instance, old *detector.Info) ra
 	return least
 }
 
-// OpenFailoverLoss returns the loss of the open failover, using what this leader has seen of the
-// old master. If it has seen nothing, the loss that was recorded at the promotion is kept, because
+// OpenFailoverLoss returns the [Loss] of the open failover f. If this leader has no INFO from the
+// old master's demotion, it returns the loss that was recorded at the promotion, if any, because
 // the new master may have restarted since.
 func OpenFailoverLoss(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 	if v.Memory.Follow.OldMaster == nil && f.Loss != (raftfsm.Loss{}) {
@@ -49,9 +49,10 @@ func OpenFailoverLoss(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 }
 
 // LostWritesOffset returns the offset in an old master's replication stream at which the writes
-// begin that the committed master never had. The result earlier is an offset that the old master's
-// INFO showed before the failover, or -1. The result ok is false if the offset is unknown, because
-// the two share no history or one of them was restarted from disk.
+// begin that the committed master never had. The failover f, which replaced the old master, may be
+// nil. The result earlier is an offset that the old master's INFO showed before f, or -1. The
+// result ok is false if the offset is unknown, because the two masters share no history or one of
+// them was restarted from disk.
 func LostWritesOffset(
 	m *raftfsm.Master,
 	f *raftfsm.Failover,

@@ -8,8 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// OtherMasters returns the members, other than the committed master, that report the master role.
-// Quarantined and foreign instances are left out.
+// OtherMasters returns the instances, other than the committed master, whose last INFO shows the
+// master role, even if that INFO is stale. Down, quarantined and foreign instances are left out.
 func OtherMasters(v observed.View) []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Replicas() {
@@ -42,9 +42,9 @@ func IsPromoted(v observed.View, a raftfsm.Addr) bool {
 }
 
 // PromotedFromGroup reports whether the history of an instance branches off from the group's
-// history. The group's history is that of the committed master. If the committed master already
-// replicates from the promoted instance, the group's history is the one that the committed master
-// left.
+// history. It does not check the instance's role. The group's history is that of the committed
+// master. If the committed master already replicates from the promoted instance, the group's
+// history is the one that the committed master left.
 func PromotedFromGroup(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	id, second := i.ReplID, i.ReplID2
 	if !observed.IsKnownID(second) || id == second {
@@ -97,8 +97,9 @@ func LeftByFailover(v observed.View, a raftfsm.Addr) bool {
 }
 
 // ReplacedAsMaster reports whether a failover replaced an instance as the master, and the instance
-// has received no later data. That means it was never in sync with a later master, and was not
-// promoted from a later master's history.
+// has received no later data: it was never in sync with a later master, and was not promoted from a
+// later master's history. The instance may be a replica by now. The result is false if it is down
+// or has not been read.
 func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
 	in, _ := v.Master.Instance(a)
@@ -125,13 +126,13 @@ func isStillMaster(f *raftfsm.Failover, old *detector.Info) bool {
 	return old.Role == raftfsm.RoleMaster && (sameHistory || sameLossyProcess)
 }
 
-// isAbandonedCandidate reports whether an instance was promoted by a failover that then gave it up,
-// so that it is safe to demote. It considers the last failover, and the earlier ones back to the
+// isAbandonedCandidate reports whether an instance was promoted by a failover that never switched
+// to it, and is safe to demote. It considers the last failover, and the earlier ones back to the
 // previous switch.
 //
-// Clients were never sent to such a candidate. If it has accepted writes, something else has put it
-// to use, and a demotion would lose them. The result is also false if the master came back without
-// data that the candidate has, or if a later failover chose a master with less data.
+// Clients were never sent to such a candidate. If the candidate has accepted writes anyway, the
+// result is false, because a demotion would lose them. The result is also false if the master came
+// back without data that the candidate has, or if a later failover chose a master with less data.
 func isAbandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
 	failovers := v.Failovers()
@@ -178,7 +179,9 @@ func candidateOffset(f *raftfsm.Failover) int64 {
 }
 
 // HasAllData reports whether the committed master, which has become a disconnected replica, still
-// has the group's data and at least as much of it as every other instance.
+// has the group's data and at least as much of it as every other instance. A responding instance
+// without a fresh INFO makes the result false. An instance that does not respond is judged by its
+// last INFO, if any.
 func HasAllData(v observed.View, master *detector.Info) bool {
 	resyncing := master.SyncInProgress || master.Loading || master.AsyncLoading
 	if master.MasterLinkUp || resyncing || !observed.IsKnownID(master.ReplID) {
@@ -209,8 +212,9 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 }
 
 // OnlyOtherMasterWithData returns the only other member that reports the master role and has keys.
-// It returns false if there is no such member, or if that member must not be adopted. Masters that
-// are empty since their restart are ignored.
+// It returns false if there is no such member, or if that member has a stale INFO, is in
+// maintenance mode or is considered down by a quorum. Masters that are empty since their restart
+// are ignored.
 func OnlyOtherMasterWithData(v observed.View) (raftfsm.Addr, bool) {
 	masters := slices.DeleteFunc(OtherMasters(v), func(a raftfsm.Addr) bool {
 		i, fresh := v.Info(a)
@@ -225,7 +229,7 @@ func OnlyOtherMasterWithData(v observed.View) (raftfsm.Addr, bool) {
 }
 
 // IsOtherMaster reports whether an instance reports the master role although it is not the
-// committed master. Such an instance is demoted before anything else is done with it.
+// committed master. Unlike [OtherMasters], it does not exclude quarantined or foreign instances.
 func IsOtherMaster(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
 	return a != v.Master.Address && i != nil && i.Role == raftfsm.RoleMaster

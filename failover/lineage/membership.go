@@ -36,8 +36,8 @@ func BelongsToGroup(v observed.View, in raftfsm.Instance, i *detector.Info) bool
 }
 
 // ProcessReplaced reports whether a new process has taken over the address of an instance and shows
-// none of the group's data. It is either a member that lost its data in a restart, or an unrelated
-// Redis.
+// none of the group's data. The process is either a member that lost its data in a restart, or an
+// unrelated Redis. The result is always false below [raftfsm.AddressReuseLevel].
 func ProcessReplaced(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return v.State.FeatureLevel() >= raftfsm.AddressReuseLevel && (in.Replaced || i.Restarted(in.RunID)) &&
 		!HasGroupHistory(v, i)
@@ -65,8 +65,9 @@ func AddressReused(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 
 // IsForeign reports whether the Redis at an address of the group does not belong to the group.
 // Either the master merely lists the address, the address was reused, or the cluster has given the
-// instance up to another cluster. A foreign instance is neither reconfigured nor waited for. A
-// replica that waits for its first full resync from the master is not foreign.
+// instance up to another cluster. A foreign instance is neither reconfigured nor waited for. The
+// result is false if i is nil, and for a replica that waits for its first full resync from the
+// master.
 func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	switch {
 	case i == nil || HasGroupHistory(v, i), NeverLinked(v, in, i), HasFirstSync(v, in, i):
@@ -131,8 +132,9 @@ func targetsGroupMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool 
 	})
 }
 
-// OutsideMaster returns the master outside the group whose data a replica has, because the replica
-// replicates from it or did so until the link broke. It returns false if there is none.
+// OutsideMaster returns the address of a master outside the group if the instance at address a has
+// resynced from that master, even if the link has broken since. Otherwise, or if i is nil, it
+// returns false.
 //
 // On Redis 6.0, a link that is reported as down may date from before the instance was a master
 // itself. A full resync would have cleared the second replication ID, so a broken link counts only
@@ -162,14 +164,15 @@ func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 }
 
 // HasOutsideData reports whether an instance has the data of a master outside the group, either
-// directly or through a committed master that replicates from it.
+// directly or because the committed master replicates from that outside master.
 func HasOutsideData(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	_, is := OutsideMaster(v, a, i)
 	return is || OutsideDataReason(v, i) != ""
 }
 
-// OutsideDataReason explains why an instance cannot be promoted if the committed master replicates
-// from a server outside the group, and the instance shares that data. Otherwise it returns "".
+// OutsideDataReason returns why the instance with INFO i cannot be promoted if its data comes from
+// outside the group: the committed master replicates from an outside server, and the instance has
+// the same replication history as the committed master. Otherwise it returns "".
 func OutsideDataReason(v observed.View, i *detector.Info) string {
 	master, _ := v.Observe(v.Master.Address)
 	at, is := OutsideMaster(v, v.Master.Address, master.Info)

@@ -102,7 +102,8 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	return out
 }
 
-// HistoryMismatchReason explains why the data of a replica is not the group's data.
+// HistoryMismatchReason explains why the data of a replica is not the group's data. It assumes that
+// there is a mismatch, and never returns "".
 func HistoryMismatchReason(v observed.View, i *detector.Info) string {
 	master := v.MasterRecord()
 	if observed.IsKnownID(master.ReplID2) && i.History().Continues(master.ReplID2) {
@@ -129,8 +130,8 @@ func HasFirstSync(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return hadNoOtherMaster && (i.ReplID == v.MasterRecord().ReplID || !masterHistoryReplicated(v))
 }
 
-// masterHistoryReplicated reports whether any replica has adopted the master's current history. If
-// so, that history is the group's data.
+// masterHistoryReplicated reports whether any replica has adopted the master's current history,
+// according to the state or to the replica's last INFO.
 func masterHistoryReplicated(v observed.View) bool {
 	id := v.MasterRecord().ReplID
 	if !observed.IsKnownID(id) {
@@ -147,9 +148,9 @@ func masterHistoryReplicated(v observed.View) bool {
 	return false
 }
 
-// MasterOffset returns the offset that the master is known to have reached in the history of a
-// replica's data, or -1 if it is unknown. An INFO from long before the master's last reply does not
-// count: a node that has just become the leader may have read it a minute ago.
+// MasterOffset returns the offset in the master's last INFO, or -1 if that INFO has a different
+// replication history than i. It also returns -1 if there is no INFO, or only one from long before
+// the master's last reply: a node that has just become the leader may have read it a minute ago.
 func MasterOffset(v observed.View, i *detector.Info) int64 {
 	o, ok := v.Observe(v.Master.Address)
 	if !ok || o.Info == nil || !o.Info.History().SameHistory(i.History()) ||
@@ -159,9 +160,9 @@ func MasterOffset(v observed.View, i *detector.Info) int64 {
 	return o.Info.Offset
 }
 
-// WasLinkedToMaster reports whether a replica has been connected to the instance at the group's
-// address since the replica started. That shows that the instance was the master, even if it is
-// gone now.
+// WasLinkedToMaster reports whether a replica is configured with the committed master's address,
+// and has had a working link since it started. Such a link shows that the address belonged to a
+// master, even if that master is gone now.
 func WasLinkedToMaster(m *raftfsm.Master, i *detector.Info) bool {
 	return TargetsMaster(m, i) && (i.MasterLinkUp || i.MasterLinkDown >= 0)
 }

@@ -58,9 +58,9 @@ func EmptyWhileOthersHaveKeys(v observed.View, a raftfsm.Addr, i *detector.Info)
 	return false
 }
 
-// CameBackEmpty reports whether the committed master restarted without any data while other members
-// still have some. No instance is then repointed to it, because the resync would erase that
-// instance's data.
+// CameBackEmpty reports whether the committed master has accepted no write since it started and has
+// no keys, while another member that is not down has some. A resync from such a master would erase
+// those keys. The result is false if master is nil.
 func CameBackEmpty(v observed.View, master *detector.Info) bool {
 	return master != nil && master.Untouched && EmptyWhileOthersHaveKeys(v, v.Master.Address, master)
 }
@@ -71,10 +71,11 @@ func hasWhatMasterLost(candidate, master *detector.Info, history string) bool {
 		MasterLostMostKeys(master, candidate, history)
 }
 
-// MasterLostMostKeys reports whether the master came back without the data of a history that
-// another instance still has. A different history alone is no proof, because the master may have
-// loaded everything from its AOF. Clients may also write to it as soon as it is back, so it need
-// not be empty. The test is that it has fewer than half as many keys as the other instance.
+// MasterLostMostKeys reports whether the master no longer continues the given replication history,
+// and has fewer than half as many keys as the other instance. It does not check the other
+// instance's history. A different history alone is no proof of a loss, because the master may have
+// loaded everything from its AOF. The master need not be empty, because clients may write to it as
+// soon as it is back.
 func MasterLostMostKeys(master, other *detector.Info, history string) bool {
 	return observed.IsKnownID(history) && !master.History().Continues(history) && master.Keys >= 0 &&
 		2*master.Keys < other.Keys

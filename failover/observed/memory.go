@@ -85,11 +85,11 @@ type Move struct {
 
 // Follow tracks the reconfiguration of the instances since the last switch.
 type Follow struct {
-	// RepointedAt is when each instance was last told to replicate from the committed master.
+	// RepointedAt is when each instance was last repointed to the committed master.
 	RepointedAt map[raftfsm.Addr]time.Time
 	// RetryAt is the earliest time for another command to an instance whose last command failed.
 	RetryAt map[raftfsm.Addr]time.Time
-	// SavedEpoch is the epoch of the failover whose new master was told to save its configuration.
+	// SavedEpoch is the epoch of the failover whose new master has replied to CONFIG REWRITE.
 	// SaveFailures counts the attempts that got no reply from that master.
 	SavedEpoch   uint64
 	SaveFailures int
@@ -98,8 +98,8 @@ type Follow struct {
 	OldMaster *detector.Info
 }
 
-// InBackoff reports whether an instance must not be sent a command yet, because the last one
-// failed.
+// InBackoff reports whether an instance must not be sent a command yet, because the last command to
+// it failed.
 func (f Follow) InBackoff(a raftfsm.Addr, now time.Time) bool { return now.Before(f.RetryAt[a]) }
 
 // Attempts records the failover attempts that have failed since the master was last healthy.

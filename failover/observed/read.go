@@ -8,9 +8,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Info returns the last INFO that this node read from an instance, or nil if there is none or this
-// node considers the instance down. The result fresh reports whether the INFO is recent enough to
-// act on.
+// Info returns the last INFO that this node read from an instance, however old, or nil if there is
+// none or this node considers the instance down. The result fresh reports whether the INFO is no
+// older than [View.MaxInfoAge].
 func (v View) Info(a raftfsm.Addr) (i *detector.Info, fresh bool) {
 	o, ok := v.Observe(a)
 	if !ok || o.Down || o.Info == nil {
@@ -42,14 +42,16 @@ func (v View) ReadUnderCurrentMaster(a raftfsm.Addr) bool {
 	return !o.InfoAt.Before(v.Memory.Master.Since)
 }
 
-// Responds reports whether this node gets replies from an instance.
+// Responds reports whether an instance has ever replied to this node, is not considered down by it,
+// and does not reject its credentials. The last reply may be old: see [View.RespondedRecently].
 func (v View) Responds(a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
 	return ok && !o.Down && !o.AuthRejected && !o.LastReply.IsZero()
 }
 
 // Unresponsive reports whether an instance that used to reply to this node has not replied for half
-// of down-after.
+// of down-after. It is not the opposite of [View.Responds]: both are true until the instance is
+// considered down.
 func (v View) Unresponsive(a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
 	return ok && !o.AuthRejected && !o.LastReply.IsZero() && v.Now.Sub(o.LastReply) >= v.Master.Options.DownAfter/2

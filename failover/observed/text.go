@@ -21,7 +21,7 @@ func JoinAddrs(addrs []raftfsm.Addr) string {
 // IsKnownID reports whether id is a real replication ID, and not empty or all zeros.
 func IsKnownID(id string) bool { return id != "" && id != zeroReplID }
 
-// ShortID abbreviates a replication ID for a message.
+// ShortID returns the first 8 characters of a replication ID, or "unknown" if [IsKnownID] is false.
 func ShortID(id string) string {
 	switch {
 	case !IsKnownID(id):

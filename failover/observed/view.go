@@ -34,8 +34,8 @@ type View struct {
 	// BrakeReason explains why this node distrusts its own probes and withholds its down votes. It
 	// is "" normally.
 	BrakeReason string
-	// AllowOldInfo accepts INFO up to [IdleInfoAge] as fresh. That is good enough to predict a
-	// failover, but not to perform one.
+	// AllowOldInfo accepts INFO up to [IdleInfoAge] as fresh. Such an INFO is good enough to
+	// predict a failover, but not to perform one.
 	AllowOldInfo bool
 	// Predicted is set if the master is alive and the view only simulates its failure. The replicas
 	// have then not been read since the simulated failure.
@@ -92,7 +92,8 @@ func (v View) ReplicaAddrs() []raftfsm.Addr {
 	return out
 }
 
-// StaleAddrs returns the instances that respond but have no fresh INFO.
+// StaleAddrs returns the instances, including quarantined ones, that respond but have no fresh
+// INFO.
 func (v View) StaleAddrs() []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {

@@ -29,8 +29,8 @@ func wouldEmpty(v observed.View, i, master *detector.Info) bool {
 	return !its.Related(own) || hasOwnWrites && (its.PromotedFrom(master.ReplID) || unused)
 }
 
-// needsHold reports whether the group must be held to keep an instance from being emptied. That is
-// the fallback if the instance cannot be quarantined.
+// needsHold reports whether the group must be held so that a resync from an empty master does not
+// erase the instance. It is false if quarantine is enabled, or an operator has accepted the loss.
 func needsHold(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
 	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded && wouldEmpty(v, i, master) &&
 		!operatorChoseEmptyMaster(v, master)
@@ -53,7 +53,9 @@ func holdForEmpty(v observed.View, a raftfsm.Addr, i *detector.Info) steps.Step 
 	return step
 }
 
-// RememberEmptyMaster returns the updated value of [observed.Roles.EmptyMasterRunID].
+// RememberEmptyMaster returns the new value of [observed.Roles.EmptyMasterRunID]: the master's run
+// ID while the group is held because the master is empty, the previous value while an operator
+// enforces the master, and otherwise "".
 func RememberEmptyMaster(v observed.View) string {
 	switch m := v.Master; {
 	case m.HeldForEmptyMaster():
@@ -64,9 +66,10 @@ func RememberEmptyMaster(v observed.View) string {
 	return ""
 }
 
-// operatorChoseEmptyMaster reports whether an operator has enforced this master although the hold
-// said that it is empty. Enforcing a hold that had another reason never empties an instance. A
-// leader that has not seen the hold returns false, and so holds the group again.
+// operatorChoseEmptyMaster reports whether an operator has enforced this master's process to end a
+// hold that was caused by its being empty. Enforcing a hold that had another reason never empties
+// an instance. On a leader that has not seen the hold, the result is false, so the group is held
+// again.
 func operatorChoseEmptyMaster(v observed.View, master *detector.Info) bool {
 	return v.Master.Enforce && v.Memory.Roles.EmptyMasterRunID != "" && v.Memory.Roles.EmptyMasterRunID == master.RunID
 }

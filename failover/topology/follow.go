@@ -32,8 +32,9 @@ type Plan struct {
 }
 
 // Reconcile plans the commands that make the instances of a group replicate from the committed
-// master. It depends only on the current situation and not on a particular failover, so it covers
-// replicas after a failover, an old master that has returned, and an abandoned candidate alike.
+// master, within the limit of parallel-syncs. If the plan has a WaitReason, it has no actions. The
+// plan depends only on the current situation and not on a particular failover, so it covers
+// replicas after a failover, an old master that has returned, and an abandoned candidate.
 func Reconcile(v observed.View) Plan {
 	m := v.Master
 	r := Plan{Done: true}
@@ -82,8 +83,8 @@ func Reconcile(v observed.View) Plan {
 	return r
 }
 
-// Demotes reports whether the plan demotes a second master. That is urgent, because every write
-// that such a master accepts is lost.
+// Demotes reports whether the plan demotes a second master. A demotion is urgent, because every
+// write that such a master accepts is lost.
 func (r Plan) Demotes() bool {
 	return slices.ContainsFunc(r.Actions, func(f steps.Follow) bool { return f.Demote })
 }
@@ -166,9 +167,9 @@ func formerMaster(m *raftfsm.Master) raftfsm.Addr {
 	return f.From
 }
 
-// IsSuspended reports whether a pause or a hold forbids reconfiguring the instances. A failover
-// that has switched in spite of it may still finish: a manual failover during a pause, or the
-// failover of a master that died during a hold.
+// IsSuspended reports whether a pause or a hold forbids reconfiguring the instances. Two kinds of
+// failover may still finish once they have switched: a manual failover during a pause, and a
+// failover that began during the hold.
 func IsSuspended(m *raftfsm.Master) bool {
 	f := m.Failover
 	ordered := f != nil && f.Switched && f.Kind != raftfsm.KindAutomatic
@@ -198,9 +199,9 @@ func Follows(v observed.View, a raftfsm.Addr, i, master *detector.Info) bool {
 		!lineage.FollowsReplica(v, i) && !listedElsewhere(v, a, master)
 }
 
-// listedElsewhere reports whether another member lists the instance as its replica, and the master
-// does not. This reveals the instance's real master if it is configured with an unknown address,
-// such as a host name.
+// listedElsewhere reports whether the instance at address a is missing from the master's list of
+// replicas, but appears in another member's list. These lists identify the upstream of a replica
+// that is configured with an unknown address, such as a host name.
 func listedElsewhere(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	if _, listed := observed.ReplicaLine(master, a); listed {
 		return false
@@ -273,8 +274,11 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return !lineage.IsForeign(v, in, i) && (lineage.BelongsToGroup(v, in, i) && known || lineage.NeverLinked(v, in, i))
 }
 
-// NeedsRepoint reports whether, and why, the instance at address a must be repointed. It uses the
-// given INFO of the instance and of the master instead of those in the view. If the master has
+// NeedsRepoint reports whether, and why, the instance at address a must be repointed now. It uses
+// the given INFO of the instance and of the master instead of those in the view.
+//
+// A false result does not mean that the instance replicates from the master. It is also false if
+// the instance is exempt, is loading, or has data that must be protected first. If the master has
 // restarted since the decision, a second master is not demoted, because it may have been promoted
 // during the outage and must be evaluated again.
 func NeedsRepoint(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
@@ -310,9 +314,10 @@ func ActionFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Action
 	return Action{Reason: reason}
 }
 
-// HoldIfFresh returns a Hold because of the roles or data of the rivals. If the INFO of a rival or
-// of the master is stale, or predates the current master or leadership, it returns a Measure
-// instead, because that INFO may describe an earlier situation.
+// HoldIfFresh returns a Hold with the given reason. The rivals are the instances whose roles or
+// data contradict the state. If the INFO of a rival or of the master is stale, or predates the
+// current master or leadership, it returns a Measure instead, because that INFO may describe an
+// earlier situation. It does the same if the master was read much earlier than a rival.
 func HoldIfFresh(v observed.View, rivals []raftfsm.Addr, reason string) steps.Step {
 	var stale []raftfsm.Addr
 	master, _ := v.Observe(v.Master.Address)

@@ -13,8 +13,8 @@ import (
 
 // beginForeignMaintenance returns the step that puts a foreign instance into maintenance mode. It
 // returns nil if the instance is already in maintenance mode, or the feature level is too low. If
-// the master's INFO is older than the instance's, the master is read again first: it may have begun
-// the history that the instance shows.
+// the master's INFO is older than the instance's, it returns a Measure instead, because the master
+// may have begun the history that the instance shows.
 func beginForeignMaintenance(v observed.View, in raftfsm.Instance) steps.Step {
 	o, _ := v.Observe(in.Addr)
 	master, _ := v.Observe(v.Master.Address)

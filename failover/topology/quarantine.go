@@ -24,9 +24,13 @@ func QuarantineEnabled(v observed.View) bool {
 	return v.Master.Options.Quarantine && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
 }
 
-// NextQuarantine returns the step that quarantines an instance for which among is true, or nil if
-// none needs it. It does not wait until the cluster is about to repoint the instance, because a
-// replica of a restarted master resyncs on its own.
+// NextQuarantine returns a Repoint, which the executor turns into a quarantine, for the first
+// instance that needs one and satisfies among. It returns a Measure first if an INFO is stale. It
+// returns nil if no instance qualifies, quarantine is disabled, the group is suspended or the
+// master is not serving.
+//
+// It does not wait until the cluster is about to repoint the instance, because a replica of a
+// restarted master resyncs automatically.
 func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 	m := v.Master
 	master, masterFresh := v.Info(m.Address)
@@ -83,7 +87,8 @@ func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.I
 }
 
 // hasUnprotectedData reports whether an instance has significant data that neither the master nor a
-// quarantined instance has. Such an instance must not be resynced.
+// quarantined instance has. Such an instance must not be resynced. The result is false if
+// quarantine is disabled.
 func hasUnprotectedData(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
 	return significantData(v, in, i, master) != nil &&
 		!slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
@@ -93,7 +98,7 @@ func hasUnprotectedData(v observed.View, in raftfsm.Instance, i, master *detecto
 }
 
 // significantData returns why the data of an instance is worth keeping, or nil if a resync may
-// discard it.
+// discard the data or quarantine is disabled.
 func significantData(v observed.View, in raftfsm.Instance, i, master *detector.Info) *raftfsm.Quarantine {
 	if !QuarantineEnabled(v) || !isAtRisk(v, in, i, master) {
 		return nil
