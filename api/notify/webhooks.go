@@ -70,7 +70,7 @@ func (t targets) equal(o targets) bool {
 // NewWebhooks validates the options and starts nothing.
 func NewWebhooks(o WebhookOptions) (*Webhooks, error) {
 	if o.Node == nil || o.CommitDelivered == nil || o.Log == nil {
-		return nil, errors.New("webhooks: Node, Deliver and Log are required")
+		return nil, errors.New("webhooks: Node, CommitDelivered and Log are required")
 	}
 	transport := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, MaxIdleConnsPerHost: 1, IdleConnTimeout: time.Minute,
