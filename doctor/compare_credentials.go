@@ -133,14 +133,16 @@ func normalizeACLRules(user raftfsm.Secret, all bool) (passwords, rules string) 
 		var r []string
 		categories := 0
 		for word := range strings.FieldsSeq(selector) {
-			switch command := word[0] == '+' || word[0] == '-'; {
+			command := word[0] == '+' || word[0] == '-'
+			enablesUser := word == "on" || word == "off"
+			keyPattern := word[0] == '~' || word[0] == '%'
+			switch {
 			case word == "nopass" || word[0] == '#':
 				p = append(p, word)
 			case command && all:
 				categories += strings.Count(word, "@")
 				r = append(r, fmt.Sprint(categories, word))
-			case word == "on" || word == "off" || word[0] == '~' || word[0] == '%' ||
-				all && !strings.HasSuffix(word, "sanitize-payload"):
+			case enablesUser, keyPattern, all && !strings.HasSuffix(word, "sanitize-payload"):
 				r = append(r, word)
 			}
 		}

@@ -63,13 +63,13 @@ func DescribeError(err error) string {
 		return "connection closed by the instance"
 	default:
 	}
-	words := err.Error()
+	message := err.Error()
 	for _, own := range []string{"instance ", ""} { // Strip the address, then the command.
-		if _, rest, found := strings.Cut(words, ": "); found && strings.HasPrefix(words, own) {
-			words = rest
+		if _, rest, found := strings.Cut(message, ": "); found && strings.HasPrefix(message, own) {
+			message = rest
 		}
 	}
-	return text.Shorten(words, maxErrorText)
+	return text.Shorten(message, maxErrorText)
 }
 
 // CauseOf maps an error from this package to the cause that a down vote would report.
