@@ -141,11 +141,8 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	opts := protodelim.UnmarshalOptions{MaxSize: maxRecordBytes}
 	var head raftlogv1.SnapshotHeader
 	if err := opts.UnmarshalFrom(in, &head); err != nil {
-		return nil, nil, fmt.Errorf(
-			"%w: header: %v",
-			ErrDamaged,
-			err,
-		) //nolint:errorlint // the cause is text; the kind is ErrDamaged
+		//nolint:errorlint // the cause is text; the kind is ErrDamaged
+		return nil, nil, fmt.Errorf("%w: header: %v", ErrDamaged, err)
 	}
 	if head.GetFormat() != snapshotFormat || head.GetLevel() > Level {
 		return nil, nil,
@@ -313,12 +310,8 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 	opts, err := DefaultOptions().With(r.GetOptions())
 	if err != nil {
-		return nil, fmt.Errorf(
-			"%w: master %s: %v",
-			ErrDamaged,
-			r.GetName(),
-			err,
-		) //nolint:errorlint // the cause is text
+		//nolint:errorlint // the cause is text
+		return nil, fmt.Errorf("%w: master %s: %v", ErrDamaged, r.GetName(), err)
 	}
 	m := &Master{
 		Name: r.GetName(), Options: opts, Generation: r.GetGeneration(), Revision: r.GetRevision(),

@@ -154,12 +154,8 @@ func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Serv
 	case ho.leader.reestablish <- struct{}{}:
 	default:
 	}
-	return fmt.Errorf(
-		"%w by node %s: %v",
-		ErrNotTaken,
-		ho.server.state().NodeName(string(target.ID)),
-		err,
-	) //nolint:errorlint // not wrapped: a timeout here does not mean that the outcome is unknown
+	//nolint:errorlint // not wrapped: a timeout here does not mean that the outcome is unknown
+	return fmt.Errorf("%w by node %s: %v", ErrNotTaken, ho.server.state().NodeName(string(target.ID)), err)
 }
 
 // triggerElection waits until target has every entry, sends it TimeoutNow so that it starts an

@@ -160,11 +160,8 @@ func (ms *membership) verifyReplication(ctx context.Context, r *raft.Raft, l *le
 		return err
 	}
 	if err != nil { // the Mark may be committed, but the change was certainly not made
-		return fmt.Errorf(
-			"%w: log entries are not reaching a majority of voters: %v",
-			ErrQuorum,
-			err,
-		) //nolint:errorlint // the outcome of the change is known
+		//nolint:errorlint // the outcome of the change is known
+		return fmt.Errorf("%w: log entries are not reaching a majority of voters: %v", ErrQuorum, err)
 	}
 	config := func() raft.Configuration { return raft.Configuration{Servers: voters} }
 	took, all, err := ms.server.acks.awaitMajority(ctx, ms.server.self, config, func(a ack) bool {

@@ -110,10 +110,8 @@ func simulate(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 	if _, err := os.Stat(base); err != nil {
 		base = ""
 	}
-	dir, err := os.MkdirTemp(
-		base,
-		"sim",
-	) //nolint:usetesting // prefer tmpfs, because real disk I/O only slows the simulation
+	//nolint:usetesting // prefer tmpfs, because real disk I/O only slows the simulation
+	dir, err := os.MkdirTemp(base, "sim")
 	if err != nil {
 		t.Fatal(err)
 	}

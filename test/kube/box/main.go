@@ -23,9 +23,8 @@ func main() {
 }
 
 func run(pidFile string, args []string) error {
-	c := exec.Command(
-		args[0],
-		args[1:]...) //nolint:gosec,noctx // the command is the caller's, and ends with this process
+	//nolint:gosec,noctx // the command is the caller's, and ends with this process
+	c := exec.Command(args[0], args[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = os.Stdin, os.Stdout, os.Stderr
 	ids := []syscall.SysProcIDMap{{ContainerID: 0, HostID: 100000, Size: 65536}}
 	c.SysProcAttr = &syscall.SysProcAttr{
