@@ -35,7 +35,7 @@ type Proxy struct {
 }
 
 // New checks that the required options are set, and returns a Proxy. The settings are not
-// validated. No port opens before [Proxy.Run].
+// validated. If o.Dial is nil, instances are dialed without TLS. No port opens before [Proxy.Run].
 func New(o Options, s Settings) (*Proxy, error) {
 	if o.Source == nil || o.Listen == nil || o.Limit == nil || o.Log == nil {
 		return nil, errors.New("proxy: Source, Listen, Limit and Log are required")

@@ -116,8 +116,9 @@ func (r *registry) reserve(
 }
 
 // choose picks a target for the registry's role: the master, or the replica with the fewest links.
-// It skips a master that is unavailable or leaving, and every backend for which may returns false.
-// It returns false if no target remains. The caller must hold mu.
+// [ReplicasOrMaster] falls back to the master if no replica qualifies. choose skips a master that
+// is unavailable or leaving, and every backend for which may returns false. It returns false if no
+// target remains. The caller must hold mu.
 func (r *registry) choose(g Group, may func(Backend) bool) (target, bool) {
 	if r.role != Master {
 		var best target
@@ -180,7 +181,8 @@ func (r *registry) closeObsolete() int {
 	return closeLinks(ended)
 }
 
-// closeAll closes all links.
+// closeAll disconnects all clients that have a link, and aborts the dials in progress. The registry
+// still accepts new links afterwards.
 func (r *registry) closeAll() {
 	r.mu.Lock()
 	all := r.removeLinks(func(target) bool { return true })

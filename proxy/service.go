@@ -147,6 +147,7 @@ func wait(ctx context.Context, d time.Duration, changed <-chan struct{}) {
 }
 
 // accept serves each client of l in its own goroutine, until l is closed or the service stops.
+// After any other accept error, it counts a refused client, waits briefly and continues.
 func (s *service) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
@@ -232,8 +233,9 @@ func (s *service) handshake(client net.Conn, config *tls.Config) (net.Conn, erro
 }
 
 // connect connects a client to an instance, retrying for up to settings.Wait. It returns nil if
-// that time expires, the client disconnects or the service stops. Otherwise the caller must release
-// the link and close its server connection.
+// that time expires, the client disconnects or the service stops. A half-close can count as a
+// disconnect; see [halfCloseWindow]. After a success, the caller must release the link and close
+// its server connection.
 func (s *service) connect(client net.Conn, settings *Settings) *link {
 	s.count.waiting.Add(1)
 	defer s.count.waiting.Add(-1)

@@ -52,7 +52,8 @@ type Settings struct {
 	TLS *tls.Config
 }
 
-// allows reports whether the allowlist admits a client address.
+// allows reports whether the client's IP address is in one of the networks of the allowlist. An
+// empty allowlist admits every client.
 func (s *Settings) allows(client net.Addr) bool {
 	if len(s.Allow) == 0 {
 		return true

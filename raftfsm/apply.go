@@ -10,9 +10,10 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Apply returns the state that results from applying the command at the given log index. It never
-// fails: a refused command changes only the index, and Result.Code gives the reason. Apply panics
-// on a command that this build does not support, but [Decode] rejects such commands first.
+// Apply returns the state that results from applying the command at the given log index, and does
+// not modify old. It never fails: a refused command changes only the index and the time, and
+// Result.Code gives the reason. Apply panics on a command that this build does not support, but
+// [Decode] rejects such commands first.
 func Apply(old *State, index uint64, c *raftlogv1.Command) (*State, Result) {
 	b := NewBatch(old)
 	res := b.Apply(index, c)
@@ -209,7 +210,8 @@ func (d *draft) requireMasterAt(name string, generation uint64) (*Master, applyS
 	return m, status
 }
 
-// emit adds an event, and fills in its cursor, time and actor from the log entry.
+// emit queues an event in the draft, and fills in its cursor, time, proposing node and user from
+// the log entry. The event is discarded if the command is refused.
 func (d *draft) emit(e Event) {
 	e.Cursor = Cursor{Index: d.index, Ordinal: uint32(len(d.pending.events))}
 	e.AtMs = d.header.GetProposedAtMs()

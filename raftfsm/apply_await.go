@@ -23,8 +23,8 @@ type Await struct {
 	LacksMs int64
 }
 
-// setAwait begins or updates the wait for a failed master. A command without a replica ends the
-// wait.
+// setAwait records or updates the delay of a failover that gives the failed master time to come
+// back; see [Await]. A command without a replica ends the delay, and emits no event.
 func (d *draft) setAwait(c *raftlogv1.Await) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -47,7 +47,8 @@ func (d *draft) setAwait(c *raftlogv1.Await) applyStatus {
 	return accept()
 }
 
-// awaitDetail returns the detail text of the event that announces a wait.
+// awaitDetail returns the event text for a delayed failover: the replica's lag, and either the time
+// of its promotion or that only a manual failover can promote it.
 func (d *draft) awaitDetail(a *Await) string {
 	lacks := time.Duration(a.LacksMs) * time.Millisecond
 	if a.UntilMs == 0 {
@@ -59,7 +60,8 @@ func (d *draft) awaitDetail(a *Await) string {
 	return fmt.Sprintf(format, a.Replica, lacks, time.UnixMilli(a.UntilMs).UTC().Format(time.RFC3339))
 }
 
-// Proto returns the command that commits a for the group m. If a is nil, the command ends the wait.
+// Proto returns the log command that records a, the delay of a failover, for the current generation
+// of m. If a is nil, the command ends the delay.
 func (a *Await) Proto(m *Master) *raftlogv1.Await {
 	c := awaitRecord(a)
 	if c == nil {

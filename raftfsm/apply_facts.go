@@ -359,9 +359,9 @@ func (f *Failover) switchInvolved(a Addr) bool {
 	return f != nil && f.Switched && (f.From == a || f.To == a)
 }
 
-// markMembers sets Member on each instance that belongs to the group either before or after the
-// current log entry. The flag is needed because a later entry may remove the evidence. before is
-// nil for a new group.
+// markMembers sets Member on each instance for which [Master.IsMember] is true either before or
+// after the current log entry. It never clears the flag, which is needed because a later entry may
+// remove the evidence. before is nil for a new group.
 func (m *Master) markMembers(before *Master) {
 	shared := true
 	for i := range m.Instances {

@@ -138,8 +138,9 @@ func (m *Master) failoverByOperationID(id string) *Failover {
 	return nil
 }
 
-// switchMaster makes the candidate of the open failover the committed master. The failover stays
-// open while the other instances are reconfigured.
+// switchMaster makes the candidate of the open failover the committed master, announces the switch
+// and records the data loss. The failover stays open while the other instances are reconfigured.
+// The command is refused if the failover has already switched or the candidate has left the group.
 func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	m, status := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
@@ -317,6 +318,8 @@ func appendSteps(steps, more []Step) []Step {
 	return append(slices.Clip(steps), more[:min(len(more), room)]...)
 }
 
+// stepOf converts a failover step from a log entry or snapshot. It truncates the detail to
+// maxTextBytes, and does not validate the address.
 func stepOf(p *raftlogv1.Step) Step {
 	return Step{
 		Name: p.GetName(), Instance: AddrOf(p.GetInstance()), AtMs: p.GetAtMs(), TookMs: p.GetTookMs(),
@@ -324,6 +327,8 @@ func stepOf(p *raftlogv1.Step) Step {
 	}
 }
 
+// candidateOf converts the record of a replica that a failover considered, whether or not it was
+// chosen. It truncates the texts to maxTextBytes, and uses -1 for a lag that was not measured.
 func candidateOf(p *raftlogv1.Candidate) Candidate {
 	return Candidate{
 		Addr: AddrOf(p.GetAddress()), Chosen: p.GetChosen(), Rejection: truncateText(p.GetRejection()),

@@ -15,8 +15,8 @@ type Fence struct {
 	Replicas []Addr
 }
 
-// refuseFenced returns the refusal to remove a master whose instances still have the fence's
-// settings.
+// refuseFenced returns the refusal to remove m while its fence option is on. Once unmonitored, the
+// master would reject writes as soon as it lost a replica. The caller checks the option.
 func (m *Master) refuseFenced() applyStatus {
 	return refuse(
 		Fenced,
@@ -56,9 +56,10 @@ func (m *Master) findLimits(a Addr) (place int, known bool) {
 	return slices.BinarySearchFunc(m.OwnLimits, a, func(l InstanceLimits, a Addr) int { return l.Addr.Compare(a) })
 }
 
-// setFence commits the replicas of the fence, and updates the record of the instances' original
-// write limits. A replica can be removed from the fence only while a majority of the voters has no
-// down vote against the master, because otherwise that replica may be the one to promote.
+// setFence commits the replicas that the master's writes depend on, or turns the fence off, and
+// updates the record of the instances' original write limits. While the fence stays on, a replica
+// can be removed from it only if a majority of the voters has no down vote against the master,
+// because otherwise that replica may be the one to promote.
 func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -146,7 +147,8 @@ func (d *draft) inheritLimits(m *Master) {
 	}
 }
 
-// dropFirstLimits removes the first record in OwnLimits for whose address gone returns true.
+// dropFirstLimits forgets the original write limits of at most one instance: the first in OwnLimits
+// for whose address gone returns true.
 func (m *Master) dropFirstLimits(gone func(Addr) bool) {
 	if i := slices.IndexFunc(m.OwnLimits, func(l InstanceLimits) bool { return gone(l.Addr) }); i >= 0 {
 		m.OwnLimits = slices.Delete(slices.Clone(m.OwnLimits), i, i+1)
@@ -181,6 +183,8 @@ func (f *Fence) without(a Addr) *Fence {
 	return &Fence{Replicas: slices.DeleteFunc(slices.Clone(f.Replicas), func(b Addr) bool { return a == b })}
 }
 
+// fenceRecord returns f as a snapshot stores it, with On set. It returns nil for nil, which means
+// that the group has no fence.
 func fenceRecord(f *Fence) *raftlogv1.Fence {
 	if f == nil {
 		return nil

@@ -256,9 +256,10 @@ func (d *draft) newGeneration(m *Master) {
 	m.Votes = nil
 }
 
-// reset begins a new generation for each master that matches the pattern, clears its conflicts, and
-// marks its replicas as unconfirmed unless they are quarantined. The detail of the result is the
-// number of matches.
+// reset handles SENTINEL RESET for each master that matches the glob pattern. It begins a new
+// generation, which discards the votes and ODOWN, and clears the conflicts. Unlike Redis Sentinel,
+// it keeps the replicas, and only marks those that are not quarantined as unconfirmed. The detail
+// of the result is the number of matches.
 func (d *draft) reset(c *raftlogv1.Reset) applyStatus {
 	n := 0
 	for m := range d.s.Masters() {
@@ -344,7 +345,9 @@ func (d *draft) pause(c *raftlogv1.Pause) applyStatus {
 
 // resume ends both a pause and a hold. To end a hold, the command must either enforce the committed
 // master or adopt an instance as the master. An instance can also be adopted without a hold. If the
-// command has an end time, it is refused unless the current pause ends at that time.
+// command changes the master or ends a hold, the replicas may be resynced without a quarantine; see
+// [draft.waiveOthers]. If the command has an end time, it is refused unless the current pause ends
+// at that time.
 func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 	m, status := d.requireMaster(c.GetName())
 	if m == nil {

@@ -47,7 +47,7 @@ func (a archive) withoutMaster(m *Master, level uint32) archive {
 }
 
 // replaceDroppable returns the archive with droppable updated for a master whose history has
-// changed from before to after.
+// changed from before to after. It does not adjust the byte count, which is left to the caller.
 func (a archive) replaceDroppable(name string, before, after []*Failover) archive {
 	if len(before) > 1 {
 		a.droppable, _, _ = a.droppable.Delete(archiveKey(name, before[0]))

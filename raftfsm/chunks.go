@@ -17,7 +17,8 @@ type chunks[T any] struct {
 	size int
 }
 
-// with returns the list with items appended.
+// with returns a new list with items appended, and does not modify c. The two lists share their
+// full chunks.
 func (c chunks[T]) with(items ...T) chunks[T] {
 	if len(items) == 0 {
 		return c

@@ -12,9 +12,9 @@ type eventRing struct {
 	dropped Cursor
 }
 
-// with returns the ring with events appended. They must be in order, and newer than all events in
-// the ring. Each event is copied, because a pointer into the slice would keep its whole array,
-// which may be much larger, in memory.
+// with returns the ring with events appended, and without the oldest events beyond [RingSize]. The
+// new events must be in order, and newer than all events in the ring. Each event is copied, because
+// a pointer into the slice would keep its whole array, which may be much larger, in memory.
 func (r eventRing) with(events []Event) eventRing {
 	added := make([]*Event, len(events))
 	for i, e := range events {
@@ -28,7 +28,8 @@ func (r eventRing) with(events []Event) eventRing {
 	return r
 }
 
-// since returns the events after a cursor.
+// since iterates over the events after a cursor, oldest first. It does not report whether the ring
+// has already dropped some of them.
 func (r eventRing) since(c Cursor) iter.Seq[Event] {
 	return func(yield func(Event) bool) {
 		for e := range r.events.from(func(e *Event) bool { return e.Compare(c) > 0 }) {

@@ -65,7 +65,8 @@ type Dropped struct {
 // None reports whether it is known that no writes are missing.
 func (d Dropped) None() bool { return d.Known && d.Period == 0 }
 
-// Proto returns the period in milliseconds, or nil if it is unknown.
+// Proto returns the period of missing writes in milliseconds, as the log stores it, or nil if the
+// period is unknown.
 func (d Dropped) Proto() *int64 {
 	if !d.Known {
 		return nil
@@ -112,6 +113,8 @@ func (b Branch) Proto() *raftlogv1.Branch {
 	}
 }
 
+// branchOf is the inverse of [Branch.Proto]. It validates nothing, and returns the zero Branch for
+// nil.
 func branchOf(p *raftlogv1.Branch) Branch {
 	if p == nil {
 		return Branch{}

@@ -74,7 +74,9 @@ func (c *Conn) parseClients(reply any, keep func(Client) bool) ([]Client, error)
 	return found, nil
 }
 
-// ControlClients returns the names of the connections whose name starts with prefix, keyed by ID.
+// ControlClients returns the names of the instance's client connections whose name starts with
+// prefix, keyed by client ID. A leader uses it to find the connections of former leaders. It closes
+// none of them.
 func (c *Conn) ControlClients(ctx context.Context, prefix string) (map[int64]string, error) {
 	list, err := c.Clients(ctx, func(o Client) bool { return strings.HasPrefix(o.Name, prefix) })
 	if err != nil {
@@ -187,8 +189,8 @@ func (c *Conn) KillUser(ctx context.Context, user string) (closed int64, err err
 	return closed, err
 }
 
-// KillAll closes all other client connections, including those of sentineld nodes, and returns
-// their number.
+// KillAll closes the instance's normal and Pub/Sub client connections, including those of sentineld
+// nodes, and returns their number. This connection and the replication links stay open.
 func (c *Conn) KillAll(ctx context.Context) (closed int, err error) {
 	replies, err := c.exchange(ctx, maxReply, killNormal.args, killSubscribers.args)
 	for _, r := range replies {

@@ -34,7 +34,9 @@ type Target struct {
 	TLS string
 }
 
-// TargetOf returns the target for the instance a of group m.
+// TargetOf returns the dial parameters for the instance a of group m: the group's TLS option,
+// current and former credentials and renamed commands, and the instance's committed IP address. a
+// need not be a known instance of m.
 func TargetOf(m *raftfsm.Master, a raftfsm.Addr) Target {
 	o := m.Options
 	var ip string

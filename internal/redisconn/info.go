@@ -42,8 +42,9 @@ var (
 
 const fewKeys = 1000
 
-// nextInfoCommands returns the INFO commands for the next reading, chosen from the previous
-// reading.
+// nextInfoCommands returns the commands for the next INFO reading on this connection. The previous
+// reading determines whether all sections fit into one command (Redis 7.0 or later), and whether
+// the memory section is requested.
 func (c *Conn) nextInfoCommands() [][]string {
 	switch {
 	case c.multiSectionInfo && c.skipMemoryInfo:
@@ -63,7 +64,8 @@ func (c *Conn) Info(ctx context.Context) (*detector.Info, error) {
 	return a.info, cmp.Or(err, a.replyErr)
 }
 
-// InfoLate is [Conn.ReadLate] for [Conn.Info].
+// InfoLate continues to read the reply to a [Conn.Info] call that timed out, and sends nothing.
+// After a reply, the connection is usable again; see [Conn.ReadLate].
 func (c *Conn) InfoLate(ctx context.Context) (*detector.Info, error) {
 	var a infoReply
 	err := c.resumeRead(ctx, len(c.nextInfoCommands()), func() error { return a.read(c) })

@@ -31,6 +31,8 @@ func appendCommand(b []byte, name string, args []string) []byte {
 	return b
 }
 
+// appendBulk appends s as a RESP bulk string. The string is prefixed with its length, so it may
+// contain any bytes.
 func appendBulk(b []byte, s string) []byte {
 	b = append(b, '$')
 	b = strconv.AppendInt(b, int64(len(s)), 10)
@@ -74,7 +76,8 @@ func (r *reader) releaseBuffer() {
 	r.buf, r.pos = nil, 0
 }
 
-// allocBuffer returns an empty buffer with a capacity of more than size bytes.
+// allocBuffer returns an empty buffer with a capacity of more than size bytes. A buffer of the size
+// for INFO replies comes from a pool, to which [reader.releaseBuffer] returns it.
 func allocBuffer(size int) []byte {
 	switch {
 	case size < maxKeptBuffer:
@@ -85,7 +88,8 @@ func allocBuffer(size int) []byte {
 	return make([]byte, 0, 4*size)
 }
 
-// readReplies reads n replies, from the first byte of the exchange.
+// readReplies reads n replies. It always parses from the first byte of the exchange, so it can be
+// called again after a timeout. Error replies are returned as [ReplyError] elements.
 func (r *reader) readReplies(n int) ([]any, error) {
 	r.pos = 0
 	out := make([]any, n)

@@ -91,6 +91,8 @@ func (c *Conn) pipeline(ctx context.Context, steps []step) (offset int64, option
 	return offsetIn(info), optionalErr, err
 }
 
+// commandsOf returns the Redis command of each step, without MULTI and EXEC, in the form that
+// [Conn.exchange] takes.
 func commandsOf(steps []step) [][]string {
 	commands := make([][]string, len(steps))
 	for i, s := range steps {

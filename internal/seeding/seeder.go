@@ -155,7 +155,9 @@ func (s *Seeder) logOverriddenOptions(seeds []conf.Seed) {
 	}
 }
 
-// optionTexts returns the text of each option by name, omitting options that have their default.
+// optionTexts returns the text of each option by name, for comparison, omitting options that have
+// their default. Each value ends in a newline, and the values of a repeated option are
+// concatenated.
 func optionTexts(o raftfsm.Options) map[string]string {
 	out := map[string]string{}
 	for _, v := range o.Values() {

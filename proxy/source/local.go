@@ -96,7 +96,9 @@ func (s *Local) masterUnavailable(m *raftfsm.Master, age time.Duration) bool {
 	return resigned || o.Down && raftfsm.CountsAsDown(o.Cause)
 }
 
-// Changed implements [proxy.Source].
+// Changed returns a channel that is closed when a group may have changed, at the latest after
+// pollInterval. It is closed only while [Local.Run] runs, and only once, so get a new channel for
+// each wait.
 func (s *Local) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

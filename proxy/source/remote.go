@@ -60,7 +60,8 @@ func (r *Remote) Group(name string) proxy.Group {
 	return g
 }
 
-// Changed implements [proxy.Source].
+// Changed returns a channel that is closed when a group may have changed, or when the watch loses
+// or regains its leader. It is closed only once, so get a new channel for each wait.
 func (r *Remote) Changed() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -28,6 +28,9 @@ func JSON(m proto.Message) []byte {
 	return appendMessage(nil, m.ProtoReflect())
 }
 
+// appendMessage appends m as a JSON object that includes every field, even unset ones. The
+// exceptions are a Timestamp, which becomes an RFC 3339 string, and a Duration, which becomes a
+// number of milliseconds.
 func appendMessage(b []byte, m protoreflect.Message) []byte {
 	switch v := m.Interface().(type) {
 	case *timestamppb.Timestamp:
@@ -49,6 +52,8 @@ func appendMessage(b []byte, m protoreflect.Message) []byte {
 	return append(b, '}')
 }
 
+// keyName returns the JSON key of a field: its name in the .proto file, with the suffix _ms added
+// to a Duration that lacks it.
 func keyName(f protoreflect.FieldDescriptor) string {
 	name := string(f.Name())
 	if f.Message() != nil && f.Message().FullName() == "google.protobuf.Duration" && !strings.HasSuffix(name, "_ms") {
@@ -57,6 +62,8 @@ func keyName(f protoreflect.FieldDescriptor) string {
 	return name
 }
 
+// appendField appends the JSON value of the field f of m, without its key. An unset field is null
+// if it tracks presence, and otherwise has its zero value, such as 0 or an empty list.
 func appendField(b []byte, m protoreflect.Message, f protoreflect.FieldDescriptor) []byte {
 	v := m.Get(f)
 	switch {
@@ -77,6 +84,8 @@ func appendField(b []byte, m protoreflect.Message, f protoreflect.FieldDescripto
 	return appendValue(b, f, v)
 }
 
+// appendMap appends the map field f as a JSON object. The keys are sorted as strings, so the output
+// is deterministic.
 func appendMap(b []byte, f protoreflect.FieldDescriptor, m protoreflect.Map) []byte {
 	keys := make([]string, 0, m.Len())
 	values := map[string]protoreflect.Value{}
@@ -96,6 +105,8 @@ func appendMap(b []byte, f protoreflect.FieldDescriptor, m protoreflect.Map) []b
 	return append(b, '}')
 }
 
+// appendValue appends a single value of the type of f as JSON. An enum is written as its name, or
+// as its number if this build does not know it. Bytes are written in base64.
 func appendValue(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
 	switch f.Kind() {
 	case protoreflect.BoolKind:
@@ -122,6 +133,8 @@ func appendValue(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value)
 	panic(fmt.Sprintf("sentinelv1: field %s has unknown kind %v", f.FullName(), f.Kind()))
 }
 
+// appendFloat appends v as a JSON number without an exponent. NaN and infinity become null, because
+// JSON cannot represent them.
 func appendFloat(b []byte, v float64) []byte {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return append(b, "null"...)

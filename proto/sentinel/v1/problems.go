@@ -3,7 +3,7 @@ package sentinelv1
 import "strconv"
 
 // ProblemsOf returns the problems in a status response. Nodes running v0.8.0 or older report only
-// the text of each problem.
+// text, so their problems have no other field set.
 func ProblemsOf(s *GetStatusResponse) []*Problem {
 	if len(s.GetProblemDetails()) > 0 {
 		return s.GetProblemDetails()

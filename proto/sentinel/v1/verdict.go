@@ -36,7 +36,9 @@ func StatusWithAllProblems(
 // IsProblem reports whether a finding is worse than a warning.
 func (x *Finding) IsProblem() bool { return x.GetSeverity() == Severity_SEVERITY_PROBLEM }
 
-// WorstProblems returns the first problem of each master that has one, keyed by master name.
+// WorstProblems returns the most severe problem of each master that has one, keyed by master name.
+// It takes the first, because a verdict lists its findings by severity. Warnings and problems that
+// name no master are skipped.
 func (x *Verdict) WorstProblems() map[string]*Finding {
 	out := map[string]*Finding{}
 	for _, f := range x.GetFindings() {
