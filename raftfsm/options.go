@@ -448,7 +448,8 @@ func OptionValue(name, value string) *raftlogv1.OptionValue {
 	return &raftlogv1.OptionValue{Name: name, Value: value}
 }
 
-// OptionText is the inverse of [OptionValue].
+// OptionText returns the value in v without the option's name, whether it is stored as text or as
+// raw bytes. Secrets are not masked. It is the inverse of [OptionValue].
 func OptionText(v *raftlogv1.OptionValue) string {
 	if len(v.GetRaw()) > 0 {
 		return string(v.GetRaw())

@@ -52,7 +52,9 @@ func (s *State) valueReplacedBy(c *raftlogv1.Command) (value string, ok bool) {
 	return strconv.FormatInt(p.UntilMs, 10) + " " + p.Reason, true
 }
 
-// checkPrecondition refuses a command if the state that it was derived from has changed.
+// checkPrecondition refuses a command with StaleRevision if the value that it replaces, or the
+// revision of the master, differs from its precondition (see [State.PreconditionFor]). A command
+// without a precondition is accepted.
 func (d *draft) checkPrecondition(c *raftlogv1.Command) applyStatus {
 	p := c.GetPrecondition()
 	if p == nil {

@@ -219,8 +219,9 @@ func (m *Master) expireWaivers(before *Master) {
 	}
 }
 
-// recordGuess sets [Master.Guessed] and emits an event that names the chosen instance, unless
-// Guessed is already set. It does not change the master.
+// recordGuess records that an instance was chosen as the master by key count, because no
+// replication offsets were left to compare. It sets [Master.Guessed] and emits an event, unless
+// Guessed is already set. It does not change the master's address.
 func (d *draft) recordGuess(c *raftlogv1.Guess) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -249,6 +250,8 @@ func (q *Quarantine) Proto() *raftlogv1.QuarantineRecord {
 	}
 }
 
+// quarantineOf decodes the evidence for a quarantine from a command or snapshot, or returns nil if
+// r is nil. It does not validate the cause, and a dropped period that is out of range becomes 0.
 func quarantineOf(r *raftlogv1.QuarantineRecord) *Quarantine {
 	if r == nil {
 		return nil

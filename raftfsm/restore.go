@@ -84,8 +84,9 @@ func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.R
 // leapEpoch returns an epoch far enough above the known epochs to also exceed those that were lost.
 func leapEpoch(known ...uint64) uint64 { return slices.Max(known) + epochLeap }
 
-// checkRestore refuses a backup that does not fit this cluster, or that cannot be restored in the
-// cluster's current state.
+// checkRestore refuses a backup from a cluster with another name or a higher feature level, and an
+// invalid epoch or new cluster ID. It also refuses the restore if masters exist and Replace is not
+// set, or while a switchover is waiting for its switch.
 func (d *draft) checkRestore(c *raftlogv1.Restore) applyStatus {
 	switch n := d.s.MasterCount(); {
 	case c.GetEra() == "" || len(c.GetEra()) > 64 || c.GetEra() == d.s.cluster.ID:
@@ -254,7 +255,8 @@ func checkMasterRecord(r *raftlogv1.MasterRecord) error {
 	return nil
 }
 
-// addTombstones adds a tombstone for each valid name that does not have one yet.
+// addTombstones marks master names as removed. It skips invalid names and names that already have a
+// tombstone.
 func (d *draft) addTombstones(names []string) {
 	for _, name := range names {
 		if _, known := d.s.Tombstone(name); !known && CheckName(name) == nil {

@@ -258,6 +258,8 @@ func mapSlice[T, R any](list []T, f func(T) R) []R {
 	return out
 }
 
+// nodeRecord returns a sentineld node's registration and drain as a snapshot stores them. Its Raft
+// membership and its votes are stored separately.
 func nodeRecord(n *Node) *raftlogv1.NodeRecord {
 	return &raftlogv1.NodeRecord{
 		Registration: &raftlogv1.RegisterNode{
@@ -268,6 +270,8 @@ func nodeRecord(n *Node) *raftlogv1.NodeRecord {
 	}
 }
 
+// nodeOf decodes a sentineld node's registration and drain from a snapshot, without validating
+// them. It is the inverse of nodeRecord.
 func nodeOf(r *raftlogv1.NodeRecord) *Node {
 	g := r.GetRegistration()
 	return &Node{
@@ -359,6 +363,8 @@ func deliveredRecord(c Cursor) *raftlogv1.Delivered {
 	return &raftlogv1.Delivered{Index: c.Index, Ordinal: c.Ordinal}
 }
 
+// facts returns the instance's address, run ID, role and replication history as a snapshot stores
+// them. masterRecord adds the other fields, such as maintenance and quarantine.
 func (in Instance) facts() *raftlogv1.InstanceFacts {
 	return &raftlogv1.InstanceFacts{
 		Address: in.Addr.Proto(), RunId: in.RunID, Role: in.Role, ReplId: in.ReplID, ReplId2: in.ReplID2,
@@ -366,7 +372,9 @@ func (in Instance) facts() *raftlogv1.InstanceFacts {
 	}
 }
 
-// takenAtProto returns TakenAtMs as a snapshot stores it: nil if both times are zero.
+// takenAtProto returns [Instance.TakenAtMs], the last two times at which the instance was repointed
+// from a master outside its group, as a snapshot stores it. The result is nil if both times are
+// zero.
 func (in Instance) takenAtProto() []int64 {
 	if in.TakenAtMs == [2]int64{} {
 		return nil
@@ -374,6 +382,7 @@ func (in Instance) takenAtProto() []int64 {
 	return in.TakenAtMs[:]
 }
 
+// record returns v as a snapshot stores it, both for current votes and for those of a failover.
 func (v Vote) record() *raftlogv1.VoteRecord {
 	return &raftlogv1.VoteRecord{
 		Node: v.Node, Instance: v.Instance.Proto(), Cause: v.Cause, SinceMs: v.SinceMs, Index: v.Index,
@@ -381,6 +390,8 @@ func (v Vote) record() *raftlogv1.VoteRecord {
 	}
 }
 
+// voteOf decodes a node's vote about a Redis instance from a snapshot or backup. It is the inverse
+// of [Vote.record].
 func voteOf(r *raftlogv1.VoteRecord) Vote {
 	return Vote{
 		Node: r.GetNode(), Instance: AddrOf(r.GetInstance()), Cause: r.GetCause(), SinceMs: r.GetSinceMs(),
@@ -388,6 +399,8 @@ func voteOf(r *raftlogv1.VoteRecord) Vote {
 	}
 }
 
+// pauseRecord returns a pause, hold, maintenance or drain as a snapshot stores it, or nil if p is
+// nil.
 func pauseRecord(p *Pause) *raftlogv1.PauseRecord {
 	if p == nil {
 		return nil
@@ -397,6 +410,8 @@ func pauseRecord(p *Pause) *raftlogv1.PauseRecord {
 	}
 }
 
+// pauseOf decodes a pause, hold, maintenance or drain from a snapshot or backup. It returns nil if
+// r is nil.
 func pauseOf(r *raftlogv1.PauseRecord) *Pause {
 	if r == nil {
 		return nil
@@ -407,6 +422,8 @@ func pauseOf(r *raftlogv1.PauseRecord) *Pause {
 	}
 }
 
+// failoverRecord returns an open or finished failover as a snapshot stores it. Unlike pauseRecord,
+// it does not accept nil.
 func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 	return &raftlogv1.FailoverRecord{
 		OperationId: f.OperationID, Epoch: f.Epoch, Kind: f.Kind, From: f.From.Proto(), To: f.To.Proto(),
@@ -423,6 +440,8 @@ func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 	}
 }
 
+// failoverOf decodes an open or finished failover from a snapshot or backup, without validating it.
+// A nil record yields an empty Failover, not nil.
 func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 	return &Failover{
 		OperationID: r.GetOperationId(), Epoch: r.GetEpoch(), Kind: r.GetKind(), From: AddrOf(r.GetFrom()),
@@ -457,6 +476,7 @@ func (s Step) Proto() *raftlogv1.Step {
 	return &raftlogv1.Step{Name: s.Name, Instance: s.Instance.Proto(), AtMs: s.AtMs, TookMs: s.TookMs, Detail: s.Detail}
 }
 
+// eventRecord returns e as a snapshot stores it, including its cursor. eventOf is the inverse.
 func eventRecord(e Event) *raftlogv1.EventRecord {
 	return &raftlogv1.EventRecord{
 		Index: e.Index, Ordinal: e.Ordinal, Kind: e.Kind, AtMs: e.AtMs, Master: e.Master, Role: e.Role,
@@ -468,6 +488,7 @@ func eventRecord(e Event) *raftlogv1.EventRecord {
 	}
 }
 
+// eventOf decodes an event from a snapshot. It is the inverse of eventRecord.
 func eventOf(r *raftlogv1.EventRecord) Event {
 	return Event{
 		Cursor: Cursor{Index: r.GetIndex(), Ordinal: r.GetOrdinal()}, Kind: r.GetKind(), AtMs: r.GetAtMs(),

@@ -370,7 +370,8 @@ func (s *State) IsVoter(id string) bool {
 	return slices.ContainsFunc(s.servers, func(v Server) bool { return v.ID == id && v.Voter })
 }
 
-// Voters returns the number of voters.
+// Voters returns the number of voting members in Raft's configuration, whether or not they are
+// reachable.
 func (s *State) Voters() int {
 	n := 0
 	for _, v := range s.servers {

@@ -105,7 +105,8 @@ type monitoredLogStore struct {
 // StoreLog implements raft.LogStore.
 func (l monitoredLogStore) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs implements raft.LogStore.
+// StoreLogs implements raft.LogStore. The disk monitor times the write, for stall detection and the
+// fsync latency.
 func (l monitoredLogStore) StoreLogs(logs []*raft.Log) error {
 	defer l.disk.beginLogWrite()()
 	stallFailpoint()
@@ -158,7 +159,8 @@ type monitoredSnapshotStore struct {
 	disk *diskMonitor
 }
 
-// Create implements raft.SnapshotStore.
+// Create implements raft.SnapshotStore. The disk monitor tracks the call and the writes to the
+// returned sink.
 func (s monitoredSnapshotStore) Create(
 	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64,
 	trans raft.Transport,
@@ -171,7 +173,8 @@ func (s monitoredSnapshotStore) Create(
 	return monitoredSink{sink, s.disk}, nil
 }
 
-// Open implements raft.SnapshotStore.
+// Open implements raft.SnapshotStore. The disk monitor tracks the call and the reads from the
+// returned reader.
 func (s monitoredSnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	defer s.disk.beginCall()()
 	meta, rc, err := s.SnapshotStore.Open(id)

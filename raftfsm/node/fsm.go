@@ -220,7 +220,8 @@ func (f *fsm) fail(err error) {
 	}
 }
 
-// Snapshot implements raft.FSM. The state is immutable; Persist writes it.
+// Snapshot implements raft.FSM. It only captures the immutable state, which Persist writes later.
+// It fails once an entry could not be applied.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err := f.Err(); err != nil {
 		return nil, fmt.Errorf("no snapshot: %w", err)
@@ -259,7 +260,7 @@ type loopReader struct {
 	loop *watchdog.Loop
 }
 
-// Read implements io.Reader.
+// Read implements io.Reader. The watchdog does not count the time that the read takes.
 func (r loopReader) Read(p []byte) (int, error) {
 	r.loop.Rest()
 	defer r.loop.Step()

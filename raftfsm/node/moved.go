@@ -166,8 +166,9 @@ type overrideTransport struct {
 	overrides *addressOverrides
 }
 
-// AppendEntries implements raft.Transport. While holdReplication is in effect for target, it fails
-// with errMoving unless the request is a heartbeat.
+// AppendEntries implements raft.Transport. If the member has moved, the request goes to its new
+// address. While holdReplication is in effect for target, it fails with errMoving unless the
+// request is a heartbeat.
 func (t overrideTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
@@ -177,21 +178,24 @@ func (t overrideTransport) AppendEntries(
 	return t.raftTransport.AppendEntries(id, t.overrides.resolve(id, target), req, resp)
 }
 
-// RequestVote implements raft.Transport.
+// RequestVote implements raft.Transport. If the member has moved, the request goes to its new
+// address instead of target.
 func (t overrideTransport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
 	return t.raftTransport.RequestVote(id, t.overrides.resolve(id, target), req, resp)
 }
 
-// RequestPreVote implements raft.WithPreVote.
+// RequestPreVote implements raft.WithPreVote. If the member has moved, the request goes to its new
+// address instead of target.
 func (t overrideTransport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
 	return t.raftTransport.RequestPreVote(id, t.overrides.resolve(id, target), req, resp)
 }
 
-// InstallSnapshot implements raft.Transport.
+// InstallSnapshot implements raft.Transport. If the member has moved, the snapshot goes to its new
+// address instead of target.
 func (t overrideTransport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
 	data io.Reader,
@@ -199,7 +203,8 @@ func (t overrideTransport) InstallSnapshot(
 	return t.raftTransport.InstallSnapshot(id, t.overrides.resolve(id, target), req, resp, data)
 }
 
-// TimeoutNow implements raft.Transport.
+// TimeoutNow implements raft.Transport. If the member has moved, the request goes to its new
+// address instead of target.
 func (t overrideTransport) TimeoutNow(
 	id raft.ServerID, target raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
 ) error {

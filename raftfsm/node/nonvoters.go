@@ -95,8 +95,8 @@ func observersAmong(known map[raft.ServerID]nonVoter) *[]raft.ServerID {
 	return &out
 }
 
-// promote makes a member a voter, and reports whether it succeeded. The caller must check that the
-// member has caught up and is not an observer.
+// promote makes a non-voting sentineld node a Raft voter, and reports whether it succeeded. The
+// caller must check that the node has caught up and is not an observer.
 func (ms *membership) promote(ctx context.Context, l *leadership, config *memberConfig, s raft.Server) bool {
 	s.Suffrage = raft.Voter
 	if err := ms.changeMembers(ctx, l, config, memberChange{member: s}); err != nil {

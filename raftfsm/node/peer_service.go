@@ -60,7 +60,8 @@ func (p peerService) Describe(ctx context.Context, _ *peerv1.DescribeRequest) (*
 	return d, nil
 }
 
-// Promise handles a founder's request to take part in bootstrapping a cluster.
+// Promise handles another node's request to join the cluster that it is bootstrapping. A promise is
+// stored in the identity and never withdrawn. See [formation.Formation.Promise] for the conditions.
 func (p peerService) Promise(ctx context.Context, req *peerv1.PromiseRequest) (*peerv1.PromiseResponse, error) {
 	if err := p.checkCaller(ctx, req.GetFounderRaftId()); err != nil {
 		return nil, err
@@ -121,7 +122,9 @@ func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*
 	}, nil
 }
 
-// ReadIndex returns the index that another node must apply before it serves a linearizable read.
+// ReadIndex returns the index that another node must apply before it serves a linearizable read. It
+// first confirms the leadership with a majority, and returns FailedPrecondition if this node is not
+// the leader.
 func (p peerService) ReadIndex(ctx context.Context, _ *peerv1.ReadIndexRequest) (*peerv1.ReadIndexResponse, error) {
 	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err

@@ -42,7 +42,8 @@ type reportedProbes struct {
 	at time.Time
 }
 
-// recordProbes stores a node's probe report with the current time.
+// recordProbes stores which masters the node with the given Raft ID cannot detect a failure of, for
+// [Node.NotProbing]. It replaces that node's previous report and records the current time.
 func (l *leadership) recordProbes(node string, p Probes) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

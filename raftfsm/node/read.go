@@ -100,7 +100,9 @@ func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
 	return s, err
 }
 
-// readIndex returns the index that must be applied before a read that begins now can be served.
+// readIndex returns the log index that this node must have applied to serve a linearizable read
+// that begins now. The leader confirms its leadership with a majority, and any other node asks the
+// leader.
 func (rd *reader) readIndex(ctx context.Context) (uint64, error) {
 	if r := rd.server.raft.Load(); r != nil && r.State() == raft.Leader {
 		return rd.leader.readIndexAsLeader(ctx)

@@ -87,8 +87,8 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	return r, nil
 }
 
-// readState replays the whole log on top of the newest snapshot, and records the last index and
-// term.
+// readState sets r.state by replaying the whole log on top of the newest snapshot, including
+// entries that may never have been committed. It also records the last index and term.
 func (r *Recovery) readState() error {
 	metas, err := r.st.snaps.List()
 	if err != nil {

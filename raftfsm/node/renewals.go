@@ -46,7 +46,8 @@ type reporter struct {
 	leader *leaderRole
 }
 
-// recordRenewal records that a node has confirmed its reports just now.
+// recordRenewal records that the node with the given Raft ID has confirmed its down votes just now,
+// which postpones their expiry. base is that node's value of [raftfsm.Node.ReportBase].
 func (l *leadership) recordRenewal(node string, base uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -39,9 +39,9 @@ func (sto *storage) reserveLogSpace(ctx context.Context) {
 	runEvery(ctx, reserveInterval, check)
 }
 
-// checkDiskSpace returns ErrDiskFull if c changes the configuration and this node is low on disk
-// space. Commands that a failover needs or that control it are always allowed: verdicts, facts,
-// manual failovers, pauses and maintenance.
+// checkDiskSpace returns ErrDiskFull if this node is low on disk space and c changes the monitored
+// masters, their options, or the settings, users or proxies. All other commands are allowed, so
+// that failovers, pauses and maintenance keep working.
 func (sto *storage) checkDiskSpace(c *raftlogv1.Command) error {
 	switch c.GetOp().(type) {
 	case *raftlogv1.Command_Monitor, *raftlogv1.Command_Remove, *raftlogv1.Command_Set, *raftlogv1.Command_Reset_,

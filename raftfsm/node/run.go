@@ -166,8 +166,9 @@ func (n *Node) raftConfig() *raft.Config {
 	return c
 }
 
-// startRaft builds the transport layers, bootstraps the log if necessary, starts Raft, and opens
-// the link to the other members.
+// startRaft builds the transport layers, bootstraps the log if founded is true, starts Raft, and
+// opens the link to the other members. If the disk is too full to bootstrap, it waits for free
+// space until ctx is done.
 func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.Raft, error) {
 	cached, err := raft.NewLogCache(logCacheSize, monitoredLogStore{st.logs, &n.storage.disk})
 	if err != nil {
@@ -276,8 +277,9 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	return err
 }
 
-// runDuties runs the leader's tasks that maintain the cluster itself, until ctx is done or one
-// fails.
+// runDuties runs the leader's tasks that maintain the sentineld cluster itself, such as membership
+// changes and the expiry of reports, until ctx is done or one fails. It returns nil immediately if
+// this node is no longer the leader in term.
 func (n *Node) runDuties(ctx context.Context, r *raft.Raft, term uint64) error {
 	l := n.leader.slot.get()
 	if l == nil || l.term != term {

@@ -234,9 +234,10 @@ func (rs *raftServer) retryUntilLeader(ctx context.Context, try func(context.Con
 	}
 }
 
-// commit appends an entry and waits until it is applied on this node. If ctx is done first, it
-// returns ErrUnknownOutcome. A separate goroutine waits for Raft's future, because the future takes
-// no context and may never complete if Raft is shut down.
+// commit appends an entry on the leader and waits until it is applied on this node. It returns
+// ErrNotLeader if nothing was appended, and ErrUnknownOutcome if ctx is done first. A separate
+// goroutine waits for Raft's future, because the future takes no context and may never complete if
+// Raft is shut down.
 func (rs *raftServer) commit(ctx context.Context, r *raft.Raft, data []byte) (raftfsm.Result, error) {
 	type answer struct {
 		response any

@@ -37,7 +37,8 @@ type Status struct {
 	FsyncP50 time.Duration
 }
 
-// Status returns the status of this node.
+// Status returns this node's Raft status from local data, without contacting another node. It also
+// works before Raft has started and after the node was removed.
 func (n *Node) Status() Status {
 	s := n.State()
 	st := Status{

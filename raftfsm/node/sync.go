@@ -56,6 +56,7 @@ type pendingCounter struct {
 	idle chan struct{} // closed when n drops to 0; nil if no goroutine has waited since
 }
 
+// add records the start of an operation. The caller must call done when the operation finishes.
 func (t *pendingCounter) add() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -359,7 +359,8 @@ func (i *Identity) Recover(clusterID string) error {
 	})
 }
 
-// Remove records that the cluster has removed this node.
+// Remove stores in the identity that the cluster has removed this node, so that the node knows it
+// after a restart. It deletes no files.
 func (i *Identity) Remove() error {
 	return i.update(func(r *Record) error {
 		r.Removed = true

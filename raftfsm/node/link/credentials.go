@@ -42,7 +42,8 @@ type refusedDial struct {
 	reason string
 }
 
-// NewCredentials returns credentials for both sides of a connection.
+// NewCredentials returns gRPC transport credentials that authenticate nodes to each other with
+// auth. They work for both the client and the server side of a connection.
 func NewCredentials(auth Auth, log *slog.Logger) *Credentials {
 	c := &Credentials{log: sparselog.New(log), refused: map[string]refusedDial{}}
 	c.auth.Store(&auth)
@@ -156,7 +157,8 @@ func newAuthInfo(from raft.ServerID) authInfo {
 	return authInfo{credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}, from}
 }
 
-// AuthType implements credentials.AuthInfo.
+// AuthType implements credentials.AuthInfo. It returns "node" if the peer's Raft ID is known, and
+// "anonymous" otherwise.
 func (i authInfo) AuthType() string {
 	if i.from == "" {
 		return "anonymous"

@@ -199,6 +199,8 @@ func (a Auth) checkHello(h helloMsg, purpose string, remote net.Addr) error {
 
 const nonceSize = 32
 
+// newNonce returns nonceSize cryptographically random bytes, which prevent the replay of a
+// handshake's proofs.
 func newNonce() []byte {
 	n := make([]byte, nonceSize)
 	_, _ = rand.Read(n) // never fails: see crypto/rand

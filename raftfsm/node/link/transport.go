@@ -167,7 +167,8 @@ func cutTarget(a raft.ServerAddress) (id raft.ServerID, address string, ok bool)
 	return raft.ServerID(a[:i]), string(a[i+1:]), true
 }
 
-// AppendEntries implements raft.Transport.
+// AppendEntries implements raft.Transport. A large request (see isBulk) uses separate connections
+// with a longer timeout.
 func (t *Transport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
