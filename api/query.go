@@ -19,7 +19,8 @@ type namedFailover struct {
 	f      *raftfsm.Failover
 }
 
-// ListFailovers returns a page of failovers, newest first.
+// ListFailovers returns a page of running and finished failovers, newest first. The request can
+// filter them by master and operation ID. An unknown master is an error.
 func (s *adminService) ListFailovers(
 	ctx context.Context,
 	req *sentinelv1.ListFailoversRequest,
@@ -206,6 +207,8 @@ func (s *adminService) ExplainMaster(
 	}, nil
 }
 
+// blockerMessages converts failover blockers or warnings to API messages, each with its code and
+// its text.
 func blockerMessages(in []Blocker) []*sentinelv1.Blocker {
 	var out []*sentinelv1.Blocker
 	for _, b := range in {
@@ -214,6 +217,8 @@ func blockerMessages(in []Blocker) []*sentinelv1.Blocker {
 	return out
 }
 
+// blockerDetails returns the human-readable texts of failover blockers or warnings, without their
+// codes.
 func blockerDetails(in []Blocker) []string {
 	var out []string
 	for _, b := range in {

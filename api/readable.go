@@ -59,7 +59,8 @@ func CheckReadable(
 }
 
 // checkLag returns an error if the replication lag of the replica a is unknown or exceeds maxLag
-// bytes. A negative maxLag means no limit.
+// bytes. master and o are the observations of the master and the replica. If maxLag is negative,
+// the check always passes.
 func checkLag(a raftfsm.Addr, master, o Observation, maxLag int64, now time.Time) error {
 	if maxLag < 0 {
 		return nil

@@ -82,7 +82,8 @@ func (r *stateReader) timeWithoutLeader() (d time.Duration, lost bool) {
 	return d, d > leaderLostAfter
 }
 
-// noLeaderError is the error for a read on a node that has had no leader for the elapsed time.
+// noLeaderError is the error for a read on a node that has had no leader for the elapsed time. If
+// the node was removed from the cluster, the error reports that instead.
 func (r *stateReader) noLeaderError(elapsed time.Duration) error {
 	if r.node.Status().Role == roleRemoved {
 		return nodeRemovedError()

@@ -169,7 +169,9 @@ func New(o Options) (*Server, error) {
 // the state and the probes.
 func (s *Server) SetExaminer(e Examiner) { s.reporter.examiner, s.starter.examiner = e, e }
 
-// GRPCOptions returns the options that the gRPC server must be created with.
+// GRPCOptions returns the options that the gRPC server must be created with: the interceptors that
+// authorize and forward calls, the codec, keepalives and limits. They do not include transport
+// credentials.
 func (s *Server) GRPCOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(s.interceptor.unary),
@@ -224,6 +226,8 @@ func (s *Server) updateHealth() {
 	s.setServing(adminHealthService, err == nil && s.node.Status().LeaderID != "")
 }
 
+// setServing sets the status that the gRPC health service reports for service. It does not start or
+// stop the service.
 func (s *Server) setServing(service string, yes bool) {
 	status := healthv1.HealthCheckResponse_NOT_SERVING
 	if yes {
@@ -251,8 +255,9 @@ func (s *Server) Findings(
 	return s.reporter.Findings(ctx, req)
 }
 
-// Switchover starts a switchover and returns as soon as it is committed. The result is the first
-// response of the SwitchoverMaster RPC. Switchover does not check the caller's permissions.
+// Switchover starts a switchover and returns once the start is committed, without waiting for the
+// promotion. The result is the first response of the SwitchoverMaster RPC. Switchover does not
+// check the caller's permissions.
 func (s *Server) Switchover(
 	ctx context.Context,
 	req *sentinelv1.SwitchoverMasterRequest,

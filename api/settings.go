@@ -24,6 +24,8 @@ func (s *adminService) GetSettings(
 	}, nil
 }
 
+// settingsMessage converts the cluster-wide settings to their API message. It sets every optional
+// field, even if the value is the default.
 func settingsMessage(s raftfsm.Settings) *sentinelv1.Settings {
 	return &sentinelv1.Settings{
 		ResolveHostnames: &s.ResolveHostnames, AnnounceHostnames: &s.AnnounceHostnames,

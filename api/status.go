@@ -31,8 +31,8 @@ type statusReporter struct {
 	examiner Examiner
 }
 
-// GetStatus returns this node's status, including the problems that the leader and the other
-// members report. It never fails, even without a leader.
+// GetStatus returns this node's status. Unless the consistency is LOCAL, it includes the problems
+// that the leader and the other members report. It never fails, even without a leader.
 func (s *clusterService) GetStatus(
 	ctx context.Context,
 	req *sentinelv1.GetStatusRequest,
@@ -199,7 +199,8 @@ func (r *statusReporter) localStatus(
 }
 
 // countReadiness adds a master's failover warnings to a status, and counts the master if it has no
-// replica. Neither makes the cluster unhealthy.
+// replica. Neither makes the cluster unhealthy. It omits the warning that writes are refused, and
+// any warnings beyond maxProblems.
 func countReadiness(out *sentinelv1.GetStatusResponse, m *raftfsm.Master, ready Readiness) {
 	if slices.ContainsFunc(ready.Blockers, func(b Blocker) bool { return b.Code == failover.BlockNoReplica }) {
 		out.MastersWithoutReplica++
@@ -211,7 +212,9 @@ func countReadiness(out *sentinelv1.GetStatusResponse, m *raftfsm.Master, ready 
 	}
 }
 
-// countMaster adds a master to the counters of a status.
+// countMaster adds a master to the counter for its state (OK, SDOWN, ODOWN and so on), and to the
+// counters of paused masters, held masters and open failovers that apply. A held master never
+// counts as OK.
 func countMaster(out *sentinelv1.GetStatusResponse, v view, m *raftfsm.Master) {
 	switch v.status(m) {
 	case sentinelv1.MasterStatus_MASTER_STATUS_ODOWN:

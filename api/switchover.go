@@ -51,8 +51,8 @@ func (s *adminService) SwitchoverMaster(
 	})
 }
 
-// Switchover starts a switchover and returns as soon as it is committed. A follower forwards the
-// request to the leader.
+// Switchover starts a switchover and returns once the start is committed, without waiting for the
+// promotion. A follower forwards the request to the leader.
 func (fs *failoverStarter) Switchover(
 	ctx context.Context,
 	req *sentinelv1.SwitchoverMasterRequest,

@@ -58,6 +58,8 @@ func (s *adminService) ListUsers(context.Context, *sentinelv1.ListUsersRequest) 
 	return out, nil
 }
 
+// userMessage converts an ACL user to its API message. Rules is the user's ACL line without "user
+// NAME", and FromFile reports whether this node's own files define the user.
 func (um *userManager) userMessage(u acl.User) *sentinelv1.User {
 	return &sentinelv1.User{
 		Name: u.Name, Rules: strings.TrimPrefix(u.String(), "user "+u.Name+" "), FromFile: um.access.IsFileUser(u.Name),
@@ -73,7 +75,9 @@ func (s *adminService) SetUser(
 	return RetryStale(func() (*sentinelv1.SetUserResponse, error) { return s.users.setUser(ctx, req) })
 }
 
-// setUser makes one attempt at SetUser.
+// setUser commits a cluster user with the request's rules added, and applies it on this node before
+// it returns. It refuses a user from this node's own files. SetUser retries it after a revision
+// mismatch.
 func (um *userManager) setUser(
 	ctx context.Context,
 	req *sentinelv1.SetUserRequest,
@@ -128,7 +132,8 @@ func (s *adminService) RemoveUser(
 	return RetryStale(func() (*sentinelv1.RemoveUserResponse, error) { return s.users.removeUser(ctx, req) })
 }
 
-// removeUser makes one attempt at RemoveUser.
+// removeUser commits the removal of a cluster user and applies it on this node before it returns.
+// It refuses a user from this node's own files. RemoveUser retries it after a revision mismatch.
 func (um *userManager) removeUser(
 	ctx context.Context,
 	req *sentinelv1.RemoveUserRequest,

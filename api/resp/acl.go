@@ -31,6 +31,8 @@ var aclCommands = map[string]command{
 	"whoami":  {arity: 2, handler: (*Server).aclWhoAmI},
 }
 
+// aclCat handles ACL CAT. It lists the ACL categories or, if one is given, the commands and
+// subcommands in that category.
 func (s *Server) aclCat(_ context.Context, _ *conn, args []string) reply {
 	out := array{}
 	switch len(args) {
@@ -92,8 +94,9 @@ const errNoACLFile = errorReply(
 		"command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.",
 )
 
-// aclSave writes nothing. Users from the ACL file can be changed only in that file, and
-// cluster-wide users are already in the replicated state.
+// aclSave handles ACL SAVE, but writes nothing. It returns OK if an ACL file is configured, and
+// otherwise an error. Users from the ACL file can be changed only in that file, and cluster-wide
+// users are already in the replicated state.
 func (s *Server) aclSave(context.Context, *conn, []string) reply {
 	if s.o.HasUsersFile == nil || !s.o.HasUsersFile() {
 		return errNoACLFile
@@ -135,6 +138,8 @@ func (s *Server) aclDryRun(_ context.Context, _ *conn, args []string) reply {
 	return simple("OK")
 }
 
+// aclGenPass handles ACL GENPASS. It returns a random password in hexadecimal, with 256 bits by
+// default, and changes no user.
 func (s *Server) aclGenPass(_ context.Context, _ *conn, args []string) reply {
 	const maxBits = 4096
 	bits := 256
@@ -160,6 +165,8 @@ func (s *Server) aclGenPass(_ context.Context, _ *conn, args []string) reply {
 	return bulk(hex.EncodeToString(secret)[:digits])
 }
 
+// aclGetUser handles ACL GETUSER. It returns the user's rules and password hashes, or a null for an
+// unknown user. The list of selectors is always empty.
 func (s *Server) aclGetUser(_ context.Context, _ *conn, args []string) reply {
 	u, known := s.o.Access.Users().Get(args[0])
 	if !known {
@@ -179,6 +186,8 @@ func (s *Server) aclGetUser(_ context.Context, _ *conn, args []string) reply {
 	}
 }
 
+// aclList handles ACL LIST. It returns the users from this node's files and from the cluster, as
+// lines of an ACL file.
 func (s *Server) aclList(context.Context, *conn, []string) reply {
 	out := array{}
 	for _, line := range s.o.Access.Users().Lines() {
@@ -187,6 +196,8 @@ func (s *Server) aclList(context.Context, *conn, []string) reply {
 	return out
 }
 
+// aclUsers handles ACL USERS. It returns the sorted names of the users from this node's files and
+// from the cluster.
 func (s *Server) aclUsers(context.Context, *conn, []string) reply {
 	out := array{}
 	for _, name := range s.o.Access.Users().Names() {
@@ -285,6 +296,8 @@ type denial struct {
 	created, updated             time.Time
 }
 
+// entry formats the denial as one element of the ACL LOG reply. age-seconds counts from the latest
+// occurrence, not from the first.
 func (d denial) entry(now time.Time) reply {
 	return mapping{
 		bulk("count"), integer(d.count), bulk("reason"), bulk(d.reason), bulk("context"), bulk("toplevel"),
@@ -333,12 +346,14 @@ func (l *denialLog) add(d denial) {
 	l.entries = l.entries[:min(len(l.entries), maxDenials)]
 }
 
+// newest returns a copy of up to n entries of the ACL log, newest first. n must not be negative.
 func (l *denialLog) newest(n int64) []denial {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.entries[:min(n, int64(len(l.entries)))])
 }
 
+// reset empties the ACL log, for ACL LOG RESET. Entry IDs do not restart at 0.
 func (l *denialLog) reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

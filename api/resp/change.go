@@ -64,8 +64,9 @@ func rejectControlChars(command string, first int, args []string) reply {
 	return nil
 }
 
-// monitor handles SENTINEL MONITOR. It validates the arguments in the same order as Redis
-// (sentinel.c, sentinelCommand and createSentinelRedisInstance).
+// monitor handles SENTINEL MONITOR, which starts monitoring a master on all nodes. A host name is
+// refused if resolve-hostnames is off or the name is found not to exist. It validates the arguments
+// in the same order as Redis (sentinel.c, sentinelCommand and createSentinelRedisInstance).
 func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 	if errReply := rejectControlChars("MONITOR", 2, args); errReply != nil {
 		return errReply

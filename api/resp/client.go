@@ -41,6 +41,7 @@ func isValidClientText(text string) bool {
 
 func (s *Server) clientID(_ context.Context, c *conn, _ []string) reply { return integer(c.id) }
 
+// clientGetName handles CLIENT GETNAME. It returns a null if the connection has no name.
 func (s *Server) clientGetName(_ context.Context, c *conn, _ []string) reply {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,6 +51,8 @@ func (s *Server) clientGetName(_ context.Context, c *conn, _ []string) reply {
 	return bulk(c.info.name)
 }
 
+// clientSetName handles CLIENT SETNAME. An empty name removes the current one. A name that is too
+// long, or has anything but printable ASCII without spaces, is an error.
 func (s *Server) clientSetName(_ context.Context, c *conn, args []string) reply {
 	if !isValidClientText(args[0]) {
 		return errClientName
@@ -58,6 +61,8 @@ func (s *Server) clientSetName(_ context.Context, c *conn, args []string) reply 
 	return simple("OK")
 }
 
+// clientSetInfo handles CLIENT SETINFO. It stores the client library's name or version, which
+// CLIENT LIST shows.
 func (s *Server) clientSetInfo(_ context.Context, c *conn, args []string) reply {
 	attribute, value := strings.ToLower(args[0]), args[1]
 	if attribute != "lib-name" && attribute != "lib-ver" {

@@ -78,6 +78,8 @@ type catalogue struct {
 	count    int
 }
 
+// newCatalogue joins the command table with each command's documentation and ACL categories, for
+// COMMAND, HELP and ACL. It omits unlisted commands, although clients can run them.
 func newCatalogue() catalogue {
 	out := catalogue{commands: withoutUnlisted(commands)}
 	out.count = len(out.commands)
@@ -139,6 +141,8 @@ func (s *Server) commandCount(context.Context, *conn, []string) reply {
 	return integer(s.catalogue.count)
 }
 
+// commandAll handles COMMAND without a subcommand. It returns the COMMAND INFO entry of every
+// listed top-level command, with the subcommands nested inside.
 func (s *Server) commandAll(context.Context, *conn, []string) reply {
 	out := array{}
 	for _, e := range s.catalogue.topLevel() {
@@ -202,6 +206,8 @@ func flagSet(list string) set {
 	return out
 }
 
+// commandList handles COMMAND LIST. It returns the names of the commands and subcommands,
+// optionally filtered by ACL category or glob pattern. A module filter matches nothing.
 func (s *Server) commandList(_ context.Context, _ *conn, args []string) reply {
 	wanted := func(catalogueEntry) bool { return true }
 	switch {

@@ -10,7 +10,8 @@ type Counts struct {
 	Messages int64
 }
 
-// Counts returns the client statistics.
+// Counts returns the current numbers of connections and subscribers, and the totals of connections,
+// commands, errors and Pub/Sub messages since this server started.
 func (s *Server) Counts() Counts {
 	t, accepted, rejected := s.totalTraffic()
 	out := Counts{Accepted: accepted, Rejected: rejected, Commands: t.commands.Load(), Errors: t.errors.Load()}

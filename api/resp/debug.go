@@ -42,6 +42,8 @@ type Script struct {
 	Runs int
 }
 
+// pendingScripts handles SENTINEL PENDING-SCRIPTS. It lists the running and the scheduled scripts
+// of this node only.
 func (s *Server) pendingScripts(context.Context, *conn, []string) reply {
 	out := array{}
 	for _, job := range s.o.Scripts.Pending() {
@@ -175,6 +177,8 @@ func (s *Server) debug(_ context.Context, _ *conn, args []string) reply {
 	return simple("OK")
 }
 
+// findDebugSetting looks up a parameter of SENTINEL DEBUG by name, ignoring case. The result may be
+// read-only.
 func findDebugSetting(name string) (debugSetting, bool) {
 	for _, v := range debugSettings {
 		if strings.EqualFold(v.name, name) {

@@ -157,6 +157,8 @@ func aclDoc(since, summary string, args ...arg) doc {
 	return doc{since: since, group: "server", complexity: "O(1)", flags: baseFlags, summary: summary, args: args}
 }
 
+// aclAdmin returns the COMMAND documentation of an ACL subcommand that has the admin flag. since is
+// the Redis version that introduced the subcommand.
 func aclAdmin(since, summary string, args ...arg) doc {
 	d := aclDoc(since, summary, args...)
 	d.flags = adminFlags
@@ -167,6 +169,8 @@ func clientDoc(since, summary string, args ...arg) doc {
 	return doc{since: since, group: "connection", complexity: "O(1)", flags: baseFlags, summary: summary, args: args}
 }
 
+// clientAdmin returns the COMMAND documentation of a CLIENT subcommand that has the admin flag.
+// since is the Redis version that introduced the subcommand.
 func clientAdmin(since, summary string, args ...arg) doc {
 	d := clientDoc(since, summary, args...)
 	d.flags, d.complexity = adminFlags, "O(N) with the number of connections"
@@ -177,6 +181,8 @@ func commandDoc(since, summary string, args ...arg) doc {
 	return doc{since: since, group: "server", complexity: "O(1)", flags: "loading stale", summary: summary, args: args}
 }
 
+// loginDoc returns the COMMAND documentation of AUTH or HELLO, whose no_auth flag shows that a
+// client may send them before it has authenticated.
 func loginDoc(since, summary string, args ...arg) doc {
 	return doc{
 		since: since, group: "connection", complexity: "O(1)", flags: baseFlags + " fast no_auth allow_busy",
@@ -184,6 +190,8 @@ func loginDoc(since, summary string, args ...arg) doc {
 	}
 }
 
+// pubsubDoc returns the COMMAND documentation of a command that subscribes or unsubscribes. All of
+// these date from Redis 2.0.0.
 func pubsubDoc(summary string, args ...arg) doc {
 	return doc{
 		since: "2.0.0", group: "pubsub", complexity: "O(N) with the number of names", flags: "pubsub " + baseFlags,

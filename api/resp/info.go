@@ -100,6 +100,9 @@ func (s *Server) infoServer(*conn) string {
 	)...)
 }
 
+// infoClients returns the Clients section of INFO, for this node's Sentinel port. blocked_clients
+// counts the clients that CLIENT PAUSE delays. The buffer maximums are current values, not recent
+// peaks.
 func (s *Server) infoClients(*conn) string {
 	var unread, queued, tracking, connected int
 	for _, c := range s.clients() {
@@ -235,6 +238,8 @@ func (s *Server) infoSentinel(c *conn) string {
 	return infoSection("Sentinel", lines...)
 }
 
+// infoRaft returns the Raft section of INFO, which Redis Sentinel does not have. It describes this
+// node's own view of the cluster, and needs no leader.
 func (s *Server) infoRaft(*conn) string {
 	status := s.o.Node.Status()
 	return infoSection("Raft",
@@ -249,6 +254,8 @@ func (s *Server) infoRaft(*conn) string {
 	)
 }
 
+// leaderName returns the node ID of the Raft leader, or its Raft ID if it is not registered. It
+// returns "" if this node knows of no leader.
 func leaderName(st *raftfsm.State, status api.NodeStatus) string {
 	if status.LeaderID == "" {
 		return ""

@@ -24,6 +24,8 @@ type instanceView struct {
 	now      time.Time
 }
 
+// viewInstance combines a Redis instance of m with this node's latest observation, without querying
+// the instance. The observation is zero if this node does not probe the instance.
 func (s *Server) viewInstance(st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance) instanceView {
 	l := instanceView{st: st, m: m, addr: in.Addr, runID: in.RunID, now: time.Now()}
 	if s.o.Fleet != nil {
@@ -32,12 +34,16 @@ func (s *Server) viewInstance(st *raftfsm.State, m *raftfsm.Master, in raftfsm.I
 	return l
 }
 
+// viewMaster returns the view of the Redis instance that is recorded as the master of m, whatever
+// role that instance reports.
 func (s *Server) viewMaster(st *raftfsm.State, m *raftfsm.Master) instanceView {
 	in, _ := m.Instance(m.Address)
 	in.Addr = m.Address
 	return s.viewInstance(st, m, in)
 }
 
+// master handles SENTINEL MASTER and its alias PRIMARY from this node's local state. An unknown
+// name is an error.
 func (s *Server) master(_ context.Context, c *conn, args []string) reply {
 	st, m, errReply := s.lookupMaster(c, args[0])
 	if errReply != nil {
@@ -46,6 +52,8 @@ func (s *Server) master(_ context.Context, c *conn, args []string) reply {
 	return s.masterReply(st, m, s.countOtherNodes(st))
 }
 
+// masters handles SENTINEL MASTERS and its alias PRIMARIES. It describes every monitored master
+// from this node's local state, including masters that are down.
 func (s *Server) masters(_ context.Context, c *conn, _ []string) reply {
 	st, errReply := s.localState(c)
 	if errReply != nil {

@@ -64,6 +64,8 @@ func (s *Server) masterAddr(_ context.Context, c *conn, args []string) reply {
 // addrReply encodes an address as an array of host and port.
 type addrReply raftfsm.Addr
 
+// append encodes the host and port as an array of two bulk strings, which is the same in RESP2 and
+// RESP3.
 func (r addrReply) append(b []byte, _ int) []byte {
 	b = appendBulk(appendHeader(b, '*', 2), r.Host)
 	var digits [5]byte
@@ -145,6 +147,8 @@ func (s *Server) infoCache(_ context.Context, c *conn, args []string) reply {
 	return out
 }
 
+// infoCacheReply returns the instance's entry in SENTINEL INFO-CACHE: the age in milliseconds and
+// the text of its last INFO. If this node has received none, the entry is 0 and a null.
 func (l instanceView) infoCacheReply() reply {
 	if l.observed.Info == nil {
 		return array{integer(0), null{}}

@@ -45,6 +45,8 @@ type subscribers struct {
 // subscriberIndex maps a channel or pattern to the connections that are subscribed to it.
 type subscriberIndex map[string]map[*conn]struct{}
 
+// add records that c is subscribed to the channel or pattern name. The caller must hold
+// subscribers.mu.
 func (a subscriberIndex) add(name string, c *conn) {
 	if a[name] == nil {
 		a[name] = map[*conn]struct{}{}
@@ -52,6 +54,8 @@ func (a subscriberIndex) add(name string, c *conn) {
 	a[name][c] = struct{}{}
 }
 
+// remove deletes the subscription of c to the channel or pattern name, and drops the name with its
+// last subscriber. The caller must hold subscribers.mu.
 func (a subscriberIndex) remove(name string, c *conn) {
 	delete(a[name], c)
 	if len(a[name]) == 0 {

@@ -37,6 +37,8 @@ func (r errorReply) append(b []byte, _ int) []byte { return appendLine(b, '-', s
 
 func (r integer) append(b []byte, _ int) []byte { return appendHeader(b, ':', int(r)) }
 
+// append encodes the number without an exponent, as a bulk string in RESP2 and as a double in
+// RESP3.
 func (r double) append(b []byte, proto int) []byte {
 	number := strconv.FormatFloat(float64(r), 'f', -1, 64)
 	if proto < 3 {
@@ -48,6 +50,8 @@ func (r double) append(b []byte, proto int) []byte {
 
 func (r bulk) append(b []byte, _ int) []byte { return appendBulk(b, string(r)) }
 
+// append encodes the text as a bulk string in RESP2, and as a verbatim string of format txt in
+// RESP3.
 func (r verbatim) append(b []byte, proto int) []byte {
 	if proto < 3 {
 		return appendBulk(b, string(r))
@@ -58,6 +62,7 @@ func (r verbatim) append(b []byte, proto int) []byte {
 	return append(b, "\r\n"...)
 }
 
+// append encodes a bulk string of length -1 in RESP2, and the only null type in RESP3.
 func (null) append(b []byte, proto int) []byte {
 	if proto < 3 {
 		return append(b, "$-1\r\n"...)
@@ -65,6 +70,7 @@ func (null) append(b []byte, proto int) []byte {
 	return append(b, "_\r\n"...)
 }
 
+// append encodes an array of length -1 in RESP2, and the only null type in RESP3.
 func (nullArray) append(b []byte, proto int) []byte {
 	if proto < 3 {
 		return append(b, "*-1\r\n"...)
@@ -88,6 +94,8 @@ func (r mapping) append(b []byte, proto int) []byte {
 	return appendAll(appendMapHeader(b, len(r), proto), r, proto)
 }
 
+// append encodes the names and values as bulk strings, in a map in RESP3 and in a flat array in
+// RESP2.
 func (r fields) append(b []byte, proto int) []byte {
 	b = appendMapHeader(b, len(r), proto)
 	for _, e := range r {
@@ -102,6 +110,8 @@ func (r *fields) add(name, value string) { *r = append(*r, name, value) }
 // addInt appends a numeric field. Like all values of fields, it is encoded as a bulk string.
 func (r *fields) addInt(name string, value int64) { r.add(name, strconv.FormatInt(value, 10)) }
 
+// appendAll appends the encoded replies to b, without the header of the aggregate that contains
+// them.
 func appendAll(b []byte, replies []reply, proto int) []byte {
 	for _, e := range replies {
 		b = e.append(b, proto)
@@ -138,6 +148,8 @@ func appendLine(b []byte, sign byte, s string) []byte {
 	return append(b, "\r\n"...)
 }
 
+// choose returns a if yes is true, and otherwise b. Unlike a conditional operator, it always
+// evaluates both arguments.
 func choose[T any](yes bool, a, b T) T {
 	if yes {
 		return a

@@ -242,6 +242,8 @@ func (s *Server) unregister(c *conn) {
 	s.closedTraffic.add(&c.traffic)
 }
 
+// killAll interrupts every client connection and its running command. It does not wait for the
+// connections to close.
 func (s *Server) killAll() {
 	for _, c := range s.clients() {
 		c.kill()

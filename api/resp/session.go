@@ -10,6 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
+// ping handles PING. It returns PONG or echoes the argument, and checks nothing about the cluster.
+// As in Redis, a RESP2 subscriber gets an array of "pong" and the argument instead.
 func (s *Server) ping(_ context.Context, c *conn, args []string) reply {
 	subscribed := c.proto < 3 && c.subscriptions.count() > 0
 	switch {
@@ -30,7 +32,8 @@ func (s *Server) quit(_ context.Context, c *conn, _ []string) reply {
 	return simple("OK")
 }
 
-// resetConn handles RESET, which returns a connection to its initial state.
+// resetConn handles RESET. It clears the connection's subscriptions, name, tracking and CLIENT
+// REPLY mode, returns to RESP2, and logs the client out.
 func (s *Server) resetConn(_ context.Context, c *conn, _ []string) reply {
 	s.subscribers.unsubscribeAll(c)
 	c.setProtocol(2)
@@ -101,6 +104,8 @@ func (c *conn) setAuthenticated(in bool) {
 	}
 }
 
+// auth handles AUTH. A password alone is for the default user, and is an error if that user has
+// nopass. After a failure, the connection keeps its current user.
 func (s *Server) auth(ctx context.Context, c *conn, args []string) reply {
 	user, password := acl.DefaultUser, args[0]
 	switch len(args) {
@@ -135,7 +140,9 @@ func (s *Server) login(ctx context.Context, c *conn, command, user, password str
 	return errWrongPass
 }
 
-// hello handles HELLO. It validates all arguments before it changes the connection.
+// hello handles HELLO, which can authenticate the client, name it and select the RESP version. It
+// validates all arguments before it changes the connection. It fails with NOAUTH if the client is
+// still not authenticated.
 func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 	proto := c.proto
 	if len(args) > 0 {
@@ -190,8 +197,9 @@ func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 // helloChannel is the channel on which Redis Sentinels discover each other.
 const helloChannel = "__sentinel__:hello"
 
-// publish accepts the hello message of a Redis Sentinel and ignores it. Members discover each other
-// through Raft, and any client could forge such a message.
+// publish handles PUBLISH, but delivers nothing to subscribers. It accepts and ignores the hello
+// message of a Redis Sentinel, and returns an error for any other channel. Members discover each
+// other through Raft, and any client could forge a hello message.
 func (s *Server) publish(_ context.Context, _ *conn, args []string) reply {
 	if args[0] != helloChannel {
 		return errorReply("ERR Only HELLO messages are accepted by Sentinel instances.")

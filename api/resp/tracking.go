@@ -152,6 +152,8 @@ func (t tracking) redirectID() integer {
 	return integer(t.redirect)
 }
 
+// clientTrackingInfo handles CLIENT TRACKINGINFO. It returns the connection's stored tracking
+// options, although no invalidation is ever sent.
 func (s *Server) clientTrackingInfo(_ context.Context, c *conn, _ []string) reply {
 	t := c.tracking
 	flags := set{bulk(choose(t.on, "on", "off"))}

@@ -9,6 +9,8 @@ import (
 // traffic holds the counters of one connection, or the sums of several.
 type traffic struct{ commands, errors, reads, writes, in, out atomic.Int64 }
 
+// add adds the counters of o to t. Each counter is read atomically, but together they are not a
+// consistent snapshot.
 func (t *traffic) add(o *traffic) {
 	t.commands.Add(o.commands.Load())
 	t.errors.Add(o.errors.Load())

@@ -303,6 +303,8 @@ func respClientMetric(name, help string, value func(Clients) float64) *family {
 	})
 }
 
+// scriptMetric defines a metric with one sample from this node's statistics of notification and
+// reconfiguration scripts. It is absent if Options.Scripts is nil.
 func scriptMetric(name, help string, value func(Scripts) float64) *family {
 	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		if s.o.Scripts != nil {

@@ -94,9 +94,10 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	writeCheckResults(w, r, found)
 }
 
-// proxyz reports whether load balancers can send clients to this node's proxies. It requires a
-// leader only if no proxy has a target, because the last known master may be healthy even when the
-// cluster has no majority.
+// proxyz reports whether load balancers can send clients to this node's proxies. The node must be
+// alive, have a state that it can serve, and have at least one proxy; all proxies must be
+// listening. It requires a leader only if no proxy has a target, because the last known master may
+// be healthy even when the cluster has no majority.
 func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 	found := s.runLivenessChecks()
 	var all []proxy.Status
@@ -165,6 +166,8 @@ func checkMember(status api.NodeStatus) error {
 	return nil
 }
 
+// checkAllProbed fails the readiness check if left, the number of Redis instances that this node
+// has not tried to probe since it started, is positive.
 func checkAllProbed(left int) error {
 	if left > 0 {
 		return fmt.Errorf("this node has not probed %d instances since it started", left)

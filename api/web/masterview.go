@@ -215,6 +215,7 @@ func (c *failoverCounts) add(f *raftfsm.Failover, began int64) {
 func (r *masterView) lossKnown() bool { return r.lastFailover.Loss.Kind == raftfsm.LossExact }
 
 // lossBytes returns the exact or minimum data loss of the last failover, or NaN if it is unknown.
+// r.lastFailover must not be nil.
 func (r *masterView) lossBytes() float64 {
 	if r.lossKnown() || r.lastFailover.Loss.Kind == raftfsm.LossLowerBound {
 		return float64(r.lastFailover.Loss.Bytes)

@@ -57,6 +57,8 @@ type metrics struct {
 	failovers failoverCounter
 }
 
+// newMetrics creates the source of /metrics, including the Go runtime and process metrics.
+// Failovers that ended before began are not counted.
 func newMetrics(o Options, began time.Time) *metrics {
 	m := &metrics{
 		o: o, began: began, process: prometheus.NewRegistry(),
@@ -218,6 +220,7 @@ func labelPairs(base []*dto.LabelPair, labels ...string) []*dto.LabelPair {
 	return out
 }
 
+// boolValue returns the sample value of a condition: 1 for true and 0 for false.
 func boolValue(b bool) float64 {
 	if b {
 		return 1

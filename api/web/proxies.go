@@ -40,6 +40,8 @@ var proxyFamilies = []*family{
 		func(p proxy.Status) float64 { return float64(p.Received) }),
 }
 
+// proxyMetric defines a metric with one sample per proxy port of this process, labelled with
+// master, port and to.
 func proxyMetric(name, help string, value func(proxy.Status) float64) *family {
 	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		for _, p := range s.proxies {
@@ -61,7 +63,8 @@ type StandaloneOptions struct {
 }
 
 // NewStandalone returns the HTTP server of a standalone proxy. It serves metrics and health checks
-// at the same paths as a node.
+// at the same paths as a node, but no dashboard. /livez always passes, and /proxyz is the same
+// check as /readyz.
 func NewStandalone(o StandaloneOptions) *Server {
 	process := prometheus.NewRegistry()
 	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

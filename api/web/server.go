@@ -135,7 +135,8 @@ type route struct {
 	methods []string
 }
 
-// routes returns all routes by pattern.
+// routes returns the handler and the allowed methods for each URL pattern. Each call creates a new
+// dashboard, with its own sessions.
 func (s *Server) routes() map[string]route {
 	read := []string{http.MethodGet, http.MethodHead}
 	check := []string{http.MethodGet, http.MethodHead, http.MethodOptions}

@@ -10,6 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl"
 )
 
+// main runs sentinelctl and exits with the command's exit code. The first SIGINT or SIGTERM only
+// cancels the command's context.
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	// Restore the default handling after the first signal, so that a second one kills the process.

@@ -116,6 +116,8 @@ func (d *Dashboard) login(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
+// logout deletes the browser's session and its cookie. It responds with 204 even if there was no
+// session.
 func (d *Dashboard) logout(w http.ResponseWriter, r *http.Request) {
 	d.sessions.remove(r)
 	http.SetCookie(w, sessionCookie(r, "", -1))

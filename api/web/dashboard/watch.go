@@ -61,6 +61,7 @@ type masterRow struct {
 	Moving *string         `json:"moving"`
 }
 
+// rowOf summarizes a master and its replicas as one row of the dashboard's list of masters.
 func rowOf(m *sentinelv1.Master) masterRow {
 	r := masterRow{
 		Name: m.GetName(), Address: hostPort(m.GetAddress()), Votes: m.GetDownVotes(),

@@ -78,7 +78,8 @@ func classifyNodeError(err error) api.Failure {
 // executorDialer opens the executor's connections to Redis instances.
 type executorDialer struct{ dialer *redisconn.Dialer }
 
-// dial connects to the instance a of group m, with name as the client name.
+// dial opens the failover executor's connection to the Redis instance a of group m, with name as
+// the client name.
 func (c executorDialer) dial(
 	ctx context.Context,
 	m *raftfsm.Master,

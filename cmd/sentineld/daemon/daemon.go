@@ -227,7 +227,7 @@ func makeDir(path string) error {
 	return err
 }
 
-// raftTiming returns the Raft timeouts that the configuration selects.
+// raftTiming returns the Raft timeouts that raft-timing selects. --dev overrides that directive.
 func raftTiming(c *conf.Config) node.Timing {
 	switch {
 	case c.Dev:
@@ -257,7 +257,8 @@ func nodeOptions(c *conf.Config, log *slog.Logger, host string, secret raftfsm.S
 }
 
 // sentinelAddr returns the address that a node announces for the Sentinel protocol, or the zero
-// address if that protocol is disabled.
+// address if that protocol is disabled. The port is the first one set of announce-port, port and
+// tls-port.
 func sentinelAddr(c *conf.Config, host string) raftfsm.Addr {
 	port := cmp.Or(c.Port, c.TLS.Port)
 	if port == 0 {

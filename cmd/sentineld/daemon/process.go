@@ -139,7 +139,8 @@ func (h processInfo) writeVersion(w io.Writer) error {
 	return writeJSON(w, about)
 }
 
-// writeConfig writes the path of the configuration file and the configuration in effect.
+// writeConfig writes the path of the configuration file and the configuration in effect to w, for a
+// bug report. Passwords are masked or omitted.
 func (h processInfo) writeConfig(w io.Writer) error {
 	from := "# no file"
 	if h.d.options.ConfigFile != "" {
@@ -153,6 +154,7 @@ func (h processInfo) writeConfig(w io.Writer) error {
 
 func (h processInfo) writeRaft(w io.Writer) error { return writeJSON(w, h.d.node.RaftStats()) }
 
+// writeJSON writes v as indented JSON with a final newline, for a file of a bug report.
 func writeJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")

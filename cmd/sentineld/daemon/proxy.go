@@ -87,7 +87,8 @@ func (p proxiesAdapter) IsFromFile(of raftfsm.Proxy) bool {
 }
 
 // CheckPort implements [api.Proxies]. It returns an error if this node could not serve the proxy.
-// Unless the proxy already exists here, it tests the port by briefly opening it.
+// If the proxy already exists here, the result is its current listen error. Otherwise CheckPort
+// tests the port by briefly opening it.
 func (p proxiesAdapter) CheckPort(ctx context.Context, wanted raftfsm.Proxy) error {
 	s := proxy.Service(wanted)
 	for _, here := range p.d.proxy.Status() {

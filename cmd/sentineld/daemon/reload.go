@@ -206,8 +206,9 @@ func mergeReloadable(before, next *conf.Config) conf.Config {
 	return after
 }
 
-// openSentinelEndpoint opens the Sentinel ports of c and builds their server. It listens on bind
-// instead of c.Bind, because a reload cannot change the bind addresses.
+// openSentinelEndpoint opens the Sentinel ports of c, of which at least one must be enabled, and
+// builds their server without starting it. It listens on bind instead of c.Bind, because a reload
+// cannot change the bind addresses.
 func (d *Daemon) openSentinelEndpoint(ctx context.Context, c *conf.Config, bind []conf.Bind) (sentinelEndpoint, error) {
 	here := *c
 	here.Bind = bind

@@ -12,7 +12,8 @@ import (
 // nodeKeepAlive detects a node that has disappeared without closing its connections.
 var nodeKeepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}
 
-// nodeDialer wraps dial with TLS as tls-cluster requires. A nil dial stands for TCP.
+// nodeDialer returns the dial function for connections to other sentineld nodes. It wraps dial with
+// TLS, unless tls-cluster is off. A nil dial stands for TCP.
 func (d *Daemon) nodeDialer(dial certs.DialFunc) certs.DialFunc {
 	mode := d.config.TLS.Cluster
 	if mode == conf.ClusterNo {

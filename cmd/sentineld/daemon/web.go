@@ -51,7 +51,8 @@ func progressCheck(name, what string, stuck func() time.Duration) web.Check {
 	}}
 }
 
-// scriptCounts returns the script statistics for the HTTP server.
+// scriptCounts returns how many notification and reconfiguration scripts are running and waiting on
+// this node, and the totals of runs and failures, for the metrics.
 func (d *Daemon) scriptCounts() web.Scripts {
 	running, queued := d.scripts.Counts()
 	runs, failures := d.scripts.Totals()
