@@ -26,6 +26,8 @@ type ProxyConfig struct {
 
 const wantProxy = "NAME [ADDRESS:]PORT [master | replicas | replicas master]; replicas master falls back to the master if there is no replica"
 
+// proxyDirectives returns the entries of the directive table for proxy and proxy-*. The entry for
+// proxy stores nothing, because [parser.addProxy] handles those lines.
 func proxyDirectives() []directive {
 	const wantSeconds = "a whole number of seconds, 0 to 3600"
 	return []directive{
@@ -145,7 +147,8 @@ func ParseProxyAddress(at string) (p raftfsm.Proxy, err error) {
 	return p, err
 }
 
-// checkProxyPorts reports proxies on the bind addresses that use one of the node's own ports.
+// checkProxyPorts records a fault for each proxy that uses one of the node's own ports. Proxies
+// with an explicit address are not checked.
 func (p *parser) checkProxyPorts() {
 	c := &p.config
 	for _, v := range c.Proxy.Services {

@@ -99,7 +99,8 @@ func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 }
 
 // finish returns the seed with its explicit options and their locations, in the order of the option
-// table.
+// table. If crash-after-milliseconds is not set explicitly, finish derives its default from the
+// other options.
 func (d *seedDraft) finish() Seed {
 	// Any cluster that accepts a seed has the feature level for this option.
 	if _, named := d.optionLocations[raftfsm.CrashAfterOption]; !named {
@@ -120,6 +121,8 @@ func (d *seedDraft) finish() Seed {
 	return d.Seed
 }
 
+// laterLocation returns the location that was read later, across the files, the environment and the
+// flags. It does not compare line numbers.
 func laterLocation(a, b Location) Location {
 	if a.order > b.order {
 		return a
@@ -207,7 +210,9 @@ func addKnownReplica(drafts map[string]*seedDraft, name string, words []string) 
 	return true
 }
 
-// setOption sets a per-master option, unless a source of higher precedence has already set it.
+// setOption sets a per-master option in d, unless a source of higher precedence has already set it.
+// A repetition at the same precedence overrides the earlier value with a warning, and an invalid
+// value is recorded as a fault.
 func (p *parser) setOption(d *seedDraft, opt raftfsm.Option, l line) {
 	key := opt.Name
 	if opt.Repeated {
@@ -242,7 +247,8 @@ func sentinelDirectiveNames() []string {
 	return names
 }
 
-// checkSharedAddresses reports each address that is monitored under more than one name.
+// checkSharedAddresses records a fault for each "sentinel monitor" line whose address an earlier
+// line already monitors under another name.
 func (p *parser) checkSharedAddresses() {
 	seeds := slices.Clone(p.config.Seeds)
 	slices.SortStableFunc(seeds, func(a, b Seed) int { return cmp.Compare(a.Location.order, b.Location.order) })

@@ -100,6 +100,7 @@ func nonEmpty(v string) []string {
 	return []string{v}
 }
 
+// formatNetworks returns the networks in CIDR notation, as the values of proxy-allow.
 func formatNetworks(list []netip.Prefix) []string {
 	var out []string
 	for _, network := range list {
@@ -110,6 +111,8 @@ func formatNetworks(list []netip.Prefix) []string {
 
 func yesNo(b bool) string { return map[bool]string{true: "yes", false: "no"}[b] }
 
+// formatBinds returns the addresses as the values of the bind directive, with a leading "-" for an
+// optional address.
 func formatBinds(list []Bind) []string {
 	var out []string
 	for _, b := range list {

@@ -57,6 +57,8 @@ func (r *reader) newLocation(file string, n int, l precedence) Location {
 }
 
 // read collects the lines of the configuration file, then of the environment, then of the flags.
+// The file is optional, and is named by the first argument unless that is a flag. Errors are
+// recorded as faults.
 func (r *reader) read(in Input) {
 	args := in.Args
 	if len(args) > 0 && !isFlag(args[0]) {

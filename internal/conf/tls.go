@@ -88,8 +88,8 @@ func tlsDirectives() []directive {
 	}
 }
 
-// setProtocols stores the allowed TLS versions. It ignores insecure versions if the list also has a
-// secure one, because old sample configurations list both.
+// setProtocols stores the allowed TLS versions. It ignores TLS 1.0 and 1.1, which old sample
+// configurations list, and fails if no version is left or a version is unknown.
 func setProtocols(to *[]string, v string) error {
 	*to = nil
 	for word := range strings.FieldsFuncSeq(v, func(r rune) bool { return r == ' ' || r == ',' }) {

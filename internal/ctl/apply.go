@@ -6,7 +6,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/apply"
 )
 
-// applyCmd returns "apply", which updates the cluster to match a sentinel.conf file.
+// applyCmd returns "apply", which updates the masters and cluster-wide settings to match a
+// sentinel.conf file. It removes masters only with --prune.
 func applyCmd(a *app) *cobra.Command {
 	var dryRun, prune, yes bool
 	cmd := &cobra.Command{

@@ -6,7 +6,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/backup"
 )
 
-// backupCmd returns "backup", which saves the cluster state, but no Redis data, to a file.
+// backupCmd returns "backup", which saves the cluster state, including passwords in plain text, to
+// a file. The backup contains no Redis data.
 func backupCmd(a *app) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{

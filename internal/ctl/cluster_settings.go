@@ -37,6 +37,8 @@ describes each setting.
 	}
 }
 
+// showSettings prints the cluster-wide settings, not the per-master options or a node's own
+// configuration. If there is no leader, it shows the contacted node's local copy.
 func showSettings(ctx context.Context, a *app) error {
 	r := a.session.Reader()
 	now, err := r.Settings(ctx)

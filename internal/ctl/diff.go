@@ -13,7 +13,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// diffCmd returns "diff", which shows configuration drift between a master and its replicas.
+// diffCmd returns "diff", which shows configuration drift between a Redis master and its replicas,
+// and prints but does not run the commands that fix it. Any difference is a failed check.
 func diffCmd(a *app) *cobra.Command {
 	q := &sentinelv1.CompareInstancesRequest{}
 	cmd := &cobra.Command{

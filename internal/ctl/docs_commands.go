@@ -149,6 +149,8 @@ func (r *markdownPage) fenced(language, text string) {
 	r.paragraph("```" + language + "\n" + text + "\n```")
 }
 
+// table starts a Markdown table by writing its heading row. The caller adds the other rows with
+// [markdownPage.row].
 func (r *markdownPage) table(headings ...string) {
 	r.WriteString("\n")
 	r.row(headings...)

@@ -15,7 +15,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// doctorCmd returns "doctor", which runs health checks and fails if they find a problem.
+// doctorCmd returns "doctor", which runs health checks on the nodes and the Redis instances. It
+// fails if they find a problem, but not for warnings.
 func doctorCmd(a *app) *cobra.Command {
 	var all bool
 	var limit time.Duration

@@ -16,7 +16,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// ckquorumCmd returns "ckquorum", which checks whether a failover would succeed now.
+// ckquorumCmd returns "ckquorum", which checks the quorum and all other failover blockers of one
+// master or all masters. If a failover would not succeed now, the result is a failed check.
 func ckquorumCmd(a *app) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
@@ -95,7 +96,8 @@ func printQuorum(
 	return exit.Checkf("a failover would not succeed now for %d of %s", bad, text.Count(len(responses), "master"))
 }
 
-// explainCmd returns "explain", which shows the replica that a failover would promote, and why.
+// explainCmd returns "explain", which shows the replica that a failover would promote, and why. If
+// an automatic failover is not possible now, the result is a failed check.
 func explainCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain NAME",
@@ -174,7 +176,8 @@ type printedReasons struct {
 	states []string
 }
 
-// newPrintedReasons starts with the findings about master that have already been shown.
+// newPrintedReasons returns the set of reasons that explain must not repeat. The set initially
+// holds the findings in shown that concern master.
 func newPrintedReasons(master string, shown []*sentinelv1.Finding) *printedReasons {
 	r := &printedReasons{}
 	for _, f := range shown {
@@ -194,7 +197,8 @@ func (r *printedReasons) has(reason string) bool {
 	return slices.ContainsFunc(r.texts, func(t string) bool { return strings.Contains(t, reason) })
 }
 
-// add records the reason of a blocker, and reports whether it is new.
+// add records the reason of a blocker or warning as printed. It returns false if the reason has
+// already been printed, so the caller should not repeat it.
 func (r *printedReasons) add(b *sentinelv1.Blocker) bool {
 	if slices.Contains(r.states, b.GetCode()) || r.has(b.GetDetail()) {
 		return false
@@ -204,7 +208,8 @@ func (r *printedReasons) add(b *sentinelv1.Blocker) bool {
 }
 
 // explainTable shows the replica that would be promoted, the predicted loss, and the blockers and
-// warnings. It does not repeat the reasons in given, and adds the new reasons to given.
+// warnings. given holds the reasons that are already on the screen, which are not repeated;
+// explainTable adds its own reasons to given.
 func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons) *render.Table {
 	t := render.NewTable()
 	winner := "none"

@@ -118,7 +118,9 @@ func printAlreadyMaster(
 		fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 }
 
-// failoverPrompt describes the effect of a failover for the confirmation prompt.
+// failoverPrompt returns the confirmation text for a manual failover, which names the new master
+// and the data that will be lost. For a quarantined target, it warns that the target's data
+// replaces the data of all other instances.
 func failoverPrompt(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string {
 	if render.InstanceAt(m, q.GetTo()).GetQuarantine() != nil {
 		return fmt.Sprintf(

@@ -89,8 +89,9 @@ var configKeys = []string{
 // configValue is a value from a configuration file, with its source as FILE:LINE.
 type configValue struct{ value, source string }
 
-// readConfigs merges the system's configuration file and the user's, which takes precedence.
-// Missing files are ignored.
+// readConfigs returns the defaults for the global flags of sentinelctl, by flag name. It reads the
+// system's configuration file and then the user's, which takes precedence. Missing files are
+// ignored.
 func readConfigs() (map[string]configValue, error) {
 	paths := []string{systemConfig}
 	if dir, err := os.UserConfigDir(); err == nil {

@@ -12,7 +12,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// historyCmd returns "history", which lists past failovers and switchovers.
+// historyCmd returns "history", which lists past failovers and switchovers, newest first. Without
+// --limit and JSON output, it also reports on stderr the master restarts that caused no failover.
 func historyCmd(a *app) *cobra.Command {
 	var limit int
 	var steps bool
@@ -63,6 +64,8 @@ With --limit or -o json, the command omits these stderr messages.`,
 	return cmd
 }
 
+// historyTable returns one summary row for each failover or switchover, in the given order.
+// [printSteps] prints the full records instead.
 func historyTable(failovers []*sentinelv1.Failover) *render.Table {
 	t := render.NewTable("STARTED", "MASTER", "EPOCH", "KIND", "FROM", "TO", "OUTCOME", "SWITCHED AFTER", "LOST")
 	for _, f := range failovers {

@@ -50,7 +50,7 @@ func lostWritesCmd(a *app) *cobra.Command {
 }
 
 // copyCmd returns "lost-writes copy", which copies the keys that exist only on a replica to its
-// master.
+// master. By default, a complete copy also ends the replica's quarantine.
 func copyCmd(a *app) *cobra.Command {
 	var login redislogin.Flags
 	var yes, keep bool

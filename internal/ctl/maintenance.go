@@ -53,6 +53,8 @@ func (s *maintenanceFlags) validate() error {
 	return nil
 }
 
+// maintenanceStartCmd returns "maintenance start", which excludes a Redis replica from promotion
+// and reconfiguration. For the only promotable replica of a master, it requires --force.
 func maintenanceStartCmd(a *app) *cobra.Command {
 	var s maintenanceFlags
 	var force bool
@@ -85,7 +87,8 @@ To put the only promotable replica of a master into maintenance mode, you must u
 	return cmd
 }
 
-// startMaintenance sends the request, and prints when the maintenance will end.
+// startMaintenance puts a Redis instance into maintenance mode, and prints when the maintenance
+// will end.
 func startMaintenance(ctx context.Context, a *app, q *sentinelv1.StartMaintenanceRequest) error {
 	resp, err := a.session.API.StartMaintenance(ctx, q)
 	if err != nil {
@@ -100,6 +103,8 @@ func startMaintenance(ctx context.Context, a *app, q *sentinelv1.StartMaintenanc
 		name+" is already in maintenance mode; nothing was changed")
 }
 
+// maintenanceEndCmd returns "maintenance end", which takes one Redis instance out of maintenance
+// mode. It also succeeds if the instance is not in maintenance mode.
 func maintenanceEndCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:               "end HOST:PORT",

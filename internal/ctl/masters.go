@@ -141,6 +141,8 @@ func masterTable(m *sentinelv1.Master, c failoverChecks, v *sentinelv1.Verdict) 
 	return t
 }
 
+// replicasCmd returns "replicas", which lists the Redis replicas of one master, with the link
+// status and replication lag that the responding node observes.
 func replicasCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "replicas NAME",
@@ -180,7 +182,9 @@ func replicasTable(replicas []*sentinelv1.Instance) *render.Table {
 	return t
 }
 
-// replicaRow returns the cells of one replica. Unknown values are shown as "?".
+// replicaRow returns the cells of one row of [replicasTable]. Unknown values are shown as "?". If
+// the replica is down or disconnected, its last known link status and offset are shown with their
+// age.
 func replicaRow(in *sentinelv1.Instance) []any {
 	var by []string
 	for _, v := range in.GetVotes() {

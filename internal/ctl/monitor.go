@@ -117,7 +117,8 @@ func awaitReplicas(ctx context.Context, a *app, name string) {
 	}
 }
 
-// setCmd returns "set", which changes the options of one master.
+// setCmd returns "set", which changes the options of one master atomically. It asks for
+// confirmation if disabling quarantine would discard the data of quarantined instances.
 func setCmd(a *app) *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
@@ -253,7 +254,8 @@ func addYesFlag(cmd *cobra.Command, yes *bool) {
 	cmd.Flags().BoolVar(yes, "yes", false, "do not ask for confirmation")
 }
 
-// resetCmd returns "reset", which rediscovers the replicas of the masters that match a pattern.
+// resetCmd returns "reset", which rediscovers the replicas of the masters that match a pattern, and
+// clears the nodes' SDOWN reports for those masters.
 func resetCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "reset PATTERN",
@@ -281,7 +283,8 @@ the master as down (SDOWN), the command also clears that report.`,
 	}
 }
 
-// forgetCmd returns "forget", which stops monitoring a replica.
+// forgetCmd returns "forget", which stops monitoring a replica, and asks for confirmation only if
+// the replica is quarantined. A replica that its master still lists is discovered again.
 func forgetCmd(a *app) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{

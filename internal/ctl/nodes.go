@@ -33,6 +33,8 @@ the node considers down.`,
 	}
 }
 
+// nodesTable returns one row for each sentineld node, with its Raft role, progress and addresses.
+// Unknown values, such as the progress of an unresponsive node, are shown as "?".
 func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 	t := render.NewTable("NODE", "ROLE", "REACHABLE", "LAST CONTACT", "TERM", "INDEX", "LAG", "UPTIME", "PROBES",
 		"SEES DOWN", "VERSION", "GRPC", "SENTINEL",
@@ -74,6 +76,8 @@ func nodeCmd(a *app) *cobra.Command {
 	return cmd
 }
 
+// nodeRemoveCmd returns "node remove", which removes a sentineld node from the Raft cluster after
+// confirmation. The node cannot join again until its data directory is emptied.
 func nodeRemoveCmd(a *app) *cobra.Command {
 	var ifExists, force, yes bool
 	cmd := &cobra.Command{
@@ -107,7 +111,8 @@ voters. --force overrides only this quorum check.`,
 	return cmd
 }
 
-// nodeDrainCmd returns "node drain", which keeps a sentineld node from being the Raft leader.
+// nodeDrainCmd returns "node drain", which makes a sentineld node give up Raft leadership until it
+// is undrained. The node continues to vote, probe and serve clients.
 func nodeDrainCmd(a *app) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{

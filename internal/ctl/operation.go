@@ -57,8 +57,9 @@ func showOperation(ctx context.Context, a *app, id string) error {
 		func() *render.Table { return render.Failover(f) })
 }
 
-// awaitOperation prints the steps of an operation until it finishes, with no time limit, and then
-// prints its record. It fails if the operation did not switch the master.
+// awaitOperation prints the steps of an operation until it finishes or waits only for unreachable
+// instances, with no time limit, and then prints its record. It fails if the operation did not
+// switch the master.
 func awaitOperation(ctx context.Context, a *app, id string) error {
 	last, err := a.tracker(false).Follow(ctx, id, nil, 0)
 	if err != nil {

@@ -63,7 +63,8 @@ safety checks of "sentinelctl resume".`,
 	return cmd
 }
 
-// pauseMaster sends the request, and prints when the pause will end.
+// pauseMaster suspends failover and reconfiguration for one master, and prints when the pause will
+// end.
 func pauseMaster(ctx context.Context, a *app, q *sentinelv1.PauseMasterRequest) error {
 	resp, err := a.session.API.PauseMaster(ctx, q)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/pod"
 )
 
-// podCmd returns the hidden commands that the Redis pods of deploy/chart use as hooks.
+// podCmd returns "pod", the hidden parent of the hooks init, start, ready and stop, which the Redis
+// pods of deploy/chart run.
 func podCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "pod", Short: "Lifecycle hooks for the Redis pods of the Helm chart", Hidden: true,

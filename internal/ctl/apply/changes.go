@@ -33,7 +33,8 @@ func (a *Applier) send(ctx context.Context, c *plan.Change, request proto.Messag
 	return resp.GetChanged(), nil
 }
 
-// call sends a copy of a request to the API method that takes its type.
+// call sends a copy of a request to the API method that takes its type. If validate is set, the
+// cluster only validates the request.
 func (a *Applier) call(ctx context.Context, request proto.Message, validate bool) (console.Change, error) {
 	switch q := proto.Clone(request).(type) {
 	case *sentinelv1.MonitorMasterRequest:
@@ -133,7 +134,7 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 }
 
 // overallError combines the outcomes of all changes into the command's error. It returns nil only
-// if nothing failed, no difference remains, and a dry run found nothing to change.
+// if nothing failed, no difference remains and, in a dry run, nothing would change.
 func overallError(changes []*plan.Change, dryRun bool) error {
 	var failed, differ, todo, unknown []string
 	var states []int

@@ -79,6 +79,8 @@ type summaryJSON struct {
 	SizeBytes    int    `json:"size_bytes"`
 }
 
+// summaryOf returns the metadata that backup, inspect and restore print about a backup: its origin,
+// its revision and the number of masters. size is the length of the encoded backup in bytes.
 func summaryOf(b *raftfsm.Backup, size int) summaryJSON {
 	c := b.State.Cluster()
 	return summaryJSON{

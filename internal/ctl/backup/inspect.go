@@ -129,6 +129,8 @@ func (o inspectedOption) String() string {
 	return o.Name + "=" + *o.Value
 }
 
+// summaryTable returns the origin and the cluster-wide contents of the backup as name-value rows.
+// Masters are only counted; [inspection.mastersTable] lists them.
 func (i inspection) summaryTable() *render.Table {
 	t := render.NewTable()
 	t.Add("cluster", fmt.Sprintf("%s (%s)", i.ClusterName, i.ClusterID))
@@ -167,6 +169,8 @@ func formatOptions(options []inspectedOption) string {
 	return strings.Join(out, " ")
 }
 
+// mastersTable returns one row for each master as the backup recorded it, with its replicas, any
+// pause or hold, and its options. Secrets are masked.
 func (i inspection) mastersTable() *render.Table {
 	t := render.NewTable("NAME", "ADDRESS", "EPOCH", "REPLICAS", "FAILOVERS", "NOTE", "OPTIONS")
 	for _, m := range i.Masters {

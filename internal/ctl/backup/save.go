@@ -72,7 +72,8 @@ func Save(ctx context.Context, r Source, out *console.Console, file string, forc
 	return err
 }
 
-// refuseExisting returns a refusal if the file exists and force is not set.
+// refuseExisting returns a refusal if the file exists and force is not set. The file "-", which is
+// stdout, is always accepted.
 func refuseExisting(file string, force bool) error {
 	if file == "-" || force {
 		return nil

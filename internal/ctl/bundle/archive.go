@@ -47,6 +47,8 @@ type archive struct {
 	manifest *manifest
 }
 
+// newArchive starts a tar.gz archive on w, whose root directory and file times come from now. The
+// archive records its contents in m, and is incomplete until [archive.close] is called.
 func newArchive(w io.Writer, now time.Time, m *manifest) *archive {
 	zip := gzip.NewWriter(w)
 	return &archive{

@@ -101,7 +101,8 @@ func (c *Collector) writeBundle(
 	return done, err
 }
 
-// diagnosisJSON returns the doctor's findings as JSON.
+// diagnosisJSON runs the doctor's checks on the cluster, and returns the response as the contents
+// of doctor.json.
 func (c *Collector) diagnosisJSON(ctx context.Context) ([]byte, error) {
 	d, err := c.Diagnose(ctx)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
 )
 
-// Confirm describes an action and blocks until the user confirms or declines it. It returns nil if
-// the user agrees, or immediately if yes is set. If stdin is not a terminal, it returns a usage
-// error without asking. The formatted text must complete the sentence "this will ...".
+// Confirm describes an action and blocks until the user responds. It returns nil if the user agrees
+// or yes is set, and an error if the user declines. If it must ask but stdin is not a terminal, it
+// returns a usage error. The formatted text must complete the sentence "this will ...".
 func (c *Console) Confirm(yes bool, format string, args ...any) error {
 	what := fmt.Sprintf(format, args...)
 	if yes {

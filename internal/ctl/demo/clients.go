@@ -63,8 +63,9 @@ type ack struct {
 	value int64
 }
 
-// watchClients starts the watches and the writer, which run until [clientView.stop] is called. old
-// is the address of the master before the failover.
+// watchClients simulates clients in the background until [clientView.stop] is called: one watch of
+// the master's address on each node, and one writer that follows the master. old is the address of
+// the master before the failover.
 func (d *demo) watchClients(ctx context.Context, old string) *clientView {
 	ctx, cancel := context.WithCancel(ctx)
 	v := &clientView{
@@ -115,13 +116,16 @@ func (v *clientView) setTarget(addr string) {
 	}
 }
 
-// currentTarget returns the current master's address and a channel that is closed when it changes.
+// currentTarget returns the Redis address that the writer should use, and a channel that is closed
+// when [clientView.setTarget] changes that address.
 func (v *clientView) currentTarget() (string, <-chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.target, v.moved
 }
 
+// setKillTime records when the demo killed the master. [clientView.print] shows all times relative
+// to that moment.
 func (v *clientView) setKillTime(at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -226,7 +230,8 @@ func (v *clientView) print(ctx context.Context, d *demo, to string) error {
 	return nil
 }
 
-// observations returns the clients' observations in chronological order.
+// observations returns the lines of the client timeline in chronological order: the old master's
+// last acknowledged write, the new master's first, and each node's report of the new master, to.
 func observations(d *demo, reported []time.Time, w writes, to string) []observation {
 	all := []observation{
 		{w.before.at, "last write acknowledged by the old master"},
@@ -301,7 +306,7 @@ func (s *eventStream) read(ctx context.Context, c *client.Client, from *sentinel
 	}
 }
 
-// next waits for the next event, for at most limit.
+// next returns the next event. It fails if none arrives within limit, or if the watch has ended.
 func (s *eventStream) next(ctx context.Context, limit time.Duration) (*sentinelv1.Event, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no event for %v", limit))
 	defer cancel()

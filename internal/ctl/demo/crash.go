@@ -93,8 +93,8 @@ type timeline struct {
 	killed time.Time
 }
 
-// print prints one line of the timeline. The time since down-after is blank until down-after has
-// expired.
+// print prints one line of the timeline: the time since the kill, the time since down-after expired
+// (blank until then), and what.
 func (l timeline) print(at time.Time, what string) {
 	from := at.Sub(l.killed)
 	past := ""
@@ -110,14 +110,16 @@ func formatOffset(d time.Duration) string {
 	return fmt.Sprintf("%+d ms", d.Round(time.Millisecond).Milliseconds())
 }
 
+// event prints a cluster event as a line of the timeline, at the time that the cluster recorded. It
+// skips events for which [describe] returns "".
 func (l timeline) event(e *sentinelv1.Event) {
 	if what := describe(e); what != "" {
 		l.print(e.GetAt().AsTime(), what)
 	}
 }
 
-// describe returns the description of an event, or "" if the event only repeats another event of
-// the failover.
+// describe returns the description of a cluster event for the demo's output. It returns "" for
+// +slave, which only repeats other events of the failover.
 func describe(e *sentinelv1.Event) string {
 	if e.GetKind() == "+slave" {
 		return ""
@@ -125,7 +127,8 @@ func describe(e *sentinelv1.Event) string {
 	return render.DescribeEvent(e)
 }
 
-// printCandidates prints which replica the failover chose, and why it rejected the others.
+// printCandidates reads the record of the failover that the +selected-slave event e belongs to, and
+// prints which replica was chosen and why the others were not.
 func (d *demo) printCandidates(ctx context.Context, l timeline, e *sentinelv1.Event) error {
 	f, err := d.failoverByEpoch(ctx, e.GetEpoch())
 	if err != nil {
@@ -208,7 +211,8 @@ func (d *demo) printSteps(f *sentinelv1.Failover) {
 	}
 }
 
-// checkSwitched verifies that the record, the events, all nodes and Redis agree on the new master.
+// checkSwitched verifies that the failover record and the events name the same former replica as
+// the new master. It then waits until all nodes and Redis agree; see [demo.awaitMaster].
 func (d *demo) checkSwitched(ctx context.Context, f *sentinelv1.Failover, p progress) error {
 	to := client.HostPort(f.GetTo())
 	if to != client.HostPort(p.selected.GetInstance()) || to != client.HostPort(p.switched.GetTo()) {
@@ -222,7 +226,8 @@ func (d *demo) checkSwitched(ctx context.Context, f *sentinelv1.Failover, p prog
 	return d.awaitMaster(ctx, f)
 }
 
-// awaitMaster waits until every node reports the new master, and then checks its role with INFO.
+// awaitMaster waits up to 5 s until every node reports the new master and the epoch of f. It then
+// checks with INFO that the Redis server has the master role.
 func (d *demo) awaitMaster(ctx context.Context, f *sentinelv1.Failover) error {
 	to := client.HostPort(f.GetTo())
 	if err := await(ctx, "every node reports the new master", 5*time.Second, func(ctx context.Context) error {
@@ -288,6 +293,8 @@ func (d *demo) rejoinOldMaster(ctx context.Context) error {
 	}
 }
 
+// printRejoinEvent prints any cluster event that arrives while the old master rejoins, with its
+// time since began. It skips events for which [describe] returns "", such as +slave.
 func (d *demo) printRejoinEvent(e *sentinelv1.Event, began time.Time) {
 	if what := describe(e); what != "" {
 		d.printf("  %11s  %s\n", formatOffset(e.GetAt().AsTime().Sub(began)), render.Printable(what))

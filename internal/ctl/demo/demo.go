@@ -55,9 +55,12 @@ type Options struct {
 // It returns when ctx is canceled or the user quits.
 type ShowFunc func(ctx context.Context, cluster *client.Client, master string, captions <-chan string) error
 
-// Run runs the demo. If signals is canceled before the demo finishes, the error is
-// [context.Canceled]. All processes that Run started have exited when it returns. It disables the
-// logging of go-redis for the whole process.
+// Run starts a temporary cluster with real Redis servers, and demonstrates a crash, a switchover,
+// an empty restart and fast crash detection. With o.Keep, it then blocks until signals is canceled.
+// If signals is canceled before the demo finishes, the error is [context.Canceled].
+//
+// All processes that Run started have exited when it returns. It disables the logging of go-redis
+// for the whole process.
 func Run(signals context.Context, o Options) (err error) {
 	signals, interrupt := context.WithCancel(signals)
 	defer interrupt()
@@ -269,7 +272,8 @@ func (d *demo) awaitHealthy(ctx context.Context) error {
 	return nil
 }
 
-// checkReplicasOnline returns nil if the master reports both replicas as online.
+// checkReplicasOnline returns nil if the demo's initial master lists both replicas as online in
+// INFO replication.
 func (d *demo) checkReplicasOnline(ctx context.Context) error {
 	text, err := replicationInfo(ctx, d.redis[0].Addr())
 	if err != nil {
@@ -355,7 +359,8 @@ func checkAllUp(m *sentinelv1.Master, master string, replicas int) error {
 	return nil
 }
 
-// printNextSteps prints commands for the user to try next.
+// printNextSteps prints commands for the user to try next. With o.Keep, the commands address the
+// demo's running cluster.
 func (d *demo) printNextSteps(ctx context.Context, o Options) {
 	ctl := text.Shell(o.Programs+"sentinelctl") + " "
 	if !o.Keep {

@@ -24,7 +24,8 @@ type reportBuffer struct {
 	released bool
 }
 
-// Write buffers p and sends its captions. After release, it writes directly to b.out.
+// Write buffers p, and offers each unindented line that ends with a period to the live view as a
+// caption, without blocking. After release, it writes directly to b.out.
 func (b *reportBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -118,6 +118,7 @@ func drainOnce(
 	}
 }
 
+// countRefusals returns the number of Redis instances that the cluster refused to drain.
 func countRefusals(results []*sentinelv1.DrainHostResponse) int {
 	n := 0
 	for _, d := range results {
@@ -153,6 +154,8 @@ type drainJSON struct {
 	Instances []json.RawMessage `json:"instances"`
 }
 
+// printResults prints the outcome of a drain or dry run for each Redis instance, as a table or as
+// JSON. A refused instance does not make it return an error.
 func printResults(out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) error {
 	if out.JSON {
 		document := drainJSON{

@@ -23,7 +23,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// crashMaster runs the crash stage after confirmation. It pauses writes, waits until the crash
+// crashMaster runs the crash stage after confirmation, and refuses if the master changed or became
+// unhealthy during the prompt. It pauses client writes on the Redis master, waits until the crash
 // cannot lose any, runs the crash command, and waits for the failover. It neither restarts the
 // crashed instance nor switches back.
 func (d *Runner) crashMaster(ctx context.Context) error {
@@ -132,8 +133,9 @@ func (d *Runner) checkHost(ctx context.Context) error {
 	return nil
 }
 
-// hostCrashRisk explains why killing every instance on the host of m could lose data, and how to
-// avoid that. It returns "" if there is no such risk.
+// hostCrashRisk explains why killing every instance on the host of the master m could lose data,
+// and how to avoid that: another master runs on the host, or no replica on another host could take
+// over. It returns "" if neither applies.
 func hostCrashRisk(m *sentinelv1.Master, all []*sentinelv1.Master) string {
 	host := roll.Host(render.InstanceAt(m, m.GetAddress()))
 	var others []string

@@ -106,8 +106,9 @@ func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Maste
 		quarantine.WithKeyCount(m, at), quarantine.WithKeyCount(m, m.GetAddress()), then)
 }
 
-// copyQuarantined copies the missing keys of a quarantined instance, and prints the result. It ends
-// the quarantine only if the copy is complete and KeepQuarantine is not set.
+// copyQuarantined copies the keys that only the quarantined instance has to the master, and prints
+// the result. If the copy is complete and KeepQuarantine is not set, it ends the quarantine, so the
+// instance resyncs and loses its own data.
 func (cp *Copier) copyQuarantined(
 	ctx context.Context,
 	c *replay.Copy,

@@ -48,7 +48,8 @@ func List(out *console.Console, dir string) (err error) {
 	return out.PrintTable(map[string]any{"files": files}, t)
 }
 
-// Show prints the writes in a lost-writes file.
+// Show prints all writes in a lost-writes file, including those that were already replayed. If
+// there is a separate deletions file, it mentions that file on stderr.
 func Show(out *console.Console, path string) (err error) {
 	defer func() { err = withFileHint(err) }()
 	writes, err := lostwrites.Read(path, -1)
@@ -106,6 +107,8 @@ func withFileHint(err error) error {
 	return err
 }
 
+// toStrings returns the String value of each item. The result is never nil, so that JSON shows an
+// empty array.
 func toStrings[T fmt.Stringer](items []T) []string {
 	out := make([]string, len(items))
 	for i, item := range items {

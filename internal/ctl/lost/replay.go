@@ -341,7 +341,7 @@ func (p *Replayer) printWarnings() {
 }
 
 // confirm asks for confirmation, and names the keys that will be overwritten. With --yes or
-// --dry-run, it only prints the same summary.
+// --dry-run, it only prints the same summary. It does nothing if the plan has no keys.
 func (p *Replayer) confirm() error {
 	if len(p.plan.Keys) == 0 {
 		return nil
@@ -360,7 +360,8 @@ func (p *Replayer) confirm() error {
 	return nil
 }
 
-// describeOverwrites describes the existing keys that a replay writes to.
+// describeOverwrites returns the part of the confirmation prompt that counts the existing keys that
+// a replay overwrites, and names the first 20.
 func describeOverwrites(keys []replay.Key) string {
 	const most = 20
 	if len(keys) == 0 {
@@ -374,7 +375,8 @@ func describeOverwrites(keys []replay.Key) string {
 }
 
 // replayWrites replays the plan over a new connection and prints the result. It refuses if the
-// master has changed since the preview. It marks the file as resolved if no writes are left.
+// master has changed since the preview, and marks the file as resolved if no writes are left. If
+// OnlyMissing is set or Yes is not, it skips the keys that a client has created since the preview.
 func (p *Replayer) replayWrites(ctx context.Context) error {
 	// Connect again, because the master may have changed while a prompt was open.
 	server, err := p.dialMaster(ctx)

@@ -40,9 +40,10 @@ func NewID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// AwaitEnd follows an operation that has just started, as [Tracker.Follow] does, and returns its
-// last record. Any failure to observe its end, except an interrupt, is reported as an unknown
-// outcome. A nil error does not mean that the operation succeeded; see [Outcome].
+// AwaitEnd follows an operation that has just started, and returns its last record, which may still
+// be open after the switch; see [Tracker.Follow]. Any failure to observe its end, except an
+// interrupt, is reported as an unknown outcome. A nil error does not mean that the operation
+// succeeded; see [Outcome].
 func (t *Tracker) AwaitEnd(
 	ctx context.Context,
 	f *sentinelv1.Failover,

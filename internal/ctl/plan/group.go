@@ -60,7 +60,8 @@ func (g group) putOptions(o *sentinelv1.MasterOptions, named []string) ([]string
 	return options.Put(o, g.options, named...), nil
 }
 
-// create returns the change that starts monitoring the group.
+// create returns the change that starts monitoring the group, with every named option as a
+// difference and the password masked. If the request cannot be built, the change has Err set.
 func (g group) create() *Change {
 	c := newChange(g.name, g.address.String(), create)
 	c.group = g
@@ -117,7 +118,8 @@ func (g group) compare(m *sentinelv1.Master, otherPassword bool) *Change {
 }
 
 // buildRequest sets c.Request to the request that applies the named options: an update if c.Master
-// is set, and otherwise a creation. If the request cannot be built, it sets c.Err and c.Error
+// is set, and otherwise a creation. A master that an import creates has crash detection disabled,
+// unless that option is named. If the request cannot be built, buildRequest sets c.Err and c.Error
 // instead.
 func (c *Change) buildRequest(named []string) {
 	g, o := c.group, &sentinelv1.MasterOptions{}

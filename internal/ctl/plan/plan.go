@@ -102,6 +102,8 @@ func (c *Change) Detail() string {
 	return strings.Join(out, ", ")
 }
 
+// orNone returns s, or the word "none" if s is empty, so that an unset value is visible in a
+// message.
 func orNone(s string) string {
 	if s == "" {
 		return "none"
@@ -109,9 +111,10 @@ func orNone(s string) string {
 	return s
 }
 
-// Apply compares the masters in a file with those in the cluster, and returns one change per seed.
-// It sends nothing, never changes a master's address, and ignores masters that are not in the file.
-// passwords is true for the masters whose password differs, according to [PasswordChecks].
+// Apply compares the masters in a file with those in the cluster, and returns one change per seed,
+// without sending anything. It never changes a master's address, and marks the change as unresolved
+// if the seed's address is neither that master nor one of its replicas. passwords is true for the
+// masters whose password differs, according to [PasswordChecks].
 func Apply(seeds []conf.Seed, masters map[string]*sentinelv1.Master, passwords map[string]bool) []*Change {
 	out := []*Change{}
 	for _, seed := range seeds {

@@ -67,6 +67,8 @@ type Statement struct {
 	Value    string `json:"value"`
 }
 
+// String returns one sentence with the value that each source reports and the value that is
+// imported. It does not include the master's name.
 func (d Disagreement) String() string {
 	var says []string
 	for _, s := range d.Says {
@@ -77,9 +79,9 @@ func (d Disagreement) String() string {
 }
 
 // Import compares the masters of Redis Sentinels with those in the cluster, and returns one change
-// per master, sorted by name. A master that cannot be imported has [Change.Err] set. file supplies
-// the options that Sentinels do not report, and overrides those that they do. passwords is as for
-// [Apply].
+// per master, sorted by name. file adds or overrides options, and passwords is as for [Apply]. A
+// master that cannot be imported has [Change.Err] set; only an invalid option in file fails the
+// whole call.
 func Import(
 	sentinels []Sentinel, file []conf.Seed, masters map[string]*sentinelv1.Master, passwords map[string]bool,
 ) ([]*Change, []Disagreement, error) {
@@ -231,8 +233,9 @@ func (m *merged) mergeOptions(having []Sentinel) {
 	m.epoch, _ = strconv.ParseUint(epoch, 10, 64)
 }
 
-// mergeReplicas imports every replica that any Sentinel knows. The cluster later drops those that
-// the master does not list.
+// mergeReplicas sets m.replicas to every replica that any Sentinel knows, and records a
+// disagreement if their lists differ. An invalid address is skipped with a note. The cluster later
+// drops the replicas that the master does not list.
 func (m *merged) mergeReplicas(having []Sentinel) {
 	m.reconcile(having, "replicas", func(s SentinelMaster) string {
 		return strings.Join(s.replicas(), " ")
@@ -363,7 +366,9 @@ func (c *Change) LeaveOutScripts(why string) bool {
 	return true
 }
 
-// pauseReason returns the pause reason for an imported master.
+// pauseReason returns the pause reason for an imported master, which tells the operator to stop the
+// Sentinels in from before resuming. If the text would be too long, it names only the first
+// Sentinel.
 func pauseReason(from []Sentinel) string {
 	const format = "imported from the Sentinels %s, which still handle failovers; stop them, then resume this master"
 	var addrs []string
