@@ -11,7 +11,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// quarantineCmd returns "quarantine" with its only subcommand, discard.
+// quarantineCmd returns "quarantine" with its only subcommand, discard, which makes a quarantined
+// instance resync and so deletes the data that only that instance has.
 func quarantineCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quarantine",

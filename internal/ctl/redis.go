@@ -6,7 +6,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
 )
 
-// addRedisFlags adds the flags of commands that connect directly to Redis.
+// addRedisFlags adds the --redis-* flags for credentials and TLS to a command that connects
+// directly to Redis. Their values are stored in l.
 func addRedisFlags(cmd *cobra.Command, l *redislogin.Flags) {
 	f := cmd.Flags()
 	f.StringVar(&l.User, "redis-user", "", "Redis ACL user name")

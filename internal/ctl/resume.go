@@ -18,7 +18,9 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// resumeCmd returns "resume", which enables failover again for paused or held masters.
+// resumeCmd returns "resume", which enables failover again for paused or held masters. With --adopt
+// or --enforce, it also ends a hold by choosing the master, and data that exists only on the other
+// instances is lost.
 func resumeCmd(a *app) *cobra.Command {
 	var adopt string
 	var all, enforce, force, incomplete, yes bool

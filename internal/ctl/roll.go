@@ -23,7 +23,8 @@ type rollFlags struct {
 	all   bool
 }
 
-// rollCmd returns "roll", which performs a rolling restart of Redis instances.
+// rollCmd returns "roll", which restarts Redis instances with the operator's --exec command. It
+// switches each master over to a replica before that master restarts.
 func rollCmd(a *app) *cobra.Command {
 	r := &rollFlags{}
 	cmd := &cobra.Command{
@@ -119,7 +120,9 @@ func (r *rollFlags) validate(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// resumeCommand returns the command line that continues this rolling restart.
+// resumeCommand returns the command line that continues this rolling restart: the same flags and
+// names, with --since set to the start time. It must be called after validate, which sets that
+// time.
 func (r *rollFlags) resumeCommand(cmd *cobra.Command) string {
 	words := []string{cmd.CommandPath(), "--since", r.since}
 	cmd.Flags().Visit(func(f *pflag.Flag) {

@@ -15,8 +15,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// statusCmd returns "status", which shows the cluster's problems and health, and can wait until the
-// cluster is healthy.
+// statusCmd returns "status", which shows the cluster's problems and health. An unhealthy cluster
+// causes a nonzero exit code only with --wait healthy, after --max-wait has expired.
 func statusCmd(a *app) *cobra.Command {
 	var wait string
 	var limit time.Duration

@@ -15,7 +15,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// switchoverCmd returns "switchover", which promotes a replica without losing writes.
+// switchoverCmd returns "switchover", which promotes a replica without losing writes and waits for
+// the result. If the command is interrupted, the switchover continues in the cluster.
 func switchoverCmd(a *app) *cobra.Command {
 	var to string
 	var dry, verbose bool

@@ -29,6 +29,9 @@ func userCmd(a *app) *cobra.Command {
 	return cmd
 }
 
+// userListCmd returns "user list", which prints the sentineld users and their ACL rules. The list
+// can differ between nodes, because it includes the users in the responding node's configuration
+// file.
 func userListCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
@@ -57,7 +60,9 @@ SOURCE shows whether a user is stored in the cluster or defined in that node's c
 	}
 }
 
-// userSetCmd returns "user set", which creates a user or adds ACL rules to an existing user.
+// userSetCmd returns "user set", which creates a sentineld user or adds ACL rules to an existing
+// user. --generate and --new-password-file replace all passwords of the user. A generated password
+// is printed even after an error, if the change may have been applied.
 func userSetCmd(a *app) *cobra.Command {
 	var generate bool
 	var file string

@@ -9,6 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/version"
 )
 
+// versionCmd returns "version", which prints the version, Go release and platform of sentinelctl
+// itself. It does not contact the cluster.
 func versionCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",

@@ -93,7 +93,8 @@ func (s *Harness) add(p *Process) error {
 	return nil
 }
 
-// redisServer returns the cached result of [FindRedis].
+// redisServer returns the path of the Redis or Valkey server program, and caches it after the first
+// successful [FindRedis].
 func (s *Harness) redisServer() (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

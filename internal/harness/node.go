@@ -45,7 +45,8 @@ type Node struct {
 	dir     string
 }
 
-// Node creates a node with its directory and configuration file, without starting it.
+// Node creates a sentineld node with its directory and configuration file, without starting it. If
+// o.Port is 0, it allocates free ports.
 func (s *Harness) Node(o NodeOptions) (*Node, error) {
 	var err error
 	if o.Binary == "" {
@@ -201,6 +202,8 @@ func (c *Cluster) Addrs() []string { return c.list((*Node).Addr) }
 // GRPCAddrs returns the gRPC address of each node.
 func (c *Cluster) GRPCAddrs() []string { return c.list((*Node).GRPCAddr) }
 
+// list returns one address for each node, in the order of c.Nodes. addr selects which of a node's
+// addresses is listed.
 func (c *Cluster) list(addr func(*Node) string) []string {
 	out := make([]string, len(c.Nodes))
 	for i, n := range c.Nodes {

@@ -33,7 +33,9 @@ type portBlock struct {
 	redis int
 }
 
-// reserveBlock locks a free block, searching from a random start.
+// reserveBlock reserves a block of ports with a file lock, so that no other harness of this user
+// allocates from it. It fails without waiting if all blocks are reserved. The caller must release
+// the block.
 func reserveBlock() (*portBlock, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("sentineld-ports-%d", os.Getuid()))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -59,7 +61,9 @@ func reserveBlock() (*portBlock, error) {
 
 func (b *portBlock) release() { _ = b.lock.Close() }
 
-// allocNodePorts allocates a free port for which the ports 100, 200 and 300 above it are also free.
+// allocNodePorts allocates the four ports of a sentineld node, and returns the Sentinel protocol
+// port. The gRPC, Raft and HTTP ports are 100, 200 and 300 above it. The ports are free now, but
+// are not kept open.
 func (b *portBlock) allocNodePorts() (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -73,7 +77,8 @@ func (b *portBlock) allocNodePorts() (int, error) {
 	return 0, fmt.Errorf("port of a node: %w in %d to %d", errNoPorts, b.base, b.base+nodePorts-1)
 }
 
-// allocPort allocates one free port.
+// allocPort allocates one free port, for example for a Redis server, from the part of the block
+// that nodes do not use. It never returns the same port twice, and does not keep the port open.
 func (b *portBlock) allocPort() (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

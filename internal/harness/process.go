@@ -116,6 +116,8 @@ func (r *run) startAndWait(started chan<- error, path string, argv []string, att
 	close(r.done)
 }
 
+// hasExited reports, without blocking, whether the program has exited and been reaped. If it has,
+// r.end and r.endErr are safe to read.
 func (r *run) hasExited() bool {
 	select {
 	case <-r.done:
@@ -125,8 +127,9 @@ func (r *run) hasExited() bool {
 	}
 }
 
-// Ready waits until the process sends any reply to PING. It gives up after 15 s, when ctx is
-// canceled, or when the process exits.
+// Ready waits until the process sends any reply to PING. It fails after 15 s, when ctx is canceled,
+// or if the process exits or was never started. For a process from [Harness.Program], it does not
+// wait.
 func (p *Process) Ready(ctx context.Context) error {
 	r := p.currentRun()
 	if r == nil {
@@ -170,7 +173,7 @@ func respondsToPing(ctx context.Context, addr string) bool {
 	return err == nil && n == 1
 }
 
-// retire makes every later start fail.
+// retire makes every later start fail. It does not stop a running process.
 func (p *Process) retire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -249,7 +252,8 @@ func (p *Process) Stop() error {
 	return nil
 }
 
-// awaitExit waits up to limit for the process to exit. It returns nil if the process was never
+// awaitExit waits up to limit for the process to exit, and returns errStopTimeout if it is still
+// running. It sends no signal and ignores the exit status. It returns nil if the process was never
 // started.
 func (p *Process) awaitExit(limit time.Duration) error {
 	r := p.currentRun()

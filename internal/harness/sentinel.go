@@ -23,7 +23,9 @@ type Sentinel struct {
 	conf string
 }
 
-// Sentinel creates a Redis Sentinel without starting it.
+// Sentinel creates an original Redis Sentinel, not a sentineld node, with its directory and
+// sentinel.conf. It does not start the process. The Sentinel monitors only the masters that
+// o.Config names.
 func (s *Harness) Sentinel(o SentinelOptions) (*Sentinel, error) {
 	path, err := s.redisServer()
 	if err != nil {

@@ -92,7 +92,9 @@ func (c *checkUp) recordFailure(err error) {
 	}
 }
 
-// collect runs the commands that the scope of the check calls for, and stores the results in c.out.
+// collect runs the commands that the scope of the check calls for, and stores the results in c.out
+// and c.sentinels. It may leave conn unusable. If the user may not run INFO, it records only the
+// certificate expiry and the permissions, and returns nil.
 func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if c.visit.Scope == diagnosis.SentinelsOnly {
 		// This may need PUBLISH. If that waits for a write pause, it must not delay the next check.
@@ -142,7 +144,9 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	return nil
 }
 
-// checkPermissions records which of the commands that sentineld needs are denied or missing.
+// checkPermissions records in c.out which of the commands that sentineld needs are denied or
+// missing, or why that is unknown. It leaves conn unusable, so it must be the last use of the
+// connection.
 func (c *checkUp) checkPermissions(ctx context.Context, conn *redisconn.Conn) {
 	r, err := conn.CheckPermissions(ctx)
 	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing,

@@ -49,9 +49,10 @@ func Quote(s string) string {
 	return s
 }
 
-// Read parses the writes in a file. SELECT, MULTI and EXEC are not returned, but determine the
-// Database and Transaction of each write. first overrides the database in which the file starts,
-// unless it is -1. A truncated command or transaction is an error.
+// Read parses the writes in a lost-writes file, and splits each MSET into one SET per key. SELECT,
+// MULTI and EXEC are not returned, but determine the Database and Transaction of each write. first
+// overrides the database in which the file starts, unless it is -1. A truncated command or
+// transaction is an error.
 func Read(path string, first int) ([]Write, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {

@@ -52,7 +52,7 @@ var table = func() (out []*Option) {
 // Table lists the options that can be set.
 func Table() []*Option { return slices.Clone(table) }
 
-// Names returns the names of the options in the order of [Table].
+// Names returns the configuration names of all per-master options, in the order of [Table].
 func Names() []string {
 	var names []string
 	for _, o := range table {

@@ -37,6 +37,7 @@ func SettingValues(s *sentinelv1.Settings) map[string]string {
 	}
 }
 
+// yesNo formats b as a configuration file spells a boolean.
 func yesNo(b bool) string {
 	if b {
 		return "yes"

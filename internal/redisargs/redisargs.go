@@ -43,6 +43,8 @@ type scanner struct {
 	checkUnquoted func(arg string) error
 }
 
+// split consumes the rest of the line and returns its arguments, with quotes removed and escapes
+// decoded. It returns no arguments for a blank line or on error.
 func (s *scanner) split() ([]string, error) {
 	var args []string
 	for {
@@ -153,6 +155,8 @@ func leadingHexByte(text string) (b byte, ok bool) {
 	return high<<4 | low, highOK && lowOK
 }
 
+// hexDigit returns the value of a hexadecimal digit in upper or lower case. ok is false for any
+// other byte.
 func hexDigit(c byte) (value byte, ok bool) {
 	switch {
 	case c >= '0' && c <= '9':

@@ -55,8 +55,9 @@ func IsDisabledBy(q *sentinelv1.UpdateMasterRequest) bool {
 	return o != nil && o.Quarantine != nil && !o.GetQuarantine()
 }
 
-// ConfirmDisabling asks for confirmation before the option quarantine is set to no, if any of the
-// masters has a quarantined instance.
+// ConfirmDisabling asks for confirmation before the option quarantine is set to no, because the
+// resync that follows deletes the quarantined data. It returns an error unless the user confirms.
+// It does not ask if yes is set or none of the masters has a quarantined instance.
 func ConfirmDisabling(out *console.Console, yes bool, masters ...*sentinelv1.Master) error {
 	var copies []string
 	for _, m := range masters {

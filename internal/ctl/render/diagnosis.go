@@ -46,7 +46,8 @@ func (s Screen) heading(f *sentinelv1.Finding, text string, codeWidth int) []str
 	return lastColumn(prefix, detailIndent, text, s.Width)
 }
 
-// details returns a finding with its impact, reason, fix and commands.
+// details returns the lines of a finding for a diagnosis: its heading, impact, reason, fix and
+// commands. codeWidth is the width of the column of finding codes.
 func (s Screen) details(f *sentinelv1.Finding, codeWidth int) []string {
 	const labelWidth = len("impact: ")
 	lines := s.heading(f, f.GetWhat(), codeWidth)

@@ -65,7 +65,8 @@ func Outcome(o sentinelv1.FailoverOutcome) string {
 	return Enum(o)
 }
 
-// Loss formats the amount of lost writes. It returns "" if the kind is unspecified.
+// Loss formats the amount of lost writes as an exact size, "at least" a size, or "unknown". A lower
+// bound of 0 is shown as "unknown", and an unspecified kind as "".
 func Loss(kind sentinelv1.LossKind, bytes int64) string {
 	switch kind {
 	case sentinelv1.LossKind_LOSS_KIND_EXACT:
@@ -91,8 +92,8 @@ func SwitchDuration(f *sentinelv1.Failover) string {
 	return fmt.Sprintf("%d ms", f.GetSwitchedAt().AsTime().Sub(f.GetBegunAt().AsTime()).Milliseconds())
 }
 
-// Candidate describes whether a candidate was selected or why it was rejected, with its
-// measurements.
+// Candidate describes whether a replica was selected for promotion or why it was rejected, with its
+// offset, priority and lag.
 func Candidate(c *sentinelv1.Candidate) string {
 	if c.GetChosen() {
 		return "selected, " + measurements(c)

@@ -11,8 +11,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Enum returns an enum value in lower case without its prefix. For example, FAILOVER_KIND_PLANNED
-// becomes "planned".
+// Enum returns an enum value in lower case, without its prefix and with hyphens for underscores.
+// For example, FAILOVER_KIND_PLANNED becomes "planned".
 func Enum(v interface {
 	protoreflect.Enum
 	String() string
@@ -33,7 +33,7 @@ func Age(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// Ago formats an age in milliseconds. A negative age is "never".
+// Ago formats an age in milliseconds as text such as "12.5 s ago". A negative age is "never".
 func Ago(ms int64) string {
 	if ms < 0 {
 		return "never"
@@ -63,7 +63,8 @@ func Time(t *timestamppb.Timestamp) string {
 	return t.AsTime().UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// Member returns a node's role in the cluster, and marks a drained node as such.
+// Member returns a sentineld node's role in the Raft cluster, such as "leader" or "voter". It
+// appends ", drained" for a drained node.
 func Member(n *sentinelv1.Node) string {
 	word := "non-voter"
 	switch {

@@ -162,7 +162,9 @@ func InstanceAt(m *sentinelv1.Master, a *sentinelv1.Address) *sentinelv1.Instanc
 	return nil
 }
 
-// InstanceStatus returns the status of an instance as the queried node sees it.
+// InstanceStatus returns the status of a Redis instance as the queried node sees it, in one word
+// such as "ok", "sdown" or "quarantined". It returns "?" if the node has no observation, unless the
+// instance is quarantined.
 func InstanceStatus(in *sentinelv1.Instance) string {
 	o := in.GetObservation()
 	switch {
@@ -186,7 +188,8 @@ func InstanceStatus(in *sentinelv1.Instance) string {
 	return "ok"
 }
 
-// Link describes a replica's link to its master. It returns "" for a master.
+// Link returns the state of a replica's replication link: "up", "never up", or "down" with a
+// duration. It returns "" for a master or if o is nil.
 func Link(o *sentinelv1.Observation) string {
 	switch {
 	case o.GetFollows() == nil: // The instance was a master at the last contact.

@@ -38,7 +38,8 @@ func (t *Table) WrapAt(width int) *Table {
 	return t
 }
 
-// Write writes the aligned table to w.
+// Write writes the table to w with aligned columns. If [Table.WrapAt] has set a width, only the
+// last column is wrapped.
 func (t *Table) Write(w io.Writer) error {
 	lines := t.rows
 	if len(t.head) > 0 {

@@ -141,7 +141,7 @@ func (s Screen) commands(margin string, f *sentinelv1.Finding) []string {
 	return lines
 }
 
-// codes lists the distinct codes of findings.
+// codes returns the distinct codes of findings, separated by commas, in order of first appearance.
 func codes(findings []*sentinelv1.Finding) string {
 	var all []string
 	for _, f := range findings {
@@ -152,7 +152,8 @@ func codes(findings []*sentinelv1.Finding) string {
 	return strings.Join(all, ", ")
 }
 
-// Advice returns the lines between a finding and its commands: the client impact and the fix.
+// Advice returns the lines between a finding and its commands: the client impact and the fix. For a
+// settling finding, the fix says that the cluster is resolving it automatically.
 func Advice(f *sentinelv1.Finding) (lines []string) {
 	if f.GetEffect() != "" {
 		lines = append(lines, f.GetEffect())

@@ -34,9 +34,10 @@ type Copy struct {
 	Differ, NotCompared []Key
 }
 
-// Run copies the keys that are missing on the master, and then compares the keys that both
-// instances have. It does not overwrite a key. The results are in Copied, Differ and NotCompared,
-// and keys that were copied before an error stay on the master.
+// Run copies the keys that are missing on the master without overwriting any, and then compares the
+// keys that both instances have. The results are in Copied, Differ and NotCompared, and keys that
+// were copied before an error stay on the master. For a detached replica, it returns [ErrEvicted]
+// if the master evicted any key meanwhile.
 func (c *Copy) Run(ctx context.Context) error {
 	if err := c.awaitCatchUp(ctx); err != nil {
 		return err

@@ -29,9 +29,9 @@ type Plan struct {
 	byKey   map[Key][]lostwrites.Write
 }
 
-// Plan returns a plan with all writes, without running any. It finds their keys with COMMAND
-// GETKEYS. If the server rejects that for a write, the write counts as keyless, except that a BUSY
-// reply is an error.
+// Plan returns a replay plan for writes, without running any. It finds their keys with COMMAND
+// GETKEYS, and fails if that command is unavailable or the server replies BUSY. A write for which
+// the server reports no key goes to [Plan.Keyless] and is never replayed.
 func (s *Server) Plan(ctx context.Context, writes []lostwrites.Write) (*Plan, error) {
 	commands := make([][]string, len(writes))
 	for i, w := range writes {
@@ -131,6 +131,7 @@ func (p *Plan) keysOf(writes []lostwrites.Write) (keys []Key) {
 	return keys
 }
 
+// setOf returns a new map in which each of the keys is true. The map is never nil.
 func setOf(keys []Key) map[Key]bool {
 	set := make(map[Key]bool, len(keys))
 	for _, k := range keys {

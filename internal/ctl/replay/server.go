@@ -144,7 +144,9 @@ func (s *Server) exec(ctx context.Context) ([]any, error) {
 	return replies, nil
 }
 
-// transact runs commands in one transaction, and returns the replies like exec.
+// transact runs commands between MULTI and EXEC, and returns one reply for each. If a watched key
+// has changed, nothing is run, and the replies and the error are both nil. Without commands, it
+// only checks and clears the watches.
 func (s *Server) transact(ctx context.Context, commands [][]string) ([]any, error) {
 	if err := s.queue(ctx, commands); err != nil {
 		return nil, err

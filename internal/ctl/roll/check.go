@@ -128,8 +128,9 @@ func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentine
 	return nil
 }
 
-// IsOlder reports whether a runs an older release than b. It ignores the patch version, which
-// changes no data format, and returns false if the version of a is unknown.
+// IsOlder reports whether a runs an older release than b. It compares the Redis version and then
+// the Valkey version, so Redis 7.2 is older than a Valkey that reports Redis 7.2. It ignores the
+// patch version, which changes no data format, and returns false if the version of a is unknown.
 func IsOlder(a, b *sentinelv1.Instance) bool {
 	release := func(in *sentinelv1.Instance) []int {
 		n := make([]int, 4) // Missing components stay 0.

@@ -165,7 +165,8 @@ func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) 
 	return all.GetMasters(), err
 }
 
-// printPlan prints the plan, or refuses if the options select no instance.
+// printPlan prints the plan as a table or as JSON. If the options select no instance, it prints
+// nothing and returns a refusal.
 func (r *Runner) printPlan(plan roll.Plan) error {
 	if len(plan.Steps)+len(plan.Done) == 0 {
 		return exit.With(exit.Refused,

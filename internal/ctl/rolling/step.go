@@ -52,7 +52,8 @@ func (r *Runner) runPlan(ctx context.Context, plan roll.Plan, masters []*sentine
 }
 
 // runStep performs the switchovers of a step, restarts its instances and waits until they are in
-// sync, all within MaxWait.
+// sync, all within MaxWait. A step without a host only switches over, to return a master to its
+// original instance.
 func (r *Runner) runStep(ctx context.Context, s roll.Step) error {
 	ctx, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
@@ -70,8 +71,9 @@ func (r *Runner) runStep(ctx context.Context, s roll.Step) error {
 	return r.awaitMembersInSync(ctx, s.Members)
 }
 
-// awaitOtherReplicas waits until all replicas of a master outside the step are in sync. It returns
-// the master, or an error if the master is paused, held or unresponsive.
+// awaitOtherReplicas waits until the replicas of the named master are in sync, except for the
+// members of the step and replicas in maintenance mode or quarantine. It returns the master, or an
+// error if the master is paused, held or unresponsive.
 func (r *Runner) awaitOtherReplicas(ctx context.Context, s roll.Step, name string) (*sentinelv1.Master, error) {
 	m, err := r.Switcher.AwaitInSync(ctx, name, func(at string) bool {
 		return !slices.ContainsFunc(s.Members, func(in roll.Member) bool { return in.Address == at })
@@ -85,7 +87,9 @@ func (r *Runner) awaitOtherReplicas(ctx context.Context, s roll.Step, name strin
 	return m, nil
 }
 
-// switchOver performs a planned switchover, after checking that the plan still applies.
+// switchOver performs the switchover w, after waiting until the replicas outside the step are in
+// sync. It fails without switching if the master is no longer w.From, or if an instance that the
+// step does not restart is too old to resync from w.To.
 func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover) error {
 	m, err := r.awaitOtherReplicas(ctx, s, w.Master)
 	if err != nil {
@@ -102,8 +106,9 @@ func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover)
 	return err
 }
 
-// restart puts the members of a step into maintenance mode, runs the command, and waits for the new
-// processes. It ends the maintenance before it returns, even after an error.
+// restart puts the members of a step into maintenance mode, runs the --exec command, and waits for
+// the new processes, but not for them to catch up. It first waits until the other replicas are in
+// sync. It ends the maintenance before it returns, even after an error.
 func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 	before := map[roll.Member]*sentinelv1.Instance{}
 	defer func() {

@@ -23,6 +23,8 @@ type API struct {
 	sentinelv1.DiagnoseServiceClient
 }
 
+// newAPI returns the clients of all services over conn. They add no timeout, so a call is limited
+// only by its context and by conn.
 func newAPI(conn grpc.ClientConnInterface) API {
 	return API{
 		sentinelv1.NewSentinelServiceClient(conn), sentinelv1.NewAdminServiceClient(conn),
@@ -44,7 +46,8 @@ func (l lazyConn) Invoke(ctx context.Context, method string, request, reply any,
 	return c.Invoke(ctx, method, request, reply, options...)
 }
 
-// NewStream opens a stream without a timeout.
+// NewStream opens a stream that only ctx limits. Unlike in Invoke, the request timeout does not
+// apply.
 func (l lazyConn) NewStream(
 	ctx context.Context,
 	desc *grpc.StreamDesc,
@@ -67,7 +70,9 @@ func (s *Session) Status(ctx context.Context) (*sentinelv1.GetStatusResponse, er
 	return resp, err
 }
 
-// Diagnose runs the doctor's checks within limit, and merges the streamed parts into one response.
+// Diagnose makes the cluster run the doctor's checks, and merges the streamed parts into one
+// response. limit replaces the request timeout. If the stream finishes without a summary, the error
+// is [exit.ErrIncomplete].
 func (s *Session) Diagnose(
 	ctx context.Context,
 	q *sentinelv1.DiagnoseRequest,

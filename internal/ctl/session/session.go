@@ -51,7 +51,8 @@ type Session struct {
 	cluster  *client.Client
 }
 
-// New returns a session that prints its warnings on c.
+// New returns a session that prints its warnings on c. The session connects on first use, so its
+// Settings can be filled in afterwards.
 func New(c *console.Console) *Session {
 	s := &Session{console: c}
 	s.API = newAPI(lazyConn{s})

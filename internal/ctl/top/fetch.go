@@ -115,8 +115,8 @@ func (a *fetcher) watchMasters(ctx context.Context) error {
 	return nil
 }
 
-// watchEvents adds the cluster's events to the pending update until ctx is canceled or the watch
-// fails.
+// watchEvents adds the cluster's events to the pending update, starting with the retained past
+// events. It runs until ctx is canceled or the watch fails.
 func (a *fetcher) watchEvents(ctx context.Context) error {
 	for r, err := range a.cluster.WatchEvents(ctx, &sentinelv1.EventCursor{}, "") {
 		if err != nil {

@@ -50,7 +50,8 @@ func (m *Model) topProblems() (out []line) {
 	return out
 }
 
-// findingsPage returns the page of problems and warnings.
+// findingsPage returns the page of problems and warnings, most severe first. It shows at most
+// maxFindings of them, and counts the rest.
 func (m *Model) findingsPage() []line {
 	out, all := []line{{head, " PROBLEMS AND WARNINGS, most severe first"}}, m.verdict.GetFindings()
 	if len(all) == 0 {

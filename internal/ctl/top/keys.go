@@ -3,7 +3,7 @@ package top
 import "strings"
 
 // HandleKey handles a key press. name is the key's name, such as "down" or "f3", and text is the
-// text that the key types, if any.
+// text that the key types, if any. A quit key takes effect through [Model.HasQuit].
 func (m *Model) HandleKey(name, text string) {
 	if name == "f10" {
 		m.quit = true

@@ -146,7 +146,9 @@ func (m *Model) OpenMaster() string {
 // HasQuit reports whether the user has quit.
 func (m *Model) HasQuit() bool { return m.quit }
 
-// Apply applies a batch of changes.
+// Apply merges a batch of changes from the fetcher into the model: masters, events, the caption and
+// a poll result. It keeps only the newest keptEvents events, and drops those for which
+// [render.DescribeEvent] has no text.
 func (m *Model) Apply(n Update) {
 	if n.Reset {
 		clear(m.rows)
@@ -202,7 +204,8 @@ func (m *Model) applyPoll(a PollResult) (changed bool) {
 	return changed
 }
 
-// sameCheck reports whether two checks have the same blockers and warnings.
+// sameCheck reports whether two failover checks have the same blockers and warnings, in the same
+// order. A nil check equals an empty check.
 func sameCheck(a, b *sentinelv1.FailoverCheck) bool {
 	equal := func(a, b *sentinelv1.Blocker) bool {
 		return a.GetCode() == b.GetCode() && a.GetDetail() == b.GetDetail()
@@ -292,8 +295,9 @@ func (m *Model) selectIndex(i int) {
 	}
 }
 
-// findNext selects the first master at or after index from that matches the search, wrapping
-// around.
+// findNext selects the first shown master at or after index from that matches the search, wrapping
+// around. The search ignores case, and covers the name, status, address and note. If nothing
+// matches, the selection does not change.
 func (m *Model) findNext(from int) {
 	for i := range m.shown {
 		at := (from + i) % len(m.shown)

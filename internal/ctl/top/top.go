@@ -129,6 +129,8 @@ func (s *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	return s, nil
 }
 
+// View implements [tea.Model]. It shows the model on the terminal's alternate screen, so that the
+// earlier output is restored when top exits.
 func (s *screen) View() tea.View {
 	v := tea.NewView(s.model.View())
 	v.AltScreen = true

@@ -71,8 +71,8 @@ func (l Store) Pending() []string {
 }
 
 // prune removes the oldest files until the rest is within the limits, even files that are not yet
-// marked as done. Every regular file counts, including journals and leftovers of interrupted
-// writes.
+// marked as done. It always keeps the newest file. Every regular file counts, including journals
+// and leftovers of interrupted writes.
 func (l Store) prune() error {
 	entries, err := os.ReadDir(l.dir)
 	if err != nil {
