@@ -31,8 +31,10 @@ type Brake struct {
 }
 
 // Update updates the brake and reports whether the node must withhold new down votes. The brake
-// engages if more than percent of all masters are unresponsive; 0 disables it. The caller must keep
-// calling this method while votes are withheld.
+// engages if at least brakeMinMasters masters, and more than percent of all masters, are
+// unresponsive and c.Reached is false; a percent of 0 disables it. The caller must keep calling
+// this method while votes are withheld, because the brake is released only after instances have
+// been reachable for brakeReleaseDelay.
 func (b *Brake) Update(now time.Time, c Census, percent int) bool {
 	tooMany := c.exceedsThreshold(percent)
 	switch {

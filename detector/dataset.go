@@ -22,7 +22,8 @@ type Dataset struct {
 	Master, Linked bool
 }
 
-// Dataset returns what the reading reports about the data.
+// Dataset returns the replication position, key counts and memory use of the reading, as a summary
+// for comparing the instance's data before and after a restart.
 func (i *Info) Dataset() Dataset {
 	return Dataset{
 		Position: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset},

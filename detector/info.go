@@ -242,9 +242,11 @@ func (p *persistence) setField(name, value []byte) bool {
 	return true
 }
 
-// hasNoWrites reports whether the process has received no write since it started. Commands loaded
-// from an AOF count as changes, so with an AOF the file's growth is used instead. Since Redis 7.0,
-// growth is measured from the last rewrite, and only a file that has not grown is conclusive.
+// hasNoWrites reports whether the Redis process is known to have received no write since it
+// started. Without an AOF, it is false after any background save, which resets the count of
+// changes. Commands loaded from an AOF count as changes, so with an AOF the file's growth is used
+// instead. Since Redis 7.0, growth is measured from the last rewrite, and only a file that has not
+// grown is conclusive.
 func (p *persistence) hasNoWrites() bool {
 	if p.aof {
 		return p.aofSize >= 0 && p.aofSize == p.aofBaseSize

@@ -96,9 +96,9 @@ func (o Observation) Untouched() bool {
 // unresponsive, regardless of down-after. It is longer than a typical slow command.
 const UnresponsiveAfter = 5 * time.Second
 
-// UnresponsiveFor returns how long this node has been waiting for a reply from the instance. The
-// time since the last reply would be misleading, because probes are rare if there are many
-// instances.
+// UnresponsiveFor returns how long this node has been waiting for a reply from the instance, or 0
+// if it is not waiting or a local error prevents probing. The time since the last reply is used
+// only while the instance is disconnected, because probes are rare if there are many instances.
 func (o Observation) UnresponsiveFor(now time.Time) time.Duration {
 	switch {
 	case o.LocalError != "":
@@ -122,7 +122,9 @@ func (o Observation) HasEvidence() bool {
 // diagnosis; votes use Cause.
 func (o Observation) CurrentCause() raftfsm.Cause { return cmp.Or(o.LatestCause, o.Cause) }
 
-// DownReason describes why an instance that is down is failing now.
+// DownReason describes why an instance that is down is failing now, which may differ from the cause
+// that made it SDOWN. It returns the specific fault, such as BUSY, if one is known, and otherwise
+// the name of the cause.
 func (o Observation) DownReason() string {
 	if fault := o.LastReplyClass.Fault(); fault != "" && o.CurrentCause() == raftfsm.CauseError {
 		return fault

@@ -37,7 +37,8 @@ func (c ReplyClass) Acceptable() bool {
 	return c == ReplyPong || c == ReplyLoading || c == ReplyMasterDown
 }
 
-// Fault describes the problem that the reply indicates, or returns "" if there is no description.
+// Fault returns a message for operators about a BUSY, MISCONF or protected-mode reply. It returns
+// "" for every other class, including authentication errors.
 func (c ReplyClass) Fault() string {
 	switch c {
 	case ReplyBusy:

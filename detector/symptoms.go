@@ -99,7 +99,8 @@ func (e Episode) Open() bool { return !e.First.IsZero() }
 // A single reading is not enough, because the cause may have ended long before it.
 func (e Episode) Confirmed() bool { return e.Last.Sub(e.First) >= 900*time.Millisecond }
 
-// extend returns the episode after a reading with the symptom.
+// extend returns the episode after a reading with the symptom, and opens it if necessary. count
+// replaces the episode's count; it is not added.
 func (e Episode) extend(now time.Time, count int64) Episode {
 	if !e.Open() {
 		e.First = now
@@ -115,7 +116,7 @@ type Symptoms struct {
 	changed  time.Time
 }
 
-// Of returns the current episode of a symptom.
+// Of returns the current episode of a symptom, or the zero Episode if there is none. s may be nil.
 func (s *Symptoms) Of(kind Symptom) Episode {
 	if s == nil {
 		return Episode{}

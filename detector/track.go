@@ -82,8 +82,9 @@ type Track struct {
 	lastClass                         ReplyClass
 }
 
-// RecordSent records that a probe was sent or that a connection attempt began. It starts a silence
-// unless one is in progress.
+// RecordSent records that a probe was sent or that a connection attempt began. Unless one is in
+// progress, it starts a silence: the period without an acceptable reply that counts toward
+// down-after.
 func (t *Track) RecordSent(now time.Time) {
 	if t.silenceSince.IsZero() {
 		t.silenceSince, t.silenceCause = now, raftfsm.CauseTimeout
@@ -236,8 +237,9 @@ func (t *Track) RefusingSince() (since time.Time, ok bool) {
 // CrashedAt returns when the instance crashed, if it has not served since.
 func (t *Track) CrashedAt() (since time.Time, ok bool) { return t.crashedAt, !t.crashedAt.IsZero() }
 
-// Outage returns the latest period in which the instance did not serve. A timeout counts as an
-// outage once the instance is down.
+// Outage returns the latest period in which the instance did not serve, or the zero Outage if there
+// was none or this node never saw the instance serve. A timeout counts as an outage once the
+// instance is down.
 func (t *Track) Outage() Outage {
 	if t.down && !t.outage.Ongoing && !t.lastPong.IsZero() {
 		return Outage{Since: t.downSince, Last: t.downSince, Ongoing: true}
@@ -301,7 +303,9 @@ func (t *Track) SilenceSince() (since time.Time, ok bool) {
 // Down returns the down state as of the last call to [Track.UpdateDownState].
 func (t *Track) Down() bool { return t.down }
 
-// Observation returns an observation of the instance at a, with the fields that t tracks.
+// Observation returns the down state, connection state and reply times that t tracks, as an
+// observation of the instance at a. The fields that come from INFO or an inspection are left for
+// the caller to set.
 func (t *Track) Observation(a raftfsm.Addr) Observation {
 	return Observation{
 		LocalError: t.localError, LocalErrorSince: t.localErrorSince,

@@ -51,9 +51,9 @@ const maxMarks = 512
 // pingSize is the number of bytes that a master's PING to its replicas adds to the offset.
 const pingSize = 14
 
-// Add returns the record updated with a new reading. Marks older than keep are dropped. If the
-// instance is not a master, the result is empty. A reading is ignored if the instance is loading or
-// reports no replication position.
+// Add returns the history of a master's writes, updated with a new INFO reading; w is not modified.
+// Marks older than keep are dropped. If the instance is not a master, the result is empty. A
+// reading is ignored if the instance is loading or reports no replication position.
 func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	if i.Role != raftfsm.RoleMaster {
 		return Writes{}

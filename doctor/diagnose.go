@@ -49,8 +49,10 @@ func Diagnose(f Facts) *List {
 	return l
 }
 
-// keepsRemembered reports whether a finding that the leader remembers should be kept, because this
-// one inspection of the group cannot replace it.
+// keepsRemembered reports whether a finding from the leader's earlier inspections should be kept,
+// because this one inspection of the group cannot replace it. That is the case if an instance was
+// not visited, or if the finding takes several readings to detect and this inspection does not rule
+// it out.
 func (g Group) keepsRemembered(f Finding) bool {
 	if slices.ContainsFunc(g.Instances, func(in Instance) bool { return in.Unvisited }) {
 		return true
@@ -99,7 +101,9 @@ func (f *Facts) newReport() *report {
 	return &report{known: indexFindings(f.Known)}
 }
 
-// checkCluster runs the checks about the cluster as a whole.
+// checkCluster adds the findings and passed checks about the sentineld cluster as a whole to r: the
+// leader, the numbers of voters and members, differing versions or directives, and node
+// certificates that expire soon.
 func checkCluster(r *report, f Facts) {
 	var subject Subject
 	r.runCheck(subject, "leader",
@@ -211,7 +215,8 @@ func describeValueGroups(by []valueGroup) string {
 }
 
 // FindingsToRemember returns the findings of an examination that the leader should remember. It
-// omits passed checks, and the findings that every status request determines again.
+// omits passed checks, instances that were not visited, and the findings that every status request
+// determines again.
 func FindingsToRemember(found []Finding) (out []Finding) {
 	for _, f := range found {
 		if f.Severity != OK &&

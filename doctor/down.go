@@ -217,9 +217,9 @@ func backUpFirst(f *Finding, rep *reporter, w MasterView, replicas []raftfsm.Ins
 		b.commands...)
 }
 
-// uncomparedReplicas returns the replicas that may have keys, and whose offsets belong to another
-// replication history than the master's. It omits replicas that are quarantined or whose INFO this
-// node has not read.
+// uncomparedReplicas returns the replicas that may have keys, and whose offsets cannot be compared
+// with the master's because they belong to another replication history. A resync could delete their
+// data. It omits replicas that are quarantined or whose INFO this node has not read.
 func (w MasterView) uncomparedReplicas() (all []raftfsm.Instance) {
 	master := w.Seen(w.Master.Address).Info
 	if master == nil {

@@ -108,8 +108,8 @@ type reporter struct {
 	skipped bool
 }
 
-// skipIfKnown keeps the check from passing if a finding with any of the codes is already known for
-// the subject.
+// skipIfKnown marks the current check as skipped if a finding with any of the codes is already
+// known for the subject. The check can still add findings, but is not shown as passed.
 func (rep *reporter) skipIfKnown(codes ...string) {
 	for _, code := range codes {
 		rep.skipped = rep.skipped || rep.report.known[findingKey{code, rep.subject}]
@@ -130,8 +130,9 @@ func (rep *reporter) add(code, format string, args ...any) *Finding {
 	return rep.addForInstance(raftfsm.Addr{}, code, format, args...)
 }
 
-// addForInstance is like add, but the finding is about the instance at a, and the address precedes
-// the message unless a is zero.
+// addForInstance adds a finding about the Redis instance at a, and returns it so that the caller
+// can adjust it. The address precedes the message unless a is zero, and Text also starts with the
+// subject. See [reporter.addVerbatim] for the other fields.
 func (rep *reporter) addForInstance(a raftfsm.Addr, code, format string, args ...any) *Finding {
 	f := rep.addVerbatim(a, code, "", format, args...)
 	if !a.IsZero() {

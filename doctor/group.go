@@ -11,7 +11,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// checkGroup runs all checks that use the inspection of one group's instances.
+// checkGroup adds the findings and passed checks about one master and its replicas to r, from the
+// quorum to the Redis settings and certificates. It evaluates the inspection results in g, and
+// contacts no instance.
 func checkGroup(r *report, f Facts, g Group) {
 	m := g.Master
 	check := func(name, passed string, evaluate func(rep *reporter)) {
@@ -278,7 +280,8 @@ func checkPermissions(rep *reporter, g Group, in Instance) {
 	}
 }
 
-// reportSaveFailure reports an instance that replies with MISCONF.
+// reportSaveFailure reports a Redis instance that cannot save its data, and therefore rejects
+// writes with MISCONF. For a replica, the finding's effect applies only after a failover.
 func reportSaveFailure(rep *reporter, a raftfsm.Addr) {
 	if f := rep.addForInstance(a, "saving_fails",
 		"cannot save its data and rejects writes (MISCONF)"); a != rep.master.Address {
@@ -286,8 +289,9 @@ func reportSaveFailure(rep *reporter, a raftfsm.Addr) {
 	}
 }
 
-// checkPromotableReplica marks the check as skipped unless an inspected replica has a nonzero
-// priority and is not quarantined, and no_promotable is not already known. It adds no finding.
+// checkPromotableReplica decides whether the check for a promotable replica is shown as passed; it
+// never adds a finding. The check passes if an inspected replica has a nonzero priority and is not
+// quarantined, and no_promotable is not already known. Otherwise it is marked as skipped.
 func checkPromotableReplica(rep *reporter, g Group) {
 	rep.skipped = !slices.ContainsFunc(g.Instances, func(in Instance) bool {
 		return in.Addr != g.Master.Address && in.inspected() && in.Priority != 0 && !g.Master.Quarantined(in.Addr)

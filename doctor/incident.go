@@ -45,8 +45,8 @@ var incidents = map[string]map[string]Relation{
 	"node_silent":      {"leader_unanswered": Related},
 }
 
-// Relate returns the relation of f to a possible cause. It reads only their codes, subjects and
-// instances.
+// Relate returns how f belongs to the incident of a possible cause, so that text output can show
+// them together, or Unrelated if it does not. It reads only their codes, subjects and instances.
 func Relate(cause, f Finding) Relation {
 	switch {
 	case f.Code == "quorum_unheard" && (cause.Code == "node_silent" || cause.Code == "node_unheard"):

@@ -139,7 +139,8 @@ func (l *List) Truncate() {
 // does not resolve automatically.
 type Count struct{ Problems, NeedOperator, Warnings, Passed int }
 
-// Count counts the findings, including the omitted ones.
+// Count returns the numbers of problems, warnings and passed checks, including the findings that
+// [List.Truncate] omitted. Problems that are not settling also count as needing an operator.
 func (l *List) Count() Count {
 	by, settling := map[Severity]int{}, l.OmittedSettling
 	for code, n := range l.Omitted {

@@ -221,8 +221,9 @@ func checkOpenFailover(rep *reporter, w MasterView, blockers []failover.Blocker)
 	rep.addVerbatim(raftfsm.Addr{}, code, "failover_open", "%s %d of master %s is still in progress", what, f.Epoch, m.Name).Settling = !w.failoverOverdue()
 }
 
-// failoverOverdue reports whether the open failover is taking too long, either to reach its switch
-// or to repoint the replicas afterwards. The master must have an open failover.
+// failoverOverdue reports whether the open failover is taking too long: more than usualFailoverTime
+// plus its max-wait to reach the switch, or more than failover-timeout after the switch. The master
+// must have an open failover.
 func (w MasterView) failoverOverdue() bool {
 	f := w.Master.Failover
 	if !f.Switched {

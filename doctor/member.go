@@ -117,8 +117,9 @@ func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 	}
 }
 
-// FindingsFromOlderNode converts a health problem, as reported by a version that has no findings,
-// to exactly one finding. unhealthy is the problem's code, and words is its message.
+// FindingsFromOlderNode converts a health problem, as reported by a sentineld version that has no
+// findings, to exactly one finding about that node. unhealthy is the problem's code, and words is
+// its message.
 func FindingsFromOlderNode(unhealthy, node, words string) []Finding {
 	var r report
 	other := map[string]string{
@@ -128,8 +129,9 @@ func FindingsFromOlderNode(unhealthy, node, words string) []Finding {
 	return r.findings
 }
 
-// CheckProbes reports a node that has no verdict yet on some masters (unjudged out of all), or that
-// withholds its down votes for the reason given in withheld.
+// CheckProbes returns the findings for a node that has had no response yet from some masters
+// (unjudged out of all), or that withholds its down votes for the reason given in withheld. It
+// returns nil if unjudged is 0 and withheld is empty.
 func CheckProbes(node string, unjudged, all int, withheld string) []Finding {
 	var r report
 	if unjudged > 0 {
@@ -157,7 +159,8 @@ type Files struct {
 	LostWrites []string
 }
 
-// CheckFiles returns the findings about a node's disk, certificates and lost-writes files.
+// CheckFiles returns the findings about a node's data directory, its expired certificate and its
+// lost-writes files. It evaluates only f, and reads no files.
 func CheckFiles(node string, f Files, now time.Time) []Finding {
 	rep := &reporter{report: &report{}, subject: Subject{Node: node}}
 	checkDisk(rep, f.Disk)
@@ -197,8 +200,9 @@ type Responses struct {
 	Findings []Finding
 }
 
-// CheckLeader reports that a node knows of no leader. It skips a node that has no cluster, because
-// restarting other nodes would not help that node.
+// CheckLeader returns a finding about the cluster if the node knows of no leader. It returns nil
+// for a node that was removed or has no cluster yet, because restarting other nodes would not help
+// that node.
 func CheckLeader(status NodeStatus) []Finding {
 	var r report
 	if status.LeaderID == "" && status.Role != "removed" && status.Waiting == "" {

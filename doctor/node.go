@@ -9,8 +9,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// checkNode runs all checks about one node. It stops after the first check if the node could not be
-// examined.
+// checkNode adds the findings and passed checks about one sentineld node to r: its membership,
+// configuration, clock, disk, ports, name resolution and, if it probes, the instances it reaches.
+// If the node has not registered or could not be examined, it reports only that.
 func checkNode(r *report, f Facts, n Node) {
 	subject := Subject{Node: n.ID}
 	r.runCheck(subject, "answers", "responds to the queried node", func(rep *reporter) {
@@ -118,7 +119,8 @@ func checkMembership(rep *reporter, f Facts, n Node) {
 	}
 }
 
-// configPassedText returns the text to show if the configuration check passes.
+// configPassedText returns the text to show if the check of a sentineld node's configuration
+// passes. It names the configuration file, if there is one.
 func configPassedText(c Config) string {
 	if c.File == "" {
 		return "its configuration is valid (no configuration file)"
@@ -176,7 +178,8 @@ func checkClock(rep *reporter, c Clock, asked string) {
 		c.Margin.Round(time.Millisecond))
 }
 
-// diskPassedText returns the text to show if the disk check passes.
+// diskPassedText returns the text to show if a node's disk check passes: the free space of its data
+// directory and the median fsync time.
 func diskPassedText(d Disk) string {
 	text := fmt.Sprintf("%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
 	if d.FsyncP50 == 0 {
@@ -281,8 +284,9 @@ func indexUnreached(nodes []Node) unreachedSets {
 	return out
 }
 
-// nodesReaching returns the names of the probing nodes whose Unreached list is complete and does
-// not include a. newReport must have been called on f.
+// nodesReaching returns the names of the nodes that are known to reach the Redis instance at a:
+// they probe, and their Unreached list is complete and does not include a. newReport must have been
+// called on f.
 func (f Facts) nodesReaching(a raftfsm.Addr) []string {
 	var out []string
 	for i, n := range f.Nodes {

@@ -40,10 +40,10 @@ func recentFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	})
 }
 
-// RepeatedFailovers returns the recent automatic failovers of a master, the newest first, or nil if
-// there are too few to count as repeated. Drills do not count. It also returns nil if the group has
-// a newer generation than the last switch, because an operator who changes the detection options
-// has dealt with the cause.
+// RepeatedFailovers returns the automatic failovers of a master within [RepeatWindow], the newest
+// first, or nil if there are too few to count as repeated. Drills do not count. It also returns nil
+// if the group has a newer generation than the last switch, because an operator who changes the
+// detection options has dealt with the cause.
 func RepeatedFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	all := recentFailovers(m, now)
 	if len(all) < minRepeatedFailovers || m.Generation > all[0].SwitchedIndex {

@@ -29,7 +29,8 @@ const bufferDisconnectsField = "client_output_buffer_limit_disconnections" // si
 // over. It is needed because an inspection may happen between two resyncs.
 const maxResyncGap = 30 * time.Second
 
-// Next returns the count after an inspection, or c unchanged if the master's sync_full is unknown.
+// Next returns the count of the master's consecutive full resyncs after an inspection, or c
+// unchanged if the master's sync_full is unknown. The count starts when a replica is disconnected.
 // A link that is briefly up between two resyncs does not end the count, but a link that is up
 // without a new resync does.
 func (c ResyncCounter) Next(g Group, now time.Time) ResyncCounter {

@@ -11,8 +11,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// checkSettings checks the settings of each inspected instance. It compares each replica with the
-// master, to find what would go wrong if the replica were promoted.
+// checkSettings reports Redis settings of the inspected instances that are unreadable or put writes
+// at risk, such as a missing masterauth, an unmet min-replicas-to-write or a reached maxmemory. It
+// also compares each replica that is not quarantined with the master, to find what would go wrong
+// if the replica were promoted.
 func checkSettings(rep *reporter, g Group) {
 	master := g.master()
 	passwords := slices.ContainsFunc(g.Instances, func(in Instance) bool { return in.Settings["requirepass"] != "" })
@@ -67,8 +69,9 @@ func checkRestartSafety(rep *reporter, g Group, master Instance) {
 		"has no persistence, and uses repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
 }
 
-// checkWritableReplica reports a replica that accepts writes or has been written to. Keys that were
-// written to it stay at risk even after it is made read-only.
+// checkWritableReplica reports a replica that has replica-read-only no, or that has more keys than
+// replication lag can explain. Keys that were written to it stay at risk even after it is made
+// read-only.
 func checkWritableReplica(rep *reporter, master, in Instance) {
 	// The two instances were not read at the same moment. Each key that was added or removed in
 	// between took at least this many bytes of the replication stream.
@@ -242,7 +245,8 @@ func checkPersistence(rep *reporter, master, in Instance) {
 
 // checkMinReplicas reports a min-replicas-to-write that is not met now, or that would not be met
 // after a failover. As the master, an instance has all other instances as replicas, or one fewer
-// while the old master is down.
+// while the old master is down. It reports nothing with the fence option, because the cluster then
+// manages the setting.
 func checkMinReplicas(rep *reporter, g Group, in Instance) {
 	if g.Master.Options.Fence {
 		return // The cluster adjusts the setting to the replicas itself.

@@ -65,8 +65,9 @@ func recheckAfterAbort(v observed.View) steps.Step {
 	}
 }
 
-// rememberLastFailover records when each of [instancesToRecheck] was first read after the failover
-// ended.
+// rememberLastFailover returns the leader's updated record of when each of [instancesToRecheck] was
+// first read after the last failover ended. The record starts over whenever a failover ends. v is
+// not modified.
 func rememberLastFailover(v observed.View) observed.LastFailover {
 	mem := v.Memory.LastFailover
 	if mem.Since.IsZero() || failoverJustEnded(v) {

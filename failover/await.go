@@ -10,7 +10,9 @@ import (
 )
 
 // awaitMaster returns the step that waits for the master to return, if promoting the best replica
-// would lose too many writes. It returns nil if there is no need to wait, or the wait has expired.
+// would lose too many writes. The step is an Await that commits a new or changed wait, if the
+// feature level allows it, and otherwise a Measure of the replicas. It returns nil if there is no
+// need to wait, or the wait has expired.
 func awaitMaster(v observed.View, best raftfsm.Addr) steps.Step {
 	m := v.Master
 	a := candidates.PlanAwait(v, best)

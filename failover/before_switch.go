@@ -55,7 +55,9 @@ func continueFailover(v observed.View) steps.Step {
 }
 
 // abortReason returns why a failover that has not switched yet must be aborted, or "" if it
-// continues.
+// continues. A hold or an expired failover-timeout can abort any failover, but a pause or a
+// recovered master aborts only an automatic one. promoted is true if the candidate is already a
+// master.
 func abortReason(v observed.View, f *raftfsm.Failover, promoted bool) string {
 	m := v.Master
 	bothRespond := v.Responds(m.Address) && v.Responds(f.To)
@@ -83,10 +85,11 @@ func failoverTimedOut(v observed.View) bool {
 	return v.Now.Sub(v.Memory.Open.ChainSince) > observed.FailoverTimeout(v.Master.Options)
 }
 
-// promoteOrReplace returns the step that promotes the failover's candidate c. It tries the next
-// candidate instead if c is no longer eligible, or if its promotion has failed and another replica
-// now ranks higher. A better replica alone never displaces c. If c only lacks a fresh INFO, it
-// returns a Measure during the first two probe periods of the failover.
+// promoteOrReplace returns the step that promotes the failover's candidate c. It calls
+// [tryNextCandidate] instead if c is no longer eligible, or if its promotion has failed and another
+// replica now ranks higher. A better replica alone never displaces c, and a candidate that the
+// operator named gets namedAttempts tries. If c only lacks a fresh INFO, it returns a Measure
+// during the first two probe periods of the failover.
 func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate, sel candidates.Selection) steps.Step {
 	period := v.ProbePeriod()
 	switch {
@@ -113,9 +116,10 @@ func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate,
 const namedAttempts = 3
 
 // tryNextCandidate returns the step that replaces the open failover with one to the best other
-// replica. If promoting that replica has failed before, it first waits for a growing delay. If the
-// operator named the candidate, it aborts the failover instead. If there is no other replica, it
-// returns [transferOrRemeasure].
+// replica. It first waits if [candidates.EarlyFailoverWait] delays an automatic failover, or for a
+// growing delay if promoting that replica has failed before. If the operator named the candidate,
+// it aborts the failover instead. If there is no other replica, or the master of an automatic
+// failover responds again, it returns [transferOrRemeasure].
 func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why string) steps.Step {
 	if candidates.HasNamedCandidate(f) {
 		return steps.End{
@@ -149,9 +153,10 @@ func retryDelay(failed int) time.Duration {
 	return min(100*time.Millisecond<<min(failed-1, 7), 10*time.Second)
 }
 
-// continueSwitchover returns the next step of a switchover that has not switched yet. It commits
+// continueSwitchover returns the next step of a switchover that has not switched yet: it commits
 // the switch if the candidate is already promoted, rolls back if the switchover cannot finish, and
-// otherwise continues the handover.
+// otherwise continues the handover. Before a rollback, it may wait for a fresh INFO from the
+// candidate, because an earlier leader may have promoted it.
 func continueSwitchover(v observed.View, f *raftfsm.Failover) steps.Step {
 	if lineage.IsPromoted(v, f.To) {
 		return steps.Promote{Failover: f, AlreadyPromoted: true}

@@ -10,8 +10,8 @@ import (
 	"os"
 )
 
-// A build with the profile tag serves net/http/pprof on the Unix socket that SENTINELD_PPROF names.
-// Release builds do not include this.
+// init serves net/http/pprof on the Unix socket that SENTINELD_PPROF names, if it is set, and
+// panics if that fails. Only a build with the profile tag includes this; release builds do not.
 func init() {
 	path := os.Getenv("SENTINELD_PPROF")
 	if path == "" {

@@ -20,7 +20,8 @@ const (
 )
 
 // recoverCluster implements `sentineld recover`, which makes a surviving node the only member of a
-// new cluster. It returns the exit code.
+// new cluster, and returns the exit code. Without --force-new-cluster, it only prints the usage. It
+// asks for confirmation unless --yes is given.
 func recoverCluster(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	forced, yes := slices.Contains(args, forceNewClusterFlag), slices.Contains(args, yesFlag)
 	if !forced {

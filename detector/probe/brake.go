@@ -57,8 +57,8 @@ func (r *voteReporter) cachedCensus(s *raftfsm.State, now time.Time) detector.Ce
 	return r.lastCensus
 }
 
-// releaseBrake releases the brake, because instances are reachable again or there is no vote to
-// withhold.
+// releaseBrake releases the failover brake immediately, so that this node casts down votes again.
+// It logs the release if the brake was engaged.
 func (r *voteReporter) releaseBrake() {
 	r.brakeState.Release()
 	if r.f.brakeReason.Swap(nil) != nil {
@@ -108,7 +108,8 @@ func (f *Fleet) networkWorks(s *raftfsm.State, now time.Time, brief bool) (reach
 	return reached || here && !away
 }
 
-// isResponsive reports whether the instance is not down and has responded within two probe periods.
+// isResponsive reports whether the instance is not down and has sent any reply, even an error,
+// within two probe periods.
 func (w *watch) isResponsive(now time.Time) bool {
 	seen := w.snapshot.Load()
 	return !seen.obs.Down && !seen.obs.LastAnyReply.IsZero() &&

@@ -46,7 +46,9 @@ func (w *watch) openConn(ctx context.Context) *redisconn.Conn {
 	return conn
 }
 
-// connect retries until it has a connection. It returns nil if ctx is canceled first.
+// connect dials the instance, with a back-off between attempts, until it has a connection. If the
+// instance is a crashed master, a failed attempt may also request INFO from its replicas. It
+// returns nil if ctx is canceled first.
 func (w *watch) connect(ctx context.Context) *redisconn.Conn {
 	for ctx.Err() == nil {
 		w.backOff(ctx)

@@ -56,6 +56,7 @@ func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 // replicasConfirmCrash reports whether the replicas confirm that the master is gone. At least one
 // replica must respond, and every responding replica must have reported, after since, that its link
 // is down, that it is now a master, or that it replicates from another member of the group.
+// Quarantined replicas are ignored.
 func (f *Fleet) replicasConfirmCrash(m *raftfsm.Master, since time.Time) bool {
 	confirmed := false
 	for _, in := range m.Replicas() {

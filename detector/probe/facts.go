@@ -57,6 +57,8 @@ const (
 	maxBackoffDoublings = 9
 )
 
+// newFactReporter returns a reporter with no marked groups. It proposes nothing until
+// [factReporter.run] is started.
 func newFactReporter(f *Fleet) *factReporter {
 	return &factReporter{
 		dirtyGroups: newDirtyGroups(), f: f,
@@ -172,7 +174,8 @@ func (t *factReporter) backoffDoublings(name string, now time.Time) int {
 	return min(c.times, maxBackoffDoublings)
 }
 
-// recordCorrection records that this node proposes facts about the group as a follower.
+// recordCorrection counts a proposal that this node makes about the group as a follower. Each one
+// doubles the delay before the next, up to a limit; see [correction].
 func (t *factReporter) recordCorrection(name string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -191,7 +194,8 @@ func (t *factReporter) delayAsFollower(s *raftfsm.State) time.Duration {
 	return followerDelay + time.Duration(rank)*voterStagger
 }
 
-// propose submits the facts. If that fails or changes nothing, it delays the next attempt.
+// propose submits a group's changed facts to the Raft log, and waits up to proposeTimeout for the
+// result. If that fails or changes nothing, it delays the group's next attempt by factsRetryDelay.
 func (t *factReporter) propose(ctx context.Context, facts *raftlogv1.StateFacts) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -413,6 +417,8 @@ func (p *plan) isGroupReplID(id string) bool {
 	return id == p.masterRecord.ReplID || id == p.masterRecord.ReplID2
 }
 
+// factsProto converts an instance's address, run ID, role and replication history to the message
+// for a Raft log entry. It omits the rest of the record, such as maintenance and quarantine.
 func factsProto(in raftfsm.Instance) *raftlogv1.InstanceFacts {
 	return &raftlogv1.InstanceFacts{
 		Address: in.Addr.Proto(), RunId: in.RunID, Role: in.Role,

@@ -140,7 +140,8 @@ func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
 	return w.snapshot.Load().obs, true
 }
 
-// Probed returns the number of instances that are probed.
+// Probed returns the number of Redis instances that this node currently probes, including those
+// that are down.
 func (f *Fleet) Probed() int {
 	n := 0
 	for range f.allWatches() {
@@ -149,8 +150,9 @@ func (f *Fleet) Probed() int {
 	return n
 }
 
-// StandsBy reports whether this node's current observation still supports a vote that it has in the
-// state.
+// StandsBy reports whether this node would still cast its committed vote v: the instance is still
+// SDOWN or, for an authentication vote, still rejects sentineld. It returns false if the instance
+// is not probed.
 func (f *Fleet) StandsBy(v raftfsm.Vote) bool {
 	o, ok := f.Observe(v.Instance)
 	if raftfsm.CountsAsDown(v.Cause) {
@@ -197,14 +199,16 @@ func (f *Fleet) notifyChange(master string) {
 	f.changes.changed = make(chan struct{})
 }
 
-// forgetChanges forgets the changes of a removed group. On a follower, nothing else would clear
-// them.
+// forgetChanges drops a removed group from the list that [Fleet.TakeChangedMasters] returns. On a
+// follower, nothing else would clear the entry.
 func (f *Fleet) forgetChanges(master string) {
 	f.changes.Lock()
 	defer f.changes.Unlock()
 	delete(f.changes.groups, master)
 }
 
+// lookupWatch returns the watch that probes the Redis instance at a, or false if this node does not
+// probe it. Any goroutine may call it.
 func (f *Fleet) lookupWatch(a raftfsm.Addr) (*watch, bool) {
 	w, ok := f.watches.Load(a)
 	if !ok {
@@ -213,7 +217,8 @@ func (f *Fleet) lookupWatch(a raftfsm.Addr) (*watch, bool) {
 	return w.(*watch), true
 }
 
-// allWatches yields every watch.
+// allWatches yields the watch of every probed instance, in no particular order. A watch that is
+// added or removed during the iteration may or may not be included.
 func (f *Fleet) allWatches() iter.Seq[*watch] {
 	return func(yield func(*watch) bool) {
 		f.watches.Range(func(_, w any) bool { return yield(w.(*watch)) })

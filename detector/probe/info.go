@@ -23,7 +23,8 @@ const (
 )
 
 // chooseProbe chooses whether the next probe is PING or INFO. It chooses INFO if one is due or was
-// requested, or if a failover may be near, and then clears the request. The caller holds mu.
+// requested, or if a failover may be near, and then clears the request. While PING is failing,
+// every other probe is a PING regardless, because INFO cannot show a recovery. The caller holds mu.
 func (w *watch) chooseProbe(now time.Time) detector.ProbeKind {
 	deciding := w.failoverMayBeNear(now)
 	// While PING fails, send PING every other time, because INFO cannot show a recovery.

@@ -74,16 +74,18 @@ func (f *Fleet) inspectDue(ctx context.Context) {
 	_ = each.Wait() // The goroutines return no errors.
 }
 
-// needsInspection reports whether the instance is responsive and is due for an inspection. A
-// restart or a change of credentials makes it due immediately.
+// needsInspection reports whether the instance is due for [watch.inspect]. A restart or a change of
+// connection settings makes it due immediately. It is false while the instance is down, is loading,
+// rejects sentineld or has not returned an INFO yet.
 func (w *watch) needsInspection(now time.Time) bool {
 	s := w.snapshot.Load()
 	serving := !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading
 	return serving && (s.inspection == nil || !now.Before(s.inspection.nextDue))
 }
 
-// inspect reads the instance's ACL permissions, save setting and modules, and publishes the result.
-// After a failure, the published result is partial or empty. It opens a separate connection,
+// inspect reads the instance's ACL permissions, save setting and modules, and publishes the result,
+// unless the instance restarted or its connection settings changed meanwhile. After a failure, the
+// result is partial, but keeps the previously known modules. It opens a separate connection,
 // because the permission check leaves a connection unusable.
 func (w *watch) inspect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)

@@ -42,8 +42,8 @@ func (f *Fleet) budgetedPeriod(p *plan) time.Duration {
 
 // period returns the current probe period. It is the plan's own period if this node may have to
 // decide on a failover, and the stretched period otherwise. A master that is loading is probed more
-// often, because it may have to be replaced or demoted as soon as it accepts writes. The caller
-// holds mu.
+// often, because it may have to be replaced or demoted as soon as it accepts writes. So is an
+// instance with an unconfirmed symptom. The caller holds mu.
 func (w *watch) period() time.Duration {
 	if w.isLoadingMaster() {
 		return min(redialPeriod(gridStep, w.f.unreachable.Load()), w.f.budgetedPeriod(w.plan))

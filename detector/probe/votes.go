@@ -98,8 +98,9 @@ func (r *voteReporter) run(ctx context.Context) {
 	}
 }
 
-// propose submits a report and returns true if it was accepted. Otherwise the caller should back
-// off.
+// propose submits this node's vote changes to the Raft log, waits up to proposeTimeout, and returns
+// true if they were committed and accepted. Otherwise it logs the failure at debug level, and the
+// caller should back off.
 func (r *voteReporter) propose(ctx context.Context, report *raftlogv1.Report) bool {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -118,9 +119,9 @@ func (r *voteReporter) propose(ctx context.Context, report *raftlogv1.Report) bo
 }
 
 // pendingReport returns the report that brings this node's votes on the marked groups in line with
-// its observations, or nil if there is nothing to report. Groups without a difference are unmarked.
-// It also updates the brake. If the brake is engaged, new votes that would count toward a quorum
-// are left out, and withheld is true.
+// its observations, or nil if there is nothing to report or the node has not registered yet. Groups
+// without a difference are unmarked. It also updates the brake. If the brake is engaged, new votes
+// that would count toward a quorum are left out, and withheld is true.
 func (r *voteReporter) pendingReport(s *raftfsm.State) (report *raftlogv1.Report, withheld bool) {
 	self := r.f.opts.Cluster.RaftID()
 	node, registered := s.Node(self)

@@ -340,7 +340,8 @@ func (w *watch) updateDownState(now, planned time.Time) {
 	}
 }
 
-// handleProcessPause restarts the timers if a pause of this process was long enough to affect them.
+// handleProcessPause restarts the instance's down timers if this sentineld process was paused for
+// long enough to affect them, so that the pause does not count as the instance being unresponsive.
 func (w *watch) handleProcessPause(pause time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

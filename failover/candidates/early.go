@@ -50,14 +50,18 @@ func isUpToDate(v observed.View, a raftfsm.Addr) bool {
 	})
 }
 
-// downByCrash reports whether a vote against the master may be due to crash-after-milliseconds.
+// downByCrash reports whether the master may be considered down because of
+// crash-after-milliseconds: the option is set, and a vote has a refused connection or a restart as
+// its cause.
 func downByCrash(m *raftfsm.Master) bool {
 	return m.Options.CrashAfter > 0 && slices.ContainsFunc(m.VotesAgainst(m.Address), func(vote raftfsm.Vote) bool {
 		return vote.Cause == raftfsm.CauseRefused || vote.Cause == raftfsm.CauseReboot
 	})
 }
 
-// downSince returns the earliest time since which this node knows that the master has not served.
+// downSince returns when the master stopped serving, as far as this node knows. It uses the start
+// of the ongoing outage, or else the probe's down time, or else the down time in the leader's
+// memory.
 func downSince(v observed.View, master detector.Observation) time.Time {
 	if master.Outage.Ongoing {
 		return master.Outage.Since
@@ -65,6 +69,7 @@ func downSince(v observed.View, master detector.Observation) time.Time {
 	return cmp.Or(master.DownSince, v.Memory.Master.DownSince)
 }
 
+// earlier returns the earlier of two times. A zero time is not treated as unset, so it is returned.
 func earlier(a, b time.Time) time.Time {
 	if b.Before(a) {
 		return b
@@ -73,8 +78,8 @@ func earlier(a, b time.Time) time.Time {
 }
 
 // DroppedWrites returns the period of writes that a failover to a replica would drop. The period is
-// 0 for an up-to-date replica within [ToleratedLag]. Known is false if this node has not observed
-// enough.
+// 0 only for an up-to-date replica within [ToleratedLag], and at least a millisecond for any other.
+// Known is false if this node has not observed enough.
 func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	if o, _ := v.Observe(replica); o.Info == nil {
 		return raftfsm.Dropped{}

@@ -20,7 +20,8 @@ func CheckFiles(c *conf.Config) error {
 	return err
 }
 
-// ClusterSecret reads the secret with which nodes authenticate each other.
+// ClusterSecret reads the secret with which nodes authenticate each other from cluster-secret-file.
+// It returns the zero secret if the directive is not set. Errors wrap [ErrConfig].
 func ClusterSecret(c *conf.Config) (raftfsm.Secret, error) {
 	secret, err := ReadSecret(c.ClusterSecretFile)
 	if err != nil {

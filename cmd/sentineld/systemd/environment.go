@@ -21,7 +21,8 @@ func FromEnvironment() (Supervisor, error) {
 	return Supervisor{Watchdog: interval, Notify: notify}, nil
 }
 
-// notify sends assignments to the service manager.
+// notify sends newline-separated sd_notify assignments, such as READY=1, to the service manager. It
+// returns an error if the message cannot be sent or NOTIFY_SOCKET is no longer set.
 func notify(assignments string) error {
 	sent, err := daemon.SdNotify(false, assignments)
 	if err == nil && !sent {

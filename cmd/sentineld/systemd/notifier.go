@@ -88,7 +88,8 @@ func oneLine(s string) string {
 	}, s), maxStatusBytes)
 }
 
-// Ready reports that the node has started. Later calls have no effect.
+// Ready sends READY=1, which tells the service manager that the node has started. It does nothing
+// if it was called before, or after [Notifier.Stopping].
 func (s *Notifier) Ready() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
