@@ -52,9 +52,9 @@ type adminService struct {
 	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
-// MonitorMaster inspects an instance and starts monitoring it as a master. If Redis Sentinels still
-// monitor the instance, the master starts paused. Repeating the request with the same options
-// changes nothing.
+// MonitorMaster inspects an instance and starts monitoring it as a master. An unreachable instance
+// causes only a warning. If Redis Sentinels still monitor the instance, the master starts paused.
+// Repeating the request with the same options changes nothing.
 func (s *adminService) MonitorMaster(
 	ctx context.Context,
 	req *sentinelv1.MonitorMasterRequest,
@@ -142,8 +142,9 @@ func parseMonitorRequest(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monit
 	return m, opts, nil
 }
 
-// parseInstanceAddress parses the address of an instance. The address must identify the same
-// instance from every node. what names the field in errors.
+// parseInstanceAddress is [parseAddress] for a Redis instance that is to be monitored. It also
+// rejects a malformed IP address, and an unspecified address such as 0.0.0.0, which each node would
+// treat as its own machine. A loopback address is accepted. what names the field in errors.
 func parseInstanceAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 	addr, err := parseAddress(what, a)
 	if err != nil {
@@ -192,8 +193,9 @@ func describeOptionDiff(have, want raftfsm.Options) string {
 	return strings.Join(out, "; ")
 }
 
-// UpdateMaster changes the options of a master. It first tests new credentials, TLS settings and
-// command names on the instances, and may refuse the change if they fail.
+// UpdateMaster changes the options of a master. It first tests new credentials, TLS settings,
+// command names and required ACL permissions on the instances, and may refuse the change if they
+// fail. It refuses a change of a script path unless this node's configuration allows it.
 func (s *adminService) UpdateMaster(
 	ctx context.Context,
 	req *sentinelv1.UpdateMasterRequest,
@@ -241,8 +243,8 @@ func (s *adminService) UpdateMaster(
 }
 
 // RemoveMaster stops monitoring a master. It first waits up to a second for fencing to be undone,
-// and returns a warning for each instance that stays fenced. Removing a master that was already
-// removed is not an error.
+// and returns a warning for each instance that stays fenced. An unknown name is an error, unless
+// that master is known to have been removed or the request has allow_missing.
 func (s *adminService) RemoveMaster(
 	ctx context.Context,
 	req *sentinelv1.RemoveMasterRequest,
@@ -321,9 +323,10 @@ func awaitUnfenced(ctx context.Context, node Node, name string) (warnings []stri
 	}
 }
 
-// ResetMasters discards the discovered state of the masters whose names match a glob pattern. It is
-// not an error if none matches. If the request has an expected revision, no matching master may
-// have a higher one.
+// ResetMasters marks the replicas of the masters whose names match a glob pattern as unconfirmed,
+// so that those that their master no longer lists are forgotten later. Quarantined replicas are
+// exempt, and it is not an error if no name matches. If the request has an expected revision, no
+// matching master may have a higher one.
 func (s *adminService) ResetMasters(
 	ctx context.Context,
 	req *sentinelv1.ResetMastersRequest,
@@ -364,8 +367,9 @@ func (s *adminService) ResetMasters(
 	return resp, nil
 }
 
-// ForgetReplica removes a replica from the records of its master. If the request names no master,
-// the master is found by the replica's address, and an unknown address is not an error.
+// ForgetReplica removes a replica from the records of its master, even if it is quarantined. The
+// replica is rediscovered if the master still lists it. If the request names no master, the master
+// is found by the replica's address. An unknown address is not an error.
 func (s *adminService) ForgetReplica(
 	ctx context.Context,
 	req *sentinelv1.ForgetReplicaRequest,
@@ -473,8 +477,9 @@ func hasSamePause(m *raftfsm.Master, p *raftlogv1.Pause) bool {
 	return m.Pause != nil && m.Pause.Reason == p.GetReason() && m.Pause.UntilMs == p.GetUntilMs()
 }
 
-// ResumeMaster ends the pause or the hold of a master. It first inspects the instances, and may
-// refuse; see [preflight.Checker.CheckResume].
+// ResumeMaster ends the pause or the hold of a master. For a held master, the request may name an
+// instance to adopt as the master. ResumeMaster first inspects the instances, and may refuse; see
+// [preflight.Checker.CheckResume].
 func (s *adminService) ResumeMaster(
 	ctx context.Context,
 	req *sentinelv1.ResumeMasterRequest,

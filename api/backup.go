@@ -66,6 +66,8 @@ type chunkWriter struct {
 	send func([]byte) error
 }
 
+// Write buffers data, and sends the whole buffer as one chunk once it has at least backupChunkSize
+// bytes. Call flush after the last write to send the rest.
 func (p *chunkWriter) Write(data []byte) (int, error) {
 	p.buf = append(p.buf, data...)
 	if len(p.buf) < backupChunkSize {

@@ -241,8 +241,8 @@ func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover 
 	return out
 }
 
-// lossBytes returns the size of the lost writes, or nil if neither the size nor a lower bound is
-// known.
+// lossBytes returns the size of the lost writes, which may be only a lower bound. It returns nil if
+// neither is known.
 func lossBytes(l raftfsm.Loss) *int64 {
 	if l.Kind != raftfsm.LossExact && l.Kind != raftfsm.LossLowerBound {
 		return nil
@@ -250,6 +250,8 @@ func lossBytes(l raftfsm.Loss) *int64 {
 	return &l.Bytes
 }
 
+// candidateMessages converts the replicas that were considered for a promotion, both chosen and
+// rejected, to API messages in the same order.
 func candidateMessages(in []raftfsm.Candidate) []*sentinelv1.Candidate {
 	var out []*sentinelv1.Candidate
 	for _, c := range in {
@@ -289,8 +291,8 @@ func (v view) cursor(c raftfsm.Cursor) *sentinelv1.EventCursor {
 	return &sentinelv1.EventCursor{ClusterId: v.st.Cluster().PublicID, Index: c.Index, Ordinal: c.Ordinal}
 }
 
-// node converts a member. status is the status of the local node, not of s. contacts are the
-// leader's contacts, or nil if they are unknown.
+// node converts the cluster member s to its API message. status is the status of the local node,
+// not of s. contacts are the leader's last contacts with the members, or nil if they are unknown.
 func (v view) node(s raftfsm.Server, status NodeStatus, contacts map[string]Contact) *sentinelv1.Node {
 	out := &sentinelv1.Node{
 		RaftId: s.ID, Voter: s.Voter, Leader: s.ID == status.LeaderID, Self: s.ID == status.RaftID,

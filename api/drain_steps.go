@@ -36,7 +36,8 @@ type drainSteps struct {
 // Observe implements [drain.Cluster].
 func (d *drainSteps) Observe(a raftfsm.Addr) Observation { return d.reader.observe(a) }
 
-// BeginSwitchover implements [drain.Cluster].
+// BeginSwitchover implements [drain.Cluster]. It returns as soon as the switchover is committed,
+// and retries transient errors.
 func (d *drainSteps) BeginSwitchover(
 	ctx context.Context,
 	req *sentinelv1.SwitchoverMasterRequest,
@@ -48,7 +49,9 @@ func (d *drainSteps) BeginSwitchover(
 	return first, err
 }
 
-// ExtendMaintenance implements [drain.Cluster]. All attempts use the same expiry time.
+// ExtendMaintenance implements [drain.Cluster]. It puts a replica into maintenance mode; an
+// existing maintenance keeps its reason and is never shortened. It retries transient errors, always
+// with the same expiry time.
 func (d *drainSteps) ExtendMaintenance(
 	ctx context.Context,
 	req *sentinelv1.StartMaintenanceRequest,
@@ -65,7 +68,8 @@ func (d *drainSteps) ExtendMaintenance(
 	return out, err
 }
 
-// Group implements [drain.Cluster].
+// Group implements [drain.Cluster]. It returns the named master and its promotable replicas, best
+// first, and retries transient errors. If the master has been removed, all results are nil.
 func (d *drainSteps) Group(ctx context.Context, name string) (*raftfsm.Master, []raftfsm.Addr, error) {
 	var m *raftfsm.Master
 	var promotable []raftfsm.Addr
@@ -149,7 +153,9 @@ func (d *drainSteps) retry(ctx context.Context, try func(context.Context) error)
 	}
 }
 
-// isTransient reports whether an error is temporary, so that the same request may succeed later.
+// isTransient reports whether a step of a host drain may succeed if it is repeated. Besides a
+// missing leader, a node that is still loading and a timeout, this includes a conflict, a revision
+// mismatch and an unknown outcome.
 func isTransient(err error) bool {
 	return slices.Contains([]sentinelv1.ErrorReason{
 		sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME,

@@ -63,7 +63,9 @@ func (f *forwarder) route(req any, method string) (change, here bool) {
 	return change, ok && read.GetConsistency() == sentinelv1.Consistency_CONSISTENCY_LOCAL
 }
 
-// forward sends a unary request to the leader and returns the response. It does not retry.
+// forward sends a unary request to the leader and returns the response. It does not retry. change
+// must be true if the request changes something, so that a broken connection is reported as an
+// unknown outcome.
 func (f *forwarder) forward(ctx context.Context, req any, method string, change bool) (any, error) {
 	reply, err := newReply(method)
 	if err != nil {

@@ -113,8 +113,9 @@ type overLimitConns struct {
 	rejecting int
 }
 
-// beginHandshake tracks a connection until endHandshake is called. It returns false if limit
-// connections are already tracked.
+// beginHandshake records a connection that was accepted over the connection limit, until
+// endHandshake is called. It does not perform the handshake. It returns false if limit such
+// connections are already recorded; the caller must then close conn.
 func (c *overLimitConns) beginHandshake(conn net.Conn, limit int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,8 +138,9 @@ func (c *overLimitConns) endHandshake(conn net.Conn) bool {
 	return overLimit
 }
 
-// keepForRejection schedules a connection to be closed after [overLimitGrace]. It returns false if
-// limit connections are already being kept.
+// keepForRejection keeps a client connection over the limit open for [overLimitGrace], so that its
+// calls can be refused with an explanation, and then closes it. It returns false if limit
+// connections are already being kept.
 func (c *overLimitConns) keepForRejection(conn net.Conn, limit int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -196,6 +198,8 @@ func (c *clientConns) count() int {
 	return len(c.open)
 }
 
+// add counts a client connection toward the limit, without checking the limit. The caller need not
+// report when the connection closes, because count detects that.
 func (c *clientConns) add(conn net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -41,8 +41,9 @@ func (f *problemList) addFindings(found []doctor.Finding) {
 	}
 }
 
-// add adds problems to their ranks. It skips duplicates and problems whose rank is full. Without a
-// leader, it clears Settling in the problems that it is passed.
+// add files each problem by urgency: an outage, a problem that needs an operator, or one that
+// resolves automatically or was requested. It skips duplicates, and problems whose rank is full.
+// Without a leader, it clears Settling in the problems that it is passed.
 func (f *problemList) add(more ...*sentinelv1.Problem) {
 	for _, x := range more {
 		x.Settling = x.GetSettling() && f.hasLeader

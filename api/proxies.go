@@ -29,7 +29,8 @@ type proxyChecker struct {
 	forwarder *forwarder
 }
 
-// ListProxies lists the proxies of this node.
+// ListProxies lists the proxies of this node, from both the replicated state and its configuration
+// file, with their connection counts and listen errors. It does not query other nodes.
 func (s *adminService) ListProxies(
 	context.Context,
 	*sentinelv1.ListProxiesRequest,

@@ -56,6 +56,8 @@ func discardWarnings(m *raftfsm.Master, wanted raftfsm.Options) (warnings []stri
 	return warnings
 }
 
+// quarantineMessage converts the cause and the evidence of an instance's quarantine to their API
+// message. It returns nil if q is nil, which means that the instance is not quarantined.
 func quarantineMessage(q *raftfsm.Quarantine) *sentinelv1.Quarantine {
 	if q == nil {
 		return nil

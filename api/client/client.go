@@ -194,13 +194,15 @@ func (c *Client) takeNext(left []int) (int, []int) {
 // preferNext makes the node after i the preferred one.
 func (c *Client) preferNext(i int) { c.setPreferred((i + 1) % len(c.conns)) }
 
+// setPreferred makes later calls try the node with index i in endpoints first.
 func (c *Client) setPreferred(i int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.preferredIndex = i
 }
 
-// preferred returns the index of the node that last worked.
+// preferred returns the index of the node that a call tries first. This is the node that last
+// worked, or the next node after a timeout or a broken stream.
 func (c *Client) preferred() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -310,8 +312,9 @@ func plainReason(s string) string {
 	return strings.Trim(s, `"`)
 }
 
-// isProtocolMismatch reports whether the server closed the connection or responded in another
-// protocol.
+// isProtocolMismatch reports whether the text of a gRPC connection error shows that the server
+// closed the connection or responded in another protocol. A TLS alert from the server does not
+// count.
 func isProtocolMismatch(reason string) bool {
 	reason = strings.Trim(reason, `"`)
 	return strings.Contains(reason, "error reading server preface") &&

@@ -166,7 +166,9 @@ type searcher struct {
 	cancelSearch context.CancelFunc
 }
 
-// observe starts or stops the search, depending on the age of the watched state.
+// observe starts a background search for another node if age, the time since the stream's node had
+// contact with a leader, is stale. Otherwise it stops the search. If the search finds a node, the
+// stream is canceled so that it is reopened there.
 func (s *searcher) observe(ctx context.Context, age time.Duration) {
 	switch stale := isStale(age); {
 	case stale && s.cancelSearch == nil:

@@ -199,8 +199,9 @@ type watcher struct {
 	disconnectedAt time.Time
 }
 
-// update converts a message into an Update and reports whether to deliver it. A nil message means
-// that no stream is open.
+// update converts a message into an Update with the staleness of the watch. due is true if the
+// message has something new, or if the watch has become stale or current. A nil message means that
+// no stream is open.
 func (w *watcher) update(r *sentinelv1.WatchMastersResponse, now time.Time) (u Update, due bool) {
 	was := w.stale
 	w.updateStaleness(r, now)
@@ -215,8 +216,9 @@ func (w *watcher) update(r *sentinelv1.WatchMastersResponse, now time.Time) (u U
 	return u, due || w.stale != was
 }
 
-// updateStaleness determines whether the watch is stale. A node without a leader reports that in
-// its first message.
+// updateStaleness records whether the watch is stale. It is stale if its node reports no recent
+// contact with a leader, or if no stream has been open for staleAfter. A nil r means that no stream
+// is open. A node without a leader reports that in its first message.
 func (w *watcher) updateStaleness(r *sentinelv1.WatchMastersResponse, now time.Time) {
 	p := r.GetProgress()
 	switch {

@@ -38,8 +38,9 @@ func everySecond(ctx context.Context, do func(now time.Time)) {
 	}
 }
 
-// Run refreshes the findings about this node's files every second until ctx is done, so that a
-// status request never waits for the disk.
+// Run refreshes the findings about this node's disk, certificates and lost-writes files every
+// second until ctx is done, so that a status request never waits for the disk. It always returns
+// nil.
 func (s *Service) Run(ctx context.Context) error {
 	refresh := func(now time.Time) {
 		files, status := s.process.Files(), s.node.Status()
@@ -94,7 +95,8 @@ func (s *Service) monitorNodes(ctx context.Context) {
 	})
 }
 
-// symptomsChanged reports whether the probes have seen new symptoms in a group since a given time.
+// symptomsChanged reports whether the symptoms that the probes track for any instance of m have
+// changed since the given time, in a way that calls for a health check.
 func (s *Service) symptomsChanged(m *raftfsm.Master, since time.Time) bool {
 	return slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool {
 		return s.observation(in.Addr).Symptoms.ChangedSince(since)

@@ -36,8 +36,9 @@ func checkInstances(ctx context.Context, m *raftfsm.Master, check func(raftfsm.A
 	return g
 }
 
-// checkGroups runs a full check of every instance of the masters, including the commands that were
-// refused earlier.
+// checkGroups runs a full check of every instance of the masters, and returns one group per master
+// in the same order. Unlike a background check, it also sends the commands that an instance refused
+// earlier.
 func (s *Service) checkGroups(ctx context.Context, masters []*raftfsm.Master) []doctor.Group {
 	out := make([]doctor.Group, len(masters))
 	all := make([]*doctor.Group, len(masters))
@@ -54,8 +55,10 @@ func (s *Service) checkGroups(ctx context.Context, masters []*raftfsm.Master) []
 	return out
 }
 
-// CheckCandidates implements [api.Examiner]. It skips instances that are down or do not respond
-// within successorTimeout, so an empty result does not prove that the replicas are fine.
+// CheckCandidates implements [api.Examiner]. It reads the settings of the master and of the given
+// replicas, and returns findings about those replicas as possible new masters. It skips instances
+// that are down or do not respond within successorTimeout, so an empty result does not prove that
+// the replicas are fine.
 func (s *Service) CheckCandidates(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding {
 	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
 	defer cancel()

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// CompareInstances reads the configuration of each instance of a group and reports the differences.
+// CompareInstances reads the Redis configuration of each instance of a group, and returns the
+// differences with commands that would fix them. It changes nothing.
 func (s *Service) CompareInstances(
 	ctx context.Context,
 	req *sentinelv1.CompareInstancesRequest,

@@ -74,10 +74,10 @@ func (s *Service) Diagnose(
 	return stream.Send(head(nil, summary))
 }
 
-// diagnose examines all nodes and checks the instances of masters, in parallel. It returns the
-// findings of a status request, ordered by subject, with fresh findings in place of those that the
-// leader has cached. It also invalidates this node's cache. names are the names that selected
-// masters, or empty for all.
+// diagnose examines all nodes and checks the instances of masters, in parallel. It returns these
+// fresh findings merged with those of a status request, ordered by subject; they replace the
+// findings that the leader has cached. It also invalidates this node's cache. names are the master
+// names in the request, or empty for all masters.
 func (s *Service) diagnose(
 	ctx context.Context,
 	st *raftfsm.State,
@@ -96,7 +96,8 @@ func (s *Service) diagnose(
 	return list.Findings, summarize(facts, list, status.GetHealthy())
 }
 
-// baseFacts returns the facts that need no examination.
+// baseFacts returns the facts that need no examination: the time, this node's name, the leader, the
+// feature level and the number of voters.
 func (s *Service) baseFacts(st *raftfsm.State) doctor.Facts {
 	self := s.node.Status()
 	out := doctor.Facts{Now: time.Now(), QueriedNode: self.NodeID, Level: st.FeatureLevel(), Voters: st.Voters()}
@@ -221,6 +222,7 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 	return out
 }
 
+// addressMessage converts an address to its API message. The zero address becomes nil.
 func addressMessage(a raftfsm.Addr) *sentinelv1.Address {
 	if a.IsZero() {
 		return nil

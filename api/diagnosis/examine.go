@@ -199,6 +199,8 @@ func (s *Service) unreachableInstances(masters []*raftfsm.Master) (out []*sentin
 	return out, false
 }
 
+// configMessage converts the facts about a sentineld node's own configuration, including its
+// proxies and certificate expiry, to their API message. It does not concern Redis's CONFIG.
 func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 	out := &sentinelv1.ConfigExamination{
 		File: c.File, Faults: c.Faults, Warnings: c.Warnings, ReloadPending: c.ReloadPending,
@@ -216,6 +218,8 @@ func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 	return out
 }
 
+// diskMessage converts the facts about the disk of a sentineld node's data directory to their API
+// message. The median fsync time is taken from fsync, not from d.
 func diskMessage(d doctor.Disk, fsync time.Duration) *sentinelv1.DiskExamination {
 	return &sentinelv1.DiskExamination{
 		Dir: d.Dir, Error: d.Unknown, Memory: d.Memory, FreeBytes: d.Free, SizeBytes: d.Size, FreeInodes: d.FreeInodes,

@@ -93,9 +93,9 @@ func mayBorrow(st *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 	return a == m.Address && m.Options.Quorum > 1 && st.DownVotes(m, a) == 0
 }
 
-// carryOverHolders returns the client hosts of a master at maxclients, or nil if the master is
-// below that limit. The hosts are listed once per incident, so if this check has not listed them,
-// they are copied into g from the last examination.
+// carryOverHolders returns the hosts whose clients hold the connections of a master at maxclients,
+// or nil if the master is below that limit. The hosts are listed once per incident, so if this
+// check has not listed them, they are copied into g from the last examination.
 func carryOverHolders(g *doctor.Group, last examination) []doctor.ClientHost {
 	for i := range g.Instances {
 		if in := &g.Instances[i]; in.Addr == g.Master.Address && in.AtMaxClients {

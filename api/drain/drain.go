@@ -257,6 +257,7 @@ func OperationID(request, master string) string {
 	return request + "-" + hex.EncodeToString(sum[:16])
 }
 
+// addressMessage converts an address to its API message. The zero address becomes nil.
 func addressMessage(a raftfsm.Addr) *sentinelv1.Address {
 	if a.IsZero() {
 		return nil

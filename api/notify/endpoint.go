@@ -65,6 +65,8 @@ type endpoint struct {
 	excluded bool
 }
 
+// newEndpoint returns the delivery state for the webhook URL target, positioned at from. Nothing is
+// sent until run is called. The endpoint logs only the URL's host, because the rest may be secret.
 func newEndpoint(w *Webhooks, target string, body *Template, secret raftfsm.Secret, from position) *endpoint {
 	host := ""
 	if u, err := url.Parse(target); err == nil {
@@ -76,9 +78,9 @@ func newEndpoint(w *Webhooks, target string, body *Template, secret raftfsm.Secr
 	}
 }
 
-// progress returns the cursor up to which events were delivered. counts is false if the endpoint
-// has been failing for excludeFailingAfter or longer; progress logs a warning when that first
-// happens.
+// progress returns the cursor up to which events were delivered. counts reports whether this cursor
+// may hold back the replicated delivery position. It is false once the endpoint has been failing
+// for excludeFailingAfter; progress logs a warning when that first happens.
 func (e *endpoint) progress(now time.Time) (c raftfsm.Cursor, counts bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -155,8 +157,8 @@ func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, e
 	}
 }
 
-// advance sets the position. If delivered is true, it also clears failingSince and logs the
-// recovery.
+// advance records that the endpoint is done with the events up to p. delivered is false if the
+// events were skipped. If it is true, a series of failures ends and the recovery is logged.
 func (e *endpoint) advance(p position, delivered bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

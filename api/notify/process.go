@@ -45,6 +45,8 @@ func launch(file string, argv, environ []string) (*process, error) {
 	return &process{pid: pid, wait: wait, kill: func(s syscall.Signal) { _ = syscall.Kill(-pid, s) }}, nil
 }
 
+// exitStatusOf returns the signal that killed a script, or else its exit code. The other field is
+// 0, so the zero status means success.
 func exitStatusOf(s *os.ProcessState) exitStatus {
 	if ws, ok := s.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		return exitStatus{signal: int(ws.Signal())}

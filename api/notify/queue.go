@@ -74,6 +74,8 @@ func (q *queue) remove(j *job) {
 	q.jobs = slices.DeleteFunc(q.jobs, func(other *job) bool { return other == j })
 }
 
+// countRunning returns the number of jobs that count toward maxRunning. This includes a job that is
+// marked as running but has no process yet.
 func (q *queue) countRunning() int {
 	n := 0
 	for _, j := range q.jobs {
@@ -84,7 +86,9 @@ func (q *queue) countRunning() int {
 	return n
 }
 
-// nextRunnable returns the first job that may start now, or nil if there is none.
+// nextRunnable returns the first waiting job that is due and not blocked by [queue.mustWait]. It
+// returns nil if there is none, or if maxRunning jobs are running. It does not mark the job as
+// running.
 func (q *queue) nextRunnable(now time.Time) *job {
 	if q.countRunning() >= maxRunning {
 		return nil

@@ -200,6 +200,8 @@ func (s *Scripts) Run(ctx context.Context) error {
 	return nil
 }
 
+// wakeDispatcher makes [Scripts.dispatch] check the queue and recompute its next deadline. It never
+// blocks, and calls made before the dispatcher wakes up count as one.
 func (s *Scripts) wakeDispatcher() {
 	select {
 	case s.wake <- struct{}{}:
@@ -339,6 +341,7 @@ func (s *Scripts) runJob(j *job) {
 	s.recordExit(j, e, nil)
 }
 
+// isStopping reports whether [Scripts.terminateAll] has begun to signal the scripts. It locks mu.
 func (s *Scripts) isStopping() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -67,7 +67,9 @@ func (t targets) equal(o targets) bool {
 	return slices.Equal(t.urls, o.urls) && t.secret == o.secret && slices.EqualFunc(t.templates, o.templates, same)
 }
 
-// NewWebhooks validates the options and starts nothing.
+// NewWebhooks returns a sender without URLs; see [Webhooks.Set] and [Webhooks.Duties]. It returns
+// an error if a required option is missing. The sender uses the HTTP proxy of the environment, and
+// does not follow redirects.
 func NewWebhooks(o WebhookOptions) (*Webhooks, error) {
 	if o.Node == nil || o.CommitDelivered == nil || o.Log == nil {
 		return nil, errors.New("webhooks: Node, CommitDelivered and Log are required")
@@ -110,6 +112,8 @@ func (w *Webhooks) Set(urls []string, secret raftfsm.Secret, templates ...*Templ
 	return nil
 }
 
+// currentTargets returns the webhook configuration, and a channel that is closed when
+// [Webhooks.Set] changes that configuration.
 func (w *Webhooks) currentTargets() (targets, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

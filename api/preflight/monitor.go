@@ -34,8 +34,9 @@ func (c *Checker) CheckMonitor(
 }
 
 // checkNewMaster checks that the instance at a is a master that can be monitored with the options
-// o. An instance that is unreachable, or that needs a password when none was given, causes only a
-// warning. The Redis Sentinels that monitor the instance are recorded in v.
+// o, and records in v the Redis Sentinels that monitor it. It only warns if the instance is
+// unreachable, needs a password when none was given, or is a replica of an unreachable master.
+// Force overrides its refusals, unless the instance is a Sentinel or belongs to another master.
 func (c *Checker) checkNewMaster(
 	ctx context.Context,
 	st *raftfsm.State,

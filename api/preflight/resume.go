@@ -15,8 +15,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// CheckResume checks that the cluster can safely manage a paused or held master again, and records
-// the overridden objections in the command. The master must exist in st.
+// CheckResume checks that the cluster can safely manage a paused or held master again, and that an
+// instance to adopt is a reachable master. It records the overridden objections in r. The master
+// must exist in st.
 func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report, r *raftlogv1.Resume) error {
 	m, _ := st.Master(r.GetName())
 	if r.GetAdopt() != nil {

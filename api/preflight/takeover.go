@@ -147,7 +147,8 @@ type foundSentinels struct {
 	list []ActiveSentinel
 }
 
-// add appends the Sentinels that were found on the instance at. It keeps duplicates.
+// add appends the Sentinels that were found on the instance at, and keeps duplicates. It remembers
+// the first instance that had any, where [IdentifySentinels] can listen for them.
 func (m *foundSentinels) add(at raftfsm.Addr, list []ActiveSentinel) {
 	if len(m.list) == 0 {
 		m.at = at

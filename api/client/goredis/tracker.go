@@ -156,7 +156,8 @@ func (f *masterTracker) setMaster(m client.Master) {
 	}
 }
 
-// setUnknownReason records the error to report while no master is known.
+// setUnknownReason records the error to report while no master is known. To an authentication error
+// it adds advice on how to pass credentials.
 func (f *masterTracker) setUnknownReason(why error) {
 	if status.Code(why) == codes.Unauthenticated {
 		why = fmt.Errorf("%w: to authenticate to the nodes, pass client.WithLogin to client.Dial", why)
@@ -261,7 +262,7 @@ func (f *masterTracker) explainTimeout(err error) error {
 	return fmt.Errorf("%w: the master of %s is not known: %w", err, f.name, f.unknownReason)
 }
 
-// forget removes a closed connection.
+// forget stops tracking c, so that a change of master no longer drops it. It does not close c.
 func (f *masterTracker) forget(c *conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
