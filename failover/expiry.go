@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// endPause is the rule that ends an expired pause, unless the group is held.
+// endPause is the rule that resumes a paused group once the pause has expired. It does nothing
+// while the group is held.
 func endPause(v observed.View) steps.Step {
 	if p := v.Master.Pause; p != nil && v.Master.Hold == nil && p.UntilMs != 0 && v.Now.UnixMilli() >= p.UntilMs {
 		return steps.EndPause{UntilMs: p.UntilMs}

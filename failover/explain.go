@@ -28,7 +28,9 @@ type Explanation struct {
 	MasterAgeMs int64
 }
 
-// Explain predicts what a failover and a switchover of the group would do now.
+// Explain predicts what a failover and a switchover of the group would do now: the replica that
+// each would choose, the blockers of each, and the expected loss. Unlike [Ready], it reports broken
+// replication only as a warning if a replica would still be promoted without a wait.
 func Explain(v observed.View) Explanation {
 	e := Explanation{Choice: candidates.Select(v, raftfsm.Addr{}), MasterAgeMs: -1}
 	e.Planned, e.Switchover = Preflight(v, raftfsm.Addr{})
@@ -74,7 +76,9 @@ type QuorumCheck struct {
 	QuorumOK, MajorityOK bool
 }
 
-// CheckQuorum builds a [QuorumCheck] from voter counts, which include the deciding node.
+// CheckQuorum compares voter counts, which include the deciding node, with the quorum and the
+// majority. The argument heard counts the reachable voters, which must be a majority. The argument
+// usable counts those that would notice a failure of the master, which must reach the quorum.
 func CheckQuorum(heard, usable, voters, quorum int) QuorumCheck {
 	return QuorumCheck{
 		Reachable: heard, Usable: usable, Voters: voters, Quorum: quorum, QuorumOK: usable >= quorum,

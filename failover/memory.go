@@ -26,8 +26,9 @@ func Remember(v observed.View) observed.Memory {
 	}
 }
 
-// rememberMaster updates the times at which the master's current conditions began, and its last
-// absence.
+// rememberMaster returns the leader's updated memory of the committed master. It includes since
+// when the master has been objectively down or a replica, its last absence, and the run ID with
+// which it last had keys.
 func rememberMaster(v observed.View) observed.Master {
 	mem := v.Memory.Master
 	if v.MasterChanged() {

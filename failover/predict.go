@@ -108,8 +108,9 @@ func predictedBlockers(v observed.View, next steps.Step) []Blocker {
 	return nil
 }
 
-// waitBlocker returns the blocker for a failover that would wait for an instance that may have more
-// data than the best replica.
+// waitBlocker returns the blocker for a failover that would not promote the best replica
+// immediately. Either the failover would wait for an instance that may have more data, or the
+// replica lags by more than max-failover-loss-milliseconds and only an operator can promote it.
 func waitBlocker(v observed.View) Blocker {
 	best := candidates.Select(v, raftfsm.Addr{}).Best
 	if a := candidates.PlanAwait(viewWithMasterDown(v), best); a != nil && a.UntilMs == 0 {

@@ -72,8 +72,8 @@ func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocke
 	return sel, append(blockers, noCandidateBlockers(v, sel, to)...)
 }
 
-// commonBlockers returns the blockers that apply to both failovers and switchovers: a hold, and a
-// failover in progress.
+// commonBlockers returns the blockers that apply to both failovers and switchovers: a hold, and an
+// open failover that has not switched the master yet.
 func commonBlockers(v observed.View) []Blocker {
 	var out []Blocker
 	m := v.Master
@@ -90,8 +90,9 @@ func commonBlockers(v observed.View) []Blocker {
 	return out
 }
 
-// masterBlocker returns the blocker, if any, that makes a lossless switchover from the master
-// impossible.
+// masterBlocker returns the blocker, if any, that the master's own condition causes for a
+// switchover. The master must be up, have a fresh INFO with the master role, and be neither loading
+// nor running a FAILOVER command.
 func masterBlocker(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, seen := v.Observe(m.Address)

@@ -141,7 +141,8 @@ func Ready(v observed.View) Readiness {
 	return r
 }
 
-// groupBlockers returns the blockers of an automatic failover that do not concern the replicas.
+// groupBlockers returns the blockers of an automatic failover that do not concern the replicas,
+// such as a pause, a hold, too few voters or failover-cooldown.
 func groupBlockers(v observed.View) []Blocker {
 	m := v.Master
 	out := append(commonBlockers(v), unverifiedBlocker(v)...)
@@ -446,8 +447,8 @@ func duplicateAddressWarnings(v observed.View) []Blocker {
 const linkTimeout = 10 * time.Second
 
 // disconnectedFor returns how long a replica has been disconnected from a master that serves. It
-// returns 0 if the replica is connected, or if nothing is known. No replica can connect to an
-// unresponsive or loading master.
+// returns 0 if the replica is connected or resyncing, or if nothing is known. An outage of the
+// master does not count, because no replica can connect to an unresponsive or loading master.
 func disconnectedFor(v observed.View, a raftfsm.Addr, o detector.Observation) time.Duration {
 	i := o.Info
 	if i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkUp || o.AuthRejected {

@@ -254,9 +254,10 @@ func demotionRacedFailover(v observed.View) bool {
 }
 
 // handleMasterAsReplica returns the step for a committed master that reports the replica role, and
-// never returns nil. The argument masters lists the other instances that report the master role. If
-// there is one, it is adopted or the group is held, unless an operator has enforced the committed
-// master. If there is none, a master is appointed after a wait.
+// never returns nil. The argument masters lists the other instances that report the master role. A
+// master that was promoted from this group is adopted. Any other master normally causes a hold,
+// unless an operator has enforced the committed master, which is then promoted again. If there is
+// no other master, [appointMaster] decides after a wait.
 func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	m := v.Master
 	if v.MasterRecord().Role != raftfsm.RoleReplica {

@@ -122,8 +122,9 @@ func prepareFailover(v observed.View) steps.Step {
 	return step
 }
 
-// limitWrites is the rule that maintains the fence. It does nothing while a failover is imminent,
-// because the replicas may be on the other side of a partition.
+// limitWrites is the rule that keeps the min-replicas settings of the instances in line with the
+// option fence: see [fence.LimitWrites]. It does nothing while a failover is imminent, because the
+// replicas may be on the other side of a partition.
 func limitWrites(v observed.View) steps.Step {
 	if failoverImminent(v) {
 		return nil
@@ -131,8 +132,9 @@ func limitWrites(v observed.View) steps.Step {
 	return fence.LimitWrites(v)
 }
 
-// confirmState is the rule that ends a restore or an enforcement once the instances match the
-// state.
+// confirmState is the rule that ends the restored or enforced status of a group, once the committed
+// master is the only master. It waits while the group is paused or held, a failover is open, or the
+// master has a down vote. It does not wait for the replicas to be in sync.
 func confirmState(v observed.View) steps.Step {
 	m := v.Master
 	unconfirmed := (m.Enforce || m.Restored) && !m.PausedOrHeld()
@@ -161,8 +163,8 @@ func reconcileReplicas(v observed.View) steps.Step {
 	return nil
 }
 
-// rememberFollow returns the Follow part of the memory, without the progress that was recorded for
-// another master or another failover.
+// rememberFollow returns the leader's memory of repointing instances, without the progress that was
+// recorded for another master or another failover.
 func rememberFollow(v observed.View) observed.Follow {
 	mem := v.Memory.Follow
 	if v.MasterChanged() {
@@ -174,8 +176,9 @@ func rememberFollow(v observed.View) observed.Follow {
 	return mem
 }
 
-// idleStep returns the step for a group on which no rule acts: a Measure while replicas are still
-// connecting, and otherwise a Rest.
+// idleStep returns the step for a group on which no rule acts. It is a Measure while a failover is
+// open, while replicas are still connecting, or when a fenced master is due for a reading.
+// Otherwise it is a Rest, which ends no later than the next expiry of a pause or a maintenance.
 func idleStep(v observed.View) steps.Step {
 	m, plan := v.Master, topology.Reconcile(v)
 	ask := plan.Stale

@@ -23,8 +23,9 @@ const (
 )
 
 // findMaster is the rule for an unverified group. It returns a Verify when a search for the master
-// is due, a step that appoints a master if searches find none, and otherwise a step that waits. It
-// returns nil for a verified, paused or held group.
+// is due, a step that appoints a master if searches find none, and otherwise a step that waits. If
+// the master is appointed by key count, a Guess records that first. It returns nil for a verified,
+// paused or held group.
 func findMaster(v observed.View) steps.Step {
 	if !v.Master.Unverified || v.Master.PausedOrHeld() {
 		return nil

@@ -24,7 +24,7 @@ const (
 
 // pauseUntilChecked is the rule that pauses the writes of a master that is loading after a restart,
 // if a replica could replace it. It lifts the pause once the restart guard, which runs earlier, has
-// let the master stay.
+// let the master stay. Masters before Redis 7.0 are never paused.
 func pauseUntilChecked(v observed.View) steps.Step {
 	master, _ := v.Info(v.Master.Address)
 	if master == nil {
@@ -44,8 +44,8 @@ func pauseUntilChecked(v observed.View) steps.Step {
 	return steps.PauseWrites{RunID: master.RunID, For: writePauseLease}
 }
 
-// mayBeReplaced reports whether the restart guard applies to the master, and has a replica that it
-// might promote.
+// mayBeReplaced reports whether the restart guard applies to the master, and the group has a
+// replica that the guard might promote. It does not check whether the master has lost data.
 func mayBeReplaced(v observed.View, master *detector.Info) bool {
 	return master.Role == raftfsm.RoleMaster && lineage.GuardEnabled(v) &&
 		slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {

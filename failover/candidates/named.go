@@ -14,7 +14,9 @@ func SelectNamed(v observed.View, to raftfsm.Addr) Selection {
 	return SelectWith(v, to, checkNamed)
 }
 
-// checkNamed is the counterpart of [checkReplica] for [SelectNamed].
+// checkNamed returns the rejection code and the explanation if a forced failover cannot promote a
+// replica. It replaces [checkReplica] in [SelectNamed]. A replica that is down, in maintenance mode
+// or without a fresh INFO is still rejected. A detail without a code is a warning.
 func checkNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	if code, detail = checkReachable(v, in, o); code != "" {
 		return code, detail
@@ -22,8 +24,10 @@ func checkNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 	return checkNamedData(v, in, o.Info)
 }
 
-// checkNamedData is the counterpart of [checkInfo] for [SelectNamed]. A detail without a code is a
-// warning.
+// checkNamedData is the part of [checkNamed] that examines the replica's INFO. It returns a
+// rejection code only if the replica does not belong to the group, is loading or resyncing, did not
+// complete its last resync, or is empty while others have keys. A quarantine or any other objection
+// of [checkInfo] is a warning: a detail without a code.
 func checkNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	_, detail = checkInfo(v, in, i)
 	if in.Quarantine != nil {

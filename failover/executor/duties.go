@@ -122,7 +122,8 @@ func (d *duties) markObserved(now time.Time) {
 }
 
 // masterUnresponsive reports whether the master has not replied to this node for half of
-// down-after. It is false for a paused or held group.
+// down-after. It is false if the master has never replied or rejects the credentials, and for a
+// paused or held group.
 func (d *duties) masterUnresponsive(m *raftfsm.Master, now time.Time) bool {
 	o, ok := d.e.o.Fleet.Observe(m.Address)
 	usedToReply := ok && !o.AuthRejected && !o.LastReply.IsZero()

@@ -355,6 +355,8 @@ func (e *Executor) saveInputs(name string, v observed.View, observe observer) {
 	e.lastInputs[name] = decisionInputs{memory: v.Memory, startIndex: v.LeadershipIndex, observe: observe}
 }
 
+// forgetInputs drops the inputs that [Executor.saveInputs] stored for the named group. Predictions
+// for that group then use only the probes' observations, without the leader's memory.
 func (e *Executor) forgetInputs(name string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

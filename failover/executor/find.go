@@ -24,9 +24,10 @@ type Found struct {
 // findDeadline limits the search for a master.
 const findDeadline = 12 * time.Second
 
-// findMaster searches for the master of an unverified group, and commits its address. If that
-// fails, it records the reason in the group's memory. It always returns nil, because the rules
-// schedule the next search.
+// findMaster searches for the master of an unverified group, and commits its address. The same
+// commit pauses the group if the search reports a reason to. If no master is committed, it records
+// the reason in the group's memory. It always returns nil, because the rules schedule the next
+// search.
 func (d *duties) findMaster(ctx context.Context, s *group, m *raftfsm.Master) error {
 	found := Found{Address: m.Address}
 	if d.e.o.Find != nil {

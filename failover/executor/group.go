@@ -61,6 +61,8 @@ type reading struct {
 	at   time.Time
 }
 
+// newGroup returns the leader's working state for the named group, with an empty memory and no
+// connections. The group is not scheduled for evaluation yet.
 func newGroup(name string) *group {
 	return &group{
 		name: name, repointFailures: map[raftfsm.Addr]int{}, redialAt: map[raftfsm.Addr]time.Time{},
@@ -161,8 +163,8 @@ func withoutRemoved[V any](m *raftfsm.Master, all map[raftfsm.Addr]V) map[raftfs
 	return all
 }
 
-// clearCorrected removes instances from corrected once they replicate from the master or have left
-// the group, so that their next correction is recorded again.
+// clearCorrected forgets the recorded corrections of instances that now replicate from the master
+// or have left the group, so that [duties.recordCorrection] commits their next correction.
 func (s *group) clearCorrected(v observed.View) {
 	for a := range s.corrected {
 		if _, member := v.Master.Instance(a); !member || followsMaster(v, a) {
@@ -276,7 +278,9 @@ func (s *group) noteLockout(a raftfsm.Addr, refused error) {
 	s.lockouts[a] = refused
 }
 
-// lockout returns what [group.noteLockout] has recorded for an instance.
+// lockout reports whether this leader has tried to close the connections of former leaders on an
+// instance. The result refused is set if the instance did not allow that. It only reads the record
+// of [group.noteLockout], and does not contact the instance.
 func (s *group) lockout(a raftfsm.Addr) (tried bool, refused error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

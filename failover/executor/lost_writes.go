@@ -127,8 +127,8 @@ func (k *keepTask) savedFiles() raftfsm.KeptFiles {
 	}
 }
 
-// savedAll reports whether the task has finished and has saved every write that the master never
-// had.
+// savedAll reports whether the task has finished and has saved every write that the committed
+// master never had. It is false if the task found no such writes, or if k is nil.
 func (k *keepTask) savedAll() bool {
 	if k == nil {
 		return false

@@ -224,7 +224,10 @@ func (d *duties) recordSteps(ctx context.Context, s *group, f *raftfsm.Failover,
 }
 
 // saveMasterConfig makes the new master save its role to its configuration file, and records that
-// step. It is separate from the promotion, because it waits twice for the instance's disk and
+// step. If Redis refuses the save, the step records the refusal and is not retried. Any other
+// failure is returned.
+//
+// The save is separate from the promotion, because it waits twice for the instance's disk and
 // clients must not wait for that. A master that restarts before the save comes back as a replica,
 // and is then reappointed or replaced as usual.
 func (d *duties) saveMasterConfig(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
@@ -296,8 +299,8 @@ type stepLog struct {
 	steps []*raftlogv1.Step
 }
 
-// newStep returns the record of a step that started at began and ends now. It does not add the step
-// to the log.
+// newStep returns the record of a step that started at began and ends now. It neither adds the step
+// to t nor commits it.
 func (t *stepLog) newStep(name string, a raftfsm.Addr, began time.Time, detail string) *raftlogv1.Step {
 	now := time.Now()
 	return &raftlogv1.Step{

@@ -23,7 +23,8 @@ func (d *duties) quarantine(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	return err
 }
 
-// endQuarantine commits that an instance may be resynced.
+// endQuarantine commits that an instance may be resynced, and sends nothing to Redis. With the
+// reason EndWritesSaved, it also exempts an instance that is not quarantined yet.
 func (d *duties) endQuarantine(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -41,8 +42,9 @@ func (d *duties) endQuarantine(
 	return err
 }
 
-// isolate calls [duties.tryIsolate]. A failure of the instance is logged and causes no error. The
-// instance is then skipped for a while, so that it does not delay the rest of its group.
+// isolate stops a quarantined instance from replicating or accepting writes, through
+// [duties.tryIsolate]. A failure of the instance is logged and causes no error. The instance is
+// then skipped for a while, so that it does not delay the rest of its group.
 func (d *duties) isolate(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
 	switch err := d.tryIsolate(ctx, s, m, a); {
 	case errors.Is(err, errChanged) || ctx.Err() != nil:

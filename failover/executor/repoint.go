@@ -33,9 +33,10 @@ type repointResult struct {
 	err         error
 }
 
-// repoint makes the instances replicate from the committed master, and records the results. It
-// handles them concurrently, because the rules have already applied parallel-syncs. An instance
-// that fails is retried later, and causes no error.
+// repoint makes the instances replicate from the committed master, and records the results. An
+// instance whose data must be protected is quarantined instead. It handles the instances
+// concurrently, because the rules have already applied parallel-syncs. An instance that fails is
+// retried later, and causes no error.
 func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actions []steps.Follow) error {
 	outcomes := make([]repointResult, len(actions))
 	var each sync.WaitGroup
@@ -84,7 +85,8 @@ func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o 
 		&raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: sanitize(o.detail), Taken: o.taken})
 }
 
-// repointOne opens a control connection to one instance and calls [duties.repointOnConn].
+// repointOne repoints, demotes or quarantines one instance, by calling [duties.repointOnConn] on a
+// control connection. It keeps the connection for later steps, unless the attempt fails.
 func (d *duties) repointOne(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow) repointResult {
 	c, info, err := d.openControl(ctx, s, m, act.Addr)
 	if err != nil {

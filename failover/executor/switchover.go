@@ -112,6 +112,9 @@ func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f 
 // the old master. It does not commit the switch. It returns the connection to the candidate, or nil
 // if that connection was lost. It also returns the INFO of the promoted candidate, or nil if the
 // handover failed and the caller must promote the candidate.
+//
+// If the old master has stepped down with unpaused writes that the candidate is missing,
+// tryHandOver promotes it back, so that a later demotion can count and save those writes.
 func (d *duties) tryHandOver(
 	ctx context.Context,
 	s *group,

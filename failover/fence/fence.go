@@ -62,7 +62,8 @@ func hasLaggingReplica(v observed.View) bool {
 		})
 }
 
-// Remember returns the fence's part of the memory, updated from the view.
+// Remember returns the fence's part of the leader's memory, updated from the view. It tracks when a
+// replica that the master's writes depend on disconnected, reconnected or began to lag.
 func Remember(v observed.View) observed.Fence {
 	mem := v.Memory.Fence
 	if v.MasterChanged() {

@@ -35,7 +35,8 @@ type Comparison struct {
 // OnlyBehind reports whether the master has, or once had, every write that the instance has.
 func (c Comparison) OnlyBehind() bool { return !c.Ahead && !c.OwnWrites && !c.LaterWrites }
 
-// Compare compares the data of an instance with that of the master, whose INFO must have been read.
+// Compare determines whether an instance may have writes that the committed master never had, and
+// which key count to compare the instance with. The master's INFO must have been read.
 func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
 	c := compareWithAncestry(v, in, i)
 	if i.Role == raftfsm.RoleMaster { // unlike a replica, a master deletes its expired keys

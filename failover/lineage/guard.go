@@ -81,7 +81,9 @@ func FindRestartLoss(v observed.View) RestartLoss {
 	return out
 }
 
-// GuardEnabled reports whether the restart guard applies to the group.
+// GuardEnabled reports whether the restart guard, which replaces a master that restarted without
+// its data, applies to the group. Besides the option restart-guard, it needs a sufficient feature
+// level. It is off for a restored group, and while the master is in maintenance mode.
 func GuardEnabled(v observed.View) bool {
 	m := v.Master
 	return m.Options.RestartGuard && v.State.FeatureLevel() >= raftfsm.RestartGuardLevel && !m.Restored &&

@@ -40,6 +40,7 @@ const (
 	None
 )
 
+// String returns a phrase that completes "its data is" in a message to the operator.
 func (k Relation) String() string {
 	switch k {
 	case Current:
@@ -72,7 +73,9 @@ type Data struct {
 	History string
 }
 
-// Classify determines how the data of an instance relates to the group's data.
+// Classify determines which replication history the data of an instance comes from, for ranking it
+// as a candidate. The relation is None if nothing qualifies the data for an automatic promotion. To
+// find out whether an instance has writes that the master is missing, use [Compare].
 func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	l, master := i.History(), v.MasterRecord()
 	out := Data{Relation: None, Shared: -1, History: l.ReplID}

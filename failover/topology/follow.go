@@ -90,7 +90,8 @@ func (r Plan) Demotes() bool {
 }
 
 // planInstance adds the status of one instance to the plan. It returns the command for the
-// instance, if any, and whether the instance currently occupies a parallel-syncs slot.
+// instance, if any, and whether the instance currently occupies a parallel-syncs slot. If the
+// instance calls for maintenance mode or a hold instead of a command, it sets r.Alternative.
 func (r *Plan) planInstance(
 	v observed.View,
 	in raftfsm.Instance,
@@ -304,8 +305,9 @@ type Action struct {
 	Quarantine *raftfsm.Quarantine
 }
 
-// ActionFor decides how to reconfigure the instance at address a, from its current INFO and the
-// master's. The executor calls it immediately before it sends the command.
+// ActionFor decides whether to repoint or to quarantine the instance at address a, from its current
+// INFO and the master's. The result is zero if no command may be sent. The executor calls it
+// immediately before it sends the command.
 func ActionFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Action {
 	if q := EvidenceToQuarantine(v, a, i, master); q != nil && !master.Restarted(v.Memory.Master.Absence.RunID) {
 		return Action{Reason: q.Reason(), Quarantine: q}

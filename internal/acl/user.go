@@ -138,6 +138,7 @@ func (u *User) apply(rule string) error {
 }
 
 // applyValue applies a rule that consists of a prefix and a value, such as >password or +command.
+// The rule must not be empty. A db= rule is accepted without effect, and a selector is an error.
 func (u *User) applyValue(rule string) error {
 	value := rule[1:]
 	if databases, is := strings.CutPrefix(strings.ToLower(rule), "db="); is && databases != "" &&
@@ -188,6 +189,8 @@ func (u *User) applyValue(rule string) error {
 	return nil
 }
 
+// appendUnique appends s unless list already contains it, so that a repeated ACL rule adds no
+// duplicate. Like append, it may write to the backing array of list.
 func appendUnique(list []string, s string) []string {
 	if slices.Contains(list, s) {
 		return list
@@ -300,7 +303,8 @@ func (u User) Commands() string { return strings.Join(u.rules, " ") }
 // Keys returns the key patterns with their prefixes, separated by spaces.
 func (u User) Keys() string { return strings.Join(u.keys, " ") }
 
-// Channels returns the channel patterns with their prefixes, separated by spaces.
+// Channels returns the user's Pub/Sub channel rules in ACL syntax, for example "&a &b*". It returns
+// "" if no channel is allowed.
 func (u User) Channels() string {
 	var out []string
 	for _, c := range u.channels {

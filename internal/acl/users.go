@@ -51,7 +51,8 @@ func (s Users) Defines(name string) bool {
 	return is
 }
 
-// Names returns the sorted names of all users.
+// Names returns the sorted names of all users. It always includes the default user, even if that
+// user was never defined.
 func (s Users) Names() []string {
 	names := slices.Collect(maps.Keys(s.byName))
 	if !slices.Contains(names, DefaultUser) {
@@ -61,7 +62,8 @@ func (s Users) Names() []string {
 	return names
 }
 
-// Lines returns the users as lines of an ACL file, sorted by name.
+// Lines returns the users as lines of an ACL file, sorted by name. It always includes the default
+// user, even if that user was never defined.
 func (s Users) Lines() []string {
 	var lines []string
 	for _, name := range s.Names() {

@@ -228,7 +228,8 @@ func (m *material) verifyChain(seen tls.ConnectionState) error {
 	return nil
 }
 
-// loadMaterial reads and parses the certificates, keys and CAs. It does not check expiry.
+// loadMaterial reads and parses the certificates, keys and CAs. If no client certificate is
+// configured, the server certificate serves as both. It does not check expiry.
 func loadMaterial(f Files) (*material, error) {
 	// Take the stamps first, so that a change during the read triggers another reload.
 	m := &material{files: f, stamps: stampsOf(f)}

@@ -101,8 +101,9 @@ func (p *parser) checkDir() {
 	}
 }
 
-// checkCluster checks that cluster-peers, bootstrap-expect, node-role and the quorums of the seeds
-// are consistent with each other.
+// checkCluster records faults if cluster-peers, bootstrap-expect, node-role and --dev contradict
+// each other, or if a line needs several nodes but there are no peers. It only warns if
+// bootstrap-expect or the quorum of a configured master exceeds the number of peers.
 func (p *parser) checkCluster() {
 	c := &p.config
 	expect, given := p.applied["bootstrap-expect"]
@@ -169,7 +170,8 @@ func isHostName(peer string) bool {
 }
 
 // checkReachability records faults for settings that would not work across machines, such as
-// loopback addresses or a missing cluster secret. It does not use the network.
+// loopback addresses or a missing cluster secret. It also warns if protected-mode would refuse
+// remote clients. It does not use the network.
 func (p *parser) checkReachability() {
 	c := &p.config
 	remote := p.firstRemotePeer()
@@ -228,7 +230,9 @@ func (p *parser) checkWebhooks() {
 	}
 }
 
-// checkScripts checks that the scripts of the seeds can run, as Redis Sentinel does at startup.
+// checkScripts records a fault for each notification-script or client-reconfig-script of a
+// configured master that is outside scripts-dir or fails [Input.CheckScript]. Redis Sentinel also
+// checks its scripts at startup. No script is run.
 func (p *parser) checkScripts(in Input) {
 	for _, s := range p.config.Seeds {
 		for _, named := range s.ExplicitOptions {

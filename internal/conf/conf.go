@@ -416,8 +416,8 @@ func commentHint(values []string) string {
 }
 
 // applyDefaults fills in the defaults that depend on other settings, adds the gRPC port to peers
-// that have no port, and resolves relative paths. It records a fault if a default port would exceed
-// 65535.
+// that have no port, and resolves relative paths. It may replace an unsafe dir, and clears Dir for
+// --dev. It records a fault if a default port would exceed 65535.
 func (p *parser) applyDefaults(in Input) {
 	c := &p.config
 	base := cmp.Or(c.Port, 26379)

@@ -285,6 +285,8 @@ func setName(to *string, v string) error {
 	return nil
 }
 
+// isInvalidNameRune reports whether r is forbidden in a node or cluster name. Only ASCII letters,
+// digits, dots, underscores and dashes are allowed.
 func isInvalidNameRune(r rune) bool {
 	isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
 	isDigit := r >= '0' && r <= '9'
@@ -310,6 +312,8 @@ func setPort(to *int, v string, least int) error {
 	return nil
 }
 
+// setYesNo stores true for "yes" and false for "no", in any letter case. Any other value, including
+// "true" or "1", is an error and leaves *to unchanged.
 func setYesNo(to *bool, v string) error {
 	switch strings.ToLower(v) {
 	case "yes":
@@ -412,7 +416,8 @@ func checkHost(host string) error {
 	return raftfsm.CheckHost(host)
 }
 
-// setAnnounceIP stores v if it is empty or passes checkHost.
+// setAnnounceIP stores v if it is empty, an IP address or a host name. It does not resolve the
+// name.
 func setAnnounceIP(to *string, v string) error {
 	if v != "" {
 		if err := checkHost(v); err != nil {
@@ -451,6 +456,8 @@ func setPeers(c *Config, values []string) error {
 	return nil
 }
 
+// quoteAll quotes each value for an error message. It uses Go syntax, not that of a configuration
+// file or a shell.
 func quoteAll(values []string) []string {
 	out := make([]string, len(values))
 	for i, v := range values {
