@@ -144,7 +144,7 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}
 	const fixReplicas = ". Then fix each replica so that it can be promoted in the future"
-	uncompared := w.uncomparedReplicas()
+	uncompared := w.incomparableReplicas()
 	start := fmt.Sprintf("start Redis on %s first, because its disk has the most recent data", at)
 	if len(uncompared) > 0 {
 		start = "start Redis on " + at.String()
@@ -217,10 +217,10 @@ func backUpFirst(f *Finding, rep *reporter, w MasterView, replicas []raftfsm.Ins
 		b.commands...)
 }
 
-// uncomparedReplicas returns the replicas that may have keys, and whose offsets cannot be compared
+// incomparableReplicas returns the replicas that may have keys, and whose offsets cannot be compared
 // with the master's because they belong to another replication history. A resync could delete their
 // data. It omits replicas that are quarantined or whose INFO this node has not read.
-func (w MasterView) uncomparedReplicas() (all []raftfsm.Instance) {
+func (w MasterView) incomparableReplicas() (all []raftfsm.Instance) {
 	master := w.Seen(w.Master.Address).Info
 	if master == nil {
 		recorded, _ := w.Master.Instance(w.Master.Address)

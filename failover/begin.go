@@ -245,12 +245,12 @@ func describeMissingData(
 }
 
 // transferOrRemeasure returns the step for a due failover that has no candidate. It transfers
-// leadership if [longWithoutCandidate] is true and another node may reach a replica that this node
+// leadership if [failoverPendingLong] is true and another node may reach a replica that this node
 // cannot. Otherwise it returns a Measure of the replicas.
 func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 	for _, c := range sel.Candidates {
 		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen &&
-			c.Rejection != candidates.RejectStale || !longWithoutCandidate(v) {
+			c.Rejection != candidates.RejectStale || !failoverPendingLong(v) {
 			continue
 		}
 		if to, ok := betterLeader(v, c.Addr); ok {

@@ -56,10 +56,10 @@ func longInMinority(v observed.View) bool {
 	return !v.Memory.Master.MinoritySince.IsZero() && v.Now.Sub(v.Memory.Master.MinoritySince) >= wait
 }
 
-// longWithoutCandidate reports whether the failover has been due or open for two probe periods, and
+// failoverPendingLong reports whether the failover has been due or open for two probe periods, and
 // at least a second, so that the other nodes know which instances are down. It does not check
 // whether there is a candidate.
-func longWithoutCandidate(v observed.View) bool {
+func failoverPendingLong(v observed.View) bool {
 	began := v.Memory.Master.DownSince
 	if began.IsZero() || !v.Memory.Open.Since.IsZero() && v.Memory.Open.Since.Before(began) {
 		began = v.Memory.Open.Since

@@ -54,7 +54,7 @@ func (s *State) Proxies() []Proxy { return s.proxies }
 func (d *draft) setProxy(c *raftlogv1.SetProxy) applyStatus {
 	p := proxyOf(c)
 	if p.To == "" {
-		return d.closeProxy(p)
+		return d.removeProxy(p)
 	}
 	if p.Port < 1 || p.Port > 65535 ||
 		!slices.Contains([]string{ProxyMaster, ProxyReplicas, ProxyReplicasOrMaster}, p.To) {
@@ -83,9 +83,9 @@ func (d *draft) setProxy(c *raftlogv1.SetProxy) applyStatus {
 	return accept()
 }
 
-// closeProxy removes the proxy at p's host and port, but only if it routes to the same master name.
+// removeProxy removes the proxy at p's host and port, but only if it routes to the same master name.
 // Another proxy may have taken the port since the proposer read the state.
-func (d *draft) closeProxy(p Proxy) applyStatus {
+func (d *draft) removeProxy(p Proxy) applyStatus {
 	i, known := slices.BinarySearchFunc(d.s.proxies, p, compareProxies)
 	if !known || d.s.proxies[i].Name != p.Name {
 		return accept()

@@ -78,7 +78,7 @@ func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, erro
 		pause := minReopenBackoff
 		for {
 			o := &opener{Client: c, nodeIndex: -1}
-			got, goOn, err := f.drain(ctx, o, func(m *T) bool { return yield(m, nil) })
+			got, goOn, err := f.readStream(ctx, o, func(m *T) bool { return yield(m, nil) })
 			switch {
 			case !goOn:
 				return
@@ -119,11 +119,11 @@ func skipDisconnects[T any](seq iter.Seq2[*T, error]) iter.Seq2[*T, error] {
 	}
 }
 
-// drain opens one stream and passes its messages to pass, until the stream ends or pass returns
+// readStream opens one stream and passes its messages to pass, until the stream ends or pass returns
 // false. got reports whether there was at least one message, and goOn whether the caller wants
 // more. The error is Unavailable if the node closed the stream, stopped responding, or has no
 // leader while another node does.
-func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got, goOn bool, err error) {
+func (f feed[T]) readStream(ctx context.Context, o *opener, pass func(*T) bool) (got, goOn bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := searcher{opener: o, cancelStream: func() { cancel(errNoLeaderContact) }}
 	defer s.running.Wait()
@@ -140,7 +140,7 @@ func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got,
 		got = true
 		f.recordPosition(m)
 		if p := f.progress(m); p != nil {
-			s.observe(ctx, ageOf(p.GetAgeMs()))
+			s.updateSearch(ctx, ageOf(p.GetAgeMs()))
 		}
 		if !pass(m) {
 			return got, false, nil
@@ -166,10 +166,10 @@ type searcher struct {
 	cancelSearch context.CancelFunc
 }
 
-// observe starts a background search for another node if age, the time since the stream's node had
+// updateSearch starts a background search for another node if age, the time since the stream's node had
 // contact with a leader, is stale. Otherwise it stops the search. If the search finds a node, the
 // stream is canceled so that it is reopened there.
-func (s *searcher) observe(ctx context.Context, age time.Duration) {
+func (s *searcher) updateSearch(ctx context.Context, age time.Duration) {
 	switch stale := isStale(age); {
 	case stale && s.cancelSearch == nil:
 		ctx, s.cancelSearch = context.WithCancel(ctx)

@@ -69,7 +69,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	}
 	g := check(Everything)
 	limits := s.fillUnresponsive(&g, t.last)
-	holders := carryOverHolders(&g, t.last)
+	holders := carryOverClientHosts(&g, t.last)
 	if t.last.appliesTo(m) {
 		g.Resyncs = t.last.copies
 	}
@@ -93,10 +93,10 @@ func mayBorrow(st *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
 	return a == m.Address && m.Options.Quorum > 1 && st.DownVotes(m, a) == 0
 }
 
-// carryOverHolders returns the hosts whose clients hold the connections of a master at maxclients,
+// carryOverClientHosts returns the hosts whose clients hold the connections of a master at maxclients,
 // or nil if the master is below that limit. The hosts are listed once per incident, so if this
 // check has not listed them, they are copied into g from the last examination.
-func carryOverHolders(g *doctor.Group, last examination) []doctor.ClientHost {
+func carryOverClientHosts(g *doctor.Group, last examination) []doctor.ClientHost {
 	for i := range g.Instances {
 		if in := &g.Instances[i]; in.Addr == g.Master.Address && in.AtMaxClients {
 			if in.ClientHosts == nil && last.appliesTo(g.Master) {

@@ -73,7 +73,7 @@ var sentinelCommands = map[string]command{
 	"primary":                  {arity: 3, handler: (*Server).master, readsLocally: true, unlisted: true},
 	"remove":                   {arity: 3, handler: (*Server).remove},
 	"replicas":                 {arity: 3, handler: (*Server).replicas, readsLocally: true},
-	"reset":                    {arity: 3, handler: (*Server).reset},
+	"reset":                    {arity: 3, handler: (*Server).resetMasters},
 	"sentinels":                {arity: 3, handler: (*Server).sentinels},
 	"set":                      {arity: -5, handler: (*Server).set},
 	"simulate-failure":         {arity: -3, handler: (*Server).simulateFailure},

@@ -10,20 +10,20 @@ var docs = map[string]doc{
 	},
 	"acl|cat": aclDoc("6.0.0", "Lists the ACL categories, or the commands in a category.",
 		optional(str("categoryname"))),
-	"acl|deluser": aclAdmin("6.0.0", "Removes users from the cluster.", multiple(str("username"))),
-	"acl|dryrun": aclAdmin("7.0.0", "Reports whether a user may run a command.", str("username"),
+	"acl|deluser": aclAdminDoc("6.0.0", "Removes users from the cluster.", multiple(str("username"))),
+	"acl|dryrun": aclAdminDoc("7.0.0", "Reports whether a user may run a command.", str("username"),
 		str("command"), optional(multiple(str("arg")))),
 	"acl|genpass": aclDoc("6.0.0", "Generates a random password.", optional(num("bits"))),
-	"acl|getuser": aclAdmin("6.0.0", "Returns the ACL permissions of a user.", str("username")),
+	"acl|getuser": aclAdminDoc("6.0.0", "Returns the ACL permissions of a user.", str("username")),
 	"acl|help":    helpDoc("6.0.0", "server"),
-	"acl|list":    aclAdmin("6.0.0", "Lists the users in ACL file format."),
-	"acl|load":    aclAdmin("6.0.0", "Reloads the ACL file, if one is configured."),
-	"acl|log": aclAdmin("6.0.0", "Lists failed authentication attempts, or clears the list.",
+	"acl|list":    aclAdminDoc("6.0.0", "Lists the users in ACL file format."),
+	"acl|load":    aclAdminDoc("6.0.0", "Reloads the ACL file, if one is configured."),
+	"acl|log": aclAdminDoc("6.0.0", "Lists failed authentication attempts, or clears the list.",
 		optional(oneOf("operation", num("count"), token("RESET")))),
-	"acl|save": aclAdmin("6.0.0", "Has no effect; accepted if an ACL file is configured."),
-	"acl|setuser": aclAdmin("6.0.0", "Creates or modifies a cluster-wide user.", str("username"),
+	"acl|save": aclAdminDoc("6.0.0", "Has no effect; accepted if an ACL file is configured."),
+	"acl|setuser": aclAdminDoc("6.0.0", "Creates or modifies a cluster-wide user.", str("username"),
 		optional(multiple(str("rule")))),
-	"acl|users":  aclAdmin("6.0.0", "Lists the names of the users."),
+	"acl|users":  aclAdminDoc("6.0.0", "Lists the names of the users."),
 	"acl|whoami": aclDoc("6.0.0", "Returns the user of this connection."),
 	"auth": loginDoc("1.0.0", "Authenticates the connection.", optional(str("username")),
 		str("password")),
@@ -37,12 +37,12 @@ var docs = map[string]doc{
 	"client|help":     helpDoc("5.0.0", "connection"),
 	"client|id":       clientDoc("5.0.0", "Returns the id of this connection."),
 	"client|info":     withTips(clientDoc("6.2.0", "Describes this connection."), "nondeterministic_output"),
-	"client|kill":     clientAdmin("2.4.0", "Closes connections.", argKill),
-	"client|list": withTips(clientAdmin("2.4.0", "Lists connections.", withToken("TYPE", optional(argType)),
+	"client|kill":     clientAdminDoc("2.4.0", "Closes connections.", argKill),
+	"client|list": withTips(clientAdminDoc("2.4.0", "Lists connections.", withToken("TYPE", optional(argType)),
 		withToken("ID", optional(blockOf("id", multiple(num("client-id")))))), "nondeterministic_output"),
-	"client|no-evict": clientAdmin("7.0.0", "Accepted for compatibility; connections are never evicted.",
+	"client|no-evict": clientAdminDoc("7.0.0", "Accepted for compatibility; connections are never evicted.",
 		oneOf("enabled", token("ON"), token("OFF"))),
-	"client|pause": clientAdmin("2.9.50",
+	"client|pause": clientAdminDoc("2.9.50",
 		"Suspends all commands for the given time; WRITE mode has no effect.", num("timeout"),
 		optional(oneOf("mode", token("WRITE"), token("ALL")))),
 	"client|reply": clientDoc("3.2.0", "Switches the replies to this connection on or off.",
@@ -53,9 +53,9 @@ var docs = map[string]doc{
 	"client|tracking": clientDoc("6.0.0", "Accepted for compatibility; there are no keys to invalidate.",
 		argTracking...),
 	"client|trackinginfo": clientDoc("6.2.0", "Returns the options of CLIENT TRACKING."),
-	"client|unblock": clientAdmin("5.0.0", "Has no effect; no command blocks on a key.", num("client-id"),
+	"client|unblock": clientAdminDoc("5.0.0", "Has no effect; no command blocks on a key.", num("client-id"),
 		optional(oneOf("timeout_error", token("TIMEOUT"), token("ERROR")))),
-	"client|unpause": clientAdmin("6.2.0", "Resumes commands suspended by CLIENT PAUSE."),
+	"client|unpause": clientAdminDoc("6.2.0", "Resumes commands suspended by CLIENT PAUSE."),
 	"command": withTips(commandDoc("2.8.13", "Lists all commands with their details."),
 		"nondeterministic_output_order"),
 	"command|count": commandDoc("2.8.13", "Counts the commands."),
@@ -157,9 +157,9 @@ func aclDoc(since, summary string, args ...arg) doc {
 	return doc{since: since, group: "server", complexity: "O(1)", flags: baseFlags, summary: summary, args: args}
 }
 
-// aclAdmin returns the COMMAND documentation of an ACL subcommand that has the admin flag. since is
+// aclAdminDoc returns the COMMAND documentation of an ACL subcommand that has the admin flag. since is
 // the Redis version that introduced the subcommand.
-func aclAdmin(since, summary string, args ...arg) doc {
+func aclAdminDoc(since, summary string, args ...arg) doc {
 	d := aclDoc(since, summary, args...)
 	d.flags = adminFlags
 	return d
@@ -169,9 +169,9 @@ func clientDoc(since, summary string, args ...arg) doc {
 	return doc{since: since, group: "connection", complexity: "O(1)", flags: baseFlags, summary: summary, args: args}
 }
 
-// clientAdmin returns the COMMAND documentation of a CLIENT subcommand that has the admin flag.
+// clientAdminDoc returns the COMMAND documentation of a CLIENT subcommand that has the admin flag.
 // since is the Redis version that introduced the subcommand.
-func clientAdmin(since, summary string, args ...arg) doc {
+func clientAdminDoc(since, summary string, args ...arg) doc {
 	d := clientDoc(since, summary, args...)
 	d.flags, d.complexity = adminFlags, "O(N) with the number of connections"
 	return d

@@ -111,10 +111,10 @@ func failoverErrorReply(err error) reply {
 	}
 }
 
-// reset handles SENTINEL RESET, which discards the discovered state of the masters that match a
+// resetMasters handles SENTINEL RESET, which discards the discovered state of the masters that match a
 // pattern, on all nodes. It returns the number of those masters. Other nodes are Raft members, so a
 // reset does not forget them.
-func (s *Server) reset(ctx context.Context, _ *conn, args []string) reply {
+func (s *Server) resetMasters(ctx context.Context, _ *conn, args []string) reply {
 	if args[0] == "" { // An empty pattern matches no name.
 		return integer(0)
 	}

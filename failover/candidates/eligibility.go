@@ -86,7 +86,7 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 		return RejectSyncing, "it is waiting for a full resync"
 	case !i.Promotable(in.SyncedReplID, lineage.MasterOffset(v, i)):
 		return RejectNeverSynced, "it has never completed a full resync from the master"
-	case err != nil || followsOutsider(v, follows, i):
+	case err != nil || replicatesFromOutsider(v, follows, i):
 		return RejectOtherMaster, fmt.Sprintf("it replicates from %s:%d", i.MasterHost, i.MasterPort)
 	case v.Master.Restored && i.MasterLinkUp && lineage.FollowsReplica(v, i) &&
 		i.History().PromotedFrom(v.MasterRecord().ReplID):
@@ -99,10 +99,10 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	return "", ""
 }
 
-// followsOutsider reports whether a replica that replicates from the address follows has left the
+// replicatesFromOutsider reports whether a replica that replicates from the address follows has left the
 // group. An address that belongs to no group may be another name of a member, and counts as outside
 // only if the replica does not have the master's replication ID.
-func followsOutsider(v observed.View, follows raftfsm.Addr, i *detector.Info) bool {
+func replicatesFromOutsider(v observed.View, follows raftfsm.Addr, i *detector.Info) bool {
 	if follows == v.Master.Address {
 		return false
 	}

@@ -73,7 +73,7 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 	if switched, err := d.switchMaster(ctx, s, f, info, stepLog); !switched || err != nil {
 		return err
 	}
-	return d.recordSteps(ctx, s, f, stepLog.newStep(raftfsm.StepSwitch, f.To, began, ""))
+	return d.recordStep(ctx, s, f, stepLog.newStep(raftfsm.StepSwitch, f.To, began, ""))
 }
 
 // controlCandidate opens the control connection to the candidate, and adds that step to t. It
@@ -203,9 +203,9 @@ func (d *duties) switchMaster(
 	return true, nil
 }
 
-// recordSteps commits one step to the record of the open failover. It drops the step without an
+// recordStep commits one step to the record of the open failover. It drops the step without an
 // error if the failover is already closed or its record is full.
-func (d *duties) recordSteps(ctx context.Context, s *group, f *raftfsm.Failover, step *raftlogv1.Step) error {
+func (d *duties) recordStep(ctx context.Context, s *group, f *raftfsm.Failover, step *raftlogv1.Step) error {
 	d.e.passPoint(BeforeRecord)
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
 		Master: s.name, Epoch: f.Epoch, Step: step,
@@ -248,7 +248,7 @@ func (d *duties) saveMasterConfig(ctx context.Context, s *group, m *raftfsm.Mast
 		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "epoch", f.Epoch, "instance",
 			f.To.String(), "error", err)
 	}
-	return d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepSave, f.To, began, rewriteFailure(err)))
+	return d.recordStep(ctx, s, f, t.newStep(raftfsm.StepSave, f.To, began, rewriteFailure(err)))
 }
 
 // saveConfig makes the instance behind c rewrite its configuration file.

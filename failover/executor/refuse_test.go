@@ -412,10 +412,10 @@ func TestStepOfAClosedFailover(t *testing.T) {
 		d := &duties{e: e, term: o.term}
 		f := &raftfsm.Failover{Epoch: 99}
 		step := &raftlogv1.Step{Name: raftfsm.StepRepoint}
-		if err := d.recordSteps(t.Context(), newGroup("m"), f, step); err != nil {
+		if err := d.recordStep(t.Context(), newGroup("m"), f, step); err != nil {
 			t.Error(err)
 		}
-		if err := d.recordSteps(t.Context(), newGroup("nobody"), f, step); err == nil {
+		if err := d.recordStep(t.Context(), newGroup("nobody"), f, step); err == nil {
 			t.Error("recorded for a group that does not exist")
 		}
 	})

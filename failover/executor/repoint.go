@@ -265,7 +265,7 @@ func (d *duties) recordDemotion(
 	if m.Failover != nil && m.Failover.Epoch == f.Epoch {
 		s.memory.Follow.OldMaster = o.infoBefore
 		t := &stepLog{group: s, f: f}
-		if err := d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); err != nil ||
+		if err := d.recordStep(ctx, s, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); err != nil ||
 			o.kept == "" {
 			return err
 		}
@@ -341,7 +341,7 @@ func (d *duties) recordFollowing(ctx context.Context, s *group, m *raftfsm.Maste
 			began = time.Now()
 		}
 		t := &stepLog{group: s, f: f}
-		if err := d.recordSteps(ctx, s, f,
+		if err := d.recordStep(ctx, s, f,
 			t.newStep(raftfsm.StepRepoint, a, began, "replicates from the new master")); err != nil {
 			return err
 		}

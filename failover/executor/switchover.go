@@ -105,7 +105,7 @@ func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f 
 	}
 	step := h.t.newStep(raftfsm.StepSwitch, f.To, began, "")
 	h.unpauseWrites(ctx)
-	return d.recordSteps(ctx, s, f, step)
+	return d.recordStep(ctx, s, f, step)
 }
 
 // tryHandOver attempts a lossless handover in an automatic failover, when this node can still reach
@@ -534,7 +534,7 @@ func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f
 		d.e.o.Log.Warn("cannot disconnect all clients from the old master", "master", m.Name, "epoch", f.Epoch,
 			"instance", f.From.String(), "closed", closed, "error", err)
 	}
-	return d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepMove, f.From, began, detail))
+	return d.recordStep(ctx, s, f, t.newStep(raftfsm.StepMove, f.From, began, detail))
 }
 
 // disconnectClients lifts the write pause on a former master, which rejects the waiting writes, and

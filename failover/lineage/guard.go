@@ -55,7 +55,7 @@ func FindRestartLoss(v observed.View) RestartLoss {
 			continue
 		}
 		inSync := open || o.InSyncUntil(master.Start.Exited)
-		if !hasLostData(v, in, o.Info, inSync) {
+		if !hasDataLostByMaster(v, in, o.Info, inSync) {
 			continue
 		}
 		out.Holders = append(out.Holders, in.Addr)
@@ -120,10 +120,10 @@ func wasRestarted(v observed.View) bool {
 	})
 }
 
-// hasLostData reports whether an instance has data that the restarted master did not load. Offsets
+// hasDataLostByMaster reports whether an instance has data that the restarted master did not load. Offsets
 // decide if the master has them. Key counts decide only for an in-sync replica, because a replica
 // that was disconnected may have more keys only because it missed their deletion.
-func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync bool) bool {
+func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info, inSync bool) bool {
 	master, _ := v.Observe(v.Master.Address)
 	start := master.Start
 	bothEmpty := i.Keys == 0 && start.Keys.Total == 0
@@ -238,7 +238,7 @@ func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 	in, _ := v.Master.Instance(f.To)
 	restarted := master.Role == raftfsm.RoleMaster && !master.Loading && master.ReplID != f.OldReplID
 	return restarted && candidate != nil &&
-		hasLostData(v, in, candidate, f.Dropped.None() || v.State.FeatureLevel() < raftfsm.QuarantineLevel)
+		hasDataLostByMaster(v, in, candidate, f.Dropped.None() || v.State.FeatureLevel() < raftfsm.QuarantineLevel)
 }
 
 // ReplacesLossyMaster reports whether f is a failover that has not switched yet, and that replaces

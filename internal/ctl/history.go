@@ -52,7 +52,7 @@ With --limit or -o json, the command omits these stderr messages.`,
 			}
 			if steps && !a.console.JSON {
 				defer r.NoteIfLocal()
-				return printSteps(a.console, all.GetFailovers())
+				return printFailoverRecords(a.console, all.GetFailovers())
 			}
 			return r.Print(all, func() *render.Table { return historyTable(all.GetFailovers()) })
 		},
@@ -65,7 +65,7 @@ With --limit or -o json, the command omits these stderr messages.`,
 }
 
 // historyTable returns one summary row for each failover or switchover, in the given order.
-// [printSteps] prints the full records instead.
+// [printFailoverRecords] prints the full records instead.
 func historyTable(failovers []*sentinelv1.Failover) *render.Table {
 	t := render.NewTable("STARTED", "MASTER", "EPOCH", "KIND", "FROM", "TO", "OUTCOME", "SWITCHED AFTER", "LOST")
 	for _, f := range failovers {
@@ -76,8 +76,8 @@ func historyTable(failovers []*sentinelv1.Failover) *render.Table {
 	return t
 }
 
-// printSteps prints the full record of each failover, separated by empty lines.
-func printSteps(out *console.Console, failovers []*sentinelv1.Failover) error {
+// printFailoverRecords prints the full record of each failover, separated by empty lines.
+func printFailoverRecords(out *console.Console, failovers []*sentinelv1.Failover) error {
 	for i, f := range failovers {
 		if i > 0 {
 			if _, err := fmt.Fprintln(out.Out); err != nil {

@@ -63,10 +63,10 @@ type ack struct {
 	value int64
 }
 
-// watchClients simulates clients in the background until [clientView.stop] is called: one watch of
+// startClients simulates clients in the background until [clientView.stop] is called: one watch of
 // the master's address on each node, and one writer that follows the master. old is the address of
 // the master before the failover.
-func (d *demo) watchClients(ctx context.Context, old string) *clientView {
+func (d *demo) startClients(ctx context.Context, old string) *clientView {
 	ctx, cancel := context.WithCancel(ctx)
 	v := &clientView{
 		cancel: cancel, reported: make([]time.Time, len(d.nodeClients)), target: old, moved: make(chan struct{}),

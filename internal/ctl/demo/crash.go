@@ -19,7 +19,7 @@ import (
 // master.
 func (d *demo) crash(ctx context.Context) error {
 	old := d.redis[0].Addr()
-	seen := d.watchClients(ctx, old)
+	seen := d.startClients(ctx, old)
 	defer seen.stop()
 	events, err := d.streamEvents(ctx)
 	if err != nil {
@@ -280,7 +280,7 @@ func (d *demo) rejoinOldMaster(ctx context.Context) error {
 				return err
 			}
 			for e := events.tryNext(); e != nil; e = events.tryNext() {
-				d.printRejoinEvent(e, began)
+				d.printEventSince(e, began)
 			}
 			d.printf("  %11s  every node sees it as a replica of %s, link up\n", "", m.Addr)
 			return nil
@@ -288,14 +288,14 @@ func (d *demo) rejoinOldMaster(ctx context.Context) error {
 			if !ok {
 				return fmt.Errorf("follow the events: %w", <-done)
 			}
-			d.printRejoinEvent(e, began)
+			d.printEventSince(e, began)
 		}
 	}
 }
 
-// printRejoinEvent prints any cluster event that arrives while the old master rejoins, with its
+// printEventSince prints any cluster event that arrives while the old master rejoins, with its
 // time since began. It skips events for which [describe] returns "", such as +slave.
-func (d *demo) printRejoinEvent(e *sentinelv1.Event, began time.Time) {
+func (d *demo) printEventSince(e *sentinelv1.Event, began time.Time) {
 	if what := describe(e); what != "" {
 		d.printf("  %11s  %s\n", formatOffset(e.GetAt().AsTime().Sub(began)), render.Printable(what))
 	}

@@ -90,7 +90,7 @@ func Run(signals context.Context, o Options) (err error) {
 	}()
 	for _, step := range []func(context.Context) error{
 		func(ctx context.Context) error { return d.start(ctx, o.Node) },
-		d.awaitHealthy, // The live view needs a monitored master.
+		d.monitorAndAwaitHealthy, // The live view needs a monitored master.
 		func(context.Context) error {
 			if o.Show != nil {
 				endShow = d.startLiveView(signals, o.Show, interrupt)
@@ -228,9 +228,9 @@ func await(ctx context.Context, what string, limit time.Duration, check func(con
 	}
 }
 
-// awaitHealthy waits until the cluster has formed, starts monitoring the master, waits until every
+// monitorAndAwaitHealthy waits until the cluster has formed, starts monitoring the master, waits until every
 // node sees all instances up, and prints the topology.
-func (d *demo) awaitHealthy(ctx context.Context) error {
+func (d *demo) monitorAndAwaitHealthy(ctx context.Context) error {
 	if err := await(ctx, "the replicas are in sync", 15*time.Second, d.checkReplicasOnline); err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ func (d *demo) switchover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	seen := d.watchClients(ctx, m.Addr)
+	seen := d.startClients(ctx, m.Addr)
 	defer seen.stop()
 	if err := seen.awaitWrites(ctx); err != nil {
 		return err
