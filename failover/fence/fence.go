@@ -206,7 +206,8 @@ func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 }
 
 // isCountable reports whether a replica is in sync with the master, is not in maintenance mode, and
-// has at most the given lag.
+// has at most the given lag. If the master may list the replica under another address, the lag is
+// unknown, and the replica only has to be up and replicating from the master.
 func isCountable(v observed.View, master *detector.Info, in raftfsm.Instance, lag time.Duration) bool {
 	o, _ := v.Observe(in.Addr)
 	if in.Maintenance != nil || !v.Master.IsMember(in.Addr) || o.Info == nil {

@@ -289,8 +289,9 @@ func CandidateIsEmpty(f *raftfsm.Failover, promoted *detector.Info) bool {
 	return f.LostRunID != "" && promoted.Keys == 0 && !unchanged
 }
 
-// InSync reports whether a replica was connected and responsive until the master exited, and has
-// not restarted since. If no exit is known, it reports whether the replica is in sync now.
+// InSync reports whether a replica was connected and responsive until a reference time, and has not
+// restarted since. That time is the start of the master's ongoing outage, or else its last exit if
+// the restart guard's window is still open, or else now.
 func InSync(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	master, _ := v.Observe(v.Master.Address)

@@ -91,9 +91,10 @@ func restartsWithoutFailover(events []*sentinelv1.Event, failovers []*sentinelv1
 	return slices.DeleteFunc(restarts, func(e *sentinelv1.Event) bool { return replaced[e] })
 }
 
-// isFailoverForRestart reports whether a failover replaced a restarted master before its replicas
-// could resync from it. A switchover does not count, and neither does a failover of a master that
-// went down again after the restart. In both cases, the replicas have already lost the same writes.
+// isFailoverForRestart estimates whether a failover replaced a restarted master before its replicas
+// could resync from it. The switch must follow the restart within restartFailoverWindow. A
+// switchover does not count, and neither does a failover of a master that went down again after the
+// restart. In both cases, the replicas have already lost the same writes.
 func isFailoverForRestart(f *sentinelv1.Failover, restart *sentinelv1.Event) bool {
 	at := restart.GetAt().AsTime()
 	after := f.GetSwitchedAt().AsTime().Sub(at)
