@@ -143,19 +143,17 @@ func TestVisitsAreBounded(t *testing.T) {
 // Even if a round of checks takes minutes, a group with new symptoms is examined in the next
 // second.
 func TestSymptomsComeFirst(t *testing.T) {
-	leading(t, func(t *testing.T, h harness, c *countingInspector) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &countingInspector{}
+		fleet := lateSymptom{at: "10.2.39.249:6379", since: time.Now().Add(5500 * time.Millisecond)}
+		h := serve(t, newTestNode(t, "a", api.RoleLeader), fleet, c)
+		go func() { _ = h.service.Duties(t.Context(), 1) }()
 		for i := range 10_000 {
 			h.node.MustCommit(t, monitor(fmt.Sprint("master-", i), fmt.Sprint("10.2.", i/250, ".", i%250+1)))
 		}
 		pass(5 * time.Second)
-		before, after := &detector.Info{}, &detector.Info{}
-		after.Clients.Errors[detector.RejectedConnections] = 1
-		last := h.service.fleet.(fakeFleet)
-		last["10.2.39.249:6379"] = api.Observation{
-			Symptoms: new(detector.Symptoms).Next(before, after, time.Now().Add(time.Millisecond)),
-		}
-		c.find(doctor.Instance{AtMaxClients: true})
 		visits := c.visits
+		c.find(doctor.Instance{AtMaxClients: true})
 		pass(time.Second)
 		m, _ := h.node.State().Master("master-9998")
 		found := h.service.CachedFindings([]*raftfsm.Master{m})
@@ -164,6 +162,22 @@ func TestSymptomsComeFirst(t *testing.T) {
 			t.Errorf("got %+v after %d visits; want max_clients, within the rate limit", found, c.visits-visits)
 		}
 	})
+}
+
+// lateSymptom is a fleet in which one instance rejects connections from a given time on.
+type lateSymptom struct {
+	fakeFleet
+	at    string
+	since time.Time
+}
+
+func (f lateSymptom) Observe(a raftfsm.Addr) (api.Observation, bool) {
+	if time.Now().Before(f.since) || a.String() != f.at {
+		return api.Observation{}, false
+	}
+	before, after := &detector.Info{}, &detector.Info{}
+	after.Clients.Errors[detector.RejectedConnections] = 1
+	return api.Observation{Symptoms: new(detector.Symptoms).Next(before, after, f.since)}, true
 }
 
 func TestBorrowingCannotCompleteAQuorum(t *testing.T) {
