@@ -47,6 +47,7 @@ var (
 	// The wording of advice and warnings is tested in the package that produces it. Warnings also
 	// depend on the machine.
 	advice    = regexp.MustCompile(`(?m)^   no client impact\n(   \S.*\n)+|^ \d+ more \(F5\): warning.*\n`)
+	warnings  = regexp.MustCompile(`; \d+ warnings?\b.*`)
 	durations = regexp.MustCompile(`\d+(\.\d+)? ms`)
 )
 
@@ -55,6 +56,7 @@ func (m *terminal) screen(t *testing.T, end string) string {
 	t.Helper()
 	text := m.names.Replace(m.do(t, "capture-pane", "-p"))
 	text, _, _ = strings.Cut(text, "\n "+end)
+	text = warnings.ReplaceAllString(text, "")
 	text = cut.ReplaceAllString(advice.ReplaceAllString(text, ""), "..")
 	text = durations.ReplaceAllString(times.ReplaceAllString(text, "TIME"), "N ms")
 	return strings.TrimSpace(spaces.ReplaceAllString(text, "$1"))
