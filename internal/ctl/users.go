@@ -104,7 +104,7 @@ To change a user that is defined in a node's configuration file, edit that file.
 			}
 			resp, err := a.session.API.SetUser(cmd.Context(), &sentinelv1.SetUserRequest{Name: args[0], Rules: rules})
 			if generate && mayBeApplied(err) {
-				a.console.Noticef("generated password for %s (it is not shown again): %s", args[0], password)
+				a.console.Noticef("generated password for %s, which is not shown again: %s", args[0], password)
 				if err != nil {
 					a.console.Noticef(
 						"the password may have been set despite the following error; keep both the old and the new password",

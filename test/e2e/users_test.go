@@ -118,7 +118,7 @@ func TestDefaultUserKeepsItsPassword(t *testing.T) {
 		}
 		return nil
 	})
-	_, printed, _ = strings.Cut(l.ctl(n, 0, "user", "set", "default", "--generate"), "shown again): ")
+	_, printed, _ = strings.Cut(l.ctl(n, 0, "user", "set", "default", "--generate"), "shown again: ")
 	password, _, _ := strings.Cut(printed, "\n")
 	file := filepath.Join(t.TempDir(), "password")
 	l.must(os.WriteFile(file, []byte(password), 0o600))
