@@ -104,8 +104,12 @@ func TestALargeReplyIsNoSlowSubscriber(t *testing.T) {
 	}
 	c.do("HELLO", "3")
 	c.do("SUBSCRIBE", "x")
-	c.write(strings.Repeat("SENTINEL MASTERS\r\n", 8))
 	served := r.server.clients()[0]
+	// Otherwise, the kernel may grow the send buffer until it holds most of the reply.
+	if err := served.nc.(*net.TCPConn).SetWriteBuffer(4 << 10); err != nil {
+		t.Fatal(err)
+	}
+	c.write(strings.Repeat("SENTINEL MASTERS\r\n", 8))
 	poll.True(t, "an answer larger than a subscriber's bound waits", func() bool {
 		return snapshotOf(served).queuedBytes > maxQueuedMessageBytes
 	})
