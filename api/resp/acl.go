@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/acl"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -67,25 +68,35 @@ func (s *Server) aclSetUser(ctx context.Context, _ *conn, args []string) reply {
 	return simple("OK")
 }
 
-// aclDelUser removes users and returns how many of them existed. It removes them one at a time, so
-// after an error, such as for the default user, the earlier users stay removed.
+// aclDelUser removes users and returns how many of them existed. If one of them cannot be removed,
+// it removes none. Each removal is a separate log entry, so if the cluster fails in between, the
+// error lists the users that were removed.
 func (s *Server) aclDelUser(ctx context.Context, _ *conn, args []string) reply {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	var removed integer
-	for _, name := range args {
-		if name == acl.DefaultUser {
-			return errorReply("ERR The 'default' user cannot be removed")
-		}
-		resp, err := s.admin.RemoveUser(ctx, &sentinelv1.RemoveUserRequest{Name: name})
+	if slices.Contains(args, acl.DefaultUser) {
+		return errorReply("ERR The 'default' user cannot be removed")
+	}
+	for _, name := range args[1:] { // a refusal of the first user comes before any change
+		_, err := s.admin.RemoveUser(ctx, &sentinelv1.RemoveUserRequest{Name: name, ValidateOnly: true})
 		if err != nil {
 			return apiErrorReply(err)
 		}
-		if resp.GetChanged() {
-			removed++
+	}
+	var removed []string
+	for _, name := range args {
+		resp, err := s.admin.RemoveUser(ctx, &sentinelv1.RemoveUserRequest{Name: name})
+		switch {
+		case err != nil && len(removed) > 0:
+			return errorReply("ERR removed " + text.JoinFirstFew(removed, ", ") +
+				", but the cluster did not confirm the removal of the other users. Run the command again")
+		case err != nil:
+			return apiErrorReply(err)
+		case resp.GetChanged():
+			removed = append(removed, name)
 		}
 	}
-	return removed
+	return integer(len(removed))
 }
 
 // errNoACLFile has the same text as in Redis.

@@ -96,6 +96,8 @@ func TestNamedUsers(t *testing.T) {
 			"-ERR Error in ACL SETUSER modifier '+nothing': Unknown command or category name in ACL",
 		},
 		step{"ACL SETUSER carl on >secret +ping", "+OK"},
+		step{"ACL DELUSER carl default", "-ERR The 'default' user cannot be removed"},
+		step{"ACL DELUSER carl bob", ofFile},
 		step{"ACL DELUSER carl nobody", ":1"},
 		step{"ACL LOAD", "-ERR line 1: cannot be read; the users were not changed"},
 		step{"ACL SAVE", "+OK"},
