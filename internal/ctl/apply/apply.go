@@ -162,7 +162,7 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 			c.Note("its address belongs to a master that would be removed first")
 			continue
 		}
-		a.attempt(ctx, a.sendWithScriptFallback, c, false)
+		_ = a.attempt(ctx, a.sendWithScriptFallback, c, false) // c records the error
 		// A removal with an unknown outcome may have taken effect.
 		if old := c.FindReplaced(removals); c.Err != nil &&
 			(old.Done || exit.Code(old.Err, true, false) == exit.Unknown) {

@@ -73,19 +73,24 @@ type sender func(ctx context.Context, c *plan.Change, validate bool) (changed bo
 // attempt sends a change and records the outcome in c. It repeats the change once if the outcome is
 // unknown, and skips a change that has no request or has already failed.
 //
-// The result is not the success of c. It is false only if further changes are pointless, because
+// The result is not the failure of c. It is an error only if further changes are pointless, because
 // the cluster is unreachable or the user interrupted the command.
-func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRun bool) bool {
+func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRun bool) error {
 	if c.Request == nil || c.Err != nil {
-		return true
+		return nil
 	}
 	changed, err := try(ctx, c, dryRun)
-	if !dryRun && exit.Code(err, true, ctx.Err() != nil) == exit.Unknown {
-		// Changes are idempotent, so a second attempt reveals the outcome of the first.
+	repeated := !dryRun && exit.Code(err, true, ctx.Err() != nil) == exit.Unknown
+	if repeated {
+		// Changes are idempotent, so if a second attempt succeeds, the change has been made.
 		_, err = try(ctx, c, false)
 		changed = err == nil
 	}
+	code := exit.Code(err, true, ctx.Err() != nil)
 	switch {
+	case err != nil && repeated && code != exit.Unknown && code != exit.Interrupted:
+		c.Err = exit.With(exit.Unknown, err)
+		c.Error = "the first attempt may have been applied; the second attempt failed: " + a.Console.Describe(err)
 	case err != nil:
 		c.Err, c.Error = err, a.Console.Describe(err)
 	case !changed:
@@ -93,8 +98,10 @@ func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRu
 	default:
 		c.Done = !dryRun
 	}
-	s := exit.Code(err, true, ctx.Err() != nil)
-	return s != exit.Unreachable && s != exit.Interrupted
+	if code == exit.Unreachable || code == exit.Interrupted {
+		return err
+	}
+	return nil
 }
 
 // maxConcurrentChanges is large enough for the nodes to batch their disk writes, and small enough
@@ -108,10 +115,10 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool {
 		return c.Request == nil || c.Err != nil
 	})
-	var fatal atomic.Pointer[plan.Change]
+	var fatal atomic.Pointer[error]
 	one := func(c *plan.Change) {
-		if !a.attempt(ctx, try, c, dryRun) {
-			fatal.CompareAndSwap(nil, c)
+		if err := a.attempt(ctx, try, c, dryRun); err != nil {
+			fatal.CompareAndSwap(nil, &err)
 		}
 	}
 	var running errgroup.Group
@@ -123,7 +130,7 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 		}
 		running.Go(func() error {
 			if first := fatal.Load(); first != nil {
-				c.Err, c.Error = first.Err, "skipped: "+first.Error
+				c.Err, c.Error = *first, "skipped: "+a.Console.Describe(*first)
 			} else {
 				one(c)
 			}
@@ -145,7 +152,7 @@ func overallError(changes []*plan.Change, dryRun bool) error {
 		case c.Err != nil:
 			s := exit.Code(c.Err, true, false)
 			failed, states = append(failed, c.Name), append(states, s)
-			if s == exit.Unknown {
+			if s == exit.Unknown || s == exit.Interrupted { // an interrupted request may have been sent
 				unknown = append(unknown, c.Name)
 			}
 		case c.Unresolved:
@@ -161,13 +168,20 @@ func overallError(changes []*plan.Change, dryRun bool) error {
 	if len(differ) > 0 {
 		others = "differences remain in: " + strings.Join(differ, ", ")
 	}
+	code := exit.Failed
+	sameFailure := !done && len(slices.Compact(slices.Clone(states))) == 1
+	if slices.Contains(states, exit.Unknown) {
+		code = exit.Unknown
+	} else if sameFailure {
+		code = states[0]
+	}
 	switch {
 	case len(unknown) > 0:
-		return exit.With(exit.Unknown,
+		return exit.With(code,
 			fmt.Errorf("the changes to %s may or may not have been applied (definitely failed: %s)",
 				strings.Join(unknown, ", "), cmp.Or(strings.Join(without(failed, unknown), ", "), "none")))
-	case len(failed) > 0 && !done && len(slices.Compact(states)) == 1:
-		return exit.With(states[0], fmt.Errorf("failed: %s; nothing was changed", strings.Join(failed, ", ")))
+	case sameFailure:
+		return exit.With(code, fmt.Errorf("failed: %s; nothing was changed", strings.Join(failed, ", ")))
 	case len(failed) > 0:
 		return exit.Failedf("failed: %s; %s", strings.Join(failed, ", "), others)
 	case len(differ) > 0:

@@ -182,10 +182,39 @@ func TestAttemptAgain(t *testing.T) {
 			tries++
 			return false, c.answers[tries-1] // The first attempt has already made the change.
 		}
-		(&Applier{Console: &console.Console{}}).attempt(t.Context(), try, d, c.dry)
+		_ = (&Applier{Console: &console.Console{}}).attempt(t.Context(), try, d, c.dry)
 		if d.Done != c.done || (d.Err == nil) != c.done || tries != c.tries || d.Action != "set" {
 			t.Errorf("%s: got done %t, action %s, error %v, %d tries; want done %t, action set, %d tries", c.name,
 				d.Done, d.Action, d.Err, tries, c.done, c.tries)
+		}
+	}
+}
+
+// TestFailedRetryLeavesOutcomeUnknown checks that a change that timed out is not reported as
+// unchanged, however its second attempt fails.
+func TestFailedRetryLeavesOutcomeUnknown(t *testing.T) {
+	for second, want := range map[codes.Code]struct {
+		code int
+		text string
+	}{
+		codes.Unavailable: {exit.Unknown, "to m may or may not have been applied (definitely failed: n)"},
+		codes.Aborted:     {exit.Unknown, "to m may or may not have been applied (definitely failed: n)"},
+		codes.Canceled:    {exit.Interrupted, "may or may not have been applied"},
+	} {
+		changes := []*plan.Change{
+			{Name: "m", Action: "set", Request: &sentinelv1.UpdateMasterRequest{}},
+			{Name: "n", Action: "set", Request: &sentinelv1.UpdateMasterRequest{}},
+		}
+		next := codes.DeadlineExceeded
+		try := func(context.Context, *plan.Change, bool) (bool, error) {
+			err := status.Error(next, "why")
+			next = second
+			return false, err
+		}
+		(&Applier{Console: &console.Console{}}).attemptAll(t.Context(), try, changes, false)
+		err := overallError(changes, false)
+		if code := exit.Code(err, true, false); code != want.code || !strings.Contains(err.Error(), want.text) {
+			t.Errorf("%v: got exit %d, %v; want %v", second, code, err, want)
 		}
 	}
 }
