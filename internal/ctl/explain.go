@@ -99,7 +99,8 @@ func printQuorum(
 // explainCmd returns "explain", which shows the replica that a failover would promote, and why. If
 // an automatic failover is not possible now, the result is a failed check.
 func explainCmd(a *app) *cobra.Command {
-	return &cobra.Command{
+	var verbose bool
+	cmd := &cobra.Command{
 		Use:   "explain NAME",
 		Short: "Show which replica would be promoted now, and why",
 		Long: `Show which replica would be promoted if the master failed now, and why each of the other replicas
@@ -123,7 +124,7 @@ Exits with code 5 if an automatic failover is not possible now.`,
 			if v := r.Verdict(cmd.Context(), args[0]); a.console.JSON {
 				err = r.Print(resp, nil, verdictField(v))
 			} else {
-				err = printExplanation(a.console, r, args[0], resp, v)
+				err = printExplanation(a.console, r, args[0], resp, v, verbose)
 			}
 			if err != nil {
 				return err
@@ -134,34 +135,45 @@ Exits with code 5 if an automatic failover is not possible now.`,
 			return nil
 		},
 	}
+	cmd.Flags().BoolVar(&verbose, "verbose", false, "do not shorten the output to fit the terminal")
+	return cmd
 }
 
-// printExplanation prints the findings, the failover prediction and the candidates as text.
+// printExplanation prints the findings, the failover prediction and the candidates as text. If they
+// do not fit on the terminal, it prints a short form, unless verbose is set.
 func printExplanation(
 	out *console.Console,
 	r *session.Reader,
 	name string,
 	e *sentinelv1.ExplainMasterResponse,
 	v *sentinelv1.Verdict,
+	verbose bool,
 ) error {
 	defer r.NoteIfLocal()
 	screen, self := findingsScreen(out), "sentinelctl explain "+text.Args(name)
 	screen.Redundant = func(_ *sentinelv1.Finding, command string) bool { return command == self }
-	shown, err := printVerdict(out, v, screen)
-	if err != nil {
-		return err
+	findings, shown := screen.Verdict(v)
+	page := predictionText(e, newPrintedReasons(name, shown), screen.Width, false)
+	if v != nil {
+		page = findings + "\n" + page
 	}
-	given := newPrintedReasons(name, shown)
-	if err := explainTable(e, given).WrapAt(screen.Width).Write(out.Out); err != nil {
-		return err
+	if v.GetProblems() > 0 && screen.Overflows(page) && !verbose {
+		findings, shown = screen.Causes(v, "sentinelctl doctor "+text.Args(name))
+		page = findings + "\n" + predictionText(e, newPrintedReasons(name, shown), screen.Width, true)
 	}
-	if len(e.GetCandidates()) == 0 {
-		return nil
+	_, err := fmt.Fprint(out.Out, page)
+	return err
+}
+
+// predictionText returns the failover prediction and the candidates, without the reasons in given.
+func predictionText(e *sentinelv1.ExplainMasterResponse, given *printedReasons, width int, brief bool) string {
+	var b strings.Builder // writes to it cannot fail
+	_ = explainTable(e, given, brief).WrapAt(width).Write(&b)
+	if len(e.GetCandidates()) > 0 {
+		b.WriteByte('\n')
+		_ = candidateTable(e.GetCandidates(), given).WrapAt(width).Write(&b)
 	}
-	if _, err := fmt.Fprintln(out.Out); err != nil {
-		return err
-	}
-	return candidateTable(e.GetCandidates(), given).WrapAt(screen.Width).Write(out.Out)
+	return b.String()
 }
 
 // seeAbove replaces a reason that the output has already given.
@@ -209,8 +221,9 @@ func (r *printedReasons) add(b *sentinelv1.Blocker) bool {
 
 // explainTable shows the replica that would be promoted, the predicted loss, and the blockers and
 // warnings. given holds the reasons that are already on the screen, which are not repeated;
-// explainTable adds its own reasons to given.
-func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons) *render.Table {
+// explainTable adds its own reasons to given. If brief is set, only the first blocker of a failover
+// or switchover has its reason, and a blocked switchover has no targets.
+func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons, brief bool) *render.Table {
 	t := render.NewTable()
 	winner := "none"
 	if e.GetWinner() != nil {
@@ -218,7 +231,9 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons) *r
 	}
 	t.Add("would promote", winner)
 	t.Add("predicted loss", render.Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes()))
-	addSwitchoverTargets(t, e)
+	if !brief || len(e.GetSwitchoverBlockers()) == 0 {
+		addSwitchoverTargets(t, e)
+	}
 	for _, kind := range []struct {
 		name     string
 		blockers []*sentinelv1.Blocker
@@ -226,7 +241,11 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons) *r
 		if len(kind.blockers) == 0 {
 			t.Add(kind.name, "possible")
 		}
-		for _, b := range kind.blockers {
+		for i, b := range kind.blockers {
+			if brief && i > 0 {
+				t.Add(kind.name, "also blocked ("+blockerCodes(kind.blockers[i:])+"); see --verbose")
+				break
+			}
 			detail := seeAbove
 			if given.add(b) {
 				detail = b.GetDetail()
@@ -253,6 +272,17 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons) *r
 	t.Add("master last seen", render.Ago(e.GetMasterAgeMs()))
 	t.Add("reported by", seen)
 	return t
+}
+
+// blockerCodes returns the distinct codes of blockers, separated by commas.
+func blockerCodes(blockers []*sentinelv1.Blocker) string {
+	var codes []string
+	for _, b := range blockers {
+		if !slices.Contains(codes, b.GetCode()) {
+			codes = append(codes, b.GetCode())
+		}
+	}
+	return strings.Join(codes, ", ")
 }
 
 // addSwitchoverTargets adds a row for each replica that a switchover would treat differently from a

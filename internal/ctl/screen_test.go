@@ -58,6 +58,25 @@ func TestIncidentIsReportedOnce(t *testing.T) {
 	}
 }
 
+func TestExplainOmitsAFixThatDoesNotFit(t *testing.T) {
+	c := deadMaster()
+	c.status.Verdict.Findings[0].Advice = strings.Repeat("a long fix ", 50)
+	at := c.serve(t)
+	if out := ctl(t.Context(), t, at, nil, "explain", "cache").stdout; !strings.Contains(out, "a long fix") {
+		t.Errorf("got\n%s\nwant the fix in output that is not wrapped", out)
+	}
+	t.Setenv("COLUMNS", "80")
+	out := ctl(t.Context(), t, at, nil, "explain", "cache", "--verbose").stdout
+	if !strings.Contains(out, "a long fix") {
+		t.Errorf("got\n%s\nwant the fix with --verbose", out)
+	}
+	r := ctl(t.Context(), t, at, nil, "explain", "cache")
+	if strings.Count(r.stdout+r.stderr, "\n") > 24 || !strings.Contains(r.stdout, "is down: 3 votes") ||
+		!strings.Contains(r.stdout, "run: sentinelctl doctor cache\n") {
+		t.Errorf("got\n%s\nwant at most 24 lines, with the cause and the command that shows the fix", r.stdout)
+	}
+}
+
 func TestExplainWithoutVerdictGivesTheReason(t *testing.T) {
 	c := deadMaster()
 	c.status.Verdict = nil

@@ -80,6 +80,26 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 	return strings.Join(lines, "\n") + "\n", shown
 }
 
+// Causes is a short form of [Screen.Verdict]. It returns the headline and the cause of each problem,
+// and refers to a command for the fixes and the other findings.
+func (s Screen) Causes(v *sentinelv1.Verdict, command string) (text string, shown []*sentinelv1.Finding) {
+	lines := Wrap("", v.GetHeadline(), s.Width)
+	for _, in := range s.group(v.GetFindings()) {
+		next := Wrap(Enum(in.cause.GetSeverity())+"  ", in.cause.GetText(), s.Width)
+		if in.cause.IsProblem() && (len(shown) == 0 || fits(lines, next)) {
+			lines, shown = append(lines, next...), append(shown, in.cause)
+		}
+	}
+	lines = append(lines, Wrap("", "for all findings and their fixes, run: "+command, s.Width)...)
+	return strings.Join(lines, "\n") + "\n", shown
+}
+
+// Overflows reports whether text and an error message would not fit on a standard terminal. It is
+// false if wrapping is disabled.
+func (s Screen) Overflows(text string) bool {
+	return s.Width > 0 && strings.Count(text, "\n") >= screenful
+}
+
 // fits reports whether the next lines leave room for the footer on the first screen.
 func fits(lines, next []string) bool { return len(lines)+len(next) <= screenful-footerLines }
 
