@@ -64,6 +64,12 @@ type Node struct {
 // Clock holds how far a node's clock is ahead of the queried node's clock, and the margin of error.
 type Clock struct{ Ahead, Margin time.Duration }
 
+// CertificateFile is the path of a certificate file, and the public key of its first certificate.
+type CertificateFile struct {
+	Path      string
+	PublicKey []byte
+}
+
 // Config describes a node's configuration. The zero value means that it is unknown.
 type Config struct {
 	// File is the path of the configuration file, or "" if there is none.
@@ -73,6 +79,8 @@ type Config struct {
 	// CertificateExpiry is the earliest expiry time of the node's own certificates. It is zero
 	// without TLS.
 	CertificateExpiry time.Time
+	// CertificateFiles lists the readable certificate files. It is set only on the node itself.
+	CertificateFiles []CertificateFile
 	// ReloadPending and RestartPending list the directives that have changed on disk, but need a
 	// reload or a restart to take effect.
 	ReloadPending, RestartPending []string

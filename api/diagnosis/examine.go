@@ -212,6 +212,10 @@ func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 		out.Proxies = append(out.Proxies,
 			&sentinelv1.ProxyExamination{Master: p.Master, Port: p.Port, Unknown: p.Unknown, Error: p.ListenError})
 	}
+	for _, f := range c.CertificateFiles {
+		out.CertificateFiles = append(out.CertificateFiles,
+			&sentinelv1.CertificateFile{Path: f.Path, PublicKey: f.PublicKey})
+	}
 	if !c.CertificateExpiry.IsZero() {
 		out.CertificateEnd = timestamppb.New(c.CertificateExpiry)
 	}

@@ -1,9 +1,8 @@
 package ctl
 
 import (
-	"bytes"
+	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -21,8 +20,8 @@ const renewWithin = 30 * 24 * time.Hour
 // renewCertificates renews the expiring certificates that "tls init" created in dir, including the
 // CA certificate, and prints where to install the new files. It also updates the copy of ca.crt in
 // each subdirectory. A failure in one subdirectory does not stop the others.
-func renewCertificates(out *console.Console, dir string) error {
-	caFile := filepath.Join(dir, "ca.crt")
+func renewCertificates(ctx context.Context, a *app, dir string) error {
+	out, caFile := a.console, filepath.Join(dir, "ca.crt")
 	if _, err := os.Stat(caFile); err != nil {
 		return exit.Failedf(
 			"%w; run this command in the directory where you ran tls init, or point --dir at the certificates. "+
@@ -49,32 +48,35 @@ func renewCertificates(out *console.Console, dir string) error {
 		return err
 	}
 	entries, err := os.ReadDir(dir)
-	errs, copies := []error{err}, ""
+	errs := []error{err}
+	var copies []renewedFile
 	for _, e := range entries {
 		file := filepath.Join(dir, e.Name(), "node.crt")
-		step, setting, caSetting := nodeInstallStep(e.Name()), "tls-cert-file", "tls-ca-cert-file"
+		setting, caSetting := "tls-cert-file", "tls-ca-cert-file"
 		if e.Name() == "client" {
 			file = filepath.Join(dir, "client", "client.crt")
-			step, setting, caSetting = clientInstallStep, "cert", "cacert"
+			setting, caSetting = "cert", "cacert"
 		}
 		if _, err := os.Stat(file); !e.IsDir() || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		renewed, err := renewCertificate(out, authority, file)
 		if renewed {
-			copies += step(file, setting)
+			copies = append(copies, renewedFile{path: file, host: e.Name(), hostCert: file, setting: setting})
 		}
 		own := filepath.Join(dir, e.Name(), "ca.crt")
-		if has, _ := os.ReadFile(own); err == nil && !bytes.Contains(has, ca) {
-			err = certs.Replace(own, ca)
-			copies += step(own, caSetting)
+		if err == nil {
+			if renewed, err = certs.Update(own, ca); renewed {
+				copies = append(copies, renewedFile{path: own, host: e.Name(), hostCert: file, setting: caSetting})
+			}
 		}
 		errs = append(errs, err)
 	}
-	if err = errors.Join(errs...); copies != "" {
+	if err = errors.Join(errs...); len(copies) > 0 {
 		out.Linef("\nInstall the new files, in any order:%s\n"+
+			"If a file that you replace also contains other certificates or a private key, keep them in the file.\n"+
 			"The private keys have not changed. Nodes load the new files within ten seconds, without a restart.",
-			copies)
+			installSteps(copies, askCertificateFiles(ctx, a)))
 	} else if err == nil {
 		out.Linef(
 			"\nNo certificate in this directory expires within 30 days. If a node reports an expiring certificate, it has outdated files.\n" +
@@ -82,21 +84,6 @@ func renewCertificates(out *console.Console, dir string) error {
 		)
 	}
 	return err
-}
-
-// nodeInstallStep returns a function that describes how to install a file on the node at host.
-func nodeInstallStep(host string) func(file, setting string) string {
-	return func(file, setting string) string {
-		return fmt.Sprintf("\n  Copy %s to host %s.\n    Replace the file that the node's %q setting points to.",
-			file, host, setting)
-	}
-}
-
-// clientInstallStep describes how to install a file for sentinelctl and for applications.
-func clientInstallStep(file, setting string) string {
-	return fmt.Sprintf("\n  Copy %s to each host that runs sentinelctl.\n"+
-		"    Replace the file that sentinelctl's %q setting (or --%s) points to.\n"+
-		"    If your applications use this certificate, replace their copies too.", file, setting, setting)
 }
 
 // renewCertificate replaces a certificate file if it has expired or expires within renewWithin, and

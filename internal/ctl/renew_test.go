@@ -3,6 +3,7 @@ package ctl
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -19,7 +20,7 @@ func TestRenew(t *testing.T) {
 		tlsInit := func(status, renewed int, says string, args ...string) {
 			t.Helper()
 			var out strings.Builder
-			got := Run(t.Context(), append([]string{"tls", "init"}, args...), nil, &out, &out)
+			got := Run(t.Context(), append([]string{"tls", "init", "--endpoints="}, args...), nil, &out, &out)
 			if got != status || strings.Count(out.String(), ", now valid until") != renewed ||
 				!strings.Contains(out.String(), says) {
 				t.Fatalf("%v: exit %d:\n%swant %d, %d renewed, and %q", args, got, &out, status, renewed, says)
@@ -78,5 +79,55 @@ func TestRenew(t *testing.T) {
 			t.Fatal(err)
 		}
 		tlsInit(exit.Failed, 0, "restore the CA key", "--renew")
+	})
+}
+
+func TestRenewKeepsTheRestOfAFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	synctest.Test(t, func(t *testing.T) {
+		tlsInit := func(args string) string {
+			t.Helper()
+			var out strings.Builder
+			if got := Run(t.Context(), strings.Fields("tls init --endpoints= "+args), nil, &out, &out); got != exit.OK {
+				t.Fatalf("%s: exit %d:\n%s", args, got, &out)
+			}
+			return out.String()
+		}
+		read := func(file string) string {
+			t.Helper()
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return string(text)
+		}
+		tlsInit("--dir own a")
+		tlsInit("--dir other a")
+		rest := map[string]string{
+			"own/ca.crt":     read("other/ca.crt"),
+			"own/a/ca.crt":   "# Redis\n" + read("other/a/node.crt") + read("other/ca.crt"),
+			"own/a/node.crt": read("own/ca.crt") + read("own/a/node.key"),
+		}
+		old := map[string]string{}
+		for file, text := range rest {
+			old[file] = read(file)
+			if err := errors.Join(os.Remove(file), os.WriteFile(file, []byte(old[file]+text), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(4000 * 24 * time.Hour)
+		tlsInit("--dir own --renew")
+		for file, text := range rest {
+			first, kept := strings.CutSuffix(read(file), text)
+			if !kept || first == old[file] || strings.Count(first, "BEGIN CERTIFICATE") != 1 {
+				t.Errorf("%s: want a new certificate, followed by the rest of the file", file)
+			}
+			if info, err := os.Stat(file); err != nil || info.Mode() != 0o600 {
+				t.Errorf("%s: the permissions have changed (%v)", file, err)
+			}
+		}
+		if out := tlsInit("--dir own --renew"); strings.Contains(out, "Install") {
+			t.Errorf("a second renewal changed files:\n%s", out)
+		}
 	})
 }

@@ -27,7 +27,7 @@ func tlsCmd(a *app) *cobra.Command {
 		Use:   "init HOST... | --renew",
 		Short: "Create a CA and a certificate for each node, or renew them",
 		Long: `Create a private CA, a certificate for each HOST, and a client certificate. The command only writes
-local files and does not contact the cluster. It creates these files in --dir:
+local files and does not change the cluster. It creates these files in --dir:
 
   ca.crt, ca.key   The CA. Keep ca.key on a host that does not run sentineld.
   HOST/            node.crt, node.key and ca.crt. Copy them to /etc/sentineld/tls on that host.
@@ -40,7 +40,8 @@ the same CA.
 
 With --renew, the command renews the certificates in --dir that have expired or will expire within
 30 days, including the CA certificate. It then lists the files to copy to each host. The renewed
-certificates keep their names and private keys.`,
+certificates keep their names and private keys. The command asks each node for the paths of its
+certificate files. If a node is unreachable, the command names the node's settings instead.`,
 		Example: `  sentinelctl tls init 10.0.0.1 10.0.0.2 10.0.0.3
 
   # Add a node that has both a host name and an IP address
@@ -54,7 +55,7 @@ certificates keep their names and private keys.`,
 				return exit.Usagef("usage: %s", usageLine(cmd))
 			}
 			if renew {
-				return renewCertificates(a.console, dir)
+				return renewCertificates(cmd.Context(), a, dir)
 			}
 			return makeCertificates(a.console, dir, hosts)
 		},

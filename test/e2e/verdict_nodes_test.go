@@ -100,27 +100,16 @@ func TestVerdictOnACertificate(t *testing.T) {
 	tier.Extended(t)
 	f := newSecureLab(t, "yes")
 	f.waitHealthy("a cluster")
-	f.adminCtl("tls", "init", "--dir", f.certs, "old.example")
-	cert, key := f.file("old.example", "node.crt"), f.file("old.example", "node.key")
-	ca, err := tls.LoadX509KeyPair(f.file("ca.crt"), f.file("ca.key"))
-	f.must(err)
-	old, err := tls.LoadX509KeyPair(cert, key)
-	f.must(err)
-	old.Leaf.NotAfter = time.Now().Add(-time.Minute)
-	der, err := x509.CreateCertificate(rand.Reader, old.Leaf, ca.Leaf, old.Leaf.PublicKey, ca.PrivateKey)
-	f.must(err)
-	f.must(os.WriteFile(cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
-	f.must(f.nodes[2].Stop())
-	f.nodes[2].SetEnv("SENTINELD_CONF_TLS_CERT_FILE="+cert, "SENTINELD_CONF_TLS_KEY_FILE="+key)
-	f.must(f.nodes[2].Launch())
+	expiry := time.Now().Add(-time.Minute)
+	installed := filepath.Join(t.TempDir(), "node.crt")
+	f.restartWithCertificate(installed, expiry)
 
-	const command = "sentinelctl tls init --renew"
 	for _, surface := range []string{"status", "doctor"} {
 		f.eventually(surface+" names the certificate", waitLimit, func(context.Context) error {
 			out, _ := f.ctl("", "door", surface)
-			if !strings.HasPrefix(out, "1 problem needs attention\n") || !strings.Contains(out, command+"\n") ||
+			if !strings.HasPrefix(out, "1 problem needs attention\n") || !strings.Contains(out, renewCommand+"\n") ||
 				!strings.Contains(out,
-					"node n3: its certificate expired on "+old.Leaf.NotAfter.UTC().Format("2006-01-02 15:04")) {
+					"node n3: its certificate expired on "+expiry.UTC().Format("2006-01-02 15:04")) {
 				return fmt.Errorf("it says:\n%s", out)
 			}
 			return nil
@@ -137,13 +126,89 @@ func TestVerdictOnACertificate(t *testing.T) {
 		f.endpoints[0], f.file("password"), f.file("ca.crt"), f.file("client", "client.crt"),
 		f.file("client", "client.key"))
 	f.eventually("top has the command", waitLimit, func(ctx context.Context) error {
-		return f.atTerminal(ctx, top, command, "q")
+		return f.atTerminal(ctx, top, renewCommand, "q")
 	})
-	renew := exec.CommandContext(t.Context(), paths.ctl, strings.Fields(command)[1:]...)
-	renew.Dir = t.TempDir()
-	f.must(os.Symlink(f.certs, filepath.Join(renew.Dir, "sentineld-tls")))
-	if out, err := renew.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v: %s", command, err, out)
+	if out := f.renew("node_certificate_expired"); !strings.Contains(out, "could not ask node n3") ||
+		!strings.Contains(out, `"tls-cert-file" setting`) {
+		t.Errorf("got\n%s\nwant the setting, because the node cannot be asked for its path", out)
 	}
+	f.must(os.Rename(f.file("old.example", "node.crt"), installed))
 	f.waitHealthy("the node is back")
+	f.must(f.nodes[2].Kill())
+	f.must(f.nodes[2].Launch())
+	f.waitHealthy("the node is back after a restart")
+}
+
+// TestRenewalNamesTheNodesPath checks that a renewal prints the path from the node's configuration,
+// and that a copy to that path resolves the finding.
+func TestRenewalNamesTheNodesPath(t *testing.T) {
+	tier.Extended(t)
+	f := newSecureLab(t, "yes")
+	f.waitHealthy("a cluster")
+	installed := filepath.Join(t.TempDir(), "unusual.pem")
+	f.restartWithCertificate(installed, time.Now().Add(time.Hour))
+	f.waitHealthy("the node is back")
+	out := f.renew("node_certificate_ends")
+	want := "Copy sentineld-tls/old.example/node.crt to " + installed + " on node n3.\n"
+	if !strings.Contains(out, want) || strings.Count(out, "Copy ") != 1 {
+		t.Fatalf("got\n%s\nwant only the step %q", out, want)
+	}
+	f.must(os.Rename(f.file("old.example", "node.crt"), installed))
+	f.must(f.nodes[2].Kill())
+	f.must(f.nodes[2].Launch())
+	f.waitHealthy("the node is back after a restart")
+	f.eventually("the finding is gone", waitLimit, func(context.Context) error {
+		if out, err := f.ctl("", "door", "doctor"); !strings.Contains(out, "3 of 3 nodes responded") ||
+			strings.Contains(out, renewCommand) {
+			return fmt.Errorf("got %s, %w", out, err)
+		}
+		return nil
+	})
+}
+
+const renewCommand = "sentinelctl tls init --renew"
+
+// restartWithCertificate creates a certificate for the host old.example, installs it at a path, and
+// restarts node n3 with it.
+func (f *secureLab) restartWithCertificate(installed string, expiry time.Time) {
+	f.t.Helper()
+	f.adminCtl("tls", "init", "--dir", f.certs, "old.example")
+	cert, key := f.file("old.example", "node.crt"), f.file("old.example", "node.key")
+	ca, err := tls.LoadX509KeyPair(f.file("ca.crt"), f.file("ca.key"))
+	f.must(err)
+	old, err := tls.LoadX509KeyPair(cert, key)
+	f.must(err)
+	old.Leaf.NotAfter = expiry
+	der, err := x509.CreateCertificate(rand.Reader, old.Leaf, ca.Leaf, old.Leaf.PublicKey, ca.PrivateKey)
+	f.must(err)
+	for _, file := range []string{cert, installed} {
+		f.must(os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
+	}
+	f.must(f.nodes[2].Stop())
+	f.nodes[2].SetEnv("SENTINELD_CONF_TLS_CERT_FILE="+installed, "SENTINELD_CONF_TLS_KEY_FILE="+key)
+	f.must(f.nodes[2].Launch())
+}
+
+// renew waits until doctor reports the code with [renewCommand], runs that command as printed, and
+// returns its output.
+func (f *secureLab) renew(code string) string {
+	f.t.Helper()
+	f.eventually("doctor reports "+code, waitLimit, func(context.Context) error {
+		out, err := f.ctl("", "door", "doctor", "-o", "json")
+		if !strings.Contains(out, `"`+code+`"`) || !strings.Contains(out, `"`+renewCommand+`"`) {
+			return fmt.Errorf("got %s, %w", out, err)
+		}
+		return nil
+	})
+	f.must(os.WriteFile(f.file("password"), []byte("door\n"), 0o600))
+	sh := exec.CommandContext(f.t.Context(), "sh", "-c", renewCommand)
+	sh.Dir = f.t.TempDir()
+	sh.Env = append(f.environment(), "SENTINELCTL_ENDPOINTS="+f.endpoints[0],
+		"SENTINELCTL_PASSWORD_FILE="+f.file("password"), "SENTINELCTL_CACERT="+f.file("ca.crt"),
+		"SENTINELCTL_CERT="+f.file("client", "client.crt"), "SENTINELCTL_KEY="+f.file("client", "client.key"))
+	f.must(os.Symlink(f.certs, filepath.Join(sh.Dir, "sentineld-tls")))
+	out, err := sh.CombinedOutput()
+	f.t.Logf("$ %s\n%s", renewCommand, out)
+	f.must(err)
+	return string(out)
 }

@@ -8,14 +8,17 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"runtime/pprof"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/internal/diskusage"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites/store"
@@ -35,6 +38,12 @@ func (h processInfo) Config() doctor.Config {
 		File: h.d.options.ConfigFile, ClusterName: live.ClusterName, RaftTiming: live.RaftTiming,
 		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeder.Pending(),
 		CertificateExpiry: h.d.certs.Expiry(),
+	}
+	for _, path := range h.certificatePaths() {
+		if cert, err := certs.ReadCertificate(path); err == nil {
+			out.CertificateFiles = append(out.CertificateFiles,
+				doctor.CertificateFile{Path: path, PublicKey: cert.RawSubjectPublicKeyInfo})
+		}
 	}
 	st, _, loading := h.d.node.Local()
 	for _, s := range h.d.proxy.Status() {
@@ -67,16 +76,22 @@ func (h processInfo) Config() doctor.Config {
 	return out
 }
 
+// certificatePaths returns the absolute paths of the certificate files in the effective
+// configuration.
+func (h processInfo) certificatePaths() (paths []string) {
+	tls := h.d.live.Load().TLS
+	for _, file := range []string{tls.Cert, tls.ClientCert, tls.CAFile} {
+		if path, err := filepath.Abs(file); file != "" && err == nil {
+			paths = append(paths, path)
+		}
+	}
+	return slices.Compact(paths)
+}
+
 // Files implements [diagnosis.Process]. It reports the certificate files, the disk usage of the
 // data directory and the saved lost writes.
 func (h processInfo) Files() doctor.Files {
-	out := doctor.Files{CertificateExpiry: h.d.certs.Expiry()}
-	tls := h.d.live.Load().TLS
-	for _, file := range []string{tls.Cert, tls.ClientCert, tls.CAFile} {
-		if file != "" {
-			out.Certificates = append(out.Certificates, file)
-		}
-	}
+	out := doctor.Files{CertificateExpiry: h.d.certs.Expiry(), Certificates: h.certificatePaths()}
 	if dir := h.d.config.Dir; dir != "" {
 		out.Disk, out.LostWrites = diskusage.Of(dir), store.New(dir).Pending()
 	}

@@ -101,10 +101,25 @@ func (s *Session) Diagnose(
 
 // NodeProxies lists the proxies of one node, over a separate connection with the same credentials.
 func (s *Session) NodeProxies(ctx context.Context, n *sentinelv1.Node) ([]*sentinelv1.Proxy, error) {
-	node := New(s.console)
-	node.Settings, node.password = s.Settings, s.password
-	node.Settings.Endpoints = client.HostPort(n.GetGrpc())
+	node := s.withNode(n)
 	defer node.Close()
 	list, err := node.API.ListProxies(ctx, &sentinelv1.ListProxiesRequest{})
 	return list.GetProxies(), err
+}
+
+// NodeConfig describes the configuration of one node, over a separate connection with the same
+// credentials.
+func (s *Session) NodeConfig(ctx context.Context, n *sentinelv1.Node) (*sentinelv1.ConfigExamination, error) {
+	node := s.withNode(n)
+	defer node.Close()
+	resp, err := node.API.ExamineNode(ctx, &sentinelv1.ExamineNodeRequest{})
+	return resp.GetConfig(), err
+}
+
+// withNode returns a new session that connects only to n. The caller must close it.
+func (s *Session) withNode(n *sentinelv1.Node) *Session {
+	node := New(s.console)
+	node.Settings, node.password = s.Settings, s.password
+	node.Settings.Endpoints = client.HostPort(n.GetGrpc())
+	return node
 }

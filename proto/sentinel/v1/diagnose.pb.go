@@ -612,9 +612,11 @@ type ConfigExamination struct {
 	// The earliest expiry time of the node's certificates; unset without TLS.
 	CertificateEnd *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=certificate_end,json=certificateEnd,proto3" json:"certificate_end,omitempty"`
 	// The proxies that route clients to masters and replicas.
-	Proxies       []*ProxyExamination `protobuf:"bytes,11,rep,name=proxies,proto3" json:"proxies,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Proxies []*ProxyExamination `protobuf:"bytes,11,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	// The certificate files in the effective configuration that the node can read.
+	CertificateFiles []*CertificateFile `protobuf:"bytes,12,rep,name=certificate_files,json=certificateFiles,proto3" json:"certificate_files,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ConfigExamination) Reset() {
@@ -724,6 +726,68 @@ func (x *ConfigExamination) GetProxies() []*ProxyExamination {
 	return nil
 }
 
+func (x *ConfigExamination) GetCertificateFiles() []*CertificateFile {
+	if x != nil {
+		return x.CertificateFiles
+	}
+	return nil
+}
+
+// CertificateFile is a certificate file of a node.
+type CertificateFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The absolute path on the node's host.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// The public key of the file's first certificate, as a DER-encoded SubjectPublicKeyInfo.
+	PublicKey     []byte `protobuf:"bytes,2,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CertificateFile) Reset() {
+	*x = CertificateFile{}
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CertificateFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CertificateFile) ProtoMessage() {}
+
+func (x *CertificateFile) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CertificateFile.ProtoReflect.Descriptor instead.
+func (*CertificateFile) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *CertificateFile) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *CertificateFile) GetPublicKey() []byte {
+	if x != nil {
+		return x.PublicKey
+	}
+	return nil
+}
+
 // ProxyExamination is a proxy of a node.
 type ProxyExamination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -740,7 +804,7 @@ type ProxyExamination struct {
 
 func (x *ProxyExamination) Reset() {
 	*x = ProxyExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +816,7 @@ func (x *ProxyExamination) String() string {
 func (*ProxyExamination) ProtoMessage() {}
 
 func (x *ProxyExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +829,7 @@ func (x *ProxyExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyExamination.ProtoReflect.Descriptor instead.
 func (*ProxyExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{6}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProxyExamination) GetMaster() string {
@@ -818,7 +882,7 @@ type DiskExamination struct {
 
 func (x *DiskExamination) Reset() {
 	*x = DiskExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -830,7 +894,7 @@ func (x *DiskExamination) String() string {
 func (*DiskExamination) ProtoMessage() {}
 
 func (x *DiskExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -843,7 +907,7 @@ func (x *DiskExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskExamination.ProtoReflect.Descriptor instead.
 func (*DiskExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{7}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DiskExamination) GetDir() string {
@@ -916,7 +980,7 @@ type PortExamination struct {
 
 func (x *PortExamination) Reset() {
 	*x = PortExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -928,7 +992,7 @@ func (x *PortExamination) String() string {
 func (*PortExamination) ProtoMessage() {}
 
 func (x *PortExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -941,7 +1005,7 @@ func (x *PortExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortExamination.ProtoReflect.Descriptor instead.
 func (*PortExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{8}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PortExamination) GetRaftId() string {
@@ -985,7 +1049,7 @@ type NameExamination struct {
 
 func (x *NameExamination) Reset() {
 	*x = NameExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1061,7 @@ func (x *NameExamination) String() string {
 func (*NameExamination) ProtoMessage() {}
 
 func (x *NameExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1074,7 @@ func (x *NameExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameExamination.ProtoReflect.Descriptor instead.
 func (*NameExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{9}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NameExamination) GetHost() string {
@@ -1049,7 +1113,7 @@ type InstanceExamination struct {
 
 func (x *InstanceExamination) Reset() {
 	*x = InstanceExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1061,7 +1125,7 @@ func (x *InstanceExamination) String() string {
 func (*InstanceExamination) ProtoMessage() {}
 
 func (x *InstanceExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1074,7 +1138,7 @@ func (x *InstanceExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceExamination.ProtoReflect.Descriptor instead.
 func (*InstanceExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{10}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *InstanceExamination) GetMaster() string {
@@ -1116,7 +1180,7 @@ type CollectBundleRequest struct {
 
 func (x *CollectBundleRequest) Reset() {
 	*x = CollectBundleRequest{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1128,7 +1192,7 @@ func (x *CollectBundleRequest) String() string {
 func (*CollectBundleRequest) ProtoMessage() {}
 
 func (x *CollectBundleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1141,7 +1205,7 @@ func (x *CollectBundleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectBundleRequest.ProtoReflect.Descriptor instead.
 func (*CollectBundleRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{11}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CollectBundleRequest) GetOwnOnly() bool {
@@ -1167,7 +1231,7 @@ type CollectBundleResponse struct {
 
 func (x *CollectBundleResponse) Reset() {
 	*x = CollectBundleResponse{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1243,7 @@ func (x *CollectBundleResponse) String() string {
 func (*CollectBundleResponse) ProtoMessage() {}
 
 func (x *CollectBundleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1256,7 @@ func (x *CollectBundleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectBundleResponse.ProtoReflect.Descriptor instead.
 func (*CollectBundleResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{12}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CollectBundleResponse) GetNodeId() string {
@@ -1237,7 +1301,7 @@ type CompareInstancesRequest struct {
 
 func (x *CompareInstancesRequest) Reset() {
 	*x = CompareInstancesRequest{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1249,7 +1313,7 @@ func (x *CompareInstancesRequest) String() string {
 func (*CompareInstancesRequest) ProtoMessage() {}
 
 func (x *CompareInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1262,7 +1326,7 @@ func (x *CompareInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareInstancesRequest.ProtoReflect.Descriptor instead.
 func (*CompareInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{13}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CompareInstancesRequest) GetConsistency() Consistency {
@@ -1307,7 +1371,7 @@ type CompareInstancesResponse struct {
 
 func (x *CompareInstancesResponse) Reset() {
 	*x = CompareInstancesResponse{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1319,7 +1383,7 @@ func (x *CompareInstancesResponse) String() string {
 func (*CompareInstancesResponse) ProtoMessage() {}
 
 func (x *CompareInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1332,7 +1396,7 @@ func (x *CompareInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareInstancesResponse.ProtoReflect.Descriptor instead.
 func (*CompareInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{14}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CompareInstancesResponse) GetClusterId() string {
@@ -1407,7 +1471,7 @@ type InstanceDifference struct {
 
 func (x *InstanceDifference) Reset() {
 	*x = InstanceDifference{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1419,7 +1483,7 @@ func (x *InstanceDifference) String() string {
 func (*InstanceDifference) ProtoMessage() {}
 
 func (x *InstanceDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1432,7 +1496,7 @@ func (x *InstanceDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceDifference.ProtoReflect.Descriptor instead.
 func (*InstanceDifference) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{15}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *InstanceDifference) GetInstance() string {
@@ -1477,7 +1541,7 @@ type ComparisonStep struct {
 
 func (x *ComparisonStep) Reset() {
 	*x = ComparisonStep{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1553,7 @@ func (x *ComparisonStep) String() string {
 func (*ComparisonStep) ProtoMessage() {}
 
 func (x *ComparisonStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1566,7 @@ func (x *ComparisonStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparisonStep.ProtoReflect.Descriptor instead.
 func (*ComparisonStep) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{16}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ComparisonStep) GetInstance() string {
@@ -1578,7 +1642,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\tunreached\x18\x10 \x03(\v2 .sentinel.v1.InstanceExaminationR\tunreached\x12\x16\n" +
 	"\x06braked\x18\x11 \x01(\tR\x06braked\x12%\n" +
 	"\x0emore_unreached\x18\x12 \x01(\bR\rmoreUnreached\x12)\n" +
-	"\x10masters_unjudged\x18\x13 \x01(\rR\x0fmastersUnjudged\"\xbd\x03\n" +
+	"\x10masters_unjudged\x18\x13 \x01(\rR\x0fmastersUnjudged\"\x88\x04\n" +
 	"\x11ConfigExamination\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x16\n" +
 	"\x06faults\x18\x02 \x03(\tR\x06faults\x12\x1a\n" +
@@ -1592,7 +1656,12 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\rcluster_peers\x18\t \x03(\tR\fclusterPeers\x12C\n" +
 	"\x0fcertificate_end\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x0ecertificateEnd\x127\n" +
-	"\aproxies\x18\v \x03(\v2\x1d.sentinel.v1.ProxyExaminationR\aproxies\"n\n" +
+	"\aproxies\x18\v \x03(\v2\x1d.sentinel.v1.ProxyExaminationR\aproxies\x12I\n" +
+	"\x11certificate_files\x18\f \x03(\v2\x1c.sentinel.v1.CertificateFileR\x10certificateFiles\"D\n" +
+	"\x0fCertificateFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
+	"\n" +
+	"public_key\x18\x02 \x01(\fR\tpublicKey\"n\n" +
 	"\x10ProxyExamination\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12\x12\n" +
@@ -1680,7 +1749,7 @@ func file_proto_sentinel_v1_diagnose_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_sentinel_v1_diagnose_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_proto_sentinel_v1_diagnose_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_proto_sentinel_v1_diagnose_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_proto_sentinel_v1_diagnose_proto_goTypes = []any{
 	(PortKind)(0),                    // 0: sentinel.v1.PortKind
 	(*DiagnoseRequest)(nil),          // 1: sentinel.v1.DiagnoseRequest
@@ -1689,56 +1758,58 @@ var file_proto_sentinel_v1_diagnose_proto_goTypes = []any{
 	(*ExamineNodeRequest)(nil),       // 4: sentinel.v1.ExamineNodeRequest
 	(*ExamineNodeResponse)(nil),      // 5: sentinel.v1.ExamineNodeResponse
 	(*ConfigExamination)(nil),        // 6: sentinel.v1.ConfigExamination
-	(*ProxyExamination)(nil),         // 7: sentinel.v1.ProxyExamination
-	(*DiskExamination)(nil),          // 8: sentinel.v1.DiskExamination
-	(*PortExamination)(nil),          // 9: sentinel.v1.PortExamination
-	(*NameExamination)(nil),          // 10: sentinel.v1.NameExamination
-	(*InstanceExamination)(nil),      // 11: sentinel.v1.InstanceExamination
-	(*CollectBundleRequest)(nil),     // 12: sentinel.v1.CollectBundleRequest
-	(*CollectBundleResponse)(nil),    // 13: sentinel.v1.CollectBundleResponse
-	(*CompareInstancesRequest)(nil),  // 14: sentinel.v1.CompareInstancesRequest
-	(*CompareInstancesResponse)(nil), // 15: sentinel.v1.CompareInstancesResponse
-	(*InstanceDifference)(nil),       // 16: sentinel.v1.InstanceDifference
-	(*ComparisonStep)(nil),           // 17: sentinel.v1.ComparisonStep
-	(Consistency)(0),                 // 18: sentinel.v1.Consistency
-	(*Finding)(nil),                  // 19: sentinel.v1.Finding
-	(NodeRole)(0),                    // 20: sentinel.v1.NodeRole
-	(*timestamppb.Timestamp)(nil),    // 21: google.protobuf.Timestamp
-	(*Address)(nil),                  // 22: sentinel.v1.Address
+	(*CertificateFile)(nil),          // 7: sentinel.v1.CertificateFile
+	(*ProxyExamination)(nil),         // 8: sentinel.v1.ProxyExamination
+	(*DiskExamination)(nil),          // 9: sentinel.v1.DiskExamination
+	(*PortExamination)(nil),          // 10: sentinel.v1.PortExamination
+	(*NameExamination)(nil),          // 11: sentinel.v1.NameExamination
+	(*InstanceExamination)(nil),      // 12: sentinel.v1.InstanceExamination
+	(*CollectBundleRequest)(nil),     // 13: sentinel.v1.CollectBundleRequest
+	(*CollectBundleResponse)(nil),    // 14: sentinel.v1.CollectBundleResponse
+	(*CompareInstancesRequest)(nil),  // 15: sentinel.v1.CompareInstancesRequest
+	(*CompareInstancesResponse)(nil), // 16: sentinel.v1.CompareInstancesResponse
+	(*InstanceDifference)(nil),       // 17: sentinel.v1.InstanceDifference
+	(*ComparisonStep)(nil),           // 18: sentinel.v1.ComparisonStep
+	(Consistency)(0),                 // 19: sentinel.v1.Consistency
+	(*Finding)(nil),                  // 20: sentinel.v1.Finding
+	(NodeRole)(0),                    // 21: sentinel.v1.NodeRole
+	(*timestamppb.Timestamp)(nil),    // 22: google.protobuf.Timestamp
+	(*Address)(nil),                  // 23: sentinel.v1.Address
 }
 var file_proto_sentinel_v1_diagnose_proto_depIdxs = []int32{
-	18, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
-	19, // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
+	19, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
+	20, // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
 	3,  // 2: sentinel.v1.DiagnoseResponse.summary:type_name -> sentinel.v1.DiagnosisSummary
-	20, // 3: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
-	21, // 4: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
-	21, // 5: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
+	21, // 3: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
+	22, // 4: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
+	22, // 5: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
 	6,  // 6: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
-	8,  // 7: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
-	9,  // 8: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
-	10, // 9: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
-	11, // 10: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
-	21, // 11: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
-	7,  // 12: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
-	0,  // 13: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
-	22, // 14: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
-	22, // 15: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
-	18, // 16: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
-	16, // 17: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
-	17, // 18: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
-	1,  // 19: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
-	4,  // 20: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
-	12, // 21: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
-	14, // 22: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
-	2,  // 23: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
-	5,  // 24: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
-	13, // 25: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
-	15, // 26: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
-	23, // [23:27] is the sub-list for method output_type
-	19, // [19:23] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	9,  // 7: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
+	10, // 8: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
+	11, // 9: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
+	12, // 10: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
+	22, // 11: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
+	8,  // 12: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
+	7,  // 13: sentinel.v1.ConfigExamination.certificate_files:type_name -> sentinel.v1.CertificateFile
+	0,  // 14: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
+	23, // 15: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
+	23, // 16: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
+	19, // 17: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
+	17, // 18: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
+	18, // 19: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
+	1,  // 20: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
+	4,  // 21: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
+	13, // 22: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
+	15, // 23: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
+	2,  // 24: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
+	5,  // 25: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
+	14, // 26: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
+	16, // 27: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
+	24, // [24:28] is the sub-list for method output_type
+	20, // [20:24] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_diagnose_proto_init() }
@@ -1755,7 +1826,7 @@ func file_proto_sentinel_v1_diagnose_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_diagnose_proto_rawDesc), len(file_proto_sentinel_v1_diagnose_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
