@@ -39,7 +39,7 @@ func (b *backupPlan) add(rep *reporter, w MasterView, in raftfsm.Instance) {
 func (b *backupPlan) advice() (s string) {
 	if len(b.savedOnHost) > 0 {
 		s += ". When BGSAVE has finished on " + text.JoinFirstFew(b.savedOnHost, ", ") +
-			", copy the RDB file out of the Redis data directory, because the next resync overwrites it"
+			", copy the RDB file to another directory, because a resync overwrites it"
 	}
 	if b.refusesStale {
 		s += ". If BGSAVE fails with MASTERDOWN, set replica-serve-stale-data to yes first"

@@ -111,7 +111,8 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 	}
 	if cause := w.Seen(m.Address).CurrentCause(); aboutRestart &&
 		(cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
-		f.Advice = "the Redis process may still be running with all its data. If so, do not kill it: unblock it or fix the network. If the process is gone, " + f.Advice
+		f.Advice = "if Redis is still running, do not kill it: unblock it or fix the network. If it has exited, " +
+			f.Advice
 	}
 	if has(failover.BlockPaused) {
 		f.setAdvice(f.Advice+". Automatic failover is paused, so you must also resume it",
@@ -123,8 +124,7 @@ const setPriorityCommand = "{redis-cli} CONFIG SET replica-priority 100"
 
 // restorePriorityAdvice ends the advice for an emergency override. The promotion runs CONFIG
 // REWRITE, so a restart does not undo the override.
-const restorePriorityAdvice = ". After the failover, set replica-priority back to 0 and run CONFIG REWRITE, " +
-	"because the promotion saves the temporary value to the configuration file"
+const restorePriorityAdvice = ". After the failover, set replica-priority back to 0 and run CONFIG REWRITE"
 
 // overridePriorityAdvice is the advice to make a replica with priority 0 eligible for promotion.
 func overridePriorityAdvice(a raftfsm.Addr) string {
@@ -211,8 +211,7 @@ func backUpFirst(f *Finding, rep *reporter, w MasterView, replicas []raftfsm.Ins
 		names = append(names, in.Addr.String())
 	}
 	f.setAdvice(
-		fmt.Sprintf("back up %s first. A replica whose replication offset cannot be compared with the master's "+
-			"may have newer keys, which a resync would delete%s. After the backup, %s",
+		fmt.Sprintf("back up %s first, because a resync could delete newer keys there%s. After the backup, %s",
 			text.JoinFirstFew(names, ", "), b.advice(), f.Advice),
 		b.commands...)
 }

@@ -22,14 +22,17 @@ func reportHold(rep *reporter, w MasterView) {
 		if atStake {
 			b.add(rep, w, in)
 		}
+		// An adoption does not rewrite the file of the instance, which could restart as a replica.
 		adopt := "sentinelctl resume " + text.Args(m.Name, "--adopt", in.Addr.String())
 		switch {
 		case in.Addr == m.Address:
 		case w.isMaster(in):
-			choices = append(choices, fmt.Sprintf("to keep %s instead, run: %s", in.Addr, adopt))
+			choices = append(choices,
+				fmt.Sprintf("to keep %s instead, run CONFIG REWRITE on it, then: %s", in.Addr, adopt))
 		case atStake && !o.Down && o.Info != nil && in.Quarantine == nil:
 			choices = append(choices,
-				fmt.Sprintf("to keep %s instead, run REPLICAOF NO ONE on it, and then: %s", in.Addr, adopt))
+				fmt.Sprintf("to keep %s instead, run REPLICAOF NO ONE and CONFIG REWRITE on it, then: %s",
+					in.Addr, adopt))
 		}
 	}
 	f.setAdvice(f.Advice+b.advice()+strings.Join(choices, "; "), append(f.Commands, b.commands...)...)

@@ -21,7 +21,8 @@ func TestHoldBackups(t *testing.T) {
 		},
 		"empty master": {
 			func(s *scene) { s.master.Info.Keys, s.replica.Info.MasterLinkUp = 0, false },
-			"redis-cli -h r2 -p 6379 BGSAVE", "REPLICAOF NO ONE on it, and then: sentinelctl resume m --adopt r2:6379",
+			"redis-cli -h r2 -p 6379 BGSAVE",
+			"REPLICAOF NO ONE and CONFIG REWRITE on it, then: sentinelctl resume m --adopt r2:6379",
 		},
 		"replica is loading": {
 			func(s *scene) { s.replica.Info.Loading, s.replica.Info.MasterLinkUp = true, false },

@@ -86,7 +86,9 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 	case !readable:
 		rep.addForInstance(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits",
 			what).setAdvice(
-			"check the master's log to see why each full resync fails. If you grant CONFIG GET to sentineld's user, sentinelctl status shows which limit to raise, and how",
+			"check the master's log to see why each full resync fails. If you grant CONFIG GET to sentineld's user, "+
+				"sentinelctl status shows which limit to raise, and how. "+
+				"Persist the permission with ACL SAVE or CONFIG REWRITE",
 			rep.withACLRules("config get").expand(master.Addr, "{redis-cli} ACL SETUSER {value}"),
 			rep.expand(master.Addr, "sentinelctl doctor {master}"))
 	case limit > 0 && (disconnects > c.Disconnects || !counted && written >= limit/2):
