@@ -138,4 +138,9 @@ func TestCompareDuringPasswordChange(t *testing.T) {
 		l.must(v.Restart(ctx))
 	}
 	s.waitSettled(master)
+	l.crashAndStart(master.Process)
+	for _, v := range s.Servers {
+		s.waitSetting(v, "masteruser", "new")
+		s.waitSetting(v, "masterauth", "new")
+	}
 }

@@ -131,6 +131,18 @@ func (l *testLab) checkLostWritesKept(name string, databases []int) {
 		l.t.Errorf("no event says %q:%s", told, formatEvents(events))
 	}
 	s.checkReplay(kept[3], to, want)
+
+	// The replayed writes are replicated, so the old master has them again after a restart.
+	l.crashAndStart(old.Process)
+	s.eventually("the old master has the replayed writes", waitLimit, func(ctx context.Context) error {
+		if err := s.Replicating(ctx, to); err != nil {
+			return err
+		}
+		if got := s.keys(old); !reflect.DeepEqual(got, want) {
+			return fmt.Errorf("the keys differ: %s", keyDiff(got, want))
+		}
+		return nil
+	})
 }
 
 // checkReplay replays a file of lost writes to the master with the commands that the finding

@@ -10,16 +10,19 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// TestIncidentFitsScreen checks that status shows one incident within 24 lines of 80 columns. Each
-// incident has its own cluster, because status shows all masters.
+// TestIncidentFitsScreen checks that status and explain show one incident within 24 lines of 80
+// columns. Each incident has its own cluster, because status shows all masters.
 func TestIncidentFitsScreen(t *testing.T) {
 	tier.Extended(t)
 	for name, incident := range map[string]func(*testLab){
-		"dead master": func(l *testLab) { screenOfDeadMaster(l, 1, (*server).Kill) },
-		"hung master": func(l *testLab) { screenOfDeadMaster(l, 2, (*server).Freeze) },
-		"paused":      screenOfPausedMaster,
-		"dead node":   screenOfDeadNode,
-		"held":        screenOfHeldGroup,
+		"dead master":            func(l *testLab) { screenOfDeadMaster(l, 1, (*server).Kill) },
+		"hung master":            func(l *testLab) { screenOfDeadMaster(l, 2, (*server).Freeze) },
+		"paused":                 screenOfPausedMaster,
+		"dead node":              screenOfDeadNode,
+		"held":                   func(l *testLab) { screenOfHeldGroup(l, 1) },
+		"held with two replicas": func(l *testLab) { screenOfHeldGroup(l, 2) },
+		"backup of a replica":    func(l *testLab) { screenOfBackup(l, 1, (*server).Kill) },
+		"backup and hung master": func(l *testLab) { screenOfBackup(l, 2, (*server).Freeze) },
 	} {
 		t.Run(name, func(t *testing.T) { incident(newLab(t)) })
 	}
@@ -49,8 +52,18 @@ func screenOfDeadMaster(l *testLab, replicas int, fail func(*server) error) {
 	}
 }
 
+// screenOfBackup is like [screenOfDeadMaster], but the first replica has another replication
+// history, so the advice begins with a backup.
+func screenOfBackup(l *testLab, replicas int, fail func(*server) error) {
+	s := l.newDivergedGroup("orders", replicas)
+	l.must(fail(s.Servers[0]))
+	s.waitFinding("master_down", "back up "+s.Servers[1].At+" first")
+	s.waitFinding("no_promotable")
+	s.statusFits("BGSAVE", "only if it saved its data on shutdown")
+}
+
 func screenOfPausedMaster(l *testLab) {
-	s := l.newGroup("orders", groupOptions{replicas: 1})
+	s := l.newGroup("orders", groupOptions{replicas: 2})
 	s.sentinelctl("pause", s.Name, "--reason", "replacing disks")
 	l.must(s.Servers[0].Kill())
 	s.waitFinding("master_down", "resume automatic failover")
@@ -68,31 +81,37 @@ func screenOfDeadNode(l *testLab) {
 	s.statusFits("systemctl start sentineld", "sentinelctl set orders quorum=2")
 }
 
-func screenOfHeldGroup(l *testLab) {
-	s := l.newServers("orders", groupOptions{replicas: 1, config: []string{"replica-priority 0"}})
+func screenOfHeldGroup(l *testLab, replicas int) {
+	s := l.newServers("orders", groupOptions{replicas: replicas, config: []string{"replica-priority 0"}})
 	ctx, master, replica := l.t.Context(), s.Servers[0], s.Servers[1]
 	s.fill(master)
 	s.monitor(l.Nodes[0], steady)
 	s.waitSettled(master)
 	s.setOption("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
-	l.eventually("the replica has the keys", waitLimit, func(ctx context.Context) error {
-		return checkFilled(ctx, replica)
-	})
+	for _, v := range s.Servers[1:] {
+		l.eventually(v.Name()+" has the keys", waitLimit, func(ctx context.Context) error {
+			return checkFilled(ctx, v)
+		})
+	}
 	l.must(master.Kill())
-	l.must(replica.Client.Do(ctx, "REPLICAOF", "127.0.0.1", "0").Err())
+	for _, v := range s.Servers[1:] {
+		l.must(v.Client.Do(ctx, "REPLICAOF", "127.0.0.1", "0").Err())
+	}
 	l.must(master.Start(ctx))
 	adopt := "sentinelctl resume orders --adopt " + replica.At
 	s.waitFinding("held", "When BGSAVE has finished", adopt)
 	if out := s.statusFits("Any data that is not on that instance is lost"); !strings.Contains(out, adopt) {
 		l.t.Errorf("want %q on one line", adopt)
 	}
-	s.onTerminal("explain orders")
 }
 
-// statusFits checks that the output of status has the phrases and at most 24 lines, and returns the
-// output.
+// statusFits checks that status and explain print at most 24 lines, and that status prints the
+// phrases. It returns the output of status.
 func (s *group) statusFits(phrases ...string) string {
 	s.t.Helper()
+	if n := strings.Count(s.onTerminal("explain "+s.Name), "\n"); n > 24 {
+		s.t.Errorf("explain prints %d lines, want at most 24", n)
+	}
 	out := s.onTerminal("status")
 	if n := strings.Count(out, "\n"); n > 24 {
 		s.t.Errorf("status prints %d lines, want at most 24", n)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -240,11 +241,19 @@ func (s *group) resolve(f *sentinelv1.Finding) {
 	s.waitFindingGone(f.GetCode())
 }
 
+// crashAndStart kills a process, so that it can save nothing on shutdown, and starts it again.
+func (l *testLab) crashAndStart(p *harness.Process) {
+	l.t.Helper()
+	l.must(p.Kill())
+	l.must(p.Start(l.t.Context()))
+}
+
 // configSet matches a printed command that changes a setting.
 var configSet = regexp.MustCompile(`-p (\d+) CONFIG SET (\S+)`)
 
 // survivesRestart restarts each instance whose settings the commands of a finding have changed, and
-// checks that it keeps them.
+// checks that it keeps them. The faulty values must come from the configuration file or be defaults,
+// or else the restart alone would fix them: see [group.configureInFile].
 func (s *group) survivesRestart(f *sentinelv1.Finding) {
 	s.t.Helper()
 	changes := configSet.FindAllStringSubmatch(strings.Join(f.GetCommands(), "\n"), -1)
@@ -255,8 +264,7 @@ func (s *group) survivesRestart(f *sentinelv1.Finding) {
 		v, name := s.Server("127.0.0.1:"+change[1]), change[2]
 		want, err := v.Client.ConfigGet(s.t.Context(), name).Result()
 		s.must(err)
-		s.must(v.Kill())
-		s.must(v.Start(s.t.Context()))
+		s.crashAndStart(v.Process)
 		s.eventually(v.Name()+" keeps "+name+" after a restart", waitLimit, func(ctx context.Context) error {
 			if got, err := v.Client.ConfigGet(ctx, name).Result(); err != nil || got[name] != want[name] {
 				return fmt.Errorf("got %v, %w; want %v", got, err, want)

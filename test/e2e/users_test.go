@@ -127,4 +127,10 @@ func TestDefaultUserKeepsItsPassword(t *testing.T) {
 		t.Errorf("got %q; want a refusal to remove the default user", out)
 	}
 	l.ctl(n, 7, "user", "list")
+
+	l.crashAndStart(n.Process)
+	l.eventually("the password works after a restart", waitLimit, func(ctx context.Context) error {
+		return l.client(n.Addr(), password).Do(ctx, "SENTINEL", "MASTERS").Err()
+	})
+	l.ctl(n, 7, "user", "list")
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -30,6 +32,7 @@ func TestVerdictOnGroups(t *testing.T) {
 		"dead master that kept nothing":       deadWithoutDisk,
 		"dead master with its data on disk":   deadWithDisk,
 		"dead master with an outdated RDB":    deadWithOldRDB,
+		"dead master and a diverged replica":  deadWithDivergedReplica,
 		"paused master dies":                  pausedMasterDies,
 		"client writes to a former master":    writesToFormerMaster,
 		"full copies never finish":            resyncsNeverFinish,
@@ -61,6 +64,24 @@ func (s *group) configure(v *server, setting ...string) {
 	for i := 0; i < len(setting); i += 2 {
 		s.must(v.Client.ConfigSet(s.t.Context(), setting[i], setting[i+1]).Err())
 	}
+}
+
+// configureInFile is like [group.configure], but the settings survive a restart.
+func (s *group) configureInFile(v *server, setting ...string) {
+	s.t.Helper()
+	s.configure(v, setting...)
+	s.must(v.Client.ConfigRewrite(s.t.Context()).Err())
+}
+
+// waitSetting waits until a server has a value for a setting.
+func (s *group) waitSetting(v *server, name, want string) {
+	s.t.Helper()
+	s.eventually(v.Name()+" has "+name+" "+want, waitLimit, func(ctx context.Context) error {
+		if got, err := v.Client.ConfigGet(ctx, name).Result(); err != nil || got[name] != want {
+			return fmt.Errorf("got %v, %w", got, err)
+		}
+		return nil
+	})
 }
 
 // repeat calls do in a goroutine, with a pause between calls, until stop is called or the test
@@ -111,8 +132,67 @@ func deadWithOldRDB(l *testLab) {
 		return s.Servers[1].Client.Get(ctx, "newer").Err()
 	})
 	l.must(master.Kill())
-	s.resolve(s.waitFinding("master_down", "only if it saved its data on shutdown", "replica-priority"))
-	s.checkHasKey(s.waitNewMaster(master), "newer")
+	s.resolve(s.waitFinding("master_down", "only if it saved its data on shutdown", "back to 0 and run CONFIG REWRITE"))
+	next := s.waitNewMaster(master)
+	l.must(master.Start(ctx))
+	s.waitSettled(next)
+	s.checkHasKey(next, "newer")
+	s.checkHasKey(master, "newer")
+	s.configureInFile(next, "replica-priority", "0") // the last step of the advice
+	l.crashAndStart(next.Process)
+	s.waitSetting(next, "replica-priority", "0")
+}
+
+// newDivergedGroup starts a group whose master has an outdated RDB file and whose replicas have
+// priority 0. The first replica is disconnected, and has its own replication history with the key
+// "only-here".
+func (l *testLab) newDivergedGroup(name string, replicas int) *group {
+	s := l.newServers(name, groupOptions{replicas: replicas, config: []string{"replica-priority 0", "save 3600 1"}})
+	ctx, master, replica := l.t.Context(), s.Servers[0], s.Servers[1]
+	l.must(master.Client.Save(ctx).Err())
+	l.must(master.Client.Set(ctx, "newer", "x", 0).Err())
+	s.monitor(l.Nodes[0], groupOptions{})
+	s.waitSettled(master)
+	s.setOption("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
+	s.configure(replica, "masterauth", "wrong", "replica-read-only", "no")
+	tx := replica.Client.TxPipeline() // the nodes never see the replica as a master
+	tx.Do(ctx, "REPLICAOF", "NO", "ONE")
+	tx.Set(ctx, "only-here", "x", 0)
+	tx.Do(ctx, "REPLICAOF", "127.0.0.1", master.Port())
+	tx.ConfigSet(ctx, "replica-read-only", "yes")
+	_, err := tx.Exec(ctx)
+	l.must(err)
+	return s
+}
+
+func deadWithDivergedReplica(l *testLab) {
+	s := l.newDivergedGroup("diverged", 1)
+	replica := s.Servers[1]
+	l.must(s.Servers[0].Kill())
+	backup := s.restoreBackup(s.waitFinding("master_down", "back up "+replica.At+" first"), replica)
+	s.checkHasKey(backup, "only-here")
+}
+
+// restoreBackup runs the commands of a finding, which must make v save an RDB file. It returns a new
+// server that has loaded a copy of the file.
+func (s *group) restoreBackup(f *sentinelv1.Finding, v *server) *server {
+	s.t.Helper()
+	file := filepath.Join(v.Dir(), "dump.rdb")
+	s.must(os.RemoveAll(file))
+	s.runCommands(f)
+	var data []byte
+	s.eventually(v.Name()+" has saved its data", waitLimit, func(context.Context) (err error) {
+		data, err = os.ReadFile(file)
+		return err
+	})
+	name := s.Name + "-backup"
+	backup := s.emptyGroup(name).add(harness.RedisOptions{Name: name})
+	s.must(os.WriteFile(filepath.Join(backup.Dir(), "dump.rdb"), data, 0o600))
+	s.crashAndStart(backup.Process)
+	s.eventually("the backup is loaded", waitLimit, func(ctx context.Context) error {
+		return backup.Client.DBSize(ctx).Err()
+	})
+	return backup
 }
 
 func pausedMasterDies(l *testLab) {
@@ -126,17 +206,19 @@ func pausedMasterDies(l *testLab) {
 func writesToFormerMaster(l *testLab) {
 	s := l.newGroup("writable", steady)
 	former, master := s.Servers[0], s.Servers[1]
-	s.configure(former, "replica-read-only", "no")
+	s.configureInFile(former, "replica-read-only", "no")
 	s.sentinelctl("switchover", s.Name, "--to", s.Servers[1].At)
 	s.waitSettled(master)
 	stray := l.client(former.At, "")
 	l.must(stray.Do(l.t.Context(), "CLIENT", "SETNAME", "billing").Err())
 	l.must(stray.Set(l.t.Context(), "only-here", "secret", 0).Err())
-	s.resolve(s.waitFindingShown("replica_written", former.At, "127.0.0.1 billing (SET)"))
+	f := s.waitFindingShown("replica_written", former.At, "127.0.0.1 billing (SET)")
+	s.resolve(f)
 	s.checkHasKey(master, "only-here")
 	if err := stray.Set(l.t.Context(), "more", "x", 0).Err(); err == nil {
 		l.t.Error("the former master still takes writes")
 	}
+	s.survivesRestart(f)
 }
 
 // hideSettings denies CONFIG GET to the user of the nodes, like the ACL that Redis documents for
@@ -148,13 +230,19 @@ func (s *group) hideSettings(v *server) {
 
 func hiddenWritable(l *testLab) {
 	s := l.newMisconfiguredGroup("hidden", func(s *group, _, replica *server) {
-		s.configure(replica, "replica-read-only", "no")
+		s.configureInFile(replica, "replica-read-only", "no")
 		s.hideSettings(replica)
 	})
 	s.waitFindingGone("not_examined")
 	l.must(l.client(s.Servers[1].At, "").Set(l.t.Context(), "only-here", "x", 0).Err())
 	s.resolve(s.waitFindingShown("replica_written", s.Servers[1].At, "127.0.0.1 (SET)"))
 	s.checkHasKey(s.Servers[0], "only-here")
+	l.crashAndStart(s.Servers[1].Process)
+	s.waitSettled(s.Servers[0])
+	if err := l.client(s.Servers[1].At, "").Set(l.t.Context(), "more", "x", 0).Err(); !redis.HasErrorPrefix(err,
+		"READONLY") {
+		l.t.Errorf("after a restart, a write to the replica returns %v; want READONLY", err)
+	}
 }
 
 // keysOfAReplica writes a key to a replica and makes the replica read-only again before the group
@@ -190,9 +278,11 @@ func resyncsNeverFinish(l *testLab) {
 	s.restoreReplication(replica)
 	s.runCommands(s.waitFindingShown("copies_repeat", "full resyncs since", replica.At,
 		"not allowed to read the master's limits"))
-	s.resolve(s.waitFindingShown("copies_repeat", "full resyncs since", replica.At,
-		"client-output-buffer-limit of 262144 bytes"))
+	f := s.waitFindingShown("copies_repeat", "full resyncs since", replica.At,
+		"client-output-buffer-limit of 262144 bytes")
+	s.resolve(f)
 	s.waitSettled(master)
+	s.survivesRestart(f)
 }
 
 func resyncsTimeOut(l *testLab) {
@@ -200,7 +290,7 @@ func resyncsTimeOut(l *testLab) {
 	master, replica := s.Servers[0], s.Servers[1]
 	s.breakReplication(replica)
 	s.configure(master, "repl-backlog-size", "16kb", "repl-diskless-sync", "yes", "rdb-key-save-delay", "999000")
-	s.configure(replica, "repl-timeout", "1")
+	s.configureInFile(replica, "repl-timeout", "1")
 	// Each key takes a second to save, and nothing is sent before the last.
 	for _, key := range []string{"a", "b", "c", "d"} {
 		l.must(master.Client.Set(l.t.Context(), key, strings.Repeat("x", 100_000), 0).Err())
@@ -240,7 +330,7 @@ func commandBlocksMasters(l *testLab) {
 func newMasterIsSmaller(l *testLab) {
 	s := l.newGroup("smaller", steady)
 	small := s.Servers[1]
-	s.configure(small, "maxmemory", "4mb", "maxmemory-policy", "allkeys-lru")
+	s.configureInFile(small, "maxmemory", "4mb", "maxmemory-policy", "allkeys-lru")
 	for _, args := range [][]string{{"explain", s.Name}, {"switchover", s.Name, "--dry-run"}} {
 		s.eventually(args[0]+" warns", waitLimit, func(context.Context) error {
 			if out := s.sentinelctl(args...); !strings.Contains(out, small.At+" has maxmemory 4.0 MiB") {
@@ -294,6 +384,11 @@ func removeSentinel(l *testLab, password string) {
 	}
 	l.must(s.atTerminal(ctx, f.GetCommands()[0], shown, typed))
 	s.waitFindingGone("sentinels_active")
+	l.crashAndStart(sentinel.Process)
+	masters, err := l.client(sentinel.Addr(), password).Do(l.t.Context(), "SENTINEL", "MASTERS").Slice()
+	if err != nil || len(masters) > 0 {
+		l.t.Errorf("after a restart, the Sentinel monitors %v, %v; want no master", masters, err)
+	}
 }
 
 // The only copy of the data is on a replica whose link is down, so redis-cli --rdb does not work.
@@ -311,19 +406,22 @@ func heldMasterIsEmpty(l *testLab) {
 	l.must(replica.Client.Do(ctx, "REPLICAOF", "127.0.0.1", "0").Err())
 	l.must(master.Start(ctx))
 	adopt := "sentinelctl resume " + s.Name + " --adopt " + replica.At
-	f := s.waitFinding("held", "When BGSAVE has finished on "+replica.At, adopt)
-	file := filepath.Join(replica.Dir(), "dump.rdb")
-	l.must(os.RemoveAll(file))
-	s.runCommands(f)
-	l.eventually("the replica has saved its data", waitLimit, func(context.Context) error {
-		_, err := os.Stat(file)
-		return err
-	})
+	f := s.waitFinding("held", "When BGSAVE has finished on "+replica.At, "REPLICAOF NO ONE and CONFIG REWRITE", adopt)
+	l.must(checkFilled(ctx, s.restoreBackup(f, replica)))
 	l.must(replica.Client.Do(ctx, "REPLICAOF", "NO", "ONE").Err())
+	l.must(replica.Client.ConfigRewrite(ctx).Err())
 	s.sentinelctl("resume", s.Name, "--adopt", replica.At, "--yes")
 	s.waitSettled(replica)
 	l.eventually("the former master has the keys", waitLimit, func(ctx context.Context) error {
 		return checkFilled(ctx, master)
+	})
+	// While the group is paused, only their configuration files give the instances their roles.
+	s.sentinelctl("pause", s.Name)
+	for _, v := range s.Servers {
+		l.crashAndStart(v.Process)
+	}
+	l.eventually("the roles and the keys survive a restart", waitLimit, func(ctx context.Context) error {
+		return errors.Join(s.Replicating(ctx, replica), checkFilled(ctx, master))
 	})
 }
 
@@ -340,8 +438,16 @@ func replicaDenies(l *testLab) {
 	s := l.newMisconfiguredGroup("denies", func(_ *group, _, replica *server) {
 		l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|get",
 			"+config|set").Err())
+		l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "admin", "on", ">hush", "+@all").Err())
+		l.must(l.stage.Login(replica.At, "admin", "hush").ConfigRewrite(l.t.Context()).Err())
 	})
-	s.resolve(s.waitFindingShown("command_denied", s.Servers[1].At, "CONFIG REWRITE"))
+	replica := s.Servers[1]
+	s.resolve(s.waitFindingShown("command_denied", replica.At, "persist it with ACL SAVE or CONFIG REWRITE"))
+	l.must(replica.Client.ConfigRewrite(l.t.Context()).Err())
+	l.crashAndStart(replica.Process)
+	l.eventually("the permission survives a restart", waitLimit, func(ctx context.Context) error {
+		return replica.Client.ConfigRewrite(ctx).Err()
+	})
 }
 
 func replicaSavesNothing(l *testLab) {
@@ -355,7 +461,7 @@ func replicaSavesNothing(l *testLab) {
 
 func noPriority(l *testLab) {
 	s := l.newMisconfiguredGroup("barred", func(s *group, _, replica *server) {
-		s.configure(replica, "replica-priority", "0")
+		s.configureInFile(replica, "replica-priority", "0")
 	})
 	f := s.waitFindingShown("no_promotable", "set replica-priority above 0 on "+s.Servers[1].At, "usually deliberate")
 	s.resolve(f)
@@ -365,7 +471,7 @@ func noPriority(l *testLab) {
 func brokenReplicaAndNoPriority(l *testLab) {
 	s := l.newGroup("broken", groupOptions{downAfter: steady.downAfter})
 	barred, broken := s.Servers[1], s.Servers[2]
-	s.configure(barred, "replica-priority", "0")
+	s.configureInFile(barred, "replica-priority", "0")
 	s.configure(broken, "masterauth", "wrong")
 	l.must(broken.Client.ConfigRewrite(l.t.Context()).Err())
 	l.must(broken.Kill())
@@ -375,16 +481,24 @@ func brokenReplicaAndNoPriority(l *testLab) {
 	if got := barred.Client.ConfigGet(l.t.Context(), "replica-priority").Val()["replica-priority"]; got != "0" {
 		l.t.Errorf("replica-priority is %q, want 0 as before", got)
 	}
-	s.configure(broken, "masterauth", "")
+	s.configureInFile(broken, "masterauth", "")
 	s.waitFindingGone("no_promotable")
+	l.crashAndStart(broken.Process)
+	l.crashAndStart(barred.Process)
+	s.waitSettled(s.Servers[0])
+	s.waitFindingGone("no_promotable")
+	s.waitSetting(barred, "replica-priority", "0")
 }
 
 func masterNeedsReplica(l *testLab) {
 	s := l.newGroup("needs", steady)
-	s.configure(s.Servers[0], "min-replicas-to-write", "1")
+	s.configureInFile(s.Servers[0], "min-replicas-to-write", "1")
 	l.must(s.Servers[1].Kill())
-	s.resolve(s.waitFindingShown("min_replicas_unmet", s.Servers[0].At))
+	s.resolve(s.waitFindingShown("min_replicas_unmet", s.Servers[0].At, "after a restart, also set it in redis.conf"))
 	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
+	// The command gives up a protection, so it is deliberately temporary.
+	l.crashAndStart(s.Servers[0].Process)
+	s.waitSetting(s.Servers[0], "min-replicas-to-write", "1")
 }
 
 func quorumAboveVoters(l *testLab) {
@@ -396,8 +510,8 @@ func quorumAboveVoters(l *testLab) {
 func masterIsFull(l *testLab) {
 	s := l.newMisconfiguredGroup("full", func(s *group, master, replica *server) {
 		l.must(master.Client.SetRange(l.t.Context(), "big", 8<<20, "x").Err())
-		s.configure(master, "maxmemory", "4mb")
-		s.configure(replica, "maxmemory", "4mb")
+		s.configureInFile(master, "maxmemory", "4mb")
+		s.configureInFile(replica, "maxmemory", "4mb")
 	})
 	s.waitFindingShown("master_full", s.Servers[0].At)
 	// The first health check may have run before the replica was discovered.
