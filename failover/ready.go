@@ -155,7 +155,8 @@ func groupBlockers(v observed.View) []Blocker {
 			i.MasterHost, i.MasterPort)
 		if why := candidates.ReappointObstacle(v, i); why != "" {
 			text += fmt.Sprintf(
-				"; it is not promoted automatically because %s; to promote it anyway, run REPLICAOF NO ONE on %s",
+				"; it is not promoted automatically because %s; "+
+					"to promote it anyway, run REPLICAOF NO ONE and CONFIG REWRITE on %s",
 				why, m.Address,
 			)
 		}

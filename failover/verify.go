@@ -99,7 +99,8 @@ func unverifiedReason(v observed.View) string {
 	case i == nil:
 		return text + fmt.Sprintf("%s has not responded yet", a)
 	case !v.Memory.Search.NoMasterSince.IsZero() && candidates.ReappointObstacle(v, i) != "":
-		return text + fmt.Sprintf("%s; if the missing master is permanently gone, run REPLICAOF NO ONE on %s",
+		return text + fmt.Sprintf(
+			"%s; if the missing master is permanently gone, run REPLICAOF NO ONE and CONFIG REWRITE on %s",
 			v.Memory.Search.NotFoundReason, a)
 	case v.Memory.Search.NotFoundReason != "":
 		return text + v.Memory.Search.NotFoundReason

@@ -130,7 +130,7 @@ func oneInstanceStartsLate(s *group) {
 	late := s.add(harness.RedisOptions{Name: "missing-1", ReplicaOf: gone})
 	s.must(late.Kill())
 	s.monitorWithReplicas()
-	s.waitExplains("REPLICAOF NO ONE on " + first.At)
+	s.waitExplains("REPLICAOF NO ONE and CONFIG REWRITE on " + first.At)
 	s.sleep(5 * time.Second) // Without the missing instance, it would be appointed after 4 s.
 	if role, err := first.Role(s.t.Context()); err != nil || role == "master" {
 		s.t.Fatalf("%s says %q, %v; want a replica while the other one is missing", first.Name(), role, err)
@@ -174,7 +174,7 @@ func masterReplicatesForeignData(s *group) {
 		}
 		return nil
 	})
-	s.waitExplains("REPLICAOF NO ONE on " + master.At)
+	s.waitExplains("REPLICAOF NO ONE and CONFIG REWRITE on " + master.At)
 	s.sleep(patience + 2*downAfter)
 	s.checkMasterUnchanged("a foreign master was followed")
 	s.must(master.ReplicaOf(s.t.Context(), nil))
