@@ -252,8 +252,8 @@ func (l *testLab) crashAndStart(p *harness.Process) {
 var configSet = regexp.MustCompile(`-p (\d+) CONFIG SET (\S+)`)
 
 // survivesRestart restarts each instance whose settings the commands of a finding have changed, and
-// checks that it keeps them. The faulty values must come from the configuration file or be defaults,
-// or else the restart alone would fix them: see [group.configureInFile].
+// checks that it keeps them. The faulty values must come from the configuration file or be
+// defaults, or else the restart alone would fix them: see [group.configureInFile].
 func (s *group) survivesRestart(f *sentinelv1.Finding) {
 	s.t.Helper()
 	changes := configSet.FindAllStringSubmatch(strings.Join(f.GetCommands(), "\n"), -1)

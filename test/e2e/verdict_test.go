@@ -173,8 +173,8 @@ func deadWithDivergedReplica(l *testLab) {
 	s.checkHasKey(backup, "only-here")
 }
 
-// restoreBackup runs the commands of a finding, which must make v save an RDB file. It returns a new
-// server that has loaded a copy of the file.
+// restoreBackup runs the commands of a finding, which must make v save an RDB file. It returns a
+// new server that has loaded a copy of the file.
 func (s *group) restoreBackup(f *sentinelv1.Finding, v *server) *server {
 	s.t.Helper()
 	file := filepath.Join(v.Dir(), "dump.rdb")

@@ -80,8 +80,8 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 	return strings.Join(lines, "\n") + "\n", shown
 }
 
-// Causes is a short form of [Screen.Verdict]. It returns the headline and the cause of each problem,
-// and refers to a command for the fixes and the other findings.
+// Causes is a short form of [Screen.Verdict]. It returns the headline and the cause of each
+// problem, and refers to a command for the fixes and the other findings.
 func (s Screen) Causes(v *sentinelv1.Verdict, command string) (text string, shown []*sentinelv1.Finding) {
 	lines := Wrap("", v.GetHeadline(), s.Width)
 	for _, in := range s.group(v.GetFindings()) {
