@@ -1,3 +1,7 @@
+# If set, object names start with the release name, a hyphen and this value. Set it for each new alias in a parent chart. Do not change it after installation.
+nameOverride: ""
+# If set, object names start with this prefix instead of the release name. Do not change it after installation.
+fullnameOverride: ""
 # Master name that clients use to look up the master, as with Redis Sentinel.
 masterName: mymaster
 # Master options, applied only at the first install (see docs/reference/configuration.md). To change them later, use `sentinelctl set`.
@@ -12,15 +16,30 @@ users: {}
 tlsSecret: ""
 # DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
-# Image pull secrets for both images, each as {name: NAME}.
+# Image pull secrets for all images, each as {name: NAME}.
 imagePullSecrets: []
+
+# Authentication for Redis and the nodes.
+auth:
+  # If false, the default user has no password and protected mode is off. The nodes still use the cluster secret. Do not change it after installation.
+  enabled: true
+  # Same as the top-level existingSecret, and takes precedence over it.
+  existingSecret: ""
+  # Key of the password in the existing Secret.
+  existingSecretPasswordKey: password
+  # Key of the cluster secret in the existing Secret.
+  existingSecretClusterSecretKey: cluster-secret
+  # Key of each user's password in the existing Secret, for example app: app-password. The default is `password-NAME`.
+  existingSecretUserKeys: {}
 
 # The sentineld nodes, which monitor Redis.
 nodes:
   # If false, no nodes are deployed. List the external nodes that monitor this Redis in redis.endpoints.
   enabled: true
-  # The sentineld image, as built by `make image`. The Redis pods also copy sentinelctl from it.
+  # The sentineld image. The Redis pods also copy sentinelctl from it.
   image: sentineld:0.14.0
+  # Pull policy for the image. If empty, the Kubernetes default is used.
+  imagePullPolicy: ""
   # Number of nodes. Three nodes tolerate the loss of one, and five tolerate the loss of two.
   replicas: 3
   # Additional lines for sentineld.conf.
@@ -31,13 +50,32 @@ nodes:
     enabled: true
     # Size of each PersistentVolumeClaim.
     size: 1Gi
+    # Annotations for each PersistentVolumeClaim. Kubernetes rejects a change after installation; see docs/guides/kubernetes.md.
+    annotations: {}
     # Storage class. If empty, the Kubernetes cluster's default is used.
     storageClass: ""
   # Resource requests and limits for the container.
   resources: {requests: {cpu: 50m, memory: 64Mi}}
   # Pod anti-affinity: `preferred` avoids scheduling two pods on the same host, and `required` forbids it.
   antiAffinity: preferred
-  # Additional pod spec fields, such as nodeSelector or tolerations. If set, affinity and securityContext replace the chart's defaults.
+  # Additional pod annotations.
+  podAnnotations: {}
+  # Additional pod labels. They cannot override the chart's own labels.
+  podLabels: {}
+  # Security context of the sentineld container. It is merged into the defaults: a read-only root file system, no capabilities and no privilege
+  # escalation.
+  containerSecurityContext: {}
+  # Additional environment variables for the sentineld container.
+  extraEnvVars: []
+  # Additional pod volumes.
+  extraVolumes: []
+  # Additional volume mounts for the sentineld container.
+  extraVolumeMounts: []
+  # Additional containers (sidecars).
+  extraContainers: []
+  # Additional init containers.
+  extraInitContainers: []
+  # Additional pod spec fields, such as nodeSelector or tolerations. Containers, initContainers and volumes are appended. Other fields replace the chart's defaults.
   pod: {}
 
 # The Redis or Valkey instances.
@@ -46,8 +84,13 @@ redis:
   enabled: true
   # Any image of Redis 6.2 to 8 or of Valkey, with redis-server or valkey-server in its PATH. Its entry point is not run.
   image: redis:8
+  # Pull policy for the image. If empty, the Kubernetes default is used.
+  imagePullPolicy: ""
   # The number of pods. One of them is the master.
   replicas: 3
+  # If true, Redis loads the Bloom, Search, TimeSeries and JSON modules of the official Redis 8 image. Redis does not start if the image does not have
+  # them.
+  loadBundledModules: false
   # Additional lines for redis.conf.
   config: ""
   # Persistent volume for the append-only file (AOF).
@@ -56,6 +99,8 @@ redis:
     enabled: true
     # Size of each PersistentVolumeClaim.
     size: 8Gi
+    # Annotations for each PersistentVolumeClaim. Kubernetes rejects a change after installation; see docs/guides/kubernetes.md.
+    annotations: {}
     # Storage class. If empty, the Kubernetes cluster's default is used.
     storageClass: ""
   # Resource requests and limits for each container.
@@ -66,8 +111,47 @@ redis:
   endpoints: []
   # Pod anti-affinity: `preferred` avoids scheduling two pods on the same host, and `required` forbids it.
   antiAffinity: preferred
-  # Additional pod spec fields, such as nodeSelector or tolerations. If set, affinity and securityContext replace the chart's defaults.
+  # Additional pod annotations.
+  podAnnotations: {}
+  # Additional pod labels. They cannot override the chart's own labels.
+  podLabels: {}
+  # Security context of the Redis container and the sentinelctl init container. It is merged into the defaults: a read-only root file system, no
+  # capabilities and no privilege escalation.
+  containerSecurityContext: {}
+  # Additional environment variables for the Redis container. redis.config can refer to them as $(NAME).
+  extraEnvVars: []
+  # Additional pod volumes.
+  extraVolumes: []
+  # Additional volume mounts for the Redis container.
+  extraVolumeMounts: []
+  # Additional containers (sidecars).
+  extraContainers: []
+  # Additional init containers.
+  extraInitContainers: []
+  # Additional pod spec fields, such as nodeSelector or tolerations. Containers, initContainers and volumes are appended. Other fields replace the chart's defaults.
   pod: {}
+
+# The -master Service, which routes to the master through the nodes' proxies.
+service:
+  # Service type. Use LoadBalancer or NodePort for clients outside Kubernetes.
+  type: ClusterIP
+  # Service annotations.
+  annotations: {}
+  # Node port for the types NodePort and LoadBalancer. If 0, Kubernetes chooses the port.
+  nodePort: 0
+  # Client networks (CIDRs) that the load balancer accepts. If empty, it accepts all clients.
+  loadBalancerSourceRanges: []
+
+# The -replicas Service, which routes to the replicas through the nodes' proxies.
+replicasService:
+  # Service type. Use LoadBalancer or NodePort for clients outside Kubernetes.
+  type: ClusterIP
+  # Service annotations.
+  annotations: {}
+  # Node port for the types NodePort and LoadBalancer. If 0, Kubernetes chooses the port.
+  nodePort: 0
+  # Client networks (CIDRs) that the load balancer accepts. If empty, it accepts all clients.
+  loadBalancerSourceRanges: []
 
 # Restricts incoming connections. Requires a network plugin that enforces NetworkPolicy.
 networkPolicy:
@@ -75,6 +159,29 @@ networkPolicy:
   enabled: false
   # NetworkPolicy peers that can connect, such as applications and Prometheus. The default allows every pod in the namespace.
   from: [{podSelector: {}}]
+
+# Redis metrics from redis_exporter. For the metrics of the nodes, see `monitoring`.
+metrics:
+  # If true, each Redis pod runs redis_exporter on port 9121.
+  enabled: false
+  # The redis_exporter image.
+  image: oliver006/redis_exporter:v1.89.0
+  # Pull policy for the image. If empty, the Kubernetes default is used.
+  imagePullPolicy: ""
+  # Resource requests and limits for the container.
+  resources: {}
+  # Security context of the container. It is merged into the defaults: a read-only root file system, no capabilities and no privilege escalation.
+  containerSecurityContext: {}
+  # Additional environment variables, such as REDIS_EXPORTER_CHECK_KEYS.
+  extraEnvVars: []
+  # Integration with the Prometheus Operator.
+  serviceMonitor:
+    # If this value and metrics.enabled are true, the chart creates a ServiceMonitor for the exporters.
+    enabled: false
+    # Scrape interval, such as 30s. If empty, the Prometheus default is used.
+    interval: ""
+    # Labels for the ServiceMonitor, in addition to monitoring.labels.
+    labels: {}
 
 # Integration with the Prometheus Operator.
 monitoring:

@@ -1,106 +1,75 @@
+{{/*
+Names, labels and settings that several templates share.
+
+A template's argument is the root context, unless its comment shows a list. COMPONENT is "nodes" or
+"redis".
+
+`helm upgrade --reuse-values` uses the values.yaml of the installed chart, so any value that
+v0.13.0 did not have may be absent. Read it as (.Values.a).b, and repeat its default in the template.
+*/}}
+
+{{/*
+The prefix of all object names. It does not depend on the chart's alias, because existing releases
+that use an alias would get new, empty volumes.
+*/}}
+{{- define "sentineld.fullname" -}}
+{{- $name := .Values.fullnameOverride | default (list .Release.Name .Values.nameOverride | compact | join "-") }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,45}$" $name) }}
+{{- fail (printf "%q is used in Service and pod names, so it must start with a letter, contain no dots, and be at most 46 characters long; change the release name or set fullnameOverride" $name) }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
 {{- define "sentineld.domain" }}{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}{{ end }}
-{{- define "sentineld.secret" }}{{ .Values.existingSecret | default (printf "%s-sentineld" .Release.Name) }}{{ end }}
-{{- define "sentineld.container" }}{allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}{{ end }}
 
-{{/* The argument is a list of the root and, for what belongs to one kind of pod, that kind: nodes or redis. */}}
+{{/* (list ROOT [COMPONENT]): labels. They are also the selectors, which are immutable. */}}
 {{- define "sentineld.labels" -}}
-{app.kubernetes.io/name: sentineld, app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}{{ range rest . }}, app.kubernetes.io/component: {{ . }}{{ end }}}
+{{- $root := first . }}
+{{- $name := coalesce $root.Values.nameOverride $root.Values.fullnameOverride "sentineld" -}}
+{app.kubernetes.io/name: {{ quote $name }}, app.kubernetes.io/instance: {{ quote $root.Release.Name }}{{ range rest . }}, app.kubernetes.io/component: {{ . }}{{ end }}}
 {{- end }}
 
-{{/* A disruption budget, and a StatefulSet up to its template. The argument is a list of the root and the kind. */}}
-{{- define "sentineld.set" -}}
-{{- if not (regexMatch "^[a-z][-a-z0-9]{0,45}$" (first .).Release.Name) }}{{ fail "the release name is used in Service and pod names, so it must start with a letter, contain no dots, and be at most 46 characters long" }}{{ end -}}
-{{- $root := first . }}{{ $own := index $root.Values (last .) }}{{ $name := printf "%s-%s" $root.Release.Name (last .) -}}
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
-  labels: {{ include "sentineld.labels" . }}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {{ include "sentineld.labels" . }}}
----
-apiVersion: apps/v1
-kind: StatefulSet
-metadata:
-  name: {{ $name }}
-  labels: {{ include "sentineld.labels" . }}
-spec:
-  serviceName: {{ $name }}
-  replicas: {{ $own.replicas }}
-  podManagementPolicy: Parallel
-  selector: {matchLabels: {{ include "sentineld.labels" . }}}
-  {{- if $own.persistence.enabled }}
-  volumeClaimTemplates:
-  - metadata: {name: data}
-    spec:
-      accessModes: [ReadWriteOnce]
-      {{- with $own.persistence.storageClass }}
-      storageClassName: {{ . }}
-      {{- end }}
-      resources: {requests: {storage: {{ $own.persistence.size }}}}
-  {{- end }}
+{{/*
+(list ROOT COMPONENT): fails if another alias of this chart uses the same StatefulSet name or
+selector. A subchart cannot read the values of other subcharts, so each alias records its name and
+selector in .Release, a map that all subcharts share.
+*/}}
+{{- define "sentineld.checkAliases" -}}
+{{- $root := first . }}
+{{- range list (printf "%s-%s" (include "sentineld.fullname" $root) (last .)) (include "sentineld.labels" .) }}
+{{- $key := print "sentineld " . }}
+{{- $owner := get $root.Release $key | default $root.Template.BasePath }}
+{{- if ne $owner $root.Template.BasePath }}
+{{- fail (printf "%s and %s both use %s; give each new alias its own nameOverride or fullnameOverride, and do not rename an alias that is already installed" (dir $owner) (dir $root.Template.BasePath) .) }}
 {{- end }}
-
-{{/* What pods of both kinds have in common; it ends within their volumes. The argument is the same. */}}
-{{- define "sentineld.pod" -}}
-{{- $root := first . }}{{ $own := index $root.Values (last .) -}}
-automountServiceAccountToken: false
-enableServiceLinks: false
-{{- with $root.Values.imagePullSecrets }}
-imagePullSecrets: {{ toJson . }}
-{{- end }}
-{{- if not (hasKey $own.pod "securityContext") }}
-securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
-{{- end }}
-{{- if not (hasKey $own.pod "affinity") }}
-{{- $term := printf "{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: %s}}" (include "sentineld.labels" .) }}
-affinity:
-  podAntiAffinity:
-    {{- if eq $own.antiAffinity "required" }}
-    requiredDuringSchedulingIgnoredDuringExecution: [{{ $term }}]
-    {{- else }}
-    preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ $term }}}]
-    {{- end }}
-{{- end }}
-{{- with $own.pod }}
-{{ toYaml . }}
-{{- end }}
-volumes:
-- name: secret
-  secret:
-    secretName: {{ include "sentineld.secret" $root }}
-    defaultMode: 0440
-    items: [{key: password, path: password}{{ if eq (last .) "nodes" }}, {key: cluster-secret, path: cluster-secret}{{ end }}]
-{{- with $root.Values.tlsSecret }}
-- {name: tls, secret: {secretName: {{ . }}, defaultMode: 0440}}
-{{- end }}
-{{- if not $own.persistence.enabled }}
-- {name: data, emptyDir: {}}
+{{- $_ := set $root.Release $key $owner }}
 {{- end }}
 {{- end }}
 
-{{- define "sentineld.mounts" -}}
-- {name: secret, mountPath: /secret}
-{{- if .Values.tlsSecret }}
-- {name: tls, mountPath: /tls}
+{{/* "true" if the default user has a password, and empty otherwise. */}}
+{{- define "sentineld.auth" }}{{ if dig "enabled" true (.Values.auth | default dict) }}true{{ end }}{{ end }}
+
+{{/* The name of the user's own Secret, or empty if the chart generates the Secret. */}}
+{{- define "sentineld.existingSecret" }}{{ (.Values.auth).existingSecret | default .Values.existingSecret | default "" }}{{ end }}
+
+{{- define "sentineld.secret" }}{{ include "sentineld.existingSecret" . | default (printf "%s-sentineld" (include "sentineld.fullname" .)) }}{{ end }}
+
+{{/* (list ROOT KEY): the actual name of a key, such as "password". Only an existing Secret can use other names. */}}
+{{- define "sentineld.secretKey" -}}
+{{- $root := first . }}{{ $auth := $root.Values.auth | default dict }}{{ $names := dict }}
+{{- if include "sentineld.existingSecret" $root }}
+{{- $names = dict "password" $auth.existingSecretPasswordKey "cluster-secret" $auth.existingSecretClusterSecretKey }}
+{{- range $user, $key := $auth.existingSecretUserKeys }}{{ $_ := set $names (print "password-" $user) $key }}{{ end }}
 {{- end }}
+{{- get $names (last .) | default (last .) }}
 {{- end }}
 
-{{/* The pod's name, the passwords, and how sentinelctl logs in. */}}
-{{- define "sentineld.env" -}}
-- {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-- {name: PASSWORD, valueFrom: {secretKeyRef: {name: {{ include "sentineld.secret" . }}, key: password}}}
-{{- range $user, $_ := .Values.users }}
-- {name: PASSWORD_{{ $user }}, valueFrom: {secretKeyRef: {name: {{ include "sentineld.secret" $ }}, key: password-{{ $user }}}}}
-{{- end }}
-- {name: SENTINELCTL_PASSWORD_FILE, value: /secret/password}
-{{- if .Values.tlsSecret }}
-- {name: SENTINELCTL_CACERT, value: /tls/ca.crt}
-{{- end }}
+{{/* (list ROOT KEY): the valueFrom field of an environment variable. */}}
+{{- define "sentineld.fromSecret" -}}
+{secretKeyRef: {name: {{ include "sentineld.secret" (first .) | quote }}, key: {{ include "sentineld.secretKey" . | quote }}}}
 {{- end }}
 
-{{/* The directives of TLS that Redis and sentineld share. The argument is the port. */}}
+{{/* The TLS directives that Redis and sentineld share. The argument is the port. */}}
 {{- define "sentineld.tls" -}}
 port 0
 tls-port {{ . }}

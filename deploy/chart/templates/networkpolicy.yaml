@@ -3,7 +3,8 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}-sentineld
+  name: {{ include "sentineld.fullname" . }}-sentineld
+  namespace: {{ quote .Release.Namespace }}
   labels: {{ $labels }}
 spec:
   podSelector: {matchLabels: {{ $labels }}}
@@ -12,6 +13,6 @@ spec:
   - from: [{podSelector: {matchLabels: {{ $labels }}}}]
   {{- with .Values.networkPolicy.from }}
   - from: {{ toJson . }}
-    ports: [{port: 6379}, {port: master}, {port: replicas}, {port: 26379}, {port: 26479}, {port: 26679}]
+    ports: [{port: 6379}, {port: master}, {port: replicas}, {port: 26379}, {port: 26479}, {port: 26679}{{ if ($.Values.metrics).enabled }}, {port: 9121}{{ end }}]
   {{- end }}
 {{- end }}

@@ -1,36 +1,42 @@
 {{- if .Values.nodes.enabled }}
-{{- $kind := list . "nodes" }}
-{{- $name := printf "%s-nodes" .Release.Name }}
+{{- $component := list . "nodes" }}
+{{- $name := printf "%s-nodes" (include "sentineld.fullname" .) }}
 {{- $host := printf "$(POD).%s.%s" $name (include "sentineld.domain" .) }}
 {{- $scheme := empty .Values.tlsSecret | ternary "HTTP" "HTTPS" }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  labels: {{ include "sentineld.labels" $kind }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{ include "sentineld.labels" $component }}
 data:
   sentineld.conf: |
-    {{- include "sentineld.founding" . | nindent 4 }}
+    {{- include "sentineld.bootstrapConfig" . | nindent 4 }}
     {{- include "sentineld.config" . | nindent 4 }}
 ---
-{{ include "sentineld.set" $kind }}
+{{ include "sentineld.statefulSet" $component }}
   template:
     metadata:
-      labels: {{ include "sentineld.labels" $kind }}
-      annotations: {checksum/config: {{ include "sentineld.config" . | sha256sum | quote }}}
+      {{- $annotations := dict "checksum/config" (include "sentineld.config" . | sha256sum) }}
+      {{- include "sentineld.podMetadata" (append $component $annotations) | nindent 6 }}
     spec:
-      {{- include "sentineld.pod" $kind | nindent 6 }}
+      {{- include "sentineld.pod" $component | nindent 6 }}
       - {name: config, configMap: {name: {{ $name }}}}
+      {{- with concat (.Values.nodes.extraInitContainers | default list) (.Values.nodes.pod.initContainers | default list) }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
       - name: sentineld
-        image: {{ .Values.nodes.image }}
+        {{- include "sentineld.image" .Values.nodes | nindent 8 }}
         args: [/etc/sentineld/sentineld.conf]
         env:
-        {{- include "sentineld.env" . | nindent 8 }}
+        {{- include "sentineld.env" $component | nindent 8 }}
         - {name: SENTINELD_CONF_ANNOUNCE_IP, value: {{ $host }}}
+        {{- if include "sentineld.auth" . }}
         - {name: SENTINELD_CONF_REQUIREPASS, value: '"$(PASSWORD)"'}
         {{- if .Values.redis.enabled }}
         - {name: SENTINELD_CONF_SENTINEL, value: 'auth-pass {{ .Values.masterName }} "$(PASSWORD)"'}
+        {{- end }}
         {{- end }}
         {{- with .Values.users }}
         - name: SENTINELD_CONF_USER
@@ -49,23 +55,27 @@ data:
         - {name: http, containerPort: 26679}
         - {name: master, containerPort: 26779}
         - {name: replicas, containerPort: 26879}
-        # An upgrade goes on once the pod votes. From then on it stays in the Services while it leads clients to a master, also without a majority.
+        # A rolling update continues when the pod is a voter. After that, the pod stays ready as long
+        # as its proxy can route to a master, even if the cluster has no majority.
         startupProbe: {httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 1000000000}
         readinessProbe: {httpGet: {path: /proxyz, port: http, scheme: {{ $scheme }}}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 2}
         livenessProbe: {httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-        # Services go on sending connections here for a moment after the pod was told to stop.
+        # Services keep routing new connections to a terminating pod for a short time.
         lifecycle: {preStop: {sleep: {seconds: 4}}}
-        securityContext: {{ include "sentineld.container" . }}
+        securityContext: {{ include "sentineld.securityContext" .Values.nodes }}
         resources: {{ toJson .Values.nodes.resources }}
         volumeMounts:
-        {{- include "sentineld.mounts" . | nindent 8 }}
+        {{- include "sentineld.mounts" $component | trim | nindent 8 }}
         - {name: data, mountPath: /var/lib/sentineld}
         - {name: config, mountPath: /etc/sentineld}
+      {{- range concat (.Values.nodes.extraContainers | default list) (.Values.nodes.pod.containers | default list) }}
+      - {{ toJson . }}
+      {{- end }}
 {{- end }}
 
-{{/* What counts only when the cluster is founded. A change of it restarts no pod. */}}
-{{- define "sentineld.founding" -}}
-{{- $redis := printf "%s-redis" .Release.Name }}{{ $domain := include "sentineld.domain" . -}}
+{{/* Directives that apply only when the cluster is bootstrapped. Changing them restarts no pod. */}}
+{{- define "sentineld.bootstrapConfig" -}}
+{{- $redis := printf "%s-redis" (include "sentineld.fullname" .) }}{{ $domain := include "sentineld.domain" . -}}
 bootstrap-expect {{ .Values.nodes.replicas }}
 resolve-hostnames yes
 announce-hostnames yes
@@ -82,10 +92,13 @@ sentinel {{ $option }} {{ $.Values.masterName }} {{ if kindIs "float64" $value }
 
 {{- define "sentineld.config" -}}
 bind * -::*
-cluster-name {{ .Release.Name }}
-cluster-peers {{ .Release.Name }}-nodes.{{ include "sentineld.domain" . }}
+{{- if not (include "sentineld.auth" .) }}
+protected-mode no
+{{- end }}
+cluster-name {{ include "sentineld.fullname" . }}
+cluster-peers {{ include "sentineld.fullname" . }}-nodes.{{ include "sentineld.domain" . }}
 cluster-secret-file /secret/cluster-secret
-{{- /* Not 6379: a node keeps the port of a Redis closed for as long as that one's name has no address, as with a pod that is new or pending. */}}
+{{- /* The proxy avoids port 6379. A node does not listen on the port of a Redis instance whose name does not resolve, such as a pending pod. */}}
 proxy {{ .Values.masterName }} 26779
 proxy {{ .Values.masterName }} 26879 replicas master
 {{- if .Values.tlsSecret }}

@@ -1,49 +1,59 @@
 {{- if .Values.redis.enabled }}
-{{- $kind := list . "redis" }}
+{{- $component := list . "redis" }}
+{{- $fullname := include "sentineld.fullname" . }}
+{{- $gracePeriod := .Values.redis.pod.terminationGracePeriodSeconds | default .Values.redis.terminationGracePeriodSeconds }}
 {{- $domain := include "sentineld.domain" . }}
 {{- $endpoints := .Values.redis.endpoints }}
 {{- if .Values.nodes.enabled }}
-{{- /* The Service may lead to a host that is lost, and a pod's name to its former address. */}}
-{{- $endpoints = list (printf "%s-sentinel.%s:26479" .Release.Name $domain) }}
+{{- /* List both the Service, which may route to a failed host, and pod names, which may resolve to old addresses. */}}
+{{- $endpoints = list (printf "%s-sentinel.%s:26479" $fullname $domain) }}
 {{- range until (min 3 .Values.nodes.replicas | int) }}
-{{- $endpoints = append $endpoints (printf "%s-nodes-%d.%s-nodes.%s:26479" $.Release.Name . $.Release.Name $domain) }}
+{{- $endpoints = append $endpoints (printf "%s-nodes-%d.%s-nodes.%s:26479" $fullname . $fullname $domain) }}
 {{- end }}
-{{- else if not (and $endpoints .Values.existingSecret) }}
+{{- else if or (not $endpoints) (and (include "sentineld.auth" .) (not (include "sentineld.existingSecret" .))) }}
 {{- fail "with nodes.enabled=false, external sentineld nodes must monitor this Redis: list them in redis.endpoints, and provide their password in existingSecret" }}
 {{- end }}
-{{ include "sentineld.set" $kind }}
+{{ include "sentineld.statefulSet" $component }}
   template:
     metadata:
-      labels: {{ include "sentineld.labels" $kind }}
-      annotations: {kubectl.kubernetes.io/default-container: redis}
+      {{- $annotations := dict "kubectl.kubernetes.io/default-container" "redis" }}
+      {{- include "sentineld.podMetadata" (append $component $annotations) | nindent 6 }}
     spec:
-      {{- include "sentineld.pod" $kind | nindent 6 }}
+      {{- include "sentineld.pod" $component | nindent 6 }}
       - {name: tools, emptyDir: {}}
       - {name: run, emptyDir: {medium: Memory}}
-      terminationGracePeriodSeconds: {{ .Values.redis.terminationGracePeriodSeconds }}
       initContainers:
       - name: sentinelctl
-        image: {{ .Values.nodes.image }}
+        {{- include "sentineld.image" .Values.nodes | nindent 8 }}
         command: [sentinelctl, pod, init, /tools]
-        securityContext: {{ include "sentineld.container" . }}
+        securityContext: {{ include "sentineld.securityContext" .Values.redis }}
         resources: {{ toJson .Values.redis.resources }}
         volumeMounts: [{name: tools, mountPath: /tools}]
+      {{- range concat (.Values.redis.extraInitContainers | default list) (.Values.redis.pod.initContainers | default list) }}
+      - {{ toJson . }}
+      {{- end }}
       containers:
       - name: redis
-        image: {{ .Values.redis.image }}
+        {{- include "sentineld.image" .Values.redis | nindent 8 }}
         # Redis starts as a replica of an unused address, until the nodes assign its role.
         command: [/tools/sentinelctl, pod, start, /run/redis/redis.conf]
         env:
-        {{- include "sentineld.env" . | nindent 8 }}
-        - {name: POD_HOST, value: $(POD).{{ .Release.Name }}-redis.{{ $domain }}}
+        {{- include "sentineld.env" $component | nindent 8 }}
+        - {name: POD_HOST, value: $(POD).{{ $fullname }}-redis.{{ $domain }}}
         - {name: SENTINELCTL_ENDPOINTS, value: {{ join "," $endpoints | quote }}}
+        {{- if include "sentineld.auth" . }}
         - {name: REDISCLI_AUTH, value: $(PASSWORD)}
+        {{- end }}
         - name: REDIS_CONF
           value: |
             dir /data
             replica-announce-ip $(POD_HOST)
+            {{- if include "sentineld.auth" . }}
             requirepass "$(PASSWORD)"
             masterauth "$(PASSWORD)"
+            {{- else }}
+            protected-mode no
+            {{- end }}
             repl-diskless-sync-delay 0
             {{ .Values.redis.persistence.enabled | ternary "appendonly yes" `save ""` }}
             {{- range $user, $rules := .Values.users }}
@@ -52,9 +62,14 @@
             {{- if .Values.tlsSecret }}
             {{- include "sentineld.tls" 6379 | nindent 12 }}
             {{- end }}
+            {{- if .Values.redis.loadBundledModules }}
+            {{- range list "redisbloom" "redisearch" "redistimeseries" "rejson" }}
+            loadmodule /usr/local/lib/redis/modules/{{ . }}.so
+            {{- end }}
+            {{- end }}
             {{- .Values.redis.config | nindent 12 }}
         ports: [{name: redis, containerPort: 6379}]
-        # Once the pod is the master or has been in sync it stays ready, also when the master is lost.
+        # After the pod has been the master or in sync, it stays ready, even if the master fails.
         startupProbe:
           exec: {command: [/tools/sentinelctl, pod, ready, {{ quote .Values.masterName }}, "6379"]}
           periodSeconds: 1
@@ -62,12 +77,18 @@
           failureThreshold: 1000000000
         lifecycle:
           preStop:
-            exec: {command: [/tools/sentinelctl, pod, stop, {{ quote .Values.masterName }}, "6379", --max-wait={{ div .Values.redis.terminationGracePeriodSeconds 2 }}s]}
-        securityContext: {{ include "sentineld.container" . }}
+            exec: {command: [/tools/sentinelctl, pod, stop, {{ quote .Values.masterName }}, "6379", --max-wait={{ div $gracePeriod 2 }}s]}
+        securityContext: {{ include "sentineld.securityContext" .Values.redis }}
         resources: {{ toJson .Values.redis.resources }}
         volumeMounts:
-        {{- include "sentineld.mounts" . | nindent 8 }}
+        {{- include "sentineld.mounts" $component | trim | nindent 8 }}
         - {name: data, mountPath: /data}
         - {name: tools, mountPath: /tools, readOnly: true}
         - {name: run, mountPath: /run/redis}
+      {{- if (.Values.metrics).enabled }}
+      {{- include "sentineld.exporter" . | nindent 6 }}
+      {{- end }}
+      {{- range concat (.Values.redis.extraContainers | default list) (.Values.redis.pod.containers | default list) }}
+      - {{ toJson . }}
+      {{- end }}
 {{- end }}

@@ -1,13 +1,15 @@
-{{- if not .Values.existingSecret }}
+{{- if not (include "sentineld.existingSecret" .) }}
 {{- $old := (lookup "v1" "Secret" .Release.Namespace (include "sentineld.secret" .)).data | default dict }}
-{{- $keys := list "password" "cluster-secret" }}
+{{- $keys := list "cluster-secret" }}
+{{- if or (include "sentineld.auth" .) $old.password }}{{ $keys = append $keys "password" }}{{ end }}
 {{- range $user, $_ := .Values.users }}{{ $keys = append $keys (printf "password-%s" $user) }}{{ end }}
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ include "sentineld.secret" . }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{ include "sentineld.labels" (list .) }}
-  # The volumes outlive the release, and the nodes' state on them holds the password.
+  # The volumes outlive the release, and the nodes' state on them contains the password.
   annotations: {helm.sh/resource-policy: keep}
 data:
   {{- range $keys }}

@@ -1,19 +1,28 @@
-{{/* The argument is a list of the root, the kind of pod, and the end of the name. */}}
+{{/* (list ROOT COMPONENT SUFFIX [ANNOTATIONS]): the start of a Service. The caller extends its spec. */}}
 {{- define "sentineld.service" }}
+{{- $root := first . }}{{ $suffix := index . 2 }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ (first .).Release.Name }}-{{ last . }}
-  labels: {{ include "sentineld.labels" (list (first .) (last .)) }}
+  name: {{ include "sentineld.fullname" $root }}-{{ $suffix }}
+  namespace: {{ quote $root.Release.Namespace }}
+  labels: {{ include "sentineld.labels" (list $root $suffix) }}
+  {{- with slice . 3 | first }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
-  selector: {{ include "sentineld.labels" (initial .) }}
+  selector: {{ include "sentineld.labels" (slice . 0 2) }}
 {{- end }}
 {{- if .Values.redis.enabled }}
 {{- include "sentineld.service" (list . "redis" "redis") }}
   clusterIP: None
-  publishNotReadyAddresses: true # pods must be found to become ready
-  ports: [{name: redis, port: 6379}]
+  publishNotReadyAddresses: true # a pod needs its DNS name to become ready
+  ports:
+  - {name: redis, port: 6379}
+  {{- if (.Values.metrics).enabled }}
+  - {name: metrics, port: 9121}
+  {{- end }}
 {{- end }}
 {{- if .Values.nodes.enabled }}
 {{- include "sentineld.service" (list . "nodes" "nodes") }}
@@ -22,8 +31,15 @@ spec:
   ports: [{name: sentinel, port: 26379}, {name: grpc, port: 26479}, {name: raft, port: 26579}, {name: http, port: 26679}]
 {{- include "sentineld.service" (list . "nodes" "sentinel") }}
   ports: [{name: sentinel, port: 26379}, {name: grpc, port: 26479}, {name: http, port: 26679}]
-{{- include "sentineld.service" (list . "nodes" "master") }}
-  ports: [{name: redis, port: 6379, targetPort: master}]
-{{- include "sentineld.service" (list . "nodes" "replicas") }}
-  ports: [{name: redis, port: 6379, targetPort: replicas}]
+{{- range $proxy, $service := dict "master" (.Values.service | default dict) "replicas" (.Values.replicasService | default dict) }}
+{{- include "sentineld.service" (list $ "nodes" $proxy $service.annotations) }}
+  {{- /* The default is omitted, so that an upgrade keeps a type that was set with kubectl. */}}
+  {{- if ne ($service.type | default "ClusterIP") "ClusterIP" }}
+  type: {{ $service.type }}
+  {{- end }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  ports: [{name: redis, port: 6379, targetPort: {{ $proxy }}{{ with $service.nodePort }}, nodePort: {{ . }}{{ end }}}]
+{{- end }}
 {{- end }}
