@@ -69,7 +69,7 @@ runner:
 
 PACKAGES = $(patsubst github.com/raftsentinel/raftsentinel%,.%,$(shell $(GO) list -e ./...))
 # Each of these suites has a target of its own.
-SUITES  := $(addprefix ./test/,browser clients e2e kube packages soak systemd upgrade)
+SUITES  := $(addprefix ./test/,browser chart clients e2e kube packages soak systemd upgrade)
 # The slowest packages start first, so that neither is left running alone at the end.
 SLOWEST := ./failover/executor ./test/sim
 UNITS    = $(SLOWEST) $(filter-out $(SUITES) $(SLOWEST),$(PACKAGES))
@@ -101,7 +101,7 @@ test-clients: redis clients runner ## real client libraries, HAProxy and redis_e
 
 .PHONY: test-long
 test-long: ## before a release: more seeds, rounds and server versions, mutants and the soak test; needs root
-	TEST_LONG=1 $(MAKE) test-units test-race e2e-long test-clients test-browser test-upgrade test-systemd test-kube
+	TEST_LONG=1 $(MAKE) test-units test-race e2e-long test-clients test-browser test-upgrade test-systemd test-chart test-kube
 	$(MAKE) simulate mutants test-servers soak
 	$(MAKE) chaos CHAOS=10m
 
@@ -185,6 +185,12 @@ chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minute
 test-compose: ## deploy/compose with docker-compose; needs root, Debian and micromamba
 	test/kube/lab.sh get
 	test/kube/lab.sh compose
+
+.PHONY: test-chart
+test-chart: runner ## renders deploy/chart with Helm, and checks the GitHub workflows with actionlint; needs micromamba
+	@scripts/get-chart-tools.sh
+	bin/chart/bin/actionlint
+	$(RUN) ./test/chart -args -helm $(CURDIR)/bin/chart/bin/helm
 
 .PHONY: test-kube
 test-kube: ## deploy/chart in a real Kubernetes while clients write; needs root, Debian and micromamba. USUAL=1 also tests Redis Sentinel and the migration from it

@@ -164,7 +164,7 @@ networkPolicy:
 metrics:
   # If true, each Redis pod runs redis_exporter on port 9121.
   enabled: false
-  # The redis_exporter image.
+  # The redis_exporter image. Use v1.83.0 or later, so that the chart can disable the /scrape endpoint.
   image: oliver006/redis_exporter:v1.89.0
   # Pull policy for the image. If empty, the Kubernetes default is used.
   imagePullPolicy: ""
