@@ -24,7 +24,7 @@ var allowed = map[string][]string{
 	"cmd/sentineld/setup": {"api/notify", "internal/certs", "internal/conf", "proxy", "raftfsm"},
 	"cmd/sentineld/standalone": {
 		"api/access", "api/client", "api/web", "cmd/sentineld/logging", "cmd/sentineld/ports", "cmd/sentineld/setup",
-		"internal/certs", "internal/conf", "internal/version", "proxy", "proxy/source",
+		"internal/certs", "internal/conf", "internal/dnscache", "internal/version", "proxy", "proxy/source",
 	},
 	"cmd/sentineld/systemd": {"internal/text"},
 	"internal/diskusage":    {"doctor"},
@@ -47,6 +47,7 @@ var allowed = map[string][]string{
 	"internal/frozen":     {},
 	"internal/lostwrites": {},
 	"internal/watchdog":   {},
+	"internal/dnscache":   {},
 	"internal/socket":     {},
 	"proxy":               {"internal/socket"},
 	"raftfsm":             {"proto/raftlog/v1", "internal/text"},
@@ -114,7 +115,7 @@ var allowed = map[string][]string{
 		"doctor", "failover/executor", "internal/certs", "internal/conf", "internal/diskusage", "internal/inspect",
 		"internal/lostwrites/store", "internal/redisconn", "internal/seeding", "internal/text", "internal/version",
 		"proto/peer/v1", "proto/raftlog/v1", "proto/sentinel/v1", "proxy", "proxy/source", "raftfsm",
-		"raftfsm/node",
+		"raftfsm/node", "internal/dnscache",
 	},
 	"cmd/sentinelctl": {"internal/ctl"},
 	"cmd/sentineld": {

@@ -21,6 +21,7 @@ const (
 	effectNoConnections = "clients cannot open new connections"
 	effectLostWrites    = "clients lose acknowledged writes"
 	effectSomeClients   = "affected clients get errors or stale responses"
+	effectNoLookups     = "clients that depend on the same DNS server cannot open new connections"
 	effectNoFailover    = "no client impact until a master fails"
 	effectNoSuccessor   = "clients are waiting for a new master"
 	effectAfterFailover = "no client impact until this instance is promoted"
@@ -30,7 +31,7 @@ const (
 // effects lists the constants above.
 var effects = []string{
 	effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor,
-	effectAfterFailover, effectNone,
+	effectAfterFailover, effectNone, effectNoLookups,
 }
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration
@@ -61,6 +62,7 @@ var supersededBy = map[string][]string{
 	"node_unheard":         {"node_silent", "node_certificate_expired", "disk_full"},
 	"node_lagging":         {"node_silent", "disk_full"},
 	"node_no_leader":       {"no_leader", "no_majority"},
+	"name_unresolved":      {"dns_unavailable"},
 	"quorum_all":           {"quorum_unheard"},
 	"no_promotable":        {"copies_repeat"},
 	"replica_syncing":      {"copies_repeat"},
@@ -387,6 +389,15 @@ var Catalogue = map[string]Entry{
 		Why: "the node may be unable to reach that host. Even if the node is still connected, it will lose " +
 			"contact when the host's IP address changes",
 		Advice:   "fix the DNS record, or the resolver on the host of node {node}",
+		Commands: run("getent hosts {value}"),
+	},
+	"dns_unavailable": {
+		Severity: Problem, Effect: effectNoLookups,
+		Condition: "The DNS server of a node returns an error, or does not respond within 6 seconds, when the " +
+			"node looks up the host name of a Redis instance or of a node.",
+		Why: "the node and its proxies use the last known IP addresses, so they cannot find an instance or " +
+			"a node whose address changes",
+		Advice:   "fix the DNS server, or the resolver on the host of node {node}",
 		Commands: run("getent hosts {value}"),
 	},
 	"misses_instance": {

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -295,6 +296,11 @@ func memberCases() []findingCase {
 		{
 			"an older version", FindingsFromOlderNode("masters_unjudged", "b", "no answer yet"),
 			"node_not_probing/masters_unjudged", "sentinelctl masters",
+		},
+		{"DNS works", CheckDNS("a", nil), "", ""},
+		{
+			"DNS fails", CheckDNS("a", map[string]error{"r1": errors.New("timeout"), "r2": errors.New("refused")}),
+			"dns_unavailable/", "DNS is failing for 2 host names: timeout",
 		},
 		{"not examined", []Finding{NotExamined(2)}, "not_examined/~", "2 masters"},
 		{

@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -172,6 +173,17 @@ func CheckFiles(node string, f Files, now time.Time) []Finding {
 	}
 	for _, path := range f.LostWrites {
 		rep.withValue(path).add("lost_writes", "writes lost in a failover are saved in %s", path)
+	}
+	return rep.report.findings
+}
+
+// CheckDNS returns one finding if a node has failing lookups. failures holds their errors by host
+// name.
+func CheckDNS(node string, failures map[string]error) []Finding {
+	rep := &reporter{report: &report{}, subject: Subject{Node: node}}
+	if hosts := slices.Sorted(maps.Keys(failures)); len(hosts) > 0 {
+		rep.withValue(hosts[0]).add("dns_unavailable", "DNS is failing for %s: %v",
+			text.Count(len(hosts), "host name"), failures[hosts[0]])
 	}
 	return rep.report.findings
 }

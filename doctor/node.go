@@ -52,6 +52,7 @@ func checkNode(r *report, f Facts, n Node) {
 		}
 	})
 	r.runCheck(subject, "names", "can resolve all required host names", func(rep *reporter) {
+		rep.skipIfKnown("dns_unavailable")
 		for _, u := range n.Unresolved {
 			whose := "in cluster-peers"
 			if u.Master != "" {

@@ -38,14 +38,17 @@ func everySecond(ctx context.Context, do func(now time.Time)) {
 	}
 }
 
-// Run refreshes the findings about this node's disk, certificates and lost-writes files every
-// second until ctx is done, so that a status request never waits for the disk. It always returns
-// nil.
+// Run refreshes the findings about this node's disk, certificates, lost-writes files and DNS every
+// second until ctx is done, so that a status request never waits for them. It always returns nil.
 func (s *Service) Run(ctx context.Context) error {
 	refresh := func(now time.Time) {
 		files, status := s.process.Files(), s.node.Status()
 		files.Disk.FsyncP50 = status.FsyncP50
-		s.cache.update(func() { s.cache.own = doctor.CheckFiles(status.NodeID, files, now) })
+		own := doctor.CheckFiles(status.NodeID, files, now)
+		if s.dnsFailures != nil {
+			own = append(own, doctor.CheckDNS(status.NodeID, s.dnsFailures())...)
+		}
+		s.cache.update(func() { s.cache.own = own })
 	}
 	refresh(time.Now())
 	everySecond(ctx, refresh)

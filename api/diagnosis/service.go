@@ -74,7 +74,7 @@ type Process interface {
 	BundleFiles() []api.BundleFile
 }
 
-// Options configures a Service. All fields except Fleet and Borrow are required.
+// Options configures a Service. All fields except Fleet, Borrow and DNSFailures are required.
 type Options struct {
 	// API provides the state and the findings of the other services.
 	API  *api.Server
@@ -84,6 +84,8 @@ type Options struct {
 	Borrow    Borrow
 	Inspector Inspector
 	Process   Process
+	// DNSFailures returns the errors of the lookups that DNS currently fails, by host name.
+	DNSFailures func() map[string]error
 	// Version is the version of this build.
 	Version string
 	Log     *slog.Logger
@@ -103,6 +105,8 @@ type Service struct {
 	version   string
 	log       *slog.Logger
 	cache     findingCache
+
+	dnsFailures func() map[string]error
 }
 
 // New returns a Service and registers it with the API, so that status responses include its
@@ -110,7 +114,7 @@ type Service struct {
 func New(o Options) *Service {
 	s := &Service{
 		api: o.API, node: o.Node, fleet: o.Fleet, borrow: o.Borrow, inspector: o.Inspector,
-		process: o.Process, version: o.Version, log: o.Log,
+		process: o.Process, version: o.Version, log: o.Log, dnsFailures: o.DNSFailures,
 	}
 	o.API.SetExaminer(s)
 	return s

@@ -113,6 +113,9 @@ type Options struct {
 	Dial func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, clientName string) (Conn, error)
 	// LookupHost returns the IP addresses of a host name.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
+	// UseKnownIP reports whether the committed IP address must replace a host name, because DNS is
+	// failing. It may be nil.
+	UseKnownIP func(ctx context.Context, host, ip string) bool
 	// Find searches for the master of an unverified group. If it is nil, the master is assumed to
 	// be at the group's address.
 	Find func(ctx context.Context, m *raftfsm.Master) Found

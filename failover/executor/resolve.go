@@ -232,9 +232,15 @@ func resolveCommand(master string, generation uint64, hosts []*raftlogv1.Resolve
 // is normally a itself. If a is a host name, it is looked up first. If the name has several IP
 // addresses and only some respond, the result is the first that responds, because Redis tries only
 // one address of a name. The lookup and the dials may each take exchangeTimeout.
+//
+// During a DNS outage, the result is the committed IP address. Redis resolves its master's name in
+// its main thread, so a name would block the replica for as long as the outage lasts.
 func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr {
 	if !a.IsHostname() {
 		return a
+	}
+	if in, _ := m.Instance(a); d.e.o.UseKnownIP != nil && d.e.o.UseKnownIP(ctx, a.Host, in.IP) {
+		return raftfsm.Addr{Host: in.IP, Port: a.Port}
 	}
 	limit, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()

@@ -271,3 +271,12 @@ func TestAddressesThatAnswer(t *testing.T) {
 		}
 	})
 }
+
+func TestReplicaOfUsesIPDuringDNSOutage(t *testing.T) {
+	const host, ip = "redis.example", "10.1.0.1"
+	m := &raftfsm.Master{Instances: []raftfsm.Instance{{Addr: named(host), IP: ip}}}
+	d := &duties{e: &Executor{o: Options{UseKnownIP: func(context.Context, string, string) bool { return true }}}}
+	if got := d.replicaOfAddr(t.Context(), m, named(host)); got != named(ip) {
+		t.Errorf("got %s, want %s", got, named(ip))
+	}
+}

@@ -53,6 +53,9 @@ func TargetOf(m *raftfsm.Master, a raftfsm.Addr) Target {
 type Dialer struct {
 	// DialContext replaces the network, in tests.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
+	// UseKnownIP reports whether to dial [Target.IP] immediately, because DNS is failing. It may be
+	// nil.
+	UseKnownIP func(ctx context.Context, host, ip string) bool
 	// TLS returns the TLS configuration for a host. If it is nil, certificates are verified against
 	// the system CAs. TLSDefault enables TLS for targets that do not set it.
 	TLS        func(host string) *tls.Config
@@ -70,14 +73,18 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 	if dial == nil {
 		dial = t.dial
 	}
-	nc, err := dial(ctx, "tcp", t.Addr.String())
+	at := t.Addr
+	if t.IP != "" && d.UseKnownIP != nil && d.UseKnownIP(ctx, at.Host, t.IP) {
+		at.Host = t.IP
+	}
+	nc, err := dial(ctx, "tcp", at.String())
 	if err != nil {
 		return nil, fmt.Errorf("instance %s: connect: %w", t.Addr, err)
 	}
 	if t.TLS == "yes" || t.TLS == "" && d.TLSDefault {
 		tc := tls.Client(nc, d.tlsConfig(t.Addr.Host))
 		if err := handshake(ctx, tc, func() (net.Conn, error) {
-			return dial(ctx, "tcp", t.Addr.String())
+			return dial(ctx, "tcp", at.String())
 		}); err != nil {
 			_ = nc.Close()
 			return nil, fmt.Errorf("instance %s: %w", t.Addr, err)

@@ -81,3 +81,20 @@ func answer(code byte) func(net.Conn) {
 		}
 	}
 }
+
+func TestKnownOutageSkipsLookup(t *testing.T) {
+	for outage, want := range map[bool]string{false: "redis.test:1", true: "10.0.0.1:1"} {
+		var got string
+		d := Dialer{
+			UseKnownIP: func(context.Context, string, string) bool { return outage },
+			DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
+				got = address
+				return nil, syscall.ECONNREFUSED
+			},
+		}
+		_, _ = d.Dial(t.Context(), Target{Addr: raftfsm.Addr{Host: "redis.test", Port: 1}, IP: "10.0.0.1"}, "")
+		if got != want {
+			t.Errorf("outage %t: dialed %s, want %s", outage, got, want)
+		}
+	}
+}

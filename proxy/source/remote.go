@@ -60,6 +60,20 @@ func (r *Remote) Group(name string) proxy.Group {
 	return g
 }
 
+// Hosts returns the hosts of all instances that clients may currently be routed to.
+func (r *Remote) Hosts() (hosts []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, g := range r.groups {
+		for _, b := range append([]proxy.Backend{g.Master}, g.Replicas...) {
+			if at, err := raftfsm.ParseAddr(b.Addr); err == nil {
+				hosts = append(hosts, at.Host)
+			}
+		}
+	}
+	return hosts
+}
+
 // Changed returns a channel that is closed when a group may have changed, or when the watch loses
 // or regains its leader. It is closed only once, so get a new channel for each wait.
 func (r *Remote) Changed() <-chan struct{} {

@@ -28,6 +28,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/dnscache"
 	"github.com/raftsentinel/raftsentinel/internal/inspect"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites/store"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
@@ -55,7 +56,7 @@ type Options struct {
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
 	// WrapStores lets a test make Raft's stores slow or faulty. It may be nil.
 	WrapStores node.WrapStores
-	// LookupHost resolves the host names of Redis instances. It defaults to the system's resolver.
+	// LookupHost resolves host names. It defaults to the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Exit terminates the process immediately. If it is nil, SENTINEL SIMULATE-FAILURE is
 	// unavailable.
@@ -86,6 +87,7 @@ type Daemon struct {
 	node           *node.Node
 	access         *access.Gate
 	certs          *certs.Store
+	dns            *dnscache.Cache
 	fleet          *probe.Fleet
 	executor       *executor.Executor
 	api            *api.Server
@@ -118,7 +120,12 @@ func New(o Options) (_ *Daemon, err error) {
 	if o.LookupHost == nil {
 		o.LookupHost = net.DefaultResolver.LookupHost
 	}
-	d := &Daemon{config: o.Config, options: o, startedAt: time.Now(), halt: make(chan struct{})}
+	dns := dnscache.New(o.LookupHost)
+	o.Dialer.UseKnownIP = dns.UseKnownIP
+	if o.DialContext == nil {
+		o.DialContext = dns.Dialer((&net.Dialer{KeepAliveConfig: nodeKeepAlive}).DialContext)
+	}
+	d := &Daemon{config: o.Config, options: o, dns: dns, startedAt: time.Now(), halt: make(chan struct{})}
 	d.live.Store(o.Config)
 	var opened []io.Closer
 	defer func() {
@@ -286,9 +293,10 @@ func (d *Daemon) wire(o Options) error {
 	inspector := inspect.New(&o.Dialer)
 	d.executor, err = executor.New(executor.Options{
 		Cluster: self, Fleet: d.fleet, Dial: executorDialer{&o.Dialer}.dial, LookupHost: o.LookupHost,
-		Find:    inspector.Find,
-		Keep:    store.New(d.config.Dir).Save,
-		OnPoint: d.simulator.onPoint, Log: d.log,
+		UseKnownIP: d.dns.UseKnownIP,
+		Find:       inspector.Find,
+		Keep:       store.New(d.config.Dir).Save,
+		OnPoint:    d.simulator.onPoint, Log: d.log,
 	})
 	if err != nil {
 		return err
@@ -308,7 +316,7 @@ func (d *Daemon) wire(o Options) error {
 	d.diagnosis = diagnosis.New(diagnosis.Options{
 		API: d.api, Node: self, Fleet: d.observations(), Inspector: inspector, Process: processInfo{d},
 		Version: version.String(), Log: d.log,
-		Borrow: d.fleet.Lend,
+		Borrow: d.fleet.Lend, DNSFailures: d.dns.Failures,
 	})
 	d.seeder = seeding.New(self, inspector, d.log)
 	d.scripts, err = notify.NewScripts(notify.ScriptOptions{

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -100,11 +99,7 @@ func (h processInfo) Files() doctor.Files {
 
 // Reach implements [diagnosis.Process]. It opens a TCP connection to a, without TLS, and closes it.
 func (h processInfo) Reach(ctx context.Context, a raftfsm.Addr) error {
-	dial := h.d.options.DialContext
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
-	conn, err := dial(ctx, "tcp", a.String())
+	conn, err := h.d.options.DialContext(ctx, "tcp", a.String())
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -18,9 +17,6 @@ import (
 // portCheckInterval is how often the open proxy ports are checked for conflicts.
 const portCheckInterval = time.Second
 
-// lookupTimeout is how long a proxy client waits for DNS before the committed IP address is used.
-const lookupTimeout = time.Second
-
 // newProxy sets d.proxy and d.proxySource, without starting them. The proxy serves both the
 // configuration file's and the cluster's proxy ports.
 func (d *Daemon) newProxy() (err error) {
@@ -30,23 +26,6 @@ func (d *Daemon) newProxy() (err error) {
 		Limit: d.fds.ProxyClients, Log: d.log,
 	}, d.proxySettings(d.config))
 	return err
-}
-
-// dialInstance connects to an instance for a proxy client. If the host name does not resolve, it
-// uses the IP address that is committed for that name.
-func (d *Daemon) dialInstance(ctx context.Context, network, address string) (net.Conn, error) {
-	if at, err := raftfsm.ParseAddr(address); err == nil && at.IsHostname() {
-		limit, cancel := context.WithTimeout(ctx, lookupTimeout)
-		if _, err := d.options.LookupHost(limit, at.Host); err != nil {
-			address = d.node.State().ResolvedAddr(at).String()
-		}
-		cancel()
-	}
-	dial := d.options.Dialer.DialContext
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
-	return dial(ctx, network, address)
 }
 
 // syncClusterProxies applies changes to the cluster-wide proxies until ctx is done. It also

@@ -81,6 +81,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	start(&workers, working, "certificates", d.watchCertificates)
 	start(&workers, working, "users", d.syncClusterUsers)
 	start(&workers, working, "proxies", d.syncClusterProxies)
+	start(&workers, working, "dns", d.refreshHostNames)
 	start(&workers, working, "scripts", d.scripts.Run)
 	start(&workers, working, "webhooks", func(ctx context.Context) error { return d.node.Lead(ctx, d.webhooks.Duties) })
 	select {

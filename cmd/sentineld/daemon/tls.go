@@ -13,14 +13,11 @@ import (
 var nodeKeepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}
 
 // nodeDialer returns the dial function for connections to other sentineld nodes. It wraps dial with
-// TLS, unless tls-cluster is off. A nil dial stands for TCP.
+// TLS, unless tls-cluster is off.
 func (d *Daemon) nodeDialer(dial certs.DialFunc) certs.DialFunc {
 	mode := d.config.TLS.Cluster
 	if mode == conf.ClusterNo {
 		return dial
-	}
-	if dial == nil {
-		dial = (&net.Dialer{KeepAliveConfig: nodeKeepAlive}).DialContext
 	}
 	return certs.Dialer(dial, d.certs.Client, func() bool { return mode == conf.ClusterOptional })
 }

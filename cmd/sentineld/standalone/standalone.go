@@ -23,6 +23,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/dnscache"
 	"github.com/raftsentinel/raftsentinel/internal/version"
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/proxy/source"
@@ -73,8 +74,10 @@ func Run(ctx context.Context, o Options) error {
 	listenProxy := func(ctx context.Context, s proxy.Service) (net.Listener, error) {
 		return ports.ListenProxy(ctx, listenTCP, c, s)
 	}
+	dns := dnscache.New(net.DefaultResolver.LookupHost)
+	dial := dns.Dialer(new(net.Dialer).DialContext)
 	srv.proxy, err = proxy.New(proxy.Options{
-		Source: srv.source, Listen: listenProxy, Dial: setup.ProxyDialer(new(net.Dialer).DialContext, srv.certs),
+		Source: srv.source, Listen: listenProxy, Dial: setup.ProxyDialer(dial, srv.certs),
 		Limit: maxClients, Log: srv.log,
 	}, setup.ProxySettings(c, srv.certs))
 	if err != nil {
@@ -103,6 +106,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	srv.log.Info("starting standalone proxy", "version", version.String(), "endpoints", cluster.Endpoints())
 	serving.Go(func() { srv.source.Run(ctx) })
+	serving.Go(func() { dns.Run(ctx, srv.source.Hosts) })
 	serving.Go(func() { srv.reloadOnSignal(ctx) })
 	err = srv.proxy.Run(ctx)
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
