@@ -12,7 +12,7 @@ const releasedCommit = "9269490557029bf44b303e62321efac4fdb64e12"
 func releasedChart(t *testing.T) string {
 	t.Helper()
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", releasedCommit).Run() != nil {
-		t.Skip("NOT HERE: this clone does not have the commit of v0.13.0")
+		t.Skip("this clone does not have the commit of v0.13.0")
 	}
 	dir := t.TempDir()
 	archive := dir + "/deploy.tar"
