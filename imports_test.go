@@ -119,7 +119,7 @@ var allowed = map[string][]string{
 	},
 	"cmd/sentinelctl": {"internal/ctl"},
 	"cmd/sentineld": {
-		"api/client", "cmd/sentineld/daemon", "cmd/sentineld/setup", "cmd/sentineld/standalone",
+		"api/client", "cmd/sentineld/daemon", "cmd/sentineld/setup", "cmd/sentineld/standalone", "doctor",
 		"cmd/sentineld/systemd", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text",
 		"internal/version",
 	},
@@ -182,7 +182,7 @@ var allowed = map[string][]string{
 		"proto/sentinel/v1",
 	},
 	"internal/ctl": {
-		"api/client", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files",
+		"api/client", "doctor", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files",
 		"internal/ctl/apply", "internal/ctl/backup", "internal/ctl/bundle", "internal/ctl/console",
 		"internal/ctl/demo", "internal/ctl/drain", "internal/ctl/drill", "internal/ctl/exit", "internal/ctl/hook",
 		"internal/ctl/lost", "internal/ctl/operation", "internal/ctl/pod", "internal/ctl/poll",

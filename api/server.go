@@ -71,6 +71,8 @@ type Options struct {
 	// LevelWait is how long adding a master waits for a feature level that the cluster is about to
 	// reach.
 	LevelWait time.Duration
+	// Deployment adapts the advice of findings. The zero value stands for a host with systemd.
+	Deployment doctor.Deployment
 	// Version is the version of this build.
 	Version string
 	Log     *slog.Logger
@@ -125,7 +127,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.reporter = &statusReporter{
 		node: o.Node, failovers: o.Failovers, fleet: o.Fleet, version: o.Version, reader: s.reader,
-		forwarder: peers,
+		forwarder: peers, deployment: o.Deployment,
 	}
 	checker := &preflight.Checker{Inspector: o.Inspector, State: o.Node.State, Observe: s.reader.observe}
 	s.starter = &failoverStarter{
@@ -254,6 +256,9 @@ func (s *Server) Findings(
 ) (*sentinelv1.GetStatusResponse, *doctor.List) {
 	return s.reporter.Findings(ctx, req)
 }
+
+// Deployment returns [Options.Deployment].
+func (s *Server) Deployment() doctor.Deployment { return s.reporter.deployment }
 
 // Switchover starts a switchover and returns once the start is committed, without waiting for the
 // promotion. The result is the first response of the SwitchoverMaster RPC. Switchover does not

@@ -28,7 +28,8 @@ type statusReporter struct {
 	reader    *stateReader
 	forwarder *forwarder
 	// examiner is nil unless [Server.SetExaminer] was called.
-	examiner Examiner
+	examiner   Examiner
+	deployment doctor.Deployment
 }
 
 // GetStatus returns this node's status. Unless the consistency is LOCAL, it includes the problems
@@ -48,6 +49,9 @@ func (s *clusterService) GetStatus(
 	}
 	if isForwarded(ctx) && s.node.State().FeatureLevel() < raftfsm.TypedReasonsLevel {
 		list.UseFrozenEffects()
+	}
+	if !isForwarded(ctx) {
+		s.reporter.deployment.Adapt(s.node.State(), list.Findings)
 	}
 	out.Verdict = verdictMessage(list, out.GetHealthy())
 	return out, nil

@@ -158,6 +158,7 @@ func (i *Info) setField(name, value []byte) {
 		i.Role = parseRole(string(value))
 	case "config_file":
 		i.NoConfigFile = len(value) == 0
+		i.ChartConfigFile = string(value) == "/run/redis/redis.conf"
 	case "uptime_in_seconds":
 		i.Uptime = max(0, parseSeconds(value, 0))
 	case "used_memory_dataset":

@@ -170,6 +170,8 @@ type Info struct {
 	// NoConfigFile is true if the server runs without a configuration file, so CONFIG REWRITE
 	// fails.
 	NoConfigFile bool
+	// ChartConfigFile is true if the configuration file has the path that the Helm chart uses.
+	ChartConfigFile bool
 
 	Loading      bool
 	AsyncLoading bool

@@ -21,6 +21,7 @@ const (
 	effectNoConnections = "clients cannot open new connections"
 	effectLostWrites    = "clients lose acknowledged writes"
 	effectSomeClients   = "affected clients get errors or stale responses"
+	effectRejected      = "clients that use the same credentials are rejected too"
 	effectNoLookups     = "clients that depend on the same DNS server cannot open new connections"
 	effectNoFailover    = "no client impact until a master fails"
 	effectNoSuccessor   = "clients are waiting for a new master"
@@ -31,7 +32,7 @@ const (
 // effects lists the constants above.
 var effects = []string{
 	effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor,
-	effectAfterFailover, effectNone, effectNoLookups,
+	effectAfterFailover, effectNone, effectNoLookups, effectRejected,
 }
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration
@@ -58,7 +59,7 @@ func run(commands ...string) []string { return commands }
 // if one of those is reported for the same subject or for the cluster, so that each cause is
 // reported once.
 var supersededBy = map[string][]string{
-	"node_silent":          {"node_certificate_expired"},
+	"node_silent":          {"node_certificate_expired", "cluster_secret_differs"},
 	"node_unheard":         {"node_silent", "node_certificate_expired", "disk_full"},
 	"node_lagging":         {"node_silent", "disk_full"},
 	"node_no_leader":       {"no_leader", "no_majority"},
@@ -189,6 +190,13 @@ var Catalogue = map[string]Entry{
 		Advice: "start sentineld on the host of node {node}. If sentineld is already running, open its gRPC port in the firewall. " +
 			"The node remains a member while it is down",
 		Commands: run("systemctl start sentineld"),
+	},
+	"cluster_secret_differs": {
+		Severity: Problem, Effect: effectNoFailover,
+		Condition: "A member refuses connections from the queried node, because their cluster secrets differ.",
+		Why:       "the two nodes cannot connect to each other. Failovers require a majority with the same secret",
+		Advice:    "give every node the same cluster-secret-file, then reload or restart the nodes that you changed",
+		Commands:  run("sentinelctl --local nodes"),
 	},
 	"node_unheard": {
 		Severity: Problem, Effect: effectNone,
@@ -825,7 +833,7 @@ var Catalogue = map[string]Entry{
 		Effect:   effectNone,
 		Condition: "A master has replicas but no persistence, and is configured to start a full resync as soon as a replica requests one. " +
 			"Redis starts the resync without delay if `repl-diskless-sync` is `no`, if `repl-diskless-sync-delay` is 0, or if the number of waiting replicas reaches " +
-			"`repl-diskless-sync-max-replicas`.",
+			"`repl-diskless-sync-max-replicas`. Pods of the Helm chart are exempt, because they restart as replicas.",
 		Why: "if the master restarts, it comes back empty. Its replicas may then resync from it and lose their data before sentineld can promote one of them",
 		Advice: "enable persistence on the master (appendonly or save). Alternatively, delay full resyncs so that " +
 			"sentineld has time to fail over: set repl-diskless-sync yes, repl-diskless-sync-delay 5 and " +
@@ -939,7 +947,7 @@ var Catalogue = map[string]Entry{
 	},
 	"login_rejected": {
 		Severity:  Problem,
-		Effect:    effectNoFailover,
+		Effect:    effectRejected,
 		Condition: "An instance rejects sentineld's credentials. The finding also appears if the instance requires a password, but no password is configured in sentineld for the group.",
 		Why:       "the nodes can tell that the instance is running, but cannot promote or reconfigure it",
 		Advice:    "correct the ACL user on the instance, or update auth-pass with the command below, which reads the password from standard input",

@@ -191,6 +191,8 @@ type Instance struct {
 	NoConfigFile, Loading, AwaitsFailover, LimitsWrites bool
 	GoodReplicas                                        int
 	Clients                                             detector.Clients
+	// ChartConfigFile is that of [detector.Info].
+	ChartConfigFile bool
 	// Priority is the replica-priority that a replica reports, or -1 if it is unknown.
 	Priority int
 	// Denied lists the commands that a failover needs but the ACL user may not run. Missing lists

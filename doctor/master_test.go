@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -296,6 +297,11 @@ func memberCases() []findingCase {
 		{
 			"an older version", FindingsFromOlderNode("masters_unjudged", "b", "no answer yet"),
 			"node_not_probing/masters_unjudged", "sentinelctl masters",
+		},
+		{
+			"another secret",
+			CheckResponses(Responses{State: st, Silent: map[string]string{"b": frozen.SecretsDiffer}}),
+			"node_silent/ cluster_secret_differs/", "",
 		},
 		{"DNS works", CheckDNS("a", nil), "", ""},
 		{

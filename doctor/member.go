@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -224,7 +225,7 @@ func CheckLeader(status NodeStatus) []Finding {
 }
 
 // CheckResponses reports the members that did not respond, have not registered or have an expired
-// certificate, and full disks that leave too few voters to commit anything.
+// certificate or another cluster secret, and full disks that leave too few voters to commit.
 func CheckResponses(a Responses) []Finding {
 	var r report
 	st := a.State
@@ -245,6 +246,10 @@ func CheckResponses(a Responses) []Finding {
 			r.addForNode(n.NodeID, "node_silent", "node_silent", "node %s does not respond at %s", n.NodeID, n.GRPC)
 		case silent:
 			r.addForNode(n.NodeID, "node_silent", "", "node %s is unreachable at %s: %s", n.NodeID, n.GRPC, why)
+		}
+		if registered && strings.Contains(why, frozen.SecretsDiffer) {
+			r.addForNode(n.NodeID, "cluster_secret_differs", "", "nodes %s and %s have different cluster secrets",
+				n.NodeID, a.Asker.NodeID)
 		}
 		if end, expired := parseCertificateExpiry(why); expired {
 			r.addForNode(n.NodeID, "node_certificate_expired", "", "node %s: its certificate expired on %s", n.NodeID,

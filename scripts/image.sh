@@ -31,7 +31,7 @@ for arch in $ARCHES; do
 	done
 	file=$DIST/sentineld-$VERSION-image-$arch.tar.gz
 	scripts/pack-image.sh "$root" "$arch" '{
-		"User": "65532:65532", "WorkingDir": "/var/lib/sentineld", "Entrypoint": ["sentineld"], "Env": ["PATH=/usr/bin", "SENTINELD_CONF_DIR=/var/lib/sentineld"],
+		"User": "65532:65532", "WorkingDir": "/var/lib/sentineld", "Entrypoint": ["sentineld"], "Env": ["PATH=/usr/bin", "container=oci", "SENTINELD_CONF_DIR=/var/lib/sentineld"],
 		"ExposedPorts": {"26379/tcp": {}, "26479/tcp": {}, "26579/tcp": {}, "26679/tcp": {}}, "Volumes": {"/var/lib/sentineld": {}},
 		"Healthcheck": {"Test": ["CMD", "sentineld", "health"], "Interval": 5000000000, "Timeout": 5000000000, "StartPeriod": 30000000000, "Retries": 3},
 		"Labels": {"org.opencontainers.image.title": "sentineld", "org.opencontainers.image.version": "'"$VERSION"'", "org.opencontainers.image.licenses": "Apache-2.0"}

@@ -93,6 +93,7 @@ func (s *Service) diagnose(
 	s.cache.invalidate(masters)
 	facts.Known = known.Findings
 	list := doctor.Diagnose(facts)
+	s.api.Deployment().Adapt(st, list.Findings)
 	return list.Findings, summarize(facts, list, status.GetHealthy())
 }
 

@@ -28,6 +28,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/systemd"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/internal/conf/files"
 	"github.com/raftsentinel/raftsentinel/internal/version"
@@ -91,7 +92,8 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	return serveNode(ctx, daemon.Options{
 		Config: config, Stderr: stderr, Exit: os.Exit, ConfigFile: configFile(args),
-		Reload: func() (*conf.Config, []conf.Warning, error) { return parseConfig(args) },
+		Platform: doctor.PlatformOf(os.Getpid(), os.Getenv),
+		Reload:   func() (*conf.Config, []conf.Warning, error) { return parseConfig(args) },
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
@@ -195,10 +197,14 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 // reportUnreachable reports that no node was reached, and what to try next.
 func reportUnreachable(out *console.Console, err error) {
 	width := terminal.Width(out.Err)
+	check := "On the node's host, check that sentineld is running: systemctl status sentineld"
+	if doctor.PlatformOf(os.Getpid(), os.Getenv) != doctor.OnHost {
+		check = "Check that the node's container is running."
+	}
 	lines := slices.Concat(
 		render.Wrap("sentinelctl: ", out.Describe(err), width),
 		render.Wrap("  - ", "To use another node, pass --endpoints HOST:26479 or set SENTINELCTL_ENDPOINTS.", width),
-		render.Wrap("  - ", "On the node's host, check that sentineld is running: systemctl status sentineld", width),
+		render.Wrap("  - ", check, width),
 		render.Wrap("  - ", "If it is running, check its bind and grpc-port settings, and the firewall.", width))
 	_, _ = fmt.Fprintln(out.Err, strings.Join(lines, "\n"))
 }

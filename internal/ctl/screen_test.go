@@ -95,6 +95,11 @@ func TestDoctorRecommendsFewerMastersAfterTimeout(t *testing.T) {
 }
 
 func TestNoNodeReachableSuggestsNextSteps(t *testing.T) {
+	t.Setenv("container", "oci")
+	if r := ctl(t.Context(), t, "127.0.0.1:1", nil, "status"); strings.Contains(r.stderr, "systemctl") {
+		t.Errorf("in a container: got %q", r.stderr)
+	}
+	t.Setenv("container", "")
 	r := ctl(t.Context(), t, "127.0.0.1:1", nil, "status")
 	for _, want := range []string{"no node reachable: 127.0.0.1:1", "--endpoints", "systemctl status sentineld"} {
 		if r.status != exit.Unreachable || !strings.Contains(r.stderr, want) {

@@ -111,3 +111,7 @@ const (
 // NoState is the refusal that a newly admitted node sends to a leader. The leader recognises it and
 // does not log it as an error.
 const NoState = "this node has no state yet"
+
+// SecretsDiffer begins the refusal that a node sends to a node with another cluster secret. The
+// handshake and gRPC both preserve only the text of a refusal.
+const SecretsDiffer = "the cluster secrets differ"

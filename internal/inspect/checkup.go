@@ -117,6 +117,7 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 		info.Offset, info.Keys
 	out.NoConfigFile, out.Loading, out.AwaitsFailover = info.NoConfigFile, info.Loading, info.AwaitsFailover()
 	out.Clients, out.LimitsWrites, out.GoodReplicas = info.Clients, info.LimitsWrites, info.GoodReplicas
+	out.ChartConfigFile = info.ChartConfigFile
 	out.Resyncing = info.SyncInProgress || info.Loading ||
 		slices.ContainsFunc(info.Replicas, func(r detector.ReplicaLine) bool { return r.State != "online" })
 	if info.Role == raftfsm.RoleReplica {

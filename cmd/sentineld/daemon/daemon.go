@@ -25,6 +25,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/systemd"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/probe"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
@@ -63,6 +64,8 @@ type Options struct {
 	Exit func(code int)
 	// ConfigFile is the path that Config was read from, or "" if there is no file.
 	ConfigFile string
+	// Platform is the environment of the process, which determines the advice of findings.
+	Platform doctor.Platform
 	// Supervisor is the service manager. The zero value means that there is none.
 	Supervisor systemd.Supervisor
 }
@@ -308,7 +311,8 @@ func (d *Daemon) wire(o Options) error {
 		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: inspector, Classify: classifyNodeError,
 		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.GRPC, UsersFile: d.usersFile,
 		Proxies: proxiesAdapter{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
-		FromNode: node.FromNode, LevelWait: time.Second / 2, Version: version.String(), Log: d.log,
+		Deployment: d.deployment(),
+		FromNode:   node.FromNode, LevelWait: time.Second / 2, Version: version.String(), Log: d.log,
 	})
 	if err != nil {
 		return err

@@ -25,6 +25,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// deployment describes how this node runs, for the advice of findings.
+func (d *Daemon) deployment() doctor.Deployment {
+	out := doctor.Deployment{Platform: d.options.Platform, Host: d.announcedHost}
+	if d.config.TLS.Replication {
+		out.RedisCAFile = d.config.TLS.CAFile
+	}
+	return out
+}
+
 // processInfo describes this process, its files and its machine, for diagnoses and bug reports.
 type processInfo struct{ d *Daemon }
 

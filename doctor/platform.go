@@ -1,0 +1,168 @@
+package doctor
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// Platform is the kind of environment that a node runs in.
+type Platform uint8
+
+// These are the platforms. The advice in the [Catalogue] is written for OnHost.
+const (
+	OnHost Platform = iota
+	InContainer
+	InKubernetes
+)
+
+// PlatformOf returns the platform of a process. The image sets the variable "container". In another
+// image, the main process of a container has the ID 1.
+func PlatformOf(pid int, getenv func(string) string) Platform {
+	switch {
+	case pid != 1 && getenv("container") == "":
+		return OnHost
+	case getenv("KUBERNETES_SERVICE_HOST") != "":
+		return InKubernetes
+	}
+	return InContainer
+}
+
+// Deployment describes how the queried node runs. The other nodes are assumed to run in the same
+// way, because a node that is down cannot report its platform.
+type Deployment struct {
+	Platform Platform
+	// Host is the host that the node announces.
+	Host string
+	// RedisCAFile is the CA bundle if Redis uses TLS by default. The chart mounts the file at the
+	// same path in all pods.
+	RedisCAFile string
+}
+
+// pod identifies a Kubernetes pod. The zero value means that the pod is unknown.
+type pod struct{ name, namespace string }
+
+// podAt returns the pod with a DNS name of the form POD.SERVICE.NAMESPACE.svc[.DOMAIN].
+func podAt(host string) pod {
+	if labels := strings.Split(host, "."); len(labels) >= 4 && labels[3] == "svc" {
+		return pod{name: labels[0], namespace: labels[2]}
+	}
+	return pod{}
+}
+
+// kubectl returns a kubectl command for the pod, or "" if the pod is unknown.
+func (p pod) kubectl(verb string, rest ...string) string {
+	if p == (pod{}) {
+		return ""
+	}
+	return strings.Join(append([]string{"kubectl", verb, shellJoin("-n", p.namespace, p.name)}, rest...), " ")
+}
+
+// exec returns the command that runs a command in the pod. If the pod is unknown, it returns the
+// command unchanged.
+func (p pod) exec(command string) string {
+	return cmp.Or(p.kubectl("exec -it", "--", command), command)
+}
+
+// Adapt rewrites the advice and the commands of findings for the platform.
+func (d Deployment) Adapt(st *raftfsm.State, findings []Finding) {
+	if d.Platform == OnHost {
+		return
+	}
+	pods := map[string]pod{}
+	for n := range st.Nodes() {
+		pods[n.NodeID] = podAt(n.GRPC.Host)
+	}
+	for i := range findings {
+		f := &findings[i]
+		advice := containerAdvice[f.Code]
+		if d.Platform == InKubernetes {
+			advice = cmp.Or(kubernetesAdvice[f.Code], advice)
+		}
+		f.Advice = cmp.Or((&reporter{subject: f.Subject}).expand(f.Instance, advice), f.Advice)
+		if d.Platform == InKubernetes && slices.Contains(secretCodes, f.Code) {
+			f.Advice = secretAdvice + f.Advice
+		}
+		var commands []string // the original slice may belong to a cached finding
+		for _, command := range f.Commands {
+			if command = d.adaptCommand(f, pods[f.Subject.Node], command); command != "" {
+				commands = append(commands, command)
+			}
+		}
+		f.Commands = commands
+	}
+}
+
+// adaptCommand returns the equivalent of a command of f, or "" if there is none. node is the pod of
+// the node that f is about. The image has no shell and no system tools.
+func (d Deployment) adaptCommand(f *Finding, node pod, command string) string {
+	program, args, _ := strings.Cut(command, " ")
+	switch {
+	case program == "redis-cli":
+		return d.adaptRedisCLI(f, args)
+	case program == "sentinelctl" && strings.HasPrefix(args, "tls "): // it runs next to the CA key
+		return command
+	case program == "sentineld", f.Code == "lost_writes": // they read the node's files
+		return node.exec(command)
+	case program == "sentinelctl":
+		return podAt(d.Host).exec(command)
+	case f.Code == "dns_unavailable" && d.Platform == InKubernetes:
+		return "kubectl get pods -n kube-system -l k8s-app=kube-dns"
+	case program == "journalctl":
+		return node.kubectl("logs --tail 50")
+	case program == "ss" && f.Subject.Master != "": // the advice is to run it on the Redis host
+		return cmp.Or(podAt(f.Instance.Host).kubectl("debug -it --image busybox --profile restricted",
+			"-- netstat -tn"), command)
+	}
+	return node.kubectl("describe pod")
+}
+
+// adaptRedisCLI returns a command that runs redis-cli in the pod that args, from [redisCLI], connect
+// to.
+func (d Deployment) adaptRedisCLI(f *Finding, args string) string {
+	host, _, _ := strings.Cut(strings.TrimPrefix(args, "-h "), " ")
+	p := podAt(host)
+	switch {
+	case p == (pod{}), f.Code == "sentinels_active": // the latter contains a second command
+		return "redis-cli " + args
+	case strings.HasSuffix(args, " PING"): // the pod may not be running
+		return p.kubectl("describe pod")
+	case d.RedisCAFile != "":
+		args = shellJoin("--tls", "--cacert", d.RedisCAFile) + " " + args
+	}
+	// The root file system of the pod is read-only.
+	return p.exec("redis-cli " + strings.Replace(args, " --rdb ", " --rdb /data/", 1))
+}
+
+// containerAdvice replaces the catalogue's advice in any container, by code.
+var containerAdvice = map[string]string{
+	"node_silent": "start the container of node {node}. If it is already running, check that its gRPC port is " +
+		"reachable. The node remains a member while it is down",
+	"node_lagging":      "if this persists, check the volume and the container log of node {node}",
+	"node_unregistered": "check the log of the node's container",
+	"node_removed": "stop the container of node {node}. If you restart it with an empty volume, it joins as a " +
+		"new member",
+	"config_fault": "fix the configuration of node {node}, then validate it in the node's container",
+	"disk_full":    "expand the volume of node {node} now. Do not delete files in the data directory",
+}
+
+// kubernetesAdvice takes precedence over containerAdvice in Kubernetes.
+var kubernetesAdvice = map[string]string{
+	"node_silent": "check why the pod of node {node} is not running. If it is running, check the network " +
+		"policies for its gRPC port. The node remains a member while it is down",
+	"node_removed": "scale down the StatefulSet. To add node {node} again instead, delete its " +
+		"PersistentVolumeClaim and its pod",
+	"dns_unavailable":          "check the cluster's DNS pods, and that the network policies allow DNS traffic",
+	"reload_pending":           "restart the pod of node {node}, or revert the change",
+	"restart_pending":          "restart the pod of node {node} at a convenient time, or revert the change",
+	"bootstrap_expect_differs": "if you have scaled the StatefulSet, restart its older pods, one at a time",
+}
+
+// secretCodes are the findings that a changed Secret causes. secretAdvice precedes their advice.
+var secretCodes = []string{"login_rejected", "former_login", "masterauth_wrong", "cluster_secret_differs"}
+
+const secretAdvice = "the Kubernetes Secret may have changed. Pods read it only when they start, so restart the " +
+	"remaining pods, or restore the Secret and restart the pods that have started since the change. " +
+	"If the Secret has not changed, "
