@@ -1,0 +1,55 @@
+package doctor
+
+// clientEntries describes the findings about errors that Redis returns to clients.
+var clientEntries = map[string]Entry{
+	"master_full": {
+		Severity: Problem, Effect: effectNoWrites,
+		Condition: "A master has reached `maxmemory` and does not evict keys.",
+		Why:       "the master rejects every write that needs memory (OOM)",
+		Advice: "if the hosts have enough memory, raise maxmemory on the master and its replicas. " +
+			"Otherwise, delete keys that you do not need" + persistAdvice,
+		Commands: run("{redis-cli} CONFIG SET maxmemory {value}", configRewriteCommand),
+	},
+	"writes_blocked": {
+		Severity: Problem, Effect: effectNoWrites,
+		Condition: "Writes to the master have been paused for a second or more, by `CLIENT PAUSE WRITE` or by a " +
+			"`FAILOVER` command that is waiting for a replica. sentineld's own pauses are not reported.",
+		Why: "every write waits until the pause ends. The master still responds to PING, so it is not failed over",
+		Advice: "end the pause, unless a backup, a migration or a failover drill is running. " +
+			"Such a task relies on the pause, and may lose the writes that follow",
+		Commands: run("{redis-cli} CLIENT UNPAUSE"),
+	},
+	"max_clients": {
+		Severity:  Problem,
+		Effect:    effectNoConnections,
+		Condition: "The master has reached `maxclients`, and rejects new connections.",
+		Why:       "existing connections keep working, but new and restarted clients get errors, and replicas cannot reconnect",
+		Advice:    freeConnectionsAdvice,
+		Commands:  run(listConnectionsCommand),
+	},
+	"replica_max_clients": {
+		Severity: Warning, Effect: effectSomeClients,
+		Condition: "A replica has reached `maxclients`, and rejects new connections.",
+		Why:       "new clients cannot read from the replica. If it is promoted, they cannot write either",
+		Advice:    freeConnectionsAdvice,
+		Commands:  run(listConnectionsCommand),
+	},
+	"master_loading": {
+		Severity:  Problem,
+		Effect:    effectNoWrites,
+		Condition: "The master is loading its data from disk. The finding shows Redis's estimate of the progress and of the remaining time.",
+		Why:       "the master rejects reads and writes (LOADING) until it has loaded all its data",
+		Advice:    "wait until loading has finished. Do not restart Redis, because loading would start again from the beginning",
+		Commands:  run("{redis-cli} INFO persistence"),
+	},
+	"readonly_errors": {
+		Severity: Warning,
+		Effect:   effectSomeClients,
+		Condition: "A replica keeps rejecting writes with `READONLY`. These errors are not reported in the first minute " +
+			"after a failover or a switchover.",
+		Why: "an application treats this replica as the master, so its writes fail",
+		Advice: "make the application look up the master through sentineld, or connect through a proxy. " +
+			"If it already does, restart it so that it reconnects",
+		Commands: run("sentinelctl get-master-addr {master}"),
+	},
+}
